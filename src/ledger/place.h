@@ -181,7 +181,9 @@ struct ox_place_mark {
     uint64_t recorded; // in, or 0: a bucket whose confirmed mark is lower takes no writes until a read finds this one
     bool confirmed;    // in: the result must not come from a server that lags behind
     uint64_t value;    // result; 0: there is no mark
+    bool overtaken;    // result of a read: a rebuild with other metadata has taken the place over
 };
+#define OX_PLACE_OVERTAKEN "--restore-metadata has taken a bucket over for another copy of the metadata"
 
 // For a place that describes its ledgers in the broker's metadata store: brings that description up to date after a
 // restore. Zero it and set the input. Errors: CONFLICT and PLACE_CHANGED, and those of the place and the store.
@@ -346,7 +348,8 @@ void ox_place_upkeep(struct ox_place *p);
 void ox_place_abandon(struct ox_place *p);
 // Fills ret and returns true, or returns false if the place counts no requests.
 bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret);
-// Starts a rebuild, which does nothing in a place that needs none. No other broker may be running.
+// Starts a rebuild, which does nothing in a place that needs none. No other broker may be running on this metadata.
+// Brokers on any other copy of it can no longer write to the place afterwards.
 void ox_place_rebuild(struct ox_place *p, struct ox_place_rebuild *op);
 // Lists lost objects and gives up the accepted ones. It finds none in a place without such objects.
 void ox_place_give_up(struct ox_place *p, struct ox_place_give_up *op);

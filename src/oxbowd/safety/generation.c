@@ -156,7 +156,7 @@ static ox_step job_compare(struct ox_seq *s)
         return job_write(j, OX_META_CHECK, job_found_ahead);
     if (j->verdict == GENERATION_BEHIND && !j->mark.confirmed)
         return job_mark(j, 0, true, job_compare);
-    bool advances = j->verdict == GENERATION_MATCHES && j->goal == GENERATION_ADVANCE;
+    bool advances = j->verdict == GENERATION_MATCHES && j->goal == GENERATION_ADVANCE && !j->mark.overtaken;
     return advances ? OX_GOTO(s, job_announce) : OX_FINISH(s, OX_OK);
 }
 

@@ -202,6 +202,16 @@ static ox_step check_restored_read(struct ox_seq *s)
     return check_refuse(c, OX_E_CONFLICT);
 }
 
+// A restore that has refused, or is still running, has not advanced the generation.
+static ox_step check_overtaken(struct check *c)
+{
+    ox_str_adds(c->why, OX_PLACE_OVERTAKEN ". Use that copy, or stop all brokers and run oxbowd --restore-metadata "
+                                           "with this one");
+    if (c->existing && c->guard->started)
+        ox_meta_declare_stale(c->guard->meta, OX_PLACE_OVERTAKEN);
+    return check_refuse(c, OX_E_CONFLICT);
+}
+
 static ox_step check_compared(struct ox_seq *s)
 {
     struct check *c = check_of(s);
@@ -213,6 +223,8 @@ static ox_step check_compared(struct ox_seq *s)
     c->guard->unmarked |= c->job.mark.value == 0;
     if (c->job.verdict != GENERATION_MATCHES)
         check_note_mismatch(c, ahead);
+    if (c->job.verdict == GENERATION_MATCHES && c->job.mark.overtaken && !c->guard->restoring)
+        return check_overtaken(c);
     if (c->job.verdict == GENERATION_MATCHES || c->job.goal == GENERATION_RESET || c->guard->restoring)
         return OX_FINISH(s, OX_OK);
     if (ahead && c->guard->started && !c->existing) {

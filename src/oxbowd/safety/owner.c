@@ -81,6 +81,8 @@ static ox_step owner_cluster_done(struct ox_seq *s)
     struct owner *o = owner_of(s);
     const char *name = ox_router_name(o->router, o->job.slot);
     o->failed = o->failed || s->err != OX_OK;
+    if (s->err == OX_OK && o->job.mark.overtaken)
+        ox_meta_declare_stale(o->meta, OX_PLACE_OVERTAKEN);
     if (s->err != OX_OK || o->restoring || o->job.verdict == GENERATION_MATCHES)
         return OX_GOTO(s, owner_next_store);
     bool ahead = o->job.verdict == GENERATION_AHEAD;

@@ -262,6 +262,24 @@ static void test_give_up_leaves_a_bucket_alone_that_is_only_refused(void **state
     scenario_end(s);
 }
 
+// The backup is of the same generation, so only the takeover tells the two copies apart.
+static void test_a_refused_restore_keeps_other_metadata_off_the_bucket(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(true);
+    struct ox_meta_memory_tree *other = ox_meta_memory_tree_new();
+    write_and_lose(s);
+    ox_meta_memory_tree_copy(other, s->rig->tree);
+    restore(s, false, false, "this journal object is missing");
+    go_back(s, other);
+    rig_start(s->entry);
+    AWAIT(s, rig_serving(s->entry) || !s->entry->process);
+    assert_non_null(strstr(ox_str_get(&s->entry->trouble), "has taken a bucket over"));
+    restore(s, true, true, "Restored the metadata");
+    start(s);
+    scenario_end(s);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -273,6 +291,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_restore_lists_a_lost_object),
         cmocka_unit_test(test_entries_that_were_written_again_elsewhere_are_restored_once),
         cmocka_unit_test(test_give_up_leaves_a_bucket_alone_that_is_only_refused),
+        cmocka_unit_test(test_a_refused_restore_keeps_other_metadata_off_the_bucket),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

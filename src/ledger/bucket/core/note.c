@@ -5,6 +5,7 @@
 
 #include "ledger/bucket/core/fan.h"
 #include "ledger/bucket/core/index.h"
+#include "ledger/bucket/core/lease.h"
 #include "metastore/settle.h"
 
 #define NOTE_TIMEOUT_NS (10 * OX_SEC)
@@ -15,6 +16,7 @@ struct noter {
     struct bp_key note;
     char key[BP_KEY_BYTES];
     char *path; // of its node, if it is owed
+    struct ox_op lease;
     struct ox_bucket_call put;
     struct ox_meta_put owe;
     struct ox_meta_del forget;
@@ -71,6 +73,11 @@ static ox_step noter_forget(struct ox_seq *s)
 static ox_step noter_put(struct ox_seq *s)
 {
     struct noter *n = bp_job_of(s);
+    if (!bp_lease_lasts(n->job.place, 0)) {
+        ox_seq_bind(s, &n->lease, "bucket.note.lease");
+        bp_lease_await(n->job.place, &n->lease);
+        return OX_THEN(s, noter_put);
+    }
     n->put = (struct ox_bucket_call){
         .traffic = n->path ? OX_BUCKET_READ : OX_BUCKET_BACKGROUND, .key = n->key, .timeout_ns = NOTE_TIMEOUT_NS};
     ox_seq_bind(s, &n->put.op, "bucket.note.put");

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "bucket/retry.h"
+#include "ledger/bucket/core/lease.h"
 
 #define FOOTER_GUESS_BYTES (32u << 10) // holds the sections of about 1,500 ledgers
 #define FOOTER_BYTES_MAX (64u << 20)
@@ -108,6 +109,7 @@ struct deleter {
     struct bp_job job;
     struct bp_keys keys;
     size_t next;
+    struct ox_op lease;
     struct ox_bucket_call call;
 };
 
@@ -132,6 +134,11 @@ static ox_step deleter_send(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     if (ox_bucket_retry_outage(d->job.place->bucket))
         return OX_FINISH(s, OX_E_BUCKET_UNAVAILABLE);
+    if (!bp_lease_lasts(d->job.place, 0)) {
+        ox_seq_bind(s, &d->lease, "bucket.objects.lease");
+        bp_lease_await(d->job.place, &d->lease);
+        return OX_THEN(s, deleter_send);
+    }
     d->call.timeout_ns = DELETE_TIMEOUT_NS;
     ox_seq_bind(s, &d->call.op, "bucket.objects.delete");
     ox_bucket_delete_many(d->job.place->bucket, &d->call, (const char *const *)d->keys.items + d->next, count);

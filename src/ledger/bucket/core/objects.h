@@ -29,7 +29,7 @@ void bp_keys_add(struct bp_keys *keys, const char *key);
 // Frees the keys; the list is then empty.
 void bp_keys_fini(struct bp_keys *keys);
 // Deletes any number of objects, and leaves the list empty. The caller must have the evidence that
-// docs/design/0050-deleting-data.md asks for. Errors: those of the bucket.
+// docs/design/0050-deleting-data.md asks for. Errors: those of the bucket, and of bp_lease_await.
 void bp_delete_objects(struct bp_place *p, struct ox_op *op, struct bp_keys *give_keys);
 
 #endif

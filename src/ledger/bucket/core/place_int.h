@@ -42,6 +42,10 @@ struct bp_place {
     char *instance;        // that keeps its mark here; NULL before the first call for a mark
     uint64_t sweep_due_ns; // 0 before the first upkeep
 
+    uint64_t lease_end_ns;  // see lease.h
+    uint64_t takeover;      // the last listed one that the metadata knows, or 0
+    struct ox_list lessees; // struct ox_op, waiting for a renewal of the lease
+
     bool repacking;                 // a group has the memory for repacking
     struct ox_list repackers;       // struct ox_op, waiting for that memory
     struct ox_metric backlog_bytes; // of the current journal

@@ -5,6 +5,7 @@
 //   j/<journal>/<sequence>                   a journal object: records of many ledgers, sorted by ledger, and a footer
 //   c/<ledger>-<nonce>/<first>-<attempt>     a chunk: consecutive records of one ledger, and a footer
 //   m/<instance>/<value>                     nothing: the key is a mark
+//   m/takeover/<number>                      nothing: a restore has taken the bucket over (core/lease.h)
 //   n/...                                    nothing: the key is a note of key.h
 //   probe/...                                a test object of bucket/check.h
 //

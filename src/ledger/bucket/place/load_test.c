@@ -109,6 +109,7 @@ static void test_scenario_15_one_object_each_interval_whatever_the_ledgers(void 
     struct producer producers[50];
     for (int64_t i = 0; i < 50; i++)
         producer_start(r, &producers[i], i, false, 0);
+    rig_mark(r, 0, 1);
     *r->counts = (struct ox_sim_bucket_counts){0};
     ox_sim_run_for(r->sim, 3600 * OX_SEC);
     assert_memory_equal(r->counts, &(struct ox_sim_bucket_counts){0}, sizeof *r->counts);
@@ -119,6 +120,7 @@ static void test_scenario_15_one_object_each_interval_whatever_the_ledgers(void 
     ox_sim_run_for(r->sim, 10 * OX_SEC);
     assert_int_equal(r->counts->requests[OX_BUCKET_PUT], 41);
     assert_int_equal(r->counts->requests[OX_BUCKET_GET], 0);
+    assert_int_equal(r->counts->requests[OX_BUCKET_LIST], 1); // the lease had ended
     for (size_t i = 0; i < 50; i++)
         assert_int_equal(producer_close(r, &producers[i]), OX_OK);
 }

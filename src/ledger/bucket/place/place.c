@@ -194,6 +194,7 @@ static struct bp_place *place_new(struct ox_loop *loop, const struct ox_bucket_p
     ox_list_init(&p->idle);
     ox_list_init(&p->sleepers);
     ox_list_init(&p->repackers);
+    ox_list_init(&p->lessees);
     p->cache = bp_cache_new(p);
     p->upkeep = bp_upkeep_new();
     if (params->metrics)

@@ -163,6 +163,25 @@ static void test_bucket_with_an_older_mark_takes_no_writes(void **state)
     (void)rig_write(r, 0, 2, 1);
 }
 
+// A broker that writes reads its mark every 10 s.
+static void test_reading_the_mark_renews_the_lease(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = rig_write(r, 0, 1, 0);
+    uint64_t value;
+    assert_int_equal(mark(r, 0, 5, &value), OX_OK);
+    for (int round = 0; round < 5; round++) {
+        assert_int_equal(mark(r, 0, 0, &value), OX_OK);
+        ox_sim_run_for(r->sim, 11 * OX_SEC);
+        *r->counts = (struct ox_sim_bucket_counts){0};
+        assert_int_equal(rig_append(r, l, 1), OX_OK);
+        assert_int_equal(r->counts->requests[OX_BUCKET_LIST] + r->counts->requests[OX_BUCKET_GET], 0);
+    }
+    ox_sim_run_for(r->sim, 5 * OX_SEC);
+    ox_sim_bucket_empty(r->bucket);
+    assert_int_equal(rig_append(r, l, 1), OX_E_PLACE_CHANGED);
+}
+
 static void test_writer_notices_that_committed_objects_are_gone(void **state)
 {
     struct rig *r = *state;
@@ -208,6 +227,7 @@ int main(void)
         RIG_TEST(test_largest_mark_counts_and_stays),
         RIG_TEST(test_no_append_is_acknowledged_once_the_identity_is_gone),
         RIG_TEST(test_bucket_with_an_older_mark_takes_no_writes),
+        RIG_TEST(test_reading_the_mark_renews_the_lease),
         RIG_TEST(test_writer_notices_that_committed_objects_are_gone),
         RIG_TEST(test_concurrent_ids_differ),
     };

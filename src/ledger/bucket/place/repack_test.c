@@ -45,6 +45,7 @@ static void test_window_becomes_one_chunk_for_each_ledger(void **state)
     assert_int_equal(rig_close(r, ledgers[0]), OX_OK);
     assert_int_equal(rig_open(r, 1, 2, OX_OPEN_READ_ONLY, &stale), OX_OK);
     assert_true(ox_place_stats(r->places[0], &stats) && stats.backlog_bytes > 0);
+    rig_mark(r, 0, 1);
     *r->counts = (struct ox_sim_bucket_counts){0};
     await_window(r);
     assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);

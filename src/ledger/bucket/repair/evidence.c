@@ -1,20 +1,7 @@
-// evidence.c - marks, the blocks of chunks, and the ends of ledgers.
+// evidence.c - the blocks of chunks, and the ends of ledgers.
 #include "ledger/bucket/repair/evidence.h"
 
-#include <string.h>
-
-#include "base/text.h"
 #include "ledger/bucket/core/objects.h"
-
-int64_t bp_mark_value(const struct bp_place *p, const char *key)
-{
-    int64_t value = 0;
-    if (!ox_starts_with(key, BP_MARKS_PREFIX))
-        return 0;
-    const char *instance = key + strlen(BP_MARKS_PREFIX);
-    bool own = p->instance && ox_starts_with(instance, p->instance) && instance[strlen(p->instance)] == '/';
-    return own && ox_parse_i64(instance + strlen(p->instance) + 1, 0, INT64_MAX, &value) == OX_OK ? value : -1;
-}
 
 // ---- blocks
 

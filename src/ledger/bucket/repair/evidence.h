@@ -5,11 +5,6 @@
 #include "ledger/bucket/core/index.h"
 #include "ledger/bucket/format/key.h"
 
-#define BP_MARKS_PREFIX "m/"
-
-// The value of a mark of the instance that uses this place, 0 for a key that is no mark, and -1 for any other mark.
-int64_t bp_mark_value(const struct bp_place *p, const char *key);
-
 // Reads the blocks from..to-1 of a node's chunks, and checks every record. The node is borrowed until `op` is done.
 // Errors: CORRUPT (a block is missing or damaged), PLACE_CHANGED, and those of the bucket.
 void bp_blocks_verify(struct bp_place *p, struct ox_op *op, int64_t id, const struct bp_node *node, size_t from, size_t to);

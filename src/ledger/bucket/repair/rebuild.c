@@ -1,11 +1,12 @@
 // rebuild.c - after a restore of the metadata: lists the bucket, seals each journal at its true head, and has the node
-// of each ledger mended. It writes nothing to the bucket, and gives the same results when it is run again.
+// of each ledger mended. It stores only its takeover in the bucket, and gives the same results when it is run again.
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "ledger/bucket/core/fan.h"
+#include "ledger/bucket/core/lease.h"
 #include "ledger/bucket/core/scan.h"
 #include "ledger/bucket/repair/rebuild_int.h"
 #include "ledger/bucket/repair/repair.h"
@@ -28,7 +29,7 @@ struct rebuild {
     struct bp_job job;
     struct bp_findings found;
     struct ox_bucket_call list;
-    bool identity_listed;
+    bool identity_listed, taken_over;
     uint32_t listings;
     uint64_t digest; // of the journal objects in the last one
     struct ox_meta_children pending;
@@ -358,19 +359,37 @@ static uint64_t journals_digest(const struct bp_findings *found)
     return digest;
 }
 
-// A broker on another copy of the metadata is not registered in this one. Only its writes show it.
+static ox_step rebuild_list_again(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    r->found.key_count = 0;
+    r->identity_listed = false;
+    return OX_GOTO(s, rebuild_list);
+}
+
+static ox_step rebuild_take_over(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    r->taken_over = true;
+    ox_seq_bind(s, &r->op, "bucket.rebuild.takeover");
+    bp_take_over(r->job.place, &r->op);
+    return OX_THEN(s, rebuild_list_again);
+}
+
+// A broker on another copy of the metadata is not registered in this one. The takeover would halt it, so one that shows
+// itself by its writes is left to the operator.
 static ox_step rebuild_await_quiet(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
     uint64_t digest = journals_digest(&r->found);
-    if (digest == r->digest)
+    if (r->taken_over)
         return OX_GOTO(s, rebuild_list_pending);
+    if (digest == r->digest)
+        return OX_GOTO(s, rebuild_take_over);
     if (++r->listings == LISTINGS_MAX)
         return rebuild_refuse(r, OX_E_CONFLICT, "a broker is writing to it; stop all brokers");
     r->digest = digest;
-    r->found.key_count = 0;
-    r->identity_listed = false;
-    return OX_SLEEP(s, QUIET_NS, rebuild_list);
+    return OX_SLEEP(s, QUIET_NS, rebuild_list_again);
 }
 
 // Footers do not say whose journal they are from, and a journal that is adopted is later deleted.

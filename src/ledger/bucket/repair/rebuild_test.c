@@ -36,6 +36,7 @@ static void rebuild(struct rig *r, bool accept_loss, enum ox_err err, const char
         struct ox_place_rebuild op = {.accept_loss = accept_loss};
         struct ox_str text = {0};
         uint64_t writes = r->counts->requests[OX_BUCKET_PUT] + r->counts->requests[OX_BUCKET_DELETE];
+        writes += err == OX_OK; // the takeover
         ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
         ox_place_rebuild(r->places[0], &op);
         assert_int_equal(ox_sim_wait(r->sim, &op.op), err);
@@ -474,6 +475,78 @@ static void test_a_rebuild_refuses_beside_a_writer(void **state)
     ox_place_rebuild_fini(&op);
 }
 
+// Client 1 stays on the current metadata, with an open ledger. Client 0 starts a rebuild on a backup of it.
+// Returns the current metadata.
+static struct ox_meta_memory_tree *rebuild_beside(struct rig *r, struct ox_place_rebuild *op, struct ox_ledger **ret)
+{
+    struct ox_meta_memory_tree *current = r->tree, *backup = back_up(r);
+    rig_disconnect(r, 0);
+    *ret = rig_write(r, 1, 1, 1);
+    r->tree = backup;
+    ox_op_init(&op->op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
+    ox_place_rebuild(r->places[0], op);
+    return current;
+}
+
+// The writer wakes at any time during or after the rebuild, and appends for as long as it can.
+static void test_a_rebuild_fences_an_idle_writer_on_other_metadata(void **state)
+{
+    (void)state;
+    for (uint64_t idle_s = 3; idle_s < 30; idle_s += 4) {
+        struct rig rig, *r = &rig;
+        struct ox_place_rebuild op = {0};
+        struct ox_ledger *l;
+        rig_init(r, idle_s);
+        struct ox_meta_memory_tree *current = rebuild_beside(r, &op, &l);
+        ox_sim_run_for(r->sim, idle_s * OX_SEC);
+        for (int i = 0; i < 200 && rig_append(r, l, 1) == OX_OK; i++) {}
+        assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
+        assert_true(rig_verify(r, 2, 1) > l->info.last_entry);
+        assert_non_null(r->metas[1]->stale);
+        (void)rig_write(r, 2, 2, 1);
+        ox_place_rebuild_fini(&op);
+        rig_disconnect(r, 1);
+        ox_meta_memory_tree_free(current);
+        rig_fini(r);
+    }
+}
+
+// It would repack its journal after ten minutes, and so delete the objects that the rebuilt nodes reference.
+static void test_an_idle_writer_on_other_metadata_deletes_nothing(void **state)
+{
+    struct rig *r = *state;
+    struct ox_place_rebuild op = {0};
+    struct ox_ledger *l;
+    struct ox_meta_memory_tree *current = rebuild_beside(r, &op, &l), *restored = r->tree;
+    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
+    ox_place_rebuild_fini(&op);
+    ox_sim_run_for(r->sim, WINDOW_NS);
+    assert_int_equal(rig_verify(r, 2, 1), 10);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "n/"), 0);
+    rig_disconnect(r, 1);
+
+    r->tree = current; // a restart does not help it
+    assert_int_equal(rig_append(r, rig_write(r, 1, 2, 0), 1), OX_E_PLACE_CHANGED);
+    rig_disconnect(r, 1);
+    r->tree = restored;
+    ox_meta_memory_tree_free(current);
+}
+
+static void test_a_writer_on_other_metadata_deletes_no_chunk(void **state)
+{
+    struct rig *r = *state;
+    struct ox_place_rebuild op = {0};
+    struct ox_ledger *l;
+    rig_write_bulk(r, 1, 7, 10);
+    struct ox_meta_memory_tree *current = rebuild_beside(r, &op, &l);
+    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
+    ox_place_rebuild_fini(&op);
+    (void)rig_delete(r, 1, 7);
+    assert_int_equal(rig_verify(r, 2, 7), 10);
+    rig_disconnect(r, 1);
+    ox_meta_memory_tree_free(current);
+}
+
 // Writers and a repacking leader work under faults, and the backup and the end come at random moments.
 static void run_seed(uint64_t seed)
 {
@@ -544,6 +617,9 @@ int main(void)
         RIG_TEST(test_an_older_bucket_does_not_shorten_a_ledger),
         RIG_TEST(test_a_journal_with_two_histories_is_reported),
         RIG_TEST(test_a_rebuild_refuses_beside_a_writer),
+        cmocka_unit_test(test_a_rebuild_fences_an_idle_writer_on_other_metadata),
+        RIG_TEST(test_an_idle_writer_on_other_metadata_deletes_nothing),
+        RIG_TEST(test_a_writer_on_other_metadata_deletes_no_chunk),
         cmocka_unit_test(test_random_histories_are_rebuilt),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "io/age.h"
 #include "ledger/bucket/core/edit.h"
+#include "ledger/bucket/core/lease.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/core/scan.h"
 #include "ledger/bucket/repair/evidence.h"

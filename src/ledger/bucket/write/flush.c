@@ -123,6 +123,7 @@ static void flush_send(struct ox_timer *t)
     o->put = (struct ox_bucket_call){.traffic = OX_BUCKET_APPEND, .key = o->key, .timeout_ns = p->config.write_timeout_ns};
     ox_op_init(&o->put.op, t->loop, object_uploaded, "bucket.journal.put");
     ox_bucket_put(p->bucket, &o->put, o->parts, OX_COUNT(o->parts));
+    bp_journal_prolong(j);
     bp_flush_schedule(j);
 }
 

@@ -7,6 +7,7 @@
 
 #define RETRY_FIRST_NS (20 * OX_MS)
 #define RETRY_MAX_NS OX_SEC
+#define LEASE_LEFT_NS (2 * OX_SEC)
 
 enum { PATH_NODE, PATH_PENDING, PATH_WRITER };
 
@@ -45,7 +46,7 @@ void bp_journal_end(struct bp_journal *j, enum ox_err err, const char *why)
 static ox_step journal_drain(struct ox_seq *s)
 {
     struct bp_journal *j = bp_job_of(s);
-    if (!ox_list_empty(&j->objects) || ox_op_pending(&j->repack))
+    if (!ox_list_empty(&j->objects) || ox_op_pending(&j->repack) || ox_op_pending(&j->renewal.op))
         return OX_SLEEP(s, OX_FOREVER, journal_drain);
     return OX_FINISH(s, OX_OK);
 }
@@ -85,6 +86,30 @@ static ox_step journal_seal(struct ox_seq *s)
     return OX_WAIT(s, journal_unregister);
 }
 
+// ---- the lease
+
+// A renewal that no append waits for any more may fail.
+static void journal_renewed(struct ox_op *op)
+{
+    struct bp_journal *j = CONTAINER_OF(op, struct bp_journal, renewal.op);
+    struct bp_place *p = j->job.place;
+    ox_seq_wake(&j->job.seq, OX_OK);
+    if (op->err == OX_OK || j->state == BP_JOURNAL_ENDING || ox_list_empty(&j->objects) || bp_lease_lasts(p, 0))
+        return;
+    enum ox_err err = ox_remote_failed(op->err) || op->err == OX_E_PLACE_CHANGED ? op->err : OX_E_PLACE_FAILED;
+    bp_journal_end(j, bp_stopping(p) ? OX_E_SHUTDOWN : err, j->renewal.why);
+}
+
+void bp_journal_prolong(struct bp_journal *j)
+{
+    struct bp_place *p = j->job.place;
+    if (ox_op_pending(&j->renewal.op) || bp_lease_lasts(p, LEASE_LEFT_NS))
+        return;
+    j->renewal = (struct bp_marks){.traffic = OX_BUCKET_APPEND, .timeout_ns = p->config.write_timeout_ns};
+    ox_op_init(&j->renewal.op, p->place.loop, journal_renewed, "bucket.journal.lease");
+    bp_lease_renew(p, &j->renewal);
+}
+
 // ---- commits
 
 // A fenced writer stops before the write that takes its nonce off the list, whatever becomes of that write.
@@ -105,7 +130,7 @@ static enum ox_err journal_commit_change(struct ox_meta_update *u)
     }
     j->read_head = node.head;
     j->read_sealed = node.sealed;
-    if (node.sealed || node.head == bp_flush_stored(j))
+    if (node.sealed || node.head == bp_flush_stored(j) || !bp_lease_lasts(j->job.place, 0))
         return OX_OK;
     node.head = j->proposed = bp_flush_stored(j);
     node.fenced_count = 0;
@@ -155,6 +180,10 @@ static ox_step journal_commit(struct ox_seq *s)
         return OX_GOTO(s, journal_seal);
     if (bp_flush_stored(j) == j->head)
         return OX_SLEEP(s, OX_FOREVER, journal_commit);
+    if (!bp_lease_lasts(j->job.place, 0)) {
+        bp_journal_prolong(j);
+        return OX_SLEEP(s, OX_FOREVER, journal_commit);
+    }
     OX_CRASHPOINT(s->loop, "bucket.journal.after_put");
     bp_journal_update(&j->job, &j->update, j->index->journal, journal_commit_change);
     return OX_WAIT(s, journal_committed);

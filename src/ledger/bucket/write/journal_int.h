@@ -2,6 +2,7 @@
 #ifndef LEDGER_BUCKET_WRITE_JOURNAL_INT_H
 #define LEDGER_BUCKET_WRITE_JOURNAL_INT_H
 
+#include "ledger/bucket/core/lease.h"
 #include "ledger/bucket/write/writer.h"
 
 #define BP_UNCOMMITTED_MAX 8u // journal objects
@@ -32,6 +33,7 @@ struct bp_journal {
     struct ox_meta_multi multi;
     struct ox_meta_del unregister;
     char *paths[3];
+    struct bp_marks renewal; // of the lease
 
     // flush.c
     struct ox_list dirty;   // struct bp_writer, in the order in which they get room in an object
@@ -55,6 +57,8 @@ struct bp_journal {
 
 // Fails the appends of all its writers with `err`, and seals the journal. It has no effect on one that is ending.
 void bp_journal_end(struct bp_journal *j, enum ox_err err, const char *why);
+// Starts to renew the lease if it may end before an upload that begins now.
+void bp_journal_prolong(struct bp_journal *j);
 
 // ---- flush.c
 

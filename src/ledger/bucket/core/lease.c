@@ -1,0 +1,268 @@
+// lease.c - lists the marks, which renews the lease, and takes a bucket over.
+#include "ledger/bucket/core/lease.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "ledger/bucket/core/objects.h"
+#include "metastore/settle.h"
+
+#define TAKEOVER_PREFIX BP_MARKS_PREFIX "takeover/"
+#define MARK_DIGITS 20u
+#define SMALLER_MAX 8u // marks that stay until one request deletes them all
+#define RENEWAL_TIMEOUT_NS (10 * OX_SEC)
+#define TAKEOVER_MARGIN_NS OX_SEC // for clocks that run at different rates
+
+// The number that ends a mark or a takeover, or -1.
+static int64_t key_number(const char *digits)
+{
+    int64_t value;
+    return strlen(digits) == MARK_DIGITS && ox_parse_i64(digits, 1, INT64_MAX, &value) == OX_OK ? value : -1;
+}
+
+int64_t bp_mark_value(const struct bp_place *p, const char *key)
+{
+    if (!ox_starts_with(key, BP_MARKS_PREFIX) || ox_starts_with(key, TAKEOVER_PREFIX))
+        return 0;
+    const char *instance = key + strlen(BP_MARKS_PREFIX);
+    bool own = p->instance && ox_starts_with(instance, p->instance) && instance[strlen(p->instance)] == '/';
+    return own ? key_number(instance + strlen(p->instance) + 1) : -1;
+}
+
+static char *takeover_path(const struct bp_place *p, uint64_t takeover)
+{
+    return ox_asprintf("%s/takeovers/%" PRIu64, p->root, takeover);
+}
+
+bool bp_lease_lasts(const struct bp_place *p, uint64_t ns)
+{
+    return ox_now_ns(p->place.loop) + ns < p->lease_end_ns;
+}
+
+// ---- listing the marks
+
+struct reader {
+    struct bp_job job;
+    struct bp_marks *marks;
+    bool renewal;
+    uint64_t began_ns;
+    struct ox_bucket_call call;
+    struct ox_op check;
+    struct bp_keys smaller; // than a mark that was listed too
+    char *path;
+    struct ox_meta_step absent;
+    struct ox_meta_multi confirm;
+};
+
+static ox_step reader_list(struct ox_seq *s);
+
+static ox_step reader_fail(struct reader *r, enum ox_err err, const char *why)
+{
+    snprintf(r->marks->why, sizeof r->marks->why, "%.*s", (int)sizeof r->marks->why - 1, why);
+    if (r->renewal && ox_remote_failed(err))
+        bp_trouble(r->job.place, err, why);
+    return OX_FINISH(&r->job.seq, err);
+}
+
+static ox_step reader_grant(struct ox_seq *s)
+{
+    struct reader *r = bp_job_of(s);
+    struct bp_place *p = r->job.place;
+    p->takeover = r->marks->takeover;
+    p->lease_end_ns = OX_MAX(p->lease_end_ns, r->began_ns + BP_LEASE_NS);
+    if (r->smaller.count >= SMALLER_MAX)
+        bp_delete_objects(p, NULL, &r->smaller);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step reader_confirmed(struct ox_seq *s)
+{
+    struct reader *r = bp_job_of(s);
+    struct bp_place *p = r->job.place;
+    if (s->err != OX_OK)
+        return s->err == OX_E_BAD_VERSION ? OX_GOTO(s, reader_grant) : reader_fail(r, s->err, ox_err_text(s->err));
+    r->marks->overtaken = true;
+    p->lease_end_ns = 0;
+    if (!r->renewal)
+        return OX_FINISH(s, OX_OK);
+    ox_meta_declare_stale(p->meta, OX_PLACE_OVERTAKEN);
+    return reader_fail(r, OX_E_PLACE_CHANGED, OX_PLACE_OVERTAKEN);
+}
+
+// A read could come from a server that lags behind the restore.
+static ox_step reader_confirm(struct ox_seq *s)
+{
+    struct reader *r = bp_job_of(s);
+    struct bp_place *p = r->job.place;
+    if (s->err != OX_OK)
+        return reader_fail(r, s->err, ox_err_text(s->err));
+    if (r->marks->takeover == 0 || r->marks->takeover == p->takeover)
+        return OX_GOTO(s, reader_grant);
+    r->path = takeover_path(p, r->marks->takeover);
+    r->absent = (struct ox_meta_step){OX_META_CHECK, r->path, .expected = OX_META_ABSENT};
+    r->confirm = (struct ox_meta_multi){.steps = &r->absent, .count = 1};
+    ox_seq_bind(s, &r->confirm.op, "bucket.marks.takeover");
+    ox_meta_multi(p->meta, &r->confirm);
+    return OX_WAIT(s, reader_confirmed);
+}
+
+static void reader_note(struct reader *r, const char *key)
+{
+    struct bp_marks *m = r->marks;
+    int64_t takeover = ox_starts_with(key, TAKEOVER_PREFIX) ? key_number(key + strlen(TAKEOVER_PREFIX)) : -1;
+    int64_t value = bp_mark_value(r->job.place, key);
+    if (takeover > 0)
+        m->takeover = OX_MAX(m->takeover, (uint64_t)takeover);
+    if (value <= 0)
+        return;
+    uint64_t smaller = OX_MIN((uint64_t)value, m->mark), larger = OX_MAX((uint64_t)value, m->mark);
+    m->mark = larger;
+    if (smaller == 0 || smaller == larger)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *obsolete = ox_asprintf(BP_MARKS_PREFIX "%s/%020" PRIu64, r->job.place->instance, smaller);
+    bp_keys_add(&r->smaller, obsolete);
+}
+
+static ox_step reader_listed(struct ox_seq *s)
+{
+    struct reader *r = bp_job_of(s);
+    if (s->err != OX_OK)
+        return reader_fail(r, s->err, r->call.why);
+    for (size_t i = 0; i < r->call.object_count; i++)
+        reader_note(r, r->call.objects[i].key);
+    if (r->call.next)
+        return OX_GOTO(s, reader_list);
+    if (r->marks->mark > 0)
+        return OX_GOTO(s, reader_confirm);
+    ox_seq_bind(s, &r->check, "bucket.marks.identity");
+    bp_identity_check(r->job.place, &r->check, r->call.traffic, r->call.timeout_ns);
+    return OX_WAIT(s, reader_confirm);
+}
+
+static ox_step reader_list(struct ox_seq *s)
+{
+    struct reader *r = bp_job_of(s);
+    ox_seq_bind(s, &r->call.op, "bucket.marks.list");
+    ox_bucket_list(r->job.place->bucket, &r->call, r->call.next);
+    return OX_WAIT(s, reader_listed);
+}
+
+static void reader_fini(struct bp_job *job)
+{
+    struct reader *r = CONTAINER_OF(job, struct reader, job);
+    ox_bucket_call_fini(&r->call);
+    bp_keys_fini(&r->smaller);
+    ox_free(r->path);
+}
+
+static struct reader *reader_start(struct bp_place *p, struct bp_marks *marks)
+{
+    struct reader *r = bp_job_start(p, sizeof *r, &marks->op, "bucket.marks", reader_list, reader_fini);
+    r->marks = marks;
+    r->began_ns = ox_now_ns(p->place.loop);
+    r->call = (struct ox_bucket_call){.traffic = marks->traffic, .key = BP_MARKS_PREFIX, .timeout_ns = marks->timeout_ns};
+    marks->mark = marks->takeover = 0;
+    marks->overtaken = false;
+    return r;
+}
+
+void bp_marks_read(struct bp_place *p, struct bp_marks *marks)
+{
+    (void)reader_start(p, marks);
+}
+
+void bp_lease_renew(struct bp_place *p, struct bp_marks *marks)
+{
+    reader_start(p, marks)->renewal = true;
+}
+
+// ---- the shared renewal runs exactly while place->lessees is not empty
+
+struct renewal {
+    struct bp_job job;
+    struct bp_marks marks;
+};
+
+static ox_step renewal_answer(struct ox_seq *s)
+{
+    struct renewal *r = bp_job_of(s);
+    ox_op_finish_all(&r->job.place->lessees, s->err);
+    return OX_FINISH(s, OX_OK);
+}
+
+// The class of reads fails at once while the bucket is down, and does not wait behind a repack.
+static ox_step renewal_begin(struct ox_seq *s)
+{
+    struct renewal *r = bp_job_of(s);
+    r->marks = (struct bp_marks){.traffic = OX_BUCKET_READ, .timeout_ns = RENEWAL_TIMEOUT_NS};
+    ox_seq_bind(s, &r->marks.op, "bucket.lease.renew");
+    bp_lease_renew(r->job.place, &r->marks);
+    return OX_WAIT(s, renewal_answer);
+}
+
+void bp_lease_await(struct bp_place *p, struct ox_op *op)
+{
+    if (ox_list_empty(&p->lessees))
+        (void)bp_job_start(p, sizeof(struct renewal), NULL, "bucket.lease", renewal_begin, NULL);
+    ox_op_begin(op);
+    ox_list_push_back(&p->lessees, &op->link);
+}
+
+// ---- taking over: the metadata gets the takeover before the bucket does
+
+struct taker {
+    struct bp_job job;
+    struct bp_marks marks;
+    char key[BP_KEY_BYTES];
+    struct ox_meta_put record;
+    struct ox_bucket_call put;
+};
+
+static ox_step taker_wait(struct ox_seq *s)
+{
+    return OX_SLEEP(s, BP_LEASE_NS + TAKEOVER_MARGIN_NS, ox_seq_end);
+}
+
+static ox_step taker_store(struct ox_seq *s)
+{
+    struct taker *t = bp_job_of(s);
+    t->put.key = t->key;
+    ox_seq_bind(s, &t->put.op, "bucket.takeover.put");
+    ox_bucket_put(t->job.place->bucket, &t->put, NULL, 0);
+    return OX_THEN(s, taker_wait);
+}
+
+// The step is random, so that restores of different copies of the metadata do not choose the same number.
+static ox_step taker_record(struct ox_seq *s)
+{
+    struct taker *t = bp_job_of(s);
+    struct bp_place *p = t->job.place;
+    uint64_t takeover = t->marks.takeover + (bp_random(p) & UINT32_MAX);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = takeover_path(p, takeover);
+    snprintf(t->key, sizeof t->key, TAKEOVER_PREFIX "%020" PRIu64, takeover);
+    ox_seq_bind(s, &t->record.op, "bucket.takeover.record");
+    ox_meta_put_settled(p->meta, &t->record, path, ox_buf_empty(), OX_META_ANY, 0);
+    return OX_THEN(s, taker_store);
+}
+
+static ox_step taker_read(struct ox_seq *s)
+{
+    struct taker *t = bp_job_of(s);
+    ox_seq_bind(s, &t->marks.op, "bucket.takeover.marks");
+    bp_marks_read(t->job.place, &t->marks);
+    return OX_THEN(s, taker_record);
+}
+
+static void taker_fini(struct bp_job *job)
+{
+    ox_bucket_call_fini(&CONTAINER_OF(job, struct taker, job)->put);
+}
+
+void bp_take_over(struct bp_place *p, struct ox_op *op)
+{
+    (void)bp_job_start(p, sizeof(struct taker), op, "bucket.takeover", taker_read, taker_fini);
+}

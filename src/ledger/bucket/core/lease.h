@@ -1,0 +1,44 @@
+// lease.h - the right to acknowledge appends and to delete objects, which a restore of the metadata takes away.
+//
+// A broker that runs on another copy of the metadata cannot be fenced through the metadata. So a restore stores a
+// *takeover* among the marks, and waits for BP_LEASE_NS before it lists the bucket. A listing of the marks that shows no
+// takeover unknown to the metadata grants a lease, which lasts BP_LEASE_NS from the start of that listing. Whatever was
+// stored under a lease is therefore in the restore's listing. Only the rates of the machines' clocks must agree.
+#ifndef LEDGER_BUCKET_CORE_LEASE_H
+#define LEDGER_BUCKET_CORE_LEASE_H
+
+#include "ledger/bucket/core/place_int.h"
+
+#define BP_MARKS_PREFIX "m/"
+// A broker that writes reads its mark every 10 s anyway. A later release must not make it longer.
+#define BP_LEASE_NS (15 * OX_SEC)
+
+// The value of a mark of the instance that uses this place, -1 for any other mark, and 0 for a key that is no mark.
+int64_t bp_mark_value(const struct bp_place *p, const char *key);
+
+// A listing of the marks. Set the inputs. Errors: PLACE_CHANGED, and those of the bucket and the metadata store.
+struct bp_marks {
+    struct ox_op op;
+    enum ox_bucket_traffic traffic; // in
+    uint64_t timeout_ns;            // in: of each request
+    uint64_t mark;                  // result: the largest of this instance, or 0
+    uint64_t takeover;              // result: the largest, or 0
+    bool overtaken;                 // result: the metadata does not know that takeover
+    char why[BP_WHY_BYTES];         // result of a failure
+};
+// Lists the marks, and renews the lease unless the place is overtaken. Without a mark, it checks the identity too.
+void bp_marks_read(struct bp_place *p, struct bp_marks *marks);
+// Like bp_marks_read. If the place is overtaken, it declares the metadata stale and fails with PLACE_CHANGED.
+// A failure of the bucket counts as that of a write.
+void bp_lease_renew(struct bp_place *p, struct bp_marks *marks);
+// True if the lease lasts for more than `ns` from now.
+bool bp_lease_lasts(const struct bp_place *p, uint64_t ns);
+// Finishes `op` after a renewal, which all callers share. The caller must then check the lease again.
+// Errors: those of bp_lease_renew.
+void bp_lease_await(struct bp_place *p, struct ox_op *op);
+
+// Stores a takeover, and waits until every lease that rests on other metadata has ended.
+// Errors: those of bp_marks_read.
+void bp_take_over(struct bp_place *p, struct ox_op *op);
+
+#endif
