@@ -2,19 +2,24 @@
 //
 // Brokers that start together agree on a new identity through a claim in the metadata store. The claim is removed only
 // once the object exists, and the object is looked for again after claiming, so its key never gets other bytes.
+//
+// Clusters share no metadata store. Each stores its claim in the bucket too, and goes on only if a later listing shows
+// no other. Those objects are never deleted, so of two clusters at least the second sees the first.
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/encoding/crc32c.h"
+#include "base/text.h"
 #include "ledger/bucket/place/parts.h"
 #include "metastore/settle.h"
 
 #define CALL_TIMEOUT_NS (4 * OX_SEC)
 #define IDENTITY_BYTES_MAX 4096u
+#define CLAIM_PREFIX "claim/"
 
 // What has happened before the identity is read.
-enum identify_stage { STAGE_FIRST, STAGE_FOUND_OBJECTS, STAGE_CLAIMED, STAGE_WRITTEN };
+enum identify_stage { STAGE_FIRST, STAGE_FOUND_OBJECTS, STAGE_CLAIMED, STAGE_ANNOUNCED, STAGE_WRITTEN };
 
 struct identify {
     struct bp_job job;
@@ -23,6 +28,8 @@ struct identify {
     enum identify_stage stage;
     struct ox_bucket_call call;
     char *claim_path;
+    char claim_key[BP_KEY_BYTES];
+    bool contested;       // the listing has the claim of another cluster
     struct ox_buf object; // the claimed identity
     struct ox_meta_update claim;
     struct ox_meta_del unclaim;
@@ -128,6 +135,7 @@ static ox_step identify_write(struct ox_seq *s)
 {
     struct identify *y = bp_job_of(s);
     OX_CRASHPOINT(s->loop, "bucket.identity.after_claim");
+    y->call.key = BP_IDENTITY_KEY;
     ox_seq_bind(s, &y->call.op, "bucket.identify.put");
     ox_bucket_put(y->job.place->bucket, &y->call, &y->object, 1);
     return OX_WAIT(s, identify_written);
@@ -147,21 +155,57 @@ static enum ox_err identify_claim_change(struct ox_meta_update *u)
 
 static ox_step identify_list(struct ox_seq *s);
 
+static ox_step identify_announced(struct ox_seq *s)
+{
+    struct identify *y = bp_job_of(s);
+    y->stage = STAGE_ANNOUNCED;
+    return s->err == OX_OK ? OX_GOTO(s, identify_list) : identify_fail(y, s->err, y->call.why);
+}
+
+static ox_step identify_announce(struct ox_seq *s)
+{
+    struct identify *y = bp_job_of(s);
+    enum ox_err err = identify_take(y, y->object);
+    OX_ASSERT(err == OX_OK);
+    snprintf(y->claim_key, sizeof y->claim_key, CLAIM_PREFIX "%s", y->job.place->place.identity);
+    y->call.key = y->claim_key;
+    ox_seq_bind(s, &y->call.op, "bucket.identify.announce");
+    ox_bucket_put(y->job.place->bucket, &y->call, NULL, 0);
+    return OX_WAIT(s, identify_announced);
+}
+
+static ox_step identify_found_empty(struct ox_seq *s)
+{
+    struct identify *y = bp_job_of(s);
+    if (y->stage == STAGE_FIRST) {
+        y->stage = STAGE_CLAIMED;
+        ox_seq_bind(s, &y->claim.op, "bucket.identify.claim");
+        ox_meta_update(y->job.place->meta, &y->claim, y->claim_path, identify_claim_change);
+        return OX_THEN(s, identify_get);
+    }
+    if (y->contested)
+        return identify_fail(y, OX_E_CONFLICT,
+                             "another cluster has begun to use the prefix too, as its folder " CLAIM_PREFIX
+                             " shows; give each cluster an empty prefix of its own");
+    identify_put_root(y);
+    return OX_THEN(s, identify_write);
+}
+
 static ox_step identify_listed(struct ox_seq *s)
 {
     struct identify *y = bp_job_of(s);
     if (s->err != OX_OK)
         return identify_fail(y, s->err, y->call.why);
-    y->stage = STAGE_FOUND_OBJECTS;
-    for (size_t i = 0; i < y->call.object_count; i++)
-        if (strncmp(y->call.objects[i].key, "probe/", strlen("probe/")) != 0)
+    for (size_t i = 0; i < y->call.object_count; i++) {
+        const char *key = y->call.objects[i].key;
+        if (ox_starts_with(key, CLAIM_PREFIX)) {
+            y->contested |= y->stage == STAGE_ANNOUNCED && strcmp(key, y->claim_key) != 0;
+        } else if (!ox_starts_with(key, "probe/")) {
+            y->stage = STAGE_FOUND_OBJECTS;
             return OX_GOTO(s, identify_get); // another broker may just have created the identity
-    if (y->call.next)
-        return OX_GOTO(s, identify_list);
-    y->stage = STAGE_CLAIMED;
-    ox_seq_bind(s, &y->claim.op, "bucket.identify.claim");
-    ox_meta_update(y->job.place->meta, &y->claim, y->claim_path, identify_claim_change);
-    return OX_THEN(s, identify_get);
+        }
+    }
+    return y->call.next ? OX_GOTO(s, identify_list) : OX_GOTO(s, identify_found_empty);
 }
 
 static ox_step identify_list(struct ox_seq *s)
@@ -183,14 +227,11 @@ static ox_step identify_missing(struct ox_seq *s)
     case STAGE_FOUND_OBJECTS:
         return identify_fail(y, OX_E_CORRUPT,
                              "the prefix has objects, but none named `identity`; restore it, or use an empty prefix");
-    case STAGE_CLAIMED: break;
-    case STAGE_WRITTEN:
-        return identify_fail(y, OX_E_BUCKET_MISCONFIGURED, "the bucket does not return an object that it has just stored");
+    case STAGE_CLAIMED: return OX_GOTO(s, identify_announce);
+    case STAGE_ANNOUNCED: OX_UNREACHABLE("no read follows that listing");
+    case STAGE_WRITTEN: break;
     }
-    enum ox_err err = identify_take(y, y->object);
-    OX_ASSERT(err == OX_OK);
-    identify_put_root(y);
-    return OX_THEN(s, identify_write);
+    return identify_fail(y, OX_E_BUCKET_MISCONFIGURED, "the bucket does not return an object that it has just stored");
 }
 
 // ---- the read

@@ -54,6 +54,30 @@ static void test_brokers_that_start_together_agree(void **state)
     }
 }
 
+static void test_at_most_one_of_two_clusters_gets_a_prefix(void **state)
+{
+    (void)state;
+    unsigned winners = 0;
+    for (uint64_t seed = 1; seed <= 60; seed++) {
+        struct rig rig, *r = &rig;
+        struct ox_bucket_place_open opens[2];
+        rig_init(r, seed);
+        struct ox_meta_memory_tree *other = r->tree;
+        rig_start_connect(r, 0, &opens[0]);
+        ox_sim_run_for(r->sim, ox_random_below(ox_sim_random(r->sim), 12 * OX_MS));
+        r->tree = ox_meta_memory_tree_new();
+        rig_start_connect(r, 1, &opens[1]);
+        enum ox_err first = rig_await_connect(r, 0, &opens[0]), second = rig_await_connect(r, 1, &opens[1]);
+        assert_true(first == OX_E_CONFLICT || second == OX_E_CONFLICT);
+        assert_int_equal(rig_connect(r, 2), second);
+        winners += first == OX_OK || second == OX_OK;
+        rig_disconnect(r, 0);
+        ox_meta_memory_tree_free(other);
+        rig_fini(r);
+    }
+    assert_in_range(winners, 1, 59);
+}
+
 static void test_emptied_prefix_is_a_new_place(void **state)
 {
     struct rig *r = *state;
@@ -221,6 +245,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         RIG_TEST(test_only_an_empty_prefix_gets_an_identity),
         cmocka_unit_test(test_brokers_that_start_together_agree),
+        cmocka_unit_test(test_at_most_one_of_two_clusters_gets_a_prefix),
         RIG_TEST(test_emptied_prefix_is_a_new_place),
         RIG_TEST(test_prefix_of_other_metadata_is_refused),
         RIG_TEST(test_silent_bucket_fails_opens_and_marks_soon),
