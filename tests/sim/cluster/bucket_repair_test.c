@@ -262,6 +262,31 @@ static void test_give_up_leaves_a_bucket_alone_that_is_only_refused(void **state
     scenario_end(s);
 }
 
+// First the bucket is open, and then the broker restarts and cannot open it.
+static void test_give_up_takes_a_refusal_for_no_loss(void **state)
+{
+    (void)state;
+    const char *path = "bookie-clusters/give-up/cloud?acceptLoss=true";
+    struct scenario *s = site_new(false);
+    start(s);
+    switch_to_bucket(s);
+    struct traffic *traffic = traffic_start(s->rig, 1, 20 * OX_MS, NULL);
+    rig_run(s->rig, 2 * OX_SEC);
+    traffic_finish(traffic);
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"default\"}", ""));
+    await_answer(s, "bookie-clusters/status", "\"DONE\"");
+    ox_sim_bucket_faults(s->rig->bucket)->refusal = OX_E_BUCKET_DENIED;
+    for (int round = 0; round < 2; round++) {
+        assert_true(scenario_ask(s, "POST", path, "{}", "\"lostCount\":0"));
+        assert_true(scenario_ask(s, "POST", path, "{}", "restore the access"));
+        crash(s);
+        start(s);
+    }
+    assert_true(scenario_ask(s, "POST", path, "{\"wholeLedgers\":true}", "\"cause\":\"it may be intact"));
+    assert_true(scenario_ask(s, "POST", path, "{}", "\"leftCount\":0"));
+    scenario_end(s);
+}
+
 // The backup is of the same generation, so only the takeover tells the two copies apart.
 static void test_a_refused_restore_keeps_other_metadata_off_the_bucket(void **state)
 {
@@ -291,6 +316,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_restore_lists_a_lost_object),
         cmocka_unit_test(test_entries_that_were_written_again_elsewhere_are_restored_once),
         cmocka_unit_test(test_give_up_leaves_a_bucket_alone_that_is_only_refused),
+        cmocka_unit_test(test_give_up_takes_a_refusal_for_no_loss),
         cmocka_unit_test(test_a_refused_restore_keeps_other_metadata_off_the_bucket),
     };
     if (argc > 1)

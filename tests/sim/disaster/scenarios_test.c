@@ -183,7 +183,7 @@ static void test_give_up_answers_while_the_active_bucket_denies_access(void **st
     kafka_create_topics(run);
     assert_true(commit(run, model_add(&run->model, ITEM_OFFSET)));
     ox_sim_bucket_faults(run->sites[0].bucket)->refusal = OX_E_BUCKET_DENIED;
-    assert_true(rest_start(run, &call, "POST", "bookie-clusters/give-up/default?acceptLoss=true", NULL));
+    assert_true(rest_start(run, &call, "POST", "bookie-clusters/give-up/default?acceptLoss=true", "{\"wholeLedgers\":true}"));
     assert_int_not_equal(rest_finish(run, &call, NULL), 0);
     assert_true(rig_stop_all(run->rig));
     run_free(run);

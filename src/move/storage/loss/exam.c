@@ -20,6 +20,13 @@ static struct loss_exam *exam_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct loss_exam, seq);
 }
 
+// Notes the outcome of a request. False for an error that says nothing about the ledger.
+static bool exam_note(struct loss_exam *e, enum ox_err err)
+{
+    e->refused |= loss_is_refusal(err);
+    return err == OX_OK || ox_ml_is_unreadable(err);
+}
+
 // Entry `next` is the first that cannot be read. The proof reads ranges, so it may have named an earlier one, or none.
 static void exam_fail_proof(struct loss_exam *e, enum ox_err err)
 {
@@ -58,7 +65,7 @@ static ox_step exam_ask(struct ox_seq *s, int64_t first, int64_t last, ox_step_f
 static ox_step exam_probed(struct ox_seq *s)
 {
     struct loss_exam *e = exam_of(s);
-    if (s->err != OX_OK && !ox_ml_is_unreadable(s->err))
+    if (!exam_note(e, s->err))
         return OX_FINISH(s, s->err);
     if (s->err == OX_OK) {
         e->good = e->read.first;
@@ -91,7 +98,7 @@ static ox_step exam_probe(struct ox_seq *s)
 static ox_step exam_answered(struct ox_seq *s)
 {
     struct loss_exam *e = exam_of(s);
-    if (s->err != OX_OK && !ox_ml_is_unreadable(s->err))
+    if (!exam_note(e, s->err))
         return OX_FINISH(s, s->err);
     if (s->err == OX_OK) {
         e->next += (int64_t)e->read.count;
@@ -138,7 +145,7 @@ static ox_step exam_opened(struct ox_seq *s)
             ox_gaps_add(&e->holes, (struct ox_gap){e->proof.where.id, e->next, e->next});
             exam_fail_proof(e, s->err);
         }
-        return OX_FINISH(s, ox_ml_is_unreadable(s->err) ? OX_OK : s->err);
+        return OX_FINISH(s, exam_note(e, s->err) ? OX_OK : s->err);
     }
     const struct ox_ledger_info *info = &e->open.ledger->info;
     e->complete = info->state == OX_LEDGER_CLOSED && info->last_entry + 1 >= e->entries;

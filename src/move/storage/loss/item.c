@@ -68,11 +68,19 @@ static json_t *item_number(uint64_t value, bool known)
     return known ? json_integer((json_int_t)value) : json_null();
 }
 
+// True if the location in the place would count as unreadable only because a bucket refuses the broker.
+static bool item_is_refused(const struct loss_item *i)
+{
+    const struct loss_exam *e = &i->exams[i->subject];
+    return e->refused || (e->proof.op.err == OX_E_PLACE_CLOSED && loss_is_refusal(i->search->opening.op.err));
+}
+
 static json_t *item_cause(const struct loss_item *i)
 {
     const char *slash = strrchr(i->log, '/'), *why = i->exams[i->subject].proof.why;
     bool snapshots = slash && ox_ml_is_snapshots(slash + 1) && i->loss.kind != OX_ML_KIND_SCHEMA && i->subject == 0;
-    return snapshots ? json_sprintf("%s; " OX_SNAPSHOTS_LOSS, why) : json_string(why);
+    return json_sprintf("%s%s%s", item_is_refused(i) ? "it may be intact, but the bucket refuses this broker: " : "",
+                        why, snapshots ? "; " OX_SNAPSHOTS_LOSS : "");
 }
 
 static json_t *item_loss_json(const struct loss_item *i, bool given_up)
@@ -239,6 +247,13 @@ static ox_step item_act(struct ox_seq *s)
     if (action == LOSS_UNDECIDED) {
         item_leave(i, "it has a copy that may be intact; bring that cluster back, or give it up first",
                    i->exams[i->verdict.at].proof.why);
+        return OX_FINISH(s, OX_OK);
+    }
+    if (action != LOSS_PROMOTE && item_is_refused(i) && !search->how.whole_ledgers) {
+        item_leave(i,
+                   "it may be intact, because the bucket refuses this broker; restore the access, or add "
+                   "--whole-ledgers if that is gone for good",
+                   search->opening.op.err != OX_OK ? ox_str_get(&search->opening.why) : i->exams[i->subject].proof.why);
         return OX_FINISH(s, OX_OK);
     }
     if (action == LOSS_COPY && search->release && search->how.accept_loss) {

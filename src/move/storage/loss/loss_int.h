@@ -16,6 +16,7 @@ struct loss_exam {
     uint64_t bytes;          // result: as a closed ledger says, or 0
     bool whole;              // result: no entry can be read
     bool complete;           // result: it is closed and counts all entries on record, so it could be made primary
+    bool refused;            // result: a bucket has refused the broker, which says nothing about the entries
     struct ox_gaps holes;    // result unless `whole`: the entries that cannot be read; the caller frees it
     // Private.
     struct ox_seq seq;
@@ -28,6 +29,11 @@ struct loss_exam {
 };
 // Starts it; op must be initialised.
 void loss_exam_start(struct loss_exam *e);
+// True if a bucket has answered, but does not let the broker in.
+static inline bool loss_is_refusal(enum ox_err err)
+{
+    return err == OX_E_BUCKET_DENIED || err == OX_E_BUCKET_MISCONFIGURED;
+}
 
 // ---- verdict.c: what to do about one ledger. No I/O.
 
