@@ -74,7 +74,6 @@ static void start_opener(struct oxbowd *b)
                                 .cwd = b->cwd,
                                 .zk = b->zk,
                                 .buckets = b->buckets,
-                                .restoring = b->restore != NULL,
                                 .table = b->table,
                                 .segment_bytes = b->segment_bytes};
     opener_init(&b->opener);
@@ -238,6 +237,8 @@ static ox_step start_places(struct ox_seq *s)
     if (b->restore && !b->home.instance)
         return start_failed(s, OX_E_NOT_FOUND, b->metadata_url, "restore the metadata backup to that location first");
     b->opener.meta = b->meta;
+    b->opener.instance = b->home.instance;
+    b->opener.restoring = b->restore != NULL;
     b->guard = (struct guard){.inner = &b->opener.opener,
                               .fs = b->fs,
                               .meta = b->meta,
@@ -386,7 +387,8 @@ static ox_step start_compare(struct ox_seq *s)
     if (b->restore) {
         b->restore->went_back = b->home.went_back;
         b->restore->clusters = home_clusters(&b->home);
-        restore_run(&b->mledgers, &b->op, b->restore, &b->trouble);
+        b->opener.used_only = true;
+        restore_run(b->storage, &b->mledgers, &b->op, b->restore, &b->trouble);
     } else {
         restore_check(&b->mledgers, &b->op, &b->trouble);
     }
@@ -404,7 +406,7 @@ static ox_step start_generations(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     b->guard.started = true;
-    b->guard.instance = b->instance;
+    b->guard.instance = b->opener.instance = b->instance;
     if (!metadata_lasts(b))
         return OX_GOTO(s, start_shard);
     b->generations =

@@ -27,6 +27,7 @@ struct options {
     const char *data_dir;
     const char **sets; // of sources
     bool check_only, restore, accept_loss;
+    struct ox_kv buckets; // to register in a restore
     const char *copy_to;
     char **argv;
 };
@@ -34,7 +35,7 @@ struct options {
 static const char usage[] =
     "usage: oxbowd [--config FILE] [--data DIR] [--set KEY=VALUE]... [--lenient] [--check-config]\n"
     "       oxbowd [--config FILE] [--data DIR] --copy-metadata-to zk:HOST:PORT/CHROOT\n"
-    "       oxbowd [--config FILE] [--data DIR] --restore-metadata [--accept-loss]\n"
+    "       oxbowd [--config FILE] [--data DIR] --restore-metadata [--accept-loss] [--register-bucket NAME=URI]...\n"
     "       oxbowd --help-config | --version | --help\n"
     "\n"
     "A streaming broker for Pulsar and Kafka clients. By default it stores its data in ./data and listens on\n"
@@ -52,6 +53,8 @@ static const char usage[] =
     "  --restore-metadata\n"
     "                    with all brokers stopped, bring metadata from a backup up to date with the ledgers and exit\n"
     "  --accept-loss     let --restore-metadata proceed without the data that it lists as lost\n"
+    "  --register-bucket NAME=URI\n"
+    "                    let --restore-metadata recover a bucket that was registered after the backup\n"
     "  --help-config     list all keys with defaults and ranges; \"live\" keys can change at run time\n";
 
 // One sentence for the user; the journal gets its priority, too.
@@ -104,6 +107,18 @@ static bool take_value(int argc, char **argv, int *i, const char *name, const ch
     return true;
 }
 
+// The argument is not shown, because a mistaken URI may hold a secret.
+static int parse_bucket(struct options *o, const char *text)
+{
+    const char *equals = text ? strchr(text, '=') : NULL;
+    if (!equals || !ox_storage_uri_is_bucket(equals + 1))
+        return usage_error("--register-bucket needs", "NAME=s3://BUCKET/PREFIX");
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_strndup(text, (size_t)(equals - text));
+    ox_kv_add(&o->buckets, name, equals + 1);
+    return -1;
+}
+
 // -1: go on; else the exit status.
 static int parse_one(struct options *o, int argc, char **argv, int *i)
 {
@@ -116,6 +131,8 @@ static int parse_one(struct options *o, int argc, char **argv, int *i)
         o->sets[o->sources.set_count++] = value;
     else if (take_value(argc, argv, i, "--copy-metadata-to", &value))
         o->copy_to = value;
+    else if (take_value(argc, argv, i, "--register-bucket", &value))
+        return parse_bucket(o, value);
     else if (strcmp(name, "--lenient") == 0)
         return o->sources.lenient = true, -1;
     else if (strcmp(name, "--check-config") == 0)
@@ -305,7 +322,7 @@ static int run(struct ox_config *c, const struct options *o)
     struct program p = {
         .broker = {
             .config = c, .data_dir = o->data_dir, .cwd = cwd, .log = &log, .ended = on_ended, .ready = on_ready, .late = on_late}};
-    struct restore_request restore = {.accept_loss = o->accept_loss, .say = print_report};
+    struct restore_request restore = {.accept_loss = o->accept_loss, .buckets = o->buckets, .say = print_report};
     p.broker.restore = o->restore ? &restore : NULL;
     ox_posix_log_init(&log, o->restore ? OX_LOG_WARN : (enum ox_log_level)c->logLevel);
     ox_posix_log_guard(&log, &log_guard);
@@ -375,10 +392,13 @@ int main(int argc, char **argv)
         status = parse_one(&o, argc, argv, &i);
     if (status < 0 && o.accept_loss && !o.restore)
         status = usage_error("--accept-loss needs", "--restore-metadata");
+    if (status < 0 && o.buckets.count > 0 && !o.restore)
+        status = usage_error("--register-bucket needs", "--restore-metadata");
     if (status < 0 && o.restore && o.copy_to)
         status = usage_error("--restore-metadata cannot be combined with", "--copy-metadata-to");
     if (status < 0)
         status = configured(&o);
     ox_free(o.sets);
+    ox_kv_fini(&o.buckets);
     return status;
 }

@@ -29,10 +29,10 @@ def new_broker(tmp_path, proxy):
         end(member)
 
 
-def restore(broker):
+def restore(broker, *flags):
     """Goes back to the backup, and returns the report."""
     put_back(broker.kill(), "metadata")
-    command = [*broker.command(*broker.settings), "--restore-metadata", "--accept-loss"]
+    command = [*broker.command(*broker.settings), "--restore-metadata", "--accept-loss", *flags]
     done = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
@@ -48,6 +48,20 @@ def test_scenario_19_a_restore_finds_every_acknowledged_record(broker, bucket):
     assert "k-partition-0" not in restore(broker)
     produce(broker.start(), [30])
     assert offsets(broker) == {number: number for number in range(31)}
+
+
+def test_a_restore_registers_a_bucket_that_the_backup_lacks(new_broker, uri):
+    broker = new_broker.start(*SETTINGS)
+    create(broker.bootstrap, "k", 1)
+    produce(broker, range(10))
+    back_up(broker)
+    storage(broker, "register", "cloud", "--uri", uri)
+    storage(broker, "switch", "cloud", "--wait")
+    produce(broker, range(10, 20))
+    broker.stop()
+    assert "lost:" not in restore(broker, "--register-bucket", f"cloud={uri}")
+    produce(broker.start(), [20])
+    assert offsets(broker) == {number: number for number in range(21)}
 
 
 def test_a_restore_finds_a_compacted_ledger_whose_input_is_trimmed(new_broker, bucket, uri):

@@ -162,6 +162,28 @@ def test_store_that_the_backup_does_not_know(broker):
     assert next_offset(broker.start()) >= 20
 
 
+def test_two_histories_with_the_same_offsets_are_listed(broker):
+    two, other = broker.folder / "two", broker.folder / "other"
+    register(broker)
+    broker.stop()
+    shutil.copytree(broker.data, broker.folder / "backup")
+    shutil.copytree(two, other)
+    for _ in range(3):  # so that its ledger gets the higher id
+        broker.start().ctl("topics", "stats", "k-partition-0")
+        broker.stop()
+    switch_and_produce(broker.start())
+    broker.stop()
+    shutil.rmtree(broker.data)
+    (broker.folder / "backup").rename(broker.data)
+    newer = two.rename(broker.folder / "newer")
+    other.rename(two)
+    produce(broker.start(), "k", range(20, 25))
+    broker.stop()
+    shutil.rmtree(two)
+    newer.rename(two)
+    assert "begins at Kafka offset 10, but the offsets below 15 are in use" in restore(broker)
+
+
 def test_store_that_went_back_has_lost_the_end_of_an_open_ledger(broker):
     back_up(broker)
     produce(broker, "k", range(10, 20))

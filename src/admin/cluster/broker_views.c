@@ -7,6 +7,7 @@
 #include "broker/maintenance/policing.h"
 #include "gen/rest_routes.h"
 #include "move/ownership/ownership.h"
+#include "move/storage/storage.h"
 
 // ---- health
 
@@ -19,6 +20,32 @@ static bool topic_version_known(struct admin_request *r)
     return false;
 }
 
+static void health_add(struct ox_str *text, char *give_finding)
+{
+    if (give_finding)
+        ox_str_addf(text, "%s%s", text->len ? "; " : "", give_finding);
+    ox_free(give_finding);
+}
+
+// Names the storages that are not open or have lost objects, and why an active bucket takes no writes.
+static void health_add_storages(struct ox_str *text, const struct ox_router *router)
+{
+    health_add(text, ox_router_closed_dup(router));
+    for (uint32_t i = 0; i < router->count; i++) {
+        struct ox_place *place = ox_router_place(router, i);
+        struct ox_capacity capacity = {0};
+        if (!place || !ox_storage_uri_is_bucket(place->uri))
+            continue;
+        ox_place_capacity(place, &capacity);
+        if (i == router->active && !capacity.writable)
+            health_add(text, ox_asprintf("storage %s: %s", place->name, capacity.why));
+        if (capacity.damaged)
+            health_add(text, ox_asprintf(
+                                 "storage %s has missing or damaged objects, which `oxbowctl storage give-up %s` lists",
+                                 place->name, place->name));
+    }
+}
+
 // The same check for both versions of the health topic: nothing is published for it.
 static void view_health(struct admin_request *r)
 {
@@ -26,18 +53,18 @@ static void view_health(struct admin_request *r)
     if (!topic_version_known(r))
         return;
     // An inactive bookie cluster that is missing is no 503: a restart by a liveness probe would not bring it back.
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str findings = {0};
+    health_add_storages(&findings, r->admin->shard->router);
+    if (trouble) {
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not healthy: %s%s%s", trouble, findings.len ? "; " : "",
+                   ox_str_get(&findings));
+        return;
+    }
+    health_add(&findings, ox_load_failures_dup(r->admin->shard));
     OX_CLEANUP(ox_free_ptr)
-    char *closed = ox_router_closed_dup(r->admin->shard->router);
-    OX_CLEANUP(ox_free_ptr)
-    char *failed = ox_load_failures_dup(r->admin->shard);
-    OX_CLEANUP(ox_free_ptr)
-    char *degraded = closed && failed   ? ox_asprintf("degraded: %s; %s", closed, failed)
-                     : closed || failed ? ox_asprintf("degraded: %s", closed ? closed : failed)
-                                        : NULL;
-    if (trouble)
-        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not healthy: %s%s%s", trouble, closed ? "; " : "", closed ? closed : "");
-    else
-        admin_text(r, HTTP_OK, "text/plain", degraded ? degraded : "ok");
+    char *degraded = findings.len ? ox_asprintf("degraded: %s", findings.data) : NULL;
+    admin_text(r, HTTP_OK, "text/plain", degraded ? degraded : "ok");
 }
 
 // ---- owned bundles

@@ -11,6 +11,11 @@ struct ox_bucket;
 #define OX_BUCKET_PLACE_WHY_BYTES 320           // a sentence that names the cause of an error
 #define OX_BUCKET_PLACE_IDENTITY_KEY "identity" // the object that shows a prefix to be a place
 
+// The end of the refusal of a bucket that this cluster has used after its metadata was backed up.
+#define OX_BUCKET_PLACE_USED_WHY                                                                           \
+    "this cluster has used the prefix, but its metadata comes from a backup that predates that; stop all " \
+    "brokers and run oxbowd --restore-metadata --register-bucket NAME=URI"
+
 // Every size and time of the place. docs/design/0047-ledgers-in-a-bucket.md explains the terms.
 struct ox_bucket_place_config {
     uint64_t flush_interval_ns; // the least time between two journal objects that are not full
@@ -34,7 +39,8 @@ struct ox_bucket_place_params {
     struct ox_metrics *metrics;    // borrowed; may be NULL
     const char *name, *uri;        // of the place
     bool create;                   // an empty prefix gets a new identity
-    bool adopt;                    // for a restore: an identity that the metadata does not know is accepted
+    const char *instance;          // the cluster's id, by which its marks are known; NULL if it has none yet
+    bool adopt; // for a restore: an identity that the metadata does not know is accepted, if the instance has a mark
     struct ox_bucket_place_config config;
 };
 

@@ -93,6 +93,8 @@ void ox_storage_resolve(const struct ox_storage_ports *ports, struct ox_op *op, 
 bool ox_storage_activated(const struct ox_storage *st);
 // Goes on with what is unfinished: acknowledges the epoch, follows, moves. The factory is initialised. Watches the directive (and reads it every 10 s).
 void ox_storage_start(struct ox_storage *st, struct ox_ml_factory *f);
+// For a restore, instead of ox_storage_start: lets ox_storage_register work, and starts nothing. It needs no stop.
+void ox_storage_start_idle(struct ox_storage *st, struct ox_ml_factory *f);
 // Ends all background work; op finishes when nothing of it is in flight. Later calls (and those before the start) are answered SHUTDOWN. Before the topics are closed.
 void ox_storage_stop(struct ox_storage *st, struct ox_op *op);
 // Frees it; it must have been stopped if it was started, no call may be pending. The router keeps its places.

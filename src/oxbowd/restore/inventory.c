@@ -103,6 +103,8 @@ static struct held held_describe(uint32_t place, const struct ox_ledger_info *in
                      .cursor = cursor ? ox_strdup(cursor) : NULL,
                      .horizon = OX_POS_EARLIEST,
                      .entries = info->last_entry + 1,
+                     .first_offset = -1,
+                     .end_offset = -1,
                      .bytes = info->length,
                      .ours = ox_kv_find(&info->custom, OX_INSTANCE_KEY) != NULL,
                      .closed = info->state == OX_LEDGER_CLOSED};

@@ -1,6 +1,7 @@
 // probe.c - asks the bookies themselves for each ledger. BookKeeper's metadata may come from a backup too, and then
 // lists ledgers whose entries the bookies have deleted since.
 #include "oxbowd/restore/restore_int.h"
+#include "wire/records/entry.h"
 
 #define PROBE_WORKERS 32u
 
@@ -21,13 +22,41 @@ static struct probe *probe_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct probe, seq);
 }
 
+static void probe_note_offsets(struct probe *p)
+{
+    struct ox_kentry e;
+    ox_kentry_parse(p->read.entries[0], &e);
+    if (e.is_batch && p->read.first == 0)
+        p->update->first_offset = e.batch.base_offset;
+    if (e.is_batch && p->read.first == p->update->entries - 1)
+        p->update->end_offset = ox_kbatch_end(&e.batch);
+}
+
+// Only the last entry decides whether the ledger can be read.
+static ox_step probe_first_read(struct ox_seq *s)
+{
+    struct probe *p = probe_of(s);
+    if (s->err == OX_OK)
+        probe_note_offsets(p);
+    ox_read_fini(&p->read);
+    return OX_FINISH(s, OX_OK);
+}
+
 static ox_step probe_read(struct ox_seq *s)
 {
     struct probe *p = probe_of(s);
+    bool has_offsets = s->err == OX_OK && p->update && p->update->kind == OX_ML_KIND_DATA;
+    if (has_offsets)
+        probe_note_offsets(p);
     if (s->err == OX_OK && p->ret)
         *p->ret = ox_buf_ref(p->read.entries[0]);
     ox_read_fini(&p->read);
-    return OX_FINISH(s, s->err);
+    if (!has_offsets || p->update->entries == 1)
+        return OX_FINISH(s, s->err);
+    p->read = (struct ox_read){.bytes_max = 1};
+    ox_seq_bind(s, &p->read.op, "restore.probe.first");
+    ox_ledger_read(p->open.ledger, &p->read);
+    return OX_WAIT(s, probe_first_read);
 }
 
 static ox_step probe_opened(struct ox_seq *s)

@@ -138,6 +138,23 @@ static void draft_end_open_ledger(struct draft *d)
         draft_drop(d, &l, LOSS_LEDGER_UNRECOVERED);
 }
 
+// Two histories of a topic, as from two copies of the metadata, have given the same offsets to different records.
+static void draft_check_overlap(struct draft *d, const struct held *next)
+{
+    size_t count = ox_record_count(d->record);
+    const struct held *held = NULL;
+    if (count == 0 || next->first_offset < 0)
+        return;
+    struct ox_record_ledger last = ox_record_get(d->record, count - 1);
+    if (!source_look_up(d->restore, d->holder, last.place, last.physical, &held) || !held || held->entries != last.entries)
+        return;
+    if (next->first_offset < held->end_offset && !ox_gaps_find(&d->gaps, (struct ox_pos){last.id, last.entries - 1}))
+        draft_lose(d, (struct loss){.kind = LOSS_NEWER_OVERLAPS,
+                                    .ledger = next->where.id,
+                                    .held = next->first_offset,
+                                    .recorded = held->end_offset});
+}
+
 static void draft_adopt(struct draft *d, const struct held *l)
 {
     if (l->gone || !l->closed) {
@@ -148,6 +165,7 @@ static void draft_adopt(struct draft *d, const struct held *l)
         return;
     }
     draft_end_open_ledger(d);
+    draft_check_overlap(d, l);
     ox_record_append_open(d->record, l->where.id);
     draft_seal(d, l->where.id, l);
     draft_stamp(d, l->where.id, l);

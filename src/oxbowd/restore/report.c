@@ -48,13 +48,20 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
         ox_str_addf(line, "%s, so the ledgers written there after the backup stay unknown", l->clusters);
         break;
     case LOSS_CLUSTER_UNKNOWN:
-        ox_str_addf(line, "storage %s is not in the backup, so the ledgers written there stay unknown", l->clusters);
+        ox_str_addf(line,
+                    "storage %s is not in the backup, so the ledgers written there stay unknown; if it is a bucket, "
+                    "add --register-bucket",
+                    l->clusters);
         break;
     case LOSS_CLUSTER_UNMOVED:
         ox_str_addf(line,
                     "storage %s is no newer than the metadata; if %s was restored too, what was written there "
                     "after the backup is lost",
                     cluster, report_part(ox_router_place(router, l->place)));
+        break;
+    case LOSS_BUCKET_MISSED:
+        ox_str_adds(line,
+                    "if a broker has run on this backup, the messages that it took can collide with the bucket's");
         break;
     case LOSS_OBJECT:
     case LOSS_IN_BUCKET: ox_str_addf(line, "%s in storage %s: %s", l->finding->key, cluster, l->finding->value); break;
@@ -83,6 +90,12 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
     case LOSS_NEWER_UNRECOVERED:
         ox_str_addf(line, "ledger %" PRId64 ", written after the backup, %s", l->ledger,
                     l->kind == LOSS_NEWER_MISSING ? "is missing or incomplete in its storage" : "cannot be recovered");
+        break;
+    case LOSS_NEWER_OVERLAPS:
+        ox_str_addf(line,
+                    "ledger %" PRId64 " begins at Kafka offset %" PRId64 ", but the offsets below %" PRId64 " are in "
+                    "use; Kafka clients miss some of the records that share an offset",
+                    l->ledger, l->held, l->recorded);
         break;
     case LOSS_HORIZON:
         ox_str_addf(line, "ledger %" PRId64 " is in no known storage; only its compacted messages are left", l->ledger);

@@ -13,6 +13,8 @@ struct run {
     struct ox_op step;
     struct ox_meta_children brokers, guests;
     struct ox_meta_put put;
+    struct ox_storage_call call;
+    size_t bucket; // of the request, that is registered next
     uint32_t place;
     struct ox_kv suspects; // of a check's first pass
 };
@@ -102,6 +104,7 @@ static void restore_note_unmoved(struct restore *r)
     const struct ox_router *router = r->factory->router;
     const struct generation_verdicts *verdicts = &r->request->mismatched;
     bool one_is_ahead = generation_verdicts_have(verdicts, GENERATION_AHEAD);
+    size_t known = r->blind_spots.count;
     for (uint32_t i = 0; i < router->count; i++) {
         const struct ox_place *place = ox_router_place(router, i);
         if (!place || generation_verdicts_get(verdicts, ox_router_name(router, i)) == GENERATION_AHEAD)
@@ -109,6 +112,8 @@ static void restore_note_unmoved(struct restore *r)
         if (one_is_ahead || (place->caps.multi_broker && r->request->went_back))
             losses_add(&r->blind_spots, (struct loss){.kind = LOSS_CLUSTER_UNMOVED, .place = i});
     }
+    if (r->request->buckets.count > 0 && r->blind_spots.count > known)
+        losses_add(&r->blind_spots, (struct loss){.kind = LOSS_BUCKET_MISSED});
 }
 
 // Lists the clusters in which any topic may have gone on unseen.
@@ -170,6 +175,33 @@ static ox_step run_rebuild(struct ox_seq *s)
     return OX_WAIT(s, run_rebuilt);
 }
 
+static ox_step run_register(struct ox_seq *s);
+
+static ox_step run_registered(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    if (s->err != OX_OK)
+        ox_str_adds(u->restore.trouble, ox_str_get(&u->call.why));
+    ox_storage_call_fini(&u->call);
+    return s->err == OX_OK ? OX_GOTO(s, run_register) : OX_FINISH(s, s->err);
+}
+
+// Such a bucket is ahead of the metadata, so no broker uses it before a restore has ended.
+static ox_step run_register(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    struct restore *r = &u->restore;
+    if (u->bucket == r->request->buckets.count) {
+        restore_note_blind_spots(r);
+        r->rebuilds = ox_calloc(r->factory->router->count, sizeof *r->rebuilds);
+        return OX_GOTO(s, run_rebuild);
+    }
+    const struct ox_kv_pair *bucket = &r->request->buckets.pairs[u->bucket++];
+    ox_seq_bind(s, &u->call.op, "restore.register");
+    ox_storage_register(r->storage, &u->call, bucket->key, bucket->value, NULL);
+    return OX_WAIT(s, run_registered);
+}
+
 static ox_step run_brokers_listed(struct ox_seq *s)
 {
     struct run *u = run_of(s);
@@ -185,9 +217,7 @@ static ox_step run_brokers_listed(struct ox_seq *s)
                     lists[i]->names[0]);
         return OX_FINISH(s, OX_E_CONFLICT);
     }
-    restore_note_blind_spots(&u->restore);
-    u->restore.rebuilds = ox_calloc(u->restore.factory->router->count, sizeof *u->restore.rebuilds);
-    return OX_GOTO(s, run_rebuild);
+    return OX_GOTO(s, run_register);
 }
 
 static ox_step run_list_brokers(struct ox_seq *s)
@@ -227,9 +257,11 @@ static void run_start(struct ox_op *op, struct restore restore, ox_step_fn first
     ox_seq_start_op(&u->seq, restore.factory->loop, op, "oxbowd.restore", first, run_done);
 }
 
-void restore_run(struct ox_ml_factory *f, struct ox_op *op, struct restore_request *request, struct ox_str *trouble)
+void restore_run(struct ox_storage *st, struct ox_ml_factory *f, struct ox_op *op, struct restore_request *request,
+                 struct ox_str *trouble)
 {
-    run_start(op, (struct restore){.factory = f, .request = request, .trouble = trouble}, run_list_brokers);
+    ox_storage_start_idle(st, f);
+    run_start(op, (struct restore){.factory = f, .storage = st, .request = request, .trouble = trouble}, run_list_brokers);
 }
 
 // ---- the check

@@ -3,6 +3,7 @@
 #define OXBOWD_RESTORE_RESTORE_H
 
 #include "mledger/factory.h"
+#include "move/storage/storage.h"
 #include "oxbowd/safety/generation.h"
 
 // Zero it and set the inputs.
@@ -12,12 +13,16 @@ struct restore_request {
     void *ctx;                                // in
     struct generation_verdicts mismatched;    // in: the clusters that do not match; the caller frees it
     const char *clusters; // in, or NULL: the names registered before the restore, separated by spaces
+    struct ox_kv buckets; // in: the names and URIs of buckets that the backup lacks; the caller frees it
     bool went_back;       // in: the data directory has seen newer metadata
 };
 // Repairs the nodes of all topics, and moves the id generators past every id that may have been used. No broker may be
 // running. Losses are reported before any node is written. On an error, `trouble` gets a sentence.
-// Errors: CONFLICT (live brokers, or a loss that was not accepted), and those of the metadata store and the clusters.
-void restore_run(struct ox_ml_factory *f, struct ox_op *op, struct restore_request *request, struct ox_str *trouble);
+// The request's buckets are registered first, in `st`, which must not have been started.
+// Errors: CONFLICT (live brokers, or a loss that was not accepted), those of a registration, and
+// those of the metadata store and the clusters.
+void restore_run(struct ox_storage *st, struct ox_ml_factory *f, struct ox_op *op, struct restore_request *request,
+                 struct ox_str *trouble);
 
 // For metadata that no generation ties to its clusters yet: looks for a ledger that is newer than its topic's record.
 // It writes nothing, and other brokers may be running. On an error, `trouble` gets a sentence.

@@ -25,6 +25,8 @@ struct held {
     int64_t entries;       // final once it is closed
     uint64_t bytes;
     struct ledger_end follows; // OX_FOLLOWS
+    int64_t first_offset;      // Kafka's, of its first entry; -1 unless that was read and is a record batch
+    int64_t end_offset;        // likewise, the offset after its last entry
     bool ours;                 // it carries this instance's id
     bool copy, closed;
     bool has_intent; // the metadata plans its delete or, in a check, its create
@@ -47,6 +49,7 @@ enum loss_kind {
     LOSS_CLUSTERS_CLOSED,
     LOSS_CLUSTER_UNKNOWN, // the backup lacks it
     LOSS_CLUSTER_UNMOVED, // it may have been restored with the metadata
+    LOSS_BUCKET_MISSED,   // brokers may have run without a bucket that this restore registers
     LOSS_OBJECT,          // of a bucket, with entries of unknown ledgers
     // Of a bucket. It has no holder either.
     LOSS_IN_BUCKET,
@@ -59,7 +62,8 @@ enum loss_kind {
     LOSS_LEDGER_BYPASSED,  // it fits nowhere in the record
     LOSS_NEWER_MISSING,    // a ledger that was written after the backup
     LOSS_NEWER_UNRECOVERED,
-    LOSS_HORIZON, // the ledger up to which the topic is compacted
+    LOSS_NEWER_OVERLAPS, // it uses Kafka offsets again
+    LOSS_HORIZON,        // the ledger up to which the topic is compacted
     LOSS_COMPACTED,
     // Of a schema.
     LOSS_SCHEMA_UNDECODABLE,
@@ -71,7 +75,7 @@ struct loss {
     enum loss_kind kind;
     const struct holder *holder;
     int64_t ledger, version;
-    int64_t recorded, held; // entries or versions, in the metadata and in the cluster
+    int64_t recorded, held; // entries, versions or offsets, in the metadata and in the cluster
     uint32_t place;
     char *clusters;                   // owned: the unknown cluster, or the closed ones as the router describes them
     const struct ox_kv_pair *finding; // borrowed from a rebuild: what is lost, and why
@@ -83,6 +87,7 @@ struct losses {
 
 struct restore {
     struct ox_ml_factory *factory;
+    struct ox_storage *storage;            // NULL in a check
     bool checking;                         // restore_check is running
     bool writing;                          // the comparison stores its results
     const struct restore_request *request; // NULL in a check
@@ -137,7 +142,8 @@ const char *holder_log(const struct holder *h);
 
 // ---- probe.c
 
-// Reads the last entry of every ledger of this instance and of every closed schema ledger. It recovers open ledgers.
+// Reads the last entry of every ledger of this instance and of every closed schema ledger, and the first entry of data
+// ledgers. It recovers open ledgers.
 void probe_all(struct restore *r, struct ox_op *op);
 // Reads the last entry of a closed ledger that has one into *ret, which the caller then owns.
 void probe_last_entry(struct restore *r, struct ox_op *op, const struct held *ledger, struct ox_buf *ret);

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "ledger/bucket/bucket_place.h"
 #include "oxbowd/safety/owner.h"
 
 #define GUARD_INITIALIZED "initialized" // an empty file in the data directory
@@ -227,6 +228,10 @@ static ox_step check_compared(struct ox_seq *s)
         return check_overtaken(c);
     if (c->job.verdict == GENERATION_MATCHES || c->job.goal == GENERATION_RESET || c->guard->restoring)
         return OX_FINISH(s, OX_OK);
+    if (ahead && c->guard->started && !c->existing && ox_storage_uri_is_bucket(c->uri)) {
+        ox_str_adds(c->why, OX_BUCKET_PLACE_USED_WHY); // without a rebuild, the sweep would delete its ledgers
+        return check_refuse(c, OX_E_CONFLICT);
+    }
     if (ahead && c->guard->started && !c->existing) {
         check_read(c, GENERATION_RESTORED_PATH, "");
         return OX_WAIT(s, check_restored_read);
@@ -243,12 +248,18 @@ static ox_step check_open(struct ox_seq *s)
     return OX_WAIT(s, check_opened);
 }
 
+// A new bucket gets its mark before any ledger, because a restore of an older backup knows it only by that.
+static enum generation_goal check_goal(const struct check *c)
+{
+    return c->guard->started && !c->existing && ox_storage_uri_is_bucket(c->uri) ? GENERATION_ADVANCE : GENERATION_CHECK;
+}
+
 // A store that has no owner file and is not on record is adopted only if it holds no ledger.
 static ox_step check_opened(struct ox_seq *s)
 {
     struct check *c = check_of(s);
     if (s->err == OX_OK && !c->dir)
-        return c->guard->instance ? check_run_job(c, GENERATION_CHECK) : OX_FINISH(s, OX_OK);
+        return c->guard->instance ? check_run_job(c, check_goal(c)) : OX_FINISH(s, OX_OK);
     if (s->err != OX_OK || c->file.name || c->recorded || c->existing)
         return OX_FINISH(s, s->err);
     c->ledgers = (struct ox_ledger_list){.after = -1, .max = 1};

@@ -38,7 +38,9 @@ struct opener {
     struct zookeeper_source zk;     // public: zeroed: real servers
     struct bucket_source buckets;   // public
     struct ox_meta *meta;           // public: the broker's, in which a bucket's ledgers are described
-    bool restoring;                 // public: a registered bucket opens even if those descriptions are missing
+    const char *instance;           // public: the cluster's id; NULL while there is none
+    bool restoring;                 // public: a bucket of this instance opens even if those descriptions are missing
+    bool used_only;                 // public: an empty prefix is refused
     const char *cwd;                // public: absolute; where relative directories begin
     const char *data; // public: absolute; the data folder, in which metadata is: no storage may have it in it; NULL: none
     struct ox_table_source table; // public: of the stores' ledger tables; zeroed: LMDB

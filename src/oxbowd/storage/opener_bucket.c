@@ -61,8 +61,9 @@ static ox_step opening_open(struct ox_seq *s)
                                                   .metrics = b->opener->metrics,
                                                   .name = b->name,
                                                   .uri = b->uri,
-                                                  .create = !b->existing,
-                                                  .adopt = b->existing && b->opener->restoring,
+                                                  .instance = b->opener->instance,
+                                                  .create = !b->existing && !b->opener->used_only,
+                                                  .adopt = b->opener->restoring,
                                                   .config = settings_bucket(b->opener->config)};
     ox_seq_bind(s, &b->open.op, "opener.bucket.place");
     ox_bucket_place_open(&b->open, &params);

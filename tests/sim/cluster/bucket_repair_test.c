@@ -77,16 +77,23 @@ static void add_line(void *ctx, const char *line)
 }
 
 // Runs the command, and requires its outcome and a part of its report.
-static void restore(struct scenario *s, bool accept_loss, bool succeeds, const char *words)
+static void restore_with(struct scenario *s, struct restore_request request, bool succeeds, const char *words)
 {
     struct ox_str report = {0};
-    struct restore_request request = {.accept_loss = accept_loss, .say = add_line, .ctx = &report};
+    request.say = add_line;
+    request.ctx = &report;
     rig_start(s->entry);
     s->entry->process->oxbowd.restore = &request;
     AWAIT(s, !s->entry->process);
+    ox_str_adds(&report, ox_str_get(&s->entry->trouble));
     if ((s->entry->trouble.len == 0) != succeeds || !strstr(ox_str_get(&report), words))
-        fail_msg("%s%s", ox_str_get(&report), ox_str_get(&s->entry->trouble));
+        fail_msg("%s", ox_str_get(&report));
     ox_str_fini(&report);
+}
+
+static void restore(struct scenario *s, bool accept_loss, bool succeeds, const char *words)
+{
+    restore_with(s, (struct restore_request){.accept_loss = accept_loss}, succeeds, words);
 }
 
 // The oracle of the traffic finds every acknowledged message in its topic.
@@ -287,6 +294,74 @@ static void test_give_up_takes_a_refusal_for_no_loss(void **state)
     scenario_end(s);
 }
 
+// The bucket has the only copy of every message, also of those from before the backup.
+static void test_a_restore_recovers_a_bucket_that_the_backup_lacks(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(false);
+    struct restore_request request = {.accept_loss = true};
+    ox_kv_add(&request.buckets, "cloud", RIG_BUCKET_URI);
+    start(s);
+    crash(s);
+    restore_with(s, request, false, "no object `identity`");
+    start(s);
+    struct ox_meta_memory_tree *backup = back_up_under_traffic(s);
+    switch_to_bucket(s);
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/move-data", "{\"target\":\"cloud\"}", ""));
+    await_answer(s, "bookie-clusters/status", "\"DONE\"");
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/cleanup", "{\"dryRun\":false,\"force\":true}", "\"left\":0"));
+    go_back(s, backup);
+    restore(s, false, false, "add --register-bucket");
+    restore_with(s, request, true, "2 topics have gained messages");
+    restore_with(s, request, true, "with 0 ledgers");
+    start(s);
+    ox_kv_fini(&request.buckets);
+    scenario_end(s);
+}
+
+// The backup knows the prefix from an earlier registration. The sweep would take the newer ledgers for garbage.
+static void test_a_bucket_that_was_used_after_the_backup_is_not_just_registered(void **state)
+{
+    (void)state;
+    const char *body = "{\"metadataServiceUri\":\"" RIG_BUCKET_URI "\"}";
+    struct scenario *s = site_new(false);
+    struct ox_meta_memory_tree *backup = ox_meta_memory_tree_new();
+    start(s);
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/cloud", body, ""));
+    assert_true(ox_sim_bucket_count(s->rig->bucket, "m/") > 0);
+    assert_true(scenario_ask(s, "DELETE", "bookie-clusters/cloud", NULL, ""));
+    ox_meta_memory_tree_copy(backup, s->rig->tree);
+    switch_to_bucket(s);
+    rig_run(s->rig, 3 * OX_SEC);
+    go_back(s, backup);
+    restore(s, true, true, "Restored the metadata");
+    start(s);
+    assert_false(scenario_ask(s, "POST", "bookie-clusters/cloud", body, ""));
+    scenario_end(s);
+}
+
+// The bucket goes back by too little for its generation to show it.
+static void test_health_is_degraded_while_journal_objects_are_missing(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(true);
+    rig_set(s->rig, "managedLedgerMaxEntriesPerLedger", "50000");
+    start(s);
+    struct traffic *traffic = traffic_start(s->rig, 1, 20 * OX_MS, NULL);
+    rig_run(s->rig, 2 * OX_SEC);
+    traffic_finish(traffic);
+    assert_true(scenario_ask(s, "GET", "brokers/health", NULL, "ok"));
+    for (size_t kept = ox_sim_bucket_count(s->rig->bucket, "j/") / 2; ox_sim_bucket_count(s->rig->bucket, "j/") > kept;)
+        assert_true(ox_sim_bucket_lose(s->rig->bucket, ox_sim_bucket_key(s->rig->bucket, "j/", kept)));
+    await_answer(s, "brokers/health", "degraded: storage default has missing or damaged objects");
+    rig_run(s->rig, 100 * OX_SEC);
+    assert_true(scenario_ask(s, "GET", "brokers/health", NULL, "degraded"));
+    assert_true(scenario_ask(s, "POST", GIVE_UP "?acceptLoss=true", "{}", "\"leftCount\":0"));
+    rig_run(s->rig, 25 * OX_SEC);
+    assert_false(scenario_ask(s, "GET", "brokers/health", NULL, "degraded"));
+    scenario_end(s);
+}
+
 // The backup is of the same generation, so only the takeover tells the two copies apart.
 static void test_a_refused_restore_keeps_other_metadata_off_the_bucket(void **state)
 {
@@ -317,6 +392,9 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_entries_that_were_written_again_elsewhere_are_restored_once),
         cmocka_unit_test(test_give_up_leaves_a_bucket_alone_that_is_only_refused),
         cmocka_unit_test(test_give_up_takes_a_refusal_for_no_loss),
+        cmocka_unit_test(test_a_restore_recovers_a_bucket_that_the_backup_lacks),
+        cmocka_unit_test(test_a_bucket_that_was_used_after_the_backup_is_not_just_registered),
+        cmocka_unit_test(test_health_is_degraded_while_journal_objects_are_missing),
         cmocka_unit_test(test_a_refused_restore_keeps_other_metadata_off_the_bucket),
     };
     if (argc > 1)

@@ -72,7 +72,7 @@ static ox_step reader_grant(struct ox_seq *s)
     struct bp_place *p = r->job.place;
     p->takeover = r->marks->takeover;
     p->lease_end_ns = OX_MAX(p->lease_end_ns, r->began_ns + BP_LEASE_NS);
-    if (r->smaller.count >= SMALLER_MAX)
+    if (r->marks->prune && r->smaller.count >= SMALLER_MAX)
         bp_delete_objects(p, NULL, &r->smaller);
     return OX_FINISH(s, OX_OK);
 }

@@ -21,6 +21,7 @@ struct bp_marks {
     struct ox_op op;
     enum ox_bucket_traffic traffic; // in
     uint64_t timeout_ns;            // in: of each request
+    bool prune;                     // in: smaller marks may be deleted
     uint64_t mark;                  // result: the largest of this instance, or 0
     uint64_t takeover;              // result: the largest, or 0
     bool overtaken;                 // result: the metadata does not know that takeover

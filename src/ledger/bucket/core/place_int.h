@@ -39,7 +39,7 @@ struct bp_place {
     struct ox_map writers;   // struct bp_writer, by nonce: the ledgers that this process may still append to
     uint64_t buffered_bytes; // of appends that are not yet durable
 
-    char *instance;        // that keeps its mark here; NULL before the first call for a mark
+    char *instance;        // that keeps its mark here; NULL until the open or a call for a mark names it
     uint64_t sweep_due_ns; // 0 before the first upkeep
 
     uint64_t lease_end_ns;  // see lease.h

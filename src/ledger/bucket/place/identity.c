@@ -11,6 +11,7 @@
 
 #include "base/encoding/crc32c.h"
 #include "base/text.h"
+#include "ledger/bucket/core/lease.h"
 #include "ledger/bucket/place/parts.h"
 #include "metastore/settle.h"
 
@@ -37,6 +38,7 @@ struct identify {
     struct ox_meta_put put;
     struct ox_meta_step absent;
     struct ox_meta_multi confirm;
+    struct bp_marks marks;
 };
 
 static ox_step identify_get(struct ox_seq *s);
@@ -80,18 +82,31 @@ static ox_step identify_unclaim(struct ox_seq *s)
     return OX_WAIT(s, identify_unclaimed);
 }
 
+// Once the root exists, the sweep deletes what the metadata does not reference.
+static ox_step identify_marks_read(struct ox_seq *s)
+{
+    struct identify *y = bp_job_of(s);
+    if (s->err != OX_OK)
+        return identify_fail(y, s->err, y->marks.why);
+    if (y->marks.mark == 0)
+        return identify_fail(y, OX_E_CONFLICT,
+                             "the prefix belongs to another cluster, or to metadata that has been lost; use an empty "
+                             "prefix, or the metadata that it was used with");
+    if (!y->adopt)
+        return identify_fail(y, OX_E_CONFLICT, OX_BUCKET_PLACE_USED_WHY);
+    identify_put_root(y);
+    return OX_THEN(s, identify_unclaim);
+}
+
 static ox_step identify_confirmed(struct ox_seq *s)
 {
     struct identify *y = bp_job_of(s);
     if (s->err != OX_OK)
         return s->err == OX_E_BAD_VERSION ? OX_GOTO(s, identify_unclaim) : OX_FINISH(s, s->err);
-    if (!y->adopt)
-        return identify_fail(
-            y, OX_E_CONFLICT,
-            "the prefix belongs to another cluster, or this cluster's metadata has been lost or comes from a "
-            "backup that predates the bucket; use an empty prefix, or the metadata that it was used with");
-    identify_put_root(y);
-    return OX_THEN(s, identify_unclaim);
+    y->marks = (struct bp_marks){.traffic = OX_BUCKET_READ, .timeout_ns = CALL_TIMEOUT_NS};
+    ox_seq_bind(s, &y->marks.op, "bucket.identify.marks");
+    bp_marks_read(y->job.place, &y->marks);
+    return OX_WAIT(s, identify_marks_read);
 }
 
 // The read may have come from a server that lags behind another broker's write.

@@ -31,7 +31,7 @@ static ox_step marker_listed(struct ox_seq *s)
 static ox_step marker_list(struct ox_seq *s)
 {
     struct marker *m = bp_job_of(s);
-    m->marks = (struct bp_marks){.traffic = OX_BUCKET_READ, .timeout_ns = MARK_TIMEOUT_NS};
+    m->marks = (struct bp_marks){.traffic = OX_BUCKET_READ, .timeout_ns = MARK_TIMEOUT_NS, .prune = true};
     ox_seq_bind(s, &m->marks.op, "bucket.mark.list");
     bp_marks_read(m->job.place, &m->marks);
     return OX_THEN(s, marker_listed);

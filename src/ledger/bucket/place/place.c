@@ -43,6 +43,7 @@ static void place_capacity(struct ox_place *place, struct ox_capacity *ret)
     enum ox_err err = bp_writable(bp_place_of(place), &why);
     ret->writable = err == OX_OK;
     ret->unreachable = err == OX_E_BUCKET_UNAVAILABLE;
+    ret->damaged = bp_upkeep_has_damage(bp_place_of(place));
     ret->stalled_ns = bp_journal_stalled_ns(bp_place_of(place));
     snprintf(ret->why, sizeof ret->why, "%.*s", (int)sizeof ret->why - 1, why);
 }
@@ -60,6 +61,13 @@ static void place_stats(struct ox_place *place, struct ox_place_stats *ret)
                                    .get_bytes = counts.get_bytes,
                                    .buffered_bytes = p->buffered_bytes,
                                    .backlog_bytes = (uint64_t)p->backlog_bytes.value};
+}
+
+// The operator may also have put the objects back.
+static void place_give_up(struct ox_place *place, struct ox_place_give_up *op)
+{
+    bp_upkeep_retry(bp_place_of(place)->upkeep);
+    bp_give_up(place, op);
 }
 
 static void place_abandon(struct ox_place *place)
@@ -159,7 +167,7 @@ static const struct ox_place_body place_body = {
     .abandon = place_abandon,
     .stats = place_stats,
     .rebuild = bp_rebuild,
-    .give_up = bp_give_up,
+    .give_up = place_give_up,
 };
 
 static void place_register(struct bp_place *p, struct ox_metrics *registry)
@@ -190,6 +198,7 @@ static struct bp_place *place_new(struct ox_loop *loop, const struct ox_bucket_p
     p->bucket = params->give_bucket;
     p->meta = params->meta;
     p->config = *config;
+    p->instance = params->instance ? ox_strdup(params->instance) : NULL;
     p->stop_writers = bp_stop_writers;
     ox_list_init(&p->idle);
     ox_list_init(&p->sleepers);

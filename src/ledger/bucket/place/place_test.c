@@ -91,13 +91,18 @@ static void test_emptied_prefix_is_a_new_place(void **state)
 static void test_prefix_of_other_metadata_is_refused(void **state)
 {
     struct rig *r = *state;
-    assert_int_equal(rig_connect(r, 0), OX_OK);
+    rig_mark(r, 0, 1);
     rig_disconnect(r, 0);
     ox_meta_memory_tree_free(r->tree);
     r->tree = ox_meta_memory_tree_new();
+    r->params.instance = "ours";
+    assert_int_equal(rig_connect(r, 0), OX_E_CONFLICT);
+    assert_non_null(strstr(r->why, "this cluster has used"));
+    r->params.adopt = true;
+    r->params.instance = "other";
     assert_int_equal(rig_connect(r, 0), OX_E_CONFLICT);
     assert_non_null(strstr(r->why, "another cluster"));
-    r->params.adopt = true;
+    r->params.instance = "ours";
     assert_int_equal(rig_connect(r, 0), OX_OK);
     r->params.adopt = false;
     assert_int_equal(rig_connect(r, 1), OX_OK);

@@ -18,10 +18,12 @@ struct setback {
     struct ox_map_node node;
     struct ox_backoff backoff;
     uint64_t retry_ns;
+    bool damaged; // the last attempt has met a missing or damaged object
 };
 
 struct bp_upkeep {
     bool passing;
+    bool damaged; // a journal that the last pass has listed has such a setback
     uint64_t next_pass_ns;
     struct ox_map setbacks; // by journal
 };
@@ -56,6 +58,8 @@ static ox_step pass_repacked(struct ox_seq *s)
         setback = ox_malloc(sizeof *setback);
         ox_map_put_u64(&u->setbacks, &setback->node, pass->index->journal);
     }
+    if (setback)
+        setback->damaged = s->err == OX_E_CORRUPT;
     if (s->err != OX_OK)
         setback->retry_ns = ox_now_ns(s->loop) + ox_backoff_next(&setback->backoff, s->loop, PASS_INTERVAL_NS, RETRY_MAX_NS);
     else if (setback)
@@ -72,6 +76,16 @@ static ox_step pass_repack(struct ox_seq *s)
     ox_seq_bind(s, &pass->step, "bucket.upkeep.repack");
     bp_repack(pass->index, &pass->step);
     return OX_WAIT(s, pass_repacked);
+}
+
+static bool pass_has_damage(const struct pass *pass)
+{
+    for (size_t i = 0; i < pass->pending.count; i++) {
+        const struct setback *setback = setback_find(pass->job.place->upkeep, strtoull(pass->pending.names[i], NULL, 16));
+        if (setback && setback->damaged)
+            return true;
+    }
+    return false;
 }
 
 static bool pass_is_due(const struct bp_place *p, const char *name, uint64_t *ret_journal)
@@ -97,6 +111,7 @@ static ox_step pass_next(struct ox_seq *s)
         bp_seal_abandoned(pass->index, &pass->step);
         return OX_WAIT(s, pass_repack);
     }
+    p->upkeep->damaged = pass_has_damage(pass);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -129,6 +144,19 @@ void bp_upkeep(struct ox_place *place)
     }
 }
 
+// A former leader no longer learns of a repair.
+bool bp_upkeep_has_damage(const struct bp_place *p)
+{
+    const struct bp_upkeep *u = p->upkeep;
+    return u->damaged && (u->passing || ox_now_ns(p->place.loop) < u->next_pass_ns + PASS_INTERVAL_NS);
+}
+
+void bp_upkeep_retry(struct bp_upkeep *u)
+{
+    OX_MAP_EACH_OF(&u->setbacks, struct setback, node, setback)
+        setback_free(u, setback);
+}
+
 struct bp_upkeep *bp_upkeep_new(void)
 {
     return ox_malloc(sizeof(struct bp_upkeep));
@@ -136,7 +164,6 @@ struct bp_upkeep *bp_upkeep_new(void)
 
 void bp_upkeep_free(struct bp_upkeep *u)
 {
-    OX_MAP_EACH_OF(&u->setbacks, struct setback, node, setback)
-        setback_free(u, setback);
+    bp_upkeep_retry(u);
     ox_free(u);
 }

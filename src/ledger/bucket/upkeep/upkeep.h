@@ -11,5 +11,9 @@ void bp_upkeep_free(struct bp_upkeep *u);
 // Implements ox_place_upkeep: every 10 s it seals the journals whose writers are gone, and repacks sealed journals.
 // It also starts the daily sweep.
 void bp_upkeep(struct ox_place *place);
+// True while this broker's upkeep cannot repack a journal because an object is missing or damaged.
+bool bp_upkeep_has_damage(const struct bp_place *p);
+// Lets the next pass try every journal, however often it has failed.
+void bp_upkeep_retry(struct bp_upkeep *u);
 
 #endif

@@ -65,10 +65,15 @@ static bool storage_is_rollback_place(void *ctx, uint32_t place)
     return previous && previous->index == place && ox_age_now_ms(st->p.loop) < d->ts_ms + st->p.config.window_ms;
 }
 
-void ox_storage_start(struct ox_storage *st, struct ox_ml_factory *f)
+void ox_storage_start_idle(struct ox_storage *st, struct ox_ml_factory *f)
 {
     OX_ASSERT(!st->factory && !st->stopping);
     st->factory = f;
+}
+
+void ox_storage_start(struct ox_storage *st, struct ox_ml_factory *f)
+{
+    ox_storage_start_idle(st, f);
     f->target = storage_home_hook;
     f->is_rollback_place = storage_is_rollback_place;
     f->target_ctx = st;
