@@ -8,7 +8,8 @@
 #include "kafka/mirror/promote/driver.h"
 
 #define RETRY_NS (5 * OX_MS)
-#define IDS_PER_MS 1000 // so that two brokers do not choose the same id
+#define STOPPED_NS (10 * OX_SEC) // for which the answer waits for the leaders and the coordinator
+#define IDS_PER_MS 1000          // so that two brokers do not choose the same id
 
 // ---- ending
 
@@ -23,6 +24,33 @@ static bool driver_sees_all(const struct driver *d, const struct plan *plan, boo
     return true;
 }
 
+static bool driver_sees_stopping(const struct driver *d)
+{
+    const struct mirror *mirror = registry_find(d->all, d->promote->mirror);
+    PLAN_EACH(&d->plan, ours) {
+        const struct planned_topic *t = mirror ? plan_find(&mirror->plan, ours->name) : NULL;
+        if ((ours->promoting || ours->promoted) && t && t->run == ours->run && t->phase != PHASE_STOPPED)
+            return true;
+    }
+    return false;
+}
+
+static ox_step driver_await_stopped(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    uint64_t now = ox_now_ns(s->loop);
+    if (d->all->running && !s->loop->dead && now < d->deadline_ns && driver_sees_stopping(d))
+        return OX_PARK(s, &d->all->plan_waiters, d->deadline_ns - now, driver_await_stopped);
+    return OX_FINISH(s, OX_OK);
+}
+
+// No client is held any more. The answer waits, because the operator's next verb needs the topics to be STOPPED.
+static ox_step driver_succeed(struct ox_seq *s)
+{
+    driver_of(s)->deadline_ns = ox_now_ns(s->loop) + STOPPED_NS;
+    return OX_GOTO(s, driver_await_stopped);
+}
+
 // The plan decides, because the outcome of the commit may have been unknown. This broker's view of it may be old.
 static ox_step driver_concluded(struct ox_seq *s)
 {
@@ -35,7 +63,7 @@ static ox_step driver_concluded(struct ox_seq *s)
         ox_info(d->all->log, "mirror.promotion.done", "mirror=%s topics=%zu groups=%zu transactions=%lld pause_ms=%lld",
                 p->mirror, ox_map_count(&p->moved_topics), ox_map_count(&p->groups), (long long)p->transactions,
                 (long long)p->pause_ms);
-        return OX_FINISH(s, OX_OK);
+        return OX_GOTO(s, driver_succeed);
     }
     bool unknown = d->step == PROMOTION_COMMITTED && s->err;
     if (unknown) {
@@ -496,12 +524,14 @@ static enum ox_err driver_release_names(struct registry_update *u, struct plan *
 static ox_step driver_skip(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
-    if (d->promote->dry_run || d->promote->n_topics || !d->plan.forwards)
+    if (d->promote->dry_run)
         return OX_FINISH(s, OX_OK);
+    if (d->promote->n_topics || !d->plan.forwards)
+        return OX_GOTO(s, driver_succeed);
     d->update = (struct registry_update){.name = d->promote->mirror, .edit = driver_release_names};
     ox_seq_bind(s, &d->update.op, "mirror.promotion.release");
     registry_update(d->all, &d->update);
-    return OX_WAIT(s, ox_seq_end);
+    return OX_THEN(s, driver_succeed);
 }
 
 static ox_step driver_choose(struct ox_seq *s)

@@ -12,7 +12,8 @@
 #define OX_PROMOTION_QUIET_MS 10000
 
 // Zero it and set the inputs, which are borrowed until done. After an error the topics are forwarded as before, unless
-// `why` says that the promotion is committed. Repeating it for promoted topics is harmless.
+// `why` says that the promotion is committed. Repeating it for promoted topics is harmless. Before it succeeds, it
+// waits up to 10 s for the promoted topics to be STOPPED.
 // Errors: NOT_FOUND, TOPIC_NOT_FOUND, CONFLICT (it is refused, or has timed out), SHUTDOWN, those of the source and of
 // the metadata store.
 struct ox_mirror_promote {

@@ -372,6 +372,19 @@ static void test_offsets_that_the_source_has_deleted_do_not_return(void **state)
     assert_int_equal(committed_offset(b), -1);
 }
 
+// Deleting the mirror, adding the topic again, a rescue and a failback all need that state.
+static void test_a_promotion_is_answered_when_its_topics_are_stopped(void **state)
+{
+    PAIR;
+    struct ox_mirror_promote p;
+    start(a, b, 1, 3);
+    forward(b, NULL);
+    promote_start(b, &p);
+    assert_err(promote_wait(b, &p), OK);
+    assert_int_equal(plan_find(&registry_find(b->kafka.mirrors, "m")->plan, "t")->phase, PHASE_STOPPED);
+    DO(b, DELETE);
+}
+
 static void test_reports_can_wait_for_a_new_sync(void **state)
 {
     PAIR;
@@ -407,6 +420,7 @@ int main(void)
         PAIR_TEST(test_an_open_transaction_of_a_direct_producer_refuses_a_promotion),
         PAIR_TEST(test_a_batch_under_way_is_acknowledged_when_forwarding_stops),
         PAIR_TEST(test_offsets_that_the_source_has_deleted_do_not_return),
+        PAIR_TEST(test_a_promotion_is_answered_when_its_topics_are_stopped),
         PAIR_TEST(test_reports_can_wait_for_a_new_sync),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
