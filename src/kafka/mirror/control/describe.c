@@ -79,6 +79,13 @@ static void topic_add_partitions(const struct describing *d, const struct mirror
     view->reported_lag = view->lag.records;
 }
 
+// Adds nothing if `text` is NULL.
+static void warning_add(struct ox_str *warning, const char *prefix, const char *text)
+{
+    if (text)
+        ox_str_addf(warning, "%s%s%s", warning->len ? "; " : "", prefix, text);
+}
+
 static void view_add_topic(const struct describing *d, const struct mirror *mirror, const struct planned_topic *t,
                            struct ox_mirror_view *whole)
 {
@@ -88,10 +95,13 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
         [PHASE_STOPPED] = OX_MIRROR_STOPPED,
     };
     struct ox_arena *arena = &d->describe->arena;
-    const char *other = notes_last(&whole->status.topic_warnings, t->name),
-               *loss = notes_last(&whole->status.topic_losses, t->name);
-    OX_CLEANUP(ox_free_ptr)
-    char *warning = ox_asprintf("%s%s%s", other ? other : "", other && loss ? "; " : "", loss ? loss : "");
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str warning = {0};
+    warning_add(&warning, "", notes_last(&whole->status.topic_warnings, t->name));
+    warning_add(&warning, "", notes_last(&whole->status.topic_losses, t->name));
+    if (t->phase > PHASE_STOPPING)
+        warning_add(&warning, "its groups may have old offsets or none, because their sync at the failover failed: ",
+                    notes_last(&whole->status.stale_groups, t->name));
     struct ox_mirror_topic_view *view = &whole->topics[whole->n_topics++];
     *view = (struct ox_mirror_topic_view){
         .name = text_keep(arena, t->name),
@@ -104,7 +114,7 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
         .fenced = plan_is_fenced(t),
         .groups_synced = status_is_synced(&whole->status, t->name, t->run),
         .error = text_keep(arena, notes_last(&whole->status.topic_errors, t->name)),
-        .warning = text_keep(arena, warning),
+        .warning = text_keep(arena, warning.data),
         .failed_over_ms = t->failed_over_ms ? t->failed_over_ms : -1,
         .n_partitions = t->partitions,
     };

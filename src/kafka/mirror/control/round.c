@@ -119,6 +119,8 @@ static void task_init(struct task *k, struct round *r, struct planned_topic *t)
         k->fetching |= row && row->stage == STAGE_COPYING && !row->unconfirmed;
     }
     r->advanced |= task_is_set_aside(k);
+    if (t->phase <= PHASE_STOPPING)
+        notes_remove(&r->coordinator->mirror->status.stale_groups, t->name);
     if (t->promoted)
         status_forget_groups(&r->coordinator->mirror->status.groups, t->name);
     bool overdue = t->promoted ? (int64_t)ox_wall_ms(r->all->loop) - t->failed_over_ms > PROMOTED_NOTICE_MS
@@ -418,6 +420,17 @@ static void round_offer(struct round *r)
             sync_add_copy(&r->sync, t);
 }
 
+// The next survey or sync replaces the mirror's error, often before the operator sees the topic STOPPED.
+static void task_note_final_sync(const struct task *k)
+{
+    struct ox_mirror_status *status = &k->round->coordinator->mirror->status;
+    const char *why = k->source       ? status->groups.error
+                      : status->error ? status->error
+                                      : "the source did not serve the topic";
+    if (why && task_is_sealed(k))
+        notes_add(&status->stale_groups, k->planned->name, why);
+}
+
 // ---- the steps, last to first
 
 static ox_step round_end(struct ox_seq *s)
@@ -475,6 +488,8 @@ static ox_step round_release(struct ox_seq *s)
 {
     struct round *r = round_of(s);
     r->coordinator->asked_ns = 0;
+    for (size_t i = 0; i < r->n_tasks; i++)
+        task_note_final_sync(&r->tasks[i]);
     r->releasing = true;
     r->at = 0;
     return OX_GOTO(s, round_edit_topics);
@@ -537,7 +552,7 @@ static ox_step round_surveyed(struct ox_seq *s)
 {
     struct round *r = round_of(s);
     struct coordinator *c = r->coordinator;
-    const char *why = s->err == OX_E_SHUTDOWN ? "the source did not answer in time" : r->survey.why;
+    const char *why = s->err == OX_E_SHUTDOWN ? SOURCE_SILENT_TEXT : r->survey.why;
     c->asked_ns = 0;
     if (s->err == OX_E_SHUTDOWN && c->detour && !s->loop->dead) {
         c->changed = true;

@@ -227,6 +227,59 @@ static void test_a_reset_at_the_source_cancels_a_waiting_offset(void **state)
     assert_true(is_listed(b, "behind"));
 }
 
+static void refuse_listing(struct ox_kafka_request *r)
+{
+    ((struct oxk_list_groups_response *)r->response)->error_code = OX_KAFKA_UNKNOWN_SERVER_ERROR;
+    ox_kafka_reply(r);
+}
+
+// The source works again, so the sync for "out" replaces the report of the final sync for "t".
+static void assert_failure_stays(struct kafka_world *w, const char *cause)
+{
+    pass(w, 20000);
+    json_auto_t *mirror = described(w);
+    assert_null(ox_json_text(mirror, "error"));
+    assert_null(ox_json_text(json_object_get(mirror, "groups"), "error"));
+    assert_int_equal(committed_offset(w), -1);
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+        assert_int_equal(strstr(ox_json_text_or(topic, "warning", ""), cause) != NULL, ox_json_text_is(topic, "name", "t"));
+}
+
+static void test_a_later_sync_does_not_hide_that_the_final_one_failed(void **state)
+{
+    PAIR;
+    static const struct ox_kafka_handler refusing = {.key = OX_KAFKA_API_LIST_GROUPS, .handle = refuse_listing};
+    start_processor(a, b, 10);
+    override(a, &refusing);
+    commit_offset(a, 7);
+    DO(b, REMOVE);
+    pass(b, 5000);
+    kafka_world_restart(a);
+    assert_failure_stays(b, "listing the groups");
+
+    DO(b, ADD, .truncate = true);
+    pass(b, 5000);
+    DO(b, REMOVE);
+    pass(b, 5000);
+    assert_int_equal(committed_offset(b), 7);
+    json_auto_t *mirror = described(b);
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+        assert_null(ox_json_text(topic, "warning"));
+}
+
+static void test_a_later_sync_does_not_hide_that_the_final_one_was_skipped(void **state)
+{
+    PAIR;
+    start_processor(a, b, 10);
+    kill_source(a, b);
+    commit_offset(a, 7);
+    DO(b, REMOVE);
+    pass(b, 20000);
+    ox_sim_net_partition(a->rig.node, b->rig.node, false);
+    pass(b, 60000);
+    assert_failure_stays(b, "old offsets");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -242,6 +295,8 @@ int main(void)
         PAIR_TEST(test_a_group_without_a_noted_offset_conflicts_only_once_the_source_moves),
         PAIR_TEST(test_early_offsets_that_a_coordinator_refuses_are_behind),
         PAIR_TEST(test_a_reset_at_the_source_cancels_a_waiting_offset),
+        PAIR_TEST(test_a_later_sync_does_not_hide_that_the_final_one_failed),
+        PAIR_TEST(test_a_later_sync_does_not_hide_that_the_final_one_was_skipped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

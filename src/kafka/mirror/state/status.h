@@ -32,6 +32,7 @@ struct ox_mirror_status {
     struct ox_map skipped_topics;               // notes: why a topic that matches a pattern is not mirrored
     struct ox_map topic_errors, topic_warnings; // notes
     struct ox_map topic_losses;                 // notes: why a copy would delete records that its source keeps
+    struct ox_map stale_groups;                 // notes: by topic, why the sync of groups at its failover failed
     bool tells_losses;                          // it is from a survey, and not from release 0.2.0
     struct ox_mirror_groups_report groups;
     struct ox_map committers; // notes: by "TOPIC GROUP", the wall time of its last commit without a member at the source

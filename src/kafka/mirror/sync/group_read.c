@@ -90,7 +90,7 @@ static void read_note_code(struct group_read *read, const char *what, int16_t co
 static void read_note_failed_call(struct group_read *read, const char *what, const struct ox_source_call *call)
 {
     read->retriable |= call->op.err == OX_E_DISCONNECTED;
-    groups_report_fail(read->report, what, call->why);
+    groups_report_fail(read->report, what, call->op.err == OX_E_SHUTDOWN ? SOURCE_SILENT_TEXT : call->why);
 }
 
 // Share groups and the groups of Connect workers have no committed offsets.

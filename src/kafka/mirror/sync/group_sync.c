@@ -250,7 +250,9 @@ static ox_step run_found_brokers(struct ox_seq *s)
     if (s->err || metadata->n_brokers == 0 || metadata->n_brokers > BROKERS_MAX) {
         run->read.retriable = s->err == OX_E_DISCONNECTED;
         groups_report_fail(&run->report, "finding the source's brokers",
-                           s->err ? run->metadata.why : "it lists none, or too many");
+                           s->err == OX_E_SHUTDOWN ? SOURCE_SILENT_TEXT
+                           : s->err                ? run->metadata.why
+                                                   : "it lists none, or too many");
         return OX_GOTO(s, run_end);
     }
     for (size_t i = 0; i < metadata->n_brokers; i++)

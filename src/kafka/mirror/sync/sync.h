@@ -4,6 +4,9 @@
 
 #include "kafka/mirror/state/registry.h"
 
+// What SHUTDOWN means in a call of a round: the coordinator has closed its connections, which delayed a failover.
+#define SOURCE_SILENT_TEXT "the source did not answer in time"
+
 struct group_snapshot;
 
 struct ox_mirror_sync_topic {
