@@ -187,6 +187,10 @@ class Mirror:
 
         return until(found, f"{log.name} with {wanted}")
 
+    def settle(self) -> None:
+        """`add` and `forward` are followed by a refresh, whatever the interval. The sync of `ready` replaces it."""
+        self.rest("GET", "/ready?watchSeconds=0").ok()
+
     def wait_for_syncs(self) -> Any:
         """Waits for a sync of group offsets that began after this call, and returns its report."""
         times = set()

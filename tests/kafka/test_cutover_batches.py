@@ -51,6 +51,7 @@ def test_a_batch_behind_lost_ones_does_not_make_librdkafka_repeat_them(kafka, br
     """OUT_OF_ORDER_SEQUENCE_NUMBER would make it send all three again with a new epoch."""
     source, mirror = Log(kafka, topic).create(), Cutover(broker).create(kafka.gated, refresh_ms=NEVER)
     copy, lines, logger = mirror.add_and_forward(source), logging.handlers.BufferingHandler(1 << 20), logging.Logger("")
+    mirror.settle()  # so that only the copy asks for Metadata
     logger.addHandler(lines)
     producer = Idempotent(copy, debug="protocol", logger=logger)
 

@@ -292,12 +292,10 @@ def test_a_source_that_does_not_tell_its_end_is_not_taken_for_empty(broker, kafk
     mirror.wait(source, state="MIRRORING")
     mirror.fail_over()
     source.write(["forgotten"])
-    with ThreadPoolExecutor() as pool:
-        with kafka.gated.hold("ListOffsets") as gate:
-            answer = pool.submit(mirror.rest, "POST", "/rescue")
-            gate.wait()
-            gate.lose = True
-        assert "does not tell" in answer.result().ok().json()["partitions"][0]["error"]
+    with kafka.gated.hold("ListOffsets") as gate:  # loses every request, because the periodic search may come first
+        gate.lose = True
+        gate.opened.set()
+        assert "does not tell" in mirror.rest("POST", "/rescue").ok().json()["partitions"][0]["error"]
     assert [row["records"] for row in rescue(mirror)] == [1]
 
 

@@ -261,7 +261,8 @@ def test_forwarding_continues_after_a_kill(mirror, source, copy):
 
 def test_a_partition_that_the_source_adds_is_forwarded_and_promoted(mirror, source, copy):
     assert source.grow(PARTITIONS + 1) == Error.NONE
-    until(lambda: copy.partitions() > PARTITIONS, "the new partition")
+    # Metadata shows the partition before its copy exists. Until then, a write gets an error that clients retry.
+    mirror.wait_for_topic(source, partitionCount=PARTITIONS + 1, state="MIRRORING")
     assert source.offset(partition=PARTITIONS) == copy.offset(partition=PARTITIONS) == 0  # waits for both leaders
     assert_forwarded(source, copy, PARTITIONS)
     mirror.promote(source)

@@ -38,7 +38,7 @@ def test_a_selected_topic_without_a_copy_is_a_problem(broker, kafka, source):
 def test_a_topic_that_is_new_at_the_source_is_a_problem(broker, kafka, source):
     mirror = Cutover(broker).create(kafka, "--include", f"{source.name}.*", refresh_ms=NEVER_MS)
     mirror.add(source)
-    mirror.ctl("ready", "--watch", 1)  # the rounds that follow an `add` are over
+    mirror.settle()
     new = Log(kafka, f"{source.name}-new").create().write(range(3))
     found = {topic for _, topic in problems(mirror, "caught-up")}
     assert found == {new.name} or [topic["lag"] for topic in mirror.describe()["topics"]] == [0, 0]

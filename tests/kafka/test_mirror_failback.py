@@ -2,10 +2,12 @@
 
 import contextlib
 import io
+import select
 import shutil
 import socket
 import struct
 import time
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Producer
@@ -13,7 +15,7 @@ from held_ready import ComparisonLink
 from link import Link
 from mirroring import Log, Mirror, converge, until
 from oxbowd import checked_broker
-from protocol import Codec
+from protocol import MESSAGES, Codec
 from records import DEADLINE, client_config, read, write
 
 
@@ -106,8 +108,18 @@ def test_another_cluster_at_the_sources_address_is_not_copied(sites):
     assert values(copy) == [*range(15)]
 
 
+def as_fields(value):
+    """A decoded message in the form that a codec writes."""
+    if isinstance(value, SimpleNamespace):
+        return {name: as_fields(member) for name, member in vars(value).items()}
+    return [as_fields(item) for item in value] if isinstance(value, list) else value
+
+
 class MetadataEditor(Link):
-    """Shows each Metadata response to `edit`, which may return fields to replace."""
+    """Shows each Metadata response to `edit`, which may return fields to replace.
+
+    The responses name the link as the broker. A mirror that changes to another address would otherwise bypass it.
+    """
 
     framed = True
 
@@ -122,13 +134,14 @@ class MetadataEditor(Link):
                 requests[frame[8:12]] = struct.unpack_from(">hh", frame, 4)
                 return frame
             key, version = requests.pop(frame[4:8])
+            if key != MESSAGES["MetadataRequest"].api_key:
+                return frame
             codec = Codec("MetadataResponse", version)
-            if key == codec.message.api_key:
-                body = codec.read(io.BytesIO(frame[9:]))
-                if fields := self.edit(body):
-                    response = frame[4:9] + codec.write(vars(body) | fields)
-                    return struct.pack(">i", len(response)) + response
-            return frame
+            body = codec.read(io.BytesIO(frame[9:]))
+            for broker in body.brokers:
+                broker.port = self.port
+            response = frame[4:9] + codec.write(as_fields(body) | (self.edit(body) or {}))
+            return struct.pack(">i", len(response)) + response
 
         return tap
 
@@ -172,15 +185,19 @@ def test_a_wait_outlasts_the_slow_creation_of_a_topic(sites):
         assert "so the wait goes on" in mirror.ctl("add", "--topics", source.name, "--wait")
 
 
-def test_a_silent_source_broker_does_not_hold_up_the_groups_of_the_others(sites):
+@pytest.mark.parametrize("syncing", [False, pytest.param(True, marks=pytest.mark.soak)], ids=["idle", "during a sync"])
+def test_a_silent_source_broker_does_not_hold_up_the_groups_of_the_others(sites, syncing):
     source = Log(sites[0], "t").create().write(range(15))
     with socket.create_server(("127.0.0.1", 0)) as silent, MetadataEditor(sites[0].kafka_port) as link:
         node = {"node_id": 99, "host": "127.0.0.1", "port": silent.getsockname()[1]}
-        mirror = Mirror(sites[1]).create(link, refresh_ms=3600000)
+        mirror = Mirror(sites[1]).create(link, refresh_ms=200 if syncing else 3600000)
         copy = mirror.add(source)
+        mirror.settle()
+        source.commit(3)  # an interrupted sync that has read an offset leaves the mirror at the source's next address
         link.edit = lambda body: not body.topics and {"brokers": [node, *map(vars, body.brokers)]}
+        assert not syncing or select.select([silent], [], [], DEADLINE)[0]
         source.commit(7)
-        assert "listing the groups" in mirror.fail_over()
+        assert "their sync at the failover failed: listing the groups" in mirror.fail_over()
     assert copy.committed() == 7
 
 
