@@ -39,6 +39,16 @@ MOVING_SHORT = ["register.after_bootstrap", "switch.after_directive", "follow.af
 ELSEWHERE = """
 target.after_record: a life gives no topic a target of its own; src/move/storage/registry/targets_test.c
 target.after_remove: likewise; src/move/storage/registry/targets_test.c
+bucket.bulk.after_upload: a bucket; src/ledger/bucket/place/repack_test.c
+bucket.delete.after_chunks: a bucket; src/ledger/bucket/place/repack_test.c
+bucket.delete.after_mark: a bucket; src/ledger/bucket/place/repack_test.c
+bucket.identity.after_claim: a bucket; src/ledger/bucket/place/place_test.c
+bucket.journal.after_commit: a bucket; src/ledger/bucket/place/fence_test.c
+bucket.journal.after_put: a bucket; src/ledger/bucket/place/fence_test.c
+bucket.recover.after_fence: a bucket; src/ledger/bucket/place/fence_test.c
+bucket.repack.after_record: a bucket; src/ledger/bucket/place/repack_test.c
+bucket.repack.after_trim: a bucket; src/ledger/bucket/place/repack_test.c
+bucket.repack.after_upload: a bucket; src/ledger/bucket/place/repack_test.c
 cleanup.after_leftover: a copy that no record names, which moving again would have taken over; src/move/storage/copy/data_test.c
 partitions.after_part: a growth too large for one transaction; src/broker/catalog/partitions_test.c
 partitions.after_mark: a partitioned topic that is deleted; src/broker/catalog/partitions_test.c
