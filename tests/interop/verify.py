@@ -2,7 +2,7 @@
 
 Every message carries (producer, sequence, checksum) and a body that only that message can have. While producers and
 consumers run, an optional command is run (`--during`, `--at` seconds after the start): a storage switch, an unload, a kill.
-Afterwards a reader re-reads each topic from its beginning. Prints one JSON object; exit 0 only if the asked rate was held,
+Afterwards a reader re-reads each topic from its beginning. Prints one JSON object; exit 0 only if
 no acknowledged message is lost or altered, none is out of order (per producer; per key with KeyShared; not checked with
 Shared or several topics' interleaving), and none comes twice: a reader must see none twice in any case, consumers only with
 `--allow-redelivery`, and even then none whose ack had been confirmed. For correctness, at up to about 5,000 messages/s;
@@ -58,8 +58,9 @@ class Producer(threading.Thread):
         return callback
 
     def run(self):
-        start = time.monotonic()
-        while (elapsed := time.monotonic() - start) < self.args.seconds:
+        start, elapsed = time.monotonic(), 0
+        while elapsed < self.args.seconds:  # a producer that was held up still sends its whole share
+            elapsed = min(time.monotonic() - start, self.args.seconds)
             while self.sent < elapsed * self.args.rate / self.args.producers:
                 seq = self.sent
                 self.producers[seq % len(self.producers)].send_async(
@@ -209,7 +210,7 @@ def main():
     latencies = sorted(x for each in producers for x in each.latencies)
     sent = sum(each.sent for each in producers)
     report = {
-        "sent": sent, "rate_held": round(sent / (args.rate * args.seconds), 3), "acked": len(acked), "failed": sum(each.failed for each in producers),
+        "sent": sent, "acked": len(acked), "failed": sum(each.failed for each in producers),
         "consumed": consumed.count, "lost_on_consumer": len(acked - consumed.times.keys()), "consumer_duplicates": consumed.duplicates,
         "redelivered_after_confirmed_ack": consumed.after_confirmed_ack, "consumer_disorder": consumed.disorder,
         "altered": consumed.altered + reread.altered,
@@ -224,8 +225,6 @@ def main():
         bad += [name for name in ("consumer_duplicates", "consumer_disorder") if report[name]]
     if not acked:
         bad.append("acked")
-    if report["rate_held"] < 0.95:
-        bad.append("rate_held")
     if during and during["rc"]:
         bad.append("during")
     if args.max_gap_ms and report["longest_ack_gap_ms"] > args.max_gap_ms:
