@@ -34,10 +34,11 @@ static bool draft_went_back(const struct draft *d, uint32_t place)
     return generation_verdicts_get(&d->restore->request->mismatched, draft_place_name(d, place)) == GENERATION_BEHIND;
 }
 
+// A backup from before the first registration has no stamps, but its ledgers may have come back under other ids.
 static void draft_stamp(struct draft *d, int64_t id, const struct held *l)
 {
     struct ox_location where = {l->where.place, id, l->where.physical};
-    if (d->restore->factory->settings.stamps)
+    if (d->restore->factory->settings.stamps || where.physical != id)
         ox_record_stamp(d->record, where, draft_place_name(d, where.place));
 }
 

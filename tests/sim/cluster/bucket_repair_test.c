@@ -115,6 +115,14 @@ static void test_a_restore_finds_what_was_written_to_the_bucket(void **state)
     scenario_end(s);
 }
 
+// Also deletes the originals.
+static void move_data(struct scenario *s, const char *body)
+{
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/move-data", body, ""));
+    await_answer(s, "bookie-clusters/status", "\"DONE\"");
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/cleanup", "{\"dryRun\":false,\"force\":true}", "\"left\":0"));
+}
+
 static void test_a_restore_follows_ledgers_that_were_moved_to_the_bucket(void **state)
 {
     (void)state;
@@ -123,9 +131,7 @@ static void test_a_restore_follows_ledgers_that_were_moved_to_the_bucket(void **
     assert_true(scenario_ask(s, "POST", "bookie-clusters/cloud", "{\"metadataServiceUri\":\"" RIG_BUCKET_URI "\"}", ""));
     struct ox_meta_memory_tree *backup = back_up_under_traffic(s);
     assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"cloud\"}", ""));
-    assert_true(scenario_ask(s, "POST", "bookie-clusters/move-data", "{\"target\":\"cloud\"}", ""));
-    await_answer(s, "bookie-clusters/status", "\"DONE\"");
-    assert_true(scenario_ask(s, "POST", "bookie-clusters/cleanup", "{\"dryRun\":false,\"force\":true}", "\"left\":0"));
+    move_data(s, "{\"target\":\"cloud\"}");
     go_back(s, backup);
     restore(s, true, true, "2 topics have gained messages");
     start(s);
@@ -307,15 +313,33 @@ static void test_a_restore_recovers_a_bucket_that_the_backup_lacks(void **state)
     start(s);
     struct ox_meta_memory_tree *backup = back_up_under_traffic(s);
     switch_to_bucket(s);
-    assert_true(scenario_ask(s, "POST", "bookie-clusters/move-data", "{\"target\":\"cloud\"}", ""));
-    await_answer(s, "bookie-clusters/status", "\"DONE\"");
-    assert_true(scenario_ask(s, "POST", "bookie-clusters/cleanup", "{\"dryRun\":false,\"force\":true}", "\"left\":0"));
+    move_data(s, "{\"target\":\"cloud\"}");
     go_back(s, backup);
     restore(s, false, false, "add --register-bucket");
     restore_with(s, request, true, "2 topics have gained messages");
     restore_with(s, request, true, "with 0 ledgers");
     start(s);
     ox_kv_fini(&request.buckets);
+    scenario_end(s);
+}
+
+// The ledgers have come back under other ids, and the backup's records have no stamps yet.
+static void test_a_restore_follows_ledgers_that_have_been_in_the_bucket(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(false);
+    start(s);
+    struct ox_meta_memory_tree *backup = back_up_under_traffic(s);
+    switch_to_bucket(s);
+    move_data(s, "{\"target\":\"cloud\"}");
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"default\"}", ""));
+    await_answer(s, "bookie-clusters/status", "\"DONE\"");
+    move_data(s, "{\"target\":\"default\"}");
+    go_back(s, backup);
+    restore(s, true, true, "2 topics have gained messages");
+    start(s);
+    rig_run(s->rig, 3 * OX_SEC);
+    assert_true(scenario_ask(s, "POST", GIVE_UP, "{}", "\"lostCount\":0"));
     scenario_end(s);
 }
 
@@ -393,6 +417,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_give_up_leaves_a_bucket_alone_that_is_only_refused),
         cmocka_unit_test(test_give_up_takes_a_refusal_for_no_loss),
         cmocka_unit_test(test_a_restore_recovers_a_bucket_that_the_backup_lacks),
+        cmocka_unit_test(test_a_restore_follows_ledgers_that_have_been_in_the_bucket),
         cmocka_unit_test(test_a_bucket_that_was_used_after_the_backup_is_not_just_registered),
         cmocka_unit_test(test_health_is_degraded_while_journal_objects_are_missing),
         cmocka_unit_test(test_a_refused_restore_keeps_other_metadata_off_the_bucket),
