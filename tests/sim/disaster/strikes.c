@@ -2,9 +2,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "broker/compaction/compaction.h"
 #include "disaster_int.h"
 
 #define GRACE_NS (100 * OX_MS)  // for steps that had their evidence when the disaster struck
+#define COMMIT_NS OX_SEC        // for a compaction to store its cursor in a bucket
 #define NOTICE_NS (12 * OX_SEC) // after which a broker has advanced its generations
 
 static void site_set_state(struct site *site, enum site_state state)
@@ -59,10 +61,26 @@ static void strike_restore(struct run *run, struct site *site)
     site_set_state(site, SITE_UP);
 }
 
+static bool strike_meets_compaction(struct run *run)
+{
+    for (size_t i = 0; i < run->rig->count; i++) {
+        struct oxbowd *oxbowd = rig_serving(&run->rig->brokers[i]);
+        if (!oxbowd)
+            continue;
+        OX_MAP_EACH_OF(&oxbowd->shard.topics, const struct ox_topic, by_name, topic) {
+            struct ox_compaction_info info;
+            ox_compaction_info(topic, &info);
+            if (info.status == OX_COMPACTION_RUNNING)
+                return true;
+        }
+    }
+    return false;
+}
+
 // A repack records a group's chunks after it has read them all back, so its evidence can be older than GRACE_NS.
 static void strike_allow_grace(struct run *run, const struct site *site)
 {
-    uint64_t end_ns = ox_sim_now(run->rig->sim) + GRACE_NS;
+    uint64_t end_ns = ox_sim_now(run->rig->sim) + (run->rig->bucket && strike_meets_compaction(run) ? COMMIT_NS : GRACE_NS);
     bool repacking[RIG_BROKERS_MAX] = {0}, any = true;
     for (size_t i = 0; i < run->rig->count; i++)
         repacking[i] = site_is_repacking(site, &run->rig->brokers[i]);
