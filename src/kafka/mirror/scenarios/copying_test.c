@@ -280,6 +280,44 @@ static void test_retention_that_overtakes_the_copy_is_a_gap(void **state)
     assert_int_equal(shown(b, 0, "gapFrom").number, 4);
 }
 
+static void list_both_clusters(struct ox_kafka_request *r)
+{
+    struct oxk_metadata_response *response = r->response;
+    *OX_KAFKA_APPEND(&r->arena, response, brokers) = (struct oxk_metadata_response_broker){1, "broker", 9092, NULL};
+    *OX_KAFKA_APPEND(&r->arena, response, brokers) = (struct oxk_metadata_response_broker){2, "other", 9092, NULL};
+    ox_kafka_reply(r);
+}
+
+// Returns how long the answer took.
+static uint64_t list_brokers(struct kafka_world *w, struct ox_source *source)
+{
+    uint64_t began = ox_now_ns(w->rig.loop);
+    struct ox_source_call call = {0};
+    rig_op(&w->rig, &call.op);
+    ox_source_list_brokers(source, &call);
+    assert_err(rig_wait(&w->rig, &call.op), OK);
+    ox_kafka_call_fini(&call.call);
+    return ox_now_ns(w->rig.loop) - began;
+}
+
+// Here `a` and `b` stand for two brokers of one source. `b` lists only itself.
+static void test_a_shorter_list_of_brokers_does_not_lead_back_to_a_silent_one(void **state)
+{
+    PAIR;
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv config = {0};
+    struct ox_source *source;
+    ox_kv_add(&config, OX_MIRROR_BOOTSTRAP, a->address);
+    assert_err(ox_source_new(&b->kafka, &config, NULL, &source, &(struct ox_str){0}), OK);
+    override(a, &(struct ox_kafka_handler){OX_KAFKA_API_METADATA, list_both_clusters, false});
+    list_brokers(b, source);
+    ox_sim_net_partition(a->rig.node, b->rig.node, true);
+    uint64_t first_ns = list_brokers(b, source), second_ns = list_brokers(b, source);
+    ox_source_unref(source);
+    assert_true(first_ns > OX_SEC);
+    assert_in_range(second_ns, 0, OX_SEC);
+}
+
 static void test_a_truncation_does_not_reopen_a_transaction_from_before_a_gap(void **state)
 {
     PAIR;
@@ -597,6 +635,7 @@ int main(void)
         PAIR_TEST(test_patterns_add_and_stop_topics),
         PAIR_TEST(test_groups_are_synced_after_add_and_not_rewound_by_a_restart),
         PAIR_TEST(test_one_silent_address_does_not_cancel_the_final_sync),
+        PAIR_TEST(test_a_shorter_list_of_brokers_does_not_lead_back_to_a_silent_one),
         PAIR_TEST(test_a_truncation_does_not_reopen_a_transaction_from_before_a_gap),
         PAIR_TEST(test_the_leader_epoch_stays_above_the_sources),
         PAIR_TEST(test_divergence_at_equal_length_is_found),

@@ -88,6 +88,12 @@ static enum ox_err addresses_parse(struct ox_source *s, const char *list, struct
     return OX_E_INVALID;
 }
 
+static bool address_equal(const struct address *a, const struct address *b)
+{
+    return a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
+// A preferred broker stays preferred wherever the new list has it. If it is gone, the first broker takes its place.
 static enum ox_err addresses_learn(struct ox_source_call *c)
 {
     const struct oxk_metadata_response *response = c->call.response;
@@ -97,9 +103,17 @@ static enum ox_err addresses_learn(struct ox_source_call *c)
                  c->conn->address.host, c->conn->address.port, response->cluster_id, s->cluster_id);
         return OX_E_IDENTITY_MISMATCH;
     }
+    s->preferred %= s->n_addresses;
+    struct address preferred = s->addresses[s->preferred];
     s->n_addresses = s->n_bootstrap;
     for (size_t i = 0; i < response->n_brokers; i++)
         address_add(s, response->brokers[i].node_id, response->brokers[i].host, response->brokers[i].port);
+    if (s->preferred < s->n_bootstrap)
+        return OX_OK;
+    s->preferred = s->n_bootstrap;
+    for (size_t i = s->n_bootstrap; i < s->n_addresses; i++)
+        if (address_equal(&s->addresses[i], &preferred))
+            s->preferred = i;
     return OX_OK;
 }
 
@@ -360,8 +374,7 @@ bool ox_source_take_over(struct ox_source *s, const struct ox_source *former)
     memcpy(s->addresses, former->addresses, count * sizeof *s->addresses);
     for (size_t i = 1; i <= count; i++) {
         s->preferred = (former->preferred + i) % count;
-        const struct address *next = &s->addresses[s->preferred];
-        if (next->port != last->port || strcmp(next->host, last->host) != 0)
+        if (!address_equal(&s->addresses[s->preferred], last))
             return true;
     }
     return false;
