@@ -30,7 +30,7 @@ class Member(threading.Thread):
 
     def committed(self, error, partitions):
         error = error or next((p.error for p in partitions if p.error), None)
-        if error and error.code() != KafkaError._NO_OFFSET:
+        if error and error.code() not in (KafkaError._NO_OFFSET, KafkaError.STALE_MEMBER_EPOCH):  # the next one follows
             self.report("uncommitted", error)
 
     def consumer(self):
@@ -39,7 +39,7 @@ class Member(threading.Thread):
             "eager": classic,
             "cooperative": classic | {"partition.assignment.strategy": "cooperative-sticky"},
             "static": classic | {"group.instance.id": self.name},
-            "consumer": {"group.protocol": "consumer"},
+            "consumer": {"group.protocol": "consumer", "auto.commit.interval.ms": 0},  # see `commit`
             "copier": classic | {"enable.auto.commit": False},
         }
         usual = {"group.id": self.group, "auto.offset.reset": "earliest", "fetch.wait.max.ms": 50}
@@ -53,10 +53,22 @@ class Member(threading.Thread):
             raise KafkaException(record.error())
         return record
 
+    def commit(self, consumer):
+        """Replaces the timer's commits, which overlap. With KIP-848, librdkafka retries them after a late heartbeat or
+        a stale epoch, and an older offset then overwrites a newer one. It still commits revoked partitions itself."""
+        try:
+            self.committed(None, consumer.commit(asynchronous=False))
+        except KafkaException as failure:
+            self.committed(failure.args[0], [])
+
     def read(self, consumer):
         while self.running:
-            if (record := self.poll(consumer, 0.05)) is not None:
+            seconds = 0.05
+            while (record := self.poll(consumer, seconds)) is not None:
                 self.report("record", record.partition(), record.offset())
+                seconds = 0
+            if self.kind == "consumer":
+                self.commit(consumer)
 
     def copy(self, consumer):
         producer = Producer(self.settings | {"transactional.id": self.name, "retry.backoff.ms": 10})

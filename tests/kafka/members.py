@@ -35,6 +35,8 @@ from records import DEADLINE, client_config
 CLIENTS = ("java", "librdkafka", "franz-go")
 PARTITIONS = range(4)
 HERE = Path(__file__).parent
+# For KIP-848. librdkafka also uses it as the heartbeat's timeout, and is fenced if it misses its new epoch that way.
+HEARTBEAT_MS = 1000
 
 
 @functools.cache
@@ -44,6 +46,7 @@ def quick_kafka(peers):
     for kind in ("consumer", "share", "streams"):
         settings |= {f"group.{kind}.{name}.interval.ms": 100 for name in ("heartbeat", "min.heartbeat")}
         settings[f"group.{kind}.assignment.interval.ms"] = 0
+    settings["group.consumer.heartbeat.interval.ms"] = HEARTBEAT_MS
     kafka = peers.kafka(settings | {"share.coordinator.state.topic.num.partitions": 1})
     Log(kafka, "first").create().commit(0)  # the group coordinator is ready after this
     return kafka

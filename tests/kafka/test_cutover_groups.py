@@ -6,7 +6,7 @@ import pytest
 from cutover import Cutover
 from group_clients import produce
 from group_requests import Classic, Group, Modern, payload
-from members import PARTITIONS, Applications, feeding, quick_kafka
+from members import HEARTBEAT_MS, PARTITIONS, Applications, feeding, quick_kafka
 from mirroring import Log, until
 from protocol import Error
 
@@ -20,7 +20,7 @@ def kafka(peers):
 
 @pytest.fixture
 def broker(new_broker):
-    quick = "kafkaGroupInitialRebalanceDelayMs=0", "kafkaGroupConsumerHeartbeatIntervalMs=100"
+    quick = "kafkaGroupInitialRebalanceDelayMs=0", f"kafkaGroupConsumerHeartbeatIntervalMs={HEARTBEAT_MS}"
     return new_broker.start(*new_broker.settings, *quick)
 
 

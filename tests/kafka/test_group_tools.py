@@ -8,7 +8,7 @@ from group_clients import Readers, produce
 from group_requests import Classic, Group, payload
 from protocol import Error
 
-SETTINGS = "kafkaGroupInitialRebalanceDelayMs=0", "kafkaGroupConsumerHeartbeatIntervalMs=200"
+SETTINGS = "kafkaGroupInitialRebalanceDelayMs=0", "kafkaGroupConsumerHeartbeatIntervalMs=1000"
 
 
 @pytest.fixture
