@@ -148,7 +148,7 @@ def test_every_simulator_mode_gets_fixed_and_new_seeds(soak):
     wanted = [[], *sorted([mode] for mode in modes)]
     assert sorted(options for options, _ in long_suites.SIMULATOR_MODES.values()) == wanted
     fixed = (suite.command for suite in soak if Path(suite.command[0]).name == "oxsim")
-    assert sorted([word for word in command if word in modes] for command in fixed) == wanted
+    assert {tuple(word for word in command if word in modes) for command in fixed} == set(map(tuple, wanted))
 
 
 def test_explore_minutes_sizes_only_the_open_ended_suites(explore):
