@@ -18,7 +18,8 @@ DEADLINE = 120
 
 
 @pytest.fixture
-def stack():
+def stack(tmp_path):
+    """Closes before `tmp_path` is deleted, which a running broker would report as a failure of its store."""
     with contextlib.ExitStack() as entered:
         yield entered
 
