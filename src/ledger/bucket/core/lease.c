@@ -38,7 +38,8 @@ static char *takeover_path(const struct bp_place *p, uint64_t takeover)
 
 bool bp_lease_lasts(const struct bp_place *p, uint64_t ns)
 {
-    return ox_now_ns(p->place.loop) + ns < p->lease_end_ns;
+    struct ox_loop *loop = p->place.loop;
+    return ox_now_ns(loop) + ns < p->lease_end_ns && ox_wall_ms(loop) + ns / OX_MS < p->lease_end_ms;
 }
 
 // ---- listing the marks
@@ -47,7 +48,7 @@ struct reader {
     struct bp_job job;
     struct bp_marks *marks;
     bool renewal;
-    uint64_t began_ns;
+    uint64_t began_ns, began_ms;
     struct ox_bucket_call call;
     struct ox_op check;
     struct bp_keys smaller; // than a mark that was listed too
@@ -71,7 +72,10 @@ static ox_step reader_grant(struct ox_seq *s)
     struct reader *r = bp_job_of(s);
     struct bp_place *p = r->job.place;
     p->takeover = r->marks->takeover;
-    p->lease_end_ns = OX_MAX(p->lease_end_ns, r->began_ns + BP_LEASE_NS);
+    if (r->began_ns + BP_LEASE_NS >= p->lease_end_ns) {
+        p->lease_end_ns = r->began_ns + BP_LEASE_NS;
+        p->lease_end_ms = r->began_ms + BP_LEASE_NS / OX_MS;
+    }
     if (r->marks->prune && r->smaller.count >= SMALLER_MAX)
         bp_delete_objects(p, NULL, &r->smaller);
     return OX_FINISH(s, OX_OK);
@@ -163,6 +167,7 @@ static struct reader *reader_start(struct bp_place *p, struct bp_marks *marks)
     struct reader *r = bp_job_start(p, sizeof *r, &marks->op, "bucket.marks", reader_list, reader_fini);
     r->marks = marks;
     r->began_ns = ox_now_ns(p->place.loop);
+    r->began_ms = ox_wall_ms(p->place.loop);
     r->call = (struct ox_bucket_call){.traffic = marks->traffic, .key = BP_MARKS_PREFIX, .timeout_ns = marks->timeout_ns};
     marks->mark = marks->takeover = 0;
     marks->overtaken = false;

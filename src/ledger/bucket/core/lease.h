@@ -4,6 +4,7 @@
 // *takeover* among the marks, and waits for BP_LEASE_NS before it lists the bucket. A listing of the marks that shows no
 // takeover unknown to the metadata grants a lease, which lasts BP_LEASE_NS from the start of that listing. Whatever was
 // stored under a lease is therefore in the restore's listing. Only the rates of the machines' clocks must agree.
+// The monotonic clock stands still while a machine is suspended, so a lease also ends by the wall clock.
 #ifndef LEDGER_BUCKET_CORE_LEASE_H
 #define LEDGER_BUCKET_CORE_LEASE_H
 

@@ -43,6 +43,7 @@ struct bp_place {
     uint64_t sweep_due_ns; // 0 before the first upkeep
 
     uint64_t lease_end_ns;  // see lease.h
+    uint64_t lease_end_ms;  // the same on the wall clock
     uint64_t takeover;      // the last listed one that the metadata knows, or 0
     struct ox_list lessees; // struct ox_op, waiting for a renewal of the lease
 

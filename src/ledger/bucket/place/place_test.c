@@ -211,6 +211,16 @@ static void test_reading_the_mark_renews_the_lease(void **state)
     assert_int_equal(rig_append(r, l, 1), OX_E_PLACE_CHANGED);
 }
 
+// A suspended machine's monotonic clock stands still, and a restore has meanwhile taken the bucket over.
+static void test_lease_does_not_outlast_a_suspend(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = rig_write(r, 0, 1, 1);
+    ox_sim_bucket_store(r->bucket, "m/takeover/00000000000000000007", ox_buf_empty());
+    ox_sim_step_clock(r->sim, 20000);
+    assert_int_equal(rig_append(r, l, 1), OX_E_PLACE_CHANGED);
+}
+
 static void test_writer_notices_that_committed_objects_are_gone(void **state)
 {
     struct rig *r = *state;
@@ -258,6 +268,7 @@ int main(void)
         RIG_TEST(test_no_append_is_acknowledged_once_the_identity_is_gone),
         RIG_TEST(test_bucket_with_an_older_mark_takes_no_writes),
         RIG_TEST(test_reading_the_mark_renews_the_lease),
+        RIG_TEST(test_lease_does_not_outlast_a_suspend),
         RIG_TEST(test_writer_notices_that_committed_objects_are_gone),
         RIG_TEST(test_concurrent_ids_differ),
     };
