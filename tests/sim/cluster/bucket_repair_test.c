@@ -290,6 +290,7 @@ static void test_give_up_takes_a_refusal_for_no_loss(void **state)
     await_answer(s, "bookie-clusters/status", "\"DONE\"");
     ox_sim_bucket_faults(s->rig->bucket)->refusal = OX_E_BUCKET_DENIED;
     for (int round = 0; round < 2; round++) {
+        assert_false(scenario_ask(s, "DELETE", "bookie-clusters/cloud?acceptLoss=true", "{}", ""));
         assert_true(scenario_ask(s, "POST", path, "{}", "\"lostCount\":0"));
         assert_true(scenario_ask(s, "POST", path, "{}", "restore the access"));
         crash(s);

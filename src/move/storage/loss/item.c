@@ -249,10 +249,11 @@ static ox_step item_act(struct ox_seq *s)
                    i->exams[i->verdict.at].proof.why);
         return OX_FINISH(s, OX_OK);
     }
-    if (action != LOSS_PROMOTE && item_is_refused(i) && !search->how.whole_ledgers) {
+    bool asked = search->how.whole_ledgers && !search->release; // a release sets it by itself
+    if (action != LOSS_PROMOTE && item_is_refused(i) && !asked) {
         item_leave(i,
-                   "it may be intact, because the bucket refuses this broker; restore the access, or add "
-                   "--whole-ledgers if that is gone for good",
+                   "it may be intact, because the bucket refuses this broker; restore the access, or run "
+                   "`give-up --whole-ledgers` if that is gone for good",
                    search->opening.op.err != OX_OK ? ox_str_get(&search->opening.why) : i->exams[i->subject].proof.why);
         return OX_FINISH(s, OX_OK);
     }
