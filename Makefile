@@ -21,7 +21,7 @@ demo-all: build ## ... and watch a stream move from Kafka, to another broker and
 demo-pulsar: build ## ... and watch Oxbow take over a running Pulsar cluster and replace its bookies (installs Java)
 	@exec scripts/demo from_pulsar $(ARGS)
 
-bench: ## every benchmark, into build/bench (about two hours; ARGS=NAME selects some)
+bench: ## every benchmark, into build/bench (about three hours; ARGS=NAME selects some)
 	@exec scripts/bench all $(ARGS)
 
 cluster: build ## ... and run ZooKeeper, two bookie clusters and two brokers on this machine until Ctrl-C
