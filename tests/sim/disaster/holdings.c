@@ -1,6 +1,7 @@
 // holdings.c - matches the ledgers that the sites hold with the nodes of logs, cursors and schemas.
 #include "holdings.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/text.h"
@@ -9,6 +10,7 @@
 #include "mledger/nodes/cursor_node.h"
 #include "mledger/places.h"
 #include "schema/store/locator.h"
+#include "schema/store/store.h"
 
 #define LOGS_ROOT "/managed-ledgers/"
 #define REGISTRY "/admin/bookie-clusters/"
@@ -181,6 +183,10 @@ static void holdings_add(struct holdings *s, const struct site *site, const stru
     struct holding *l = &s->ledgers[s->count++];
     *l = (struct holding){.site = site, .stored = stored, .whole = true, .copy = ox_kv_find(&stored->custom, OX_COPY_OF)};
     l->kind = ledger_kind_of(l);
+    const char *owner = ox_kv_find(&stored->custom, l->kind == LEDGER_SCHEMA ? OX_SCHEMA_ID_KEY : "pulsar/managed-ledger");
+    const char *source = ox_kv_find(&stored->custom, OX_COPY_LEDGER);
+    l->owner = owner ? owner : "";
+    l->logical = source ? strtoll(source, NULL, 10) : stored->id;
     l->compacted_id = l->newest_in_use = -1;
     for (size_t i = 0; i < stored->count; i++)
         l->whole &= stored->entries[i].len > 0;

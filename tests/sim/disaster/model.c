@@ -73,14 +73,33 @@ static bool model_is_spare(struct model *m, const struct holding *l, enum cause 
     return now ? strcmp(now, "orphaned") == 0 : l->copy;
 }
 
-static void copies_add(struct copies *c, const struct holding *l, size_t site)
+static void copies_add(const struct model *m, struct copies *c, const struct holding *l)
 {
+    size_t site = (size_t)(l->site - m->sites);
     bool up = l->site->state == SITE_UP;
     c->named |= l->named;
     c->usable[site] |= l->named && up;
     c->whole |= l->named && up && l->whole && !l->site->outdated;
+    c->adoptable |= !l->named && !l->copy && up && l->whole && !l->site->outdated && m->holdings.registered[site];
     c->reachable |= up;
     c->stored[site] |= l->named || !l->copy;
+}
+
+static const char *local_name(const char *name)
+{
+    const char *slash = strrchr(name, '/');
+    return slash ? slash + 1 : name;
+}
+
+static void item_add_home(struct item *item, const struct holding *l)
+{
+    size_t i = 0;
+    while (i < item->home_count && (item->homes[i].ledger != l->logical || item->homes[i].kind != l->kind))
+        i++;
+    if (i == item->home_count)
+        item->homes = ox_realloc(item->homes, ++item->home_count, sizeof *item->homes);
+    item->homes[i] = (struct item_home){.ledger = l->logical, .kind = l->kind, .current = true};
+    snprintf(item->homes[i].topic, sizeof item->homes[i].topic, "%s", local_name(l->owner));
 }
 
 static void model_search(struct model *m, const struct holding *l, struct copies *found)
@@ -88,9 +107,11 @@ static void model_search(struct model *m, const struct holding *l, struct copies
     for (size_t i = 0; i < l->stored->count; i++) {
         const uint8_t *at = l->stored->entries[i].data, *end = at ? at + l->stored->entries[i].len : NULL;
         while (at != end && (at = memmem(at, (size_t)(end - at), MARKER_START, strlen(MARKER_START)))) {
-            const struct item *item = model_find(m, at, (size_t)(end - at));
-            if (item)
-                copies_add(&found[item - m->items], l, (size_t)(l->site - m->sites));
+            struct item *item = model_find(m, at, (size_t)(end - at));
+            if (item) {
+                copies_add(m, &found[item - m->items], l);
+                item_add_home(item, l);
+            }
             at++;
         }
     }
@@ -119,6 +140,9 @@ void model_audit(struct model *m, enum cause cause, const char *what)
     m->history = m->history ? m->history : json_object();
     holdings_fini(&m->holdings);
     holdings_read(&m->holdings, m->sites);
+    for (struct item *item = m->items; item < m->items + m->count; item++)
+        for (size_t i = 0; i < item->home_count; i++)
+            item->homes[i].current = false;
     for (size_t i = 0; i < m->holdings.count; i++) {
         struct holding *l = &m->holdings.ledgers[i];
         l->named &= !model_is_unfinished(m, l, cause);
@@ -135,13 +159,37 @@ void model_audit(struct model *m, enum cause cause, const char *what)
     }
 }
 
-// A row with ranges gives up only the entries that cannot be read.
+// Policies and offsets are replayed from their log, so they also depend on the ledgers before their own.
+static bool item_is_dependent(const struct item *item)
+{
+    return item->kind == ITEM_POLICY || item->kind == ITEM_OFFSET;
+}
+
+static bool home_is_listed(const struct item *item, const struct item_home *home, const json_t *row)
+{
+    const json_t *ledger = json_object_get(row, "ledger");
+    if (strcmp(local_name(json_string_value(json_object_get(row, "topic"))), home->topic) != 0)
+        return false;
+    if (!ledger && strcmp(json_string_value(json_object_get(row, "kind")), ledger_kind_name(home->kind)) != 0)
+        return false;
+    if (!ledger)
+        return home->kind == LEDGER_COMPACTED || !item->copies.named;
+    return item_is_dependent(item) ? json_integer_value(ledger) <= home->ledger : json_integer_value(ledger) == home->ledger;
+}
+
+// A row with ranges gives up only the entries that cannot be read. A former home, such as a ledger that was trimmed
+// after a compaction, is no reason to leave the present one out of a restore.
 static bool item_is_listed(const struct item *item, const json_t *row)
 {
-    const char *topic = json_string_value(json_object_get(row, "topic"));
     bool readable = item->copies.usable[0] || item->copies.usable[1];
-    bool independent = item->kind != ITEM_POLICY && item->kind != ITEM_OFFSET;
-    return strstr(topic, item_topic(item->kind)) && !(readable && independent && json_object_get(row, "ranges"));
+    if (!json_object_get(row, "topic") || json_object_get(row, "cursor"))
+        return false;
+    if (readable && !item_is_dependent(item) && json_object_get(row, "ranges"))
+        return false;
+    for (size_t i = 0; i < item->home_count; i++)
+        if ((item->homes[i].current || !item->copies.adoptable) && home_is_listed(item, &item->homes[i], row))
+            return true;
+    return false;
 }
 
 void model_give_up(struct model *m, const json_t *lost)
@@ -163,6 +211,16 @@ void model_doubt_cursor(struct model *m, const struct site *site)
         item->ack = item->ack == ACK_CONFIRMED ? ACK_IN_DOUBT : item->ack;
 }
 
+static bool site_is_listed(const struct site *site, const json_t *lost)
+{
+    for (size_t n = 0; n < json_array_size(lost); n++) {
+        const char *name = json_string_value(json_object_get(json_array_get(lost, n), "storage"));
+        if (name && strcmp(name, site->name) == 0)
+            return true;
+    }
+    return false;
+}
+
 void model_check_orphans(struct model *m, const json_t *lost)
 {
     for (struct item *item = m->items; item < m->items + m->count; item++) {
@@ -172,7 +230,8 @@ void model_check_orphans(struct model *m, const json_t *lost)
         for (size_t n = 0; n < json_array_size(lost); n++)
             listed |= item_is_listed(item, json_array_get(lost, n));
         for (size_t i = 0; i < SITES; i++)
-            visible |= item->copies.stored[i] && m->sites[i].state == SITE_UP && m->holdings.registered[i];
+            visible |= item->copies.stored[i] && m->sites[i].state == SITE_UP && m->holdings.registered[i] &&
+                       !site_is_listed(&m->sites[i], lost);
         if (visible && !listed)
             rig_violation(m->rig, "%s, but does not reference %s of %s",
                           lost ? "the metadata is restored" : "a broker serves", item->marker, item_topic(item->kind));
@@ -205,6 +264,8 @@ void model_check_equal(struct model *m, const struct site *site)
 
 void model_fini(struct model *m)
 {
+    for (size_t i = 0; i < m->count; i++)
+        ox_free(m->items[i].homes);
     holdings_fini(&m->holdings);
     json_decref(m->history);
 }

@@ -25,8 +25,17 @@ struct copies {
     bool named;         // in a ledger that the metadata references, in a site that is up or may return
     bool usable[SITES]; // in such a ledger of this site, which is up
     bool whole;         // in a usable ledger that has no damage anywhere, in a site that is not outdated
+    bool adoptable; // in an undamaged ledger that a restore has orphaned, in a registered site that is up and not outdated
     bool reachable; // usable, or in a site that is up, in an unfinished copy or a ledger that a restore has orphaned
     bool stored[SITES]; // in a ledger of this site that the metadata references, or that a restore has orphaned
+};
+
+// A ledger that holds an item or has held it. A ledger and its copies are one home.
+struct item_home {
+    char topic[48]; // without the namespace, with the partition
+    int64_t ledger; // logical
+    enum ledger_kind kind;
+    bool current; // the last audit has found the item there
 };
 
 struct item {
@@ -36,6 +45,8 @@ struct item {
     bool audited;      // `copies` is from after the acknowledgement
     bool given_up;     // the operator has accepted its loss
     struct copies copies;
+    struct item_home *homes;
+    size_t home_count;
     int64_t position[2]; // the ledger and entry, or the offset, that the broker confirmed; -1: none
     enum { ACK_NONE, ACK_IN_DOUBT, ACK_CONFIRMED } ack; // by the subscription, for ITEM_MESSAGE
 };
@@ -67,13 +78,14 @@ bool item_is_due(const struct item *item);
 
 // Surveys the sites and checks rule 1. `what` names the last step, for the message.
 void model_audit(struct model *m, enum cause cause, const char *what);
-// Exempts the items of the ledgers that a command lists as lost, unless they have an undamaged copy.
+// Exempts the items of the ledgers that a command lists as lost, unless they have an undamaged copy. `lost` has the
+// rows of `give-up`. One without "ledger" stands for the topic's compacted ledger or its unreferenced schema versions.
 void model_give_up(struct model *m, const json_t *lost);
 // Stops requiring that the subscription remembers its acknowledgements, if its cursor ledger, or the one that it is
 // changing to, is in a site.
 void model_doubt_cursor(struct model *m, const struct site *site);
 // Checks that each item that older metadata has orphaned in a running, registered site is listed in `lost` (may be NULL).
-// With a list, the orphans are given up.
+// A row with "storage" lists a whole site. With a list, the orphans are given up.
 void model_check_orphans(struct model *m, const json_t *lost);
 // Checks rule 2 for the answer that a site is no longer needed.
 void model_check_safe(struct model *m, const struct site *site, const char *what);

@@ -1,5 +1,6 @@
 // operator.c - the verbs of `oxbowctl storage`, and the checks of their answers.
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "disaster_int.h"
@@ -217,16 +218,50 @@ void operator_place_data(struct run *run)
     verb_run(run, &placements[rig_roll(run->rig, OX_COUNT(placements))], &run->sites[rig_roll(run->rig, SITES)]);
 }
 
+// Turns "lost: TOPIC: TEXT" into a row like those of `give-up`. NULL if the line gives up no ledger of a topic.
+static json_t *restore_parse_loss(const char *line)
+{
+    char topic[128];
+    int end = 0;
+    if (sscanf(line, "lost: %127s %n", topic, &end) != 1 || topic[strlen(topic) - 1] != ':')
+        return NULL;
+    topic[strlen(topic) - 1] = 0;
+    const char *text = line + end, *ledger = strstr(text, "ledger ");
+    if (strstr(text, "its compacted ledger"))
+        return json_pack("{s:s, s:s}", "topic", topic, "kind", "compacted");
+    if (strstr(text, "schema versions were registered"))
+        return json_pack("{s:s, s:s}", "topic", topic, "kind", "schema");
+    if (!ledger || strstr(text, "begins at Kafka offset")) // such a ledger is adopted
+        return NULL;
+    return json_pack("{s:s, s:I}", "topic", topic, "ledger", (json_int_t)strtoll(ledger + strlen("ledger "), NULL, 10));
+}
+
+struct restore_output {
+    const struct run *run;
+    json_t *lost;
+};
+
 static void restore_say(void *ctx, const char *line)
 {
-    if (strncmp(line, "lost: ", strlen("lost: ")) == 0)
-        json_array_append_new(ctx, json_pack("{s:s}", "topic", line));
+    const struct restore_output *output = ctx;
+    json_t *row = restore_parse_loss(line);
+    for (const struct site *site = output->run->sites; site < output->run->sites + SITES; site++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *closed = expand("", "storage $ at ", site);
+        if (site->bucket && strstr(line, closed) && strstr(line, "cannot be opened")) // as when its requests time out
+            json_array_append_new(output->lost, json_pack("{s:s}", "storage", site->name));
+    }
+    if (output->run->rig->verbose)
+        fprintf(stderr, "=== %s\n", line);
+    if (row)
+        json_array_append_new(output->lost, row);
 }
 
 static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
 {
     struct rig_broker *b = &run->rig->brokers[0];
-    struct restore_request request = {.accept_loss = accept_loss, .say = restore_say, .ctx = lost};
+    struct restore_output output = {run, lost};
+    struct restore_request request = {.accept_loss = accept_loss, .say = restore_say, .ctx = &output};
     run_stop_brokers(run);
     if (run->rig->violation[0])
         return false;
@@ -236,10 +271,8 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
     {
     }
     run_note(run, "--restore-metadata%s: %s", accept_loss ? " --accept-loss" : "", b->trouble.len ? "refused" : "done");
-    if (run->rig->verbose) {
-        json_dumpf(lost, stderr, 0);
-        fprintf(stderr, "\n=== %s\n", ox_str_get(&b->trouble));
-    }
+    if (run->rig->verbose)
+        fprintf(stderr, "=== %s\n", ox_str_get(&b->trouble));
     if (accept_loss)
         model_give_up(&run->model, lost);
     for (size_t i = 0; i < SITES; i++)

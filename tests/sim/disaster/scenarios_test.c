@@ -189,9 +189,42 @@ static void test_give_up_answers_while_the_active_bucket_denies_access(void **st
     run_free(run);
 }
 
+static void test_a_loss_excuses_only_the_items_of_its_ledger(void **state)
+{
+    static const struct {
+        const char *lost;
+        enum item_kind kind;
+        bool adoptable, excused;
+    } cases[] = {
+        {"[{\"topic\":\"ns/t-0\",\"ledger\":7}]", ITEM_RECORD, true, true},
+        {"[{\"topic\":\"ns/t-1\",\"ledger\":7}]", ITEM_RECORD, false, false},
+        {"[{\"topic\":\"ns/t-0\",\"ledger\":7,\"cursor\":\"s\"}]", ITEM_RECORD, false, false},
+        {"[{\"topic\":\"ns/t-0\",\"ledger\":5}]", ITEM_RECORD, false, true},
+        {"[{\"topic\":\"ns/t-0\",\"ledger\":5}]", ITEM_RECORD, true, false},
+        {"[{\"topic\":\"ns/t-0\",\"ledger\":6}]", ITEM_RECORD, false, false},
+        {"[{\"topic\":\"ns/t-0\",\"ledger\":6}]", ITEM_OFFSET, false, true},
+        {"[{\"topic\":\"ns/t-0\",\"ledger\":8}]", ITEM_OFFSET, false, false},
+        {"[{\"topic\":\"ns/t-0\",\"kind\":\"compacted\"}]", ITEM_RECORD, false, false},
+    };
+    struct item_home homes[] = {{"t-0", 5, LEDGER_DATA, false}, {"t-0", 7, LEDGER_DATA, true}};
+    OX_CLEANUP(ox_free_ptr)
+    struct model *m = ox_calloc(1, sizeof *m);
+    (void)state;
+    m->count = 1;
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        json_auto_t *lost = json_loads(cases[i].lost, 0, NULL);
+        assert_non_null(lost);
+        m->items[0] = (struct item){.kind = cases[i].kind, .homes = homes, .home_count = OX_COUNT(homes)};
+        m->items[0].copies.adoptable = cases[i].adoptable;
+        model_give_up(m, lost);
+        assert_int_equal(m->items[0].given_up, cases[i].excused);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_loss_excuses_only_the_items_of_its_ledger),
         cmocka_unit_test(test_restore_of_the_metadata_lists_a_lost_snapshot),
         cmocka_unit_test(test_give_up_lists_a_lost_snapshot),
         cmocka_unit_test(test_restore_adopts_a_compacted_ledger_whose_last_entry_is_damaged),
