@@ -262,6 +262,7 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
     struct rig_broker *b = &run->rig->brokers[0];
     struct restore_output output = {run, lost};
     struct restore_request request = {.accept_loss = accept_loss, .say = restore_say, .ctx = &output};
+    json_array_clear(lost); // what a refused run has listed excuses nothing
     run_stop_brokers(run);
     if (run->rig->violation[0])
         return false;

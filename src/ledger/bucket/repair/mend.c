@@ -23,7 +23,7 @@ struct mender {
     struct bp_trace trace; // of the one that keeps the id
     struct bp_node node;   // what its node is to be
     bool named;            // its custom metadata is known
-    int64_t unpacked_end;  // the end of its recorded chunks, if the journal replaces some of them; otherwise 0
+    int64_t unpacked_end;  // the end of its recorded chunks, if some of them are replaced; otherwise 0
     struct candidate *chunks;
     size_t count, next;
     struct bp_get get;
@@ -113,7 +113,7 @@ static void mender_close(struct mender *m, const struct bp_index *index)
     struct bp_node *node = &m->node;
     const struct bp_key *last = m->trace.key_count ? &m->trace.keys[m->trace.key_count - 1] : NULL;
     bool was_closed = node->state == BP_CLOSED, finished = last && last->kind == BP_KEY_END, end_lost = false;
-    if (was_closed && m->unpacked_end > 0)
+    if (was_closed && m->unpacked_end > 0 && m->trace.index)
         mender_refill_tail(m);
     if (!was_closed && index) {
         mender_apply_cut(m);
@@ -330,14 +330,21 @@ static bool mender_lists_chunk(const struct mender *m, const struct bp_extent *b
     return false;
 }
 
-// Takes the node back to the first chunk that the bucket lacks and the journal can replace. The tail follows all chunks,
-// so this is not done if it would drop a chunk whose entries the journal lacks.
+static bool mender_lists_chunk_at(const struct mender *m, int64_t entry)
+{
+    for (size_t i = 0; i < m->trace.key_count; i++)
+        if (m->trace.keys[i].kind == BP_KEY_CHUNK && m->trace.keys[i].entry == entry)
+            return true;
+    return false;
+}
+
+// Takes the node back to the first chunk that the bucket lacks and can replace, with the journal or with a chunk that was
+// made from it later. The tail follows all chunks, so this is not done if it would drop one whose entries the journal lacks.
 static void mender_unpack(struct mender *m)
 {
     struct bp_extents *packed = &m->node.packed;
-    const struct bp_trail *trail = m->trace.index ? bp_index_find(m->trace.index, m->node.nonce) : NULL;
     int64_t end = bp_extents_end(packed);
-    for (size_t i = packed->count; trail && i-- > 0;) {
+    for (size_t i = packed->count; i-- > 0;) {
         const struct bp_extent *block = &packed->items[i], *in_journal = mender_journal_extent(m, block->first);
         if (block->offset != 0)
             continue;
@@ -345,7 +352,7 @@ static void mender_unpack(struct mender *m)
         if (mender_lists_chunk(m, block)) {
             if (!replaceable)
                 return;
-        } else if (replaceable) {
+        } else if (replaceable || mender_lists_chunk_at(m, block->first)) {
             packed->count = i;
             m->unpacked_end = end;
         }

@@ -425,6 +425,23 @@ static void test_an_older_bucket_gives_its_entries_from_the_journal(void **state
     assert_int_equal(state_of(r, 3, &(enum ox_ledger_state){0}), OX_E_NO_LEDGER);
 }
 
+// The backup names chunks that the older bucket never had, and the journal has been repacked into others since.
+static void test_a_missing_chunk_is_replaced_by_a_later_one_with_its_entries(void **state)
+{
+    struct rig *r = *state;
+    assert_int_equal(rig_close(r, rig_write(r, 0, 1, 2)), OX_OK);
+    struct bucket_copy copy = copy_bucket(r);
+    repack_and_put_back(r, &copy);
+    struct ox_meta_memory_tree *backup = ox_meta_memory_tree_new();
+    ox_meta_memory_tree_copy(backup, r->tree);
+    rebuild(r, true, OX_OK, "");
+    expect_entries(r, 1, 20);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "");
+    expect_entries(r, 1, 20);
+}
+
 static void test_an_older_bucket_does_not_shorten_a_ledger(void **state)
 {
     struct rig *r = *state;
@@ -614,6 +631,7 @@ int main(void)
         RIG_TEST(test_a_damaged_chunk_does_not_replace_the_journal),
         RIG_TEST(test_a_rebuild_needs_the_whole_bucket_to_itself),
         RIG_TEST(test_an_older_bucket_gives_its_entries_from_the_journal),
+        RIG_TEST(test_a_missing_chunk_is_replaced_by_a_later_one_with_its_entries),
         RIG_TEST(test_an_older_bucket_does_not_shorten_a_ledger),
         RIG_TEST(test_a_journal_with_two_histories_is_reported),
         RIG_TEST(test_a_rebuild_refuses_beside_a_writer),
