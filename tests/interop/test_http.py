@@ -444,12 +444,12 @@ def wide_stats():
 def test_clients_that_go_in_the_middle_of_a_long_answer(wide_broker):
     with Publisher(wide_broker, "beside"):
         for at in (0, 1, 100, 100000):
-            with connect(wide_broker) as s:
+            with connect(wide_broker, 120) as s:  # the first byte waits until every partition has loaded
                 s.sendall(wide_stats())
                 taken = 0
                 while taken < at:
                     taken += len(s.recv(min(4096, at - taken)))
-        with connect(wide_broker) as s:
+        with connect(wide_broker, 120) as s:
             s.sendall(wide_stats())
             assert json.loads(receive(s)[0].body)["metadata"]["partitions"] > 0
     wait_for(lambda: wide_broker.metrics()["oxbow_http_connections"] <= 1, "the others are gone")
