@@ -60,7 +60,7 @@ static ox_step pass_repacked(struct ox_seq *s)
     }
     if (setback)
         setback->damaged = s->err == OX_E_CORRUPT;
-    if (s->err != OX_OK)
+    if (setback && s->err != OX_OK)
         setback->retry_ns = ox_now_ns(s->loop) + ox_backoff_next(&setback->backoff, s->loop, PASS_INTERVAL_NS, RETRY_MAX_NS);
     else if (setback)
         setback_free(u, setback);
