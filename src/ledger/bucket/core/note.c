@@ -187,7 +187,7 @@ static ox_step settler_store(struct ox_seq *s)
     return OX_WAIT(s, settler_answer);
 }
 
-// The listing cannot lag behind the close of a ledger that this session has seen, because the note was owed before.
+// The listing cannot lag behind the close of a ledger that this broker has seen, because the note was owed before.
 static ox_step settler_list(struct ox_seq *s)
 {
     struct bp_settler *t = bp_job_of(s);
