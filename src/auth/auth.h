@@ -11,6 +11,7 @@
 #define OX_AUTH_LOGIN_BYTES_MAX 65536U // the largest frame that a client may send before it has logged in
 #define OX_AUTH_LOGIN_SECONDS 10U      // how long a connection may take to log in
 
+struct json_t;
 struct ox_auth;
 struct ox_op;
 
@@ -30,6 +31,22 @@ struct ox_certificate {
 // Frees the strings.
 void ox_certificate_fini(struct ox_certificate *certificate);
 
+// The further roles that a token lists in authorizationGroupsClaim: sorted, distinct and not empty. Zeroed memory is none.
+struct ox_user_groups {
+    const char **names;
+    size_t count;
+};
+// Copies a JSON string, or the strings of an array. Anything else, and NULL, gives none.
+struct ox_user_groups ox_user_groups_from_json(const struct json_t *names);
+// A new array of the names, or NULL if there are none.
+struct json_t *ox_user_groups_to_json(struct ox_user_groups groups);
+// Copies the names.
+struct ox_user_groups ox_user_groups_dup(struct ox_user_groups groups);
+// True if both have the same names.
+bool ox_user_groups_equal(struct ox_user_groups a, struct ox_user_groups b);
+// Frees the names and zeroes the struct.
+void ox_user_groups_fini(struct ox_user_groups *groups);
+
 // A client that has logged in. It owns its strings. Zeroed memory is a client that has not, and that may do nothing.
 struct ox_principal {
     char *role;          // Kafka calls it "User:ROLE"
@@ -37,6 +54,7 @@ struct ox_principal {
     uint64_t expires_ms; // wall time; 0: never
     char peer[64];       // "127.0.0.1:43210"
     struct ox_certificate certificate, proxy_certificate;
+    struct ox_user_groups groups, proxy_groups;
 };
 // Frees the strings and zeroes the struct.
 void ox_principal_fini(struct ox_principal *who);
@@ -48,6 +66,8 @@ struct ox_names {
     const char *items[OX_NAMES_MAX];
     size_t count;
     size_t own; // the first so many are the client's own. Only a DENY applies to the others
+
+    struct ox_user_groups groups; // borrowed; for ACLs only, so ox_names_of leaves it empty
 };
 // The different ones among a certificate's names and a role, which must not be NULL. They are borrowed. With mapping
 // rules, only their result is a certificate's own name, as in Kafka. `auth` may be NULL.
@@ -56,7 +76,7 @@ struct ox_names ox_names_of(const struct ox_auth *auth, const char *role, const 
 // True if authenticationProviders includes the method. ANONYMOUS needs anonymousUserRole.
 bool ox_auth_offers(const struct ox_auth *auth, enum ox_auth_method method);
 // Checks credentials: a JWT, "USER:PASSWORD", or nothing. A certificate is refused; it needs the next function.
-// Returns NULL and sets *ret, or logs the refusal and returns its reason, a static sentence that the client may see.
+// Returns NULL and sets *ret, or logs the refusal and returns its reason, which the client may see and `auth` owns.
 const char *ox_auth_login(struct ox_auth *auth, enum ox_auth_method method, const void *data, size_t len,
                           const char *peer, struct ox_principal *ret) OX_CHECKED;
 // The same for the common name and the subject of a certificate that TLS has verified, or NULL for no certificate.
@@ -73,7 +93,7 @@ bool ox_auth_may_retry(const char *why);
 // Logs a failed login that the caller has detected itself, and returns `why`.
 const char *ox_auth_login_failed(struct ox_auth *auth, const char *method, const char *peer, const char *why);
 // Applies proxyRoles after a login. `original` is the role for which the client claims to act, or NULL. If the client
-// is a proxy, that role becomes who->role. Returns NULL, or logs and returns why the combination is refused.
+// is a proxy, that role becomes who->role, without groups. Returns NULL, or logs and returns why this is refused.
 const char *ox_auth_act_for(struct ox_auth *auth, struct ox_principal *who, const char *original) OX_CHECKED;
 // True if proxyRoles names a role.
 bool ox_auth_has_proxies(const struct ox_auth *auth);
@@ -111,7 +131,7 @@ struct ox_auth_request {
     const void *kafka;        // for the ACLs: the request in Kafka's terms; NULL if it came through another port
 };
 
-// The decision. The first of these rules that applies decides:
+// The decision. Each of a client's groups counts like its role. The first of these rules that applies decides:
 //
 //   1. Without authentication (`auth` is NULL) everything is allowed, and without a login nothing.
 //   2. Everything is allowed to a superuser, and to any role if authorization is off.

@@ -15,6 +15,7 @@ struct ox_auth_config {
     struct ox_passwords *passwords;  // NULL: basic authentication is not accepted
     struct ox_mapping *certificates; // the rules for their subjects; NULL: certificates are not accepted
     char *anonymous_role;            // or NULL
+    char *groups_claim;              // authorizationGroupsClaim, or NULL
     bool authorize;                  // authorizationEnabled
     bool wildcards;                  // authorizationAllowWildcardsMatching
     bool protect_metrics;            // authenticateMetricsEndpoint

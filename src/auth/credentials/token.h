@@ -27,11 +27,11 @@ const char *ox_token_key_warning(const struct ox_token_key *key);
 void ox_token_key_fini(struct ox_token_key *key);
 // True if the key can be used with the algorithm.
 bool ox_token_key_fits(const struct ox_token_key *key, const char *algorithm);
-// True for RS256 to RS512 and ES256 to ES512.
+// True for RS256 to RS512, PS256 to PS512 and ES256 to ES512.
 bool ox_token_algorithm_is_public(const char *algorithm);
 // Appends a random secret for HS256, HS384 or HS512.
 const char *ox_token_secret_generate(const char *algorithm, struct ox_str *secret) OX_CHECKED;
-// Appends the halves of a new key pair in DER (PKCS #8 and X.509), for RS256 to RS512 or ES256 to ES512.
+// Appends the halves of a new key pair in DER (PKCS #8 and X.509), for a public algorithm.
 const char *ox_token_pair_generate(const char *algorithm, struct ox_str *private_key, struct ox_str *public_key) OX_CHECKED;
 
 // A token that has been decoded. None of it is proven until ox_jwt_check_signature has passed. It owns its members.
@@ -51,6 +51,10 @@ const char *ox_jwt_check_signature(const struct ox_jwt *jwt, const struct ox_tok
 const char *ox_jwt_check_times(const struct ox_jwt *jwt, uint64_t skew_ms, uint64_t now_ms) OX_CHECKED;
 // True if the claim is this string, or a list that has it.
 bool ox_jwt_claim_has(const struct ox_jwt *jwt, const char *claim, const char *value);
+// The claim of this name, or else the nested one to which its dots lead, as in "realm_access.roles". Borrowed, or NULL.
+const struct json_t *ox_jwt_find_claim(const struct ox_jwt *jwt, const char *name);
+// True for the refusal of a token without a role. It names the claim "sub", so a caller with another must reword it.
+bool ox_token_lacks_role(const char *why);
 // Gives the results of ox_token_verify for a token that has passed all checks. `role_claim` may be NULL for "sub".
 const char *ox_jwt_identify(const struct ox_jwt *jwt, const char *role_claim, uint64_t skew_ms, char **ret_role,
                             uint64_t *ret_expires_ms) OX_CHECKED;

@@ -87,7 +87,7 @@ const struct oxk_quota_record_quota *ox_quotas_find(const struct oxk_quota_recor
 const struct oxk_quota_record_quota *ox_quotas_resolve(const struct oxk_quota_record *record, enum ox_quota_key key,
                                                        const struct ox_names *user, const char *client_id)
 {
-    const struct ox_names users[] = {*user, {{""}, 1, 1}, {{NULL}, 1, 1}};
+    const struct ox_names users[] = {*user, {{""}, 1, .own = 1}, {{NULL}, 1, .own = 1}};
     const char *clients[] = {client_id, "", NULL};
     const struct oxk_quota_record_quota *found = NULL;
     for (const struct ox_names *u = users; u < users + OX_COUNT(users) && !found; u++)

@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     OX_ASSERT(ox_quotas_decode(&arena, node, &again) == OX_OK && again.n_quotas == record.n_quotas);
     for (size_t i = 0; i < record.n_quotas; i++) {
         const struct oxk_quota_record_quota *q = &record.quotas[i];
-        const struct ox_names user = {{q->user ? q->user : "u"}, 1, 1};
+        const struct ox_names user = {{q->user ? q->user : "u"}, 1, .own = 1};
         OX_ASSERT(ox_quotas_resolve(&again, (enum ox_quota_key)q->key, &user, q->client_id ? q->client_id : "c"));
     }
     return 0;

@@ -192,7 +192,7 @@ static enum ox_err addition_wait(struct rig *rig, struct addition *a)
 static enum ox_auth_acl_verdict verdict(const struct ox_access *access, const char *peer)
 {
     struct ox_auth_request request = {OX_AUTH_PRODUCE, "public/default", .topic = "persistent://public/default/t-partition-3"};
-    return ox_kafka_acls_match(&access->acls, &(struct ox_names){{"me"}, 1, 1}, peer, &request, NULL);
+    return ox_kafka_acls_match(&access->acls, &(struct ox_names){{"me"}, 1, .own = 1}, peer, &request, NULL);
 }
 
 static void lose_some_answers(struct ox_meta_memory_faults *faults, bool write, const char *path, struct ox_meta_fault *fault)
@@ -245,9 +245,9 @@ static void test_divergent_records_inherit_only_denials(void **state)
         rig_settle(&t->w.rig);
         for (size_t i = 0; i < OX_COUNT(topics); i++) {
             struct ox_auth_request request = {OX_AUTH_PRODUCE, "public/default", .topic = topics[i]};
-            assert_int_equal(
-                ox_kafka_acls_match(&t->access.acls, &(struct ox_names){{"me"}, 1, 1}, "10.0.0.1:5", &request, NULL),
-                denies ? OX_AUTH_ACL_DENY : OX_AUTH_ACL_NONE);
+            assert_int_equal(ox_kafka_acls_match(&t->access.acls, &(struct ox_names){{"me"}, 1, .own = 1}, "10.0.0.1:5",
+                                                 &request, NULL),
+                             denies ? OX_AUTH_ACL_DENY : OX_AUTH_ACL_NONE);
         }
     }
 }

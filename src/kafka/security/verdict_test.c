@@ -21,7 +21,8 @@ static enum ox_auth_acl_verdict verdict(enum ox_acl_permission permission, struc
                                         .origin = ""};
     struct ox_access access = {0};
     access.nodes[ox_access_node_of("ann")].record = (struct oxk_access_record){.acls = &acl, .n_acls = 1};
-    return ox_kafka_acls_match(&access.acls, &(struct ox_names){{"CN=ann", "ann"}, 2, 2}, "127.0.0.1:1", &request, NULL);
+    return ox_kafka_acls_match(&access.acls, &(struct ox_names){{"CN=ann", "ann"}, 2, .own = 2}, "127.0.0.1:1",
+                               &request, NULL);
 }
 
 static void test_verdict_denial_follows_the_schema(void **state)

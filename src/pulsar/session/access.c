@@ -98,7 +98,7 @@ void access_review_consumer(struct session_consumer *sc)
 }
 
 // The commands of a parked client are relayed with the broker's own role, so it cannot wait for the transfer's end.
-static void access_review_session(struct session *s)
+void access_review_session(struct session *s)
 {
     OX_MAP_EACH_OF(&s->producers, struct session_producer, node, producer)
         access_review_producer(producer);

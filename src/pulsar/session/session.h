@@ -286,6 +286,8 @@ bool access_trusts_markers(const struct session *s, const struct ox_topic_name *
 // Close and free an open producer or consumer if it has lost its permission. That can happen while it is opened.
 void access_review_producer(struct session_producer *sp);
 void access_review_consumer(struct session_consumer *sc);
+// Reviews a session's producers and consumers. It may end the session.
+void access_review_session(struct session *s);
 // Reviews all sessions: the callback of ox_pulsar.permissions.
 void access_changed(struct ox_auth_listener *listener);
 

@@ -4,6 +4,7 @@
 #ifndef KAFKA_MIRROR_RELAY_MEMBERS_H
 #define KAFKA_MIRROR_RELAY_MEMBERS_H
 
+#include "auth/auth.h"
 #include "kafka/mirror/relay/route.h"
 #include "kafka/server/request.h"
 
@@ -14,6 +15,7 @@ struct seen_member {
     char *key;                     // the group, a zero byte, and the member's id
     char *client_id, *host, *role; // of its last request; the role may be NULL
     char *subject;                 // of its certificate, or NULL
+    struct ox_user_groups groups;  // of its token
     int32_t generation;            // or member epoch: the last one that the source has confirmed, or -1
     int32_t previous_epoch;        // the member epoch before that
     int32_t led_generation;        // the last one in which it was the leader, or -1
