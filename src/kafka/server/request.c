@@ -1,6 +1,7 @@
 // request.c - from a request's bytes to its handler, and from the handler's response to bytes.
 #include <stdio.h>
 
+#include "kafka/server/local.h"
 #include "kafka/server/session.h"
 
 #define HEADER_BYTES_MIN 8u           // key, version and correlation id
@@ -168,6 +169,10 @@ void ox_kafka_reply(struct ox_kafka_request *r)
     OX_ASSERT(r->replies_due > 0);
     if (--r->replies_due)
         return;
+    if (!r->session) {
+        ox_op_finish(&CONTAINER_OF(r, struct ox_kafka_local, request)->op, OX_OK);
+        return;
+    }
     if (r->overdue)
         ox_timer_stop(&r->deadline);
     kafka_session_schedule(r->session);
