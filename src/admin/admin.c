@@ -41,6 +41,7 @@ enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin 
         .storage = config->storage,
         .kafka = config->kafka,
         .mover = config->mover,
+        .fs = config->fs,
         .settings = config->settings,
         .process = config->process,
         .started_ms = ox_wall_ms(sh->loop),

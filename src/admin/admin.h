@@ -8,6 +8,7 @@
 #include "io/stream.h"
 
 struct ox_admin;
+struct ox_fs;
 struct ox_mover;
 struct ox_storage;
 
@@ -16,6 +17,7 @@ struct ox_admin_config {
     struct ox_storage *storage; // the bookie clusters; NULL: the feature is off (404). It must outlive the drain
     struct ox_kafka *kafka;     // the Kafka server, which need not listen, or NULL. It must outlive the drain
     struct ox_mover *mover;     // NULL: the metadata cannot be moved (409). It must outlive the drain
+    struct ox_fs *fs;           // measures the disk of embedded metadata; may be NULL
     const char *host;           // address to listen on, borrowed for the call
     uint16_t port;              // 0: any
     struct ox_net *net;

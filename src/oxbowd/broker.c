@@ -438,6 +438,7 @@ static enum ox_err start_admin(struct oxbowd *b)
                                     .storage = b->storage,
                                     .kafka = &b->kafka,
                                     .mover = b->mover,
+                                    .fs = b->fs,
                                     .settings = dynamic_port(&b->dynamic),
                                     .process = process_usage};
     settings_admin(c, &admin.limits);

@@ -22,6 +22,7 @@ struct ox_admin {
     struct ox_storage *storage; // NULL: bookie clusters are not managed here
     struct ox_kafka *kafka;     // NULL, or with port 0: there is no Kafka listener
     struct ox_mover *mover;     // NULL: the metadata cannot be moved
+    struct ox_fs *fs;           // NULL: the disk of embedded metadata is not measured
     unsigned lag_collections;   // of group metrics, that are running
     struct ox_admin_settings settings;
     void (*process)(struct ox_admin_process *ret);

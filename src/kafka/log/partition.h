@@ -87,6 +87,8 @@ void ox_partition_verified(struct ox_partition_append *a, int16_t code, bool ret
 void ox_partition_delete_before(struct ox_partition *p, struct ox_op *op, int64_t offset);
 // False if the topic's cleanup.policy lacks "delete", or the topic is being mirrored.
 bool ox_partition_may_delete(const struct ox_partition *p);
+// The offset below which records are about to expire: three quarters of the retention's time or size would not keep them.
+int64_t ox_partition_expiring_end(const struct ox_partition *p);
 
 // ---- reading
 

@@ -92,8 +92,8 @@ static int64_t retention_span_time_ms(const struct partition *p, const struct sp
     return OX_MAX(span_time_ms(s), earliest_ms);
 }
 
-// The log start offset that retention.ms and retention.bytes ask for. In the compacted ledger each span is a segment.
-static int64_t retention_wanted_start(const struct partition *p)
+// The log start offset that these limits (-1: none) ask for. In the compacted ledger each span is a segment.
+static int64_t retention_wanted_start(const struct partition *p, int64_t ms, int64_t bytes)
 {
     const struct log_config *c = &p->config;
     const struct spans *spans = &p->state.spans;
@@ -111,8 +111,8 @@ static int64_t retention_wanted_start(const struct partition *p)
         if (i + 1 < spans->count && s[1].pos.ledger == s->pos.ledger && !partition_is_cleaned(p, s->pos))
             continue;
         int64_t end = log_state_span_offset(&p->state, i + 1);
-        bool old = p->retention.ms >= 0 && newest < now - p->retention.ms;
-        if (end > start && !old && (p->retention.bytes < 0 || left < p->retention.bytes))
+        bool old = ms >= 0 && newest < now - ms;
+        if (end > start && !old && (bytes < 0 || left < bytes))
             break;
         start = OX_MAX(start, end);
         newest = -1;
@@ -124,7 +124,16 @@ static int64_t retention_wanted_start(const struct partition *p)
 static int64_t retention_due_start(const struct partition *p)
 {
     int64_t limit = p->config.mirror.read_only ? p->upkeep.expirable_end : INT64_MAX;
-    return limit <= p->state.start ? p->state.start : OX_MIN(retention_wanted_start(p), limit);
+    if (limit <= p->state.start)
+        return p->state.start;
+    return OX_MIN(retention_wanted_start(p, p->retention.ms, p->retention.bytes), limit);
+}
+
+int64_t ox_partition_expiring_end(const struct ox_partition *pub)
+{
+    const struct partition *p = PARTITION_OF(pub);
+    int64_t ms = p->retention.ms, bytes = p->retention.bytes;
+    return OX_MIN(retention_wanted_start(p, ms - ms / 4, bytes - bytes / 4), pub->end);
 }
 
 void ox_partition_allow_expiry(struct ox_partition *pub, int64_t before)

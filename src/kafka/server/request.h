@@ -52,6 +52,7 @@ struct ox_kafka_request {
     struct ox_buf bytes;
     struct ox_kafka_frame frame;
     int32_t correlation_id;
+    uint64_t started_ns;
     size_t replies_due;
     struct ox_timer deadline;
     ox_kafka_overdue_fn overdue;

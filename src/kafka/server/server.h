@@ -97,6 +97,7 @@ struct ox_kafka {
     struct ox_kafka_route {
         const struct ox_kafka_handler *handler; // NULL: not served
         struct ox_metric requests;              // registered with the first request
+        struct kafka_outcomes *outcomes;        // NULL before the first response
     } routes[OX_KAFKA_APIS];                    // in the order of ox_kafka_apis
     struct ox_list sessions;
     struct ox_list starved;          // sessions that wait for ox_kafka_wake
