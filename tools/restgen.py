@@ -14,7 +14,8 @@ path stands before one with a name. `body` names one of the group's `bodies`: th
 topic, namespace or tenant in the path, unless `on` says otherwise (struct admin_permission). `authorization_only` marks a
 value that has no effect without authorization. `reaches` lists what a route touches besides the object in its path (enum
 ox_auth_reach); a route needs it only where the default of `reaches()` below is wrong. `guest` says how a guest of a Pulsar
-cluster treats the route (enum admin_guest_rule); the group's `guest` is the default for all methods but GET.
+cluster treats the route (enum admin_guest_rule); the group's `guest` is the default for all methods but GET. `acl` names
+the operation on Kafka's cluster resource that opens a superuser's route to other roles.
 """
 import json
 import pathlib
@@ -27,7 +28,7 @@ TOP = pathlib.Path(__file__).resolve().parents[1]
 SPEC, PAGE = TOP / "spec" / "rest", TOP / "docs" / "admin.md"
 PREFIXES = {"{topic}": "/admin/v2/{domain}/{tenant}/{namespace}/{topic}", "{namespace}": "/admin/v2/namespaces/{tenant}/{namespace}"}
 FIELDS = {"method", "path", "handler", "arg", "state", "note", "help", "body", "bookies_only", "cluster_only", "owner",
-          "permission", "on", "authorization_only", "reaches", "guest"}
+          "permission", "on", "authorization_only", "reaches", "guest", "acl"}
 REACHES = ("topics", "subscriptions", "configs")
 TENANT_PERMISSIONS = ("admin", "produce", "consume", "lookup")
 PERMISSIONS = ("superuser", *TENANT_PERMISSIONS, "authenticated", "public")
@@ -115,7 +116,8 @@ def permission_member(group, row):
     segments = whole(row["path"]).lstrip("/").split("/")
     at = segments.index("{subscription}") if "{subscription}" in segments else 0
     reach = " | ".join(f"OX_AUTH_REACH_{name.upper()}" for name in reaches(group, row)) or "0"
-    return f"{{OX_AUTH_{permission(group, row).upper()}, ADMIN_ON_{permission_on(group, row).upper()}, {at}, {reach}}}"
+    acl = f"OX_ACL_{row['acl']}" if "acl" in row else "0"
+    return f"{{OX_AUTH_{permission(group, row).upper()}, ADMIN_ON_{permission_on(group, row).upper()}, {at}, {reach}, {acl}}}"
 
 
 def wrong_permission(group, row):
@@ -188,6 +190,7 @@ def table(group):
         notes = list(dict.fromkeys(row["note"] for row in rows if row.get("note")))
         shown = path.replace("{topic}", "TOPIC", 1) if path.startswith("{topic}") else path.replace("{namespace}", "NS", 1) if path.startswith("{namespace}") else path
         needs = ["public by default" if row.get("on") == "metrics" else permission(group, row) for row in rows]
+        needs = [f"{row['acl']} on the cluster" if "acl" in row else need for row, need in zip(rows, needs)]
         needs = needs[0] if len(set(needs)) == 1 else ", ".join(needs)
         yield f"| `{shown}` | {' '.join(row['method'] for row in rows)} | {needs} | {'; '.join([', '.join(states), *notes])} |"
 

@@ -1,7 +1,7 @@
 ox_module(NAME admin LEVEL 8
     USES base io io/tls wire wire/bookkeeper wire/records metastore client/http auth ledger ledger/bookkeeper mledger schema
         schema/compat broker replication move/storage move/metadata move/ownership move/ownership/balance kafka/log kafka
-    FOLDERS http rest cluster namespace topic kafka stats guest console .
+    FOLDERS http rest cluster namespace topic kafka access stats guest console .
     TEST_USES io/posix sim/place
     PACKAGES jansson)
 

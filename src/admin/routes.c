@@ -6,6 +6,7 @@
 const struct admin_route_table *const admin_route_tables[] = {
     &admin_console,
     &admin_kafka_groups,
+    &admin_kafka_access,
     &admin_auth,
     &admin_mirrors,
     &admin_peers,

@@ -50,6 +50,11 @@ static void roles_parse(json_t *roles, const char *list)
     }
 }
 
+bool ox_auth_is_proxy(const struct ox_auth *auth, const char *role)
+{
+    return json_object_get(auth->proxies, role) != NULL;
+}
+
 void ox_auth_set_roles(struct ox_auth *auth, const char *superusers, const char *proxies)
 {
     roles_parse(auth->superusers, superusers);

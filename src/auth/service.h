@@ -35,6 +35,8 @@ void ox_auth_open_providers(struct ox_auth *auth, struct ox_metrics *metrics);
 void ox_auth_set_token_key(struct ox_auth *auth, struct ox_token_key *give_key);
 // Sets superUserRoles and proxyRoles, which are comma-separated lists.
 void ox_auth_set_roles(struct ox_auth *auth, const char *superusers, const char *proxies);
+// True if proxyRoles names the role.
+bool ox_auth_is_proxy(const struct ox_auth *auth, const char *role);
 // Reads the permissions of all tenants and namespaces, and follows them from then on. Errors: the metadata store's.
 void ox_auth_start(struct ox_auth *auth, struct ox_meta *meta, struct ox_op *op);
 // Waits for the reads in flight and frees `auth`. No start, sync or login may be pending, and no listener left.

@@ -44,6 +44,15 @@ static bool misuse(const struct parser *p, const char *before, const char *word,
     return false;
 }
 
+// A word that such a verb does not expect may be the password.
+static bool row_takes_password(const struct ctl_row *row)
+{
+    for (size_t i = 0; row && i < row->word_count; i++)
+        if (row->words[i].names && strcmp(row->words[i].names, "--password-stdin") == 0)
+            return true;
+    return false;
+}
+
 // ---- options --------------------------------------------------------------------------------------------------------
 
 static bool unknown_option(const struct parser *p, const char *word)
@@ -59,6 +68,8 @@ static bool unknown_option(const struct parser *p, const char *word)
         ctl_nearest_look(&nearest, option->name, ' ');
     OX_CLEANUP(ox_free_ptr)
     char *hint = ctl_nearest_hint(&nearest);
+    if (!*hint && row_takes_password(p->ctl->row))
+        return misuse(p, "unknown option; a password comes from a prompt, --password-file or --password-stdin", "", "");
     ctl_misuse(p->ctl, "unknown option %s%s", name, hint);
     return false;
 }
@@ -82,7 +93,7 @@ static bool row_option(struct parser *p, const struct ctl_word *w, struct typed 
 {
     const char *value = "true";
     if (w->type == CTL_FLAG && strchr(word, '='))
-        return misuse(p, "no value is allowed after ", word, "");
+        return misuse(p, "no value is allowed after ", row_takes_password(p->ctl->row) ? w->names : word, "");
     if (w->type != CTL_FLAG && !option_value(p, word, &value))
         return false;
     typed_add(typed, w->sent ? w->sent : value);
@@ -164,7 +175,7 @@ static const char *stray_word_shown(const struct parser *p, const char *word)
     for (int i = 0; i < p->at - 1; i++)
         if (ox_redact_is_secret_name(p->words[i], strcspn(p->words[i], "=")))
             return OX_REDACTED;
-    return word;
+    return row_takes_password(p->ctl->row) ? OX_REDACTED : word;
 }
 
 static bool parse_noun(struct parser *p, const char *word)

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "oxbowctl/access/access.h"
 #include "oxbowctl/cli.h"
 #include "oxbowctl/verbs/mirrors.h"
 

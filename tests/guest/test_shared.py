@@ -396,6 +396,8 @@ def test_a_guest_refuses_what_pulsar_could_not_follow(site, namespace, guest):
         ("GET", "mirrors", None),
         ("GET", "kafka/groups", None),
         ("DELETE", "kafka/groups/g", None),
+        ("GET", "kafka/acls", None),
+        ("POST", "kafka/quotas", {"user": "u", "producerByteRate": 1}),
         ("PUT", f"namespaces/{bundle}/split", None),
         ("PUT", f"namespaces/{namespace}/LARGEST/split", None),
     ):

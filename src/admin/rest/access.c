@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "broker/producer/producer.h"
 #include "io/tls/tls.h"
+#include "kafka/acl/acl.h"
 
 #define SETTING_ROUTE "admin/v2/brokers/configuration/"
 #define SETTING_AT 4
@@ -153,7 +154,7 @@ static const char *request_namespace(struct admin_request *r)
 // Kafka's ACLs may deny what a grant allows, and they are known only once the broker has started.
 static bool request_require(struct admin_request *r, const struct ox_auth_request *request)
 {
-    if (request->ns && r->admin->shard->state <= OX_SHARD_STARTING) {
+    if ((request->ns || request->kafka) && r->admin->shard->state <= OX_SHARD_STARTING) {
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the broker is starting; try again");
         return false;
     }
@@ -165,7 +166,11 @@ static bool request_require(struct admin_request *r, const struct ox_auth_reques
     char *operation = ox_asprintf("%s %s", r->head.method, path);
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_auth_refusal_dup(auth_of(r), &r->principal, request);
-    admin_fail(r, HTTP_FORBIDDEN, "%s", text);
+    if (request->kafka)
+        admin_fail(r, HTTP_FORBIDDEN, "%s; this needs a superuser, or %s on the cluster", text,
+                   ox_acl_operation_name(r->route->permission.acl));
+    else
+        admin_fail(r, HTTP_FORBIDDEN, "%s", text);
     return ox_auth_check(auth_of(r), &r->principal, request, operation); // logs the refusal
 }
 
@@ -199,11 +204,13 @@ bool admin_require_permission(struct admin_request *r)
     enum ox_auth_action action = route_action(auth_of(r), r->route);
     if (action == OX_AUTH_CONSUME && subscription && ox_starts_with(subscription, OX_REPLICATOR_PREFIX))
         action = OX_AUTH_ADMIN; // a replicator's backlog belongs to all consumers of the other cluster
+    const struct ox_acl_action acl = {(enum ox_acl_operation)permission->acl, OX_ACL_CLUSTER, OX_ACL_CLUSTER_NAME};
     const struct ox_auth_request request = {.action = action,
                                             .ns = ns,
                                             .topic = ns ? r->topic.full : NULL,
                                             .subscription = subscription,
-                                            .reach = permission->reach};
+                                            .reach = permission->reach,
+                                            .kafka = permission->acl ? &acl : NULL};
     return permission->on == ADMIN_ON_BODY_TOPICS ? request_require_body_topics(r, request) : request_require(r, &request);
 }
 

@@ -103,7 +103,8 @@ static bool name_imitates_default(const char *name)
 const char *ox_kafka_quota_doubt(const struct ox_auth *auth, const struct oxk_quota_record_quota *q)
 {
     if (name_imitates_default(q->user) || name_imitates_default(q->client_id))
-        return "* and <default> are ordinary names; use --entity-default instead";
+        return "* and <default> are ordinary names; use --default-user, --default-client-id or Kafka's "
+               "--entity-default";
     return q->user && *q->user ? user_doubt(auth, q->user, false) : NULL;
 }
 

@@ -144,7 +144,7 @@ static void create_apply(struct ox_access_edit *e, struct oxk_access_record *rec
 }
 
 // A DENY that matches nothing would let in the client that it is meant to keep out. Such an ALLOW harms nobody.
-static const char *create_check(struct ox_kafka_request *r, const struct oxk_access_record_acl *acl)
+const char *ox_kafka_acl_check_create(struct ox_kafka_request *r, const struct oxk_access_record_acl *acl)
 {
     const char *invalid = ox_acl_check(acl);
     const char *mistake = !invalid && acl->permission == OX_ACL_DENY ? ox_kafka_acl_mistake(acl) : NULL;
@@ -188,7 +188,7 @@ static void handle_create_acls(struct ox_kafka_request *r)
                                                          in->operation,
                                                          in->permission_type,
                                                          ""};
-        c->items[i].mistake = create_check(r, &c->items[i].acl);
+        c->items[i].mistake = ox_kafka_acl_check_create(r, &c->items[i].acl);
     }
     c->edit.change = create_apply;
     change_start(c, create_respond);
@@ -246,7 +246,7 @@ static void delete_respond(struct ox_op *op)
 }
 
 // A deletion that the next sync undoes would only seem to revoke a permission.
-static const char *delete_check(struct ox_kafka_request *r, const struct oxk_access_record_acl *filter)
+const char *ox_kafka_acl_check_delete(struct ox_kafka_request *r, const struct oxk_access_record_acl *filter)
 {
     const char *invalid = ox_acl_filter_check(filter);
     for (size_t n = 0; !invalid && r->server->relay && n < OX_ACCESS_NODES; n++) {
@@ -270,7 +270,7 @@ static void handle_delete_acls(struct ox_kafka_request *r)
     struct change *c = change_new(r, request->n_filters);
     for (size_t i = 0; i < request->n_filters; i++) {
         c->items[i].acl = FILTER_FROM(&request->filters[i]);
-        c->items[i].mistake = c->refusal ? NULL : delete_check(r, &c->items[i].acl);
+        c->items[i].mistake = c->refusal ? NULL : ox_kafka_acl_check_delete(r, &c->items[i].acl);
     }
     c->edit.change = delete_apply;
     change_start(c, delete_respond);

@@ -6,7 +6,6 @@
 #include "kafka/security/security.h"
 #include "wire/sasl/scram.h"
 
-#define ITERATIONS_MAX 16384 // as in Kafka
 #define SALT_BYTES_MAX 1024u
 #define NO_CREDENTIAL "This user has no such SCRAM credential."
 #define REPEATED "The request names this user more than once."
@@ -99,7 +98,7 @@ static struct oxk_alter_user_scram_credentials_response_result alter_check(const
         return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "The user name is empty.");
     if (!ox_sasl_is_scram(item->mechanism))
         return RESULT(item, OX_KAFKA_UNSUPPORTED_SASL_MECHANISM, "Use SCRAM-SHA-256 or SCRAM-SHA-512.");
-    if (in && (in->iterations < OX_SCRAM_ITERATIONS_MIN || in->iterations > ITERATIONS_MAX))
+    if (in && (in->iterations < OX_SCRAM_ITERATIONS_MIN || in->iterations > OX_KAFKA_SCRAM_ITERATIONS_MAX))
         return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "The number of iterations must be from 4096 to 16384.");
     if (in && (!in->salt.len || in->salt.len > SALT_BYTES_MAX ||
                in->salted_password.len != ox_scram_key_bytes((enum ox_sasl_mechanism)in->mechanism)))

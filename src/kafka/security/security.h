@@ -1,13 +1,20 @@
-// security.h - what the broker's start-up needs from this folder.
+// security.h - what the broker's start-up and the REST API need from this folder.
 #ifndef KAFKA_SECURITY_SECURITY_H
 #define KAFKA_SECURITY_SECURITY_H
 
 #include "kafka/acl/store.h"
 #include "kafka/server/server.h"
 
+#define OX_KAFKA_SCRAM_ITERATIONS_MAX 16384 // as in Kafka
+
 // The `match` function for the ACLs of a struct ox_access.
 enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, const struct ox_names *names,
                                              const char *peer, const struct ox_auth_request *request, struct ox_str *rule);
+
+// NULL if CreateAcls accepts the ACL, else a sentence that lives as long as the request.
+const char *ox_kafka_acl_check_create(struct ox_kafka_request *r, const struct oxk_access_record_acl *acl);
+// The same for a filter of DeleteAcls. Authorization must be on.
+const char *ox_kafka_acl_check_delete(struct ox_kafka_request *r, const struct oxk_access_record_acl *filter);
 
 // DescribeAcls, CreateAcls and DeleteAcls. It also sets ox_kafka.admit.
 extern const struct ox_kafka_service ox_kafka_acls_service;

@@ -33,6 +33,12 @@ static void scram_hash(enum ox_sasl_mechanism mechanism, const uint8_t *key, uin
     OX_ASSERT(EVP_Digest(key, ox_scram_key_bytes(mechanism), ret, NULL, scram_digest(mechanism), NULL));
 }
 
+void ox_scram_salt(enum ox_sasl_mechanism mechanism, const char *password, struct ox_buf salt, int iterations, uint8_t *ret)
+{
+    OX_ASSERT(PKCS5_PBKDF2_HMAC(password, -1, salt.data, (int)salt.len, iterations, scram_digest(mechanism),
+                                (int)ox_scram_key_bytes(mechanism), ret));
+}
+
 struct ox_scram_keys ox_scram_derive(enum ox_sasl_mechanism mechanism, const uint8_t *salted_password)
 {
     struct ox_scram_keys keys = {0};
@@ -115,8 +121,7 @@ void ox_scram_client_write_final(struct ox_scram *s, const char *password, struc
 {
     uint8_t salted[OX_SCRAM_KEY_BYTES_MAX], proof[OX_SCRAM_KEY_BYTES_MAX];
     size_t size = ox_scram_key_bytes(s->mechanism), start = s->transcript.len;
-    OX_ASSERT(PKCS5_PBKDF2_HMAC(password, -1, (const uint8_t *)s->salt.data, (int)s->salt.len, s->iterations,
-                                scram_digest(s->mechanism), (int)size, salted));
+    ox_scram_salt(s->mechanism, password, ox_buf_static(s->salt.data, s->salt.len), s->iterations, salted);
     s->keys = ox_scram_derive(s->mechanism, salted);
     ox_str_addf(&s->transcript, "c=biws,r=%s", s->nonce.data); // "n,," in base64
     scram_hmac(s->mechanism, salted, "Client Key", proof);

@@ -26,6 +26,8 @@ struct ox_scram {
 
 // The size of a mechanism's keys and salted passwords.
 size_t ox_scram_key_bytes(enum ox_sasl_mechanism mechanism);
+// Writes the ox_scram_key_bytes of a salted password. It takes milliseconds, and may run on a worker thread.
+void ox_scram_salt(enum ox_sasl_mechanism mechanism, const char *password, struct ox_buf salt, int iterations, uint8_t *ret);
 // The keys for a salted password of ox_scram_key_bytes.
 struct ox_scram_keys ox_scram_derive(enum ox_sasl_mechanism mechanism, const uint8_t *salted_password);
 // Begins an exchange. Its nonce consists of the two numbers, which must be unpredictable.

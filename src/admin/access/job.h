@@ -1,0 +1,65 @@
+// job.h - one request about ACLs, users or quotas. Private to this folder.
+//
+// A step that finishes without an error has answered the request, and so has a function that returns false.
+#ifndef ADMIN_ACCESS_JOB_H
+#define ADMIN_ACCESS_JOB_H
+
+#include "admin/rest/request.h"
+#include "kafka/acl/store.h"
+#include "kafka/server/local.h"
+
+#define ACCESS_TEXT_BYTES_MAX 32767u // of a string in Kafka's protocol
+
+struct access_job {
+    struct ox_seq seq;
+    struct admin_request *r;
+    struct ox_kafka *server;
+    struct ox_kafka_local call;
+    struct ox_arena *arena; // lives as long as the job
+    void *state;            // for the steps
+    json_t *rows;           // of the answer
+    int64_t total, limit;   // of a list
+    ox_step_fn first;       // private
+};
+
+// Runs `first` once the Kafka front end has read what is stored.
+void access_start(struct admin_request *r, ox_step_fn first);
+// The job of a step.
+struct access_job *access_job_of(struct ox_seq *s);
+// Zeroed memory that lives as long as the job.
+void *access_alloc(struct access_job *job, size_t size) __attribute__((returns_nonnull));
+// Answers with an error, and returns false.
+bool access_refuse(struct access_job *job, unsigned status, const char *reason);
+// Like json_unpack, for an object that may have no other members. No value appears in the error.
+bool access_unpack(struct access_job *job, json_t *object, const char *format, ...) OX_CHECKED;
+// The body, or NULL if it is no object, which access_unpack accepts as a failure.
+json_t *access_body(struct access_job *job);
+// True unless a node of the ACLs and users is damaged.
+bool access_is_intact(struct access_job *job) OX_CHECKED;
+
+// Runs a Kafka handler, and then `next`, which finds the response in job->call.request.
+ox_step access_call(struct access_job *job, enum ox_kafka_api_key key, const void *body, ox_step_fn next);
+// True if a result of that handler is no error. `message` may be NULL.
+bool access_succeeded(struct access_job *job, int code, const char *message) OX_CHECKED;
+
+// A stored string as JSON, or NULL for NULL.
+json_t *access_string(const char *text);
+// Counts an entry of a list if one of its names, which may be NULL, has the `search`. True if it is within the `limit`.
+bool access_list_admits(struct access_job *job, const char *name, const char *other_name);
+// Answers with the rows of a list. `change` is what changing them needs, and `off` is NULL or why nobody can.
+ox_step access_answer_list(struct access_job *job, const char *member, enum ox_acl_operation change, const char *off);
+// Answers with the rows of a change.
+ox_step access_answer(struct access_job *job, const char *member);
+
+// The handlers of the routes, which docs/kafka-security.md and docs/kafka-quotas.md describe.
+void admin_acls_list(struct admin_request *r);
+void admin_acls_create(struct admin_request *r);
+void admin_acls_delete(struct admin_request *r);
+void admin_users_list(struct admin_request *r);
+void admin_users_set(struct admin_request *r);
+void admin_users_delete(struct admin_request *r);
+void admin_quotas_list(struct admin_request *r);
+void admin_quotas_set(struct admin_request *r);
+void admin_quotas_delete(struct admin_request *r);
+
+#endif

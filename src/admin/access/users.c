@@ -1,0 +1,280 @@
+// users.c - lists, creates, changes and deletes SCRAM users. Kafka's API changes one mechanism of a user in each call.
+#include <stdlib.h>
+#include <string.h>
+
+#include "admin/access/job.h"
+#include "admin/rest/warning.h"
+#include "auth/service.h"
+#include "base/sets/search.h"
+#include "base/text.h"
+#include "kafka/security/security.h"
+#include "wire/sasl/scram.h"
+
+#define BOTH_MECHANISMS (1U << OX_SASL_SCRAM_256 | 1U << OX_SASL_SCRAM_512)
+#define OFF "SCRAM users cannot log in, and cannot be listed or changed, until you set authenticationEnabled to true"
+
+struct change {
+    const char *user, *password;
+    json_int_t iterations; // 0: as before
+    unsigned wanted, left; // a bit for each mechanism
+    bool deleted;
+    struct ox_job salting;
+    uint64_t salt[4];
+    uint8_t salted[OX_SCRAM_KEY_BYTES_MAX];
+    struct oxk_alter_user_scram_credentials_request_upsertion upsertion;
+    struct oxk_alter_user_scram_credentials_request_deletion deletion;
+    struct oxk_alter_user_scram_credentials_request request;
+};
+
+static const struct oxk_access_record *user_record(const struct access_job *job, const char *user)
+{
+    return &job->server->access->nodes[ox_access_node_of(user)].record;
+}
+
+static unsigned user_mechanisms(const struct access_job *job, const char *user)
+{
+    unsigned found = 0;
+    for (int mechanism = OX_SASL_SCRAM_256; mechanism <= OX_SASL_SCRAM_512; mechanism++)
+        found |= ox_access_credential_find(user_record(job, user), user, mechanism) ? 1U << mechanism : 0;
+    return found;
+}
+
+static size_t user_count_acls(const struct oxk_access_record *record, const char *user)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *principal = ox_asprintf(OX_ACL_USER_PREFIX "%s", user);
+    size_t count = 0, at = OX_LOWER_BOUND(i, record->n_acls, strcmp(record->acls[i].principal, principal) < 0);
+    for (; at < record->n_acls && strcmp(record->acls[at].principal, principal) == 0; at++)
+        count += !count || ox_acl_compare(&record->acls[at], &record->acls[at - 1]);
+    return count;
+}
+
+static const char *user_doubt(const struct ox_kafka *k, const char *user)
+{
+    const struct ox_auth *auth = k->shard->auth;
+    bool has_sasl = false;
+    for (size_t i = 0; i < k->listeners.count; i++)
+        has_sasl |= k->listeners.items[i].sasl != OX_KAFKA_SASL_REFUSED;
+    if (!has_sasl)
+        return "no SCRAM user can log in until one of kafkaListeners uses SASL_SSL or SASL_PLAINTEXT";
+    if (!ox_auth_authorizes(auth))
+        return "every user may do everything until you set authorizationEnabled to true";
+    if (ox_auth_is_proxy(auth, user))
+        return "a role in proxyRoles cannot log in on a Kafka port; choose another name";
+    return ox_starts_with(user, OX_ACL_USER_PREFIX) ? "only ACLs put " OX_ACL_USER_PREFIX
+                                                      " before a name; create the user without it"
+                                                    : NULL;
+}
+
+static json_t *user_describe(const struct access_job *job, const char *user, unsigned mechanisms)
+{
+    const struct ox_auth *auth = job->server->shard->auth;
+    const struct oxk_access_record *record = user_record(job, user);
+    json_t *credentials = json_array();
+    for (enum ox_sasl_mechanism mechanism = OX_SASL_SCRAM_256; mechanism <= OX_SASL_SCRAM_512; mechanism++) {
+        const struct oxk_access_record_credential *c = ox_access_credential_find(record, user, (int)mechanism);
+        if (c && mechanisms & 1U << mechanism)
+            json_array_append_new(credentials, json_pack("{s:s, s:i}", "mechanism", ox_sasl_name(mechanism),
+                                                         "iterations", c->iterations));
+    }
+    OX_CLEANUP(ox_principal_fini)
+    struct ox_principal who = {.role = ox_strdup(user)};
+    bool superuser = ox_auth_decide(auth, &who, &(struct ox_auth_request){.action = OX_AUTH_SUPERUSER}, NULL);
+    return json_pack("{s:o, s:o, s:I, s:b, s:s*}", "name", access_string(user), "credentials", credentials, "acls",
+                     (json_int_t)user_count_acls(record, user), "superuser", superuser, "warning",
+                     user_doubt(job->server, user));
+}
+
+// ---- listing
+
+static int credential_compare(const void *left, const void *right)
+{
+    const struct oxk_access_record_credential *a = left, *b = right;
+    return strcmp(a->user, b->user);
+}
+
+static ox_step list_answer(struct ox_seq *s)
+{
+    struct access_job *job = access_job_of(s);
+    const struct ox_access *access = job->server->access;
+    struct oxk_access_record all = {0};
+    if (!access_is_intact(job))
+        return OX_FINISH(s, OX_OK);
+    for (size_t node = 0; access && node < OX_ACCESS_NODES; node++)
+        for (size_t i = 0; i < access->nodes[node].record.n_credentials; i++)
+            *OX_KAFKA_APPEND(job->arena, &all, credentials) = access->nodes[node].record.credentials[i];
+    if (all.n_credentials)
+        qsort(all.credentials, all.n_credentials, sizeof *all.credentials, credential_compare);
+    for (size_t i = 0; i < all.n_credentials; i++) {
+        const struct oxk_access_record_credential *c = &all.credentials[i];
+        if ((!i || credential_compare(c, c - 1)) && access_list_admits(job, c->user, NULL))
+            json_array_append_new(job->rows, user_describe(job, c->user, BOTH_MECHANISMS));
+    }
+    return access_answer_list(job, "users", OX_ACL_ALTER, access ? NULL : OFF);
+}
+
+void admin_users_list(struct admin_request *r)
+{
+    access_start(r, list_answer);
+}
+
+// ---- what the changes share
+
+// `mechanism` may be NULL.
+static bool change_init(struct access_job *job, struct change *c, const char *mechanism)
+{
+    job->state = c;
+    c->user = job->r->segments[job->r->count - 1];
+    c->wanted = c->left = mechanism ? 1U << ox_sasl_find(mechanism) : BOTH_MECHANISMS;
+    if (!job->server->access)
+        return access_refuse(job, HTTP_CONFLICT, OFF);
+    if (c->wanted & ~BOTH_MECHANISMS)
+        return access_refuse(job, HTTP_BAD_REQUEST, "the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512");
+    if (strlen(c->user) > ACCESS_TEXT_BYTES_MAX)
+        return access_refuse(job, HTTP_BAD_REQUEST, "a user's name may have at most 32,767 bytes");
+    return admin_name_is_text(job->r, c->user) && access_is_intact(job);
+}
+
+static int8_t change_take_mechanism(struct change *c)
+{
+    int mechanism = __builtin_ctz(c->left);
+    c->left &= c->left - 1;
+    return (int8_t)mechanism;
+}
+
+static const struct oxk_alter_user_scram_credentials_response_result *change_result(const struct access_job *job)
+{
+    const struct oxk_alter_user_scram_credentials_response *response = job->call.request.response;
+    return response->results;
+}
+
+// ---- setting a password
+
+static ox_step set_salt(struct ox_seq *s);
+
+static ox_step set_stored(struct ox_seq *s)
+{
+    struct access_job *job = access_job_of(s);
+    const struct change *c = job->state;
+    if (!access_succeeded(job, change_result(job)->error_code, change_result(job)->error_message))
+        return OX_FINISH(s, OX_OK);
+    if (c->left)
+        return OX_GOTO(s, set_salt);
+    json_t *user = user_describe(job, c->user, BOTH_MECHANISMS);
+    if (ox_json_text(user, "warning"))
+        admin_warn(job->r, ox_json_text(user, "warning"));
+    if (user_mechanisms(job, c->user) & ~c->wanted)
+        admin_warn(job->r, "the user's other mechanism keeps its password; name no mechanism to change both");
+    admin_json(job->r, HTTP_OK, user);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step set_call(struct ox_seq *s)
+{
+    struct change *c = access_job_of(s)->state;
+    c->request = (struct oxk_alter_user_scram_credentials_request){.upsertions = &c->upsertion, .n_upsertions = 1};
+    return access_call(access_job_of(s), OX_KAFKA_API_ALTER_USER_SCRAM_CREDENTIALS, &c->request, set_stored);
+}
+
+static void salting_run(struct ox_job *salting)
+{
+    struct change *c = CONTAINER_OF(salting, struct change, salting);
+    ox_scram_salt((enum ox_sasl_mechanism)c->upsertion.mechanism, c->password, c->upsertion.salt,
+                  c->upsertion.iterations, c->salted);
+}
+
+static ox_step set_salt(struct ox_seq *s)
+{
+    struct access_job *job = access_job_of(s);
+    struct change *c = job->state;
+    int8_t mechanism = change_take_mechanism(c);
+    const struct oxk_access_record_credential *old =
+        ox_access_credential_find(user_record(job, c->user), c->user, mechanism);
+    int32_t iterations = old ? old->iterations : OX_SCRAM_ITERATIONS_MIN;
+    for (size_t i = 0; i < OX_COUNT(c->salt); i++)
+        c->salt[i] = ox_loop_random(s->loop);
+    c->upsertion = (struct oxk_alter_user_scram_credentials_request_upsertion){
+        c->user, mechanism, c->iterations ? (int32_t)c->iterations : iterations, ox_buf_static(c->salt, sizeof c->salt),
+        ox_buf_static(c->salted, ox_scram_key_bytes((enum ox_sasl_mechanism)mechanism))};
+    c->salting = (struct ox_job){.run = salting_run, .lane = OX_LANE_POOL};
+    ox_seq_bind(s, &c->salting.op, "kafka.user.salt");
+    ox_job_submit(s->loop, &c->salting);
+    return OX_THEN(s, set_call);
+}
+
+static ox_step set_check(struct ox_seq *s)
+{
+    struct access_job *job = access_job_of(s);
+    struct admin_request *r = job->r;
+    struct change *c = access_alloc(job, sizeof *c);
+    const char *mechanism = NULL;
+    if (!access_unpack(job, access_body(job), "{s:s, s?s, s?I}", "password", &c->password, "mechanism", &mechanism,
+                       "iterations", &c->iterations) ||
+        !change_init(job, c, mechanism))
+        return OX_FINISH(s, OX_OK);
+    unsigned existing = user_mechanisms(job, c->user);
+    bool creates = strcmp(r->route->method, "PUT") == 0;
+    if (existing && !mechanism)
+        c->wanted = c->left = existing;
+    if (!*c->password)
+        admin_fail(r, HTTP_BAD_REQUEST, "the password is empty");
+    else if (c->iterations && (c->iterations < OX_SCRAM_ITERATIONS_MIN || c->iterations > OX_KAFKA_SCRAM_ITERATIONS_MAX))
+        admin_fail(r, HTTP_BAD_REQUEST, "iterations must be from %d to %d", OX_SCRAM_ITERATIONS_MIN,
+                   OX_KAFKA_SCRAM_ITERATIONS_MAX);
+    else if (creates && existing)
+        admin_fail(r, HTTP_CONFLICT, "the user %s already exists; 'oxbowctl users update' changes its password", c->user);
+    else if (!creates && !existing)
+        admin_fail(r, HTTP_NOT_FOUND, "there is no SCRAM user %s; 'oxbowctl users create' adds one", c->user);
+    return r->answered ? OX_FINISH(s, OX_OK) : OX_GOTO(s, set_salt);
+}
+
+void admin_users_set(struct admin_request *r)
+{
+    access_start(r, set_check);
+}
+
+// ---- deleting
+
+static ox_step delete_call(struct ox_seq *s);
+
+// Each mechanism is tried, because this broker may not have seen another one's change yet.
+static ox_step delete_stored(struct ox_seq *s)
+{
+    struct access_job *job = access_job_of(s);
+    struct change *c = job->state;
+    int code = change_result(job)->error_code;
+    if (code != OX_KAFKA_RESOURCE_NOT_FOUND && !access_succeeded(job, code, change_result(job)->error_message))
+        return OX_FINISH(s, OX_OK);
+    c->deleted |= !code;
+    if (c->left)
+        return OX_GOTO(s, delete_call);
+    if (c->deleted)
+        admin_json(job->r, HTTP_OK, json_incref(json_array_get(job->rows, 0)));
+    else
+        admin_fail(job->r, HTTP_NOT_FOUND, "there is no SCRAM user %s%s; 'oxbowctl users list' lists the users",
+                   c->user, c->wanted == BOTH_MECHANISMS ? "" : " with this mechanism");
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step delete_call(struct ox_seq *s)
+{
+    struct change *c = access_job_of(s)->state;
+    c->deletion = (struct oxk_alter_user_scram_credentials_request_deletion){c->user, change_take_mechanism(c)};
+    c->request = (struct oxk_alter_user_scram_credentials_request){.deletions = &c->deletion, .n_deletions = 1};
+    return access_call(access_job_of(s), OX_KAFKA_API_ALTER_USER_SCRAM_CREDENTIALS, &c->request, delete_stored);
+}
+
+static ox_step delete_check(struct ox_seq *s)
+{
+    struct access_job *job = access_job_of(s);
+    struct change *c = access_alloc(job, sizeof *c);
+    if (!change_init(job, c, admin_query(job->r, "mechanism")))
+        return OX_FINISH(s, OX_OK);
+    json_array_append_new(job->rows, user_describe(job, c->user, c->wanted));
+    return OX_GOTO(s, delete_call);
+}
+
+void admin_users_delete(struct admin_request *r)
+{
+    access_start(r, delete_check);
+}
