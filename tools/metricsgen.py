@@ -22,7 +22,7 @@ LABELS = {"broker": ["cluster"], "namespace": ["cluster", "namespace"], "topic":
           "replicator": ["cluster", "namespace", "topic", "remote_cluster"],
           "producer": ["cluster", "namespace", "topic", "producer_name", "producer_id"], "log": ["cluster", "namespace"], "registry": []}
 FIELDS = {"name", "level", "type", "help", "labels", "series", "sum", "sum_labels", "when"}
-TYPES = ("counter", "gauge", "summary")
+TYPES = ("counter", "gauge", "summary", "histogram")
 MARK = re.compile(r"(<!-- metrics: (\w+) -->\n)(.*?)(<!-- end of metrics -->)", re.S)
 
 

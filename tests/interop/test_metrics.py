@@ -27,6 +27,7 @@ GOLDEN = json.loads((pathlib.Path(__file__).parent / "golden/metrics_pulsar.json
 KINDS = {"excl": pulsar.ConsumerType.Exclusive, "shared": pulsar.ConsumerType.Shared, "failover": pulsar.ConsumerType.Failover,
          "keyed": pulsar.ConsumerType.KeyShared}
 TWICE = ("pulsar_out_bytes_total", "pulsar_out_messages_total")  # Pulsar shows what went out by subscription and again by consumer: docs/metrics.md
+SUFFIXES = {"summary": ("", "_count", "_sum"), "histogram": ("_bucket", "_count", "_sum")}
 ODD = 'odd "name" \\ é'
 NAMESPACE = {"cluster": "standalone", "namespace": "public/default"}
 
@@ -42,12 +43,12 @@ def check_lines(text):
             kinds[name], last = None, name
         elif line.startswith("# TYPE "):
             _, _, name, kind = line.split(" ")
-            assert name == last and kinds[name] is None and kind in ("counter", "gauge", "summary"), line
+            assert name == last and kinds[name] is None and kind in metricsgen.TYPES, line
             kinds[name] = kind
         else:
             name = re.match(r"[a-zA-Z_:][\w:]*", line)[0]
             suffix = name[len(last):] if name.startswith(last) else None
-            assert suffix == "" or (kinds[last] == "summary" and suffix in ("_count", "_sum")), f"{line} stands among the lines of {last}"
+            assert suffix in SUFFIXES.get(kinds[last], ("",)), f"{line} stands among the lines of {last}"
             series = line.rsplit(" ", 1)[0]
             assert series not in lines, f"twice: {line}"
             lines.add(series)

@@ -10,7 +10,7 @@ import metricsgen
 
 NAME = re.compile(r'"((?:oxbow|pulsar|process|topic|bookie_cluster|migration)_[a-z0-9_]+)"')
 GOLDEN = tree.TOP / "tests/interop/golden/metrics_pulsar.json"
-REGISTERS = re.compile(r"ox_metric_init|METRIC\(|METRICS\(|OX_METRIC_|_gauge\(|data_count\(|ox_summary_init|factory_counter")
+REGISTERS = re.compile(r"ox_metric_init|METRIC\(|METRICS\(|OX_METRIC_|_gauge\(|data_count\(|ox_summary_init|factory_counter|# TYPE ")
 
 
 def registered():

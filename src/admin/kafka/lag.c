@@ -24,6 +24,10 @@ static const struct family {
     {"oxbow_kafka_group_members", "Members of the group.", "memberCount", false},
     {"oxbow_kafka_group_epoch", "Generation or epoch of the group; it rises with each rebalance.", "epoch", false},
     {"oxbow_kafka_group_lag", "Sum of the lag of the group's partitions.", "lag", false},
+    {"oxbow_kafka_group_expiring_records",
+     "Offsets that the group has yet to read, and that three quarters of the retention would not keep.", "expiring", false},
+    {"oxbow_kafka_group_expired_records",
+     "Offsets that were deleted before the group read them, until it commits a later one.", "expired", false},
     {"oxbow_kafka_group_partition_lag", "Log end offset minus committed offset.", "lag", true},
     {"oxbow_kafka_group_partition_offset", "Committed offset.", "offset", true},
 };
@@ -84,6 +88,31 @@ ox_step admin_lag_await(struct admin_lag *lag, struct ox_seq *s, ox_step_fn next
     return lag && lag->running ? OX_PARK(s, &lag->waiters, PATIENCE_NS, next) : OX_GOTO(s, next);
 }
 
+// If a partition's leader has not answered, a sum above 0 is still worth an alert, but 0 would be a guess.
+static void lag_add_expiry(const struct admin_lag *lag, json_t *group)
+{
+    int64_t expiring = 0, expired = 0;
+    bool complete = true;
+    json_t *rows = json_object_get(group, "partitions");
+    OX_JSON_EACH(rows, row) {
+        if (!json_object_get(row, "offset"))
+            continue;
+        struct admin_bound bound;
+        bool found = admin_bounds_find(&lag->bounds, ox_json_text(row, "topic"), ox_json_int(row, "partition"), &bound);
+        if (!found || bound.expiring < 0) {
+            complete = false;
+            continue;
+        }
+        int64_t offset = ox_json_int(row, "offset"), next = OX_MAX(offset, bound.start);
+        expired += next - offset;
+        expiring += OX_MAX(bound.expiring - next, 0);
+    }
+    if (complete || expiring)
+        json_object_set_new(group, "expiring", json_integer(expiring));
+    if (complete || expired)
+        json_object_set_new(group, "expired", json_integer(expired));
+}
+
 static void family_print_group(struct ox_str *page, const struct family *f, const json_t *group)
 {
     OX_CLEANUP(ox_str_fini)
@@ -107,8 +136,10 @@ void admin_lag_end(struct admin_lag *lag, struct ox_str *page)
     if (!lag)
         return;
     const json_t *groups = lag->report.groups;
-    OX_JSON_EACH(groups, group)
+    OX_JSON_EACH(groups, group) {
         admin_bounds_add_lag(&lag->bounds, group);
+        lag_add_expiry(lag, group);
+    }
     for (const struct family *f = families; json_array_size(groups) && f < families + OX_COUNT(families); f++) {
         if (f->by_partition && !lag->admin->shard->config.metrics_topics)
             continue;

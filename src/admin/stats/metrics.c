@@ -3,11 +3,13 @@
 
 #include "admin/kafka/lag.h"
 #include "admin/rest/process.h"
+#include "admin/stats/disks.h"
 #include "admin/stats/stats_int.h"
 #include "base/version.h"
 #include "broker/maintenance/preload.h"
 #include "broker/stats/gauges.h"
 #include "gen/rest_routes.h"
+#include "kafka/server/outcomes.h"
 #include "wire/gzip.h"
 
 #define METRICS_TYPE "text/plain; version=0.0.4; charset=utf-8"
@@ -33,6 +35,7 @@ struct admin_metrics {
     struct ox_admin *admin;
     struct ox_gauges *gauges;
     struct admin_lag *lag;
+    struct admin_disks disks;
     struct admin_request **waiting;
     size_t count, cap;
     struct ox_seq seq;
@@ -151,6 +154,47 @@ static void fill_broker(struct admin_metrics *m)
     ox_str_fini(&labels);
 }
 
+// What needs no walk.
+static void fill_text(const struct ox_admin *admin, const struct admin_disks *disks, struct ox_str *text)
+{
+    ox_metrics_print(admin->shard->metrics, text);
+    admin_disks_print(disks, admin, text);
+    if (admin->kafka)
+        ox_kafka_outcomes_print(admin->kafka, text);
+}
+
+// ---- the page without topics
+
+struct metrics_brief {
+    struct ox_seq seq;
+    struct admin_request *r;
+    struct admin_disks disks;
+};
+
+static ox_step brief_measure(struct ox_seq *s)
+{
+    struct metrics_brief *brief = CONTAINER_OF(s, struct metrics_brief, seq);
+    return admin_disks_measure(&brief->disks, brief->r->admin, s, ox_seq_end);
+}
+
+static void brief_done(struct ox_seq *s, enum ox_err err)
+{
+    struct metrics_brief *brief = CONTAINER_OF(s, struct metrics_brief, seq);
+    (void)err; // a disk that cannot be measured is left out
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    fill_text(brief->r->admin, &brief->disks, &text);
+    admin_text(brief->r, HTTP_OK, METRICS_TYPE, ox_str_get(&text));
+    ox_free(brief);
+}
+
+static void brief_start(struct admin_request *r)
+{
+    struct metrics_brief *brief = ox_malloc(sizeof *brief);
+    brief->r = r;
+    ox_seq_start(&brief->seq, r->admin->shard->loop, "admin.metrics.brief", brief_measure, brief_done);
+}
+
 // ---- the walk
 
 static struct admin_metrics *metrics_of(struct ox_seq *s)
@@ -162,7 +206,7 @@ static ox_step walk_groups(struct ox_seq *s)
 {
     struct admin_metrics *m = metrics_of(s);
     admin_lag_end(m->lag, &m->gauges->text);
-    return OX_FINISH(s, OX_OK);
+    return admin_disks_measure(&m->disks, m->admin, s, ox_seq_end);
 }
 
 static ox_step walk_topics(struct ox_seq *s)
@@ -213,10 +257,10 @@ static void walk_done(struct ox_seq *s, enum ox_err err)
     struct admin_metrics *m = metrics_of(s);
     struct ox_admin *admin = m->admin;
     struct metrics_snapshot *snapshot = ox_malloc(sizeof *snapshot);
-    (void)err; // no step fails
+    (void)err; // a disk that cannot be measured is left out
     fill_broker(m);
     metrics_sample_loop(admin);
-    ox_metrics_print(admin->shard->metrics, &m->gauges->text);
+    fill_text(admin, &m->disks, &m->gauges->text);
     *snapshot =
         (struct metrics_snapshot){.gauges = m->gauges, .admin = admin, .refs = 1, .made_ns = ox_now_ns(admin->shard->loop)};
     ox_list_push_back(&admin->snapshots, &snapshot->link);
@@ -255,6 +299,10 @@ static struct metrics_snapshot *metrics_share(struct ox_admin *admin)
 static void metrics_show(struct admin_request *r)
 {
     struct ox_admin *admin = r->admin;
+    if (admin_query(r, "topics") && !admin_query_true(r, "topics")) {
+        brief_start(r);
+        return;
+    }
     struct metrics_snapshot *shared = admin->metrics ? NULL : metrics_share(admin);
     if (shared) {
         page_send(r, shared);

@@ -133,6 +133,7 @@ static ox_step issuer_read_keys(struct ox_seq *s)
     i->backoff = (struct ox_backoff){0};
     i->key_count.value = (int64_t)keys.count;
     i->fetched.value = (int64_t)(ox_wall_ms(s->loop) / 1000);
+    i->expires.value = i->fetched.value + (int64_t)(i->config->expiry_ns / OX_SEC);
     i->successes.value++;
     ox_timer_start(&i->expiry, i->config->expiry_ns);
     return issuer_fetched(i, OX_MIN(i->config->refresh_ns, i->config->expiry_ns / 4 * 3));
@@ -188,6 +189,8 @@ static void issuer_register_metrics(struct issuer *i, struct ox_metrics *m)
                    "Cached keys of the issuer; with 0, its tokens are refused.", labels.data);
     ox_metric_init(&i->fetched, m, OX_METRIC_GAUGE, "oxbow_openid_keys_fetched_timestamp_seconds",
                    "When the issuer's keys were last fetched; 0 if never.", labels.data);
+    ox_metric_init(&i->expires, m, OX_METRIC_GAUGE, "oxbow_openid_keys_expiry_timestamp_seconds",
+                   "When the issuer's keys are dropped unless a fetch succeeds; 0 if never fetched.", labels.data);
     ox_metric_init(&i->successes, m, OX_METRIC_COUNTER, "oxbow_openid_fetches_total",
                    "Fetches of the issuer's keys that succeeded.", labels.data);
     ox_metric_init(&i->failures, m, OX_METRIC_COUNTER, "oxbow_openid_fetch_failures_total",
@@ -203,6 +206,7 @@ static void issuer_ended(struct ox_seq *s, enum ox_err err)
     ox_free(i->fetch_url);
     ox_metric_fini(&i->key_count);
     ox_metric_fini(&i->fetched);
+    ox_metric_fini(&i->expires);
     ox_metric_fini(&i->successes);
     ox_metric_fini(&i->failures);
     ox_op_finish(i->closed, err);

@@ -24,7 +24,7 @@ struct issuer {
     uint64_t due_ns;      // of the next fetch, unless a login asks for it earlier
     uint64_t asked_ns;    // the earliest time for a fetch that a login asks for
     uint64_t quiet_ns;    // the same while there are keys, after a fetch for a key id that did not exist
-    struct ox_metric key_count, fetched, successes, failures;
+    struct ox_metric key_count, fetched, expires, successes, failures;
 };
 
 // Prepares zeroed memory and starts the first fetch. `url` and `config` are borrowed.

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "kafka/server/local.h"
+#include "kafka/server/outcomes.h"
 #include "kafka/server/session.h"
 
 #define HEADER_BYTES_MIN 8u           // key, version and correlation id
@@ -48,6 +49,7 @@ static struct ox_kafka_request *request_new(struct kafka_session *s, struct ox_k
         .arrival = s->local,
         .session = s,
         .bytes = bytes,
+        .started_ns = ox_now_ns(k->shard->loop),
         .replies_due = 1,
         .pipelined = route->handler->pipelined,
     };
@@ -154,6 +156,7 @@ void ox_kafka_defer(struct ox_kafka_request *r)
 
 static void request_encode(struct ox_kafka_request *r, const void *response)
 {
+    kafka_outcomes_add(r, response);
     if (r->silent || r->disconnect || r->session->ended)
         return;
     enum ox_err err = ox_kafka_frame_response(r->api, r->version, r->correlation_id, response, &r->frame);

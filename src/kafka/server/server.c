@@ -186,9 +186,12 @@ void ox_kafka_fini(struct ox_kafka *k)
     for (size_t i = server_count_services(k); i--;)
         if (k->services[i]->fini)
             k->services[i]->fini(k);
-    for (size_t i = 0; i < OX_KAFKA_APIS; i++)
+    for (size_t i = 0; i < OX_KAFKA_APIS; i++) {
         if (k->routes[i].requests.value)
             ox_metric_fini(&k->routes[i].requests);
+        ox_free(k->routes[i].outcomes);
+        k->routes[i].outcomes = NULL;
+    }
     ox_metric_fini(&k->connections);
     ox_metric_fini(&k->bad_requests);
     ox_pool_fini(&k->spare_requests);
