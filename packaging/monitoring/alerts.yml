@@ -19,13 +19,39 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The store's disk is full. Free space, or switch to other storage."}
 
+      - alert: OxbowDiskSpaceLow
+        expr: oxbow_disk_free_bytes - oxbow_disk_reserve_bytes < oxbow_disk_size_bytes / 10
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Less than 10 % of the disk is free above the reserve."}
+
+      # A trend must last as long as its window, so that one large file raises no alert.
+      - alert: OxbowDiskFillsWithinADay
+        expr: >-
+          predict_linear(oxbow_disk_free_bytes[1h], 24 * 3600) < oxbow_disk_reserve_bytes
+          and oxbow_disk_free_bytes < oxbow_disk_size_bytes / 2
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "At this rate, the disk is full within a day. Check backlogs and retention, or add space."}
+
+      - alert: OxbowDiskFillsWithinTwoHours
+        expr: predict_linear(oxbow_disk_free_bytes[10m], 2 * 3600) < oxbow_disk_reserve_bytes
+        for: 10m
+        labels: {severity: critical}
+        annotations: {summary: "At this rate, the disk is full within two hours, and producers are then refused."}
+
+      # increase() misses what a counter has counted before its first scrape, so a new series above 0 fires too.
       - alert: OxbowCorruptEntries
-        expr: increase(oxbow_store_corrupt_entries_total[15m]) > 0
+        expr: >-
+          increase(oxbow_store_corrupt_entries_total[15m]) > 0
+          or (oxbow_store_corrupt_entries_total > 0 unless count_over_time(oxbow_store_corrupt_entries_total[1h] offset 15m))
         labels: {severity: critical}
         annotations: {summary: "Reads found damaged entries. The log names their files."}
 
       - alert: OxbowLedgersMissing
-        expr: increase(oxbow_ml_lost_ledgers_total[15m]) > 0
+        expr: >-
+          increase(oxbow_ml_lost_ledgers_total[15m]) > 0
+          or (oxbow_ml_lost_ledgers_total > 0 unless count_over_time(oxbow_ml_lost_ledgers_total[1h] offset 15m))
         labels: {severity: critical}
         annotations: {summary: "Ledgers are missing from their storage."}
 
@@ -46,6 +72,50 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "Publish p99 is above 2 s on a broker that has a bucket."}
+
+      - alert: OxbowKafkaRequestsFailing
+        expr: rate(oxbow_kafka_errors_total{error=~"KAFKA_STORAGE_ERROR|UNKNOWN_SERVER_ERROR|REQUEST_TIMED_OUT|COORDINATOR_NOT_AVAILABLE|LEADER_NOT_AVAILABLE"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "The broker keeps failing Kafka requests. See oxbowctl status and the log."}
+
+      # Comparing minima ignores bursts. Without the label instance, an alert survives a move to another broker.
+      - alert: OxbowGroupLagGrowing
+        expr: >-
+          min by (job, group) (min_over_time(oxbow_kafka_group_lag[10m])) > 1000
+          > min by (job, group) (min_over_time(oxbow_kafka_group_lag[10m] offset 10m))
+        for: 30m
+        labels: {severity: warning}
+        annotations: {summary: "A Kafka group's lag is above 1,000 and has grown for 30 minutes. See oxbowctl groups describe."}
+
+      - alert: OxbowBacklogGrowing
+        expr: >-
+          min by (job, topic, partition, subscription) (min_over_time(pulsar_subscription_back_log_no_delayed{job="oxbow"}[10m])) > 1000
+          > min by (job, topic, partition, subscription) (min_over_time(pulsar_subscription_back_log_no_delayed{job="oxbow"}[10m] offset 10m))
+        for: 30m
+        labels: {severity: warning}
+        annotations: {summary: "A subscription's backlog is above 1,000 entries and has grown for 30 minutes. See oxbowctl topics stats."}
+
+      # For exposeTopicLevelMetricsInPrometheus=false.
+      - alert: OxbowNamespaceBacklogGrowing
+        expr: >-
+          min_over_time(sum by (job, namespace) (pulsar_msg_backlog{job="oxbow", topic=""})[10m:1m]) > 1000
+          > min_over_time(sum by (job, namespace) (pulsar_msg_backlog{job="oxbow", topic=""})[10m:1m] offset 10m)
+        for: 30m
+        labels: {severity: warning}
+        annotations: {summary: "A namespace's backlog is above 1,000 entries and has grown for 30 minutes."}
+
+      - alert: OxbowGroupNearRetention
+        expr: max by (job, group) (oxbow_kafka_group_expiring_records) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "Retention will soon delete records that a Kafka group has not read. Raise the retention, let the group catch up, or delete it if it is unused."}
+
+      - alert: OxbowGroupOvertaken
+        expr: max by (job, group) (oxbow_kafka_group_expired_records) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "Records were deleted before a Kafka group read them. Its consumers continue as auto.offset.reset says."}
 
       - alert: OxbowWritesUnderReplicated
         expr: rate(oxbow_bookkeeper_degraded_adds_total[2m]) > 0
@@ -95,12 +165,16 @@ groups:
         annotations: {summary: "A broker has not followed the storage switch."}
 
       - alert: OxbowSwitchMetadataDamaged
-        expr: increase(bookie_cluster_alarms_total[15m]) > 0
+        expr: >-
+          increase(bookie_cluster_alarms_total[15m]) > 0
+          or (bookie_cluster_alarms_total > 0 unless count_over_time(bookie_cluster_alarms_total[1h] offset 15m))
         labels: {severity: critical}
         annotations: {summary: "Storage switch metadata is missing, corrupt or reverted."}
 
       - alert: OxbowCopiesFailing
-        expr: increase(bookie_cluster_copy_errors_total[15m]) > 0
+        expr: >-
+          increase(bookie_cluster_copy_errors_total[15m]) > 0
+          or (bookie_cluster_copy_errors_total > 0 unless count_over_time(bookie_cluster_copy_errors_total[1h] offset 15m))
         labels: {severity: warning}
         annotations: {summary: "Ledgers cannot be copied. See oxbowctl storage failures."}
 
@@ -121,18 +195,20 @@ groups:
         annotations: {summary: "The source has records that a failover left behind. Stop its producers. Unless their application writes them again here, run oxbowctl mirrors rescue."}
 
       - alert: OxbowMirrorGap
-        expr: increase(oxbow_mirror_gap_records_total[15m]) > 0
+        expr: >-
+          increase(oxbow_mirror_gap_records_total[15m]) > 0
+          or (oxbow_mirror_gap_records_total > 0 unless count_over_time(oxbow_mirror_gap_records_total[1h] offset 15m))
         labels: {severity: critical}
         annotations: {summary: "The source deleted records before they were copied."}
 
       - alert: OxbowReplicationStuck
-        expr: max by (cluster, namespace, remote_cluster) (pulsar_replication_delay_in_seconds) > 60
+        expr: max by (cluster, namespace, remote_cluster) (pulsar_replication_delay_in_seconds{job="oxbow"}) > 60
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "Geo-replication is more than a minute behind. See replication in oxbowctl topics stats."}
 
       - alert: OxbowReplicatorDisconnected
-        expr: sum by (cluster, namespace, remote_cluster) (pulsar_replication_disconnected_count) > 0
+        expr: sum by (cluster, namespace, remote_cluster) (pulsar_replication_disconnected_count{job="oxbow"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "Replicators cannot connect to the remote cluster. oxbowctl brokers health gives the cause."}
@@ -141,6 +217,28 @@ groups:
         expr: (oxbow_tls_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
         labels: {severity: warning}
         annotations: {summary: "A TLS certificate expires within 14 days."}
+
+      # The broker fetches the keys again while at least a quarter of their lifetime is left.
+      - alert: OxbowOpenIDKeysExpiring
+        expr: >-
+          oxbow_openid_keys_expiry_timestamp_seconds - time()
+          < (oxbow_openid_keys_expiry_timestamp_seconds - oxbow_openid_keys_fetched_timestamp_seconds) / 5
+          and oxbow_openid_keys > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "An issuer's keys cannot be fetched, and the cached ones will expire. See auth.openid.fetch_failed in the log."}
+
+      - alert: OxbowOpenIDKeysMissing
+        expr: oxbow_openid_keys == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "The broker has no keys of an issuer, and refuses its tokens. See auth.openid.fetch_failed in the log."}
+
+      - alert: OxbowClockSuspect
+        expr: oxbow_clock_suspect == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The broker does not trust its clock, so it deletes nothing by age. See clock.skew in the log."}
 
       - alert: OxbowFileDescriptorsLow
         expr: process_open_fds{job="oxbow"} / process_max_fds > 0.8

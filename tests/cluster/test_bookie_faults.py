@@ -58,6 +58,7 @@ def values(broker, topic):
 def test_large_messages_on_bookies_with_the_default_frame_size(bookie, chroot, new_broker):
     broker = start(new_broker, bookie.cluster, chroot, *ALONE)
     wait_for(lambda: broker.events("bookkeeper.frame.limited"), "the measurement", DEADLINE)
+    assert broker.metrics()['oxbow_bookkeeper_degraded_adds_total{cluster="default"}'] == 0  # an alert needs it
     with rawpulsar.Connection("127.0.0.1", broker.port) as raw:
         assert raw.connect()["max_message_size"] == 5242880  # consumers would discard stored messages above a lower one
         raw.ask("producer", topic="raw", producer_id=1, request_id=1)

@@ -2,11 +2,13 @@
 
 import contextlib
 import json
+import time
 
 import pytest
 from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient, NewTopic
 from group_clients import DEADLINE, Readers, produce
+from mirroring import Log
 from records import client_config, write
 from waiting import wait_for
 
@@ -64,3 +66,19 @@ def test_a_consumer_starts_if_its_coordinator_moves_before_it_has_read_its_offse
         consumer.subscribe(["t"], on_assign=lambda *_: brokers.move(LOG, b))
         message = consumer.poll(DEADLINE)
         assert (message.error(), message.value(), brokers.owner(LOG)) == (None, b"first", b)
+
+
+def test_the_coordinator_warns_of_records_that_expire_on_another_broker(brokers):
+    a, b = brokers.start(2, "loadBalancerEnabled=false")
+    log = Log(a, "t").create(PARTITIONS)
+    index = next(i for i in range(PARTITIONS) if brokers.bundle(f"t-partition-{i}") != brokers.bundle(LOG))
+    six_days_ago_ms = int(time.time() - 6 * 86400) * 1000
+    write(a.bootstrap, "t", [{"value": b"old", "partition": index, "timestamp": six_days_ago_ms}] * 10)
+    log.commit(3, partition=index)
+    brokers.move(LOG, a)
+    brokers.move(f"t-partition-{index}", b)
+    expiring = 'oxbow_kafka_group_expiring_records{group="t"}'
+    wait_for(lambda: a.metrics().get(expiring) == 7, "the warning", DEADLINE, 0.1)
+    assert expiring not in b.metrics()
+    with b.frozen():
+        assert expiring not in a.metrics()
