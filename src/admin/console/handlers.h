@@ -18,6 +18,12 @@ void admin_preview_reset(struct admin_request *r);
 void admin_load_summary(struct admin_request *r);
 // Answers with this broker's share of the load of the topics in the query.
 void admin_load_of_topics(struct admin_request *r);
+// Adds a topic's rates, backlog and size to the members of `load`.
+void admin_load_add(json_t *load, const struct ox_topic *t);
+// Answers with the figures of a topic and of each of its partitions.
+void admin_summarize_topic(struct admin_request *r);
+// Answers another broker with the figures of the named partitions that are loaded here.
+void admin_figures_for_peer(struct admin_request *r);
 // Answers with this broker's traffic samples, and starts or prolongs the sampling.
 void admin_traffic_samples(struct admin_request *r);
 // Ends the sampling, if it runs, and frees the samples.

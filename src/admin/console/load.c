@@ -18,7 +18,7 @@ static double load_rate(const struct ox_topic *t, uint64_t current, double last_
     return ((double)current + last_per_s * (span - seconds)) / span;
 }
 
-static void load_add(json_t *load, const struct ox_topic *t)
+void admin_load_add(json_t *load, const struct ox_topic *t)
 {
     struct ox_topic_stats stats;
     ox_topic_stats(t, &stats);
@@ -59,17 +59,17 @@ static void load_visit(struct admin_walk *w, struct walk_bundle *bundle, const s
 {
     OX_CLEANUP(ox_free_ptr)
     char *name = ox_asprintf("%s/%s", t->name.ns, bundle->name);
-    load_add(ox_json_object_at(json_object_get(w->result, "bundles"), name), t);
+    admin_load_add(ox_json_object_at(json_object_get(w->result, "bundles"), name), t);
     if (t->is_system)
         return;
     json_t *partitioned = json_object_get(w->result, "partitioned");
     if (partitioned && t->name.partition >= 0) {
         OX_CLEANUP(ox_free_ptr)
         char *base = ox_topic_name_base(&t->name);
-        load_add(ox_json_object_at(partitioned, base), t);
+        admin_load_add(ox_json_object_at(partitioned, base), t);
     } else if (t->in.entries || t->out.entries) {
         json_auto_t *load = json_pack("{s:s}", "name", t->name.full);
-        load_add(load, t);
+        admin_load_add(load, t);
         load_rank(json_object_get(w->result, "busiest"), load);
     }
 }
@@ -103,7 +103,7 @@ static void load_add_partitions(struct ox_shard *sh, json_t *loads, const char *
         char *name = partitions ? ox_asprintf("%s-partition-%lld", topic, i) : ox_strdup(topic);
         const struct ox_topic *t = ox_topic_find(sh, name);
         if (t && t->state == OX_TOPIC_OPEN)
-            load_add(ox_json_object_at(loads, topic), t);
+            admin_load_add(ox_json_object_at(loads, topic), t);
     }
 }
 

@@ -2,6 +2,7 @@
 // matches after a name, so no topic is loaded and the whole list is never sorted.
 #include <string.h>
 
+#include "admin/console/figures.h"
 #include "admin/console/handlers.h"
 #include "admin/kafka/handlers.h"
 #include "admin/rest/nodes.h"
@@ -12,6 +13,7 @@
 #define SEARCH_LIMIT_DEFAULT 50
 #define SEARCH_LIMIT_MAX 500
 #define SEARCH_NAMES_A_TURN 2048u
+#define SEARCH_PARTITIONS_MAX 2000u // a page with figures ends with the topic that reaches this
 #define SYSTEM_NAMESPACE "pulsar/system"
 #define NAMESPACES_PATH "/admin/policies"
 
@@ -34,6 +36,9 @@ struct search {
     char *page[SEARCH_LIMIT_MAX + 1]; // TENANT/NAMESPACE/TOPIC, sorted
     size_t count;
     json_t *rows;
+    json_t *parts; // of each row, the figures of its partitions; NULL unless the request asks for figures
+    size_t part_count;
+    struct admin_figures figures;
 };
 
 static ox_step search_list(struct ox_seq *s);
@@ -125,15 +130,38 @@ static ox_step search_add_row(struct ox_seq *s)
                                              admin_string(local, strlen(local)), "partitions",
                                              (json_int_t)q->partitions.partitions, "side", side, "mirror",
                                              q->name.full ? admin_topic_mirror(r, &q->name) : NULL));
+    if (q->parts) {
+        json_t *parts = s->err || !q->name.full
+                            ? json_pack("[{}]")
+                            : admin_figures_want(&q->figures, &r->admin->shard->owners, &q->name, q->partitions.partitions);
+        q->part_count += json_array_size(parts);
+        json_array_append_new(q->parts, parts);
+    }
     return OX_GOTO(s, search_next_row);
+}
+
+static ox_step search_add_figures(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    OX_JSON_EACH(q->rows, row)
+        admin_figures_sum(row, json_array_get(q->parts, row_index));
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step search_find_figures(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    ox_seq_bind(s, &q->figures.op, "topics.figures");
+    admin_figures_start(&q->figures, q->request);
+    return OX_WAIT(s, search_add_figures);
 }
 
 static ox_step search_next_row(struct ox_seq *s)
 {
     struct search *q = search_of(s);
     size_t row = json_array_size(q->rows);
-    if (row == q->count)
-        return OX_FINISH(s, OX_OK);
+    if (row == q->count || q->part_count >= SEARCH_PARTITIONS_MAX)
+        return q->parts ? OX_GOTO(s, search_find_figures) : OX_FINISH(s, OX_OK);
     q->partitions = (struct ox_partitions_get){0};
     if (!search_parse(q, q->page[row]))
         return OX_GOTO(s, search_add_row);
@@ -201,6 +229,8 @@ static void search_done(struct ox_seq *s, enum ox_err err)
         ox_free(q->page[i]);
     ox_topic_name_fini(&q->name);
     json_decref(q->rows);
+    json_decref(q->parts);
+    admin_figures_fini(&q->figures);
     json_decref(q->namespaces);
     ox_free(q->after);
     ox_free(q);
@@ -222,6 +252,7 @@ static void search_run(struct admin_request *r, json_t *take_namespaces)
     q->limit = (size_t)limit;
     q->namespaces = take_namespaces;
     q->rows = json_array();
+    q->parts = admin_query_true(r, "figures") ? json_array() : NULL;
     ox_seq_start(&q->seq, r->admin->shard->loop, "admin.search", r->ns ? search_start : search_list, search_done);
 }
 

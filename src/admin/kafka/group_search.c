@@ -75,7 +75,7 @@ static void search_start(struct admin_request *r, json_t *take_args, ox_step_fn 
 static ox_step search_answer(struct ox_seq *s)
 {
     struct search *q = search_of(s);
-    if (!json_object_get(q->args, "topics"))
+    if (!json_object_get(q->args, "topics") && !admin_query_true(q->r, "byTopic"))
         json_object_del(q->page, "topics");
     OX_JSON_MEMBERS(json_object_get(q->page, "topics"), name, figures)
         if (ox_json_int(figures, "lag") < 0)

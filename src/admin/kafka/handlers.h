@@ -12,6 +12,8 @@ void admin_search_groups_for_peer(struct admin_request *r);
 void admin_describe_kafka_topic(struct admin_request *r);
 // Creates a topic as CreateTopics would.
 void admin_create_kafka_topic(struct admin_request *r);
+// Sets and resets configs through IncrementalAlterConfigs, and answers with those that are then in force.
+void admin_configure_kafka_topic(struct admin_request *r);
 // {state, name} if a mirror copies the topic, else NULL. Only a superuser gets the name. The caller owns the result.
 json_t *admin_topic_mirror(const struct admin_request *r, const struct ox_topic_name *topic);
 

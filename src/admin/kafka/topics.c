@@ -1,4 +1,4 @@
-// topics.c - a topic in Kafka's terms: creating it, and its configs, ACLs and mirror.
+// topics.c - a topic in Kafka's terms: creating and configuring it, and showing its configs, ACLs and mirror.
 #include <string.h>
 
 #include "admin/kafka/handlers.h"
@@ -12,11 +12,13 @@
 #include "kafka/mirror/state/registry.h"
 #include "kafka/security/doubt.h"
 #include "kafka/security/permit.h"
+#include "kafka/server/local.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
 
 #define ACLS_SHOWN_MAX 1000u
+#define RESOURCE_TOPIC 2 // in the config APIs
 
 // A step that ends without an error has answered the request.
 struct topic_job {
@@ -27,7 +29,12 @@ struct topic_job {
     struct ox_op read;
     struct ox_topic_policies_get policies;
     struct ox_rule_configs_get stored;
-    struct ox_kafka_topic_create create;
+    ox_step_fn after_read;               // of the topic and its policies; NULL: describe_answer
+    struct ox_kafka_topic_create create; // its `configs` are also those to set on an existing topic
+    struct ox_kafka_local local;         // holds the server
+    struct oxk_incremental_alter_configs_request alter;
+    struct oxk_incremental_alter_configs_request_resource resource;
+    json_t *before, *after; // the described configs
 };
 
 static struct topic_job *job_of(struct ox_seq *s)
@@ -53,7 +60,9 @@ static void job_done(struct ox_seq *s, enum ox_err err)
         admin_topic_error(job->r, err == OX_E_TOPIC_FENCED ? OX_E_TOPIC_NOT_FOUND : err, job->create.create.why);
     ox_kv_fini(&job->create.configs);
     json_decref(job->policies.own);
-    ox_kafka_release(job->server);
+    json_decref(job->before);
+    json_decref(job->after);
+    ox_kafka_local_fini(&job->local);
     ox_free(job->name);
     ox_free(job);
 }
@@ -72,8 +81,16 @@ static void job_start(struct admin_request *r, unsigned status, ox_step_fn first
         return;
     struct topic_job *job = ox_malloc_raw(sizeof *job);
     *job = (struct topic_job){.r = r, .server = k, .name = name, .create = {.name = name, .inherits = true}};
-    ox_kafka_hold(k);
+    ox_kafka_local_init(&job->local, k, &r->principal);
     ox_seq_start(&job->seq, k->shard->loop, "admin.kafka_topic", first, job_done);
+}
+
+// Only the mirrors' plans tell whether a name belongs to a source. False if it has answered the request.
+static bool job_may_change(const struct topic_job *job)
+{
+    if (admin_kafka_awaited(job->r, &job->seq) && !ox_mirrors_ready(job->server))
+        admin_fail(job->r, HTTP_SERVICE_UNAVAILABLE, "the broker has not read its mirrors yet; try again");
+    return !job->r->answered;
 }
 
 // ---- describing
@@ -111,13 +128,15 @@ static json_t *describe_config(const struct ox_kafka *k, const struct ox_kafka_t
         other ? json_sprintf("%lld", (long long)other->value) : ox_json_string(stored ? stored : config->default_value);
     const struct ox_rule *rule = other ? other : &own;
     const char *remedy = config->help ? ox_kafka_topic_remedy(k, topic, config->name) : config->remedy;
-    return json_pack("{s:s, s:o, s:s, s:s, s:b, s:s*}", "name", config->name, "value", value, "source",
-                     sources[rule->source], "setBy", ox_rule_origin(rule), "enforced", !remedy, "remedy", remedy);
+    return json_pack("{s:s, s:o, s:s, s:s, s:b, s:s*, s:o*}", "name", config->name, "value", value, "source",
+                     sources[rule->source], "setBy", ox_rule_origin(rule), "enforced", !remedy, "remedy", remedy, "own",
+                     own.source == OX_RULE_TOPIC_CONFIG ? json_true() : NULL);
 }
 
-static json_t *describe_configs(const struct topic_job *job, const struct ox_kafka_topic *topic)
+static json_t *describe_configs(const struct topic_job *job, const struct ox_kafka_topic *topic,
+                                const struct ox_rule_configs *stored)
 {
-    struct ox_rules rules = ox_rules_of(&job->stored.configs, &job->policies.applied, &job->server->shard->config);
+    struct ox_rules rules = ox_rules_of(stored, &job->policies.applied, &job->server->shard->config);
     json_t *configs = json_array();
     for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++)
         json_array_append_new(configs, describe_config(job->server, topic, config, &rules));
@@ -166,7 +185,7 @@ static ox_step describe_answer(struct ox_seq *s)
         admin_warn(job->r, "the configs are left out until the topic's Pulsar policies can be read; "
                            "oxbowctl topicPolicies get-retention shows the cause");
     else if (admin_may_read_configs(job->r))
-        json_object_set_new(out, "configs", describe_configs(job, topic));
+        json_object_set_new(out, "configs", describe_configs(job, topic, &job->stored.configs));
     if (ox_kafka_principal_may(k, &job->r->principal, (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_CLUSTER, NULL}))
         describe_add_acls(out, k, topic->name);
     admin_json(job->r, HTTP_OK, out);
@@ -178,7 +197,7 @@ static ox_step describe_read_policies(struct ox_seq *s)
     struct topic_job *job = job_of(s);
     ox_seq_bind(s, &job->policies.op, "kafka.topic.policies");
     ox_topic_policies_get(job->server->shard, &job->policies, &job->r->topic);
-    return OX_WAIT(s, describe_answer);
+    return job->after_read ? OX_WAIT(s, job->after_read) : OX_WAIT(s, describe_answer);
 }
 
 // The catalog does not know whether Kafka clients have used a topic.
@@ -209,7 +228,7 @@ void admin_describe_kafka_topic(struct admin_request *r)
 // ---- creating
 
 // oxbowctl sends a list of NAME=VALUE, because a value may contain commas.
-static bool create_read_configs(struct ox_kv *out, json_t *configs, bool has_cold_storage, struct ox_str *why)
+static bool create_read_configs(struct ox_kv *out, json_t *configs, struct ox_str *why)
 {
     bool valid = !configs || json_is_object(configs) || admin_texts_only(configs);
     OX_JSON_MEMBERS(configs, name, value)
@@ -223,7 +242,7 @@ static bool create_read_configs(struct ox_kv *out, json_t *configs, bool has_col
     }
     if (!valid && !why->len)
         ox_str_adds(why, "\"configs\" must be an object of strings, or a list of NAME=VALUE");
-    return valid && ox_kafka_configs_check(out, has_cold_storage, why);
+    return valid;
 }
 
 // False if it has answered the request.
@@ -241,45 +260,39 @@ static bool create_read_body(struct topic_job *job)
         admin_fail(job->r, HTTP_BAD_REQUEST, "a topic has from 1 to %u partitions, not %lld", OX_PARTITIONS_MAX, count);
     else if (ox_kafka_name_is_internal(job->name))
         admin_fail(job->r, HTTP_BAD_REQUEST, "%s is an internal topic, which the broker manages", job->name);
-    else if (!create_read_configs(&job->create.configs, configs, ox_kafka_topic_has_cold_storage(job->server, job->name), &why))
+    else if (!create_read_configs(&job->create.configs, configs, &why) ||
+             !ox_kafka_configs_check(&job->create.configs, ox_kafka_topic_has_cold_storage(job->server, job->name), &why))
         admin_fail(job->r, HTTP_BAD_REQUEST, "%s", ox_str_get(&why));
     job->create.partitions = (int32_t)count;
     return !job->r->answered;
 }
 
-static void create_warn_unenforced(struct admin_request *r, const struct ox_kv *configs, const char *config)
+static void create_warn_about(const struct topic_job *job, const struct ox_kv *configs, const char *config)
 {
     const char *remedy = ox_kafka_config_remedy(configs, config);
-    if (!remedy)
-        return;
     OX_CLEANUP(ox_free_ptr)
-    char *warning = ox_asprintf("%s is stored but not enforced. %s", config, remedy);
-    admin_warn(r, warning);
+    char *warning = remedy ? ox_asprintf("%s is stored but not enforced. %s", config, remedy) : NULL;
+    if (warning)
+        admin_warn(job->r, warning);
+    if (strcmp(config, "max.message.bytes") == 0 &&
+        ox_config_number(ox_kv_find(configs, config), 0) > job->server->shard->config.message_bytes_max)
+        admin_warn(job->r, "max.message.bytes is above the broker's maxMessageSize, which applies until you raise it");
 }
 
 static ox_step create_answer(struct ox_seq *s)
 {
     const struct ox_kv *configs = &job_of(s)->create.configs;
     for (size_t i = 0; i < configs->count; i++)
-        create_warn_unenforced(job_of(s)->r, configs, configs->pairs[i].key);
-    const char *size = ox_kv_find(configs, "max.message.bytes");
-    if (ox_config_number(size, 0) > job_of(s)->server->shard->config.message_bytes_max)
-        admin_warn(job_of(s)->r,
-                   "max.message.bytes is above the broker's maxMessageSize, which applies until you raise it");
+        create_warn_about(job_of(s), configs, configs->pairs[i].key);
     admin_empty(job_of(s)->r, HTTP_NO_CONTENT);
     return OX_FINISH(s, OX_OK);
 }
 
-// Only the mirrors' plans tell whether the name belongs to a source, so they must have been read.
 static ox_step create_write(struct ox_seq *s)
 {
     struct topic_job *job = job_of(s);
-    if (!admin_kafka_awaited(job->r, s) || !create_read_body(job))
+    if (!job_may_change(job) || !create_read_body(job))
         return OX_FINISH(s, OX_OK);
-    if (!ox_mirrors_ready(job->server)) {
-        admin_fail(job->r, HTTP_SERVICE_UNAVAILABLE, "the broker has not read its mirrors yet; try again");
-        return OX_FINISH(s, OX_OK);
-    }
     job->create.create.why = ox_request_partitions_refusal(job->server->shard, (uint64_t)job->create.partitions);
     if (job->create.create.why)
         return OX_FINISH(s, OX_E_NOT_ALLOWED);
@@ -296,4 +309,191 @@ static ox_step create_await_catalog(struct ox_seq *s)
 void admin_create_kafka_topic(struct admin_request *r)
 {
     job_start(r, HTTP_BAD_REQUEST, create_await_catalog);
+}
+
+// ---- configuring
+
+static void configure_warn(const struct topic_job *job, const struct ox_kafka_topic *topic)
+{
+    json_auto_t *mirror = admin_topic_mirror(job->r, &job->r->topic);
+    if (ox_json_text_is(mirror, "state", "forwarded"))
+        admin_warn(job->r, "the topic is forwarded, so the configs that its mirror copies change at the source");
+    if (topic->rules.managed && !job->stored.configs.managed)
+        admin_warn(job->r, "with these configs, this Pulsar topic expires by Kafka's rules for good");
+    if (!job->stored.configs.used)
+        admin_warn(job->r, "a topic with Kafka configs is never deleted for inactivity");
+    for (size_t i = 0; i < job->create.configs.count; i++)
+        create_warn_about(job, &topic->configs, job->create.configs.pairs[i].key);
+}
+
+static ox_step configure_answer(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    json_auto_t *changes = json_array();
+    OX_JSON_EACH(job->after, config) {
+        json_t *from = json_object_get(json_array_get(job->before, config_index), "value");
+        json_t *to = json_object_get(config, "value");
+        if (!json_equal(from, to))
+            json_array_append_new(
+                changes, json_pack("{s:s, s:O, s:O}", "name", ox_json_text(config, "name"), "from", from, "to", to));
+    }
+    json_t *out = json_pack("{s:b}", "dryRun", job->alter.validate_only);
+    if (admin_may_read_configs(job->r))
+        json_object_update_new(out, json_pack("{s:O, s:O}", "changes", changes, "configs", job->after));
+    admin_json(job->r, HTTP_OK, out);
+    return OX_FINISH(s, OX_OK);
+}
+
+static unsigned configure_status(int16_t error)
+{
+    switch (error) {
+    case OX_KAFKA_INVALID_CONFIG:
+    case OX_KAFKA_INVALID_REQUEST: return HTTP_BAD_REQUEST;
+    case OX_KAFKA_TOPIC_AUTHORIZATION_FAILED: return HTTP_FORBIDDEN;
+    case OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION: return HTTP_NOT_FOUND;
+    case OX_KAFKA_POLICY_VIOLATION: return HTTP_CONFLICT;
+    default: return HTTP_SERVICE_UNAVAILABLE;
+    }
+}
+
+// A mirror's source may have other defaults than the preview, so the catalog has the last word for its topics.
+static ox_step configure_finish(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    const struct oxk_incremental_alter_configs_response *response = job->local.request.response;
+    if (!response->n_responses)
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    int16_t error = response->responses->error_code;
+    const char *message = response->responses->error_message;
+    if (!message)
+        message = error == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED ? "an ACL denies ALTER_CONFIGS on the topic"
+                                                               : "the mirror's source has refused the change";
+    if (error) {
+        admin_fail(job->r, configure_status(error), "%s", message);
+        return OX_FINISH(s, OX_OK);
+    }
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(job->server, job->name);
+    if (topic && topic->mirror.read_only && !job->alter.validate_only) {
+        json_decref(job->after);
+        job->after = describe_configs(job, topic, &topic->rules);
+    }
+    return OX_GOTO(s, configure_answer);
+}
+
+static void configure_add_edit(struct topic_job *job, const char *name, const char *value)
+{
+    *OX_KAFKA_APPEND(&job->local.request.arena, &job->resource, configs) =
+        (struct oxk_incremental_alter_configs_request_config){name, value ? OX_KAFKA_EDIT_SET : OX_KAFKA_EDIT_DELETE, value};
+}
+
+// Builds Kafka's request, and applies it to `topic`. A reset without effect is left out for a Pulsar topic, which would
+// otherwise count as used by Kafka clients.
+static void configure_apply(struct topic_job *job, struct ox_kafka_topic *topic)
+{
+    for (size_t i = 0; i < job->create.configs.count; i++) {
+        const char *name = job->create.configs.pairs[i].key, *value = job->create.configs.pairs[i].value;
+        configure_add_edit(job, name, value);
+        ox_kv_set(&topic->configs, name, value);
+        ox_kv_remove(&topic->inherited, name);
+    }
+    OX_JSON_EACH(json_object_get(job->r->json, "reset"), item) {
+        const char *name = json_string_value(item);
+        if (topic->native || ox_kafka_topic_overrides(topic, name))
+            configure_add_edit(job, name, NULL);
+        ox_kafka_topic_reset(&job->server->settings, topic, name);
+    }
+    topic->rules = job->resource.n_configs ? ox_kafka_topic_preview(topic) : job->stored.configs;
+}
+
+// Any config gives Kafka's default retention to a Pulsar topic that has none. False if it has refused the request.
+static bool configure_keeps_retention(const struct topic_job *job, const struct ox_kafka_topic *topic)
+{
+    const struct ox_broker_config *broker = &job->server->shard->config;
+    struct ox_rules before = ox_rules_of(&job->stored.configs, &job->policies.applied, broker);
+    struct ox_rules after = ox_rules_of(&topic->rules, &job->policies.applied, broker);
+    if (job->stored.configs.managed || ox_kv_find(&job->create.configs, "retention.ms") ||
+        before.retention_ms.value == after.retention_ms.value || !(after.cleanup.value & OX_CLEANUP_DELETES))
+        return true;
+    admin_fail(job->r, HTTP_CONFLICT,
+               "this would also change retention.ms of this Pulsar topic from %lld to %lld; set retention.ms too, or "
+               "use `oxbowctl topicPolicies` instead",
+               (long long)before.retention_ms.value, (long long)after.retention_ms.value);
+    return false;
+}
+
+// False if it has refused the request.
+static bool configure_preview(struct topic_job *job, const struct ox_kafka_topic *stored)
+{
+    struct ox_kafka_topic topic = *stored;
+    topic.configs = topic.inherited = (struct ox_kv){0};
+    ox_kv_copy(&topic.configs, &stored->configs);
+    ox_kv_copy(&topic.inherited, &stored->inherited);
+    configure_apply(job, &topic);
+    job->before = describe_configs(job, stored, &job->stored.configs);
+    job->after = describe_configs(job, &topic, &topic.rules);
+    if (job->resource.n_configs)
+        configure_warn(job, &topic);
+    bool accepted = topic.internal || configure_keeps_retention(job, &topic); // the handler refuses an internal topic
+    ox_kv_fini(&topic.configs);
+    ox_kv_fini(&topic.inherited);
+    return accepted;
+}
+
+static ox_step configure_call(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    if (s->err || !job->server->serving)
+        return OX_FINISH(s, s->err ? s->err : OX_E_SHUTDOWN);
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(job->server, job->name);
+    if (!topic || !configure_preview(job, topic))
+        return OX_FINISH(s, topic ? OX_OK : OX_E_TOPIC_NOT_FOUND);
+    if (!job->resource.n_configs)
+        return OX_GOTO(s, configure_answer);
+    ox_seq_bind(s, &job->local.op, "kafka.topic.configure");
+    ox_kafka_local_call(&job->local, OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, &job->alter);
+    return OX_WAIT(s, configure_finish);
+}
+
+static bool configure_read_body(struct topic_job *job, json_t *body, struct ox_str *why)
+{
+    json_t *configs = NULL, *reset = NULL;
+    int dry_run = 0;
+    if (json_unpack(body, "{s?o, s?o, s?b !}", "configs", &configs, "reset", &reset, "dryRun", &dry_run) ||
+        (reset && !admin_texts_only(reset)))
+        ox_str_adds(why,
+                    "the body must be an object with \"configs\", the names to \"reset\", and the boolean \"dryRun\"");
+    else if (create_read_configs(&job->create.configs, configs, why) && !job->create.configs.count && !json_array_size(reset))
+        ox_str_adds(why, "the request names no config to set or reset");
+    OX_JSON_EACH(why->len ? NULL : reset, name)
+        if (!ox_kafka_config_find(json_string_value(name)))
+            ox_str_addf(why, "Unknown topic config name: %.200s", json_string_value(name));
+    job->resource = (struct oxk_incremental_alter_configs_request_resource){RESOURCE_TOPIC, .resource_name = job->name};
+    job->alter = (struct oxk_incremental_alter_configs_request){&job->resource, 1, dry_run};
+    return !why->len;
+}
+
+static ox_step configure_begin(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    json_t *body;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    if (!job_may_change(job) || !admin_body(job->r, &body))
+        return OX_FINISH(s, OX_OK);
+    if (!configure_read_body(job, body, &why)) {
+        admin_fail(job->r, HTTP_BAD_REQUEST, "%s", why.data);
+        return OX_FINISH(s, OX_OK);
+    }
+    job->after_read = configure_call;
+    return OX_GOTO(s, describe_read);
+}
+
+static ox_step configure_await_catalog(struct ox_seq *s)
+{
+    return admin_kafka_await(job_of(s)->server, s, configure_begin);
+}
+
+void admin_configure_kafka_topic(struct admin_request *r)
+{
+    job_start(r, HTTP_BAD_REQUEST, configure_await_catalog);
 }

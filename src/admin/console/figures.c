@@ -1,0 +1,340 @@
+// figures.c - asks each owner once for its loaded partitions, and reads the others from the metadata.
+#include "admin/console/figures.h"
+
+#include <string.h>
+
+#include "admin/console/handlers.h"
+#include "admin/rest/op.h"
+#include "admin/rest/warning.h"
+#include "kafka/log/partition.h"
+#include "mledger/format/record.h"
+
+#define FIGURES_PATH OX_PEER_PATH "/topic-figures"
+#define FIGURES_PEER_NS (5 * OX_SEC)
+
+static const char *const rates[] = {"messagesIn", "messagesOut", "bytesIn", "bytesOut"};
+static const char *const counts[] = {"storageBytes", "backlog"};
+
+static void storages_add(json_t *storages, const char *name)
+{
+    if (name && ox_json_index(storages, name) < 0)
+        json_array_append_new(storages, ox_json_string(name));
+}
+
+// ---- loaded partitions
+
+static json_t *figures_of_topic(const struct ox_topic *t)
+{
+    json_t *storages = json_array(), *figures = json_pack("{s:b, s:o}", "loaded", true, "storages", storages);
+    admin_load_add(figures, t);
+    json_object_del(figures, "topics");
+    for (size_t i = 0; i < OX_COUNT(counts); i++)
+        json_object_set_new(figures, counts[i], json_integer((json_int_t)ox_json_number(figures, counts[i])));
+    for (size_t i = 0; t->ml && i < t->ml->ledger_count; i++) {
+        const struct ox_ml_ledger *l = t->ml->ledgers[i];
+        if (l->entries > 0)
+            storages_add(storages, l->where.place == OX_PLACE_UNKNOWN ? "(unregistered)"
+                                                                      : ox_router_name(t->shard->router, l->where.place));
+    }
+    const struct ox_partition *p = ox_partition_find(t); // ox_partition_get would give the topic Kafka's retention
+    if (p)
+        json_object_update_new(figures, json_pack("{s:I, s:I}", "logStartOffset", (json_int_t)p->start, "logEndOffset",
+                                                  (json_int_t)p->end));
+    return figures;
+}
+
+// {PARTITION: its figures}, for those keys of `wanted` that are loaded here.
+static json_t *figures_of_loaded(struct ox_shard *sh, const json_t *wanted)
+{
+    json_t *loaded = json_object();
+    OX_JSON_MEMBERS(wanted, name, unused) {
+        const struct ox_topic *t = ox_topic_find(sh, name);
+        if (t && t->state == OX_TOPIC_OPEN)
+            json_object_set_new(loaded, name, figures_of_topic(t));
+    }
+    return loaded;
+}
+
+void admin_figures_for_peer(struct admin_request *r)
+{
+    const json_t *wanted = admin_body_object(r, "the body must be an object whose members are partitions");
+    if (wanted)
+        admin_json(r, HTTP_OK, json_pack("{s:o}", "loaded", figures_of_loaded(r->admin->shard, wanted)));
+}
+
+// ---- unloaded partitions
+
+static struct admin_figures *figures_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct admin_figures, seq);
+}
+
+static ox_step figures_read(struct ox_seq *s);
+
+static json_t *unloaded_current(const struct admin_figures *f)
+{
+    return json_object_iter_value(json_object_iter(f->unloaded));
+}
+
+static ox_step unloaded_advance(struct admin_figures *f)
+{
+    json_object_del(f->unloaded, json_object_iter_key(json_object_iter(f->unloaded)));
+    return ++f->reads % ADMIN_TOPICS_A_TURN ? OX_GOTO(&f->seq, figures_read) : OX_SLEEP(&f->seq, 0, figures_read);
+}
+
+static void unloaded_warn(const struct admin_figures *f, const char *what, enum ox_err err)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *warning = ox_asprintf("the %s of an unloaded topic cannot be read: %s", what, ox_err_text(err));
+    admin_warn(f->r, warning);
+}
+
+// A negative size is unknown, and makes the sum unknown.
+static void unloaded_add_ledger(json_t *figures, const char *storage, int64_t bytes)
+{
+    if (bytes)
+        storages_add(json_object_get(figures, "storages"), storage);
+    if (bytes < 0)
+        json_object_del(figures, "storageBytes");
+    else
+        json_integer_set(json_object_get(figures, "storageBytes"), ox_json_int(figures, "storageBytes") + bytes);
+}
+
+// Shared storage may not know the end of a ledger whose writer has died.
+static ox_step figures_measured(struct ox_seq *s)
+{
+    struct admin_figures *f = figures_of(s);
+    struct ox_ledger *l = s->err ? NULL : f->open.ledger;
+    bool exact = l && (l->info.state == OX_LEDGER_CLOSED || !l->place->caps.multi_broker);
+    unloaded_add_ledger(unloaded_current(f), ox_router_name(f->r->admin->shard->router, f->last.place),
+                        exact ? (int64_t)l->info.length : -1);
+    if (l)
+        ox_ledger_release(l);
+    else
+        unloaded_warn(f, "last ledger", s->err);
+    f->storage_failed = s->err && (ox_remote_failed(s->err) || ox_err_class(s->err) == OX_CLASS_RETRY);
+    return unloaded_advance(f);
+}
+
+// The record lacks the size of the ledger that was written last, so its storage is asked.
+static ox_step figures_measure(struct admin_figures *f, const struct ox_record *record)
+{
+    struct ox_router *router = f->r->admin->shard->router;
+    json_object_update_new(unloaded_current(f), json_pack("{s:i, s:[]}", "storageBytes", 0, "storages"));
+    for (size_t i = 0, count = ox_record_count(record); i < count; i++) {
+        struct ox_record_ledger l = ox_record_get(record, i);
+        f->last = ox_router_locate(router, l.place, l.id, l.physical);
+        if (!l.closed_ms && i + 1 == count && f->last.place != OX_PLACE_UNKNOWN && !f->storage_failed) {
+            ox_seq_bind(&f->seq, &f->open.op, "figures.ledger");
+            ox_router_open(router, &f->open, f->last, OX_OPEN_READ_ONLY, &(struct ox_kv){0});
+            return OX_WAIT(&f->seq, figures_measured);
+        }
+        unloaded_add_ledger(unloaded_current(f), l.place ? l.place : ox_router_name(router, 0),
+                            l.closed_ms ? (int64_t)l.bytes : -1);
+    }
+    return unloaded_advance(f);
+}
+
+// A partition that has never been used may have no record. Only a load tells the backlog of a subscription.
+static ox_step figures_take_record(struct ox_seq *s)
+{
+    struct admin_figures *f = figures_of(s);
+    if (f->cursors.op.err ? f->cursors.op.err == OX_E_NOT_FOUND : f->cursors.count == 0)
+        json_object_set_new(unloaded_current(f), "backlog", json_integer(0));
+    ox_meta_children_fini(&f->cursors);
+    if (f->record.op.err && f->record.op.err != OX_E_NOT_FOUND) {
+        unloaded_warn(f, "metadata", f->record.op.err);
+        return OX_FINISH(s, OX_OK);
+    }
+    struct ox_record *record = ox_record_new();
+    enum ox_err err = ox_record_decode(record, f->record.value);
+    if (err)
+        unloaded_warn(f, "metadata", err);
+    ox_step next = err ? unloaded_advance(f) : figures_measure(f, record);
+    ox_record_free(record);
+    ox_buf_unref(&f->record.value);
+    return next;
+}
+
+static ox_step figures_read(struct ox_seq *s)
+{
+    struct admin_figures *f = figures_of(s);
+    const char *full = json_object_iter_key(json_object_iter(f->unloaded));
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name = {0};
+    if (!full || ox_topic_name_parse(&name, full) != OX_OK)
+        return OX_FINISH(s, OX_OK);
+    OX_CLEANUP(ox_free_ptr)
+    char *log = ox_topic_name_storage(&name);
+    f->record = (struct ox_meta_get){0};
+    ox_seq_fork(s, &f->record.op, "figures.record");
+    ox_meta_getf(f->r->admin->shard->meta, &f->record, "/managed-ledgers/%s", log);
+    ox_seq_fork(s, &f->cursors.op, "figures.cursors");
+    ox_meta_childrenf(f->r->admin->shard->meta, &f->cursors, "/managed-ledgers/%s", log);
+    return OX_JOIN(s, figures_take_record);
+}
+
+// ---- asking the owners
+
+static ox_step figures_ask(struct ox_seq *s);
+
+// `loaded` is NULL if the first of the remaining brokers has not answered.
+static ox_step figures_take(struct admin_figures *f, const json_t *loaded)
+{
+    void *first = json_object_iter(f->asks);
+    if (!loaded) {
+        OX_CLEANUP(ox_free_ptr)
+        char *warning = ox_asprintf("broker %s did not report the figures of its topics", json_object_iter_key(first));
+        admin_warn(f->r, warning);
+    }
+    OX_JSON_MEMBERS(loaded ? json_object_iter_value(first) : NULL, name, figures) {
+        if (json_object_update(figures, json_object_get(loaded, name)) == 0)
+            continue;
+        json_object_set(f->unloaded, name, figures);
+        json_object_set_new(figures, "loaded", json_false());
+        for (size_t i = 0; i < OX_COUNT(rates); i++)
+            json_object_set_new(figures, rates[i], json_real(0));
+    }
+    json_object_del(f->asks, json_object_iter_key(first));
+    return OX_GOTO(&f->seq, figures_ask);
+}
+
+static ox_step figures_answered(struct ox_seq *s)
+{
+    json_auto_t *answer = figures_of(s)->call.result;
+    return figures_take(figures_of(s), json_object_get(answer, "loaded"));
+}
+
+static ox_step figures_ask(struct ox_seq *s)
+{
+    struct admin_figures *f = figures_of(s);
+    struct ox_shard *sh = f->r->admin->shard;
+    const char *id = json_object_iter_key(json_object_iter(f->asks));
+    if (!id)
+        return OX_GOTO(s, figures_read);
+    json_t *wanted = json_object_get(f->asks, id);
+    if (strcmp(id, ox_owners_self(&sh->owners).id) == 0) {
+        json_auto_t *loaded = figures_of_loaded(sh, wanted);
+        return figures_take(f, loaded);
+    }
+    struct ox_broker_info broker;
+    if (!ox_owners_find_broker(&sh->owners, id, &broker))
+        return figures_take(f, NULL);
+    ox_seq_bind(s, &f->call.op, "figures.peer");
+    ox_peer_call_once(sh, &f->call, NULL, &broker, FIGURES_PATH, json_incref(wanted));
+    return OX_WAIT_WITHIN(s, &f->call.op, FIGURES_PEER_NS, figures_answered);
+}
+
+// Nothing is known about a partition that is moving, or that Pulsar may serve.
+static json_t *figures_want_partition(struct admin_figures *f, const struct ox_owners *owners,
+                                      const struct ox_topic_name *name)
+{
+    struct ox_owner owner = ox_owner_check(owners, name);
+    bool owned = !owner.pulsar && (owner.state == OX_OWNER_LOCAL || owner.state == OX_OWNER_REMOTE);
+    json_t *figures =
+        json_pack("{s:i, s:s*}", "partition", OX_MAX(name->partition, 0), "broker", owned ? owner.broker.id : NULL);
+    if (owned || (owner.state == OX_OWNER_NONE && !owners->guest))
+        json_object_set(ox_json_object_at(f->asks, owned ? owner.broker.id : ox_owners_self(owners).id), name->full, figures);
+    return figures;
+}
+
+json_t *admin_figures_want(struct admin_figures *f, const struct ox_owners *owners, const struct ox_topic_name *topic,
+                           uint32_t partitions)
+{
+    if (!f->asks)
+        f->asks = json_object();
+    json_t *all = partitions ? json_array() : json_pack("[o]", figures_want_partition(f, owners, topic));
+    for (uint32_t i = 0; i < partitions; i++) {
+        OX_CLEANUP(ox_topic_name_fini)
+        struct ox_topic_name name;
+        ox_partition_name(&name, topic, i);
+        json_array_append_new(all, figures_want_partition(f, owners, &name));
+    }
+    return all;
+}
+
+void admin_figures_start(struct admin_figures *f, struct admin_request *r)
+{
+    f->r = r;
+    f->unloaded = json_object();
+    ox_seq_start_op(&f->seq, r->admin->shard->loop, &f->op, "admin.figures", figures_ask, NULL);
+}
+
+void admin_figures_fini(struct admin_figures *f)
+{
+    json_decref(f->asks);
+    json_decref(f->unloaded);
+}
+
+// ---- totals
+
+// Negative if a partition lacks the figure.
+static double partitions_sum(const json_t *partitions, const char *figure)
+{
+    double sum = 0;
+    OX_JSON_EACH(partitions, partition) {
+        if (!json_object_get(partition, figure))
+            return -1;
+        sum += ox_json_number(partition, figure);
+    }
+    return sum;
+}
+
+void admin_figures_sum(json_t *total, const json_t *partitions)
+{
+    for (size_t i = 0; i < OX_COUNT(rates); i++) {
+        double sum = partitions_sum(partitions, rates[i]);
+        if (sum >= 0)
+            json_object_set_new(total, rates[i], json_real(sum));
+    }
+    for (size_t i = 0; i < OX_COUNT(counts); i++) {
+        double sum = partitions_sum(partitions, counts[i]);
+        if (sum >= 0)
+            json_object_set_new(total, counts[i], json_integer((json_int_t)sum));
+    }
+    json_auto_t *storages = json_array();
+    OX_JSON_EACH(partitions, partition) {
+        if (!json_object_get(partition, "storages"))
+            return;
+        OX_JSON_EACH(json_object_get(partition, "storages"), name)
+            storages_add(storages, json_string_value(name));
+    }
+    json_object_set(total, "storages", storages);
+}
+
+// ---- one topic
+
+struct summary {
+    struct admin_figures figures;
+    json_t *partitions;
+    bool partitioned;
+};
+
+static void summary_answer(struct admin_request *r, struct ox_op *op)
+{
+    struct summary *summary = CONTAINER_OF(op, struct summary, figures.op);
+    json_t *answer = json_pack("{s:o, s:b}", "topic", admin_string(r->topic.full, strlen(r->topic.full)), "partitioned",
+                               summary->partitioned);
+    admin_figures_sum(answer, summary->partitions);
+    json_object_set_new(answer, "partitions", summary->partitions);
+    admin_figures_fini(&summary->figures);
+    admin_json(r, HTTP_OK, answer);
+}
+
+static void summary_collect(struct admin_request *r, struct ox_op *op)
+{
+    if (op->err) {
+        admin_topic_error(r, op->err, NULL);
+        return;
+    }
+    struct summary *summary = admin_op_new(r, sizeof *summary, 0, summary_answer, "admin.summary");
+    summary->partitioned = admin_partitions_count(op) > 0;
+    summary->partitions =
+        admin_figures_want(&summary->figures, &r->admin->shard->owners, &r->topic, admin_partitions_count(op));
+    admin_figures_start(&summary->figures, r);
+}
+
+void admin_summarize_topic(struct admin_request *r)
+{
+    admin_partitions_get(r, &r->topic, summary_collect);
+}
