@@ -1,6 +1,6 @@
 ox_module(NAME oxbowctl LEVEL 9
     USES base io io/posix io/tls wire client client/kafka client/options auth
-    FOLDERS command output requests access verbs .
+    FOLDERS command output requests access verbs overview .
     MAIN main.c OUTPUT oxbowctl
     PACKAGES libcurl jansson)
 

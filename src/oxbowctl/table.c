@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "oxbowctl/access/access.h"
 #include "oxbowctl/cli.h"
+#include "oxbowctl/overview/overview.h"
 #include "oxbowctl/verbs/mirrors.h"
 
 #include "base/text.h"

@@ -14,12 +14,14 @@ struct ctl_ask {
     int64_t timeout_ms; // 0: the run's, or a minute
     const char *media;  // of the body; NULL: application/json
     bool wants_message; // the answer is a message: its headers are kept, and its metadata is asked for in the body
+    bool keeps_warning; // the broker's warning goes into the answer, and is not printed
 };
 struct ctl_answer {
     long status; // HTTP
     struct ox_str body;
     struct ox_str headers; // lines, if they were wanted
     char *trouble;         // why there is no answer, or NULL
+    char *warning;         // if it was kept, or NULL
 };
 // Asks the REST door; with --print-request only shows what it would ask. False: ret->trouble says why there is no answer ("": none was wanted). *ret is to be given to ctl_answer_fini in any case.
 bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_answer *ret);

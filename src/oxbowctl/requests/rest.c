@@ -150,11 +150,13 @@ static void rest_show_source(CURL *curl)
 }
 
 // A verb may send several requests that get the same warning.
-static void rest_show_warning(const struct ctl *ctl, CURL *curl)
+static void rest_show_warning(const struct ctl *ctl, const struct ctl_ask *ask, CURL *curl, struct ctl_answer *ret)
 {
     struct curl_header *header;
-    if (curl_easy_header(curl, "X-Oxbow-Warning", 0, CURLH_HEADER, -1, &header) != CURLHE_OK ||
-        json_object_get(ctl->warned, header->value))
+    if (curl_easy_header(curl, "X-Oxbow-Warning", 0, CURLH_HEADER, -1, &header) != CURLHE_OK)
+        return;
+    ret->warning = ask->keeps_warning ? ox_strdup(header->value) : NULL;
+    if (ret->warning || json_object_get(ctl->warned, header->value))
         return;
     json_object_set_new(ctl->warned, header->value, json_true());
     ctl_warn("%s", header->value);
@@ -195,7 +197,7 @@ bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_
     struct ox_str why = {0};
     CURLcode code = rest_secure(curl, ctl, &why) ? curl_easy_perform(curl) : CURLE_SSL_CERTPROBLEM;
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &ret->status);
-    rest_show_warning(ctl, curl);
+    rest_show_warning(ctl, ask, curl, ret);
     rest_show_source(curl);
     if (code != CURLE_OK)
         ret->trouble = why.len ? ox_str_take(&why) : rest_trouble(ctl, curl, requests, code, detail);
@@ -219,6 +221,7 @@ void ctl_answer_fini(struct ctl_answer *answer)
     ox_str_fini(&answer->body);
     ox_str_fini(&answer->headers);
     ox_free(answer->trouble);
+    ox_free(answer->warning);
 }
 
 char *ctl_answer_header(const struct ctl_answer *answer, const char *name)

@@ -12,8 +12,8 @@ static void rows_print(struct ctl_table *table, const json_t *rows, const char *
 void ctl_show_groups(const json_t *groups)
 {
     struct ctl_table table = {0};
-    CTL_TABLE_HEAD(&table, "GROUP", "TYPE", "STATE", "MEMBERS", "COORDINATOR");
-    rows_print(&table, groups, "group type state memberCount coordinator");
+    CTL_TABLE_HEAD(&table, "GROUP", "TYPE", "STATE", "MEMBERS", "COORDINATOR", "LAG");
+    rows_print(&table, groups, "group type state memberCount coordinator lag");
 }
 
 void ctl_show_group(const json_t *group)

@@ -1,0 +1,182 @@
+// change.c - creates, alters and deletes a topic through the routes that suit its kind.
+#include <string.h>
+
+#include "oxbowctl/overview/parts.h"
+
+#define CONFIGS_TEXT                                                                                       \
+    "only the persistent topics of " CTL_KAFKA_NAMESPACE " have Kafka configs; for others, see 'oxbowctl " \
+    "topicPolicies --help'"
+
+// Like ctl_request_send, for a route below the topic. `ret` may be NULL.
+static int topic_send(struct ctl *ctl, const char *method, const char *rest, json_t *take_body, json_t **ret)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *topic = ctl_path_make(ctl, CTL_TOPIC_ROUTE);
+    OX_CLEANUP(ctl_request_fini)
+    struct ctl_request request = {.method = method, .body = take_body};
+    ox_str_addf(&request.path, "%s%s", topic, rest);
+    json_auto_t *unused = NULL;
+    return ctl_request_send(ctl, &request, ret ? ret : &unused);
+}
+
+// The topic as Kafka clients see it, or NULL. The caller owns it.
+static json_t *topic_find_in_kafka(const struct ctl *ctl)
+{
+    if (ctl->print_request || !ctl_topic_suits_kafka(ctl))
+        return NULL;
+    OX_CLEANUP(ctl_part_fini)
+    struct ctl_part part = ctl_part_get(ctl, CTL_TOPIC_ROUTE "/kafka");
+    return json_incref(part.json);
+}
+
+// ---- create
+
+static int create_plain(struct ctl *ctl)
+{
+    int status = ctl_row_ask_and_show(ctl);
+    json_auto_t *topic = status == CTL_DONE ? topic_find_in_kafka(ctl) : NULL;
+    OX_JSON_EACH(json_object_get(topic, "configs"), config)
+        if (ox_json_text_is(config, "name", "retention.ms") && ox_json_text_is(config, "value", "0"))
+            ctl_note(
+                "%s is a Pulsar topic without partitions. Until a Kafka client uses it, it keeps messages only for "
+                "subscriptions, and may be deleted when idle. For a Kafka topic, delete it and create it with -p 1",
+                ctl_text_of(topic, "name"));
+    return status;
+}
+
+int ctl_topics_create(struct ctl *ctl)
+{
+    json_t *partitions = ctl_value(ctl, "--partitions"), *configs = ctl_value(ctl, "--config");
+    bool kafka = ctl_topic_suits_kafka(ctl);
+    if (!partitions && !configs)
+        return create_plain(ctl);
+    if (ctl_value(ctl, "--metadata"))
+        return ctl_misuse(ctl, "--metadata excludes --partitions and --config; add it with 'topics update-properties'");
+    if (configs && !kafka)
+        return ctl_misuse(ctl, CONFIGS_TEXT);
+    json_t *body = kafka ? json_pack("{s:O*, s:O*}", "partitions", partitions, "configs", configs) : json_incref(partitions);
+    json_auto_t *answer = NULL;
+    int status = topic_send(ctl, "PUT", kafka ? "/kafka" : "/partitions", body, &answer);
+    json_auto_t *result = json_pack("{s:O, s:b}", "topic", ctl_value(ctl, "TOPIC"), "createdThroughKafka", kafka);
+    if (answer && ctl->json)
+        ctl_print_json(result);
+    else if (answer && kafka)
+        ctl_print_line("Created the Kafka topic %s.", ox_json_text(ctl->names, "topic"));
+    else if (answer)
+        ctl_print_line("Created the Pulsar topic %s, which Kafka clients do not see.", ctl_text(ctl, "TOPIC"));
+    return status;
+}
+
+// ---- alter
+
+// `changes` may be NULL.
+static int alter_configs(struct ctl *ctl, bool dry_run, json_t *changes)
+{
+    json_t *body = json_pack("{s:O*, s:O*, s:b}", "configs", ctl_value(ctl, "--config"), "reset",
+                             ctl_value(ctl, "--delete-config"), "dryRun", dry_run);
+    json_auto_t *answer = NULL;
+    int status = topic_send(ctl, "POST", "/kafka", body, &answer);
+    json_array_extend(changes, json_object_get(answer, "changes"));
+    return status;
+}
+
+// An unchanged count is sent too, because that completes an interrupted attempt.
+static int alter_partitions(struct ctl *ctl, bool dry_run, json_t *changes)
+{
+    json_auto_t *now = NULL;
+    int status = topic_send(ctl, "GET", "/partitions", NULL, &now);
+    json_int_t had = ox_json_int(now, "partitions"), wanted = ctl_integer(ctl, "--partitions");
+    if (now && !had)
+        return wanted == 1 ? CTL_DONE : ctl_fail("%s is not partitioned, so it cannot grow", ctl_text(ctl, "TOPIC"));
+    if (wanted < had)
+        return ctl_fail("%s has %lld partitions, and none can be removed", ctl_text(ctl, "TOPIC"), had);
+    json_auto_t *topic = now && wanted > had ? topic_find_in_kafka(ctl) : NULL;
+    if (json_object_get(topic, "mirror"))
+        return ctl_fail("%s is mirrored, so add the partitions at its source", ctl_text(ctl, "TOPIC"));
+    if (status == CTL_DONE && !dry_run)
+        status = topic_send(ctl, "POST", "/partitions", json_integer(wanted), NULL);
+    if (status == CTL_DONE && wanted > had)
+        json_array_append_new(changes, json_pack("{s:s, s:o, s:o}", "name", "partitions", "from",
+                                                 json_sprintf("%lld", had), "to", json_sprintf("%lld", wanted)));
+    return status;
+}
+
+static void alter_show(const json_t *result)
+{
+    const json_t *changes = json_object_get(result, "changes");
+    OX_JSON_EACH(changes, change)
+        ctl_print_line("%s: %s -> %s", ctl_text_of(change, "name"), ctl_text_of(change, "from"), ctl_text_of(change, "to"));
+    if (!json_array_size(changes))
+        ctl_print_line("The values in force stay the same.");
+    if (ox_json_true(result, "dryRun"))
+        ctl_print_line("This was a dry run.");
+}
+
+// Partitions cannot be taken back, so the configs are validated before they are added.
+int ctl_topics_alter(struct ctl *ctl)
+{
+    bool configures = ctl_value(ctl, "--config") || ctl_value(ctl, "--delete-config");
+    bool grows = ctl_value(ctl, "--partitions") != NULL, dry_run = ctl_flag(ctl, "--dry-run");
+    if (configures && !ctl_topic_suits_kafka(ctl))
+        return ctl_misuse(ctl, CONFIGS_TEXT);
+    json_t *changes = json_array();
+    json_auto_t *result =
+        json_pack("{s:O, s:b, s:o}", "topic", ctl_value(ctl, "TOPIC"), "dryRun", dry_run, "changes", changes);
+    int status = configures && grows ? alter_configs(ctl, true, NULL) : CTL_DONE;
+    if (status == CTL_DONE && grows)
+        status = alter_partitions(ctl, dry_run, changes);
+    if (status == CTL_DONE && configures)
+        status = alter_configs(ctl, dry_run, changes);
+    if (!ctl->print_request && (status == CTL_DONE || json_array_size(changes)))
+        ctl_print(ctl, result, alter_show);
+    return status;
+}
+
+// ---- delete
+
+static bool topic_may_have_pulsar_clients(const struct ctl *ctl)
+{
+    OX_CLEANUP(ctl_part_fini)
+    struct ctl_part stats = ctl_part_get(ctl, CTL_TOPIC_ROUTE "/partitioned-stats?perPartition=false");
+    size_t clients = json_array_size(json_object_get(stats.json, "publishers"));
+    OX_JSON_MEMBERS(json_object_get(stats.json, "subscriptions"), name, subscription)
+        clients += json_array_size(json_object_get(subscription, "consumers"));
+    return !stats.json || clients > 0;
+}
+
+static bool delete_attempt(const struct ctl *ctl, bool force, struct ctl_answer *answer)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *topic = ctl_path_make(ctl, CTL_TOPIC_ROUTE);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("%s/partitions?force=%s&acceptLoss=%s", topic, force ? "true" : "false",
+                             ctl_flag(ctl, "--accept-loss") ? "true" : "false");
+    ctl_answer_fini(answer);
+    return ctl_rest_send(ctl, &(struct ctl_ask){.method = "DELETE", .path = path}, answer) && answer->status / 100 == 2;
+}
+
+// The broker takes any recent Kafka request for a connected client. As in Kafka, that does not prevent the deletion.
+static int delete_kafka_topic(const struct ctl *ctl, bool force)
+{
+    OX_CLEANUP(ctl_answer_fini)
+    struct ctl_answer answer = {0};
+    bool deleted = delete_attempt(ctl, force, &answer);
+    if (!deleted && strstr(ox_str_get(&answer.body), "connected producers") && !topic_may_have_pulsar_clients(ctl))
+        deleted = delete_attempt(ctl, true, &answer);
+    return deleted ? CTL_DONE : ctl_answer_failed(ctl, &answer, ctl_text(ctl, "TOPIC"));
+}
+
+// As in pulsar-admin, the verb refuses a partitioned topic that was created through Pulsar. It never forces the deletion
+// of a mirror's copy, which the route would allow.
+int ctl_topics_delete(struct ctl *ctl)
+{
+    json_auto_t *topic = topic_find_in_kafka(ctl);
+    if (!ox_json_true(topic, "createdThroughKafka"))
+        return ctl_row_ask_and_show(ctl);
+    int status = delete_kafka_topic(ctl, ctl_flag(ctl, "--force") && !json_object_get(topic, "mirror"));
+    json_auto_t *left = status == CTL_DONE ? NULL : topic_find_in_kafka(ctl);
+    if (status != CTL_DONE && !left)
+        ctl_note("the deletion may have begun; 'oxbowctl topics delete-partitioned-topic %s' completes it",
+                 ctl_text(ctl, "TOPIC"));
+    return status;
+}

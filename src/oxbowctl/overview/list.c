@@ -1,0 +1,92 @@
+// list.c - all topics and all groups, each with its lag.
+#include <string.h>
+
+#include "oxbowctl/overview/parts.h"
+#include "oxbowctl/verbs/verbs.h"
+
+#define TOPIC_SEARCH_ROUTE "/admin/v2/topic-search?figures=true&limit=500&search={search}&after={after}"
+
+// ---- topics
+
+static int topics_search(struct ctl *ctl, json_t *topics)
+{
+    const char *search = ctl_text(ctl, "--search");
+    json_object_set_new(ctl->names, "search", json_string(search ? search : ""));
+    json_object_set_new(ctl->names, "after", json_string(""));
+    for (;;) {
+        json_auto_t *page = NULL;
+        int status = ctl_route_get(ctl, TOPIC_SEARCH_ROUTE, &page);
+        json_t *rows = json_object_get(page, "topics");
+        size_t count = json_array_size(rows);
+        if (page && json_array_extend(topics, rows) != 0)
+            return ctl_fail("%s does not answer with a list of topics", ctl->url);
+        if (!count || ox_json_int(page, "offset") + (json_int_t)count >= ox_json_int(page, "total"))
+            return status;
+        const json_t *last = json_array_get(rows, count - 1);
+        json_object_set_new(ctl->names, "after",
+                            json_sprintf("%s/%s", ctl_text_of(last, "namespace"), ctl_text_of(last, "name")));
+    }
+}
+
+// The lag is that of the group that is furthest behind, and null if no group has an offset.
+static void topics_add_lag(const struct ctl *ctl, json_t *topics)
+{
+    OX_CLEANUP(ctl_part_fini)
+    struct ctl_part found = ctl_part_get(ctl, CTL_GROUP_SEARCH_ROUTE "?order=lag&limit=1&byTopic=true");
+    const json_t *by_topic = json_object_get(found.json, "topics");
+    ctl_part_warn(&found, "the lag of groups");
+    OX_JSON_EACH(topics, topic) {
+        const char *name = ctl_text_of(topic, "name");
+        size_t length = strlen(name) - ox_ends_with(name, "="); // see kafka/topics/names.h
+        const json_t *readers = json_object_getn(by_topic, name, length);
+        if (found.absent || (by_topic && !readers) || !ox_json_text_is(topic, "namespace", CTL_KAFKA_NAMESPACE))
+            json_object_set_new(topic, "lag", json_null());
+        else if (json_object_get(readers, "lag"))
+            json_object_set(topic, "lag", json_object_get(readers, "lag"));
+    }
+}
+
+static void topics_show(const json_t *topics)
+{
+    struct ctl_table t = {.right = 0x7e};
+    CTL_TABLE_HEAD(&t, "TOPIC", "PARTITIONS", "SIZE", "MSG/S-IN", "MSG/S-OUT", "LAG", "BACKLOG", "STORAGE");
+    OX_JSON_EACH(topics, topic) {
+        if (ox_json_text_is(topic, "namespace", CTL_KAFKA_NAMESPACE))
+            ctl_table_members(&t, topic, "name");
+        else
+            ctl_table_add(&t, "%s/%s", ctl_text_of(topic, "namespace"), ctl_text_of(topic, "name"));
+        ctl_table_add(&t, "%lld", OX_MAX(ox_json_int(topic, "partitions"), 1));
+        ctl_table_figures(&t, topic, "storageBytes messagesIn messagesOut lag backlog storages");
+    }
+    ctl_table_print(&t, stdout);
+}
+
+int ctl_topics_overview(struct ctl *ctl)
+{
+    if (ctl_value(ctl, "NAMESPACE"))
+        return ctl_value(ctl, "--search") ? ctl_misuse(ctl, "give either NAMESPACE or --search") : ctl_topics_list(ctl);
+    if (ctl_value(ctl, "--topic-domain") || ctl_value(ctl, "--bundle") || ctl_flag(ctl, "--include-system-topic"))
+        return ctl_misuse(ctl, "--topic-domain, --bundle and --include-system-topic need a NAMESPACE");
+    json_auto_t *topics = json_array();
+    int status = topics_search(ctl, topics);
+    if (status != CTL_DONE || ctl->print_request)
+        return status;
+    topics_add_lag(ctl, topics);
+    ctl_print(ctl, topics, topics_show);
+    return CTL_DONE;
+}
+
+// ---- groups
+
+int ctl_groups_list(struct ctl *ctl)
+{
+    json_auto_t *groups = NULL, *found = json_array(), *lags = json_object();
+    int status = ctl_row_ask(ctl, &groups);
+    if (json_array_size(groups))
+        ctl_groups_search(ctl, CTL_GROUP_SEARCH_ROUTE "?limit=200", found);
+    OX_JSON_EACH(found, group)
+        json_object_set(lags, ox_json_text(group, "group"), json_object_get(group, "lag"));
+    OX_JSON_EACH(groups, group)
+        json_object_set(group, "lag", json_object_get(lags, ox_json_text(group, "group")));
+    return groups ? ctl_row_show(ctl, groups) : status;
+}

@@ -1,0 +1,24 @@
+// overview.h - the functions of this folder that the rows of spec/commands name. Those of verbs return the exit status.
+#ifndef OXBOWCTL_OVERVIEW_OVERVIEW_H
+#define OXBOWCTL_OVERVIEW_OVERVIEW_H
+
+#include "oxbowctl/requests/requests.h"
+
+// Creates a Kafka topic if partitions or configs are given, and otherwise a Pulsar topic.
+int ctl_topics_create(struct ctl *ctl);
+// Adds partitions and changes configs.
+int ctl_topics_alter(struct ctl *ctl);
+// Deletes a topic that is not partitioned, or that was created through Kafka.
+int ctl_topics_delete(struct ctl *ctl);
+// Lists all topics with their figures, or the names of those in one namespace.
+int ctl_topics_overview(struct ctl *ctl);
+// Shows a topic's partitions, configs, groups and subscriptions.
+int ctl_topics_describe(struct ctl *ctl);
+// Lists the groups with their lag.
+int ctl_groups_list(struct ctl *ctl);
+// Shows the brokers, the storage, the moves and what needs attention.
+int ctl_status(struct ctl *ctl);
+// Prints the JSON that ctl_status has built.
+void ctl_show_cluster_status(const json_t *status);
+
+#endif

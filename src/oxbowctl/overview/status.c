@@ -1,0 +1,234 @@
+// status.c - collects the state of the cluster, and says what needs attention.
+#include <stdarg.h>
+#include <string.h>
+#include <time.h>
+
+#include "oxbowctl/overview/parts.h"
+
+#define TAKEOVER_SHOWN_SECONDS 3600
+
+struct status {
+    struct ctl *ctl;
+    json_t *result;
+    json_t *moves, *attention; // its arrays of {kind, subject, message}
+};
+
+// A row that the list has already is not added again.
+__attribute__((format(printf, 4, 5))) static void rows_add(json_t *rows, const char *kind, const char *subject,
+                                                           const char *format, ...)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    va_list args;
+    va_start(args, format);
+    ox_str_addv(&text, format, args);
+    va_end(args);
+    json_auto_t *row =
+        json_pack("{s:s, s:s*, s:o}", "kind", kind, "subject", subject, "message", ox_json_string(ox_str_get(&text)));
+    OX_JSON_EACH(rows, earlier)
+        if (json_equal(earlier, row))
+            return;
+    json_array_append(rows, row);
+}
+
+// NULL if the cluster has no such thing, or if the request fails, which needs attention. The caller owns the result.
+static json_t *status_ask(const struct status *s, const char *kind, const char *route)
+{
+    OX_CLEANUP(ctl_part_fini)
+    struct ctl_part part = ctl_part_get(s->ctl, route);
+    if (part.why && !part.absent)
+        rows_add(s->attention, kind, NULL, "not checked: %s", part.why);
+    return json_incref(part.json);
+}
+
+// ---- brokers
+
+static void broker_check_metrics(const struct status *s, const char *id)
+{
+    OX_CLEANUP(ctl_part_fini)
+    struct ctl_part page = ctl_part_get(s->ctl, "/metrics?topics=false&brokerId={broker}");
+    json_auto_t *findings = json_array();
+    if (page.why)
+        rows_add(s->attention, "broker", id, "its disks and certificates were not checked: %s", page.why);
+    else
+        ctl_metrics_judge(findings, ox_str_get(&page.answer.body), (double)time(NULL));
+    OX_JSON_EACH(findings, finding)
+        rows_add(s->attention, "broker", id, "%s", json_string_value(finding));
+}
+
+// Returns its health in a word.
+static const char *broker_check(const struct status *s, const char *id)
+{
+    json_object_set_new(s->ctl->names, "broker", json_string(id));
+    OX_CLEANUP(ctl_part_fini)
+    struct ctl_part health = ctl_part_get(s->ctl, "/admin/v2/brokers/health?brokerId={broker}");
+    const char *text = health.why ? health.why : ox_str_get(&health.answer.body);
+    bool ok = strcmp(text, "ok") == 0;
+    if (!ok)
+        rows_add(s->attention, "broker", id, "%s", text);
+    if (health.answer.warning)
+        rows_add(s->attention, "broker", id, "%s", health.answer.warning);
+    if (health.answer.trouble || health.absent)
+        return "unreachable";
+    broker_check_metrics(s, id);
+    if (health.why)
+        return "unhealthy";
+    return ok ? "ok" : "degraded";
+}
+
+// A dead broker leaves the list of brokers, so only the takeover of its bundles tells of it.
+static void status_check_takeovers(const struct status *s, const json_t *members)
+{
+    json_auto_t *moves = status_ask(s, "bundles", "/admin/v2/ownership/moves");
+    OX_JSON_EACH(moves, move) {
+        const char *source = ox_json_text(move, "source");
+        if (ox_json_text_is(move, "kind", "takeover") && source && !json_object_get(members, source) &&
+            time(NULL) - ox_json_int(move, "startedAt") / 1000 < TAKEOVER_SHOWN_SECONDS)
+            rows_add(s->attention, "broker", source, "lost within the last hour; others have taken its bundles over");
+    }
+}
+
+static void status_check_members(const struct status *s, const json_t *members)
+{
+    bool led = false;
+    OX_JSON_MEMBERS(members, id, member) {
+        led |= ox_json_true(member, "leader");
+        if (ox_json_true(member, "draining") && ox_json_int(member, "bundles"))
+            rows_add(s->moves, "broker", id, "draining, bundles left: %lld", ox_json_int(member, "bundles"));
+        else if (ox_json_int(member, "leaving"))
+            rows_add(s->moves, "broker", id, "bundles being transferred: %lld", ox_json_int(member, "leaving"));
+    }
+    if (!led)
+        rows_add(s->attention, "brokers", NULL, "none is the leader; check the metadata store");
+    status_check_takeovers(s, members);
+}
+
+// A broker that runs alone has no members.
+static void status_add_brokers(const struct status *s, const json_t *ids)
+{
+    json_auto_t *members = status_ask(s, "brokers", "/admin/v2/ownership/brokers");
+    json_auto_t *alone = json_object();
+    OX_JSON_EACH(ids, id)
+        json_object_set_new(alone, json_string_value(id), json_object());
+    OX_JSON_MEMBERS(members ? members : alone, id, member) {
+        json_t *row = json_pack("{s:s, s:s}", "broker", id, "health", broker_check(s, id));
+        json_object_update(row, member);
+        json_array_append_new(json_object_get(s->result, "brokers"), row);
+    }
+    if (members)
+        status_check_members(s, members);
+}
+
+// ---- storage and metadata
+
+static void status_add_storages(const struct status *s)
+{
+    json_auto_t *storages = status_ask(s, "storage", "/admin/v2/bookie-clusters");
+    json_object_set(s->result, "storage", storages);
+    OX_JSON_EACH(storages, storage) {
+        bool open = ox_json_text_is(storage, "state", "OPEN");
+        if (!open || (ox_json_text_is(storage, "status", "ACTIVE") && !ox_json_true(storage, "writable")))
+            rows_add(s->attention, "storage", ox_json_text(storage, "name"), "%s: %s", open ? "not writable" : "not available",
+                     ox_json_text_or(storage, "reason", "see 'oxbowctl storage list'"));
+    }
+}
+
+static void status_add_stage(const struct status *s, const char *target, const json_t *move)
+{
+    const json_t *next = NULL;
+    OX_JSON_EACH(json_object_get(move, "stages"), stage)
+        if (!next && !ox_json_true(stage, "over"))
+            next = stage;
+    rows_add(s->moves, "storage", target, "switch %s, stage %s at %lld of %lld; see 'oxbowctl storage watch'",
+             ctl_text_of(move, "state"), ctl_text_of(next, "name"), ox_json_int(next, "done"), ox_json_int(next, "total"));
+}
+
+static void status_add_switch(const struct status *s)
+{
+    json_auto_t *status = status_ask(s, "storage", "/admin/v2/bookie-clusters/status");
+    const json_t *move = json_object_get(status, "switch"), *tiering = json_object_get(status, "tiering");
+    const char *active = ox_json_text(status, "active");
+    if (ox_json_text_is(move, "state", "RUNNING") || ox_json_text_is(move, "state", "PAUSED"))
+        status_add_stage(s, active, move);
+    if (ox_json_int(move, "failures"))
+        rows_add(s->attention, "storage", active, "the switch has failures; see 'oxbowctl storage failures'");
+    if (ox_json_text(status, "waitingFor"))
+        rows_add(s->attention, "storage", active, "waiting for %s", ox_json_text(status, "waitingFor"));
+    if (json_object_get(status, "copyReads") || ox_json_int(json_object_get(status, "openElsewhere"), "failing"))
+        rows_add(s->attention, "storage", NULL, "topics have had to use their former storage; see 'oxbowctl storage status'");
+    if (ox_json_int(tiering, "pendingBytes"))
+        rows_add(s->moves, "storage", NULL, "%lld bytes are due for the cold tier", ox_json_int(tiering, "pendingBytes"));
+    if (json_array_size(json_object_get(tiering, "failures")) || ox_json_text(tiering, "waitingFor"))
+        rows_add(s->attention, "storage", NULL, "the cold tier is held up; see 'oxbowctl storage status'");
+}
+
+static void status_add_metadata(const struct status *s)
+{
+    json_auto_t *status = status_ask(s, "metadata", "/admin/v2/metadata/move");
+    const json_t *move = json_object_get(status, "move");
+    json_object_set(s->result, "metadataStore", json_object_get(status, "url"));
+    if (json_is_object(move) && !ox_json_text_is(move, "state", "completed") && !ox_json_text_is(move, "state", "aborted"))
+        rows_add(s->moves, "metadata", NULL, "moving to %s, now %s", ctl_text_of(move, "target"), ctl_text_of(move, "state"));
+}
+
+// ---- other clusters
+
+static void status_add_mirror(const struct status *s, const json_t *mirror)
+{
+    const char *name = ox_json_text(mirror, "name"), *error = ox_json_text(mirror, "error");
+    size_t copied = 0;
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic) {
+        copied += !ox_json_text_is(topic, "state", "STOPPED");
+        error = error ? error : ox_json_text(topic, "error");
+    }
+    char lag[24] = "?";
+    if (ox_json_int_or(mirror, "lag", -1) >= 0)
+        snprintf(lag, sizeof lag, "%lld", ox_json_int(mirror, "lag"));
+    if (copied)
+        rows_add(s->moves, "mirror", name, "from %s, topics: %zu, lag: %s", ctl_text_of(mirror, "bootstrapServers"),
+                 copied, lag);
+    if (error)
+        rows_add(s->attention, "mirror", name, "%s", error);
+    if (ox_json_text(mirror, "warning"))
+        rows_add(s->attention, "mirror", name, "%s", ox_json_text(mirror, "warning"));
+}
+
+static void status_add_guest(const struct status *s, const json_t *guest)
+{
+    rows_add(s->moves, "pulsar", NULL, "the brokers are guests of a Pulsar cluster; see 'oxbowctl pulsar status'");
+    if (ox_json_text(guest, "problem"))
+        rows_add(s->attention, "pulsar", NULL, "%s", ox_json_text(guest, "problem"));
+    OX_JSON_MEMBERS(json_object_get(guest, "namespaces"), name, space)
+        OX_JSON_MEMBERS(json_object_get(space, "bundles"), range, bundle)
+            if (ox_json_text(bundle, "problem"))
+                rows_add(s->attention, "namespace", name, "%s", ox_json_text(bundle, "problem"));
+}
+
+// A guest has no mirrors.
+static void status_add_migrations(const struct status *s)
+{
+    json_auto_t *guest = status_ask(s, "pulsar", "/admin/v2/pulsar/status");
+    if (guest && !ox_json_text_is(guest, "phase", "none")) {
+        status_add_guest(s, guest);
+        return;
+    }
+    json_auto_t *mirrors = status_ask(s, "mirrors", "/admin/v2/mirrors?details=true");
+    OX_JSON_EACH(mirrors, mirror)
+        status_add_mirror(s, mirror);
+}
+
+int ctl_status(struct ctl *ctl)
+{
+    json_auto_t *ids = NULL;
+    int status = ctl_row_ask(ctl, &ids);
+    if (!ids)
+        return status;
+    json_auto_t *result = json_pack("{s:[], s:[], s:[]}", "brokers", "moves", "attention");
+    struct status s = {ctl, result, json_object_get(result, "moves"), json_object_get(result, "attention")};
+    status_add_brokers(&s, ids);
+    status_add_storages(&s);
+    status_add_switch(&s);
+    status_add_metadata(&s);
+    status_add_migrations(&s);
+    return ctl_row_show(ctl, result);
+}

@@ -1,0 +1,108 @@
+// status_metrics.c - finds trouble in one scrape of a broker, with the thresholds of the packaged alert rules.
+#include <stdlib.h>
+#include <string.h>
+
+#include "oxbowctl/overview/parts.h"
+
+#define DISK_FREE_SHARE_MIN 0.1
+#define CERTIFICATE_SECONDS_MIN (14 * 86400)
+#define KEYS_LIFE_SHARE_MIN 0.2
+#define DESCRIPTORS_SHARE_MAX 0.8
+
+// Any value above 0 needs attention.
+static const char *const alarms[][2] = {
+    {"oxbow_store_failed", "a disk write has failed; check the disk, then restart the broker"},
+    {"oxbow_store_full", "the store's disk is full"},
+    {"oxbow_store_corrupt_entries_total", "damaged entries were found; the log names their files"},
+    {"oxbow_ml_lost_ledgers_total", "ledgers were missing from their storage; the log names them"},
+    {"bookie_cluster_alarms_total", "the metadata of a storage switch was missing, corrupt or reverted"},
+    {"oxbow_mirror_failed_partitions", "mirrored partitions have failed; see 'oxbowctl mirrors describe'"},
+    {"oxbow_mirror_gap_records_total", "a source has deleted records before they were copied"},
+    {"oxbow_mirror_left_behind_records", "a failover has left records at the source; see 'oxbowctl mirrors describe'"},
+};
+
+// The metrics that have the same labels.
+struct series {
+    const char *labels; // with their braces, or empty
+    const json_t *values;
+    json_t *findings;
+    double now_seconds;
+};
+
+// {LABELS: {NAME: VALUE}}. The caller owns it.
+static json_t *page_parse(const char *page)
+{
+    json_t *all = json_object();
+    for (struct ox_word w = {.at = page}; ox_word_next(&w, "\n");) {
+        OX_CLEANUP(ox_free_ptr)
+        char *line = ox_strndup(w.at, w.len);
+        char *space = strrchr(line, ' ');
+        if (*line == '#' || !space || !ox_utf8_valid(w.at, w.len))
+            continue;
+        *space = 0;
+        size_t name_len = strcspn(line, "{");
+        json_object_setn_new(ox_json_object_at(all, line + name_len), line, name_len, json_real(strtod(space + 1, NULL)));
+    }
+    return all;
+}
+
+static void series_report(const struct series *s, const char *finding)
+{
+    json_array_append_new(s->findings, json_sprintf("%s%s%s", finding, *s->labels ? " " : "", s->labels));
+}
+
+static void series_check_disk(const struct series *s)
+{
+    double size = ox_json_number(s->values, "oxbow_disk_size_bytes");
+    double room =
+        ox_json_number(s->values, "oxbow_disk_free_bytes") - ox_json_number(s->values, "oxbow_disk_reserve_bytes");
+    if (size <= 0 || room >= size * DISK_FREE_SHARE_MIN)
+        return;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    ox_str_adds(&text, "a disk has only ");
+    ctl_add_size_of(&text, room > 0 ? room : 0, size);
+    ox_str_adds(&text, " left");
+    series_report(s, text.data);
+}
+
+static void series_check_expiry(const struct series *s, const char *what, double expiry, double margin_seconds)
+{
+    double left = expiry - s->now_seconds;
+    if (expiry <= 0 || left >= margin_seconds)
+        return;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    ox_str_addf(&text, "%s %s", what, left > 0 ? "expires in " : "has expired");
+    if (left > 0)
+        ctl_add_time(&text, left);
+    series_report(s, text.data);
+}
+
+static void series_check_logins(const struct series *s)
+{
+    double expiry = ox_json_number(s->values, "oxbow_openid_keys_expiry_timestamp_seconds");
+    double life = expiry - ox_json_number(s->values, "oxbow_openid_keys_fetched_timestamp_seconds");
+    if (json_object_get(s->values, "oxbow_openid_keys") && ox_json_number(s->values, "oxbow_openid_keys") < 1)
+        series_report(s, "an OpenID issuer has no keys, so its tokens are refused");
+    else
+        series_check_expiry(s, "an OpenID key set that could not be refreshed", expiry, life * KEYS_LIFE_SHARE_MIN);
+    series_check_expiry(s, "a TLS certificate", ox_json_number(s->values, "oxbow_tls_certificate_expiry_timestamp_seconds"),
+                        CERTIFICATE_SECONDS_MIN);
+}
+
+void ctl_metrics_judge(json_t *findings, const char *page, double now_seconds)
+{
+    json_auto_t *all = page_parse(page);
+    OX_JSON_MEMBERS(all, labels, values) {
+        const struct series s = {labels, values, findings, now_seconds};
+        for (size_t i = 0; i < OX_COUNT(alarms); i++)
+            if (ox_json_number(values, alarms[i][0]) > 0)
+                series_report(&s, alarms[i][1]);
+        series_check_disk(&s);
+        series_check_logins(&s);
+        double descriptors = ox_json_number(values, "process_max_fds");
+        if (descriptors > 0 && ox_json_number(values, "process_open_fds") > descriptors * DESCRIPTORS_SHARE_MAX)
+            series_report(&s, "most file descriptors are in use; raise the limit");
+    }
+}

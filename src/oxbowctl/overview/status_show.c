@@ -1,0 +1,45 @@
+// status_show.c - prints the state of the cluster.
+#include "oxbowctl/overview/parts.h"
+
+// A broker that runs alone reports only its health.
+static void show_brokers(const json_t *brokers)
+{
+    bool clustered = json_object_get(json_array_get(brokers, 0), "bundles") != NULL;
+    struct ctl_table t = {0};
+    CTL_TABLE_HEAD(&t, "BROKER", "HEALTH", clustered ? "VERSION" : NULL, "LEADER", "DRAINING", "BUNDLES");
+    OX_JSON_EACH(brokers, broker)
+        ctl_table_members(&t, broker, clustered ? "broker health version leader draining bundles" : "broker health");
+    ctl_table_print(&t, stdout);
+}
+
+// Only a storage that knows its capacity knows its use.
+static void show_storages(const json_t *storages)
+{
+    struct ctl_table t = {.right = 0x18};
+    CTL_TABLE_HEAD(&t, "STORAGE", "STATUS", "STATE", "USED", "FREE", "URI");
+    OX_JSON_EACH(storages, storage) {
+        ctl_table_members(&t, storage, "name status state");
+        ctl_table_figures(&t, ox_json_int(storage, "bytesTotal") ? storage : NULL, "bytesUsed bytesAvailable");
+        ctl_table_members(&t, storage, "metadataServiceUri");
+    }
+    ctl_table_print_below(&t);
+}
+
+static void show_rows(const char *heading, const json_t *rows, const char *if_empty)
+{
+    ctl_print_line("%s:%s", heading, json_array_size(rows) ? "" : if_empty);
+    OX_JSON_EACH(rows, row) {
+        const char *subject = ox_json_text_or(row, "subject", "");
+        ctl_print_line("  %s%s%s: %s", ctl_text_of(row, "kind"), *subject ? " " : "", subject, ctl_text_of(row, "message"));
+    }
+}
+
+void ctl_show_cluster_status(const json_t *status)
+{
+    show_brokers(json_object_get(status, "brokers"));
+    show_storages(json_object_get(status, "storage"));
+    putchar('\n');
+    ctl_print_line("Metadata store: %s", ox_json_text_or(status, "metadataStore", "?"));
+    show_rows("Moves under way", json_object_get(status, "moves"), " none");
+    show_rows("Needs attention", json_object_get(status, "attention"), " nothing");
+}
