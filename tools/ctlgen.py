@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""Turns spec/commands/*.json, the verbs of oxbowctl, into its table in C, its man page and its completions.
+"""Turns spec/commands/*.json, the verbs of oxbowctl, into its table in C and its man page.
 
 ctlgen.py --check            says what is wrong with the rows
 ctlgen.py --docs             writes the tables in docs/oxbowctl.md
-ctlgen.py OUT-FOLDER BUILD   writes OUT-FOLDER/ctl_commands.h, BUILD/man/oxbowctl.1 and BUILD/completion/{oxbowctl.bash,_oxbowctl,oxbowctl.fish}
+ctlgen.py OUT-FOLDER BUILD   writes OUT-FOLDER/ctl_commands.h and BUILD/man/oxbowctl.1
 
 What a row may hold: spec/commands/README.md. The pages are made by tools/ctlpages.py.
 """
+import fnmatch
 import json
 import pathlib
 import re
@@ -16,6 +17,7 @@ import ctlpages
 import restgen
 
 SPEC, PAGE = restgen.TOP / "spec" / "commands", restgen.TOP / "docs" / "oxbowctl.md"
+HEADINGS = json.loads((SPEC / "help.json").read_text())
 VERB_MEMBERS = {"verb", "aliases", "summary", "help", "example", "route", "args", "options", "fixed", "exactly_one", "at_least_one", "update_of", "answer",
                 "good", "done", "patient", "run", "like"}
 WORD_MEMBERS = {"name", "names", "type", "value", "to", "required", "optional", "default", "help", "in", "min", "max", "values", "many", "encode"}
@@ -79,7 +81,7 @@ def resolved(row, noun, rows):
 def nouns(folder=SPEC):
     """The nouns in the order of the overview, each verb with its words whole."""
     common = json.loads((folder / "common.json").read_text())
-    found = [json.loads(path.read_text()) for path in sorted(folder.glob("*.json")) if path.name != "common.json"]
+    found = [json.loads(path.read_text()) for path in sorted(folder.glob("*.json")) if path.name not in ("common.json", "help.json")]
     rows = {f"{noun['noun']} {row['verb']}": row for noun in found for row in noun["verbs"]}
     routes = [route for group in restgen.groups(folder.parent / "rest").values() for route in group["routes"]]
     stored_only = {f"{route['method']} {route['path']}" for route in routes if restgen.stored_only(route)}
@@ -90,7 +92,23 @@ def nouns(folder=SPEC):
             row["routes"] = listed(row.get("route"))
             if stored_only & set(row["routes"]) and row.get("summary"):
                 row["summary"] += " (stored but not enforced)"
+        noun["sections"] = sections(noun["noun"], {row["verb"]: row for row in noun["verbs"]})
     return sorted(found, key=lambda noun: (noun.get("order", 500), noun["noun"]))
+
+
+def sections(name: str, items: dict[str, object]) -> list[tuple[str, dict[str, object]]]:
+    """Sorts named items under the headings that help.json has for a noun or for "oxbowctl". The first match counts."""
+    left, found = dict(items), []
+    for heading, patterns in HEADINGS.get(name, {}).items():
+        found.append((heading, {key: left.pop(key) for pattern in patterns for key in fnmatch.filter(left, pattern)}))
+    found.append(("Other" if found else "", {key: item for key, item in left.items() if " " not in key}))
+    return [section for section in found if section[1]]
+
+
+def overview(found):
+    """The sections of the program's help, with the summary of each noun and of the verbs that help.json names."""
+    verbs = {f"{noun['noun']} {row['verb']}": row["summary"] for noun in found for row in noun["verbs"]}
+    return sections("oxbowctl", {noun["noun"]: noun["about"] for noun in found} | verbs)
 
 
 # ---- checking -----------------------------------------------------------------------------------------------------------
@@ -178,7 +196,7 @@ def check(found):
     taken = set()
     for noun in found:
         name = noun["noun"]
-        if extra := set(noun) - NOUN_MEMBERS:
+        if extra := set(noun) - NOUN_MEMBERS - {"sections"}:
             yield f"{name}: unknown members {sorted(extra)}"
         if not noun.get("about"):
             yield f"{name}: 'about' is missing"
@@ -266,14 +284,23 @@ def verb_row(row, name, out):
     return f"    {{{', '.join(members)}}},"
 
 
+def help_lines(name, parts):
+    rows = [f"    {{{text(key)}, {text(summary)}, {text(heading if heading and at == 0 else None)}}},"
+            for heading, items in parts for at, (key, summary) in enumerate(items.items())]
+    return [f"static const struct ctl_help_line {name}[] = {{", *rows, "    {0},", "};", ""]
+
+
 def table(found):
     out = ["// ctl_commands.h - generated from spec/commands: the verbs of oxbowctl.", "#ifndef GEN_CTL_COMMANDS_H", "#define GEN_CTL_COMMANDS_H", ""]
     rows = []
     for at, noun in enumerate(found):
         verbs = [verb_row(row, f"noun{at}_verb{index}", out) for index, row in enumerate(noun["verbs"])]
         out += [f"static const struct ctl_row noun{at}_rows[] = {{", *verbs, "};", ""]
+        out += help_lines(f"noun{at}_overview", [(heading, {verb: row["summary"] for verb, row in items.items()}) for heading, items in noun["sections"]])
         aliases = text(" ".join(noun["aliases"])) if noun.get("aliases") else "NULL"
-        rows.append(f"    {{{text(noun['noun'])}, {aliases}, {text(noun['about'])}, {text(noun.get('also'))}, noun{at}_rows, OX_COUNT(noun{at}_rows)}},")
+        rows.append(f"    {{{text(noun['noun'])}, {aliases}, {text(noun['about'])}, {text(noun.get('also'))}, noun{at}_rows, OX_COUNT(noun{at}_rows), noun{at}_overview}},")
+    options = [word_row(word({"type": "text" if "value" in item else "flag", **item}, {}, False)) for item in GLOBAL + connection_options()]
+    out += [*help_lines("ctl_overview_table", overview(found)), "static const struct ctl_word ctl_option_table[] = {", *options, "    {0},", "};", ""]
     return "\n".join(out + ["static const struct ctl_noun ctl_noun_table[] = {", *rows, "};", "", "#endif", ""])
 
 
@@ -288,12 +315,11 @@ def main():
     if wrong := list(check(found)):
         sys.exit("\n".join(f"spec/commands: {line}" for line in wrong))
     if sys.argv[1:] == ["--docs"]:
-        write(PAGE, ctlpages.docs(PAGE.read_text(), found))
+        write(PAGE, ctlpages.docs(PAGE.read_text(), found, overview(found)))
     elif len(sys.argv) == 3:
         out, build = map(pathlib.Path, sys.argv[1:])
         write(out / "ctl_commands.h", table(found))
-        for name, content in ctlpages.pages(found, GLOBAL + connection_options()).items():
-            write(build / name, content)
+        write(build / "man/oxbowctl.1", ctlpages.man(found, overview(found), GLOBAL + connection_options()))
     elif sys.argv[1:] != ["--check"]:
         sys.exit(__doc__)
 

@@ -1,15 +1,17 @@
 ox_module(NAME oxbowctl LEVEL 9
-    USES base io io/posix io/tls wire client client/kafka client/options auth
-    FOLDERS command output requests access verbs overview .
+    USES base io io/posix io/tls wire wire/records client client/kafka client/options auth
+    FOLDERS command output requests access messages verbs overview .
     MAIN main.c OUTPUT oxbowctl
     PACKAGES libcurl jansson)
 
-# The table, and beside the programs what `make install` takes: man/oxbowctl.1, completion/{oxbowctl.bash,_oxbowctl,oxbowctl.fish}.
+foreach(script oxbowctl.bash _oxbowctl oxbowctl.fish)
+    configure_file(${CMAKE_SOURCE_DIR}/packaging/completion/${script} ${CMAKE_BINARY_DIR}/completion/${script} COPYONLY)
+endforeach()
+
+# The table, and beside the programs what `make install` takes: man/oxbowctl.1.
 file(GLOB commands CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/commands/*.json ${CMAKE_SOURCE_DIR}/spec/rest/*.json)
-set(pages man/oxbowctl.1 completion/oxbowctl.bash completion/_oxbowctl completion/oxbowctl.fish)
-list(TRANSFORM pages PREPEND ${CMAKE_BINARY_DIR}/)
 find_program(OX_PYTHON python3 REQUIRED)
-add_custom_command(OUTPUT ${OX_GEN}/gen/ctl_commands.h BYPRODUCTS ${pages}
+add_custom_command(OUTPUT ${OX_GEN}/gen/ctl_commands.h BYPRODUCTS ${CMAKE_BINARY_DIR}/man/oxbowctl.1
     COMMAND ${OX_PYTHON} -B ${CMAKE_SOURCE_DIR}/tools/ctlgen.py ${OX_GEN}/gen ${CMAKE_BINARY_DIR}
     DEPENDS ${commands} ${CMAKE_SOURCE_DIR}/tools/ctlgen.py ${CMAKE_SOURCE_DIR}/tools/ctlpages.py ${CMAKE_SOURCE_DIR}/tools/restgen.py
         ${CMAKE_SOURCE_DIR}/src/client/options/options.c

@@ -19,8 +19,9 @@ struct parser {
     struct ctl *ctl;
     int at, count;
     char *const *words;
-    struct typed *typed; // by the index of the row's word
-    size_t positional;   // words that are no options, so far
+    struct typed *typed;    // by the index of the row's word
+    size_t positional;      // words that are no options, so far
+    const char *unfinished; // the option whose value is missing at the end
 };
 
 // The options of the program itself: those of GLOBAL in tools/ctlgen.py, in its order.
@@ -78,8 +79,10 @@ static bool unknown_option(const struct parser *p, const char *word)
 static bool option_value(struct parser *p, const char *word, const char **ret)
 {
     const char *equals = strchr(word, '=');
-    if (!equals && p->at >= p->count)
+    if (!equals && p->at >= p->count) {
+        p->unfinished = word;
         return misuse(p, "a value is missing after ", word, "");
+    }
     *ret = equals ? equals + 1 : p->words[p->at++];
     return true;
 }
@@ -390,24 +393,46 @@ static bool parse_whole(struct parser *p)
     return connection_load(p->ctl);
 }
 
-bool ctl_parse(struct ctl *ctl, int count, char *const *words)
+static bool parse_leniently(struct parser *p)
+{
+    bool good = true;
+    while (!parse_all(p))
+        good &= p->unfinished != NULL;
+    return good && connection_load(p->ctl);
+}
+
+static bool parser_run(struct parser *p, bool (*parse)(struct parser *p))
 {
     const char *url = getenv("OXBOWCTL_URL");
-    struct parser p = {.ctl = ctl, .count = count, .words = words};
+    struct ctl *ctl = p->ctl;
     ctl->url = url && *url ? url : NULL;
     ctl->connection = ox_malloc(sizeof *ctl->connection);
     ctl->warned = json_object();
     ctl->names = json_object();
     ctl->has_verb = ctl_has_verb;
-    bool good = parse_whole(&p);
+    bool good = parse(p);
+    ctl->only_service_url = !ctl->url && ctl->service_url;
     if (!ctl->url && !ctl->service_url)
         ctl->service_url = "pulsar://127.0.0.1:6650";
     if (!ctl->url)
         ctl->url = "http://127.0.0.1:8080";
-    for (size_t i = 0; p.typed && i < ctl->row->word_count; i++)
-        ox_free(p.typed[i].texts);
-    ox_free(p.typed);
+    for (size_t i = 0; p->typed && i < ctl->row->word_count; i++)
+        ox_free(p->typed[i].texts);
+    ox_free(p->typed);
     return good;
+}
+
+bool ctl_parse(struct ctl *ctl, int count, char *const *words)
+{
+    return parser_run(&(struct parser){.ctl = ctl, .count = count, .words = words}, parse_whole);
+}
+
+struct ctl_partial ctl_parse_partial(struct ctl *ctl, int count, char *const *words)
+{
+    struct parser p = {.ctl = ctl, .count = count, .words = words};
+    bool good = parser_run(&p, parse_leniently);
+    const struct ctl_word *next = ctl->row && p.positional < ctl->row->word_count ? &ctl->row->words[p.positional] : NULL;
+    return (struct ctl_partial){p.unfinished, next && next->positional ? next : NULL, good};
 }
 
 void ctl_fini(struct ctl *ctl)

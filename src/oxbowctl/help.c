@@ -58,16 +58,27 @@ static void row_help(const struct ctl *ctl)
     printf("\nexample: %s\n", row->example);
 }
 
+static void overview_print(const struct ctl_help_line *line)
+{
+    while (line->name) {
+        struct ctl_table t = {.columns = 3};
+        printf("\n");
+        if (line->heading)
+            printf("%s:\n", line->heading);
+        do {
+            ctl_table_add(&t, "%s", "");
+            ctl_table_add(&t, "%s", line->name);
+            ctl_table_add(&t, "%s", line->summary);
+            line++;
+        } while (line->name && !line->heading);
+        ctl_table_print(&t, stdout);
+    }
+}
+
 static void noun_help(const struct ctl *ctl)
 {
-    struct ctl_table t = {.columns = 3};
-    printf("usage: oxbowctl %s VERB ...\n\n%s\n\n", ctl->noun->noun, ctl->noun->about);
-    for (size_t i = 0; i < ctl->noun->row_count; i++) {
-        ctl_table_add(&t, "%s", "");
-        ctl_table_add(&t, "%s", ctl->noun->rows[i].verb);
-        ctl_table_add(&t, "%s", ctl->noun->rows[i].summary);
-    }
-    ctl_table_print(&t, stdout);
+    printf("usage: oxbowctl %s VERB ...\n\n%s\n", ctl->noun->noun, ctl->noun->about);
+    overview_print(ctl->noun->overview);
     if (ctl->noun->also)
         printf("\nThe verbs of %s are also available under %s.\n", ctl->noun->also, ctl->noun->noun);
     printf("\n'oxbowctl %s VERB --help' shows the options and an example.\n", ctl->noun->noun);
@@ -75,17 +86,9 @@ static void noun_help(const struct ctl *ctl)
 
 static void program_help(void)
 {
-    size_t count;
-    const struct ctl_noun *nouns = ctl_nouns(&count);
-    struct ctl_table t = {.columns = 3};
-    printf("usage: oxbowctl [OPTION]... NOUN [VERB] ...\n\n");
-    for (size_t i = 0; i < count; i++) {
-        ctl_table_add(&t, "%s", "");
-        ctl_table_add(&t, "%s", nouns[i].noun);
-        ctl_table_add(&t, "%s", nouns[i].about);
-    }
-    ctl_table_print(&t, stdout);
-    fputs("\n"
+    printf("usage: oxbowctl [OPTION]... NOUN [VERB] ...\n");
+    overview_print(ctl_overview());
+    fputs("\nOptions:\n"
           "  --url, --admin-url URL     HTTP URL of the broker (default: OXBOWCTL_URL, or http://127.0.0.1:8080)\n"
           "  --service-url URL          broker service URL for produce and consume\n"
           "                             (default: discovered through --url, or pulsar://127.0.0.1:6650)\n"

@@ -1,6 +1,7 @@
 // main.c - oxbowctl: reads the command line by the table and does what it says.
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -10,6 +11,8 @@
 
 static int run(struct ctl *ctl, int count, char *const *words)
 {
+    if (count > 1 && strcmp(words[0], "__complete") == 0)
+        return ctl_complete(ctl, count - 1, words + 1);
     if (!ctl_parse(ctl, count, words))
         return CTL_USAGE;
     if (ctl->version)
@@ -41,7 +44,7 @@ static int output_end(int status)
 
 int main(int argc, char **argv)
 {
-    struct ctl ctl = {0};
+    struct ctl ctl = {.terminal = isatty(STDOUT_FILENO)};
     int status = run(&ctl, argc - 1, argv + 1);
     ctl_fini(&ctl);
     return output_end(status);

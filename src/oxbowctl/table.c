@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "oxbowctl/access/access.h"
 #include "oxbowctl/cli.h"
+#include "oxbowctl/messages/messages.h"
 #include "oxbowctl/overview/overview.h"
 #include "oxbowctl/verbs/mirrors.h"
 
@@ -14,6 +15,16 @@ const struct ctl_noun *ctl_nouns(size_t *ret_count)
 {
     *ret_count = OX_COUNT(ctl_noun_table);
     return ctl_noun_table;
+}
+
+const struct ctl_help_line *ctl_overview(void)
+{
+    return ctl_overview_table;
+}
+
+const struct ctl_word *ctl_program_options(void)
+{
+    return ctl_option_table;
 }
 
 static bool named(const char *name, const char *aliases, const char *typed)

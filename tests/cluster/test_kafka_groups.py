@@ -50,10 +50,14 @@ def test_a_group_survives_a_transfer_and_kill_9_without_a_rebalance(brokers, pro
         plan = a.must("POST", "kafka/groups/t/reset-offsets", '{"allTopics": true, "to": "latest"}').json()
         assert [(p["offset"], p["newOffset"]) for p in plan["partitions"]] == [(20, 30)] * PARTITIONS
 
+        for broker, count in ((a, 5), (b, 40)):
+            assert len(broker.ctl("consume", "t", "--group", "tool", "-n", count).stdout.split()) == count
+
         b.kill()
         wait_for(lambda: a.metrics().get(LAG) == 10 * PARTITIONS, "the takeover", DEADLINE, 0.2)
         readers.read_to(30)
         assert (describe(a)["epoch"], describe(a)["lag"]) == (epoch, 0)
+        assert len(a.ctl("consume", "t", "--group", "tool").stdout.split()) == 30 * PARTITIONS - 45
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])

@@ -1,11 +1,9 @@
 #!/usr/bin/env python3
-"""The table of oxbowctl's verbs (spec/commands) is sound, each REST route of spec/rest has a verb or a reason, and the man page and completions are well formed."""
-import pathlib
+"""The table of oxbowctl's verbs (spec/commands) is sound, each REST route of spec/rest has a verb or a reason, and the man page is well formed."""
 import re
 import shutil
 import subprocess
 import sys
-import tempfile
 import tree
 
 sys.path.insert(0, str(tree.TOP / "tools"))
@@ -32,8 +30,6 @@ EXCEPTIONS = {
     r"GET /admin/v2/non-persistent/\{tenant\}/\{namespace\}/\{bundle\}": NO_VERB,
     r"GET /admin/v2/\{domain\}/\{tenant\}/\{namespace\}/\{topic\}/backlog": NO_VERB,
 }
-LINTERS = {"man/oxbowctl.1": ["mandoc", "-T", "lint", "-W", "error"], "completion/oxbowctl.bash": ["bash", "-n"], "completion/_oxbowctl": ["zsh", "-n"],
-           "completion/oxbowctl.fish": ["fish", "-n"]}
 
 
 def used(found):
@@ -71,21 +67,16 @@ def wrong_globals():
 
 
 def wrong_pages(found):
-    with tempfile.TemporaryDirectory() as folder:
-        for name, content in ctlpages.pages(found, ctlgen.GLOBAL).items():
-            path = pathlib.Path(folder) / pathlib.PurePath(name).name
-            path.write_text(content)
-            linter = LINTERS[name]
-            if shutil.which(linter[0]) and (said := subprocess.run([*linter, str(path)], capture_output=True, text=True)).returncode:
-                yield f"{name}: {linter[0]} says: {(said.stdout + said.stderr).strip()[:500]}"
-            missing = [row["verb"] for noun in found for row in noun["verbs"] if ctlpages.roff(row["verb"]) not in content and row["verb"] not in content]
-            if missing:
-                yield f"{name} lacks {', '.join(missing)}"
+    page = ctlpages.man(found, ctlgen.overview(found), ctlgen.GLOBAL)
+    if shutil.which("mandoc") and (said := subprocess.run(["mandoc", "-T", "lint", "-W", "error"], input=page, capture_output=True, text=True)).returncode:
+        yield f"man/oxbowctl.1: mandoc says: {(said.stdout + said.stderr).strip()[:500]}"
+    if missing := [row["verb"] for noun in found for row in noun["verbs"] if ctlpages.roff(row["verb"]) not in page]:
+        yield f"man/oxbowctl.1 lacks {', '.join(missing)}"
 
 
 def wrong_docs(found):
     text = ctlgen.PAGE.read_text()
-    if ctlpages.docs(text, found) != text:
+    if ctlpages.docs(text, found, ctlgen.overview(found)) != text:
         yield "docs/oxbowctl.md is not what tools/ctlgen.py --docs makes: run it"
 
 

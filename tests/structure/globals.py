@@ -6,8 +6,8 @@ globals.py BUILD-FOLDER (a build without sanitizers: theirs add data of their ow
 import pathlib, subprocess, sys
 import tree
 
-# A signal handler is given nothing of its owner's: it has to find the crash report's state by itself.
-ALLOWED = {("crash.c.o", "crash_state")}
+# A signal handler is given nothing of its owner's: it has to find its state by itself.
+ALLOWED = {("crash.c.o", "crash_state"), ("records.c.o", "records_interrupted")}
 WRITABLE = (".data", ".bss", ".tdata", ".tbss", "*COM*", "COMMON")
 
 

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/kafka/handlers.h"
 #include "admin/kafka/listener.h"
 #include "admin/kafka/reset.h"
 #include "admin/rest/scope.h"
@@ -9,7 +10,11 @@
 #include "gen/rest_routes.h"
 #include "io/age.h"
 #include "kafka/groups/manage.h"
+#include "kafka/security/permit.h"
+#include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
+
+#define GROUP_SEGMENT 4 // admin/v2/kafka/groups/GROUP
 
 // A step that ends without an error has answered the request.
 struct job {
@@ -22,6 +27,8 @@ struct job {
     struct admin_reset reset;
     struct ox_kafka_group_change change;
     struct ox_peer_call peers;
+    struct ox_op topic_read;
+    json_t *offsets; // of the group in one topic, by partition; -1 for none
     struct ox_arena arena;
     ox_step_fn first;
 };
@@ -58,6 +65,7 @@ static void job_done(struct ox_seq *s, enum ox_err err)
         job_fail(job, err);
     json_decref(job->report.groups);
     json_decref(job->reset.rows);
+    json_decref(job->offsets);
     json_decref(job->peers.result);
     admin_bounds_fini(&job->bounds);
     ox_arena_fini(&job->arena);
@@ -79,7 +87,7 @@ static ox_step job_await_catalog(struct ox_seq *s)
 static void job_start(struct admin_request *r, ox_step_fn first)
 {
     struct ox_kafka *k = admin_kafka_require(r);
-    const char *group_id = r->route->scope_at ? r->segments[r->route->scope_at] : NULL;
+    const char *group_id = strchr(r->route->path, '*') ? r->segments[GROUP_SEGMENT] : NULL;
     if (k && group_id && (strlen(group_id) > OX_KAFKA_STRING_BYTES_MAX || !ox_utf8_valid(group_id, strlen(group_id))))
         admin_fail(r, HTTP_BAD_REQUEST, "a group id must be UTF-8 of at most %d bytes", OX_KAFKA_STRING_BYTES_MAX);
     if (!k || r->answered)
@@ -248,6 +256,16 @@ static struct oxk_offsets_record reset_record(struct job *job, const json_t *row
     return record;
 }
 
+static void reset_store(struct job *job)
+{
+    job->change.n_offsets = json_array_size(job->reset.rows);
+    struct oxk_offsets_record *records = ox_kafka_values(&job->arena, NULL, sizeof *records, job->change.n_offsets);
+    for (size_t i = 0; i < job->change.n_offsets; i++)
+        records[i] = reset_record(job, json_array_get(job->reset.rows, i));
+    job->change.offsets = records;
+    job_change(job);
+}
+
 static ox_step reset_commit(struct ox_seq *s)
 {
     struct job *job = job_of(s);
@@ -255,12 +273,7 @@ static ox_step reset_commit(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     if (!job->reset.execute)
         return OX_GOTO(s, reset_answer);
-    job->change.n_offsets = json_array_size(job->reset.rows);
-    struct oxk_offsets_record *records = ox_kafka_values(&job->arena, NULL, sizeof *records, job->change.n_offsets);
-    for (size_t i = 0; i < job->change.n_offsets; i++)
-        records[i] = reset_record(job, json_array_get(job->reset.rows, i));
-    job->change.offsets = records;
-    job_change(job);
+    reset_store(job);
     return OX_WAIT(s, reset_answer);
 }
 
@@ -288,6 +301,133 @@ static ox_step reset_start(struct ox_seq *s)
 static void groups_reset(struct admin_request *r)
 {
     job_start(r, reset_start);
+}
+
+// ---- a reader that is no member
+
+static ox_step consume_answer(struct ox_seq *s)
+{
+    return job_answer(job_of(s), json_pack("{s:O}", "offsets", job_of(s)->offsets));
+}
+
+// Loading a Pulsar topic for its bounds has fixed its offsets, which a group relies on.
+static ox_step consume_loaded(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    if (json_object_size(job->bounds.found) >= json_array_size(job->offsets))
+        return OX_GOTO(s, consume_answer);
+    admin_fail(job->r, HTTP_SERVICE_UNAVAILABLE, "a partition of the topic is unavailable");
+    return OX_FINISH(s, OX_OK);
+}
+
+// A commit whose response was lost may be repeated. False: the request has been answered.
+static bool consume_add_commit(struct job *job, const struct ox_kafka_topic *topic, json_t *commit)
+{
+    json_int_t index, offset, previous;
+    if (json_unpack(commit, "{s:I, s:I, s:I !}", "partition", &index, "offset", &offset, "previous", &previous) != 0 ||
+        index < 0 || index >= topic->partitions || offset < 0 ||
+        json_array_size(job->reset.rows) == (size_t)topic->partitions) {
+        admin_fail(job->r, HTTP_BAD_REQUEST,
+                   "each commit needs its own partition below %d, an offset of at least 0, and previous", topic->partitions);
+        return false;
+    }
+    json_int_t current = json_integer_value(json_array_get(job->offsets, (size_t)index));
+    if (current >= 0 && current != previous && current != offset)
+        admin_fail(job->r, HTTP_CONFLICT, "another client has moved the offset of partition %lld to %lld", index, current);
+    json_array_append_new(job->reset.rows,
+                          json_pack("{s:s, s:I, s:I}", "topic", topic->name, "partition", index, "newOffset", offset));
+    return !job->r->answered;
+}
+
+static ox_step consume_commit(struct job *job, const struct ox_kafka_topic *topic, const json_t *commits)
+{
+    job->reset.rows = json_array();
+    OX_JSON_EACH(commits, commit)
+        if (!consume_add_commit(job, topic, commit))
+            return OX_FINISH(&job->seq, OX_OK);
+    job->change.consumed = true;
+    reset_store(job);
+    return OX_WAIT(&job->seq, consume_answer);
+}
+
+static ox_step consume_reported(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    const json_t *group = json_array_get(job->report.groups, 0), *commits = json_object_get(job->r->json, "commits");
+    const char *name = ox_json_text(job->r->json, "topic");
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(job->server, name);
+    if (!topic || topic->internal) {
+        admin_fail(job->r, HTTP_NOT_FOUND, "Kafka clients can read no topic '%s'", name);
+        return OX_FINISH(s, OX_OK);
+    }
+    if (admin_scope_retry(job->r))
+        return OX_FINISH(s, OX_OK);
+    if (job->server->relay && job->server->relay->has_group(job->server, job->group_id))
+        return OX_FINISH(s, OX_E_NOT_ALLOWED);
+    if (ox_json_int(group, "memberCount") > 0)
+        return OX_FINISH(s, OX_E_BUSY);
+    job->offsets = json_array();
+    for (int32_t i = 0; i < topic->partitions; i++)
+        json_array_append_new(job->offsets, json_integer(-1));
+    OX_JSON_EACH(json_object_get(group, "partitions"), row)
+        if (ox_json_text_is(row, "topic", name))
+            json_array_set(job->offsets, (size_t)ox_json_int(row, "partition"), json_object_get(row, "offset"));
+    if (commits)
+        return consume_commit(job, topic, commits);
+    json_object_set(job->bounds.topics, name, json_true());
+    job_find_bounds(job, NULL);
+    return OX_WAIT(s, consume_loaded);
+}
+
+static ox_step consume_report(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    if (s->err && s->err != OX_E_TOPIC_NOT_FOUND && s->err != OX_E_INVALID_TOPIC_NAME) {
+        admin_error(job->r, s->err, "the topic", NULL);
+        return OX_FINISH(s, OX_OK);
+    }
+    job_report(job);
+    return OX_THEN(s, consume_reported);
+}
+
+// The catalog may not have a new topic or its new partitions yet.
+static ox_step consume_start(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    if (json_object_get(job->r->json, "commits"))
+        return OX_GOTO(s, consume_report);
+    ox_seq_bind(s, &job->topic_read, "admin.groups.topic");
+    ox_kafka_topic_read(job->server, &job->topic_read, ox_json_text(job->r->json, "topic"));
+    return OX_WAIT(s, consume_report);
+}
+
+static bool consume_may_read(struct admin_request *r, enum ox_acl_resource resource, const char *name)
+{
+    if (!ox_kafka_principal_may(r->admin->kafka, &r->principal, (struct ox_acl_action){OX_ACL_READ, resource, name}))
+        admin_fail(r, HTTP_FORBIDDEN, "%s has no READ permission on %s '%s'", r->principal.role,
+                   resource == OX_ACL_GROUP ? "group" : "topic", name);
+    return !r->answered;
+}
+
+// A relayed request arrives with the broker's login, so the permissions are checked before the coordinator is sought.
+// That calls the handler a second time.
+void admin_commit_offsets(struct admin_request *r)
+{
+    json_t *body, *commits = NULL;
+    const char *topic, *group_id = r->segments[GROUP_SEGMENT];
+    if (r->owned_ns) {
+        job_start(r, consume_start);
+        return;
+    }
+    if (!admin_kafka_require(r) || !admin_name_is_text(r, group_id) || !admin_body(r, &body))
+        return;
+    if (json_unpack(body, "{s:s, s?o !}", "topic", &topic, "commits", &commits) != 0 ||
+        (commits && !json_array_size(commits)))
+        admin_fail(r, HTTP_BAD_REQUEST, "the body needs the string \"topic\", and may have a list of \"commits\"");
+    else if (!r->admin->kafka->serving || r->admin->shard->state <= OX_SHARD_STARTING)
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the broker is starting or stopping");
+    else if (consume_may_read(r, OX_ACL_GROUP, group_id) && consume_may_read(r, OX_ACL_TOPIC, topic))
+        admin_scope_group(r, group_id);
 }
 
 // ---- for other brokers (broker/core/peer.h)

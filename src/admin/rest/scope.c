@@ -251,13 +251,13 @@ static void scope_leader(struct admin_request *r)
         admin_scope_pass_on(r, &leader);
 }
 
-static void scope_group(struct admin_request *r)
+void admin_scope_group(struct admin_request *r, const char *group_id)
 {
     if (!r->admin->kafka || !r->admin->kafka->serving) {
         r->route->handler(r);
         return;
     }
-    const struct ox_topic_name *log = ox_kafka_group_log(r->admin->kafka, r->segments[r->route->scope_at]);
+    const struct ox_topic_name *log = ox_kafka_group_log(r->admin->kafka, group_id);
     scope_hash(r, log->ns, ox_topic_name_hash(log));
 }
 
@@ -299,7 +299,7 @@ void admin_scope_enter(struct admin_request *r)
     case ADMIN_SCOPE_POLICIES: scope_policies(r); break;
     case ADMIN_SCOPE_BROKER: scope_broker(r); break;
     case ADMIN_SCOPE_LEADER: scope_leader(r); break;
-    case ADMIN_SCOPE_GROUP: scope_group(r); break;
+    case ADMIN_SCOPE_GROUP: admin_scope_group(r, r->segments[r->route->scope_at]); break;
     }
 }
 

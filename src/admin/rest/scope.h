@@ -7,6 +7,8 @@
 // Runs the handler of r->route if this broker is the one that the route's scope asks for, and answers 307 otherwise.
 // A bundle without an owner gets one first, and a request for a moving bundle waits for the move.
 void admin_scope_enter(struct admin_request *r);
+// Likewise for a group's coordinator, whatever the route's owner is. It sets r->owned_ns if Kafka is being served.
+void admin_scope_group(struct admin_request *r, const char *group_id);
 // Redirects the request to another broker, or relays it for a client that cannot follow redirects.
 void admin_scope_pass_on(struct admin_request *r, const struct ox_broker_info *to);
 // For a handler whose topic has left this broker since then. True if it has answered with a redirect.

@@ -151,7 +151,9 @@ static void change_run(struct ox_kafka_task *t)
     } else if (change->delete) {
         change->err = groups_delete(g) ? OX_E_NOT_FOUND : OX_OK;
     } else {
-        membership_log(g ? g : group_create(t->log->state, change->group_id), "", "the offsets were reset");
+        g = g ? g : group_create(t->log->state, change->group_id);
+        if (!change->consumed)
+            membership_log(g, "", "the offsets were reset");
         for (size_t i = 0; i < change->n_offsets; i++)
             ox_state_change(t->log, RECORD_OFFSETS, &change->offsets[i]);
     }

@@ -40,6 +40,7 @@ struct ox_kafka_group_change {
     // in, borrowed until done: otherwise commit these offsets of the group, which is created if necessary
     const struct oxk_offsets_record *offsets;
     size_t n_offsets;
+    bool consumed;             // in: the offsets are a reader's progress, which is not logged as a reset
     struct ox_kafka_task task; // private
     enum ox_err err;           // private
 };

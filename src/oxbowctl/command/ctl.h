@@ -24,8 +24,10 @@ struct ctl {
     int64_t timeout_ms;                   // for an answer; 0: a minute, or a day for patient verbs
     struct ox_client_options *connection; // tokens and certificates
     bool json;
-    bool print_request; // requests are shown, not made
-    bool help, version; // asked for; the rest may be missing then
+    bool terminal;         // standard output is one
+    bool only_service_url; // no `url` was given with it, so the default may be another cluster's
+    bool print_request;    // requests are shown, not made
+    bool help, version;    // asked for; the rest may be missing then
     const struct ctl_noun *noun;
     const struct ctl_row *row;
     json_t **values; // of the row's words, by their index; NULL: not given. Private: ctl_value
@@ -46,6 +48,8 @@ json_t *ctl_value(const struct ctl *ctl, const char *name);
 const char *ctl_text(const struct ctl *ctl, const char *name);
 int64_t ctl_integer(const struct ctl *ctl, const char *name);
 bool ctl_flag(const struct ctl *ctl, const char *name);
+// True if an option was typed, as opposed to having its default.
+bool ctl_given(const struct ctl *ctl, const char *name);
 // What the verb is about, for messages: its arguments, or noun and verb. To be freed.
 char *ctl_subject(const struct ctl *ctl);
 

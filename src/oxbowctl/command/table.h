@@ -75,6 +75,12 @@ struct ctl_row {
     bool patient;                       // an answer may take hours
 };
 
+// A line in a list of commands. The line after the last has no name.
+struct ctl_help_line {
+    const char *name, *summary;
+    const char *heading; // of the section that it begins, or NULL
+};
+
 struct ctl_noun {
     const char *noun;
     const char *aliases; // separated by spaces, or NULL
@@ -82,6 +88,7 @@ struct ctl_noun {
     const char *also;    // a noun whose verbs may be said with this one too, without a place in its help; or NULL
     const struct ctl_row *rows;
     size_t row_count;
+    const struct ctl_help_line *overview;
 };
 
 // What an option is called in messages: its last name; an argument: the name of its value. To be freed.

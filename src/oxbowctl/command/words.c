@@ -62,6 +62,14 @@ json_t *ctl_value(const struct ctl *ctl, const char *name)
     return NULL;
 }
 
+bool ctl_given(const struct ctl *ctl, const char *name)
+{
+    for (size_t i = 0; i < ctl->row->word_count; i++)
+        if (ox_words_have(ctl->row->words[i].names, " ", name, strlen(name)))
+            return ctl->given[i];
+    return false;
+}
+
 const char *ctl_text(const struct ctl *ctl, const char *name)
 {
     return json_string_value(ctl_value(ctl, name));

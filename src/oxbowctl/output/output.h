@@ -18,6 +18,11 @@ void ctl_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void ctl_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 // Prints "oxbowctl: ..." and how the command is used on standard error and returns CTL_USAGE.
 int ctl_misuse(const struct ctl *ctl, const char *format, ...) __attribute__((format(printf, 2, 3)));
+// Prints a message's bytes, or with -o json a JSON text, and a line feed. For a terminal it escapes control characters
+// other than tabs and line feeds; JSON keeps its meaning.
+void ctl_print_data(const struct ctl *ctl, const void *data, size_t len);
+// Likewise prints a JSON text, whatever the output format is.
+void ctl_print_json_text(const char *text);
 // Sends what was printed on its way. False: some of it, now or before, could not be written.
 bool ctl_flush(void);
 // Prints how the verb, the noun or the program is used, as far as they are known.

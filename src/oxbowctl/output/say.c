@@ -1,6 +1,8 @@
 // say.c - results, warnings and errors, one line each.
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "base/log/printable.h"
 #include "base/log/redact.h"
@@ -51,6 +53,36 @@ int ctl_fail(const char *format, ...)
     say(stderr, "oxbowctl: ", format, args);
     va_end(args);
     return CTL_FAILED;
+}
+
+// JSON has no \x7f. Every other escape that valid JSON can get is one of its own.
+static void say_escaped(const char *text, size_t len, bool json)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str shown = {0};
+    for (size_t from = 0, at = 0; at <= len; at++) {
+        if (at < len && text[at] != '\n' && text[at] != '\t' && !(json && text[at] == '\x7f'))
+            continue;
+        ox_printable_add(&shown, text + from, at - from);
+        if (at < len)
+            ox_str_addf(&shown, text[at] == '\x7f' ? "\\u%04x" : "%c", text[at]);
+        from = at + 1;
+    }
+    fputs(ox_str_get(&shown), stdout);
+}
+
+void ctl_print_data(const struct ctl *ctl, const void *data, size_t len)
+{
+    if (len && ctl->terminal)
+        say_escaped(data, len, ctl->json);
+    else if (len)
+        fwrite(data, 1, len, stdout);
+    fputc('\n', stdout);
+}
+
+void ctl_print_json_text(const char *text)
+{
+    ctl_print_data(&(struct ctl){.json = true, .terminal = isatty(fileno(stdout))}, text, strlen(text));
 }
 
 bool ctl_flush(void)

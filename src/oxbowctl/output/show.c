@@ -12,7 +12,7 @@
 void ctl_print_json(const json_t *answer)
 {
     char *text = json_dumps(answer, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15));
-    printf("%s\n", text ? text : "null");
+    ctl_print_json_text(text ? text : "null");
     free(text);
     fflush(stdout);
 }

@@ -254,7 +254,7 @@ static void print_raw(const struct ctl *ctl, const json_t *answer)
     else if (json_is_string(answer) && *ctl->raw != '"')
         ctl_print_json(answer);
     else if (len)
-        printf("%s%s", ctl->raw, ctl->raw[len - 1] == '\n' ? "" : "\n");
+        ctl_print_data(ctl, ctl->raw, len - (ctl->raw[len - 1] == '\n'));
 }
 
 int ctl_request_run(struct ctl *ctl, const struct ctl_request *request)

@@ -27,6 +27,9 @@ struct ctl_answer {
 bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_answer *ret);
 // Like ctl_rest_send, for a GET of a path.
 bool ctl_rest_get(const struct ctl *ctl, const char *path, struct ctl_answer *ret);
+// Like ctl_rest_send, but repeats the request while its broker is unavailable, for as long as the timeout. True only
+// for the status 200.
+bool ctl_rest_retry(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_answer *ret);
 // The JSON object or array in an answer's body, or NULL. The caller owns it.
 json_t *ctl_answer_json(const struct ctl_answer *answer);
 // Frees an answer.
@@ -87,6 +90,11 @@ int ctl_row_ask_and_show(struct ctl *ctl);
 
 // ---- session.c
 
+// The partitions to use of a topic that has `partitions` (0: it is not partitioned): all, or that of --partition.
+// False: there is no such partition, and a message is printed.
+bool ctl_partitions_select(const struct ctl *ctl, const char *topic, uint32_t partitions, uint32_t *ret_first,
+                           uint32_t *ret_count);
+
 // A loop with a client of the Pulsar protocol: for produce and consume.
 struct ctl_session {
     struct ctl *ctl;
@@ -96,6 +104,7 @@ struct ctl_session {
     struct ox_client *client;
     struct ox_client_partitions partitions;
     uint32_t part_count; // read-only: how many topics there are to open: partitions, or the one that has none
+    uint32_t first_part; // read-only: the partition that the first of them is
     bool missing;        // read-only: the topic did not exist, so opening it creates it
     struct ox_op close;
     int status;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "base/text.h"
@@ -10,6 +11,7 @@
 
 #define REST_CONNECT_MS 10000L // libcurl gives each address of a name half of the time that is left
 #define REST_TIMEOUT_MS 60000L
+#define REST_RETRY_US 250000
 #define REST_REDIRECTS_MAX 5L
 #define REST_ANSWER_BYTES_MAX (64u << 20)
 #define SAID_MAX ((size_t)300) // bytes of an answer that are shown
@@ -209,6 +211,17 @@ bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_
 bool ctl_rest_get(const struct ctl *ctl, const char *path, struct ctl_answer *ret)
 {
     return ctl_rest_send(ctl, &(struct ctl_ask){.method = "GET", .path = path}, ret);
+}
+
+bool ctl_rest_retry(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_answer *ret)
+{
+    time_t deadline = time(NULL) + (ctl->timeout_ms ? ctl->timeout_ms : REST_TIMEOUT_MS) / 1000;
+    while (!ctl_rest_send(ctl, ask, ret) || ret->status == 503 || ret->status == 504) {
+        if (ctl->print_request || time(NULL) >= deadline || usleep(REST_RETRY_US) != 0) // a signal ends the wait
+            return false;
+        ctl_answer_fini(ret);
+    }
+    return ret->status == 200;
 }
 
 json_t *ctl_answer_json(const struct ctl_answer *answer)

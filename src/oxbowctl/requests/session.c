@@ -51,6 +51,19 @@ static void session_unanswered(struct ctl_session *s, enum ox_err err, const cha
         ctl_session_fail(s, s->topic, err, text);
 }
 
+bool ctl_partitions_select(const struct ctl *ctl, const char *topic, uint32_t partitions, uint32_t *ret_first,
+                           uint32_t *ret_count)
+{
+    uint32_t all = OX_MAX(partitions, 1u), first = (uint32_t)ctl_integer(ctl, "--partition");
+    if (first >= all) {
+        ctl_fail("%s has no partition %u: its last partition is %u", topic, first, all - 1);
+        return false;
+    }
+    *ret_first = first;
+    *ret_count = ctl_given(ctl, "--partition") ? 1 : all;
+    return true;
+}
+
 static void session_checked(struct ox_op *op)
 {
     struct ctl_session *s = CONTAINER_OF(op, struct ctl_session, partitions.call.op);
@@ -62,15 +75,16 @@ static void session_checked(struct ox_op *op)
     } else if (op->err != OX_OK) {
         session_unanswered(s, op->err, ask->call.text);
         ctl_session_end(s, CTL_FAILED);
-    } else {
-        s->part_count = ask->count ? ask->count : 1;
+    } else if (ctl_partitions_select(s->ctl, s->topic, ask->count, &s->first_part, &s->part_count)) {
         s->start(s);
+    } else {
+        ctl_session_end(s, CTL_FAILED);
     }
 }
 
 char *ctl_session_part(const struct ctl_session *s, const char *topic, uint32_t index)
 {
-    return s->partitions.count ? ox_asprintf("%s-partition-%u", topic, index) : ox_strdup(topic);
+    return s->partitions.count ? ox_asprintf("%s-partition-%u", topic, s->first_part + index) : ox_strdup(topic);
 }
 
 int ctl_session_run(struct ctl_session *s, struct ctl *ctl, const char *topic, void (*start)(struct ctl_session *s))

@@ -281,7 +281,7 @@ static void progress_print_json(struct progress *p, const json_t *status)
 {
     char *text = json_dumps(status, JSON_COMPACT);
     if (text && (progress_news(&p->said_state, text) || ctl_now_seconds() - p->said_at >= PROGRESS_LINE_SECONDS)) {
-        printf("%s\n", text);
+        ctl_print_json_text(text);
         p->said_at = ctl_now_seconds();
     }
     free(text);

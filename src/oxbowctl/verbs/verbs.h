@@ -50,8 +50,6 @@ void ctl_show_group_reset(const json_t *plan);
 
 // ---- the rows' own functions: each returns the exit status
 
-int ctl_produce(struct ctl *ctl);
-int ctl_consume(struct ctl *ctl);
 int ctl_brokers_health(struct ctl *ctl);
 int ctl_brokers_drain(struct ctl *ctl);
 int ctl_brokers_balance(struct ctl *ctl);

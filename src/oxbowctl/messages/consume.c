@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "base/pos.h"
 #include "base/str.h"
-#include "oxbowctl/verbs/chunks.h"
-#include "oxbowctl/verbs/verbs.h"
+#include "oxbowctl/messages/chunks.h"
+#include "oxbowctl/messages/messages.h"
 
 #define CONSUME_IDLE_NS (3 * OX_SEC) // nothing more comes: what is left was acknowledged one by one before
 
@@ -139,7 +139,7 @@ static void consume_print_properties(struct ox_str *line, struct ox_property_ite
     ox_str_adds(line, "}");
 }
 
-static void consume_print_json(const struct ox_received *m)
+static void consume_print_json(const struct ctl *ctl, const struct ox_received *m)
 {
     struct ox_str line = {0};
     ox_str_addf(&line, "{\"messageId\":\"%lld:%lld:%d:%d\"", (long long)m->id.ledger, (long long)m->id.entry,
@@ -152,20 +152,17 @@ static void consume_print_json(const struct ox_received *m)
     ox_str_addf(&line, ",\"publishTime\":%llu,\"redeliveryCount\":%u,\"payload\":",
                 (unsigned long long)m->meta->publish_time_ms, m->redelivery_count);
     ctl_json_string(&line, m->payload.data, m->payload.len);
-    ox_str_adds(&line, "}\n");
-    fwrite(line.data, 1, line.len, stdout);
+    ox_str_adds(&line, "}");
+    ctl_print_data(ctl, line.data, line.len);
     ox_str_fini(&line);
 }
 
 static void consume_print(const struct consume *c, const struct ox_received *m)
 {
-    if (c->session.ctl->json) {
-        consume_print_json(m);
-        return;
-    }
-    if (m->payload.len)
-        fwrite(m->payload.data, 1, m->payload.len, stdout);
-    fputc('\n', stdout);
+    if (c->session.ctl->json)
+        consume_print_json(c->session.ctl, m);
+    else
+        ctl_print_data(c->session.ctl, m->payload.data, m->payload.len);
 }
 
 // True when nothing that was in the topic at the start can come any more.
@@ -436,6 +433,8 @@ static void consume_part_fini(struct consume_part *part)
 
 int ctl_consume(struct ctl *ctl)
 {
+    if (ctl_records_wanted(ctl))
+        return ctl_records_consume(ctl);
     struct consume *c = ox_malloc(sizeof *c);
     int status = CTL_USAGE;
     if (ctl_topic_parse(ctl_text(ctl, "TOPIC"), &c->topic) && consume_has_end(c, ctl)) {

@@ -9,7 +9,7 @@
 #include "base/sets/search.h"
 #include "base/str.h"
 #include "oxbowctl/command/partitioner.h"
-#include "oxbowctl/verbs/verbs.h"
+#include "oxbowctl/messages/messages.h"
 
 #define PRODUCE_READ_BYTES (64u << 10)
 #define PRODUCE_WINDOW 1000
@@ -100,7 +100,7 @@ static void produce_print(const struct produce_part *part, const struct ox_messa
 {
     bool partitioned = part->p->session.partitions.count > 0;
     printf("{\"messageId\":\"%lld:%lld:%d:%d\"}\n", (long long)id->ledger, (long long)id->entry,
-           partitioned ? (int)(part - part->p->parts) : id->partition, id->batch_index);
+           partitioned ? (int)(part - part->p->parts + part->p->session.first_part) : id->partition, id->batch_index);
 }
 
 static void produce_fail(struct produce_part *part, enum ox_err err)
@@ -313,30 +313,36 @@ static uint32_t produce_compression(const char *name)
     return (uint32_t)number;
 }
 
-static bool produce_properties(struct produce *p, const struct ctl *ctl)
+// Kafka clients see properties as headers. Unlike a property, a header may repeat a name.
+static bool produce_properties(struct produce *p, const struct ctl *ctl, bool headers)
 {
-    OX_JSON_EACH(ctl_value(ctl, "--property"), item) {
+    OX_JSON_EACH(ctl_value(ctl, headers ? "--header" : "--property"), item) {
         const char *pair = json_string_value(item), *equals = strchr(pair, '=');
         if (!equals || equals == pair) {
-            ctl_misuse(ctl, "'%s' is not a property: use NAME=VALUE", pair);
+            ctl_misuse(ctl, "'%s' is not a %s: use NAME=VALUE", pair, headers ? "header" : "property");
             return false;
         }
         OX_CLEANUP(ox_free_ptr)
         char *name = ox_strndup(pair, (size_t)(equals - pair));
-        ox_kv_set(&p->properties, name, equals + 1);
+        (headers ? ox_kv_add : ox_kv_set)(&p->properties, name, equals + 1);
     }
     return true;
 }
 
 static bool produce_configure(struct produce *p, const struct ctl *ctl)
 {
-    if (!ctl_topic_parse(ctl_text(ctl, "TOPIC"), &p->topic) || !produce_properties(p, ctl))
+    if (!ctl_topic_parse(ctl_text(ctl, "TOPIC"), &p->topic) || !produce_properties(p, ctl, false) ||
+        !produce_properties(p, ctl, true))
         return false;
     p->texts = ctl_value(ctl, "-m");
     p->crlf = ctl_flag(ctl, "--crlf");
     p->key = ctl_text(ctl, "--key");
     if (!p->key && ctl_value(ctl, "--partitioner")) {
         ctl_misuse(ctl, "--partitioner needs --key");
+        return false;
+    }
+    if (ctl_given(ctl, "--partition") && ctl_given(ctl, "--partitioner")) {
+        ctl_misuse(ctl, "give only one of: --partition --partitioner");
         return false;
     }
     if (ctl_integer(ctl, "--batch") > PRODUCE_WINDOW)

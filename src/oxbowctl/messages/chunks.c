@@ -1,5 +1,5 @@
 // chunks.c - collects chunks by their message's uuid, in bounded memory.
-#include "oxbowctl/verbs/chunks.h"
+#include "oxbowctl/messages/chunks.h"
 
 #include <string.h>
 

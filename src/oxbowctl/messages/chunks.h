@@ -1,6 +1,6 @@
 // chunks.h - joins the chunks of large messages. A producer compresses the whole message and then cuts it (PIP-37).
-#ifndef OXBOWCTL_VERBS_CHUNKS_H
-#define OXBOWCTL_VERBS_CHUNKS_H
+#ifndef OXBOWCTL_MESSAGES_CHUNKS_H
+#define OXBOWCTL_MESSAGES_CHUNKS_H
 
 #include "base/list.h"
 #include "base/str.h"

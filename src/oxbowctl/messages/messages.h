@@ -1,0 +1,21 @@
+// messages.h - produce and consume. A function that returns an int returns the exit status.
+#ifndef OXBOWCTL_MESSAGES_MESSAGES_H
+#define OXBOWCTL_MESSAGES_MESSAGES_H
+
+#include "oxbowctl/requests/requests.h"
+
+struct ox_krecord;
+
+// Runs `produce`.
+int ctl_produce(struct ctl *ctl);
+// Runs `consume`.
+int ctl_consume(struct ctl *ctl);
+
+// True if the options of `consume` ask for records as Kafka clients see them.
+bool ctl_records_wanted(const struct ctl *ctl);
+// Runs `consume` with such options.
+int ctl_records_consume(struct ctl *ctl);
+// Prints a record's value as a line, or with -o json the whole record.
+void ctl_record_print(const struct ctl *ctl, uint32_t partition, int64_t offset, const struct ox_krecord *record);
+
+#endif

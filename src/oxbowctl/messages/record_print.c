@@ -1,0 +1,49 @@
+// record_print.c - a Kafka record as a line of output.
+#include "base/encoding/base64.h"
+#include "oxbowctl/messages/messages.h"
+#include "wire/records/batch.h"
+
+// JSON cannot hold bytes that are not UTF-8, so a second member has them.
+static void record_add_member(struct ox_str *line, const char *name, struct ox_span bytes)
+{
+    ox_str_addf(line, "\"%s\":%s", name, bytes.data ? "" : "null");
+    if (!bytes.data)
+        return;
+    ctl_json_string(line, bytes.data, bytes.len);
+    if (ox_utf8_valid((const char *)bytes.data, bytes.len))
+        return;
+    ox_str_addf(line, ",\"%sBase64\":\"", name);
+    ox_base64_encode(line, bytes.data, bytes.len);
+    ox_str_adds(line, "\"");
+}
+
+static void record_add_headers(struct ox_str *line, struct ox_span headers)
+{
+    const char *opening = "{";
+    for (struct ox_span key, value; ox_krecord_next_header(&headers, &key, &value); opening = ",{") {
+        ox_str_adds(line, opening);
+        record_add_member(line, "key", key);
+        ox_str_adds(line, ",");
+        record_add_member(line, "value", value);
+        ox_str_adds(line, "}");
+    }
+}
+
+void ctl_record_print(const struct ctl *ctl, uint32_t partition, int64_t offset, const struct ox_krecord *record)
+{
+    if (!ctl->json) {
+        ctl_print_data(ctl, record->value.data, record->value.len);
+        return;
+    }
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str line = {0};
+    ox_str_addf(&line, "{\"partition\":%u,\"offset\":%lld,\"timestamp\":%lld,", partition, (long long)offset,
+                (long long)record->timestamp);
+    record_add_member(&line, "key", record->key);
+    ox_str_adds(&line, ",\"headers\":[");
+    record_add_headers(&line, record->headers);
+    ox_str_adds(&line, "],");
+    record_add_member(&line, "payload", record->value);
+    ox_str_adds(&line, "}");
+    ctl_print_data(ctl, line.data, line.len);
+}
