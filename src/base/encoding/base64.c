@@ -1,8 +1,6 @@
 // base64.c - three bytes in four digits.
 #include "base/encoding/base64.h"
 
-#include <string.h>
-
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 void ox_base64_encode(struct ox_str *out, const void *data, size_t len)
@@ -20,6 +18,13 @@ void ox_base64_encode(struct ox_str *out, const void *data, size_t len)
     ox_str_grew(out, size);
 }
 
+// The value of a digit plus one, or 0. There are no branches, because binary data would mispredict them.
+static int base64_value(char c)
+{
+    return ((c >= 'A') & (c <= 'Z')) * (c - 'A' + 1) + ((c >= 'a') & (c <= 'z')) * (c - 'a' + 27) +
+           ((c >= '0') & (c <= '9')) * (c - '0' + 53) + (c == '+') * 63 + (c == '/') * 64;
+}
+
 bool ox_base64_decode(struct ox_str *out, const void *text, size_t len)
 {
     const char *chars = text;
@@ -28,14 +33,14 @@ bool ox_base64_decode(struct ox_str *out, const void *text, size_t len)
         used--;
     if (used % 4 == 1 || (used != len && len % 4 != 0))
         return false;
+    char *to = ox_str_reserve(out, used * 3 / 4);
     uint32_t bits = 0;
-    for (size_t i = 0; i < used; i++) {
-        const char *digit = memchr(digits, chars[i], sizeof digits - 1);
-        if (!digit)
-            return false;
-        bits = bits << 6 | (uint32_t)(digit - digits);
+    size_t i = 0;
+    for (int value; i < used && (value = base64_value(chars[i])); i++) {
+        bits = bits << 6 | (uint32_t)(value - 1);
         if (i % 4)
-            ox_str_add(out, &(uint8_t){(uint8_t)(bits >> (6 - 2 * (i % 4)))}, 1);
+            *to++ = (char)(uint8_t)(bits >> (6 - 2 * (i % 4)));
     }
-    return true;
+    ox_str_grew(out, i * 3 / 4);
+    return i == used;
 }
