@@ -15,7 +15,7 @@ topic, namespace or tenant in the path, unless `on` says otherwise (struct admin
 value that has no effect without authorization. `reaches` lists what a route touches besides the object in its path (enum
 ox_auth_reach); a route needs it only where the default of `reaches()` below is wrong. `guest` says how a guest of a Pulsar
 cluster treats the route (enum admin_guest_rule); the group's `guest` is the default for all methods but GET. `acl` names
-the operation on Kafka's cluster resource that opens a superuser's route to other roles.
+the operation on the route's topic, or else on Kafka's cluster resource, that opens the route to other roles.
 """
 import json
 import pathlib
@@ -190,7 +190,7 @@ def table(group):
         notes = list(dict.fromkeys(row["note"] for row in rows if row.get("note")))
         shown = path.replace("{topic}", "TOPIC", 1) if path.startswith("{topic}") else path.replace("{namespace}", "NS", 1) if path.startswith("{namespace}") else path
         needs = ["public by default" if row.get("on") == "metrics" else permission(group, row) for row in rows]
-        needs = [f"{row['acl']} on the cluster" if "acl" in row else need for row, need in zip(rows, needs)]
+        needs = [f"{row['acl']} on the {permission_on(group, row)}" if "acl" in row else need for row, need in zip(rows, needs)]
         needs = needs[0] if len(set(needs)) == 1 else ", ".join(needs)
         yield f"| `{shown}` | {' '.join(row['method'] for row in rows)} | {needs} | {'; '.join([', '.join(states), *notes])} |"
 

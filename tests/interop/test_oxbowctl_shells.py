@@ -64,7 +64,9 @@ def terminal(request, tmp_path):
     env = {"PATH": f"{BUILD.absolute()}:{os.environ['PATH']}", "HOME": tmp_path, "TERM": "vt100", "LANG": "C.UTF-8"}
     ours, theirs = pty.openpty()
     command = ["setsid", "--ctty", request.param, *options]
-    with subprocess.Popen(command, stdin=theirs, stdout=theirs, stderr=theirs, cwd=tmp_path, env=env | {"T": token("root")}) as shell:
+    with subprocess.Popen(
+        command, stdin=theirs, stdout=theirs, stderr=theirs, cwd=tmp_path, env=env | {"T": token("root")}
+    ) as shell:
         try:
             Terminal(ours).enter(setup)
             yield Terminal(ours)

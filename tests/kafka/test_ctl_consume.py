@@ -3,7 +3,6 @@
 import base64
 import contextlib
 import json
-import os
 import pty
 import signal
 import subprocess
@@ -96,7 +95,7 @@ def test_records_of_both_protocols_have_kafkas_offsets_keys_and_headers(broker, 
 def test_a_pulsar_topic_is_read_without_becoming_a_kafka_partition(broker, topic):
     broker.ctl("topics", "create-partitioned-topic", topic, "-p", 3)
     broker.must("DELETE", f"{TOPICS}/{topic}-partition-2")
-    lines = "".join(f"{i:01000}\n" for i in range(700))  # several pages
+    lines = "".join(f"{i:0500}\n" for i in range(700))  # several pages
     broker.ctl("produce", topic, "-p", 1, "--batch", 7, stdin=lines)
     broker.ctl("produce", topic, "-p", 1, "--batch", 2, "--compression", "lz4", stdin="y\nz\n")
     starts = ("--offset", 696), ("--last", 5), ("--last", 9999), ("--since", "10m"), ("--since", 0)
@@ -215,14 +214,18 @@ def test_mistakes_are_named(broker):
     for query in ("offset=-1", "offset=0&back=1", "ledger=1"):
         assert broker.rest("GET", f"{TOPICS}/t-partition-0/records?{query}").status == 400
     for commits in (1, [{}], [{"partition": 2, "offset": 0, "previous": 0}]):
-        assert broker.rest("POST", "kafka/groups/g/offsets", json.dumps({"topic": "t", "commits": commits})).status == 400
+        assert (
+            broker.rest("POST", "kafka/groups/g/offsets", json.dumps({"topic": "t", "commits": commits})).status == 400
+        )
 
 
 def test_a_group_needs_the_acls_of_a_kafka_consumer(secured_oxbow, topic):
     create(secured_oxbow.bootstrap, topic, 1, **sasl("admin"))
     write(secured_oxbow.bootstrap, topic, [{"value": "v"}], **sasl("admin"))
     with secured_oxbow.connect("admin") as admin:
-        on_topic = [acl(user, "READ", "topic", topic) for user in ("alice", "bob")] + [acl("nobody", "WRITE", "topic", topic)]
+        on_topic = [acl(user, "READ", "topic", topic) for user in ("alice", "bob")] + [
+            acl("nobody", "WRITE", "topic", topic)
+        ]
         admin.set_acls(*on_topic, *(acl(user, "READ", "group", "g") for user in ("alice", "nobody")))
 
     def run(user, *words, status=0):
@@ -230,5 +233,6 @@ def test_a_group_needs_the_acls_of_a_kafka_consumer(secured_oxbow, topic):
 
     assert "no READ permission on group 'g'" in run("bob", "-g", "g", status=1).stderr
     assert "no READ permission on topic" in run("nobody", "-g", "g", status=1).stderr
+    assert run("bob", "--last", 1).stdout == "v\n"
     assert not run("nobody", "--last", 1, status=1).stdout
     assert [run("alice", "-g", "g").stdout for _ in range(2)] == ["v\n", ""]

@@ -5,6 +5,7 @@
 #include "admin/kafka/handlers.h"
 #include "gen/console_files.h"
 #include "gen/rest_routes.h"
+#include "kafka/acl/acl.h"
 
 // Trusted Types make the browser refuse any string that a script assigns as markup.
 #define PAGE_POLICY                                                                                 \

@@ -12,6 +12,7 @@
 #include "broker/producer/producer.h"
 #include "io/tls/tls.h"
 #include "kafka/acl/acl.h"
+#include "kafka/topics/names.h"
 
 #define SETTING_ROUTE "admin/v2/brokers/configuration/"
 #define SETTING_AT 4
@@ -193,6 +194,20 @@ static bool request_require_body_topics(struct admin_request *r, struct ox_auth_
     return ns || request_require(r, &request);
 }
 
+// The name under which Kafka clients read the topic, or NULL.
+static char *request_dup_kafka_topic(const struct admin_request *r)
+{
+    const struct ox_topic_name *name = &r->topic;
+    if (name->domain != OX_DOMAIN_PERSISTENT || strcmp(name->ns, OX_KAFKA_NAMESPACE) != 0 || ox_topic_name_is_system(name))
+        return NULL;
+    OX_CLEANUP(ox_free_ptr)
+    char *base = ox_topic_name_base(name);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str node = {0};
+    ox_name_encode(&node, base + strlen(name->full) - strlen(name->local));
+    return ox_kafka_name_from_node(ox_str_get(&node));
+}
+
 bool admin_require_permission(struct admin_request *r)
 {
     if (!auth_of(r))
@@ -204,13 +219,19 @@ bool admin_require_permission(struct admin_request *r)
     enum ox_auth_action action = route_action(auth_of(r), r->route);
     if (action == OX_AUTH_CONSUME && subscription && ox_starts_with(subscription, OX_REPLICATOR_PREFIX))
         action = OX_AUTH_ADMIN; // a replicator's backlog belongs to all consumers of the other cluster
-    const struct ox_acl_action acl = {(enum ox_acl_operation)permission->acl, OX_ACL_CLUSTER, OX_ACL_CLUSTER_NAME};
+    struct ox_acl_action acl = {(enum ox_acl_operation)permission->acl, OX_ACL_CLUSTER, OX_ACL_CLUSTER_NAME};
+    OX_CLEANUP(ox_free_ptr)
+    char *kafka_topic = NULL;
+    if (permission->acl && permission->on == ADMIN_ON_TOPIC) {
+        kafka_topic = request_dup_kafka_topic(r);
+        acl = (struct ox_acl_action){acl.operation, OX_ACL_TOPIC, kafka_topic};
+    }
     const struct ox_auth_request request = {.action = action,
                                             .ns = ns,
                                             .topic = ns ? r->topic.full : NULL,
                                             .subscription = subscription,
                                             .reach = permission->reach,
-                                            .kafka = permission->acl ? &acl : NULL};
+                                            .kafka = permission->acl && acl.name ? &acl : NULL};
     return permission->on == ADMIN_ON_BODY_TOPICS ? request_require_body_topics(r, request) : request_require(r, &request);
 }
 

@@ -42,7 +42,7 @@ struct admin_permission {
     } on;
     uint8_t subscription_at; // the segment of the path that names a subscription, or 0
     uint8_t reach;           // bits of enum ox_auth_reach
-    uint8_t acl;             // an enum ox_acl_operation on the cluster that is as good as `action`, or 0
+    uint8_t acl;             // an enum ox_acl_operation on the topic or cluster that is as good as `action`, or 0
 };
 
 // In a path, "*" matches any segment and "D" a domain (persistent, non-persistent). "N/N" is a namespace, which is
