@@ -1,15 +1,15 @@
 // records.c - oxbowctl consume by partition, offset, time or Kafka group.
-#include <poll.h>
 #include <signal.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "base/text.h"
 #include "oxbowctl/messages/messages.h"
 #include "oxbowctl/messages/reader.h"
 
-#define RECORDS_PAUSE_MS 200
-#define RECORDS_PAUSE_MS_A_PARTITION 10 // an idle reader sends fewer than 100 requests a second
+#define RECORDS_PAUSE_US 200000u
+#define RECORDS_PAUSE_US_A_PARTITION 10000u // an idle reader sends fewer than 100 requests a second
 #define OPAQUE_HEADER "pulsar.opaque"
 
 struct part {
@@ -219,7 +219,7 @@ static bool records_run(struct records *c)
             continue;
         if (!c->waits)
             return records_explain_end(c);
-        poll(NULL, 0, RECORDS_PAUSE_MS + RECORDS_PAUSE_MS_A_PARTITION * (int)c->count);
+        usleep(RECORDS_PAUSE_US + RECORDS_PAUSE_US_A_PARTITION * (unsigned)c->count);
         if (!records_interrupted && !parts_open(c))
             break;
     }
