@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The table of oxbowctl's verbs (spec/commands) is sound, each REST route of spec/rest has a verb or a reason, and the man page is well formed."""
+import fnmatch
 import re
 import shutil
 import subprocess
@@ -74,6 +75,14 @@ def wrong_pages(found):
         yield f"man/oxbowctl.1 lacks {', '.join(missing)}"
 
 
+def wrong_headings(found):
+    listed = {noun["noun"]: noun["sections"] for noun in found} | {"oxbowctl": ctlgen.overview(found)}
+    for name, headings in ctlgen.HEADINGS.items():
+        sections = dict(listed.get(name, []))
+        yield from (f"spec/commands/help.json: {name}: '{pattern}' matches nothing" for heading, patterns in headings.items()
+                    for pattern in patterns if not fnmatch.filter(sections.get(heading, {}), pattern))
+
+
 def wrong_docs(found):
     text = ctlgen.PAGE.read_text()
     if ctlpages.docs(text, found, ctlgen.overview(found)) != text:
@@ -83,7 +92,7 @@ def wrong_docs(found):
 def main():
     found = ctlgen.nouns()
     findings = [f"spec/commands: {line}" for line in ctlgen.check(found)]
-    findings += [*wrong_routes(found), *wrong_docs(found), *wrong_exceptions(), *wrong_globals(), *wrong_pages(found)]
+    findings += [*wrong_routes(found), *wrong_docs(found), *wrong_exceptions(), *wrong_globals(), *wrong_pages(found), *wrong_headings(found)]
     tree.report(findings, "each REST route has a verb of oxbowctl, each verb its help and example, and the pages made of them are well formed")
 
 
