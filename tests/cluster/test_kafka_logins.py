@@ -28,8 +28,11 @@ def test_brokers_share_users_and_log_in_to_each_other(brokers, tmp_path, plugin)
     with connect(first.bootstrap, "admin") as a, connect(second.bootstrap, "admin") as b:
         wait_for(lambda: len(a.call("Metadata", 1).brokers) == 2, "both brokers", 60)
         a.create_topic("t", PARTITIONS)
-        a.add_scram_user("app")
-        a.set_acls(*acls)
+        first.login = second.login = ("--token", token("admin"))
+        first.ctl("users", "create", "app", "--password-stdin", stdin=PASSWORD)
+        a.set_acls(acls[0])
+        second.ctl("acls", "create", "--user", "app", "--transactional-id", "id", "--operation", "write")
+        wait_for(lambda: first.ctl("acls", "list").stdout.count("User:app") == 2, "the ACLs of both brokers", 60)
         wait_for(lambda: b.has_acls(*acls), "the ACLs on the other broker", 60)
         wait_for(lambda: all(p.leader_id >= 0 for p in a.metadata("t").partitions), "the leaders", 60)
         if len({p.leader_id for p in a.metadata("t").partitions}) == 1:

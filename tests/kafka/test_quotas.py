@@ -252,6 +252,9 @@ def test_a_mirror_changes_only_the_quotas_that_it_has_copied(server, connection,
         assert "quotas: 2 synced\n" in said
         assert f"quotas: {PRODUCE} of user own: 3000 is not copied, because 30 was set here\n" in said
         assert said.count("copied, but clients are the user ANONYMOUS until") == 2
+        deleted = mirror.broker.ctl("quotas", "delete", "--user", "app", "--default-client-id")
+        assert "MIRROR" in deleted.stdout and "delete it at the source" in deleted.stderr
+        until(lambda: values_of(here, app), "the next copy")
 
         set_quota(here, app, **{FETCH: 20})
         set_quota(connection, own, **{PRODUCE: None})

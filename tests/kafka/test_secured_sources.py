@@ -195,6 +195,9 @@ def test_a_copied_allow_keeps_the_denials_that_limit_it(secured_oxbow, new_broke
         here.mirrors("create", "a", "--bootstrap-servers", secured_oxbow.bootstrap, *file(text))
         here.mirrors("add", "a", "--topics", topic)
         until(lambda: operator.has_acls(everyone, denial, denial | {"principal": "User:a,b"}), "the copies")
+        acls = "--token", token("admin"), "acls"
+        assert new_broker.ctl(*acls, "list").stdout.count(" a\n") == 3
+        assert "mirror a would copy again" in new_broker.ctl(*acls, "delete", "--all", "--yes", status=1).stderr
         source.delete_acls(permission_type=DENY)
         until(lambda: operator.has_acls(everyone), "the deletion")
 

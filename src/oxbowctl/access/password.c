@@ -84,7 +84,7 @@ int ctl_password_read(const struct ctl *ctl, struct ox_str *out)
         return ctl_fail("the password is not UTF-8 text; save it in that encoding");
     const char *line = ox_skip_prefix(ox_str_get(&raw), BYTE_ORDER_MARK);
     size_t len = strcspn(line, "\r\n");
-    if (line[len + strspn(line + len, "\r\n")])
+    if (line[len + strspn(line + len, " \t\r\n")])
         return ctl_fail("the password has more than one line");
     if (!len)
         return ctl_fail("the password is empty");

@@ -1,0 +1,280 @@
+"""`oxbowctl acls`, `users` and `quotas` and their routes, checked against what Kafka clients can do and see."""
+
+import contextlib
+import json
+import os
+import pty
+import signal
+import subprocess
+import termios
+
+import pytest
+from binaries import BUILD
+from client_quotas import FETCH, PRODUCE, produce, set_quota, values_of
+from confluent_kafka import KafkaError, Producer
+from confluent_kafka import admin as kafka_admin
+from kafka_security import DENY, PREFIXED, acl, sasl
+from ports import free_port
+from records import DEADLINE, client_config, read, write
+from secured import Caller, settings, token
+from verdicts import SPEC
+from waiting import wait_for
+
+SECRET = "pâss wörd,=\"'7"
+MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
+VALID = {"principal": "bob", "resourceType": "topic", "name": "t", "operation": "read"}
+
+
+@pytest.fixture
+def secured(secured_oxbow):
+    secured_oxbow.broker.login = ("--token", token("admin"))
+    return secured_oxbow
+
+
+@pytest.fixture
+def ctl(secured):
+    return secured.broker.ctl
+
+
+def rows(done):
+    return [" ".join(line.split()) for line in done.stdout.splitlines()[1:]]
+
+
+def logs_in(server, user, password, mechanism=MECHANISMS[1]):
+    outcomes = []
+
+    def note_state(statistics):
+        outcomes.extend("UP" for broker in json.loads(statistics)["brokers"].values() if broker["state"] == "UP")
+
+    options = {"error_cb": lambda error: outcomes.append(error.code()), "stats_cb": note_state}
+    options |= {"statistics_interval_ms": 20} | sasl(user, mechanism, password)
+    client = Producer(client_config(server.bootstrap, **options))
+    wait_for(lambda: client.poll(0.02) and {"UP", KafkaError._AUTHENTICATION} & set(outcomes), "the login", DEADLINE)
+    return "UP" in outcomes
+
+
+@contextlib.contextmanager
+def on_terminal(broker, *words):
+    """Yields the process, and a function that awaits a prompt and types a reply. Echo must be on at the end."""
+    master, slave = pty.openpty()
+    command = [BUILD / "oxbowctl", "--url", broker.web_url, *broker.login, *words]
+    os.set_blocking(master, False)
+
+    def reply(prompt, text):
+        shown = bytearray()
+
+        def prompted():
+            with contextlib.suppress(BlockingIOError):
+                shown.extend(os.read(master, 65536))
+            return prompt.encode() in shown
+
+        wait_for(prompted, prompt, DEADLINE)
+        os.write(master, text.encode())
+        return shown.decode()
+
+    with subprocess.Popen(command, stdin=slave, stdout=slave, stderr=slave) as process:
+        try:
+            yield process, reply
+            assert termios.tcgetattr(slave)[3] & termios.ECHO
+        finally:
+            process.kill()
+            os.close(master)
+            os.close(slave)
+
+
+def test_a_user_gets_and_loses_access(secured, admin, ctl, topic):
+    def assert_refused():
+        with pytest.raises(Exception, match="TOPIC_AUTHORIZATION_FAILED"):
+            write(secured.bootstrap, topic, [{"value": "no"}], **login)
+
+    admin.create_topic(topic)
+    login = sasl("app", MECHANISMS[0], SECRET)
+    created = ctl("users", "create", "app", "--password-stdin", stdin=f"{SECRET}\n")
+    assert (rows(created), created.stderr) == (["app SCRAM-SHA-256,SCRAM-SHA-512 0 no"], "")
+    assert_refused()
+    ctl("acls", "create", "--user", "app", "--topic", topic, "--group", "g", "--producer", "--consumer")
+    write(secured.bootstrap, topic, [{"value": "yes"}], **login)
+    ctl("acls", "create", "--user", "app", "--deny", "--topic", topic[:4], "--prefixed", "--operation", "write")
+    assert_refused()
+    assert [message.value() for message in read(secured.bootstrap, topic, group_id="g", **login)] == [b"yes"]
+    removed = ctl("acls", "delete", "--deny-principal", "User:app", "--yes")
+    assert rows(removed) == ["User:app DENY WRITE TOPIC test PREFIXED *", "Deleted 1 ACL."]
+    write(secured.bootstrap, topic, [{"value": "again"}], **login)
+    assert "ACLs (5)" in ctl("users", "delete", "app").stdout
+    assert not any(logs_in(secured, "app", SECRET, mechanism) for mechanism in MECHANISMS)
+    assert "no SCRAM user app" in ctl("users", "delete", "app", status=1).stderr
+    assert any(
+        "DeleteAcls" in str(event) and "DENY User:app" in str(event) for event in secured.broker.events("auth.audit")
+    )
+
+
+def test_passwords_change_and_are_never_shown(secured, ctl, tmp_path):
+    user, file = "a/b ü%2F+", tmp_path / "password"
+    file.write_text(f"\ufeff{SECRET}\r\n \r\n")
+    ctl("users", "create", user, "--password-stdin", "--iterations", 4100, stdin="old")
+    runs = [ctl("users", "create", user, "--password-file", file, status=1)]
+    assert "already exists" in runs[0].stderr and logs_in(secured, user, "old")
+    runs += [ctl("users", "update", user, "--password-file", file, "--mechanism", MECHANISMS[0])]
+    assert "keeps its password" in runs[1].stderr and logs_in(secured, user, "old")
+    runs += [ctl("users", "update", user, "--password-file", file, "-o", "json")]
+    assert logs_in(secured, user, SECRET) and not logs_in(secured, user, "old")
+    ctl("users", "delete", user, "--mechanism", MECHANISMS[0])
+    client = kafka_admin.AdminClient(client_config(secured.bootstrap, **sasl("admin")))
+    (info,) = client.describe_user_scram_credentials([user])[user].result(DEADLINE).scram_credential_infos
+    assert (info.mechanism.name, info.iterations) == ("SCRAM_SHA_512", 4100)
+    upsertion = kafka_admin.UserScramCredentialUpsertion("\x1b[2J", info, b"p")
+    client.alter_user_scram_credentials([upsertion])["\x1b[2J"].result(DEADLINE)
+    listed = ctl("users", "list")
+    assert rows(listed)[0].endswith("[2J SCRAM-SHA-512 0 no") and "\x1b" not in listed.stdout
+
+    runs += [ctl("users", "create", "x", "--password-file", file, "--print-request")]
+    runs += [ctl("users", "update", "x", "--password-file", name, status=1) for name in (file, SECRET)]
+    for words in ([], [SECRET], ["--password", SECRET], [f"-p{SECRET}"], [f"--password-stdin={SECRET}"]):
+        runs += [ctl("users", "create", "x", *words, status=2)]
+    for text, cause in (("\n", "empty"), (f"{SECRET}\nb", "one line"), (SECRET.encode("utf-16"), "UTF-8")):
+        runs += [ctl("users", "create", "x", "--password-stdin", stdin=text, status=1)]
+        assert cause in runs[-1].stderr
+    assert "ss wö" not in "".join(run.stdout + run.stderr for run in runs) + secured.broker.log()
+
+
+def test_a_terminal_asks_for_the_password(secured):
+    for again, said, status in (("typo", "differ", 1), (SECRET, "SCRAM", 0)):
+        with on_terminal(secured.broker, "users", "create", "typist") as (process, reply):
+            shown = reply("Password: ", f"{SECRET}\n") + reply("Repeat it: ", f"{again}\n") + reply(said, "")
+            assert process.wait(DEADLINE) == status and SECRET not in shown
+    assert logs_in(secured, "typist", SECRET)
+    with on_terminal(secured.broker, "users", "update", "typist") as (process, reply):
+        reply("Password: ", "")
+        process.terminate()
+        assert process.wait(DEADLINE) == -signal.SIGTERM
+
+
+def test_acls_are_those_of_kafkas_api(secured, admin, ctl):
+    admin.set_acls(acl("bob", "READ", "topic", "or", resource_pattern_type=PREFIXED), acl("bob", "READ", "group", "g"))
+    assert rows(ctl("acls", "list", "-t", "orders", "-t", "ore")) == ["User:bob ALLOW READ TOPIC or PREFIXED *"]
+    page = json.loads(secured.rest("GET", "kafka/acls?search=BO&limit=1"))
+    assert (page["total"], len(page["acls"]), page["mayChange"]) == (2, 1, True)
+    assert json.loads(secured.rest("POST", "kafka/acls/delete", {"filters": page["acls"]}))["acls"] == page["acls"]
+    ctl("acls", "create", "-u", "a:b", "--cluster", "--operation", "AlterConfigs,describe-configs", "--host", "::1")
+    ctl("acls", "create", "--deny-principal", "User:*", "--transactional-id", "x", "--producer")
+    assert admin.has_acls(
+        acl("bob", "READ", "group", "g"),
+        *(acl("a:b", operation, "cluster", host="::1") for operation in ("ALTER_CONFIGS", "DESCRIBE_CONFIGS")),
+        *(acl("*", operation, "transactional_id", "x", permission_type=DENY) for operation in ("WRITE", "DESCRIBE")),
+    )
+    assert "PREFIXED without a *" in ctl("acls", "create", "-u", "bob", "-t", "or*", "--producer").stderr
+    assert ctl("acls", "list").stderr.count("User:bob: no Kafka topic has such a name") == 1
+
+
+def test_no_acl_is_deleted_by_accident(secured, admin, ctl):
+    acls = [acl("bob", "READ", "topic", name) for name in ("t", "*")]
+    acls += [acl("alice", "READ", "topic", "t", resource_pattern_type=PREFIXED)]
+    admin.set_acls(*acls)
+    for words in ([], ["--operation", "read"], ["-u", ""], ["-u", "bob", "--operation", ""], ["--all", "--producer"]):
+        ctl("acls", "delete", "--yes", *words, status=2)
+    assert "no ACL matches" in ctl("acls", "delete", "--yes", "--user", "*", status=1).stderr
+    assert "--yes" in ctl("acls", "delete", "--all", stdin="y\n", status=1).stderr
+    assert rows(ctl("acls", "delete", "--all", "--yes", "--dry-run"))[-1] == "This would delete 3 ACLs."
+    for answer, status, left in (("\n", 1, acls), ("y\n", 0, acls[1:])):
+        with on_terminal(secured.broker, "acls", "delete", "--topic", "t") as (process, reply):
+            assert "User:bob" in reply("Delete 1 ACL? ", answer)
+            assert process.wait(DEADLINE) == status and admin.has_acls(*left)
+    assert len(json.loads(ctl("acls", "delete", "--all", "--yes", "-o", "json").stdout)["acls"]) == 2
+    assert admin.has_acls()
+
+
+def test_quotas_are_those_of_kafkas_api(secured, admin, ctl, topic):
+    admin.create_topic(topic)
+    admin.set_acls(acl("bob", "WRITE", "topic", topic))
+    set_quota(admin, {"user": None, "client-id": "etl"}, **{FETCH: 2048})
+    ctl("quotas", "create", "--user", "bob", "--producer-byte-rate", 10)
+    ctl("quotas", "create", "--user", "bob", "--consumer-byte-rate", "1M")
+    assert values_of(admin, {"user": "bob"}) == {PRODUCE: 10, FETCH: 1 << 20}
+    assert rows(ctl("quotas", "list")) == ["<default> etl - 2.0 KiB/s", "bob - 10 B/s 1.0 MiB/s"]
+    assert len(rows(ctl("quotas", "list", "--client-id", "etl"))) == 1
+    with secured.connect("bob") as bob:
+        assert produce(bob, topic).throttle_time_ms > 0
+        assert rows(ctl("quotas", "delete", "--user", "bob", "--only", "producer"))[0] == "bob - 10 B/s -"
+        assert produce(bob, topic).throttle_time_ms == 0
+    assert "no such quota" in ctl("quotas", "delete", "--client-id", "etl", status=1).stderr
+    ctl("quotas", "delete", "--default-user", "--client-id", "etl")
+    assert json.loads(ctl("quotas", "list", "-o", "json").stdout)["quotas"] == [
+        {"user": "bob", "consumerByteRate": 1 << 20}
+    ]
+
+
+def test_an_invalid_request_changes_nothing(secured, admin):
+    def stored():
+        return [secured.rest("GET", f"kafka/{kind}") for kind in ("acls", "users", "quotas")]
+
+    admin.set_acls(acl("bob", "WRITE", "topic", "t"))
+    before = stored()
+    for path, body, cause in (
+        ("acls", [], "JSON object"),
+        ("acls", {"acls": {}}, "at least one"),
+        ("acls", {"acls": [VALID, 1]}, "wrong type"),
+        ("acls", {"acls": [VALID, {}]}, "needs principal"),
+        ("acls", {"acls": [VALID | {"permision": "DENY"}]}, "permision"),
+        ("acls", {"acls": [VALID | {"operation": "rede"}]}, "none of ALL, READ"),
+        ("acls", {"acls": [VALID | {"name": "n" * 32768}]}, "32,767"),
+        ("acls", {"acls": [VALID, VALID | {"permission": "DENY", "host": "example"}]}, "would never apply"),
+        ("acls/delete", {"filters": [{"name": "t"}, {}]}, "principal or a name"),
+        ("acls/delete", {"filters": [{"name": "t", "principal": None}]}, "wrong type"),
+        ("acls/delete", {"filters": [{"name": "t", "user": "alice"}]}, "user"),
+        ("acls/delete", {"filters": [{"name": "t"}], "dryrun": True}, "dryrun"),
+        ("acls/delete", {"filters": [{"name": "t"}] * 1001}, "1,000"),
+        ("users/u", {"password": ""}, "empty"),
+        ("users/u", {"password": "p", "mechanism": "PLAIN"}, "SCRAM-SHA-256 or"),
+        ("users/u", {"password": "p", "iterations": 1 << 40}, "16384"),
+        ("quotas", {"producerByteRate": 1}, "needs user"),
+        ("quotas", {"user": "u"}, "needs producerByteRate"),
+        ("quotas", {"user": "", "producerByteRate": 1}, "empty name"),
+        ("quotas", {"user": "u", "defaultUser": True, "producerByteRate": 1}, "both"),
+        ("quotas", {"user": "u", "producerByteRate": 1, "consumerByteRate": 0}, "greater than 0"),
+        ("quotas/delete", {"user": "bob", "client": "c"}, "client"),
+        ("quotas/delete", {"user": "bob", "only": "both"}, "producer or consumer"),
+    ):
+        answer = Caller(secured.broker, token("admin")).call(
+            "PUT" if "users" in path else "POST", f"kafka/{path}", body
+        )
+        assert answer.status == 400 and cause in answer.reason(), (cause, answer.text)
+    assert stored() == before
+
+
+def test_the_routes_need_the_permissions_of_kafkas_apis(secured, admin):
+    alice = Caller(secured.broker, token("alice"))
+    routes = json.loads((SPEC / "rest/kafka_access.json").read_text())["routes"]
+    calls = {(row["method"], row["path"].format(user="absent")) for row in routes}
+    reads, quotas = {call for call in calls if call[0] == "GET"}, {call for call in calls if "quotas" in call[1]}
+    for operation, allowed in (
+        ("DESCRIBE", reads - quotas),
+        ("DESCRIBE_CONFIGS", reads & quotas),
+        ("ALTER_CONFIGS", quotas),
+        ("ALTER", calls - quotas),
+    ):
+        admin.set_acls(acl("alice", operation, "cluster"), acl("alice", "ALL", "topic", "*"))
+        assert {call for call in calls if alice.call(*call).status != 403} == allowed
+        assert {alice.must(*call).json()["mayChange"] for call in allowed & reads} == {"ALTER" in operation}
+    denial = {"principal": "alice", "resourceType": "CLUSTER", "operation": "ALTER", "permission": "DENY"}
+    alice.must("POST", "kafka/acls", {"acls": [denial]})
+    assert "ALTER on the cluster" in alice.call("POST", "kafka/acls", {"acls": [VALID]}).reason()
+
+
+def test_what_cannot_take_effect_says_so(broker):
+    user = "users", "create", "app", "--password-stdin"
+    assert "authenticationEnabled" in broker.ctl(*user, stdin="p", status=1).stderr
+    assert "authenticationEnabled" in broker.ctl("users", "list").stderr
+    assert "authenticationEnabled" in broker.ctl("acls", "list").stderr
+    assert "ANONYMOUS" in broker.ctl("quotas", "create", "-u", "app", "--producer-byte-rate", "1M").stderr
+    broker.stop()
+    broker.login = ("--token", token("root"))
+    broker.start(*settings(authorizationEnabled=False))
+    assert "may do everything" in broker.ctl(*user, stdin="p").stderr
+    assert "authorizationEnabled" in broker.ctl("acls", "create", "-u", "app", "-t", "t", "--producer", status=1).stderr
+    broker.stop()
+    broker.start(*settings(proxyRoles="app"))
+    assert "app: a role in proxyRoles" in broker.ctl("users", "list").stderr
+    broker.stop()
+    broker.kafka_port = 0
+    broker.start(*settings(anonymousUserRole="guest", kafkaListeners=f"PLAINTEXT://127.0.0.1:{free_port()}"))
+    assert "app: no SCRAM user can log in" in broker.ctl("users", "list").stderr
