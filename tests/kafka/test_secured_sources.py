@@ -197,7 +197,8 @@ def test_a_copied_allow_keeps_the_denials_that_limit_it(secured_oxbow, new_broke
         until(lambda: operator.has_acls(everyone, denial, denial | {"principal": "User:a,b"}), "the copies")
         acls = "--token", token("admin"), "acls"
         assert new_broker.ctl(*acls, "list").stdout.count(" a\n") == 3
-        assert "mirror a would copy again" in new_broker.ctl(*acls, "delete", "--all", "--yes", status=1).stderr
+        assert "a mirror restores" in new_broker.ctl(*acls, "delete", "--all", "--yes").stderr
+        until(lambda: len(operator.acls()) == 3, "the next copies")
         source.delete_acls(permission_type=DENY)
         until(lambda: operator.has_acls(everyone), "the deletion")
 

@@ -101,7 +101,7 @@ static bool filters_select(const struct oxk_access_record *filters, const struct
     return false;
 }
 
-static void acls_add_selected(struct access_job *job, const struct oxk_access_record *filters, bool is_list)
+static struct oxk_access_record acls_select(struct access_job *job, const struct oxk_access_record *filters)
 {
     struct oxk_access_record found = {0};
     for (size_t node = 0; job->server->access && node < OX_ACCESS_NODES; node++) {
@@ -110,7 +110,7 @@ static void acls_add_selected(struct access_job *job, const struct oxk_access_re
             if (filters_select(filters, &record->acls[i]))
                 *OX_KAFKA_APPEND(job->arena, &found, acls) = record->acls[i];
     }
-    acls_add_rows(job, &found, is_list);
+    return found;
 }
 
 static ox_step list_answer(struct ox_seq *s)
@@ -125,7 +125,8 @@ static ox_step list_answer(struct ox_seq *s)
             json_object_set_new(query, members[i], access_string(admin_query(job->r, members[i])));
     if (!filter_read(job, query, &filters) || !access_is_intact(job))
         return OX_FINISH(s, OX_OK);
-    acls_add_selected(job, &filters, true);
+    struct oxk_access_record found = acls_select(job, &filters);
+    acls_add_rows(job, &found, true);
     return access_answer_list(job, "acls", OX_ACL_ALTER, ox_auth_authorizes(job->server->shard->auth) ? NULL : OFF);
 }
 
@@ -207,6 +208,15 @@ static bool delete_check(struct access_job *job, const struct oxk_access_record 
     return access_is_intact(job);
 }
 
+// DeleteAcls refuses to delete a copy only while its mirror forwards.
+static void delete_warn_of_copies(struct access_job *job, const struct oxk_access_record *found)
+{
+    for (size_t i = 0; i < found->n_acls; i++)
+        if (*found->acls[i].origin)
+            admin_warn(job->r, "a mirror restores the ACLs that it has copied, for as long as it copies them; delete "
+                               "them at the source too, or set mirror.acl.include to none");
+}
+
 static ox_step delete_answer(struct ox_seq *s)
 {
     struct access_job *job = access_job_of(s);
@@ -236,8 +246,10 @@ static ox_step delete_call(struct ox_seq *s)
     if (!access_unpack(job, access_body(job), "{s:o, s?b, s?b}", "filters", &list, "dryRun", &dry_run, "all", &all) ||
         !change_read(job, list, &filters) || !delete_check(job, &filters, all))
         return OX_FINISH(s, OX_OK);
+    struct oxk_access_record found = acls_select(job, &filters);
+    delete_warn_of_copies(job, &found);
     if (dry_run) {
-        acls_add_selected(job, &filters, false);
+        acls_add_rows(job, &found, false);
         return access_answer(job, "acls");
     }
     struct oxk_delete_acls_request *request = access_alloc(job, sizeof *request);
