@@ -122,7 +122,10 @@ enum ox_err ox_forwarder_send(struct ox_forwarder *forwarder, const struct ox_me
     struct conn *conn = attach_conn(&f->attach);
     OX_ASSERT(!forwarder->failed && conn);
     ox_str_truncate(&f->head, 0);
-    ox_replicated_head(&f->head, entry, origin);
+    struct ox_entry_origin told = *origin;
+    if (!conn->is_oxbow)
+        told.previous = NULL;
+    ox_replicated_head(&f->head, entry, &told);
     if (!forwarder_fits(f, meta, entry->payload.len)) {
         conn->retired = true; // only a new connection learns that the limit was raised
         return forwarder->pending ? OX_E_BUSY : OX_E_TOO_BIG;
@@ -203,10 +206,11 @@ static bool forwarder_take_receipt(struct forwarder *f, struct ox_buf command)
     return true;
 }
 
-// The error names the first or the last sequence id of a batch.
+// The error names the first or the last sequence id of a batch. Even an entry that travels alone may have been overtaken,
+// on an earlier connection that lost the refusal.
 static struct ox_pos forwarder_find_overtaken(const struct forwarder *f, uint64_t sequence_id)
 {
-    for (size_t i = f->unanswered; i + 1 < f->count; i++)
+    for (size_t i = f->unanswered; i < f->count; i++)
         if (!f->sent[i].is_marker && sequence_id - f->sent[i].sequence_id < f->sent[i].messages)
             return f->sent[i].pos;
     return OX_POS_EARLIEST;

@@ -37,7 +37,7 @@ static enum ox_err forward(struct ox_forwarder *forwarder, struct ox_buf give_en
     struct ox_message_meta meta;
     assert_int_equal(ox_message_parse(give_entry, false, &view), OX_OK);
     assert_int_equal(ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta), OX_OK);
-    struct ox_entry_origin origin = {"east", {5, (int64_t)meta.sequence_id}, -1};
+    struct ox_entry_origin origin = {"east", {5, (int64_t)meta.sequence_id}, -1, NULL};
     enum ox_err err = ox_forwarder_send(forwarder, &view, &meta, &origin, 0);
     ox_forwarder_flush(forwarder);
     ox_buf_unref(&give_entry);
@@ -93,6 +93,18 @@ static void test_a_demand_for_encryption_is_a_refusal(void **state)
     expect_overtaken(*state, OXPB__SERVER_ERROR__MetadataError);
 }
 
+static void test_a_lone_refusal_may_repeat_a_lost_one(void **state)
+{
+    struct client_fixture *f = *state;
+    struct ox_forwarder *forwarder = open_forwarder(f);
+    f->broker.has_send_error = true;
+    f->broker.send_error = OXPB__SERVER_ERROR__NotAllowedError;
+    assert_int_equal(forward(forwarder, client_fixture_entry("b", 1)), OX_OK);
+    settle(f, forwarder);
+    assert_true(ox_pos_equal(forwarder->overtaken, (struct ox_pos){5, 1}));
+    close_forwarder(f, forwarder);
+}
+
 static void test_an_entry_loses_its_transaction_and_a_copied_position(void **state)
 {
     struct client_fixture *f = *state;
@@ -128,6 +140,7 @@ int main(void)
         TEST(test_the_largest_entry_so_far_travels_alone),
         TEST(test_a_later_receipt_does_not_confirm_a_refused_entry),
         TEST(test_a_demand_for_encryption_is_a_refusal),
+        TEST(test_a_lone_refusal_may_repeat_a_lost_one),
         TEST(test_an_entry_loses_its_transaction_and_a_copied_position),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -95,6 +95,8 @@ struct ox_cursor_figures {
 void ox_cursor_figures(const struct ox_cursor *c, struct ox_cursor_figures *ret);
 // Entries not acknowledged yet.
 uint64_t ox_cursor_backlog(const struct ox_cursor *c);
+// A list for OX_PARK, which is woken when the cursor changes or is freed.
+struct ox_list *ox_cursor_watchers(const struct ox_cursor *c);
 
 // Another picture of the older part of a log (its compacted ledger): what is at or before `upto` is read from it instead.
 struct ox_cursor_view {

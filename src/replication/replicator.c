@@ -310,6 +310,7 @@ static void replicator_cursor_opened(struct ox_op *op)
         replicator_note_failure(r, why);
         r->group->cursor_err = op->err;
     } else {
+        r->sender.start = property_get(&r->open.cursor->properties, START_PROPERTY, OX_POS_EARLIEST);
         ox_feed_open(&r->sender.feed, r->open.cursor);
         replicator_set_state(r, OX_REPLICATOR_WAITING);
     }
@@ -480,8 +481,7 @@ struct ox_pos replicator_gap(const struct ox_topic *t, const char *cluster)
     const struct ox_replicator *r = ox_replicator_find(t, cluster);
     if (!r || r->sub->state != OX_SUBSCRIPTION_OPEN)
         return t->ml->last;
-    return ox_pos_max(property_get(&r->sub->cursor->properties, START_PROPERTY, OX_POS_EARLIEST),
-                      ox_subscription_bookmark(r->sub, OX_BOOKMARK_GAP));
+    return sender_gap(&replicator_of(r)->sender);
 }
 
 // ---- statistics

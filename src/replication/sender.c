@@ -9,6 +9,7 @@
 #define WINDOW_BYTES (UINT64_C(16) << 20) // of one replicator, without a receipt
 #define FAILURE_PAUSE_NS (2 * OX_SEC)
 #define WARN_NS (60 * OX_SEC)
+#define BOOKMARK_SENT "sent" // the last message that the remote has confirmed
 
 enum outcome {
     OUTCOME_PASSED,     // the entry was sent, or needs no sending
@@ -37,6 +38,11 @@ void sender_warn_dropped(struct sender *s)
     s->warned_ns = now;
     ox_warn(t->shard->log, "replicator.dropped", "topic=%s cluster=%s hint=" OX_LOG_Q, t->name.full, s->cluster,
             "a TTL, a backlog quota or an administrator has removed messages from the backlog, and they are not sent");
+}
+
+struct ox_pos sender_gap(const struct sender *s)
+{
+    return ox_pos_max(s->start, ox_subscription_bookmark(sender_sub(s), OX_BOOKMARK_GAP));
 }
 
 // ---- windows
@@ -111,7 +117,7 @@ static enum outcome sender_send(struct sender *s, struct ox_pos pos, const struc
 {
     struct ox_subscription *sub = sender_sub(s);
     struct ox_forwarder *f = s->uplink->forwarder;
-    struct ox_entry_origin origin = {sub->topic->shard->config.cluster, pos, -1};
+    struct ox_entry_origin origin = {sub->topic->shard->config.cluster, pos, -1, &s->previous};
     int64_t version = s->next.schema_version;
     if (version >= 0 && !uplink_find_schema(s->uplink, version, &origin.schema_version)) {
         s->next.goes_alone = true; // a refusal ends the uplink, and what is pending would be sent twice
@@ -130,6 +136,8 @@ static enum outcome sender_send(struct sender *s, struct ox_pos pos, const struc
     s->next.goes_alone = err != OX_OK;
     if (err)
         return OUTCOME_STOPPED;
+    if (!view->meta.has_marker)
+        s->previous = ox_pos_max(s->previous, pos);
     s->pending_bytes += bytes;
     s->uplink->remote->bytes += bytes;
     limiter_take(sub->limits, (uint32_t)view->meta.num_messages, bytes, shard_turn_ns(sub->topic->shard));
@@ -183,6 +191,7 @@ static enum outcome sender_handle(struct sender *s, const struct ox_entry *entry
     s->next = entry_describe(&view);
     if (s->next.time_ms < expiry_ms) {
         sender_sub(s)->expired++;
+        s->previous = ox_pos_max(s->previous, entry->pos);
         ox_subscription_note_gap(sender_sub(s), entry->pos);
         sender_warn_dropped(s);
         return OUTCOME_PASSED;
@@ -206,6 +215,9 @@ static void sender_handle_batch(struct sender *s)
     struct sender_batch *b = &s->batch;
     uint64_t expiry_ms = ox_feed_expiry_ms(&s->feed);
     enum outcome outcome = OUTCOME_PASSED;
+    if (s->previous.ledger < 0)
+        s->previous = ox_subscription_bookmark(sender_sub(s), BOOKMARK_SENT);
+    s->previous = ox_pos_max(s->previous, sender_gap(s));
     while (b->at < b->read.count && (outcome = sender_handle(s, &b->read.entries[b->at], expiry_ms)) == OUTCOME_PASSED) {
         s->passed = b->read.entries[b->at++].pos;
         s->next = (struct sender_next){0};
@@ -303,14 +315,19 @@ bool sender_settle(struct sender *s)
     struct ox_subscription *sub = sender_sub(s);
     const struct ox_forwarded *oldest;
     uint64_t bytes = 0;
+    struct ox_pos sent = OX_POS_EARLIEST;
     while ((oldest = sender_oldest(s)) && oldest->has_receipt && sender_trusts_receipt(s, oldest)) {
-        if (!oldest->is_marker)
+        if (!oldest->is_marker) {
             ox_rate_add(&sub->out, oldest->messages, oldest->bytes);
+            sent = oldest->pos;
+        }
         bytes += oldest->bytes;
         ox_forwarder_pop(s->uplink->forwarder);
     }
     sender_release(s, &s->pending_bytes, bytes);
     struct ox_pos done = oldest ? (struct ox_pos){oldest->pos.ledger, oldest->pos.entry - 1} : s->passed;
+    if (sent.ledger >= 0)
+        ox_subscription_set_bookmark(sub, BOOKMARK_SENT, sent);
     if (ox_pos_cmp(done, sub->cursor->mark_delete) > 0)
         ox_cursor_mark_delete(sub->cursor, NULL, done);
     if (ox_pos_cmp(sub->cursor->mark_delete, s->doubt.last) >= 0)
@@ -340,7 +357,7 @@ void sender_reset(struct sender *s)
     sender_release(s, &s->pending_bytes, s->pending_bytes);
     sender_release(s, &s->batch.reserved_bytes, s->batch.reserved_bytes);
     s->uplink = NULL;
-    s->passed = OX_POS_EARLIEST;
+    s->passed = s->previous = OX_POS_EARLIEST;
     s->batch.entries_max = 1;
     ox_str_fini(&s->error);
     converter_reset(&s->batch.converter);
@@ -376,7 +393,7 @@ static void sender_converted(struct converter *converter)
 void sender_init(struct sender *s, struct ox_loop *loop)
 {
     s->end = OX_POS_LATEST;
-    s->passed = s->doubt.first = s->doubt.last = OX_POS_EARLIEST;
+    s->start = s->passed = s->previous = s->doubt.first = s->doubt.last = OX_POS_EARLIEST;
     s->batch.entries_max = 1;
     s->batch.converter.resume = sender_converted;
     ox_op_init(&s->batch.read.op, loop, sender_read_done, "replication.read");

@@ -43,10 +43,12 @@ struct sender {
     struct ox_str error;       // not empty if it cannot continue until sender_reset
     struct sender_next next;   // public: zero it to have the sender look again
     struct sender_doubt doubt; // public: the owner stores and restores it
+    struct ox_pos start;       // public: the last entry before the cursor was created, or OX_POS_EARLIEST
 
     // Private.
     struct sender_batch batch;
-    struct ox_pos passed; // all up to here was sent, or needs no sending
+    struct ox_pos passed;   // all up to here was sent, or needs no sending
+    struct ox_pos previous; // the last message that was sent or dropped
     uint64_t pending_bytes;
     uint64_t warned_ns;
     struct ox_timer pause; // for the rate limit, and after a local failure
@@ -71,6 +73,8 @@ bool sender_is_reading(const struct sender *s);
 bool sender_is_idle(const struct sender *s);
 // The oldest entry that has no receipt, or NULL.
 const struct ox_forwarded *sender_oldest(const struct sender *s);
+// The last entry that the cursor has passed without sending it, although it may have been for the remote.
+struct ox_pos sender_gap(const struct sender *s);
 // Warns, at most once a minute, that entries have left the backlog without being sent.
 void sender_warn_dropped(struct sender *s);
 

@@ -13,6 +13,7 @@ enum {
     FIELD_SCHEMA_VERSION = 16,
     FIELD_TXN_LEAST = 22,
     FIELD_TXN_MOST = 23,
+    FIELD_PREDECESSOR = 1000,
 };
 
 static bool span_is(struct ox_span span, const char *text)
@@ -35,11 +36,30 @@ bool ox_message_is_for(struct ox_buf metadata, const char *cluster)
     return !has_list;
 }
 
+bool ox_message_predecessor(struct ox_buf metadata, struct ox_pos *ret)
+{
+    const uint8_t *at = metadata.data;
+    struct ox_pb_field field;
+    while (ox_pb_step(&at, metadata.data + metadata.len, &field) == 1) {
+        if (field.number != FIELD_PREDECESSOR || field.wire_type != 2)
+            continue;
+        uint64_t ledger = 0, entry = 0;
+        const uint8_t *end = field.data + field.len;
+        size_t len = ox_varint_get(field.data, end, &ledger);
+        if (!len || !ox_varint_get(field.data + len, end, &entry) || ledger > INT64_MAX || entry > INT64_MAX)
+            return false;
+        *ret = (struct ox_pos){(int64_t)ledger - 1, (int64_t)entry - 1};
+        return true;
+    }
+    return false;
+}
+
 // An application may have copied a source position from another message. Pulsar would deduplicate by that one.
 static bool field_is_dropped(uint32_t number, const uint8_t *bytes, size_t len)
 {
     if (number != OX_PROPERTIES_OF_MESSAGE)
-        return number == FIELD_SCHEMA_VERSION || number == FIELD_TXN_LEAST || number == FIELD_TXN_MOST;
+        return number == FIELD_SCHEMA_VERSION || number == FIELD_TXN_LEAST || number == FIELD_TXN_MOST ||
+               number == FIELD_PREDECESSOR;
     struct ox_property_iter property = ox_property_iter(bytes, len, OX_PROPERTIES_OF_MESSAGE);
     struct ox_span key;
     struct ox_span value;
@@ -71,6 +91,12 @@ static void metadata_add_origin(struct ox_str *out, const struct ox_entry_origin
     ox_pb_add_bytes(out, 1, OX_SOURCE_POSITION_PROPERTY, key_len);
     ox_pb_add_bytes(out, 2, position, len);
     ox_pb_add_bytes(out, FIELD_REPLICATED_FROM, origin->cluster, strlen(origin->cluster));
+    if (origin->previous) {
+        uint8_t previous[20];
+        len = ox_varint_put(previous, (uint64_t)origin->previous->ledger + 1);
+        len += ox_varint_put(previous + len, (uint64_t)origin->previous->entry + 1);
+        ox_pb_add_bytes(out, FIELD_PREDECESSOR, previous, len);
+    }
     if (origin->schema_version >= 0) {
         uint8_t version[8];
         ox_put_be64(version, (uint64_t)origin->schema_version);

@@ -8,11 +8,17 @@
 
 // True unless a MessageMetadata has a replicate_to list that omits the cluster.
 bool ox_message_is_for(struct ox_buf metadata, const char *cluster);
+// Reads ox_entry_origin.previous from a MessageMetadata. It is Oxbow's own field 1000: the varints of the ledger and the
+// entry, each plus one. False if the field is missing or malformed.
+bool ox_message_predecessor(struct ox_buf metadata, struct ox_pos *ret);
 
 struct ox_entry_origin {
     const char *cluster;
     struct ox_pos pos;      // of the entry in that cluster
     int64_t schema_version; // as the target numbers it; -1: none
+    // The last earlier message that was meant for the target, whether it was sent or dropped. OX_POS_EARLIEST: there is
+    // none. NULL leaves it out.
+    const struct ox_pos *previous;
 };
 
 // Appends all that precedes the payload of the replicated entry: the checksum and the metadata. That names the origin,

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import shutil
 
 import confluent_kafka
 import pulsar
@@ -106,6 +107,69 @@ def test_a_consumer_far_behind_fails_over_after_crashes(new_sites):
         consumer.acknowledge_cumulative(messages[-1])
         east.start(*east.settings)
         await_no_backlog(topic, east, west)
+
+
+def consume(site, topic, values):
+    with subscribe(site, topic) as consumer:
+        messages = receive(consumer, len(values))
+        assert [each.data() for each in messages] == values
+        consumer.acknowledge_cumulative(messages[-1])
+
+
+def expect_kept(site, topic, values):
+    """Waits for the update that acknowledges all other messages, and consumes these."""
+    until(lambda: subscription(site, topic)["msgBacklog"] == 0 or unacknowledged(site, topic) == values, "the update")
+    assert unacknowledged(site, topic) == values
+    assert any(topic in line and "are kept" in line for line in site.log().splitlines())
+    consume(site, topic, values)
+    await_no_backlog(topic, site)
+
+
+def unacknowledged(site, topic):
+    count = subscription(site, topic)["msgBacklog"]
+    answers = [site.rest("GET", f"{path(topic)}/subscription/s/position/{n + 1}") for n in range(count)]
+    return [answer.body for answer in answers if answer.status == 200 and answer.body.startswith(b"m-")]
+
+
+def test_an_update_keeps_what_was_not_meant_for_its_cluster(east, west, north):
+    topic = new_topic(east, west, north)
+    with subscribe(east, topic):
+        until(lambda: subscription(west, topic), "it is announced")
+    west.send(topic, [b"m-first"])
+    west.send(topic, [b"m-local"], disable_replication=True)
+    north.send(topic, [b"m-restricted"], replication_clusters=["west"])
+    north.drain(topic, west)
+    west.send(topic, [b"m-last"])
+    consume(east, topic, [b"m-first", b"m-last"])
+    expect_kept(west, topic, [b"m-local", b"m-restricted"])
+
+
+@pytest.mark.parametrize("publisher", ["east", "west"])
+def test_an_update_keeps_what_its_cluster_lost_in_a_restore(new_sites, tmp_path, publisher):
+    east, west = new_sites(2, FAST)
+    source, target = (east, west) if publisher == "east" else (west, east)
+    topic = new_topic(east, west)
+    east.must("PUT", f"{path(topic)}/subscription/s?replicated=true", '"earliest"')
+    source.send(topic, [b"m-before"])
+    consume(east, topic, [b"m-before"])
+    source.drain(topic, target)
+    await_no_backlog(topic, west)
+    east.close_client()
+    east.stop()
+    shutil.copytree(east.data, tmp_path / "backup")
+    east.start(*east.settings)
+    lost = numbered("m-lost", 3)
+    source.send(topic, lost)
+    source.drain(topic, target)
+    east.close_client()
+    east.kill()
+    shutil.rmtree(east.data)
+    shutil.move(tmp_path / "backup", east.data)
+    east.start(*east.settings)
+    source.send(topic, [b"m-after"])
+    consume(east, topic, [b"m-after"])
+    source.drain(topic, target)
+    expect_kept(west, topic, lost)
 
 
 def test_readers_and_other_subscriptions_reach_the_end(east, west):

@@ -48,7 +48,6 @@ static ox_step answer_drop(struct answer *a, const struct ox_cursor *cursor)
     return OX_WAIT(&a->seq, ox_seq_end);
 }
 
-// A cursor has no event for its progress, so the wait checks it periodically.
 static ox_step answer_count(struct ox_seq *s)
 {
     struct answer *a = answer_of(s);
@@ -57,8 +56,9 @@ static ox_step answer_count(struct ox_seq *s)
     const struct ox_cursor *cursor = ox_cursor_find(a->get.topic->ml, ox_json_text(a->args, "cursor"));
     bool passed = !cursor || (ox_json_true(a->args, "earlier") && ox_pos_cmp(cursor->mark_delete, a->end) >= 0);
     uint64_t entries = passed ? 0 : ox_cursor_backlog(cursor);
-    if (entries && ox_json_true(a->args, "wait") && ox_now_ns(s->loop) < a->deadline_ns)
-        return OX_SLEEP(s, OX_UNREPLICATED_CHECK_NS, answer_count);
+    uint64_t now_ns = ox_now_ns(s->loop);
+    if (entries && ox_json_true(a->args, "wait") && now_ns < a->deadline_ns)
+        return OX_PARK(s, ox_cursor_watchers(cursor), a->deadline_ns - now_ns, answer_count);
     a->request->result = json_pack("{s:I}", "entries", (json_int_t)entries);
     return entries && ox_json_true(a->args, "drop") ? answer_drop(a, cursor) : OX_FINISH(s, OX_OK);
 }

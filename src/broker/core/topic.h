@@ -100,8 +100,7 @@ void ox_topic_fail(struct ox_topic *t, enum ox_err err);
 
 // Closes a loaded topic (clients are told to reconnect); the next user loads it anew. Errors: TOPIC_NOT_FOUND (not loaded), those of the log's close.
 void ox_topic_unload(struct ox_shard *sh, struct ox_op *op, const char *full_name);
-#define OX_UNREPLICATED_WAIT_NS (3 * OX_SEC)  // for a replicator to catch up
-#define OX_UNREPLICATED_CHECK_NS (10 * OX_MS) // between two checks during that time
+#define OX_UNREPLICATED_WAIT_NS (3 * OX_SEC) // for a replicator to catch up
 // Deletes a topic with its subscriptions. Errors: TOPIC_NOT_FOUND, BUSY (producers or consumers are connected and force is false), those of the stores.
 // A mirrored or internal topic is refused with NOT_ALLOWED, unless its namespace or partitioned topic is being deleted.
 // One with entries that a replicator has not delivered within OX_UNREPLICATED_WAIT_NS is refused with NOT_EMPTY.

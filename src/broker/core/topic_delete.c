@@ -10,10 +10,9 @@
 #include "broker/model/internal_topic.h"
 #include "mledger/cursor.h"
 #include "mledger/format/observed.h"
+#include "mledger/format/replication.h"
 #include "mledger/loss.h"
 #include "mledger/observer.h"
-
-#define REPLICATOR_PREFIX "pulsar.repl."
 
 struct deletion {
     struct ox_shard *shard;
@@ -26,8 +25,8 @@ struct deletion {
     bool unread; // a first attempt failed because of the topic's ledgers
 
     struct ox_meta_children cursors;
-    struct ox_timer pause; // while replicators catch up
-    uint64_t paused_ns;
+    struct ox_seq pause;  // while replicators catch up
+    uint64_t deadline_ns; // for them; 0 before the first pause
 };
 
 static void deletion_start(struct deletion *d);
@@ -63,39 +62,62 @@ static bool deletion_needs_replication(const struct deletion *d)
     return !d->request->accept_loss && !ox_topic_name_is_internal(&d->name);
 }
 
+static bool cursor_replicates(const struct ox_cursor *cursor)
+{
+    return cursor->durable && ox_starts_with(cursor->name, OX_REPLICATOR_PREFIX);
+}
+
+static struct ox_cursor *topic_find_lagging_replicator(const struct ox_topic *t)
+{
+    OX_LIST_EACH_OF(&t->ml->cursors, struct ox_cursor, link, cursor)
+        if (cursor_replicates(cursor) && (t->inflight || ox_cursor_backlog(cursor)))
+            return cursor;
+    return NULL;
+}
+
 // The topic is closed in the same loop iteration, so no publish can come between.
 static bool deletion_loses_backlog(const struct deletion *d, const struct ox_topic *t)
 {
     if (!t->ml || !deletion_needs_replication(d))
         return false;
     size_t cursors = 0;
-    OX_LIST_EACH_OF(&t->ml->cursors, const struct ox_cursor, link, cursor) {
-        if (!cursor->durable || !ox_starts_with(cursor->name, REPLICATOR_PREFIX))
-            continue;
-        if (t->inflight || ox_cursor_backlog(cursor))
-            return true;
-        cursors++;
-    }
-    return cursors < ox_map_count(&t->replicators); // one is still creating its cursor
+    OX_LIST_EACH_OF(&t->ml->cursors, const struct ox_cursor, link, cursor)
+        cursors += cursor_replicates(cursor);
+    return topic_find_lagging_replicator(t) || cursors < ox_map_count(&t->replicators); // one still lacks its cursor
 }
 
-static void deletion_paused(struct ox_timer *timer)
+static ox_step deletion_pause(struct ox_seq *s)
 {
-    struct deletion *d = CONTAINER_OF(timer, struct deletion, pause);
+    struct deletion *d = CONTAINER_OF(s, struct deletion, pause);
+    const struct ox_topic *t = d->get.topic;
+    uint64_t now_ns = ox_now_ns(s->loop);
+    if (t->state != OX_TOPIC_OPEN || now_ns >= d->deadline_ns || !deletion_loses_backlog(d, t))
+        return OX_FINISH(s, OX_OK);
+    struct ox_cursor *cursor = topic_find_lagging_replicator(t);
+    return OX_PARK(s, cursor ? ox_cursor_watchers(cursor) : NULL, d->deadline_ns - now_ns, deletion_pause);
+}
+
+static void deletion_paused(struct ox_seq *s, enum ox_err err)
+{
+    struct deletion *d = CONTAINER_OF(s, struct deletion, pause);
+    OX_ASSERT(!err);
+    ox_topic_put(d->get.topic);
     deletion_start(d);
     shard_work_end(d->shard);
 }
 
 static void deletion_await_replicators(struct deletion *d)
 {
-    if (d->paused_ns >= OX_UNREPLICATED_WAIT_NS) {
+    uint64_t now_ns = ox_now_ns(d->shard->loop);
+    if (!d->deadline_ns)
+        d->deadline_ns = now_ns + OX_UNREPLICATED_WAIT_NS;
+    if (now_ns >= d->deadline_ns) {
         deletion_finish(d, OX_E_NOT_EMPTY);
         return;
     }
-    d->paused_ns += OX_UNREPLICATED_CHECK_NS;
     shard_work_begin(d->shard);
-    ox_timer_init(&d->pause, d->shard->loop, deletion_paused);
-    ox_timer_start(&d->pause, OX_UNREPLICATED_CHECK_NS);
+    ox_topic_hold(d->get.topic);
+    ox_seq_start(&d->pause, d->shard->loop, "topic.delete.pause", deletion_pause, deletion_paused);
 }
 
 // Without the ledgers, nothing shows that a replicator has caught up.
@@ -104,7 +126,7 @@ static void deletion_cursors_listed(struct ox_op *op)
     struct deletion *d = CONTAINER_OF(op, struct deletion, cursors.op);
     enum ox_err err = op->err == OX_E_NOT_FOUND ? OX_OK : op->err;
     for (size_t i = 0; !err && i < d->cursors.count; i++)
-        if (ox_starts_with(d->cursors.names[i], REPLICATOR_PREFIX) && deletion_needs_replication(d))
+        if (ox_starts_with(d->cursors.names[i], OX_REPLICATOR_PREFIX) && deletion_needs_replication(d))
             err = OX_E_NOT_EMPTY;
     ox_meta_children_fini(&d->cursors);
     if (err)

@@ -5,6 +5,7 @@
 #include "base/kv.h"
 #include "broker/core/topic.h"
 #include "broker/producer/append.h"
+#include "mledger/format/replication.h"
 
 struct dedup_name;
 struct ox_cursor_open;
@@ -12,11 +13,6 @@ struct ox_message_meta;
 struct ox_producer;
 struct ox_resend_scan;
 struct ox_subscription;
-
-// Names of producers that bring another cluster's messages. Those are deduplicated by their position in that cluster,
-// or by the names inside them if they carry none. A source may have another prefix: its replicator is then known by
-// the arrow in PREFIX.SOURCE-->TARGET and a first message with replicated_from, or by a marker with that field.
-#define OX_REPLICATOR_PREFIX "pulsar.repl."
 
 // Numbers as in the protocol. All but SHARED want to be alone and draw a topic epoch.
 enum ox_access_mode {
@@ -63,27 +59,27 @@ struct ox_producer {
     uint64_t connected_ms;
     struct ox_kv metadata;
     struct ox_rate in;
-    uint32_t inflight; // sends without an outcome
-    bool failed;       // a send failed: all later ones fail until it reconnects
-    bool unanswered;   // a send was ignored or lost its receipt, because the topic is closing
-    bool blocked;      // ox_producer_publish said to stop
-    bool resending;    // read-only: sends may be re-sends of stored ones
+    uint32_t inflight;    // sends without an outcome
+    bool failed;          // a send failed: all later ones fail until it reconnects
+    bool unanswered;      // a send was ignored or lost its receipt, because the topic is closing
+    bool blocked;         // ox_producer_publish said to stop
+    bool resending;       // read-only: sends may be re-sends of stored ones
     struct ox_pos resent; // private: the stored entry that answered the last re-send
     const char *unfit;    // private: why the last send, or an earlier chunk of its message, was too large; or NULL
-    bool replicator;   // see OX_REPLICATOR_PREFIX; it may become one by a send
-    bool transient;    // see struct ox_producer_open
-    bool undecided;    // its name could be a replicator's, and its first message will tell
-    bool hears_refusal; // public: as a replicator, it stops at an error, so it may be told one
-    bool by_position;  // if it is a replicator, all its messages carry a position, and receipts quote it
+    bool replicator;      // see OX_REPLICATOR_PREFIX; it may become one by a send
+    bool transient;       // see struct ox_producer_open
+    bool undecided;       // its name could be a replicator's, and its first message will tell
+    bool hears_refusal;   // public: as a replicator, it stops at an error, so it may be told one
+    bool by_position;     // if it is a replicator, all its messages carry a position, and receipts quote it
     enum ox_access_mode mode;
     const struct ox_producer_events *events; // public
-    void *owner;                 // public
-    struct ox_list publishes;    // private: in flight, in order
-    struct dedup_name *dedup;    // private: NULL: no deduplication, or a replicator
-    struct ox_op *draining;      // private: finished when nothing is in flight
-    struct ox_link link;         // private: in topic->producers
-    struct ox_append_waiter waiter; // private
-    struct ox_timer halt;           // private: started while a replicator waits to be closed
+    void *owner;                             // public
+    struct ox_list publishes;                // private: in flight, in order
+    struct dedup_name *dedup;                // private: NULL: no deduplication, or a replicator
+    struct ox_op *draining;                  // private: finished when nothing is in flight
+    struct ox_link link;                     // private: in topic->producers
+    struct ox_append_waiter waiter;          // private
+    struct ox_timer halt;                    // private: started while a replicator waits to be closed
 };
 
 // Attaches a producer. What is given by pointer is copied, and must live until the operation is over. Errors: PRODUCER_BUSY (the name is connected and its holder

@@ -3,6 +3,7 @@
 #define BROKER_SUBSCRIPTION_REPLICATED_H
 
 #include "broker/subscription/subscription.h"
+#include "mledger/format/replication.h"
 
 // Set topic->subscription.sync to attach it. The functions are called only while the topic is OPEN.
 struct ox_subscription_sync {
@@ -11,6 +12,8 @@ struct ox_subscription_sync {
     void (*used)(struct ox_subscription *s);
     // An administrator has made it a replicated one. It may be a standby, so its position says nothing yet.
     void (*flagged)(struct ox_subscription *s);
+    // A replicated one is passing entries without delivering them.
+    void (*dropped)(struct ox_subscription *s);
     // Appends another cluster's marker and acts on it. It begins `op`, and finishes it when both are durable, with the
     // errors of ox_topic_append. The entry is borrowed for the call.
     void (*receive)(struct ox_topic *t, struct ox_op *op, struct ox_buf entry, struct ox_pos *ret_pos);
@@ -25,11 +28,13 @@ void ox_subscription_advance(struct ox_subscription *s, struct ox_cursor_ack *ac
 
 // A position that is stored together with the cursor's own, under a name. OX_POS_EARLIEST stands for none.
 struct ox_pos ox_subscription_bookmark(const struct ox_subscription *s, const char *name);
-// Sets one. It is durable no later than the next acknowledgement.
+// Sets one. It is stored together with all that the caller changes in the cursor before it returns to the loop.
 void ox_subscription_set_bookmark(struct ox_subscription *s, const char *name, struct ox_pos pos);
+// The bookmark of the position at which a subscription became a replicated one. Pulsar sets none.
+#define OX_BOOKMARK_START "start"
 // The bookmark of the last entry that a subscription or a replicator has passed without delivering it.
 #define OX_BOOKMARK_GAP "gap"
-// Raises that bookmark, if the topic's subscriptions can be replicated.
+// Raises that bookmark, for a replicator or if the topic's subscriptions can be replicated.
 void ox_subscription_note_gap(struct ox_subscription *s, struct ox_pos pos);
 
 #endif

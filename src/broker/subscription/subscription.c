@@ -25,49 +25,33 @@ bool ox_subscription_is_replicated(const struct ox_subscription *s)
     return mark && strcmp(mark, "1") == 0;
 }
 
-#define BOOKMARK_KEY "oxbow.replication.%s.%s" // the name, and "ledger" or "entry": the values have to be numbers
-
-static int64_t bookmark_get(const struct ox_kv *properties, const char *name, const char *part)
-{
-    OX_CLEANUP(ox_free_ptr)
-    char *key = ox_asprintf(BOOKMARK_KEY, name, part);
-    const char *text = ox_kv_find(properties, key);
-    int64_t value;
-    return text && ox_parse_i64(text, -1, INT64_MAX, &value) == OX_OK ? value : -1;
-}
-
-static void bookmark_set(struct ox_kv *properties, const char *name, const char *part, int64_t value)
-{
-    OX_CLEANUP(ox_free_ptr)
-    char *key = ox_asprintf(BOOKMARK_KEY, name, part), *text = ox_asprintf("%lld", (long long)value);
-    if (value < 0)
-        (void)ox_kv_remove(properties, key);
-    else
-        ox_kv_set(properties, key, text);
-}
-
 struct ox_pos ox_subscription_bookmark(const struct ox_subscription *s, const char *name)
 {
-    const struct ox_kv *properties = &s->cursor->position_properties;
-    return (struct ox_pos){bookmark_get(properties, name, "ledger"), bookmark_get(properties, name, "entry")};
+    return ox_bookmark_get(&s->cursor->position_properties, name);
 }
 
+// A bookmark is no sign of life of the subscription.
 void ox_subscription_set_bookmark(struct ox_subscription *s, const char *name, struct ox_pos pos)
 {
     if (ox_pos_equal(pos, ox_subscription_bookmark(s, name)))
         return;
+    uint64_t active_ms = s->cursor->last_active_ms;
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv properties = {0};
     ox_kv_copy(&properties, &s->cursor->position_properties);
-    bookmark_set(&properties, name, "ledger", pos.ledger);
-    bookmark_set(&properties, name, "entry", pos.entry);
+    ox_bookmark_set(&properties, name, pos);
     ox_cursor_mark_delete_with(s->cursor, NULL, s->cursor->mark_delete, &properties);
+    s->cursor->last_active_ms = active_ms;
 }
 
 void ox_subscription_note_gap(struct ox_subscription *s, struct ox_pos pos)
 {
-    if (s->topic->subscription.sync && s->cursor && s->cursor->durable)
-        ox_subscription_set_bookmark(s, OX_BOOKMARK_GAP, ox_pos_max(pos, ox_subscription_bookmark(s, OX_BOOKMARK_GAP)));
+    const struct ox_subscription_sync *sync = s->topic->subscription.sync;
+    if (!(sync || s->is_replicator) || !s->cursor || !s->cursor->durable)
+        return;
+    ox_subscription_set_bookmark(s, OX_BOOKMARK_GAP, ox_pos_max(pos, ox_subscription_bookmark(s, OX_BOOKMARK_GAP)));
+    if (sync && s->topic->state == OX_TOPIC_OPEN && ox_subscription_is_replicated(s))
+        sync->dropped(s);
 }
 
 void subscription_set_replicated(struct ox_subscription *s, struct ox_cursor_ack *ack, bool replicated)
@@ -78,6 +62,11 @@ void subscription_set_replicated(struct ox_subscription *s, struct ox_cursor_ack
     s->sync = (struct ox_sync_progress){0};
     struct ox_kv properties = {0};
     ox_kv_copy(&properties, &s->cursor->position_properties);
+    if (replicated != ox_subscription_is_replicated(s)) {
+        struct ox_pos start = replicated && s->topic->subscription.sync ? s->cursor->mark_delete : OX_POS_EARLIEST;
+        ox_bookmark_set(&properties, OX_BOOKMARK_START, start);
+        ox_bookmark_set(&properties, OX_BOOKMARK_AUDITED, start);
+    }
     if (replicated)
         ox_kv_set(&properties, OX_REPLICATED_PROPERTY, "1");
     else
@@ -131,7 +120,7 @@ bool entry_is_published_before(void *time_ms, const struct ox_entry *entry)
 
 bool cursor_is_replicator(const char *name)
 {
-    return ox_starts_with(name, "pulsar.repl.");
+    return ox_starts_with(name, OX_REPLICATOR_PREFIX);
 }
 
 bool cursor_is_internal(const char *name)

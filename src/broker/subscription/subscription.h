@@ -19,11 +19,10 @@ enum ox_sub_state {
 
 // What the other clusters have been told of a replicated subscription since the load (replicated.h).
 struct ox_sync_progress {
-    bool is_used;           // in this cluster; the other members are valid only then
-    bool is_announced;      // they were told that it exists
-    struct ox_pos acked;    // the mark-delete position at its last use
-    struct ox_pos sent;     // the local position of the last snapshot that was sent as an update
-    struct ox_pos searched; // the log up to here has been searched for a later snapshot
+    bool is_used;        // in this cluster; the other members are valid only then
+    bool is_announced;   // they were told that it exists
+    struct ox_pos acked; // the mark-delete position at its last use
+    struct ox_pos sent;  // the local position of the last snapshot that was sent as an update
 };
 
 // Members are read-only outside this folder.
@@ -70,7 +69,8 @@ struct ox_subscription *ox_subscription_find(struct ox_topic *t, const char *nam
 
 // Walks a topic's subscriptions and then its replicators: all that can have a backlog. NULL starts and ends the walk.
 struct ox_subscription *ox_backlog_next(const struct ox_topic *t, const struct ox_subscription *previous);
-#define OX_BACKLOGS_EACH(t, s) for (struct ox_subscription *s = ox_backlog_next(t, NULL); s; (s) = ox_backlog_next(t, s))
+#define OX_BACKLOGS_EACH(t, s) \
+    for (struct ox_subscription *s = ox_backlog_next(t, NULL); s; (s) = ox_backlog_next(t, s))
 
 // The position up to which a subscription does not need compacted tombstones: the horizon at its first read, before
 // which it cannot have seen their keys. OX_POS_EARLIEST if it may have read before this load or before a reconnect.

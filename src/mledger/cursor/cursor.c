@@ -38,6 +38,8 @@ struct ox_cursor *cursor_new(struct ox_mledger *ml, const char *name, bool durab
     impl->where.id = impl->where.physical = -1;
     impl->cursor = c;
     ox_list_init(&impl->acks);
+    ox_list_init(&impl->watchers);
+    impl->stored_audited = OX_POS_EARLIEST;
     ox_timer_init(&impl->timer, ml->factory->loop, cursor_timer);
     ox_list_push_back(&ml->cursors, &c->link);
     if (durable)
@@ -96,6 +98,7 @@ void cursor_free(struct ox_cursor *c)
     ox_free(c->holes);
     ox_batch_acks_fini(&c->batches);
     ox_kv_fini(&c->position_properties);
+    ox_op_finish_all(&impl->watchers, OX_OK);
     ox_free(impl->path);
     ox_free(c->name);
     impl->magic = 0;
@@ -207,6 +210,7 @@ void cursor_changed(struct ox_cursor *c, struct ox_cursor_ack *ack)
 {
     struct cursor_impl *impl = cursor_impl(c);
     impl->version++;
+    ox_op_finish_all(&impl->watchers, OX_OK);
     c->last_active_ms = ox_wall_ms(c->ml->factory->loop);
     if (ack)
         cursor_queue_ack(impl, ack);
@@ -216,6 +220,11 @@ void cursor_changed(struct ox_cursor *c, struct ox_cursor_ack *ack)
     }
     impl->stored_version = impl->version;
     cursor_answer(c, OX_OK);
+}
+
+struct ox_list *ox_cursor_watchers(const struct ox_cursor *c)
+{
+    return &cursor_impl(c)->watchers;
 }
 
 void cursor_unchanged(struct ox_cursor *c, struct ox_cursor_ack *ack)
@@ -453,7 +462,9 @@ void ox_cursors_ledger_gone(struct ox_mledger *ml, int64_t ledger)
 // What is kept with the position stands for the entries before it: they are needed until the store holds it.
 static struct ox_pos cursor_passed(const struct ox_cursor *c)
 {
-    struct ox_pos stored = cursor_impl(c)->stored_pos;
+    struct ox_pos stored = cursor_impl(c)->stored_pos, audited = cursor_impl(c)->stored_audited;
+    if (audited.ledger >= 0 && ox_pos_cmp(audited, stored) < 0)
+        stored = audited;
     return c->position_properties.count && ox_pos_cmp(stored, c->mark_delete) < 0 ? stored : c->mark_delete;
 }
 

@@ -4,6 +4,7 @@
 
 #include "io/seq.h"
 #include "mledger/cursor/cursor_int.h"
+#include "mledger/format/replication.h"
 #include "mledger/nodes/cursor_node.h"
 #include "wire/mldata.h"
 
@@ -50,28 +51,30 @@ struct cursor_io {
 
 struct cursor_impl {
     uint32_t magic;
-    struct ox_cursor *cursor;  // back
-    char *path;                // node
-    int64_t node_version;      // OX_META_ABSENT before the node exists
-    enum ox_err failed;        // not OK: the store lost us; every ack ends with it
-    struct ox_location where;  // cursor ledger named by the node; id -1 = none
-    struct ox_ledger *handle;  // writer's handle of `where` while OPEN
-    int64_t next_entry;        // of the cursor ledger
-    uint64_t ledger_since_ns;  // when the cursor ledger was made
-    uint64_t ledger_bytes;     // of the records stored in it
-    uint64_t paced_ns;         // no flush starts earlier: the last record was large
-    struct ox_pos stored_pos;  // mark-delete position as last stored
-    uint64_t version;          // rises with every change
-    uint64_t stored_version;   // changes up to it are durable
-    uint64_t flushing_version; // changes up to it are in the flush that runs
-    uint64_t fallback_version; // this change must also reach the node, which is the fallback for a damaged ledger
-    int64_t fallback_ledger;   // the log's ledger that the position was in when the cursor ledger was started
-    uint64_t flushed_ns;       // start of the last flush
-    struct ox_list acks;       // struct ox_cursor_ack that wait for stored_version, by version
-    struct ox_timer timer;     // the next flush
-    uint32_t rereads;          // tries to read the node since its outcome is unknown
-    bool properties_dirty;     // the node must be written even if the position is in a ledger
-    bool properties_writing;   // what `put` writes holds properties that no node has held before
+    struct ox_cursor *cursor;     // back
+    char *path;                   // node
+    int64_t node_version;         // OX_META_ABSENT before the node exists
+    enum ox_err failed;           // not OK: the store lost us; every ack ends with it
+    struct ox_location where;     // cursor ledger named by the node; id -1 = none
+    struct ox_ledger *handle;     // writer's handle of `where` while OPEN
+    int64_t next_entry;           // of the cursor ledger
+    uint64_t ledger_since_ns;     // when the cursor ledger was made
+    uint64_t ledger_bytes;        // of the records stored in it
+    uint64_t paced_ns;            // no flush starts earlier: the last record was large
+    struct ox_pos stored_pos;     // mark-delete position as last stored
+    struct ox_pos stored_audited; // likewise OX_BOOKMARK_AUDITED
+    struct ox_list watchers;      // see ox_cursor_watchers
+    uint64_t version;             // rises with every change
+    uint64_t stored_version;      // changes up to it are durable
+    uint64_t flushing_version;    // changes up to it are in the flush that runs
+    uint64_t fallback_version;    // this change must also reach the node, which is the fallback for a damaged ledger
+    int64_t fallback_ledger;      // the log's ledger that the position was in when the cursor ledger was started
+    uint64_t flushed_ns;          // start of the last flush
+    struct ox_list acks;          // struct ox_cursor_ack that wait for stored_version, by version
+    struct ox_timer timer;        // the next flush
+    uint32_t rereads;             // tries to read the node since its outcome is unknown
+    bool properties_dirty;        // the node must be written even if the position is in a ledger
+    bool properties_writing;      // what `put` writes holds properties that no node has held before
     bool node_stale; // the stored position is none of this log any more: what was taken for it is stored at close, as Pulsar does
     enum cursor_job job;             // what seq runs for
     struct ox_op *ending;            // the close's or removal's operation
@@ -85,7 +88,7 @@ struct cursor_impl {
     struct ox_buf node_writing; // what `put` writes
     struct ox_buf record;       // PositionInfo being stored
     struct ox_buf first_record; // PositionInfo that begins a cursor ledger
-    struct ox_pos record_pos;
+    struct ox_pos record_pos, record_audited;
     struct ox_ledger *new_handle; // being made current
     struct ox_location new_where;
     struct ml_follower follower;  // durable cursors

@@ -191,6 +191,7 @@ static ox_step recovery_settle(struct ox_seq *s)
     cursor_forget_parts(c);
     ox_cursor_rewind(c);
     cursor_impl(c)->stored_pos = c->mark_delete;
+    cursor_impl(c)->stored_audited = ox_bookmark_get(&c->position_properties, OX_BOOKMARK_AUDITED);
     cursor_impl(c)->failed = OX_OK;
     return OX_GOTO(s, recovery_next);
 }

@@ -123,6 +123,7 @@ static void cursor_snapshot(struct cursor_impl *impl)
     ox_buf_unref(&impl->record);
     impl->record = cursor_pack_position(impl->cursor, impl->cursor->mark_delete);
     impl->record_pos = impl->cursor->mark_delete;
+    impl->record_audited = ox_bookmark_get(&impl->cursor->position_properties, OX_BOOKMARK_AUDITED);
     if (impl->record.len >= CURSOR_PACED_BYTES_MIN)
         impl->paced_ns = impl->flushed_ns + impl->record.len * OX_SEC / CURSOR_BYTES_PER_S;
     cursor_factory(impl)->cursor_flushes.value++;
@@ -131,14 +132,16 @@ static void cursor_snapshot(struct cursor_impl *impl)
 // The snapshot is durable.
 static void cursor_stored(struct cursor_impl *impl)
 {
-    struct ox_pos before = impl->stored_pos;
+    bool has_left_ledger = impl->stored_pos.ledger != impl->record_pos.ledger ||
+                           impl->stored_audited.ledger != impl->record_audited.ledger;
     impl->ledger_bytes += impl->record.len;
     ox_buf_unref(&impl->record);
     impl->stored_pos = impl->record_pos;
+    impl->stored_audited = impl->record_audited;
     impl->cursor->fell_back = false;
     impl->stored_version = impl->flushing_version;
     cursor_answer(impl->cursor, OX_OK);
-    if (impl->cursor->position_properties.count && before.ledger != impl->stored_pos.ledger)
+    if (impl->cursor->position_properties.count && has_left_ledger)
         ox_mledger_trim(impl->cursor->ml);
 }
 

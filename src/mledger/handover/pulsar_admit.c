@@ -3,13 +3,13 @@
 
 #include "base/sets/search.h"
 #include "base/text.h"
+#include "mledger/format/replication.h"
 #include "mledger/gc/journal.h"
 #include "mledger/handover/pulsar_outcomes.h"
 #include "mledger/handover/pulsar_reader.h"
 #include "mledger/nodes/named.h"
 #include "mledger/pulsar.h"
 
-#define REPLICATOR_PREFIX "pulsar.repl."
 #define REFUSAL(cause) cause ", which Oxbow does not support: the topic is left unchanged for Pulsar to serve"
 #define TRANSACTION_STATE REFUSAL("the topic holds the state of Pulsar's transactions")
 
@@ -139,8 +139,8 @@ static ox_step admit_transactions(struct ox_seq *s)
 static void admit_note_remotes(const struct admit *a)
 {
     for (size_t i = 0; a->result->remotes && i < a->cursors.count; i++)
-        if (ox_starts_with(a->cursors.names[i], REPLICATOR_PREFIX))
-            ox_kv_set(a->result->remotes, a->cursors.names[i] + strlen(REPLICATOR_PREFIX), "");
+        if (ox_starts_with(a->cursors.names[i], OX_REPLICATOR_PREFIX))
+            ox_kv_set(a->result->remotes, a->cursors.names[i] + strlen(OX_REPLICATOR_PREFIX), "");
 }
 
 static ox_step admit_transactions_loaded(struct ox_seq *s)

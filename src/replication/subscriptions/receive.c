@@ -5,9 +5,6 @@
 
 // A new subscription has this property until it is flagged, so that a crash in between does not leave a local one.
 #define UNFLAGGED_PROPERTY "oxbow.replication.unflagged"
-#define WARNINGS_PER_MINUTE 5u // for a topic
-#define SCAN_ENTRIES 64u
-#define SCAN_BYTES (1u << 20)
 
 struct reception {
     struct ox_seq seq;
@@ -19,8 +16,9 @@ struct reception {
     struct ox_topic_append append;
     struct ox_pos claimed; // the update's position for this cluster
     struct ox_pos mark;    // what may be acknowledged; OX_POS_EARLIEST until the log has confirmed the claim
-    struct ox_pos scanned; // the sender has had all unacknowledged messages up to here
-    bool is_scanned;       // and may lack the next one
+    struct ox_pos scanned; // the log has been read up to here
+    struct coverage coverage;
+    bool is_scanned; // `coverage` is complete
     struct ox_ml_read read;
     struct ox_kv properties;
     struct ox_subscription_properties describe;
@@ -30,6 +28,7 @@ struct reception {
 };
 
 static ox_step receive_apply(struct ox_seq *q);
+static ox_step receive_scan(struct ox_seq *q);
 static ox_step receive_read(struct reception *r, struct ox_pos from);
 
 static struct reception *reception_of(struct ox_seq *q)
@@ -41,6 +40,7 @@ static void reception_finish(struct reception *r, enum ox_err err)
 {
     ox_op_finish(r->op, err);
     ox_topic_unpin(r->sync->topic);
+    coverage_fini(&r->coverage);
     ox_marker_fini(&r->marker);
     ox_kv_fini(&r->properties);
     ox_free(r);
@@ -48,13 +48,8 @@ static void reception_finish(struct reception *r, enum ox_err err)
 
 static void reception_warn(const struct reception *r, const char *why)
 {
-    struct sync *y = r->sync;
-    const struct ox_topic *t = y->topic;
-    if (shard_turn_ns(t->shard) - y->warned_ns >= 60 * OX_SEC) {
-        y->warned_ns = shard_turn_ns(t->shard);
-        y->warnings = 0;
-    }
-    if (y->warnings++ >= WARNINGS_PER_MINUTE)
+    const struct ox_topic *t = r->sync->topic;
+    if (!sync_may_warn(r->sync))
         return;
     struct ox_str name = {0};
     ox_log_quote(&name, r->marker.update->subscription);
@@ -64,120 +59,70 @@ static void reception_warn(const struct reception *r, const char *why)
     ox_str_fini(&name);
 }
 
-// ---- gaps: messages that no consumer in the sender's cluster can have acknowledged
+// ---- applying an update
 
-// What the sender's subscription has dropped lies before the first update that reported it.
-static struct ox_pos reception_locate_dropped(const struct reception *r, struct ox_subscription *s)
+static ox_step receive_end_scan(struct reception *r, enum ox_err err)
 {
-    if (!r->marker.update->gap)
-        return OX_POS_EARLIEST;
-    OX_CLEANUP(ox_free_ptr)
-    char *there = ox_asprintf("reported.%s", r->marker.from), *here = ox_asprintf("held.%s", r->marker.from);
-    struct ox_pos reported = ox_marker_pos(r->marker.update->gap);
-    if (!ox_pos_equal(reported, ox_subscription_bookmark(s, there))) {
-        ox_subscription_set_bookmark(s, here, ox_pos_max(r->append.entry.pos, ox_subscription_bookmark(s, here)));
-        ox_subscription_set_bookmark(s, there, reported);
-    }
-    return ox_subscription_bookmark(s, here);
-}
-
-static bool cluster_is(const char *cluster, const void *name, size_t len)
-{
-    return strlen(cluster) == len && memcmp(cluster, name, len) == 0;
-}
-
-// True if a cluster took part in the update's snapshot.
-static bool reception_covers(const struct reception *r, const void *name, size_t len)
-{
-    for (size_t i = 0; i < r->marker.update->n_remotes; i++)
-        if (cluster_is(r->marker.update->remotes[i]->cluster, name, len))
-            return true;
-    return cluster_is(r->marker.from, name, len);
-}
-
-// The sender may lack messages up to the result. If it does not know one of our remotes, they can be anywhere.
-static struct ox_pos reception_unsent(const struct reception *r)
-{
-    const struct sync *y = r->sync;
-    for (size_t i = 0; i < y->remote_count; i++)
-        if (!reception_covers(r, y->remotes[i], strlen(y->remotes[i])))
-            return r->mark;
-    return y->gap(y->topic, r->marker.from);
-}
-
-static bool reception_may_lack(const struct reception *r, const struct ox_entry *entry)
-{
-    struct ox_entry_view view;
-    if (!ox_entry_parse(entry->data, &view))
-        return true;
-    struct ox_span from = view.meta.replicated_from;
-    if (view.meta.has_marker || (from.data && cluster_is(r->marker.from, from.data, from.len)))
-        return false;
-    return ox_pos_cmp(entry->pos, r->sync->gap(r->sync->topic, r->marker.from)) <= 0 ||
-           (from.data && !reception_covers(r, from.data, from.len));
+    r->is_scanned = true;
+    r->sync->is_scanning = false;
+    ox_op_finish_all(&r->sync->scans, OX_OK);
+    return err ? OX_FINISH(&r->seq, err) : OX_GOTO(&r->seq, receive_apply);
 }
 
 static ox_step receive_scanned(struct ox_seq *q)
 {
     struct reception *r = reception_of(q);
-    size_t i = 0;
-    while (!q->err && i < r->read.count && !reception_may_lack(r, &r->read.entries[i]))
-        r->scanned = r->read.entries[i++].pos;
-    r->is_scanned = i == 0 || i < r->read.count;
+    bool goes_on = !q->err;
+    for (size_t i = 0; goes_on && i < r->read.count && ox_pos_cmp(r->read.entries[i].pos, r->mark) <= 0; i++)
+        goes_on = coverage_add(&r->coverage, &r->read.entries[i], ox_pos_equal(r->read.entries[i].pos, r->claimed));
+    if (goes_on)
+        r->scanned = sync_read_end(&r->read, r->mark);
     ox_ml_read_fini(&r->read);
-    return OX_GOTO(q, receive_apply);
+    return goes_on ? OX_SLEEP(q, 0, receive_scan) : receive_end_scan(r, q->err);
 }
 
-static ox_step receive_scan(struct reception *r)
+// True if the update reaches an entry after this position.
+static bool reception_exceeds(const struct reception *r, struct ox_pos pos)
 {
-    struct ox_mledger *ml = r->sync->topic->ml;
-    r->read = (struct ox_ml_read){
-        .from = ox_ml_next(ml, r->scanned), .entries_max = SCAN_ENTRIES, .bytes_max = SCAN_BYTES, .cached = true};
-    ox_seq_bind(&r->seq, &r->read.op, "update.scan");
-    ox_mledger_read(ml, &r->read);
-    return OX_WAIT(&r->seq, receive_scanned);
+    return ox_pos_cmp(pos, r->mark) < 0 && ox_ml_count(r->sync->topic->ml, pos, r->mark) > 0;
 }
 
-// Acknowledges only what follows the gap, back to where an earlier update ended.
-static ox_step receive_hold(struct reception *r, struct ox_subscription *s, struct ox_pos gap, const char *cause)
+static ox_step receive_scan(struct ox_seq *q)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *why = ox_asprintf("the backlog up to " OX_POS_FMT " is kept, because %s: consume or skip it here",
-                            OX_POS_ARG(gap), cause);
-    reception_warn(r, why);
-    for (struct ox_pos pos = r->mark; ox_pos_cmp(pos, gap) > 0 && pos.entry >= 0 && !ox_cursor_is_deleted(s->cursor, pos);
-         pos = ox_ml_prev(s->topic->ml, pos))
-        ox_cursor_delete(s->cursor, NULL, &pos, 1);
-    ox_seq_bind(&r->seq, &r->ack.op, "subscription.hold");
-    ox_cursor_delete(s->cursor, &r->ack, NULL, 0);
-    return OX_WAIT(&r->seq, ox_seq_end);
+    struct reception *r = reception_of(q);
+    if (r->sync->topic->state != OX_TOPIC_OPEN || !reception_exceeds(r, r->scanned))
+        return receive_end_scan(r, OX_OK);
+    sync_read(r->sync, q, &r->read, r->scanned, r->mark);
+    return OX_WAIT(q, receive_scanned);
 }
 
-// True if the update covers an entry in (after, gap].
-static bool reception_crosses(const struct reception *r, struct ox_pos after, struct ox_pos gap)
+static ox_step receive_begin_scan(struct reception *r, const struct ox_subscription *s)
 {
-    struct ox_pos last = ox_pos_cmp(gap, r->mark) < 0 ? gap : r->mark;
-    return ox_pos_cmp(after, last) < 0 && ox_ml_count(r->sync->topic->ml, after, last) > 0;
+    if (r->sync->is_scanning)
+        return OX_PARK(&r->seq, &r->sync->scans, OX_FOREVER, receive_apply);
+    r->sync->is_scanning = true;
+    coverage_init(&r->coverage, r->sync, &r->marker, s);
+    r->scanned = r->coverage.examined;
+    return OX_GOTO(&r->seq, receive_scan);
 }
-
-// ---- applying an update
 
 static ox_step receive_advance(struct reception *r, struct ox_subscription *s)
 {
-    struct ox_pos dropped = reception_locate_dropped(r, s), unsent = reception_unsent(r);
-    if (reception_crosses(r, s->cursor->mark_delete, dropped))
-        return receive_hold(r, s, ox_pos_max(dropped, unsent), "messages were expired, evicted or deleted in that cluster");
-    r->scanned = ox_pos_max(r->scanned, s->cursor->mark_delete);
-    if (reception_crosses(r, r->scanned, unsent)) {
-        if (!r->is_scanned)
-            return receive_scan(r);
-        ox_subscription_advance(s, NULL, r->scanned);
-        return receive_hold(r, s, unsent, "that cluster did not get all of it");
+    if (r->is_scanned)
+        coverage_acknowledge(&r->coverage, s);
+    else if (reception_exceeds(r, s->cursor->mark_delete))
+        return receive_begin_scan(r, s);
+    if (reception_exceeds(r, s->cursor->mark_delete)) {
+        struct ox_pos first = ox_ml_next(s->topic->ml, s->cursor->mark_delete);
+        OX_CLEANUP(ox_free_ptr)
+        char *why = ox_asprintf("messages that the consumer may not have got there are kept, the first at " OX_POS_FMT
+                                ": consume or skip them here",
+                                OX_POS_ARG(first));
+        reception_warn(r, why);
     }
-    if (ox_pos_cmp(ox_subscription_bookmark(s, OX_BOOKMARK_GAP), r->mark) <= 0 && !r->marker.update->gap)
-        ox_subscription_set_bookmark(s, OX_BOOKMARK_GAP, OX_POS_EARLIEST); // what was dropped here was consumed there
+    sync_wake(r->sync);
     ox_seq_bind(&r->seq, &r->ack.op, "subscription.advance");
-    ox_subscription_advance(s, &r->ack, sync_past_markers(r->sync, ox_pos_max(r->mark, s->cursor->mark_delete)));
+    ox_subscription_advance(s, &r->ack, sync_past_markers(r->sync, s->cursor->mark_delete));
     return OX_WAIT(&r->seq, ox_seq_end);
 }
 
@@ -196,6 +141,8 @@ static ox_step receive_flagged(struct ox_seq *q)
 
 static ox_step receive_flag(struct reception *r, struct ox_subscription *s)
 {
+    if (r->marker.update->has_lineage)
+        ox_subscription_set_bookmark(s, BOOKMARK_LINEAGE, (struct ox_pos){r->marker.update->lineage, 0});
     r->flag.replicated = r->flag.is_remote = true;
     ox_seq_bind(&r->seq, &r->flag.op, "subscription.replicate");
     ox_subscription_replicate(s, &r->flag);
@@ -223,8 +170,6 @@ static ox_step receive_apply(struct ox_seq *q)
         return OX_PARK(q, &s->waiters, OX_FOREVER, receive_apply);
     if (s->state != OX_SUBSCRIPTION_OPEN || !s->durable)
         return OX_FINISH(q, OX_E_BUSY);
-    if (r->create.name && r->marker.update->is_repeat) // it was lost, and perhaps its backlog too
-        ox_subscription_note_gap(s, r->append.entry.pos);
     if (ox_subscription_is_replicated(s))
         return receive_advance(r, s);
     if (ox_kv_find(&s->cursor->properties, UNFLAGGED_PROPERTY))
@@ -280,7 +225,7 @@ static ox_step receive_update(struct ox_seq *q)
     struct reception *r = reception_of(q);
     const struct ox_topic *t = r->sync->topic;
     const Markerpb__Update *update = r->marker.update;
-    r->mark = r->claimed = r->scanned = OX_POS_EARLIEST;
+    r->mark = r->claimed = OX_POS_EARLIEST;
     for (size_t i = 0; i < update->n_remotes; i++)
         if (strcmp(update->remotes[i]->cluster, t->shard->config.cluster) == 0)
             r->claimed = ox_marker_pos(update->remotes[i]->position);

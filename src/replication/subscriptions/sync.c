@@ -3,12 +3,57 @@
 #include "mledger/observer.h"
 #include "replication/subscriptions/sync_int.h"
 
+#define WARNINGS_PER_MINUTE 5u // for a topic
+#define READ_ENTRIES_MAX 1000u
+#define READ_BYTES_MAX (1u << 20)
+
 size_t sync_remote_index(const struct sync *y, const char *cluster)
 {
     size_t i = 0;
     while (i < y->remote_count && strcmp(y->remotes[i], cluster) != 0)
         i++;
     return i;
+}
+
+bool sync_may_warn(struct sync *y)
+{
+    uint64_t now_ns = shard_turn_ns(y->topic->shard);
+    if (now_ns - y->warned_ns >= 60 * OX_SEC) {
+        y->warned_ns = now_ns;
+        y->warnings = 0;
+    }
+    return y->warnings++ < WARNINGS_PER_MINUTE;
+}
+
+struct ox_pos sync_bookmark(const struct ox_subscription *s, const char *name, const char *cluster)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *full = ox_asprintf("%s.%s", name, cluster);
+    return ox_subscription_bookmark(s, full);
+}
+
+void sync_set_bookmark(struct ox_subscription *s, const char *name, const char *cluster, struct ox_pos pos)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *full = ox_asprintf("%s.%s", name, cluster);
+    ox_subscription_set_bookmark(s, full, pos);
+}
+
+void sync_read(const struct sync *y, struct ox_seq *q, struct ox_ml_read *read, struct ox_pos after, struct ox_pos end)
+{
+    struct ox_mledger *ml = y->topic->ml;
+    uint32_t count = (uint32_t)OX_MIN(ox_ml_count(ml, after, end), READ_ENTRIES_MAX);
+    *read = (struct ox_ml_read){
+        .from = ox_ml_next(ml, after), .entries_max = count, .bytes_max = READ_BYTES_MAX, .cached = true};
+    ox_seq_bind(q, &read->op, "subscription.read");
+    ox_mledger_read(ml, read);
+}
+
+struct ox_pos sync_read_end(const struct ox_ml_read *read, struct ox_pos end)
+{
+    struct ox_pos last =
+        read->count ? read->entries[read->count - 1].pos : (struct ox_pos){read->next.ledger, read->next.entry - 1};
+    return ox_pos_cmp(last, end) < 0 ? last : end;
 }
 
 // ---- markers
@@ -106,7 +151,7 @@ static void sync_tick(struct ox_timer *timer)
         sync_wake(y);
     if (y->topic->in.entries > y->markers)
         updates_announce(y);
-    updates_search(y);
+    audit_subscriptions(y);
     sync_watch(y);
 }
 
@@ -116,7 +161,7 @@ static void sync_flagged(struct ox_subscription *s)
     if (!s->durable)
         return;
     s->sync.is_used = true;
-    s->sync.acked = s->sync.sent = s->sync.searched = OX_POS_EARLIEST;
+    s->sync.acked = s->sync.sent = OX_POS_EARLIEST;
     update_send(y, s);
     sync_wake(y);
 }
@@ -133,6 +178,11 @@ static void sync_used(struct ox_subscription *s)
         sync_wake(y);
     }
     sync_sweep(y, s);
+}
+
+static void sync_dropped(struct ox_subscription *s)
+{
+    sync_wake(sync_find(s->topic));
 }
 
 // ---- life cycle
@@ -156,7 +206,8 @@ static void sync_freed(struct ox_topic *t)
 }
 
 static const struct ox_topic_hooks sync_hooks = {.closing = sync_closing, .freed = sync_freed};
-static const struct ox_subscription_sync sync_ops = {.used = sync_used, .flagged = sync_flagged, .receive = receive_marker};
+static const struct ox_subscription_sync sync_ops = {
+    .used = sync_used, .flagged = sync_flagged, .dropped = sync_dropped, .receive = receive_marker};
 
 struct sync *sync_find(const struct ox_topic *t)
 {
@@ -174,6 +225,7 @@ static struct sync *sync_new(struct ox_topic *t)
     ox_timer_init(&y->tick, t->shard->loop, sync_tick);
     ox_list_init(&y->attempts);
     ox_list_init(&y->recent);
+    ox_list_init(&y->scans);
     ox_topic_attach(t, &sync_hooks, y);
     t->subscription.sync = &sync_ops;
     return y;
@@ -193,6 +245,7 @@ void ox_sync_set_remotes(struct ox_topic *t, const char *const *clusters, size_t
     struct sync *y = sync_find(t);
     if (!y && count && t->shard->config.replication.subscriptions)
         y = sync_new(t);
+    audit_enable(t, y != NULL);
     if (!y || sync_has_remotes(y, clusters, count))
         return;
     snapshots_reset(y);
@@ -208,6 +261,7 @@ void ox_sync_set_remotes(struct ox_topic *t, const char *const *clusters, size_t
         if (s->consumers.count)
             subscription_used(s);
     }
+    audit_subscriptions(y);
 }
 
 void ox_sync_connected(struct ox_topic *t, bool has_backlog)

@@ -10,6 +10,9 @@
 #include "replication/subscriptions/sync.h"
 #include "wire/marker.h"
 
+// Not a position: the `lineage` of a subscription's updates, and 1 or 0 for their `is_founder`.
+#define BOOKMARK_LINEAGE "lineage"
+
 struct sync_metrics {
     struct ox_metric pending, timed_out;
     struct ox_summary duration;
@@ -38,7 +41,10 @@ struct sync {
     struct ox_list recent;   // of struct snapshot, oldest first
     uint64_t covered;        // the number of entries other than markers when the last attempt began
     unsigned attempts_left;  // until another such entry arrives
-    bool is_searching;       // the log is being searched for a snapshot
+
+    bool is_auditing;
+    bool is_scanning;     // the entries that an update covers are being read
+    struct ox_list scans; // other updates wait here, so that they need not read the same entries
 
     bool owes_announcements; // since a replicator connected
     uint64_t announced;      // like `covered`, when they were last made; UINT64_MAX: never
@@ -62,6 +68,16 @@ void sync_stored(struct sync *y, struct ox_pos pos);
 struct ox_pos sync_past_markers(const struct sync *y, struct ox_pos mark);
 // Schedules a tick, unless one is scheduled.
 void sync_wake(struct sync *y);
+// Counts a warning. False if the topic has had too many in this minute.
+bool sync_may_warn(struct sync *y);
+// The subscription's bookmark NAME.CLUSTER.
+struct ox_pos sync_bookmark(const struct ox_subscription *s, const char *name, const char *cluster);
+// Sets it.
+void sync_set_bookmark(struct ox_subscription *s, const char *name, const char *cluster, struct ox_pos pos);
+// Reads the first entries of (after, end], which is not empty, for the next step of `q`. Later ones may follow them.
+void sync_read(const struct sync *y, struct ox_seq *q, struct ox_ml_read *read, struct ox_pos after, struct ox_pos end);
+// How far such a read has got, if it has succeeded.
+struct ox_pos sync_read_end(const struct ox_ml_read *read, struct ox_pos end);
 
 // ---- snapshot.c
 
@@ -82,8 +98,62 @@ Markerpb__ClusterPosition **snapshot_positions_new(const struct sync *y);
 void update_send(struct sync *y, struct ox_subscription *s);
 // Announces all replicated subscriptions if that is owed, but never twice without a message in between.
 void updates_announce(struct sync *y);
-// Searches the log for each subscription that is behind the recent snapshots, one after the other.
-void updates_search(struct sync *y);
+// Sends a snapshot that the audit has passed, if consumers have too and it is later than the last one.
+void update_write(struct sync *y, struct ox_subscription *s, struct ox_buf snapshot);
+
+// ---- audit.c
+
+// Makes the log keep what the replicated subscriptions acknowledge until it is audited, or stops that.
+void audit_enable(struct ox_topic *t, bool is_enabled);
+// Audits each replicated subscription up to its mark-delete position, unless an audit is running.
+void audit_subscriptions(struct sync *y);
+// True if the subscription's bookmarks tell what it has missed up to `pos`.
+bool audit_has_reached(const struct ox_subscription *s, struct ox_pos pos);
+
+// ---- coverage.c
+
+// Where an entry was published.
+struct origin {
+    size_t remote;          // as from sync_remote_index
+    struct ox_pos pos;      // in that cluster; OX_POS_EARLIEST if it is unknown
+    struct ox_pos previous; // of a remote entry: no message between the two was meant for this cluster
+    uint64_t publish_ms;
+    struct ox_buf metadata; // borrowed from the entry
+    bool is_chained;        // the source has named `previous`, which Pulsar does not
+    bool is_local, is_marker, is_snapshot;
+};
+// A malformed entry is neither local nor from a remote cluster.
+struct origin origin_of(const struct sync *y, const struct ox_entry *entry);
+
+struct coverage_run {
+    struct ox_pos after, last;
+};
+struct coverage_message {
+    struct ox_pos here, there;
+    uint64_t publish_ms;
+};
+// The entries that an update acknowledges.
+struct coverage {
+    const struct sync *sync;
+    const struct ox_marker *update;
+    struct ox_pos examined;         // the next entry to add follows it
+    struct ox_pos unsent;           // the gap of our replicator to the sender
+    struct ox_pos lost;             // the last message that the sender has published and then lost
+    struct coverage_message newest; // of the sender's own
+    bool shares_start; // the subscription is a copy of the sender's, and wants nothing from before that began
+    struct coverage_run *runs;
+    size_t count, cap;
+};
+// Begins after the entries that the subscription has acknowledged, or has kept from the same sender. Borrows `update`.
+void coverage_init(struct coverage *c, const struct sync *y, const struct ox_marker *update,
+                   const struct ox_subscription *s);
+// Frees one, which may also be zeroed.
+void coverage_fini(struct coverage *c);
+// Judges the next entry; `is_request` if the update points to it. False if only a later update can: the entry's cluster
+// took no part in the snapshot.
+bool coverage_add(struct coverage *c, const struct ox_entry *entry, bool is_request);
+// Applies the result to the cursor.
+void coverage_acknowledge(const struct coverage *c, struct ox_subscription *s);
 
 // ---- receive.c
 

@@ -6,7 +6,7 @@
 #include "broker/subscription/expire.h"
 #include "broker/subscription/subscription_admin.h"
 #include "replication/subscriptions/sync_int.h"
-#include "wire/message_build.h"
+#include "wire/replicated_entry.h"
 
 #define TOPIC "persistent://public/default/t"
 
@@ -17,8 +17,8 @@ struct site {
     struct rig rig;
     struct ox_topic *topic;
     struct rig_producer local, inbound;
-    struct ox_pos carried[SITES]; // by target
-    bool is_cut[SITES];
+    struct ox_pos carried[SITES], previous[SITES]; // by target
+    bool is_cut[SITES], loses[SITES];
     struct ox_pos gap;
 };
 
@@ -66,7 +66,7 @@ static struct world *world_new(size_t count)
         r->shard.config.cluster = names[i];
         ox_sync_init(&r->shard);
         for (size_t to = 0; to < count; to++)
-            w->sites[i].carried[to] = OX_POS_EARLIEST;
+            w->sites[i].carried[to] = w->sites[i].previous[to] = OX_POS_EARLIEST;
         w->sites[i].gap = OX_POS_EARLIEST;
         site_load(w, i);
     }
@@ -84,26 +84,37 @@ static void world_free(struct world *w)
     ox_free(w);
 }
 
-// Does what a replicator does with an entry. `from` may be NULL.
-static void site_receive(struct site *s, const char *from, struct ox_buf entry, bool is_trusted)
+// Does what a replicator does with an entry. Without a cluster in `origin`, the entry stays as it is.
+static void site_receive(struct site *s, const struct ox_entry_origin *origin, struct ox_buf entry, bool is_trusted)
 {
     struct ox_entry_view view;
-    struct ox_arena arena;
-    Oxpb__MessageMetadata *meta;
-    ox_arena_init(&arena, 1u << 16);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str bytes = {0};
     assert_true(ox_entry_parse(entry, &view));
-    struct ox_buf packed = view.parts.metadata;
-    assert_int_equal(ox_proto_unpack(&oxpb__message_metadata__descriptor, &arena, packed.data, packed.len, &meta), OX_OK);
-    if (!meta->replicated_from && (!meta->n_replicate_to || strcmp(meta->replicate_to[0], s->rig.shard.config.cluster) == 0)) {
-        meta->replicated_from = (char *)(uintptr_t)from;
-        struct ox_send send = {.messages = 1, .is_marker = view.meta.has_marker, .is_trusted = is_trusted, .meta = &view.meta};
-        send.entry = ox_entry_build(meta, view.parts.payload.data, view.parts.payload.len);
-        assert_true(ox_entry_parse(send.entry, &view));
-        s->inbound.receipt_count = 0;
-        assert_true(ox_producer_publish(s->inbound.producer, &send));
-        ox_buf_unref(&send.entry);
+    if (origin->cluster) {
+        ox_replicated_head(&bytes, &view.parts, origin);
+        ox_str_add(&bytes, view.parts.payload.data, view.parts.payload.len);
     }
-    ox_arena_fini(&arena);
+    struct ox_send send = {.messages = 1, .is_marker = view.meta.has_marker, .is_trusted = is_trusted, .meta = &view.meta};
+    send.entry = origin->cluster ? ox_buf_copy(bytes.data, bytes.len) : ox_buf_ref(entry);
+    assert_true(ox_entry_parse(send.entry, &view));
+    s->inbound.receipt_count = 0;
+    assert_true(ox_producer_publish(s->inbound.producer, &send));
+    ox_buf_unref(&send.entry);
+}
+
+static void world_forward(struct world *w, size_t from, size_t to, const struct ox_entry *entry)
+{
+    struct site *s = &w->sites[from];
+    struct ox_entry_view view;
+    assert_true(ox_entry_parse(entry->data, &view));
+    if (view.meta.replicated_from.data || !ox_message_is_for(view.parts.metadata, names[to]))
+        return;
+    if (!s->loses[to])
+        site_receive(&w->sites[to], &(struct ox_entry_origin){names[from], entry->pos, -1, &s->previous[to]},
+                     entry->data, true);
+    if (!view.meta.has_marker)
+        s->previous[to] = entry->pos;
 }
 
 static void world_carry(struct world *w, size_t from, size_t to)
@@ -117,7 +128,7 @@ static void world_carry(struct world *w, size_t from, size_t to)
     ox_mledger_read(ml, &read);
     assert_int_equal(rig_wait(&s->rig, &read.op), OX_OK);
     for (size_t i = 0; i < read.count; i++) {
-        site_receive(&w->sites[to], names[from], read.entries[i].data, true);
+        world_forward(w, from, to, &read.entries[i]);
         s->carried[to] = read.entries[i].pos;
     }
     ox_ml_read_fini(&read);
@@ -344,16 +355,68 @@ static void test_sync_keeps_what_was_lost_with_a_subscription(void **state)
     struct world *w = world_new(2);
     struct site *east = &w->sites[EAST];
     struct rig_consumer c;
-    east->is_cut[WEST] = true;
+    east->loses[WEST] = true;
     world_consume(w, EAST, &c);
     ox_consumer_close(c.consumer);
     world_send(w, EAST);
-    east->carried[WEST] = east->topic->ml->last;
-    east->is_cut[WEST] = false;
+    east->loses[WEST] = false;
     ox_sync_connected(east->topic, true);
     world_run(w, 3);
     world_consume(w, WEST, &c);
     expect_failover(w, EAST, "m0", 1);
+    world_free(w);
+}
+
+static void test_sync_keeps_what_a_third_cluster_dropped(void **state)
+{
+    (void)state;
+    struct world *w = world_new(3);
+    struct rig_consumer c;
+    world_consume(w, EAST, &c);
+    w->sites[NORTH].loses[EAST] = true;
+    world_send(w, NORTH);
+    w->sites[NORTH].loses[EAST] = false;
+    world_send(w, NORTH);
+    world_send(w, WEST);
+    world_ack(w, &c, 1);
+    expect_failover(w, WEST, "m0", 1);
+    assert_true(sync_find(w->sites[WEST].topic)->warnings > 0);
+    world_free(w);
+}
+
+// West's consumer starts at the latest position while the announcement still waits behind the backlog.
+static void test_sync_keeps_what_precedes_a_subscription_of_the_same_name(void **state)
+{
+    (void)state;
+    struct world *w = world_new(2);
+    struct site *east = &w->sites[EAST];
+    struct rig_consumer c;
+    east->loses[WEST] = true;
+    world_consume(w, EAST, &c);
+    ox_consumer_close(c.consumer);
+    east->loses[WEST] = false;
+    w->sites[WEST].is_cut[EAST] = true;
+    world_send(w, EAST);
+    world_consume(w, WEST, &c);
+    assert_int_equal(c.got_count, 0);
+    w->sites[WEST].is_cut[EAST] = false;
+    world_send(w, EAST);
+    world_ack(w, &c, 0);
+    expect_failover(w, EAST, "m0", 1);
+    world_free(w);
+}
+
+static void test_sync_copy_starts_where_its_founder_does(void **state)
+{
+    (void)state;
+    struct world *w = world_new(3);
+    struct rig_consumer c;
+    for (size_t i = 0; i < w->count; i++)
+        world_send(w, i);
+    world_consume(w, EAST, &c);
+    world_send(w, EAST);
+    expect_failover(w, WEST, "m3", 1);
+    assert_int_equal(sync_find(w->sites[WEST].topic)->warnings, 0);
     world_free(w);
 }
 
@@ -437,7 +500,7 @@ static bool update_moves(struct world *w, const char *from, struct ox_pos pos, c
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf entry = ox_marker_encode(&update.base, NULL, 1);
     ox_free(update.remotes);
-    site_receive(west, from, entry, is_trusted);
+    site_receive(west, &(struct ox_entry_origin){from, {0, 0}, -1, NULL}, entry, is_trusted);
     rig_settle(&west->rig);
     assert_int_equal(west->inbound.receipt_count, 1);
     assert_int_equal(west->inbound.receipts[0].pos.ledger >= 0, from && is_trusted);
@@ -481,6 +544,9 @@ int main(void)
         cmocka_unit_test(test_sync_keeps_what_was_never_sent),
         cmocka_unit_test(test_sync_keeps_what_came_from_an_unknown_cluster),
         cmocka_unit_test(test_sync_keeps_what_was_lost_with_a_subscription),
+        cmocka_unit_test(test_sync_keeps_what_a_third_cluster_dropped),
+        cmocka_unit_test(test_sync_keeps_what_precedes_a_subscription_of_the_same_name),
+        cmocka_unit_test(test_sync_copy_starts_where_its_founder_does),
         cmocka_unit_test(test_sync_leaves_a_local_subscription_alone),
         cmocka_unit_test(test_sync_announces_after_a_reconnection),
         cmocka_unit_test(test_sync_last_id_is_not_a_marker),

@@ -18,7 +18,9 @@ static void failover_begin_visit(struct failover *f)
 // The first of a producer's first `count` messages that the present visit has yet to deliver.
 static const struct message *failover_find_owed(const struct failover *f, const struct producer *p, uint32_t count)
 {
-    for (const struct message *message = p->messages; !p->only_to && message < p->messages + count; message++)
+    if (!f->site || f->site == f->site->mesh->expired || !producer_reaches(p, f->site))
+        return NULL;
+    for (const struct message *message = p->messages; message < p->messages + count; message++)
         if (message->has_receipt && !message->processed && message->visit != f->visit)
             return message;
     return NULL;

@@ -84,6 +84,8 @@ struct mesh {
     bool clock_steps;       // the time of day jumps, so messages can have publish times in the future
     bool lost_announcement; // a fault has kept a cluster from creating the replicated subscription
     bool verbose;
+
+    const struct site *expired; // where the backlog of the replicated subscription has expired, or NULL
 };
 
 // ---- replication_run.c
@@ -99,6 +101,8 @@ struct ox_op *mesh_op(struct mesh *m, struct ox_op *op);
 void site_launch(struct mesh *m, uint32_t index);
 // Reads a JSON document below /admin/v2/, which the caller releases. NULL, with a violation, if that fails.
 json_t *site_get(struct site *s, const char *path);
+// Sends a request below /admin/v2/. It is a violation if that fails.
+void site_tell(struct site *s, const char *method, const char *path, const char *body);
 // Subscribes, unless the consumer is open or busy.
 void attachment_open(struct attachment *a, struct site *s, struct ox_client_consumer_config config);
 // The consumer if it is open, else NULL.
@@ -134,7 +138,7 @@ void auditor_check_copies(const struct site *s);
 
 // Moves the consumer to the cluster that is wanted, and acknowledges messages.
 void failover_tick(struct mesh *m);
-// A message for all clusters that is neither processed nor delivered in the present visit, or NULL.
+// A message for the visited cluster that is neither processed nor delivered in the present visit, or NULL.
 const struct message *failover_find_missing(const struct site *s);
 // Checks that the present visit has delivered no message for all clusters but each producer's last one.
 void failover_check_position(const struct site *s);

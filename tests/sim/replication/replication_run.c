@@ -160,8 +160,26 @@ static void check_visit(struct site *s)
     check_arrival(s, failover_find_missing, "is never delivered to the replicated subscription");
 }
 
+// The consumer then passes the expired messages, and the other clusters must keep them.
+static void mesh_expire(struct site *s)
+{
+    struct mesh *m = s->mesh;
+    mesh_note(s, "lets the backlog expire");
+    m->expired = s;
+    check_visit(s);
+    site_tell(s, "POST", MESH_TOPIC_PATH "/subscription/failover/expireMessages/1", NULL);
+    m->failover.wanted = NULL;
+    MESH_AWAIT(m, !m->failover.site && !m->failover.attachment.open.consumer);
+    check_visit(s);
+    m->failover.pace = UINT32_MAX;
+    mesh_run(m, 10 * OX_SEC);
+    m->failover.pace = 0;
+}
+
 static void check_nothing_is_skipped(struct mesh *m)
 {
+    if (mesh_roll(m, 5) == 0)
+        mesh_expire(&m->sites[mesh_roll(m, MESH_SITES)]);
     for (struct site *s = m->sites; s < m->sites + MESH_SITES; s++)
         check_visit(s);
 }
@@ -179,7 +197,7 @@ static void check_position_follows(struct mesh *m)
     for (struct site *s = m->sites; s < m->sites + MESH_SITES; s++) {
         check_visit(s);
         mesh_run(m, OX_SEC);
-        if (!mesh_find_violator(m) && !m->lost_announcement)
+        if (!mesh_find_violator(m) && !m->lost_announcement && !m->expired)
             failover_check_position(s);
     }
 }

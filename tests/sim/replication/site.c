@@ -41,7 +41,7 @@ json_t *site_get(struct site *s, const char *path)
     return site_call(s, "GET", path, NULL);
 }
 
-static void site_tell(struct site *s, const char *method, const char *path, const char *body)
+void site_tell(struct site *s, const char *method, const char *path, const char *body)
 {
     json_decref(site_call(s, method, path, body));
 }

@@ -1,0 +1,238 @@
+// audit.c - reads what each replicated subscription has acknowledged, to find snapshots and the messages that it missed.
+#include "mledger/pulsar.h"
+#include "replication/subscriptions/sync_int.h"
+
+// ---- chains
+
+// What a subscription has passed of one remote cluster's messages, by their positions there.
+struct chain {
+    struct ox_pos head;  // the last entry
+    struct ox_pos start; // the last message before the subscription began
+    struct ox_pos gap;   // the last one that it has missed since; OX_POS_LATEST until the next entry tells
+};
+
+static struct chain chain_load(const struct ox_subscription *s, const char *cluster)
+{
+    return (struct chain){sync_bookmark(s, "head", cluster), sync_bookmark(s, OX_BOOKMARK_START, cluster),
+                          sync_bookmark(s, OX_BOOKMARK_GAP, cluster)};
+}
+
+static void chain_save(const struct chain *c, struct ox_subscription *s, const char *cluster)
+{
+    sync_set_bookmark(s, OX_BOOKMARK_START, cluster, c->start);
+    sync_set_bookmark(s, OX_BOOKMARK_GAP, cluster, c->gap);
+    sync_set_bookmark(s, "head", cluster, c->head);
+}
+
+// A resend or a rebuilt source takes the chain back. A marker must not, because the messages that are resent with it may
+// be dropped as duplicates.
+static void chain_extend(struct chain *c, const struct origin *o)
+{
+    bool is_first = c->head.ledger < 0;
+    bool is_broken = !is_first && o->is_chained && ox_pos_cmp(o->previous, c->head) > 0;
+    if (is_first || (!o->is_marker && ox_pos_cmp(o->pos, c->start) <= 0))
+        c->start = o->previous;
+    if (is_broken || ox_pos_equal(c->gap, OX_POS_LATEST) || (!o->is_marker && ox_pos_cmp(o->pos, c->gap) <= 0))
+        c->gap = o->previous;
+    c->head = o->is_marker ? ox_pos_max(c->head, o->pos) : o->pos;
+}
+
+// ---- one subscription
+
+static struct ox_pos audit_position(const struct ox_subscription *s)
+{
+    return ox_subscription_bookmark(s, OX_BOOKMARK_AUDITED);
+}
+
+bool audit_has_reached(const struct ox_subscription *s, struct ox_pos pos)
+{
+    struct ox_pos audited = audit_position(s);
+    return ox_pos_cmp(audited, pos) >= 0 || ox_ml_count(s->topic->ml, audited, pos) == 0;
+}
+
+static bool audit_is_due(const struct ox_subscription *s)
+{
+    return s->topic->state == OX_TOPIC_OPEN && s->state == OX_SUBSCRIPTION_OPEN && s->durable &&
+           ox_subscription_is_replicated(s) && !audit_has_reached(s, s->cursor->mark_delete);
+}
+
+// What has expired or was evicted is not read, so any cluster's messages may have been among it.
+static void audit_pass_gap(const struct sync *y, struct ox_subscription *s)
+{
+    struct ox_pos gap = ox_subscription_bookmark(s, OX_BOOKMARK_GAP);
+    if (ox_pos_cmp(gap, audit_position(s)) <= 0)
+        return;
+    for (size_t i = 0; i < y->remote_count; i++)
+        sync_set_bookmark(s, OX_BOOKMARK_GAP, y->remotes[i], OX_POS_LATEST);
+    ox_subscription_set_bookmark(s, OX_BOOKMARK_AUDITED, gap);
+}
+
+// Takes the result of a read, up to `last`.
+static void audit_entries(struct sync *y, struct ox_subscription *s, const struct ox_ml_read *read, struct ox_pos last)
+{
+    struct chain *chains = ox_calloc(y->remote_count + 1, sizeof *chains);
+    const struct ox_entry *snapshot = NULL;
+    for (size_t i = 0; i < y->remote_count; i++)
+        chains[i] = chain_load(s, y->remotes[i]);
+    for (size_t i = 0; i < read->count && ox_pos_cmp(read->entries[i].pos, last) <= 0; i++) {
+        struct origin o = origin_of(y, &read->entries[i]);
+        if (o.remote < y->remote_count && o.pos.ledger >= 0)
+            chain_extend(&chains[o.remote], &o);
+        if (o.is_local && o.is_snapshot && s->sync.is_used && ox_pos_cmp(o.pos, s->sync.acked) <= 0)
+            snapshot = &read->entries[i];
+    }
+    for (size_t i = 0; i < y->remote_count; i++)
+        chain_save(&chains[i], s, y->remotes[i]);
+    ox_free(chains);
+    ox_subscription_set_bookmark(s, OX_BOOKMARK_AUDITED, last);
+    if (snapshot)
+        update_write(y, s, snapshot->data);
+}
+
+// Entries that the log has given up were never delivered. True if there are any up to `last`.
+static bool audit_note_lost(struct ox_subscription *s, struct ox_pos last)
+{
+    struct ox_pos audited = audit_position(s);
+    const struct ox_gap *lost = ox_gaps_from(&s->topic->ml->lost, (struct ox_pos){audited.ledger, audited.entry + 1});
+    if (!lost || ox_pos_cmp((struct ox_pos){lost->ledger, lost->first}, last) > 0)
+        return false;
+    ox_subscription_note_gap(s, (struct ox_pos){lost->ledger, lost->last});
+    return true;
+}
+
+// ---- all subscriptions, with one read for each in turn
+
+struct audit_item {
+    struct ox_link link;
+    struct ox_pos end; // the mark-delete position when the audit began
+    char name[];
+};
+
+struct audit {
+    struct ox_seq seq;
+    struct sync *sync;
+    struct ox_list items; // the first is the current one
+    struct ox_pos after;  // its position when the read began
+    struct ox_ml_read read;
+    bool has_failed;
+};
+
+static ox_step audit_read(struct ox_seq *q);
+
+static struct audit_item *audit_current(struct audit *a)
+{
+    return CONTAINER_OF(ox_list_first(&a->items), struct audit_item, link);
+}
+
+// The current subscription, or NULL if it needs no more reads.
+static struct ox_subscription *audit_find_subscription(struct audit *a)
+{
+    struct ox_subscription *s = ox_subscription_find(a->sync->topic, audit_current(a)->name);
+    if (!s || !audit_is_due(s))
+        return NULL;
+    audit_pass_gap(a->sync, s);
+    return audit_has_reached(s, audit_current(a)->end) ? NULL : s;
+}
+
+static ox_step audit_drop_current(struct audit *a)
+{
+    ox_free(CONTAINER_OF(ox_list_pop_front(&a->items), struct audit_item, link));
+    return ox_list_empty(&a->items) ? OX_FINISH(&a->seq, OX_OK) : OX_GOTO(&a->seq, audit_read);
+}
+
+// A cursor that has failed takes no bookmarks, so a read may bring no progress even without an error.
+static ox_step audit_examine(struct ox_seq *q)
+{
+    struct audit *a = CONTAINER_OF(q, struct audit, seq);
+    struct ox_subscription *s = audit_find_subscription(a);
+    if (s && !q->err && ox_pos_equal(a->after, audit_position(s))) {
+        struct ox_pos last = sync_read_end(&a->read, audit_current(a)->end);
+        if (ox_pos_cmp(last, s->cursor->mark_delete) <= 0 && !audit_note_lost(s, last))
+            audit_entries(a->sync, s, &a->read, last);
+        audit_pass_gap(a->sync, s);
+    }
+    ox_ml_read_fini(&a->read);
+    if (s && q->err && sync_may_warn(a->sync))
+        ox_warn(s->topic->shard->log, "subscription.audit.failed", "topic=%s position=" OX_POS_FMT " error=%s",
+                s->topic->name.full, OX_POS_ARG(a->after), ox_err_name(q->err));
+    if (s && ox_pos_equal(a->after, audit_position(s))) {
+        a->has_failed = true;
+        return audit_drop_current(a);
+    }
+    ox_list_push_back(&a->items, ox_list_pop_front(&a->items));
+    return OX_SLEEP(q, 0, audit_read);
+}
+
+static ox_step audit_read(struct ox_seq *q)
+{
+    struct audit *a = CONTAINER_OF(q, struct audit, seq);
+    const struct ox_subscription *s = audit_find_subscription(a);
+    if (!s)
+        return audit_drop_current(a);
+    a->after = audit_position(s);
+    sync_read(a->sync, q, &a->read, a->after, audit_current(a)->end);
+    return OX_WAIT(q, audit_examine);
+}
+
+// After a failure, only the timer may start the next audit.
+static void audit_done(struct ox_seq *q, enum ox_err err)
+{
+    struct audit *a = CONTAINER_OF(q, struct audit, seq);
+    struct sync *y = a->sync;
+    OX_ASSERT(!err && ox_list_empty(&a->items));
+    y->is_auditing = a->has_failed;
+    OX_MAP_EACH_OF(&y->topic->subscriptions, struct ox_subscription, by_name, s) {
+        if (s->state == OX_SUBSCRIPTION_OPEN && s->sync.is_used)
+            update_send(y, s);
+        if (audit_is_due(s))
+            sync_wake(y);
+    }
+    if (a->has_failed)
+        y->is_auditing = false;
+    ox_topic_unpin(y->topic);
+    ox_free(a);
+}
+
+void audit_subscriptions(struct sync *y)
+{
+    if (y->is_auditing)
+        return;
+    struct audit *a = ox_malloc(sizeof *a);
+    a->sync = y;
+    ox_list_init(&a->items);
+    OX_MAP_EACH_OF(&y->topic->subscriptions, struct ox_subscription, by_name, s) {
+        if (!audit_is_due(s))
+            continue;
+        struct audit_item *item = ox_malloc(sizeof *item + strlen(s->name) + 1);
+        memcpy(item->name, s->name, strlen(s->name) + 1);
+        item->end = s->cursor->mark_delete;
+        ox_list_push_back(&a->items, &item->link);
+    }
+    if (ox_list_empty(&a->items)) {
+        ox_free(a);
+        return;
+    }
+    y->is_auditing = true;
+    ox_topic_pin(y->topic);
+    ox_seq_start(&a->seq, y->topic->shard->loop, "subscription.audit", audit_read, audit_done);
+}
+
+// What was acknowledged under Pulsar counts as consumed. The other clusters would otherwise keep some of it after a take.
+static void audit_adopt(struct ox_subscription *s)
+{
+    ox_subscription_set_bookmark(s, OX_BOOKMARK_AUDITED, s->cursor->mark_delete);
+    if (!ox_ml_may_inherit(s->topic->ml->factory))
+        ox_subscription_set_bookmark(s, OX_BOOKMARK_START, s->cursor->mark_delete);
+}
+
+void audit_enable(struct ox_topic *t, bool is_enabled)
+{
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, s) {
+        if (!s->cursor || !s->cursor->position_properties.count)
+            continue;
+        if (!is_enabled || !ox_subscription_is_replicated(s))
+            ox_subscription_set_bookmark(s, OX_BOOKMARK_AUDITED, OX_POS_EARLIEST);
+        else if (audit_position(s).ledger < 0)
+            audit_adopt(s);
+    }
+}

@@ -1,0 +1,136 @@
+// coverage.c - decides, entry by entry, which messages the subscription that sent an update has acknowledged.
+#include "broker/format/entry.h"
+#include "replication/subscriptions/sync_int.h"
+#include "wire/replicated_entry.h"
+
+struct origin origin_of(const struct sync *y, const struct ox_entry *entry)
+{
+    struct origin o = {.remote = y->remote_count, .pos = OX_POS_EARLIEST};
+    struct ox_entry_view view;
+    if (!ox_entry_parse(entry->data, &view))
+        return o;
+    struct ox_span from = view.meta.replicated_from;
+    struct ox_source_position source;
+    o.metadata = view.parts.metadata;
+    o.publish_ms = view.meta.publish_time_ms;
+    o.is_marker = view.meta.has_marker;
+    o.is_snapshot = o.is_marker && view.meta.marker_type == OX_MARKER_SNAPSHOT;
+    o.is_local = !from.data;
+    if (!from.data) {
+        o.pos = entry->pos;
+        return o;
+    }
+    for (size_t i = 0; i < y->remote_count; i++)
+        if (strlen(y->remotes[i]) == from.len && memcmp(y->remotes[i], from.data, from.len) == 0)
+            o.remote = i;
+    if (ox_message_source_position(o.metadata.data, o.metadata.len, &source)) {
+        o.pos = source.own;
+        o.previous = (struct ox_pos){o.pos.ledger, o.pos.entry - 1};
+        o.is_chained = ox_message_predecessor(o.metadata, &o.previous);
+    }
+    return o;
+}
+
+void coverage_init(struct coverage *c, const struct sync *y, const struct ox_marker *update, const struct ox_subscription *s)
+{
+    const Markerpb__Update *u = update->update;
+    struct ox_pos examined = sync_bookmark(s, "examined", update->from);
+    *c = (struct coverage){
+        .sync = y,
+        .update = update,
+        .examined = s->cursor->mark_delete,
+        .unsent = y->gap(y->topic, update->from),
+        .lost = OX_POS_EARLIEST,
+        .newest.there = OX_POS_EARLIEST,
+        .shares_start = u->is_founder && u->lineage == ox_subscription_bookmark(s, BOOKMARK_LINEAGE).ledger,
+    };
+    if (ox_pos_cmp(examined, c->examined) > 0 && ox_cursor_is_deleted(s->cursor, examined)) // a seek undoes that
+        c->examined = examined;
+}
+
+void coverage_fini(struct coverage *c)
+{
+    ox_free(c->runs);
+}
+
+// True if a cluster took part in the update's snapshot.
+static bool coverage_names(const struct coverage *c, const char *cluster)
+{
+    const Markerpb__Update *u = c->update->update;
+    for (size_t i = 0; i < u->n_remotes; i++)
+        if (strcmp(u->remotes[i]->cluster, cluster) == 0)
+            return true;
+    return strcmp(c->update->from, cluster) == 0;
+}
+
+// A message without a position is within any bound.
+static bool bound_includes(const Markerpb__Position *bound, struct ox_pos pos)
+{
+    return bound->ledger >= 0 && ox_pos_cmp(pos, ox_marker_pos(bound)) <= 0;
+}
+
+// Pulsar reports nothing, so our replicator's gap then has to stand for those of third clusters too.
+static bool coverage_includes(const struct coverage *c, const struct origin *o, const char *cluster, struct ox_pos here)
+{
+    const Markerpb__Update *u = c->update->update;
+    for (size_t i = 0; i < u->n_missed; i++) {
+        const Markerpb__Missed *m = u->missed[i];
+        if (strcmp(m->cluster, cluster) == 0 &&
+            (bound_includes(m->gap, o->pos) || (!c->shares_start && bound_includes(m->start, o->pos))))
+            return false;
+    }
+    if (strcmp(cluster, c->update->from) == 0)
+        return true;
+    bool is_unsent = (o->is_local || !u->n_missed) && ox_pos_cmp(here, c->unsent) <= 0;
+    return !is_unsent && ox_message_is_for(o->metadata, c->update->from);
+}
+
+// A cluster cannot know which of its own messages a restore has taken from it, but its chain forks here. A resend goes
+// back too, but it passes the newest message again, and has no marker that was written later.
+static void coverage_check_fork(struct coverage *c, const struct origin *o, struct ox_pos here, bool is_request)
+{
+    int order = ox_pos_cmp(o->pos, c->newest.there);
+    bool bypasses = order > 0 && ox_pos_cmp(o->previous, c->newest.there) < 0;
+    bool replaces = order == 0 && o->publish_ms != c->newest.publish_ms;
+    bool ends_early = order < 0 && is_request && o->publish_ms > c->newest.publish_ms;
+    if (bypasses || replaces || ends_early)
+        c->lost = c->newest.here;
+    if (!o->is_marker && (order > 0 || replaces))
+        c->newest = (struct coverage_message){here, o->pos, o->publish_ms};
+}
+
+bool coverage_add(struct coverage *c, const struct ox_entry *entry, bool is_request)
+{
+    const struct sync *y = c->sync;
+    struct origin o = origin_of(y, entry);
+    const char *remote = o.remote < y->remote_count ? y->remotes[o.remote] : NULL;
+    const char *cluster = o.is_local ? y->topic->shard->config.cluster : remote;
+    if (remote && !o.is_marker && !coverage_names(c, remote))
+        return false;
+    if (remote && o.is_chained && strcmp(remote, c->update->from) == 0)
+        coverage_check_fork(c, &o, entry->pos, is_request);
+    if (o.is_marker || (cluster && coverage_includes(c, &o, cluster, entry->pos))) {
+        if (!c->count || !ox_pos_equal(c->runs[c->count - 1].last, c->examined))
+            *OX_APPEND(c->runs, c->count, c->cap) = (struct coverage_run){.after = c->examined};
+        c->runs[c->count - 1].last = entry->pos;
+    }
+    c->examined = entry->pos;
+    return true;
+}
+
+void coverage_acknowledge(const struct coverage *c, struct ox_subscription *s)
+{
+    const struct ox_mledger *ml = s->topic->ml;
+    for (size_t i = 0; i < c->count; i++) {
+        struct ox_pos after = ox_pos_max(c->runs[i].after, c->lost), last = c->runs[i].last;
+        if (ox_pos_cmp(after, s->cursor->mark_delete) <= 0)
+            ox_cursor_mark_delete(s->cursor, NULL, last);
+        else
+            for (uint64_t n = ox_pos_cmp(after, last) < 0 ? ox_ml_count(ml, after, last) : 0; n > 0; n--) {
+                after = ox_ml_next(ml, after);
+                ox_cursor_delete(s->cursor, NULL, &after, 1);
+            }
+    }
+    bool keeps = ox_pos_cmp(s->cursor->mark_delete, c->examined) < 0;
+    sync_set_bookmark(s, "examined", c->update->from, keeps ? c->examined : OX_POS_EARLIEST);
+}
