@@ -180,7 +180,11 @@ function App() {
               </a>
             ))}
         </nav>
-        {identity?.role && <span class="muted">Logged in as {identity.role}</span>}
+        {identity?.role && (
+          <span class="muted" title={identity.groups && `Groups: ${identity.groups.join(", ")}`}>
+            Logged in as {identity.role}
+          </span>
+        )}
         {identity && token.get() && (
           <button type="button" onClick={() => logIn("")}>
             Log out

@@ -2,6 +2,6 @@ ox_module(NAME auth LEVEL 3
     USES base io metastore
     FOLDERS credentials openid .
     TEST_USES sim
-    PACKAGES jansson openssl jwt apr-util pcre2)
+    PACKAGES jansson openssl apr-util pcre2)
 ox_fuzz(NAME credentials SOURCE credentials/credentials_fuzz.c USES auth)
 ox_fuzz(NAME issuer SOURCE openid/issuer_fuzz.c USES auth)

@@ -15,6 +15,7 @@ struct ox_auth {
     const struct ox_auth_acls *acls;
     struct ox_openid *openid; // NULL without that provider
     struct ox_metric failed_logins;
+    char *no_static_role, *no_openid_role, *bad_groups, *omitted_groups; // refusals that name a configured claim
 
     // By tenant: {adminRoles}. By "tenant/namespace": {auth_policies, subscription_auth_mode}. All as Pulsar stores it.
     json_t *permissions;
@@ -26,6 +27,11 @@ struct ox_auth {
     struct ox_seq seq; // start or close
     struct ox_op step;
 };
+
+// Writes the refusals that name a claim.
+void login_refusals_init(struct ox_auth *auth);
+// Frees them.
+void login_refusals_fini(struct ox_auth *auth);
 
 // Like ox_auth_login_failed. The log also shows where the token claims to come from, if `jwt` is not NULL.
 const char *audit_login_failed(struct ox_auth *auth, const char *method, const char *peer, const char *why,

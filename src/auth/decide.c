@@ -4,14 +4,16 @@
 
 #include "auth/auth_int.h"
 #include "base/encoding/json.h"
+#include "base/sets/search.h"
 #include "base/text.h"
 
-// One role's request.
+// The request of a client, or of its proxy.
 struct question {
     const struct ox_auth *auth;
     const struct ox_auth_request *request;
     const char *role, *peer;
     const struct ox_certificate *certificate;
+    struct ox_user_groups groups;
     const json_t *policies; // of the namespace, or NULL
     struct ox_str *rule;    // or NULL
 };
@@ -47,6 +49,27 @@ static json_t *policies_part(const struct question *q, const char *name)
     return json_object_get(json_object_get(q->policies, "auth_policies"), name);
 }
 
+// The client's role at index 0, then its groups.
+static const char *role_at(const struct question *q, size_t index)
+{
+    return index == 0 ? q->role : q->groups.names[index - 1];
+}
+
+static bool role_is_held(const struct question *q, const char *role)
+{
+    size_t at = OX_LOWER_BOUND(i, q->groups.count, strcmp(q->groups.names[i], role) < 0);
+    return strcmp(q->role, role) == 0 || (at < q->groups.count && strcmp(q->groups.names[at], role) == 0);
+}
+
+// The first of an array of roles that the client holds, or NULL.
+static const char *roles_find_held(const struct question *q, const json_t *roles)
+{
+    OX_JSON_EACH(roles, role)
+        if (json_is_string(role) && role_is_held(q, json_string_value(role)))
+            return json_string_value(role);
+    return NULL;
+}
+
 // ---- Grants
 
 static bool wildcard_matches(const char *pattern, const char *role)
@@ -73,11 +96,13 @@ static bool grant_suffices(const struct question *q, const json_t *roles, const 
 
 static bool roles_grant(const struct question *q, json_t *roles, const char *on, size_t on_len)
 {
-    if (grant_suffices(q, roles, q->role, on, on_len))
-        return true;
-    OX_JSON_MEMBERS(q->auth->config.wildcards ? roles : NULL, pattern, actions) {
-        if (wildcard_matches(pattern, q->role) && grant_suffices(q, roles, pattern, on, on_len))
+    for (size_t i = 0; roles && i <= q->groups.count; i++)
+        if (json_object_get(roles, role_at(q, i)) && grant_suffices(q, roles, role_at(q, i), on, on_len))
             return true;
+    OX_JSON_MEMBERS(q->auth->config.wildcards ? roles : NULL, pattern, actions) {
+        for (size_t i = 0; strchr(pattern, '*') && i <= q->groups.count; i++)
+            if (wildcard_matches(pattern, role_at(q, i)) && grant_suffices(q, roles, pattern, on, on_len))
+                return true;
     }
     return false;
 }
@@ -110,13 +135,14 @@ static bool role_is_tenant_admin(const struct question *q)
         return false;
     size_t len = strcspn(ns, "/");
     const json_t *admins = json_object_get(json_object_getn(q->auth->permissions, ns, len), "adminRoles");
-    return ox_json_index(admins, q->role) >= 0 && because(q, true, "%s is an admin of tenant %.*s", q->role, (int)len, ns);
+    const char *admin = roles_find_held(q, admins);
+    return admin && because(q, true, "%s is an admin of tenant %.*s", admin, (int)len, ns);
 }
 
 static bool subscription_has_other_roles(const struct question *q, const char *name)
 {
     const json_t *roles = json_object_get(policies_part(q, "subscription_auth_roles"), name);
-    return json_array_size(roles) > 0 && ox_json_index(roles, q->role) < 0 &&
+    return json_array_size(roles) > 0 && !roles_find_held(q, roles) &&
            because(q, true, "subscription %s is reserved for other roles", name);
 }
 
@@ -133,9 +159,13 @@ static bool subscription_is_reserved(const struct question *q)
             return true;
     if (subscription_has_other_roles(q, name))
         return true;
-    if (!ox_json_text_is(q->policies, "subscription_auth_mode", "Prefix") || strncmp(name, q->role, strlen(q->role)) == 0)
+    if (!ox_json_text_is(q->policies, "subscription_auth_mode", "Prefix"))
         return false;
-    return because(q, true, "the subscription's name must begin with the role, %s%s", q->role,
+    for (size_t i = 0; i <= q->groups.count; i++)
+        if (ox_starts_with(name, role_at(q, i)))
+            return false;
+    return because(q, true, "the subscription's name must begin with the role, %s%s%s", q->role,
+                   q->groups.count ? ", or one of its groups" : "",
                    all ? "; the request applies to all subscriptions, so name one instead" : "");
 }
 
@@ -160,7 +190,8 @@ static bool topic_is_reserved(const struct question *q)
 static enum ox_auth_acl_verdict acls_match(const struct question *q, struct ox_str *rule)
 {
     const struct ox_auth_acls *acls = q->auth->acls;
-    const struct ox_names names = ox_names_of(q->auth, q->role, q->certificate);
+    struct ox_names names = ox_names_of(q->auth, q->role, q->certificate);
+    names.groups = q->groups;
     return acls ? acls->match(acls, &names, q->peer, q->request, rule) : OX_AUTH_ACL_NONE;
 }
 
@@ -185,8 +216,9 @@ static bool deny_by_default(const struct question *q)
 
 static bool role_decide(const struct question *q)
 {
-    if (json_object_get(q->auth->superusers, q->role))
-        return because(q, true, "%s is in superUserRoles", q->role);
+    OX_JSON_MEMBERS(q->auth->superusers, superuser, listed)
+        if (role_is_held(q, superuser))
+            return because(q, true, "%s is in superUserRoles", superuser);
     if (request_uses(q->request, "/__mirror_state"))
         return because(q, false, "%s controls mirrors, which are for superusers", q->request->topic);
     enum ox_auth_acl_verdict acl = acls_match(q, NULL);
@@ -198,7 +230,9 @@ static bool role_decide(const struct question *q)
         return false;
     if (role_is_granted(q))
         return true;
-    return acl == OX_AUTH_ACL_ALLOW ? acls_decide(q, acl) : deny_by_default(q);
+    if (acl == OX_AUTH_ACL_ALLOW)
+        return acls_decide(q, acl);
+    return deny_by_default(q) || (q->groups.count && because(q, false, "; the same holds for its groups"));
 }
 
 bool ox_auth_decide(const struct ox_auth *auth, const struct ox_principal *who, const struct ox_auth_request *request,
@@ -217,12 +251,14 @@ bool ox_auth_decide(const struct ox_auth *auth, const struct ox_principal *who, 
         return because(&q, true, "every role may do this");
     q.role = who->role;
     q.certificate = &who->certificate;
+    q.groups = who->groups;
     q.peer = who->peer;
     q.policies = request->ns ? json_object_get(auth->permissions, request->ns) : NULL;
     if (!role_decide(&q))
         return false;
     q.role = who->proxy;
     q.certificate = &who->proxy_certificate;
+    q.groups = who->proxy_groups;
     return !q.role || (because(&q, true, "; the proxy: ") && role_decide(&q));
 }
 

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "auth/auth_int.h"
+#include "base/encoding/json.h"
 #include "base/sets/search.h"
 
 void ox_certificate_fini(struct ox_certificate *certificate)
@@ -17,6 +18,8 @@ void ox_principal_fini(struct ox_principal *who)
     ox_free(who->proxy);
     ox_certificate_fini(&who->certificate);
     ox_certificate_fini(&who->proxy_certificate);
+    ox_user_groups_fini(&who->groups);
+    ox_user_groups_fini(&who->proxy_groups);
     *who = (struct ox_principal){0};
 }
 
@@ -63,6 +66,50 @@ bool ox_auth_offers(const struct ox_auth *auth, enum ox_auth_method method)
     return false;
 }
 
+static char *refusal_dup(const char *problem, const char *claim, const char *setting)
+{
+    return ox_asprintf("the token %s the claim %s (%s)", problem, claim ? claim : "sub", setting);
+}
+
+void login_refusals_init(struct ox_auth *auth)
+{
+    const struct ox_auth_config *c = &auth->config;
+    auth->no_static_role = refusal_dup("names no role in", c->tokens.role_claim, "tokenAuthClaim");
+    auth->no_openid_role = refusal_dup("names no role in", c->openid.role_claim, "openIDRoleClaim");
+    auth->bad_groups = refusal_dup("needs a string or a list of strings in", c->groups_claim, "authorizationGroupsClaim");
+    auth->omitted_groups = refusal_dup("has only a reference in place of", c->groups_claim, "authorizationGroupsClaim");
+}
+
+void login_refusals_fini(struct ox_auth *auth)
+{
+    ox_free(auth->no_static_role);
+    ox_free(auth->no_openid_role);
+    ox_free(auth->bad_groups);
+    ox_free(auth->omitted_groups);
+}
+
+// Groups that cannot be read refuse the login, because a DENY may name one of them. An issuer lists a claim in
+// _claim_names if it was too large for the token (OpenID Connect Core, 5.6.2).
+static const char *login_read_groups(const struct ox_auth *auth, const struct ox_jwt *jwt, struct ox_principal *who)
+{
+    const char *name = auth->config.groups_claim;
+    if (!name)
+        return NULL;
+    const json_t *claim = ox_jwt_find_claim(jwt, name);
+    if (!claim || json_is_null(claim))
+        return json_object_get(json_object_get(jwt->claims, "_claim_names"), name) ? auth->omitted_groups : NULL;
+    json_auto_t *listed = json_pack(json_is_array(claim) ? "O" : "[O]", claim);
+    json_auto_t *kept = json_array();
+    OX_JSON_EACH(listed, group) {
+        if (!json_is_string(group))
+            return auth->bad_groups;
+        if (!json_object_get(auth->proxies, json_string_value(group))) // a proxy's rights never count alone
+            json_array_append(kept, group);
+    }
+    who->groups = ox_user_groups_from_json(kept);
+    return NULL;
+}
+
 // As in Pulsar, it is enough that one provider accepts a token. The refusal is that of the provider it was meant for.
 static const char *login_verify_token(const struct ox_auth *auth, const struct ox_jwt *jwt, struct ox_principal *who)
 {
@@ -71,14 +118,18 @@ static const char *login_verify_token(const struct ox_auth *auth, const struct o
     if (ox_openid_has_issuer(auth->openid, jwt)) {
         why = ox_openid_verify(auth->openid, jwt, &who->role, &who->expires_ms);
         if (!why)
-            return NULL;
+            return login_read_groups(auth, jwt, who);
+        why = ox_token_lacks_role(why) ? auth->no_openid_role : why;
     } else if (auth->openid && (!rules->key.algorithm || json_object_get(jwt->claims, "iss"))) {
         why = "the token's issuer is not among openIDAllowedTokenIssuers";
     }
     const char *not_static = ox_jwt_check_signature(jwt, &rules->key);
     if (not_static)
         return why ? why : not_static;
-    return ox_token_verify_claims(rules, jwt, ox_wall_ms(auth->loop), &who->role, &who->expires_ms);
+    why = ox_token_verify_claims(rules, jwt, ox_wall_ms(auth->loop), &who->role, &who->expires_ms);
+    if (why)
+        return ox_token_lacks_role(why) ? auth->no_static_role : why;
+    return login_read_groups(auth, jwt, who);
 }
 
 bool ox_auth_await_key(struct ox_auth *auth, struct ox_key_wait *wait, const void *token, size_t len)
@@ -102,6 +153,8 @@ static const char *login_verify(const struct ox_auth *auth, enum ox_auth_method 
         return method == OX_AUTH_ANONYMOUS ? "the client sent no credentials"
                                            : "this method is not among the broker's authenticationProviders";
     if (method == OX_AUTH_TOKEN) {
+        if (len > OX_TOKEN_BYTES_MAX)
+            ox_log_limit(auth->loop->log, "tokenBytes", OX_TOKEN_BYTES_MAX, "bytes=%zu", len);
         const char *why = ox_jwt_init(jwt, data, len);
         return why ? why : login_verify_token(auth, jwt, who);
     }
@@ -119,8 +172,10 @@ const char *ox_auth_login(struct ox_auth *auth, enum ox_auth_method method, cons
     OX_CLEANUP(ox_jwt_fini)
     struct ox_jwt jwt = {0};
     const char *why = login_verify(auth, method, data, len, &jwt, &who);
-    if (why)
+    if (why) {
+        ox_principal_fini(&who);
         return audit_login_failed(auth, ox_auth_method_name(method), peer, why, auth->openid ? &jwt : NULL);
+    }
     snprintf(who.peer, sizeof who.peer, "%s", peer);
     *ret = who;
     return NULL;
@@ -160,7 +215,9 @@ const char *ox_auth_act_for(struct ox_auth *auth, struct ox_principal *who, cons
         return ox_auth_login_failed(auth, "proxy", who->peer, "a proxy must name an original principal that is not a proxy");
     who->proxy = who->role;
     who->proxy_certificate = who->certificate;
+    who->proxy_groups = who->groups;
     who->role = ox_strdup(original);
+    who->groups = (struct ox_user_groups){0};
     who->certificate = (struct ox_certificate){0};
     return NULL;
 }

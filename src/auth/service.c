@@ -110,6 +110,7 @@ void ox_auth_config_fini(struct ox_auth_config *config)
     ox_passwords_free(config->passwords);
     ox_mapping_free(config->certificates);
     ox_free(config->anonymous_role);
+    ox_free(config->groups_claim);
 }
 
 struct ox_auth *ox_auth_new(struct ox_loop *loop, const struct ox_auth_config *give_config)
@@ -126,6 +127,7 @@ struct ox_auth *ox_auth_new(struct ox_loop *loop, const struct ox_auth_config *g
         .announce.run = auth_announce,
     };
     ox_list_init(&auth->listeners);
+    login_refusals_init(auth);
     return auth;
 }
 
@@ -201,6 +203,7 @@ static void close_done(struct ox_seq *s)
     struct ox_auth *auth = AUTH_OF(s);
     ox_turn_end_cancel(auth->loop, &auth->announce);
     ox_auth_config_fini(&auth->config);
+    login_refusals_fini(auth);
     if (auth->failed_logins.name)
         ox_metric_fini(&auth->failed_logins);
     json_decref(auth->superusers);

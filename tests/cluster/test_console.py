@@ -569,7 +569,7 @@ def test_large_binary_null_and_avro_messages(alone, console):
 
 
 def test_login_roles_and_an_expired_token(new_broker, console):
-    broker = new_broker.start(*SMALL, *settings())
+    broker = new_broker.start(*SMALL, *settings(authorizationGroupsClaim="groups"))
     root = Caller(broker, token("root"))
     root.must("PUT", f"{topic_path('orders')}/subscription/audit")
     root.must("POST", "namespaces/public/default/permissions/reader", ["consume"])
@@ -586,9 +586,10 @@ def test_login_roles_and_an_expired_token(new_broker, console):
     console.page.evaluate("t => sessionStorage.setItem('oxbow.token', t)", token("reader", exp=int(time.time()) - 3600))
     console.shows(re.compile("Log in.*expired"))
     console.snapshot("login-expired")
-    console.fill("Token", token("root"))
+    console.fill("Token", token("ann", groups=[MARKUP, "root", "x" * 9000]))
     console.press("Log in")
     console.shows("holds no messages")
+    expect(console.page.get_by_title(MARKUP)).to_have_text("Logged in as ann")
     console.press("Log out")
     console.shows("Paste a token")
 

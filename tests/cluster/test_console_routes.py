@@ -201,8 +201,10 @@ def test_a_created_kafka_topic_has_its_configs(api):
 
 def test_every_broker_shows_a_role_only_its_own_groups_topics_and_namespaces(brokers):
     first, second = brokers.members = [brokers.enter_context(Member(brokers.folder / name)) for name in "ab"]
+    rules = settings(**BROKER_LOGIN, authorizationGroupsClaim="groups")
+    in_group = token("ann", groups=[*(f"{number:060}" for number in range(150)), "clerk"])
     for broker in brokers.members:
-        broker.start(*brokers.settings, *settings(**BROKER_LOGIN), "loadBalancerEnabled=false", "kafkaServicePort=0")
+        broker.start(*brokers.settings, *rules, "loadBalancerEnabled=false", "kafkaServicePort=0")
     root = Caller(first, token("root"))
     until(lambda: len(root.must("GET", "brokers").json()) == 2, "both brokers")
     root.must("PUT", "tenants/shop", {"adminRoles": ["owner"], "allowedClusters": ["standalone"]})
@@ -237,6 +239,8 @@ def test_every_broker_shows_a_role_only_its_own_groups_topics_and_namespaces(bro
         assert [row["topic"] for row in groups(clerk, group="app-1")["groups"][0]["partitions"]] == ["orders"]
         assert groups(clerk, group="payroll")["total"] == groups(clerk, topic="wages")["total"] == 0
         assert lags(owner) == []
+        assert lags(Caller(broker, in_group)) == lags(clerk)
+        assert "BACKLOG" in broker.ctl("--token", in_group, "topics", "stats", "orders-partition-0").stdout
         until(lambda c=clerk: topics(c) == ["public/default/orders", "shop/eu/orders"], "the ACLs")
         assert topics(owner, "search=ORD") == ["shop/eu/orders", "shop/us/orders"]
         assert topics(everything, "after=public/default/wages&limit=2") == ["shop/eu/orders", "shop/eu/other"]
@@ -330,12 +334,14 @@ def test_bad_requests_say_why(api, path, body, status, reason):
 
 def test_a_relayed_request_needs_the_callers_permission(zookeeper, chroot, cluster_a, new_broker, tmp_path):
     stores = f"metadataStoreUrl=zk:{zookeeper.address}{chroot}", f"bookkeeperMetadataServiceUri={cluster_a.uri}"
-    root = Caller(new_broker.start(*stores, *settings(**BROKER_LOGIN)), token("root"))
+    large = {"brokerClientAuthenticationParameters": "token:" + token("root", padding="x" * 9000)}
+    rules = settings(**BROKER_LOGIN | large, authorizationGroupsClaim="groups")
+    root = Caller(new_broker.start(*stores, *rules), token("root"))
     root.must("PUT", f"{PLAIN_TOPIC}/subscription/s")
     root.must("POST", "namespaces/public/default/permissions/writer", ["produce"])
     with Broker(tmp_path / "other") as other:
         url = f"{other.start(*new_broker.settings).web_url}/admin/v2/{PLAIN_TOPIC}/messages"
-        headers = Caller(other, token("writer")).headers
+        headers = Caller(other, token("ann", groups=["x" * 9000, "writer"])).headers
         assert request("POST", url, '{"value": "no"}', headers, follow=False).status == 307
         headers["Prefer"] = "no-redirect"
         assert request("POST", url, '{"value": "yes"}', headers, follow=False).status == 200

@@ -85,10 +85,11 @@ def test_audience_role_claim_and_clock_skew(new_broker):
     assert_refused(Caller(broker, token("x", groups="a")), "audience")
 
 
-@pytest.mark.parametrize("algorithm", ["RS256", "ES256", "ES384", "ES512"])
+@pytest.mark.parametrize("algorithm", ["RS256", "PS256", "ES256", "ES384", "ES512"])
 def test_key_pairs(new_broker, tmp_path, algorithm):
     tokens(tmp_path, "create-key-pair", "-a", algorithm, "--output-private-key", "key", "--output-public-key", "pub")
-    jwt = tokens(tmp_path, "create", "--private-key", "key", "--subject", "alice")
+    chosen = ("-a", algorithm) if algorithm == "PS256" else ()
+    jwt = tokens(tmp_path, "create", "--private-key", "key", "--subject", "alice", *chosen)
     assert algorithm in tokens(tmp_path, "validate", "--public-key", "pub", jwt)
     broker = new_broker.start(*SMALL, *settings(tokenSecretKey="", tokenPublicKey=f"file://{tmp_path}/pub"))
     assert role_of(Caller(broker, jwt)) == "alice"
@@ -235,6 +236,7 @@ def test_secrets_are_not_shown(broker):
         ({"authenticationProviders": "basic", "basicAuthConf": inline("\na:plain")}, "line 2: the hash is neither"),
         ({"authenticationProviders": "basic", "basicAuthConf": inline("\0".join(USERS))}, "as UTF-16 does"),
         ({"authorizationProvider": "com.example.Ranger"}, "com.example.Ranger is not supported"),
+        ({"authorizationProvider": "MultiRolesTokenAuthorizationProvider"}, "in authorizationGroupsClaim"),
         ({"authenticationEnabled": "false"}, "needs authenticationEnabled"),
     ],
 )

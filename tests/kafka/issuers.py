@@ -48,7 +48,9 @@ class Key:
         parts = ({name: value for name, value in part.items() if value is not None} for part in (header, claims))
         text = ".".join(encode(json.dumps(part).encode()) for part in parts)
         bits = re.sub(r"\D", "", str(header["alg"])) or 256
-        signature = openssl("dgst", f"-sha{bits}", "-sign", self.path, stdin=text.encode())
+        pss = ("-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:digest")
+        padding = pss if str(header["alg"]).startswith("PS") else ()
+        signature = openssl("dgst", f"-sha{bits}", "-sign", self.path, *padding, stdin=text.encode())
         if self.size:
             numbers = re.findall(rb"INTEGER +:(\w+)", openssl("asn1parse", "-inform", "DER", stdin=signature))
             signature = b"".join(int(number, 16).to_bytes(self.size) for number in numbers)

@@ -104,6 +104,8 @@ def test_valid_tokens_of_each_issuer_and_static_ones(site, keys):
     for name in ("rsa", "384", "521"):
         accepted(broker, keys[name].sign(first.claims()))
     accepted(broker, keys["rsa"].sign(first.claims(aud=["other", AUDIENCE]), alg="RS512", typ=None))
+    for algorithm in ("PS256", "PS384", "PS512"):
+        accepted(broker, keys["rsa"].sign(first.claims(), alg=algorithm))
     accepted(broker, second.token("bob"), "bob")
     assert kafka_login(broker, first.token(), "PLAIN").error_code == Error.NONE
     for claims in ({}, {"iss": "in-house"}, {"iss": first.url}):
@@ -131,6 +133,7 @@ def test_each_refusal_has_its_reason(site, keys):
         (unsigned, "not signed"),
         (with_public_key_as_secret, "algorithm is not one of"),
         (keys["rsa"].sign(claims, kid="old"), "algorithm does not fit"),
+        (keys["rsa"].sign(claims, kid="old", alg="PS256"), "algorithm does not fit"),
         (old.sign(claims, typ="logout+jwt"), "neither JWT nor at+jwt"),
         (old.sign(claims, kid=None), "has no key id"),
         (keys["stranger"].sign(claims, kid="old", **elsewhere), "signature is not valid"),
@@ -153,12 +156,23 @@ def test_unknown_key_ids_cause_one_fetch(site, keys):
     accepted(broker, second.token())
 
 
+def test_groups_with_a_key_that_is_only_for_ps256(new_broker, keys, monkeypatch):
+    key = keys["rsa"]
+    monkeypatch.setitem(key.jwk, "alg", "PS256")
+    with Issuer(key) as issuer:
+        rules = {"authorizationEnabled": True, "authorizationGroupsClaim": "groups", "superUserRoles": "ops"}
+        broker = new_broker.start(*SMALL, *openid_settings(issuer, **rules))
+        claims = issuer.claims(groups=["dev", "ops"])
+        assert whoami(broker, key.sign(claims, alg="PS256")).ok().json()["superuser"]
+        refused(broker, key.sign(claims), "algorithm does not fit")
+
+
 def test_role_claim_and_leeway(new_broker, issuer):
     broker = new_broker.start(
         *SMALL, *openid_settings(issuer, openIDRoleClaim="groups", openIDAcceptedTimeLeewaySeconds=600)
     )
     accepted(broker, issuer.token(groups=["ops", "dev"], exp=time.time() - 60), "ops")
-    refused(broker, issuer.token(), "names no role")
+    refused(broker, issuer.token(), "names no role in the claim groups (openIDRoleClaim)")
     refused(broker, secured.token("root"), "issuer is not among")
     caller = Caller(broker, issuer.token(groups="ops"))
     caller.must("PUT", "persistent/public/default/parts/partitions", 2)

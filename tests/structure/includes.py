@@ -11,7 +11,6 @@ LIBRARIES = {
     "libpq-fe.h": {"metastore/postgres"},
     "curl/": {"oxbowctl", "io/posix"},
     "jansson.h": {"base", "auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "kafka/log", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
-    "jwt.h": {"auth"},
     "expat.h": {"bucket/s3"},
     "apr_": {"auth"},  # the hashes of htpasswd
     "pcre2.h": {"auth", "broker"},  # rules for certificate subjects; patterns of topic names

@@ -4,6 +4,7 @@ import { get, hasStatus, path, ping, queryParts } from "./client";
 export interface Identity {
   role: string | null;
   superuser: boolean;
+  groups?: string[];
 }
 
 export interface Broker {

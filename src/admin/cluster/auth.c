@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "admin/rest/request.h"
+#include "base/encoding/json.h"
 #include "gen/rest_routes.h"
 
 static void auth_whoami(struct admin_request *r)
@@ -12,10 +13,11 @@ static void auth_whoami(struct admin_request *r)
     char expires[40];
     admin_time(who->expires_ms, expires);
     admin_json(r, HTTP_OK,
-               json_pack("{s:o?, s:b, s:s*, s:s*, s:s*}", "role", who->role ? admin_string(who->role, strlen(who->role)) : NULL,
-                         "superuser", ox_auth_decide(r->admin->shard->auth, who, &everything, NULL), "expires",
+               json_pack("{s:o?, s:b, s:s*, s:s*, s:s*, s:o*}", "role",
+                         who->role ? admin_string(who->role, strlen(who->role)) : NULL, "superuser",
+                         ox_auth_decide(r->admin->shard->auth, who, &everything, NULL), "expires",
                          who->expires_ms ? expires : NULL, "subject", who->certificate.subject, "kafkaUser",
-                         who->certificate.user));
+                         who->certificate.user, "groups", ox_user_groups_to_json(who->groups)));
 }
 
 static bool action_parse(const char *name, enum ox_auth_action *ret)
@@ -29,11 +31,21 @@ static bool action_parse(const char *name, enum ox_auth_action *ret)
     return false;
 }
 
+static struct ox_user_groups explain_dup_groups(const struct admin_request *r)
+{
+    json_auto_t *given = admin_query_set(r, "group");
+    json_auto_t *names = json_array();
+    OX_JSON_MEMBERS(given, name, value)
+        json_array_append_new(names, json_string(name));
+    return ox_user_groups_from_json(names);
+}
+
 static void explain_answer(struct admin_request *r, const char *role, const struct ox_auth_request *request)
 {
     const char *host = admin_query(r, "host");
     struct ox_principal who = {
         .role = ox_strdup(role), .certificate = ox_auth_name_certificate(r->admin->shard->auth, admin_query(r, "subject"))};
+    who.groups = explain_dup_groups(r);
     snprintf(who.peer, sizeof who.peer, host && strchr(host, ':') ? "[%s]:0" : "%s:0", host ? host : "");
     struct ox_str rule = {0};
     bool allowed = ox_auth_decide(r->admin->shard->auth, &who, request, &rule);

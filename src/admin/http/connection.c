@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "auth/credentials/token.h"
 #include "broker/core/peer.h"
 
 #define CONN_WRITE_BYTES (256u * 1024) // of a long answer, before the others have their turn
@@ -143,8 +144,29 @@ static void connection_body_too_long(struct http_connection *c)
     http_connection_refuse(c, HTTP_CONTENT_TOO_LARGE, why);
 }
 
+// The bytes of the bearer token among the first `len` bytes of a head, which may be unfinished.
+static size_t connection_token_bytes(const struct http_connection *c, size_t len)
+{
+    static const char header[] = "\nAuthorization: Bearer ";
+    const char *at = strcasestr(c->in.data, header);
+    size_t start = at ? (size_t)(at - c->in.data) + strlen(header) : len;
+    return start < len ? strcspn(c->in.data + start, "\r\n") : 0;
+}
+
+// A token has its own limit, which is the same on every port.
+static bool connection_head_fits(const struct http_connection *c, size_t len)
+{
+    size_t max = c->server->limits.head_bytes;
+    return len <= max || (len - max <= OX_TOKEN_BYTES_MAX && len - max <= connection_token_bytes(c, len));
+}
+
 static void connection_head_too_long(struct http_connection *c)
 {
+    if (connection_token_bytes(c, c->in.len) > OX_TOKEN_BYTES_MAX) {
+        connection_log_limit(c, "tokenBytes", OX_TOKEN_BYTES_MAX);
+        http_connection_refuse(c, HTTP_HEADERS_TOO_LARGE, "the token is longer than 16 KiB");
+        return;
+    }
     connection_log_limit(c, "httpMaxRequestHeaderSize", c->server->limits.head_bytes);
     const char *line = memchr(c->in.data, '\n', c->in.len);
     bool target = !line || (size_t)(line - c->in.data) > c->server->limits.head_bytes;
@@ -199,7 +221,7 @@ static bool connection_take_head(struct http_connection *c)
     if (c->state == CONN_SILENT)
         connection_set(c, CONN_COMING);
     size_t end = http_head_end(c->in.data, c->in.len, &c->scanned);
-    if (end > c->server->limits.head_bytes || (!end && c->in.len > c->server->limits.head_bytes)) {
+    if (!connection_head_fits(c, end ? end : c->in.len)) {
         connection_head_too_long(c);
         return false;
     }

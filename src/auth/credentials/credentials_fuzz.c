@@ -31,6 +31,16 @@ static void fuzz_token(const char *text, size_t len)
     ox_token_key_fini(&rules.key);
 }
 
+// The first line is the name of a claim, and the rest a set of claims.
+static void fuzz_claim(const char *text)
+{
+    char *name = ox_strndup(text, strcspn(text, "\n"));
+    json_auto_t *claims = json_loads(text + strlen(name), 0, NULL);
+    const json_t *claim = ox_jwt_find_claim(&(struct ox_jwt){.claims = claims}, name);
+    OX_ASSERT(!json_object_get(claims, name) || claim == json_object_get(claims, name));
+    ox_free(name);
+}
+
 static void fuzz_passwords(const char *text, size_t len)
 {
     struct ox_str error = {0};
@@ -61,6 +71,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         ox_str_add(&credentials, data, size);
     fuzz_token(ox_str_get(&credentials), credentials.len);
     fuzz_passwords(ox_str_get(&credentials), credentials.len);
+    fuzz_claim(text);
     fuzz_mapping(text);
     ox_str_fini(&credentials);
     ox_free(text);

@@ -104,7 +104,8 @@ const char *ox_jwks_init(struct ox_jwks *ret, const char *text, size_t len)
     OX_JSON_EACH(keys, jwk)
         jwks_add(&set, jwk);
     if (!set.count)
-        return "the key set has no key with an id for RS256 to RS512 (2,048 to 8,192 bits) or ES256 to ES512";
+        return "the key set has no key with an id for RS256 to RS512, PS256 to PS512 (2,048 to 8,192 bits) or ES256 to "
+               "ES512";
     *ret = set;
     return NULL;
 }

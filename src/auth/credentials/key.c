@@ -1,4 +1,4 @@
-// key.c - reads and generates the keys of tokens. libjwt takes PEM, and `pulsar tokens` writes DER.
+// key.c - reads and generates the keys of tokens.
 #include <ctype.h>
 #include <openssl/decoder.h>
 #include <openssl/encoder.h>
@@ -17,9 +17,9 @@ static const struct algorithm {
     size_t bits; // of a generated key. A secret may be longer, and any RSA key from 2,048 bits will do
     const char *curve;
 } algorithms[] = {
-    {"HS256", 256, NULL},    {"HS384", 384, NULL},    {"HS512", 512, NULL},
-    {"RS256", 2048, NULL},   {"RS384", 3072, NULL},   {"RS512", 4096, NULL},
-    {"ES256", 256, "P-256"}, {"ES384", 384, "P-384"}, {"ES512", 521, "P-521"},
+    {"HS256", 256, NULL},  {"HS384", 384, NULL},    {"HS512", 512, NULL},    {"RS256", 2048, NULL},
+    {"RS384", 3072, NULL}, {"RS512", 4096, NULL},   {"PS256", 2048, NULL},   {"PS384", 3072, NULL},
+    {"PS512", 4096, NULL}, {"ES256", 256, "P-256"}, {"ES384", 384, "P-384"}, {"ES512", 521, "P-521"},
 };
 
 static const struct algorithm *algorithm_find(const char *name)
@@ -39,13 +39,20 @@ static const char *algorithm_strongest(char family, size_t bits)
     return name;
 }
 
+static bool algorithm_uses_rsa(const struct algorithm *a)
+{
+    return a->name[0] == 'R' || a->name[0] == 'P';
+}
+
 bool ox_token_key_fits(const struct ox_token_key *key, const char *algorithm)
 {
     const struct algorithm *asked = algorithm_find(algorithm);
     const struct algorithm *own = algorithm_find(key->algorithm);
-    if (!asked || !own || asked->name[0] != own->name[0])
+    if (!asked || !own)
         return false;
-    return own->curve ? asked == own : own->name[0] == 'R' || asked->bits <= own->bits;
+    if (algorithm_uses_rsa(own))
+        return algorithm_uses_rsa(asked);
+    return own->curve ? asked == own : asked->name[0] == 'H' && asked->bits <= own->bits;
 }
 
 bool ox_token_algorithm_is_public(const char *algorithm)

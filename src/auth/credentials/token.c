@@ -1,9 +1,8 @@
-// token.c - checks a token's header, signature and claims, and signs tokens with libjwt.
+// token.c - checks a token's header, signature and claims, and signs tokens.
 #include "auth/credentials/token.h"
 
 #include <ctype.h>
 #include <jansson.h>
-#include <jwt.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,6 +13,8 @@
 
 #define BASE64URL "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 #define TIME_MS_MAX 1e15 // a later expiry is treated as this one, some 30,000 years away
+
+static const char no_role[] = "the token names no role in the claim sub";
 
 void ox_token_rules_fini(struct ox_token_rules *rules)
 {
@@ -144,12 +145,36 @@ bool ox_jwt_claim_has(const struct ox_jwt *jwt, const char *claim, const char *v
     return false;
 }
 
+// A name at any level may have dots of its own, as a URL does, so the longest one that exists is taken.
+const json_t *ox_jwt_find_claim(const struct ox_jwt *jwt, const char *name)
+{
+    const json_t *parent = jwt->claims;
+    for (const char *end = name + strlen(name); end;) {
+        const json_t *member = json_object_getn(parent, name, (size_t)(end - name));
+        if (member && !*end)
+            return member;
+        if (json_is_object(member)) {
+            parent = member;
+            name = end + 1;
+            end = name + strlen(name);
+        } else {
+            end = memrchr(name, '.', (size_t)(end - name));
+        }
+    }
+    return NULL;
+}
+
+bool ox_token_lacks_role(const char *why)
+{
+    return why == no_role;
+}
+
 const char *ox_jwt_identify(const struct ox_jwt *jwt, const char *role_claim, uint64_t skew_ms, char **ret_role,
                             uint64_t *ret_expires_ms)
 {
-    const char *role = claim_text(json_object_get(jwt->claims, role_claim ? role_claim : "sub"), 0);
+    const char *role = claim_text(ox_jwt_find_claim(jwt, role_claim ? role_claim : "sub"), 0);
     if (!role || !*role)
-        return "the token names no role";
+        return no_role;
     const json_t *end = json_object_get(jwt->claims, "exp");
     *ret_role = ox_strdup(role);
     *ret_expires_ms = end ? (uint64_t)(claim_ms(end) + (double)skew_ms) : 0;
@@ -178,21 +203,40 @@ const char *ox_token_verify(const struct ox_token_rules *rules, const void *toke
     return why ? why : ox_token_verify_claims(rules, &jwt, now_ms, ret_role, ret_expires_ms);
 }
 
+// Appends base64url without padding.
+static void token_encode(struct ox_str *token, const char *data, size_t len)
+{
+    ox_base64_encode(token, data, len);
+    ox_str_truncate(token, strcspn(token->data, "="));
+    for (char *c = token->data; (c = strpbrk(c, "+/"));)
+        *c = *c == '+' ? '-' : '_';
+}
+
+static bool token_add_part(struct ox_str *token, const json_t *part)
+{
+    char *json = json_dumps(part, JSON_COMPACT | JSON_SORT_KEYS);
+    if (!json)
+        return false;
+    token_encode(token, json, strlen(json));
+    ox_str_adds(token, ".");
+    free(json);
+    return true;
+}
+
 const char *ox_token_sign(const struct ox_token_key *key, const char *algorithm, const json_t *claims, struct ox_str *token)
 {
     algorithm = algorithm ? algorithm : key->algorithm;
     if (!ox_token_key_fits(key, algorithm))
         return "the algorithm does not fit the key";
-    jwt_t *jwt = NULL;
-    char *json = json_dumps(claims, JSON_COMPACT);
-    bool ready = json && jwt_new(&jwt) == 0 && jwt_add_grants_json(jwt, json) == 0 &&
-                 jwt_set_alg(jwt, jwt_str_alg(algorithm), (const unsigned char *)key->bytes.data, (int)key->bytes.len) == 0;
-    char *text = ready ? jwt_encode_str(jwt) : NULL;
-    free(json);
-    jwt_free(jwt);
-    if (!text)
+    json_auto_t *header = json_pack("{s:s, s:s}", "alg", algorithm, "typ", "JWT");
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str signature = {0};
+    if (!token_add_part(&text, header) || !token_add_part(&text, claims) ||
+        !signature_create(key, algorithm, text.data, text.len - 1, &signature))
         return "the token could not be signed with this key";
-    ox_str_adds(token, text);
-    free(text);
+    token_encode(&text, signature.data, signature.len);
+    ox_str_adds(token, text.data);
     return NULL;
 }

@@ -48,7 +48,7 @@ static const char *openid_check_form(const struct ox_openid *openid, const struc
     if (why)
         return why;
     if (!ox_token_algorithm_is_public(ox_json_text(jwt->header, "alg")))
-        return "the token's algorithm is not one of RS256 to RS512 and ES256 to ES512";
+        return "the token's algorithm is not one of RS256 to RS512, PS256 to PS512 and ES256 to ES512";
     if (!ox_json_text(jwt->header, "kid"))
         return "the token has no key id";
     if (!json_object_get(jwt->claims, "exp") || !json_object_get(jwt->claims, "iat") || !json_object_get(jwt->claims, "sub"))

@@ -40,7 +40,7 @@ struct scan {
     struct ox_peer_request *request;
     const json_t *args, *wanted, *ends;
     const char *search, *state;
-    struct ox_principal viewer; // without a role, it sees everything. The strings are borrowed
+    struct ox_principal viewer; // without a role, it sees everything. It owns only its groups
     bool by_lag;
     struct rank after; // its name is NULL for the first page
     struct ox_map topics;
@@ -265,6 +265,8 @@ static void scan_done(struct ox_kafka_task *t, enum ox_kafka_error error)
     enum ox_err err = q->request->result ? OX_OK : OX_E_NOT_OWNER;
     ox_op_finish(&q->request->op, error ? OX_E_TOPIC_FENCED : err);
     json_decref(q->names);
+    ox_user_groups_fini(&q->viewer.groups);
+    ox_user_groups_fini(&q->viewer.proxy_groups);
     ox_free(q);
 }
 
@@ -292,6 +294,8 @@ static void scan_serve(void *context, struct ox_peer_request *request, const jso
     q->viewer.certificate.user = (char *)ox_json_text(viewer, "user");
     q->viewer.proxy_certificate.subject = (char *)ox_json_text(viewer, "proxySubject");
     q->viewer.proxy_certificate.user = (char *)ox_json_text(viewer, "proxyUser");
+    q->viewer.groups = ox_user_groups_from_json(json_object_get(viewer, "groups"));
+    q->viewer.proxy_groups = ox_user_groups_from_json(json_object_get(viewer, "proxyGroups"));
     snprintf(q->viewer.peer, sizeof q->viewer.peer, "%s", ox_json_text_or(viewer, "peer", ""));
     q->by_lag = ox_json_true(args, "byLag");
     q->after = (struct rank){q->by_lag ? ox_json_int(args, "afterLag") : 0, ox_json_text(args, "after")};

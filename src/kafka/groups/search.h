@@ -13,8 +13,8 @@
 //
 //     partition   of __consumer_offsets
 //     limit       the number of groups to return, up to OX_KAFKA_SEARCH_LIMIT_MAX
-//     viewer      {role, proxy, peer, subject, user, proxySubject, proxyUser}, as in struct ox_principal: leave out the
-//                 groups and topics that this client may not describe
+//     viewer      {role, proxy, peer, subject, user, proxySubject, proxyUser, groups, proxyGroups}, as in
+//                 struct ox_principal: leave out the groups and topics that this client may not describe
 //     group       only this group, with "members" and "partitions"
 //     search      a part of the id, in any ASCII case
 //     state       Kafka's name of a state, in any case

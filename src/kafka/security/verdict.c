@@ -7,29 +7,35 @@
 
 #define BIT(operation) (1U << OX_ACL_##operation)
 
-// The client's names, and the wildcard.
 struct inquiry {
-    struct inquiry_user {
-        const char *name;
-        const struct oxk_access_record *record;
-        bool allows;
-    } users[OX_NAMES_MAX + 1];
+    const struct ox_access *access;
+    const struct ox_names *names;
     size_t n_users;
     const char *peer;
 };
 
+struct inquiry_user {
+    const char *name;
+    const struct ox_access_node *node;
+    bool allows;
+};
+
+// The client's names, then the wildcard, then its groups.
+static struct inquiry_user inquiry_user_at(const struct inquiry *q, size_t i)
+{
+    const struct ox_names *n = q->names;
+    const char *name = i < n->count ? n->items[i] : i == n->count ? OX_ACL_WILDCARD : n->groups.names[i - n->count - 1];
+    return (struct inquiry_user){name, &q->access->nodes[ox_access_node_of(name)], i < n->own || i >= n->count};
+}
+
 // False if the ACLs of one of the users are damaged.
 static bool inquiry_init(struct inquiry *q, const struct ox_access *access, const struct ox_names *names, const char *peer)
 {
-    bool intact = true;
-    *q = (struct inquiry){.n_users = names->count + 1, .peer = peer};
-    for (size_t i = 0; i < q->n_users; i++) {
-        const char *name = i < names->count ? names->items[i] : OX_ACL_WILDCARD;
-        const struct ox_access_node *node = &access->nodes[ox_access_node_of(name)];
-        q->users[i] = (struct inquiry_user){name, &node->record, i < names->own || i == names->count};
-        intact &= !node->damaged;
-    }
-    return intact;
+    *q = (struct inquiry){access, names, names->count + 1 + names->groups.count, peer};
+    for (size_t i = 0; i < q->n_users; i++)
+        if (inquiry_user_at(q, i).node->damaged)
+            return false;
+    return true;
 }
 
 static bool acl_denies(const struct oxk_access_record_acl *acl)
@@ -41,8 +47,9 @@ static const struct oxk_access_record_acl *inquiry_find_named(const struct inqui
 {
     const struct oxk_access_record_acl *found = NULL;
     for (size_t i = 0; i < q->n_users && !acl_denies(found); i++) {
-        const struct oxk_access_record_acl *acl = ox_acls_find(q->users[i].record, q->users[i].name, q->peer, action);
-        if (acl_denies(acl) || (!found && q->users[i].allows))
+        struct inquiry_user user = inquiry_user_at(q, i);
+        const struct oxk_access_record_acl *acl = ox_acls_find(&user.node->record, user.name, q->peer, action);
+        if (acl_denies(acl) || (!found && user.allows))
             found = acl;
     }
     return found;
@@ -122,8 +129,10 @@ static const struct oxk_access_record_acl *inquiry_find_denial(const struct inqu
 {
     const struct ox_acl_action action = {operation, resource, name};
     const struct oxk_access_record_acl *acl = name ? inquiry_find(q, action) : NULL;
-    for (size_t i = 0; !name && !acl && i < q->n_users; i++)
-        acl = ox_acls_find_denial(q->users[i].record, q->users[i].name, q->peer, action);
+    for (size_t i = 0; !name && !acl && i < q->n_users; i++) {
+        struct inquiry_user user = inquiry_user_at(q, i);
+        acl = ox_acls_find_denial(&user.node->record, user.name, q->peer, action);
+    }
     return acl_denies(acl) ? acl : NULL;
 }
 

@@ -103,9 +103,15 @@ static void values_place(const struct ctl *ctl, struct ctl_request *r, bool whol
         json_auto_t *value = json_loads(ctl->row->fixed[i].json, JSON_DECODE_ANY, NULL);
         value_place(r, ctl->row->fixed[i].to, value, whole);
     }
-    for (size_t i = 0; i < ctl->row->word_count; i++)
-        if (ctl->values[i] && !value_yields(ctl, r, i))
-            value_place(r, ctl->row->words[i].to, ctl->values[i], whole);
+    for (size_t i = 0; i < ctl->row->word_count; i++) {
+        const char *to = ctl->row->words[i].to;
+        if (ctl->row->words[i].many && to && strncmp(to, "query.", 6) == 0) {
+            OX_JSON_EACH(ctl->values[i], value) // the parameter is repeated, because a value may have commas
+                value_place(r, to, value, whole);
+        } else if (ctl->values[i] && !value_yields(ctl, r, i)) {
+            value_place(r, to, ctl->values[i], whole);
+        }
+    }
 }
 
 char *ctl_path_make(const struct ctl *ctl, const char *path)

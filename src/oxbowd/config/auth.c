@@ -105,6 +105,7 @@ enum ox_err settings_auth(const struct ox_config *c, struct ox_auth_config *ret,
     unsigned methods = providers_parse(c->authenticationProviders, errors);
     struct ox_auth_config config = {
         .anonymous_role = setting_dup(c->anonymousUserRole),
+        .groups_claim = c->authorizationEnabled ? setting_dup(c->authorizationGroupsClaim) : NULL,
         .authorize = c->authorizationEnabled,
         .wildcards = c->authorizationAllowWildcardsMatching,
         .protect_metrics = c->authenticateMetricsEndpoint,
@@ -121,7 +122,10 @@ enum ox_err settings_auth(const struct ox_config *c, struct ox_auth_config *ret,
         config.certificates = provider_certificates(c, errors);
     const char *supported = ox_config_find("authorizationProvider")->default_text;
     if (config.authorize && strcmp(c->authorizationProvider, supported) != 0)
-        ox_config_complain(errors, "authorizationProvider: %s is not supported; use %s", c->authorizationProvider, supported);
+        ox_config_complain(errors, "authorizationProvider: %s is not supported; use %s%s", c->authorizationProvider, supported,
+                           strstr(c->authorizationProvider, "MultiRoles")
+                               ? ", and name the claim with the roles in authorizationGroupsClaim"
+                               : "");
     if (errors->len > before) {
         ox_auth_config_fini(&config);
         return OX_E_INVALID;
@@ -170,6 +174,9 @@ static void settings_auth_warn(const struct ox_config *c, struct ox_str *warning
         ox_config_complain(warnings, "superUserRoles is empty, so no role can manage tenants or brokers");
     if (metadata_url_is_shared(c->metadataStoreUrl) && settings_auth_cluster_warning(c))
         ox_config_complain(warnings, "%s", settings_auth_cluster_warning(c));
+    if (*c->authorizationGroupsClaim && *c->proxyRoles && !c->authenticateOriginalAuthData)
+        ox_config_complain(warnings, "authorizationGroupsClaim does not apply to the clients of a proxy, so a DENY for "
+                                     "a group misses them; set authenticateOriginalAuthData=true");
     if (*c->tokenAudience && !*c->tokenAudienceClaim)
         ox_config_complain(warnings, "tokenAudience is not checked without tokenAudienceClaim, which is usually aud");
     if (*c->tokenSecretKey && *c->tokenPublicKey)

@@ -147,6 +147,13 @@ static const char *login_verify(struct session *s, const void *data, size_t len,
     return ox_auth_login(auth_of(s), s->login.method, data, len, s->peer, ret);
 }
 
+static void login_take_groups(struct session *s, struct ox_principal *from)
+{
+    ox_user_groups_fini(&s->login.principal.groups);
+    s->login.principal.groups = from->groups;
+    from->groups = (struct ox_user_groups){0};
+}
+
 // From here on, challenges go through the proxy to its client, so it is the client's expiry that counts.
 static const char *login_verify_original(struct session *s, const Oxpb__CommandConnect *c)
 {
@@ -156,7 +163,10 @@ static const char *login_verify_original(struct session *s, const Oxpb__CommandC
     s->login.method = ox_auth_method_find(c->original_auth_method);
     const char *why = login_verify(s, data, strlen(data), &original);
     s->login.principal.expires_ms = original.expires_ms;
-    return why ? why : ox_auth_act_for(auth_of(s), &s->login.principal, original.role);
+    if (!why)
+        why = ox_auth_act_for(auth_of(s), &s->login.principal, original.role);
+    login_take_groups(s, &original);
+    return why;
 }
 
 static const char *login_connect(struct session *s, const Oxpb__CommandConnect *c)
@@ -201,6 +211,10 @@ enum ox_err handle_auth_response(struct session *s, const void *command)
     }
     s->login.principal.expires_ms = renewed.expires_ms;
     login_watch_expiry(s);
+    if (!ox_user_groups_equal(renewed.groups, s->login.principal.groups)) {
+        login_take_groups(s, &renewed);
+        access_review_session(s);
+    }
     return OX_OK;
 }
 

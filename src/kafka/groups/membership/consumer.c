@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "auth/auth.h"
 #include "base/sets/search.h"
 
 void consumer_raise_epoch(struct group *g)
@@ -26,7 +27,9 @@ static bool subscription_equal(const struct oxk_member_record *a, const struct o
         if (strcmp(a->topics[i], b->topics[i]) != 0)
             return false;
     return a->n_topics == b->n_topics && text_equal(a->regex, b->regex) && text_equal(a->assignor, b->assignor) &&
-           text_equal(a->role, b->role) && text_equal(a->subject, b->subject);
+           text_equal(a->role, b->role) && text_equal(a->subject, b->subject) &&
+           ox_user_groups_equal((struct ox_user_groups){a->user_groups, a->n_user_groups},
+                                (struct ox_user_groups){b->user_groups, b->n_user_groups});
 }
 
 struct member *consumer_subscribe(struct group *g, const struct member *previous, const struct oxk_member_record *next)

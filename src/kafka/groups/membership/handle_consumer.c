@@ -127,6 +127,8 @@ static struct oxk_member_record beat_draft(struct group_call *c, const struct me
         next.regex = regex && *regex ? regex : NULL;
     next.role = next.regex ? c->r->who->role : NULL;
     next.subject = next.regex ? c->r->who->certificate.subject : NULL;
+    next.user_groups = c->r->who->groups.names;
+    next.n_user_groups = next.regex ? c->r->who->groups.count : 0;
     if (joins || request->subscribed_topic_names) {
         next.topics = request->subscribed_topic_names;
         next.n_topics = request->n_subscribed_topic_names;

@@ -81,6 +81,11 @@ static void plan_subscribe(struct plan *plan, struct plan_topic *topic, uint32_t
     shares->subscribers[shares->n_subscribers++] = member;
 }
 
+static struct ox_user_groups member_user_groups(const struct oxk_member_record *m)
+{
+    return (struct ox_user_groups){m->user_groups, m->n_user_groups};
+}
+
 static bool plan_has_matches_of(const struct plan *plan, const struct oxk_member_record *m)
 {
     const struct oxk_member_record *last = plan->matched;
@@ -89,14 +94,16 @@ static bool plan_has_matches_of(const struct plan *plan, const struct oxk_member
     if (!last->role || !m->role)
         return last->role == m->role;
     return strcmp(last->role, m->role) == 0 && strcmp(last->client_host, m->client_host) == 0 &&
-           strcmp(last->subject ? last->subject : "", m->subject ? m->subject : "") == 0;
+           strcmp(last->subject ? last->subject : "", m->subject ? m->subject : "") == 0 &&
+           ox_user_groups_equal(member_user_groups(last), member_user_groups(m));
 }
 
 // The client as it was at its last heartbeat. A member without a role may do nothing where logins are needed.
 static struct ox_principal member_principal(const struct ox_kafka *k, const struct oxk_member_record *m)
 {
     struct ox_principal who = {.role = m->role ? ox_strdup(m->role) : NULL,
-                               .certificate = ox_auth_name_certificate(k->shard->auth, m->subject)};
+                               .certificate = ox_auth_name_certificate(k->shard->auth, m->subject),
+                               .groups = ox_user_groups_dup(member_user_groups(m))};
     snprintf(who.peer, sizeof who.peer, "%s:0", m->client_host + strspn(m->client_host, "/"));
     return who;
 }

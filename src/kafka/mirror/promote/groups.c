@@ -302,6 +302,8 @@ static void consumer_add_member(struct moving *g, const struct oxk_consumer_grou
     m->regex = in->subscribed_topic_regex && *in->subscribed_topic_regex ? in->subscribed_topic_regex : NULL;
     m->role = m->regex ? text_keep(g, seen->role) : NULL;
     m->subject = m->regex ? text_keep(g, seen->subject) : NULL;
+    for (size_t i = 0; m->regex && i < seen->groups.count; i++)
+        *OX_KAFKA_APPEND(&g->arena, m, user_groups) = text_keep(g, seen->groups.names[i]);
     m->assignor = text_keep(g, seen->assignor);
     m->assigned = consumer_set(g, &in->assignment);
     m->target = consumer_set(g, &in->target_assignment);

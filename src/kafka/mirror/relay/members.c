@@ -29,6 +29,7 @@ static void member_free(struct relays *all, struct seen_member *m)
     ox_free(m->host);
     ox_free(m->role);
     ox_free(m->subject);
+    ox_user_groups_fini(&m->groups);
     ox_free(m->assignor);
     ox_free(m->protocol);
     notes_fini(&m->topics);
@@ -59,6 +60,8 @@ struct seen_member *seen_touch(struct relays *all, const struct ox_kafka_request
     status_set_text(&m->client_id, r->client_id);
     status_set_text(&m->role, r->who->role);
     status_set_text(&m->subject, r->who->certificate.subject);
+    ox_user_groups_fini(&m->groups);
+    m->groups = ox_user_groups_dup(r->who->groups);
     ox_free(m->host);
     m->host = ox_asprintf("/%.*s", port ? (int)(port - r->peer) : -1, r->peer);
     return m;
