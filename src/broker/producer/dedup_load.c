@@ -134,6 +134,7 @@ static void read_start(struct ox_dedup *d)
         dedup_note(n, last);
         ox_dedup_unref(d->topic, n);
     }
+    dedup_sources_loaded(d->topic);
     d->at = ox_ml_next(d->topic->ml, d->cursor->mark_delete);
     d->end = d->topic->ml->last;
     d->step = READ_ENTRIES;

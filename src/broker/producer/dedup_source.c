@@ -14,8 +14,8 @@
 #define KEY_TAIL_FORMAT "-->%s_%s" // this cluster and the field
 #define CLOCK_AHEAD_MS_MAX 60000   // less than it takes to rebuild a cluster
 
-enum source_field { FIELD_LEDGER, FIELD_ENTRY, FIELD_TIME, FIELD_COUNT };
-static const char *const field_names[FIELD_COUNT] = {"LID", "EID", "TIME"};
+enum source_field { FIELD_LEDGER, FIELD_ENTRY, FIELD_TIME, FIELD_TIMED_AT, FIELD_COUNT };
+static const char *const field_names[FIELD_COUNT] = {"LID", "EID", "TIME", "AT"};
 
 bool dedup_origin_of(const struct ox_entry_view *view, struct dedup_origin *ret)
 {
@@ -91,16 +91,21 @@ void dedup_sources_forget(struct ox_topic *t)
 {
     OX_LIST_EACH_OF(&t->producer.dedup->sources, struct dedup_source, link, s) {
         s->pushed = s->stored = OX_POS_EARLIEST;
-        s->latest_ms = 0;
+        s->latest_ms = s->timed_at = 0;
     }
 }
 
 // ---- snapshots
 
+static int64_t position_digest(struct ox_pos pos)
+{
+    return (int64_t)((uint64_t)pos.ledger << 32 ^ (uint64_t)pos.entry);
+}
+
 void dedup_sources_save(const struct ox_topic *t, struct ox_kv *snapshot)
 {
     OX_LIST_EACH_OF(&t->producer.dedup->sources, struct dedup_source, link, s) {
-        const int64_t values[FIELD_COUNT] = {s->stored.ledger, s->stored.entry, s->latest_ms};
+        const int64_t values[FIELD_COUNT] = {s->stored.ledger, s->stored.entry, s->latest_ms, position_digest(s->stored)};
         for (size_t i = 0; i < FIELD_COUNT && s->stored.ledger >= 0; i++) {
             char number[24];
             snprintf(number, sizeof number, "%" PRId64, values[i]);
@@ -126,20 +131,25 @@ static struct dedup_source *source_of_key(struct ox_topic *t, const char *key, e
     return strcmp(name + cluster.len, tail) == 0 ? dedup_source_find(t, cluster) : NULL;
 }
 
-// If one half of a position is missing, the other covers only messages that are stored. Pulsar writes no time, but
-// what it has stored was published before now.
+// If one half of a position is missing, the other covers only messages that are stored.
 bool dedup_sources_load(struct ox_topic *t, const char *key, int64_t value)
 {
     for (enum source_field field = 0; field < FIELD_COUNT; field++) {
         struct dedup_source *s = source_of_key(t, key, field);
         if (!s)
             continue;
-        if (!s->latest_ms)
-            s->latest_ms = (int64_t)ox_wall_ms(t->shard->loop);
-        int64_t *values[FIELD_COUNT] = {&s->stored.ledger, &s->stored.entry, &s->latest_ms};
+        int64_t *values[FIELD_COUNT] = {&s->stored.ledger, &s->stored.entry, &s->latest_ms, &s->timed_at};
         *values[field] = value;
         s->pushed = s->stored;
         return true;
     }
     return false;
+}
+
+// Pulsar advances the position, but writes no time or copies our old one. What it has stored was published before now.
+void dedup_sources_loaded(struct ox_topic *t)
+{
+    OX_LIST_EACH_OF(&t->producer.dedup->sources, struct dedup_source, link, s)
+        if (s->stored.ledger >= 0 && (!s->latest_ms || s->timed_at != position_digest(s->stored)))
+            s->latest_ms = OX_MAX(s->latest_ms, (int64_t)ox_wall_ms(t->shard->loop));
 }

@@ -9,6 +9,7 @@
 // | pulsar.repl.SOURCE-->CLUSTER_LID  | the ledger of the last stored message, as in Pulsar      |
 // | pulsar.repl.SOURCE-->CLUSTER_EID  | its entry, as in Pulsar                                  |
 // | pulsar.repl.SOURCE-->CLUSTER_TIME | the latest publish time, in milliseconds; may be missing |
+// | pulsar.repl.SOURCE-->CLUSTER_AT   | (ledger << 32) ^ entry when that time was written        |
 // | pulsar.repl.SOURCE/PRODUCER       | that producer's highest sequence id, which does expire   |
 //
 // A reader that does not know a key takes it for a producer's name.
@@ -34,6 +35,7 @@ struct dedup_source {
     struct ox_pos pushed; // private: of the last message that was handed to the log, or OX_POS_EARLIEST
     struct ox_pos stored; // public: of the last one that is in the log, or OX_POS_EARLIEST
     int64_t latest_ms;    // private: the latest plausible publish time of the messages that were handed to the log
+    int64_t timed_at;     // private: the property _AT of the snapshot that is being loaded
     char cluster[];       // read-only
 };
 
@@ -54,6 +56,8 @@ void dedup_source_replay(struct ox_topic *t, const struct dedup_origin *origin);
 void dedup_sources_save(const struct ox_topic *t, struct ox_kv *snapshot);
 // Takes one property of a snapshot. False if it does not belong to a source.
 bool dedup_sources_load(struct ox_topic *t, const char *key, int64_t value);
+// Is called after the last property.
+void dedup_sources_loaded(struct ox_topic *t);
 // Forgets all positions. The sources stay, because sends in flight point to them.
 void dedup_sources_forget(struct ox_topic *t);
 

@@ -153,13 +153,14 @@ static void test_a_position_outlasts_idle_producers(void **state)
     world_expect(w, 3, 4);
 }
 
-static void test_a_snapshot_of_pulsar_is_understood(void **state)
+// Pulsar advances the position to 7:3, and copies the properties that it does not know.
+static void world_snapshot_as_pulsar(struct world *w)
 {
-    struct world *w = *state;
+    const struct ox_kv *former = &w->topic->producer.dedup->cursor->position_properties;
     struct ox_kv snapshot = {0};
     struct ox_cursor_ack ack = {0};
-    world_send_range(w, 0, 1);
-    world_expect(w, 1, 1);
+    for (size_t i = 0; i < former->count; i++)
+        ox_kv_set(&snapshot, former->pairs[i].key, former->pairs[i].value);
     ox_kv_set(&snapshot, KEY "_EID", "3");
     ox_kv_set(&snapshot, KEY "_LID", "7");
     rig_op(&w->rig, &ack.op);
@@ -167,8 +168,34 @@ static void test_a_snapshot_of_pulsar_is_understood(void **state)
     assert_int_equal(rig_wait(&w->rig, &ack.op), OX_OK);
     ox_kv_fini(&snapshot);
     world_crash(w);
+}
+
+static void test_a_snapshot_of_pulsar_is_understood(void **state)
+{
+    struct world *w = *state;
+    world_send_range(w, 0, 1);
+    world_expect(w, 1, 1);
+    world_snapshot_as_pulsar(w);
     world_send_range(w, 2, 5);
     world_expect(w, 3, 2);
+}
+
+static void test_a_stored_time_counts_only_with_its_own_position(void **state)
+{
+    struct world *w = *state;
+    world_send_range(w, 1, 2);
+    ox_sim_run_for(w->rig.sim, 130 * OX_SEC);
+    world_crash(w);
+    w->publish_ms++;
+    world_send_range(w, 0, 1); // the source was rebuilt
+    world_expect(w, 1, 2);
+    ox_sim_run_for(w->rig.sim, 130 * OX_SEC);
+    w->publish_ms++;
+    world_send_range(w, 1, 4);
+    world_expect(w, 4, 5);
+    world_snapshot_as_pulsar(w);
+    world_send_range(w, 3, 5);
+    world_expect(w, 2, 6);
 }
 
 static void test_a_wrong_clock_does_not_hide_a_rebuilt_source(void **state)
@@ -248,6 +275,7 @@ int main(void)
         TEST(test_a_failed_append_and_its_duplicate_get_no_answer),
         TEST(test_a_position_outlasts_idle_producers),
         TEST(test_a_snapshot_of_pulsar_is_understood),
+        TEST(test_a_stored_time_counts_only_with_its_own_position),
         TEST(test_a_duplicate_is_confirmed_although_the_next_message_rewinds_the_source),
         TEST(test_a_wrong_clock_does_not_hide_a_rebuilt_source),
         TEST(test_without_the_flag_a_duplicate_needs_an_old_position_and_an_old_id),
