@@ -26,6 +26,8 @@ def test_no_side_delivers_an_aborted_message(new_site, java):
 
     site.take(namespace, "--assume-no-transactions")
     assert all(site.holder(bundle) is guest for bundle in site.bundles(namespace))
+    refusal = guest.rest("DELETE", f"{path}/__transaction_buffer_snapshot?force=true")
+    assert refusal.status >= 400 and "aborted" in refusal.text
     assert java(url, "consume", "in", "b") == ["b"]
     assert java(url, "compacted", "out") == ["commit"]  # the reader must not wait for the aborted last message
     peeked = guest.ctl("topics", "peek-messages", "out", "-s", "s", "-n", "6").stdout

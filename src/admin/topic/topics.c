@@ -11,6 +11,7 @@
 #include "broker/model/internal_topic.h"
 #include "gen/rest_routes.h"
 #include "mledger/observer.h"
+#include "mledger/pulsar.h"
 
 // Answers 204, or the error.
 static void topic_done(struct admin_request *r, enum ox_err err, const char *why)
@@ -254,6 +255,8 @@ static void partitions_complete(struct admin_request *r)
 
 static const char *delete_why(const struct admin_request *r, enum ox_err err)
 {
+    if (err == OX_E_NOT_ALLOWED && ox_ml_is_snapshots(r->topic.local))
+        return "consumers would get aborted messages without this topic, so it is deleted only with its namespace";
     if (err == OX_E_NOT_ALLOWED)
         return ox_topic_name_is_internal(&r->topic) ? OX_INTERNAL_TEXT("delete") : OX_MIRRORED_TEXT;
     if (err == OX_E_TIMEOUT)
@@ -305,7 +308,8 @@ static void partitions_delete(struct admin_request *r)
 static bool delete_may_be_marked(const struct admin_request *r, const struct ox_op *partitions)
 {
     bool with_namespace = partitions->err == OX_E_NAMESPACE_NOT_FOUND;
-    return r->admin->shard->owners.guest && (with_namespace || !ox_topic_name_is_internal(&r->topic));
+    bool is_protected = ox_topic_name_is_internal(&r->topic) || ox_ml_is_snapshots(r->topic.local);
+    return r->admin->shard->owners.guest && (with_namespace || !is_protected);
 }
 
 static void topic_delete_checked(struct admin_request *r, struct ox_op *op)

@@ -8,6 +8,7 @@
 #include "broker/catalog/partition_census.h"
 #include "broker/catalog/partition_seed.h"
 #include "broker/core/grants.h"
+#include "broker/core/refusal.h"
 #include "broker/core/topic_int.h"
 #include "broker/format/policy_event.h"
 #include "broker/model/internal_topic.h"
@@ -753,6 +754,8 @@ static ox_step delete_got(struct ox_seq *s)
     if (err)
         return OX_FINISH(s, err);
     if (!p->marked && !p->with_namespace && ox_topic_name_is_internal(&p->name))
+        return OX_FINISH(s, OX_E_NOT_ALLOWED);
+    if (!p->with_namespace && refusal_keeps_snapshots(p->shard, &p->name))
         return OX_FINISH(s, OX_E_NOT_ALLOWED);
     if (!p->force && ox_partitions_mark(p->get.value).read_only)
         return OX_FINISH(s, OX_E_NOT_ALLOWED);

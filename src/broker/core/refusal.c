@@ -17,6 +17,11 @@ static bool refusal_applies(const struct ox_topic *t)
     return !t->is_system && ox_ml_may_inherit(t->shard->mledgers);
 }
 
+bool refusal_keeps_snapshots(const struct ox_shard *sh, const struct ox_topic_name *name)
+{
+    return name->domain == OX_DOMAIN_PERSISTENT && ox_ml_is_snapshots(name->local) && ox_ml_may_inherit(sh->mledgers);
+}
+
 static bool has_entry_filters(const json_t *policies)
 {
     return json_string_length(json_object_get(json_object_get(policies, "entryFilters"), "entryFilterNames")) > 0;

@@ -21,5 +21,8 @@ const char *refusal_of_name(const struct policy_scope *scope, const struct ox_to
 // because Pulsar would act on it at any time. *ret_why gets a static sentence or NULL. `ns` is borrowed until op is done.
 // Errors: NAMESPACE_NOT_FOUND, those of the metadata store.
 void refusal_inspect_namespace(struct ox_shard *sh, struct ox_op *op, const char *ns, const char **ret_why);
+// True for a snapshot topic of Pulsar's transactions. Nothing else records which topics have aborted messages, so one
+// that is served or partitioned is deleted only with its namespace.
+bool refusal_keeps_snapshots(const struct ox_shard *sh, const struct ox_topic_name *name);
 
 #endif

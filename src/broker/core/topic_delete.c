@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "broker/core/grants.h"
 #include "broker/core/peer.h"
+#include "broker/core/refusal.h"
 #include "broker/core/topic_int.h"
 #include "broker/format/partitions_node.h"
 #include "broker/model/internal_topic.h"
@@ -224,7 +225,7 @@ static void deletion_judge(struct deletion *d, struct ox_topic *t)
 {
     if (t->state != OX_TOPIC_OPEN) {
         deletion_finish(d, OX_E_TOPIC_FENCED);
-    } else if (deletion_is_reserved(d, t)) {
+    } else if (deletion_is_reserved(d, t) || (!d->request->marked && refusal_keeps_snapshots(d->shard, &d->name))) {
         deletion_finish(d, OX_E_NOT_ALLOWED);
     } else if (d->request->absent || (!d->request->force && ox_topic_is_used(t))) {
         deletion_finish(d, OX_E_BUSY);

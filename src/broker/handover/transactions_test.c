@@ -2,6 +2,7 @@
 #include "base/encoding/json.h"
 #include "base/encoding/varint.h"
 #include "base/text.h"
+#include "broker/catalog/partitions.h"
 #include "broker/compaction/compaction.h"
 #include "broker/fixture.h"
 #include "broker/format/entry.h"
@@ -11,6 +12,7 @@
 #include "wire/message_build.h"
 
 #define NS "public/default"
+#define SNAPSHOTS "__transaction_buffer_snapshot"
 #define ACKS "t-s__transaction_pending_ack"
 
 // "a" is a message, "a7" one of transaction 7, "+7" its commit and "-7" its abort. A key ignores the letter's case.
@@ -91,7 +93,7 @@ static int setup(void **state)
     struct rig *r = *state = ox_malloc(sizeof *r);
     rig_init(r);
     ox_sim_store_share(r->store);
-    pulsar_write(r, "__transaction_buffer_snapshot", snapshot_of, "persistent://" NS "/t");
+    pulsar_write(r, SNAPSHOTS, snapshot_of, "persistent://" NS "/t");
     return 0;
 }
 
@@ -282,6 +284,48 @@ static void test_more_aborts_than_the_record_holds_are_read_again(void **state)
     expect(r, "a");
 }
 
+static void test_a_guest_deletes_snapshots_only_with_their_namespace(void **state)
+{
+    struct rig *r = *state;
+    struct ox_cursor_open compaction;
+    struct ox_topic *t = pulsar_topic(r, SNAPSHOTS);
+    rig_op(r, &compaction.op);
+    ox_cursor_open(t->ml, &compaction, "__compaction", true, OX_POS_EARLIEST, NULL);
+    assert_int_equal(rig_wait(r, &compaction.op), OX_OK);
+    ox_topic_put(t);
+    pulsar_write(r, "t", message_of, "a x1 -1");
+    r->shard.owners.guest = true;
+    struct ox_topic_name name;
+    assert_int_equal(ox_topic_name_parse(&name, SNAPSHOTS), OX_OK);
+    for (int marked = 0; marked < 2; marked++) {
+        struct ox_topic_delete delete = {.force = true, .marked = marked};
+        rig_op(r, &delete.op);
+        ox_topic_delete(&r->shard, &delete, &name);
+        enum ox_err err = rig_wait(r, &delete.op);
+        expect(r, "a");
+        assert_int_equal(err, marked ? OX_OK : OX_E_NOT_ALLOWED);
+    }
+    ox_topic_name_fini(&name);
+}
+
+static void test_partitioned_snapshots_are_not_deleted(void **state)
+{
+    struct rig *r = *state;
+    struct ox_topic_name name;
+    struct ox_partitions_create create = {.partitions = 2};
+    struct ox_partitions_delete delete = {.force = true};
+    assert_int_equal(ox_topic_name_parse(&name, SNAPSHOTS "_indexes"), OX_OK);
+    r->router.slots[0].place->caps.pulsar = false;
+    rig_op(r, &create.op);
+    ox_partitions_create(&r->shard, &create, &name);
+    assert_int_equal(rig_wait(r, &create.op), OX_OK);
+    r->router.slots[0].place->caps.pulsar = true;
+    rig_op(r, &delete.op);
+    ox_partitions_delete(&r->shard, &delete, &name);
+    assert_int_equal(rig_wait(r, &delete.op), OX_E_NOT_ALLOWED);
+    ox_topic_name_fini(&name);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -293,6 +337,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_aborted_ids_last_as_long_as_their_ledgers, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_transaction_whose_end_was_given_up_is_aborted, setup, teardown),
         cmocka_unit_test_setup_teardown(test_more_aborts_than_the_record_holds_are_read_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_guest_deletes_snapshots_only_with_their_namespace, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_partitioned_snapshots_are_not_deleted, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
