@@ -125,7 +125,9 @@ static void run(struct world *w, uint64_t seconds)
 struct message {
     const char *topic; // NULL: TOPIC
     size_t bytes;      // 0: one
-    char *only_to;
+    char *only_to, *key;
+    uint64_t transaction; // of Pulsar, or 0
+    int32_t marker_type;
     bool is_typed;
     uint8_t schema;
 };
@@ -140,6 +142,11 @@ static void publish_as(struct site *s, const char *letters, struct message m)
     meta.publish_time = ox_wall_ms(s->rig.loop);
     meta.replicate_to = &m.only_to;
     meta.n_replicate_to = m.only_to != NULL;
+    meta.partition_key = m.key;
+    meta.has_txnid_most_bits = meta.has_txnid_least_bits = m.transaction != 0;
+    meta.txnid_least_bits = m.transaction;
+    meta.has_marker_type = m.marker_type != 0;
+    meta.marker_type = m.marker_type;
     meta.has_schema_version = m.is_typed;
     meta.schema_version = (ProtobufCBinaryData){sizeof version, version};
     size_t bytes = OX_MAX(m.bytes, 1U);
@@ -322,6 +329,28 @@ static void test_a_backlog_is_sent_after_a_crash_or_an_unload_without_a_client(v
     assert_int_equal(stats(w).backlog_entries, 3);
     site_start(&w->west);
     expect_west(w, "abc");
+}
+
+// East plays Pulsar until its store is shared.
+static void test_a_backlog_from_pulsar_is_sent_without_its_aborted_messages(void **state)
+{
+    enum { COMMIT = 21, ABORT = 22 };
+    struct world *w = *state;
+    set_west(w, DEAD_URL);
+    publish_as(&w->east, "s", (struct message){.topic = "__transaction_buffer_snapshot", .key = (char[]){TOPIC}});
+    publish_as(&w->east, "x", (struct message){.transaction = 1});
+    publish_as(&w->east, "a", (struct message){.transaction = 2});
+    publish(&w->east, "b");
+    publish_as(&w->east, "+", (struct message){.transaction = 2, .marker_type = COMMIT});
+    publish_as(&w->east, "y", (struct message){.transaction = 1});
+    publish_as(&w->east, "-", (struct message){.transaction = 1, .marker_type = ABORT});
+    site_stop(&w->east);
+    ox_sim_store_share(w->east.rig.store);
+    site_start(&w->east);
+    set_west(w, WEST_URL);
+    expect_west(w, "ab");
+    assert_int_equal(ox_topic_find(&w->west.rig.shard, TOPIC)->ml->total_entries, 2); // and no marker
+    assert_int_equal(stats(w).backlog_entries, 0);
 }
 
 static void test_nothing_overtakes_a_refused_message(void **state)
@@ -657,6 +686,7 @@ int main(void)
         TEST(test_a_bad_record_keeps_the_backlog_and_names_the_cause),
         TEST(test_a_changed_record_repeats_no_message),
         TEST(test_a_backlog_is_sent_after_a_crash_or_an_unload_without_a_client),
+        TEST(test_a_backlog_from_pulsar_is_sent_without_its_aborted_messages),
         TEST(test_nothing_overtakes_a_refused_message),
         TEST(test_overtaken_messages_never_pass_for_duplicates),
         TEST(test_a_message_waits_for_the_cursor_of_a_new_cluster),
