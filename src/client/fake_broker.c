@@ -172,6 +172,8 @@ static void session_send(struct fake_session *s, struct ox_buf sub, struct ox_bu
     }
     if (b->receipts_before_cut > 0)
         b->receipts_before_cut--;
+    if (b->unload_before_receipt)
+        fake_broker_unload(b);
     session_write(s, ox_encode_send_receipt(&s->encoder, send.producer_id, send.sequence_id, send.highest_sequence_id, &id));
 }
 

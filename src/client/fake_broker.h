@@ -29,6 +29,7 @@ struct fake_broker {
     bool wrong_answers;   // answers the creation of a producer as that of a consumer
     bool garbage;         // answers look-ups with a damaged frame
     bool deduplicate;
+    bool unload_before_receipt;
     int receipts_before_cut;        // then the connection breaks instead of a receipt; -1: never
     Oxpb__ServerError create_error; // for producers and consumers, with the count below
     int create_errors;

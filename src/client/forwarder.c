@@ -12,6 +12,7 @@
 #define COMMAND_BYTES_MAX 64U    // of a frame's sizes and its SEND
 #define ENCRYPTION_TAG_BYTES 16U // consumers do not count these against the maximum message size
 #define IDLE_SLOTS_MAX 64U       // a larger array of pending entries is freed when it is empty
+#define LINGER_NS OX_SEC         // for receipts that follow a close or an error
 
 // What the policies of a target's topic can refuse an entry for.
 struct demands {
@@ -32,6 +33,9 @@ struct forwarder {
     struct ox_buf unflushed;
     struct client_request request;
     struct ox_forwarder_schema *registering;
+    enum ox_err cause;      // the first failure, which the owner learns when `linger` ends
+    struct ox_timer linger; // started while receipts may still follow it
+    bool has_send_error;
 };
 
 static struct forwarder *forwarder_of(struct attach *a)
@@ -45,13 +49,40 @@ static void forwarder_notify(const struct forwarder *f)
         f->public.changed(f->public.owner);
 }
 
+// ---- failing
+
+static void forwarder_note_cause(struct forwarder *f, enum ox_err err, const char *why)
+{
+    if (f->cause)
+        return;
+    f->cause = err;
+    ox_client_text(f->attach.text, why);
+}
+
+static void forwarder_report(struct ox_timer *linger)
+{
+    struct forwarder *f = CONTAINER_OF(linger, struct forwarder, linger);
+    ox_timer_stop(linger);
+    f->public.failed = f->cause;
+    forwarder_notify(f);
+}
+
 static void forwarder_fail(struct forwarder *f, enum ox_err err, const char *why)
 {
-    if (f->public.failed)
-        return;
-    f->public.failed = err;
-    ox_client_text(f->attach.text, why);
-    forwarder_notify(f);
+    forwarder_note_cause(f, err, why);
+    if (!f->public.failed)
+        forwarder_report(&f->linger);
+}
+
+// When Pulsar unloads a topic, it rejects new entries and closes the producer before it confirms the writes in flight.
+// It also forgets their source positions, so it would store them twice if they were sent again.
+static void forwarder_fail_after_receipts(struct forwarder *f, enum ox_err err, const char *why)
+{
+    forwarder_note_cause(f, err, why);
+    if (attach_conn(&f->attach)->is_oxbow || f->unanswered == f->count)
+        forwarder_report(&f->linger);
+    else if (!ox_timer_started(&f->linger))
+        ox_timer_start(&f->linger, LINGER_NS);
 }
 
 // ---- sending
@@ -121,6 +152,8 @@ enum ox_err ox_forwarder_send(struct ox_forwarder *forwarder, const struct ox_me
     struct forwarder *f = CONTAINER_OF(forwarder, struct forwarder, public);
     struct conn *conn = attach_conn(&f->attach);
     OX_ASSERT(!forwarder->failed && conn);
+    if (f->cause)
+        return OX_E_BUSY;
     ox_str_truncate(&f->head, 0);
     struct ox_entry_origin told = *origin;
     if (!conn->is_oxbow)
@@ -175,12 +208,15 @@ void ox_forwarder_pop(struct ox_forwarder *forwarder)
     }
 }
 
-// A proxy announces its own features and not the broker's, so either form may come through it.
-static bool receipt_is_for(const struct client_receipt *receipt, const struct ox_forwarded *sent, const struct conn *conn)
+// A proxy announces its own features and not the broker's, so either form may come through it. After an error, a
+// sequence id is no proof, because a later entry may share it with the one that failed.
+static bool receipt_is_for(const struct client_receipt *receipt, const struct ox_forwarded *sent, struct forwarder *f)
 {
+    const struct conn *conn = attach_conn(&f->attach);
     struct ox_pos quoted = {(int64_t)receipt->sequence_id, (int64_t)receipt->highest_id};
     bool by_sequence = receipt->sequence_id == sent->sequence_id;
     bool by_position = sent->is_marker ? by_sequence && quoted.entry == INT64_MIN : ox_pos_equal(quoted, sent->pos);
+    by_sequence &= !f->has_send_error;
     if (conn->proxied)
         return by_position || by_sequence;
     return conn->knows_positions ? by_position : by_sequence;
@@ -192,9 +228,8 @@ static bool forwarder_take_receipt(struct forwarder *f, struct ox_buf command)
     struct client_receipt receipt;
     if (!ox_client_receipt_read(command, &receipt))
         return false;
-    const struct conn *conn = attach_conn(&f->attach);
     size_t i = f->unanswered;
-    while (i < f->count && (f->sent[i].has_receipt || !receipt_is_for(&receipt, &f->sent[i], conn)))
+    while (i < f->count && (f->sent[i].has_receipt || !receipt_is_for(&receipt, &f->sent[i], f)))
         i++;
     if (i == f->count)
         return false;
@@ -202,7 +237,10 @@ static bool forwarder_take_receipt(struct forwarder *f, struct ox_buf command)
     f->sent[i].is_duplicate = receipt.id.ledger < 0;
     while (f->unanswered < f->count && f->sent[f->unanswered].has_receipt)
         f->unanswered++;
-    forwarder_notify(f);
+    if (f->cause && f->unanswered == f->count)
+        forwarder_report(&f->linger);
+    else
+        forwarder_notify(f);
     return true;
 }
 
@@ -227,7 +265,11 @@ static bool forwarder_take_error(struct forwarder *f, struct ox_buf command)
     bool is_refusal = err == OX_E_UNSUPPORTED || err == OX_E_CHECKSUM || error->error == OXPB__SERVER_ERROR__MetadataError;
     if (is_refusal && !target_is_gapless(conn))
         f->public.overtaken = forwarder_find_overtaken(f, error->sequence_id);
-    forwarder_fail(f, err, error->message);
+    f->has_send_error = true;
+    if (is_refusal)
+        forwarder_fail(f, err, error->message);
+    else
+        forwarder_fail_after_receipts(f, err, error->message);
     return true;
 }
 
@@ -237,7 +279,9 @@ static void forwarder_event(struct attach *a, uint32_t type, struct ox_buf sub, 
     (void)body;
     if (f->public.failed)
         return;
-    if (!(type == OXPB__BASE_COMMAND__TYPE__SEND_RECEIPT ? forwarder_take_receipt(f, sub) : forwarder_take_error(f, sub)))
+    if (type == OXPB__BASE_COMMAND__TYPE__CLOSE_PRODUCER)
+        forwarder_fail_after_receipts(f, OX_E_DISCONNECTED, "the broker closed the producer");
+    else if (!(type == OXPB__BASE_COMMAND__TYPE__SEND_RECEIPT ? forwarder_take_receipt(f, sub) : forwarder_take_error(f, sub)))
         forwarder_fail(f, OX_E_MALFORMED, "its response matches no entry that was sent");
 }
 
@@ -303,7 +347,7 @@ static void forwarder_on(struct attach *a, void *message)
 
 static void forwarder_off(struct attach *a)
 {
-    forwarder_fail(forwarder_of(a), OX_E_DISCONNECTED, "the connection was lost, or the broker closed the producer");
+    forwarder_fail(forwarder_of(a), OX_E_DISCONNECTED, "the connection was lost");
 }
 
 static void forwarder_closed(struct attach *a)
@@ -311,6 +355,7 @@ static void forwarder_closed(struct attach *a)
     struct forwarder *f = forwarder_of(a);
     OX_ASSERT(!f->request.conn && !f->unflushed.len);
     ox_free((char *)f->public.host);
+    ox_timer_stop(&f->linger);
     ox_free(f->sent);
     ox_free(f);
 }
@@ -320,8 +365,7 @@ static const struct attach_body forwarder_body = {
     .on = forwarder_on,
     .off = forwarder_off,
     .closed = forwarder_closed,
-    .event = forwarder_event,
-    .close_type = OXPB__BASE_COMMAND__TYPE__CLOSE_PRODUCER,
+    .event = forwarder_event, // without a close_type, it also gets the broker's close
     .made_type = OXPB__BASE_COMMAND__TYPE__PRODUCER_SUCCESS,
 };
 
@@ -330,6 +374,7 @@ void ox_forwarder_open(struct ox_client *client, struct ox_forwarder_open *op)
     OX_ASSERT(client->replicates && !client->patient);
     struct forwarder *f = ox_malloc(sizeof *f);
     f->attach.hold = true;
+    ox_timer_init(&f->linger, client->loop, forwarder_report);
     op->forwarder = NULL;
     ox_client_attach_open(&f->attach, &forwarder_body, client, op->topic, &op->call);
 }

@@ -1,7 +1,8 @@
 // forwarder.h - a replicator's producer: it sends stored entries to a topic of another cluster.
 //
 // It keeps no entry and never reconnects. After the first failure it sends nothing more, and its owner opens another
-// one and reads the log again. The client must have been configured with `replicates`.
+// one and reads the log again. The client must have been configured with `replicates`. If Pulsar closes the producer
+// while entries are pending, the failure is reported after their receipts, or after a second.
 #ifndef CLIENT_FORWARDER_H
 #define CLIENT_FORWARDER_H
 

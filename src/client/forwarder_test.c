@@ -105,6 +105,53 @@ static void test_a_lone_refusal_may_repeat_a_lost_one(void **state)
     close_forwarder(f, forwarder);
 }
 
+static void test_a_receipt_that_follows_the_close_counts(void **state)
+{
+    struct client_fixture *f = *state;
+    struct ox_forwarder *forwarder = open_forwarder(f);
+    f->broker.unload_before_receipt = true;
+    assert_int_equal(forward(forwarder, client_fixture_entry("a", 0)), OX_OK);
+    settle(f, forwarder);
+    assert_int_equal(forwarder->pending, 0);
+    assert_int_equal(forwarder->failed, OX_E_DISCONNECTED);
+    close_forwarder(f, forwarder);
+}
+
+static void test_a_closed_producer_sends_nothing_and_stops_waiting(void **state)
+{
+    struct client_fixture *f = *state;
+    struct ox_forwarder *forwarder = open_forwarder(f);
+    assert_int_equal(forward(forwarder, client_fixture_entry("a", 0)), OX_OK);
+    settle(f, forwarder);
+    f->broker.silent = true;
+    assert_int_equal(forward(forwarder, client_fixture_entry("b", 1)), OX_OK);
+    fake_broker_unload(&f->broker);
+    client_fixture_run(f, OX_SEC / 2);
+    assert_int_equal(forwarder->failed, OX_OK);
+    assert_int_equal(forward(forwarder, client_fixture_entry("c", 2)), OX_E_BUSY);
+    settle(f, forwarder);
+    assert_int_equal(forwarder->pending, 1);
+    assert_int_equal(forwarder->failed, OX_E_DISCONNECTED);
+    f->broker.silent = false;
+    close_forwarder(f, forwarder);
+}
+
+static void test_a_failed_entry_is_not_confirmed_by_another_with_its_sequence_id(void **state)
+{
+    struct client_fixture *f = *state;
+    struct ox_forwarder *forwarder = open_forwarder(f);
+    assert_int_equal(forward(forwarder, client_fixture_entry("a", 0)), OX_OK);
+    settle(f, forwarder);
+    f->broker.has_send_error = true;
+    f->broker.send_error = OXPB__SERVER_ERROR__PersistenceError;
+    assert_int_equal(forward(forwarder, client_fixture_entry("b", 1)), OX_OK);
+    assert_int_equal(forward(forwarder, client_fixture_entry("c", 1)), OX_OK);
+    settle(f, forwarder);
+    assert_int_equal(forwarder->pending, 2);
+    assert_string_equal(forwarder->why, "not this one");
+    close_forwarder(f, forwarder);
+}
+
 static void test_an_entry_loses_its_transaction_and_a_copied_position(void **state)
 {
     struct client_fixture *f = *state;
@@ -141,6 +188,9 @@ int main(void)
         TEST(test_a_later_receipt_does_not_confirm_a_refused_entry),
         TEST(test_a_demand_for_encryption_is_a_refusal),
         TEST(test_a_lone_refusal_may_repeat_a_lost_one),
+        TEST(test_a_receipt_that_follows_the_close_counts),
+        TEST(test_a_closed_producer_sends_nothing_and_stops_waiting),
+        TEST(test_a_failed_entry_is_not_confirmed_by_another_with_its_sequence_id),
         TEST(test_an_entry_loses_its_transaction_and_a_copied_position),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
