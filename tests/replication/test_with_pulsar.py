@@ -9,9 +9,15 @@ import subprocess
 import time
 
 import pytest
+import secured
+from link import Link
+from peers import Pulsar
+from ports import free_port
+from rawpulsar import Frame, command, frame
 from rest import topic_path
 from sites import SECONDS, Site, introduce, new_topic, running
 from stock_clients import JavaClient, PythonClient
+from test_failures import TOKEN_PLUGIN, SecureSite
 from toolchain import need
 from waiting import wait_for
 
@@ -180,6 +186,57 @@ def test_scenario_3_a_kill_under_load_loses_repeats_and_reorders_nothing(both, c
         if site is both[0] is both[victim]:  # Pulsar forgets the positions since its last deduplication snapshot
             values = list(dict.fromkeys(values))
         expect_streams(values, streams)
+
+
+class LateReceipts(Link):
+    """Holds receipts until Pulsar closes the producer, as if the writes had ended during the unload."""
+
+    framed, holding, held = True, True, b""
+
+    def new_tap(self):
+        def tap(data, reply):
+            name = Frame(data[4:]).name if reply and self.holding else None
+            if name == "send_receipt":
+                self.held += data
+                return frame(command("pong"))
+            if name == "close_producer" and self.held:
+                self.holding = False
+                return data + self.held
+            return data
+
+        return tap
+
+
+@SOAK
+def test_an_unload_in_pulsar_repeats_no_message(both, clients):
+    """Pulsar forgets the last source position at an unload, so only its receipts can prevent a duplicate."""
+    target, source = both
+    topic = connected_topic(*both, deduplicationEnabled=True)
+    clients[0].start_load(source, topic, "m")
+    try:
+        for _ in range(10):
+            goal = entries(target, topic) + 100
+            wait_for(lambda goal=goal: entries(target, topic) > goal, "more messages", SECONDS, 0.1)
+            target.must("PUT", f"{topic_path(topic)}/unload")
+    finally:
+        sent = clients[0].end_load(source, topic)
+    source.drain(topic, target)
+    assert clients[0].read(target, topic) == sent
+
+
+@SOAK
+def test_a_receipt_that_pulsar_sends_after_closing_the_replicator_counts(both):
+    target, source = both
+    with LateReceipts(target.port) as link, contextlib.ExitStack() as stack:
+        stack.callback(source.register, target)
+        source.register(target, brokerServiceUrl=f"pulsar://{link.address}")
+        topic = connected_topic(*both, deduplicationEnabled=True)
+        source.send(topic, [b"a"])
+        wait_for(lambda: link.held, "the receipt", SECONDS)
+        target.must("PUT", f"{topic_path(topic)}/unload")
+        source.send(topic, [b"b"])
+        source.drain(topic, target)
+    assert target.read(topic) == [b"a", b"b"]
 
 
 def test_scenario_4_two_schemas_have_opposite_version_numbers(both, client):
@@ -382,3 +439,47 @@ def test_statistics_and_metrics_have_pulsars_members(both):
     sample = re.compile(rf'^(pulsar_replication_\w+){{(?=.*topic="{topic}").*remote_cluster=', re.M)
     theirs, ours = (set(sample.findall(site.http("GET", "/metrics/").text)) for site in both)
     assert theirs and theirs <= ours
+
+
+# ---- security
+
+
+@pytest.fixture
+def secure_pulsar(peers, tmp_path, monkeypatch):
+    """A standalone that requires tokens. Other clusters learn only its TLS ports."""
+    need("java", "mvn")
+    site = SecureSite(tmp_path / "pulsar", "standalone")
+    site.port, site.web_port = free_port(), free_port()
+    monkeypatch.setattr(Pulsar, "ready", lambda _: site.rest("GET", "namespaces/public/default").status == 200)
+    server = peers.standalone(
+        **SETTINGS | secured.SETTINGS | secured.BROKER_LOGIN | site.certificates,
+        brokerServicePortTls=site.port,
+        webServicePortTls=site.web_port,
+        brokerClientTlsEnabled=True,
+        brokerClientTrustCertsFilePath=site.authority.certificate,
+    )
+    yield site
+    site.close_client()
+    server.kill()
+
+
+@SOAK
+def test_both_directions_over_tls_with_tokens(secure_pulsar, start_site):
+    sites = theirs, ours = secure_pulsar, start_site("secure", kind=SecureSite)
+
+    def log_in(site, other, token):
+        site.register(other, authenticationPlugin=TOKEN_PLUGIN, authenticationParameters=f"token:{token}")
+
+    introduce(*sites)
+    log_in(theirs, ours, secured.token("copier"))
+    log_in(ours, theirs, secured.token("copier", b"wrong"))
+    topic = new_topic(*sites, auth_policies={"namespace_auth": {"copier": ["produce", "consume"]}})
+    streams = [[value.encode() for value in numbered(site.name, 5)] for site in sites]
+    for site, values in zip(sites, streams, strict=True):
+        site.send(topic, values)
+    wait_for(lambda: "authenticat" in json.dumps(ours.replicator(topic, theirs)).lower(), "the cause", SECONDS, 0.1)
+    assert theirs.read(topic) == streams[0]
+    log_in(ours, theirs, secured.token("copier"))
+    settle(topic, *sites)
+    for site in sites:
+        expect_streams(site.read(topic), streams)
