@@ -18,3 +18,5 @@ add_custom_command(OUTPUT ${OX_GEN}/gen/ctl_commands.h BYPRODUCTS ${CMAKE_BINARY
     COMMENT "tools/ctlgen.py spec/commands" VERBATIM)
 add_custom_target(ox_oxbowctl_commands DEPENDS ${OX_GEN}/gen/ctl_commands.h)
 add_dependencies(ox_oxbowctl ox_oxbowctl_commands)
+
+ox_fuzz(NAME status_metrics SOURCE overview/status_metrics_fuzz.c USES oxbowctl)

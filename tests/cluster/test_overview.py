@@ -9,8 +9,9 @@ from secured import BROKER_LOGIN, Caller, settings, token
 
 def test_a_dead_brokers_figures_are_unknown_and_status_names_it(brokers):
     first, second = brokers.members = [brokers.enter_context(Member(brokers.folder / name)) for name in "ab"]
-    for broker in brokers.members:
-        broker.start(*brokers.settings, *settings(**BROKER_LOGIN), "loadBalancerEnabled=false", "kafkaServicePort=0")
+    common = *brokers.settings, *settings(**BROKER_LOGIN), "loadBalancerEnabled=false", "kafkaServicePort=0"
+    first.start(*common)
+    second.start(*common, "metadataStoreSessionTimeoutMillis=6000")
     root = Caller(first, token("root"))
     until(lambda: len(root.must("GET", "brokers").json()) == 2, "both brokers")
 

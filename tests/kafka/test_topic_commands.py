@@ -1,10 +1,11 @@
-"""`oxbowctl topics create`, `list`, `describe`, `alter` and `delete`, `groups list` and `status`, checked by clients."""
+"""The everyday verbs of `oxbowctl topics`, `groups list` and `status`, checked by real clients."""
 
 import contextlib
 import json
 
 import pulsar
 import pytest
+from certificates import Authority
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource
 from cutover import Cutover
 from mirroring import Log, until
@@ -165,3 +166,15 @@ def test_status_shows_a_storage_move(broker, tmp_path):
     assert shown(broker, "topics", "list")[0]["storages"] == ["default", "next"]
     broker.ctl("storage", "move-data", "next")
     assert any(line.startswith("storage next: switch RUNNING") for line in lines(broker, "status"))
+
+
+def test_status_warns_of_a_certificate_on_a_broker_without_kafka(new_broker, tmp_path):
+    expiring = Authority(tmp_path).issue("broker", days=3)
+    files = f"tlsCertificateFilePath={expiring.certificate}", f"tlsKeyFilePath={expiring.key}"
+    broker = new_broker.start("kafkaServicePort=", "brokerServicePortTls=0", *files)
+    status = broker.ctl("status").stdout
+    assert "a TLS certificate expires in " in status and "not checked" not in status
+    assert broker.ctl("topics", "create", "t").output == ""
+    assert "no Kafka listener" in broker.ctl("topics", "create", "u", "-p", 2, status=1).stderr
+    assert lines(broker, "topics", "list")[1:] == ["t 1 0 B 0.0 0.0 - 0 -"]
+    assert "retentionTimeInMinutes 0" in lines(broker, "topics", "describe", "t")

@@ -121,14 +121,16 @@ static void show_retention(const json_t *retention)
     ctl_table_print_below(&t);
 }
 
-static void show_readers(const json_t *rows, const char *const *head, const char *members)
+static void show_readers(const json_t *rows, const char *const *head, const char *texts, const char *figures)
 {
     if (!json_array_size(rows))
         return;
     struct ctl_table t = {.right = 0xc};
     ctl_table_head(&t, head);
-    OX_JSON_EACH(rows, row)
-        ctl_table_members(&t, row, members);
+    OX_JSON_EACH(rows, row) {
+        ctl_table_members(&t, row, texts);
+        ctl_table_figures(&t, row, figures);
+    }
     ctl_table_print_below(&t);
 }
 
@@ -142,10 +144,10 @@ static void describe_show(const json_t *topic)
     if (json_object_get(topic, "retention"))
         show_retention(json_object_get(topic, "retention"));
     show_readers(json_object_get(topic, "groups"), (const char *const[]){"GROUP", "STATE", "MEMBERS", "LAG", NULL},
-                 "group state memberCount lag");
+                 "group state", "memberCount lag");
     show_readers(json_object_get(topic, "subscriptions"),
-                 (const char *const[]){"SUBSCRIPTION", "TYPE", "CONSUMERS", "BACKLOG", NULL},
-                 "subscription type consumers backlog");
+                 (const char *const[]){"SUBSCRIPTION", "TYPE", "CONSUMERS", "BACKLOG", NULL}, "subscription type",
+                 "consumers backlog");
 }
 
 int ctl_topics_describe(struct ctl *ctl)
