@@ -271,7 +271,7 @@ def test_what_is_set_is_read_back(recorded, own):
     answers = [*recorded, *own]
     for at, (call, status, _, before, _) in enumerate(answers[:-2]):
         words, setting = call.words, answers[at + 1][0].words
-        if not words[1].startswith("get-") or setting[:2] != [words[0], words[1].replace("get-", "set-", 1)] or answers[at + 1][1] != 0:
+        if len(words) < 2 or not words[1].startswith("get-") or setting[:2] != [words[0], words[1].replace("get-", "set-", 1)] or answers[at + 1][1] != 0:
             continue
         if answers[at + 2][0].line != call.line:
             continue
