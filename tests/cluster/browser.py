@@ -10,6 +10,8 @@ from pathlib import Path
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
 DEADLINE_MS = 120_000
+WIDTHS = (390, 820, 1360)
+FIND_CLIPPED = Path(__file__).with_name("clipped.js").read_text()
 FLAGS = [
     "--disable-gpu",
     "--disable-quic",
@@ -29,10 +31,10 @@ def chromium() -> Iterator[Browser]:
 
 
 class Console:
-    """One tab. `faults` collects script errors, policy violations and requests to other origins."""
+    """One tab. `faults` collects script errors, policy violations, clipped text and requests to other origins."""
 
     def __init__(self, browser: Browser) -> None:
-        self.page: Page = browser.new_page(viewport={"width": 1360, "height": 900}, timezone_id="UTC")
+        self.page: Page = browser.new_page(viewport={"width": WIDTHS[-1], "height": 900}, timezone_id="UTC")
         self.page.set_default_timeout(DEADLINE_MS)
         self.dialog, self.main = self.page.get_by_role("dialog"), self.page.get_by_role("main")
         self.origin = ""
@@ -81,6 +83,10 @@ class Console:
         self.submit(confirm)
 
     def snapshot(self, name: str) -> None:
-        """Saves a picture if OX_SCREENSHOTS names a folder."""
-        if folder := os.environ.get("OX_SCREENSHOTS"):
-            self.page.screenshot(path=Path(folder, f"{name}.png"), caret="initial")
+        """Checks at each width that nothing is clipped, and saves pictures if OX_SCREENSHOTS names a folder."""
+        for width in WIDTHS:
+            self.page.set_viewport_size({"width": width, "height": 900})
+            if clipped := self.page.evaluate(FIND_CLIPPED):
+                self.faults.append(f"{name} at {width} px: {clipped}")
+            if folder := os.environ.get("OX_SCREENSHOTS"):
+                self.page.screenshot(path=Path(folder, f"{name}-{width}.png"), caret="initial")

@@ -40,7 +40,7 @@ def console(shared_browser):
     tab = Console(shared_browser)
     with contextlib.closing(tab.page):
         yield tab
-    assert tab.faults == []
+    assert not tab.faults, "\n".join(map(str, tab.faults))
 
 
 @pytest.fixture
@@ -606,3 +606,44 @@ def test_a_topic_shows_its_replicators(alone, console):
         console.shows(re.compile(r"westDisconnected.*7 entries[1-9]"), console.card("Geo-replication"))
         console.shows(re.compile("Replication to west is failing:.*refused"))
         console.snapshot("topic-replication")
+
+
+# Gives the page the figures of a large cluster, and reports a label that is drawn beyond the edge of a chart.
+MAGNIFY = """
+const parse = JSON.parse, fill = CanvasRenderingContext2D.prototype.fillText;
+const large = (name) => /^(messages|bytes|msgRate)(In|Out)$/.test(name) ? 123456789
+  : /(lag|backlog|.Offset|storageSize|storageBytes)$/i.test(name) ? 7668123456789 : 0;
+JSON.parse = (text) => parse(text, function (name, value) {
+  return typeof value === "number" ? value + large(name === "offset" && !("total" in this) ? "lag" : name) : value;
+});
+CanvasRenderingContext2D.prototype.fillText = function (text, x, y) {
+  if (x < this.measureText(text).actualBoundingBoxLeft) reportError(new Error(`the chart cuts ${text}`));
+  fill.call(this, text, x, y);
+};
+"""
+
+
+def test_large_figures_long_names_and_long_keys_are_not_clipped(kafka, alone, console):
+    name = "com.example.payments.settlement.instructions_v2." * 4 + "dlq"
+    key = "customer:3f2b8c1e-7a54-4d09-b6e1-92c07d5a41f8"
+    for topic in (name, "orders"):
+        Log(alone, topic).create(3).write(range(3)).commit(1, topic)
+        Caller(alone).must("PUT", f"{topic_path(topic)}/subscription/{topic}")
+    write(alone.bootstrap, name, [{"key": key, "value": json.dumps({"note": "long " * 80})}, {"key": "k" * 900}])
+    Mirror(alone).create(kafka).add(Log(kafka, f"{name}.old").create().write(range(3)))
+    console.page.add_init_script(MAGNIFY)
+    for view, params, text in (
+        ("overview", {}, r"Messages in123,.*7,668,"),
+        ("topics", {}, r"/s7,668,"),
+        ("groups", {}, "Lag in records.*7,668,"),
+        ("group", {"name": name}, "End offset.*7,668,"),
+        ("topic", {"name": name}, f"7,668,.*{key}"),
+        ("topic", {"name": name, "tab": "clients"}, "Lag in records.*7,668,"),
+        ("topic", {"name": name, "tab": "configs"}, "Deduplication.*retention.ms|retention.ms.*Deduplication"),
+        ("storage", {}, "Old copies"),
+        ("brokers", {}, "123,456,"),
+        ("mirrors", {}, "Source offset.*7,668,"),
+    ):
+        console.open(alone.web_url, view, **params)
+        console.shows(re.compile(text))
+        console.snapshot(f"large-{params.get('tab', view)}")

@@ -16,7 +16,8 @@ interface Props {
   marks?: Mark[];
 }
 
-const LEGEND_HEIGHT = 28;
+const HEIGHT = 190;
+const DIGIT_WIDTH = 7;
 const STEPS = [0.1, 1, 10, 100, 1e3, 1e4, 1e5, 1e6, 1e7].flatMap((step) => [step, 2 * step, 5 * step]);
 
 /** A canvas cannot use the style sheet's variables, so they are looked up at each redraw. */
@@ -56,7 +57,7 @@ function options({ lines, format }: Props, draw: (plot: uPlot) => void): uPlot.O
   );
   return {
     width: 300,
-    height: 190,
+    height: HEIGHT,
     ms: 1,
     padding: [20, 24, 0, 0],
     cursor: { y: false, drag: { x: false }, sync: { key: "time" } },
@@ -65,7 +66,7 @@ function options({ lines, format }: Props, draw: (plot: uPlot) => void): uPlot.O
       { ...axis, size: 26, space: 90, grid: { show: false }, values: (_plot, ticks) => ticks.map(clock) },
       {
         ...axis,
-        size: 66,
+        size: (_plot, labels) => 12 + DIGIT_WIDTH * Math.max(7, ...(labels ?? []).map((label) => label.length)),
         space: 24,
         incrs: STEPS,
         grid: { stroke: color("border"), width: 1 },
@@ -98,7 +99,7 @@ export function Chart(props: Props) {
       element,
     );
     const observer = new ResizeObserver(() =>
-      chart.setSize({ width: element.clientWidth, height: element.clientHeight - LEGEND_HEIGHT }),
+      chart.setSize({ width: element.clientWidth, height: HEIGHT }),
     );
     observer.observe(element);
     plot.current = chart;

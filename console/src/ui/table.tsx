@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { count } from "../lib/format";
-import { Empty } from "./parts";
+import { type Children, Empty } from "./parts";
 
 export type Column<T> = [title: string, cell: (row: T) => ComponentChildren, style?: "number" | "actions"];
 
@@ -11,11 +11,34 @@ interface Props<T> {
   id: (row: T) => string | number;
   /** False stands for one that is left out. */
   columns: (Column<T> | false)[];
-  /** The widths do not depend on the rows, so that tables below each other line up. The second column is wide. */
+  /** Tables below each other line up, as far as their rows allow. The second column is wide. */
   fixed?: boolean;
   empty?: ComponentChildren;
   /** The number of rows shown at first. */
   limit?: number;
+}
+
+/** Shows each row as a block of labelled values while the columns do not fit side by side. */
+function Fitted({ children }: Children) {
+  const box = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => {
+    function fit() {
+      const element = box.current;
+      if (!element) return;
+      element.style.height = `${element.offsetHeight}px`; // so that the trial does not scroll the page
+      element.classList.remove("stacked");
+      element.classList.toggle("stacked", element.scrollWidth > element.clientWidth);
+      element.style.height = "";
+    }
+    queueMicrotask(fit); // a dialog around the table is open by then
+    addEventListener("resize", fit);
+    return () => removeEventListener("resize", fit);
+  });
+  return (
+    <div ref={box} class="table">
+      {children}
+    </div>
+  );
 }
 
 export function Table<T>({ rows, id, columns: all, empty, fixed, limit = 50 }: Props<T>) {
@@ -23,7 +46,7 @@ export function Table<T>({ rows, id, columns: all, empty, fixed, limit = 50 }: P
   const [shown, setShown] = useState(limit);
   if (rows.length === 0) return <Empty>{empty}</Empty>;
   return (
-    <div class="table">
+    <Fitted>
       <table class={fixed ? "fixed" : ""}>
         <thead>
           <tr>
@@ -38,8 +61,8 @@ export function Table<T>({ rows, id, columns: all, empty, fixed, limit = 50 }: P
           {rows.slice(0, shown).map((row) => (
             <tr key={id(row)}>
               {columns.map(([title, cell, style]) => (
-                <td key={title} class={style}>
-                  {cell(row)}
+                <td key={title} class={style} data-title={title || undefined}>
+                  <div>{cell(row)}</div>
                 </td>
               ))}
             </tr>
@@ -51,6 +74,6 @@ export function Table<T>({ rows, id, columns: all, empty, fixed, limit = 50 }: P
           Show more ({count(rows.length - shown)})
         </button>
       )}
-    </div>
+    </Fitted>
   );
 }

@@ -59,7 +59,7 @@ function Members({ members, partitions }: GroupDetails) {
         empty="No consumer is connected."
         columns={[
           ["Client id", (row) => row.client],
-          ["Host", (row) => <span class="unbroken">{hostOf(row)}</span>],
+          ["Host", hostOf],
           ["Member id", (row) => `${row.member}${row.instance ? ` (instance ${row.instance})` : ""}`],
           ["Partitions", (row) => count(row.partitions), "number"],
           ["Lag", (row) => count(lagOf(assigned.get(row.member) ?? [])), "number"],

@@ -11,6 +11,8 @@ import { type Feed, jumpTime, readFirst, readMore, type Source, visible } from "
 
 /** Each partition costs a request, so larger topics are browsed one partition at a time. */
 const MERGED_PARTITIONS_MAX = 16;
+/** An opened message shows the rest of a longer key. */
+const KEY_CHARACTERS_MAX = 128;
 
 type MessageProps = { topic: Topic; message: Message };
 type Look = { format: string; forwards: boolean };
@@ -69,6 +71,15 @@ function MessageDetails({ topic, message, value }: MessageProps & { value: Rende
   );
 }
 
+function positionText({ topic, message }: MessageProps): string {
+  return `${topic.partitions > 1 ? `p${message.partition} · ` : ""}${message.offset ?? message.id}`;
+}
+
+function keyText(message: Message): string {
+  const characters = [...fieldText(message.key)];
+  return characters.slice(0, KEY_CHARACTERS_MAX).join("") + (characters.length > KEY_CHARACTERS_MAX ? "…" : "");
+}
+
 function MessageRow({ topic, message, format, forwards, schema }: MessageProps & Look & { schema?: Schema }) {
   const [open, setOpen] = useState(false);
   const value = useMemo(() => renderValue(message.value, format, schema), [message, format, schema]);
@@ -76,12 +87,9 @@ function MessageRow({ topic, message, format, forwards, schema }: MessageProps &
     <details onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary class="message">
         <span>{dateTime(forwards ? jumpTime(message) : message.publishedAt)}</span>
-        <span class="muted">
-          {topic.partitions > 1 && `p${message.partition} · `}
-          {message.offset ?? message.id}
-        </span>
-        <code>{fieldText(message.key)}</code>
-        <code>{firstLine(value)}</code>
+        <span class="muted">{positionText({ topic, message })}</span>
+        <code class="key">{keyText(message)}</code>
+        <code class="preview">{firstLine(value)}</code>
         <span>
           <span class={value.problem ? "badge warn" : "badge plain"}>{value.kind}</span>
         </span>
@@ -96,8 +104,10 @@ function MessageRow({ topic, message, format, forwards, schema }: MessageProps &
 function Messages({ topic, messages, ...look }: { topic: Topic; messages: Message[] } & Look) {
   const versions = [...new Set(messages.map((message) => message.schemaVersion))].sort();
   const schemas = usePoll(() => Promise.all(versions.map((version) => getSchema(topic, version))), ONCE, versions);
+  const longest = (text: (message: Message) => string) => `${Math.max(7, ...messages.map((m) => text(m).length))}`;
+  const lengths = { "--position": longest((message) => positionText({ topic, message })), "--key": longest(keyText) };
   return (
-    <div class="table">
+    <div class="table" style={lengths}>
       <Failure error={schemas.error} />
       <div class="message titles">
         {[look.forwards ? "Time" : "Published", "Position", "Key", "Value", "Format"].map((title) => (
