@@ -3,8 +3,9 @@ import { type FunctionComponent, render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { type Cluster, getCluster, getIdentity, type Identity } from "./api/brokers";
 import { hasStatus, token, warningListeners } from "./api/client";
+import { getListing } from "./api/security";
 import { words } from "./lib/format";
-import { FAST, NORMAL, type Polled, usePoll } from "./lib/poll";
+import { FAST, NORMAL, ONCE, type Polled, usePoll } from "./lib/poll";
 import { link, type Params, useRoute } from "./lib/route";
 import { Dialogs } from "./ui/action";
 import { Empty, Input, Loaded, Notice, Select } from "./ui/parts";
@@ -14,18 +15,20 @@ import { Groups } from "./views/groups";
 import { Mirrors } from "./views/mirrors";
 import { Overview } from "./views/overview";
 import { Pulsar } from "./views/pulsar";
+import { Security } from "./views/security/security";
 import { Storage } from "./views/storage";
 import { TopicView } from "./views/topic/topic";
 import { type TopicProps, Topics } from "./views/topics";
 import "./style.css";
 
 const THEME_KEY = "oxbow.theme";
-const NAVIGATION = ["overview", "topics", "groups", "storage", "brokers", "mirrors"];
+const NAVIGATION = ["overview", "topics", "groups", "security", "storage", "brokers", "mirrors"];
 const VIEWS_OF_ALL_ROLES = new Map<string, FunctionComponent<TopicProps>>([
   ["topics", Topics],
   ["topic", TopicView],
   ["groups", Groups],
   ["group", GroupView],
+  ["security", Security],
 ]);
 const CLUSTER_VIEWS = new Map<string, FunctionComponent<{ cluster: Cluster; params: Params }>>([
   ["overview", Overview],
@@ -38,6 +41,7 @@ const GUEST_NOTES = new Map([
   ["topics", "The figures leave out the topics and partitions that Pulsar serves."],
   ["topic", "You can browse, publish and reset only where Oxbow serves the topic or partition."],
   ["groups", "The Kafka listener starts when guest mode ends."],
+  ["security", "The Kafka listener starts when guest mode ends."],
   ["storage", "Storage cannot be switched until guest mode ends."],
   ["mirrors", "The Kafka listener and mirrors start when guest mode ends."],
 ]);
@@ -81,7 +85,10 @@ function Login({ refusal, onLogin }: { refusal?: Error; onLogin: (token: string)
 function Warnings() {
   const [warnings, setWarnings] = useState<string[]>([]);
   useLayoutEffect(() => {
-    const add = (warning: string) => setWarnings((before) => [...new Set([...before, warning])]);
+    function add(warning: string) {
+      setWarnings((before) => [...new Set([...before, warning])]);
+      scrollTo(0, 0);
+    }
     warningListeners.add(add);
     return () => warningListeners.delete(add);
   }, []);
@@ -153,11 +160,17 @@ function useSession() {
   return { ...session.data, outage: session.error, logIn };
 }
 
+/** An ACL can open Security to a role that is no superuser, which only a request shows. */
+function useViews(identity?: Identity): string[] {
+  const acls = usePoll(async () => identity?.superuser === false && getListing("acls", { limit: 1 }), ONCE, [identity]);
+  return identity?.superuser ? NAVIGATION : ["topics", "groups", ...(acls.data ? ["security"] : [])];
+}
+
 function App() {
   const { view: chosen, params } = useRoute();
   const { identity, refusal, outage, logIn } = useSession();
   const view = chosen || (identity?.superuser === false ? "topics" : "overview");
-  const views = NAVIGATION.filter((name) => identity?.superuser || VIEWS_OF_ALL_ROLES.has(name));
+  const views = useViews(identity);
   const cluster = usePoll<Cluster | null>(
     async (before) => (identity?.superuser ? getCluster(before ?? undefined) : null),
     NORMAL,

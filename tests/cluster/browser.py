@@ -3,13 +3,16 @@
 import contextlib
 import os
 import shutil
+import subprocess
 import urllib.parse
 from collections.abc import Iterator
 from pathlib import Path
 
+from binaries import BUILD
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
 DEADLINE_MS = 120_000
+MARKUP = "<img src=x onerror=alert(1)>'\"$(echo x)&#%"
 WIDTHS = (390, 820, 1360)
 FIND_CLIPPED = Path(__file__).with_name("clipped.js").read_text()
 FLAGS = [
@@ -28,6 +31,14 @@ def chromium() -> Iterator[Browser]:
             driver.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
         ) as started:
             yield started
+
+
+def shell(line: str) -> str:
+    """Runs a command as if it had been pasted from the page."""
+    env = os.environ | {"PATH": f"{BUILD}:{os.environ['PATH']}"}
+    done = subprocess.run(["bash", "-c", line], env=env, capture_output=True, text=True, timeout=120)
+    assert done.returncode == 0, f"{line}: {done.stderr}"
+    return done.stdout
 
 
 class Console:
@@ -53,6 +64,9 @@ class Console:
     def card(self, title: str) -> Locator:
         return self.page.get_by_role("region", name=title, exact=True)
 
+    def row(self, cell: str) -> Locator:
+        return self.page.get_by_role("row").filter(has=self.page.get_by_text(cell, exact=True))
+
     def shows(self, text: object, within: Locator | None = None) -> None:
         expect(within or self.main).to_contain_text(text)
 
@@ -65,6 +79,9 @@ class Console:
     def choose(self, label: str, option: str) -> None:
         self.page.get_by_label(label, exact=True).select_option(option)
 
+    def check(self, label: str) -> None:
+        self.page.get_by_role("checkbox", name=label, exact=True).check()
+
     def command(self) -> str:
         return self.dialog.locator(".command code").text_content()
 
@@ -76,7 +93,7 @@ class Console:
             self.fill("to confirm", confirm)
         button.click()
         expect(self.dialog.filter(has_not=self.page.locator(".command + [role=alert]"))).to_have_count(0)
-        assert self.dialog.all_inner_texts() == []
+        assert not (left := self.dialog.all_inner_texts()), left
 
     def act(self, name: str, within: Locator | None = None, confirm: str | None = None) -> None:
         self.press(name, within)

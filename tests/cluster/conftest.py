@@ -1,9 +1,11 @@
 """Real servers that all tests of one pytest run share, and an Oxbow broker with its own ZooKeeper chroot."""
 
+import contextlib
 import itertools
 
 import pytest
 from brokers import Brokers
+from browser import Console, chromium
 from oxbowd import checked_broker
 from peers import Peers
 from toolchain import need
@@ -95,3 +97,18 @@ def brokers(zookeeper, chroot, cluster_a, tmp_path):
     with Brokers(tmp_path, *stores, "loadBalancerCPUResourceWeight=0") as cluster:
         yield cluster
         cluster.stop()
+
+
+@pytest.fixture(scope="module")
+def shared_browser():
+    need("chromium", "npm")
+    with chromium() as started:
+        yield started
+
+
+@pytest.fixture
+def console(shared_browser):
+    tab = Console(shared_browser)
+    with contextlib.closing(tab.page):
+        yield tab
+    assert not tab.faults, "\n".join(map(str, tab.faults))

@@ -1,20 +1,17 @@
 """The web console in Chromium: the three moves, the views of topics and groups, and bad input."""
 
-import contextlib
 import io
 import json
 import os
 import re
 import socket
-import subprocess
 import time
 import urllib.parse
 
 import bulk
 import fastavro
 import pytest
-from binaries import BUILD
-from browser import Console, chromium
+from browser import MARKUP, shell
 from confluent_kafka import Producer
 from kafka_security import DENY, PREFIXED, Client, acl
 from mirroring import Log, Mirror
@@ -23,24 +20,6 @@ from playwright.sync_api import expect
 from records import client_config, write
 from rest import topic_path
 from secured import Caller, settings, token
-from toolchain import need
-
-MARKUP = "<img src=x onerror=alert(1)>'\"$(echo x)&#%"
-
-
-@pytest.fixture(scope="module")
-def shared_browser():
-    need("chromium", "npm")
-    with chromium() as started:
-        yield started
-
-
-@pytest.fixture
-def console(shared_browser):
-    tab = Console(shared_browser)
-    with contextlib.closing(tab.page):
-        yield tab
-    assert not tab.faults, "\n".join(map(str, tab.faults))
 
 
 @pytest.fixture
@@ -60,14 +39,6 @@ def create(broker, topic, subscription="audit"):
     name = urllib.parse.quote(urllib.parse.quote(subscription))
     Caller(broker).must("PUT", topic_path(topic))
     Caller(broker).must("PUT", f"{topic_path(topic)}/subscription/{name}")
-
-
-def shell(line):
-    """Runs a command as if it had been pasted from the page."""
-    env = os.environ | {"PATH": f"{BUILD}:{os.environ['PATH']}"}
-    done = subprocess.run(["bash", "-c", line], env=env, capture_output=True, text=True, timeout=120)
-    assert done.returncode == 0, f"{line}: {done.stderr}"
-    return done.stdout
 
 
 def test_storage_moves_to_another_bookie_cluster(broker, cluster_b, console):
@@ -120,6 +91,9 @@ def test_bundles_move_and_a_lost_broker_is_reported(brokers, console):
     assert brokers.owner("orders") is first
     console.open(second.web_url, "topic", name="orders")
     console.shows("before the move")  # relayed from the new owner
+    console.press("Delete topic")
+    console.shows(re.compile("first message is .* old.*audit has a backlog of 1 entry"), console.dialog)
+    console.press("Cancel")
     console.follow("Brokers")
     console.act("Drain", console.card(first.id), confirm=first.id)
     console.shows("Drained", console.card(first.id))
@@ -394,7 +368,7 @@ def test_a_tenant_admin_lands_on_their_namespaces_and_permissions_are_shown(new_
     console.page.get_by_role("link", name="orders").first.click()
     console.follow("Permissions")
     acls = console.card("Kafka ACLs")
-    console.shows(f"User:{MARKUP}AllowWriteAnyTopics that start with ord User:internDenyReadAnyAll topics", acls)
+    console.shows(f"User:{MARKUP}AllowWriteAnyTopics that start with ord DeleteUser:internDenyReadAnyAll topics", acls)
     console.shows("Warning: a * is no wildcard here; name each user.", acls)
     expect(acls.get_by_role("row")).to_have_count(4)
     console.shows("readerconsume", console.card("Pulsar grants"))
@@ -408,6 +382,7 @@ def test_empty_views_keyboard_themes_and_a_lost_connection(alone, console):
         "overview": "Nothing is moving",
         "topics": "no topics yet",
         "groups": "no groups yet",
+        "security": "Warning:",
         "storage": "No switch yet",
         "brokers": "runs alone",
         "mirrors": "No mirrors yet",

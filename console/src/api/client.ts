@@ -83,7 +83,11 @@ export function ping<T>(target: string, query: Query = {}): Promise<T> {
   return request(withQuery(target, query), { signal: AbortSignal.timeout(PING_TIMEOUT_MS) });
 }
 
-export function send<T>(method: "POST" | "PUT" | "DELETE", target: string, body?: object | number): Promise<T> {
+export function send<T>(
+  method: "POST" | "PUT" | "DELETE",
+  target: string,
+  body?: object | number | boolean,
+): Promise<T> {
   return request(target, { method, body: JSON.stringify(body) });
 }
 

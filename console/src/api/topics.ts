@@ -1,6 +1,7 @@
 // Topics, their clients and their messages.
 import { get, ifMissing, path, type Query } from "./client";
 import { isKafkaOff } from "./groups";
+import type { Acl } from "./security";
 
 /** Also the namespace of all Kafka topics. */
 export const DEFAULT_NAMESPACE = "public/default";
@@ -25,18 +26,18 @@ export interface OwnNamespace {
   admin: boolean;
 }
 
-export interface Acl {
-  principal: string;
-  host: string;
-  operation: string;
-  permission: string;
-  patternType: string;
-  name: string;
-  mirror?: string;
-  warning?: string;
-}
+export type TopicAcl = Omit<Acl, "resourceType">;
 
-type ConfigSource = "topic" | "namespace" | "broker" | "default";
+export interface Config {
+  name: string;
+  value: string;
+  source: "topic" | "namespace" | "broker" | "default";
+  setBy?: string;
+  /** The topic has set it, so it can be reset. */
+  own?: boolean;
+  enforced: boolean;
+  remedy?: string;
+}
 
 /** The configs and ACLs are absent if the role may not read them. */
 export interface KafkaTopic {
@@ -44,8 +45,8 @@ export interface KafkaTopic {
   usedByKafka?: boolean;
   authorization: boolean;
   mirror?: Mirrored;
-  configs?: { name: string; value: string; source: ConfigSource; setBy?: string; enforced: boolean; remedy?: string }[];
-  acls?: { total: number; damaged: boolean; entries: Acl[] };
+  configs?: Config[];
+  acls?: { total: number; damaged: boolean; entries: TopicAcl[] };
 }
 
 export interface Subscription {
@@ -155,6 +156,11 @@ export async function getTopic(namespace: string, name: string): Promise<Topic> 
 
 export function getStats(topic: Topic): Promise<TopicStats> {
   return get(`${topicPath(topic)}/${topic.partitions ? "partitioned-stats?perPartition=true" : "stats"}`);
+}
+
+/** The statistics also list the broker's own compaction cursor, which nobody can consume or reset. */
+export function subscriptionsOf(stats?: TopicStats) {
+  return Object.entries(stats?.subscriptions ?? {}).filter(([name]) => name !== "__compaction");
 }
 
 /** Null if Kafka clients cannot use the topic. */

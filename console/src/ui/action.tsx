@@ -42,7 +42,7 @@ export function Command({ words }: { words: string[] }) {
   );
 }
 
-interface Props extends Children {
+export interface ActionProps extends Children {
   title: string;
   command: string[];
   /** Without these two, the dialog only shows information. */
@@ -53,12 +53,12 @@ interface Props extends Children {
   disabled?: boolean;
 }
 
-export function Action({ title, command, verb, run, confirm, disabled, children }: Props) {
+export function Action({ title, command, verb, run, confirm, disabled, children }: ActionProps) {
   const show = useContext(ShowDialog);
   const dialog = useRef<HTMLDialogElement>(null);
   const [typed, setTyped] = useState("");
   const task = useTask();
-  const blocked = disabled || task.busy || typed !== (confirm ?? "");
+  const blocked = disabled || task.busy || Boolean(confirm && typed !== confirm);
   useLayoutEffect(() => dialog.current?.showModal(), []);
 
   function close(event?: Event) {

@@ -98,9 +98,7 @@ export function Chart(props: Props) {
       undefined,
       element,
     );
-    const observer = new ResizeObserver(() =>
-      chart.setSize({ width: element.clientWidth, height: HEIGHT }),
-    );
+    const observer = new ResizeObserver(() => chart.setSize({ width: element.clientWidth, height: HEIGHT }));
     observer.observe(element);
     plot.current = chart;
     return () => {

@@ -1,9 +1,10 @@
 // The small parts that views are made of.
 import type { ComponentChildren } from "preact";
 import { useId } from "preact/hooks";
-import { hasStatus } from "../api/client";
+import { hasStatus, type Query } from "../api/client";
 import { words } from "../lib/format";
 import type { Polled } from "../lib/poll";
+import { linkHere } from "../lib/route";
 
 export type Children = { children?: ComponentChildren };
 type Tone = "good" | "busy" | "warn" | "bad" | "plain";
@@ -128,6 +129,29 @@ export function Loaded<T>({ from, children }: { from: Polled<T>; children: (data
   );
 }
 
+/** Like Loaded, for data that most roles may not read. A refusal is not shown as an error. */
+export function Permitted<T>({ from, children }: { from: Polled<T>; children: (data: T) => ComponentChildren }) {
+  if (hasStatus(from.error, 403)) return <Empty>{from.error?.message}</Empty>;
+  return <Loaded from={from}>{children}</Loaded>;
+}
+
+/** The parameter `tab` names any but the first. `clears` has the parameters that belong to one tab. */
+export function Tabs(props: { label: string; titles: Record<string, string>; current: string; clears: Query }) {
+  return (
+    <nav class="tabs" aria-label={props.label}>
+      {Object.entries(props.titles).map(([name, title], index) => (
+        <a
+          key={name}
+          href={linkHere({ tab: index ? name : null, ...props.clears })}
+          aria-current={name === props.current}
+        >
+          {title}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
 export interface Control {
   label: string;
   value: string;
@@ -138,7 +162,10 @@ interface InputProps extends Control {
   type?: "search" | "password" | "datetime-local";
   placeholder?: string;
   pattern?: string;
+  title?: string;
+  autocomplete?: string;
   required?: boolean;
+  disabled?: boolean;
   step?: number;
   rows?: number;
 }
@@ -174,14 +201,18 @@ export function Checkbox(props: { label: string; checked: boolean; onChange: (ch
   );
 }
 
-export function Select({ label, value, onChange, options }: Control & { options: string[] }) {
+type SelectProps = Control & { options: string[]; text?: (option: string) => string };
+
+export function Select({ label, value, onChange, options, text = String }: SelectProps) {
   const id = useId();
   return (
     <div class="field">
       <label for={id}>{label}</label>
       <select id={id} value={value} onChange={(event) => onChange(event.currentTarget.value)}>
         {options.map((option) => (
-          <option key={option}>{option}</option>
+          <option key={option} value={option}>
+            {text(option)}
+          </option>
         ))}
       </select>
     </div>

@@ -22,17 +22,19 @@ interface Props<T> {
 function Fitted({ children }: Children) {
   const box = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
-    function fit() {
-      const element = box.current;
-      if (!element) return;
+    const element = box.current;
+    if (!element) return;
+    const stack = () => element.scrollWidth > element.clientWidth && element.classList.add("stacked");
+    // Only a resize unstacks, so that changing figures cause no flicker.
+    const refit = () => {
       element.style.height = `${element.offsetHeight}px`; // so that the trial does not scroll the page
       element.classList.remove("stacked");
-      element.classList.toggle("stacked", element.scrollWidth > element.clientWidth);
+      stack();
       element.style.height = "";
-    }
-    queueMicrotask(fit); // a dialog around the table is open by then
-    addEventListener("resize", fit);
-    return () => removeEventListener("resize", fit);
+    };
+    queueMicrotask(stack); // a dialog around the table is open by then
+    addEventListener("resize", refit);
+    return () => removeEventListener("resize", refit);
   });
   return (
     <div ref={box} class="table">

@@ -271,14 +271,14 @@ export function Overview({ cluster }: { cluster: Cluster }) {
     <>
       <Heading title="Overview" />
       <Traffic cluster={cluster} marks={marks} />
+      <BusiestTopics cluster={cluster} />
+      <Card title="Running moves">
+        {mirrors.error && !storage.error && <Notice tone="warn">Mirrors: {mirrors.error.message}</Notice>}
+        <Loaded from={storage}>
+          {(status) => <RunningMoves cluster={cluster} storage={status} mirrors={mirrors.data ?? []} />}
+        </Loaded>
+      </Card>
       <div class="columns">
-        <BusiestTopics cluster={cluster} />
-        <Card title="Running moves">
-          {mirrors.error && !storage.error && <Notice tone="warn">Mirrors: {mirrors.error.message}</Notice>}
-          <Loaded from={storage}>
-            {(status) => <RunningMoves cluster={cluster} storage={status} mirrors={mirrors.data ?? []} />}
-          </Loaded>
-        </Card>
         <Card title="Brokers">
           <Table
             rows={cluster.brokers}

@@ -88,7 +88,7 @@ function MessageRow({ topic, message, format, forwards, schema }: MessageProps &
       <summary class="message">
         <span>{dateTime(forwards ? jumpTime(message) : message.publishedAt)}</span>
         <span class="muted">{positionText({ topic, message })}</span>
-        <code class="key">{keyText(message)}</code>
+        <code class={message.key ? "key" : "keyless"}>{keyText(message)}</code>
         <code class="preview">{firstLine(value)}</code>
         <span>
           <span class={value.problem ? "badge warn" : "badge plain"}>{value.kind}</span>

@@ -3,25 +3,28 @@ import type { Group, Readers } from "../../api/groups";
 import {
   DEFAULT_NAMESPACE,
   getKafkaTopic,
+  getOwnNamespaces,
   getStats,
   getTopic,
   type KafkaTopic,
   kafkaName,
   type Mirrored,
+  subscriptionsOf,
   type Topic,
   type TopicStats,
 } from "../../api/topics";
 import { bytes, count, plural, rate, words } from "../../lib/format";
-import { NORMAL, type Polled, SLOW, usePoll } from "../../lib/poll";
-import { link, linkHere } from "../../lib/route";
+import { NORMAL, ON_REFRESH, type Polled, SLOW, usePoll } from "../../lib/poll";
+import { link } from "../../lib/route";
 import { Opens } from "../../ui/action";
 import { FIRST_PAGE } from "../../ui/pager";
-import { Card, Figure, Heading, Loaded, Notice } from "../../ui/parts";
+import { Card, Figure, Heading, Loaded, Notice, Tabs } from "../../ui/parts";
 import { type Column, Table } from "../../ui/table";
 import { GroupList } from "../groups";
 import { type TopicProps, useReaders, useTopicLoad } from "../topics";
 import { Publish, ResetGroup, ResetSubscription } from "./actions";
 import { Browser } from "./browser";
+import { AddPartitions, DeleteTopic } from "./manage";
 import { Replication } from "./replication";
 import { Configs, Permissions, SchemaVersions } from "./settings";
 
@@ -32,11 +35,6 @@ const TABS = {
   schema: "Schema",
   permissions: "Permissions",
 };
-
-/** The statistics also list the broker's own compaction cursor, which nobody can consume or reset. */
-function subscriptionsOf(stats?: TopicStats) {
-  return Object.entries(stats?.subscriptions ?? {}).filter(([name]) => name !== "__compaction");
-}
 
 function Subscriptions({ topic, stats }: { topic: Topic; stats: TopicStats }) {
   const rows = subscriptionsOf(stats).map(([name, subscription]) => ({ ...subscription, name }));
@@ -134,7 +132,9 @@ function MirrorNotice({ state, name }: Mirrored) {
   );
 }
 
-function Details({ topic, kafka, params, cluster }: TopicProps & { topic: Topic; kafka: Polled<KafkaTopic | null> }) {
+type DetailsProps = TopicProps & { topic: Topic; kafka: Polled<KafkaTopic | null>; mayChange: boolean };
+
+function Details({ topic, kafka, params, cluster, mayChange }: DetailsProps) {
   const stats = usePoll(() => getStats(topic), NORMAL);
   const load = useTopicLoad([topic], cluster?.guest ? null : cluster); // it would leave out Pulsar's partitions
   const readers = useReaders([topic])(topic);
@@ -157,21 +157,21 @@ function Details({ topic, kafka, params, cluster }: TopicProps & { topic: Topic;
         <Behind stats={stats.data} readers={readers} seesAll={cluster !== null || !kafka.data} />
       </div>
       {stats.data && <Replication stats={stats.data} />}
-      <nav class="tabs" aria-label="Topic">
-        {Object.entries(TABS).map(([name, title]) => (
-          <a
-            key={name}
-            href={linkHere({ tab: name === "messages" ? null : name, ...FIRST_PAGE })}
-            aria-current={name === tab}
-          >
-            {title}
-          </a>
-        ))}
-      </nav>
+      <Tabs label="Topic" titles={TABS} current={tab} clears={FIRST_PAGE} />
       {tab === "messages" && <Browser topic={topic} params={params} />}
       {tab === "clients" && <Loaded from={stats}>{clients}</Loaded>}
       {Settings && (
-        <Loaded from={kafka}>{(data) => <Settings topic={topic} kafka={data ?? undefined} params={params} />}</Loaded>
+        <Loaded from={kafka}>
+          {(data) => (
+            <Settings
+              topic={topic}
+              kafka={data ?? undefined}
+              params={params}
+              mayChange={mayChange}
+              superuser={Boolean(cluster)}
+            />
+          )}
+        </Loaded>
       )}
     </>
   );
@@ -181,6 +181,9 @@ export function TopicView(props: TopicProps) {
   const { namespace = DEFAULT_NAMESPACE, name = "" } = props.params;
   const topic = usePoll(() => getTopic(namespace, name), SLOW, [namespace, name]);
   const kafka = usePoll(() => getKafkaTopic({ namespace, name, partitions: 0 }), NORMAL, [namespace, name]);
+  const admin = usePoll(getOwnNamespaces, ON_REFRESH).data?.some((own) => own.name === namespace && own.admin);
+  // A mirrored topic follows its source, and a partition its topic.
+  const mayChange = Boolean(admin) && !kafka.data?.mirror && !/-partition-\d+$/.test(name);
   const partitions = topic.data?.partitions ? ` · ${plural(topic.data.partitions, "partition")}` : "";
   return (
     <>
@@ -193,13 +196,19 @@ export function TopicView(props: TopicProps) {
           </>
         }
       >
+        {topic.data && mayChange && (
+          <>
+            {topic.data.partitions > 0 && <Opens dialog={<AddPartitions topic={topic.data} />}>Add partitions</Opens>}
+            <Opens dialog={<DeleteTopic topic={topic.data} />}>Delete topic</Opens>
+          </>
+        )}
         {topic.data && !kafka.data?.mirror && (
           <Opens primary dialog={<Publish topic={topic.data} />}>
             Publish
           </Opens>
         )}
       </Heading>
-      <Loaded from={topic}>{(data) => <Details topic={data} kafka={kafka} {...props} />}</Loaded>
+      <Loaded from={topic}>{(data) => <Details topic={data} kafka={kafka} mayChange={mayChange} {...props} />}</Loaded>
     </>
   );
 }

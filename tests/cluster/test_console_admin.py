@@ -1,0 +1,305 @@
+"""The web console changes topics, ACLs, users and quotas. Clients check the effect, and a shell runs the commands."""
+
+import re
+import time
+
+import bulk
+import pytest
+from browser import MARKUP, shell
+from confluent_kafka import KafkaException, Producer
+from kafka_security import DENY, PREFIXED, Client, acl, sasl
+from mirroring import Log, until
+from oxbowd import SMALL, checked_broker
+from playwright.sync_api import expect
+from records import client_config, write
+from rest import topic_path
+from secured import Caller, settings, token
+
+DAY_MS = 86_400_000
+
+
+@pytest.fixture(scope="module")
+def plain(tmp_path_factory):
+    with checked_broker(tmp_path_factory.mktemp("plain")) as broker:
+        yield broker.start(*SMALL, "kafkaServicePort=0", "brokerDeleteInactiveTopicsEnabled=false")
+
+
+@pytest.fixture(scope="module")
+def secured(tmp_path_factory):
+    with checked_broker(tmp_path_factory.mktemp("secured")) as broker:
+        broker.start(*SMALL, *settings(), "kafkaServicePort=0")
+        Caller(broker, token("root")).must("PUT", f"{topic_path('orders')}/kafka")
+        yield broker
+
+
+@pytest.fixture
+def admin(secured):
+    with Client(secured.bootstrap) as client:
+        client.log_in("token", token("root"))
+        client.delete_acls()
+        yield client
+
+
+def log_in(console, broker, role, view, **params):
+    console.open(broker.web_url, view, **params)
+    console.fill("Token", token(role))
+    console.press("Log in")
+
+
+def as_root(command):
+    return command.replace("oxbowctl", f"oxbowctl --token {token('root')}", 1)
+
+
+def edit(console, setting):
+    console.press("Edit", console.row(setting))
+
+
+def enter(console, label, amount, unit):
+    console.dialog.get_by_role("group", name=label).get_by_label("Unit").select_option(unit)
+    console.fill(label, str(amount))
+
+
+def test_a_config_that_keeps_less_names_the_loss_first(plain, console):
+    log, now = Log(plain, "orders").create(2), int(time.time() * 1000)
+    ages = [3] * 12 + [0] * 8
+    records = [{"key": "k", "partition": n % 2, "timestamp": now - days * DAY_MS} for n, days in enumerate(ages)]
+    write(plain.bootstrap, log.name, records)
+    log.commit(3, MARKUP)
+    console.open(plain.web_url, "topic", name=log.name, tab="configs")
+    edit(console, "retention.ms")
+    enter(console, "New value", 30, "days")
+    console.submit()
+    assert log.configs() == {"retention.ms": str(30 * DAY_MS)}
+    console.shows("(30 days)")
+    edit(console, "retention.ms")
+    enter(console, "New value", 48, "hours")
+    console.shows(re.compile("older than 2 days.*up to 12 of 20 records"), console.dialog)
+    console.shows(f"Group {MARKUP} has a lag of 7 records", console.dialog)
+    console.snapshot("topic-retention")
+    shorten = console.command()
+    console.submit(log.name)
+    assert log.configs() == {"retention.ms": str(2 * DAY_MS)}
+    edit(console, "retention.ms")
+    console.check("Use the default")
+    console.submit(log.name)
+    assert log.configs() == {}
+    shell(shorten)
+    assert log.configs() == {"retention.ms": str(2 * DAY_MS)}
+
+    edit(console, "retention.bytes")
+    enter(console, "New value", 10, "bytes")
+    size = sum(plain.stats(f"orders-partition-{n}")["storageSize"] for n in range(2))
+    console.shows(f"holds {size} B, of which {size - 20} B is above the limit", console.dialog)
+    console.press("Cancel")
+    for policy, loss in (("compact", "all but the last record"), ("delete", "up to 12 of 20 records")):
+        edit(console, "cleanup.policy")
+        console.choose("New value", policy)
+        console.shows(loss, console.dialog)
+        console.submit(log.name)
+        assert log.configs() == {"retention.ms": str(2 * DAY_MS), "cleanup.policy": policy}
+    edit(console, "min.cleanable.dirty.ratio")
+    console.fill("New value", MARKUP)
+    console.press("Save")
+    console.shows("min.cleanable.dirty.ratio", console.dialog.get_by_role("alert"))
+
+
+def test_a_kafka_topic_gets_partitions_and_is_deleted(plain, console):
+    log = Log(plain, "clicks").create(2).write(range(1200))
+    log.commit(200, "billing")
+    console.open(plain.web_url, "topic", name=log.name)
+    console.press("Add partitions")
+    shell(console.command())
+    assert log.partitions() == 3
+    console.fill("Partitions in all", "5")
+    console.snapshot("topic-partitions")
+    console.submit(log.name)
+    console.shows("5 partitions")
+    assert log.partitions() == 5
+    console.press("Delete topic")
+    console.shows(re.compile("up to 1,200 records.*billing has a lag of 1,000 records"), console.dialog)
+    console.snapshot("topic-delete")
+    console.check("Force, even if it is in use")
+    delete = console.command()
+    console.submit(log.name)
+    console.shows("Create topic")
+    until(lambda: log.partitions() == 0, "the deletion")
+    assert log.create().offset() == 0
+    shell(delete)
+    until(lambda: log.partitions() == 0, "the deletion")
+
+
+def test_a_pulsar_topic_gets_policies_and_is_deleted(plain, console):
+    caller, path = Caller(plain), topic_path(MARKUP)
+
+    def save(policy, expected, confirm=None):
+        command = console.command()
+        console.submit(confirm)
+        assert caller.must("GET", f"{path}/{policy}").json() == expected
+        caller.must("DELETE", f"{path}/{policy}")
+        shell(command)
+        assert caller.must("GET", f"{path}/{policy}").json() == expected
+
+    caller.must("PUT", f"{path}/subscription/audit")
+    caller.must("POST", f"{path}/retention", {"retentionTimeInMinutes": -1, "retentionSizeInMB": -1})
+    bulk.publish(plain.port, MARKUP, 7, b"x")
+    console.open(plain.web_url, "topic", name=MARKUP, tab="configs")
+    edit(console, "Retention of acknowledged messages")
+    enter(console, "Time", 3, "hours")
+    console.shows(re.compile("Its first message is .* old"), console.dialog)
+    console.snapshot("topic-policy")
+    save("retention", {"retentionTimeInMinutes": 180, "retentionSizeInMB": -1}, MARKUP)
+    edit(console, "Message TTL")
+    enter(console, "New value", 2, "hours")
+    console.shows("audit has a backlog of 7 entries", console.dialog)
+    save("messageTTL", 7200, MARKUP)
+    edit(console, "Compaction threshold")
+    enter(console, "New value", 1, "GiB")
+    save("compactionThreshold", 2**30)
+    edit(console, "Deduplication")
+    console.choose("New value", "on")
+    save("deduplicationEnabled", True)
+    edit(console, "Deduplication")
+    console.check("Use the default")
+    console.submit()
+    assert caller.must("GET", f"{path}/deduplicationEnabled?applied=true").json() is False
+
+    console.page.route("**/stats", lambda route: route.fulfill(status=503, json={"reason": "no storage"}))
+    console.press("Delete topic")
+    console.shows("could not be read: no storage", console.dialog)
+    console.submit(MARKUP)
+    assert caller.call("GET", f"{path}/stats").status == 404
+
+
+def test_acls_are_created_and_deleted(secured, admin, console):
+    def may_write():
+        return Caller(secured, token(MARKUP)).call("POST", messages, {"value": "x"}).status == 200
+
+    messages = f"{topic_path('orders-partition-0')}/messages"
+    reads, writes = (acl(MARKUP, name, "topic", "ord", resource_pattern_type=PREFIXED) for name in ("READ", "WRITE"))
+    log_in(console, secured, "root", "security")
+    console.press("Create ACL")
+    console.fill("User", MARKUP)
+    console.fill("Name", "ord")
+    console.choose("Pattern", "Prefixed")
+    console.check("Read")
+    console.check("Write")
+    console.snapshot("security-acl-create")
+    shell(as_root(console.command()))
+    assert admin.has_acls(reads, writes)
+    others = [acl("billing", "READ", "group", "invoices_" * 20, host="10.1.2.3"), acl("ops", "DESCRIBE", "cluster")]
+    admin.set_acls(*others)
+    assert not may_write()
+    console.submit()
+    assert admin.has_acls(reads, writes, *others) and may_write()
+    console.shows(f"User:{MARKUP}AllowWritetopics that start with ord")
+    console.snapshot("security-acls")
+    console.press("Delete", console.row("the cluster"))
+    shell(f"{as_root(console.command())} --yes")
+    console.press("Cancel")
+    console.fill("Search", "img")
+    expect(console.main.get_by_role("row")).to_have_count(3)
+    console.press("Delete", console.row("Read"))
+    console.shows(re.compile("loses Read on topics that start with ord.*has 2 ACLs"), console.dialog)
+    console.snapshot("security-acl-delete")
+    console.submit(MARKUP)
+    assert admin.has_acls(writes, others[0])
+
+    console.open(secured.web_url, "topic", name="orders", tab="permissions")
+    console.shows("Kafka ACLs")
+    console.press("Create ACL")
+    console.fill("User", "*")
+    console.choose("Permission", "Deny")
+    console.check("All")
+    console.shows("Every user loses all operations on topic orders", console.dialog)
+    console.submit("*")
+    assert acl("*", "ALL", "topic", "orders", permission_type=DENY) in admin.acls() and not may_write()
+    console.act("Delete", console.row("Deny"), confirm="*")
+    assert admin.has_acls(writes, others[0]) and may_write()
+
+
+def test_a_user_is_created_gets_a_password_and_is_deleted(secured, admin, console):
+    def logs_in(password):
+        errors = []
+        login = sasl(MARKUP, "SCRAM-SHA-512", password)
+        producer = Producer(client_config(secured.bootstrap, error_cb=errors.append, **login))
+
+        def verdict():
+            producer.poll(0)
+            try:
+                return errors or producer.list_topics(timeout=0.3)
+            except KafkaException:
+                return None
+
+        until(verdict, "the login's result")
+        return not errors
+
+    admin.set_acls(acl(MARKUP, "WRITE", "topic", "orders"))
+    log_in(console, secured, "root", "security", tab="users")
+    console.press("Create user")
+    console.fill("Name", MARKUP)
+    console.press("Generate")
+    field = console.dialog.get_by_label("Password")
+    expect(field).to_have_value(re.compile(".{32}"))
+    first, create = field.input_value(), console.command()
+    console.snapshot("security-user-create")
+    console.submit()
+    assert logs_in(first) and first not in create
+    console.shows(f"{MARKUP} SCRAM-SHA-256, SCRAM-SHA-5121")
+    console.snapshot("security-users")
+    console.press("Change password")
+    console.fill("Password", "second é")
+    console.submit(MARKUP)
+    assert logs_in("second é") and not logs_in(first)
+    console.press("Delete")
+    console.shows("keeps its 1 ACL", console.dialog)
+    console.submit(MARKUP)
+    console.shows("no users yet")
+    assert not logs_in("second é")
+    shell(f"echo third | {as_root(create)} --password-stdin")
+    assert logs_in("third")
+
+
+def test_a_quota_is_set_changed_and_deleted(secured, admin, console):
+    def quotas():
+        entries = admin.call("DescribeClientQuotas", 1, components=[]).entries
+        return [{p.entity_type: p.entity_name for p in e.entity} | {v.key: v.value for v in e.values} for e in entries]
+
+    producing = {"user": MARKUP, "client-id": None, "producer_byte_rate": 5 * 2**20}
+    log_in(console, secured, "root", "security", tab="quotas")
+    console.press("Set quota")
+    console.fill("User", MARKUP)
+    console.choose("Client ids", "Each (default)")
+    enter(console, "Limit for producers", 5, "MiB/s")
+    console.snapshot("security-quota-set")
+    create = console.command()
+    console.submit()
+    assert quotas() == [producing]
+    console.press("Edit")
+    enter(console, "Limit for consumers", 300, "KiB/s")
+    console.submit()
+    assert quotas() == [producing | {"consumer_byte_rate": 300 * 1024}]
+    console.shows(f"{MARKUP}Each (default)5 MiB/s300 KiB/s")
+    console.snapshot("security-quotas")
+    console.press("Delete")
+    delete = console.command()
+    console.choose("Limits", "Only for consumers")
+    console.shows("removes:300 KiB/s for consumers", console.dialog)
+    console.submit(MARKUP)
+    assert quotas() == [producing]
+    console.act("Delete", confirm=MARKUP)
+    assert quotas() == []
+    for command, expected in ((create, [producing]), (delete, [])):
+        shell(as_root(command))
+        assert quotas() == expected
+
+
+def test_a_role_that_may_only_look_gets_no_buttons(secured, admin, console):
+    admin.set_acls(acl("auditor", "DESCRIBE", "cluster"), acl("auditor", "READ", "topic", "orders"))
+    log_in(console, secured, "auditor", "topic", name="orders", tab="permissions")
+    console.shows("User:auditor")
+    expect(console.main.get_by_role("button")).to_have_text(["Publish"])
+    console.follow("Security")
+    console.shows("User:auditorAllowDescribethe cluster")
+    expect(console.main.get_by_role("button")).to_have_count(0)
+    console.follow("Quotas")
+    console.shows("DESCRIBE_CONFIGS")
