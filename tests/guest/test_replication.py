@@ -217,6 +217,32 @@ def test_check_tries_the_login_and_outlasts_a_silent_cluster(site, guest, far):
 
 
 @SOAK
+def test_check_tries_the_permission_for_each_namespace(site, guest, far):
+    key, others = b"a key that is long enough to be one", [f"{far.name}/{name}" for name in ("a", "z")]
+    for server in (far, site.pulsar):
+        for other in others:
+            site.must(server, "PUT", f"namespaces/{other}", {"replication_clusters": far.clusters})
+    replicate(site, far)
+    far.stop()
+    secret = f"tokenSecretKey=data:;base64,{base64.b64encode(key).decode()}"
+    logins = "authenticationEnabled=true", "authenticationProviders=token", secret
+    far.start(*far.settings, *logins, "authorizationEnabled=true", "superUserRoles=root")
+    for other in others:
+        grant = "grant-permission", other, "--role", "replicator", "--actions", "produce,consume"
+        far.ctl("--token", secured.token("root", key), "namespaces", *grant)
+    login = {
+        "authenticationPlugin": "org.apache.pulsar.client.impl.auth.AuthenticationToken",
+        "authenticationParameters": f"token:{secured.token('replicator', key)}",
+    }
+    site.must(site.pulsar, "POST", f"clusters/{far.name}", urls(far) | login)
+    report = check(site)
+    for other in others:
+        site.must(site.pulsar, "POST", f"namespaces/{other}/replication", ["standalone"])
+    assert [report["namespaces"][name]["movable"] for name in (*others, far.namespace)] == [True, True, False]
+    assert json.dumps(report).count(f"the brokers of {far.name} will") == 1
+
+
+@SOAK
 def test_a_topic_with_its_own_clusters_is_checked_and_taken(site, guest, far):
     topic = f"persistent://{far.namespace}/t"
     site.must(site.pulsar, "PUT", f"{topic_path(topic)}/subscription/s")

@@ -30,11 +30,12 @@ static void trial_advise(struct trial *t, const char *failure)
     char *cluster = guest_dup_shown(t->cluster);
     struct guest_finding finding = {.subject = cluster, .advisory = true};
     finding.remedy = "make sure that every guest can reach that cluster";
-    if (*failure)
+    if (*failure && guest_report_is_new(r, "remote failure\n%s\n%s", cluster, failure))
         guest_report_add(r, finding, "messages for this cluster would stay in the backlog: %s", failure);
     finding.remedy = "let them reach every guest, and put Oxbow's URLs into their record of this cluster before you "
                      "stop Pulsar's brokers";
-    guest_report_add(r, finding, "the brokers of %s will replicate to the guests, which this check cannot try", cluster);
+    if (guest_report_is_new(r, "remote\n%s", cluster))
+        guest_report_add(r, finding, "the brokers of %s will replicate to the guests, which this check cannot try", cluster);
     finding.subject = "geo-replication";
     finding.remedy = "use persistent topics for messages that other clusters need";
     if (guest_report_is_new(r, "%s", finding.subject))
@@ -53,7 +54,8 @@ static ox_step trial_probed(struct ox_seq *s)
         json_array_insert_new(t->remotes->refusals, 0,
                               json_pack("{s:s, s:o}", "subject", t->ns, "reason", ox_json_string(reason)));
     } else {
-        ox_kv_set(&t->remotes->passed, t->cluster, "");
+        if (s->err == OX_E_TIMEOUT) // one that answers is asked for each namespace, because permissions differ
+            ox_kv_set(&t->remotes->silent, t->cluster, "");
         trial_advise(t, why);
     }
     return OX_GOTO(s, trial_next);
@@ -65,7 +67,7 @@ static ox_step trial_next(struct ox_seq *s)
     if (t->next == t->remotes->clusters.count)
         return OX_FINISH(s, OX_OK);
     t->cluster = t->remotes->clusters.pairs[t->next++].key;
-    if (ox_kv_find(&t->remotes->passed, t->cluster))
+    if (ox_kv_find(&t->remotes->silent, t->cluster))
         return OX_GOTO(s, trial_next);
     OX_CLEANUP(ox_free_ptr)
     char *topic = ox_asprintf("persistent://%s/__change_events", t->ns);
@@ -110,5 +112,5 @@ void guest_remotes_check(struct ox_shard *sh, struct guest_remotes *remotes, con
 void guest_remotes_fini(struct guest_remotes *remotes)
 {
     ox_kv_fini(&remotes->clusters);
-    ox_kv_fini(&remotes->passed);
+    ox_kv_fini(&remotes->silent);
 }

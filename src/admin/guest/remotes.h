@@ -11,7 +11,7 @@ struct guest_remotes {
     struct guest_report *report; // in: gets the advice
     json_t *refusals;            // in: those of the namespace's inspection, to which obstacles are added
     struct ox_kv clusters;       // in: its keys are the clusters for which topics have replicators
-    struct ox_kv passed;         // private: the clusters that need not be tried again
+    struct ox_kv silent;         // private: the clusters that have timed out, and are not tried again
 };
 // Tries those clusters, and the ones that the namespace lists. `ns` is borrowed until it is done.
 void guest_remotes_check(struct ox_shard *sh, struct guest_remotes *remotes, const char *ns);
