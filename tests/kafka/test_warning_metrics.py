@@ -5,10 +5,11 @@ import shutil
 import time
 
 import pytest
+from confluent_kafka import Producer
 from mirroring import EARLIEST, Log, until
 from prometheus_client.parser import text_string_to_metric_families
 from protocol import Connection, Error
-from records import write
+from records import client_config, write
 
 DURATION = "oxbow_kafka_request_duration_seconds"
 
@@ -85,6 +86,26 @@ def test_a_group_without_members_is_warned_before_its_records_are_too_old(broker
     expect(broker, "current", 0, 0)
     assert log.trim(5) == Error.NONE
     expect(broker, "t", 5, 2)
+
+
+def test_a_trailing_marker_is_not_an_unread_record(broker):
+    log = Log(broker, "t").create()
+    producer = Producer(client_config(log.bootstrap, transactional_id="t"))
+    producer.init_transactions()
+    producer.begin_transaction()
+    for value in "abc":
+        producer.produce("t", value)
+    producer.commit_transaction()
+    until(lambda: log.offset() == 4, "the marker")
+    log.commit(3, "current")
+    log.commit(2, "behind")
+    assert log.trim(4) == Error.NONE
+    broker.restart("kill")
+    expect(broker, "current", 0, 0)
+    expect(broker, "behind", 0, 1)
+    log.write(["d"])
+    assert log.trim(5) == Error.NONE
+    expect(broker, "current", 0, 2)
 
 
 def test_a_group_is_warned_before_the_partition_is_too_large(shared_broker, topic):

@@ -57,9 +57,9 @@ static ox_step probe_record(struct ox_seq *s)
         OX_CLEANUP(ox_free_ptr)
         char *key = ox_asprintf("%s:%d", probe->target.name, probe->target.index);
         json_int_t at_time = probe->search.offset < 0 ? p->end : probe->search.offset;
-        json_int_t expiring = ox_partition_expiring_end(p);
+        json_int_t expiring = ox_partition_expiring_end(p), records_end = ox_partition_records_end(p);
         json_object_set_new(probe->survey->bounds->found, key,
-                            json_pack("[IIII]", (json_int_t)p->start, (json_int_t)p->end, at_time, expiring));
+                            json_pack("[IIIII]", (json_int_t)p->start, (json_int_t)p->end, at_time, expiring, records_end));
     }
     ox_kafka_target_release(&probe->target);
     return OX_GOTO(s, probe_next);
@@ -143,9 +143,11 @@ bool admin_bounds_find(const struct admin_bounds *b, const char *topic, int64_t 
     char *key = ox_asprintf("%s:%lld", topic, (long long)partition);
     json_int_t start, end, at_time;
     json_t *found = json_object_get(b->found, key), *expiring = json_array_get(found, 3);
+    json_t *records_end = json_array_get(found, 4);
     if (json_unpack(found, "[III]", &start, &end, &at_time) != 0)
         return false;
-    *ret = (struct admin_bound){start, end, at_time, expiring ? json_integer_value(expiring) : -1};
+    *ret = (struct admin_bound){start, end, at_time, expiring ? json_integer_value(expiring) : -1,
+                                records_end ? json_integer_value(records_end) : end};
     return true;
 }
 

@@ -11,13 +11,14 @@ struct admin_bounds {
     json_t *topics;    // in: an object whose keys are the topics; it must not change until done
     int64_t timestamp; // in: also find the first offset at or after this time, unless it is negative
     bool only_here;    // in: do not ask other brokers
-    json_t *found;     // result, growing while it runs: {"TOPIC:PARTITION": [start, end, at time, expiring]}
+    json_t *found;     // result, growing while it runs: {"TOPIC:PARTITION": [the members of admin_bound]}
 };
 
 struct admin_bound {
     int64_t start, end;
-    int64_t at_time;  // `end` if no record is that recent
-    int64_t expiring; // as ox_partition_expiring_end; -1 from a leader of an earlier release
+    int64_t at_time;     // `end` if no record is that recent
+    int64_t expiring;    // as ox_partition_expiring_end; -1 from a leader of an earlier release
+    int64_t records_end; // as ox_partition_records_end
 };
 
 // Prepares the struct, with no topics and no timestamp.

@@ -104,8 +104,8 @@ static void lag_add_expiry(const struct admin_lag *lag, json_t *group)
             continue;
         }
         int64_t offset = ox_json_int(row, "offset"), next = OX_MAX(offset, bound.start);
-        expired += next - offset;
-        expiring += OX_MAX(bound.expiring - next, 0);
+        expired += OX_MAX(OX_MIN(next, bound.records_end) - offset, 0);
+        expiring += OX_MAX(OX_MIN(bound.expiring, bound.records_end) - next, 0);
     }
     if (complete || expiring)
         json_object_set_new(group, "expiring", json_integer(expiring));

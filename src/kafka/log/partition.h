@@ -89,6 +89,8 @@ void ox_partition_delete_before(struct ox_partition *p, struct ox_op *op, int64_
 bool ox_partition_may_delete(const struct ox_partition *p);
 // The offset below which records are about to expire: three quarters of the retention's time or size would not keep them.
 int64_t ox_partition_expiring_end(const struct ox_partition *p);
+// The log end offset without the trailing markers, also if they are deleted. No committed record is at or after it.
+int64_t ox_partition_records_end(const struct ox_partition *p);
 
 // ---- reading
 

@@ -136,6 +136,14 @@ int64_t ox_partition_expiring_end(const struct ox_partition *pub)
     return OX_MIN(retention_wanted_start(p, ms - ms / 4, bytes - bytes / 4), pub->end);
 }
 
+// Each entry has at least one offset. Those of earlier ledgers are not counted, because these may have been trimmed.
+int64_t ox_partition_records_end(const struct ox_partition *pub)
+{
+    const struct log_state *s = &PARTITION_OF(pub)->state;
+    int64_t decided = s->last_decided.ledger == s->last.ledger ? s->last_decided.entry : -1;
+    return pub->stable < pub->end ? pub->end : OX_MIN(s->end - (s->last.entry - decided), pub->end);
+}
+
 void ox_partition_allow_expiry(struct ox_partition *pub, int64_t before)
 {
     struct partition *p = PARTITION_OF(pub);
