@@ -113,6 +113,10 @@ static bool remote_open(struct remote *remote, const struct ox_replication_confi
         ox_credentials_fini(&remote->credentials);
         return false;
     }
+    OX_CLEANUP(ox_free_ptr)
+    char *endpoint = ox_asprintf("cluster:%s", remote->name);
+    if (remote->credentials.tls)
+        ox_tls_register_metrics(remote->credentials.tls, remote->shard->metrics, endpoint);
     remote->net = config->net;
     remote->bytes_max = config->remote_bytes ? config->remote_bytes : REMOTE_BYTES;
     remote->url = client.service_url;
@@ -189,6 +193,7 @@ static void remotes_drop(struct remotes *all, struct remote *remote)
 {
     ox_map_remove(&all->by_name, &remote->by_name);
     remote->is_stale = true;
+    ox_tls_unregister_metrics(remote->credentials.tls);
     remote_release(remote);
 }
 

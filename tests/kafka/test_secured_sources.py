@@ -2,6 +2,7 @@
 
 import json
 import re
+import time
 
 import certificates
 import pytest
@@ -67,6 +68,9 @@ def test_each_way_to_log_in(secured, admin, broker, file, topic, way):
     assert [message.value() for message in read(broker.bootstrap, topic)] == [b"v"]
     shown = broker.log() + json.dumps(mirror.describe())
     assert not any(secret in shown for secret in (PASSWORD, certificates.PASSWORD, bob.key.read_text().splitlines()[2]))
+    if store:
+        name = 'oxbow_tls_certificate_expiry_timestamp_seconds{endpoint="mirror:old"}'
+        assert round((until(lambda: broker.metrics()[name], "the expiry") - time.time()) / 86400) == 30
 
 
 def test_errors_say_what_is_wrong(secured, admin, broker, file, topic, tmp_path):

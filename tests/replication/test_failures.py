@@ -3,6 +3,7 @@
 import contextlib
 import json
 import re
+import time
 
 import pulsar
 import pytest
@@ -136,6 +137,19 @@ def test_an_untrusted_certificate_a_wrong_token_and_a_missing_permission(secure_
         assert token not in east.log() + west.log() + json.dumps(east.stats(topic))
     east.register(west, authenticationPlugin=TOKEN_PLUGIN, authenticationParameters=f"token:{ROOT_TOKEN}")
     assert_repaired(east, west, topic)
+
+
+def test_the_expiry_of_the_client_certificate_follows_the_record(secure_sites):
+    def days_left():
+        expiry = east.metrics().get('oxbow_tls_certificate_expiry_timestamp_seconds{endpoint="cluster:west"}', 0)
+        return round((expiry - time.time()) / 86400)
+
+    east, west = secure_sites
+    east.send(new_topic(east, west), VALUES)
+    for days in 5, 90:
+        own = west.authority.issue(f"copier-{days}", days=days)
+        east.register(west, brokerClientCertificateFilePath=str(own.certificate), brokerClientKeyFilePath=str(own.key))
+        wait_for(lambda days=days: days_left() == days, f"{days} days are left", SECONDS, 0.1)
 
 
 @pytest.mark.soak

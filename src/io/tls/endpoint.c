@@ -163,11 +163,7 @@ void ox_tls_free(struct ox_tls *tls)
 {
     if (!tls)
         return;
-    if (tls->has_metrics) {
-        ox_metric_fini(&tls->handshakes);
-        ox_metric_fini(&tls->failures);
-        ox_metric_fini(&tls->expiry);
-    }
+    ox_tls_unregister_metrics(tls);
     ox_timer_stop(&tls->refresh);
     tls->reload_again = false;
     tls_unref(tls);
@@ -182,8 +178,11 @@ struct ox_net *ox_tls_net(struct ox_tls *tls)
 
 void ox_tls_register_metrics(struct ox_tls *tls, struct ox_metrics *registry, const char *endpoint)
 {
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str escaped = {0};
+    ox_metric_escape(&escaped, endpoint);
     OX_CLEANUP(ox_free_ptr)
-    char *labels = ox_asprintf("endpoint=\"%s\"", endpoint);
+    char *labels = ox_asprintf("endpoint=\"%s\"", ox_str_get(&escaped));
     int64_t expiry_s = tls->expiry.value;
     ox_metric_init(&tls->handshakes, registry, OX_METRIC_COUNTER, "oxbow_tls_handshakes_total",
                    "TLS handshakes that succeeded.", labels);
@@ -193,6 +192,21 @@ void ox_tls_register_metrics(struct ox_tls *tls, struct ox_metrics *registry, co
                    "When the certificate in use expires; 0 without a certificate.", labels);
     tls->expiry.value = expiry_s;
     tls->has_metrics = true;
+}
+
+void ox_tls_unregister_metrics(struct ox_tls *tls)
+{
+    if (!tls || !tls->has_metrics)
+        return;
+    ox_metric_fini(&tls->handshakes);
+    ox_metric_fini(&tls->failures);
+    ox_metric_fini(&tls->expiry);
+    tls->has_metrics = false;
+}
+
+int64_t ox_tls_expiry_s(const struct ox_tls *tls)
+{
+    return tls ? tls->expiry.value : 0;
 }
 
 void tls_report(struct ox_tls *tls, const char *peer, const char *reason)

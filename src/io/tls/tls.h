@@ -56,6 +56,10 @@ void ox_tls_upgrade(struct ox_tls *tls, struct ox_op *op, struct ox_stream *give
 const char *ox_tls_failure(const struct ox_tls *tls);
 // Publishes the metrics of a new endpoint until ox_tls_free, with `endpoint` as the value of the label of that name.
 void ox_tls_register_metrics(struct ox_tls *tls, struct ox_metrics *registry, const char *endpoint);
+// Withdraws them earlier, so that a successor can use the label. tls may be NULL.
+void ox_tls_unregister_metrics(struct ox_tls *tls);
+// When the endpoint's own certificate expires, in seconds since 1970; 0 without one. tls may be NULL.
+int64_t ox_tls_expiry_s(const struct ox_tls *tls);
 
 // The common name in the peer's certificate, or NULL unless that certificate was verified. Valid as long as the stream,
 // which may be a plain one.

@@ -21,6 +21,7 @@ static const struct {
     {"oxbow_mirror_lag_records", "Total lag in records of the mirrored partitions that this broker leads."},
     {"oxbow_mirror_lag_seconds", "Largest lag in time among the mirrored partitions that this broker leads."},
     {"oxbow_mirror_forwarded_partitions", "Forwarded partitions that this broker leads."},
+    {"oxbow_tls_certificate_expiry_timestamp_seconds", "When the certificate in use expires; 0 without a certificate."},
 };
 
 enum ox_mirror_state row_state(const struct oxk_mirror_record_row *row, const struct planned_topic *t)
@@ -267,6 +268,7 @@ static void worker_take_stock(struct ox_timer *timer)
         if (c->row.claim && (idle_too || c->claim.reported != row_digest(&c->row)))
             worker_report(c);
         all[METRIC_PARTITIONS].value++;
+        all[METRIC_CERTIFICATE].value = ox_source_certificate_expiry_s(w->mirror->source); // renewed only while in use
         all[METRIC_FORWARDED_PARTITIONS].value += plan_forwards(c->planned);
         all[METRIC_FAILED].value += row_state(&c->row, c->planned) == OX_MIRROR_FAILED;
         all[METRIC_LAG].value += OX_MIN(OX_MAX(row_lag(&c->row), 0), INT64_MAX - all[METRIC_LAG].value);
@@ -289,9 +291,11 @@ static struct worker *worker_new(struct mirror *mirror)
     ox_op_init(&w->report.op, w->all->loop, report_answered, "mirror.report");
     OX_CLEANUP(ox_free_ptr)
     char *labels = ox_asprintf("mirror=\"%s\"", mirror->name);
+    OX_CLEANUP(ox_free_ptr)
+    char *endpoint = ox_asprintf("endpoint=\"mirror:%s\"", mirror->name);
     for (size_t i = 0; i < WORKER_METRICS; i++)
         ox_metric_init(&w->metrics[i], w->all->shard->metrics, i < METRIC_PARTITIONS ? OX_METRIC_COUNTER : OX_METRIC_GAUGE,
-                       metrics[i].name, metrics[i].help, labels);
+                       metrics[i].name, metrics[i].help, i == METRIC_CERTIFICATE ? endpoint : labels);
     return w;
 }
 

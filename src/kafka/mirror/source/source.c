@@ -380,6 +380,11 @@ bool ox_source_take_over(struct ox_source *s, const struct ox_source *former)
     return false;
 }
 
+int64_t ox_source_certificate_expiry_s(const struct ox_source *s)
+{
+    return s && s->secrets.security ? ox_tls_expiry_s(s->secrets.security->tls) : 0;
+}
+
 struct ox_source *ox_source_ref(struct ox_source *s)
 {
     s->refs++;

@@ -64,6 +64,8 @@ void ox_source_unref(struct ox_source *s);
 // The principal that Kafka gives the mirror's login by default, such as "User:mirror", or NULL if that depends on a client
 // certificate or the secrets have not been read. A source may give it another. The caller frees it.
 char *ox_source_dup_principal(const struct ox_source *s, bool logs_in);
+// As ox_tls_expiry_s, for the client certificate; NULL is allowed.
+int64_t ox_source_certificate_expiry_s(const struct ox_source *s);
 // When the source last answered a call, by the loop's clock.
 uint64_t ox_source_answered_ns(const struct ox_source *s);
 // Fails the pending calls and all later ones; NULL is allowed.
