@@ -14,10 +14,11 @@ import time
 import pulsar
 import pytest
 
+from binaries import is_sanitized
 from conftest import QUIET
 from waiting import wait_for
 
-RELEASE = "sanitize" not in os.environ.get("OX_BUILD", "").lower() and "dev" not in pathlib.Path(os.environ.get("OX_BUILD", "build/dev")).name
+RELEASE = not is_sanitized()
 GAP_MS = 1000  # a stall; how long a turn takes is measured by tests/bench/operators.py
 VERSION = b"/admin/v2/brokers/version"
 HOST = b"Host: a\r\n"
@@ -448,7 +449,9 @@ def test_clients_that_go_in_the_middle_of_a_long_answer(wide_broker):
                 s.sendall(wide_stats())
                 taken = 0
                 while taken < at:
-                    taken += len(s.recv(min(4096, at - taken)))
+                    piece = s.recv(min(4096, at - taken))
+                    assert piece, "the answer is cut off"
+                    taken += len(piece)
         with connect(wide_broker, 120) as s:
             s.sendall(wide_stats())
             assert json.loads(receive(s)[0].body)["metadata"]["partitions"] > 0

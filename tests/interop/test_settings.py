@@ -10,13 +10,12 @@ import time
 import pulsar
 import pytest
 
-from binaries import BUILD
+from binaries import BUILD, is_sanitized
 from conftest import new_client
 from oxbowd import SMALL, Broker, end
 from waiting import wait_for
 
 OXBOWD = str(BUILD / "oxbowd")
-SANITIZED = b"__asan_init" in (BUILD / "oxbowd").read_bytes() if (BUILD / "oxbowd").exists() else False
 CONFIGURATION = "brokers/configuration"
 
 
@@ -469,7 +468,7 @@ def test_lines_elsewhere_have_no_priority(new_broker, tmp_path):
 
 @pytest.mark.parametrize("number", [signal.SIGABRT, signal.SIGSEGV, signal.SIGBUS, signal.SIGFPE, signal.SIGILL])
 def test_crash_leaves_a_report(new_broker, number):
-    if SANITIZED and number != signal.SIGABRT:
+    if is_sanitized() and number != signal.SIGABRT:
         pytest.skip("these signals are the sanitizer's")
     broker = new_broker.start(*SMALL)
     client = new_client(broker)

@@ -7,7 +7,7 @@ import urllib.parse
 import pulsar
 import pytest
 
-from binaries import BUILD
+from binaries import is_sanitized
 from conftest import new_client
 from rawpulsar import Connection
 from waiting import wait_for
@@ -348,7 +348,7 @@ def resident_kib(broker, kind="VmRSS"):
         return int(re.search(kind + r":\s+(\d+)", status.read())[1])
 
 
-@pytest.mark.skipif(b"__asan_init" in (BUILD / "oxbowd").read_bytes(), reason="sanitizers need memory of their own")
+@pytest.mark.skipif(is_sanitized(), reason="sanitizers need memory of their own")
 @pytest.mark.parametrize("subscribed", [False, True])
 def test_ten_thousand_idle_topics_fit(broker, subscribed):
     count, open_at_once, answered = 10000, 200, 0

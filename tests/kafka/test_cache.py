@@ -11,7 +11,7 @@ from random import Random
 import pytest
 import rawpulsar
 import records
-from binaries import BUILD
+from binaries import is_sanitized
 from mirroring import Log, Mirror
 from protocol import Connection
 from waiting import wait_for
@@ -20,9 +20,7 @@ from oxbowd import Broker, checked_broker, end
 
 MIB = 1 << 20
 BLOCK = Random(1).randbytes(MIB // 4)
-unsanitized = pytest.mark.skipif(
-    b"__asan_init" in (BUILD / "oxbowd").read_bytes(), reason="sanitizers need memory of their own"
-)
+unsanitized = pytest.mark.skipif(is_sanitized(), reason="sanitizers need memory of their own")
 
 
 def value(number):

@@ -10,6 +10,11 @@ from typing import IO, Any
 BUILD = Path(os.environ.get("OX_BUILD", Path(__file__).resolve().parents[2] / "build"))
 
 
+def is_sanitized() -> bool:
+    """Whether oxbowd was built with AddressSanitizer, which makes it slower and larger."""
+    return (BUILD / "oxbowd").exists() and b"__asan_init" in (BUILD / "oxbowd").read_bytes()
+
+
 @dataclasses.dataclass
 class Finished:
     """A program that has ended. Its output keeps the line endings that it wrote."""
