@@ -88,8 +88,16 @@ void login_refusals_fini(struct ox_auth *auth)
     ox_free(auth->omitted_groups);
 }
 
-// Groups that cannot be read refuse the login, because a DENY may name one of them. An issuer lists a claim in
-// _claim_names if it was too large for the token (OpenID Connect Core, 5.6.2).
+// _claim_names lists a claim, or its parent, that was too large for the token (OpenID Connect Core, 5.6.2).
+static bool claim_is_omitted(const struct ox_jwt *jwt, const char *name)
+{
+    for (const char *end = name + strlen(name); end; end = memrchr(name, '.', (size_t)(end - name)))
+        if (json_object_getn(json_object_get(jwt->claims, "_claim_names"), name, (size_t)(end - name)))
+            return true;
+    return false;
+}
+
+// Groups that cannot be read refuse the login, because a DENY may name one of them.
 static const char *login_read_groups(const struct ox_auth *auth, const struct ox_jwt *jwt, struct ox_principal *who)
 {
     const char *name = auth->config.groups_claim;
@@ -97,7 +105,7 @@ static const char *login_read_groups(const struct ox_auth *auth, const struct ox
         return NULL;
     const json_t *claim = ox_jwt_find_claim(jwt, name);
     if (!claim || json_is_null(claim))
-        return json_object_get(json_object_get(jwt->claims, "_claim_names"), name) ? auth->omitted_groups : NULL;
+        return claim_is_omitted(jwt, name) ? auth->omitted_groups : NULL;
     json_auto_t *listed = json_pack(json_is_array(claim) ? "O" : "[O]", claim);
     json_auto_t *kept = json_array();
     OX_JSON_EACH(listed, group) {

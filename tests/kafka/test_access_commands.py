@@ -166,6 +166,23 @@ def test_acls_are_those_of_kafkas_api(secured, admin, ctl):
     assert ctl("acls", "list").stderr.count("User:bob: no Kafka topic has such a name") == 1
 
 
+def test_a_stock_admin_client_shares_the_acls(secured, admin, ctl):
+    admin.set_acls()
+    client = kafka_admin.AdminClient(client_config(secured.bootstrap, **sasl("admin")))
+    theirs = kafka_admin.AclBinding("GROUP", "g", "PREFIXED", "User:bob", "10.0.0.1", "READ", "DENY")
+    client.create_acls([theirs])[theirs].result(DEADLINE)
+    assert rows(ctl("acls", "delete", "-u", "bob", "--yes"))[0] == "User:bob DENY READ GROUP g PREFIXED 10.0.0.1"
+    ctl("acls", "create", "-u", "bob", "--deny", "--group", "g", "--prefixed", "--consumer", "--host", "10.0.0.1")
+    everything = kafka_admin.AclBindingFilter("ANY", None, "ANY", None, None, "ANY", "ANY")
+    assert client.describe_acls(everything).result(DEADLINE) == [theirs]
+
+
+def test_a_refused_read_asks_for_no_right_on_the_cluster(secured, admin, topic):
+    admin.create_topic(topic)
+    answer = Caller(secured.broker, token("bob")).call("GET", f"persistent/public/default/{topic}-partition-0/records")
+    assert "no consume permission" in answer.reason() and "on the cluster" not in answer.reason()
+
+
 def test_no_acl_is_deleted_by_accident(secured, admin, ctl):
     acls = [acl("bob", "READ", "topic", name) for name in ("t", "*")]
     acls += [acl("alice", "READ", "topic", "t", resource_pattern_type=PREFIXED)]

@@ -6,6 +6,7 @@ import time
 
 import pulsar
 import pytest
+from binaries import run
 from client_quotas import PRODUCE, produce, quota
 from confluent_kafka import Consumer
 from kafka_security import DENY, Client, acl
@@ -191,6 +192,28 @@ def test_a_pattern_matches_what_the_groups_may_see(site, root, topic):
         assert [each.topic_name for each in found.target_assignment.topic_partitions] == [topic]
 
 
+def test_a_member_keeps_its_groups_across_a_restart(site, root, topic):
+    def join(client, name, **subscription):
+        beat = {"group_id": topic, "member_id": name, "rebalance_timeout_ms": 60_000, "topic_partitions": []}
+        wait_for(lambda: not client.call("ConsumerGroupHeartbeat", 1, **beat, **subscription).error_code, "a join", 60)
+
+    def target(client):
+        members = client.call("ConsumerGroupDescribe", 0, group_ids=[topic]).groups[0].members
+        return {each.topic_name for m in members for each in m.target_assignment.topic_partitions}
+
+    allowed = [acl("readers", "READ", kind, "*") for kind in ("topic", "group")]
+    root.set_acls(*allowed, acl("interns", "ALL", "topic", f"{topic}-hidden", permission_type=DENY))
+    with kafka(site, member("readers", "interns")) as ann:
+        join(ann, "ann", subscribed_topic_regex=f"{topic}-.*")
+    site.restart()
+    with kafka(site, token("root")) as admin:
+        admin.create_topic(f"{topic}-hidden")
+        admin.create_topic(f"{topic}-new")
+        join(admin, "other", subscribed_topic_names=[topic])  # ann sends no heartbeat, so her stored groups count
+        wait_for(lambda: topic in target(admin), "a new target", 60)
+        assert target(admin) == {topic, f"{topic}-new"}
+
+
 def test_quotas_go_by_the_role(site, root, topic):
     grant(site, topic, "shop")
     for name in ("shop", "ann"):
@@ -205,7 +228,27 @@ def test_the_forms_of_the_claim(site):
     for roles in (7, ["a", 7], {"a": "b"}, [["a"]]):
         refusal = Caller(site, token("ann", realm_access={"roles": roles})).refusal()
         assert "list of strings in the claim realm_access.roles" in refusal
-    assert "only a reference" in Caller(site, token("ann", _claim_names={"realm_access.roles": "src1"})).refusal()
+    for moved in ("realm_access.roles", "realm_access"):
+        assert "only a reference" in Caller(site, token("ann", _claim_names={moved: "src1"})).refusal()
+    Caller(site, token("ann", _claim_names={"realm": "src1"})).must("GET", "auth/whoami")
+
+
+def test_a_denial_for_a_group_principal_is_refused(site):
+    denial = "acls", "create", "--deny-principal", "Group:interns", "--topic", "t", "--producer"
+    assert "User:NAME for each user or group" in site.ctl("--token", token("root"), *denial, status=1).stderr
+
+
+@pytest.mark.parametrize(
+    ("more", "warning"),
+    [
+        ({"proxyRoles": "p"}, "set authenticateOriginalAuthData=true"),
+        ({"proxyRoles": "p", "authenticateOriginalAuthData": True}, "HTTP requests through a proxy"),
+        ({"pulsarGuestMode": True}, "Pulsar's brokers ignore"),
+    ],
+)
+def test_clients_without_their_groups_are_warned_of(more, warning, tmp_path):
+    words = (word for pair in settings(authorizationGroupsClaim="g", **more) for word in ("--set", pair))
+    assert warning in run("oxbowd", "--check-config", *words, cwd=tmp_path).output
 
 
 def test_every_port_takes_a_token_of_16_kib(site, root, topic):

@@ -167,7 +167,7 @@ static bool request_require(struct admin_request *r, const struct ox_auth_reques
     char *operation = ox_asprintf("%s %s", r->head.method, path);
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_auth_refusal_dup(auth_of(r), &r->principal, request);
-    if (request->kafka)
+    if (request->kafka && !request->topic)
         admin_fail(r, HTTP_FORBIDDEN, "%s; this needs a superuser, or %s on the cluster", text,
                    ox_acl_operation_name(r->route->permission.acl));
     else

@@ -51,7 +51,7 @@ static const char *user_doubt(const struct ox_auth *auth, const char *user, bool
 const char *ox_kafka_acl_mistake(const struct oxk_access_record_acl *acl)
 {
     if (!ox_starts_with(acl->principal, OX_ACL_USER_PREFIX) || !acl->principal[strlen(OX_ACL_USER_PREFIX)])
-        return "no client has this principal; write User:NAME for each user, or User:*";
+        return "no client has this principal; write User:NAME for each user or group, or User:*";
     if (!ox_acl_host_is_valid(acl->host))
         return "no client has this host; write an IP address, a range such as 10.0.0.0/8, or *";
     if (acl->resource == OX_ACL_TOPIC && !ox_acl_covers(acl, "") && acl->name[strspn(acl->name, OX_KAFKA_NAME_CHARACTERS)])

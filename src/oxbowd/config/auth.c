@@ -177,6 +177,12 @@ static void settings_auth_warn(const struct ox_config *c, struct ox_str *warning
     if (*c->authorizationGroupsClaim && *c->proxyRoles && !c->authenticateOriginalAuthData)
         ox_config_complain(warnings, "authorizationGroupsClaim does not apply to the clients of a proxy, so a DENY for "
                                      "a group misses them; set authenticateOriginalAuthData=true");
+    if (*c->authorizationGroupsClaim && *c->proxyRoles)
+        ox_config_complain(warnings, "authorizationGroupsClaim never applies to HTTP requests through a proxy, so a "
+                                     "DENY for a group misses them; deny each user too");
+    if (*c->authorizationGroupsClaim && c->pulsarGuestMode)
+        ox_config_complain(warnings, "Pulsar's brokers ignore authorizationGroupsClaim, so groups have no rights in "
+                                     "their namespaces; keep each role's own grants until Pulsar is gone");
     if (*c->tokenAudience && !*c->tokenAudienceClaim)
         ox_config_complain(warnings, "tokenAudience is not checked without tokenAudienceClaim, which is usually aud");
     if (*c->tokenSecretKey && *c->tokenPublicKey)
