@@ -38,7 +38,9 @@ endforeach()
 ox_finish()
 
 # This test relies on linear time, but with strict_string_checks every string function reads its whole argument.
-if(TEST unit.base.redact)
-    set_tests_properties(unit.base.redact PROPERTIES ENVIRONMENT_MODIFICATION
+if(TEST unit.base.redact.sanitized)
+    set_tests_properties(unit.base.redact.sanitized PROPERTIES ENVIRONMENT_MODIFICATION
         "ASAN_OPTIONS=string_append::strict_string_checks=0")
+    # The release build runs all seeds.
+    set_tests_properties(unit.ledger.store.store_sim.sanitized PROPERTIES ENVIRONMENT_MODIFICATION OX_STORE_SEEDS=set:1-4)
 endif()

@@ -49,7 +49,7 @@ check: ## the quick check: build, lint of changed files, unit tests, a few simul
 test: ## unit, structure and simulator tests, stock clients and the three moves (at most 15 minutes, with the set-up)
 	@exec scripts/test $(ARGS)
 
-test-all: ## ... and the lint, the fuzzers and all other short tests (about 45 minutes)
+test-all: ## ... and the lint, the sanitizers, the fuzzers and all other short tests (about an hour)
 	@exec scripts/test --all $(ARGS)
 
 test-rest: ## only what make test-all adds to make test

@@ -14,6 +14,14 @@ add_library(ox_strict INTERFACE)
 target_compile_options(ox_strict INTERFACE
     -Wall -Wextra -Wshadow -Wconversion -Wswitch-enum -Wmissing-prototypes -Wvla -Werror)
 
+if(OX_UNIT_TESTS AND NOT OX_FUZZ) # mold links the several hundred test programs much faster
+    include(CheckLinkerFlag)
+    check_linker_flag(C -fuse-ld=mold OX_MOLD)
+    if(OX_MOLD)
+        set(OX_QUICK_LINKER -fuse-ld=mold)
+    endif()
+endif()
+
 if(OX_SANITIZE)
     if(OX_SANITIZE STREQUAL "ON" OR OX_SANITIZE STREQUAL "1")
         set(ox_sanitizers address,undefined)
@@ -22,11 +30,7 @@ if(OX_SANITIZE)
     endif()
     add_compile_options(-fsanitize=${ox_sanitizers} -fno-sanitize-recover=all)
     add_link_options(-fsanitize=${ox_sanitizers})
-    include(CheckLinkerFlag)
-    check_linker_flag(C -fuse-ld=mold OX_MOLD)
-    if(OX_MOLD AND NOT OX_FUZZ) # it links the several hundred test programs much faster
-        add_link_options(-fuse-ld=mold)
-    endif()
+    add_link_options(${OX_QUICK_LINKER})
 endif()
 if(OX_TSAN)
     add_compile_options(-fsanitize=thread)

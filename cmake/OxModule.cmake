@@ -157,9 +157,22 @@ function(ox_link_generated target generated)
     endif()
 endfunction()
 
+# Makes a test program quick to build, as there are several hundred. Optimizing a test costs more than it saves.
+function(ox_test_program target)
+    set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+    if(NOT OX_FUZZ)
+        target_compile_options(${target} PRIVATE -O0)
+    endif()
+    if(OX_PLAIN_RELEASE)
+        target_compile_options(${target} PRIVATE -g0)
+        target_link_options(${target} PRIVATE -Wl,--strip-debug ${OX_QUICK_LINKER})
+    endif()
+endfunction()
+
 # A CTest test in a folder of its own, so that files left by one test never meet another's.
 # A test with the label `release` measures or runs long: only a Release build without instrumentation registers it.
 # `make test` runs it, unless it has the label `extended` (only `make test-all`) or `soak` (only `make soak`).
+# In the sanitized build, every test is `extended`, and its name ends in `.sanitized`.
 # CTest starts the tests with the highest COST first, so that no long test is left running alone at the end.
 function(ox_test)
     cmake_parse_arguments(T "SERIAL" "NAME;TIMEOUT;COST" "COMMAND;LABELS;ENVIRONMENT" ${ARGN})
@@ -170,9 +183,11 @@ function(ox_test)
     if("release" IN_LIST T_LABELS AND NOT OX_PLAIN_RELEASE)
         return()
     endif()
-    if(OX_FUZZ AND NOT "extended" IN_LIST T_LABELS)
-        message(FATAL_ERROR "ox_test(${T_NAME}): a test of the fuzz build needs the label extended, because `make test` "
-            "leaves that build out")
+    if(OX_SANITIZE)
+        list(APPEND T_LABELS extended)
+    endif()
+    if(OX_SANITIZE AND NOT OX_FUZZ AND NOT T_NAME MATCHES "\\.sanitized$")
+        string(APPEND T_NAME .sanitized)
     endif()
     if(NOT T_TIMEOUT)
         set(T_TIMEOUT 300)
@@ -219,7 +234,7 @@ function(ox_fuzz)
     set(target fuzz_${F_NAME})
     add_executable(${target} ${F_SOURCE})
     target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR}/src ${CMAKE_SOURCE_DIR}/tests/fuzz)
-    set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+    ox_test_program(${target})
     target_link_libraries(${target} PRIVATE ox_strict)
     foreach(use ${F_USES})
         ox_target_name(used ${use})
@@ -247,7 +262,7 @@ function(ox_add_fuzz_tests)
     math(EXPR timeout "${seconds} + 120")
     foreach(name ${names})
         file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/corpus/${name} ${CMAKE_BINARY_DIR}/findings)
-        ox_test(NAME fuzz.${name} LABELS fuzz extended TIMEOUT ${timeout}
+        ox_test(NAME fuzz.${name} LABELS fuzz TIMEOUT ${timeout}
             COMMAND fuzz_${name} -max_total_time=${seconds} -timeout=20 -rss_limit_mb=1024 -max_len=65536 -verbosity=0
             -artifact_prefix=${CMAKE_BINARY_DIR}/findings/${name}-
             ${CMAKE_BINARY_DIR}/corpus/${name} ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/${name})
@@ -295,9 +310,8 @@ function(ox_add_tests module)
         ox_target_name(library ${module})
         string(REGEX REPLACE "^ox_" "test_" target ${library}_${file})
         add_executable(${target} ${FOLDER}/${test} ${TEST_SOURCES})
-        set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+        ox_test_program(${target})
         target_compile_definitions(${target} PRIVATE OX_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
-        target_compile_options(${target} PRIVATE $<$<CONFIG:Debug>:-O0>) # optimizing a test costs more than it saves
         foreach(use ${TEST_USES})
             ox_target_name(used ${use})
             target_link_libraries(${target} PRIVATE ${used})

@@ -4,9 +4,9 @@ ox_pytest(NAME buckets.soak PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES soak LABELS c
 
 add_executable(bucket_driver bucket_driver.c)
 target_link_libraries(bucket_driver PRIVATE ox_bucket_s3 ox_io_posix ox_strict)
-set_target_properties(bucket_driver PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+ox_test_program(bucket_driver)
 
 add_executable(bucket_conformance bucket_conformance.c ${CMAKE_SOURCE_DIR}/src/ledger/conformance.c)
 target_link_libraries(bucket_conformance
     PRIVATE ox_ledger_bucket ox_bucket_s3 ox_metastore_zookeeper ox_io_posix ox_strict ox_pkg_cmocka)
-set_target_properties(bucket_conformance PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+ox_test_program(bucket_conformance)

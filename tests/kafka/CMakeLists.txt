@@ -1,8 +1,8 @@
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 ox_pytest(NAME kafka.essential PATH ${here} CASES essential LABELS interop TIMEOUT 900 COST 100)
-ox_pytest(NAME kafka PATH ${here} CASES extended LABELS interop TIMEOUT 1800 COST 900)
+ox_pytest(NAME kafka PATH ${here} CASES extended LABELS interop TIMEOUT 2700 COST 900)
 ox_pytest(NAME kafka.soak PATH ${here} CASES soak LABELS interop TIMEOUT 7200)
 
 add_executable(kafka_transcode codecs/transcode.c)
 target_link_libraries(kafka_transcode PRIVATE ox_wire_kafka ox_strict)
-set_target_properties(kafka_transcode PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+ox_test_program(kafka_transcode)

@@ -7,4 +7,4 @@ foreach(check includes folders protocols ports globals headers functions readmes
     ox_test(NAME structure.${check} LABELS structure
         COMMAND ${OX_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/${check}.py ${CMAKE_BINARY_DIR})
 endforeach()
-ox_pytest(NAME structure.tiers PATH ${CMAKE_CURRENT_SOURCE_DIR}/test_tiers.py LABELS structure TIMEOUT 300 OPTIONS -q)
+ox_pytest(NAME structure.tiers PATH ${CMAKE_CURRENT_SOURCE_DIR}/test_tiers.py LABELS structure extended OPTIONS -q)

@@ -122,7 +122,7 @@ def test_every_c_test_is_run(registered):
 
 def test_every_structure_check_is_run():
     run = {Path(word) for _, command, _ in long_suites.ctest_tests("-LE", "extended|soak") for word in command}
-    assert set(TOP.glob("tests/structure/*.py")) - run == {TOP / "tests/structure/tree.py"}
+    assert set(TOP.glob("tests/structure/*.py")) - run == {TOP / "tests/structure/tree.py", Path(__file__).resolve()}
 
 
 def test_each_long_suite_runs_once_and_after_those_that_it_needs(soak, explore):

@@ -10,6 +10,6 @@ ox_module(NAME ledger/bookkeeper LEVEL 3
 
 # This test needs servers, so tests/cluster/test_bookkeeper.py runs it.
 add_executable(test_ledger_bookkeeper_server server_test.c ../conformance.c)
-set_target_properties(test_ledger_bookkeeper_server PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+ox_test_program(test_ledger_bookkeeper_server)
 target_link_libraries(test_ledger_bookkeeper_server
     PRIVATE ox_ledger_bookkeeper ox_metastore_zookeeper ox_strict ox_pkg_cmocka)

@@ -11,6 +11,11 @@
 #include "sim/sim_net.h"
 
 #define SEEDS 500
+#ifdef __SANITIZE_ADDRESS__
+#define LAST_SEED 100 // the release build runs all of them
+#else
+#define LAST_SEED SEEDS
+#endif
 #define STEPS 250
 #define LEDGERS_MAX 40
 #define NO_END INT64_C(-2)
@@ -384,7 +389,7 @@ static void test_acknowledged_entries_survive(void **state)
 int main(int argc, char **argv)
 {
     struct reach reach = {.seed = argc > 1 ? strtoull(argv[1], NULL, 10) : 1,
-                          .last_seed = argc > 1 ? strtoull(argv[argc - 1], NULL, 10) : SEEDS};
+                          .last_seed = argc > 1 ? strtoull(argv[argc - 1], NULL, 10) : LAST_SEED};
     const struct CMUnitTest tests[] = {cmocka_unit_test_prestate(test_acknowledged_entries_survive, &reach)};
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     if (failed)

@@ -7,5 +7,5 @@ ox_fuzz(NAME zookeeper_imports SOURCE imports_fuzz.c USES metastore/zookeeper)
 
 # This test needs a server, so tests/cluster/test_zookeeper.py runs it.
 add_executable(test_metastore_zookeeper_server server_test.c ../conformance.c ../fixture.c)
-set_target_properties(test_metastore_zookeeper_server PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+ox_test_program(test_metastore_zookeeper_server)
 target_link_libraries(test_metastore_zookeeper_server PRIVATE ox_metastore_zookeeper ox_strict ox_pkg_cmocka)

@@ -5,7 +5,7 @@ file(GLOB scenarios CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_tes
 foreach(source ${scenarios})
     string(REPLACE "_test.c" "" name ${source})
     add_executable(test_sim_cluster_${name} ${source} scenario.c)
-    set_target_properties(test_sim_cluster_${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+    ox_test_program(test_sim_cluster_${name})
     target_link_libraries(test_sim_cluster_${name} PRIVATE sim_cluster ox_strict ox_pkg_cmocka)
     if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)
         ox_test(NAME sim.cluster.${name} LABELS unit TIMEOUT 300 COMMAND test_sim_cluster_${name})

@@ -3,7 +3,7 @@ add_library(sim_cutover STATIC client.c cutover.c faults.c life.c member.c model
     tenant.c transactions.c)
 target_link_libraries(sim_cutover PUBLIC sim_cluster PRIVATE ox_strict)
 add_executable(test_sim_cutover_scenarios scenarios_test.c)
-set_target_properties(test_sim_cutover_scenarios PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+ox_test_program(test_sim_cutover_scenarios)
 target_link_libraries(test_sim_cutover_scenarios PRIVATE sim_cutover ox_strict ox_pkg_cmocka)
 ox_test(NAME sim.cutover.scenarios LABELS release TIMEOUT 300 COMMAND test_sim_cutover_scenarios)
 ox_test(NAME sim.cutover LABELS release TIMEOUT 300 COMMAND oxsim --cutover --seeds 1-8)

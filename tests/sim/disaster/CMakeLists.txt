@@ -4,7 +4,7 @@ add_library(sim_disaster STATIC clients.c disaster.c kafka.c model.c operator.c 
 target_link_libraries(sim_disaster PUBLIC sim_cluster PRIVATE ox_strict)
 foreach(name coverage scenarios)
     add_executable(test_sim_disaster_${name} ${name}_test.c)
-    set_target_properties(test_sim_disaster_${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+    ox_test_program(test_sim_disaster_${name})
     target_link_libraries(test_sim_disaster_${name} PRIVATE sim_disaster ox_strict ox_pkg_cmocka)
 endforeach()
 ox_test(NAME sim.disasters LABELS release TIMEOUT 300 COMMAND test_sim_disaster_coverage)

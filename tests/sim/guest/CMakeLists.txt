@@ -2,7 +2,7 @@
 add_library(sim_guest STATIC cluster.c guest_run.c metadata.c operator.c oracle.c pulsar.c pulsar_bundles.c pulsar_http.c)
 target_link_libraries(sim_guest PUBLIC sim_cluster PRIVATE ox_strict)
 add_executable(test_sim_guest_scenarios scenarios_test.c)
-set_target_properties(test_sim_guest_scenarios PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+ox_test_program(test_sim_guest_scenarios)
 target_link_libraries(test_sim_guest_scenarios PRIVATE sim_guest ox_strict ox_pkg_cmocka)
 ox_test(NAME sim.guest.scenarios LABELS release TIMEOUT 300 COMMAND test_sim_guest_scenarios)
 ox_test(NAME sim.guest LABELS release TIMEOUT 300 COMMAND oxsim --guest --seeds 1-6)

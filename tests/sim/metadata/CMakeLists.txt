@@ -2,7 +2,7 @@
 add_library(sim_metadata STATIC churn.c metadata_run.c oracle.c site.c stores.c strikes.c)
 target_link_libraries(sim_metadata PUBLIC sim_cluster PRIVATE ox_strict)
 add_executable(test_sim_metadata_scenarios scenarios_test.c)
-set_target_properties(test_sim_metadata_scenarios PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+ox_test_program(test_sim_metadata_scenarios)
 target_link_libraries(test_sim_metadata_scenarios PRIVATE sim_metadata ox_strict ox_pkg_cmocka)
 ox_test(NAME sim.metadata.scenarios LABELS release TIMEOUT 300 COMMAND test_sim_metadata_scenarios)
 ox_test(NAME sim.metadata LABELS release TIMEOUT 300 COMMAND oxsim --metadata --seeds 1-3)
