@@ -15,11 +15,11 @@ set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "adduser, ca-certificates, libpq5 (>= 14)")
 set(CPACK_DEBIAN_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_PACKAGE_MAINTAINER "Oxbow maintainers <maintainers@oxbow.example>")
-set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "streaming broker for the clients of Apache Pulsar")
+set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "streaming broker for Apache Kafka and Apache Pulsar clients")
 set(CPACK_DEBIAN_PACKAGE_DESCRIPTION
-"Producers and consumers written for Apache Pulsar connect to it as they are,
-and its administration is Pulsar's REST. Messages are acknowledged when they
-are on stable storage, which can be moved to another disk while clients work.
+"Kafka and Pulsar clients connect to it unmodified. Messages are acknowledged
+when they are on stable storage: a local disk, a bucket or Apache BookKeeper.
+A stream can move to other storage or another broker while its clients work.
 
 This package has the broker oxbowd with its systemd units, the command line
 tool oxbowctl, the load generator oxbow-bench and oxbow-inspect, which looks

@@ -22,10 +22,11 @@ INSTANCES = {"one": 8081, "two": 8082}  # of the template unit, with their HTTP 
 # What a command of the guide must print, beside ending well: (how it begins, what is in its output). Each must be in the guide.
 EXPECTED = [
     ("apt install", r"Setting up oxbow"),
-    ("systemctl status", r"active \(running\)"),
-    ("oxbowctl brokers health", r"(?i)ok|well|healthy"),
-    ("kcat", r"^100$"),
-    ("oxbowctl groups describe", r"^reports +classic +Empty +\S+ +0 "),
+    ("oxbowctl status", r"^127\.0\.0\.1:8080 +ok$"),
+    ("oxbowctl consume clicks", r"\A(\w+\n){10}\Z"),
+    ("oxbowctl topics describe", r"^reports .* 91\b"),
+    ("oxbowctl groups list", r"^reports .* 91$"),
+    ("kcat", r"^91$"),
     ("oxbowctl consume shop/sales/orders", r"^1000$"),
     ("oxbowctl topics stats", r"^billing"),
     ("curl", r'^pulsar_in_messages_total\{.*orders-partition-3"\} 250$'),
