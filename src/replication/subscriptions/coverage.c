@@ -3,6 +3,8 @@
 #include "replication/subscriptions/sync_int.h"
 #include "wire/replicated_entry.h"
 
+#define CLOCK_SKEW_MS_MAX 60000u // between a producer and its broker
+
 struct origin origin_of(const struct sync *y, const struct ox_entry *entry)
 {
     struct origin o = {.remote = y->remote_count, .pos = OX_POS_EARLIEST};
@@ -86,13 +88,15 @@ static bool coverage_includes(const struct coverage *c, const struct origin *o, 
 }
 
 // A cluster cannot know which of its own messages a restore has taken from it, but its chain forks here. A resend goes
-// back too, but it passes the newest message again, and has no marker that was written later.
+// back too, but it passes the newest message again. If the request comes before that, only its time or a later update
+// can tell.
 static void coverage_check_fork(struct coverage *c, const struct origin *o, struct ox_pos here, bool is_request)
 {
     int order = ox_pos_cmp(o->pos, c->newest.there);
     bool bypasses = order > 0 && ox_pos_cmp(o->previous, c->newest.there) < 0;
     bool replaces = order == 0 && o->publish_ms != c->newest.publish_ms;
-    bool ends_early = order < 0 && is_request && o->publish_ms > c->newest.publish_ms;
+    bool ends_early = order < 0 && is_request;
+    c->is_provisional |= ends_early && o->publish_ms < c->newest.publish_ms + CLOCK_SKEW_MS_MAX;
     if (bypasses || replaces || ends_early)
         c->lost = c->newest.here;
     if (!o->is_marker && (order > 0 || replaces))
@@ -132,5 +136,6 @@ void coverage_acknowledge(const struct coverage *c, struct ox_subscription *s)
             }
     }
     bool keeps = ox_pos_cmp(s->cursor->mark_delete, c->examined) < 0;
-    sync_set_bookmark(s, "examined", c->update->from, keeps ? c->examined : OX_POS_EARLIEST);
+    if (!c->is_provisional)
+        sync_set_bookmark(s, "examined", c->update->from, keeps ? c->examined : OX_POS_EARLIEST);
 }

@@ -140,7 +140,8 @@ struct coverage {
     struct ox_pos unsent;           // the gap of our replicator to the sender
     struct ox_pos lost;             // the last message that the sender has published and then lost
     struct coverage_message newest; // of the sender's own
-    bool shares_start; // the subscription is a copy of the sender's, and wants nothing from before that began
+    bool shares_start;   // the subscription is a copy of the sender's, and wants nothing from before that began
+    bool is_provisional; // the next update has to judge these entries again
     struct coverage_run *runs;
     size_t count, cap;
 };
