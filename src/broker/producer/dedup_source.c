@@ -49,6 +49,7 @@ struct dedup_source *dedup_source_find(struct ox_topic *t, struct ox_span cluste
     struct dedup_source *s = ox_malloc(sizeof *s + cluster.len + 1);
     memcpy(s->cluster, cluster.data, cluster.len);
     s->pushed = s->stored = OX_POS_EARLIEST;
+    s->timed_at = -1;
     ox_list_push_back(sources, &s->link);
     return s;
 }
@@ -91,7 +92,8 @@ void dedup_sources_forget(struct ox_topic *t)
 {
     OX_LIST_EACH_OF(&t->producer.dedup->sources, struct dedup_source, link, s) {
         s->pushed = s->stored = OX_POS_EARLIEST;
-        s->latest_ms = s->timed_at = 0;
+        s->latest_ms = 0;
+        s->timed_at = -1;
     }
 }
 
@@ -150,6 +152,6 @@ bool dedup_sources_load(struct ox_topic *t, const char *key, int64_t value)
 void dedup_sources_loaded(struct ox_topic *t)
 {
     OX_LIST_EACH_OF(&t->producer.dedup->sources, struct dedup_source, link, s)
-        if (s->stored.ledger >= 0 && (!s->latest_ms || s->timed_at != position_digest(s->stored)))
+        if (s->stored.ledger >= 0 && s->timed_at != position_digest(s->stored))
             s->latest_ms = OX_MAX(s->latest_ms, (int64_t)ox_wall_ms(t->shard->loop));
 }

@@ -35,7 +35,7 @@ struct dedup_source {
     struct ox_pos pushed; // private: of the last message that was handed to the log, or OX_POS_EARLIEST
     struct ox_pos stored; // public: of the last one that is in the log, or OX_POS_EARLIEST
     int64_t latest_ms;    // private: the latest plausible publish time of the messages that were handed to the log
-    int64_t timed_at;     // private: the property _AT of the snapshot that is being loaded
+    int64_t timed_at;     // private: the property _AT of the snapshot that is being loaded, or -1
     char cluster[];       // read-only
 };
 

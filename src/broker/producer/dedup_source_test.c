@@ -211,6 +211,18 @@ static void test_a_wrong_clock_does_not_hide_a_rebuilt_source(void **state)
     world_expect(w, 5, 4);
 }
 
+static void test_a_snapshot_without_a_plausible_time_does_not_hide_a_rebuilt_source(void **state)
+{
+    struct world *w = *state;
+    w->publish_ms = ox_wall_ms(w->topic->shard->loop) + 3600000;
+    world_send_range(w, 900, 901);
+    ox_sim_run_for(w->rig.sim, 130 * OX_SEC);
+    w->publish_ms = ox_wall_ms(w->topic->shard->loop);
+    world_crash(w);
+    world_send_range(w, 0, 2);
+    world_expect(w, 2, 3);
+}
+
 // An error for the first message would make the replicator send both again, without end.
 static void test_a_duplicate_is_confirmed_although_the_next_message_rewinds_the_source(void **state)
 {
@@ -278,6 +290,7 @@ int main(void)
         TEST(test_a_stored_time_counts_only_with_its_own_position),
         TEST(test_a_duplicate_is_confirmed_although_the_next_message_rewinds_the_source),
         TEST(test_a_wrong_clock_does_not_hide_a_rebuilt_source),
+        TEST(test_a_snapshot_without_a_plausible_time_does_not_hide_a_rebuilt_source),
         TEST(test_without_the_flag_a_duplicate_needs_an_old_position_and_an_old_id),
         TEST(test_a_batch_that_is_new_in_part_is_stored_once),
         TEST(test_sources_that_cannot_be_remembered_are_not_deduplicated),
