@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "broker/catalog/partitions.h"
+#include "broker/format/policy_event.h"
 #include "client/http/call.h"
 
 // A remote gets one call at a time. All partitions of a topic want the same one, so each asks again before it calls.
@@ -103,6 +104,18 @@ static ox_step preparation_enqueue(struct ox_seq *s)
     return OX_GOTO(s, preparation_call);
 }
 
+static ox_step preparation_note_log(struct ox_seq *s)
+{
+    struct preparation *p = preparation_of(s);
+    p->result->log_partitions = p->there.count;
+    p->result->log_differs = p->there.count != p->here.partitions;
+    if (p->result->log_differs && p->name->partition == 0)
+        ox_warn(p->remote->shard->log, "replication.policies.mismatch", "topic=%s cluster=%s here=%u there=%u hint=" OX_LOG_Q,
+                p->base.full, p->remote->name, p->here.partitions, p->there.count,
+                "the partition counts differ: if that cluster is Pulsar, set global topic policies here and not there");
+    return OX_FINISH(s, OX_OK);
+}
+
 static ox_step preparation_compare(struct ox_seq *s)
 {
     struct preparation *p = preparation_of(s);
@@ -113,6 +126,8 @@ static ox_step preparation_compare(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     }
     p->result->was_missing |= s->err == OX_E_TOPIC_NOT_FOUND;
+    if (policy_events_is_log(p->name) && (!s->err || p->result->create_log))
+        return OX_GOTO(s, preparation_note_log);
     if (p->there.count && !p->here.partitions) {
         ox_str_addf(&p->result->why, "the topic is partitioned in %s, but not here", p->remote->name);
         return OX_FINISH(s, OX_E_CONFLICT);
@@ -132,7 +147,7 @@ static ox_step preparation_ask(struct ox_seq *s)
     struct preparation *p = preparation_of(s);
     if (p->is_canceled)
         return OX_FINISH(s, OX_E_CANCELED);
-    p->there = (struct ox_client_partitions){.existing_only = true};
+    p->there = (struct ox_client_partitions){.existing_only = !p->result->create_log};
     ox_seq_bind(s, &p->there.call.op, "replication.topic.ask");
     ox_client_partitions(p->remote->client, &p->there, p->base.full);
     return OX_WAIT(s, preparation_compare);

@@ -1,4 +1,5 @@
 // remote_topic.h - checks that another cluster has a topic with the same partitions, and creates or grows it there.
+// The partitions of __change_events are left to each cluster, and only counted.
 #ifndef REPLICATION_REMOTE_TOPIC_H
 #define REPLICATION_REMOTE_TOPIC_H
 
@@ -9,6 +10,9 @@
 struct remote_topic {
     struct ox_op op;
     bool create;             // in: use the remote's REST API for what is missing
+    bool create_log;         // in: let the remote create __change_events by its own settings
+    uint32_t log_partitions; // result: those of __change_events there; 0 for other topics
+    bool log_differs;        // result: it has another number here
     bool was_missing;        // result: the remote did not have the topic
     struct ox_str why;       // result: a sentence for every error. The caller frees it
     struct preparation *job; // private

@@ -236,11 +236,11 @@ static enum ox_err merge_policies(struct ox_topic_policies_update *u, json_t *po
     return json_object_update(policies, u->ctx) ? OX_E_INVALID : OX_OK;
 }
 
-static void set_topic_policies(struct site *s, bool global, const char *json)
+static void set_topic_policies(struct site *s, const char *topic, bool global, const char *json)
 {
     json_auto_t *more = json ? json_loads(json, 0, NULL) : NULL;
     struct ox_topic_policies_update u = {.change = json ? merge_policies : NULL, .ctx = more, .global = global};
-    struct ox_topic *t = rig_topic(&s->rig, TOPIC);
+    struct ox_topic *t = rig_topic(&s->rig, topic);
     rig_op(&s->rig, &u.op);
     ox_topic_policies_update(&s->rig.shard, &u, &t->name);
     assert_int_equal(rig_wait(&s->rig, &u.op), OX_OK);
@@ -357,13 +357,13 @@ static void test_nothing_overtakes_a_refused_message(void **state)
 {
     struct world *w = *state;
     rig_policies(&w->west.rig, "{\"deduplicationEnabled\":true}");
-    set_topic_policies(&w->west, false, "{\"maxMessageSize\":1000}");
+    set_topic_policies(&w->west, TOPIC, false, "{\"maxMessageSize\":1000}");
     publish(&w->east, "a");
     publish_as(&w->east, "B", (struct message){.bytes = 2000});
     publish(&w->east, "c");
     expect_stuck(w, 2, "larger than the topic's policy");
     expect_west(w, "a");
-    set_topic_policies(&w->west, false, NULL);
+    set_topic_policies(&w->west, TOPIC, false, NULL);
     expect_west(w, "aBc");
 }
 
@@ -371,7 +371,7 @@ static void test_nothing_overtakes_a_refused_message(void **state)
 static void overtake(struct world *w)
 {
     rig_policies(&w->west.rig, "{\"deduplicationEnabled\":true}");
-    set_topic_policies(&w->west, false, "{\"maxMessageSize\":500}");
+    set_topic_policies(&w->west, TOPIC, false, "{\"maxMessageSize\":500}");
     publish(&w->east, "a");
     expect_west(w, "a");
     const struct ox_mledger *ml = replicator(w)->topic->ml;
@@ -394,7 +394,7 @@ static void test_overtaken_messages_never_pass_for_duplicates(void **state)
     struct world *w = *state;
     overtake(w);
     site_crash(&w->east);
-    set_topic_policies(&w->west, false, NULL);
+    set_topic_policies(&w->west, TOPIC, false, NULL);
     expect_stuck(w, 3, "duplicate");
     unload(&w->east);
     expect_stuck(w, 3, "duplicate");
@@ -654,13 +654,37 @@ static void test_an_unused_topic_is_deleted_only_without_a_backlog(void **state)
 static void test_only_global_topic_policies_are_replicated(void **state)
 {
     struct world *w = *state;
-    set_topic_policies(&w->east, false, "{\"maxProducerPerTopic\":3}");
-    set_topic_policies(&w->east, true, "{\"maxConsumerPerTopic\":4}");
-    set_topic_policies(&w->east, true, NULL); // as the topic's deletion does
+    set_topic_policies(&w->east, TOPIC, false, "{\"maxProducerPerTopic\":3}");
+    set_topic_policies(&w->east, TOPIC, true, "{\"maxConsumerPerTopic\":4}");
+    set_topic_policies(&w->east, TOPIC, true, NULL); // as the topic's deletion does
     run(w, 10);
     const struct ox_topic *t = ox_topic_find(&w->west.rig.shard, TOPIC);
     assert_int_equal(t->policies.max_producers, 0);
     assert_int_equal(t->policies.max_consumers, 4);
+}
+
+static void test_a_backlog_of_policies_reaches_a_log_with_other_partitions(void **state)
+{
+    struct world *w = *state;
+    const char *node = "/admin/partitioned-topics/public/default/persistent/__change_events";
+    const char *topics[] = {"t0", "t1", "t2", "t3", "t4", "t5"};
+    put(&w->east, node, "{\"partitions\":2}");
+    put(&w->west, node, "{\"partitions\":3}");
+    site_crash(&w->east);
+    site_crash(&w->west);
+    set_west(w, DEAD_URL);
+    for (size_t i = 0; i < OX_COUNT(topics); i++) {
+        set_topic_policies(&w->east, topics[i], true, "{\"maxConsumerPerTopic\":3}");
+        set_topic_policies(&w->east, topics[i], true, "{\"maxConsumerPerTopic\":4}");
+    }
+    set_west(w, WEST_URL);
+    run(w, 10);
+    assert_int_equal(w->west.rig.shard.in_messages.value, 2 * OX_COUNT(topics));
+    for (size_t i = 0; i < OX_COUNT(topics); i++) {
+        struct ox_topic *t = rig_topic(&w->west.rig, topics[i]);
+        assert_int_equal(t->policies.max_consumers, 4);
+        ox_topic_put(t);
+    }
 }
 
 static void test_replicators_take_turns_at_their_remote_s_memory(void **state)
@@ -704,6 +728,7 @@ int main(void)
         TEST(test_the_backlog_counts_for_quotas_and_expires),
         TEST(test_an_unused_topic_is_deleted_only_without_a_backlog),
         TEST(test_only_global_topic_policies_are_replicated),
+        TEST(test_a_backlog_of_policies_reaches_a_log_with_other_partitions),
         TEST(test_replicators_take_turns_at_their_remote_s_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -119,6 +119,10 @@ static enum outcome sender_send(struct sender *s, struct ox_pos pos, const struc
     struct ox_forwarder *f = s->uplink->forwarder;
     struct ox_entry_origin origin = {sub->topic->shard->config.cluster, pos, -1, &s->previous};
     int64_t version = s->next.schema_version;
+    if (!uplink_reaches(s->uplink, s->next.key_hash)) {
+        s->next.goes_alone = true; // the owner replaces the uplink
+        return OUTCOME_STOPPED;
+    }
     if (version >= 0 && !uplink_find_schema(s->uplink, version, &origin.schema_version)) {
         s->next.goes_alone = true; // a refusal ends the uplink, and what is pending would be sent twice
         if (!f->pending)
@@ -189,6 +193,7 @@ static enum outcome sender_handle(struct sender *s, const struct ox_entry *entry
     if (verdict == OX_FEED_HIDDEN || view.meta.replicated_from.data || !ox_message_is_for(view.parts.metadata, s->cluster))
         return OUTCOME_PASSED;
     s->next = entry_describe(&view);
+    s->next.key_hash = uplink_key_hash(&sender_sub(s)->topic->name, &view.meta);
     if (s->next.time_ms < expiry_ms) {
         sender_sub(s)->expired++;
         s->previous = ox_pos_max(s->previous, entry->pos);

@@ -12,7 +12,8 @@
 // The entry at which the sender has stopped.
 struct sender_next {
     bool is_known;
-    bool goes_alone; // it waits until nothing is pending
+    bool goes_alone;   // it waits until nothing is pending
+    uint32_t key_hash; // see uplink_key_hash
     uint64_t time_ms;
     int64_t schema_version; // -1: none
 };

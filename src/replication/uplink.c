@@ -1,7 +1,10 @@
 // uplink.c - the life of an uplink, as one sequence.
 #include "replication/uplink.h"
 
+#include <string.h>
+
 #include "base/mem.h"
+#include "broker/format/policy_event.h"
 #include "broker/producer/producer.h"
 #include "broker/schema/schemas.h"
 #include "replication/remote_topic.h"
@@ -12,6 +15,7 @@ struct attempt {
     struct uplink_config config; // `owner` is NULL once it is abandoned
     struct ox_topic_name topic;
     char *producer_name;
+    char *target; // the remote topic if it has another name, or NULL
     struct ox_seq seq;
     struct remote_topic prepare;
     struct ox_forwarder_open open;
@@ -185,11 +189,24 @@ static ox_step attempt_open(struct ox_seq *s)
     struct attempt *a = attempt_of(s);
     if (attempt_is_over(a))
         return OX_GOTO(s, attempt_report);
-    a->open.topic = a->topic.full;
+    a->open.topic = a->target ? a->target : a->topic.full;
     a->open.name = a->producer_name;
     ox_seq_bind(s, &a->open.call.op, "replication.producer.open");
     ox_forwarder_open(a->public.remote->client, &a->open);
     return OX_WAIT(s, attempt_opened);
+}
+
+// Policy events have an order only within their key's partition. Several local partitions may share a remote one.
+static void attempt_route(struct attempt *a)
+{
+    uint32_t count = a->prepare.log_partitions;
+    OX_CLEANUP(ox_free_ptr)
+    char *base = ox_topic_name_base(&a->topic);
+    OX_ASSERT(!a->target);
+    a->target = count ? ox_asprintf("%s-partition-%u", base, a->config.key_hash % count) : ox_strdup(base);
+    char *name = ox_asprintf("%s%s", a->producer_name, a->topic.full + strlen(base));
+    ox_free(a->producer_name);
+    a->producer_name = name;
 }
 
 // A topic without partitions is first left to the remote's automatic creation, which needs no administrator's rights.
@@ -199,6 +216,8 @@ static ox_step attempt_prepared(struct ox_seq *s)
     bool is_automatic = a->config.may_create && !a->prepare.create && a->topic.partition < 0;
     if (s->err && !(s->err == OX_E_TOPIC_NOT_FOUND && is_automatic))
         ox_str_adds(&a->public.error, ox_str_get(&a->prepare.why));
+    if (a->prepare.log_differs)
+        attempt_route(a);
     return OX_GOTO(s, attempt_open);
 }
 
@@ -221,6 +240,7 @@ static void attempt_free(struct ox_seq *s, enum ox_err err)
     ox_str_fini(&a->prepare.why);
     ox_topic_name_fini(&a->topic);
     ox_free(a->producer_name);
+    ox_free(a->target);
     ox_free(a->versions);
     ox_free(a);
 }
@@ -236,6 +256,7 @@ struct uplink *uplink_open(struct remote *give_remote, const struct uplink_confi
     ox_topic_name_copy(&a->topic, config->topic);
     a->producer_name = ox_asprintf(OX_REPLICATOR_PREFIX "%s-->%s", sh->config.cluster, give_remote->name);
     a->prepare.create = a->topic.partition >= 0 && attempt_may_call(a);
+    a->prepare.create_log = config->may_create && policy_events_is_log(&a->topic);
     a->wanted_version = -1;
     give_remote->uplinks++;
     ox_seq_start(&a->seq, sh->loop, "replication.uplink", attempt_prepare, attempt_free);
@@ -251,6 +272,22 @@ void uplink_abandon(struct uplink *uplink)
     ox_seq_wake(&a->seq, OX_OK);
     if (--uplink->remote->uplinks == 0) // this also ends the requests that cannot be canceled
         ox_client_break(uplink->remote->client);
+}
+
+uint32_t uplink_key_hash(const struct ox_topic_name *topic, const struct ox_message_meta *meta)
+{
+    if (!meta->partition_key.len || !policy_events_is_log(topic))
+        return 0;
+    OX_CLEANUP(ox_free_ptr)
+    char *key = ox_strndup((const char *)meta->partition_key.data, meta->partition_key.len);
+    return (uint32_t)policy_key_partition(key, UINT32_MAX);
+}
+
+bool uplink_reaches(const struct uplink *uplink, uint32_t key_hash)
+{
+    const struct attempt *a = CONTAINER_OF(uplink, const struct attempt, public);
+    uint32_t count = a->prepare.log_partitions;
+    return !a->target || !count || key_hash % count == a->config.key_hash % count;
 }
 
 bool uplink_find_schema(const struct uplink *uplink, int64_t version, int64_t *ret_version)

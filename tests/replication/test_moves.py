@@ -5,10 +5,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import Brokers, Member
-from kafka_variants import start
-from object_stores import MinIO
-from sites import SECONDS, Site, introduce, new_namespace, new_topic, numbered
+from sites import SECONDS, introduce, new_namespace, new_topic, numbered
 from waiting import wait_for
 
 pytestmark = pytest.mark.soak
@@ -102,23 +99,6 @@ def test_either_cluster_switches_its_storage_under_load(new_sites):
         for site in sites:
             switch_storage(site)
             advance()
-
-
-class SiteMember(Site, Member):
-    pass
-
-
-@pytest.fixture
-def large_east(peers, tmp_path):
-    """Three brokers on PostgreSQL and a bucket."""
-    bucket = start(peers, MinIO(tmp_path / "minio")).new_bucket()
-    stores = f"metadataStoreUrl={peers.postgres().url(schema='east')}", f"storageUrl={bucket.uri()}"
-    with Brokers(tmp_path, *stores, "bucketFlushIntervalMs=20", "loadBalancerCPUResourceWeight=0") as cluster:
-        cluster.new_member = lambda folder: SiteMember(folder, "east")
-        cluster.start(3)
-        yield cluster
-        cluster.members[0].close_client()
-        cluster.stop()
 
 
 @pytest.mark.parametrize("deduplicates", [False, True])

@@ -13,6 +13,7 @@ import secured
 from link import Link
 from peers import Pulsar
 from ports import free_port
+from pulsar import MessageId
 from rawpulsar import Frame, command, frame
 from rest import topic_path
 from sites import SECONDS, Site, introduce, new_topic, running
@@ -424,8 +425,58 @@ def test_only_global_topic_policies_reach_the_other_cluster(direction):
     path = topic_path(connected_topic(source, target))
     source.must("POST", f"{path}/maxConsumers", "7")
     source.must("POST", f"{path}/maxProducers?isGlobal=true", "9")
-    wait_for(lambda: target.must("GET", f"{path}/maxProducers?isGlobal=true").text == "9", "the policy", SECONDS, 0.1)
+    await_global_policy(target, path, "9")
     assert target.must("GET", f"{path}/maxConsumers").text != "7"
+
+
+def await_global_policy(site, path, value):
+    wait_for(lambda: site.must("GET", f"{path}/maxProducers?isGlobal=true").text == value, "the policy", SECONDS, 0.1)
+
+
+@SOAK
+@pytest.mark.parametrize("automatic", [True, False], ids=["same-settings", "oxbow-creates-nothing"])
+def test_global_topic_policies_cross_although_only_pulsar_partitions_their_log(both, direction, automatic):
+    theirs, ours = both
+    creation = {"allowAutoTopicCreation": True, "topicType": "partitioned", "defaultNumPartitions": 3}
+    topic = new_topic(*both, autoTopicCreationOverride=creation)
+    log = topic.removesuffix("t") + "__change_events"
+    if not automatic:
+        ours.must("POST", f"{namespace_path(topic)}/autoTopicCreation", '{"allowAutoTopicCreation": false}')
+    paths = [topic_path(f"{topic}{number}") for number in range(3)]  # their keys are in different partitions
+    for site, path in itertools.product(direction, paths):
+        assert site.rest("PUT", f"{path}/partitions?createLocalTopicOnly=true", "1").status in (204, 409)
+    for (source, target), values in ((direction, "67"), (direction[::-1], "89")):
+        for value, path in itertools.product(values, paths):
+            source.must("POST", f"{path}/maxProducers?isGlobal=true", value)
+        for path in paths:
+            await_global_policy(target, path, values[-1])
+    assert [site.must("GET", f"{topic_path(log)}/partitions").json()["partitions"] for site in both] == [3, 0]
+    for number in range(3):
+        with contextlib.closing(theirs.client.create_reader(f"{log}-partition-{number}", MessageId.earliest)) as reader:
+            keys = set()
+            while reader.has_message_available():
+                keys.add(reader.read_next(SECONDS * 1000).partition_key())
+        assert len(keys) == 1
+
+
+@SOAK
+def test_pulsars_partitions_of_the_policy_log_follow_its_owner(clusters, large_east):
+    sites = theirs, ours = clusters[0], large_east.members[0]
+    creation = {"allowAutoTopicCreation": True, "topicType": "partitioned", "defaultNumPartitions": 3}
+    names = [site.name for site in sites]
+    policies = {"replication_clusters": names, "autoTopicCreationOverride": creation}
+    for site, other in itertools.permutations(sites):
+        site.register(other)
+        site.must("PUT", "tenants/large", json.dumps({"allowedClusters": names}))
+        site.must("PUT", "namespaces/large/ns", json.dumps(policies))
+    paths = [f"persistent/large/ns/t{number}" for number in range(3)]
+    for site, path in itertools.product(sites[::-1], paths):
+        assert site.rest("PUT", f"{path}/partitions?createLocalTopicOnly=true", "1").status in (204, 409)
+    for value, owner in zip("789", large_east.members, strict=True):
+        large_east.move("persistent://large/ns/__change_events", owner)
+        for path in paths:
+            theirs.must("POST", f"{path}/maxProducers?isGlobal=true", value)
+            await_global_policy(owner, path, value)
 
 
 def test_statistics_and_metrics_have_pulsars_members(both):

@@ -87,18 +87,27 @@ static void lookup_partitions_got(struct ox_op *op)
 }
 
 // Where topics are not made by themselves, one that is nowhere is not found here already.
-static void lookup_namespace_got(struct ox_op *op)
+static void lookup_resolved(struct request *r, bool is_sole_log)
 {
-    struct lookup *l = CONTAINER_OF(op, struct lookup, ns.op);
+    struct lookup *l = CONTAINER_OF(r, struct lookup, request);
     struct ox_shard *sh = l->request.session->server->shard;
     const struct ox_namespace_policies *ns = &l->ns.policies;
     bool automatic = ns->auto_topic_creation >= 0 ? ns->auto_topic_creation == 1 : sh->config.auto_topic_creation;
-    if (op->err || automatic) {
-        lookup_owner(l, op->err);
+    if (automatic || is_sole_log) {
+        lookup_owner(l, OX_OK);
         return;
     }
     ox_op_init(&l->partitions.op, sh->loop, lookup_partitions_got, "partitions.get");
     ox_partitions_get(sh, &l->partitions, &l->request.name);
+}
+
+static void lookup_namespace_got(struct ox_op *op)
+{
+    struct lookup *l = CONTAINER_OF(op, struct lookup, ns.op);
+    if (op->err)
+        lookup_end(l, op->err);
+    else
+        policy_log_resolve(&l->request, lookup_resolved);
 }
 
 enum ox_err handle_lookup(struct session *s, const void *command)

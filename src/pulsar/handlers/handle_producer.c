@@ -11,6 +11,7 @@ struct producing {
     struct ox_partitions_get creation;
     struct ox_kv metadata;
     char *name, *initial_subscription;
+    int32_t partition; // that the command named
 };
 
 static Oxpb__CommandProducerSuccess producing_success(uint64_t request_id, char *name)
@@ -126,6 +127,16 @@ static bool producing_create_topic(struct producing *p)
     return true;
 }
 
+// The replicators of all partitions have one name. One that attaches again after a transfer has its suffix already.
+static void producing_name_after_partition(struct producing *p)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *suffix = ox_asprintf("-partition-%d", (int)p->partition);
+    char *name = ox_asprintf("%s%s", p->name, ox_ends_with(p->name, suffix) ? "" : suffix);
+    ox_free(p->name);
+    p->open.name = p->name = name;
+}
+
 static void producing_admitted(struct admitting *a, enum ox_err err)
 {
     struct producing *p = CONTAINER_OF(a, struct producing, base);
@@ -135,6 +146,8 @@ static void producing_admitted(struct admitting *a, enum ox_err err)
         producing_failed(p, err, a->get.why);
         return;
     }
+    if (a->request.name.partition != p->partition)
+        producing_name_after_partition(p);
     p->sp->schema_version = a->admission.version;
     p->sp->opening = &p->open;
     ox_op_init(&p->open.op, a->get.op.loop, producing_opened, "producer.open");
@@ -192,6 +205,8 @@ enum ox_err handle_producer(struct session *s, const void *command)
     p->sp->command = ox_proto_pack(&c->base);
     producing_fill(p, c);
     p->base.get.create = true;
+    p->base.resolves_log = producing_is_replicator(p);
+    p->partition = p->base.request.name.partition;
     admitting_start(&p->base, c->schema, producing_admitted);
     return OX_OK;
 }

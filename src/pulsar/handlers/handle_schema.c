@@ -56,13 +56,24 @@ static void admitting_got_topic(struct ox_op *op)
         admitting_admitted(&a->admission.op);
 }
 
+// As in Pulsar, the log does not depend on automatic topic creation.
+static void admitting_get_topic(struct request *r, bool is_sole_log)
+{
+    struct admitting *a = CONTAINER_OF(r, struct admitting, request);
+    struct ox_shard *sh = r->session->server->shard;
+    a->get.explicit_create |= is_sole_log && a->get.create;
+    ox_op_init(&a->get.op, sh->loop, admitting_got_topic, "topic.get");
+    ox_topic_get(sh, &a->get, &r->name);
+}
+
 void admitting_start(struct admitting *a, const Oxpb__Schema *schema, void (*done)(struct admitting *a, enum ox_err err))
 {
-    struct ox_shard *sh = a->request.session->server->shard;
     a->done = done;
     schema_from_command(&a->admission, schema);
-    ox_op_init(&a->get.op, sh->loop, admitting_got_topic, "topic.get");
-    ox_topic_get(sh, &a->get, &a->request.name);
+    if (a->resolves_log)
+        policy_log_resolve(&a->request, admitting_get_topic);
+    else
+        admitting_get_topic(&a->request, false);
 }
 
 void admitting_refuse(struct admitting *a, enum ox_err err, const char *why)
@@ -191,6 +202,7 @@ enum ox_err handle_get_or_create_schema(struct session *s, const void *command)
 {
     const Oxpb__CommandGetOrCreateSchema *c = command;
     struct registration *g = request_new(s, sizeof *g, c->request_id);
+    g->base.resolves_log = true;
     ox_timer_init(&g->delay, s->stream->loop, registration_answer);
     if (ox_topic_name_parse(&g->base.request.name, c->topic))
         registration_finish(&g->base, OX_E_INVALID_TOPIC_NAME);

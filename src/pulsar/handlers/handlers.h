@@ -54,6 +54,13 @@ enum ox_err handle_end_txn(struct session *s, const void *command) OX_CHECKED;
 enum ox_err handle_end_txn_on_partition(struct session *s, const void *command) OX_CHECKED;
 enum ox_err handle_end_txn_on_subscription(struct session *s, const void *command) OX_CHECKED;
 
+// ---- replicated topic policies (policy_log.c)
+
+// Pulsar's replicators name the partitions that __change_events has in their own cluster. If the request names that log
+// or a partition of it, and it has no partitions here, the request gets the log's name and `is_sole_log` is true. For
+// other topics, `done` is called at once.
+void policy_log_resolve(struct request *r, void (*done)(struct request *r, bool is_sole_log));
+
 // ---- schemas in other commands (handle_schema.c)
 
 #define SCHEMA_VERSION_BYTES 8
@@ -65,6 +72,7 @@ struct admitting {
     struct request request;
     struct ox_topic_get get;
     struct ox_schema_admission admission;
+    bool resolves_log; // in: apply policy_log_resolve
     void (*done)(struct admitting *a, enum ox_err err);
 };
 // Loads the request's topic and admits the schema, which may be NULL. After a success, get.topic is held during `done`.
