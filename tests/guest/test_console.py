@@ -57,7 +57,7 @@ def test_a_namespace_is_taken_watched_and_given_back(site, namespace, guest, con
     for view in "Groups", "Storage", "Mirrors", "Brokers":
         console.follow(view)
         expect(console.main.get_by_text("Loading…")).to_have_count(0)
-        expect(console.main.get_by_role("heading", name=view, exact=True)).to_be_visible()
+        expect(console.main.get_by_role("heading", name=view, exact=True, level=1)).to_be_visible()
         expect(console.main.get_by_role("alert")).to_have_count(0)
         console.snapshot(f"guest-{view.lower()}")
 

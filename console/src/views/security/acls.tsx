@@ -53,7 +53,7 @@ export function CreateAcl({ topic = "" }: { topic?: string }) {
   const operations = offered.filter((operation) => checked[operation]);
   const named = resourceType !== "CLUSTER";
   const acl: Acl = {
-    principal: /^(User|Group):/.test(user) ? user : `User:${user}`,
+    principal: `User:${userOf(user)}`,
     permission,
     resourceType,
     ...(named ? { name, patternType } : { name: "kafka-cluster", patternType: "LITERAL" }),
