@@ -212,7 +212,7 @@ def test_a_mirror_is_created_and_its_topics_are_marked(kafka, alone, console):
     console.follow("prices")
     console.shows("Read-only. This topic is copied from another cluster by mirror old")
     expect(console.page.locator("summary")).to_have_count(3)
-    expect(console.page.get_by_role("button", name="Publish")).to_have_count(0)
+    expect(console.page.get_by_role("button", name=re.compile("Publish|Delete|Add"))).to_have_count(0)
     console.snapshot("topic-mirrored")
     Mirror(alone).ctl("forward", "--all-topics")
     console.follow("Topics")

@@ -183,7 +183,7 @@ export function TopicView(props: TopicProps) {
   const kafka = usePoll(() => getKafkaTopic({ namespace, name, partitions: 0 }), NORMAL, [namespace, name]);
   const admin = usePoll(getOwnNamespaces, ON_REFRESH).data?.some((own) => own.name === namespace && own.admin);
   // A mirrored topic follows its source, and a partition its topic.
-  const mayChange = Boolean(admin) && !kafka.data?.mirror && !/-partition-\d+$/.test(name);
+  const mayChange = Boolean(admin) && kafka.data !== undefined && !kafka.data?.mirror && !/-partition-\d+$/.test(name);
   const partitions = topic.data?.partitions ? ` · ${plural(topic.data.partitions, "partition")}` : "";
   return (
     <>
