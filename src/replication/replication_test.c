@@ -542,6 +542,27 @@ static void test_a_skip_is_stored_before_the_drained_cursor_is_deleted(void **st
     assert_null(replicator(w));
 }
 
+static void test_an_entry_that_was_given_up_counts_as_a_predecessor(void **state)
+{
+    struct world *w = *state;
+    set_west(w, DEAD_URL);
+    publish(&w->east, "abc");
+    struct ox_mledger *ml = replicator(w)->topic->ml;
+    struct ox_pos lost = ox_ml_prev(ml, ml->last), previous;
+    ox_gaps_add(&ml->lost, (struct ox_gap){lost.ledger, lost.entry, lost.entry});
+    set_west(w, WEST_URL);
+    expect_west(w, "ac");
+    ml = ox_topic_find(&w->west.rig.shard, TOPIC)->ml;
+    struct ox_ml_read read = {.from = ml->last, .entries_max = 1, .bytes_max = 1};
+    struct ox_entry_view view;
+    rig_op(&w->west.rig, &read.op);
+    ox_mledger_read(ml, &read);
+    assert_int_equal(rig_wait(&w->west.rig, &read.op), OX_OK);
+    assert_true(ox_entry_parse(read.entries[0].data, &view) && ox_message_predecessor(view.parts.metadata, &previous) &&
+                ox_pos_equal(previous, lost));
+    ox_ml_read_fini(&read);
+}
+
 static void test_schema_versions_are_translated(void **state)
 {
     struct world *w = *state;
@@ -722,6 +743,7 @@ int main(void)
         TEST(test_a_drain_ends_with_a_new_listing_or_a_skip),
         TEST(test_a_skip_is_stored_before_the_drained_cursor_is_deleted),
         TEST(test_a_replicator_remembers_what_its_remote_lacks),
+        TEST(test_an_entry_that_was_given_up_counts_as_a_predecessor),
         TEST(test_schema_versions_are_translated),
         TEST(test_a_partition_waits_until_the_remote_has_it),
         TEST(test_the_dispatch_rate_paces_a_replicator),

@@ -129,6 +129,8 @@ static enum outcome sender_send(struct sender *s, struct ox_pos pos, const struc
             uplink_register_schema(s->uplink, version);
         return OUTCOME_STOPPED;
     }
+    if (ox_gaps_between(&sub->topic->ml->lost, s->previous, pos)) // another remote may have got those entries
+        s->previous = (struct ox_pos){pos.ledger, pos.entry - 1};
     size_t bytes = view->parts.entry.len;
     enum ox_err err = ox_forwarder_send(f, &view->parts, &view->meta, &origin, s->next.time_ms);
     if (err == OX_E_TOO_BIG)

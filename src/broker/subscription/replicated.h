@@ -30,11 +30,13 @@ void ox_subscription_advance(struct ox_subscription *s, struct ox_cursor_ack *ac
 struct ox_pos ox_subscription_bookmark(const struct ox_subscription *s, const char *name);
 // Sets one. It is stored together with all that the caller changes in the cursor before it returns to the loop.
 void ox_subscription_set_bookmark(struct ox_subscription *s, const char *name, struct ox_pos pos);
+// The mark-delete position for a bookmark. It is never before the log, where that of a compacted topic can be.
+struct ox_pos ox_subscription_passed(const struct ox_subscription *s);
 // The bookmark of the position at which a subscription became a replicated one. Pulsar sets none.
 #define OX_BOOKMARK_START "start"
 // The bookmark of the last entry that a subscription or a replicator has passed without delivering it.
 #define OX_BOOKMARK_GAP "gap"
-// Raises that bookmark, for a replicator or if the topic's subscriptions can be replicated.
+// Raises that bookmark, for a replicator or a subscription that is or can become a replicated one.
 void ox_subscription_note_gap(struct ox_subscription *s, struct ox_pos pos);
 
 #endif

@@ -44,10 +44,15 @@ void ox_subscription_set_bookmark(struct ox_subscription *s, const char *name, s
     s->cursor->last_active_ms = active_ms;
 }
 
+struct ox_pos ox_subscription_passed(const struct ox_subscription *s)
+{
+    return ox_pos_max(s->cursor->mark_delete, (struct ox_pos){ox_ml_first(s->topic->ml).ledger, -1});
+}
+
 void ox_subscription_note_gap(struct ox_subscription *s, struct ox_pos pos)
 {
     const struct ox_subscription_sync *sync = s->topic->subscription.sync;
-    if (!(sync || s->is_replicator) || !s->cursor || !s->cursor->durable)
+    if (!(sync || s->is_replicator || ox_subscription_is_replicated(s)) || !s->cursor || !s->cursor->durable)
         return;
     ox_subscription_set_bookmark(s, OX_BOOKMARK_GAP, ox_pos_max(pos, ox_subscription_bookmark(s, OX_BOOKMARK_GAP)));
     if (sync && s->topic->state == OX_TOPIC_OPEN && ox_subscription_is_replicated(s))
@@ -63,7 +68,7 @@ void subscription_set_replicated(struct ox_subscription *s, struct ox_cursor_ack
     struct ox_kv properties = {0};
     ox_kv_copy(&properties, &s->cursor->position_properties);
     if (replicated != ox_subscription_is_replicated(s)) {
-        struct ox_pos start = replicated && s->topic->subscription.sync ? s->cursor->mark_delete : OX_POS_EARLIEST;
+        struct ox_pos start = replicated && s->topic->subscription.sync ? ox_subscription_passed(s) : OX_POS_EARLIEST;
         ox_bookmark_set(&properties, OX_BOOKMARK_START, start);
         ox_bookmark_set(&properties, OX_BOOKMARK_AUDITED, start);
     }

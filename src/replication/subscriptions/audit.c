@@ -149,8 +149,11 @@ static ox_step audit_examine(struct ox_seq *q)
         struct ox_pos last = sync_read_end(&a->read, audit_current(a)->end);
         if (ox_pos_cmp(last, s->cursor->mark_delete) <= 0 && !audit_note_lost(s, last))
             audit_entries(a->sync, s, &a->read, last);
-        audit_pass_gap(a->sync, s);
     }
+    if (s && (q->err == OX_E_CORRUPT || q->err == OX_E_NO_LEDGER)) // waiting would stop updates and trimming for good
+        ox_subscription_note_gap(s, audit_current(a)->end);
+    if (s)
+        audit_pass_gap(a->sync, s);
     ox_ml_read_fini(&a->read);
     if (s && q->err && sync_may_warn(a->sync))
         ox_warn(s->topic->shard->log, "subscription.audit.failed", "topic=%s position=" OX_POS_FMT " error=%s",
@@ -220,9 +223,9 @@ void audit_subscriptions(struct sync *y)
 // What was acknowledged under Pulsar counts as consumed. The other clusters would otherwise keep some of it after a take.
 static void audit_adopt(struct ox_subscription *s)
 {
-    ox_subscription_set_bookmark(s, OX_BOOKMARK_AUDITED, s->cursor->mark_delete);
+    ox_subscription_set_bookmark(s, OX_BOOKMARK_AUDITED, ox_subscription_passed(s));
     if (!ox_ml_may_inherit(s->topic->ml->factory))
-        ox_subscription_set_bookmark(s, OX_BOOKMARK_START, s->cursor->mark_delete);
+        ox_subscription_set_bookmark(s, OX_BOOKMARK_START, ox_subscription_passed(s));
 }
 
 void audit_enable(struct ox_topic *t, bool is_enabled)

@@ -44,6 +44,8 @@ void coverage_init(struct coverage *c, const struct sync *y, const struct ox_mar
         .unsent = y->gap(y->topic, update->from),
         .lost = OX_POS_EARLIEST,
         .newest.there = OX_POS_EARLIEST,
+        .copied = ox_subscription_bookmark(s, BOOKMARK_COPIED),
+        .copied_ms = (uint64_t)ox_subscription_bookmark(s, BOOKMARK_COPIED_MS).ledger,
         .shares_start = u->is_founder && u->lineage == ox_subscription_bookmark(s, BOOKMARK_LINEAGE).ledger,
     };
     if (ox_pos_cmp(examined, c->examined) > 0 && ox_cursor_is_deleted(s->cursor, examined)) // a seek undoes that
@@ -71,17 +73,26 @@ static bool bound_includes(const Markerpb__Position *bound, struct ox_pos pos)
     return bound->ledger >= 0 && ox_pos_cmp(pos, ox_marker_pos(bound)) <= 0;
 }
 
+// A founder that loses a source's first messages takes them for older than itself. Those that were published after this
+// copy was created are not. Another cluster's message may only have arrived late, so its time has to agree.
+static bool coverage_may_precede_founder(const struct coverage *c, const struct origin *o, struct ox_pos here)
+{
+    return ox_pos_cmp(here, c->copied) <= 0 || (!o->is_local && o->publish_ms <= c->copied_ms);
+}
+
 // Pulsar reports nothing, so our replicator's gap then has to stand for those of third clusters too.
 static bool coverage_includes(const struct coverage *c, const struct origin *o, const char *cluster, struct ox_pos here)
 {
     const Markerpb__Update *u = c->update->update;
+    bool is_from_sender = strcmp(cluster, c->update->from) == 0;
+    bool shares_start = c->shares_start && (is_from_sender || coverage_may_precede_founder(c, o, here));
     for (size_t i = 0; i < u->n_missed; i++) {
         const Markerpb__Missed *m = u->missed[i];
         if (strcmp(m->cluster, cluster) == 0 &&
-            (bound_includes(m->gap, o->pos) || (!c->shares_start && bound_includes(m->start, o->pos))))
+            (bound_includes(m->gap, o->pos) || (!shares_start && bound_includes(m->start, o->pos))))
             return false;
     }
-    if (strcmp(cluster, c->update->from) == 0)
+    if (is_from_sender)
         return true;
     bool is_unsent = (o->is_local || !u->n_missed) && ox_pos_cmp(here, c->unsent) <= 0;
     return !is_unsent && ox_message_is_for(o->metadata, c->update->from);
@@ -130,10 +141,8 @@ void coverage_acknowledge(const struct coverage *c, struct ox_subscription *s)
         if (ox_pos_cmp(after, s->cursor->mark_delete) <= 0)
             ox_cursor_mark_delete(s->cursor, NULL, last);
         else
-            for (uint64_t n = ox_pos_cmp(after, last) < 0 ? ox_ml_count(ml, after, last) : 0; n > 0; n--) {
-                after = ox_ml_next(ml, after);
-                ox_cursor_delete(s->cursor, NULL, &after, 1);
-            }
+            for (struct ox_pos at = ox_ml_next(ml, after); ox_pos_cmp(at, last) <= 0; at = ox_ml_next(ml, at))
+                ox_cursor_delete(s->cursor, NULL, &at, 1);
     }
     bool keeps = ox_pos_cmp(s->cursor->mark_delete, c->examined) < 0;
     if (!c->is_provisional)

@@ -141,8 +141,11 @@ static ox_step receive_flagged(struct ox_seq *q)
 
 static ox_step receive_flag(struct reception *r, struct ox_subscription *s)
 {
-    if (r->marker.update->has_lineage)
+    if (r->marker.update->has_lineage) {
         ox_subscription_set_bookmark(s, BOOKMARK_LINEAGE, (struct ox_pos){r->marker.update->lineage, 0});
+        ox_subscription_set_bookmark(s, BOOKMARK_COPIED, r->append.entry.pos);
+        ox_subscription_set_bookmark(s, BOOKMARK_COPIED_MS, (struct ox_pos){(int64_t)ox_wall_ms(r->seq.loop), -1});
+    }
     r->flag.replicated = r->flag.is_remote = true;
     ox_seq_bind(&r->seq, &r->flag.op, "subscription.replicate");
     ox_subscription_replicate(s, &r->flag);

@@ -12,6 +12,9 @@
 
 // Not a position: the `lineage` of a subscription's updates, and 1 or 0 for their `is_founder`.
 #define BOOKMARK_LINEAGE "lineage"
+// The update that created the subscription, and the time of that in place of a ledger.
+#define BOOKMARK_COPIED "copied"
+#define BOOKMARK_COPIED_MS "copied_ms"
 
 struct sync_metrics {
     struct ox_metric pending, timed_out;
@@ -140,6 +143,8 @@ struct coverage {
     struct ox_pos unsent;           // the gap of our replicator to the sender
     struct ox_pos lost;             // the last message that the sender has published and then lost
     struct coverage_message newest; // of the sender's own
+    struct ox_pos copied;           // BOOKMARK_COPIED
+    uint64_t copied_ms;
     bool shares_start;   // the subscription is a copy of the sender's, and wants nothing from before that began
     bool is_provisional; // the next update has to judge these entries again
     struct coverage_run *runs;

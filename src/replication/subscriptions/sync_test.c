@@ -148,7 +148,8 @@ static void world_send(struct world *w, size_t index)
 {
     char payload[32];
     snprintf(payload, sizeof payload, "m%u", (unsigned)w->sent);
-    rig_send(&w->sites[index].local, w->sent++, payload);
+    w->sent++;
+    rig_send(&w->sites[index].local, ox_wall_ms(w->sites[index].rig.loop) / 10, payload); // sets the publish time
     world_run(w, 3);
 }
 
@@ -287,6 +288,14 @@ static void test_sync_standby_does_not_acknowledge_for_the_consumer(void **state
     world_free(w);
 }
 
+static void site_expire(struct site *s)
+{
+    struct ox_topic_expire expire = {.before_ms = INT64_MAX};
+    rig_op(&s->rig, &expire.op);
+    ox_topic_expire(s->topic, &expire);
+    assert_int_equal(rig_wait(&s->rig, &expire.op), OX_OK);
+}
+
 static void test_sync_keeps_what_expired_in_the_other_cluster(void **state)
 {
     (void)state;
@@ -296,10 +305,7 @@ static void test_sync_keeps_what_expired_in_the_other_cluster(void **state)
     world_consume(w, EAST, &c);
     ox_consumer_close(c.consumer);
     world_send(w, EAST);
-    struct ox_topic_expire expire = {.before_ms = INT64_MAX};
-    rig_op(&west->rig, &expire.op);
-    ox_topic_expire(west->topic, &expire);
-    assert_int_equal(rig_wait(&west->rig, &expire.op), OX_OK);
+    site_expire(west);
     site_reload(w, WEST);
     world_consume(w, WEST, &c);
     site_reload(w, EAST);
@@ -417,6 +423,126 @@ static void test_sync_copy_starts_where_its_founder_does(void **state)
     world_send(w, EAST);
     expect_failover(w, WEST, "m3", 1);
     assert_int_equal(sync_find(w->sites[WEST].topic)->warnings, 0);
+    world_free(w);
+}
+
+static void test_sync_keeps_what_expired_while_it_was_disabled(void **state)
+{
+    (void)state;
+    struct world *w = world_new(2);
+    struct site *east = &w->sites[EAST];
+    struct rig_consumer c;
+    world_consume(w, EAST, &c);
+    world_send(w, EAST);
+    east->rig.shard.config.replication.subscriptions = false;
+    site_reload(w, EAST);
+    site_expire(east);
+    east->rig.shard.config.replication.subscriptions = true;
+    site_reload(w, EAST);
+    world_consume(w, EAST, &c);
+    world_send(w, EAST);
+    world_ack(w, &c, 0);
+    expect_failover(w, WEST, "m0", 1);
+    world_free(w);
+}
+
+static void test_sync_keeps_the_first_messages_that_a_founder_lost(void **state)
+{
+    (void)state;
+    struct world *w = world_new(3);
+    struct rig_consumer c;
+    w->sites[WEST].loses[EAST] = w->sites[NORTH].loses[EAST] = true;
+    world_consume(w, EAST, &c);
+    world_send(w, WEST);
+    world_send(w, NORTH);
+    w->sites[WEST].loses[EAST] = w->sites[NORTH].loses[EAST] = false;
+    world_send(w, EAST);
+    world_run(w, 40);
+    world_ack(w, &c, 0);
+    expect_failover(w, WEST, "m0", 2);
+    world_free(w);
+}
+
+static void test_sync_copy_drops_a_late_message_from_before_its_founder(void **state)
+{
+    (void)state;
+    struct world *w = world_new(3);
+    struct rig_consumer c;
+    w->sites[NORTH].is_cut[WEST] = true;
+    world_send(w, NORTH);
+    world_consume(w, EAST, &c);
+    w->sites[NORTH].is_cut[WEST] = false;
+    world_send(w, EAST);
+    world_ack(w, &c, 0);
+    assert_int_equal(ox_cursor_backlog(site_cursor(&w->sites[WEST])), 0);
+    world_free(w);
+}
+
+// In a compacted log, the earliest position is -1:-1.
+static void test_sync_copy_in_a_compacted_log_reports_its_start(void **state)
+{
+    (void)state;
+    struct world *w = world_new(2);
+    struct site *east = &w->sites[EAST];
+    struct rig_consumer c;
+    w->sites[WEST].topic->ml->compacted = east->loses[WEST] = true;
+    world_consume(w, EAST, &c);
+    ox_consumer_close(c.consumer);
+    world_send(w, EAST);
+    east->loses[WEST] = false;
+    ox_sync_connected(east->topic, true);
+    world_run(w, 3);
+    w->sites[WEST].topic->ml->compacted = false;
+    world_consume(w, WEST, &c);
+    expect_failover(w, EAST, "m0", 1);
+    world_free(w);
+}
+
+// West keeps m0, and so acknowledges the later entries one by one.
+static void test_sync_lost_entries_do_not_extend_an_update(void **state)
+{
+    (void)state;
+    struct world *w = world_new(2);
+    struct site *west = &w->sites[WEST];
+    struct rig_consumer c;
+    world_consume(w, EAST, &c);
+    world_send(w, WEST);
+    struct ox_pos last = west->gap = west->topic->ml->last;
+    for (size_t i = 0; i < 3; i++)
+        world_send(w, EAST);
+    ox_gaps_add(&west->topic->ml->lost, (struct ox_gap){last.ledger, last.entry + 1, last.entry + 1});
+    world_ack(w, &c, 2);
+    expect_failover(w, WEST, "m0", 2);
+    world_free(w);
+}
+
+static void damage_reads(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                         struct ox_sim_place_fault *fault)
+{
+    (void)entry;
+    if (call == OX_SIM_CALL_READ && ledger == *(const int64_t *)r->ctx)
+        fault->err = OX_E_CORRUPT;
+}
+
+static void test_sync_passes_a_damaged_ledger_that_was_skipped(void **state)
+{
+    (void)state;
+    struct world *w = world_new(2);
+    struct site *east = &w->sites[EAST];
+    struct rig_consumer c;
+    world_consume(w, EAST, &c);
+    world_send(w, EAST);
+    struct ox_pos last = east->topic->ml->last;
+    ox_cache_limit(&east->rig.factory.cache, 0);
+    site_reload(w, EAST);
+    east->rig.ctx = &last.ledger;
+    east->rig.on_place = damage_reads;
+    ox_cursor_mark_delete(site_cursor(east), NULL, last);
+    world_consume(w, EAST, &c);
+    world_send(w, EAST);
+    world_ack(w, &c, 0);
+    assert_true(audit_has_reached(ox_subscription_find(east->topic, "s"), last));
+    expect_failover(w, WEST, "m0", 1);
     world_free(w);
 }
 
@@ -547,6 +673,12 @@ int main(void)
         cmocka_unit_test(test_sync_keeps_what_a_third_cluster_dropped),
         cmocka_unit_test(test_sync_keeps_what_precedes_a_subscription_of_the_same_name),
         cmocka_unit_test(test_sync_copy_starts_where_its_founder_does),
+        cmocka_unit_test(test_sync_keeps_what_expired_while_it_was_disabled),
+        cmocka_unit_test(test_sync_keeps_the_first_messages_that_a_founder_lost),
+        cmocka_unit_test(test_sync_copy_drops_a_late_message_from_before_its_founder),
+        cmocka_unit_test(test_sync_copy_in_a_compacted_log_reports_its_start),
+        cmocka_unit_test(test_sync_lost_entries_do_not_extend_an_update),
+        cmocka_unit_test(test_sync_passes_a_damaged_ledger_that_was_skipped),
         cmocka_unit_test(test_sync_leaves_a_local_subscription_alone),
         cmocka_unit_test(test_sync_announces_after_a_reconnection),
         cmocka_unit_test(test_sync_last_id_is_not_a_marker),
