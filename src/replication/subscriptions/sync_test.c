@@ -403,12 +403,13 @@ static void test_sync_keeps_what_precedes_a_subscription_of_the_same_name(void *
     east->loses[WEST] = false;
     w->sites[WEST].is_cut[EAST] = true;
     world_send(w, EAST);
+    world_send(w, WEST);
     world_consume(w, WEST, &c);
     assert_int_equal(c.got_count, 0);
     w->sites[WEST].is_cut[EAST] = false;
     world_send(w, EAST);
     world_ack(w, &c, 0);
-    expect_failover(w, EAST, "m0", 1);
+    expect_failover(w, EAST, "m0", 2);
     world_free(w);
 }
 
