@@ -7,7 +7,6 @@
 #define DISK_FREE_SHARE_MIN 0.1
 #define CERTIFICATE_SECONDS_MIN (14 * 86400)
 #define KEYS_LIFE_SHARE_MIN 0.2
-#define DESCRIPTORS_SHARE_MAX 0.8
 
 // Any value above 0 needs attention.
 static const char *const alarms[][2] = {
@@ -101,8 +100,5 @@ void ctl_metrics_judge(json_t *findings, const char *page, double now_seconds)
                 series_report(&s, alarms[i][1]);
         series_check_disk(&s);
         series_check_logins(&s);
-        double descriptors = ox_json_number(values, "process_max_fds");
-        if (descriptors > 0 && ox_json_number(values, "process_open_fds") > descriptors * DESCRIPTORS_SHARE_MAX)
-            series_report(&s, "most file descriptors are in use; raise the limit");
     }
 }

@@ -29,8 +29,6 @@ static void test_metrics_give_a_finding_only_past_the_threshold(void **state)
         {"oxbow_openid_keys 0", "an OpenID issuer has no keys, so its tokens are refused"},
         {"# HELP oxbow_store_full 1\noxbow_store_full 0\nx NaN\n{\n \n\xff{\xff 1", NULL},
         {"oxbow_store_full 1", "the store's disk is full"},
-        {"process_max_fds 10\nprocess_open_fds 8", NULL},
-        {"process_max_fds 10\nprocess_open_fds 9", "most file descriptors are in use; raise the limit"},
     };
     (void)state;
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
