@@ -9,6 +9,7 @@ import subprocess
 import time
 import tty
 
+import pulsar
 import pytest
 from binaries import BUILD
 from confluent_kafka import Producer, TopicPartition
@@ -107,6 +108,38 @@ def test_a_pulsar_topic_is_read_without_becoming_a_kafka_partition(broker, topic
     grouped = consume(broker, topic, "--group", topic)
     seen = seen_by_kafka(broker, topic, 3)
     assert [*found, grouped] == [seen[696:], seen[-5:], seen, seen, [], seen]
+
+
+def test_a_group_warns_when_it_is_the_first_kafka_reader(broker, topic):
+    broker.ctl("produce", topic, "-m", "one")
+    first, second = (broker.ctl("consume", topic, "--group", topic).stderr for _ in range(2))
+    assert "Kafka's retention" in first and not second
+    assert broker.must("GET", f"{TOPICS}/{topic}/retention?applied=true").json()["retentionTimeInMinutes"] == 7 * 1440
+
+
+def test_a_follower_of_a_pulsar_topic_warns_of_what_it_may_have_missed(new_broker, topic):
+    broker = new_broker.start("managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0")
+    broker.ctl("produce", topic, "-m", "first")
+    with running(broker, topic, "-p", "0", "-n", "2") as follower:
+        assert follower.stdout.readline() == b"first\n"
+        follower.send_signal(signal.SIGSTOP)
+        broker.ctl("produce", topic, "-m", "missed")
+        broker.ctl("topics", "unload", topic)
+        broker.ctl("produce", topic, "-m", "last")
+        broker.ctl("topics", "trim-topic", topic)
+        wait_for(lambda: len(consume(broker, topic, "-p", 0)) == 1, "the deletion", DEADLINE)
+        follower.send_signal(signal.SIGCONT)
+        printed, warning = follower.communicate(timeout=DEADLINE)
+    assert printed == b"last\n" and b"have been deleted" in warning
+
+
+def test_chunks_are_shown_as_kafka_sees_them_with_a_warning(new_broker):
+    broker = new_broker.start("maxMessageSize=20000")
+    with contextlib.closing(pulsar.Client(broker.url)) as client:
+        client.create_producer("t", chunking_enabled=True).send(b"x" * 50000, properties={"a": "b"})
+    assert "joins chunks" in broker.ctl("consume", "t", "--last", 1).stderr
+    chunks = consume(broker, "t", "-p", 0)
+    assert chunks == seen_by_kafka(broker, "t") and "".join(chunk["payload"] for chunk in chunks) == "x" * 50000
 
 
 def test_only_committed_records_are_shown(broker, topic):
@@ -208,6 +241,7 @@ def test_mistakes_are_named(broker):
         ("consume t --last 1 -s s", 2, "its own position"),
         ("consume t --last 1 -g g", 2, "reset-offsets"),
         ("consume a/b/t -g g", 2, "public/default"),
+        ("consume t-partition-0 -g g", 2, "give its topic and --partition"),
         ("consume missing --last 1", 1, "not found"),
     ]:
         assert reason in broker.ctl(*words.split(), status=status).stderr

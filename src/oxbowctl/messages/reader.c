@@ -95,20 +95,22 @@ static enum ox_err reader_decode(struct ctl_reader *r, const char *base64, ctl_r
     return reader_take_batch(r, batch, take, ctx);
 }
 
-// A ledger that was read to its end may be deleted without a loss.
-static void reader_pass_deleted(struct ctl_reader *r, struct ox_pos start)
+// Without offsets, nothing tells whether a deleted ledger grew after it was last read.
+static void reader_pass_deleted(struct ctl_reader *r, struct ox_pos start, bool was_missing)
 {
     if (ox_pos_cmp(r->at.pos, start) >= 0)
         return;
     if (start.ledger < 0)
         ctl_warn("%s: offsets %lld to %lld have been deleted", r->name, (long long)r->at.offset, (long long)start.entry - 1);
-    else if (!ctl_reader_at_end(r))
-        ctl_warn("%s: the entries before " OX_POS_FMT " have been deleted meanwhile", r->name, OX_POS_ARG(start));
+    else if (!was_missing)
+        ctl_warn("%s: the entries before " OX_POS_FMT " have been deleted, perhaps with unread messages", r->name,
+                 OX_POS_ARG(start));
     reader_move(r, start);
 }
 
 bool ctl_reader_read(struct ctl_reader *r, ctl_record_fn take, void *ctx)
 {
+    bool was_missing = r->may_be_missing;
     json_auto_t *page = reader_get(r, r->at.pos.ledger < 0 ? ox_asprintf("?offset=%lld", (long long)r->at.offset)
                                                            : ox_asprintf("?ledger=%lld&entry=%lld", OX_POS_ARG(r->at.pos)));
     if (!page)
@@ -118,7 +120,7 @@ bool ctl_reader_read(struct ctl_reader *r, ctl_record_fn take, void *ctx)
         ctl_fail("%s was truncated or created again: it now ends at offset %lld", r->name, (long long)end.entry);
         return false;
     }
-    reader_pass_deleted(r, reader_position(page, "start"));
+    reader_pass_deleted(r, reader_position(page, "start"), was_missing);
     if (r->follows || ox_pos_cmp(end, r->end) < 0)
         r->end = end;
     OX_JSON_EACH(json_object_get(page, "batches"), batch) {

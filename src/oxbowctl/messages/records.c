@@ -63,6 +63,22 @@ static json_t *group_call(const struct records *c, json_t *commits)
     return offsets;
 }
 
+// Like any Kafka consumer, a group changes how long a Pulsar topic and its messages stay.
+static json_t *group_open(const struct records *c)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("%s/kafka", c->path);
+    OX_CLEANUP(ctl_answer_fini)
+    struct ctl_answer answer;
+    json_auto_t *before = ctl_rest_get(c->ctl, path, &answer) ? ctl_answer_json(&answer) : NULL;
+    json_t *offsets = group_call(c, NULL);
+    if (offsets && json_is_false(json_object_get(before, "usedByKafka")))
+        ctl_warn("%s now counts as used by Kafka clients: it is never deleted for inactivity, and it gets Kafka's "
+                 "retention unless one is set; see 'oxbowctl topics describe'",
+                 c->topic.full);
+    return offsets;
+}
+
 // Partitions from which nothing was printed get their starting offset, so that they count in the group's lag.
 static bool group_commit(struct records *c)
 {
@@ -119,7 +135,7 @@ static void part_add(struct records *c, uint32_t index, bool partitioned)
 
 static bool parts_start(struct records *c, size_t first)
 {
-    json_auto_t *group = c->group ? group_call(c, NULL) : json_null();
+    json_auto_t *group = c->group ? group_open(c) : json_null();
     for (size_t i = first; group && i < c->count; i++) {
         struct part *part = &c->parts[i];
         const json_t *offset = json_array_get(json_object_get(group, "offsets"), part->index);
@@ -253,6 +269,8 @@ static const char *records_mistake(const struct records *c)
         return "the value of --group is empty";
     if (c->group && !ox_starts_with(c->topic.full, "persistent://public/default/"))
         return "Kafka groups read only the persistent topics of public/default; use --subscription";
+    if (c->group && ox_partition_suffix(c->topic.name) >= 0)
+        return "a group cannot read a partition by its name; give its topic and --partition";
     if (c->ctl->only_service_url)
         return "--partition, --offset, --since, --last and --group read through the HTTP port: give --url";
     return NULL;
