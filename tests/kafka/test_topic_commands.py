@@ -132,7 +132,9 @@ def test_the_views_show_offsets_sizes_and_lag_also_after_an_unload(oxbow):
         "billing Empty 0 7",
         "search Empty 0 1",
     ]
-    oxbow.ctl("topics", "delete", "clicks")  # which Kafka clients have just used
+    log.write(range(1))
+    assert "Kafka clients count" in oxbow.ctl("topics", "delete", "clicks", status=1).stderr
+    oxbow.ctl("topics", "delete", "clicks", "--force")
     until(lambda: not log.partitions(), "the deletion")
     for words in (("alter", "-c", "retention.ms=1"), ("alter", "-p", 99)):
         assert "internal" in oxbow.ctl("topics", *words, "__consumer_offsets", status=1).stderr

@@ -60,3 +60,16 @@ def test_only_committed_transactions_are_replicated(east, west, outcome):
     getattr(producer, f"{outcome}_transaction")(SECONDS)
     east.drain(topic, west)
     assert west.read(topic) == [b"committed", *[b"open"] * (outcome == "commit"), b"plain"]
+
+
+def test_oxbowctl_deletes_unreplicated_records_only_with_accept_loss(east, west):
+    name, topic = create(east, west)
+    east.ctl("produce", name, "-m", "sent")
+    east.drain(topic, west)
+    assert west.ctl("consume", name, "--last", 1).stdout == "sent\n"
+    west.ctl("topics", "terminate", topic)
+    east.ctl("produce", name, "-m", "stuck")
+    for words in ((), ("--force",)):
+        refusal = east.ctl("topics", "delete", name, *words, status=1).stderr
+        assert "--accept-loss" in refusal and "--force" not in refusal
+    east.ctl("topics", "delete", name, "--force", "--accept-loss")

@@ -134,36 +134,21 @@ int ctl_topics_alter(struct ctl *ctl)
 
 // ---- delete
 
-static bool topic_may_have_pulsar_clients(const struct ctl *ctl)
-{
-    OX_CLEANUP(ctl_part_fini)
-    struct ctl_part stats = ctl_part_get(ctl, CTL_TOPIC_ROUTE "/partitioned-stats?perPartition=false");
-    size_t clients = json_array_size(json_object_get(stats.json, "publishers"));
-    OX_JSON_MEMBERS(json_object_get(stats.json, "subscriptions"), name, subscription)
-        clients += json_array_size(json_object_get(subscription, "consumers"));
-    return !stats.json || clients > 0;
-}
-
-static bool delete_attempt(const struct ctl *ctl, bool force, struct ctl_answer *answer)
+static int delete_kafka_topic(const struct ctl *ctl, bool force)
 {
     OX_CLEANUP(ox_free_ptr)
     char *topic = ctl_path_make(ctl, CTL_TOPIC_ROUTE);
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("%s/partitions?force=%s&acceptLoss=%s", topic, force ? "true" : "false",
                              ctl_flag(ctl, "--accept-loss") ? "true" : "false");
-    ctl_answer_fini(answer);
-    return ctl_rest_send(ctl, &(struct ctl_ask){.method = "DELETE", .path = path}, answer) && answer->status / 100 == 2;
-}
-
-// The broker takes any recent Kafka request for a connected client. As in Kafka, that does not prevent the deletion.
-static int delete_kafka_topic(const struct ctl *ctl, bool force)
-{
     OX_CLEANUP(ctl_answer_fini)
-    struct ctl_answer answer = {0};
-    bool deleted = delete_attempt(ctl, force, &answer);
-    if (!deleted && strstr(ox_str_get(&answer.body), "connected producers") && !topic_may_have_pulsar_clients(ctl))
-        deleted = delete_attempt(ctl, true, &answer);
-    return deleted ? CTL_DONE : ctl_answer_failed(ctl, &answer, ctl_text(ctl, "TOPIC"));
+    struct ctl_answer answer;
+    if (ctl_rest_send(ctl, &(struct ctl_ask){.method = "DELETE", .path = path}, &answer) && answer.status / 100 == 2)
+        return CTL_DONE;
+    int status = ctl_answer_failed(ctl, &answer, ctl_text(ctl, "TOPIC"));
+    if (strstr(ox_str_get(&answer.body), "connected producers"))
+        ctl_note("Kafka clients count as connected for 30 seconds after their last request");
+    return status;
 }
 
 // As in pulsar-admin, the verb refuses a partitioned topic that was created through Pulsar. It never forces the deletion

@@ -301,7 +301,8 @@ static void advise(const struct ctl *ctl, long status, const char *reason, struc
         ox_str_adds(out, "; permission denied: ask an administrator to grant your role access");
     else if (status == 404 && !strcasestr(reason, "polic"))
         advise_missing(ctl, reason, out);
-    else if ((status == 409 || status == 412) && can_force(ctl) && is_in_use(reason) && !strstr(reason, "--force"))
+    else if ((status == 409 || status == 412) && can_force(ctl) && is_in_use(reason) && !strstr(reason, "--force") &&
+             !strstr(reason, "--accept-loss"))
         ox_str_adds(out, "; use --force to proceed anyway");
     else if (status == 429 || status == 503 || status == 504)
         ox_str_adds(out, "; try again in a moment");
