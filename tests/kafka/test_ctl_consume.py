@@ -208,6 +208,23 @@ def test_a_reset_is_not_overwritten(broker, topic):
     assert (follower.returncode, committed(broker, topic)) == (1, [0])
 
 
+def test_a_position_does_not_carry_over_to_a_new_topic_of_the_same_name(broker, topic):
+    broker.ctl("topics", "create", topic, "-p", 1)
+    broker.ctl("produce", topic, "-m", "old")
+    with running(broker, topic, "--group", topic, "-n", "2") as follower:
+        wait_for(lambda: committed(broker, topic) == [1], "the commit", DEADLINE)
+        follower.send_signal(signal.SIGSTOP)
+        broker.ctl("topics", "delete", topic, "--force")
+        broker.ctl("topics", "create", topic, "-p", 1)
+        broker.ctl("produce", topic, "-m", "a", "-m", "b")
+        follower.send_signal(signal.SIGCONT)
+        printed, error = follower.communicate(timeout=DEADLINE)
+    late = {"topic": topic, "commits": [{"partition": 0, "offset": 2, "previous": 1}]}
+    assert broker.rest("POST", f"kafka/groups/{topic}/offsets", json.dumps(late)).status == 409
+    assert printed == b"old\n" and b"created again" in error
+    assert broker.ctl("consume", topic, "--group", topic).stdout == "a\nb\n"
+
+
 def test_a_terminal_gets_text_and_a_pipe_the_bytes(broker, topic):
     text = "é\t\x1b[2J\r\x7f\x9b\u202e\0"
     data = text.encode() + b"\xff"

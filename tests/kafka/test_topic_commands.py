@@ -57,6 +57,20 @@ def test_a_topic_is_created_altered_and_deleted(oxbow):
     assert "not found" in oxbow.ctl("topics", "describe", "orders", status=1).stderr
 
 
+def test_one_partition_of_a_kafka_topic_is_deleted_only_by_force(oxbow):
+    oxbow.ctl("topics", "create", "whole", "-p", 2)
+    oxbow.ctl("produce", "whole", "-p", 1, "-m", "kept")
+    assert "--force" in oxbow.ctl("topics", "delete", "whole-partition-1", status=1).stderr
+    assert oxbow.ctl("consume", "whole", "-p", 1).stdout == "kept\n"
+    assert "reset-offsets" in oxbow.ctl("topics", "delete", "whole-partition-1", "--force").stderr
+
+
+def test_a_dry_run_promises_no_more_partitions_than_it_has_checked(oxbow):
+    oxbow.ctl("topics", "create", "dry", "-p", 1)
+    oxbow.ctl("topics", "alter", "dry", "-p", 1000000, "--dry-run", status=2)
+    assert "limits" in oxbow.ctl("topics", "alter", "dry", "-p", 100000, "--dry-run").stderr
+
+
 def test_a_refused_alteration_changes_nothing(oxbow):
     oxbow.ctl("topics", "create", "fixed", "-p", 2)
     oxbow.ctl("topicPolicies", "set-retention", "fixed", "-t", "30d", "-s", "-1")

@@ -10,8 +10,8 @@ void admin_search_topics(struct admin_request *r);
 void admin_own_namespaces(struct admin_request *r);
 // Answers with a page of a topic's messages.
 void admin_browse(struct admin_request *r);
-// Answers with {start, end, next, logEndOffset?, batches} for a topic's committed data. A position is an offset, or
-// [ledger, entry] in a topic that no Kafka client has used. The query selects one of:
+// Answers with {start, end, next, logEndOffset?, topicId?, batches} for a topic's committed data. A position is an
+// offset, or [ledger, entry] in a topic that no Kafka client has used. The query selects one of:
 //     nothing, time, back   no batches; `next` is the start, the position at that time, or that many before the end
 //     offset                record batches as {base64}, without markers and aborted ones
 //     ledger and entry      stored entries as {position, offsets, base64?}

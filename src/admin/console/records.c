@@ -1,9 +1,11 @@
 // records.c - the committed data of one partition, undecoded and without a cursor. handlers.h describes the route.
 #include "admin/console/handlers.h"
 #include "admin/console/target.h"
+#include "admin/rest/access.h"
 #include "base/encoding/base64.h"
 #include "broker/subscription/peek.h"
 #include "kafka/log/partition.h"
+#include "kafka/topics/catalog.h"
 #include "mledger/observer.h"
 #include "wire/records/entry.h"
 
@@ -81,11 +83,22 @@ static ox_step offsets_found(struct ox_seq *s)
     return records_answer(q, json_integer(q->search.offset < 0 ? q->search.limit : q->search.offset));
 }
 
+static void offsets_add_topic_id(struct records *q)
+{
+    const struct ox_kafka *k = q->target.request->admin->kafka;
+    OX_CLEANUP(ox_free_ptr)
+    char *name = k && k->serving ? admin_dup_kafka_topic(q->target.request) : NULL;
+    const struct ox_kafka_topic *topic = name ? ox_kafka_topic_find(k, name) : NULL;
+    if (topic)
+        json_object_set_new(q->page, "topicId", json_string(ox_kafka_uuid_format(topic->id).text));
+}
+
 static ox_step offsets_start(struct records *q, struct ox_partition *p)
 {
     struct ox_seq *s = &q->target.seq;
     q->page = json_pack("{s:I, s:I, s:I}", "start", (json_int_t)p->start, "end", (json_int_t)p->stable, "logEndOffset",
                         (json_int_t)p->end);
+    offsets_add_topic_id(q);
     if (q->time_ms >= 0) {
         q->search = (struct ox_partition_search){.timestamp = q->time_ms, .limit = p->stable};
         ox_seq_bind(s, &q->search.op, "admin.records.search");

@@ -332,7 +332,10 @@ static bool consume_add_commit(struct job *job, const struct ox_kafka_topic *top
         return false;
     }
     json_int_t current = json_integer_value(json_array_get(job->offsets, (size_t)index));
-    if (current >= 0 && current != previous && current != offset)
+    if (current < 0 && previous >= 0)
+        admin_fail(job->r, HTTP_CONFLICT,
+                   "the offset of partition %lld has expired, or was deleted with its topic or group", index);
+    else if (current >= 0 && current != previous && current != offset)
         admin_fail(job->r, HTTP_CONFLICT, "another client has moved the offset of partition %lld to %lld", index, current);
     json_array_append_new(job->reset.rows,
                           json_pack("{s:s, s:I, s:I}", "topic", topic->name, "partition", index, "newOffset", offset));

@@ -194,8 +194,7 @@ static bool request_require_body_topics(struct admin_request *r, struct ox_auth_
     return ns || request_require(r, &request);
 }
 
-// The name under which Kafka clients read the topic, or NULL.
-static char *request_dup_kafka_topic(const struct admin_request *r)
+char *admin_dup_kafka_topic(const struct admin_request *r)
 {
     const struct ox_topic_name *name = &r->topic;
     if (name->domain != OX_DOMAIN_PERSISTENT || strcmp(name->ns, OX_KAFKA_NAMESPACE) != 0 || ox_topic_name_is_system(name))
@@ -223,7 +222,7 @@ bool admin_require_permission(struct admin_request *r)
     OX_CLEANUP(ox_free_ptr)
     char *kafka_topic = NULL;
     if (permission->acl && permission->on == ADMIN_ON_TOPIC) {
-        kafka_topic = request_dup_kafka_topic(r);
+        kafka_topic = admin_dup_kafka_topic(r);
         acl = (struct ox_acl_action){acl.operation, OX_ACL_TOPIC, kafka_topic};
     }
     const struct ox_auth_request request = {.action = action,

@@ -16,6 +16,16 @@ static struct ox_pos reader_position(const json_t *object, const char *name)
     return (struct ox_pos){json_integer_value(json_array_get(value, 0)), json_integer_value(json_array_get(value, 1))};
 }
 
+static bool reader_check_topic(struct ctl_reader *r, const char *id)
+{
+    if (id && !*r->topic_id)
+        snprintf(r->topic_id, sizeof r->topic_id, "%s", id);
+    if (!id || strcmp(id, r->topic_id) == 0)
+        return true;
+    ctl_fail("%s was deleted and created again; repeat the command to read the new topic", r->name);
+    return false;
+}
+
 // A partition that has not been created yet reads as a log that starts and ends at entry 0:0.
 static json_t *reader_get(struct ctl_reader *r, char *give_query)
 {
@@ -30,7 +40,7 @@ static json_t *reader_get(struct ctl_reader *r, char *give_query)
         return json_object();
     r->may_be_missing = false;
     if (good && json_object_get(page, "next"))
-        return json_incref(page);
+        return reader_check_topic(r, ox_json_text(page, "topicId")) ? json_incref(page) : NULL;
     ctl_answer_failed(r->ctl, &answer, r->name);
     return NULL;
 }

@@ -25,6 +25,7 @@ struct ctl_reader {
     struct ctl_bookmark at;   // read-only
     struct ox_pos start, end; // read-only: of the committed records, at the last seek
     int64_t log_end;          // read-only: the log end offset at that time, or -1 without offsets
+    char topic_id[32];        // private: empty until a page has given it
 };
 
 // Receives the borrowed record at r->at.offset. False leaves it unread and ends the call.

@@ -1,6 +1,7 @@
 // change.c - creates, alters and deletes a topic through the routes that suit its kind.
 #include <string.h>
 
+#include "base/text.h"
 #include "oxbowctl/overview/parts.h"
 
 #define CONFIGS_TEXT                                                                                       \
@@ -93,6 +94,8 @@ static int alter_partitions(struct ctl *ctl, bool dry_run, json_t *changes)
     json_auto_t *topic = now && wanted > had ? topic_find_in_kafka(ctl) : NULL;
     if (json_object_get(topic, "mirror"))
         return ctl_fail("%s is mirrored, so add the partitions at its source", ctl_text(ctl, "TOPIC"));
+    if (now && dry_run && wanted > had)
+        ctl_note("a dry run does not check the broker's limits on partitions, or the permission to add them");
     if (status == CTL_DONE && !dry_run)
         status = topic_send(ctl, "POST", "/partitions", json_integer(wanted), NULL);
     if (status == CTL_DONE && wanted > had)
@@ -147,7 +150,36 @@ static int delete_kafka_topic(const struct ctl *ctl, bool force)
         return CTL_DONE;
     int status = ctl_answer_failed(ctl, &answer, ctl_text(ctl, "TOPIC"));
     if (strstr(ox_str_get(&answer.body), "connected producers"))
-        ctl_note("Kafka clients count as connected for 30 seconds after their last request");
+        ctl_note("Kafka clients count as connected for 30 seconds after their last request, as does consume --group");
+    return status;
+}
+
+static bool topic_is_kafka_partition(struct ctl *ctl)
+{
+    const char *name = ox_json_text(ctl->names, "topic");
+    int32_t index = ox_partition_suffix(name);
+    if (index < 0 || ctl->print_request || !ctl_topic_suits_kafka(ctl))
+        return false;
+    size_t length = (size_t)(strrchr(name, '-') - name) - strlen("-partition");
+    if (!length)
+        return false;
+    json_object_set_new(ctl->names, "whole", json_stringn_nocheck(name, length));
+    OX_CLEANUP(ctl_part_fini)
+    struct ctl_part whole = ctl_part_get(ctl, "/admin/v2/persistent/" CTL_KAFKA_NAMESPACE "/{whole}/kafka");
+    return ox_json_true(whole.json, "usedByKafka") && index < ox_json_int(whole.json, "partitions");
+}
+
+static int delete_kafka_partition(struct ctl *ctl)
+{
+    if (!ctl_flag(ctl, "--force"))
+        return ctl_fail(
+            "%s is one partition of a Kafka topic. Its offsets would restart at 0, so groups would skip new "
+            "records; use --force to proceed anyway",
+            ctl_text(ctl, "TOPIC"));
+    int status = ctl_row_ask_and_show(ctl);
+    if (status == CTL_DONE)
+        ctl_warn(
+            "the partition's offsets restart at 0; run 'oxbowctl groups reset-offsets' for each group that reads it");
     return status;
 }
 
@@ -155,6 +187,8 @@ static int delete_kafka_topic(const struct ctl *ctl, bool force)
 // of a mirror's copy, which the route would allow.
 int ctl_topics_delete(struct ctl *ctl)
 {
+    if (topic_is_kafka_partition(ctl))
+        return delete_kafka_partition(ctl);
     json_auto_t *topic = topic_find_in_kafka(ctl);
     if (!ox_json_true(topic, "createdThroughKafka"))
         return ctl_row_ask_and_show(ctl);
