@@ -174,7 +174,8 @@ def test_status_shows_a_storage_move(broker, tmp_path):
     status = shown(broker, "status")
     assert [row["health"] for row in status["brokers"]] == ["ok"] and status["moves"] == []
     assert [row for row in status["attention"] if "a disk has only" not in row["message"]] == []
-    Log(broker, "t").create().write(range(1000))
+    Log(broker, "t").create()
+    broker.ctl("produce", "t", "--batch", 1, stdin=f"{0:010000}\n" * 500)  # more than the first, unthrottled read
     broker.ctl("storage", "register", "next", "--metadata-service-uri", f"embedded:{tmp_path}/next")
     broker.ctl("storage", "throttle", "--bytes", 1, "--ops", 1)
     broker.ctl("storage", "switch", "next", "--wait")
