@@ -51,7 +51,7 @@ def await_no_backlog(topic, *sites, name="s"):
 
 def await_snapshot(source, target, topic):
     """Waits for a snapshot that covers all messages: only that can empty another cluster's subscription."""
-    source.must("POST", f"{path(topic)}/subscription/probe/skip_all")
+    source.must("POST", f"{path(topic)}/subscription/probe/resetcursor", '"latest"')
     source.drain(topic, target)
     await_no_backlog(topic, target, name="probe")
 

@@ -34,6 +34,8 @@ void ox_subscription_set_bookmark(struct ox_subscription *s, const char *name, s
 struct ox_pos ox_subscription_passed(const struct ox_subscription *s);
 // The bookmark of the position at which a subscription became a replicated one. Pulsar sets none.
 #define OX_BOOKMARK_START "start"
+// The bookmark of the latest position from which a seek has gone back. No update acknowledges the messages up to it.
+#define OX_BOOKMARK_REWOUND "rewound"
 // The bookmark of the last entry that a subscription or a replicator has passed without delivering it.
 #define OX_BOOKMARK_GAP "gap"
 // Raises that bookmark, for a replicator or a subscription that is or can become a replicated one.

@@ -20,9 +20,18 @@ static ox_step seek_reset(struct ox_seq *q)
     return OX_FINISH(q, OX_OK);
 }
 
+static void seek_note_rewind(struct ox_subscription *s, struct ox_pos mark)
+{
+    struct ox_pos from = s->cursor->mark_delete;
+    if (s->topic->subscription.sync && ox_subscription_is_replicated(s) && ox_pos_cmp(mark, from) < 0)
+        ox_subscription_set_bookmark(s, OX_BOOKMARK_REWOUND,
+                                     ox_pos_max(from, ox_subscription_bookmark(s, OX_BOOKMARK_REWOUND)));
+}
+
 static ox_step seek_to(struct ox_seek *o, struct ox_pos mark)
 {
     bool into_batch = !o->by_time && o->sub->topic->shard->config.batch_index_acks;
+    seek_note_rewind(o->sub, mark);
     ox_seq_bind(&o->seq, &o->step, "cursor.reset");
     ox_cursor_reset_into(o->sub->cursor, &o->step, mark, o->pos, o->own_set, into_batch ? o->ack_words : 0);
     return OX_THEN(&o->seq, seek_reset);

@@ -98,7 +98,7 @@ void ox_subscription_skip(struct ox_subscription *s, struct ox_subscription_skip
         ox_cursor_mark_delete(s->cursor, &o->ack, s->topic->ml->last);
     else
         ox_cursor_skip(s->cursor, &o->ack, o->count);
-    if (s->is_replicator || o->to_position)
+    if (s->is_replicator || o->to_position || ox_subscription_is_replicated(s))
         ox_subscription_note_gap(s, s->cursor->mark_delete);
     if (s->dispatcher && s->dispatcher->body->skipped)
         s->dispatcher->body->skipped(s->dispatcher);

@@ -6,7 +6,7 @@
 
 // What a subscription has passed of one remote cluster's messages, by their positions there.
 struct chain {
-    struct ox_pos head;  // the last entry
+    struct ox_pos head;  // the last entry; -1:0 if none had a position
     struct ox_pos start; // the last message before the subscription began
     struct ox_pos gap;   // the last one that it has missed since; OX_POS_LATEST until the next entry tells
 };
@@ -28,6 +28,10 @@ static void chain_save(const struct chain *c, struct ox_subscription *s, const c
 // be dropped as duplicates.
 static void chain_extend(struct chain *c, const struct origin *o)
 {
+    if (o->pos.ledger < 0) {
+        c->head = ox_pos_max(c->head, (struct ox_pos){-1, 0});
+        return;
+    }
     bool is_first = c->head.ledger < 0;
     bool is_broken = !is_first && o->is_chained && ox_pos_cmp(o->previous, c->head) > 0;
     if (is_first || (!o->is_marker && ox_pos_cmp(o->pos, c->start) <= 0))
@@ -48,6 +52,15 @@ bool audit_has_reached(const struct ox_subscription *s, struct ox_pos pos)
 {
     struct ox_pos audited = audit_position(s);
     return ox_pos_cmp(audited, pos) >= 0 || ox_ml_count(s->topic->ml, audited, pos) == 0;
+}
+
+struct ox_pos audit_began(const struct ox_subscription *s, const char *cluster, struct ox_pos snapshot)
+{
+    struct ox_pos start = ox_subscription_bookmark(s, OX_BOOKMARK_START);
+    if (start.ledger < 0) // it began under Pulsar
+        return start;
+    struct chain c = chain_load(s, cluster);
+    return ox_pos_cmp(snapshot, start) <= 0 || ox_pos_equal(c.head, OX_POS_EARLIEST) ? OX_POS_LATEST : c.start;
 }
 
 static bool audit_is_due(const struct ox_subscription *s)
@@ -76,7 +89,7 @@ static void audit_entries(struct sync *y, struct ox_subscription *s, const struc
         chains[i] = chain_load(s, y->remotes[i]);
     for (size_t i = 0; i < read->count && ox_pos_cmp(read->entries[i].pos, last) <= 0; i++) {
         struct origin o = origin_of(y, &read->entries[i]);
-        if (o.remote < y->remote_count && o.pos.ledger >= 0)
+        if (o.remote < y->remote_count)
             chain_extend(&chains[o.remote], &o);
         if (o.is_local && o.is_snapshot && s->sync.is_used && ox_pos_cmp(o.pos, s->sync.acked) <= 0)
             snapshot = &read->entries[i];

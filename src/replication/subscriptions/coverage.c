@@ -44,6 +44,7 @@ void coverage_init(struct coverage *c, const struct sync *y, const struct ox_mar
         .unsent = y->gap(y->topic, update->from),
         .lost = OX_POS_EARLIEST,
         .newest.there = OX_POS_EARLIEST,
+        .rewound = ox_subscription_bookmark(s, OX_BOOKMARK_REWOUND),
         .copied = ox_subscription_bookmark(s, BOOKMARK_COPIED),
         .copied_ms = (uint64_t)ox_subscription_bookmark(s, BOOKMARK_COPIED_MS).ledger,
         .shares_start = u->is_founder && u->lineage == ox_subscription_bookmark(s, BOOKMARK_LINEAGE).ledger,
@@ -84,6 +85,8 @@ static bool coverage_may_precede_founder(const struct coverage *c, const struct 
 static bool coverage_includes(const struct coverage *c, const struct origin *o, const char *cluster, struct ox_pos here)
 {
     const Markerpb__Update *u = c->update->update;
+    if (ox_pos_cmp(here, c->rewound) <= 0)
+        return false;
     bool is_from_sender = strcmp(cluster, c->update->from) == 0;
     bool shares_start = c->shares_start && (is_from_sender || coverage_may_precede_founder(c, o, here));
     for (size_t i = 0; i < u->n_missed; i++) {

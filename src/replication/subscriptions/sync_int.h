@@ -112,6 +112,9 @@ void audit_enable(struct ox_topic *t, bool is_enabled);
 void audit_subscriptions(struct sync *y);
 // True if the subscription's bookmarks tell what it has missed up to `pos`.
 bool audit_has_reached(const struct ox_subscription *s, struct ox_pos pos);
+// A remote cluster's last message before the subscription began. OX_POS_LATEST if it began after that cluster's response
+// to the snapshot at this position.
+struct ox_pos audit_began(const struct ox_subscription *s, const char *cluster, struct ox_pos snapshot);
 
 // ---- coverage.c
 
@@ -143,6 +146,7 @@ struct coverage {
     struct ox_pos unsent;           // the gap of our replicator to the sender
     struct ox_pos lost;             // the last message that the sender has published and then lost
     struct coverage_message newest; // of the sender's own
+    struct ox_pos rewound;          // OX_BOOKMARK_REWOUND
     struct ox_pos copied;           // BOOKMARK_COPIED
     uint64_t copied_ms;
     bool shares_start;   // the subscription is a copy of the sender's, and wants nothing from before that began

@@ -547,6 +547,63 @@ static void test_sync_passes_a_damaged_ledger_that_was_skipped(void **state)
     world_free(w);
 }
 
+// West's new subscription starts after a snapshot, and has passed no entry from east.
+static void test_sync_keeps_what_precedes_a_recreated_subscription(void **state)
+{
+    (void)state;
+    struct world *w = world_new(2);
+    struct site *west = &w->sites[WEST];
+    struct rig_consumer c;
+    world_consume(w, EAST, &c);
+    ox_consumer_close(c.consumer);
+    world_send(w, EAST);
+    struct ox_unsubscribe removal = {0};
+    rig_op(&west->rig, &removal.op);
+    ox_subscription_unsubscribe(ox_subscription_find(west->topic, "s"), &removal, NULL);
+    assert_int_equal(rig_wait(&west->rig, &removal.op), OX_OK);
+    world_consume(w, WEST, &c);
+    expect_failover(w, EAST, "m0", 1);
+    world_free(w);
+}
+
+static void test_sync_keeps_what_was_cleared_in_the_other_cluster(void **state)
+{
+    (void)state;
+    struct world *w = world_new(2);
+    struct site *west = &w->sites[WEST];
+    struct rig_consumer c;
+    world_consume(w, EAST, &c);
+    ox_consumer_close(c.consumer);
+    world_send(w, EAST);
+    struct ox_subscription_skip skip = {.count = UINT64_MAX};
+    rig_op(&west->rig, &skip.op);
+    ox_subscription_skip(ox_subscription_find(west->topic, "s"), &skip);
+    assert_int_equal(rig_wait(&west->rig, &skip.op), OX_OK);
+    world_send(w, EAST);
+    expect_failover(w, EAST, "m0", 2);
+    world_free(w);
+}
+
+static void test_sync_update_does_not_undo_a_seek(void **state)
+{
+    (void)state;
+    struct world *w = world_new(2);
+    struct site *east = &w->sites[EAST];
+    struct rig_consumer c;
+    world_consume(w, EAST, &c);
+    world_send(w, EAST);
+    world_ack(w, &c, 0);
+    struct ox_seek seek = {.pos = c.got[0].pos};
+    rig_op(&east->rig, &seek.op);
+    ox_subscription_seek(ox_subscription_find(east->topic, "s"), &seek);
+    assert_int_equal(rig_wait(&east->rig, &seek.op), OX_OK);
+    world_consume(w, WEST, &c);
+    world_send(w, EAST);
+    world_ack(w, &c, 0);
+    expect_failover(w, EAST, "m0", 1);
+    world_free(w);
+}
+
 static void test_sync_leaves_a_local_subscription_alone(void **state)
 {
     (void)state;
@@ -680,6 +737,9 @@ int main(void)
         cmocka_unit_test(test_sync_copy_in_a_compacted_log_reports_its_start),
         cmocka_unit_test(test_sync_lost_entries_do_not_extend_an_update),
         cmocka_unit_test(test_sync_passes_a_damaged_ledger_that_was_skipped),
+        cmocka_unit_test(test_sync_keeps_what_precedes_a_recreated_subscription),
+        cmocka_unit_test(test_sync_keeps_what_was_cleared_in_the_other_cluster),
+        cmocka_unit_test(test_sync_update_does_not_undo_a_seek),
         cmocka_unit_test(test_sync_leaves_a_local_subscription_alone),
         cmocka_unit_test(test_sync_announces_after_a_reconnection),
         cmocka_unit_test(test_sync_last_id_is_not_a_marker),

@@ -16,8 +16,8 @@ static Markerpb__Update update_of(struct ox_subscription *s)
     return update;
 }
 
-// One for each remote cluster and one for this, in one allocation. A subscription that began under Pulsar has no start.
-static Markerpb__Missed **update_missed_new(const struct sync *y, const struct ox_subscription *s)
+// One for each remote cluster and one for this, in one allocation.
+static Markerpb__Missed **update_missed_new(const struct sync *y, const struct ox_subscription *s, struct ox_pos snapshot)
 {
     struct item {
         Markerpb__Missed missed;
@@ -28,11 +28,10 @@ static Markerpb__Missed **update_missed_new(const struct sync *y, const struct o
     struct item *items = (void *)(list + y->remote_count + 1);
     for (size_t i = 0; i <= y->remote_count; i++) {
         char *remote = i < y->remote_count ? y->remotes[i] : NULL;
-        items[i] = (struct item){
-            MARKERPB__MISSED__INIT,
-            ox_marker_position(remote && start.ledger >= 0 ? sync_bookmark(s, OX_BOOKMARK_START, remote) : start),
-            ox_marker_position(remote ? sync_bookmark(s, OX_BOOKMARK_GAP, remote)
-                                      : ox_subscription_bookmark(s, OX_BOOKMARK_GAP))};
+        items[i] =
+            (struct item){MARKERPB__MISSED__INIT, ox_marker_position(remote ? audit_began(s, remote, snapshot) : start),
+                          ox_marker_position(remote ? sync_bookmark(s, OX_BOOKMARK_GAP, remote)
+                                                    : ox_subscription_bookmark(s, OX_BOOKMARK_GAP))};
         list[i] = &items[i].missed;
         list[i]->cluster = remote ? remote : (char *)(uintptr_t)y->topic->shard->config.cluster;
         list[i]->start = &items[i].start;
@@ -77,7 +76,7 @@ void update_write(struct sync *y, struct ox_subscription *s, struct ox_buf snaps
     update.remotes = marker.snapshot->remotes;
     update.n_remotes = marker.snapshot->n_remotes;
     update.id = marker.snapshot->id;
-    update.missed = update_missed_new(y, s);
+    update.missed = update_missed_new(y, s, local);
     update.n_missed = y->remote_count + 1;
     sync_write(y, &update.base, NULL);
     ox_free(update.missed);
