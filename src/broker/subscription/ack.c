@@ -27,7 +27,10 @@ static struct ox_pos cumulative_part(struct ox_subscription *s, const struct ox_
     bool whole = false;
     if (s->topic->shard->config.batch_index_acks)
         ox_cursor_delete_part(s->cursor, NULL, id->pos, id->set, id->words, &whole, NULL);
-    return whole ? id->pos : ox_ml_prev(s->topic->ml, id->pos);
+    struct ox_pos before = ox_ml_prev(s->topic->ml, id->pos);
+    if (ox_pos_cmp(before, id->pos) > 0) // its ledger is trimmed, and the compacted ledger has more to deliver
+        before = (struct ox_pos){id->pos.ledger, id->pos.entry - 1};
+    return whole ? id->pos : before;
 }
 
 static void ack_cumulative(struct ox_subscription *s, struct ox_cursor_ack *ack, const struct ox_ack_id *id)
