@@ -130,7 +130,7 @@ static json_t *value_size(const struct ctl_word *w, const char *text, char **ret
     static const int64_t factors[] = {1 << 10, 1 << 10, MIB, MIB, MIB << 10, MIB << 10, MIB << 20, MIB << 20};
     int64_t n;
     if (!parse_scaled(text, "kKmMgGtT", factors, &n) || !within(w, n))
-        return value_wants(ret_wants, "a size such as 50M, 1G or 0");
+        return value_wants(ret_wants, within(w, 0) ? "a size such as 50M, 1G or 0" : "a size above 0, such as 50M or 1G");
     if (strcmp(w->unit, "MB") == 0 && n > 0 && n < MIB)
         return value_wants(ret_wants, "a size of 1M or more (or 0)");
     return value_round_up(n, strcmp(w->unit, "MB") == 0 ? MIB : 1, "megabytes (1M is 1024K)", ret_wants);

@@ -8,12 +8,14 @@
 #include "base/mem.h"
 #include "base/sets/search.h"
 #include "base/str.h"
+#include "base/text.h"
 #include "oxbowctl/command/partitioner.h"
 #include "oxbowctl/messages/messages.h"
 
 #define PRODUCE_READ_BYTES (64u << 10)
 #define PRODUCE_WINDOW 1000
 #define PRODUCE_WINDOW_BYTES (16u << 20) // above this nothing more is read; one message may pass it
+#define PRODUCE_DRAIN_NS (10 * OX_SEC)   // the wait for outstanding receipts after a failure
 
 struct produce;
 
@@ -51,7 +53,11 @@ struct produce {
     bool input_ended;
     uint64_t lines;
     bool crlf, warned; // --crlf was given; the warning about the input's encoding was shown
+    uint64_t numbered; // messages that were sent
     uint64_t stored;
+    struct ox_list unstored; // struct outgoing, by number: those that are pending or have failed
+    uint64_t unanswered;     // messages that were still pending at the close
+    struct ox_timer drain;
     bool failed, closing;
 };
 
@@ -59,13 +65,51 @@ struct produce {
 struct outgoing {
     struct ox_client_send send;
     struct produce_part *part;
+    struct ox_link link;
+    uint64_t number; // of its line or its -m, from 1
     size_t len;
 };
 
 static void produce_more(struct produce *p);
 
+static const char *produce_unit(const struct produce *p)
+{
+    return p->texts ? "message" : "line";
+}
+
+static void produce_add_range(struct ox_str *ranges, unsigned long long first, unsigned long long last)
+{
+    if (first <= last)
+        ox_str_addf(ranges, "%s%llu", ranges->len ? ", " : "", first);
+    if (first < last)
+        ox_str_addf(ranges, "-%llu", last);
+}
+
+// Messages are sent ahead of their receipts, so some that follow a refused one are stored.
+static void produce_report_failure(struct produce *p)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str ranges = {0};
+    uint64_t first = 1, unknown = p->unanswered + p->pending;
+    OX_LIST_EACH_OF(&p->unstored, struct outgoing, link, out) {
+        produce_add_range(&ranges, first, out->number - 1);
+        first = out->number + 1;
+    }
+    produce_add_range(&ranges, first, p->numbered);
+    const char *plural = p->stored == 1 ? "" : "s";
+    if (p->stored > 0)
+        ctl_note("only %llu message%s stored: %s%s %s", (unsigned long long)p->stored, plural, produce_unit(p), plural,
+                 ranges.data);
+    else if (p->numbered > 0 && unknown == 0)
+        ctl_note("nothing was stored");
+    if (unknown > 0)
+        ctl_note("messages that got no answer and may be stored: %llu", (unsigned long long)unknown);
+}
+
 static void produce_end(struct produce *p)
 {
+    if (p->failed)
+        produce_report_failure(p);
     if (!p->failed && !p->session.ctl->json)
         fprintf(stderr, "%llu message%s stored\n", (unsigned long long)p->stored, p->stored == 1 ? "" : "s");
     ctl_session_end(&p->session, p->failed ? CTL_FAILED : CTL_DONE);
@@ -80,8 +124,11 @@ static void produce_closed(struct ox_op *op)
 
 static void produce_close(struct produce *p)
 {
-    if (p->closing || ox_op_pending(&p->reading.op))
-        return;
+    if (ox_op_pending(&p->reading.op)) { // after a failure; the read may never end
+        produce_report_failure(p);
+        exit(CTL_FAILED);
+    }
+    ox_timer_stop(&p->drain);
     p->closing = true;
     for (uint32_t i = 0; i < p->session.part_count; i++) {
         struct produce_part *part = &p->parts[i];
@@ -103,14 +150,19 @@ static void produce_print(const struct produce_part *part, const struct ox_messa
            partitioned ? (int)(part - part->p->parts + part->p->session.first_part) : id->partition, id->batch_index);
 }
 
-static void produce_fail(struct produce_part *part, enum ox_err err)
+static void produce_give_up(struct ox_timer *timer)
 {
-    struct produce *p = part->p;
-    if (!p->failed)
-        ctl_session_fail(&p->session, part->topic, err, ox_client_producer_text(part->producer));
+    produce_close(CONTAINER_OF(timer, struct produce, drain));
+}
+
+static void produce_fail(const struct outgoing *out, enum ox_err err)
+{
+    struct produce *p = out->part->p;
+    OX_CLEANUP(ox_free_ptr)
+    char *what = ox_asprintf("%s: %s%s %llu", out->part->topic, p->config.batch_messages > 1 ? "the batch from " : "",
+                             produce_unit(p), (unsigned long long)out->number);
+    ctl_session_fail(&p->session, what, err, ox_client_producer_text(out->part->producer));
     p->failed = true;
-    if (ox_op_pending(&p->reading.op)) // blocked in a read that may never end
-        exit(CTL_FAILED);
 }
 
 static void produce_sent(struct ox_op *op)
@@ -119,14 +171,16 @@ static void produce_sent(struct ox_op *op)
     struct produce *p = out->part->p;
     p->pending--;
     p->pending_bytes -= out->len;
-    if (op->err != OX_OK && !(p->closing && op->err == OX_E_CLOSED))
-        produce_fail(out->part, op->err);
+    p->unanswered += op->err == OX_E_CLOSED;
+    if (op->err != OX_OK && !p->failed)
+        produce_fail(out, op->err);
     if (op->err == OX_OK) {
         p->stored++;
         if (p->session.ctl->json)
             produce_print(out->part, &out->send.id);
+        ox_list_remove(&p->unstored, &out->link);
+        ox_free(out);
     }
-    ox_free(out);
     produce_more(p);
 }
 
@@ -142,6 +196,8 @@ static void produce_send(struct produce *p, const char *text, size_t len)
     struct outgoing *out = ox_malloc(sizeof *out);
     out->part = produce_choose(p);
     out->len = len;
+    out->number = ++p->numbered;
+    ox_list_push_back(&p->unstored, &out->link);
     p->pending++;
     p->pending_bytes += len;
     out->send.payload = ox_buf_static(text, len);
@@ -223,9 +279,8 @@ static void produce_read_on(struct produce *p)
     p->input = rest;
     p->input_at = 0;
     if (p->input.len > OX_MESSAGE_BYTES_MAX) {
-        ctl_fail("a line is longer than %u bytes", OX_MESSAGE_BYTES_MAX);
+        ctl_fail("line %llu is longer than %u bytes", (unsigned long long)p->lines + 1, OX_MESSAGE_BYTES_MAX);
         p->failed = p->input_ended = true;
-        produce_close(p);
         return;
     }
     ox_op_init(&p->reading.op, p->session.loop, produce_was_read, "produce.read");
@@ -246,14 +301,12 @@ static void produce_more(struct produce *p)
         return;
     while (!p->failed && !produce_full(p) && produce_next(p, &text, &len))
         produce_send(p, text, len);
-    bool ended = p->failed || p->input_ended || p->texts;
-    if (produce_full(p) && !p->failed)
-        return;
-    if (!ended && !ox_op_pending(&p->reading.op)) {
+    if (!p->failed && !p->input_ended && !p->texts && !produce_full(p) && !ox_op_pending(&p->reading.op))
         produce_read_on(p);
-    } else if (p->failed || (ended && p->pending == 0)) {
+    if (p->pending == 0 && (p->failed || p->input_ended || p->texts))
         produce_close(p);
-    }
+    else if (p->failed && !ox_timer_started(&p->drain))
+        ox_timer_start(&p->drain, PRODUCE_DRAIN_NS);
 }
 
 // Clients disagree about a key's partition, and the broker does not know which of them write to the topic.
@@ -273,6 +326,16 @@ static uint32_t produce_key_part(const struct produce *p)
     return part;
 }
 
+static void produce_warn_created(const struct produce *p)
+{
+    bool suits_kafka = ox_starts_with(p->topic.full, "persistent://public/default/");
+    ctl_warn("%s did not exist and is now a Pulsar topic. By default it keeps messages only for subscriptions, and is "
+             "deleted when idle. %s",
+             p->topic.full,
+             suits_kafka ? "For a Kafka topic, run 'oxbowctl topics create NAME -p 1' first"
+                         : "A retention policy prevents both");
+}
+
 static void produce_opened(struct ox_op *op)
 {
     struct produce_part *part = CONTAINER_OF(op, struct produce_part, open.call.op);
@@ -285,6 +348,8 @@ static void produce_opened(struct ox_op *op)
     p->kafka_used |= part->open.kafka_used;
     if (--p->busy > 0)
         return;
+    if (p->session.missing && !p->failed && strcmp(p->topic.domain, "persistent") == 0)
+        produce_warn_created(p);
     if (p->key && !p->failed)
         p->key_part = produce_key_part(p);
     produce_more(p);
@@ -295,6 +360,7 @@ static void produce_start(struct ctl_session *s)
     struct produce *p = CONTAINER_OF(s, struct produce, session);
     p->parts = ox_calloc(s->part_count, sizeof *p->parts);
     p->busy = s->part_count;
+    ox_timer_init(&p->drain, s->loop, produce_give_up);
     for (uint32_t i = 0; i < s->part_count; i++) {
         struct produce_part *part = &p->parts[i];
         *part = (struct produce_part){.p = p, .topic = ctl_session_part(s, p->topic.full, i), .config = p->config};
@@ -360,6 +426,7 @@ static bool produce_configure(struct produce *p, const struct ctl *ctl)
 int ctl_produce(struct ctl *ctl)
 {
     struct produce *p = ox_malloc(sizeof *p);
+    ox_list_init(&p->unstored);
     p->reading.run = produce_read;
     p->reading.lane = OX_LANE_POOL;
     int status = CTL_USAGE;
@@ -368,6 +435,8 @@ int ctl_produce(struct ctl *ctl)
     for (uint32_t i = 0; p->parts && i < p->session.part_count; i++)
         ox_free(p->parts[i].topic);
     ox_free(p->parts);
+    OX_LIST_DRAIN(&p->unstored, struct outgoing, link, out)
+        ox_free(out);
     ctl_topic_fini(&p->topic);
     ox_kv_fini(&p->properties);
     ox_str_fini(&p->input);
