@@ -132,6 +132,7 @@ struct ox_received {
     struct ox_property_iter properties; // walk with ox_property_next
     uint64_t sequence_id, event_time_ms;
     uint32_t redelivery_count;
+    bool is_null_value, is_key_base64;
     const struct ox_message_meta *meta;         // of the entry
     const struct ox_broker_entry *broker_entry; // has_... false where the server sends none
 };

@@ -68,6 +68,8 @@ static void receive_single(struct receive *r)
     struct ox_received m = receive_common(r);
     m.payload = r->plain;
     m.key = r->meta.partition_key;
+    m.is_key_base64 = r->meta.is_key_base64;
+    m.is_null_value = r->meta.is_null_value;
     m.sequence_id = r->meta.sequence_id;
     m.event_time_ms = r->meta.event_time_ms;
     m.properties = ox_property_iter(r->view.metadata.data, r->view.metadata.len, OX_PROPERTIES_OF_MESSAGE);
@@ -81,6 +83,8 @@ static void receive_batched(struct receive *r, const struct ox_batch_message *b,
     m.id.batch_size = r->meta.num_messages;
     m.payload = (struct ox_buf){r->plain.slab, b->payload.data, b->payload.len};
     m.key = b->partition_key;
+    m.is_key_base64 = b->is_key_base64;
+    m.is_null_value = b->is_null_value;
     m.sequence_id = b->has_sequence ? b->sequence_id : r->meta.sequence_id + (uint64_t)index;
     m.event_time_ms = b->event_time_ms;
     m.properties = ox_property_iter(b->metadata.data, b->metadata.len, OX_PROPERTIES_OF_SINGLE);

@@ -285,5 +285,7 @@ def test_a_group_needs_the_acls_of_a_kafka_consumer(secured_oxbow, topic):
     assert "no READ permission on group 'g'" in run("bob", "-g", "g", status=1).stderr
     assert "no READ permission on topic" in run("nobody", "-g", "g", status=1).stderr
     assert run("bob", "--last", 1).stdout == "v\n"
+    secured_oxbow.rest("POST", f"{TOPICS}/{topic}/permissions/bob", ["consume"])
+    assert run("bob").output == "v\n"
     assert not run("nobody", "--last", 1, status=1).stdout
     assert [run("alice", "-g", "g").stdout for _ in range(2)] == ["v\n", ""]

@@ -3,6 +3,7 @@
 #include "admin/console/target.h"
 #include "admin/rest/access.h"
 #include "base/encoding/base64.h"
+#include "broker/compaction/cleaner.h"
 #include "broker/subscription/peek.h"
 #include "kafka/log/partition.h"
 #include "kafka/topics/catalog.h"
@@ -44,7 +45,21 @@ static ox_step records_answer(struct records *q, json_t *give_next)
     return OX_FINISH(&q->target.seq, OX_OK);
 }
 
+// Kafka clients may begin to use the topic, also with transactions, while a client follows it by entry.
+static struct ox_pos entries_end(const struct ox_mledger *ml)
+{
+    struct ox_pos end = {ml->last.ledger, ml->last.entry + 1};
+    if (ml->observer && ox_pos_cmp(ml->observer->undecided, end) < 0)
+        end = ml->observer->undecided;
+    return ox_pos_max(ox_ml_first(ml), end);
+}
+
 // ---- by offset
+
+static void offsets_set_message_id(struct records *q, struct ox_pos pos, int64_t index)
+{
+    json_object_set_new(q->page, "messageId", json_pack("[III]", OX_POS_ARG(pos), (json_int_t)index));
+}
 
 // An aborted transaction lasts from its first offset to its producer's next abort marker.
 static bool offsets_hide(struct ox_partition_read *read, struct ox_buf bytes)
@@ -70,6 +85,10 @@ static ox_step offsets_arrived(struct ox_seq *s)
     struct records *q = records_of(s);
     if (s->err) // with NO_ENTRY the log start has moved, which the next page shows
         return s->err == OX_E_NO_ENTRY ? records_answer(q, json_integer(q->read.offset)) : OX_FINISH(s, s->err);
+    struct ox_kbatch first;
+    bool has_records =
+        q->read.count > 0 && ox_kbatch_parse(ox_span_of_buf(q->read.batches[0]), &first) == OX_OK && first.count > 0;
+    offsets_set_message_id(q, q->read.first, has_records ? OX_MAX(q->read.offset - first.base_offset, 0) : 0);
     for (size_t i = 0; i < q->read.count; i++)
         if (!offsets_hide(&q->read, q->read.batches[i]))
             json_array_append_new(q->batches, json_pack("{s:o}", "base64", records_base64(q->read.batches[i])));
@@ -99,6 +118,7 @@ static ox_step offsets_start(struct records *q, struct ox_partition *p)
     q->page = json_pack("{s:I, s:I, s:I}", "start", (json_int_t)p->start, "end", (json_int_t)p->stable, "logEndOffset",
                         (json_int_t)p->end);
     offsets_add_topic_id(q);
+    json_object_set_new(q->page, "compacted", json_boolean(ox_compaction_has_cleaner(p->topic)));
     if (q->time_ms >= 0) {
         q->search = (struct ox_partition_search){.timestamp = q->time_ms, .limit = p->stable};
         ox_seq_bind(s, &q->search.op, "admin.records.search");
@@ -106,10 +126,13 @@ static ox_step offsets_start(struct records *q, struct ox_partition *p)
         return OX_THEN(s, offsets_found);
     }
     int64_t offset = OX_MAX(q->back >= 0 ? p->stable - q->back : q->offset, p->start);
+    if (q->offset >= 0 && offset >= p->stable)
+        offsets_set_message_id(q, entries_end(p->topic->ml), 0);
     if (q->offset < 0 || offset >= p->stable)
         return records_answer(q, json_integer(offset));
     q->read =
         (struct ox_partition_read){.offset = offset, .limit = p->stable, .bytes_max = RECORDS_PAGE_BYTES, .cached = true};
+    q->read.first = entries_end(p->topic->ml);
     ox_seq_bind(s, &q->read.op, "admin.records.read");
     ox_partition_read(p, &q->read);
     return OX_WAIT(s, offsets_arrived);
@@ -120,15 +143,6 @@ static ox_step offsets_start(struct records *q, struct ox_partition *p)
 static json_t *entries_position(struct ox_pos pos)
 {
     return json_pack("[II]", OX_POS_ARG(pos));
-}
-
-// Kafka clients may begin to use the topic, also with transactions, while a client follows it by entry.
-static struct ox_pos entries_end(const struct ox_mledger *ml)
-{
-    struct ox_pos end = {ml->last.ledger, ml->last.entry + 1};
-    if (ml->observer && ox_pos_cmp(ml->observer->undecided, end) < 0)
-        end = ml->observer->undecided;
-    return ox_pos_max(ox_ml_first(ml), end);
 }
 
 static void entries_add(struct records *q, const struct ox_entry *entry)

@@ -32,6 +32,8 @@ struct ox_cleaner {
 
 // Uses the cleaner, which is borrowed until the topic closes, for all runs that start from now on.
 void ox_compaction_set_cleaner(struct ox_topic *t, struct ox_cleaner *c);
+// True once a cleaner is set.
+bool ox_compaction_has_cleaner(const struct ox_topic *t);
 // The cursor whose position is the horizon, or NULL. Once it is removed, the next load deletes the compacted ledger.
 struct ox_cursor *ox_compaction_cursor(const struct ox_topic *t);
 // Reads the last entry of the compacted ledger, which must exist, even if that is a marker. Count 0: it is empty.

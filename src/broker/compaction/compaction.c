@@ -114,6 +114,11 @@ struct ox_cursor_view *ox_compaction_view(const struct ox_topic *t)
     return t->compaction && t->compaction->ledger ? &t->compaction->view : NULL;
 }
 
+bool ox_compaction_has_cleaner(const struct ox_topic *t)
+{
+    return t->compaction && t->compaction->cleaner;
+}
+
 void ox_compaction_set_cleaner(struct ox_topic *t, struct ox_cleaner *c)
 {
     compaction_get(t)->cleaner = c;

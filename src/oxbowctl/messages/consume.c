@@ -8,9 +8,11 @@
 #include "base/pos.h"
 #include "base/str.h"
 #include "oxbowctl/messages/chunks.h"
+#include "oxbowctl/messages/kafka_view.h"
 #include "oxbowctl/messages/messages.h"
 
 #define CONSUME_IDLE_NS (3 * OX_SEC) // nothing more comes: what is left was acknowledged one by one before
+#define CONSUME_POLL_NS OX_SEC       // between checks for added partitions
 
 struct consume;
 
@@ -27,11 +29,13 @@ struct consume_part {
     struct ox_message_id seen;      // the last message or chunk received
     struct ox_message_id done;      // everything up to this message was printed
     struct ctl_chunks chunks;
-    bool has_gap; // an entry that was not printed must stay unacknowledged
-    bool fresh;   // `done` is not acknowledged yet
-    bool unsure;  // ... or was, but the broker did not say that it took it
-    bool lost;    // the broker has taken its consumer away
-    bool ended;   // terminated, and all of it was read
+    struct ctl_kafka_part kafka;
+    bool met_deleted; // a message below the log start offset has come
+    bool has_gap;     // an entry that was not printed must stay unacknowledged
+    bool fresh;       // `done` is not acknowledged yet
+    bool unsure;      // ... or was, but the broker did not say that it took it
+    bool lost;        // the broker has taken its consumer away
+    bool ended;       // terminated, and all of it was read
     struct ox_client_call ack;
     struct ox_op close;
 };
@@ -44,8 +48,13 @@ struct consume {
     int64_t count;
     bool follow;
     struct ox_client_consumer_config config;
-    struct consume_part *parts; // session.part_count
-    uint32_t busy;              // parts that open, or close
+    struct ctl_kafka_view kafka;
+    struct ox_timer poll;
+    struct ox_client_partitions grown;
+    bool polling; // `grown` is being asked for; `busy` is 0 meanwhile
+    struct consume_part **parts;
+    size_t part_count, part_cap;
+    uint32_t busy; // parts that open, or close
     struct ox_timer idle;
     uint32_t asked;           // parts whose broker has not answered yet
     int64_t received_at_idle; // when they were asked
@@ -82,9 +91,10 @@ static void consume_acked(struct ox_op *op)
 static void consume_leave(struct consume *c)
 {
     ox_timer_stop(&c->idle);
+    ox_timer_stop(&c->poll);
     ox_turn_end_cancel(c->session.loop, &c->flush);
-    for (uint32_t i = 0; i < c->session.part_count; i++) {
-        struct consume_part *part = &c->parts[i];
+    for (uint32_t i = 0; i < c->part_count; i++) {
+        struct consume_part *part = c->parts[i];
         c->busy += part->consumer != NULL;
         if (part->consumer && part->unsure && !part->lost && !c->unwritten) {
             ox_op_init(&part->ack.op, c->session.loop, consume_acked, "consume.ack");
@@ -104,7 +114,7 @@ static void consume_end(struct consume *c)
         return;
     c->ending = true;
     c->unwritten = !ctl_flush(); // main says so
-    if (c->busy == 0)
+    if (c->busy == 0 && !c->polling)
         consume_leave(c);
 }
 
@@ -115,9 +125,9 @@ static void consume_flush(struct ox_turn_hook *hook)
         consume_end(c);
         return;
     }
-    for (uint32_t i = 0; i < c->session.part_count; i++) {
-        struct consume_part *part = &c->parts[i];
-        if (part->fresh && part->consumer) {
+    for (uint32_t i = 0; i < c->part_count; i++) {
+        struct consume_part *part = c->parts[i];
+        if (part->fresh && part->consumer && !part->lost) {
             part->fresh = false;
             ox_client_consumer_ack(part->consumer, NULL, &part->done, true);
         }
@@ -145,13 +155,18 @@ static void consume_print_json(const struct ctl *ctl, const struct ox_received *
     ox_str_addf(&line, "{\"messageId\":\"%lld:%lld:%d:%d\"", (long long)m->id.ledger, (long long)m->id.entry,
                 m->id.partition, m->id.batch_index);
     if (m->key.data) {
-        ox_str_adds(&line, ",\"key\":");
+        ox_str_adds(&line, ",");
+        ctl_record_add_member(&line, "key", m->key);
+    }
+    if (m->key.data && m->is_key_base64) {
+        ox_str_adds(&line, ",\"keyBase64\":");
         ctl_json_string(&line, m->key.data, m->key.len);
     }
     consume_print_properties(&line, m->properties);
-    ox_str_addf(&line, ",\"publishTime\":%llu,\"redeliveryCount\":%u,\"payload\":",
-                (unsigned long long)m->meta->publish_time_ms, m->redelivery_count);
-    ctl_json_string(&line, m->payload.data, m->payload.len);
+    ox_str_addf(&line, ",\"publishTime\":%llu,\"redeliveryCount\":%u,", (unsigned long long)m->meta->publish_time_ms,
+                m->redelivery_count);
+    struct ox_span payload = {m->payload.len ? m->payload.data : (const uint8_t *)"", m->payload.len};
+    ctl_record_add_member(&line, "payload", m->is_null_value ? (struct ox_span){0} : payload);
     ox_str_adds(&line, "}");
     ctl_print_data(ctl, line.data, line.len);
     ox_str_fini(&line);
@@ -183,8 +198,8 @@ static bool consume_part_at_end(const struct consume_part *part)
 
 static bool consume_at_end(const struct consume *c)
 {
-    for (uint32_t i = 0; i < c->session.part_count; i++)
-        if (!consume_part_at_end(&c->parts[i]))
+    for (uint32_t i = 0; i < c->part_count; i++)
+        if (!consume_part_at_end(c->parts[i]))
             return false;
     return true;
 }
@@ -195,12 +210,26 @@ static void consume_check_end(struct consume *c)
         consume_end(c);
 }
 
+static bool consume_skips(struct consume_part *part, const struct ox_message_id *id)
+{
+    if (!ctl_kafka_part_deleted(&part->kafka, id))
+        return false;
+    if (!part->met_deleted)
+        ctl_note("%s: the records before offset %lld are deleted for Kafka clients, %s", part->topic,
+                 (long long)part->kafka.start,
+                 part->c->subscription ? "but a subscription gets those that are still stored" : "and are skipped");
+    part->met_deleted = true;
+    return !part->c->subscription;
+}
+
 // A cumulative acknowledgement would also cover earlier entries that were not printed. While there are such entries,
 // each message is written out and acknowledged on its own.
 static void consume_deliver(struct consume_part *part, const struct ox_received *m, const struct ox_message_id *ids,
                             size_t count)
 {
     struct consume *c = part->c;
+    if (consume_skips(part, &m->id))
+        return;
     consume_print(c, m);
     c->printed++;
     if (!part->has_gap && ox_list_empty(&part->chunks.messages)) {
@@ -278,8 +307,8 @@ static void consume_end_of_topic(struct ox_client_consumer *consumer)
 {
     struct consume_part *part = ox_client_consumer_owner(consumer);
     part->ended = true;
-    for (uint32_t i = 0; i < part->c->session.part_count; i++)
-        if (!part->c->parts[i].ended) {
+    for (uint32_t i = 0; i < part->c->part_count; i++)
+        if (!part->c->parts[i]->ended) {
             consume_check_end(part->c);
             return;
         }
@@ -316,10 +345,10 @@ static void consume_idle(struct ox_timer *timer)
         return;
     }
     c->received_at_idle = c->received;
-    c->asked = c->session.part_count;
-    for (uint32_t i = 0; i < c->session.part_count; i++) {
-        ox_op_init(&c->parts[i].alive.call.op, c->session.loop, consume_alive, "consume.alive");
-        ox_client_consumer_last_id(c->parts[i].consumer, &c->parts[i].alive);
+    c->asked = (uint32_t)c->part_count;
+    for (uint32_t i = 0; i < c->part_count; i++) {
+        ox_op_init(&c->parts[i]->alive.call.op, c->session.loop, consume_alive, "consume.alive");
+        ox_client_consumer_last_id(c->parts[i]->consumer, &c->parts[i]->alive);
     }
 }
 
@@ -377,26 +406,65 @@ static void consume_signal(void *ctx, int signo)
     consume_end(c);
 }
 
+// A partition that `is_new` was added while the command ran, so all of its messages are wanted.
+static void consume_open(struct consume *c, bool is_new)
+{
+    struct ctl_session *s = &c->session;
+    uint32_t index = (uint32_t)c->part_count;
+    struct consume_part *part = ox_malloc(sizeof *part);
+    *OX_APPEND(c->parts, c->part_count, c->part_cap) = part;
+    *part = (struct consume_part){
+        .c = c, .topic = ctl_session_part(s, c->topic.full, index), .config = c->config, .seen = OX_MESSAGE_ID_NONE};
+    if (s->first_part + index < c->kafka.count)
+        part->kafka = c->kafka.parts[s->first_part + index];
+    part->config.topic = part->topic;
+    part->config.owner = part;
+    part->config.earliest |= is_new;
+    ox_list_init(&part->chunks.messages);
+    c->busy++;
+    ox_op_init(&part->open.call.op, s->loop, consume_opened, "consume.open");
+    ox_client_consumer_open(s->client, &part->open, &part->config);
+}
+
+// After an error the next check tries again. The consumers report a deleted topic.
+static void consume_polled(struct ox_op *op)
+{
+    struct consume *c = CONTAINER_OF(op, struct consume, grown.call.op);
+    c->polling = false;
+    if (c->ending)
+        consume_leave(c);
+    while (!c->ending && op->err == OX_OK && c->part_count < c->grown.count)
+        consume_open(c, true);
+}
+
+static void consume_poll(struct ox_timer *timer)
+{
+    struct consume *c = CONTAINER_OF(timer, struct consume, poll);
+    ox_timer_start(timer, CONSUME_POLL_NS);
+    if (c->busy > 0 || c->polling)
+        return;
+    c->polling = c->grown.existing_only = true;
+    ox_op_init(&c->grown.call.op, c->session.loop, consume_polled, "consume.poll");
+    ox_client_partitions(c->session.client, &c->grown, c->topic.full);
+}
+
 static void consume_start(struct ctl_session *s)
 {
     struct consume *c = CONTAINER_OF(s, struct consume, session);
     if (s->missing && strcmp(c->topic.domain, "persistent") == 0)
         ctl_warn("%s does not exist, so the broker is asked to create it; --no-create refuses instead", c->topic.full);
+    if (!c->kafka.known && (c->kafka.used || s->partitions.of_kafka))
+        ctl_warn("%s: its Kafka offsets are unknown, so the output may differ from what Kafka clients see; %s",
+                 c->topic.full, s->ctl->only_service_url ? "give --url" : "a read with --offset 0 shows the cause");
+    c->config.read_compacted = c->kafka.compacted || (!c->kafka.known && s->partitions.of_kafka);
     ox_timer_init(&c->idle, s->loop, consume_idle);
+    ox_timer_init(&c->poll, s->loop, consume_poll);
+    if ((c->follow || c->count) && s->partitions.count > 0 && !ctl_given(s->ctl, "--partition"))
+        ox_timer_start(&c->poll, CONSUME_POLL_NS);
     c->flush.run = consume_flush;
     ox_posix_on_signal(s->loop, consume_signal, c);
-    c->parts = ox_calloc(s->part_count, sizeof *c->parts);
-    c->busy = s->part_count;
-    for (uint32_t i = 0; i < s->part_count; i++) {
-        struct consume_part *part = &c->parts[i];
-        *part = (struct consume_part){
-            .c = c, .topic = ctl_session_part(s, c->topic.full, i), .config = c->config, .seen = OX_MESSAGE_ID_NONE};
-        part->config.topic = part->topic;
-        ox_list_init(&part->chunks.messages);
-        part->config.owner = part;
-        ox_op_init(&part->open.call.op, s->loop, consume_opened, "consume.open");
-        ox_client_consumer_open(s->client, &part->open, &part->config);
-    }
+    while (c->part_count < s->part_count)
+        consume_open(c, false);
 }
 
 static void consume_configure(struct consume *c, const struct ctl *ctl)
@@ -422,13 +490,19 @@ static bool consume_has_end(const struct consume *c, const struct ctl *ctl)
     return false;
 }
 
-static void consume_part_fini(struct consume_part *part)
+static void consume_part_free(struct consume_part *part)
 {
     if (!ox_list_empty(&part->chunks.messages) && consume_part_at_end(part))
         ctl_warn("%s: chunked messages not shown because they are incomplete: %zu", part->topic,
                  (size_t)part->chunks.messages.count);
+    if (part->unsure && part->config.read_compacted && part->done.batch_index + 1 < part->done.batch_size)
+        ctl_note("%s: the read ended inside a batch, which the subscription may repeat; --group resumes exactly", part->topic);
+    if (part->kafka.stable < part->kafka.end && part->last_known)
+        ctl_note("%s: an open transaction holds back the records from offset %lld on", part->topic,
+                 (long long)part->kafka.stable);
     ctl_chunks_fini(&part->chunks);
     ox_free(part->topic);
+    ox_free(part);
 }
 
 int ctl_consume(struct ctl *ctl)
@@ -439,11 +513,13 @@ int ctl_consume(struct ctl *ctl)
     int status = CTL_USAGE;
     if (ctl_topic_parse(ctl_text(ctl, "TOPIC"), &c->topic) && consume_has_end(c, ctl)) {
         consume_configure(c, ctl);
+        c->kafka = ctl_kafka_view_get(ctl, &c->topic);
         status = ctl_session_run(&c->session, ctl, c->topic.full, consume_start);
     }
-    for (uint32_t i = 0; c->parts && i < c->session.part_count; i++)
-        consume_part_fini(&c->parts[i]);
+    for (uint32_t i = 0; i < c->part_count; i++)
+        consume_part_free(c->parts[i]);
     ox_free(c->parts);
+    ox_free(c->kafka.parts);
     ctl_topic_fini(&c->topic);
     ox_free(c->reader_name);
     ox_free(c);

@@ -17,5 +17,7 @@ bool ctl_records_wanted(const struct ctl *ctl);
 int ctl_records_consume(struct ctl *ctl);
 // Prints a record's value as a line, or with -o json the whole record.
 void ctl_record_print(const struct ctl *ctl, uint32_t partition, int64_t offset, const struct ox_krecord *record);
+// Appends a JSON member, which is null if bytes.data is. Bytes that are not UTF-8 are repeated as NAMEBase64.
+void ctl_record_add_member(struct ox_str *line, const char *name, struct ox_span bytes);
 
 #endif

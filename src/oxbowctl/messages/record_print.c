@@ -3,8 +3,7 @@
 #include "oxbowctl/messages/messages.h"
 #include "wire/records/batch.h"
 
-// JSON cannot hold bytes that are not UTF-8, so a second member has them.
-static void record_add_member(struct ox_str *line, const char *name, struct ox_span bytes)
+void ctl_record_add_member(struct ox_str *line, const char *name, struct ox_span bytes)
 {
     ox_str_addf(line, "\"%s\":%s", name, bytes.data ? "" : "null");
     if (!bytes.data)
@@ -22,9 +21,9 @@ static void record_add_headers(struct ox_str *line, struct ox_span headers)
     const char *opening = "{";
     for (struct ox_span key, value; ox_krecord_next_header(&headers, &key, &value); opening = ",{") {
         ox_str_adds(line, opening);
-        record_add_member(line, "key", key);
+        ctl_record_add_member(line, "key", key);
         ox_str_adds(line, ",");
-        record_add_member(line, "value", value);
+        ctl_record_add_member(line, "value", value);
         ox_str_adds(line, "}");
     }
 }
@@ -39,11 +38,11 @@ void ctl_record_print(const struct ctl *ctl, uint32_t partition, int64_t offset,
     struct ox_str line = {0};
     ox_str_addf(&line, "{\"partition\":%u,\"offset\":%lld,\"timestamp\":%lld,", partition, (long long)offset,
                 (long long)record->timestamp);
-    record_add_member(&line, "key", record->key);
+    ctl_record_add_member(&line, "key", record->key);
     ox_str_adds(&line, ",\"headers\":[");
     record_add_headers(&line, record->headers);
     ox_str_adds(&line, "],");
-    record_add_member(&line, "payload", record->value);
+    ctl_record_add_member(&line, "payload", record->value);
     ox_str_adds(&line, "}");
     ctl_print_data(ctl, line.data, line.len);
 }
