@@ -121,7 +121,7 @@ function View({ view, params, cluster }: ViewProps) {
 function Workspace({ view, params, cluster }: ViewProps) {
   const lost = cluster.data?.brokers.filter((broker) => broker.health !== "up") ?? [];
   return (
-    <Dialogs key={view}>
+    <Dialogs key={params.name ? link(view, { namespace: params.namespace, name: params.name }) : view}>
       {lost.map(({ id, health }) => (
         <Notice key={id} tone="warn">
           Broker {id} {health === "gone" ? "has left the cluster." : "does not answer. The figures leave it out."}

@@ -16,6 +16,7 @@ from rest import topic_path
 from secured import Caller, settings, token
 
 DAY_MS = 86_400_000
+USER_RESOURCE = 7
 
 
 @pytest.fixture(scope="module")
@@ -57,6 +58,10 @@ def edit(console, setting):
 def enter(console, label, amount, unit):
     console.dialog.get_by_role("group", name=label).get_by_label("Unit").select_option(unit)
     console.fill(label, str(amount))
+
+
+def poll_now(console):
+    console.page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
 
 
 def test_a_config_that_keeps_less_names_the_loss_first(plain, console):
@@ -109,12 +114,14 @@ def test_a_kafka_topic_gets_partitions_and_is_deleted(plain, console):
     console.open(plain.web_url, "topic", name=log.name)
     console.press("Add partitions")
     shell(console.command())
-    assert log.partitions() == 3
+    until(lambda: log.partitions() == 3, "the new partition")
+    poll_now(console)
+    console.shows("now 3", console.dialog)
     console.fill("Partitions in all", "5")
     console.snapshot("topic-partitions")
     console.submit(log.name)
     console.shows("5 partitions")
-    assert log.partitions() == 5
+    until(lambda: log.partitions() == 5, "the new partitions")
     console.press("Delete topic")
     console.shows(re.compile("up to 1,200 records.*billing has a lag of 1,000 records"), console.dialog)
     console.snapshot("topic-delete")
@@ -170,6 +177,56 @@ def test_a_pulsar_topic_gets_policies_and_is_deleted(plain, console):
     assert caller.call("GET", f"{path}/stats").status == 404
 
 
+def test_an_idle_kafka_topic_is_deleted_without_force(plain, console):
+    log = Log(plain, "idle").create().write(range(5))
+    log.commit(2, "finished")
+    Caller(plain).must("PUT", f"{topic_path('idle-partition-0')}/unload")  # so that the write no longer counts as use
+    console.open(plain.web_url, "topic", name=log.name)
+    console.act("Delete topic", confirm=log.name)
+    until(lambda: log.partitions() == 0, "the deletion")
+
+
+def test_an_open_dialog_follows_the_topics_figures(plain, console):
+    log = Log(plain, "growing").create()
+    console.open(plain.web_url, "topic", name=log.name)
+    console.press("Delete topic")
+    console.shows("holds 0 B", console.dialog)
+    log.write(range(9))
+    poll_now(console)
+    console.shows("up to 9 records", console.dialog)
+
+
+def test_an_open_dialog_follows_the_topics_policy(plain, console):
+    caller, path = Caller(plain), topic_path("relaxed")
+    caller.must("PUT", path)
+    caller.must("POST", f"{path}/messageTTL?messageTTL=60")
+    console.open(plain.web_url, "topic", name="relaxed", tab="configs")
+    edit(console, "Message TTL")
+    enter(console, "New value", 2, "hours")
+    caller.must("DELETE", f"{path}/messageTTL")
+    poll_now(console)
+    console.shows("Subscriptions lose", console.dialog)
+
+
+def test_a_dialog_closes_with_its_topics_page(plain, console):
+    for name in ("first", "second"):
+        Log(plain, name).create()
+        console.open(plain.web_url, "topic", name=name, tab="configs")
+        expect(console.main.get_by_role("heading", level=1)).to_have_text(name)
+    edit(console, "retention.ms")
+    console.page.go_back()
+    expect(console.dialog).to_have_count(0)
+
+
+def test_a_first_retention_may_shorten_that_of_one_partition(plain, console):
+    Caller(plain).must("PUT", f"{topic_path('mixed')}/partitions", 2)
+    write(plain.bootstrap, "mixed", [{"key": "k", "partition": 1}])  # which gives it Kafka's 7 days
+    console.open(plain.web_url, "topic", name="mixed", tab="configs")
+    edit(console, "Retention of acknowledged messages")
+    enter(console, "Time", 1, "hours")
+    console.submit("mixed")
+
+
 def test_acls_are_created_and_deleted(secured, admin, console):
     def may_write():
         return Caller(secured, token(MARKUP)).call("POST", messages, {"value": "x"}).status == 200
@@ -215,6 +272,17 @@ def test_acls_are_created_and_deleted(secured, admin, console):
     assert acl("*", "ALL", "topic", "orders", permission_type=DENY) in admin.acls() and not may_write()
     console.act("Delete", console.row("Deny"), confirm="*")
     assert admin.has_acls(writes, others[0]) and may_write()
+
+
+def test_an_acl_that_oxbowctl_cannot_name_gets_no_command(secured, admin, console):
+    kept = acl("ops", "DESCRIBE", "topic", "orders")
+    admin.set_acls(kept, kept | {"resource_type": USER_RESOURCE, "resource_name": "ann"})
+    log_in(console, secured, "root", "security")
+    console.press("Delete", console.row("user ann"))
+    console.shows("has 2 ACLs", console.dialog)
+    assert "acls delete" not in console.dialog.text_content()
+    console.submit("ops")
+    assert admin.has_acls(kept)
 
 
 def test_a_user_is_created_gets_a_password_and_is_deleted(secured, admin, console):
@@ -276,16 +344,18 @@ def test_a_quota_is_set_changed_and_deleted(secured, admin, console):
     assert quotas() == [producing]
     console.press("Edit")
     enter(console, "Limit for consumers", 300, "KiB/s")
+    shell(as_root(create.replace(str(5 * 2**20), "6M")))
+    producing_more = producing | {"producer_byte_rate": 6 * 2**20}
     console.submit()
-    assert quotas() == [producing | {"consumer_byte_rate": 300 * 1024}]
-    console.shows(f"{MARKUP}Each (default)5 MiB/s300 KiB/s")
+    assert quotas() == [producing_more | {"consumer_byte_rate": 300 * 1024}]
+    console.shows(f"{MARKUP}Each (default)6 MiB/s300 KiB/s")
     console.snapshot("security-quotas")
     console.press("Delete")
     delete = console.command()
     console.choose("Limits", "Only for consumers")
     console.shows("removes:300 KiB/s for consumers", console.dialog)
     console.submit(MARKUP)
-    assert quotas() == [producing]
+    assert quotas() == [producing_more]
     console.act("Delete", confirm=MARKUP)
     assert quotas() == []
     for command, expected in ((create, [producing]), (delete, [])):

@@ -44,7 +44,8 @@ export function Command({ words }: { words: string[] }) {
 
 export interface ActionProps extends Children {
   title: string;
-  command: string[];
+  /** Null if oxbowctl cannot do exactly the same. */
+  command: string[] | null;
   /** Without these two, the dialog only shows information. */
   verb?: string;
   run?: () => Promise<unknown>;
@@ -84,7 +85,7 @@ export function Action({ title, command, verb, run, confirm, disabled, children 
         <h2>{title}</h2>
         {children}
         {confirm && <Input label={`Type “${confirm}” to confirm`} value={typed} onChange={setTyped} />}
-        <Command words={command} />
+        {command && <Command words={command} />}
         <Failure error={task.error} />
         <footer class="row">
           <button type="button" disabled={task.busy} onClick={close}>

@@ -124,12 +124,14 @@ export function CreateAcl({ topic = "" }: { topic?: string }) {
 
 export function DeleteAcl({ acl }: { acl: Acl }) {
   const own = usePoll(() => getListing("acls", { principal: acl.principal, limit: 1 }), ONCE);
+  // Kafka's API can create ACLs for resources that oxbowctl has no option for.
+  const nameable = acl.resourceType === "CLUSTER" ? acl.patternType === "LITERAL" : acl.resourceType in OPERATIONS;
   return (
     <Action
       title="Delete an ACL"
       verb="Delete"
       confirm={userOf(acl.principal)}
-      command={["acls", "delete", ...options(acl)]}
+      command={nameable ? ["acls", "delete", ...options(acl)] : null}
       run={() => send("POST", "kafka/acls/delete", { filters: [acl] })}
     >
       <Notice tone="warn">

@@ -48,11 +48,10 @@ function SetQuota({ quota }: { quota?: Quota }) {
   const [userFields, user, defaultUser] = useEntityPart("User", NAMED);
   const [clientFields, clientId, defaultClientId] = useEntityPart("Client id", ANY);
   const entity = entityOf(quota ?? { user, defaultUser, clientId, defaultClientId });
-  const [rates, setRates] = useState({
-    producer: String(quota?.producerByteRate ?? ""),
-    consumer: String(quota?.consumerByteRate ?? ""),
-  });
-  const given = SIDES.filter((side) => rates[side]);
+  const initial = { producer: String(quota?.producerByteRate ?? ""), consumer: String(quota?.consumerByteRate ?? "") };
+  const [rates, setRates] = useState(initial);
+  // An untouched rate is left out, because it may be outdated, or rounded beyond 2^53.
+  const given = SIDES.filter((side) => rates[side] && rates[side] !== initial[side]);
   const body = { ...entity, ...Object.fromEntries(given.map((side) => [`${side}ByteRate`, Number(rates[side])])) };
   return (
     <Action

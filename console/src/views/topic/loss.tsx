@@ -11,7 +11,7 @@ import {
   type TopicStats,
 } from "../../api/topics";
 import { bytes, count, duration, plural, sum } from "../../lib/format";
-import { ONCE, usePoll, useSettled } from "../../lib/poll";
+import { SLOW, usePoll, useSettled } from "../../lib/poll";
 import { Action, type ActionProps } from "../../ui/action";
 import { List, Notice } from "../../ui/parts";
 import { jumpTime } from "./feed";
@@ -53,19 +53,21 @@ function rest(total: number, reader: string): string[] {
 /** Offsets give an upper bound, because compaction and transactions leave some without a record. */
 async function recordFacts(topic: Topic, { ageMs = -1 }: Loss): Promise<string[]> {
   if (topic.partitions > COUNTED_PARTITIONS_MAX) return [];
-  const firstFrom = (time: number) =>
+  const read = (time?: number) =>
     Promise.all(partitionNumbers(topic).map((index) => getMessages(topic, index, { time, limit: 1, valueBytes: 1 })));
-  const pages = await firstFrom(0);
-  const times = pages.flatMap((page) => page.messages.map(jumpTime));
-  const first = Math.min(...times);
-  const oldest = times.length ? [`Its first message is ${duration(Math.max(Date.now() - first, 0))} old.`] : [];
-  if (!pages.every((page) => page.offsets)) return oldest;
+  // Reading a Kafka partition by time counts as using it, after which its deletion would need force.
+  const pages = await read();
+  if (!pages.every((page) => page.offsets)) {
+    if (pages.some((page) => page.offsets)) return [];
+    const times = (await read(0)).flatMap((page) => page.messages.map(jumpTime));
+    return times.length ? [`Its first message is ${duration(Math.max(Date.now() - Math.min(...times), 0))} old.`] : [];
+  }
   const start = sum(pages, (page) => page.offsets?.start ?? 0);
   const records = plural(sum(pages, (page) => page.offsets?.end ?? 0) - start, "record");
-  if (ageMs < 0) return [`It has up to ${records}.`, ...oldest];
-  const kept = await firstFrom(Math.max(Date.now() - ageMs, 0));
+  if (ageMs < 0) return [`It has up to ${records}.`];
+  const kept = await read(Math.max(Date.now() - ageMs, 0));
   const expired = sum(kept, (page) => page.messages[0]?.offset ?? page.offsets?.end ?? Number.NaN) - start;
-  return [`Already too old: up to ${count(expired)} of ${records}.`, ...oldest];
+  return [`Already too old: up to ${count(expired)} of ${records}.`];
 }
 
 async function groupFacts(topic: Topic): Promise<string[]> {
@@ -95,7 +97,7 @@ async function readFacts(topic: Topic, loss: Loss): Promise<string[]> {
 export function LossyAction({ topic, loss, children, ...action }: ActionProps & { topic: Topic; loss?: Loss }) {
   const key = JSON.stringify(loss);
   const settled = useSettled(key) === key;
-  const facts = usePoll(async () => (loss && settled ? readFacts(topic, loss) : null), ONCE, [key, settled]).data;
+  const facts = usePoll(async () => (loss && settled ? readFacts(topic, loss) : null), SLOW, [key, settled]).data;
   return (
     <Action {...action} confirm={loss && topic.name} disabled={action.disabled || (loss && !facts)}>
       {children}

@@ -1,8 +1,9 @@
 // The dialogs that add partitions to a topic, and that delete it.
 import { useState } from "preact/hooks";
 import { send } from "../../api/client";
-import { fullName, type Topic, topicPath } from "../../api/topics";
+import { fullName, getTopic, type Topic, topicPath } from "../../api/topics";
 import { plural } from "../../lib/format";
+import { NORMAL, usePoll } from "../../lib/poll";
 import { link } from "../../lib/route";
 import { Action } from "../../ui/action";
 import { Checkbox, Input, Notice } from "../../ui/parts";
@@ -10,7 +11,8 @@ import { LossyAction } from "./loss";
 
 export function AddPartitions({ topic }: { topic: Topic }) {
   const [total, setTotal] = useState(String(topic.partitions + 1));
-  const added = Number(total) - topic.partitions;
+  const { partitions } = usePoll(() => getTopic(topic.namespace, topic.name), NORMAL).data ?? topic;
+  const added = Number(total) - partitions;
   return (
     <Action
       title={`Add partitions to ${topic.name}`}
@@ -21,7 +23,7 @@ export function AddPartitions({ topic }: { topic: Topic }) {
       run={() => send("POST", `${topicPath(topic)}/partitions`, Number(total))}
     >
       <Input
-        label={`Partitions in all (now ${topic.partitions})`}
+        label={`Partitions in all (now ${partitions})`}
         required
         pattern="[0-9]{1,9}"
         value={total}

@@ -1,7 +1,8 @@
 // The Pulsar policies that decide what a topic keeps, and the dialogs that change them.
+import type { FunctionComponent } from "preact";
 import { useState } from "preact/hooks";
 import { send } from "../../api/client";
-import { fullName, getPolicies, type Topic, topicPath } from "../../api/topics";
+import { DEFAULT_NAMESPACE, fullName, getPolicies, type Topic, topicPath } from "../../api/topics";
 import { bytes, duration } from "../../lib/format";
 import { NORMAL, ON_REFRESH, usePoll } from "../../lib/poll";
 import { Opens } from "../../ui/action";
@@ -67,7 +68,9 @@ function EditRetention({ topic, retention }: Props) {
   const body = { retentionTimeInMinutes: Number(time), retentionSizeInMB: Number(time) && Number(size) };
   const { retentionTimeInMinutes: minutes, retentionSizeInMB: mib } = body;
   const text = `Messages beyond the new retention (${retentionText(body)}) are deleted, unless a subscription needs them.`;
-  const shorter = time && size && (tightens(oldTime, minutes) || tightens(oldSize, mib));
+  // Kafka's retention is not reported until Kafka clients have used every partition.
+  const unknown = !oldTime && topic.partitions > 1 && topic.namespace === DEFAULT_NAMESPACE;
+  const shorter = time && size && (tightens(unknown ? -1 : oldTime, minutes) || tightens(unknown ? -1 : oldSize, mib));
   return (
     <EditPolicy
       topic={topic}
@@ -153,8 +156,12 @@ function rowsOf({ retention, messageTTL, deduplicationEnabled, compactionThresho
   ];
 }
 
+/** A dialog judges a change by the values in force, which may change while it is open. */
+function Fresh({ Edit, topic, ...policies }: Props & { Edit: FunctionComponent<Props> }) {
+  return <Edit topic={topic} {...(usePoll(() => getPolicies(topic), NORMAL).data ?? policies)} />;
+}
+
 export function PulsarPolicies({ topic, mayChange }: { topic: Topic; mayChange: boolean }) {
-  // A dialog judges a change by these values, so they must be fresh.
   const policies = usePoll(() => getPolicies(topic), mayChange ? NORMAL : ON_REFRESH);
   return (
     <Permitted from={policies}>
@@ -165,7 +172,11 @@ export function PulsarPolicies({ topic, mayChange }: { topic: Topic; mayChange: 
           columns={[
             ["Policy", (row) => row.title],
             ["In force", (row) => row.value],
-            mayChange && ["", ({ Edit }) => <Opens dialog={<Edit topic={topic} {...data} />}>Edit</Opens>, "actions"],
+            mayChange && [
+              "",
+              ({ Edit }) => <Opens dialog={<Fresh Edit={Edit} topic={topic} {...data} />}>Edit</Opens>,
+              "actions",
+            ],
           ]}
         />
       )}
