@@ -292,6 +292,7 @@ static void test_a_lag_of_zero_needs_the_word_of_the_source(void **state)
     assert_copied(a, b, 0);
     ox_sim_net_partition(a->rig.node, b->rig.node, true);
     fail_over(b);
+    assert_int_equal(shown(b, 0, "lag").number, -1);
     assert_int_equal(shown(b, -1, "lag").number, -1);
     ox_sim_net_partition(a->rig.node, b->rig.node, false);
     pass(b, 130000);
