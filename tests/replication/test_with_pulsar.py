@@ -161,34 +161,6 @@ def test_scenario_2_chunks_of_the_largest_size_reach_pulsar(both, client):
     assert list(map(hash, client.read(target, topic))) == list(map(hash, values))
 
 
-@SOAK
-@pytest.mark.parametrize(("victim", "kills"), [(1, 3), (0, 1)], ids=["oxbow", "pulsar"])
-def test_scenario_3_a_kill_under_load_loses_repeats_and_reorders_nothing(both, clients, victim, kills):
-    topic = connected_topic(*both, deduplicationEnabled=True)
-    loads = list(itertools.product(clients, both))
-
-    def advance():
-        connect(topic, *both)
-        goal = max(entries(site, topic) for site in both) + 300
-        wait_for(lambda: all(entries(site, topic) > goal for site in both), "more messages", SECONDS, 0.2)
-
-    for client, site in loads:
-        client.start_load(site, topic, f"{site.name}-{client.name}")
-    try:
-        for _ in range(kills):
-            advance()
-            both[victim].restart("kill")
-        advance()
-    finally:
-        streams = [client.end_load(site, topic) for client, site in loads]
-    settle(topic, *both)
-    for client, site in zip(clients, both, strict=True):
-        values = client.read(site, topic)
-        if site is both[0] is both[victim]:  # Pulsar forgets the positions since its last deduplication snapshot
-            values = list(dict.fromkeys(values))
-        expect_streams(values, streams)
-
-
 class LateReceipts(Link):
     """Holds receipts until Pulsar closes the producer, as if the writes had ended during the unload."""
 
@@ -534,3 +506,32 @@ def test_both_directions_over_tls_with_tokens(secure_pulsar, start_site):
     settle(topic, *sites)
     for site in sites:
         expect_streams(site.read(topic), streams)
+
+
+# This is the last case, because a killed standalone has been seen to lose its bookie minutes after its restart.
+@SOAK
+@pytest.mark.parametrize(("victim", "kills"), [(1, 3), (0, 1)], ids=["oxbow", "pulsar"])
+def test_scenario_3_a_kill_under_load_loses_repeats_and_reorders_nothing(both, clients, victim, kills):
+    topic = connected_topic(*both, deduplicationEnabled=True)
+    loads = list(itertools.product(clients, both))
+
+    def advance():
+        connect(topic, *both)
+        goal = max(entries(site, topic) for site in both) + 300
+        wait_for(lambda: all(entries(site, topic) > goal for site in both), "more messages", SECONDS, 0.2)
+
+    for client, site in loads:
+        client.start_load(site, topic, f"{site.name}-{client.name}")
+    try:
+        for _ in range(kills):
+            advance()
+            both[victim].restart("kill")
+        advance()
+    finally:
+        streams = [client.end_load(site, topic) for client, site in loads]
+    settle(topic, *both)
+    for client, site in zip(clients, both, strict=True):
+        values = client.read(site, topic)
+        if site is both[0] is both[victim]:  # Pulsar forgets the positions since its last deduplication snapshot
+            values = list(dict.fromkeys(values))
+        expect_streams(values, streams)
