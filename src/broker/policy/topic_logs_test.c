@@ -273,14 +273,18 @@ static void damage_reads(struct rig *r, enum ox_sim_place_call call, int64_t led
 static void test_skipped_events_suspend_deletion_in_the_namespace(void **state)
 {
     (void)state;
-    struct rig r;
-    rig_init(&r);
-    update(&r, "a", 777);
-    r.settings.skip_unrecoverable = true;
-    rig_crash(&r);
-    r.on_place = damage_reads;
-    expect(&r, "a", 0, true);
-    rig_fini(&r);
+    for (int scans = 0; scans < 2; scans++) { // the scan for resent messages finds the damage before the policies are read
+        struct rig r;
+        rig_init(&r);
+        update(&r, "a", 777);
+        r.settings.skip_unrecoverable = true;
+        rig_crash(&r);
+        if (!scans)
+            r.shard.config.resend_ns = 0;
+        r.on_place = damage_reads;
+        expect(&r, "a", 0, true);
+        rig_fini(&r);
+    }
 }
 
 static void fail_reads_of_a_ledger(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,

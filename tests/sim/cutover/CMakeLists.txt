@@ -8,8 +8,6 @@ target_link_libraries(test_sim_cutover_scenarios PRIVATE sim_cutover ox_strict o
 ox_test(NAME sim.cutover.scenarios LABELS release TIMEOUT 300 COMMAND test_sim_cutover_scenarios)
 ox_test(NAME sim.cutover LABELS release TIMEOUT 300 COMMAND oxsim --cutover --seeds 1-8)
 ox_test(NAME sim.cutover.long LABELS release soak TIMEOUT 1800 COMMAND oxsim --cutover --once --seeds 1-500 --jobs 2)
-# This seed catches a mutant.
-ox_test(NAME sim.cutover.seed_121 LABELS release TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 121)
 if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)
     ox_test(NAME sim.cutover.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 21-23)
 endif()

@@ -385,6 +385,44 @@ static void test_finish_waits_for_the_locks_of_a_stopping_pulsar_broker(void **s
     scenario_end(c);
 }
 
+static void delay_writes(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)f, (void)path;
+    fault->before_ns = write ? 500 * OX_MS : 0;
+}
+
+static void delay_watches(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)f, (void)write, (void)path;
+    fault->after_ns = 5 * OX_SEC;
+}
+
+// Pulsar registers after the request has read the registry, and before it has stored the new phase.
+static void test_finish_sees_a_pulsar_broker_whose_watch_is_late(void **state)
+{
+    *state = "extensible"; // otherwise the guest now registers too, which fires the watch
+    struct cluster *c = scenario_begin(state, 1);
+    struct rig_broker *g = &c->rig->brokers[0];
+    struct pulsar *p = &c->pulsars[0];
+    struct ox_meta_memory_faults guest_faults = g->faults, pulsar_faults = p->faults;
+    scenario_settle(c, ALL);
+    scenario_stop_pulsar(c);
+    rig_run(c->rig, OX_SEC);
+    g->faults.choose = delay_writes;
+    p->faults.choose = delay_watches;
+    operator_start_finish(g, &c->chaos.requests[0]);
+    rig_run(c->rig, 50 * OX_MS);
+    pulsar_start(p);
+    EXPECT(c, metadata_phase_is(c, "finishing"));
+    assert_true(pulsar_registered(p));
+    g->faults = guest_faults;
+    p->faults = pulsar_faults;
+    assert_int_equal(rig_wait(c->rig, &c->chaos.requests[0].op), OX_E_CONFLICT);
+    EXPECT(c, metadata_phase_is(c, "guest"));
+    operator_finish(c);
+    scenario_end(c);
+}
+
 // ---- joining
 
 static void test_first_guest_needs_a_pulsar_broker(void **state)
@@ -481,6 +519,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_guest_accepts_nothing_outside_pulsars_registry_extensible),
         BOTH_MANAGERS(test_finish_outlasts_the_session_of_a_dead_guest),
         cmocka_unit_test(test_finish_waits_for_the_locks_of_a_stopping_pulsar_broker),
+        cmocka_unit_test(test_finish_sees_a_pulsar_broker_whose_watch_is_late),
         cmocka_unit_test(test_first_guest_needs_a_pulsar_broker),
         BOTH_MANAGERS(test_ordinary_broker_is_refused_while_guests_live),
         cmocka_unit_test(test_ordinary_broker_is_refused_while_a_namespace_is_claimed),

@@ -381,6 +381,29 @@ static void test_a_relayed_growth_spares_the_promoted_successor_of_its_topic(voi
     assert_int_equal(ox_kafka_topic_find(&b->kafka, "t")->partitions, 1);
 }
 
+// The source answers with the offset of a successor, which it has deleted too by the time it is asked about the topic.
+static void test_a_copy_does_not_get_the_offset_of_a_deleted_successor(void **state)
+{
+    PAIR;
+    forward(a, b);
+    commit_offset(a, 2);
+    pass(b, 5000);
+    assert_int_equal(committed_offset(b), 2);
+    hold(a, OX_KAFKA_API_OFFSET_FETCH);
+    struct oxk_offset_fetch_request request = {"g", &(struct oxk_offset_fetch_request_topic){"t", &(int32_t){0}, 1}, 1,
+                                               .require_stable = true};
+    struct ox_kafka_call *call = kafka_send(b, 1, OX_KAFKA_API_OFFSET_FETCH, 7, &request);
+    pass(b, 100);
+    assert_non_null(held.request);
+    assert_int_equal(delete_topic(a), 0);
+    struct oxk_offset_fetch_response *answer = held.request->response;
+    *OX_KAFKA_APPEND(&held.request->arena, answer, topics) =
+        (struct oxk_offset_fetch_response_topic){"t", &(struct oxk_offset_fetch_response_partition){0, 4, -1, "", 0}, 1};
+    ox_kafka_reply(held.request);
+    const struct oxk_offset_fetch_response *response = kafka_wait(b, call);
+    assert_int_equal(response->error_code, OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS);
+}
+
 // ---- what a mirror does not take
 
 static void test_only_consent_returns_a_promoted_topic_to_its_source(void **state)
@@ -445,6 +468,7 @@ int main(void)
         PAIR_TEST(test_a_relayed_growth_follows_the_topic_while_its_client_waits),
         PAIR_TEST(test_a_relayed_growth_that_has_timed_out_is_not_made_here),
         PAIR_TEST(test_a_relayed_growth_spares_the_promoted_successor_of_its_topic),
+        PAIR_TEST(test_a_copy_does_not_get_the_offset_of_a_deleted_successor),
         PAIR_TEST(test_only_consent_returns_a_promoted_topic_to_its_source),
         PAIR_TEST(test_a_promoted_topic_that_the_source_has_taken_back_needs_no_consent),
         PAIR_TEST(test_patterns_leave_out_the_topics_of_records_that_were_set_aside),
