@@ -32,6 +32,7 @@ class Readers:
     def __init__(self, bootstrap: str, topic: str, partitions: int) -> None:
         self.settings = QUICK | {"bootstrap.servers": bootstrap, "group.id": topic, "auto.offset.reset": "earliest"}
         self.settings["fetch.wait.max.ms"] = 50
+        self.settings |= {"debug": "consumer,topic", "log_level": 7}  # a failure shows rebalances and offset resets
         self.topic, self.next = topic, [0] * partitions
         self.consumers: list[Consumer] = []
 
@@ -47,7 +48,13 @@ class Readers:
         for consumer in self.consumers:
             for record in consumer.consume(1000, 0.02):
                 assert not record.error(), record.error()
-                assert record.offset() == self.next[record.partition()]
+                offset, expected = record.offset(), self.next[record.partition()]
+                assert offset == expected, (
+                    f"{'skip' if offset > expected else 'repeat'} in partition {record.partition()}: consumer "
+                    f"{self.consumers.index(consumer)} got offset {offset} of epoch {record.leader_epoch()}, expected "
+                    f"{expected} of {self.next}; "
+                    f"assigned {[[p.partition for p in c.assignment()] for c in self.consumers]}"
+                )
                 self.next[record.partition()] += 1
         return self.next
 
@@ -55,7 +62,13 @@ class Readers:
         self.poll()
         return all(len(c.assignment()) == len(self.next) // len(self.consumers) for c in self.consumers)
 
+    def fetching(self) -> bool:
+        self.poll()
+        return all(c.get_watermark_offsets(p, cached=True)[1] >= 0 for c in self.consumers for p in c.assignment())
+
     def add(self, protocol: str) -> None:
+        # A rebalance during ListOffsets makes librdkafka reset the offset again 500 ms later, and repeat records.
+        wait_for(self.fetching, "a Fetch response for every partition", DEADLINE)
         self.consumers.append(Consumer(self.settings | PROTOCOLS[protocol]))
         self.consumers[-1].subscribe([self.topic])
         wait_for(self.balanced, "equal shares", DEADLINE)
