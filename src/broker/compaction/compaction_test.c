@@ -263,6 +263,52 @@ static void test_readers_acknowledge_and_go_back(void **state)
     world_fini(&w);
 }
 
+static void ack_one(struct reader *d, struct ox_pos pos)
+{
+    ox_consumer_ack(d->consumer, NULL, false, &(struct ox_ack_id){.pos = pos}, 1);
+}
+
+static void test_an_ack_in_the_log_does_not_cover_trimmed_records(void **state)
+{
+    (void)state;
+    struct world w;
+    struct reader d;
+    world_init(&w);
+    put(&w, "k1=a");
+    struct ox_pos first = w.t->ml->last;
+    put(&w, "k2=b");
+    put(&w, "k3"); // a tombstone, which the consumer never sees
+    assert_int_equal(compact(&w), OX_OK);
+    roll(&w);
+    put(&w, "k4=c");
+    struct ox_pos last = w.t->ml->last;
+    ox_mledger_set_retention(w.t->ml, 0, 0);
+    rig_settle(&w.r);
+    assert_int_equal(w.t->ml->ledger_count, 1);
+
+    read_open(&w, &d, "s", OX_POS_EARLIEST, true);
+    read_some(&w, &d, 10);
+    ack_one(&d, last);
+    ox_consumer_redeliver(d.consumer, false, 0, NULL, 0);
+    read_some(&w, &d, 10);
+    assert_string_equal(ox_str_get(&d.got), "k1=a k2=b k4=c k1=a k2=b ");
+    struct ox_cursor_ack stored = {0};
+    rig_op(&w.r, &stored.op);
+    ox_consumer_ack(d.consumer, &stored, false, &(struct ox_ack_id){.pos = first}, 1);
+    assert_int_equal(rig_wait(&w.r, &stored.op), OX_OK);
+    read_close(&w, &d);
+
+    world_crash(&w);
+    read_open(&w, &d, "s", OX_POS_EARLIEST, true);
+    read_some(&w, &d, 10);
+    assert_true(strncmp(ox_str_get(&d.got), "k2=b ", 5) == 0);
+    ack_one(&d, d.last); // the tombstone, if the reloaded subscription has delivered it
+    ack_one(&d, (struct ox_pos){first.ledger, first.entry + 1});
+    assert_true(ox_pos_cmp(ox_cursor_find(w.t->ml, "s")->mark_delete, last) >= 0);
+    read_close(&w, &d);
+    world_fini(&w);
+}
+
 // ---- bounds, faults, crashes
 
 static void test_compaction_memory_is_bounded(void **state) // what does not fit waits for another run; the keys of the ledger itself must fit
@@ -542,6 +588,7 @@ int main(void)
         cmocka_unit_test(test_readers_begin_before_what_the_log_still_holds),
         cmocka_unit_test(test_readers_in_a_ledger_that_is_replaced),
         cmocka_unit_test(test_readers_acknowledge_and_go_back),
+        cmocka_unit_test(test_an_ack_in_the_log_does_not_cover_trimmed_records),
         cmocka_unit_test(test_compaction_memory_is_bounded),
         cmocka_unit_test(test_compaction_one_at_a_time),
         cmocka_unit_test(test_compaction_ends_with_its_topic),

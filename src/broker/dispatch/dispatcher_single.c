@@ -74,6 +74,8 @@ static bool single_deliver_values(struct single *d, const struct ox_entry *entry
     struct ox_entry values = {.pos = entry->pos};
     if (!converter_take(&d->pump.converter, single_shard(d), entry, ox_compaction_without_tombstones, &values.data))
         return false;
+    if (!values.data.len && !ox_ml_ledger(single_sub(d)->topic->ml, entry->pos.ledger))
+        subscription_pass(single_sub(d), entry->pos); // the cursor waits for every trimmed entry that it has read
     bool delivered = !values.data.len || single_deliver_one(d, &values);
     ox_buf_unref(&values.data);
     return delivered;

@@ -47,9 +47,15 @@ struct ox_cursor *cursor_new(struct ox_mledger *ml, const char *name, bool durab
     return c;
 }
 
+// True for a position before the log, whose entry the compacted ledger may still hold.
+static bool cursor_is_trimmed(const struct ox_mledger *ml, struct ox_pos p)
+{
+    return ml->compacted && p.ledger < ox_ml_first(ml).ledger;
+}
+
 struct ox_pos cursor_after(const struct ox_mledger *ml, struct ox_pos mark_delete)
 {
-    bool gone = ml->compacted && mark_delete.ledger < ox_ml_first(ml).ledger;
+    bool gone = cursor_is_trimmed(ml, mark_delete);
     return gone ? (struct ox_pos){mark_delete.ledger, mark_delete.entry + 1} : ox_ml_next(ml, mark_delete);
 }
 
@@ -99,6 +105,7 @@ void cursor_free(struct ox_cursor *c)
     ox_batch_acks_fini(&c->batches);
     ox_kv_fini(&c->position_properties);
     ox_op_finish_all(&impl->watchers, OX_OK);
+    ox_free(impl->unacked);
     ox_free(impl->path);
     ox_free(c->name);
     impl->magic = 0;
@@ -158,9 +165,31 @@ void cursor_add_hole(struct ox_cursor *c, int64_t ledger, int64_t first, int64_t
     c->acked_behind += ox_ranges_add(cursor_make_hole(c, ledger), first, last);
 }
 
+static size_t unacked_index(const struct cursor_impl *impl, struct ox_pos p)
+{
+    return OX_LOWER_BOUND(i, impl->unacked_count, ox_pos_cmp(impl->unacked[i], p) < 0);
+}
+
+static bool unacked_has(const struct cursor_impl *impl, struct ox_pos p)
+{
+    size_t at = unacked_index(impl, p);
+    return at < impl->unacked_count && ox_pos_equal(impl->unacked[at], p);
+}
+
+static void unacked_remove(struct cursor_impl *impl, size_t at, size_t count)
+{
+    impl->unacked_count -= count;
+    if (count)
+        memmove(impl->unacked + at, impl->unacked + at + count, (impl->unacked_count - at) * sizeof *impl->unacked);
+}
+
 // Steps over acknowledged entries that follow mark_delete without a gap.
 static void cursor_advance(struct ox_cursor *c)
 {
+    struct cursor_impl *impl = cursor_impl(c);
+    unacked_remove(impl, 0, OX_LOWER_BOUND(i, impl->unacked_count, ox_pos_cmp(impl->unacked[i], c->mark_delete) <= 0));
+    if (cursor_is_trimmed(c->ml, c->mark_delete) && (impl->unacked_count || cursor_is_trimmed(c->ml, c->read)))
+        return; // compacted entries before the log are unacknowledged, or may be unread
     for (;;) {
         struct ox_pos next = ox_ml_next(c->ml, c->mark_delete);
         const struct ox_ranges *acked = cursor_find_hole(c, next.ledger);
@@ -254,6 +283,23 @@ static void cursor_trim_behind(struct ox_cursor *c, struct ox_pos before)
         ox_mledger_trim(c->ml);
 }
 
+void cursor_track_trimmed(struct ox_cursor *c, const struct ox_ml_read *read)
+{
+    if (!cursor_is_trimmed(c->ml, read->from))
+        return;
+    struct cursor_impl *impl = cursor_impl(c);
+    impl->unacked_count = unacked_index(impl, read->from);
+    for (size_t i = 0; i < read->count && cursor_is_trimmed(c->ml, read->entries[i].pos); i++) {
+        OX_RESERVE(impl->unacked, impl->unacked_cap, impl->unacked_count + 1);
+        impl->unacked[impl->unacked_count++] = read->entries[i].pos;
+    }
+    struct ox_pos before = c->mark_delete;
+    cursor_settle(c);
+    if (!ox_pos_equal(before, c->mark_delete))
+        cursor_changed(c, NULL);
+    cursor_trim_behind(c, before);
+}
+
 // A compacted ledger is deleted once the cursor names its successor, so the fallback must never name an earlier one.
 static void cursor_replace_properties(struct ox_cursor *c, const struct ox_kv *properties)
 {
@@ -331,7 +377,18 @@ bool cursor_has_entry(const struct ox_cursor *c, struct ox_pos p)
 {
     const struct ox_ml_ledger *ledger = ox_ml_ledger(c->ml, p.ledger);
     bool there = p.entry >= 0 && ledger && ox_pos_cmp(p, c->ml->last) <= 0 && (!ledger->sealed || p.entry < ledger->entries);
-    return there && !ox_cursor_is_deleted(c, p);
+    return (there || unacked_has(cursor_impl(c), p)) && !ox_cursor_is_deleted(c, p);
+}
+
+// A trimmed ledger has no stored ranges, so an entry that is acknowledged out of order comes again after a rewind.
+static void cursor_delete_trimmed(struct ox_cursor *c, struct ox_pos p)
+{
+    size_t at = unacked_index(cursor_impl(c), p);
+    unacked_remove(cursor_impl(c), at, 1);
+    if (at > 0)
+        return;
+    c->mark_delete = p;
+    c->advanced_ms = ox_wall_ms(c->ml->factory->loop);
 }
 
 // Adds one entry; true if it was not acknowledged before and exists.
@@ -339,7 +396,10 @@ static bool cursor_delete_one(struct ox_cursor *c, struct ox_pos p)
 {
     if (!cursor_has_entry(c, p))
         return false;
-    c->acked_behind += ox_ranges_add(cursor_make_hole(c, p.ledger), p.entry, p.entry);
+    if (unacked_has(cursor_impl(c), p))
+        cursor_delete_trimmed(c, p);
+    else
+        cursor_add_hole(c, p.ledger, p.entry, p.entry);
     ox_batch_acks_forget(&c->batches, p);
     return true;
 }

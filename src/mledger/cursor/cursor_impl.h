@@ -82,6 +82,9 @@ struct cursor_impl {
     struct ox_cursor_open *creating; // the open that waits for the new node
     struct ox_cursor_read *reading;  // the pending read
 
+    struct ox_pos *unacked; // ascending: entries of trimmed ledgers that were read from a view since the last rewind
+    size_t unacked_count, unacked_cap;
+
     struct ox_seq seq;
     struct cursor_io *io;       // while seq runs
     struct ox_buf node_value;   // the node as last read or written: what the next value is made from
@@ -109,6 +112,8 @@ void cursor_free(struct ox_cursor *c);
 void cursor_add_hole(struct ox_cursor *c, int64_t ledger, int64_t first, int64_t last);
 // Moves mark_delete over what follows it without a gap, forgets holes at or before it, lifts the read position behind it.
 void cursor_settle(struct ox_cursor *c);
+// Records the entries of trimmed ledgers that a read has returned, which hold back the mark-delete position.
+void cursor_track_trimmed(struct ox_cursor *c, const struct ox_ml_read *read);
 // Like ox_ml_clamp, but the compaction cursor keeps a position that was given up: its ledger still reaches that far.
 struct ox_pos cursor_clamp(const struct ox_cursor *c, struct ox_pos p);
 // Notes a change; ack (may be NULL) ends when it is durable.

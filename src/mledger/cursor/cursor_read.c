@@ -84,6 +84,7 @@ static void cursor_read_take(struct ox_cursor_read *r)
     if (r->read.count == 0 && !r->viewed)
         cursor_read_lost(r->cursor, r->read.from, r->read.next);
     cursor_read_filter(r);
+    cursor_track_trimmed(r->cursor, &r->read);
     if (r->read.count == 0) {
         ox_ml_read_fini(&r->read);
         cursor_read_more(r);
@@ -173,6 +174,7 @@ void ox_cursor_rewind(struct ox_cursor *c)
 {
     struct ox_cursor_read *r = cursor_impl(c)->reading;
     c->read = cursor_after(c->ml, c->mark_delete);
+    cursor_impl(c)->unacked_count = 0;
     c->ack_epoch++;
     if (r && !ox_op_pending(&r->read.op) && r->op.state == OX_OP_PENDING) {
         ox_mledger_unwait(c->ml, &r->waiter);
