@@ -50,7 +50,7 @@ def test_a_compacted_topic_shows_every_live_key(new_broker):
     assert [printed(broker, *words) for words in (["t"], ["t-partition-0"], ["t", "-s", "all"])] == ["abcde"] * 3
     assert printed(broker, "t", "-s", "all") == ""
     first = broker.ctl("consume", "t", "-s", "s", "-n", 1)
-    assert first.stdout + printed(broker, "t", "-s", "s") == ("a\nabcde" if "may repeat" in first.stderr else "a\nbcde")
+    assert first.stdout + printed(broker, "t", "-s", "s") == "a\nbcde"
     without_http = oxbowctl("--service-url", broker.url, "consume", "t")
     assert without_http.stdout.split() == list("abcde") and "give --url" in without_http.stderr
     delete_before(admin, "t", 1)
