@@ -117,12 +117,14 @@ static json_t *value_time(const struct ctl_word *w, const char *text, char **ret
 
 static json_t *value_ago(const char *text, char **ret_wants)
 {
-    int64_t n, now = (int64_t)time(NULL);
+    int64_t n;
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
     if (*text == '@' && ox_parse_i64(text + 1, 0, UINT32_MAX, &n) == OX_OK)
         return json_integer(n * 1000);
-    if (!parse_time(text, &n) || n < 0 || n > now)
+    if (!parse_time(text, &n) || n < 0 || n > now.tv_sec)
         return value_wants(ret_wants, "how long ago, such as 10m, 3h, 2d (a bare number: seconds)");
-    return json_integer((now - n) * 1000);
+    return json_integer((now.tv_sec - n) * 1000 + now.tv_nsec / 1000000);
 }
 
 static json_t *value_size(const struct ctl_word *w, const char *text, char **ret_wants)

@@ -154,16 +154,23 @@ static void test_lists_go_on_where_they_are_given_again(void **state)
     json_decref(value);
 }
 
+static int64_t wall_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
 static void test_ago_is_a_point_in_time(void **state)
 {
     (void)state;
     const struct ctl_word ago = {.type = CTL_AGO};
     const char *typed = "2h";
     char *wants;
-    int64_t before = (int64_t)time(NULL);
+    int64_t before = wall_ms();
     json_t *value = ctl_value_read(&ago, &typed, 1, &wants);
-    int64_t then = json_integer_value(value) / 1000 + 7200;
-    assert_true(then >= before && then <= (int64_t)time(NULL));
+    int64_t then = json_integer_value(value) + 7200000;
+    assert_true(then >= before && then <= wall_ms());
     json_decref(value);
     EXPECT(((const struct sent[]){{ago, "-1", NULL}, {ago, "soon", NULL}, {ago, "3000y", NULL}}));
     EXPECT(((const struct sent[]){{ago, "@1700000000", "1700000000000"}, {ago, "@1700000000000", NULL}}));
