@@ -127,3 +127,11 @@ def test_a_circle_of_brokers_ends(door):
     here = door(307, b"", {"Location": "/admin/v2/tenants"})
     done = ask(here, "tenants list")
     assert done.returncode == 1 and len(here.asked) < 10 and here.url in done.stderr
+
+
+@pytest.mark.parametrize("status, option, deletes", [(500, "", False), (503, "", False), (503, "--force", True), (404, "", True), (501, "", True)])
+def test_a_partition_is_kept_while_its_use_by_kafka_is_unknown(door, status, option, deletes):
+    server = door(status, b'{"reason": "the store is away"}')
+    done = ask(server, f"topics delete t-partition-1 {option}")
+    assert any(method == "DELETE" for method, _, _ in server.asked) == deletes
+    assert deletes or ("the store is away" in done.stderr and "--force" in done.stderr)

@@ -154,19 +154,25 @@ static int delete_kafka_topic(const struct ctl *ctl, bool force)
     return status;
 }
 
-static bool topic_is_kafka_partition(struct ctl *ctl)
+// Without --force, it fails if the broker cannot tell. A broker that lacks the route has no Kafka topics.
+static int topic_is_kafka_partition(struct ctl *ctl, bool *ret)
 {
     const char *name = ox_json_text(ctl->names, "topic");
     int32_t index = ox_partition_suffix(name);
-    if (index < 0 || ctl->print_request || !ctl_topic_suits_kafka(ctl))
-        return false;
-    size_t length = (size_t)(strrchr(name, '-') - name) - strlen("-partition");
-    if (!length)
-        return false;
+    size_t length = index < 0 ? 0 : (size_t)(strrchr(name, '-') - name) - strlen("-partition");
+    *ret = false;
+    if (!length || ctl->print_request || !ctl_topic_suits_kafka(ctl))
+        return CTL_DONE;
     json_object_set_new(ctl->names, "whole", json_stringn_nocheck(name, length));
     OX_CLEANUP(ctl_part_fini)
     struct ctl_part whole = ctl_part_get(ctl, "/admin/v2/persistent/" CTL_KAFKA_NAMESPACE "/{whole}/kafka");
-    return ox_json_true(whole.json, "usedByKafka") && index < ox_json_int(whole.json, "partitions");
+    *ret = ox_json_true(whole.json, "usedByKafka") && index < ox_json_int(whole.json, "partitions");
+    bool lacks_route = whole.answer.status == 405 || whole.answer.status == 501;
+    if (!whole.why || whole.absent || lacks_route || ctl_flag(ctl, "--force"))
+        return CTL_DONE;
+    int status = ctl_answer_failed(ctl, &whole.answer, ctl_text(ctl, "TOPIC"));
+    ctl_note("nothing was deleted, because Kafka clients may use this partition; --force skips that check");
+    return status;
 }
 
 static int delete_kafka_partition(struct ctl *ctl)
@@ -187,12 +193,16 @@ static int delete_kafka_partition(struct ctl *ctl)
 // of a mirror's copy, which the route would allow.
 int ctl_topics_delete(struct ctl *ctl)
 {
-    if (topic_is_kafka_partition(ctl))
+    bool is_partition;
+    int status = topic_is_kafka_partition(ctl, &is_partition);
+    if (status != CTL_DONE)
+        return status;
+    if (is_partition)
         return delete_kafka_partition(ctl);
     json_auto_t *topic = topic_find_in_kafka(ctl);
     if (!ox_json_true(topic, "createdThroughKafka"))
         return ctl_row_ask_and_show(ctl);
-    int status = delete_kafka_topic(ctl, ctl_flag(ctl, "--force") && !json_object_get(topic, "mirror"));
+    status = delete_kafka_topic(ctl, ctl_flag(ctl, "--force") && !json_object_get(topic, "mirror"));
     json_auto_t *left = status == CTL_DONE ? NULL : topic_find_in_kafka(ctl);
     if (status != CTL_DONE && !left)
         ctl_note("the deletion may have begun; 'oxbowctl topics delete-partitioned-topic %s' completes it",
