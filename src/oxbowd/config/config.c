@@ -24,16 +24,6 @@ static void *config_member(struct ox_config *c, const struct ox_config_key *key)
     return (char *)c + key->offset;
 }
 
-void ox_config_init(struct ox_config *c)
-{
-    struct ox_str error = {0};
-    memset(c, 0, sizeof *c);
-    for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++)
-        OX_ASSERT(ox_config_set(c, ox_config_keys[i].name, ox_config_keys[i].default_text, &error) == OX_OK);
-    c->kafkaServicePort = OX_CONFIG_UNSET;
-    ox_str_fini(&error);
-}
-
 static const void *config_value(const struct ox_config *c, const struct ox_config_key *key)
 {
     return (const char *)c + key->offset;
@@ -191,16 +181,8 @@ static enum ox_err config_set_string(void *member, const char *value)
     return OX_OK;
 }
 
-enum ox_err ox_config_set(struct ox_config *c, const char *key_name, const char *value, struct ox_str *error)
+static enum ox_err config_set_key(struct ox_config *c, const struct ox_config_key *key, const char *value, struct ox_str *error)
 {
-    const struct ox_config_key *key = ox_config_find(key_name);
-    if (!key)
-        return config_unknown(key_name, error);
-    const char *swallowed = key->secret ? NULL : config_secret_in(value, true);
-    if (swallowed) {
-        ox_str_addf(error, "%s: the value runs into the setting %s; give each setting separately", key->name, swallowed);
-        return OX_E_INVALID;
-    }
     void *member = config_member(c, key);
     if (!*value && key->optional) {
         *(int64_t *)member = OX_CONFIG_OFF;
@@ -216,6 +198,29 @@ enum ox_err ox_config_set(struct ox_config *c, const char *key_name, const char 
     case OX_CONFIG_ENUM: return config_set_enum(member, key, value, error);
     }
     OX_UNREACHABLE("config type");
+}
+
+void ox_config_init(struct ox_config *c)
+{
+    struct ox_str error = {0};
+    memset(c, 0, sizeof *c);
+    for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++)
+        OX_ASSERT(config_set_key(c, &ox_config_keys[i], ox_config_keys[i].default_text, &error) == OX_OK);
+    c->kafkaServicePort = OX_CONFIG_UNSET;
+    ox_str_fini(&error);
+}
+
+enum ox_err ox_config_set(struct ox_config *c, const char *key_name, const char *value, struct ox_str *error)
+{
+    const struct ox_config_key *key = ox_config_find(key_name);
+    if (!key)
+        return config_unknown(key_name, error);
+    const char *swallowed = key->secret ? NULL : config_secret_in(value, true);
+    if (swallowed) {
+        ox_str_addf(error, "%s: the value runs into the setting %s; give each setting separately", key->name, swallowed);
+        return OX_E_INVALID;
+    }
+    return config_set_key(c, key, value, error);
 }
 
 enum ox_err ox_config_set_pair(struct ox_config *c, const char *pair, struct ox_str *error)
