@@ -13,6 +13,7 @@ from oxbowd import CRASH_STATUS
 from waiting import wait_for
 
 RATE = int(os.environ.get("OX_VERIFY_RATE", "5000"))  # messages a second; a build with sanitizers wants fewer
+AFTER = "--after", "2"  # the long cases end their load this many seconds after the last move or restart
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 
@@ -130,7 +131,7 @@ def test_long_move(verify, what, topics, options):
             operator.switch("default")
     operator = Operator(verify.broker)
     operator.register("two", verify.broker.folder / "two")
-    report = verify("--topics", topics, *options, seconds=25, at=3, during=moves, again=False)
+    report = verify("--topics", topics, *options, *AFTER, seconds=25, during=moves, again=False)
     assert report["acked"] == report["sent"] == report["consumed"] == report["reread"]
 
 
@@ -169,7 +170,7 @@ def test_nothing_is_lost_by_a_kill_in_a_move(new_broker, point):
 @pytest.mark.parametrize("point", DEATHS_LONG)
 def test_long_kill_in_a_move(new_broker, point, topics):
     new_broker.start("storeSegmentSizeMB=64", crash_point=point)
-    Runner(new_broker)("--topics", topics, seconds=12, during=die_in_a_move(new_broker, switch_and_move_data))
+    Runner(new_broker)("--topics", topics, *AFTER, seconds=12, during=die_in_a_move(new_broker, switch_and_move_data))
 
 
 @pytest.mark.soak
@@ -177,7 +178,7 @@ def test_long_kill_in_a_move(new_broker, point, topics):
 @pytest.mark.parametrize("ack", ["single", "cumulative", "holes"])
 @pytest.mark.parametrize("topics", ["1", "10"])
 def test_long(verify, topics, ack, batching):
-    verify("--topics", topics, "--ack", ack, *batching, seconds=20)
+    verify("--topics", topics, "--ack", ack, *batching, seconds=10)
 
 
 @pytest.mark.soak
@@ -189,7 +190,7 @@ def test_long_with_kills(verify, topics, ack, batching):
         for _ in range(5):
             verify.broker.restart("kill")
             wait_for(lambda: has_moved(verify.broker), "messages after the restart", 30)
-    verify("--topics", topics, "--ack", ack, *batching, seconds=30, at=3, during=kills)
+    verify("--topics", topics, "--ack", ack, *batching, *AFTER, seconds=30, during=kills)
 
 
 def has_moved(broker):

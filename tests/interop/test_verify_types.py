@@ -5,7 +5,7 @@ import itertools
 
 import pytest
 
-from test_verify import RATE, Runner, has_moved
+from test_verify import AFTER, RATE, Runner, has_moved
 from waiting import wait_for
 
 TYPES = ["Exclusive", "Failover", "Shared", "KeyShared"]
@@ -24,7 +24,8 @@ def options_of(kind, consumers="1", topics="1", ack="single", batching=True):
 SHORT = [options_of("Failover", "3"), options_of("Shared", "3", ack="holes"), options_of("KeyShared", "3", batching=False),
          options_of("KeyShared", "3", topics="50"), options_of("Shared", "1", batching=False), options_of("Shared", "3", topics="50", ack="holes")]
 KILLED = [options_of("Failover", "3", batching=False), options_of("Shared", "3", ack="holes"), options_of("KeyShared", "3")]
-ALL = [options_of(*each) for each in itertools.product(TYPES, ["1", "3"], ["1", "50"], ["single", "holes"], [True, False])]
+ALL = [options_of(*each) for each in itertools.product(TYPES, ["1", "3"], ["1", "50"], ["single", "holes"], [True, False])
+       if each[:2] != ("Exclusive", "3")]  # an Exclusive subscription always gets one consumer
 
 
 @pytest.mark.parametrize("options", SHORT, ids=" ".join)
@@ -40,8 +41,8 @@ def test_nothing_is_lost_by_a_kill(verify, options):
 
 @pytest.mark.soak
 @pytest.mark.parametrize("options", ALL, ids=" ".join)
-def test_long(verify, options):
-    report = verify(*options, seconds=10)
+def test_every_combination(verify, options):
+    report = verify(*options)
     assert report["acked"] == report["sent"] == report["consumed"] == report["reread"]
 
 
@@ -52,4 +53,4 @@ def test_long_with_kills(verify, options):
         for _ in range(3):
             verify.broker.restart("kill")
             wait_for(lambda: has_moved(verify.broker), "messages after the restart", 30)
-    verify(*options, seconds=20, rate=RATE // 2, at=3, during=kills)
+    verify(*options, *AFTER, seconds=20, rate=RATE // 2, during=kills)
