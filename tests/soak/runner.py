@@ -82,7 +82,8 @@ class Running:
         # This replaces the caller's PYTEST_ADDOPTS, which could deselect cases.
         environment = os.environ | suite.environment | {"PYTEST_ADDOPTS": shlex.quote(f"--junitxml={self.cases}")}
         with log.open("wb") as output:
-            options = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output, "process_group": 0}
+            # Linux can share the CPU equally between sessions, so that a suite with many threads starves no other.
+            options = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output, "start_new_session": True}
             self.process = subprocess.Popen(suite.command, cwd=suite.folder, env=environment, **options)
         if suite.background:
             with contextlib.suppress(ProcessLookupError):
