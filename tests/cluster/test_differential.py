@@ -54,6 +54,7 @@ def test_applications_see_the_same_as_on_pulsar(compare):
 
 @pytest.mark.soak
 @pytest.mark.explore
-def test_applications_see_the_same_with_more_seeds(compare):
+def test_applications_see_the_same_with_more_seeds(compare, standalone):
     first = first_seed(8)
     compare(range(first, first + 100))
+    standalone.stop()  # with so many topics loaded, it takes a tenth of a core when idle

@@ -5,6 +5,7 @@ until the test ends. ZooKeeper and the broker are started again.
 """
 
 import json
+import re
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -57,16 +58,25 @@ def enable_http(bookie):
         bookie.start()
 
 
-def ledgers_of(instance, cluster):
-    """The paths of the cluster's ledgers that carry this Oxbow instance's id."""
+def ledger_paths(cluster):
+    found = set()
+    with cluster.zookeeper.client() as nodes:
+        folders = [cluster.root]
+        for folder in folders:
+            with suppress(NoNodeError):
+                names = nodes.get_children(folder)
+                folders += [f"{folder}/{name}" for name in names if name.isdigit()]
+                found |= {f"{folder}/{name}" for name in names if re.fullmatch(r"L\d+", name)}
+    return found
+
+
+def ledgers_of(instance, cluster, older=frozenset()):
+    """The paths of the cluster's ledgers that carry this Oxbow instance's id. Those in `older` are not read."""
     found = []
     with cluster.zookeeper.client() as nodes:
-        paths = [f"{cluster.root}/{name}" for name in nodes.get_children(cluster.root) if name.isdigit()]
-        for path in paths:
+        for path in ledger_paths(cluster) - older:
             with suppress(NoNodeError):
-                value, stat = nodes.get(path)
-                paths += [f"{path}/{name}" for name in nodes.get_children(path)] if stat.numChildren else []
-                found += [path] if instance in (value or b"") else []
+                found += [path] if instance in nodes.get(path)[0] else []
     return found
 
 
@@ -76,6 +86,7 @@ class Scenario:
     def __init__(self, broker, source, target):
         self.broker, self.source, self.target, self.operator = broker, source, target, Operator(broker)
         self.bookies = source.bookies[0], target.bookies[0]
+        self.older_at_source, self.older_at_target = ledger_paths(source), ledger_paths(target)  # of earlier tests
 
     def resume(self):
         self.broker.process.send_signal(signal.SIGCONT)
@@ -146,8 +157,8 @@ class Scenario:
     def release_source(self, instance):
         assert self.operator.ask("GET", "/verify/b")["bad"] == []
         wait_for(lambda: self.operator.ask("GET", "/safe-to-release/default")["safe"], "A is unused", DEADLINE, 0.2)
-        wait_for(lambda: not ledgers_of(instance, self.source), "A holds none of our ledgers", DEADLINE, 1)
-        assert len(ledgers_of(instance, self.target)) > TOPICS
+        wait_for(lambda: not ledgers_of(instance, self.source, self.older_at_source), "A is emptied", DEADLINE, 1)
+        assert len(ledgers_of(instance, self.target, self.older_at_target)) > TOPICS
         self.operator.ask("DELETE", "/default")
 
 
