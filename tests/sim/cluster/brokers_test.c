@@ -209,6 +209,31 @@ static void test_owner_cut_off_from_zookeeper_stops_before_the_takeover(void **s
     scenario_end(s);
 }
 
+static void freeze_bookies(struct scenario *s, bool frozen)
+{
+    struct ox_sim_cluster *bookies = s->rig->bookies[0];
+    for (size_t i = 0; i < bookies->count; i++)
+        ox_sim_bookie_freeze(&bookies->bookies[i], frozen);
+}
+
+// The drain's first transfers cannot close their ledgers, so the broker still has its other bundles.
+static void test_a_slow_stop_does_not_outlast_the_lease(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    rig_set(s->rig, "defaultNumberOfNamespaceBundles", "16");
+    scenario_start(s, 16);
+    freeze_bookies(s, true);
+    rig_run(s->rig, 100 * OX_MS);
+    rig_stop(s->source);
+    rig_run(s->rig, 500 * OX_MS);
+    rig_cut(s->source, true);
+    scenario_settle(s);
+    freeze_bookies(s, false);
+    rig_cut(s->source, false);
+    scenario_end(s);
+}
+
 static void isolate_follower(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
 {
     if (b == &b->rig->brokers[1] && write && !strstr(path, OX_SIM_LEDGER_ROOT))
@@ -249,13 +274,10 @@ static void test_messages_whose_receipts_were_cut_off_are_stored_once(void **sta
     struct scenario *s = scenario_new();
     rig_set(s->rig, "brokerDeduplicationEnabled", "true");
     scenario_start(s, 4);
-    struct ox_sim_cluster *bookies = s->rig->bookies[0];
-    for (size_t i = 0; i < bookies->count; i++)
-        ox_sim_bookie_freeze(&bookies->bookies[i], true);
+    freeze_bookies(s, true);
     rig_run(s->rig, OX_SEC + 100 * OX_MS);
     ox_sim_net_partition(s->source->node, s->rig->outside, true);
-    for (size_t i = 0; i < bookies->count; i++)
-        ox_sim_bookie_freeze(&bookies->bookies[i], false);
+    freeze_bookies(s, false);
     scenario_transfer_until(s, OX_BUNDLE_OWNED);
     ox_sim_net_reset(s->source->node, s->rig->outside);
     ox_sim_net_heal(s->rig->sim);
@@ -315,6 +337,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_late_takeover_spares_an_owner_that_is_back),
         cmocka_unit_test(test_owner_frozen_past_its_session_stores_nothing_on_waking),
         cmocka_unit_test(test_owner_cut_off_from_zookeeper_stops_before_the_takeover),
+        cmocka_unit_test(test_a_slow_stop_does_not_outlast_the_lease),
         cmocka_unit_test(test_reads_from_a_follower_without_a_leader_do_not_renew_the_lease),
         cmocka_unit_test(test_owner_serves_again_if_its_session_survived),
         cmocka_unit_test(test_messages_whose_receipts_were_cut_off_are_stored_once),

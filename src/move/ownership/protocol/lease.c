@@ -77,6 +77,8 @@ static void lease_check(struct lease *l)
     struct ox_ownership *o = l->ownership;
     uint64_t length_ns = o->config.session_ns - o->config.session_ns / MARGIN_PER_SESSION;
     bool suspended = (ox_map_count(&o->members) > 1 || o->guest.active) && ownership_due(o, l->proven_ns + length_ns);
+    if (suspended && o->phase == OWNERSHIP_LEFT) // no departure would close its topics
+        lease_lose(l, "the metadata store has not confirmed the session of the stopping broker");
     if (suspended && !o->suspended)
         ox_error(o->log, "ownership.suspended",
                  "hint=" OX_LOG_Q, "the metadata store has not confirmed the session for most of its timeout; the broker closes its topics until it does");

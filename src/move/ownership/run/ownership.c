@@ -82,10 +82,18 @@ static void close_finish(struct ox_ownership *o)
     ox_free(o);
 }
 
+// After its drain, a broker serves the bundles that it still has until its shard stops.
+static bool pass_needs_lease(const struct ox_ownership *o)
+{
+    if (o->phase != OWNERSHIP_LEFT)
+        return o->phase != OWNERSHIP_OPEN;
+    return o->has_served && !o->suspended && !o->closing && o->shard->state == OX_SHARD_RUNNING;
+}
+
 static void pass_fired(struct ox_timer *timer)
 {
     struct ox_ownership *o = CONTAINER_OF(timer, struct ox_ownership, pass);
-    if (o->phase != OWNERSHIP_OPEN && o->phase != OWNERSHIP_LEFT) {
+    if (pass_needs_lease(o)) {
         lease_advance(o);
         election_advance(o);
     }
@@ -115,6 +123,7 @@ void ox_ownership_serve(struct ox_ownership *o)
 {
     OX_ASSERT(o->phase == OWNERSHIP_JOINED);
     o->phase = OWNERSHIP_SERVING;
+    o->has_served = true;
     ownership_wake(o);
 }
 

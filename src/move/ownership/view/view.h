@@ -95,6 +95,7 @@ struct ox_ownership {
     char *self;
     enum ownership_phase phase;
     bool suspended;       // its session may have expired, so it serves nothing
+    bool has_served;      // it has reached SERVING
     bool enrolled;        // it served alone before it joined
     bool had_peers;       // it has seen another broker
     struct ox_timer pass; // runs the protocol
