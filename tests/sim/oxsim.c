@@ -1,4 +1,5 @@
 // oxsim.c - whole brokers under a simulated clock, disk, network and metadata service: many seeds, each with its own topology, workload and faults.
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -150,12 +151,34 @@ static bool run_seed_twice(uint64_t seed, const struct options *o, json_t *count
     return held && first == second;
 }
 
+static char crash_text[64]; // names the seed that is running
+
+static void crash_report(int number)
+{
+    if (write(STDOUT_FILENO, crash_text, strlen(crash_text)) < 0)
+        _exit(1);
+    raise(number);
+}
+
+// A sanitizer's own handler stays in place, because its report says more.
+static void crash_watch(void)
+{
+    static const int numbers[] = {SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV};
+    const struct sigaction action = {.sa_handler = crash_report, .sa_flags = (int)SA_RESETHAND};
+    struct sigaction old;
+    for (size_t i = 0; i < OX_COUNT(numbers); i++)
+        if (sigaction(numbers[i], NULL, &old) == 0 && old.sa_handler == SIG_DFL)
+            sigaction(numbers[i], &action, NULL);
+}
+
 // Every jobs-th seed from `offset` on.
 static int run_share(const struct options *o, unsigned offset)
 {
     int failed = 0;
     json_auto_t *counts = json_object();
+    crash_watch();
     for (uint64_t seed = o->first + offset; seed <= o->last; seed += o->jobs) {
+        snprintf(crash_text, sizeof crash_text, "seed %llu: crashed\n", (unsigned long long)seed);
         bool held = run_seed_twice(seed, o, counts);
         fflush(stdout);
         failed |= !held;
@@ -182,8 +205,11 @@ static int run_all(const struct options *o)
             exit(run_share(o, i));
         failed |= pid < 0;
     }
-    while (wait(&status) > 0)
+    while (wait(&status) > 0) {
+        if (WIFSIGNALED(status))
+            printf("a job was ended by a signal: %s\n", strsignal(WTERMSIG(status)));
         failed |= status != 0;
+    }
     return failed;
 }
 

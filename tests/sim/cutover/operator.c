@@ -26,6 +26,8 @@ static void rest_start(struct cutover *run, const char *method, const char *path
 
 static unsigned rest_wait(struct cutover *run)
 {
+    if (*run->rig->violation) // then no call was started
+        return 0;
     unsigned status = rig_wait(run->rig, &run->rest.op) == OX_OK ? run->rest.status : 0;
     cutover_note(run, "  %u %s", status, status ? ox_str_get(&run->rest.body) : ox_err_name(run->rest.op.err));
     return status;
