@@ -86,8 +86,9 @@ class Running:
             options = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output, "start_new_session": True}
             self.process = subprocess.Popen(suite.command, cwd=suite.folder, env=environment, **options)
         if suite.background:
-            with contextlib.suppress(ProcessLookupError):
+            with contextlib.suppress(OSError):
                 os.setpriority(os.PRIO_PGRP, self.process.pid, max(BACKGROUND_NICENESS, os.nice(0)))
+                Path(f"/proc/{self.process.pid}/autogroup").write_text(str(BACKGROUND_NICENESS))
 
     def seconds(self):
         return time.monotonic() - self.began
