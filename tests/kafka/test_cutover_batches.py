@@ -183,6 +183,7 @@ def produce_until(stop, log, clients):
 def test_a_kill_of_kafka_during_a_promotion_repeats_no_record(peers, broker):
     """It also prints the counts of producers that use the same Kafka alone."""
     kafka, clients, counts = peers.kafka(), 8, collections.Counter()
+    broker.http_seconds = 2 * DEADLINE  # timeoutMs does not limit a promotion's checks, which wait for a busy Kafka
     mirror, first = Cutover(broker).create(kafka), Log(kafka, "first").create()
     with Writer(first_copy := mirror.add_and_forward(first)).init() as early:
         assert [early.write("stored", n) for n in range(2)] == [0, 1]
