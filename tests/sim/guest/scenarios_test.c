@@ -470,6 +470,18 @@ static void test_guest_that_restarts_after_the_finish_is_ordinary(void **state)
     scenario_end(c);
 }
 
+// Oxbow served alone before, and Pulsar started while a bundle was being assigned.
+static void test_guest_frees_an_assignment_from_before_it_was_a_guest(void **state)
+{
+    struct cluster *c = scenario_new(state, 1);
+    rig_put(c->rig, "/service_unit_state/" RIG_NS "/0x00000000_0x40000000",
+            "{\"state\":\"Assigning\",\"dstBroker\":\"b0:8080\",\"timestamp\":1,\"versionId\":1}");
+    cluster_start(c, PULSARS);
+    EXPECT(c, rig_record(c->rig, 0, NULL)->state == OX_BUNDLE_FREE);
+    scenario_settle(c, ALL);
+    scenario_end(c);
+}
+
 static void test_damaged_or_newer_state_keeps_guests_out(void **state)
 {
     static const char *const values[] = {"{", "{\"format\":1,\"phase\":\"later\",\"claims\":{}}",
@@ -524,6 +536,7 @@ int main(int argc, char **argv)
         BOTH_MANAGERS(test_ordinary_broker_is_refused_while_guests_live),
         cmocka_unit_test(test_ordinary_broker_is_refused_while_a_namespace_is_claimed),
         BOTH_MANAGERS(test_guest_that_restarts_after_the_finish_is_ordinary),
+        cmocka_unit_test(test_guest_frees_an_assignment_from_before_it_was_a_guest),
         cmocka_unit_test(test_damaged_or_newer_state_keeps_guests_out),
         BOTH_MANAGERS(test_bundles_go_back_while_pulsar_has_another_load_manager),
     };

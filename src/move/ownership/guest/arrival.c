@@ -231,13 +231,14 @@ static void arrival_step(struct arrival *a)
     bool modular = o->guest.record.manager == OX_PULSAR_MANAGER_MODULAR;
     const struct member *self = members_find(o, o->self);
     bool from_guest = members_find(o, b->record.source) && (!modular || (b->guest.locked && !lock_is_foreign(b)));
+    bool leftover = o->guest.record.manager == OX_PULSAR_MANAGER_UNKNOWN; // no take has written the record
     if (lock_is_mine(b)) // Pulsar would pass a late request on to this broker
         ox_op_cancel(&a->unload.op);
     if (b->guest.inspection == INSPECTION_RUNNING || !write_slot_ready(o, &b->slot))
         return;
     if (modular && !a->fresh && (b->guest.locked || !a->source))
         arrival_read_lock(a);
-    else if (!self || !member_is_checked(o, self)) // it has restarted with other settings
+    else if (leftover || !self || !member_is_checked(o, self)) // or it has restarted with other settings
         bundle_abandon(b, NULL);
     else if (from_guest && !a->layout)
         arrival_accept(a, false);
@@ -278,8 +279,7 @@ void arrival_advance(struct channel_bundle *b)
     struct ox_ownership *o = b->ns->ownership;
     const struct bundle_record *r = &b->record;
     bool due = o->guest.active && o->guest.record.phase != GUEST_FINISHED && o->phase != OWNERSHIP_LEFT &&
-               o->guest.record.manager != OX_PULSAR_MANAGER_UNKNOWN && !b->damaged && r->state == OX_BUNDLE_ASSIGNING &&
-               ownership_is_self(o, r->destination);
+               !b->damaged && r->state == OX_BUNDLE_ASSIGNING && ownership_is_self(o, r->destination);
     if (b->guest.arrival && (!due || b->guest.arrival->version != r->version))
         arrival_end(b->guest.arrival);
     if (due && !b->guest.arrival && !b->departure) {
