@@ -64,15 +64,18 @@ static void node_owe(struct subtree_node *n, uint64_t ticket, int change)
     }
 }
 
+static void waiter_finish(struct subtree_node *n, struct subtree_waiter *w, enum ox_err err)
+{
+    ox_list_remove(&n->waiters, &w->link);
+    ox_op_finish(w->op, err);
+    ox_free(w);
+}
+
 static void node_answer(struct subtree_node *n, enum ox_err err)
 {
-    OX_LIST_EACH_OF(&n->waiters, struct subtree_waiter, link, w) {
-        if (err == OX_OK && w->owed > 0)
-            continue;
-        ox_list_remove(&n->waiters, &w->link);
-        ox_op_finish(w->op, err);
-        ox_free(w);
-    }
+    OX_LIST_EACH_OF(&n->waiters, struct subtree_waiter, link, w)
+        if (err != OX_OK || w->owed <= 0)
+            waiter_finish(n, w, err);
 }
 
 static struct subtree_node *node_of(struct ox_map_node *mapped)
@@ -359,6 +362,15 @@ void subtree_sync(struct subtree *t, struct ox_op *op, const char *key)
     *w = (struct subtree_waiter){.op = op, .number = number, .owed = owed};
     ox_op_begin(op);
     ox_list_push_back(&top->waiters, &w->link);
+}
+
+void subtree_cancel(struct subtree *t, struct ox_op *op)
+{
+    for (struct subtree_node *n = t->root; n; n = node_next(n, t->root)) {
+        OX_LIST_EACH_OF(&n->waiters, struct subtree_waiter, link, w)
+            if (w->op == op)
+                waiter_finish(n, w, OX_E_CANCELED);
+    }
 }
 
 // The count alone misses long names, a busy store, and the other brokers that list the same node after each change.

@@ -41,6 +41,8 @@ struct subtree {
 // has reported all that was stored before the call, without waiting for later reads.
 // Errors: those of the metadata store, but not NOT_FOUND.
 void subtree_sync(struct subtree *t, struct ox_op *op, const char *key);
+// Ends a sync with CANCELED, unless it has ended. Its reads go on.
+void subtree_cancel(struct subtree *t, struct ox_op *op);
 // With depth 0: after each read, lets watch events wait for a time that grows with the `count` of names read and with
 // the time that a long list took, up to a second. Syncs do not wait. It is automatic with `listed`.
 void subtree_pace(struct subtree *t, size_t count);

@@ -234,6 +234,26 @@ static void test_a_slow_stop_does_not_outlast_the_lease(void **state)
     scenario_end(s);
 }
 
+// The calls of a session keep their order, so the lease's renewals wait too.
+static void stall_on_stranger(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    if (b == &b->rig->brokers[1] && !write && strstr(path, "stranger"))
+        fault->before_ns = 2 * RIG_SESSION_NS;
+}
+
+static void test_the_search_for_a_destination_does_not_outlast_the_lease(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_begin();
+    s->rig->meta_hook = stall_on_stranger;
+    scenario_release(s, 0, "stranger:8080");
+    rig_run(s->rig, RIG_SESSION_NS);
+    assert_true(ox_ownership_suspended(rig_serving(s->source)->ownership));
+    assert_int_equal(scenario_count_topics(s->source, OX_TOPIC_OPEN), 0);
+    s->rig->meta_hook = NULL;
+    scenario_end(s);
+}
+
 static void isolate_follower(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
 {
     if (b == &b->rig->brokers[1] && write && !strstr(path, OX_SIM_LEDGER_ROOT))
@@ -338,6 +358,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_owner_frozen_past_its_session_stores_nothing_on_waking),
         cmocka_unit_test(test_owner_cut_off_from_zookeeper_stops_before_the_takeover),
         cmocka_unit_test(test_a_slow_stop_does_not_outlast_the_lease),
+        cmocka_unit_test(test_the_search_for_a_destination_does_not_outlast_the_lease),
         cmocka_unit_test(test_reads_from_a_follower_without_a_leader_do_not_renew_the_lease),
         cmocka_unit_test(test_owner_serves_again_if_its_session_survived),
         cmocka_unit_test(test_messages_whose_receipts_were_cut_off_are_stored_once),

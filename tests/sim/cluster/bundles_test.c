@@ -210,8 +210,8 @@ static void test_parts_unloaded_before_their_owner_has_seen_them_are_closed(void
     rig_split(s->entry, &s->request, OX_BUNDLE_ALL, MIDDLE);
     AWAIT(s, ox_map_count(&s->rig->records) == 3);
     rig_freeze(s->source, true);
-    scenario_unload(s, 0);
-    scenario_unload(s, MIDDLE);
+    scenario_release(s, 0, NULL);
+    scenario_release(s, MIDDLE, NULL);
     rig_freeze(s->source, false);
     AWAIT(s, rig_record(s->rig, 0, NULL)->state == OX_BUNDLE_FREE &&
                  rig_record(s->rig, MIDDLE, NULL)->state == OX_BUNDLE_FREE);

@@ -139,13 +139,13 @@ bool scenario_ask(struct scenario *s, const char *method, const char *path, cons
     return good;
 }
 
-void scenario_unload(struct scenario *s, uint32_t hash)
+void scenario_release(struct scenario *s, uint32_t hash, const char *destination)
 {
     struct ox_bundle range;
     char name[OX_BUNDLE_NAME_BYTES];
     const struct bundle_record *now = rig_record(s->rig, hash, &range);
-    struct bundle_record next =
-        bundle_record_after(now, (struct bundle_record){.state = OX_BUNDLE_RELEASING, .source = now->destination});
+    struct bundle_record next = bundle_record_after(
+        now, (struct bundle_record){.state = OX_BUNDLE_RELEASING, .source = now->destination, .destination = destination});
     struct ox_buf value = bundle_record_encode(&next);
     char *text = ox_strndup((const char *)value.data, value.len);
     char *path = ox_asprintf("/service_unit_state/" RIG_NS "/%s", ox_bundle_format(range, name));

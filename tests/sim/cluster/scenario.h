@@ -57,8 +57,8 @@ size_t scenario_count_moves(struct scenario *s, const char *member, const char *
 struct ox_broker_view scenario_view(struct scenario *s, const struct rig_broker *b);
 // Sends a REST request to the entry broker. True if it succeeds and its answer contains `words`.
 bool scenario_ask(struct scenario *s, const char *method, const char *path, const char *body, const char *words);
-// Writes Releasing without a destination for an Owned bundle, as a broker does that finds no other owner for it.
-void scenario_unload(struct scenario *s, uint32_t hash);
+// Writes Releasing for an Owned bundle. A NULL destination unloads it, as a broker does that finds no other owner.
+void scenario_release(struct scenario *s, uint32_t hash, const char *destination);
 // How many of a running broker's topics are in a state.
 size_t scenario_count_topics(const struct rig_broker *b, enum ox_topic_state state);
 

@@ -327,7 +327,7 @@ static void test_unload_during_a_resume_does_not_wait_for_itself(void **state)
     (void)state;
     struct scenario *s = begin_resume();
     uint64_t began_ns = ox_sim_now(s->rig->sim);
-    scenario_unload(s, 0);
+    scenario_release(s, 0, NULL);
     scenario_await_state(s, OX_BUNDLE_FREE);
     assert_in_range(ox_sim_now(s->rig->sim) - began_ns, 0, OX_SEC);
     scenario_end(s);

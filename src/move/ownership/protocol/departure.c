@@ -162,7 +162,9 @@ static void transfer_advance(struct departure *d)
     if (failure && !d->error)
         d->error = ox_strdup(failure);
     if (running) {
-        if (!open || d->error)
+        if (!open && d->step == DEPARTURE_LOCATE)
+            subtree_cancel(&o->registry, &d->handover.op);
+        else if (!open || d->error)
             ox_op_cancel(&d->handover.op);
     } else if (!open) {
         transfer_conclude(d);
