@@ -27,6 +27,8 @@ static ox_step copy_source_open(struct ox_seq *q);
 static ox_step copy_source_opened(struct ox_seq *q);
 static ox_step copy_source_probed(struct ox_seq *q);
 static ox_step copy_source_counted(struct ox_seq *q);
+static ox_step copy_surplus_read(struct ox_seq *q);
+static ox_step copy_find(struct ox_seq *q);
 static ox_step copy_found_opened(struct ox_seq *q);
 static ox_step copy_found_digested(struct ox_seq *q);
 static ox_step copy_found_compared(struct ox_seq *q);
@@ -186,6 +188,27 @@ static ox_step copy_source_probed(struct ox_seq *q)
     return OX_GOTO(q, copy_source_counted);
 }
 
+static ox_step copy_read_surplus(struct data_copy *c, int64_t entry)
+{
+    if (entry == c->real_entries || (c->go_on && !c->go_on(c->ctx)))
+        return OX_GOTO(&c->seq, copy_find);
+    c->scan.read = (struct ox_read){.first = entry, .last = entry, .bytes_max = 1};
+    ox_seq_bind(&c->seq, &c->scan.read.op, "storage.copy.surplus");
+    ox_ledger_read(c->source, &c->scan.read);
+    return OX_WAIT(&c->seq, copy_surplus_read);
+}
+
+// Damage beyond the count on record is no loss, so it cannot be given up. The copy ends before it.
+static ox_step copy_surplus_read(struct ox_seq *q)
+{
+    struct data_copy *c = copy_of(q);
+    int64_t entry = c->scan.read.first;
+    ox_read_fini(&c->scan.read);
+    if (q->err == OX_E_CORRUPT)
+        c->real_entries = entry;
+    return q->err == OX_OK ? copy_read_surplus(c, entry + 1) : OX_GOTO(q, copy_find);
+}
+
 // All that the place has is copied, also beyond the count on record (readers never see it); fewer than on record is a loss.
 static ox_step copy_source_counted(struct ox_seq *q)
 {
@@ -198,6 +221,12 @@ static ox_step copy_source_counted(struct ox_seq *q)
     if (c->real_entries > c->entries)
         ox_info(c->d->st->p.log, "storage.copy.longer", "log=\"%s\" ledger=%lld recorded=%lld entries=%lld", c->log,
                 (long long)c->from.id, (long long)c->entries, (long long)c->real_entries);
+    return c->kind == OX_ML_KIND_DATA && c->entries > 0 ? copy_read_surplus(c, c->entries) : OX_GOTO(q, copy_find);
+}
+
+static ox_step copy_find(struct ox_seq *q)
+{
+    struct data_copy *c = copy_of(q);
     const struct ox_kv *original = &c->source->info.custom;
     for (size_t i = 0; i < original->count; i++)
         if (strncmp(original->pairs[i].key, "oxbow/", strlen("oxbow/")) != 0) // those describe one ledger, not its data

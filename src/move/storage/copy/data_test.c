@@ -308,6 +308,24 @@ static void test_data_entries_beyond_the_count_are_copied(void **state)
     rig_fini(&r);
 }
 
+static void test_data_damage_beyond_the_count_does_not_stop_a_move(void **state)
+{
+    (void)state;
+    struct rig r;
+    int64_t ids[2];
+    rig_init(&r);
+    rig_log(&r, LOG_A, 2, 10, ids);
+    make_source(&r, ids[0], 13);
+    make_source(&r, ids[1], 13);
+    ox_sim_store_damage(r.w.store, ids[0], 11);
+    ox_sim_store_damage(r.w.store, ids[1], 9); // the last one that counts
+    assert_int_equal(rig_run(&r, 1), OX_OK);
+    assert_string_equal(rig_where(&r, LOG_A, ids[0], NULL, NULL), "other");
+    assert_int_equal(ox_sim_store_find(r.w.other_store, ids[0])->last_entry, 10);
+    assert_string_equal(rig_where(&r, LOG_A, ids[1], NULL, NULL), "default");
+    rig_fini(&r);
+}
+
 // C7: the stage stops with the failure named, and goes on when there is room.
 // fault: C7
 static void test_data_full_target_is_waited_for(void **state)
@@ -1221,6 +1239,7 @@ int main(void)
         cmocka_unit_test(test_data_corrupt_entry_is_named_and_the_rest_goes_on),
         cmocka_unit_test(test_data_missing_entries_and_ledgers_are_failures),
         cmocka_unit_test(test_data_entries_beyond_the_count_are_copied),
+        cmocka_unit_test(test_data_damage_beyond_the_count_does_not_stop_a_move),
         cmocka_unit_test(test_data_full_target_is_waited_for),
         cmocka_unit_test(test_data_leaves_room_for_clients),
         cmocka_unit_test(test_data_unknown_place_and_unreadable_record_are_failures),

@@ -74,7 +74,8 @@ static ox_step proof_open(struct ox_seq *q)
     if (!proof_goes_on(p))
         return proof_fail(p, OX_E_CANCELED, "was not read", ox_err_text(OX_E_CANCELED));
     if (!place)
-        return proof_fail(p, OX_E_PLACE_CLOSED, "cannot be opened", "this broker has no connection to the cluster");
+        return proof_fail(p, OX_E_PLACE_CLOSED, "cannot be opened",
+                          "the storage is not open on this broker, whose log says why");
     if (silence_is_long(p->silence, p->where.place, ox_now_ns(q->loop)))
         return proof_fail(p, OX_E_TIMEOUT, "was not read", "the cluster has not answered for earlier ledgers");
     struct ox_kv owner = {0};
