@@ -289,7 +289,9 @@ void operator_restore_metadata(struct run *run)
     for (size_t i = 0; i < run->rig->count; i++)
         ox_sim_arm(run->rig->brokers[i].node, NULL, 0, OX_SIM_CRASH_PROCESS);
     if (restore_once(run, false, lost) || restore_once(run, true, lost)) {
-        run->must_restore = run->sites[0].outdated = run->sites[1].outdated = false;
+        run->must_restore = false;
+        for (struct site *site = run->sites; site < run->sites + SITES; site++)
+            site->outdated &= site->state != SITE_UP; // the restore has not reached a site that is down
         model_check_orphans(&run->model, lost);
     }
     json_decref(lost);
@@ -298,9 +300,13 @@ void operator_restore_metadata(struct run *run)
 void operator_recover(struct run *run)
 {
     static const char *const undo[] = {"throttle 0", "remove-target", "resume"};
-    for (size_t i = 0; i < SITES; i++)
-        if (run->sites[i].state == SITE_UP && !operator_run(run, "register", i))
-            run->must_restore = true;         // as for a cluster that was restored and was down during the last restore
+    for (size_t i = 0; i < SITES; i++) {
+        if (run->sites[i].state != SITE_UP || operator_run(run, "register", i))
+            continue;
+        run->must_restore = true;
+        if (run->sites[i].outdated) // the refusal asks for another restore, which must come before any give-up
+            return;
+    }
     if (!operator_run(run, "get", run->home)) // an embedded store that restored metadata does not know is refused
         run->home = 1 - run->home;
     for (size_t i = 0; i < OX_COUNT(undo); i++)
