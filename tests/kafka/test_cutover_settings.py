@@ -63,7 +63,8 @@ def kafka(peers):
     server = peers.kafka(settings, f",BEARER://{bearer}")
     server.bearer = SimpleNamespace(bootstrap=bearer)
     Log(server, "first").create().commit(0)  # the group coordinator is ready after this
-    return server
+    yield server
+    server.kill()
 
 
 @pytest.fixture
