@@ -168,6 +168,22 @@ static void test_give_up_lets_a_topic_load_without_its_last_objects(void **state
     scenario_end(s);
 }
 
+static void test_unregister_keeps_the_ledgers_whose_end_a_lost_object_hides(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(true);
+    write_and_lose(s);
+    start(s);
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/two", "{\"metadataServiceUri\":\"" RIG_URI("two") "\"}", ""));
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"two\"}", ""));
+    await_answer(s, "bookie-clusters/status", "\"DONE");
+    assert_false(scenario_ask(s, "DELETE", "bookie-clusters/default?acceptLoss=true", "{}", ""));
+    assert_true(scenario_ask(s, "POST", GIVE_UP, "{}", "persistent/t0")); // its ledger is still there
+    assert_true(scenario_ask(s, "POST", GIVE_UP "?acceptLoss=true", "{}", "\"leftCount\":0"));
+    await_answer(s, TOPIC("t0/stats"), "");
+    scenario_end(s);
+}
+
 static void test_verify_reports_lost_objects(void **state)
 {
     (void)state;
@@ -411,6 +427,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_restore_finds_what_was_written_to_the_bucket),
         cmocka_unit_test(test_a_restore_follows_ledgers_that_were_moved_to_the_bucket),
         cmocka_unit_test(test_give_up_lets_a_topic_load_without_its_last_objects),
+        cmocka_unit_test(test_unregister_keeps_the_ledgers_whose_end_a_lost_object_hides),
         cmocka_unit_test(test_verify_reports_lost_objects),
         cmocka_unit_test(test_a_prefix_within_another_storage_is_refused),
         cmocka_unit_test(test_a_restore_lists_a_lost_object),

@@ -122,15 +122,26 @@ static ox_step search_objects_found(struct ox_seq *q)
     return OX_WAIT(q, search_list_objects);
 }
 
+// A release gives ledgers up whole. It would take every open ledger, because a lost object hides their ends.
+static ox_step search_require_objects(struct ox_seq *q)
+{
+    struct loss_search *s = search_of(q);
+    if (s->objects.lost.count == 0)
+        return OX_GOTO(q, search_walk);
+    loss_search_leave(s, s->objects.lost.pairs[0].key, -1,
+                      "this journal object is lost; run give-up first, which keeps the entries that can be read");
+    return OX_FINISH(q, OX_OK);
+}
+
 static ox_step search_objects(struct ox_seq *q)
 {
     struct loss_search *s = search_of(q);
     struct ox_place *place = ox_router_place(s->st->p.router, s->place);
-    if (!place || s->release)
+    if (!place || (s->release && !s->how.accept_loss))
         return OX_GOTO(q, search_walk);
     ox_seq_bind(q, &s->objects.op, "storage.loss.find_objects");
     ox_place_give_up(place, &s->objects);
-    return OX_WAIT(q, search_objects_found);
+    return s->release ? OX_WAIT(q, search_require_objects) : OX_WAIT(q, search_objects_found);
 }
 
 // ---- the place
