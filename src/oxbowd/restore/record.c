@@ -265,13 +265,28 @@ static bool draft_check_compacted(struct draft *d, struct ox_compacted *c)
     return !source.lost && !c->open;
 }
 
+// Only the start of a trimmed ledger may have come back. Without a gap, the cursor would move back to its end, and
+// readers would skip the compacted ledger's later entries.
+static void draft_check_reach(struct draft *d, size_t at, struct ox_pos horizon)
+{
+    struct ox_record_ledger l = ox_record_get(d->record, at);
+    if (l.entries == 0 || horizon.entry < l.entries)
+        return;
+    draft_lose(d, (struct loss){.kind = LOSS_LEDGER_SHORT, .ledger = l.id, .recorded = horizon.entry + 1, .held = l.entries});
+    draft_add_gap(d, (struct ox_gap){l.id, l.entries, OX_GAP_UNCOUNTED});
+    d->end_lost |= at + 1 == ox_record_count(d->record);
+}
+
 // A horizon in an unknown ledger shows that the log went on elsewhere. The gap keeps its offsets from being used again.
 static void draft_check_horizon(struct draft *d, struct ox_pos horizon)
 {
-    size_t count = ox_record_count(d->record);
-    if (count == 0 || horizon.ledger < ox_record_get(d->record, 0).id ||
-        ox_record_at(d->record, horizon.ledger) < count || ox_gaps_find(&d->gaps, horizon))
+    size_t count = ox_record_count(d->record), at = ox_record_at(d->record, horizon.ledger);
+    if (count == 0 || horizon.ledger < ox_record_get(d->record, 0).id || ox_gaps_find(&d->gaps, horizon))
         return;
+    if (at < count) {
+        draft_check_reach(d, at, horizon);
+        return;
+    }
     draft_lose(d, (struct loss){.kind = LOSS_HORIZON, .ledger = horizon.ledger});
     if (horizon.ledger > ox_record_get(d->record, count - 1).id) {
         draft_end_open_ledger(d);

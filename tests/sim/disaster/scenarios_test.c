@@ -173,6 +173,43 @@ static void test_restore_keeps_the_records_of_a_compacted_kafka_topic(void **sta
     run_free(run);
 }
 
+// The bucket still has the start of the trimmed ledger, so the restore brings it back shorter than it was compacted.
+static void test_restore_keeps_compacted_records_beyond_a_short_ledger(void **state)
+{
+    (void)state;
+    struct run *run = run_new(SEED_BUCKET);
+    struct rig *r = run->rig;
+    rig_set(r, "managedLedgerMaxEntriesPerLedger", "9");
+    rig_set(r, "producerResendWindowSeconds", "0");
+    rig_start_all(r);
+    clients_prepare(run);
+    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    rig_run(r, 12 * OX_SEC);
+    run->sites->ops->save(run->sites);
+    run->saved_metadata = ox_meta_memory_tree_new();
+    ox_meta_memory_tree_copy(run->saved_metadata, r->tree);
+    for (int i = 0; i < 2; i++)
+        kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    assert_true(rest_call(run, "PUT", "namespaces/" RIG_NS "/unload", NULL, NULL));
+    assert_true(rest_call(run, "PUT", "persistent/" RIG_NS "/table-partition-0/compaction", NULL, NULL));
+    rig_run(r, 12 * OX_SEC);
+    assert_true(rig_stop_all(r));
+    model_audit(&run->model, CAUSE_BROKER, "a compaction");
+    const char *key;
+    for (size_t i = 0; (key = ox_sim_bucket_key(run->sites->saved_bucket, "c/", i)); i++) // as if their deletes were late
+        ox_sim_bucket_store(r->bucket, key, *ox_sim_bucket_find(run->sites->saved_bucket, key));
+    site_remember_metadata(run->sites);
+    ox_meta_memory_tree_copy(r->tree, run->saved_metadata);
+    model_audit(&run->model, CAUSE_RESTORE, "a restore");
+    operator_restore_metadata(run);
+    assert_true(run_start_brokers(run));
+    model_audit(&run->model, CAUSE_BROKER, "a start");
+    assert_true(item_is_due(&run->model.items[2]));
+    assert_null(clients_read(run, ITEM_COMPACTED_RECORD));
+    assert_true(rig_stop_all(r));
+    run_free(run);
+}
+
 // The state log rolls over into the same bucket, so its checkpoint waits for as long as the bucket refuses it.
 static void test_give_up_answers_while_the_active_bucket_denies_access(void **state)
 {
@@ -229,6 +266,7 @@ int main(void)
         cmocka_unit_test(test_give_up_lists_a_lost_snapshot),
         cmocka_unit_test(test_restore_adopts_a_compacted_ledger_whose_last_entry_is_damaged),
         cmocka_unit_test(test_restore_keeps_the_records_of_a_compacted_kafka_topic),
+        cmocka_unit_test(test_restore_keeps_compacted_records_beyond_a_short_ledger),
         cmocka_unit_test(test_give_up_answers_while_the_active_bucket_denies_access),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
