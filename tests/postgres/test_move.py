@@ -419,7 +419,7 @@ def test_released_broker_prevents_a_move_and_cannot_start_after_one(
     stores = f"metadataStoreUrl={zk_url}", f"bookkeeperMetadataServiceUri={bookies.uri}"
     with Broker(tmp_path / "released") as released:
         released.build = release_build(RELEASES[-1])
-        released.start(*SETTINGS, *stores).ctl("produce", "kept", stdin="before\n")
+        released.start(*stores).ctl("produce", "kept", stdin="before\n")
         broker = new_broker.start(*SETTINGS, *stores)
         assert "earlier release" in move(broker, url, status=1)
         assert released.stop() == 0
