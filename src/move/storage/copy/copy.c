@@ -209,7 +209,7 @@ static ox_step copy_surplus_read(struct ox_seq *q)
     return q->err == OX_OK ? copy_read_surplus(c, entry + 1) : OX_GOTO(q, copy_find);
 }
 
-// All that the place has is copied, also beyond the count on record (readers never see it); fewer than on record is a loss.
+// Intact entries beyond the count on record are copied too, though no reader sees them. Fewer than on record is a loss.
 static ox_step copy_source_counted(struct ox_seq *q)
 {
     struct data_copy *c = copy_of(q);
@@ -221,7 +221,8 @@ static ox_step copy_source_counted(struct ox_seq *q)
     if (c->real_entries > c->entries)
         ox_info(c->d->st->p.log, "storage.copy.longer", "log=\"%s\" ledger=%lld recorded=%lld entries=%lld", c->log,
                 (long long)c->from.id, (long long)c->entries, (long long)c->real_entries);
-    return c->kind == OX_ML_KIND_DATA && c->entries > 0 ? copy_read_surplus(c, c->entries) : OX_GOTO(q, copy_find);
+    bool may_shorten = c->kind == OX_ML_KIND_DATA && c->entries > 0 && !c->expected; // a digest covers the surplus
+    return may_shorten ? copy_read_surplus(c, c->entries) : OX_GOTO(q, copy_find);
 }
 
 static ox_step copy_find(struct ox_seq *q)

@@ -86,6 +86,11 @@ static json_t *search_object_json(const struct ox_kv_pair *object, bool given_up
 }
 
 // A bucket that does not answer is left to the walk, which lists all its ledgers.
+static bool search_is_unanswered(enum ox_err err)
+{
+    return ox_remote_failed(err) || err == OX_E_PLACE_CHANGED;
+}
+
 static ox_step search_list_objects(struct ox_seq *q)
 {
     struct loss_search *s = search_of(q);
@@ -99,7 +104,7 @@ static ox_step search_list_objects(struct ox_seq *q)
         if (s->lost_count++ < DATA_ITEMS_MAX)
             json_array_append_new(s->lost, search_object_json(object, given_up));
     }
-    if (q->err != OX_OK && (objects->accepted.count > 0 || !(ox_remote_failed(q->err) || q->err == OX_E_PLACE_CHANGED)))
+    if (q->err != OX_OK && (objects->accepted.count > 0 || !search_is_unanswered(q->err)))
         loss_search_leave(s, search_name(s), -1, ox_err_text(q->err));
     return OX_GOTO(q, search_walk);
 }
@@ -127,7 +132,7 @@ static ox_step search_require_objects(struct ox_seq *q)
 {
     struct loss_search *s = search_of(q);
     if (s->objects.lost.count == 0)
-        return OX_GOTO(q, search_walk);
+        return q->err == OX_OK || search_is_unanswered(q->err) ? OX_GOTO(q, search_walk) : OX_FINISH(q, q->err);
     loss_search_leave(s, s->objects.lost.pairs[0].key, -1,
                       "this journal object is lost; run give-up first, which keeps the entries that can be read");
     return OX_FINISH(q, OX_OK);
