@@ -70,7 +70,7 @@ def ledger_paths(cluster):
     return found
 
 
-def ledgers_of(instance, cluster, older=frozenset()):
+def ledgers_of(instance, cluster, older):
     """The paths of the cluster's ledgers that carry this Oxbow instance's id. Those in `older` are not read."""
     found = []
     with cluster.zookeeper.client() as nodes:

@@ -150,7 +150,7 @@ struct data_copy {
     bool (*go_on)(void *ctx);          // in
     void *ctx;                         // in
     struct ox_location made;           // result
-    int64_t real_entries;              // result: as the place has them
+    int64_t real_entries;              // result: how many are copied; at least `entries`
     uint64_t bytes;                    // result: copied (0 if adopted)
     char digest[OX_DIGEST_TEXT_BYTES]; // result
     bool adopted;                      // result: an earlier run had made it
