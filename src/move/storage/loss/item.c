@@ -68,19 +68,21 @@ static json_t *item_number(uint64_t value, bool known)
     return known ? json_integer((json_int_t)value) : json_null();
 }
 
-// True if the location in the place would count as unreadable only because a bucket refuses the broker.
+// True if the location in the place would count as unreadable only because it and the broker refuse each other.
 static bool item_is_refused(const struct loss_item *i)
 {
     const struct loss_exam *e = &i->exams[i->subject];
-    return e->refused || (e->proof.op.err == OX_E_PLACE_CLOSED && loss_is_refusal(i->search->opening.op.err));
+    bool kept_closed = i->search->mismatched || loss_is_refusal(i->search->opening.op.err);
+    return e->refused || (e->proof.op.err == OX_E_PLACE_CLOSED && kept_closed);
 }
 
 static json_t *item_cause(const struct loss_item *i)
 {
     const char *slash = strrchr(i->log, '/'), *why = i->exams[i->subject].proof.why;
     bool snapshots = slash && ox_ml_is_snapshots(slash + 1) && i->loss.kind != OX_ML_KIND_SCHEMA && i->subject == 0;
-    return json_sprintf("%s%s%s", item_is_refused(i) ? "it may be intact, but the bucket refuses this broker: " : "",
-                        why, snapshots ? "; " OX_SNAPSHOTS_LOSS : "");
+    const char *doubt = i->search->mismatched ? "it may be intact, but its storage does not match the metadata: "
+                                              : "it may be intact, but the bucket refuses this broker: ";
+    return json_sprintf("%s%s%s", item_is_refused(i) ? doubt : "", why, snapshots ? "; " OX_SNAPSHOTS_LOSS : "");
 }
 
 static json_t *item_loss_json(const struct loss_item *i, bool given_up)
@@ -252,8 +254,11 @@ static ox_step item_act(struct ox_seq *s)
     bool asked = search->how.whole_ledgers && !search->release; // a release sets it by itself
     if (action != LOSS_PROMOTE && item_is_refused(i) && !asked) {
         item_leave(i,
-                   "it may be intact, because the bucket refuses this broker; restore the access, or run "
-                   "`give-up --whole-ledgers` if that is gone for good",
+                   search->mismatched
+                       ? "it may be intact, because its storage answers but is refused; remove the cause, or run "
+                         "`give-up --whole-ledgers` if that is not possible"
+                       : "it may be intact, because the bucket refuses this broker; restore the access, or run "
+                         "`give-up --whole-ledgers` if that is gone for good",
                    search->opening.op.err != OX_OK ? ox_str_get(&search->opening.why) : i->exams[i->subject].proof.why);
         return OX_FINISH(s, OX_OK);
     }

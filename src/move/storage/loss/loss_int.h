@@ -70,6 +70,7 @@ struct loss_search {
     // Private.
     struct ox_seq seq;
     struct storage_opening opening;
+    bool mismatched; // the place answers, but stays closed because it does not match the metadata or this release
     struct ox_op close;
     struct ox_place_give_up objects;
     struct data_walk walk;

@@ -151,11 +151,11 @@ static ox_step search_objects(struct ox_seq *q)
 
 // ---- the place
 
-// A bucket that answers, but does not match the metadata, may hold every entry. The error names the remedy.
-static bool search_is_refused(const struct storage_place *p, enum ox_err err)
+// Storage that answers, but does not match the metadata, may hold every entry. The error names the remedy.
+static bool search_is_mismatch(const struct ox_storage *st, const struct storage_place *p, enum ox_err err)
 {
-    return p->uri && ox_storage_uri_is_bucket(p->uri) &&
-           (err == OX_E_CORRUPT || err == OX_E_CONFLICT || err == OX_E_UNSUPPORTED);
+    bool damaged = err == OX_E_CORRUPT && !storage_caps(st, p).remote;
+    return !damaged && (err == OX_E_CORRUPT || err == OX_E_CONFLICT || err == OX_E_UNSUPPORTED);
 }
 
 // Storage that somebody else has locked is not gone.
@@ -166,7 +166,9 @@ static ox_step search_opened(struct ox_seq *q)
     bool closed = p && p->index == s->place && !ox_router_place(s->st->p.router, s->place);
     if (q->err != OX_OK) {
         bool unknown = s->opening.meta_failed || q->err == OX_E_LOCKED || q->err == OX_E_SHUTDOWN;
-        return closed && (unknown || search_is_refused(p, q->err)) ? OX_FINISH(q, q->err) : OX_GOTO(q, search_objects);
+        s->mismatched = closed && p->uri && search_is_mismatch(s->st, p, q->err);
+        unknown |= s->mismatched && ox_storage_uri_is_bucket(p->uri);
+        return closed && unknown ? OX_FINISH(q, q->err) : OX_GOTO(q, search_objects);
     }
     if (closed) {
         storage_place_attach(s->st, p, s->opening.place);
