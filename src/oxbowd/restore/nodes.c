@@ -89,7 +89,7 @@ static ox_step cursor_write(struct ox_seq *s)
     return nodes_put(n, l->cursor, value, cursor_next);
 }
 
-// True if a position of the compaction's cursor names a compacted ledger that exists.
+// True if a position of the compaction's cursor names a compacted ledger that exists, and has not been replaced.
 static bool cursor_entry_names_compacted(const struct nodes *n)
 {
     struct ox_arena arena;
@@ -97,6 +97,8 @@ static bool cursor_entry_names_compacted(const struct nodes *n)
     ox_arena_init(&arena, CURSOR_ARENA_BYTES);
     int64_t id = ox_position_decode(&arena, n->entry, &p) == OX_OK ? ml_compacted_id(p->properties, p->n_properties) : -1;
     ox_arena_fini(&arena);
+    if (n->outcome.compacted && id < n->outcome.compacted->where.id)
+        return false;
     for (size_t i = 0; i < n->holder->count; i++) {
         const struct held *l = &n->holder->ledgers[i];
         if (l->kind == OX_ML_KIND_COMPACTED && l->where.id == id && !l->gone)

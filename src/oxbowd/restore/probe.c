@@ -1,5 +1,6 @@
 // probe.c - asks the bookies themselves for each ledger. BookKeeper's metadata may come from a backup too, and then
 // lists ledgers whose entries the bookies have deleted since.
+#include "broker/format/compaction_entry.h"
 #include "oxbowd/restore/restore_int.h"
 #include "wire/records/entry.h"
 
@@ -32,6 +33,15 @@ static void probe_note_offsets(struct probe *p)
         p->update->end_offset = ox_kbatch_end(&e.batch);
 }
 
+// A compaction writes in the order of the log, and usually keeps the entry at its horizon.
+static void probe_note_finished(struct probe *p)
+{
+    struct ox_pos last;
+    struct ox_buf entry;
+    if (compaction_stored_parse(p->read.entries[0], &last, &entry) == OX_OK)
+        p->update->finished |= ox_pos_cmp(last, p->update->horizon) == 0;
+}
+
 // Only the last entry decides whether the ledger can be read.
 static ox_step probe_first_read(struct ox_seq *s)
 {
@@ -48,6 +58,8 @@ static ox_step probe_read(struct ox_seq *s)
     bool has_offsets = s->err == OX_OK && p->update && p->update->kind == OX_ML_KIND_DATA;
     if (has_offsets)
         probe_note_offsets(p);
+    if (s->err == OX_OK && p->update && p->update->kind == OX_ML_KIND_COMPACTED)
+        probe_note_finished(p);
     if (s->err == OX_OK && p->ret)
         *p->ret = ox_buf_ref(p->read.entries[0]);
     ox_read_fini(&p->read);
@@ -65,6 +77,7 @@ static ox_step probe_opened(struct ox_seq *s)
     const struct ox_ledger_info *info = &p->open.ledger->info;
     if (p->update) {
         p->update->closed = true;
+        p->update->finished = !ox_place_has_bookies(p->open.ledger->place); // their auto-recovery closes ledgers too
         p->update->entries = info->last_entry + 1;
         p->update->bytes = info->length;
     }

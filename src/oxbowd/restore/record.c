@@ -252,8 +252,38 @@ static void draft_put_compacted(struct draft *d, struct ox_compacted *c, const s
     ox_record_put_compacted(d->record, c);
 }
 
-// True if the backup's cursor can go on with this ledger.
-static bool draft_check_compacted(struct draft *d, struct ox_compacted *c)
+// The compacted ledger that the topic goes on with. It deletes the others when it loads.
+struct choice {
+    bool made;
+    const struct held *ledger; // NULL if its storage could not be searched
+};
+
+// For a newer ledger that may be unfinished or damaged. The older one is of use only with the log after its horizon.
+static bool draft_prefers_newer(const struct draft *d, const struct held *older, const struct held *newer)
+{
+    struct ox_pos after = {newer->horizon.ledger, newer->horizon.entry + 1};
+    if (!older || older->unreadable)
+        return true;
+    bool trimmed = ox_record_at(d->record, after.ledger) == ox_record_count(d->record);
+    return !newer->unreadable && (trimmed || ox_gaps_between(&d->gaps, older->horizon, after));
+}
+
+// Takes the closed compacted ledgers, oldest first. An older one may still exist only because its delete is late.
+static void draft_choose(struct draft *d, struct choice *choice, const struct held *l, bool is_finished)
+{
+    if (!l || l->horizon.ledger < 0)
+        return;
+    if (choice->made && (!is_finished || l->unreadable)) {
+        bool used = draft_prefers_newer(d, choice->ledger, l);
+        draft_lose(d, (struct loss){.kind = used ? LOSS_COMPACTION_USED : LOSS_COMPACTION_UNUSED, .ledger = l->where.id});
+        if (!used)
+            return;
+    }
+    *choice = (struct choice){true, l};
+    d->outcome.compacted = l;
+}
+
+static void draft_check_compacted(struct draft *d, struct choice *choice, struct ox_compacted *c)
 {
     struct reference ref = {OX_ML_KIND_COMPACTED, c->id, c->place, c->physical, c->open ? 0 : c->entries, c->copies};
     struct source source = source_choose(d->restore, d->holder, &ref);
@@ -262,7 +292,12 @@ static bool draft_check_compacted(struct draft *d, struct ox_compacted *c)
         draft_put_compacted(d, c, source.ledger);
     else if (source.lost)
         ox_record_drop_compacted(d->record, c->id);
-    return !source.lost && !c->open;
+    if (source.lost || c->open)
+        return;
+    if (choice->made)
+        draft_choose(d, choice, source.ledger, true);
+    else
+        *choice = (struct choice){true, source.ledger}; // the backup's cursor can stay
 }
 
 // Only the start of a trimmed ledger may have come back. Without a gap, the cursor would move back to its end, and
@@ -295,17 +330,15 @@ static void draft_check_horizon(struct draft *d, struct ox_pos horizon)
     draft_add_gap(d, (struct ox_gap){horizon.ledger, 0, OX_GAP_UNCOUNTED});
 }
 
-// A compacted ledger is deleted only when its successor is in use. So the oldest one is complete, and nothing after its
-// horizon has been trimmed. The topic discards the others when it loads.
 static enum ox_err draft_compacted(struct draft *d)
 {
     struct ox_compacted_list list = {0};
     if (ox_record_compacted(d->record, &list) != OX_OK)
         return OX_E_CORRUPT;
-    bool usable = false;
+    struct choice choice = {0};
     int64_t newest = -1;
     for (size_t i = 0; i < list.count; i++) {
-        usable |= draft_check_compacted(d, &list.items[i]);
+        draft_check_compacted(d, &choice, &list.items[i]);
         newest = list.items[i].open ? newest : OX_MAX(newest, list.items[i].id);
     }
     bool had_one = newest >= 0;
@@ -319,10 +352,9 @@ static enum ox_err draft_compacted(struct draft *d)
         draft_put_compacted(d, &c, l);
         ox_compacted_fini(&c);
         draft_check_horizon(d, l->horizon);
-        if (!usable && !d->outcome.compacted && l->horizon.ledger >= 0)
-            d->outcome.compacted = l;
+        draft_choose(d, &choice, l, l->finished);
     }
-    d->outcome.compacted_lost = had_one && !usable && !d->outcome.compacted;
+    d->outcome.compacted_lost = had_one && !choice.made;
     if (d->outcome.compacted_lost) {
         draft_lose(d, (struct loss){.kind = LOSS_COMPACTED});
         ox_gaps_add(&d->gaps, (struct ox_gap){0, OX_GAP_UNCOUNTED, OX_GAP_UNCOUNTED});

@@ -101,6 +101,11 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
         ox_str_addf(line, "ledger %" PRId64 " is in no known storage; only its compacted messages are left", l->ledger);
         break;
     case LOSS_COMPACTED: ox_str_adds(line, "its compacted ledger is not in its storage"); break;
+    case LOSS_COMPACTION_USED:
+    case LOSS_COMPACTION_UNUSED:
+        ox_str_addf(line, "compacted ledger %" PRId64 " may be unfinished or damaged, so keys may be lost; %s", l->ledger,
+                    l->kind == LOSS_COMPACTION_USED ? "it replaces the older one" : "the older one is used instead");
+        break;
     case LOSS_SCHEMA_UNDECODABLE:
         ox_str_adds(line, "its list of versions cannot be decoded, and is left as it is");
         break;

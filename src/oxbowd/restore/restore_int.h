@@ -29,6 +29,7 @@ struct held {
     int64_t end_offset;        // likewise, the offset after its last entry
     bool ours;                 // it carries this instance's id
     bool copy, closed;
+    bool finished;   // of a compacted ledger: its compaction is known to have written all of it
     bool has_intent; // the metadata plans its delete or, in a check, its create
     bool gone;       // its entries are missing, or it is an unfinished copy
     bool unreadable; // its last entry could not be read, or it could not be recovered
@@ -65,6 +66,8 @@ enum loss_kind {
     LOSS_NEWER_OVERLAPS, // it uses Kafka offsets again
     LOSS_HORIZON,        // the ledger up to which the topic is compacted
     LOSS_COMPACTED,
+    LOSS_COMPACTION_USED,   // its ledger may be unfinished or damaged, and replaces the one before it
+    LOSS_COMPACTION_UNUSED, // likewise, but the one before it stays
     // Of a schema.
     LOSS_SCHEMA_UNDECODABLE,
     LOSS_SCHEMA_MISSING,
@@ -183,7 +186,7 @@ bool locator_reconcile(struct restore *r, const struct holder *h, struct ox_buf 
 struct record_outcome {
     size_t adopted;               // data ledgers that were appended
     bool extended;                // the log has more entries than the record knew
-    const struct held *compacted; // the only compacted ledger to go on from, if the record did not list it as closed
+    const struct held *compacted; // the compacted ledger to go on from, unless the backup's cursor can stay
     bool compacted_lost;          // the log had a compacted ledger, and none is left
 };
 // Makes a record agree with its holder's ledgers, and adds to r->losses. Errors: CORRUPT (a property of the record).

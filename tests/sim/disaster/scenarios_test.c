@@ -10,7 +10,9 @@
 #include "broker/core/checkpoint.h"
 #include "disaster_int.h"
 #include "kafka/state/state_log.h"
+#include "wire/bookkeeper/metadata.h"
 
+#define SEED_BOOKIES 6   // one broker, and two BookKeeper clusters
 #define SEED_EMBEDDED 3  // one broker, which starts on an embedded store
 #define SEED_BUCKET 1008 // one broker, which starts on a bucket
 
@@ -173,40 +175,170 @@ static void test_restore_keeps_the_records_of_a_compacted_kafka_topic(void **sta
     run_free(run);
 }
 
-// The bucket still has the start of the trimmed ledger, so the restore brings it back shorter than it was compacted.
-static void test_restore_keeps_compacted_records_beyond_a_short_ledger(void **state)
+static void compact_table(struct run *run)
 {
-    (void)state;
-    struct run *run = run_new(SEED_BUCKET);
-    struct rig *r = run->rig;
-    rig_set(r, "managedLedgerMaxEntriesPerLedger", "9");
-    rig_set(r, "producerResendWindowSeconds", "0");
-    rig_start_all(r);
-    clients_prepare(run);
-    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
-    rig_run(r, 12 * OX_SEC);
-    run->sites->ops->save(run->sites);
-    run->saved_metadata = ox_meta_memory_tree_new();
-    ox_meta_memory_tree_copy(run->saved_metadata, r->tree);
-    for (int i = 0; i < 2; i++)
-        kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
     assert_true(rest_call(run, "PUT", "namespaces/" RIG_NS "/unload", NULL, NULL));
     assert_true(rest_call(run, "PUT", "persistent/" RIG_NS "/table-partition-0/compaction", NULL, NULL));
-    rig_run(r, 12 * OX_SEC);
-    assert_true(rig_stop_all(r));
-    model_audit(&run->model, CAUSE_BROKER, "a compaction");
-    const char *key;
-    for (size_t i = 0; (key = ox_sim_bucket_key(run->sites->saved_bucket, "c/", i)); i++) // as if their deletes were late
-        ox_sim_bucket_store(r->bucket, key, *ox_sim_bucket_find(run->sites->saved_bucket, key));
+    rig_run(run->rig, 12 * OX_SEC);
+}
+
+// Restores the metadata, and reads all records.
+static void expect_table_after_restore(struct run *run)
+{
     site_remember_metadata(run->sites);
-    ox_meta_memory_tree_copy(r->tree, run->saved_metadata);
+    ox_meta_memory_tree_copy(run->rig->tree, run->saved_metadata);
     model_audit(&run->model, CAUSE_RESTORE, "a restore");
     operator_restore_metadata(run);
+    assert_string_equal(run->rig->violation, "");
     assert_true(run_start_brokers(run));
     model_audit(&run->model, CAUSE_BROKER, "a start");
-    assert_true(item_is_due(&run->model.items[2]));
+    for (size_t i = 0; i < run->model.count; i++)
+        assert_true(item_is_due(&run->model.items[i]));
     assert_null(clients_read(run, ITEM_COMPACTED_RECORD));
-    assert_true(rig_stop_all(r));
+    assert_true(rig_stop_all(run->rig));
+    run_free(run);
+}
+
+static struct run *start_table(uint64_t seed)
+{
+    struct run *run = run_new(seed);
+    rig_set(run->rig, "managedLedgerMaxEntriesPerLedger", "9");
+    rig_set(run->rig, "managedLedgerMaxUnackedRangesToPersistInMetadataStore", "1000");
+    rig_set(run->rig, "producerResendWindowSeconds", "0");
+    rig_start_all(run->rig);
+    clients_prepare(run);
+    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    run->saved_metadata = ox_meta_memory_tree_new();
+    return run;
+}
+
+// The bucket still has the start of the trimmed ledger, or the compacted ledger that has been replaced.
+static void test_restore_keeps_compacted_records_when_deletes_are_late(void **state)
+{
+    (void)state;
+    for (int was_compacted = 0; was_compacted < 2; was_compacted++) {
+        struct run *run = start_table(SEED_BUCKET);
+        struct rig *r = run->rig;
+        if (was_compacted)
+            compact_table(run);
+        rig_run(r, 12 * OX_SEC);
+        run->sites->ops->save(run->sites);
+        ox_meta_memory_tree_copy(run->saved_metadata, r->tree);
+        for (int i = 0; i < 2; i++)
+            kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+        compact_table(run);
+        assert_true(rig_stop_all(r));
+        model_audit(&run->model, CAUSE_BROKER, "a compaction");
+        const char *key;
+        for (size_t i = 0; (key = ox_sim_bucket_key(run->sites->saved_bucket, "c/", i)); i++)
+            ox_sim_bucket_store(r->bucket, key, *ox_sim_bucket_find(run->sites->saved_bucket, key));
+        expect_table_after_restore(run);
+    }
+}
+
+static void switch_to_two(struct run *run)
+{
+    assert_true(rest_call(run, "POST", "bookie-clusters/two", "{\"metadataServiceUri\":\"" RIG_URI("two") "\"}", NULL));
+    assert_true(rest_call(run, "POST", "bookie-clusters/switch", "{\"target\":\"two\"}", NULL));
+    rig_run(run->rig, 12 * OX_SEC);
+}
+
+// The first storage is down during the restore, so nothing shows that the backup's compacted ledger has been deleted.
+static void test_restore_prefers_the_compacted_ledger_that_it_can_read(void **state)
+{
+    (void)state;
+    struct run *run = start_table(SEED_BOOKIES);
+    compact_table(run);
+    switch_to_two(run);
+    assert_true(rest_call(run, "PUT", "namespaces/" RIG_NS "/unload", NULL, NULL)); // the cursor's position is in its node
+    ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
+    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    compact_table(run);
+    assert_true(rig_stop_all(run->rig));
+    model_audit(&run->model, CAUSE_BROKER, "a compaction");
+    run->sites->ops->set_down(run->sites, true);
+    run->sites->state = SITE_DOWN;
+    expect_table_after_restore(run);
+}
+
+struct closed_node {
+    char *path;
+    struct ox_buf value;
+};
+
+static void find_open_compacted(void *ctx, const char *path, struct ox_buf value)
+{
+    struct ox_bk_metadata m = {0};
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv custom = {0};
+    if (ox_bk_metadata_decode(value, &m) != OX_OK)
+        return;
+    ox_bk_metadata_custom(&m, &custom);
+    if (m.state != OX_BK_CLOSED && ox_kv_find(&custom, "pulsar/compactedTo")) {
+        m.state = OX_BK_CLOSED;
+        m.last_entry = -1;
+        *(struct closed_node *)ctx = (struct closed_node){ox_strdup(path), ox_bk_metadata_encode(&m)};
+    }
+    ox_bk_metadata_fini(&m);
+}
+
+// As BookKeeper's auto-recovery does when one of the ledger's bookies has died.
+static void close_unfinished_compacted(struct run *run, struct ox_sim_cluster *bookies)
+{
+    struct closed_node node = {0};
+    struct ox_meta_put put;
+    ox_meta_memory_tree_visit(bookies->tree, find_open_compacted, &node);
+    assert_non_null(node.path);
+    ox_op_init(&put.op, bookies->meta->loop, ox_sim_done, "test.close");
+    ox_meta_put(bookies->meta, &put, node.path, node.value, OX_META_ANY, 0);
+    assert_int_equal(rig_wait(run->rig, &put.op), OX_OK);
+    ox_buf_unref(&node.value);
+    ox_free(node.path);
+}
+
+static void test_restore_passes_over_an_unfinished_compacted_ledger_that_is_closed(void **state)
+{
+    (void)state;
+    struct run *run = start_table(SEED_BOOKIES);
+    compact_table(run);
+    switch_to_two(run);
+    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
+    ox_sim_arm(run->rig->brokers->node, "compaction.after_note", 1, OX_SIM_CRASH_PROCESS);
+    compact_table(run);
+    close_unfinished_compacted(run, run->sites[1].bookies);
+    model_audit(&run->model, CAUSE_BROKER, "a crash");
+    expect_table_after_restore(run);
+}
+
+static size_t count_given_up(struct run *run, const char *method, const char *path, const char *body)
+{
+    json_auto_t *answer = NULL;
+    rest_call(run, method, path, body, &answer);
+    assert_true(json_is_array(json_object_get(answer, "lost")));
+    return json_array_size(json_object_get(answer, "lost"));
+}
+
+// The broker does not open the restored storage, although every record is in it.
+static void test_give_up_leaves_the_ledgers_of_a_storage_that_is_only_behind(void **state)
+{
+    (void)state;
+    const char *give_up = "bookie-clusters/give-up/default?acceptLoss=true";
+    struct run *run = start_table(SEED_BOOKIES);
+    struct site *site = run->sites;
+    switch_to_two(run);
+    site->ops->save(site);
+    for (int starts = 0; starts < 2; starts++) // each advances the generation
+        assert_true(rig_stop_all(run->rig) && run_start_brokers(run));
+    assert_true(rig_stop_all(run->rig));
+    site->ops->set_down(site, true);
+    site->ops->restore(site);
+    site->ops->set_down(site, false);
+    assert_true(run_start_brokers(run));
+    assert_int_equal(count_given_up(run, "POST", give_up, NULL), 0);
+    assert_int_equal(count_given_up(run, "DELETE", "bookie-clusters/default?acceptLoss=true", NULL), 0);
+    assert_int_not_equal(count_given_up(run, "POST", give_up, "{\"wholeLedgers\":true}"), 0);
+    assert_true(rig_stop_all(run->rig));
     run_free(run);
 }
 
@@ -266,7 +398,10 @@ int main(void)
         cmocka_unit_test(test_give_up_lists_a_lost_snapshot),
         cmocka_unit_test(test_restore_adopts_a_compacted_ledger_whose_last_entry_is_damaged),
         cmocka_unit_test(test_restore_keeps_the_records_of_a_compacted_kafka_topic),
-        cmocka_unit_test(test_restore_keeps_compacted_records_beyond_a_short_ledger),
+        cmocka_unit_test(test_restore_keeps_compacted_records_when_deletes_are_late),
+        cmocka_unit_test(test_restore_prefers_the_compacted_ledger_that_it_can_read),
+        cmocka_unit_test(test_restore_passes_over_an_unfinished_compacted_ledger_that_is_closed),
+        cmocka_unit_test(test_give_up_leaves_the_ledgers_of_a_storage_that_is_only_behind),
         cmocka_unit_test(test_give_up_answers_while_the_active_bucket_denies_access),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
