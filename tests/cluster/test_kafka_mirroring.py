@@ -1,12 +1,10 @@
 """A mirror on two brokers and BookKeeper, while its partitions and coordinators move and its storage is switched."""
 
-import os
-from pathlib import Path
-
 import pytest
 from confluent_kafka import TopicPartition
 from mirroring import Log, Mirror, converge, until
 from records import DEADLINE, read, write
+from release_build import release_build
 from test_switch import move, register
 
 
@@ -59,14 +57,14 @@ def test_a_consumer_goes_back_to_a_cut_on_another_leader(brokers, new_broker):
 
 
 @pytest.mark.soak
-@pytest.mark.skipif("OX_RELEASE_BUILD" not in os.environ, reason="OX_RELEASE_BUILD must name a build of 0.2.0")
 def test_a_rescue_waits_for_the_upgrade_of_every_broker(brokers, new_broker):
+    release = release_build("64116136")
     first, second = brokers.start(2)
     source, mirror = Log(new_broker.start(), "t").create(), Mirror(first)
     copy = mirror.create(source).add(source)
     mirror.fail_over()
     write(source.bootstrap, source.name, [{"value": "forgotten"}])
-    second.build = Path(os.environ["OX_RELEASE_BUILD"])
+    second.build = release
     second.restart()
     until(lambda: second.id in first.must("GET", "brokers").json(), "the broker of the release")
     mirror.describe()

@@ -7,9 +7,9 @@ import signal
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
+from release_build import release_build
 from kazoo.security import make_acl
 from binaries import BUILD
 from kazoo.exceptions import NoAuthError
@@ -410,15 +410,12 @@ def test_store_whose_failover_could_lose_the_move_is_refused(brokers, new_pair, 
 
 @pytest.mark.soak
 def test_released_broker_prevents_a_move_and_cannot_start_after_one(
-    peers, zookeeper, zk_url, url, schema, new_broker, tmp_path, monkeypatch
+    peers, zookeeper, zk_url, url, schema, new_broker, tmp_path
 ):
-    monkeypatch.syspath_prepend(Path(__file__).resolve().parents[1] / "soak")
-    from rolling_upgrade import RELEASES, release_build
-
     bookies = peers.bookkeeper(zookeeper, schema, 2)
     stores = f"metadataStoreUrl={zk_url}", f"bookkeeperMetadataServiceUri={bookies.uri}"
     with Broker(tmp_path / "released") as released:
-        released.build = release_build(RELEASES[-1])
+        released.build = release_build("64116136")
         released.start(*stores).ctl("produce", "kept", stdin="before\n")
         broker = new_broker.start(*SETTINGS, *stores)
         assert "earlier release" in move(broker, url, status=1)

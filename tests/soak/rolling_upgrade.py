@@ -9,12 +9,10 @@ $OX_RELEASE_BUILD names a build folder of the release. Without it, the release i
 
 import argparse
 import contextlib
-import os
 import subprocess
 import sys
-from pathlib import Path
 
-from run import TESTS, Run, conduct, missing_program  # first: it extends the module path
+from run import Run, conduct, missing_program  # first: it extends the module path
 
 # isort: split
 import jvm
@@ -26,28 +24,13 @@ from forwarding import FIRST_RECORD, Forwarding
 from guest_upgrade import GuestUpgrade
 from layouts import ZooKeeperBed
 from network import Host
+from release_build import release_build
 from runner import SKIP_STATUS
 from testbed import NotYet, require
 
 VERSIONS = {"fe65db3": "0.1.0", "64116136": "0.2.0"}  # what the programs of each release print
 RELEASES = tuple(VERSIONS)
 LIMIT_SECONDS = 3600
-
-
-def release_build(commit):
-    """Raises PeerError if the release cannot be built."""
-    if named := os.environ.get("OX_RELEASE_BUILD"):
-        return Path(named)
-    tree = TESTS.parent / "build" / f"release-{commit}"
-    if not (tree / "build/oxbowd").exists():
-        print(f"building {commit} in {tree}", flush=True)
-        tree.mkdir(parents=True, exist_ok=True)
-        archive = str(tree / "sources.tar")
-        jvm.run(["git", "-C", str(TESTS.parent), "archive", "-o", archive, commit], f"reading {commit} from git")
-        jvm.run(["tar", "-xf", archive, "-C", str(tree)], "unpacking it")
-        jvm.run(["cmake", "-S", str(tree), "--preset", "release"], "configuring it")
-        jvm.run(["cmake", "--build", str(tree / "build"), "--target", "oxbowd"], "building it", LIMIT_SECONDS)
-    return tree / "build"
 
 
 class Upgrade(Run):

@@ -1,0 +1,28 @@
+"""Builds the broker of an earlier release from the git history."""
+
+import fcntl
+import os
+from pathlib import Path
+
+import jvm
+
+TOP = Path(__file__).resolve().parents[2]
+BUILD_SECONDS = 3600
+
+
+def release_build(commit: str) -> Path:
+    """The build folder, or $OX_RELEASE_BUILD if that is set. Raises PeerError if the release cannot be built."""
+    if named := os.environ.get("OX_RELEASE_BUILD"):
+        return Path(named)
+    tree = TOP / "build" / f"release-{commit}"
+    tree.mkdir(parents=True, exist_ok=True)
+    with (tree / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # suites that run at the same time share the build
+        if not (tree / "build/oxbowd").exists():
+            print(f"building {commit} in {tree}", flush=True)
+            archive = str(tree / "sources.tar")
+            jvm.run(["git", "-C", str(TOP), "archive", "-o", archive, commit], f"reading {commit} from git")
+            jvm.run(["tar", "-xf", archive, "-C", str(tree)], "unpacking it")
+            jvm.run(["cmake", "-S", str(tree), "--preset", "release"], "configuring it")
+            jvm.run(["cmake", "--build", str(tree / "build"), "--target", "oxbowd"], "building it", BUILD_SECONDS)
+    return tree / "build"
