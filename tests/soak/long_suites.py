@@ -82,6 +82,7 @@ def labelled_suites():
             locks=tuple(properties.get("RESOURCE_LOCK", ())),
             alone=properties.get("RUN_SERIAL", False),
             background=name.startswith(BACKGROUND_PREFIXES),
+            cost=properties.get("COST", 0),
         )
 
 
@@ -112,14 +113,14 @@ def fault_runs(seed, seconds):
 
 
 def soak_suites():
-    return [
-        SERVERS,
-        Suite("setup.clients", [*PYTHON, "tests/clients/programs.py"], alone=True),
+    setup = [SERVERS, Suite("setup.clients", [*PYTHON, "tests/clients/programs.py"], alone=True)]
+    suites = [
         *fault_runs(seed=1, seconds=0),  # only the episodes that always run
         *(Suite(f"rolling_upgrade.{old}", [*PYTHON, "tests/soak/rolling_upgrade.py", old]) for old in RELEASES),
         Suite("clients", [*PYTHON, "-m", "pytest", TOP / "tests/clients"]),
         *labelled_suites(),
     ]
+    return setup + sorted(suites, key=lambda suite: -suite.cost)
 
 
 def generating_suites(seed):
@@ -163,7 +164,9 @@ def setting(name, default):
 def main():
     parser = argparse.ArgumentParser("scripts/soak", description=__doc__)
     parser.add_argument("patterns", nargs="*", metavar="NAME", help="run only these suites; * matches any text")
-    parser.add_argument("--explore", action="store_true", help="the suites of make explore")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--explore", action="store_true", help="the suites of make explore")
+    mode.add_argument("--resume", action="store_true", help="run the suites that the last run did not finish")
     parser.add_argument("--list", action="store_true", help="only print the names of the suites")
     options = parser.parse_args()
     os.chdir(TOP)
@@ -178,7 +181,7 @@ def main():
     jobs = setting("SOAK_JOBS", CORES)
     if options.explore:
         print(f"EXPLORE_MINUTES={minutes} EXPLORE_SEED={seed}")
-    passed = run_all(chosen, TOP / "build/log" / ("explore" if options.explore else "soak"), jobs)
+    passed = run_all(chosen, TOP / "build/log" / ("explore" if options.explore else "soak"), jobs, options.resume)
     if len(chosen) < len(suites):
         print(f"This was a partial run: {len(suites) - len(chosen)} other suites were not selected.")
     sys.exit(not passed)

@@ -16,6 +16,8 @@ import time
 from pathlib import Path
 from xml.etree import ElementTree
 
+from progress import Progress
+
 SKIP_STATUS = 77  # the exit status of a suite that cannot run on this machine
 GRACE_SECONDS = 60  # for a suite to stop its servers
 LOG_LINES = 30
@@ -43,6 +45,7 @@ class Suite:
     locks: tuple = ()  # suites that share a lock do not run at the same time
     alone: bool = False  # it runs after all earlier suites, and before all later ones
     background: bool = False  # it only computes, so a lower priority does not change its result
+    cost: float = 0  # `make soak` starts the suites with the highest cost first
 
 
 def last_lines(log):
@@ -152,13 +155,14 @@ def report(results):
     print(f"{len(results)} suites:", ", ".join(f"{counts[outcome]} {outcome}" for outcome in Outcome), flush=True)
 
 
-def run_all(suites, logs: Path, jobs=1):
+def run_all(suites, logs: Path, jobs=1, resume=False):
     """Returns whether all suites passed. SIGINT, SIGTERM and SIGHUP end the run, which is still reported."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     logs.mkdir(parents=True, exist_ok=True)
-    results = {suite.name: (Outcome.NOT_RUN, "the run was interrupted") for suite in suites}
-    waiting, running = list(suites), []
+    progress = Progress(logs / "progress.json", [suite.name for suite in suites], resume)
+    results = {suite.name: (Outcome.NOT_RUN, "the run was interrupted") for suite in suites} | progress.finished
+    waiting, running = [suite for suite in suites if suite.name not in progress.finished], []
     with contextlib.suppress(KeyboardInterrupt):
         while waiting or running:
             if suite := next_suite(waiting, [each.suite for each in running], jobs):
@@ -166,6 +170,7 @@ def run_all(suites, logs: Path, jobs=1):
                 running += filter(None, [start(suite, logs, results)])
             elif ended := next(filter(Running.has_ended, running), None):
                 outcome, _ = results[ended.suite.name] = ended.finish()
+                progress.add(ended.suite.name, results[ended.suite.name])
                 running.remove(ended)
                 left = len(waiting) + len(running)
                 print(f"   {ended.suite.name}: {outcome} after {ended.seconds():.0f} s; {left} left", flush=True)

@@ -11,14 +11,14 @@ import pytest
 
 @pytest.fixture
 def start(tmp_path):
-    def start_runner(suites, jobs=1):
+    def start_runner(suites, jobs=1, resume=False):
         program = f"""
 import pathlib, sys
 sys.path.insert(0, {str(Path(__file__).parent)!r})
 from runner import Suite, run_all
 def sh(name, script, **more):
     return Suite(name, ["sh", "-c", script], **more)
-sys.exit(not run_all([{suites}], pathlib.Path("logs"), {jobs}))
+sys.exit(not run_all([{suites}], pathlib.Path("logs"), {jobs}, {resume}))
 """
         return subprocess.Popen([sys.executable, "-Bc", program], cwd=tmp_path, stdout=subprocess.PIPE, text=True)
 
@@ -91,3 +91,41 @@ def test_an_interrupted_run_ends_its_suite_and_lists_the_rest(start, tmp_path, n
         status, report = finish(runner)
         assert pipe.read() == ""  # the suite's child has ended too
     assert (status, report[:-1]) == (1, ["cut off a: the run was interrupted", "not run b: the run was interrupted"])
+
+
+COMMIT = "git -c user.name=test -c user.email=test@example.org commit -q --allow-empty -m test"
+
+
+@pytest.fixture
+def checkout(tmp_path):
+    subprocess.run(["sh", "-c", f"git init -q && echo logs >.git/info/exclude && {COMMIT}"], cwd=tmp_path, check=True)
+    return tmp_path
+
+
+@pytest.mark.parametrize(("status", "counts"), [(0, "3 passed, 0 failed"), (1, "2 passed, 1 failed")])
+def test_a_resumed_run_keeps_the_outcomes_of_finished_suites_and_runs_the_rest(start, checkout, status, counts):
+    suites = (
+        f"sh('a', 'echo a >>logs/ran; exit {status}'),"
+        "sh('b', 'echo b >>logs/ran; ! mkdir logs/once || kill -9 $PPID'), sh('c', 'echo c >>logs/ran')"
+    )
+    assert finish(start(suites))[0] == -signal.SIGKILL
+    resumed, report = finish(start(suites, resume=True))
+    assert resumed == status and report[-1].startswith(f"3 suites: {counts}")
+    assert (checkout / "logs/ran").read_text().split() == ["a", "b", "b", "c"]
+
+
+@pytest.mark.parametrize(
+    ("during", "after", "name", "cause"),
+    [
+        ("true", COMMIT, "a", "on one commit"),
+        ("true", "touch change", "a", "on one commit"),
+        ("touch change", "rm change", "a", "on one commit"),
+        ("true", "true", "b", "had other suites"),
+        ("true", "rm -r logs", "a", "no run to resume"),
+    ],
+)
+def test_only_the_same_run_is_resumed(start, checkout, capfd, during, after, name, cause):
+    assert finish(start(f"sh('a', '{during}')"))[0] == 0
+    subprocess.run(["sh", "-c", after], cwd=checkout, check=True)
+    assert finish(start(f"sh('{name}', 'true')", resume=True)) == (1, [])
+    assert cause in capfd.readouterr().err
