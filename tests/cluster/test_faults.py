@@ -189,6 +189,8 @@ def scenario(new_broker, cluster_a, cluster_b, fault):
     yield made
     for bookie in switchable:
         set_read_only(bookie, False)
+    if fault is Scenario.kill_zookeeper_for_long:
+        cluster_a.kill()  # they may still be registering again, and would exit in the next test's outage
 
 
 @pytest.mark.parametrize(("fault", "point"), CASES)
