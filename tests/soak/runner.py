@@ -60,6 +60,10 @@ def skipped_cases(cases):
     return "; ".join(f"{count} of its cases: {reason}" for reason, count in reasons.items())
 
 
+def has_failed_cases(cases):
+    return cases.exists() and any(element.tag in ("failure", "error") for element in ElementTree.parse(cases).iter())
+
+
 def stop(processes):
     """Ends suites, and all processes that are still in their groups."""
     for process in processes:
@@ -160,7 +164,7 @@ def run_all(suites, logs: Path, jobs=1, resume=False):
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     logs.mkdir(parents=True, exist_ok=True)
-    progress = Progress(logs / "progress.json", [suite.name for suite in suites], resume)
+    progress = Progress(logs, [suite.name for suite in suites], resume)
     results = {suite.name: (Outcome.NOT_RUN, "the run was interrupted") for suite in suites} | progress.finished
     waiting, running = [suite for suite in suites if suite.name not in progress.finished], []
     with contextlib.suppress(KeyboardInterrupt):
@@ -177,5 +181,9 @@ def run_all(suites, logs: Path, jobs=1, resume=False):
             else:
                 time.sleep(POLL_SECONDS)
     stop([each.process for each in running])
+    for each in running:
+        if has_failed_cases(each.cases):
+            results[each.suite.name] = Outcome.FAILED, f"a case failed before the run was interrupted; see {each.log}"
+            progress.add(each.suite.name, results[each.suite.name])
     report(results)
     return all(outcome == Outcome.PASSED for outcome, _ in results.values())

@@ -109,6 +109,7 @@ def test_a_resumed_run_keeps_the_outcomes_of_finished_suites_and_runs_the_rest(s
         "sh('b', 'echo b >>logs/ran; ! mkdir logs/once || kill -9 $PPID'), sh('c', 'echo c >>logs/ran')"
     )
     assert finish(start(suites))[0] == -signal.SIGKILL
+    assert finish(start("sh('other', 'true')"))[0] == 0
     resumed, report = finish(start(suites, resume=True))
     assert resumed == status and report[-1].startswith(f"3 suites: {counts}")
     assert (checkout / "logs/ran").read_text().split() == ["a", "b", "b", "c"]
@@ -120,8 +121,8 @@ def test_a_resumed_run_keeps_the_outcomes_of_finished_suites_and_runs_the_rest(s
         ("true", COMMIT, "a", "on one commit"),
         ("true", "touch change", "a", "on one commit"),
         ("touch change", "rm change", "a", "on one commit"),
-        ("true", "true", "b", "had other suites"),
-        ("true", "rm -r logs", "a", "no run to resume"),
+        ("true", "true", "b", "no run of these suites"),
+        ("true", "rm -r logs", "a", "no run of these suites"),
     ],
 )
 def test_only_the_same_run_is_resumed(start, checkout, capfd, during, after, name, cause):
@@ -129,3 +130,14 @@ def test_only_the_same_run_is_resumed(start, checkout, capfd, during, after, nam
     subprocess.run(["sh", "-c", after], cwd=checkout, check=True)
     assert finish(start(f"sh('{name}', 'true')", resume=True)) == (1, [])
     assert cause in capfd.readouterr().err
+
+
+def test_a_case_that_failed_before_an_interruption_gets_no_second_try(start, checkout):
+    (checkout / "logs").mkdir()
+    cases = "import os, time\ndef test_1(): assert 0\ndef test_2(): os.kill(os.getppid(), 2), time.sleep(600)\n"
+    (checkout / "logs/test_a.py").write_text(cases)
+    suite = "Suite('a', [sys.executable, '-m', 'pytest'], folder='logs')"
+    status, report = finish(start(suite))
+    assert status == 1 and report[0].startswith("failed a: a case failed")
+    (checkout / "logs/test_a.py").write_text("def test_1(): pass\n")
+    assert finish(start(suite, resume=True)) == (status, report)

@@ -297,7 +297,7 @@ class Python(Suite):
         venv = self.work / "venv"
         if not venv.exists():
             command(sys.executable, "-m", "venv", str(venv))
-            command(str(venv / "bin/pip"), "install", "-q", *self.plan["packages"])
+        command(str(venv / "bin/pip"), "install", "-q", *self.plan["packages"])
         self.python = str(venv / "bin/python")
         out = command(self.python, "-m", "pytest", "--rootdir=.", "-q", "--collect-only", *self.plan["files"], cwd=self.tests)
         return [line for line in out.split("\n") if "::" in line]

@@ -7,7 +7,7 @@ target_link_libraries(test_sim_metadata_scenarios PRIVATE sim_metadata ox_strict
 ox_test(NAME sim.metadata.scenarios LABELS release TIMEOUT 300 COMMAND test_sim_metadata_scenarios)
 ox_test(NAME sim.metadata LABELS release TIMEOUT 300 COMMAND oxsim --metadata --seeds 1-3)
 # One job, because the check that every strike has hit needs the counts of all seeds.
-ox_test(NAME sim.metadata.long LABELS release soak TIMEOUT 1800 COMMAND oxsim --metadata --once --seeds 1-500 --jobs 2)
+ox_test(NAME sim.metadata.long LABELS release soak TIMEOUT 1800 COMMAND oxsim --metadata --once --seeds 1-500)
 if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)
     ox_test(NAME sim.metadata.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --metadata --once --seeds 6-7)
 endif()
