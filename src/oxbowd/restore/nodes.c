@@ -89,7 +89,7 @@ static ox_step cursor_write(struct ox_seq *s)
     return nodes_put(n, l->cursor, value, cursor_next);
 }
 
-// True if a position of the compaction's cursor names a compacted ledger that exists, and has not been replaced.
+// True if a position of the compaction's cursor names the compacted ledger that was chosen.
 static bool cursor_entry_names_compacted(const struct nodes *n)
 {
     struct ox_arena arena;
@@ -97,14 +97,7 @@ static bool cursor_entry_names_compacted(const struct nodes *n)
     ox_arena_init(&arena, CURSOR_ARENA_BYTES);
     int64_t id = ox_position_decode(&arena, n->entry, &p) == OX_OK ? ml_compacted_id(p->properties, p->n_properties) : -1;
     ox_arena_fini(&arena);
-    if (n->outcome.compacted && id < n->outcome.compacted->where.id)
-        return false;
-    for (size_t i = 0; i < n->holder->count; i++) {
-        const struct held *l = &n->holder->ledgers[i];
-        if (l->kind == OX_ML_KIND_COMPACTED && l->where.id == id && !l->gone)
-            return true;
-    }
-    return false;
+    return id >= 0 && id == n->outcome.compacted_id;
 }
 
 // Without a readable newer position, the subscription gets some messages again.
@@ -159,7 +152,7 @@ static ox_step cursor_next(struct ox_seq *s)
 static ox_step compaction_write(struct nodes *n, const struct held *l)
 {
     char keys[][32] = {"CompactedTopicLedger", OX_COMPACTION_REPAIRED, OX_COMPACTION_END};
-    int64_t values[] = {l->where.id, 1, l->kafka_end};
+    int64_t values[] = {n->outcome.compacted_id, 1, l->kafka_end};
     Mldata__LongProperty all[OX_COUNT(keys)], *properties[OX_COUNT(keys)];
     for (size_t i = 0; i < OX_COUNT(keys); i++) {
         all[i] = (Mldata__LongProperty)MLDATA__LONG_PROPERTY__INIT;

@@ -15,6 +15,7 @@ struct draft {
     struct ox_gaps gaps;
     struct record_outcome outcome;
     bool end_lost;
+    const struct held *chosen; // of outcome.compacted_id; NULL if its storage could not be searched
 };
 
 static void draft_lose(struct draft *d, struct loss loss)
@@ -252,12 +253,6 @@ static void draft_put_compacted(struct draft *d, struct ox_compacted *c, const s
     ox_record_put_compacted(d->record, c);
 }
 
-// The compacted ledger that the topic goes on with. It deletes the others when it loads.
-struct choice {
-    bool made;
-    const struct held *ledger; // NULL if its storage could not be searched
-};
-
 // For a newer ledger that may be unfinished or damaged. The older one is of use only with the log after its horizon.
 static bool draft_prefers_newer(const struct draft *d, const struct held *older, const struct held *newer)
 {
@@ -269,21 +264,23 @@ static bool draft_prefers_newer(const struct draft *d, const struct held *older,
 }
 
 // Takes the closed compacted ledgers, oldest first. An older one may still exist only because its delete is late.
-static void draft_choose(struct draft *d, struct choice *choice, const struct held *l, bool is_finished)
+// False if it rejects the ledger in favour of an older one.
+static bool draft_choose(struct draft *d, int64_t id, const struct held *l, bool is_finished)
 {
-    if (!l || l->horizon.ledger < 0)
-        return;
-    if (choice->made && (!is_finished || l->unreadable)) {
-        bool used = draft_prefers_newer(d, choice->ledger, l);
-        draft_lose(d, (struct loss){.kind = used ? LOSS_COMPACTION_USED : LOSS_COMPACTION_UNUSED, .ledger = l->where.id});
+    if (l->horizon.ledger < 0)
+        return true;
+    if (d->outcome.compacted_id >= 0 && (!is_finished || l->unreadable)) {
+        bool used = draft_prefers_newer(d, d->chosen, l);
+        draft_lose(d, (struct loss){.kind = used ? LOSS_COMPACTION_USED : LOSS_COMPACTION_UNUSED, .ledger = id});
         if (!used)
-            return;
+            return false;
     }
-    *choice = (struct choice){true, l};
-    d->outcome.compacted = l;
+    d->outcome.compacted_id = id;
+    d->outcome.compacted = d->chosen = l;
+    return true;
 }
 
-static void draft_check_compacted(struct draft *d, struct choice *choice, struct ox_compacted *c)
+static void draft_check_compacted(struct draft *d, struct ox_compacted *c)
 {
     struct reference ref = {OX_ML_KIND_COMPACTED, c->id, c->place, c->physical, c->open ? 0 : c->entries, c->copies};
     struct source source = source_choose(d->restore, d->holder, &ref);
@@ -294,10 +291,13 @@ static void draft_check_compacted(struct draft *d, struct choice *choice, struct
         ox_record_drop_compacted(d->record, c->id);
     if (source.lost || c->open)
         return;
-    if (choice->made)
-        draft_choose(d, choice, source.ledger, true);
-    else
-        *choice = (struct choice){true, source.ledger}; // the backup's cursor can stay
+    if (d->outcome.compacted_id < 0) { // the backup's cursor can stay
+        d->outcome.compacted_id = c->id;
+        d->chosen = source.ledger;
+    } else if (source.ledger &&
+               !draft_choose(d, c->id, source.ledger, source.ledger->closed && source.ledger->entries >= c->entries)) {
+        d->outcome.compacted = d->chosen->horizon.ledger >= 0 ? d->chosen : NULL; // the cursor may name either
+    }
 }
 
 // Only the start of a trimmed ledger may have come back. Without a gap, the cursor would move back to its end, and
@@ -335,10 +335,9 @@ static enum ox_err draft_compacted(struct draft *d)
     struct ox_compacted_list list = {0};
     if (ox_record_compacted(d->record, &list) != OX_OK)
         return OX_E_CORRUPT;
-    struct choice choice = {0};
     int64_t newest = -1;
     for (size_t i = 0; i < list.count; i++) {
-        draft_check_compacted(d, &choice, &list.items[i]);
+        draft_check_compacted(d, &list.items[i]);
         newest = list.items[i].open ? newest : OX_MAX(newest, list.items[i].id);
     }
     bool had_one = newest >= 0;
@@ -349,12 +348,12 @@ static enum ox_err draft_compacted(struct draft *d)
         newest = l->where.id;
         struct ox_compacted c = {.id = newest, .entries = l->entries, .bytes = l->bytes};
         c.begun_ms = ox_wall_ms(d->restore->factory->loop);
+        draft_check_horizon(d, l->horizon);
+        c.open = !draft_choose(d, c.id, l, l->finished); // so that neither a load nor another restore trusts it
         draft_put_compacted(d, &c, l);
         ox_compacted_fini(&c);
-        draft_check_horizon(d, l->horizon);
-        draft_choose(d, &choice, l, l->finished);
     }
-    d->outcome.compacted_lost = had_one && !choice.made;
+    d->outcome.compacted_lost = had_one && d->outcome.compacted_id < 0;
     if (d->outcome.compacted_lost) {
         draft_lose(d, (struct loss){.kind = LOSS_COMPACTED});
         ox_gaps_add(&d->gaps, (struct ox_gap){0, OX_GAP_UNCOUNTED, OX_GAP_UNCOUNTED});
@@ -383,7 +382,7 @@ static void draft_store_gaps(struct draft *d)
 
 enum ox_err record_reconcile(struct restore *r, const struct holder *h, struct ox_record *record, struct record_outcome *ret)
 {
-    struct draft d = {.restore = r, .holder = h, .record = record};
+    struct draft d = {.restore = r, .holder = h, .record = record, .outcome.compacted_id = -1};
     struct ox_pos end;
     if (ox_gaps_parse(&d.gaps, ox_record_find_property(record, OX_PROPERTY_LOST)) != OX_OK)
         return OX_E_CORRUPT;

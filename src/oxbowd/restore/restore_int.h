@@ -186,7 +186,8 @@ bool locator_reconcile(struct restore *r, const struct holder *h, struct ox_buf 
 struct record_outcome {
     size_t adopted;               // data ledgers that were appended
     bool extended;                // the log has more entries than the record knew
-    const struct held *compacted; // the compacted ledger to go on from, unless the backup's cursor can stay
+    int64_t compacted_id;         // the compacted ledger to go on from, or -1; the topic deletes the others
+    const struct held *compacted; // that ledger, unless the backup's cursor can stay
     bool compacted_lost;          // the log had a compacted ledger, and none is left
 };
 // Makes a record agree with its holder's ledgers, and adds to r->losses. Errors: CORRUPT (a property of the record).

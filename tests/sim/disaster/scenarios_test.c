@@ -183,12 +183,13 @@ static void compact_table(struct run *run)
 }
 
 // Restores the metadata, and reads all records.
-static void expect_table_after_restore(struct run *run)
+static void expect_table_after_restore(struct run *run, int restores)
 {
     site_remember_metadata(run->sites);
     ox_meta_memory_tree_copy(run->rig->tree, run->saved_metadata);
     model_audit(&run->model, CAUSE_RESTORE, "a restore");
-    operator_restore_metadata(run);
+    for (int i = 0; i < restores; i++)
+        operator_restore_metadata(run);
     assert_string_equal(run->rig->violation, "");
     assert_true(run_start_brokers(run));
     model_audit(&run->model, CAUSE_BROKER, "a start");
@@ -232,7 +233,7 @@ static void test_restore_keeps_compacted_records_when_deletes_are_late(void **st
         const char *key;
         for (size_t i = 0; (key = ox_sim_bucket_key(run->sites->saved_bucket, "c/", i)); i++)
             ox_sim_bucket_store(r->bucket, key, *ox_sim_bucket_find(run->sites->saved_bucket, key));
-        expect_table_after_restore(run);
+        expect_table_after_restore(run, 1);
     }
 }
 
@@ -258,7 +259,7 @@ static void test_restore_prefers_the_compacted_ledger_that_it_can_read(void **st
     model_audit(&run->model, CAUSE_BROKER, "a compaction");
     run->sites->ops->set_down(run->sites, true);
     run->sites->state = SITE_DOWN;
-    expect_table_after_restore(run);
+    expect_table_after_restore(run, 1);
 }
 
 struct closed_node {
@@ -308,7 +309,7 @@ static void test_restore_passes_over_an_unfinished_compacted_ledger_that_is_clos
     compact_table(run);
     close_unfinished_compacted(run, run->sites[1].bookies);
     model_audit(&run->model, CAUSE_BROKER, "a crash");
-    expect_table_after_restore(run);
+    expect_table_after_restore(run, 2); // the second must not take what the first has recorded for evidence
 }
 
 static size_t count_given_up(struct run *run, const char *method, const char *path, const char *body)
