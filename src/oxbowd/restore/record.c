@@ -234,6 +234,10 @@ static void draft_doubt_end(struct draft *d)
     size_t count = ox_record_count(d->record);
     struct ox_record_ledger last = count ? ox_record_get(d->record, count - 1) : (struct ox_record_ledger){.id = -1};
     int64_t newest = ox_gaps_newest(&d->gaps);
+    if (d->chosen && d->chosen->horizon.ledger > OX_MAX(last.id, newest)) { // the log is trimmed up to its known end
+        draft_add_gap(d, (struct ox_gap){d->chosen->horizon.ledger, d->chosen->horizon.entry + 1, OX_GAP_UNCOUNTED});
+        d->end_lost = true;
+    }
     if (d->end_lost || OX_MAX(last.id, newest) < 0)
         return;
     d->end_lost = true;

@@ -237,9 +237,14 @@ static void test_restore_keeps_compacted_records_when_deletes_are_late(void **st
     }
 }
 
-static void switch_to_two(struct run *run)
+static void register_two(struct run *run)
 {
     assert_true(rest_call(run, "POST", "bookie-clusters/two", "{\"metadataServiceUri\":\"" RIG_URI("two") "\"}", NULL));
+}
+
+static void switch_to_two(struct run *run)
+{
+    register_two(run);
     assert_true(rest_call(run, "POST", "bookie-clusters/switch", "{\"target\":\"two\"}", NULL));
     rig_run(run->rig, 12 * OX_SEC);
 }
@@ -260,6 +265,36 @@ static void test_restore_prefers_the_compacted_ledger_that_it_can_read(void **st
     run->sites->ops->set_down(run->sites, true);
     run->sites->state = SITE_DOWN;
     expect_table_after_restore(run, 1);
+}
+
+// The log is trimmed whole, and then goes on in a storage that the restore cannot search.
+static void test_restore_does_not_use_the_offsets_after_a_horizon_again(void **state)
+{
+    (void)state;
+    struct run *run = start_table(SEED_BOOKIES);
+    register_two(run);
+    ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
+    compact_table(run);
+    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    compact_table(run);
+    switch_to_two(run);
+    struct item *lost = model_add(&run->model, ITEM_COMPACTED_RECORD);
+    kafka_write(run, lost, 1);
+    assert_true(lost->acknowledged && rig_stop_all(run->rig));
+    run->sites[1].ops->set_down(&run->sites[1], true);
+    run->sites[1].state = SITE_DOWN;
+    ox_meta_memory_tree_copy(run->rig->tree, run->saved_metadata);
+    model_audit(&run->model, CAUSE_RESTORE, "a restore");
+    operator_restore_metadata(run);
+    assert_true(run_start_brokers(run));
+    struct item *next = model_add(&run->model, ITEM_COMPACTED_RECORD);
+    kafka_write(run, next, 1);
+    assert_true(next->acknowledged);
+    assert_true(next->position[0] > lost->position[0]);
+    model_audit(&run->model, CAUSE_BROKER, "a write");
+    assert_null(clients_read(run, ITEM_COMPACTED_RECORD));
+    assert_true(rig_stop_all(run->rig));
+    run_free(run);
 }
 
 struct closed_node {
@@ -402,6 +437,7 @@ int main(void)
         cmocka_unit_test(test_restore_keeps_compacted_records_when_deletes_are_late),
         cmocka_unit_test(test_restore_prefers_the_compacted_ledger_that_it_can_read),
         cmocka_unit_test(test_restore_passes_over_an_unfinished_compacted_ledger_that_is_closed),
+        cmocka_unit_test(test_restore_does_not_use_the_offsets_after_a_horizon_again),
         cmocka_unit_test(test_give_up_leaves_the_ledgers_of_a_storage_that_is_only_behind),
         cmocka_unit_test(test_give_up_answers_while_the_active_bucket_denies_access),
     };
