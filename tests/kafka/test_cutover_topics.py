@@ -10,8 +10,9 @@ from cutover import Cutover, Writer, assert_forwarded, assert_promoted
 from kafka_security import DENY, Client, acl
 from mirroring import Log, converge, until
 from producers import CLIENTS, PARTITIONS, Application, move, stream
-from protocol import Error
+from protocol import Connection, Error
 from records import DEADLINE, read
+from transactor import Transactor
 
 RETRIABLE = {Error.NOT_LEADER_OR_FOLLOWER, Error.REQUEST_TIMED_OUT, Error.NOT_ENOUGH_REPLICAS_AFTER_APPEND}
 
@@ -141,6 +142,23 @@ def test_scenario_09_a_fence_that_arrives_late_is_removed(kafka, mirror, source,
         until(lambda: acls(source), "the late fence")
     copy.write(["forwarded"], enable_idempotence=True)
     until(lambda: not acls(source), "the removal of the fence")
+
+
+def test_scenario_09_a_transaction_waits_for_the_removal_of_the_fence(kafka, mirror, source):
+    mirror.forward(copy := mirror.add(source), transactionalIds=[source.name])
+    with Connection(copy.bootstrap) as connection, ThreadPoolExecutor() as pool:
+        producer = Transactor(connection, copy.name, 1)
+        assert producer.init() == Error.NONE
+        with contextlib.ExitStack() as stack:
+            with kafka.gated.hold("CreateAcls") as gate:
+                time_out(mirror, source, lambda _: gate.reached.is_set(), fence=True)
+                stack.enter_context(kafka.gated.hold("DeleteAcls"))
+            until(lambda: acls(source), "the late fence")
+            with kafka.gated.hold("AddPartitionsToTxn", replies=True) as gate:
+                written = pool.submit(producer.write, b"kept")
+                gate.wait()
+        assert written.result() == producer.end(True) == Error.NONE
+    assert values(copy) == ["kept"]
 
 
 def test_scenario_09_partitions_that_had_stopped_copying_resume(kafka, mirror, source, copy):

@@ -56,6 +56,15 @@ static enum ox_kafka_error add_name(struct relay *v)
     return id_permit(v);
 }
 
+// The fence of a promotion that was undone denies the write until the source's coordinator has seen it removed.
+static bool add_met_fence(const struct relay *v, const struct oxk_add_partitions_to_txn_response_topic *result)
+{
+    const struct plan *plan = relay_plan(v);
+    const struct planned_topic *t = plan ? plan_find(plan, result->name) : NULL;
+    return t && t->fence && result->n_results_by_partition &&
+           result->results_by_partition->partition_error_code == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
+}
+
 static enum ox_kafka_error add_take(struct relay *v, void *answer)
 {
     struct oxk_add_partitions_to_txn_response *response = v->r->response;
@@ -63,6 +72,9 @@ static enum ox_kafka_error add_take(struct relay *v, void *answer)
     const struct oxk_add_partitions_to_txn_response_topic *first = response->results_by_topic_v3_and_below;
     if (response->n_results_by_topic_v3_and_below && first->n_results_by_partition)
         route_note_error(&v->routed, first->results_by_partition->partition_error_code);
+    for (size_t i = 0; i < response->n_results_by_topic_v3_and_below; i++)
+        if (add_met_fence(v, &first[i]))
+            return OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS; // the source has added none, and clients try again
     return OX_KAFKA_NONE;
 }
 
