@@ -214,10 +214,14 @@ void peer_expect_error(struct peer *p, uint64_t request_id, Oxpb__ServerError er
 
 void peer_connect(struct door *d, struct peer *p)
 {
+    peer_connect_as(d, p, "raw test client");
+}
+
+void peer_connect_as(struct door *d, struct peer *p, const char *version)
+{
     Oxpb__CommandConnect c = OXPB__COMMAND_CONNECT__INIT;
-    char version[] = "raw test client";
     peer_open(d, p);
-    c.client_version = version;
+    c.client_version = (char *)(uintptr_t)version;
     c.has_protocol_version = 1;
     c.protocol_version = 19;
     peer_command(p, OXPB__BASE_COMMAND__TYPE__CONNECT, &c.base);

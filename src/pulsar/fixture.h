@@ -42,6 +42,8 @@ struct peer {
 void peer_open(struct door *d, struct peer *p);
 // Opens and says CONNECT; CONNECTED is taken.
 void peer_connect(struct door *d, struct peer *p);
+// The same, with the given client version.
+void peer_connect_as(struct door *d, struct peer *p, const char *version);
 // Closes (if it is not) and frees.
 void peer_fini(struct peer *p);
 void peer_bytes(struct peer *p, const void *data, size_t len);

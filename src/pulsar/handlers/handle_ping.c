@@ -14,6 +14,7 @@ enum ox_err handle_pong(struct session *s, struct ox_buf sub, struct ox_buf body
     (void)sub;
     (void)body;
     s->pongs += s->pongs < s->pings;
+    dismissed_ponged(s);
     if (s->parked_count)
         s->server->transfer->ponged(s);
     return OX_OK;

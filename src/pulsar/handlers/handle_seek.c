@@ -4,11 +4,14 @@
 struct seeking {
     struct request request;
     struct ox_seek seek;
+    uint64_t consumer_id;
 };
 
 static void seek_done(struct ox_op *op)
 {
-    request_finish(&CONTAINER_OF(op, struct seeking, seek.op)->request, op->err, NULL);
+    struct seeking *k = CONTAINER_OF(op, struct seeking, seek.op);
+    dismissed_take(k->request.session, k->consumer_id); // a Go consumer reconnects only after this answer
+    request_finish(&k->request, op->err, NULL);
 }
 
 static void seek_fill(struct ox_seek *seek, const Oxpb__CommandSeek *c)
@@ -34,6 +37,7 @@ enum ox_err handle_seek(struct session *s, const void *command)
         return OX_OK;
     }
     struct seeking *k = request_new(s, sizeof *k, c->request_id);
+    k->consumer_id = c->consumer_id;
     seek_fill(&k->seek, c);
     ox_op_init(&k->seek.op, s->stream->loop, seek_done, "subscription.seek");
     ox_subscription_seek(consumer->subscription, &k->seek);

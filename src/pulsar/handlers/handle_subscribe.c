@@ -171,6 +171,10 @@ enum ox_err handle_subscribe(struct session *s, const void *command)
     size_t properties = OX_MAX(c->n_metadata, c->n_subscription_properties);
     if (unknown || !request_properties_fit(s, c->request_id, c->topic, properties) || subscribing_is_twice(s, c))
         return OX_OK;
+    if (dismissed_take(s, c->consumer_id)) {
+        session_error(s, c->request_id, OX_E_BUSY, c->topic, "the client is still closing this consumer; try again");
+        return OX_OK;
+    }
     struct subscribing *b = request_new(s, sizeof *b, c->request_id);
     if (!request_topic(&b->base.request, c->topic))
         return OX_OK;

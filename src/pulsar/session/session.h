@@ -2,6 +2,7 @@
 #ifndef PULSAR_SESSION_SESSION_H
 #define PULSAR_SESSION_SESSION_H
 
+#include "base/sets/ranges.h"
 #include "broker/catalog/partitions.h"
 #include "broker/core/topic.h"
 #include "broker/producer/producer.h"
@@ -98,6 +99,8 @@ struct session {
     struct ox_list probes; // struct ox_op of those who ask whether the client lives
     struct ox_timer probe;
     uint64_t pings, pongs; // sent and received. A pong proves that the client has read everything before its ping
+
+    struct ox_ranges dismissed; // the ids of consumers whose close the client may still be handling (dismissed.c)
 
     // Private to transfer/.
     struct ox_map parked[2]; // the producers and the consumers of topics that are moving, by id
@@ -244,6 +247,17 @@ void request_free(struct request *r);
 bool address_is_the_clients(const struct session *s);
 // Where the client finds the topic next, or NULL if it has to look that up.
 char *address_dup_assigned(const struct session *s, const struct ox_topic_name *topic, bool secure);
+
+// ---- Go consumers that the broker has closed (dismissed.c)
+
+// True if CloseConsumer must not name the topic's owner.
+bool dismissed_needs_lookup(const struct session *s, const struct ox_topic_name *topic);
+// Follows a CloseConsumer that names no broker.
+void dismissed_add(struct session *s, uint64_t id);
+// True if the client may still be handling the close. Forgets the consumer, as the caller's answer follows the close.
+bool dismissed_take(struct session *s, uint64_t id);
+// Follows each pong.
+void dismissed_ponged(struct session *s);
 
 // ---- the maximum message size (message_size.c)
 

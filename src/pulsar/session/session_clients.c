@@ -270,11 +270,15 @@ static bool consumer_ready(struct ox_consumer *c)
 void session_dismiss_consumer(struct session *s, uint64_t id, const struct ox_topic_name *moved)
 {
     Oxpb__CommandCloseConsumer close = OXPB__COMMAND_CLOSE_CONSUMER__INIT;
+    if (moved && dismissed_needs_lookup(s, moved))
+        moved = NULL;
     close.consumer_id = id;
     close.request_id = SESSION_NO_REQUEST;
     close.assigned_broker_service_url = moved ? address_dup_assigned(s, moved, false) : NULL;
     close.assigned_broker_service_url_tls = moved ? address_dup_assigned(s, moved, true) : NULL;
     session_command(s, OXPB__BASE_COMMAND__TYPE__CLOSE_CONSUMER, &close.base);
+    if (!close.assigned_broker_service_url && !close.assigned_broker_service_url_tls)
+        dismissed_add(s, id);
     ox_free(close.assigned_broker_service_url);
     ox_free(close.assigned_broker_service_url_tls);
 }

@@ -162,7 +162,7 @@ static const char *consumer_closed(struct peer *p)
     return peer_next(p, TYPE(CLOSE_CONSUMER))->close_consumer->assigned_broker_service_url;
 }
 
-static void subscribe(struct peer *p, Oxpb__CommandSubscribe__SubType type, bool durable)
+static void send_subscribe(struct peer *p, Oxpb__CommandSubscribe__SubType type, bool durable)
 {
     Oxpb__CommandSubscribe c = OXPB__COMMAND_SUBSCRIBE__INIT;
     c.topic = TEXT(TOPIC);
@@ -173,6 +173,11 @@ static void subscribe(struct peer *p, Oxpb__CommandSubscribe__SubType type, bool
     c.durable = durable;
     c.initial_position = OXPB__COMMAND_SUBSCRIBE__INITIAL_POSITION__Earliest;
     peer_command(p, TYPE(SUBSCRIBE), &c.base);
+}
+
+static void subscribe(struct peer *p, Oxpb__CommandSubscribe__SubType type, bool durable)
+{
+    send_subscribe(p, type, durable);
     peer_next(p, TYPE(SUCCESS));
     peer_flow(p, 1, 1000);
 }
@@ -664,6 +669,62 @@ static void test_a_topic_unload_names_the_same_broker(void **state)
     assert_string_equal(producer_closed(&w->producer), "pulsar://broker:6650");
 }
 
+static void subscribe_with_go(struct world *w)
+{
+    peer_fini(&w->consumer);
+    peer_connect_as(&w->from, &w->consumer, "Pulsar-Go-v0.21.0");
+    subscribe(&w->consumer, SUB(Exclusive), true);
+}
+
+static void test_a_go_consumer_is_not_sent_to_the_same_broker(void **state)
+{
+    struct world *w = *state;
+    subscribe_with_go(w);
+    ox_topic_unload(&w->from.rig.shard, &w->handover.op, TOPIC);
+    assert_null(consumer_closed(&w->consumer));
+    assert_int_equal(rig_wait(&w->from.rig, &w->handover.op), OX_OK);
+    rig_settle(&w->from.rig);
+    subscribe(&w->consumer, SUB(Exclusive), true);
+}
+
+static void test_a_go_consumer_that_overtakes_its_close_is_refused_once(void **state)
+{
+    struct world *w = *state;
+    subscribe_with_go(w);
+    w->consumer.silent = true;
+    ox_topic_unload(&w->from.rig.shard, &w->handover.op, TOPIC);
+    assert_int_equal(rig_wait(&w->from.rig, &w->handover.op), OX_OK);
+    consumer_closed(&w->consumer);
+    peer_next(&w->consumer, TYPE(PING));
+    send_subscribe(&w->consumer, SUB(Exclusive), true);
+    peer_expect_error(&w->consumer, 0, OXPB__SERVER_ERROR__ServiceNotReady);
+    subscribe(&w->consumer, SUB(Exclusive), true);
+}
+
+static void test_a_go_consumer_is_not_refused_after_its_own_seek(void **state)
+{
+    struct world *w = *state;
+    Oxpb__CommandSeek seek = OXPB__COMMAND_SEEK__INIT;
+    seek.consumer_id = 1;
+    seek.has_message_publish_time = 1;
+    subscribe_with_go(w);
+    w->consumer.silent = true;
+    peer_command(&w->consumer, TYPE(SEEK), &seek.base);
+    consumer_closed(&w->consumer);
+    peer_next(&w->consumer, TYPE(PING));
+    peer_next(&w->consumer, TYPE(SUCCESS));
+    subscribe(&w->consumer, SUB(Exclusive), true);
+}
+
+static void test_a_go_consumer_is_sent_to_another_broker(void **state)
+{
+    struct world *w = *state;
+    subscribe_with_go(w);
+    fence(w);
+    complete(w);
+    assert_string_equal(consumer_closed(&w->consumer), NEW_URL);
+}
+
 static void test_incomplete_transfer_commands_are_refused(void **state)
 {
     struct world *w = *state;
@@ -716,6 +777,10 @@ int main(void)
         TEST(test_another_broker_refuses_clients_and_redirects_lookups),
         TEST(test_the_close_names_the_clients_listener_or_nothing),
         TEST(test_a_topic_unload_names_the_same_broker),
+        TEST(test_a_go_consumer_is_not_sent_to_the_same_broker),
+        TEST(test_a_go_consumer_that_overtakes_its_close_is_refused_once),
+        TEST(test_a_go_consumer_is_not_refused_after_its_own_seek),
+        TEST(test_a_go_consumer_is_sent_to_another_broker),
         TEST(test_incomplete_transfer_commands_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
