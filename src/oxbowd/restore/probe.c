@@ -5,8 +5,9 @@
 #include "wire/records/entry.h"
 
 #define PROBE_WORKERS 32u
+#define PROBE_READ_BYTES (1u << 20)
 
-// One read of a ledger's last entry.
+// Reads a ledger's last entry, and what else the restore needs of it.
 struct probe {
     struct ox_seq seq;
     struct ox_router *router;
@@ -14,6 +15,7 @@ struct probe {
     enum ox_open_mode mode;
     struct held *update; // or NULL
     struct ox_buf *ret;  // or NULL
+    bool whole;          // all other entries are read too
     struct ox_ledger_open open;
     struct ox_read read;
 };
@@ -52,6 +54,21 @@ static ox_step probe_first_read(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
+// Reads the entries before the last one.
+static ox_step probe_read_rest(struct ox_seq *s)
+{
+    struct probe *p = probe_of(s);
+    int64_t next = p->read.first + (int64_t)p->read.count, last = p->update->entries - 2;
+    ox_read_fini(&p->read);
+    p->update->damaged = s->err != OX_OK;
+    if (p->update->damaged || next > last)
+        return OX_FINISH(s, OX_OK);
+    p->read = (struct ox_read){.first = next, .last = last, .bytes_max = PROBE_READ_BYTES};
+    ox_seq_bind(s, &p->read.op, "restore.probe.rest");
+    ox_ledger_read(p->open.ledger, &p->read);
+    return OX_WAIT(s, probe_read_rest);
+}
+
 static ox_step probe_read(struct ox_seq *s)
 {
     struct probe *p = probe_of(s);
@@ -63,9 +80,11 @@ static ox_step probe_read(struct ox_seq *s)
     if (s->err == OX_OK && p->ret)
         *p->ret = ox_buf_ref(p->read.entries[0]);
     ox_read_fini(&p->read);
+    p->read = (struct ox_read){.bytes_max = 1};
+    if (s->err == OX_OK && p->whole)
+        return probe_read_rest(s);
     if (!has_offsets || p->update->entries == 1)
         return OX_FINISH(s, s->err);
-    p->read = (struct ox_read){.bytes_max = 1};
     ox_seq_bind(s, &p->read.op, "restore.probe.first");
     ox_ledger_read(p->open.ledger, &p->read);
     return OX_WAIT(s, probe_first_read);
@@ -144,6 +163,15 @@ static bool probing_wants(const struct holder *h, const struct held *l)
     return l->ours && (l->closed || l->kind != OX_ML_KIND_COMPACTED);
 }
 
+// The restore keeps only one of a topic's compacted ledgers, so it has to know which of them are intact.
+static bool probing_has_rival(const struct holder *h, const struct held *l)
+{
+    for (size_t i = 0; l->kind == OX_ML_KIND_COMPACTED && i < h->count; i++)
+        if (h->ledgers[i].kind == OX_ML_KIND_COMPACTED && h->ledgers[i].closed && h->ledgers[i].where.id != l->where.id)
+            return true;
+    return false;
+}
+
 static bool probing_start_next(struct probing *g, struct probing_worker *w)
 {
     for (; g->holder; g->holder = ox_map_next(g->holder), g->next = 0) {
@@ -152,7 +180,9 @@ static bool probing_start_next(struct probing *g, struct probing_worker *w)
             w->ledger = &h->ledgers[g->next++];
             if (!probing_wants(h, w->ledger))
                 continue;
-            probe_start(g->restore, &w->op, w->ledger)->update = w->ledger;
+            struct probe *p = probe_start(g->restore, &w->op, w->ledger);
+            p->update = w->ledger;
+            p->whole = probing_has_rival(h, w->ledger);
             return true;
         }
     }

@@ -273,7 +273,7 @@ static bool draft_choose(struct draft *d, int64_t id, const struct held *l, bool
 {
     if (l->horizon.ledger < 0)
         return true;
-    if (d->outcome.compacted_id >= 0 && (!is_finished || l->unreadable)) {
+    if (d->outcome.compacted_id >= 0 && (!is_finished || l->unreadable || l->damaged)) {
         bool used = draft_prefers_newer(d, d->chosen, l);
         draft_lose(d, (struct loss){.kind = used ? LOSS_COMPACTION_USED : LOSS_COMPACTION_UNUSED, .ledger = id});
         if (!used)

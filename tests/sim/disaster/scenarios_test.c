@@ -267,6 +267,58 @@ static void test_restore_prefers_the_compacted_ledger_that_it_can_read(void **st
     expect_table_after_restore(run, 1);
 }
 
+// Only its last entry stays intact.
+static void damage_second_compaction(struct run *run)
+{
+    const struct holdings *all = &run->model.holdings;
+    for (const struct holding *l = all->ledgers; l < all->ledgers + all->count; l++)
+        if (l->kind == LEDGER_COMPACTED && l->stored->count == 2)
+            l->site->ops->damage(&run->sites[l->site - run->sites], l->stored, 0);
+}
+
+// The broker crashes before it uses the new compacted ledger.
+static void test_restore_keeps_the_older_compacted_ledger_if_the_newer_is_damaged(void **state)
+{
+    (void)state;
+    struct run *run = start_table(SEED_BOOKIES);
+    compact_table(run);
+    switch_to_two(run);
+    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
+    ox_sim_arm(run->rig->brokers->node, "compaction.after_close", 1, OX_SIM_CRASH_PROCESS);
+    compact_table(run);
+    model_audit(&run->model, CAUSE_BROKER, "a crash");
+    damage_second_compaction(run);
+    expect_table_after_restore(run, 1);
+}
+
+// The log is trimmed, so the second key is only in the damaged ledger. The first storage still has the older one.
+static void test_restore_keeps_a_damaged_compacted_ledger_whose_log_is_trimmed(void **state)
+{
+    (void)state;
+    struct run *run = start_table(SEED_BOOKIES);
+    compact_table(run);
+    switch_to_two(run);
+    run->sites->ops->save(run->sites);
+    ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
+    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    compact_table(run);
+    assert_true(rig_stop_all(run->rig));
+    model_audit(&run->model, CAUSE_BROKER, "a compaction");
+    damage_second_compaction(run);
+    run->sites->ops->set_down(run->sites, true);
+    run->sites->ops->restore(run->sites);
+    run->sites->ops->set_down(run->sites, false);
+    ox_meta_memory_tree_copy(run->rig->tree, run->saved_metadata);
+    model_audit(&run->model, CAUSE_RESTORE, "a restore");
+    operator_restore_metadata(run);
+    assert_true(run_start_brokers(run));
+    assert_true(rest_call(run, "GET", "persistent/" RIG_NS "/table-partition-0/stats", NULL, NULL));
+    assert_string_equal(ox_kv_find(ox_compaction_properties(table_find(run)), OX_COMPACTION_END), "2");
+    assert_true(rig_stop_all(run->rig));
+    run_free(run);
+}
+
 // The log is trimmed whole, and then goes on in a storage that the restore cannot search.
 static void test_restore_does_not_use_the_offsets_after_a_horizon_again(void **state)
 {
@@ -436,6 +488,8 @@ int main(void)
         cmocka_unit_test(test_restore_keeps_the_records_of_a_compacted_kafka_topic),
         cmocka_unit_test(test_restore_keeps_compacted_records_when_deletes_are_late),
         cmocka_unit_test(test_restore_prefers_the_compacted_ledger_that_it_can_read),
+        cmocka_unit_test(test_restore_keeps_the_older_compacted_ledger_if_the_newer_is_damaged),
+        cmocka_unit_test(test_restore_keeps_a_damaged_compacted_ledger_whose_log_is_trimmed),
         cmocka_unit_test(test_restore_passes_over_an_unfinished_compacted_ledger_that_is_closed),
         cmocka_unit_test(test_restore_does_not_use_the_offsets_after_a_horizon_again),
         cmocka_unit_test(test_give_up_leaves_the_ledgers_of_a_storage_that_is_only_behind),
