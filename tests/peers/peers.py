@@ -187,6 +187,8 @@ class Pulsar(Server):
         }
         if not benchmark:
             self.settings["managedLedgerCacheSizeMB"] = 64
+            # These threads share a namespace's snapshot reader without a lock. One can take what another waits for.
+            self.settings["numTransactionReplayThreadPoolSize"] = 1
 
     def command(self, settings_file: str) -> list[str]:
         drivers = "org.apache.pulsar.metadata.bookkeeper.PulsarMetadata"

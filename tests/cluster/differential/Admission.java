@@ -62,10 +62,20 @@ public class Admission extends Scenario {
     private void leave(boolean unsubscribe) throws Exception {
         if (open.isEmpty())
             return;
-        try (AutoCloseable leaving = open.remove((int) note("client", random.nextInt(open.size())))) {
+        AutoCloseable leaving = open.remove((int) note("client", random.nextInt(open.size())));
+        try (leaving) {
             if (unsubscribe && leaving instanceof Consumer<?> consumer)
                 consumer.unsubscribe();
         }
+        // Pulsar removes a reader's subscription in the background.
+        if (isPulsar && leaving instanceof Reader<?>)
+            await("the removal of the subscription", this::hasNoAbandonedSubscription);
+    }
+
+    private boolean hasNoAbandonedSubscription() throws Exception {
+        String partition = client.getPartitionsForTopic(topic, false).get().get(0);
+        return admin.topics().getStats(partition).getSubscriptions().values().stream()
+            .allMatch(each -> each.isDurable() || !each.getConsumers().isEmpty());
     }
 
     private String anyName() {
