@@ -21,6 +21,7 @@ from progress import Progress
 SKIP_STATUS = 77  # the exit status of a suite that cannot run on this machine
 GRACE_SECONDS = 60  # for a suite to stop its servers
 LOG_LINES = 30
+KEPT_PYTEST_RUNS = 1000  # with pytest's default of 3, later suites delete the server logs of a failed one
 POLL_SECONDS = 0.05
 BACKGROUND_NICENESS = 10
 BACKGROUND_PATIENCE = 4  # a suite's timeout is multiplied by this, because the others may leave it little time
@@ -87,7 +88,9 @@ class Running:
         self.cases = log.with_suffix(".xml").resolve()
         self.cases.unlink(missing_ok=True)
         # This replaces the caller's PYTEST_ADDOPTS, which could deselect cases.
-        environment = os.environ | suite.environment | {"PYTEST_ADDOPTS": shlex.quote(f"--junitxml={self.cases}")}
+        words = [f"--junitxml={self.cases}", f"--override-ini=tmp_path_retention_count={KEPT_PYTEST_RUNS}"]
+        words.append("--override-ini=tmp_path_retention_policy=failed")
+        environment = os.environ | suite.environment | {"PYTEST_ADDOPTS": shlex.join(words)}
         with log.open("wb") as output:
             # Linux can share the CPU equally between sessions, so that a suite with many threads starves no other.
             options = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output, "start_new_session": True}
