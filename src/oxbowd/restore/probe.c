@@ -163,11 +163,11 @@ static bool probing_wants(const struct holder *h, const struct held *l)
     return l->ours && (l->closed || l->kind != OX_ML_KIND_COMPACTED);
 }
 
-// The restore keeps only one of a topic's compacted ledgers, so it has to know which of them are intact.
+// The restore keeps only one of a topic's compacted ledgers and their copies, so it has to know which of them are intact.
 static bool probing_has_rival(const struct holder *h, const struct held *l)
 {
     for (size_t i = 0; l->kind == OX_ML_KIND_COMPACTED && i < h->count; i++)
-        if (h->ledgers[i].kind == OX_ML_KIND_COMPACTED && h->ledgers[i].closed && h->ledgers[i].where.id != l->where.id)
+        if (h->ledgers[i].kind == OX_ML_KIND_COMPACTED && h->ledgers[i].closed && &h->ledgers[i] != l)
             return true;
     return false;
 }

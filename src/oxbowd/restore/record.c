@@ -16,6 +16,7 @@ struct draft {
     struct record_outcome outcome;
     bool end_lost;
     const struct held *chosen; // of outcome.compacted_id; NULL if its storage could not be searched
+    int64_t listed_until;      // up to this id, the backup lists every data ledger after the horizon of `chosen`; or -1
 };
 
 static void draft_lose(struct draft *d, struct loss loss)
@@ -257,14 +258,36 @@ static void draft_put_compacted(struct draft *d, struct ox_compacted *c, const s
     ox_record_put_compacted(d->record, c);
 }
 
+// A ledger that was created and trimmed after the backup leaves no gap. Only Kafka offsets can show that there was none.
+static bool draft_log_is_continuous(const struct draft *d, const struct held *older, const struct held *newer)
+{
+    int64_t end = older->kafka_end, known = OX_MAX(d->listed_until, older->horizon.ledger);
+    for (size_t i = 0; i < ox_record_count(d->record); i++) {
+        struct ox_record_ledger l = ox_record_get(d->record, i);
+        const struct held *held = NULL;
+        if (l.id < older->horizon.ledger || l.id > newer->horizon.ledger)
+            continue;
+        bool found = source_look_up(d->restore, d->holder, l.place, l.physical, &held) && held;
+        if (l.id > known && (!found || end < 0 || held->first_offset != end))
+            return false;
+        end = found ? held->end_offset : -1;
+    }
+    return true;
+}
+
 // For a newer ledger that may be unfinished or damaged. The older one is of use only with the log after its horizon.
-static bool draft_prefers_newer(const struct draft *d, const struct held *older, const struct held *newer)
+// A finished compaction may have let that log be trimmed, so it is rejected only on evidence that nothing is lost.
+static bool draft_prefers_newer(const struct draft *d, const struct held *older, const struct held *newer, bool is_finished)
 {
     struct ox_pos after = {newer->horizon.ledger, newer->horizon.entry + 1};
     if (!older || older->unreadable)
         return true;
+    if (newer->unreadable)
+        return false;
     bool trimmed = ox_record_at(d->record, after.ledger) == ox_record_count(d->record);
-    return !newer->unreadable && (trimmed || ox_gaps_between(&d->gaps, older->horizon, after));
+    if (trimmed || ox_gaps_between(&d->gaps, older->horizon, after))
+        return true;
+    return is_finished && !draft_log_is_continuous(d, older, newer);
 }
 
 // Takes the closed compacted ledgers, oldest first. An older one may still exist only because its delete is late.
@@ -274,7 +297,7 @@ static bool draft_choose(struct draft *d, int64_t id, const struct held *l, bool
     if (l->horizon.ledger < 0)
         return true;
     if (d->outcome.compacted_id >= 0 && (!is_finished || l->unreadable || l->damaged)) {
-        bool used = draft_prefers_newer(d, d->chosen, l);
+        bool used = draft_prefers_newer(d, d->chosen, l, is_finished);
         draft_lose(d, (struct loss){.kind = used ? LOSS_COMPACTION_USED : LOSS_COMPACTION_UNUSED, .ledger = id});
         if (!used)
             return false;
@@ -295,6 +318,9 @@ static void draft_check_compacted(struct draft *d, struct ox_compacted *c)
         ox_record_drop_compacted(d->record, c->id);
     if (source.lost || c->open)
         return;
+    // Only a broker records a digest, and it trims a log only from the start.
+    bool listed = c->digest && d->chosen && ox_record_at(d->record, d->chosen->horizon.ledger) < ox_record_count(d->record);
+    d->listed_until = listed ? INT64_MAX : -1;
     if (d->outcome.compacted_id < 0) { // the backup's cursor can stay
         d->outcome.compacted_id = c->id;
         d->chosen = source.ledger;
@@ -334,7 +360,22 @@ static void draft_check_horizon(struct draft *d, struct ox_pos horizon)
     draft_add_gap(d, (struct ox_gap){horizon.ledger, 0, OX_GAP_UNCOUNTED});
 }
 
-static enum ox_err draft_compacted(struct draft *d)
+static void draft_adopt_compacted(struct draft *d, const struct held *l)
+{
+    const char *place = draft_place_name(d, l->where.place);
+    struct reference ref = {.kind = OX_ML_KIND_COMPACTED, .id = l->where.id, .place = place, .physical = l->where.physical};
+    struct source source = source_choose(d->restore, d->holder, &ref);
+    bool finished = l->finished || (source.ledger && source.ledger->finished); // a chosen copy is never shorter
+    l = source.ledger ? source.ledger : l;
+    struct ox_compacted c = {.id = ref.id, .entries = l->entries, .bytes = l->bytes, .copies = ref.copies};
+    c.begun_ms = ox_wall_ms(d->restore->factory->loop);
+    draft_check_horizon(d, l->horizon);
+    c.open = !draft_choose(d, c.id, l, finished); // so that neither a load nor another restore trusts it
+    draft_put_compacted(d, &c, l);
+    ox_compacted_fini(&c);
+}
+
+static enum ox_err draft_compacted(struct draft *d, int64_t newest_in_backup)
 {
     struct ox_compacted_list list = {0};
     if (ox_record_compacted(d->record, &list) != OX_OK)
@@ -345,17 +386,13 @@ static enum ox_err draft_compacted(struct draft *d)
         newest = list.items[i].open ? newest : OX_MAX(newest, list.items[i].id);
     }
     bool had_one = newest >= 0;
+    d->listed_until = newest_in_backup;
     for (size_t i = 0; i < d->holder->count; i++) {
         const struct held *l = &d->holder->ledgers[i];
         if (l->kind != OX_ML_KIND_COMPACTED || !l->ours || l->gone || !l->closed || l->has_intent || l->where.id <= newest)
             continue;
         newest = l->where.id;
-        struct ox_compacted c = {.id = newest, .entries = l->entries, .bytes = l->bytes};
-        c.begun_ms = ox_wall_ms(d->restore->factory->loop);
-        draft_check_horizon(d, l->horizon);
-        c.open = !draft_choose(d, c.id, l, l->finished); // so that neither a load nor another restore trusts it
-        draft_put_compacted(d, &c, l);
-        ox_compacted_fini(&c);
+        draft_adopt_compacted(d, l);
     }
     d->outcome.compacted_lost = had_one && d->outcome.compacted_id < 0;
     if (d->outcome.compacted_lost) {
@@ -402,7 +439,7 @@ enum ox_err record_reconcile(struct restore *r, const struct holder *h, struct o
         draft_adopt_newer(&d, newest);
     if (newest < 0)
         draft_note_unknown_start(&d);
-    enum ox_err err = draft_compacted(&d);
+    enum ox_err err = draft_compacted(&d, newest);
     if (restore_ends_unknown(r) && !terminated && !holder_is_internal(h))
         draft_doubt_end(&d);
     draft_store_gaps(&d);

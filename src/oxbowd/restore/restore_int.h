@@ -147,7 +147,7 @@ const char *holder_log(const struct holder *h);
 // ---- probe.c
 
 // Reads the last entry of every ledger of this instance and of every closed schema ledger, and the first entry of data
-// ledgers. If a topic has several compacted ledgers, it reads them whole. It recovers open ledgers.
+// ledgers. If a topic has several compacted ledgers or copies, it reads them whole. It recovers open ledgers.
 void probe_all(struct restore *r, struct ox_op *op);
 // Reads the last entry of a closed ledger that has one into *ret, which the caller then owns.
 void probe_last_entry(struct restore *r, struct ox_op *op, const struct held *ledger, struct ox_buf *ret);

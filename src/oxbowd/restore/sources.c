@@ -23,6 +23,11 @@ static bool source_is_recorded(const struct restore *r, const struct reference *
     return ox_copies_find(&ref->copies, place_name(r, l->where.place), l->where.physical) != NULL;
 }
 
+static bool source_repairs(const struct held *l, const struct held *other)
+{
+    return other->damaged && !l->damaged && !l->unreadable && l->entries == other->entries;
+}
+
 // The fullest closed ledger that is, or is a copy of, the referenced one. One that can be read is preferred.
 static const struct held *source_find_fullest(const struct restore *r, const struct holder *h, const struct reference *ref)
 {
@@ -32,7 +37,8 @@ static const struct held *source_find_fullest(const struct restore *r, const str
         bool same = l->where.id == ref->id || (l->copy && l->where.id == ref->physical) || source_is_recorded(r, ref, l);
         if (!same || l->kind != ref->kind || !l->closed || l->gone)
             continue;
-        if (!best || (best->unreadable != l->unreadable ? best->unreadable : l->entries > best->entries))
+        if (!best || source_repairs(l, best) ||
+            (best->unreadable != l->unreadable ? best->unreadable : l->entries > best->entries))
             best = l;
     }
     return best;
@@ -44,6 +50,8 @@ static bool source_is_better(const struct restore *r, const struct reference *re
 {
     if (other == primary || other->unreadable || (!other->copy && ref->entries == 0))
         return false;
+    if (primary && source_repairs(other, primary))
+        return true;
     if (primary && primary->closed && !primary->unreadable)
         return other->entries > primary->entries && (ref->entries == 0 || primary->entries < ref->entries);
     if (ref->entries > 0 && source_is_recorded(r, ref, other)) // reads fall back to it already

@@ -267,32 +267,88 @@ static void test_restore_prefers_the_compacted_ledger_that_it_can_read(void **st
     expect_table_after_restore(run, 1);
 }
 
-// Only its last entry stays intact.
-static void damage_second_compaction(struct run *run)
+static void write_to_new_ledger(struct run *run)
 {
-    const struct holdings *all = &run->model.holdings;
-    for (const struct holding *l = all->ledgers; l < all->ledgers + all->count; l++)
-        if (l->kind == LEDGER_COMPACTED && l->stored->count == 2)
-            l->site->ops->damage(&run->sites[l->site - run->sites], l->stored, 0);
+    assert_true(rest_call(run, "PUT", "namespaces/" RIG_NS "/unload", NULL, NULL));
+    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
 }
 
-// The broker crashes before it uses the new compacted ledger.
+// Damages the first entry of the compacted ledgers of this length, except the copies that a move has made.
+static void damage_compacted(struct run *run, size_t entries)
+{
+    const struct holdings *all = &run->model.holdings;
+    size_t damaged = 0;
+    for (const struct holding *l = all->ledgers; l < all->ledgers + all->count; l++) {
+        if (l->kind != LEDGER_COMPACTED || l->copy || l->stored->count != entries)
+            continue;
+        l->site->ops->damage(&run->sites[l->site - run->sites], l->stored, 0);
+        damaged++;
+    }
+    assert_int_not_equal(damaged, 0);
+}
+
+// The broker crashes before it uses the new compacted ledger. Either the backup or the offsets show that the log is whole.
 static void test_restore_keeps_the_older_compacted_ledger_if_the_newer_is_damaged(void **state)
 {
     (void)state;
-    struct run *run = start_table(SEED_BOOKIES);
-    compact_table(run);
-    switch_to_two(run);
-    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
-    ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
-    ox_sim_arm(run->rig->brokers->node, "compaction.after_close", 1, OX_SIM_CRASH_PROCESS);
-    compact_table(run);
-    model_audit(&run->model, CAUSE_BROKER, "a crash");
-    damage_second_compaction(run);
-    expect_table_after_restore(run, 1);
+    for (size_t newer_ledgers = 0; newer_ledgers < 2; newer_ledgers++) {
+        struct run *run = start_table(SEED_BOOKIES);
+        compact_table(run);
+        switch_to_two(run);
+        kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+        ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
+        if (newer_ledgers)
+            write_to_new_ledger(run);
+        ox_sim_arm(run->rig->brokers->node, "compaction.after_close", 1, OX_SIM_CRASH_PROCESS);
+        compact_table(run);
+        model_audit(&run->model, CAUSE_BROKER, "a crash");
+        damage_compacted(run, 2 + newer_ledgers);
+        expect_table_after_restore(run, 2);
+    }
 }
 
-// The log is trimmed, so the second key is only in the damaged ledger. The first storage still has the older one.
+// The backup lists both compacted ledgers and the log between them, in which a Pulsar message has no Kafka offset.
+static void test_restore_keeps_the_older_of_two_recorded_compacted_ledgers(void **state)
+{
+    (void)state;
+    struct run *run = start_table(SEED_BOOKIES);
+    assert_true(rest_call(run, "PUT", "persistent/" RIG_NS "/table-partition-0/subscription/keeps", NULL, NULL));
+    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    compact_table(run);
+    switch_to_two(run);
+    pulsar_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    run->model.items[2].position[0] = 2;
+    run->model.items[2].position[1] = -1;
+    ox_sim_arm(run->rig->brokers->node, "compaction.after_switch", 1, OX_SIM_CRASH_PROCESS);
+    compact_table(run);
+    ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
+    model_audit(&run->model, CAUSE_BROKER, "a crash");
+    damage_compacted(run, 3);
+    expect_table_after_restore(run, 2);
+}
+
+// Compacts the table and damages the result. The older compacted ledger comes back with the first storage's backup.
+static void expect_damaged_compaction_after_restore(struct run *run, const char *end_offset)
+{
+    compact_table(run);
+    assert_true(rig_stop_all(run->rig));
+    model_audit(&run->model, CAUSE_BROKER, "a compaction");
+    damage_compacted(run, run->model.count);
+    run->sites->ops->set_down(run->sites, true);
+    run->sites->ops->restore(run->sites);
+    run->sites->ops->set_down(run->sites, false);
+    ox_meta_memory_tree_copy(run->rig->tree, run->saved_metadata);
+    model_audit(&run->model, CAUSE_RESTORE, "a restore");
+    for (int i = 0; i < 2; i++) // the second must decide as the first did
+        operator_restore_metadata(run);
+    assert_true(run_start_brokers(run));
+    assert_true(rest_call(run, "GET", "persistent/" RIG_NS "/table-partition-0/stats", NULL, NULL));
+    assert_string_equal(ox_kv_find(ox_compaction_properties(table_find(run)), OX_COMPACTION_END), end_offset);
+    assert_true(rig_stop_all(run->rig));
+    run_free(run);
+}
+
+// The second key is only in the damaged ledger.
 static void test_restore_keeps_a_damaged_compacted_ledger_whose_log_is_trimmed(void **state)
 {
     (void)state;
@@ -302,21 +358,46 @@ static void test_restore_keeps_a_damaged_compacted_ledger_whose_log_is_trimmed(v
     run->sites->ops->save(run->sites);
     ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
     kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    expect_damaged_compaction_after_restore(run, "2");
+}
+
+// The third key's ledger is created and trimmed after the backup, so it leaves no gap. A subscription keeps the fourth's.
+static void test_restore_keeps_a_damaged_compacted_ledger_whose_log_is_partly_trimmed(void **state)
+{
+    (void)state;
+    struct run *run = start_table(SEED_BOOKIES);
+    register_two(run);
+    ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
+    write_to_new_ledger(run);
     compact_table(run);
-    assert_true(rig_stop_all(run->rig));
-    model_audit(&run->model, CAUSE_BROKER, "a compaction");
-    damage_second_compaction(run);
-    run->sites->ops->set_down(run->sites, true);
-    run->sites->ops->restore(run->sites);
-    run->sites->ops->set_down(run->sites, false);
-    ox_meta_memory_tree_copy(run->rig->tree, run->saved_metadata);
-    model_audit(&run->model, CAUSE_RESTORE, "a restore");
-    operator_restore_metadata(run);
-    assert_true(run_start_brokers(run));
-    assert_true(rest_call(run, "GET", "persistent/" RIG_NS "/table-partition-0/stats", NULL, NULL));
-    assert_string_equal(ox_kv_find(ox_compaction_properties(table_find(run)), OX_COMPACTION_END), "2");
-    assert_true(rig_stop_all(run->rig));
-    run_free(run);
+    switch_to_two(run);
+    run->sites->ops->save(run->sites);
+    write_to_new_ledger(run);
+    assert_true(rest_call(run, "PUT", "persistent/" RIG_NS "/table-partition-0/subscription/keeps", NULL, NULL));
+    write_to_new_ledger(run);
+    expect_damaged_compaction_after_restore(run, "4");
+}
+
+static void test_restore_prefers_the_intact_copy_of_a_compacted_ledger(void **state)
+{
+    (void)state;
+    for (int is_in_backup = 0; is_in_backup < 2; is_in_backup++) {
+        struct run *run = start_table(SEED_BOOKIES);
+        register_two(run);
+        kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+        ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
+        compact_table(run);
+        assert_true(rest_call(run, "PUT", "namespaces/" RIG_NS "/unload", NULL, NULL));
+        if (is_in_backup)
+            ox_meta_memory_tree_copy(run->saved_metadata, run->rig->tree);
+        switch_to_two(run);
+        assert_true(rest_call(run, "POST", "bookie-clusters/move-data", "{\"target\":\"two\"}", NULL));
+        rig_run(run->rig, 12 * OX_SEC);
+        assert_true(rig_stop_all(run->rig));
+        model_audit(&run->model, CAUSE_BROKER, "a move");
+        damage_compacted(run, 2);
+        expect_table_after_restore(run, 2);
+    }
 }
 
 // The log is trimmed whole, and then goes on in a storage that the restore cannot search.
@@ -489,7 +570,10 @@ int main(void)
         cmocka_unit_test(test_restore_keeps_compacted_records_when_deletes_are_late),
         cmocka_unit_test(test_restore_prefers_the_compacted_ledger_that_it_can_read),
         cmocka_unit_test(test_restore_keeps_the_older_compacted_ledger_if_the_newer_is_damaged),
+        cmocka_unit_test(test_restore_keeps_the_older_of_two_recorded_compacted_ledgers),
         cmocka_unit_test(test_restore_keeps_a_damaged_compacted_ledger_whose_log_is_trimmed),
+        cmocka_unit_test(test_restore_keeps_a_damaged_compacted_ledger_whose_log_is_partly_trimmed),
+        cmocka_unit_test(test_restore_prefers_the_intact_copy_of_a_compacted_ledger),
         cmocka_unit_test(test_restore_passes_over_an_unfinished_compacted_ledger_that_is_closed),
         cmocka_unit_test(test_restore_does_not_use_the_offsets_after_a_horizon_again),
         cmocka_unit_test(test_give_up_leaves_the_ledgers_of_a_storage_that_is_only_behind),
