@@ -360,7 +360,3 @@ def install() -> None:
         jvm.save_class_archive("pulsar", broker.process.pid)
         jvm.save_class_archive("bookkeeper", cluster.bookies[0].process.pid)
         jvm.save_class_archive("kafka", peers.kafka().process.pid)
-
-
-if __name__ == "__main__":
-    install()

@@ -26,7 +26,7 @@ PYTHON = [sys.executable, "-Bu"]
 CORES = len(os.sched_getaffinity(0))
 SPARE_SECONDS = 4 * 3600  # after its share of the time, an open-ended suite finishes what it began
 # No suite is held back if this download fails: those that use the servers fail or are skipped by themselves.
-SERVERS = Suite("setup.servers", [*PYTHON, "tests/peers/peers.py"], alone=True)
+SERVERS = Suite("setup.servers", [*PYTHON, "tests/peers/downloads.py", "test-all"], alone=True)
 
 # The options of each of oxsim's modes, and the number of seeds in a batch.
 SIMULATOR_MODES = {
