@@ -5,8 +5,9 @@
 // healthy to both sides, but the client drops all its messages. So it is sent through a lookup, and its SUBSCRIBE is
 // refused if it overtakes the answer to a ping that follows the close. The client tries again after 100 ms.
 //
-// Refusing every first attempt would also cover a SUBSCRIBE that is delayed inside the client. But it would end consumers
-// that may reconnect only once, and a reader that waits at `latest` would miss 100 ms of messages.
+// Refusing every first attempt would also cover a SUBSCRIBE that is delayed inside the client. But a refusal ends a
+// consumer that may reconnect only once. And a reader that has received nothing subscribes at `latest` again, so it
+// misses what is published meanwhile: during the lookup, and for 100 ms more after a refusal.
 #include "pulsar/session/session.h"
 
 bool dismissed_needs_lookup(const struct session *s, const struct ox_topic_name *topic)
