@@ -10,6 +10,7 @@ from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from records import DEADLINE, client_config, create, read, write
 from test_ctl_consume import running, transact
+from test_dead_storage import damage
 from waiting import wait_for
 
 
@@ -33,11 +34,12 @@ def printed(broker, *words):
     return "".join(broker.ctl("consume", *words).stdout.split())
 
 
-def test_a_compacted_topic_shows_every_live_key(new_broker):
-    broker = new_broker.start("managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0")
+def compacted(broker, batches):
+    """Starts the broker with a topic `t` whose records, each its own key, are only in the compacted ledger."""
+    broker.start("managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0")
     config = {"cleanup.policy": "compact,delete", "segment.ms": "1", "max.compaction.lag.ms": "1"}
     admin = configured(broker, "t", config)
-    for keys in ("abcc", "cd", "ee"):
+    for keys in batches:
         write(broker.bootstrap, "t", [{"key": key, "value": key} for key in keys])
 
     def is_trimmed():
@@ -46,6 +48,26 @@ def test_a_compacted_topic_shows_every_live_key(new_broker):
         return stats["numberOfEntries"] == 0
 
     wait_for(is_trimmed, "the compaction", DEADLINE, 0.2)
+    return admin
+
+
+@pytest.mark.parametrize("has_tail", [False, True])
+def test_a_damaged_compacted_ledger_fails_the_read(new_broker, has_tail):
+    broker = new_broker
+    compacted(broker, [[f"record-{number}"] for number in range(5)])
+    broker.stop()
+    damage(broker.data / "store", b"record-3")
+    broker.start()
+    if has_tail:
+        write(broker.bootstrap, "t", [{"key": "tail", "value": "tail"}])
+    for words in ([], ["-s", "s"]):
+        result = broker.ctl("consume", "t", *words, status=1)
+        assert result.stdout.split() == ["record-0", "record-1", "record-2"]
+        assert "cannot be read: stored data is damaged" in result.stderr
+
+
+def test_a_compacted_topic_shows_every_live_key(new_broker):
+    broker, admin = new_broker, compacted(new_broker, ("abcc", "cd", "ee"))
     assert b"".join(m.value() for m in read(broker.bootstrap, "t", 1)) == b"abcde"
     assert [printed(broker, *words) for words in (["t"], ["t-partition-0"], ["t", "-s", "all"])] == ["abcde"] * 3
     assert printed(broker, "t", "-s", "all") == ""

@@ -59,11 +59,17 @@ static void last_id_read(struct ox_op *op)
         last_id_finish(o, op->err == OX_E_CORRUPT ? OX_OK : op->err);
 }
 
-static void last_id_start_read(struct ox_last_id *o, struct ox_pos pos, uint32_t entries, ox_op_fn done)
+// Reads the log, or the compacted ledger if there is a view.
+static void last_id_start_read(struct ox_last_id *o, struct ox_cursor_view *view, struct ox_pos pos, uint32_t entries,
+                               ox_op_fn done)
 {
-    o->read = (struct ox_ml_read){.from = pos, .entries_max = entries, .bytes_max = WINDOW_BYTES_MAX, .cached = true};
+    o->read =
+        (struct ox_ml_read){.from = pos, .next = pos, .entries_max = entries, .bytes_max = WINDOW_BYTES_MAX, .cached = true};
     ox_op_init(&o->read.op, o->topic->shard->loop, done, "last_id.read");
-    ox_mledger_read(o->topic->ml, &o->read);
+    if (view)
+        view->read(view, &o->read);
+    else
+        ox_mledger_read(o->topic->ml, &o->read);
 }
 
 // All that is left is in the compacted ledger: the last message there is the one that a reader can expect.
@@ -84,7 +90,7 @@ static void last_id_search(struct ox_last_id *o, uint32_t window)
         last_id_finish(o, OX_OK);
     } else {
         int64_t first = OX_MAX(o->pos.entry - window + 1, 0);
-        last_id_start_read(o, (struct ox_pos){o->pos.ledger, first}, (uint32_t)(o->pos.entry - first + 1), last_id_read);
+        last_id_start_read(o, NULL, (struct ox_pos){o->pos.ledger, first}, (uint32_t)(o->pos.entry - first + 1), last_id_read);
     }
 }
 
@@ -128,8 +134,11 @@ static void last_id_start(struct ox_topic *t, struct ox_last_id *o, struct ox_po
     o->batch_index = -1;
     o->hidden = hidden_upto;
     o->pos = last_entry(t->ml);
-    if (o->stalled && o->pos.entry >= 0 && !last_id_is_compacted(o))
-        last_id_start_read(o, o->next, 1, last_id_probed);
+    struct ox_cursor_view *view = o->read_compacted ? ox_compaction_view(t) : NULL;
+    if (o->stalled && view && ox_pos_cmp(o->next, view->upto) <= 0)
+        last_id_start_read(o, view, o->next, 1, last_id_probed);
+    else if (o->stalled && o->pos.entry >= 0 && !last_id_is_compacted(o))
+        last_id_start_read(o, NULL, o->next, 1, last_id_probed);
     else
         last_id_search(o, 1);
 }
