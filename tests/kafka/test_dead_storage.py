@@ -3,6 +3,7 @@
 import contextlib
 import json
 import shutil
+import subprocess
 
 import pulsar
 import pytest
@@ -51,7 +52,7 @@ def move(broker):
 def damage(store, pattern):
     """Flips a bit wherever the pattern is stored."""
     hits = 0
-    for path in store.glob("seg-*"):
+    for path in (*store.glob("seg-*"), *store.glob("pack-*")):
         data = path.read_bytes()
         hits += data.count(pattern)
         path.write_bytes(data.replace(pattern, pattern[:-1] + bytes([pattern[-1] ^ 0x40])))
@@ -155,6 +156,48 @@ def test_the_copy_serves_a_damaged_entry_until_a_move_replaces_it(broker, disk):
     broker.restart()
     assert values(broker, "orders") == VALUES
     assert "copyReads" not in status_of(broker)
+
+
+def move_after_a_backup(broker):
+    """Leaves the broker stopped, with metadata from before the move."""
+    fill(broker, "orders")
+    broker.stop()
+    backup = shutil.copytree(broker.data / "metadata", broker.data.with_name("backup"))
+    move(broker.start())
+    broker.stop()
+    shutil.rmtree(broker.data / "metadata")
+    backup.rename(broker.data / "metadata")
+
+
+def restore(broker):
+    return subprocess.check_output([*broker.command(*SETTINGS), "--restore-metadata", "--accept-loss"], text=True)
+
+
+@pytest.mark.parametrize("damaged", ["original", "copy"])
+def test_a_restore_keeps_the_copies_that_the_backup_lacks(broker, disk, damaged):
+    for value in VALUES[:5]:  # an entry each, because a restore reads only the first and the last
+        write(broker.bootstrap, "single", [{"value": value.upper()}])
+    move_after_a_backup(broker)
+    damage(disk if damaged == "copy" else broker.data / "store", b"RECORD-02")
+    for _ in range(2):
+        restore(broker)
+    expected = [value.upper() for value in VALUES[:5]]
+    assert broker.start().ctl("consume", "single", "--offset", 0).stdout.encode().split() == expected
+    clusters(broker, "give-up", "default", "--accept-loss")
+    move(broker)
+    clusters(broker, "cleanup", "--force")
+    clusters(broker, "verify", "new")
+    broker.restart()
+    assert (values(broker, "single"), values(broker, "orders")) == (expected, VALUES)
+
+
+def test_a_restore_says_how_to_start_without_a_store_that_does_not_open(broker, disk):
+    move_after_a_backup(broker)
+    table = disk / "table.mdb"
+    table.write_bytes(b"x" * table.stat().st_size)
+    assert "rename its directory" in restore(broker)
+    disk.rename(disk.with_name("aside"))
+    assert values(broker.start(), "orders") == VALUES
 
 
 def test_the_precheck_notices_at_once_that_the_store_was_removed(broker, disk):

@@ -182,4 +182,12 @@ void report_outcome(const struct restore *r)
         if (r->listed[i])
             ox_str_addf(&line, " %s", ox_router_name(r->factory->router, i));
     report_say(r, &line);
+    OX_CLEANUP(ox_free_ptr)
+    char *closed = ox_router_closed_dup(r->factory->router);
+    if (closed) {
+        ox_str_adds(&line,
+                    "A storage that did not open may still be ahead of the metadata, which stops brokers. Run this "
+                    "command again when it opens. To start without a damaged embedded store, rename its directory.");
+        report_say(r, &line);
+    }
 }

@@ -72,6 +72,19 @@ static void source_prune_copies(const struct restore *r, const struct holder *h,
     }
 }
 
+// A data ledger is not read whole, so a copy that was made after the backup may be its only intact location.
+static void source_retain_copies(const struct restore *r, const struct holder *h, struct reference *ref,
+                                 const struct held *primary)
+{
+    for (const struct held *l = h->ledgers; l < h->ledgers + h->count && ref->copies.count < OX_COPIES_MAX; l++) {
+        bool is_copy = l->copy && l->ours && l->kind == ref->kind && l->where.id == ref->id &&
+                       l->where.place != primary->where.place;
+        bool is_complete = l->closed && !l->gone && l->entries > 0 && l->entries == primary->entries;
+        if (is_copy && is_complete && !l->has_intent && !source_is_recorded(r, ref, l))
+            ox_copies_add(&ref->copies, place_name(r, l->where.place), l->where.physical, ox_age_stamp_ms(r->factory->loop));
+    }
+}
+
 struct source source_choose(const struct restore *r, const struct holder *h, struct reference *ref)
 {
     const struct held *primary = NULL, *other = source_find_fullest(r, h, ref);
@@ -86,5 +99,7 @@ struct source source_choose(const struct restore *r, const struct holder *h, str
     if (source.changed && (!known || (primary && primary->closed && primary->entries == other->entries)))
         ox_copies_add(&ref->copies, ref->place ? ref->place : place_name(r, 0), ref->physical,
                       ox_age_stamp_ms(r->factory->loop));
+    if (ref->kind == OX_ML_KIND_DATA && !h->schema && source.ledger && source.ledger->closed)
+        source_retain_copies(r, h, ref, source.ledger);
     return source;
 }
