@@ -183,6 +183,7 @@ def test_a_restore_keeps_the_copies_that_the_backup_lacks(broker, disk, damaged)
         restore(broker)
     expected = [value.upper() for value in VALUES[:5]]
     assert broker.start().ctl("consume", "single", "--offset", 0).stdout.encode().split() == expected
+    assert json.loads(clusters(broker, "plan", "new", "-o", "json"))["withoutCopying"] == 0  # they have no digest
     clusters(broker, "give-up", "default", "--accept-loss")
     move(broker)
     clusters(broker, "cleanup", "--force")

@@ -79,7 +79,8 @@ static void source_retain_copies(const struct restore *r, const struct holder *h
     for (const struct held *l = h->ledgers; l < h->ledgers + h->count && ref->copies.count < OX_COPIES_MAX; l++) {
         bool is_copy = l->copy && l->ours && l->kind == ref->kind && l->where.id == ref->id &&
                        l->where.place != primary->where.place;
-        bool is_complete = l->closed && !l->gone && l->entries > 0 && l->entries == primary->entries;
+        bool is_complete =
+            l->closed && !l->gone && l->entries > 0 && l->entries == primary->entries && l->bytes == primary->bytes;
         if (is_copy && is_complete && !l->has_intent && !source_is_recorded(r, ref, l))
             ox_copies_add(&ref->copies, place_name(r, l->where.place), l->where.physical, ox_age_stamp_ms(r->factory->loop));
     }

@@ -187,6 +187,7 @@ void data_copy_delete(struct data_copy *c, struct ox_ledger_delete *del);
 ox_step data_copy_forget(struct data_copy *c, struct ox_seq *q, ox_step_fn then);
 
 // The newest recorded copy of a ledger in a place, or NULL. An older one may have turned out to be unusable.
+// Also NULL without a digest on record, because a move may then have to copy the ledger again.
 const struct ox_ml_copy *data_copy_in(const struct ox_ml_found *f, const char *place);
 
 // What tells a copy of `from` apart: owner's metadata and the marker. entries < 0: without their number (for opening and deleting).

@@ -57,7 +57,7 @@ bool data_marker_read(const struct ox_storage *st, const struct ox_ledger_info *
 
 const struct ox_ml_copy *data_copy_in(const struct ox_ml_found *f, const char *place)
 {
-    for (size_t i = f->copy_count; i-- > 0;)
+    for (size_t i = f->digest ? f->copy_count : 0; i-- > 0;)
         if (strcmp(f->copies[i].place, place) == 0)
             return &f->copies[i];
     return NULL;
