@@ -9,6 +9,7 @@
 #include "base/str.h"
 #include "metastore/lmdb.h"
 #include "metastore/request.h"
+#include "metastore/rows.h"
 
 #define META_SEQUENCE_DIGITS 10
 
@@ -204,6 +205,34 @@ void ox_meta_multi(struct ox_meta *meta, struct ox_meta_multi *op)
         }
     }
     meta->body->multi(meta, op);
+}
+
+void ox_meta_rows(struct ox_meta *meta, struct ox_rows_call *call)
+{
+    OX_ASSERT(call->value.len <= OX_ROW_BYTES_MAX && call->count == 0);
+    if (!meta_begin(meta, &call->op))
+        return;
+    if (meta->body->rows)
+        meta->body->rows(meta, call);
+    else
+        ox_op_finish(&call->op, OX_E_UNSUPPORTED);
+}
+
+void ox_rows_call_fini(struct ox_rows_call *call)
+{
+    for (size_t i = 0; i < call->count; i++)
+        ox_buf_unref(&call->values[i]);
+    ox_free_ptr(&call->values);
+    call->count = call->cap = 0;
+}
+
+struct ox_rows_advice ox_meta_rows_advice(struct ox_meta *meta)
+{
+    if (!meta->body->rows_advice)
+        return (struct ox_rows_advice){.obstacle = "unsupported", .why = "the metadata is not in PostgreSQL"};
+    if (meta->session != OX_META_CONNECTED)
+        return (struct ox_rows_advice){.obstacle = "disconnected", .why = "the broker is not connected to the metadata store"};
+    return meta->body->rows_advice(meta);
 }
 
 void ox_meta_load_imports(struct ox_meta *meta, struct ox_op *op)

@@ -10,6 +10,8 @@
 #include "io/loop.h"
 
 struct ox_meta;
+struct ox_rows_advice;
+struct ox_rows_call;
 
 // Expected versions. A node's first version is 0; each put adds one.
 #define OX_META_ANY INT64_C(-2)    // whatever is there, or nothing
@@ -113,6 +115,8 @@ struct ox_meta_body {
     void (*close)(struct ox_meta *meta, struct ox_op *op);
     void (*load_imports)(struct ox_meta *meta, struct ox_op *op);                     // NULL: nothing to do
     void (*make_read_only)(struct ox_meta *meta, struct ox_op *op, const char *path); // NULL: nothing to do
+    void (*rows)(struct ox_meta *meta, struct ox_rows_call *call);                    // NULL: it keeps none; see rows.h
+    struct ox_rows_advice (*rows_advice)(struct ox_meta *meta);                       // likewise
 };
 
 // A store; bodies embed it first.

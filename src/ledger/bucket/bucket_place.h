@@ -3,6 +3,7 @@
 #define LEDGER_BUCKET_BUCKET_PLACE_H
 
 #include "base/stats/metrics.h"
+#include "ledger/fast_writes.h"
 #include "ledger/place.h"
 #include "metastore/metastore.h"
 
@@ -54,6 +55,7 @@ struct ox_bucket_place_params {
     struct ox_meta *meta;          // borrowed: the broker's store, which must stay open until the place has closed
     struct ox_metrics *metrics;    // borrowed; may be NULL
     struct ox_bucket_user *user;   // borrowed; NULL: the process leaves no heartbeat
+    struct ox_fast_writes *fast;   // borrowed; NULL: it writes no rows, but still recovers those of others
     const char *name, *uri;        // of the place
     bool create;                   // an empty prefix gets a new identity
     const char *instance;          // the cluster's id, by which its marks are known; NULL if it has none yet

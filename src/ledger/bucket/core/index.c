@@ -199,6 +199,8 @@ static enum ox_err load_take(struct load *l, uint32_t sequence, const struct bp_
     struct bp_index *index = l->index;
     if (get->op.err != OX_OK && get->op.err != OX_E_NOT_FOUND && get->op.err != OX_E_CORRUPT)
         return get->op.err;
+    while (bp_journal_node_is_skipped(&index->state, index->loaded + 1))
+        index->loaded++;
     if (get->op.err == OX_OK && get->footer.journal == index->journal && get->footer.object == sequence &&
         index_accepts(index, &get->footer))
         bp_index_add(index, &get->footer);
@@ -266,7 +268,8 @@ static void load_choose(struct load *l)
             l->objects[l->count++] = index->holes[i];
     l->rechecked = true;
     for (uint32_t object = index->loaded + 1; object <= index->state.head && l->count < LOAD_BATCH; object++)
-        l->objects[l->count++] = object;
+        if (!bp_journal_node_is_skipped(&index->state, object))
+            l->objects[l->count++] = object;
 }
 
 static ox_step load_batch(struct ox_seq *s)

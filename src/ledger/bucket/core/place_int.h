@@ -83,6 +83,9 @@ struct bp_place {
     char *instance;        // that keeps its mark here; NULL until the open or a call for a mark names it
     uint64_t sweep_due_ns; // 0 before the first upkeep
 
+    struct ox_fast_writes *fast; // or NULL
+    uint32_t open_phases;        // of this process's journals, whose end the bucket may yet get a note of
+
     struct ox_bucket_user *user; // or NULL
     struct bp_heartbeat heartbeat;
     struct bp_roster roster;

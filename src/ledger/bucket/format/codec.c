@@ -10,6 +10,11 @@
 
 struct ox_buf bp_envelope_close(struct ox_str *give_body, const char *magic)
 {
+    return bp_envelope_close_as(give_body, magic, CODEC_VERSION);
+}
+
+struct ox_buf bp_envelope_close_as(struct ox_str *give_body, const char *magic, uint8_t version)
+{
     OX_ASSERT(give_body->len <= UINT32_MAX && strlen(magic) == CODEC_MAGIC_BYTES);
     uint8_t *data;
     struct ox_buf envelope = ox_buf_new(give_body->len + BP_TRAILER_BYTES, &data);
@@ -17,7 +22,7 @@ struct ox_buf bp_envelope_close(struct ox_str *give_body, const char *magic)
     memcpy(data, ox_str_get(give_body), give_body->len);
     ox_put_le32(trailer, (uint32_t)give_body->len);
     memcpy(trailer + 4, magic, CODEC_MAGIC_BYTES);
-    trailer[7] = CODEC_VERSION;
+    trailer[7] = version;
     ox_put_le32(trailer + 8, ox_crc32c(0, data, envelope.len - 4));
     ox_str_fini(give_body);
     return envelope;
@@ -39,14 +44,19 @@ bool bp_envelope_is_intact(struct ox_buf suffix)
 
 enum ox_err bp_envelope_open(struct ox_buf suffix, const char *magic, struct bp_reader *ret)
 {
+    return bp_envelope_open_up_to(suffix, magic, CODEC_VERSION, ret);
+}
+
+enum ox_err bp_envelope_open_up_to(struct ox_buf suffix, const char *magic, uint8_t version_max, struct bp_reader *ret)
+{
     if (!bp_envelope_is_intact(suffix))
         return OX_E_CORRUPT;
     const uint8_t *end = suffix.data + suffix.len, *body = end - bp_envelope_bytes(suffix), *trailer = end - BP_TRAILER_BYTES;
     if (memcmp(trailer + 4, magic, CODEC_MAGIC_BYTES) != 0)
         return OX_E_CORRUPT;
-    if (trailer[7] != CODEC_VERSION)
+    if (trailer[7] < CODEC_VERSION || trailer[7] > version_max)
         return OX_E_UNSUPPORTED;
-    *ret = (struct bp_reader){.at = body, .end = trailer};
+    *ret = (struct bp_reader){.at = body, .end = trailer, .version = trailer[7]};
     return OX_OK;
 }
 

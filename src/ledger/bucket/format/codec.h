@@ -6,7 +6,7 @@
 //   n       the body: a sequence of fields
 //   4       n
 //   3       the magic, which names the kind of body
-//   1       the version, 1
+//   1       the version: 1, unless the body's description names another
 //   4       CRC-32C of all of the above
 //
 // A number is a protobuf varint. A string is its length and its bytes, none of which is 0. Custom metadata is the
@@ -27,16 +27,22 @@
 struct bp_reader {
     const uint8_t *at, *end;
     bool bad;
+    uint8_t version; // of the envelope
 };
 
 // Adds the trailer to a body and returns the envelope. It frees the body. `magic` has three characters.
 struct ox_buf bp_envelope_close(struct ox_str *give_body, const char *magic);
+// The same with a version other than 1.
+struct ox_buf bp_envelope_close_as(struct ox_str *give_body, const char *magic, uint8_t version);
 // The size of the envelope with which these bytes end, as its trailer states it. 0 if they are shorter than a trailer.
 uint64_t bp_envelope_bytes(struct ox_buf suffix);
 // True if the bytes end with an envelope, of any kind and version, whose checksum is right.
 bool bp_envelope_is_intact(struct ox_buf suffix);
 // Checks the envelope with which the bytes end, and returns a reader that borrows them. Errors: CORRUPT, UNSUPPORTED.
 enum ox_err bp_envelope_open(struct ox_buf suffix, const char *magic, struct bp_reader *ret) OX_CHECKED;
+// The same for a body that has the versions from 1 to `version_max`.
+enum ox_err bp_envelope_open_up_to(struct ox_buf suffix, const char *magic, uint8_t version_max,
+                                   struct bp_reader *ret) OX_CHECKED;
 
 // Reads a number, which is malformed if it exceeds `max`.
 uint64_t bp_read_number(struct bp_reader *r, uint64_t max);

@@ -12,7 +12,8 @@
 static const char *const patterns[] = {
     [BP_KEY_CHUNK] = "c/L-N/E-A",       [BP_KEY_END] = "c/L-N/end-E",     [BP_KEY_JOURNAL] = "j/J/S",
     [BP_KEY_TRIMMED] = "n/J/trimmed-S", [BP_KEY_SEALED] = "n/J/sealed-S", [BP_KEY_CUT] = "n/J/cut-S-N",
-    [BP_KEY_CUSTOM] = "c/L-N/custom-S", [BP_KEY_DELETED] = "d/L-N",
+    [BP_KEY_CUSTOM] = "c/L-N/custom-S", [BP_KEY_DELETED] = "d/L-N",       [BP_KEY_FAST] = "n/J/fast-E",
+    [BP_KEY_WHOLE] = "n/J/whole-E-S",
 };
 
 void bp_key_format(char text[BP_KEY_BYTES], struct bp_key key)
@@ -40,6 +41,10 @@ void bp_key_format(char text[BP_KEY_BYTES], struct bp_key key)
     case BP_KEY_CUT:
         snprintf(text, BP_KEY_BYTES, "n/%016" PRIx64 "/cut-%" PRIu32 "-%016" PRIx64, key.journal, key.object,
                  key.ledger.nonce);
+        break;
+    case BP_KEY_FAST: snprintf(text, BP_KEY_BYTES, "n/%016" PRIx64 "/fast-%" PRId64, key.journal, key.entry); break;
+    case BP_KEY_WHOLE:
+        snprintf(text, BP_KEY_BYTES, "n/%016" PRIx64 "/whole-%" PRId64 "-%" PRIu32, key.journal, key.entry, key.object);
         break;
     case BP_KEY_OTHER: OX_UNREACHABLE("key kind");
     }

@@ -2,6 +2,7 @@
 #include "ledger/bucket/format/node.h"
 
 #define LEDGER_MAGIC "OXL"
+#define JOURNAL_WITH_ROWS 2 // the version
 #define JOURNAL_MAGIC "OXJ"
 #define IDS_MAGIC "OXG"
 
@@ -139,14 +140,18 @@ struct ox_buf bp_journal_node_encode(const struct bp_journal_node *node)
     ox_varint_add(&body, node->lost_count);
     for (size_t i = 0; i < node->lost_count; i++)
         ox_varint_add(&body, node->lost[i]);
-    return bp_envelope_close(&body, JOURNAL_MAGIC);
+    if (node->rows == BP_ROWS_NONE)
+        return bp_envelope_close(&body, JOURNAL_MAGIC);
+    OX_ASSERT(node->sealed == (node->rows == BP_ROWS_RESCUED));
+    ox_varint_add(&body, node->rows);
+    return bp_envelope_close_as(&body, JOURNAL_MAGIC, JOURNAL_WITH_ROWS);
 }
 
 enum ox_err bp_journal_node_decode(struct ox_buf value, struct bp_journal_node *ret)
 {
     struct bp_reader r;
     struct bp_journal_node node = {0};
-    enum ox_err err = bp_envelope_open(value, JOURNAL_MAGIC, &r);
+    enum ox_err err = bp_envelope_open_up_to(value, JOURNAL_MAGIC, JOURNAL_WITH_ROWS, &r);
     if (err != OX_OK)
         return err;
     node.head = (uint32_t)bp_read_number(&r, UINT32_MAX - 1);
@@ -156,6 +161,10 @@ enum ox_err bp_journal_node_decode(struct ox_buf value, struct bp_journal_node *
         *OX_APPEND(node.fenced, node.fenced_count, node.fenced_cap) = bp_read_number(&r, UINT64_MAX);
     for (size_t left = bp_read_count(&r); left > 0; left--)
         *OX_APPEND(node.lost, node.lost_count, node.lost_cap) = bp_read_u32(&r);
+    if (r.version == JOURNAL_WITH_ROWS) {
+        node.rows = (enum bp_rows)bp_read_number(&r, BP_ROWS_RESCUED);
+        r.bad |= node.rows == BP_ROWS_NONE || node.sealed != (node.rows == BP_ROWS_RESCUED);
+    }
     err = bp_read_end(&r);
     if (err == OX_OK)
         *ret = node;
@@ -177,6 +186,16 @@ bool bp_journal_node_is_lost(const struct bp_journal_node *node, uint32_t sequen
         if (node->lost[i] == sequence)
             return true;
     return false;
+}
+
+bool bp_journal_node_needs_rows(const struct bp_journal_node *node)
+{
+    return node->rows == BP_ROWS_OPEN || node->rows == BP_ROWS_STRANDED;
+}
+
+bool bp_journal_node_is_skipped(const struct bp_journal_node *node, uint32_t sequence)
+{
+    return node->rows == BP_ROWS_RESCUED && sequence < node->head && node->head - sequence <= BP_UNCOMMITTED_MAX;
 }
 
 // ---- the id generator

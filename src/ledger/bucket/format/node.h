@@ -12,7 +12,8 @@
 //   roll-call                     the term, and "?" while a start waits for an answer (core/heartbeat.h)
 //   starts/<mark>-<random>        empty; that claim (core/lease.h) was made for this metadata
 //   takeovers/<number>            empty; that takeover (core/lease.h) was made for this metadata
-//   writers/<journal>             empty and ephemeral; it exists while the journal's writer is at work
+//   writers/<journal>             empty and ephemeral; it exists while the journal's writer is at work. Its version
+//                                 is the fence of the journal's rows
 //
 // While a prefix is getting its identity, /oxbow/buckets/claims/<CRC-32C of the URI> holds that object's bytes.
 //
@@ -22,13 +23,16 @@
 //   its first entry id, less the end of the previous extent
 //   the number of entries, and the bytes of their records
 //   0 if it continues in the same object; otherwise its offset plus 1, then its object less the previous one, modulo 2^32
+//
+// A journal's node has version 2 and ends with `rows`, unless that is BP_ROWS_NONE. Release 0.3.0 thus refuses it.
 #ifndef LEDGER_BUCKET_FORMAT_NODE_H
 #define LEDGER_BUCKET_FORMAT_NODE_H
 
 #include "ledger/bucket/format/object.h"
 
 #define BP_ROOT "/oxbow/buckets"
-#define BP_GROUP_IDS 10000 // ledgers below one parent
+#define BP_UNCOMMITTED_MAX 8u // journal objects that a writer may upload beyond its head
+#define BP_GROUP_IDS 10000    // ledgers below one parent
 
 // The `cut` of a ledger that is not FENCED, once a rebuild has found entries of it that the backup did not know.
 #define BP_CUT_GROWN UINT32_MAX
@@ -57,6 +61,14 @@ struct bp_node {
     struct bp_extents tail;
 };
 
+// Whether a journal has acknowledged entries outside its ordinary objects. The values are stored.
+enum bp_rows {
+    BP_ROWS_NONE,     // it has none
+    BP_ROWS_OPEN,     // not sealed; rows may hold entries of the objects after the head
+    BP_ROWS_STRANDED, // the same, but its writer can no longer commit; a rescue of the rows will seal it
+    BP_ROWS_RESCUED,  // sealed; the head is a rescue object, and the BP_UNCOMMITTED_MAX objects before it are void
+};
+
 // A journal's node. Zeroed memory is a new journal. Sequence numbers begin at 1.
 struct bp_journal_node {
     uint32_t head;    // the objects up to this one are committed
@@ -66,6 +78,7 @@ struct bp_journal_node {
     size_t fenced_count, fenced_cap;
     uint32_t *lost; // objects without a readable footer that the operator has given up
     size_t lost_count, lost_cap;
+    enum bp_rows rows;
 };
 
 // The caller owns the result.
@@ -91,6 +104,15 @@ enum ox_err bp_journal_node_decode(struct ox_buf value, struct bp_journal_node *
 void bp_journal_node_fini(struct bp_journal_node *node);
 // True if the operator has given this object up.
 bool bp_journal_node_is_lost(const struct bp_journal_node *node, uint32_t sequence);
+// True if rows may hold acknowledged entries that the objects up to the head lack.
+bool bp_journal_node_needs_rows(const struct bp_journal_node *node);
+// True for the sequence numbers that a rescue has skipped. The journal's writer may have stored such objects.
+bool bp_journal_node_is_skipped(const struct bp_journal_node *node, uint32_t sequence);
+// The sequence number of the rescue object for the rows after `head`. No writer can have used it.
+static inline uint32_t bp_rescue_sequence(uint32_t head)
+{
+    return head + BP_UNCOMMITTED_MAX + 1;
+}
 
 // The value of the id generator. `token` makes it differ from what another broker writes. The caller owns the result.
 struct ox_buf bp_ids_encode(int64_t highest, uint64_t token);

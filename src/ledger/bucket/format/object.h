@@ -31,6 +31,10 @@
 //     the ledger id, less that of the previous section
 //     the nonce, the first entry id, the number of records and their bytes
 //     custom metadata; empty except in the first section of a chunk and in a section that begins with entry 0
+//
+// A row (metastore/rows.h) has the same encoding, and the sequence number of the journal object that has its entries too.
+// A *rescue object* holds the rows of a journal whose writer is gone. Only its footer has the sequence number
+// bp_rescue_sequence(head).
 #ifndef LEDGER_BUCKET_FORMAT_OBJECT_H
 #define LEDGER_BUCKET_FORMAT_OBJECT_H
 

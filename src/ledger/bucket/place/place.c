@@ -220,6 +220,7 @@ static struct bp_place *place_new(struct ox_loop *loop, const struct ox_bucket_p
     p->bucket = params->give_bucket;
     p->meta = params->meta;
     p->user = params->user;
+    p->fast = params->fast;
     p->config = *config;
     p->instance = params->instance ? ox_strdup(params->instance) : NULL;
     p->stop_writers = bp_stop_writers;

@@ -5,8 +5,6 @@
 #include "ledger/bucket/core/lease.h"
 #include "ledger/bucket/write/writer.h"
 
-#define BP_UNCOMMITTED_MAX 8u // journal objects
-
 enum bp_journal_state {
     BP_JOURNAL_STARTING, // for its nodes to be created
     BP_JOURNAL_RUNNING,  // for appends
