@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "metastore/memory_rows.h"
 #include "metastore/request.h"
 #include "metastore/tree.h"
 
@@ -37,6 +38,7 @@ struct ox_meta_memory_tree {
     struct memory_undo *undo;
     size_t undo_count, undo_cap;
     struct ox_list stores; // struct memory
+    struct memory_table table;
     bool down;
     ox_meta_memory_observer observer;
     void *observer_ctx;
@@ -60,6 +62,7 @@ struct memory {
     struct ox_list waiting;   // requests that are not applied yet, by due time
     struct ox_list answering; // requests that are applied, by due time
     struct ox_list events;
+    struct ox_list row_calls;
     uint64_t last_due_ns, last_reply_ns, last_event_ns;
     struct ox_timer apply, answer, notify;
 };
@@ -238,6 +241,8 @@ struct ox_meta_memory_tree *ox_meta_memory_tree_new(void)
 {
     struct ox_meta_memory_tree *t = ox_malloc(sizeof *t);
     t->nodes.body = &memory_nodes;
+    t->table.nodes = &t->nodes;
+    t->table.advice = (struct ox_rows_advice){.obstacle = "unsupported", .why = "the metadata is not in PostgreSQL"};
     ox_list_init(&t->stores);
     t->last_id = OX_META_ROOT;
     char key[8] = {0};
@@ -259,6 +264,7 @@ void ox_meta_memory_tree_free(struct ox_meta_memory_tree *t)
 {
     OX_ASSERT(ox_list_empty(&t->stores));
     memory_clear(t);
+    memory_table_clear(&t->table);
     ox_free(t->undo);
     ox_free(t);
 }
@@ -279,6 +285,23 @@ void ox_meta_memory_tree_copy(struct ox_meta_memory_tree *to, const struct ox_me
     memory_clear(to);
     memory_copy_node(to, memory_find_id(from, OX_META_ROOT));
     to->last_id = OX_MAX(to->last_id, from->last_id);
+    memory_table_copy(&to->table, &from->table);
+}
+
+void ox_meta_memory_tree_set_rows(struct ox_meta_memory_tree *tree, struct ox_rows_advice advice)
+{
+    tree->table.exists = true;
+    tree->table.advice = advice;
+}
+
+size_t ox_meta_memory_tree_count_rows(const struct ox_meta_memory_tree *tree)
+{
+    return tree->table.count;
+}
+
+void ox_meta_memory_tree_damage_row(struct ox_meta_memory_tree *tree, size_t index)
+{
+    memory_table_damage(&tree->table, index);
 }
 
 static void memory_visit_children(struct memory_node *parent, const char *parent_path,
@@ -470,6 +493,7 @@ static void memory_fail_list(struct memory *m, struct ox_list *list, enum ox_err
 // Finishes a closing store: the last thing that its timer does.
 static void memory_finish_close(struct memory *m, struct ox_meta_request *r)
 {
+    memory_rows_interrupt(&m->row_calls);
     ox_meta_request_finish(r);
     memory_free(m);
 }
@@ -517,10 +541,8 @@ static void memory_on_answer(struct ox_timer *timer)
         memory_start(m, &m->answer, CONTAINER_OF(link, struct ox_meta_request, link)->due_ns);
 }
 
-static enum ox_err memory_refusal(const struct memory *m, const struct ox_meta_request *r)
+static enum ox_err memory_refusal(const struct memory *m)
 {
-    if (r->kind == OX_META_REQ_CLOSE)
-        return OX_OK;
     if (m->store.base.loop->dead)
         return OX_E_SHUTDOWN;
     if (m->store.base.session == OX_META_DISCONNECTED || m->tree->down)
@@ -531,7 +553,7 @@ static enum ox_err memory_refusal(const struct memory *m, const struct ox_meta_r
 static void memory_submit(struct ox_meta_store *store, struct ox_meta_request *r)
 {
     struct memory *m = CONTAINER_OF(store, struct memory, store);
-    r->err = memory_refusal(m, r);
+    r->err = r->kind == OX_META_REQ_CLOSE ? OX_OK : memory_refusal(m);
     if (r->err != OX_OK) {
         ox_meta_request_finish(r);
         return;
@@ -547,6 +569,25 @@ static void memory_submit(struct ox_meta_store *store, struct ox_meta_request *r
     memory_start(m, &m->apply, r->due_ns);
 }
 
+static void memory_rows(struct ox_meta *meta, struct ox_rows_call *call)
+{
+    struct memory *m = memory_of(meta);
+    enum ox_err err = m->tree->table.exists ? memory_refusal(m) : OX_E_UNSUPPORTED;
+    if (err != OX_OK) {
+        ox_op_finish(&call->op, err);
+        return;
+    }
+    struct ox_meta_fault fault = {0};
+    if (m->faults)
+        m->faults->choose(m->faults, memory_rows_writes(call), "/rows", &fault);
+    memory_rows_start(&m->tree->table, &m->row_calls, call, fault);
+}
+
+static struct ox_rows_advice memory_rows_advice(struct ox_meta *meta)
+{
+    return memory_of(meta)->tree->table.advice;
+}
+
 static const struct ox_meta_body memory_body = {
     .get = ox_meta_request_get,
     .put = ox_meta_request_put,
@@ -556,6 +597,8 @@ static const struct ox_meta_body memory_body = {
     .watch = ox_meta_request_watch,
     .unwatch = ox_meta_request_watch,
     .close = ox_meta_request_close,
+    .rows = memory_rows,
+    .rows_advice = memory_rows_advice,
 };
 
 struct ox_meta *ox_meta_memory_new(struct ox_loop *loop, struct ox_meta_memory_tree *tree, struct ox_meta_memory_faults *faults)
@@ -570,6 +613,7 @@ struct ox_meta *ox_meta_memory_new(struct ox_loop *loop, struct ox_meta_memory_t
     ox_list_init(&m->waiting);
     ox_list_init(&m->answering);
     ox_list_init(&m->events);
+    ox_list_init(&m->row_calls);
     ox_timer_init(&m->apply, loop, memory_on_apply);
     ox_timer_init(&m->answer, loop, memory_on_answer);
     ox_timer_init(&m->notify, loop, memory_notify);
@@ -592,6 +636,7 @@ void ox_meta_memory_crash(struct ox_meta *meta)
     OX_ASSERT(meta->loop->dead);
     memory_fail_list(m, &m->waiting, OX_E_SHUTDOWN, OX_E_SHUTDOWN);
     memory_fail_list(m, &m->answering, OX_E_SHUTDOWN, OX_E_SHUTDOWN);
+    memory_rows_interrupt(&m->row_calls);
     memory_drop_events(m);
 }
 
@@ -602,6 +647,7 @@ void ox_meta_memory_disconnect(struct ox_meta *meta)
         return;
     memory_fail_list(m, &m->waiting, OX_E_DISCONNECTED, OX_E_UNKNOWN_OUTCOME);
     memory_fail_list(m, &m->answering, OX_E_DISCONNECTED, OX_E_UNKNOWN_OUTCOME);
+    memory_rows_interrupt(&m->row_calls);
     memory_drop_events(m);
     ox_meta_set_session(meta, OX_META_DISCONNECTED);
 }
@@ -643,6 +689,7 @@ void ox_meta_memory_expire(struct ox_meta_memory_tree *tree, uint64_t session_id
             continue;
         memory_fail_list(m, &m->waiting, OX_E_SESSION_EXPIRED, OX_E_SESSION_EXPIRED);
         memory_fail_list(m, &m->answering, OX_E_DISCONNECTED, OX_E_UNKNOWN_OUTCOME);
+        memory_rows_interrupt(&m->row_calls);
         memory_drop_events(m);
         ox_meta_set_session(&m->store.base, OX_META_EXPIRED);
     }

@@ -3,6 +3,7 @@
 #define METASTORE_MEMORY_H
 
 #include "metastore/metastore.h"
+#include "metastore/rows.h"
 
 // What is kept. It may outlive the processes (stores) that use it and be shared by several: it stands for a metadata service.
 struct ox_meta_memory_tree;
@@ -14,7 +15,7 @@ void ox_meta_memory_tree_free(struct ox_meta_memory_tree *tree);
 // Takes the service down, which disconnects every store on it and fails their calls, or brings it up again.
 void ox_meta_memory_tree_set_down(struct ox_meta_memory_tree *tree, bool down);
 // Replaces all nodes of `to` by the persistent nodes of `from`, with their versions: a backup, or its restoration.
-// No watch fires.
+// The rows are replaced too. No watch fires.
 void ox_meta_memory_tree_copy(struct ox_meta_memory_tree *to, const struct ox_meta_memory_tree *from);
 // Declares the stores on a restored tree stale, except one, as a ZooKeeper client does when it reconnects.
 void ox_meta_memory_tree_went_back(struct ox_meta_memory_tree *tree, const struct ox_meta *except);
@@ -26,6 +27,15 @@ void ox_meta_memory_tree_visit(const struct ox_meta_memory_tree *tree,
 typedef void (*ox_meta_memory_observer)(void *ctx, const char *path, const struct ox_meta_get *node, uint64_t writer);
 // Installs the tree's one observer. Unlike a watch, it is called at once and for every change. It must not call a store.
 void ox_meta_memory_tree_observe(struct ox_meta_memory_tree *tree, ox_meta_memory_observer observer, void *ctx);
+
+// Sets the advice on rows, whose strings must be static. The first call gives the tree its table of rows.
+// The fault hook sees calls on rows with the path "/rows", and they keep no order. An append that is on its way when its
+// store is disconnected or crashes arrives late: right after the next call on rows, if its fence still holds then.
+void ox_meta_memory_tree_set_rows(struct ox_meta_memory_tree *tree, struct ox_rows_advice advice);
+// Returns the number of rows of all journals.
+size_t ox_meta_memory_tree_count_rows(const struct ox_meta_memory_tree *tree);
+// Flips a byte of a row; a second call repairs it. Rows are ordered by journal, object and number.
+void ox_meta_memory_tree_damage_row(struct ox_meta_memory_tree *tree, size_t index);
 
 // What becomes of one call.
 enum ox_meta_outcome {

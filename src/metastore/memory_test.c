@@ -225,6 +225,71 @@ static void test_expiry_removes_ephemerals_and_tells(void **state)
     assert_int_equal(fixture_close(&f->f, other), OX_OK);
 }
 
+static void rows_done(struct ox_op *op)
+{
+    (void)op;
+}
+
+// An append stores the object's number as one byte, and expects the first version of /fence.
+static void rows_start(struct faulty *f, struct ox_rows_call *call, enum ox_rows_kind kind, uint8_t object)
+{
+    *call = (struct ox_rows_call){
+        .kind = kind, .journal = 1, .object = object, .number = object, .value = ox_buf_copy(&object, 1), .fence = "/fence"};
+    ox_op_init(&call->op, &f->f.loop, rows_done, "rows");
+    ox_meta_rows(f->meta, call);
+}
+
+static void rows_expect_end(struct faulty *f, struct ox_rows_call *call, enum ox_err err, const char *values)
+{
+    assert_int_equal(fixture_wait(&f->f, &call->op), err);
+    assert_int_equal(call->count, strlen(values));
+    for (size_t i = 0; i < call->count; i++)
+        assert_memory_equal(call->values[i].data, &values[i], 1);
+    ox_buf_unref(&call->value);
+    ox_rows_call_fini(call);
+}
+
+static uint32_t rows_expect(struct faulty *f, enum ox_rows_kind kind, uint8_t object, enum ox_err err, const char *values)
+{
+    struct ox_rows_call call;
+    rows_start(f, &call, kind, object);
+    rows_expect_end(f, &call, err, values);
+    return call.object;
+}
+
+static void test_rows_are_fenced_ordered_and_trimmed(void **state)
+{
+    struct faulty *f = *state;
+    rows_expect(f, OX_ROWS_READ, 0, OX_E_UNSUPPORTED, "");
+    ox_meta_memory_tree_set_rows(f->tree, (struct ox_rows_advice){.budget_percent = 100});
+    rows_expect(f, OX_ROWS_APPEND, 'x', OX_E_NOT_FOUND, "");
+    assert_int_equal(faulty_put(f, "/fence", OX_META_DO), OX_OK);
+    for (const char *object = "cab"; *object; object++)
+        rows_expect(f, OX_ROWS_APPEND, (uint8_t)*object, OX_OK, "");
+    assert_int_equal(faulty_put(f, "/fence", OX_META_DO), OX_OK);
+    rows_expect(f, OX_ROWS_APPEND, 'y', OX_E_BAD_VERSION, "");
+    rows_expect(f, OX_ROWS_READ, 'a', OX_OK, "bc");
+    assert_int_equal(rows_expect(f, OX_ROWS_LAST, 0, OX_OK, ""), 'c');
+    rows_expect(f, OX_ROWS_TRIM, 'b', OX_OK, "");
+    rows_expect(f, OX_ROWS_READ, 0, OX_OK, "c");
+}
+
+static void test_interrupted_row_arrives_late_unless_fenced(void **state)
+{
+    struct faulty *f = *state;
+    ox_meta_memory_tree_set_rows(f->tree, (struct ox_rows_advice){.budget_percent = 100});
+    for (uint8_t object = 'a'; object <= 'b'; object++) {
+        struct ox_rows_call call;
+        rows_start(f, &call, OX_ROWS_APPEND, object);
+        ox_meta_memory_disconnect(f->meta);
+        rows_expect_end(f, &call, OX_E_UNKNOWN_OUTCOME, "");
+        ox_meta_memory_reconnect(f->meta);
+        assert_int_equal(faulty_put(f, "/fence", OX_META_DO), OX_OK); // creates the fence for 'a', and changes it for 'b'
+        rows_expect(f, OX_ROWS_READ, object - 1, OX_OK, "");
+        rows_expect(f, OX_ROWS_READ, 0, OX_OK, "a");
+    }
+}
+
 static void test_memory_url_opens(void **state)
 {
     (void)state;
@@ -247,6 +312,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_dead_loop_answers_by_itself, faulty_setup, faulty_teardown),
         cmocka_unit_test_setup_teardown(test_disconnect_leaves_outcomes_open, faulty_setup, faulty_teardown),
         cmocka_unit_test_setup_teardown(test_expiry_removes_ephemerals_and_tells, faulty_setup, faulty_teardown),
+        cmocka_unit_test_setup_teardown(test_rows_are_fenced_ordered_and_trimmed, faulty_setup, faulty_teardown),
+        cmocka_unit_test_setup_teardown(test_interrupted_row_arrives_late_unless_fenced, faulty_setup, faulty_teardown),
         cmocka_unit_test(test_memory_url_opens),
     };
     struct memory_case c = {0};
