@@ -299,6 +299,13 @@ size_t ox_meta_memory_tree_count_rows(const struct ox_meta_memory_tree *tree)
     return tree->table.count;
 }
 
+void ox_meta_memory_tree_visit_rows(const struct ox_meta_memory_tree *tree, void (*visit)(void *ctx, struct ox_buf value),
+                                    void *ctx)
+{
+    for (size_t i = 0; i < tree->table.count; i++)
+        visit(ctx, tree->table.rows[i].value);
+}
+
 void ox_meta_memory_tree_damage_row(struct ox_meta_memory_tree *tree, size_t index)
 {
     memory_table_damage(&tree->table, index);

@@ -34,6 +34,9 @@ void ox_meta_memory_tree_observe(struct ox_meta_memory_tree *tree, ox_meta_memor
 void ox_meta_memory_tree_set_rows(struct ox_meta_memory_tree *tree, struct ox_rows_advice advice);
 // Returns the number of rows of all journals.
 size_t ox_meta_memory_tree_count_rows(const struct ox_meta_memory_tree *tree);
+// Calls `visit` for every row. The value is borrowed for the call.
+void ox_meta_memory_tree_visit_rows(const struct ox_meta_memory_tree *tree, void (*visit)(void *ctx, struct ox_buf value),
+                                    void *ctx);
 // Flips a byte of a row; a second call repairs it. Rows are ordered by journal, object and number.
 void ox_meta_memory_tree_damage_row(struct ox_meta_memory_tree *tree, size_t index);
 

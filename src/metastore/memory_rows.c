@@ -3,12 +3,6 @@
 
 #include "base/mem.h"
 
-struct memory_row {
-    uint64_t journal, number;
-    uint32_t object;
-    struct ox_buf value;
-};
-
 struct memory_late_row {
     struct memory_row row;
     char *fence;

@@ -5,6 +5,12 @@
 #include "metastore/memory.h"
 #include "metastore/tree.h"
 
+struct memory_row {
+    uint64_t journal, number;
+    uint32_t object;
+    struct ox_buf value;
+};
+
 // Zero it and set `nodes`.
 struct memory_table {
     struct ox_meta_nodes *nodes; // where the fences are
