@@ -39,7 +39,7 @@ from beside_kafka import FREE_DELETED, KafkaSide, write_to_each  # noqa: E402
 from beside_pulsar import SCRATCH, Bench, Results, cpu_seconds, null_server, start_oxbow, wait_until_idle  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
-from kafka_server import tool_command  # noqa: E402
+from kafka_server import Kafka, tool_command  # noqa: E402
 from kafka_variants import KafkaBroker, start  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers, quorums  # noqa: E402
@@ -252,17 +252,22 @@ def start_one(peers: Peers, oxbow: Broker) -> list[Cluster]:
     return [cluster_of("oxbow", oxbow.bootstrap, [], oxbow), cluster_of("kafka", kafka.bootstrap, [kafka])]
 
 
-def start_three(peers: Peers, oxbow: Broker) -> list[Cluster]:
+def start_kafka_cluster(peers: Peers) -> list[Kafka]:
+    """Three brokers with three copies of everything."""
     copies = {"default.replication.factor": 3, "offsets.topic.replication.factor": 3, "min.insync.replicas": 2}
-    kafka = peers.kafka(FREE_DELETED | copies)
-    for node in (1, 2):
-        start(peers, KafkaBroker(peers.directory / f"kafka-{node}", kafka, node))
+    copies |= {"transaction.state.log.replication.factor": 3, "transaction.state.log.min.isr": 2}
+    first = peers.kafka(FREE_DELETED | copies)
+    return [first, *(start(peers, KafkaBroker(peers.directory / f"kafka-{node}", first, node)) for node in (1, 2))]
+
+
+def start_three(peers: Peers, oxbow: Broker) -> list[Cluster]:
+    kafkas = start_kafka_cluster(peers)
     zookeeper = peers.zookeeper()
     bookies = peers.bookkeeper(zookeeper, "bookies", 3, gcWaitTime=5000)  # deleted topics must leave the disk
     stores = f"metadataStoreUrl=zk:{zookeeper.address}/oxbow", f"bookkeeperMetadataServiceUri={bookies.uri}"
     start_oxbow(oxbow, NO_REBALANCE_DELAY, *stores, *(f"{key}={value}" for key, value in quorums(3, 3, 2).items()))
     ours = cluster_of("oxbow", oxbow.bootstrap, [zookeeper, *bookies.bookies], oxbow)
-    return [ours, cluster_of("kafka", kafka.bootstrap, peers.servers[:3])]
+    return [ours, cluster_of("kafka", kafkas[0].bootstrap, kafkas)]
 
 
 @contextmanager

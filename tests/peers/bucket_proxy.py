@@ -33,12 +33,12 @@ def _discard(_: bytes | memoryview) -> None:
     pass
 
 
-def _kind(head: bytes) -> str:
+def request_kind(head: bytes) -> str:
     method, target, _ = head.split(b" ", 2)
     return "LIST" if b"list-type=" in target else "DELETE" if method == b"POST" else method.decode()
 
 
-def _header(head: bytes, name: bytes) -> bytes:
+def header(head: bytes, name: bytes) -> bytes:
     found = re.search(rb"^%b: *(.*?)\r$" % name, head, re.I | re.M)
     return found[1] if found else b""
 
@@ -82,8 +82,8 @@ class Peer:
             count -= got
 
     def body(self, head: bytes, sink: Sink) -> None:
-        if _header(head, b"transfer-encoding") != b"chunked":
-            return self.copy(int(_header(head, b"content-length") or 0), sink)
+        if header(head, b"transfer-encoding") != b"chunked":
+            return self.copy(int(header(head, b"content-length") or 0), sink)
         size = None
         while size != 0:
             sink(line := self.line())
@@ -157,14 +157,14 @@ class BucketProxy(contextlib.AbstractContextManager):
 
     def _exchange(self, head: bytes, client: Peer, server: Peer) -> None:
         """Serves one request. An OSError resets both connections."""
-        kind, key = _kind(head), _header(head, b"authorization").partition(b"=")[2].partition(b"/")[0].decode()
+        kind, key = request_kind(head), header(head, b"authorization").partition(b"=")[2].partition(b"/")[0].decode()
         self._count(self.requests, kind)
         if fault := self._choose_fault(kind, key):
             self._count(self.injected, fault)
         self._audible.wait()
         if fault == "reset":
             raise ConnectionResetError
-        if _header(head, b"expect"):
+        if header(head, b"expect"):
             client.offer(b"HTTP/1.1 100 Continue\r\n\r\n")
         if fault in ANSWERS or fault == "garbage":
             status, code = ANSWERS.get(fault, (200, ""))
@@ -183,7 +183,7 @@ class BucketProxy(contextlib.AbstractContextManager):
         time.sleep(1 if kind == "PUT" and self._random.random() < self.slow_puts else self.delays.get(kind, 0))
         if fault == "short":
             client.offer(answer)
-            server.copy(int(_header(answer, b"content-length") or 0) // 2, client.offer)
+            server.copy(int(header(answer, b"content-length") or 0) // 2, client.offer)
         if fault:
             raise ConnectionResetError
         client.socket.sendall(answer)
