@@ -192,6 +192,8 @@ void departure_advance(struct channel_bundle *b)
         bool mine = channel_bundle_is_mine(b);
         if (mine && !b->held && (b->record.source || o->guest.active))
             ox_preload_again(o->shard);
+        if (mine && !b->held && b->taken_over && o->shard->config.preload)
+            takeover_load(b->ns);
         o->shard->owners.bundles_gained += mine && !b->held;
         b->held |= mine;
         if (b->held && (!mine || b->record.state == OX_BUNDLE_RELEASING))

@@ -48,6 +48,12 @@ void departure_advance(struct channel_bundle *b);
 // ended, so they must not wait for its next owner.
 bool departure_resumes_in_vain(const struct channel_bundle *b);
 
+// ---- takeover.c
+
+// Starts to load the topics of the namespace's bundles that are `taken_over`, and clears that mark. The shard's stop
+// waits for the loads in flight.
+void takeover_load(struct channel_ns *ns);
+
 // ---- split.c
 
 // Carries out a split of which this broker is the source.

@@ -113,6 +113,7 @@ struct ox_ownership *ox_ownership_new(const struct ox_ownership_config *config)
     o->log = config->log;
     ox_list_init(&o->lookups);
     ox_list_init(&o->requests);
+    ox_list_init(&o->takeover.queue);
     ox_timer_init(&o->pass, o->loop, pass_fired);
     ownership_view_init(o);
     lease_open(o);

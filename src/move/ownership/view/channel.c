@@ -146,6 +146,7 @@ static void channel_apply(struct channel_bundle *b, const struct ox_meta_get *no
         members_trust(o, r.destination);
     bundle_record_fini(&b->record);
     b->record = r;
+    b->taken_over = o->phase == OWNERSHIP_SERVING && !o->guest.active && r.force && r.source && channel_bundle_is_mine(b);
     b->seen_ns = ox_now_ns(o->loop);
     b->slot.retry_ns = 0;
     if (o->guest.active)

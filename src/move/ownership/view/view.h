@@ -75,6 +75,7 @@ struct channel_bundle {
 
     bool held;                   // this broker may have topics of it loaded
     bool fenced;                 // it must not load any, whatever the record says
+    bool taken_over;             // this broker has just got it from a dead one, and is yet to load its topics
     struct departure *departure; // it is leaving this broker
     struct guest_bundle guest;
 };
@@ -117,6 +118,10 @@ struct ox_ownership {
     struct lease *lease;
     struct history *history;
     struct ox_list lookups, requests;
+    struct {
+        struct ox_list queue; // of topics to load
+        size_t loading;
+    } takeover;
     struct write_slot candidacy, leave_mark;
     struct ox_op *leaving, *closing;
     uint64_t leave_began_ns, leave_by_ns;
