@@ -40,7 +40,7 @@ enum pg_tag {
     PG_DONE = 'd',    // ends a call: the index of the edit that failed; the name of the error, or "OK"
     PG_HEAD = 'h',    // revision, token, 1 if events are missing; the events, as strings
     PG_WARNING = 'w', // the edition of the routines, or 0 for the first; a sentence, or nothing
-    PG_SESSION = 's', // id, renewals, timeout in ms
+    PG_SESSION = 's', // id, renewals, timeout in ms, 1 if its lock is free; nothing, or host and port as strings
 };
 
 struct pg_item {

@@ -153,6 +153,8 @@ void pg_calls_send(struct pg_store *pg)
 {
     struct pg_calls *calls = &pg->calls;
     OX_ASSERT(ox_list_empty(&calls->sent));
+    if (pg->state == PG_OPEN && pg_sessions_check_locks(pg))
+        return;
     OX_CLEANUP(pg_batch_fini)
     struct pg_batch batch;
     pg_batch_init(&batch);

@@ -10,6 +10,7 @@
 // - A primary that lacks a commit which this store has made or read makes the session STALE, and is not used.
 //   The other sessions then become STALE too, and opens fail, until the metadata has been restored.
 // - A session expires once another store has been connected for its whole timeout without seeing it renewed.
+//   One that has the node /loadbalance/brokers/HOST:PORT expires early if it has no connection and that port is closed.
 // - A server that the open would refuse is not used later either. The store is then DISCONNECTED, and `warning` in
 //   struct ox_meta names the cause. While it is connected, `warning` names a set-up in which a failover can lose commits,
 //   or whatever keeps the server from vacuuming.

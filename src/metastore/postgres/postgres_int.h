@@ -57,7 +57,9 @@ struct pg_calls {
 struct pg_sessions {
     struct ox_map observed;
     uint64_t surveyed_ns;
-    uint64_t spare_id; // for this store's next session
+    uint64_t checked_ns; // when it last saw their locks
+    bool is_urgent;      // the next survey is due at once
+    uint64_t spare_id;   // for this store's next session
 };
 
 enum pg_state {
@@ -147,6 +149,8 @@ void pg_calls_notified(void *owner, const char *payload);
 
 // Returns the time between two renewals of this store's session.
 uint64_t pg_sessions_interval_ns(const struct pg_store *pg);
+// Asks on the idle connection whether another broker's lock has become free, if that is due. Returns true if it asks.
+bool pg_sessions_check_locks(struct pg_store *pg);
 // Adds the steps that are due: the ends of sessions that have timed out, and the survey.
 void pg_sessions_add_steps(struct pg_store *pg, struct pg_batch *batch);
 // Takes the result of a survey from the rest of a reply, if it has one.

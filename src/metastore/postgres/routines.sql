@@ -394,19 +394,39 @@ BEGIN
     RETURN events;
 END $$;
 
+-- A session that may be ended before its timeout comes with its broker's address and the state of its lock (peer.h).
+-- The end of one that must vouch would halt the cluster, and a restore relies on the timeout to outlast all leases.
 CREATE OR REPLACE FUNCTION oxbow_survey() RETURNS bytea LANGUAGE plpgsql AS $$
 DECLARE
     warning bytea := convert_to(oxbow_warning(), 'UTF8');
+    caller bigint := current_setting('oxbow.session', true);
+    watches boolean := current_setting('oxbow.has_lock', true) = '1'; -- only ordinary sessions have one
+    items bytea := oxbow_item('w', warning, 2);
+    other record;
+    address text[];
+    is_free boolean;
 BEGIN
     -- One backward scan for each session skips its old versions.
-    RETURN oxbow_item('w', warning, 2) || (
+    FOR other IN
         WITH RECURSIVE listed AS (
             (SELECT * FROM oxbow_sessions WHERE id > 0 ORDER BY id DESC LIMIT 1)
             UNION ALL
             SELECT following.* FROM listed, LATERAL (
                 SELECT * FROM oxbow_sessions WHERE id > 0 AND id < listed.id ORDER BY id DESC LIMIT 1) AS following
         )
-        SELECT string_agg(oxbow_item('s', '', id, renewals, timeout_ms), '') FROM listed);
+        SELECT * FROM listed
+    LOOP
+        address := NULL;
+        is_free := false;
+        IF watches AND other.id <> caller AND other.connection >> 48 = 1 AND NOT other.must_vouch THEN
+            SELECT regexp_match(split_part(path, '/', 4), '^(.+):([0-9]+)$') INTO address FROM oxbow_nodes
+            WHERE session = other.id AND session <> 0 AND starts_with(path, '/loadbalance/brokers/') LIMIT 1;
+            is_free := CASE WHEN pg_try_advisory_lock(other.id) THEN pg_advisory_unlock(other.id) ELSE false END;
+        END IF;
+        items := items || oxbow_item('s', coalesce(oxbow_string(btrim(address[1], '[]')) || oxbow_string(address[2]), ''),
+                                     other.id, other.renewals, other.timeout_ms, is_free::integer);
+    END LOOP;
+    RETURN items;
 END $$;
 
 -- ---- What brokers call. Both procedures commit before they answer, so no lock ever waits for the network.
@@ -450,6 +470,13 @@ BEGIN
     WHERE stored.connection < link;
     IF NOT FOUND THEN
         RAISE SQLSTATE 'OX003' USING MESSAGE = 'a later connection has taken the session';
+    END IF;
+    -- The lock is shared, because the server may not have noticed the end of the session's previous connection.
+    IF link >> 48 = 1 AND (
+        SELECT bool_and(has_function_privilege(name || '(bigint)', 'EXECUTE'))
+        FROM unnest('{pg_advisory_lock_shared,pg_advisory_unlock,pg_try_advisory_lock,pg_try_advisory_xact_lock}'::text[]) name
+    ) THEN
+        PERFORM pg_advisory_lock_shared(caller), set_config('oxbow.has_lock', '1', false);
     END IF;
     SELECT revision, token, timeline INTO seen, seen_token, seen_timeline FROM oxbow_head WHERE id = 1;
     PERFORM set_config('oxbow.session', caller::text, false), set_config('lock_timeout', '0', false);
