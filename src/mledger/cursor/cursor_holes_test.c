@@ -178,6 +178,30 @@ static void test_holes_position_properties_count_towards_the_node(void **state)
     assert_int_equal(h->c->position_properties.count, 100);
 }
 
+// The time of 100 acknowledgements, each of which is made when the previous one is confirmed.
+static uint64_t series_ms(struct holes_world *h)
+{
+    flush(h);
+    uint64_t began_ns = ox_now_ns(h->w.loop);
+    for (int i = 0; i < 100; i++) {
+        struct ox_cursor_ack ack = {0};
+        world_op(&h->w, &ack.op);
+        cursor_changed(h->c, &ack);
+        assert_int_equal(world_wait(&h->w, &ack.op), OX_OK);
+    }
+    return (ox_now_ns(h->w.loop) - began_ns) / OX_MS;
+}
+
+static void test_holes_small_records_are_confirmed_sooner(void **state)
+{
+    struct holes_world *h = *state;
+    world_sleep(&h->w, OX_SEC); // the time 0 means that there was no flush yet
+    add_holes(h, 10, 1000);
+    assert_in_range(series_ms(h), 90, 110);
+    add_holes(h, 200, 1000);
+    assert_in_range(series_ms(h), 900, 1100);
+}
+
 static void test_holes_large_records_are_paced_and_roll_the_ledger(void **state)
 {
     struct holes_world *h = *state;
@@ -220,6 +244,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_holes_beyond_the_setting_are_reported, begin, end),
         cmocka_unit_test_setup_teardown(test_holes_never_fill_a_zookeeper_node, begin, end),
         cmocka_unit_test_setup_teardown(test_holes_position_properties_count_towards_the_node, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_small_records_are_confirmed_sooner, begin, end),
         cmocka_unit_test_setup_teardown(test_holes_large_records_are_paced_and_roll_the_ledger, begin, end),
         cmocka_unit_test_setup_teardown(test_holes_close_keeps_properties_that_were_just_set, begin, end),
     };

@@ -61,6 +61,7 @@ struct cursor_impl {
     uint64_t ledger_since_ns;     // when the cursor ledger was made
     uint64_t ledger_bytes;        // of the records stored in it
     uint64_t paced_ns;            // no flush starts earlier: the last record was large
+    bool record_is_small;         // the last record was, so receipts wait less for the next flush
     struct ox_pos stored_pos;     // mark-delete position as last stored
     struct ox_pos stored_audited; // likewise OX_BOOKMARK_AUDITED
     struct ox_list watchers;      // see ox_cursor_watchers

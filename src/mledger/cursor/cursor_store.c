@@ -9,6 +9,8 @@
 #define CURSOR_REREADS_ENDING 50       // a cursor that ends gives up after so many, and answers nobody
 
 // Each record repeats the whole state, so large ones are written less often and fill a ledger sooner.
+#define CURSOR_SMALL_BYTES_MAX 1024u
+#define CURSOR_SMALL_FLUSH_NS OX_MS
 #define CURSOR_PACED_BYTES_MIN (16u * 1024)
 #define CURSOR_BYTES_PER_S (4u * 1024 * 1024)
 #define CURSOR_LEDGER_BYTES_MAX (32u * 1024 * 1024)
@@ -72,13 +74,19 @@ static uint64_t cursor_interval_ns(const struct cursor_impl *impl)
     return ml->mark_delete_interval_ns ? ml->mark_delete_interval_ns : ml->factory->settings.mark_delete_interval_ns;
 }
 
+// A consumer that waits for each receipt gets one for each flush, so cheap flushes follow each other closely.
+static uint64_t cursor_receipt_interval_ns(const struct cursor_impl *impl)
+{
+    return impl->handle && impl->record_is_small ? CURSOR_SMALL_FLUSH_NS : cursor_factory(impl)->settings.ack_flush_ns;
+}
+
 // When the next flush may start: acks with a request within ack_flush_ns of the last one, others within mark_delete_interval_ns.
 static uint64_t cursor_due_ns(const struct cursor_impl *impl)
 {
     const struct ox_ml_settings *settings = &cursor_factory(impl)->settings;
     if (impl->acks.count >= settings->ack_flush_count)
         return impl->paced_ns;
-    uint64_t wait = ox_list_empty(&impl->acks) ? cursor_interval_ns(impl) : settings->ack_flush_ns;
+    uint64_t wait = ox_list_empty(&impl->acks) ? cursor_interval_ns(impl) : cursor_receipt_interval_ns(impl);
     return OX_MAX(impl->flushed_ns ? impl->flushed_ns + wait : 0, impl->paced_ns);
 }
 
@@ -122,6 +130,7 @@ static void cursor_snapshot(struct cursor_impl *impl)
     impl->flushed_ns = ox_now_ns(cursor_factory(impl)->loop);
     ox_buf_unref(&impl->record);
     impl->record = cursor_pack_position(impl->cursor, impl->cursor->mark_delete);
+    impl->record_is_small = impl->record.len <= CURSOR_SMALL_BYTES_MAX;
     impl->record_pos = impl->cursor->mark_delete;
     impl->record_audited = ox_bookmark_get(&impl->cursor->position_properties, OX_BOOKMARK_AUDITED);
     if (impl->record.len >= CURSOR_PACED_BYTES_MIN)
