@@ -49,6 +49,13 @@ int rig_teardown(void **state)
 
 // ---- processes
 
+void rig_use_rows(struct rig *r)
+{
+    ox_meta_memory_tree_set_rows(r->tree, (struct ox_rows_advice){.budget_percent = 100});
+    r->fast = (struct ox_fast_writes){.enabled = true, .bytes_per_s = 32u << 20};
+    r->params.fast = &r->fast;
+}
+
 static void rig_close_meta(struct rig *r, size_t client)
 {
     struct ox_op op;

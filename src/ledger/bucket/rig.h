@@ -23,6 +23,7 @@ struct rig {
     struct ox_meta_memory_tree *tree;
     struct ox_bucket_place_params params;      // public: for later connects
     struct ox_meta_memory_faults *meta_faults; // public: for later connects
+    struct ox_fast_writes fast;                // public: of all clients, after rig_use_rows
     struct ox_sim_node *nodes[RIG_CLIENTS];
     struct ox_meta *metas[RIG_CLIENTS];   // NULL: not connected
     struct ox_place *places[RIG_CLIENTS]; // likewise
@@ -41,6 +42,8 @@ void rig_fini(struct rig *r);
 int rig_setup(void **state);
 int rig_teardown(void **state);
 
+// Gives the metadata store a table of rows, and switches fast writes on for later connects.
+void rig_use_rows(struct rig *r);
 // Starts to open the client's place, with a new metadata session.
 void rig_start_connect(struct rig *r, size_t client, struct ox_bucket_place_open *op);
 // Waits for that open.

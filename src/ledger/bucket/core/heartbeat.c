@@ -185,14 +185,15 @@ static ox_step beater_ended(struct ox_seq *s)
     return OX_GOTO(s, beater_drain);
 }
 
-// A restore lists the bucket as soon as it sees the last beat, so no delete or note may still be under way.
+// A restore lists the bucket as soon as it sees the last beat, so no delete or note may still be under way, and the
+// entries of all rows must be in the bucket.
 static ox_step beater_end(struct ox_seq *s)
 {
     struct bp_beater *b = bp_job_of(s);
     struct bp_place *p = b->job.place;
     if (p->trouble == OX_E_PLACE_CHANGED || (p->place.owes_records && bp_stopping(p)))
         return OX_GOTO(s, beater_drain);
-    if (p->leased_requests > 0 || p->place.owes_records)
+    if (p->leased_requests > 0 || p->open_phases > 0 || p->place.owes_records)
         return OX_PARK(s, &p->idle, TICK_NS, beater_end);
     (void)bp_heartbeat_describe(p);
     p->heartbeat.beat.ended = true;

@@ -1,6 +1,9 @@
 // ledger.c - the life of a handle.
 #include "ledger/bucket/core/ledger.h"
 
+#include <string.h>
+
+#include "base/sets/search.h"
 #include "ledger/bucket/format/key.h"
 
 struct bp_ledger *bp_ledger_new(struct bp_place *p, size_t size, struct bp_ref ref)
@@ -22,6 +25,7 @@ void bp_ledger_unref(struct bp_ledger *l)
     OX_ASSERT(l->refs > 0);
     if (--l->refs > 0)
         return;
+    bp_ledger_drop_kept(l, INT64_MAX);
     bp_index_unref(&l->index);
     bp_node_fini(&l->node);
     ox_free(l);
@@ -37,6 +41,37 @@ void bp_ledger_take_node(struct bp_ledger *l, struct bp_node *give_node)
     bp_node_fini(&l->node);
     l->node = *give_node;
     *give_node = (struct bp_node){0};
+}
+
+static size_t ledger_seek_kept(const struct bp_ledger *l, int64_t entry)
+{
+    return OX_LOWER_BOUND(i, l->kept_count, bp_extent_end(&l->kept[i].extent) <= entry);
+}
+
+void bp_ledger_keep(struct bp_ledger *l, struct bp_extent extent, struct ox_buf records)
+{
+    OX_ASSERT(extent.object == 0 && ledger_seek_kept(l, extent.first) == l->kept_count);
+    *OX_APPEND(l->kept, l->kept_count, l->kept_cap) = (struct bp_kept){extent, ox_buf_ref(records)};
+}
+
+const struct bp_kept *bp_ledger_find_kept(const struct bp_ledger *l, int64_t entry)
+{
+    size_t at = ledger_seek_kept(l, entry);
+    return at < l->kept_count && l->kept[at].extent.first <= entry ? &l->kept[at] : NULL;
+}
+
+void bp_ledger_drop_kept(struct bp_ledger *l, int64_t end)
+{
+    size_t count = ledger_seek_kept(l, end);
+    for (size_t i = 0; i < count; i++)
+        ox_buf_unref(&l->kept[i].records);
+    l->kept_count -= count;
+    if (l->kept_count > 0) {
+        memmove(l->kept, l->kept + count, l->kept_count * sizeof *l->kept);
+    } else {
+        ox_free_ptr(&l->kept);
+        l->kept_cap = 0;
+    }
 }
 
 void bp_info_fill(struct ox_ledger_info *info, int64_t id, const struct bp_node *node)

@@ -4,6 +4,12 @@
 
 #include "ledger/bucket/core/index.h"
 
+// Entries in a writer's memory, which a row may have acknowledged, and whose journal object is not committed.
+struct bp_kept {
+    struct bp_extent extent; // its object is 0
+    struct ox_buf records;
+};
+
 struct bp_ledger {
     struct ox_ledger handle;
     struct bp_place *place;
@@ -13,6 +19,8 @@ struct bp_ledger {
     // Where its entries were when the node was last read. The tail of a ledger that is not closed is from an index.
     struct bp_node node;
     struct bp_index *index; // of a writer's journal, until the close: its trail replaces the tail. Otherwise NULL
+    struct bp_kept *kept;   // sorted by entry id
+    size_t kept_count, kept_cap;
 
     uint64_t since;    // for read/: blocks that were fetched before this serial number are not used
     int64_t next_read; // for read/: the entry after the last read, or -1
@@ -35,6 +43,12 @@ struct bp_ledger *bp_ledger_ref(struct bp_ledger *l);
 void bp_ledger_unref(struct bp_ledger *l);
 // Takes a node, and leaves `give_node` zeroed.
 void bp_ledger_take_node(struct bp_ledger *l, struct bp_node *give_node);
+// Keeps a reference to records, which must follow all that are kept.
+void bp_ledger_keep(struct bp_ledger *l, struct bp_extent extent, struct ox_buf records);
+// The kept records that include an entry, or NULL. The pointer is valid until the loop runs again.
+const struct bp_kept *bp_ledger_find_kept(const struct bp_ledger *l, int64_t entry);
+// Drops the kept records that lie wholly before the entry `end`.
+void bp_ledger_drop_kept(struct bp_ledger *l, int64_t end);
 // Fills in a zeroed info. If the ledger is not closed, it ends with the last entry that the node locates.
 void bp_info_fill(struct ox_ledger_info *info, int64_t id, const struct bp_node *node);
 

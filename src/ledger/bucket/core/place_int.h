@@ -159,6 +159,11 @@ enum ox_err bp_journal_went_back(struct bp_place *p) OX_CHECKED;
 
 // OK, or the error with which a write would fail. *ret_why (may be NULL) then borrows the cause.
 enum ox_err bp_writable(const struct bp_place *p, const char **ret_why) OX_CHECKED;
+// True if the bucket has another identity or is older than the metadata, so that nothing may rest on an upload to it.
+static inline bool bp_is_wrong_bucket(const struct bp_place *p)
+{
+    return p->trouble == OX_E_PLACE_CHANGED || p->behind;
+}
 // Notes that the bucket has failed a write or lost its identity. Creates then fail until a probe succeeds.
 // PLACE_CHANGED also stops all writers, because the bucket may lack what they have stored.
 void bp_trouble(struct bp_place *p, enum ox_err err, const char *why);

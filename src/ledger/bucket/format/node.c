@@ -188,6 +188,11 @@ bool bp_journal_node_is_lost(const struct bp_journal_node *node, uint32_t sequen
     return false;
 }
 
+bool bp_journal_node_takes_commits(const struct bp_journal_node *node)
+{
+    return !node->sealed && node->rows != BP_ROWS_STRANDED;
+}
+
 bool bp_journal_node_needs_rows(const struct bp_journal_node *node)
 {
     return node->rows == BP_ROWS_OPEN || node->rows == BP_ROWS_STRANDED;

@@ -104,6 +104,8 @@ enum ox_err bp_journal_node_decode(struct ox_buf value, struct bp_journal_node *
 void bp_journal_node_fini(struct bp_journal_node *node);
 // True if the operator has given this object up.
 bool bp_journal_node_is_lost(const struct bp_journal_node *node, uint32_t sequence);
+// True unless the journal is sealed or stranded.
+bool bp_journal_node_takes_commits(const struct bp_journal_node *node);
 // True if rows may hold acknowledged entries that the objects up to the head lack.
 bool bp_journal_node_needs_rows(const struct bp_journal_node *node);
 // True for the sequence numbers that a rescue has skipped. The journal's writer may have stored such objects.

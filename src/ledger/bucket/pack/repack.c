@@ -10,6 +10,7 @@
 #include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/pack/group.h"
+#include "metastore/rows.h"
 
 #define GROUP_LEDGERS_MAX 4096u
 #define GROUP_EXTENTS_MAX 500000u
@@ -33,6 +34,7 @@ struct repack {
     struct bp_get noted;      // the note of the previous trim
     struct ox_op op;
     struct ox_meta_update update;
+    struct ox_rows_call rows;
     struct ox_meta_del retire;
 };
 
@@ -43,6 +45,18 @@ static ox_step repack_group(struct ox_seq *s);
 static ox_step repack_retired(struct ox_seq *s)
 {
     return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+}
+
+static ox_step repack_rows_trimmed(struct ox_seq *s)
+{
+    struct repack *r = bp_job_of(s);
+    if (s->err != OX_OK && s->err != OX_E_UNSUPPORTED)
+        return OX_FINISH(s, s->err);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = bp_journal_path(r->job.place, "pending", r->index->journal);
+    ox_seq_bind(s, &r->retire.op, "bucket.repack.retire");
+    ox_meta_del(r->job.place->meta, &r->retire, path, OX_META_ANY);
+    return OX_WAIT(s, repack_retired);
 }
 
 static ox_step repack_retire(struct ox_seq *s)
@@ -57,11 +71,10 @@ static ox_step repack_retire(struct ox_seq *s)
     }
     if (!index->state.sealed || index->trimmed < index->state.head)
         return OX_FINISH(s, OX_OK);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = bp_journal_path(r->job.place, "pending", index->journal);
-    ox_seq_bind(s, &r->retire.op, "bucket.repack.retire");
-    ox_meta_del(r->job.place->meta, &r->retire, path, OX_META_ANY);
-    return OX_WAIT(s, repack_retired);
+    r->rows = (struct ox_rows_call){.kind = OX_ROWS_TRIM, .journal = index->journal, .object = UINT32_MAX};
+    ox_seq_bind(s, &r->rows.op, "bucket.repack.rows");
+    ox_meta_rows(r->job.place->meta, &r->rows);
+    return OX_WAIT(s, repack_rows_trimmed);
 }
 
 static ox_step repack_delete(struct ox_seq *s)

@@ -37,6 +37,11 @@ static void conformance_run(void **state)
     test->run(&(struct ox_conformance){rig_place(&rig, 0), conformance_wait_leading, conformance_reopen, &rig,
                                        .id_base = 9950, .brief = true});
     rig_fini(&rig);
+
+    rig_init(&rig, 3);
+    rig_use_rows(&rig);
+    test->run(&(struct ox_conformance){rig_place(&rig, 0), conformance_wait, conformance_reopen, &rig, .brief = false});
+    rig_fini(&rig);
 }
 
 int main(void)

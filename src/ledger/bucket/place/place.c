@@ -14,6 +14,7 @@
 #include "ledger/bucket/write/writer.h"
 
 #define UPLOAD_NS OX_SEC          // what an upload and its commit may take without being slow
+#define LAST_ROWS_NS (5 * OX_SEC) // how long a close waits for the upload of their entries
 #define LAST_BEAT_NS (2 * OX_SEC) // how long a close waits for it
 
 // An open or a close. It is not a job, because it outlives the place.
@@ -24,7 +25,7 @@ struct life {
     struct ox_bucket_place_open *open; // NULL in a close
     bool create, adopt;
     enum ox_err err;     // to finish with
-    uint64_t give_up_ns; // on the last beat
+    uint64_t give_up_ns; // on the last rows, and then on the last beat
     struct ox_op step;
 };
 
@@ -145,15 +146,27 @@ static ox_step life_await_last_beat(struct ox_seq *s)
     return OX_GOTO(s, life_await_jobs);
 }
 
+static ox_step life_await_last_rows(struct ox_seq *s)
+{
+    struct life *life = life_of(s);
+    uint64_t now_ns = ox_now_ns(s->loop);
+    if (life->place->open_phases > 0 && now_ns < life->give_up_ns) {
+        bp_journal_stop(life->place);
+        return OX_PARK(s, &life->place->idle, life->give_up_ns - now_ns, life_await_last_rows);
+    }
+    bp_heartbeat_end(life->place);
+    life->give_up_ns = now_ns + LAST_BEAT_NS;
+    return OX_GOTO(s, life_await_last_beat);
+}
+
 // The calls of the place's user run to their end. Background work is cut short, and taken up again by the leader.
 static ox_step life_await_calls(struct ox_seq *s)
 {
     struct bp_place *p = life_of(s)->place;
     if (p->place.busy > 0)
         return OX_PARK(s, &p->idle, OX_FOREVER, life_await_calls);
-    bp_heartbeat_end(p);
-    life_of(s)->give_up_ns = ox_now_ns(s->loop) + LAST_BEAT_NS;
-    return OX_GOTO(s, life_await_last_beat);
+    life_of(s)->give_up_ns = ox_now_ns(s->loop) + LAST_ROWS_NS;
+    return OX_GOTO(s, life_await_last_rows);
 }
 
 static void place_close(struct ox_place *place, struct ox_op *op)

@@ -2,12 +2,14 @@
 //
 // The oracle: appends finish in order, and none succeeds after a failed one or after a delete. All clients see the same
 // end of a closed ledger. Every entry that was acknowledged or shown to a reader lies before that end, and has the
-// bytes as appended. No read calls an entry lost. Once the faults are over, every journal is repacked.
+// bytes as appended. No read calls an entry lost. Once the faults are over, every journal is repacked, and no
+// row is left. Each seed runs without and with fast writes.
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "ledger/bucket/format/node.h"
 #include "ledger/bucket/rig.h"
 
 #define SEEDS 60
@@ -32,6 +34,7 @@ struct model {
 struct reach {
     uint64_t seed, last_seed;
     uint64_t acknowledged, reads, fenced, timed_out, in_doubt, rescued, deleted, chunks, crashes;
+    uint64_t by_rows, rescue_objects;
 };
 
 struct world {
@@ -61,7 +64,7 @@ struct call {
     struct world *world;
     struct model *model;
     size_t client;
-    int64_t confirmed; // of the model, when the call began
+    int64_t confirmed; // of the model, when the call began; -1 if the call may miss entries
 };
 
 static uint32_t world_random(struct world *w, uint64_t below)
@@ -249,8 +252,12 @@ static void world_write(struct world *w, struct model *m)
 static void world_open(struct world *w, struct model *m, enum ox_open_mode mode)
 {
     size_t client = world_random(w, RIG_CLIENTS);
-    if (m->created && world_runs(w, client))
-        ox_ledger_open(w->rig.places[client], &call_new(w, m, client, call_opened)->open, m->id, mode, &w->rig.owner);
+    if (!m->created || !world_runs(w, client))
+        return;
+    struct call *c = call_new(w, m, client, call_opened);
+    if (mode == OX_OPEN_READ_ONLY && w->rig.params.fast)
+        c->confirmed = -1;
+    ox_ledger_open(w->rig.places[client], &c->open, m->id, mode, &w->rig.owner);
 }
 
 static struct model *world_ledger(struct world *w)
@@ -371,8 +378,18 @@ static void world_break(struct world *w, size_t client)
     }
 }
 
+static void world_flap(struct world *w)
+{
+    struct ox_rows_advice advice = {world_random(w, 8) ? NULL : "test", "", 1 + world_random(w, 100)};
+    ox_meta_memory_tree_set_rows(w->rig.tree, advice);
+    w->rig.fast.enabled = world_random(w, 8) != 0;
+    w->rig.fast.bytes_per_s = UINT64_C(1000) << world_random(w, 20);
+}
+
 static void world_step(struct world *w)
 {
+    if (w->rig.params.fast && world_random(w, 15) == 0)
+        world_flap(w);
     size_t client = world_random(w, RIG_CLIENTS);
     uint32_t dice = world_random(w, 100);
     if (dice < 9)
@@ -385,9 +402,11 @@ static void world_step(struct world *w)
 
 // ---- one seed
 
-static void world_start(struct world *w)
+static void world_start(struct world *w, bool fast)
 {
     rig_init(&w->rig, w->reach->seed);
+    if (fast)
+        rig_use_rows(&w->rig);
     struct ox_bucket_place_config *config = &w->rig.params.config;
     config->flush_interval_ns = world_rate(w, 250) * OX_MS;
     config->write_timeout_ns = (300 + world_random(w, 3000)) * OX_MS;
@@ -425,6 +444,8 @@ static void world_calm(struct world *w)
     world_heal(w);
     for (size_t i = 0; i < RIG_CLIENTS; i++)
         assert_true(ox_sim_run(w->rig.sim, count_is_zero, &w->calls[i], 600 * OX_SEC));
+    for (size_t i = 0; w->rig.params.fast && i < RIG_CLIENTS; i++)
+        world_expire_dead(w, i); // until then, a peek cannot rescue the rows
     ox_sim_run_for(w->rig.sim, 10 * OX_SEC);
 }
 
@@ -443,11 +464,19 @@ static void world_audit(struct world *w, struct model *m, enum ox_open_mode mode
     ox_ledger_release(l);
 }
 
-static void world_run(struct reach *reach)
+static void reach_count_rescue(void *reach, const char *path, struct ox_buf value)
+{
+    struct bp_journal_node node = {0};
+    if (strstr(path, "/journals/") && bp_journal_node_decode(value, &node) == OX_OK)
+        ((struct reach *)reach)->rescue_objects += node.rows == BP_ROWS_RESCUED;
+    bp_journal_node_fini(&node);
+}
+
+static void world_run(struct reach *reach, bool fast)
 {
     struct world w = {.reach = reach};
     struct ox_ledger *fresh;
-    world_start(&w);
+    world_start(&w, fast);
     for (int step = 0; step < STEPS; step++)
         world_step(&w);
     world_calm(&w);
@@ -470,6 +499,9 @@ static void world_run(struct reach *reach)
     for (struct model *m = w.ledgers; m < w.ledgers + w.count; m++)
         world_audit(&w, m, OX_OPEN_RECOVER);
     reach->chunks += ox_sim_bucket_count(w.rig.bucket, "c/");
+    reach->by_rows += w.rig.fast.entries_by_rows;
+    ox_meta_memory_tree_visit(w.rig.tree, reach_count_rescue, reach);
+    assert_int_equal(ox_meta_memory_tree_count_rows(w.rig.tree), 0);
     rig_fini(&w.rig);
 }
 
@@ -477,17 +509,20 @@ static void test_acknowledged_entries_survive(void **state)
 {
     struct reach *r = *state;
     uint64_t seeds = r->last_seed - r->seed + 1;
-    for (; r->seed <= r->last_seed; r->seed++)
-        world_run(r);
+    for (; r->seed <= r->last_seed; r->seed++) {
+        world_run(r, false);
+        world_run(r, true);
+    }
+    print_message("%" PRIu64 " entries acknowledged by rows, %" PRIu64 " rescue objects\n", r->by_rows, r->rescue_objects);
     print_message("%" PRIu64 " seeds: %" PRIu64 " entries acknowledged, %" PRIu64 " read; %" PRIu64
                   " writers fenced, %" PRIu64 " timed out; %" PRIu64 " closes in doubt, %" PRIu64
                   " tails recovered, %" PRIu64 " deletes, %" PRIu64 " chunks, %" PRIu64 " crashes\n",
                   seeds, r->acknowledged, r->reads, r->fenced, r->timed_out, r->in_doubt, r->rescued, r->deleted,
                   r->chunks, r->crashes);
     if (seeds >= SEEDS)
-        assert_true(r->acknowledged > 50 * seeds && r->reads > 20 * seeds && r->fenced > seeds &&
-                    r->timed_out > seeds / 2 && r->in_doubt > 0 && r->rescued > 0 && r->deleted > seeds &&
-                    r->chunks > 10 * seeds && r->crashes > seeds / 2);
+        assert_true(r->acknowledged > 50 * seeds && r->reads > 20 * seeds && r->fenced > seeds && r->timed_out > seeds / 2 &&
+                    r->in_doubt > 0 && r->rescued > 0 && r->deleted > seeds && r->chunks > 10 * seeds &&
+                    r->crashes > seeds / 2 && r->by_rows > 10 * seeds && r->rescue_objects > seeds / 4);
 }
 
 int main(int argc, char **argv)

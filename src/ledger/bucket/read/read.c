@@ -196,9 +196,20 @@ static void reading_prefetch(const struct reading *r)
     }
 }
 
+static ox_step reading_take_kept(struct reading *r, const struct bp_kept *kept)
+{
+    r->extent = kept->extent;
+    if (!reading_take(r, kept->records))
+        return reading_fail(r, OX_E_CORRUPT, "the writer's copy in memory is damaged");
+    return reading_is_complete(r) ? OX_FINISH(&r->job.seq, OX_OK) : OX_GOTO(&r->job.seq, reading_locate);
+}
+
 static ox_step reading_locate(struct ox_seq *s)
 {
     struct reading *r = bp_job_of(s);
+    const struct bp_kept *kept = bp_ledger_find_kept(r->ledger, r->next);
+    if (kept)
+        return reading_take_kept(r, kept);
     const struct bp_extent *extent = ledger_locate(r->ledger, r->next, &r->fetch.range);
     if (!extent && r->refreshed == r->next)
         return reading_fail(r, OX_E_CORRUPT, "the journal object that held it is lost");

@@ -1,7 +1,8 @@
 // flush.c - gathers the waiting appends of all ledgers into journal objects, uploads those, and acknowledges them.
-#include <stdlib.h>
-
 #include "ledger/bucket/write/journal_int.h"
+
+#define RELAXED_MAX_NS (500 * OX_MS)
+#define URGENT_DIVISOR 5u // of the flush interval; many closes in a row still share their uploads
 
 // A journal object that is not yet committed.
 struct object {
@@ -9,21 +10,9 @@ struct object {
     struct bp_journal *journal;
     uint64_t sent_ns;
     struct bp_footer footer;
-    struct ox_buf parts[2]; // the records and the footer, until the upload ends
+    struct ox_buf bytes; // until the upload ends
     char key[BP_KEY_BYTES];
     struct ox_bucket_call put;
-};
-
-// A writer's share of the next object.
-struct share {
-    struct bp_writer *writer;
-    struct bp_extent extent;
-};
-
-struct shares {
-    struct share *items;
-    size_t count, cap;
-    uint64_t bytes;
 };
 
 static void object_free(struct object *o)
@@ -39,90 +28,76 @@ static void object_uploaded(struct ox_op *op)
 {
     struct object *o = CONTAINER_OF(op, struct object, put.op);
     struct bp_journal *j = o->journal;
-    ox_buf_unref(&o->parts[0]);
-    ox_buf_unref(&o->parts[1]);
+    ox_buf_unref(&o->bytes);
     ox_seq_wake(&j->job.seq, OX_OK);
-    if (j->state == BP_JOURNAL_ENDING) {
-        object_free(o);
-    } else if (op->err != OX_OK) {
+    bp_phases_wake(j);
+    if (op->err != OX_OK && j->state != BP_JOURNAL_ENDING) {
         bp_trouble(j->job.place, op->err, o->put.why);
-        bp_journal_end(j, op->err, o->put.why); // which frees the object
+        bp_journal_end(j, op->err, o->put.why);
     }
+    if (op->err != OX_OK && o->footer.object <= j->last_kept)
+        bp_flush_stop(j, o->footer.object - 1);
 }
 
 // ---- building
 
-// A writer that does not fit goes to the end of the queue, so that it cannot starve the others.
-static void shares_choose(struct shares *shares, struct bp_journal *j)
+const struct ox_append *bp_flush_assign(struct bp_writer *w)
 {
-    uint32_t object_bytes = j->job.place->config.object_bytes;
-    while (shares->bytes < object_bytes && !ox_list_empty(&j->dirty)) {
-        struct bp_writer *w = CONTAINER_OF(ox_list_pop_front(&j->dirty), struct bp_writer, dirty);
-        struct bp_extent extent = {.first = w->next_entry - (int64_t)w->waiting.count};
-        OX_LIST_EACH_OF(&w->waiting, const struct ox_append, op.link, append) {
-            if (shares->bytes + extent.bytes >= object_bytes)
-                break;
-            extent.count++;
-            extent.bytes += bp_append_record_bytes(append);
-        }
-        if (extent.count < w->waiting.count)
-            ox_list_push_back(&j->dirty, &w->dirty);
-        shares->bytes += extent.bytes;
-        *OX_APPEND(shares->items, shares->count, shares->cap) = (struct share){w, extent};
-    }
-    j->waiting_bytes -= shares->bytes;
+    struct bp_journal *j = w->journal;
+    struct ox_append *append = bp_writer_pop(&w->waiting);
+    append->private_[0] = j->built + 1;
+    ox_list_push_back(&w->sent, &append->op.link);
+    j->waiting_bytes -= bp_append_record_bytes(append);
+    ox_list_remove(&j->dirty, &w->dirty);
+    if (!ox_list_empty(&w->waiting)) // if the rest does not fit, the others go first
+        ox_list_push_back(&j->dirty, &w->dirty);
+    return append;
 }
 
-static int share_compare(const void *a, const void *b)
-{
-    return bp_ref_compare(((const struct share *)a)->writer->ledger.ref, ((const struct share *)b)->writer->ledger.ref);
-}
-
-// Returns the end of the share's records.
-static uint8_t *share_put(const struct share *share, uint8_t *to, struct bp_footer *footer)
-{
-    struct bp_writer *w = share->writer;
-    for (uint32_t i = 0; i < share->extent.count; i++) {
-        struct ox_append *append = bp_writer_pop(&w->waiting);
-        to = bp_record_put(to, w->ledger.ref.nonce, append);
-        ox_list_push_back(&w->sent, &append->op.link);
-    }
-    bp_footer_add(footer, w->ledger.ref, share->extent, share->extent.first == 0 ? &w->ledger.node.custom : NULL);
-    return to;
-}
-
+// The entries of rows do not count against the room, or they could starve the others.
 static struct object *object_build(struct bp_journal *j)
 {
-    struct shares shares = {0};
-    shares_choose(&shares, j);
-    OX_ASSERT(shares.count > 0);
-    qsort(shares.items, shares.count, sizeof *shares.items, share_compare);
+    uint64_t full_bytes = j->staged.bytes + j->job.place->config.object_bytes;
+    while (j->staged.bytes < full_bytes && !ox_list_empty(&j->dirty)) {
+        struct bp_writer *w = CONTAINER_OF(ox_list_first(&j->dirty), struct bp_writer, dirty);
+        while (j->staged.bytes < full_bytes && !ox_list_empty(&w->waiting))
+            bp_shares_add_append(&j->staged, w, bp_flush_assign(w));
+    }
     struct object *o = ox_malloc(sizeof *o);
-    uint8_t *to;
     o->journal = j;
     o->footer = (struct bp_footer){.journal = j->index->journal, .object = ++j->built, .head = j->head};
-    o->parts[0] = ox_buf_new(shares.bytes, &to);
-    for (size_t i = 0; i < shares.count; i++)
-        to = share_put(&shares.items[i], to, &o->footer);
-    OX_ASSERT(to == o->parts[0].data + o->parts[0].len);
-    o->parts[1] = bp_footer_encode(&o->footer);
-    ox_free(shares.items);
+    o->bytes = bp_shares_assemble(&j->staged, &o->footer);
+    bp_shares_fini(&j->staged);
     return o;
+}
+
+static void object_upload(struct bp_journal *j)
+{
+    struct bp_place *p = j->job.place;
+    OX_ASSERT(j->objects.count < BP_UNCOMMITTED_MAX);
+    struct object *o = object_build(j);
+    ox_list_push_back(&j->objects, &o->link);
+    j->pace = BP_PACE_RELAXED;
+    j->sent_ns = o->sent_ns = ox_now_ns(p->place.loop);
+    bp_journal_key(o->key, o->footer.journal, o->footer.object);
+    o->put = (struct ox_bucket_call){.traffic = OX_BUCKET_APPEND, .key = o->key, .timeout_ns = p->config.write_timeout_ns};
+    ox_op_init(&o->put.op, p->place.loop, object_uploaded, "bucket.journal.put");
+    ox_bucket_put(p->bucket, &o->put, &o->bytes, 1);
+}
+
+// The bytes of all records that no object has yet.
+static uint64_t flush_pending_bytes(const struct bp_journal *j)
+{
+    return j->waiting_bytes + j->staged.bytes;
 }
 
 static void flush_send(struct ox_timer *t)
 {
     struct bp_journal *j = CONTAINER_OF(t, struct bp_journal, flush);
-    struct bp_place *p = j->job.place;
-    if (ox_list_empty(&j->dirty))
+    if (flush_pending_bytes(j) == 0)
         return;
-    struct object *o = object_build(j);
-    ox_list_push_back(&j->objects, &o->link);
-    j->sent_ns = o->sent_ns = ox_now_ns(t->loop);
-    bp_journal_key(o->key, o->footer.journal, o->footer.object);
-    o->put = (struct ox_bucket_call){.traffic = OX_BUCKET_APPEND, .key = o->key, .timeout_ns = p->config.write_timeout_ns};
-    ox_op_init(&o->put.op, t->loop, object_uploaded, "bucket.journal.put");
-    ox_bucket_put(p->bucket, &o->put, o->parts, OX_COUNT(o->parts));
+    object_upload(j);
+    bp_phases_wake(j);
     bp_journal_prolong(j);
     bp_flush_schedule(j);
 }
@@ -140,39 +115,73 @@ void bp_flush_init(struct bp_journal *j)
 {
     ox_list_init(&j->dirty);
     ox_list_init(&j->objects);
+    ox_list_init(&j->unanswered);
     ox_timer_init(&j->flush, j->job.seq.loop, flush_send);
+}
+
+static uint64_t flush_interval_ns(const struct bp_journal *j)
+{
+    uint64_t usual_ns = j->job.place->config.flush_interval_ns;
+    if (flush_pending_bytes(j) >= j->job.place->config.object_bytes)
+        return 0;
+    if (j->pace == BP_PACE_URGENT)
+        return usual_ns / URGENT_DIVISOR;
+    uint64_t relaxed_ns = OX_MIN(2 * usual_ns, RELAXED_MAX_NS);
+    return j->writes_rows && j->pace == BP_PACE_RELAXED ? OX_MAX(usual_ns, relaxed_ns) : usual_ns;
 }
 
 void bp_flush_schedule(struct bp_journal *j)
 {
-    const struct ox_bucket_place_config *config = &j->job.place->config;
-    if (ox_list_empty(&j->dirty) || j->objects.count >= BP_UNCOMMITTED_MAX)
+    if (j->state == BP_JOURNAL_ENDING || flush_pending_bytes(j) == 0 || j->objects.count >= BP_UNCOMMITTED_MAX)
         return;
-    uint64_t interval_ns = j->waiting_bytes >= config->object_bytes ? 0 : config->flush_interval_ns;
-    uint64_t pause_ns = bp_window_pause_ns(j), now = ox_now_ns(j->flush.loop);
+    uint64_t interval_ns = flush_interval_ns(j);
+    uint64_t pause_ns = j->staged.count > 0 ? 0 : bp_window_pause_ns(j); // a pause stops further rows
+    uint64_t now = ox_now_ns(j->flush.loop);
     uint64_t due_ns = j->built ? j->sent_ns + OX_MAX(interval_ns, pause_ns) : 0;
     ox_timer_start(&j->flush, due_ns > now ? due_ns - now : 0);
+}
+
+void bp_flush_urge(struct bp_journal *j, enum bp_pace pace)
+{
+    if (pace <= j->pace)
+        return;
+    j->pace = pace;
+    bp_flush_schedule(j);
 }
 
 uint32_t bp_flush_stored(struct bp_journal *j)
 {
     uint32_t stored = j->head;
     OX_LIST_EACH_OF(&j->objects, const struct object, link, o) {
-        if (ox_op_pending(&o->put.op))
+        if (ox_op_pending(&o->put.op) || o->put.op.err != OX_OK)
             break;
         stored = o->footer.object;
     }
     return stored;
 }
 
-static void section_acknowledge(const struct bp_section *section, struct bp_writer *w)
+uint32_t bp_writer_acknowledge(struct bp_writer *w, const struct bp_extent *extent)
 {
     struct ox_ledger_info *info = &w->ledger.handle.info;
-    OX_ASSERT(section->extent.first == info->last_entry + 1);
-    info->last_entry += section->extent.count;
-    info->length += section->extent.bytes - section->extent.count * BP_RECORD_HEAD_BYTES;
-    for (uint32_t i = 0; i < section->extent.count; i++)
-        bp_writer_answer(w, bp_writer_pop(&w->sent), OX_OK);
+    OX_ASSERT(extent->first <= info->last_entry + 1);
+    uint32_t count = 0;
+    for (; info->last_entry + 1 < bp_extent_end(extent); count++) {
+        struct ox_append *append = bp_writer_pop(&w->sent);
+        info->last_entry++;
+        info->length += ox_append_bytes(append);
+        bp_writer_answer(w, append, OX_OK);
+    }
+    if (count > 0 && w->unanswered_bytes == 0)
+        ox_list_remove(&w->journal->unanswered, &w->unanswered);
+    return count;
+}
+
+static void section_acknowledge(const struct bp_section *section, struct bp_writer *w)
+{
+    uint32_t count = bp_writer_acknowledge(w, &section->extent);
+    if (w->ledger.place->fast)
+        w->ledger.place->fast->entries_by_objects += count;
+    bp_ledger_drop_kept(&w->ledger, bp_extent_end(&section->extent));
     bp_writer_check_drained(w);
 }
 
@@ -191,15 +200,32 @@ void bp_flush_acknowledge(struct bp_journal *j, uint32_t head)
     }
 }
 
-void bp_flush_stop(struct bp_journal *j)
+void bp_flush_stop(struct bp_journal *j, uint32_t last_kept)
 {
     ox_timer_stop(&j->flush);
+    j->last_kept = last_kept;
+    if (last_kept > j->built)
+        object_upload(j);
     OX_LIST_EACH_OF(&j->objects, struct object, link, o) {
-        if (ox_op_pending(&o->put.op))
+        if (o->footer.object > last_kept && ox_op_pending(&o->put.op))
             ox_op_cancel(&o->put.op);
-        else
-            object_free(o);
     }
+}
+
+bool bp_flush_is_uploading(struct bp_journal *j)
+{
+    OX_LIST_EACH_OF(&j->objects, const struct object, link, o) {
+        if (ox_op_pending(&o->put.op))
+            return true;
+    }
+    return false;
+}
+
+void bp_flush_fini(struct bp_journal *j)
+{
+    OX_LIST_EACH_OF(&j->objects, struct object, link, o)
+        object_free(o);
+    bp_shares_fini(&j->staged);
 }
 
 // ---- for the writers
@@ -208,12 +234,22 @@ void bp_journal_notify(struct bp_writer *w, uint32_t record_bytes)
 {
     struct bp_journal *j = w->journal;
     uint32_t object_bytes = j->job.place->config.object_bytes;
-    bool fills = j->waiting_bytes < object_bytes && j->waiting_bytes + record_bytes >= object_bytes;
+    bool fills = flush_pending_bytes(j) < object_bytes && flush_pending_bytes(j) + record_bytes >= object_bytes;
     j->waiting_bytes += record_bytes;
     if (!ox_link_linked(&w->dirty))
         ox_list_push_back(&j->dirty, &w->dirty);
+    if (!ox_link_linked(&w->unanswered))
+        ox_list_push_back(&j->unanswered, &w->unanswered);
     if (fills || !ox_timer_started(&j->flush))
         bp_flush_schedule(j);
+    if (j->writes_rows)
+        bp_phases_wake(j);
+}
+
+void bp_journal_hurry(struct bp_writer *w)
+{
+    if (w->journal->writes_rows)
+        bp_flush_urge(w->journal, BP_PACE_URGENT);
 }
 
 void bp_journal_admit(struct bp_writer *w)
@@ -227,12 +263,15 @@ void bp_journal_admit(struct bp_writer *w)
 void bp_journal_detach(struct bp_writer *w)
 {
     struct bp_journal *j = w->journal;
-    w->in_doubt = !ox_list_empty(&w->sent) && (j->state != BP_JOURNAL_ENDING || j->proposed > j->head);
+    bool head_may_rise = j->state != BP_JOURNAL_ENDING || j->proposed > j->head || j->needed > j->head;
+    w->in_doubt = head_may_rise && (!ox_list_empty(&w->sent) || w->ledger.kept_count > 0);
     if (!ox_list_empty(&w->sent) && !w->in_doubt)
         w->seal = (struct bp_key){BP_KEY_SEALED, j->head, .journal = j->index->journal};
     OX_LIST_EACH_OF(&w->waiting, const struct ox_append, op.link, append)
         j->waiting_bytes -= w->is_held ? 0 : bp_append_record_bytes(append);
     if (ox_link_linked(&w->dirty))
         ox_list_remove(&j->dirty, &w->dirty);
+    if (ox_link_linked(&w->unanswered))
+        ox_list_remove(&j->unanswered, &w->unanswered);
     w->journal = NULL;
 }

@@ -9,8 +9,6 @@
 #define RETRY_MAX_NS OX_SEC
 #define LEASE_LEFT_NS (2 * OX_SEC)
 
-enum { PATH_NODE, PATH_PENDING, PATH_WRITER };
-
 static ox_step journal_commit(struct ox_seq *s);
 static ox_step journal_seal(struct ox_seq *s);
 
@@ -39,14 +37,15 @@ void bp_journal_end(struct bp_journal *j, enum ox_err err, const char *why)
     }
     ox_op_finish_all(&j->starting, err);
     ox_timer_stop(&j->window);
-    bp_flush_stop(j);
+    bp_flush_stop(j, bp_is_wrong_bucket(p) ? 0 : j->needed); // the metadata store may have lost the rows
+    bp_phases_wake(j);
     ox_seq_wake(&j->job.seq, OX_OK);
 }
 
 static ox_step journal_drain(struct ox_seq *s)
 {
     struct bp_journal *j = bp_job_of(s);
-    if (!ox_list_empty(&j->objects) || ox_op_pending(&j->repack) || ox_op_pending(&j->renewal.op))
+    if (bp_flush_is_uploading(j) || j->phases || ox_op_pending(&j->repack) || ox_op_pending(&j->renewal.op))
         return OX_SLEEP(s, OX_FOREVER, journal_drain);
     return OX_FINISH(s, OX_OK);
 }
@@ -64,24 +63,27 @@ static ox_step journal_unregister(struct ox_seq *s)
 {
     struct bp_journal *j = bp_job_of(s);
     ox_seq_bind(s, &j->unregister.op, "bucket.journal.unregister");
-    ox_meta_del(j->job.place->meta, &j->unregister, j->paths[PATH_WRITER], OX_META_ANY);
+    ox_meta_del(j->job.place->meta, &j->unregister, j->paths[BP_PATH_WRITER], OX_META_ANY);
     return OX_WAIT(s, journal_unregistered);
 }
 
 // A restore would believe a seal below the true head.
 static enum ox_err journal_seal_change(struct ox_meta_update *u)
 {
-    const struct bp_journal *j = CONTAINER_OF(u, struct bp_journal, update);
+    struct bp_journal *j = CONTAINER_OF(u, struct bp_journal, update);
     OX_CLEANUP(bp_journal_node_fini)
     struct bp_journal_node node = {0};
     bool went_back = bp_journal_node_decode(u->value, &node) == OX_OK && node.head < j->head;
-    return went_back ? bp_journal_went_back(j->job.place) : bp_seal_change(u, j->head);
+    uint32_t stored = OX_MIN(bp_flush_stored(j), j->last_kept);
+    return went_back ? bp_journal_went_back(j->job.place) : bp_seal_change(u, stored, j->needed);
 }
 
 // If this fails, whoever finds the registration gone seals the journal.
 static ox_step journal_seal(struct ox_seq *s)
 {
     struct bp_journal *j = bp_job_of(s);
+    if (bp_flush_stored(j) < j->last_kept)
+        return OX_SLEEP(s, OX_FOREVER, journal_seal);
     bp_journal_update(&j->job, &j->update, j->index->journal, journal_seal_change);
     return OX_WAIT(s, journal_unregister);
 }
@@ -94,6 +96,7 @@ static void journal_renewed(struct ox_op *op)
     struct bp_journal *j = CONTAINER_OF(op, struct bp_journal, renewal.op);
     struct bp_place *p = j->job.place;
     ox_seq_wake(&j->job.seq, OX_OK);
+    bp_phases_wake(j);
     if (op->err == OX_OK || j->state == BP_JOURNAL_ENDING || ox_list_empty(&j->objects) || bp_lease_lasts(p, 0))
         return;
     enum ox_err err = ox_remote_failed(op->err) || op->err == OX_E_PLACE_CHANGED ? op->err : OX_E_PLACE_FAILED;
@@ -112,6 +115,15 @@ void bp_journal_prolong(struct bp_journal *j)
 
 // ---- commits
 
+void bp_journal_stop_fenced(struct bp_journal *j, const struct bp_journal_node *node)
+{
+    for (size_t i = 0; i < node->fenced_count; i++) {
+        struct bp_writer *w = bp_writer_find(j->job.place, node->fenced[i]);
+        if (w)
+            bp_writer_stop(w, OX_E_FENCED);
+    }
+}
+
 // A fenced writer stops before the write that takes its nonce off the list, whatever becomes of that write.
 static enum ox_err journal_commit_change(struct ox_meta_update *u)
 {
@@ -121,16 +133,14 @@ static enum ox_err journal_commit_change(struct ox_meta_update *u)
     enum ox_err err = bp_journal_node_decode(u->value, &node);
     if (err != OX_OK || j->state == BP_JOURNAL_ENDING)
         return err;
-    if (node.head < j->head || (node.head > j->proposed && !node.sealed))
+    j->read_sealed = !bp_journal_node_takes_commits(&node);
+    if (node.head < j->head || (node.head > j->proposed && !j->read_sealed))
         return OX_E_CORRUPT;
-    for (size_t i = 0; i < node.fenced_count; i++) {
-        struct bp_writer *w = bp_writer_find(j->job.place, node.fenced[i]);
-        if (w)
-            bp_writer_stop(w, OX_E_FENCED);
-    }
+    bp_journal_stop_fenced(j, &node);
     j->read_head = OX_MIN(node.head, j->proposed); // a seal can commit objects that were stored without the lease
-    j->read_sealed = node.sealed;
-    if (node.sealed || node.head == bp_flush_stored(j) || !bp_lease_lasts(j->job.place, 0))
+    while (bp_journal_node_is_skipped(&node, j->read_head))
+        j->read_head--;
+    if (j->read_sealed || node.head == bp_flush_stored(j) || !bp_lease_lasts(j->job.place, 0))
         return OX_OK;
     node.head = j->proposed = bp_flush_stored(j);
     node.fenced_count = 0;
@@ -165,11 +175,12 @@ static ox_step journal_committed(struct ox_seq *s)
     j->backoff = (struct ox_backoff){0};
     bp_flush_acknowledge(j, j->update.written ? j->proposed : j->read_head);
     if (j->read_sealed)
-        bp_journal_end(j, OX_E_FENCED, "another broker has sealed it, because this broker's metadata session had ended");
+        bp_journal_end(j, OX_E_FENCED, BP_SEALED_WHY);
     else if (j->head >= j->job.place->config.journal_objects)
         bp_journal_end(j, OX_E_PLACE_FAILED, "it has used up its sequence numbers");
     bp_window_update(j);
     bp_flush_schedule(j);
+    bp_phases_wake(j);
     return OX_GOTO(s, journal_commit);
 }
 
@@ -195,27 +206,30 @@ static ox_step journal_commit(struct ox_seq *s)
 static ox_step journal_started(struct ox_seq *s)
 {
     struct bp_journal *j = bp_job_of(s);
-    ox_buf_unref(&j->steps[PATH_NODE].value);
+    ox_buf_unref(&j->steps[BP_PATH_NODE].value);
     if (s->err != OX_OK)
         bp_journal_end(j, s->err == OX_E_UNKNOWN_OUTCOME ? OX_E_DISCONNECTED : s->err, ox_err_text(s->err));
     if (j->state == BP_JOURNAL_STARTING) {
         j->state = BP_JOURNAL_RUNNING;
         j->session_id = j->job.place->meta->session_id;
         ox_op_finish_all(&j->starting, OX_OK);
+        if (j->job.place->fast)
+            bp_phases_start(j);
     }
     return OX_GOTO(s, journal_commit);
 }
 
 static ox_step journal_register(struct ox_seq *s)
 {
-    static const char *const folders[] = {[PATH_NODE] = "journals", [PATH_PENDING] = "pending", [PATH_WRITER] = "writers"};
+    static const char *const folders[] = {
+        [BP_PATH_NODE] = "journals", [BP_PATH_PENDING] = "pending", [BP_PATH_WRITER] = "writers"};
     struct bp_journal *j = bp_job_of(s);
     for (size_t i = 0; i < OX_COUNT(folders); i++) {
         j->paths[i] = bp_journal_path(j->job.place, folders[i], j->index->journal);
         j->steps[i] = (struct ox_meta_step){OX_META_PUT, j->paths[i], .expected = OX_META_ABSENT};
     }
-    j->steps[PATH_NODE].value = bp_journal_node_encode(&(struct bp_journal_node){0});
-    j->steps[PATH_WRITER].flags = OX_META_EPHEMERAL;
+    j->steps[BP_PATH_NODE].value = bp_journal_node_encode(&(struct bp_journal_node){0});
+    j->steps[BP_PATH_WRITER].flags = OX_META_EPHEMERAL;
     j->multi = (struct ox_meta_multi){.steps = j->steps, .count = OX_COUNT(j->steps)};
     ox_seq_bind(s, &j->multi.op, "bucket.journal.register");
     ox_meta_multi_settled(j->job.place->meta, &j->multi);
@@ -228,6 +242,7 @@ static void journal_fini(struct bp_job *job)
     OX_ASSERT(j->state == BP_JOURNAL_ENDING && j->waiting_bytes == 0);
     for (size_t i = 0; i < OX_COUNT(j->paths); i++)
         ox_free(j->paths[i]);
+    bp_flush_fini(j);
     bp_index_unref(&j->index);
 }
 

@@ -3,7 +3,18 @@
 #define LEDGER_BUCKET_WRITE_JOURNAL_INT_H
 
 #include "ledger/bucket/core/lease.h"
-#include "ledger/bucket/write/writer.h"
+#include "ledger/bucket/write/share.h"
+
+#define BP_SEALED_WHY "another broker has sealed it, because this one had lost its metadata session or did not commit"
+
+enum { BP_PATH_NODE, BP_PATH_PENDING, BP_PATH_WRITER };
+
+// How soon the next object follows the previous one, unless it is full.
+enum bp_pace {
+    BP_PACE_RELAXED, // later than the flush interval, because rows answer all appends
+    BP_PACE_USUAL,
+    BP_PACE_URGENT, // sooner, because something waits for the entries of rows to be in the bucket
+};
 
 enum bp_journal_state {
     BP_JOURNAL_STARTING, // for its nodes to be created
@@ -40,6 +51,15 @@ struct bp_journal {
     uint32_t built;         // the last object
     uint64_t sent_ns;       // when its upload began
     struct ox_timer flush;
+    enum bp_pace pace;  // the highest that was asked for since then
+    uint32_t last_kept; // while it ends: the uploads up to this one go on
+
+    // phase.c and row.c
+    struct bp_phases *phases;  // their job, or NULL
+    bool writes_rows;          // a phase is open
+    struct ox_list unanswered; // struct bp_writer with pending appends
+    struct bp_shares staged;   // the entries of the next object that are in rows
+    uint32_t needed;           // the last object of any row that may be stored
 
     // audit.c
     uint64_t audit_due_ns;
@@ -55,6 +75,8 @@ struct bp_journal {
 
 // Fails the appends of all its writers with `err`, and seals the journal. It has no effect on one that is ending.
 void bp_journal_end(struct bp_journal *j, enum ox_err err, const char *why);
+// Stops the writers that the journal's node lists as fenced.
+void bp_journal_stop_fenced(struct bp_journal *j, const struct bp_journal_node *node);
 // Starts to renew the lease if it may end before an upload that begins now.
 void bp_journal_prolong(struct bp_journal *j);
 
@@ -68,8 +90,47 @@ void bp_flush_schedule(struct bp_journal *j);
 uint32_t bp_flush_stored(struct bp_journal *j);
 // Raises j->head, and acknowledges the appends in the objects that it passes, unless their writer has stopped.
 void bp_flush_acknowledge(struct bp_journal *j, uint32_t head);
-// Cancels the uploads. The list of objects becomes empty as they end, each of which wakes the job.
-void bp_flush_stop(struct bp_journal *j);
+// Makes the next object follow at least at this pace.
+void bp_flush_urge(struct bp_journal *j, enum bp_pace pace);
+// Assigns the writer's first waiting append to the next object, moves it to `sent`, and returns it.
+const struct ox_append *bp_flush_assign(struct bp_writer *w);
+// The object to which an append is assigned.
+static inline uint32_t bp_append_object(const struct ox_append *append)
+{
+    return (uint32_t)append->private_[0];
+}
+// Acknowledges those entries of an extent that are still pending, and returns their number.
+uint32_t bp_writer_acknowledge(struct bp_writer *w, const struct bp_extent *extent);
+// For a journal that ends: uploads the objects up to `last_kept`, and cancels the others. Each end wakes the jobs.
+void bp_flush_stop(struct bp_journal *j, uint32_t last_kept);
+// True while an upload is under way.
+bool bp_flush_is_uploading(struct bp_journal *j);
+// Frees the members of flush.c, once no upload is under way.
+void bp_flush_fini(struct bp_journal *j);
+
+// ---- phase.c
+
+// Starts the job that writes rows whenever p->fast and the metadata store allow it. It ends after the journal does.
+void bp_phases_start(struct bp_journal *j);
+// Tells that job, if there is one, that the journal has changed.
+void bp_phases_wake(struct bp_journal *j);
+
+// ---- row.c
+
+// The row that is being written. Zeroed memory is none.
+struct bp_row {
+    uint64_t number;
+    uint32_t object;
+    struct bp_shares shares;
+    struct ox_buf value;
+};
+
+// Builds the next row from about `room` bytes of pending appends. Returns false if none can go into a row now.
+bool bp_row_build(struct bp_row *row, struct bp_journal *j, uint64_t room);
+// Acknowledges the appends of a committed row, unless their writer has stopped.
+void bp_row_acknowledge(const struct bp_row *row, struct bp_place *p);
+// Frees the row's contents, and keeps its number.
+void bp_row_clear(struct bp_row *row);
 
 // ---- window.c
 

@@ -3,6 +3,7 @@
 #include "ledger/bucket/read/read.h"
 #include "ledger/bucket/write/access.h"
 #include "ledger/bucket/write/fence.h"
+#include "ledger/bucket/write/rescue.h"
 #include "ledger/bucket/write/writer.h"
 
 struct opening {
@@ -103,6 +104,24 @@ static ox_step opening_fenced(struct ox_seq *s)
     return OX_GOTO(s, opening_load);
 }
 
+static ox_step opening_rows_rescued(struct ox_seq *s)
+{
+    return s->err == OX_OK ? OX_GOTO(s, opening_load) : OX_FINISH(s, s->err == OX_E_BUSY ? OX_E_BUCKET_UNAVAILABLE : s->err);
+}
+
+// As on bookies, only a peek must not miss the last entries of a writer that is stuck or dead.
+static ox_step opening_rows_awaited(struct ox_seq *s)
+{
+    struct opening *o = bp_job_of(s);
+    if (s->err != OX_E_BUSY)
+        return OX_GOTO(s, opening_rows_rescued);
+    if (o->mode != OX_OPEN_PEEK)
+        return OX_GOTO(s, opening_load);
+    ox_seq_bind(s, &o->step, "bucket.open.rescue");
+    bp_seal_abandoned(o->index, &o->step);
+    return OX_WAIT(s, opening_rows_rescued);
+}
+
 static ox_step opening_fence(struct ox_seq *s)
 {
     struct opening *o = bp_job_of(s);
@@ -113,8 +132,13 @@ static ox_step opening_fence(struct ox_seq *s)
     if (node->journal == 0) // closing a bulk ledger fences it, because its writer records each chunk in the node
         return OX_GOTO(s, opening_find_end);
     o->index = bp_index_ref(o->job.place, node->journal);
-    if (o->mode != OX_OPEN_RECOVER || node->state == BP_FENCED)
+    if (node->state == BP_FENCED)
         return OX_GOTO(s, opening_load);
+    if (o->mode != OX_OPEN_RECOVER) {
+        ox_seq_bind(s, &o->step, "bucket.open.rows");
+        bp_await_rows(o->index, &o->step);
+        return OX_WAIT(s, opening_rows_awaited);
+    }
     ox_seq_bind(s, &o->step, "bucket.open.fence");
     bp_fence(o->index, &o->step, o->ledger);
     return OX_THEN(s, opening_fenced);

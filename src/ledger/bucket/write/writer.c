@@ -19,6 +19,8 @@ static bool writer_is_bulk(const struct bp_writer *w)
 
 static bool writer_is_drained(const struct bp_writer *w)
 {
+    if (w->err == OX_OK && w->ledger.kept_count > 0)
+        return false;
     return ox_list_empty(&w->waiting) && ox_list_empty(&w->sent) && w->filling.bytes == 0 && !w->uploading;
 }
 
@@ -36,6 +38,7 @@ struct ox_append *bp_writer_pop(struct ox_list *appends)
 void bp_writer_answer(struct bp_writer *w, struct ox_append *append, enum ox_err err)
 {
     w->ledger.place->buffered_bytes -= bp_append_record_bytes(append);
+    w->unanswered_bytes -= bp_append_record_bytes(append);
     ox_op_finish(&append->op, err);
 }
 
@@ -111,6 +114,7 @@ void bp_append(struct ox_ledger *handle, struct ox_append *op)
     uint32_t bytes = bp_append_record_bytes(op);
     w->next_entry++;
     w->ledger.place->buffered_bytes += bytes;
+    w->unanswered_bytes += bytes;
     ox_list_push_back(&w->waiting, &op->op.link);
     if (writer_is_bulk(w))
         bp_bulk_advance(w);
@@ -196,7 +200,7 @@ static enum ox_err closer_seal_change(struct ox_meta_update *u)
     struct bp_journal_node node = {0};
     if (bp_journal_node_decode(u->value, &node) != OX_OK || node.head < head) // the journal reports these
         return OX_OK;
-    return node.head > head ? OX_E_FENCED : bp_seal_change(u, head);
+    return node.head > head || node.rows == BP_ROWS_STRANDED ? OX_E_FENCED : bp_seal_change(u, head, head);
 }
 
 // Failed entries are void only once the journal is sealed before them. Another broker's seal would commit them.
@@ -250,4 +254,6 @@ void bp_close(struct ox_ledger *handle, struct ox_ledger_close *op)
     w->closing = true;
     if (writer_is_bulk(w))
         bp_bulk_advance(w);
+    else if (w->journal && !writer_is_drained(w))
+        bp_journal_hurry(w);
 }

@@ -8,12 +8,13 @@
 
 struct bp_writer {
     struct bp_ledger ledger;
-    struct ox_map_node node; // in place->writers, until it has stopped
-    enum ox_err err;         // OK until it has stopped; then the answer to every append
-    bool closing;            // a close has begun
-    int64_t next_entry;      // of the next append
-    struct ox_list waiting;  // struct ox_append: not yet copied into an object
-    struct ox_list drained;  // struct ox_op: closes, waiting for all appends to be durable or to have failed
+    struct ox_map_node node;   // in place->writers, until it has stopped
+    enum ox_err err;           // OK until it has stopped; then the answer to every append
+    bool closing;              // a close has begun
+    int64_t next_entry;        // of the next append
+    struct ox_list waiting;    // struct ox_append: not yet assigned to an object
+    struct ox_list drained;    // struct ox_op: closes, waiting for all appends to be durable or to have failed
+    uint64_t unanswered_bytes; // of the records of its pending appends
 
     uint32_t amends_begun, amends_ended;
     struct ox_list amenders; // struct ox_op: amendments, waiting for the earlier ones
@@ -21,9 +22,10 @@ struct bp_writer {
     // With a journal.
     struct bp_journal *journal; // NULL once it has stopped
     struct ox_link dirty;       // in the journal's list while appends are waiting
+    struct ox_link unanswered;  // in the journal's list while it knows of pending appends
     struct ox_list sent;        // struct ox_append: in objects that are not yet committed
     bool is_held;               // its first appends wait for the generation, and the journal does not know of them
-    bool in_doubt;              // appends have failed whose entries may be committed all the same
+    bool in_doubt;              // the committed entries may differ from those that it has acknowledged
     struct bp_key seal;         // the note that voids failed entries which may be stored; its journal is 0 if none are
 
     // In bulk.
@@ -58,7 +60,7 @@ void bp_writer_stop(struct bp_writer *w, enum ox_err err);
 struct ox_append *bp_writer_pop(struct ox_list *appends);
 // Completes an append that has been taken out of its list.
 void bp_writer_answer(struct bp_writer *w, struct ox_append *append, enum ox_err err);
-// Wakes the closes if all appends are durable or have failed.
+// Wakes the closes if all entries are in the bucket, or the writer has stopped.
 void bp_writer_check_drained(struct bp_writer *w);
 // The size of an append's record.
 static inline uint32_t bp_append_record_bytes(const struct ox_append *append)
@@ -73,6 +75,8 @@ static inline uint32_t bp_append_record_bytes(const struct ox_append *append)
 void bp_journal_attach(struct bp_writer *w, struct ox_op *op);
 // Says that an append of this size was added to `waiting`.
 void bp_journal_notify(struct bp_writer *w, uint32_t record_bytes);
+// Says that a close waits for the writer's entries to be uploaded.
+void bp_journal_hurry(struct bp_writer *w);
 // Ends a writer's hold.
 void bp_journal_admit(struct bp_writer *w);
 // Says that a writer is stopping, before its appends are failed.
