@@ -849,8 +849,8 @@ def test_missing_privileges_are_named(stores, postgres, schema, role):
 
 def test_newer_tables_are_refused(stores, postgres, url, schema):
     stores.open(url).close()
-    postgres.sql(f"UPDATE {schema}.oxbow_format SET version = 2")
-    stores.expect_refusal(url, "UNSUPPORTED", "newer format 2")
+    postgres.sql(f"UPDATE {schema}.oxbow_format SET version = 3")
+    stores.expect_refusal(url, "UNSUPPORTED", "newer format 3")
 
 
 def test_wrong_urls_and_logins_are_named(stores, postgres, role):

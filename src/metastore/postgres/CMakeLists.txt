@@ -2,13 +2,13 @@ include_directories(SYSTEM ${ox_pc_libpq_INCLUDE_DIRS}) # libpq.c loads the libr
 ox_module(NAME metastore/postgres LEVEL 2
     USES base io io/posix metastore
     SOURCES url.c address.c batch.c libpq.c password.c connection.c search.c attempt.c peer.c sessions.c
-        calls.c recovery.c store.c
+        calls.c recovery.c channel.c guards.c rows.c store.c
     TESTS url_test.c)
 ox_fuzz(NAME postgres SOURCE postgres_fuzz.c USES metastore/postgres)
 
 # Embeds NAME.sql as the string pg_NAME_sql.
 set(strings "")
-foreach(name prepare schema routines)
+foreach(name prepare schema routines rows)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${name}.sql)
     file(READ ${name}.sql bytes HEX)
     string(REGEX REPLACE "(..)" "0x\\1," bytes ${bytes})

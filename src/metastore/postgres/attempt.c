@@ -87,7 +87,7 @@ static const char *attempt_option(const struct pg_host *host, const PQconninfoOp
     return option->val;
 }
 
-static struct pg_connection *attempt_connect(struct pg_host *host, pg_step_fn then)
+struct pg_connection *pg_attempt_connect(struct pg_host *host, pg_step_fn then)
 {
     struct pg_store *pg = host->pg;
     size_t count = 0;
@@ -136,7 +136,7 @@ static void attempt_log_in(struct pg_host *host)
     if (failure.err != OX_OK)
         attempt_failed(host, &failure);
     else
-        host->connection = attempt_connect(host, attempt_inspect);
+        host->connection = pg_attempt_connect(host, attempt_inspect);
 }
 
 static void attempt_inspect(void *owner)
@@ -179,7 +179,7 @@ static void attempt_inspected(void *owner)
     if (host->backend == host->pg->pq.backendPID(c->conn))
         attempt_prepare(host);
     else // a proxy has answered the login
-        host->twin = attempt_connect(host, attempt_inspect_again);
+        host->twin = pg_attempt_connect(host, attempt_inspect_again);
 }
 
 static void attempt_inspect_again(void *owner)
@@ -234,6 +234,7 @@ static void attempt_prepared(void *owner)
     struct pg_connection *c = host->connection;
     const char *state = pg_connection_text(c, 0);
     bool recovering = host->pg->config.recovering;
+    host->rows_schema = pg_connection_number(c, 1);
     c->is_outdated = strcmp(state, "outdated") == 0;
     if (strcmp(state, "missing") == 0 && host->pg->state == PG_OPENING && !recovering)
         pg_connection_query(c, attempt_attach, "%s%s", pg_schema_sql, pg_routines_sql);

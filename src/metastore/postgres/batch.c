@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/sets/search.h"
+#include "gen/postgres_sql.h"
 
 #define BATCH_STEPS_MAX 512u
 #define BATCH_BYTES_MAX (1u << 20)
@@ -80,6 +81,10 @@ void pg_batch_add_call(struct pg_batch *batch, const struct ox_meta_request *req
 {
     static const char *const kinds[] = {[OX_META_CHECK] = "check", [OX_META_PUT] = "put", [OX_META_DELETE] = "delete"};
     OX_ASSERT(request->kind != OX_META_REQ_CLOSE);
+    if (pg_call_is_recovery(request) && strcmp(request->path, PG_INSTALL) == 0) {
+        pg_batch_add(batch, (struct pg_step){.kind = PG_INSTALL, .value = ox_buf_static(pg_rows_sql, strlen(pg_rows_sql))});
+        return;
+    }
     if (request->kind != OX_META_REQ_WRITE) {
         const char *kind = request->kind == OX_META_REQ_GET ? "get" : "children";
         pg_batch_add(batch, (struct pg_step){.kind = pg_call_is_recovery(request) ? "recover" : kind, .path = request->path});
@@ -177,7 +182,8 @@ static bool reply_take_puts(struct ox_buf *reply, struct ox_meta_request *reques
 
 static bool reply_take_outcome(struct ox_buf *reply, struct ox_meta_request *request)
 {
-    static const enum ox_err outcomes[] = {OX_OK, OX_E_NOT_FOUND, OX_E_BAD_VERSION, OX_E_NOT_EMPTY, OX_E_INVALID};
+    static const enum ox_err outcomes[] = {OX_OK,        OX_E_NOT_FOUND, OX_E_BAD_VERSION, OX_E_NOT_EMPTY,
+                                           OX_E_INVALID, OX_E_CONFLICT,  OX_E_ACCESS};
     struct pg_item done;
     if (!pg_reply_take(reply, PG_DONE, &done) || (size_t)done.numbers[0] >= OX_MAX(request->edit_count, 1))
         return false;

@@ -8,6 +8,7 @@
 //   end                  ends the session stat.version, if its count of renewals is `expected` or that is negative
 //   survey               renews the caller's session, and lists all sessions
 //   recover              `path` is inspect, trust or exclude; answered like a get, with the numbers doubt and upgraded
+//   install              runs `value`, which is rows.sql; answered like a get
 //
 // The reply is a sequence of items: those of each call that has run, then the head, then the result of a survey.
 //
@@ -19,6 +20,7 @@
 #include "metastore/request.h"
 
 #define PG_BATCH_COLUMNS 8u
+#define PG_INSTALL "install"
 
 struct pg_step {
     const char *kind;
@@ -38,7 +40,7 @@ enum pg_tag {
     PG_NODE = 'n',    // the members of struct ox_meta_stat; the value of a get, or the path of a sequential put
     PG_NAMES = 'l',   // the names of children, as strings
     PG_DONE = 'd',    // ends a call: the index of the edit that failed; the name of the error, or "OK"
-    PG_HEAD = 'h',    // revision, token, 1 if events are missing; the events, as strings
+    PG_HEAD = 'h',    // revision, token, 1 if events are missing, PG_ROWS_*; the events, as strings
     PG_WARNING = 'w', // the edition of the routines, or 0 for the first; a sentence, or nothing
     PG_SESSION = 's', // id, renewals, timeout in ms, 1 if its lock is free; nothing, or host and port as strings
 };
@@ -54,7 +56,7 @@ void pg_batch_init(struct pg_batch *batch);
 void pg_batch_fini(struct pg_batch *batch);
 // Appends a step.
 void pg_batch_add(struct pg_batch *batch, struct pg_step step);
-// Returns true for a call of ox_meta_pg_recover, which is queued as a get with its action in place of the path.
+// Returns true for a call of recovery.c, which is queued as a get with its action in place of the path.
 bool pg_call_is_recovery(const struct ox_meta_request *request);
 // Appends the steps of a get, a listing, a write or a recovery.
 void pg_batch_add_call(struct pg_batch *batch, const struct ox_meta_request *request);

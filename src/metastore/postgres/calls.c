@@ -113,7 +113,7 @@ static void calls_answered(void *owner)
 {
     static const struct pg_failure invalid = {.err = OX_E_TIMEOUT, .text = "the reply of oxbow_run is not valid"};
     struct pg_store *pg = owner;
-    struct ox_buf reply = pg_connection_bytes(pg->connection);
+    struct ox_buf reply = pg_connection_bytes(pg->connection, 0, 0);
     size_t count = calls_take_results(pg, &reply);
     struct pg_item head;
     if (!pg_reply_take(&reply, PG_HEAD, &head) || head.numbers[0] < pg->seen.revision) {
@@ -123,6 +123,9 @@ static void calls_answered(void *owner)
     }
     pg_search_stop(&pg->search); // its attempts vouch only for the position that they were sent with
     pg->calls.lost_batches = 0;
+    pg->rows.schema = head.numbers[3];
+    if (reply.len > 0) // a survey, which always commits
+        pg_guards_note_commit(&pg->rows.guards, ox_now_ns(pg_loop(pg)) - pg->calls.sent_ns);
     pg_sessions_observe(pg, reply);
     calls_follow(pg, &head);
     for (; count > 0; count--)
@@ -146,6 +149,7 @@ static void calls_run(struct pg_store *pg, const struct pg_batch *batch)
     char *sql =
         ox_asprintf("CALL \"%s\".oxbow_run(NULL, $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)", pg->url.schema.data);
     pg->calls.announced = 0;
+    pg->calls.sent_ns = ox_now_ns(pg_loop(pg));
     pg_connection_call(pg->connection, calls_answered, sql, parameters, OX_COUNT(parameters));
 }
 

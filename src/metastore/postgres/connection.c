@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #define CONNECTION_TICK_NS (250 * OX_MS)
+#define CONNECTION_STATEMENT "oxbow"
 
 static void connection_polled(void *context);
 
@@ -203,6 +204,13 @@ void pg_connection_query(struct pg_connection *c, pg_step_fn then, const char *f
     ox_str_fini(&sql);
 }
 
+void pg_connection_prepare(struct pg_connection *c, pg_step_fn then, const char *sql)
+{
+    connection_begin(c, then);
+    if (c->failure.err == OX_OK && connection_check(c, c->pq->sendPrepare(c->conn, CONNECTION_STATEMENT, sql, 0, NULL)))
+        connection_flush(c);
+}
+
 void pg_connection_call(struct pg_connection *c, pg_step_fn then, const char *sql, const struct ox_buf *parameters,
                         size_t count)
 {
@@ -215,8 +223,11 @@ void pg_connection_call(struct pg_connection *c, pg_step_fn then, const char *sq
         binary[i] = 1;
     }
     connection_begin(c, then);
-    if (c->failure.err == OX_OK &&
-        connection_check(c, c->pq->sendQueryParams(c->conn, sql, (int)count, NULL, values, lengths, binary, 1)))
+    if (c->failure.err != OX_OK)
+        return;
+    int sent = sql ? c->pq->sendQueryParams(c->conn, sql, (int)count, NULL, values, lengths, binary, 1)
+                   : c->pq->sendQueryPrepared(c->conn, CONNECTION_STATEMENT, (int)count, values, lengths, binary, 1);
+    if (connection_check(c, sent))
         connection_flush(c);
 }
 
@@ -232,7 +243,13 @@ int64_t pg_connection_number(const struct pg_connection *c, int column)
     return ox_parse_i64(pg_connection_text(c, column), INT64_MIN, INT64_MAX, &number) == OX_OK ? number : 0;
 }
 
-struct ox_buf pg_connection_bytes(const struct pg_connection *c)
+struct ox_buf pg_connection_bytes(const struct pg_connection *c, int row, int column)
 {
-    return ox_buf_static(pg_connection_text(c, 0), (size_t)c->pq->getlength(c->result, 0, 0));
+    const char *bytes = c->pq->getvalue(c->result, row, column);
+    return ox_buf_static(bytes ? bytes : "", (size_t)c->pq->getlength(c->result, row, column));
+}
+
+int pg_connection_rows(const struct pg_connection *c)
+{
+    return c->pq->ntuples(c->result);
 }

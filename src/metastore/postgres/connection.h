@@ -18,8 +18,9 @@ struct pg_connection {
     void (*notified)(void *owner, const char *payload);            // public, or NULL: must not free it
     uint64_t silence_max_ns;                                       // public: a longer silence is a failure
     uint64_t number;                                               // public: rises with each attempt to attach
-    bool is_outdated; // public: the server has the routines of release 0.3.0
-    char server[48];  // public: identifies the server's process, or ""
+    bool is_outdated;     // public: the server has the routines of release 0.3.0
+    bool trusts_failover; // public: its setting oxbow.trusts_failover
+    char server[48];      // public: identifies the server's process, or ""
 
     uint64_t silence_ns; // read-only: how long this process has been running and waiting for the server
     pg_step_fn then;     // read-only: NULL unless the connection is waiting for the server
@@ -43,14 +44,18 @@ void pg_connection_free(struct pg_connection **connection);
 // Runs statements in one transaction. The result is that of the last one, as text.
 void pg_connection_query(struct pg_connection *c, pg_step_fn then, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-// Runs one statement with binary parameters, which are copied. The result is binary too.
+// Prepares a statement. A connection can have only one.
+void pg_connection_prepare(struct pg_connection *c, pg_step_fn then, const char *sql);
+// Runs one statement, or the prepared one if `sql` is NULL. The parameters are copied. They and the result are binary.
 void pg_connection_call(struct pg_connection *c, pg_step_fn then, const char *sql, const struct ox_buf *parameters,
                         size_t count);
 // Returns a column of the result's first row, or "". It is borrowed until the next query.
 const char *pg_connection_text(const struct pg_connection *c, int column);
 // Returns such a column as a number, or 0.
 int64_t pg_connection_number(const struct pg_connection *c, int column);
-// Returns the first column as bytes, borrowed likewise.
-struct ox_buf pg_connection_bytes(const struct pg_connection *c);
+// Returns any field of the result as bytes, borrowed likewise.
+struct ox_buf pg_connection_bytes(const struct pg_connection *c, int row, int column);
+// Returns how many rows the result has.
+int pg_connection_rows(const struct pg_connection *c);
 
 #endif

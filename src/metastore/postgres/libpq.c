@@ -129,6 +129,7 @@ struct pg_failure pg_failure_of_result(const struct pg_libpq *pq, PGconn *conn, 
                                            "waiting for a synchronous standby");
     struct pg_failure failure = pg_failure_of(OX_E_TIMEOUT, "%s", text);
     failure.rejected = strncmp(state, "OX", 2) == 0; // see routines.sql
+    failure.is_disk_full = strcmp(state, "53100") == 0;
     if (strcmp(state, "OX001") == 0)
         failure.err = OX_E_UNSUPPORTED;
     else if (strcmp(state, "OX002") == 0)

@@ -15,7 +15,8 @@
     X(conninfoParse) X(conninfo) X(conninfoFree) X(freemem) X(connectStartParams) X(connectPoll) X(finish) X(status) \
     X(socket) X(backendPID) X(serverVersion) X(errorMessage) X(connectionNeedsPassword) X(setErrorVerbosity) \
     X(setNoticeReceiver) X(setnonblocking) X(sendQuery) X(sendQueryParams) X(flush) X(consumeInput) X(isBusy) \
-    X(notifies) X(getResult) X(resultStatus) X(resultErrorField) X(getvalue) X(getlength) X(clear)
+    X(notifies) X(getResult) X(resultStatus) X(resultErrorField) X(getvalue) X(getlength) X(clear) \
+    X(sendPrepare) X(sendQueryPrepared) X(ntuples)
 // clang-format on
 
 // The library's functions, without their prefix.
@@ -29,7 +30,8 @@ struct pg_libpq {
 struct pg_failure {
     enum ox_err err; // as for ox_meta_pg_open, where TIMEOUT is anything that waiting may cure; CONFLICT: lost commits
     bool rejected;   // the query in flight is known to have had no effect
-    char text[512];  // one line of UTF-8 without double quotes or secrets
+    bool is_disk_full;
+    char text[512]; // one line of UTF-8 without double quotes or secrets
 };
 
 // Loads the library for good. Returns false if that fails, and appends the cause to `why`.

@@ -92,4 +92,16 @@ struct ox_pg_recovery {
 // connection the action is repeated. Errors: those of a get, and UNSUPPORTED (the routines of release 0.3.0).
 void ox_meta_pg_recover(struct ox_meta *meta, struct ox_pg_recovery *recovery);
 
+// The following calls are about rows (metastore/rows.h). `meta` must come from ox_meta_pg_open.
+
+// Creates the table of rows and raises the format to 2, which release 0.3.0 refuses for good. It is one transaction, in
+// call order, and does nothing if both are done. Errors: those of a get, CONFLICT (a session of release 0.3.0 exists),
+// ACCESS (the role needs CREATE on the schema and UPDATE on oxbow_format), UNSUPPORTED (the routines of release 0.3.0).
+void ox_meta_pg_install_rows(struct ox_meta *meta, struct ox_op *op);
+// Returns true if that has been done, as of the open or the last answered call. Loading an older dump undoes it.
+bool ox_meta_pg_has_rows(struct ox_meta *meta);
+// Only while rows are `wanted` and installed does the store keep two more connections, check the server and accept
+// appends. `trusts_failover` says that only a standby with every commit is ever promoted. Both are false at first.
+void ox_meta_pg_configure_rows(struct ox_meta *meta, bool wanted, bool trusts_failover);
+
 #endif

@@ -7,6 +7,7 @@
 #include "metastore/postgres/connection.h"
 #include "metastore/postgres/password.h"
 #include "metastore/postgres/postgres.h"
+#include "metastore/postgres/rows_int.h"
 #include "metastore/postgres/url.h"
 
 #define PG_OUTDATED_TEXT                                                                                            \
@@ -23,6 +24,7 @@ struct pg_host {
     struct pg_connection *connection; // during an attempt
     struct pg_connection *twin;       // a second connection, while a proxy is being examined
     int64_t backend;                  // the server process that answered the attempt's first query
+    int64_t rows_schema;              // PG_ROWS_*, from prepare.sql
     unsigned probes;                  // that the proxy has passed
     uint64_t retry_ns;                // no attempt starts before this time
     size_t failures;                  // in this search
@@ -49,8 +51,9 @@ struct pg_position {
 struct pg_calls {
     struct ox_list sent;    // struct ox_meta_request: the batch in flight
     struct ox_list waiting; // the later ones; one whose `err` is set only waits for its turn to be answered
-    unsigned lost_batches;  // in a row
-    int64_t announced;      // the highest revision that was notified since the last batch was sent
+    uint64_t sent_ns;
+    unsigned lost_batches; // in a row
+    int64_t announced;     // the highest revision that was notified since the last batch was sent
 };
 
 // What this connection has observed of all sessions.
@@ -82,6 +85,7 @@ struct pg_store {
     struct pg_position seen;          // covers everything that callers have been told
     struct pg_calls calls;
     struct pg_sessions sessions;
+    struct pg_rows rows;
     struct ox_meta_cache cache;
     char *warning;
     struct ox_turn_hook pump;
@@ -129,6 +133,8 @@ enum ox_err pg_search_explain(const struct pg_search *search, struct ox_str *why
 
 // Connects to the host, examines it and attaches the session. pg_store_connected or pg_store_attempt_failed follows.
 void pg_attempt_start(struct pg_host *host);
+// Only starts a connection to the host's address, with its password. The owner is the host, unless the caller changes it.
+struct pg_connection *pg_attempt_connect(struct pg_host *host, pg_step_fn then);
 // Closes the attempt's connections, if it has any.
 void pg_attempt_stop(struct pg_host *host);
 

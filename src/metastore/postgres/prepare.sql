@@ -37,11 +37,12 @@ BEGIN
     IF NOT has_schema_privilege(home_id, 'USAGE') THEN
         missing := format('USAGE on the schema %I', home);
     ELSIF to_regclass('oxbow_format') IS NOT NULL THEN
-        IF (SELECT version FROM oxbow_format) > 1 THEN
+        IF (SELECT version FROM oxbow_format) > 2 THEN
             RAISE SQLSTATE 'OX001' USING MESSAGE = format(
                 'the tables in the schema %I have the newer format %s; upgrade Oxbow',
                 home, (SELECT version FROM oxbow_format));
         END IF;
+        PERFORM set_config('oxbow.format', version::text, true) FROM oxbow_format;
         SELECT format('%s on the table %I.%I', privilege, home, name) INTO missing
         FROM unnest('{oxbow_head,oxbow_nodes,oxbow_sessions,oxbow_changes,oxbow_history}'::text[]) AS name,
              unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS privilege
@@ -67,4 +68,5 @@ SELECT CASE
           WHERE proname ~ '^oxbow_' AND pronamespace = to_regnamespace(quote_ident(current_schema)))
         THEN 'replaceable'
     ELSE 'outdated'
-END;
+END, (to_regclass('oxbow_rows') IS NOT NULL)::integer -- PG_ROWS_*
+    + CASE current_setting('oxbow.format', true) WHEN '2' THEN 2 ELSE 0 END;

@@ -1,4 +1,4 @@
--- routines.sql - the routines of format 1. A broker that finds an older edition of them runs this file.
+-- routines.sql - the routines for the nodes. A broker that finds an older edition of them runs this file.
 --
 -- Brokers of release 0.3.0 call them too, and a call that is running may mix two editions. An edition keeps all
 -- signatures and adds no object, because pg_restore --clean of an older dump could not drop the schema otherwise.
@@ -183,19 +183,22 @@ DECLARE
     parts bytea[];
     part bytea;
     bytes bigint := 0;
+    has_rows integer; -- PG_ROWS_*
 BEGIN
     SELECT * INTO STRICT head FROM oxbow_head WHERE id BETWEEN 1 AND 1 ORDER BY id DESC LIMIT 1;
+    -- Locking oxbow_format also refreshes this connection's cache of the catalog.
+    has_rows := (to_regclass('oxbow_rows') IS NOT NULL)::integer + 2 * count(*) FROM oxbow_format WHERE version = 2;
     WHILE seen < head.revision LOOP
         seen := seen + 1;
         SELECT events INTO part FROM oxbow_changes WHERE slot = seen % 4096 AND revision = seen;
         IF NOT FOUND OR bytes > 8000000 THEN
-            RETURN oxbow_item('h', '', head.revision, head.token, 1);
+            RETURN oxbow_item('h', '', head.revision, head.token, 1, has_rows);
         END IF;
         parts := array_append(parts, part);
         bytes := bytes + length(part);
     END LOOP;
     part := oxbow_join(parts);
-    RETURN oxbow_item('h', part, head.revision, head.token);
+    RETURN oxbow_item('h', part, head.revision, head.token, 0, has_rows);
 END $$;
 
 CREATE OR REPLACE FUNCTION oxbow_has_revision(seen bigint, seen_token bigint) RETURNS boolean LANGUAGE plpgsql AS $$
@@ -216,6 +219,10 @@ DECLARE
     promoted boolean := oxbow_timeline() > head.timeline;
     repaired boolean := NOT is_old_release AND seen_timeline BETWEEN 1 AND head.restored_timeline - 1;
 BEGIN
+    -- Release 0.3.0 checks the format before it has the head lock, so the rows may have been installed since.
+    IF is_old_release AND EXISTS (SELECT FROM oxbow_format WHERE version > 1) THEN
+        RAISE SQLSTATE 'OX001' USING MESSAGE = 'the tables have a newer format; upgrade Oxbow';
+    END IF;
     IF seen >= 0 AND NOT oxbow_has_revision(seen, seen_token) THEN
         -- Without one of the three signs, the tables may have been restored, or belong to another cluster.
         IF NOT recovering AND NOT repaired AND (
@@ -321,7 +328,8 @@ END $$;
 
 CREATE OR REPLACE FUNCTION oxbow_warning() RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
-    warnings text[] := ARRAY[oxbow_find_lagging_standby()];
+    warnings text[] := ARRAY[CASE WHEN oxbow_is_synchronous() AND current_setting('oxbow.trusts_failover', true) = '1'
+                                  THEN NULL ELSE oxbow_find_lagging_standby() END];
     head oxbow_head;
     ring_age integer; -- of the oldest change, in transactions; NULL until the ring is full
 BEGIN
@@ -494,10 +502,10 @@ BEGIN
     IF 'survey' = ANY (kinds) THEN
         PERFORM oxbow_note_standbys();
     END IF;
-    IF kinds && '{write,end,recover}' THEN
+    IF kinds && '{write,end,install,recover}' THEN
         PERFORM FROM oxbow_head WHERE id BETWEEN 1 AND 1 ORDER BY id DESC LIMIT 1 FOR UPDATE;
     END IF;
-    IF kinds && '{write,end,recover,survey}' THEN
+    IF kinds && '{write,end,install,recover,survey}' THEN
         SELECT ctid INTO place FROM oxbow_sessions WHERE id BETWEEN caller AND caller ORDER BY id DESC LIMIT 1 FOR UPDATE;
         UPDATE oxbow_sessions SET renewals = renewals + 1 WHERE ctid = place AND connection = link AND table_id = tableoid;
     ELSE
@@ -548,6 +556,18 @@ BEGIN
             END;
         ELSIF step.kind = 'end' THEN
             events := array_append(events, oxbow_end_session(step.version, step.expected));
+        ELSIF step.kind = 'install' THEN
+            BEGIN
+                item := oxbow_item('n', '') || oxbow_item('d', 'OK');
+                IF EXISTS (SELECT FROM oxbow_sessions WHERE id > 0 AND connection >> 48 = 0) THEN
+                    item := oxbow_item('d', 'CONFLICT');
+                ELSIF EXISTS (SELECT FROM oxbow_format WHERE version = 1) OR to_regclass('oxbow_rows') IS NULL THEN
+                    EXECUTE convert_from(step.value, 'UTF8');
+                END IF;
+            EXCEPTION WHEN insufficient_privilege THEN
+                item := oxbow_item('d', 'ACCESS');
+            END;
+            items := array_append(items, item);
         ELSIF step.kind = 'recover' THEN
             upgraded := NOT EXISTS (SELECT FROM oxbow_sessions WHERE connection >> 48 = 0);
             IF step.path = 'exclude' THEN

@@ -1,7 +1,7 @@
 -- schema.sql - the tables and encodings of format 1. The first broker runs it and routines.sql in one transaction.
 --
--- A later format must keep oxbow_format, raise its version, and convert older tables in prepare.sql. Brokers of an
--- earlier release then refuse the tables.
+-- A later format must keep oxbow_format and raise its version, as rows.sql does. Brokers of an earlier release then
+-- refuse the tables.
 
 DO $$
 BEGIN

@@ -10,6 +10,7 @@
 
 #include "io/posix/posix.h"
 #include "metastore/postgres/postgres.h"
+#include "metastore/rows.h"
 
 struct shell {
     struct ox_meta *meta;
@@ -80,6 +81,60 @@ static void shell_recover(struct shell *s, const char *action)
     ox_meta_pg_recover(s->meta, recovery);
 }
 
+static void shell_rows_done(struct ox_op *op)
+{
+    struct ox_rows_call *call = CONTAINER_OF(op, struct ox_rows_call, op);
+    printf("%s", ox_err_name(op->err));
+    if (call->kind == OX_ROWS_LAST && op->err == OX_OK)
+        printf(" %" PRIu32, call->object);
+    for (size_t i = 0; i < call->count; i++)
+        printf(" %.*s", (int)call->values[i].len, call->values[i].len ? (const char *)call->values[i].data : "");
+    puts("");
+    ox_rows_call_fini(call);
+    ox_buf_unref(&call->value);
+    ox_free(call);
+}
+
+// The verbs are append, read, last and trim. The key is JOURNAL:OBJECT:NUMBER:REPEATS, and an append stores that many
+// copies of the value. The fence is /fence.
+static void shell_rows(struct shell *s, const char *verb, const char *key, const char *value, const char *version)
+{
+    struct ox_rows_call *call = ox_malloc(sizeof *call);
+    char *rest;
+    call->kind = *verb == 'a'   ? OX_ROWS_APPEND
+                 : *verb == 'r' ? OX_ROWS_READ
+                 : *verb == 'l' ? OX_ROWS_LAST
+                                : OX_ROWS_TRIM;
+    call->journal = strtoull(key, &rest, 10);
+    call->object = (uint32_t)strtoul(rest + 1, &rest, 10);
+    call->number = strtoull(rest + 1, &rest, 10);
+    struct ox_buf part = ox_buf_static(value, strlen(value));
+    uint8_t *bytes = NULL;
+    call->value = ox_buf_new(part.len * strtoul(rest + 1, NULL, 10), &bytes);
+    for (size_t at = 0; at < call->value.len; at += part.len)
+        memcpy(bytes + at, part.data, part.len);
+    call->fence = "/fence";
+    call->fence_version = strtoll(version, NULL, 10);
+    ox_op_init(&call->op, s->meta->loop, shell_rows_done, "shell.rows");
+    ox_meta_rows(s->meta, call);
+}
+
+static void shell_install(struct shell *s)
+{
+    struct shell_write *w = ox_malloc(sizeof *w);
+    ox_op_init(&w->multi.op, s->meta->loop, shell_written, "shell.install");
+    ox_meta_pg_install_rows(s->meta, &w->multi.op);
+}
+
+static void shell_advise(struct shell *s)
+{
+    struct ox_rows_advice advice = ox_meta_rows_advice(s->meta);
+    if (advice.obstacle)
+        printf("OK %s %s\n", advice.obstacle, advice.why);
+    else
+        printf("OK %" PRIu32 "\n", advice.budget_percent);
+}
+
 static void shell_run(struct shell *s, char *line)
 {
     const char *verb = strsep(&line, " "), *path = strsep(&line, " "), *value = strsep(&line, " ");
@@ -88,6 +143,17 @@ static void shell_run(struct shell *s, char *line)
         printf("OK %s\n", s->meta->warning ? s->meta->warning : "");
     } else if (strcmp(verb, "session") == 0) {
         printf("OK %" PRIu64 "\n", s->meta->session_id);
+    } else if (strncmp(verb, "rows.", strlen("rows.")) == 0) {
+        shell_rows(s, verb + strlen("rows."), path, value, line);
+    } else if (strcmp(verb, "install") == 0) {
+        shell_install(s);
+    } else if (strcmp(verb, "installed") == 0) {
+        printf("OK %d\n", ox_meta_pg_has_rows(s->meta));
+    } else if (strcmp(verb, "configure") == 0) { // off, on or trusting
+        ox_meta_pg_configure_rows(s->meta, strcmp(path, "off") != 0, strcmp(path, "trusting") == 0);
+        puts("OK");
+    } else if (strcmp(verb, "advice") == 0) {
+        shell_advise(s);
     } else if (strcmp(verb, "recover") == 0) {
         shell_recover(s, path);
     } else if (strcmp(verb, "get") == 0 || strcmp(verb, "cached") == 0) {

@@ -49,6 +49,7 @@ void pg_store_disconnected(void *owner, const struct pg_failure *failure)
     OX_ASSERT(pg->connection);
     ox_warn(pg_loop(pg)->log, "postgres.disconnected", "schema=%s reason=" OX_LOG_Q, pg->url.schema.data, failure->text);
     pg_connection_free(&pg->connection);
+    pg_rows_disconnected(&pg->rows);
     pg_sessions_forget(&pg->sessions);
     pg->wait_until_ns = ox_now_ns(pg_loop(pg)) + pg->config.grace_ms * OX_MS;
     pg_calls_interrupt(&pg->calls, failure->rejected);
@@ -95,6 +96,7 @@ void pg_store_connected(struct pg_store *pg, struct pg_host *host)
     if (pg->connection)
         pg_store_disconnected(pg, &replaced);
     store_adopt_connection(pg, host);
+    pg_rows_connected(pg, host);
     pg_search_stop(&pg->search);
     ox_meta_cache_clear(&pg->cache);
     store_adopt_session(pg);
@@ -167,12 +169,27 @@ static void store_advance_open(struct pg_store *pg)
     store_fail_open(pg, canceled ? OX_E_CANCELED : err, &why);
 }
 
+static void store_trust_sent(void *owner)
+{
+    pg_wake(owner);
+}
+
+// oxbow_warning reads this setting.
+static void store_send_trust(struct pg_store *pg)
+{
+    struct pg_connection *c = pg->connection;
+    c->trusts_failover = pg->rows.guards.trusts_failover;
+    pg_connection_query(c, store_trust_sent, "SET oxbow.trusts_failover = %d", c->trusts_failover);
+}
+
 // A silent connection stays in use during the search, because its server may only be slow.
 static void store_serve(struct pg_store *pg)
 {
     const struct pg_connection *c = pg->connection;
     bool is_stale = pg->store.base.stale != NULL;
-    if (c && !c->then)
+    if (c && !c->then && c->trusts_failover != pg->rows.guards.trusts_failover)
+        store_send_trust(pg);
+    else if (c && !c->then)
         pg_calls_send(pg);
     else if (!is_stale && (!c || c->silence_ns >= STORE_SUSPICION_NS))
         pg_search_advance(pg);
@@ -225,6 +242,7 @@ static void store_free(struct pg_store *pg)
     ox_timer_stop(&pg->tick);
     ox_meta_cache_clear(&pg->cache);
     pg_sessions_forget(&pg->sessions);
+    pg_rows_fini(&pg->rows);
     pg_search_fini(pg);
     pg_url_fini(&pg->url);
     ox_free(pg->warning);
@@ -234,6 +252,7 @@ static void store_free(struct pg_store *pg)
 static void store_pump(struct ox_turn_hook *hook)
 {
     struct pg_store *pg = CONTAINER_OF(hook, struct pg_store, pump);
+    pg_rows_advance(pg);
     switch (pg->state) {
     case PG_OPENING: store_advance_open(pg); break;
     case PG_SURVEYING: store_finish_open(pg); break;
@@ -278,6 +297,8 @@ static const struct ox_meta_body store_body = {
     .watch = ox_meta_request_watch,
     .unwatch = ox_meta_request_watch,
     .close = ox_meta_request_close,
+    .rows = pg_rows_submit,
+    .rows_advice = pg_rows_advice,
 };
 
 static struct pg_store *store_new(struct ox_loop *loop, const struct ox_meta_pg_config *config)
@@ -299,6 +320,7 @@ static struct pg_store *store_new(struct ox_loop *loop, const struct ox_meta_pg_
     ox_timer_init(&pg->tick, loop, store_tick);
     ox_list_init(&pg->calls.sent);
     ox_list_init(&pg->calls.waiting);
+    pg_rows_init(pg);
     store_choose_spare_id(pg);
     return pg;
 }
