@@ -18,7 +18,7 @@ MARK = re.compile(r"(<!-- keys: (\w+) -->\n)(.*?)(<!-- end -->)", re.S)
 FIELDS = {"name", "type", "default", "min", "max", "unit", "help", "values", "live", "optional", "secret", "own", "pulsar"}
 C_TYPES = {"string": "char *", "bool": "bool ", "int": "int64_t ", "float": "double ", "enum": "int "}
 # How a key's name ends, and the unit that it promises; the first that fits counts.
-UNITS = (("RateMBPerSecond", "MiB/s"), ("BytesPerSecond", "bytes/s"), ("OpsPerSecond", "entries/s"), ("InSeconds", "s"), ("InSecs", "s"), ("Seconds", "s"), ("Second", "s"),
+UNITS = (("MBPerSecond", "MiB/s"), ("BytesPerSecond", "bytes/s"), ("OpsPerSecond", "entries/s"), ("InSeconds", "s"), ("InSecs", "s"), ("Seconds", "s"), ("Second", "s"),
          ("InMinutes", "min"), ("Minutes", "min"), ("InMillis", "ms"), ("Millis", "ms"), ("Ms", "ms"), ("Hours", "h"), ("Days", "d"), ("InMB", "MiB"), ("MB", "MiB"),
          ("Mbytes", "MiB"), ("InMsg", "messages/s"), ("InMessages", "messages/s"), ("MessageRate", "messages/s"), ("TopicInByte", "bytes/s"), ("SubscriptionInByte", "bytes/s"),
          ("TopicInBytes", "bytes/s"), ("ByteRate", "bytes/s"), ("Bytes", "bytes"), ("MessageSize", "bytes"))

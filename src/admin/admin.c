@@ -45,6 +45,7 @@ enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin 
         .mover = config->mover,
         .fs = config->fs,
         .settings = config->settings,
+        .fast_writes = config->fast_writes,
         .process = config->process,
         .started_ms = ox_wall_ms(sh->loop),
     };

@@ -24,6 +24,7 @@ struct ox_admin_config {
     struct ox_listener *give_listener; // replaces the three members above, unless it is NULL
     struct ox_admin_limits limits;
     struct ox_admin_settings settings;
+    struct ox_admin_fast_writes fast_writes;
     void (*process)(struct ox_admin_process *ret); // tells of the process; NULL: nothing is known
 };
 

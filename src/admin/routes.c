@@ -27,6 +27,7 @@ const struct admin_route_table *const admin_route_tables[] = {
     &admin_bookies,
     &admin_bookie_clusters,
     &admin_metadata,
+    &admin_fast_writes,
     &admin_namespaces,
     &admin_permissions,
     &admin_namespace_work,

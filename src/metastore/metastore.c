@@ -230,9 +230,10 @@ struct ox_rows_advice ox_meta_rows_advice(struct ox_meta *meta)
 {
     if (!meta->body->rows_advice)
         return (struct ox_rows_advice){.obstacle = "unsupported", .why = "the metadata is not in PostgreSQL"};
-    if (meta->session != OX_META_CONNECTED)
+    struct ox_rows_advice advice = meta->body->rows_advice(meta);
+    if (meta->session != OX_META_CONNECTED && !(advice.obstacle && strcmp(advice.obstacle, "unsupported") == 0))
         return (struct ox_rows_advice){.obstacle = "disconnected", .why = "the broker is not connected to the metadata store"};
-    return meta->body->rows_advice(meta);
+    return advice;
 }
 
 void ox_meta_load_imports(struct ox_meta *meta, struct ox_op *op)

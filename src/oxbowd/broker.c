@@ -39,6 +39,7 @@ static ox_step start_triage(struct ox_seq *s);
 static ox_step start_places(struct ox_seq *s);
 static ox_step start_check(struct ox_seq *s);
 static ox_step start_sharing(struct ox_seq *s);
+static ox_step start_new_cluster(struct ox_seq *s);
 static ox_step start_instance(struct ox_seq *s);
 static ox_step start_changes(struct ox_seq *s);
 static ox_step start_settings(struct ox_seq *s);
@@ -47,6 +48,7 @@ static ox_step start_acls(struct ox_seq *s);
 static ox_step start_compare(struct ox_seq *s);
 static ox_step start_generations(struct ox_seq *s);
 static ox_step start_restored(struct ox_seq *s);
+static ox_step start_fast_writes(struct ox_seq *s);
 static ox_step start_shard(struct ox_seq *s);
 static ox_step start_register(struct ox_seq *s);
 static ox_step start_confirm(struct ox_seq *s);
@@ -83,6 +85,8 @@ static void start_opener(struct oxbowd *b)
                                 .segment_bytes = b->segment_bytes};
     b->presence.describe = presence_describe;
     b->opener.user = &b->presence;
+    b->opener.fast = &b->fast_writes.shared;
+    follow_fast_writes(b);
     opener_init(&b->opener);
 }
 
@@ -258,12 +262,12 @@ static ox_step start_check(struct ox_seq *s)
     if (s->err != OX_OK)
         return start_failed(s, s->err, b->store_uri, start_advice(b, s->err));
     if (b->restore)
-        return OX_GOTO(s, start_instance);
+        return OX_GOTO(s, start_new_cluster);
     const struct ox_place *active = ox_router_place(&b->router, b->router.active);
     if (!active) // the broker starts only so that the operator can leave that cluster
-        return b->membership.meta ? OX_GOTO(s, start_sharing) : OX_GOTO(s, start_instance);
+        return b->membership.meta ? OX_GOTO(s, start_sharing) : OX_GOTO(s, start_new_cluster);
     if (!b->membership.meta && !active->caps.remote)
-        return OX_GOTO(s, start_instance);
+        return OX_GOTO(s, start_new_cluster);
     ox_seq_bind(s, &b->op, "oxbowd.check");
     first_start_check(b->meta, &b->router, &b->op, &b->trouble);
     return OX_THEN(s, start_sharing);
@@ -274,16 +278,34 @@ static ox_step start_sharing(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     if (!b->ownership)
-        return OX_GOTO(s, start_instance);
+        return OX_GOTO(s, start_new_cluster);
     ox_seq_bind(s, &b->op, "oxbowd.sharing.check");
     ox_ownership_check(b->ownership, &b->op);
-    return OX_THEN(s, start_instance);
+    return OX_THEN(s, start_new_cluster);
+}
+
+static enum ox_err start_fast_writes_choose(struct ox_meta_update *u)
+{
+    const struct oxbowd *b = CONTAINER_OF(u, struct oxbowd, update);
+    return u->exists ? OX_OK : ox_meta_update_put(u, fast_writes_encode(b->config->fastWritesInNewCluster));
+}
+
+// A cluster without PostgreSQL or a bucket gets the switch too, so that it has fast writes once it has grown. The switch
+// precedes the instance, because a cluster that has an instance is no longer new.
+static ox_step start_new_cluster(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (b->home.instance)
+        return OX_GOTO(s, start_instance);
+    ox_seq_bind(s, &b->update.op, "oxbowd.new_cluster");
+    ox_meta_update(b->meta, &b->update, FAST_WRITES_PATH, start_fast_writes_choose);
+    return OX_WAIT(s, start_instance);
 }
 
 // It runs again if another broker was first.
 static enum ox_err start_instance_choose(struct ox_meta_update *u)
 {
-    struct oxbowd *b = CONTAINER_OF(u, struct oxbowd, instance_node);
+    struct oxbowd *b = CONTAINER_OF(u, struct oxbowd, update);
     ox_free(b->instance);
     if (u->exists) {
         b->instance = ox_strndup((const char *)u->value.data, u->value.len);
@@ -296,8 +318,10 @@ static enum ox_err start_instance_choose(struct ox_meta_update *u)
 static ox_step start_instance(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
-    ox_seq_bind(s, &b->instance_node.op, "oxbowd.instance");
-    ox_meta_update(b->meta, &b->instance_node, HOME_INSTANCE_PATH, start_instance_choose);
+    if (s->err != OX_OK)
+        return start_failed(s, s->err, FAST_WRITES_PATH, "start again");
+    ox_seq_bind(s, &b->update.op, "oxbowd.instance");
+    ox_meta_update(b->meta, &b->update, HOME_INSTANCE_PATH, start_instance_choose);
     return OX_WAIT(s, start_changes);
 }
 
@@ -418,14 +442,14 @@ static ox_step start_generations(struct ox_seq *s)
     b->guard.started = true;
     b->guard.instance = b->opener.instance = b->instance;
     if (!metadata_lasts(b))
-        return OX_GOTO(s, start_shard);
+        return OX_GOTO(s, start_fast_writes);
     b->generations =
         (struct owner){.fs = b->fs, .meta = b->meta, .router = &b->router, .home = &b->home, .instance = b->instance};
     b->generations.leads = oxbowd_leads;
     b->generations.restoring = b->restore != NULL;
     ox_seq_bind(s, &b->op, "oxbowd.generations.start");
     owner_start(&b->generations, &b->op);
-    return b->restore ? OX_WAIT(s, start_restored) : OX_WAIT(s, start_shard);
+    return b->restore ? OX_WAIT(s, start_restored) : OX_WAIT(s, start_fast_writes);
 }
 
 // A successful restore ends like a broker that is told to stop.
@@ -437,6 +461,17 @@ static ox_step start_restored(struct ox_seq *s)
                             "run the command again");
     oxbowd_stop(b);
     return OX_FINISH(s, OX_OK);
+}
+
+static ox_step start_fast_writes(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    b->fast_writes.meta = b->meta;
+    b->fast_writes.storage = b->storage;
+    b->fast_writes.metrics = &b->metrics;
+    ox_seq_bind(s, &b->op, "oxbowd.fast_writes.open");
+    fast_writes_open(&b->fast_writes, &b->op);
+    return OX_WAIT(s, start_shard);
 }
 
 static enum ox_err start_pulsar(struct oxbowd *b)
@@ -499,6 +534,7 @@ static enum ox_err start_admin(struct oxbowd *b)
                                     .mover = b->mover,
                                     .fs = b->fs,
                                     .settings = dynamic_port(&b->dynamic),
+                                    .fast_writes = fast_writes_port(&b->fast_writes),
                                     .process = process_usage};
     settings_admin(c, &admin.limits);
     rejoin_release_port(b);
@@ -526,6 +562,8 @@ static ox_step start_shard(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     if (b->meta->stale)
         return OX_FINISH(s, OX_E_CONFLICT);
+    if (s->err != OX_OK)
+        return start_failed(s, s->err, FAST_WRITES_PATH, "start again");
     b->shard.loop = b->loop;
     b->shard.log = b->log;
     b->shard.metrics = &b->metrics;
@@ -705,6 +743,7 @@ static ox_step stop_shard(struct ox_seq *s);
 static ox_step stop_pulsar(struct ox_seq *s);
 static ox_step stop_kafka(struct ox_seq *s);
 static ox_step stop_admin(struct ox_seq *s);
+static ox_step stop_fast_writes(struct ox_seq *s);
 static ox_step stop_mledgers(struct ox_seq *s);
 static ox_step stop_doors(struct ox_seq *s);
 static ox_step stop_generations(struct ox_seq *s);
@@ -811,9 +850,17 @@ static ox_step stop_admin(struct ox_seq *s)
     if (b->recovery || (b->halted && !b->stop_wanted)) // health goes on naming the cause until oxbowd_stop
         return OX_SLEEP(s, OX_FOREVER, stop_admin);
     if (!b->admin)
-        return OX_GOTO(s, stop_mledgers);
+        return OX_GOTO(s, stop_fast_writes);
     ox_seq_bind(s, &b->op, "oxbowd.admin.drain");
     ox_admin_drain(b->admin, &b->op);
+    return OX_WAIT(s, stop_fast_writes);
+}
+
+static ox_step stop_fast_writes(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    ox_seq_bind(s, &b->op, "oxbowd.fast_writes.close");
+    fast_writes_close(&b->fast_writes, &b->op);
     return OX_WAIT(s, stop_mledgers);
 }
 

@@ -24,6 +24,7 @@
 #include "oxbowd/settings/kafka.h"
 #include "oxbowd/settings/live.h"
 #include "oxbowd/settings/token_key.h"
+#include "oxbowd/storage/fast_writes.h"
 #include "oxbowd/storage/opener.h"
 #include "oxbowd/storage/storage_peers.h"
 #include "oxbowd/storage/tier_topics.h"
@@ -86,6 +87,7 @@ struct oxbowd {
     struct ox_ownership_settings ownership_settings;
     struct ox_balance_settings balance_settings;
     struct ox_bucket_user presence;
+    struct fast_writes fast_writes;
     struct opener opener;
     struct guard guard;
     struct home home;
@@ -114,9 +116,9 @@ struct oxbowd {
     struct ox_op sweep;
     struct ox_timer sweep_again;
     struct waiting waiting;
-    struct live live;       // from oxbowd_start on: give it new settings
-    struct dynamic dynamic; // what was set over REST
-    struct ox_meta_update instance_node;
+    struct live live;             // from oxbowd_start on: give it new settings
+    struct dynamic dynamic;       // what was set over REST
+    struct ox_meta_update update; // of the nodes that a new cluster gets
     struct ox_timer deadline, abandon;
 };
 

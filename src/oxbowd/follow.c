@@ -52,12 +52,19 @@ static void follow_pulsar(struct oxbowd *b)
     ox_pulsar_message_size_changed(&b->pulsar);
 }
 
+void follow_fast_writes(struct oxbowd *b)
+{
+    b->fast_writes.shared.bytes_per_s = (uint64_t)b->config->fastWritesMaxMBPerSecond << 20;
+    b->fast_writes.trusts_failover = b->config->fastWritesTrustFailover;
+}
+
 void follow_settings(struct oxbowd *b, const struct ox_config *before)
 {
     if (b->config->logLevel != before->logLevel)
         b->log->level = (enum ox_log_level)b->config->logLevel;
     b->ownership_settings = settings_ownership(b->config);
     settings_balance(b->config, &b->balance_settings);
+    follow_fast_writes(b);
     if (b->balancer)
         ox_balancer_configure(b->balancer, &b->balance_settings);
     if (b->shard.auth)

@@ -29,6 +29,12 @@ static void metadata_warn_of_settings(const struct oxbowd *b)
                 "the metadata has moved; set metadataStoreUrl to its new URL, and storageUrl to the active storage");
 }
 
+static void metadata_set_store(struct oxbowd *b, struct ox_meta *store)
+{
+    b->metadata.store = store;
+    b->fast_writes.postgres = !b->stores && metadata_url_kind(b->metadata_url) == METADATA_POSTGRES ? store : NULL;
+}
+
 // ---- what the mover needs
 
 static void move_open_target(struct ox_meta_opener *o, struct ox_op *op, const char *url, struct ox_str *why,
@@ -70,10 +76,23 @@ static void move_enrol(void *ctx, struct ox_op *op, struct ox_str *why)
     oxbowd_cluster_enrol(ctx, op, why);
 }
 
+static bool move_uses_rows(void *ctx)
+{
+    const struct oxbowd *b = ctx;
+    return b->fast_writes.shared.journals > 0;
+}
+
+static void move_count_rows(void *ctx, struct ox_op *op, struct ox_meta *store, size_t *ret_journals)
+{
+    const struct oxbowd *b = ctx;
+    ox_storage_count_rows(b->storage, op, store, ret_journals);
+}
+
 static void move_switched(void *ctx, const char *url, struct ox_meta *store)
 {
     struct oxbowd *b = ctx;
     metadata_set_url(b, url);
+    metadata_set_store(b, store);
     metadata_warn_of_settings(b);
     if (b->running)
         changes_serve(&b->changes);
@@ -134,7 +153,7 @@ static ox_step open_mover(struct ox_seq *s)
 {
     struct opening *o = opening_of(s);
     struct oxbowd *b = o->broker;
-    b->metadata.store = b->meta;
+    metadata_set_store(b, b->meta);
     b->metadata.targets.open = move_open_target;
     b->mover = ox_mover_new(&(struct ox_mover_config){.give_store = b->meta,
                                                       .url = b->metadata_url,
@@ -145,6 +164,8 @@ static ox_step open_mover(struct ox_seq *s)
                                                       .opener = b->stores ? b->stores : &b->metadata.targets,
                                                       .check = move_check,
                                                       .enrol = move_enrol,
+                                                      .uses_rows = move_uses_rows,
+                                                      .count_rows = move_count_rows,
                                                       .switched = move_switched,
                                                       .remember = move_remember,
                                                       .lost = move_lost,

@@ -8,7 +8,7 @@ struct oxbowd;
 
 // Embedded in the broker, and zeroed.
 struct oxbowd_metadata {
-    struct ox_meta *store;         // as it was opened at the start, without the gate; a move closes it
+    struct ox_meta *store;         // the one in use, without the gate
     struct ox_meta_opener targets; // private: opens real servers
     char *configured_url;          // read-only: without a password; the broker frees it
 };

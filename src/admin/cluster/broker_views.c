@@ -71,6 +71,17 @@ static void health_warn_about_replicators(struct admin_request *r)
     ox_str_fini(&text);
 }
 
+static void health_warn_about_fast_writes(struct admin_request *r)
+{
+    const struct ox_admin_fast_writes *fast = &r->admin->fast_writes;
+    const char *reason = fast->refresh ? fast->refresh(fast->ctx) : NULL;
+    if (!reason)
+        return;
+    char *text = ox_asprintf("fast writes have fallen back to the bucket's pace: %s", reason);
+    admin_warn(r, text);
+    ox_free(text);
+}
+
 // The same check for both versions of the health topic: nothing is published for it.
 static void view_health(struct admin_request *r)
 {
@@ -90,6 +101,7 @@ static void view_health(struct admin_request *r)
     }
     if (warning) // not in the body, which probes compare with "ok"
         admin_warn(r, warning);
+    health_warn_about_fast_writes(r);
     health_warn_about_replicators(r);
     health_add(&findings, ox_load_failures_dup(r->admin->shard));
     OX_CLEANUP(ox_free_ptr)

@@ -1,4 +1,4 @@
-// program.h - what the program supplies to the REST API: its settings and its resource usage.
+// program.h - what the program supplies to the REST API: its settings, its fast writes and its resource usage.
 #ifndef ADMIN_REST_PROGRAM_H
 #define ADMIN_REST_PROGRAM_H
 
@@ -21,6 +21,24 @@ struct ox_admin_settings {
     void (*list)(void *ctx, bool live, void (*fn)(void *arg, const char *name, const char *value), void *arg);
     const struct ox_kv *(*record)(void *ctx); // the dynamic values as they were written; borrowed for this iteration
     void (*put)(void *ctx, struct ox_admin_setting_put *p);
+    void *ctx;
+};
+
+enum ox_fast_action { OX_FAST_STATUS, OX_FAST_ON, OX_FAST_OFF };
+
+// A request about fast writes. Errors: those of the metadata store, and any other with a refusal.
+struct ox_admin_fast_call {
+    struct ox_op op;
+    enum ox_fast_action action; // in
+    struct json_t *status;      // result, owned by the caller: the answer that docs/admin.md describes
+    const char *refusal;        // result, static: why they cannot be switched on, or NULL
+};
+
+// The program's fast writes. If zeroed, there are none.
+struct ox_admin_fast_writes {
+    void (*call)(void *ctx, struct ox_admin_fast_call *call);
+    // Updates their metrics. Returns NULL, or why they have fallen back; that is borrowed until the next call.
+    const char *(*refresh)(void *ctx);
     void *ctx;
 };
 

@@ -26,6 +26,7 @@ struct ox_admin {
     char *remedy;               // for a halt; NULL: a restore
     unsigned lag_collections;   // of group metrics, that are running
     struct ox_admin_settings settings;
+    struct ox_admin_fast_writes fast_writes;
     void (*process)(struct ox_admin_process *ret);
     struct admin_sample {
         uint64_t at_ns, cpu_ns;

@@ -160,6 +160,8 @@ static void fill_broker(struct admin_metrics *m)
 // What needs no walk.
 static void fill_text(const struct ox_admin *admin, const struct admin_disks *disks, struct ox_str *text)
 {
+    if (admin->fast_writes.refresh)
+        (void)admin->fast_writes.refresh(admin->fast_writes.ctx);
     ox_metrics_print(admin->shard->metrics, text);
     admin_disks_print(disks, admin, text);
     if (admin->kafka)

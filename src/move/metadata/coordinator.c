@@ -23,6 +23,7 @@ struct coordinator {
     struct subtree registry; // of the brokers
     struct subtree watch;    // of the reports
     json_t *reports;         // the state of each broker that has reported on this move
+    size_t journals;         // that need their rows
     unsigned passes;
     uint64_t state_ns, pass_ns, progress_ns; // when the state and the pass began, and the progress was stored
     uint64_t last_pass_ns;                   // the length of the pass before
@@ -262,6 +263,35 @@ static ox_step coordinator_read_target(struct ox_seq *s)
     return OX_THEN(s, coordinator_check_target);
 }
 
+// ---- the rows of fast writes, which are not copied
+
+static ox_step coordinator_count_rows(struct ox_seq *s);
+
+static ox_step coordinator_judge_rows(struct ox_seq *s)
+{
+    struct coordinator *c = coordinator_of(s);
+    if (c->journals == 0)
+        return coordinator_holds(c) ? OX_GOTO(s, coordinator_take_changes) : OX_GOTO(s, coordinator_read_target);
+    if (!coordinator_holds(c) && ox_now_ns(s->loop) - c->state_ns < MOVE_ROWS_LIMIT_NS)
+        return OX_SLEEP(s, MOVE_ROWS_POLL_NS, coordinator_count_rows);
+    ox_str_adds(&c->why, MOVE_ROWS_WHY);
+    return OX_FINISH(s, OX_E_BUSY);
+}
+
+// Before the copy, this waits for the leader to rescue the rows of dead brokers. In the hold, when no node can change,
+// it proves that the source has no row that is needed.
+static ox_step coordinator_count_rows(struct ox_seq *s)
+{
+    struct coordinator *c = coordinator_of(s);
+    struct ox_mover *m = c->mover;
+    if (coordinator_must_stop(c))
+        return OX_FINISH(s, OX_E_CANCELED);
+    if (!gate_has_rows(&m->gate))
+        return OX_GOTO(s, coordinator_judge_rows);
+    m->config.count_rows(m->config.ctx, coordinator_bind(c, "read the journals in the source"), c->plan.source, &c->journals);
+    return OX_THEN(s, coordinator_judge_rows);
+}
+
 // ---- the brokers' reports
 
 static void coordinator_report_changed(struct subtree *t, const char *broker, const struct ox_meta_get *node)
@@ -301,7 +331,7 @@ static ox_step coordinator_await_reports(struct ox_seq *s)
     if (coordinator_must_stop(c))
         return OX_FINISH(s, OX_E_CANCELED);
     if (!silent)
-        return coordinator_holds(c) ? OX_GOTO(s, coordinator_take_changes) : OX_GOTO(s, coordinator_read_target);
+        return OX_GOTO(s, coordinator_count_rows);
     uint64_t limit_ns = coordinator_holds(c) ? c->plan.options.hold_ms * OX_MS : CONNECT_LIMIT_NS;
     uint64_t waited_ns = ox_now_ns(s->loop) - c->state_ns;
     if (waited_ns < limit_ns)

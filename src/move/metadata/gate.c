@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "metastore/rows.h"
 #include "move/metadata/record.h"
 
 // A request while the inner store has it.
@@ -209,6 +210,32 @@ void gate_fail(struct gate *g, enum ox_err err)
     }
 }
 
+// ---- rows
+
+// Rows are not copied, so their calls need no pause. The advice makes the writers finish with them before the hold.
+static void gate_rows(struct ox_meta *meta, struct ox_rows_call *call)
+{
+    struct ox_meta *inner = gate_of(meta)->inner;
+    if (inner->body->rows && !inner->stale)
+        inner->body->rows(inner, call);
+    else
+        ox_op_finish(&call->op, inner->stale ? OX_E_DISCONNECTED : OX_E_UNSUPPORTED);
+}
+
+static struct ox_rows_advice gate_rows_advice(struct ox_meta *meta)
+{
+    struct gate *g = gate_of(meta);
+    if (g->mode == GATE_OPEN || !gate_has_rows(g))
+        return ox_meta_rows_advice(g->inner);
+    return (struct ox_rows_advice){.obstacle = "metadata_move", .why = "the metadata is moving; see oxbowctl metadata status"};
+}
+
+bool gate_has_rows(const struct gate *g)
+{
+    const char *obstacle = ox_meta_rows_advice(g->inner).obstacle;
+    return !obstacle || strcmp(obstacle, "unsupported") != 0;
+}
+
 // ---- watches and sessions
 
 static void gate_watch_fired(struct ox_meta_watch *inner, enum ox_meta_event event)
@@ -291,6 +318,8 @@ static const struct ox_meta_body gate_body = {
     .multi = ox_meta_request_multi,
     .watch = gate_watch,
     .unwatch = gate_unwatch,
+    .rows = gate_rows,
+    .rows_advice = gate_rows_advice,
 };
 
 void gate_init(struct gate *g, struct ox_meta *inner)

@@ -50,6 +50,8 @@ void gate_pause(struct gate *g, struct ox_op *op);
 void gate_resume(struct gate *g, enum gate_mode mode, int64_t fence);
 // Fails the calls that are waiting now. They have had no effect.
 void gate_fail(struct gate *g, enum ox_err err);
+// False if the inner store is of a kind that never has rows (metastore/rows.h).
+bool gate_has_rows(const struct gate *g);
 // Replaces the inner store, after gate_pause has finished. The new store's session takes the place of the old one's,
 // and all watches move there and fire LOST once.
 void gate_switch(struct gate *g, struct ox_meta *inner);

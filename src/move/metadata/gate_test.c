@@ -134,12 +134,49 @@ static void test_gate_keeps_its_session_id_where_another_session_has_that_id(voi
     assert_int_equal(fixture_close(&r->f, own), OX_OK);
 }
 
+static enum ox_err rig_trim_rows(struct rig *r)
+{
+    struct ox_rows_call call = {.kind = OX_ROWS_TRIM, .journal = 1};
+    ox_op_init(&call.op, &r->f.loop, ignore, "test");
+    ox_meta_rows(r->meta, &call);
+    return fixture_wait(&r->f, &call.op);
+}
+
+static void rig_pause(struct rig *r)
+{
+    struct ox_op op;
+    ox_op_init(&op, &r->f.loop, ignore, "test");
+    gate_pause(&r->gate, &op);
+    assert_int_equal(fixture_wait(&r->f, &op), OX_OK);
+}
+
+static void test_gate_passes_rows_on_but_advises_against_them_during_a_move(void **state)
+{
+    struct rig *r = *state;
+    ox_meta_memory_tree_set_rows(r->old_tree, (struct ox_rows_advice){.budget_percent = 40});
+    gate_resume(&r->gate, GATE_OPEN, 0);
+    assert_int_equal(ox_meta_rows_advice(r->meta).budget_percent, 40);
+    rig_pause(r);
+    gate_resume(&r->gate, GATE_RECORDING, 0);
+    assert_string_equal(ox_meta_rows_advice(r->meta).obstacle, "metadata_move");
+    rig_pause(r);
+    assert_string_equal(ox_meta_rows_advice(r->meta).obstacle, "metadata_move");
+    assert_int_equal(rig_trim_rows(r), OX_OK);
+
+    gate_switch(&r->gate, r->new_store);
+    assert_int_equal(rig_trim_rows(r), OX_E_UNSUPPORTED);
+    ox_meta_memory_disconnect(r->new_store);
+    fixture_run(&r->f);
+    assert_string_equal(ox_meta_rows_advice(r->meta).obstacle, "unsupported");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_gate_repeats_the_calls_behind_a_fenced_write_in_order, rig_open, rig_close),
         cmocka_unit_test_setup_teardown(test_gate_records_only_the_writes_that_take_effect, rig_open, rig_close),
         cmocka_unit_test_setup_teardown(test_gate_keeps_its_session_id_where_another_session_has_that_id, rig_open, rig_close),
+        cmocka_unit_test_setup_teardown(test_gate_passes_rows_on_but_advises_against_them_during_a_move, rig_open, rig_close),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

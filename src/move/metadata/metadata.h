@@ -48,6 +48,11 @@ struct ox_mover_config {
     // Makes a broker with embedded metadata register itself as a cluster of one, because the target is a shared store,
     // in which a broker must be registered and own its bundles. After an error, `why` may have a sentence.
     void (*enrol)(void *ctx, struct ox_op *op, struct ox_str *why);
+    // True while a journal of this process uses rows (metastore/rows.h), or is about to.
+    bool (*uses_rows)(void *ctx);
+    // Counts the journals of all brokers, also of dead ones, that need their rows in `store`. It is not called after
+    // ox_mover_stop.
+    void (*count_rows)(void *ctx, struct ox_op *op, struct ox_meta *store, size_t *ret_journals);
     // The broker uses this store from now on. The arguments are borrowed for the call.
     void (*switched)(void *ctx, const char *url, struct ox_meta *store);
     // Records the new store's URL on disk, so that the next start does not need the old store. It is called until it

@@ -13,6 +13,11 @@
 #include "move/metadata/record.h"
 
 #define MOVE_PRODUCER_NAMES_PATH "/counters/producer-name" // the only parent of sequential nodes
+#define MOVE_ROWS_POLL_NS (100 * OX_MS)
+#define MOVE_ROWS_LIMIT_NS (25 * OX_SEC) // for the buckets to get what only rows hold; the leader looks every 10 s
+#define MOVE_ROWS_WHY                                                                                             \
+    "records of fast writes have not reached their bucket; see oxbowctl status, and try again once every bucket " \
+    "takes writes"
 
 struct coordinator;
 struct participant;

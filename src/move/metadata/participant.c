@@ -33,6 +33,7 @@ struct participant {
     struct ox_meta_get get;
     struct ox_str why;
     struct ox_backoff backoff;
+    uint64_t started_ns;
 };
 
 static struct participant *participant_of(struct ox_seq *s)
@@ -265,12 +266,26 @@ static ox_step participant_report_copying(struct ox_seq *s)
     return OX_WAIT(s, participant_read_nodes);
 }
 
+// A journal may have decided to use rows just before the gate advised against them, and may not have written its node
+// yet. The coordinator can therefore trust the nodes only after this broker's report.
+static ox_step participant_await_rows(struct ox_seq *s)
+{
+    struct participant *p = participant_of(s);
+    if (participant_has_stopped(p) || !p->mover->config.uses_rows(p->mover->config.ctx))
+        return OX_GOTO(s, participant_report_copying);
+    if (ox_now_ns(s->loop) - p->started_ns < MOVE_ROWS_LIMIT_NS)
+        return OX_SLEEP(s, MOVE_ROWS_POLL_NS, participant_await_rows);
+    ox_str_adds(&p->why, MOVE_ROWS_WHY);
+    s->err = OX_E_TIMEOUT;
+    return OX_GOTO(s, participant_report_copying);
+}
+
 static ox_step participant_connect(struct ox_seq *s)
 {
     struct participant *p = participant_of(s);
     ox_seq_bind(s, &p->step, "participant.connect");
     p->mover->config.opener->open(p->mover->config.opener, &p->step, ox_json_text(p->record, "target"), &p->why, &p->target);
-    return OX_WAIT(s, participant_report_copying);
+    return OX_WAIT(s, participant_await_rows);
 }
 
 static void participant_free(struct ox_seq *s, enum ox_err err)
@@ -293,6 +308,7 @@ void participant_start(struct ox_mover *m)
     OX_ASSERT(!m->participant && m->gate.mode == GATE_RECORDING);
     struct participant *p = m->participant = ox_malloc(sizeof *p);
     p->mover = m;
+    p->started_ns = ox_now_ns(m->loop);
     p->record = json_incref(m->view.record);
     mover_job_begin(m, &p->job);
     ox_seq_start(&p->seq, m->loop, "metadata_move.participant", participant_connect, participant_free);

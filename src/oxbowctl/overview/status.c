@@ -181,6 +181,12 @@ static void status_add_metadata(const struct status *s)
         rows_add(s->moves, "metadata", NULL, "moving to %s, now %s", ctl_text_of(move, "target"), ctl_text_of(move, "state"));
 }
 
+// Each broker's health check has already named its fall-back.
+static void status_add_fast_writes(const struct status *s)
+{
+    json_object_set_new(s->result, "fastWrites", status_ask(s, "fast writes", "/admin/v2/fast-writes"));
+}
+
 static void status_add_hold(const struct status *s, const char *ns, const json_t *topics)
 {
     OX_CLEANUP(ox_str_fini)
@@ -262,6 +268,7 @@ int ctl_status(struct ctl *ctl)
     status_add_storages(&s);
     status_add_switch(&s);
     status_add_metadata(&s);
+    status_add_fast_writes(&s);
     status_add_holds(&s);
     status_add_migrations(&s);
     return ctl_row_show(ctl, result);

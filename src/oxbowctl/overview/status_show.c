@@ -34,12 +34,40 @@ static void show_rows(const char *heading, const json_t *rows, const char *if_em
     }
 }
 
+static void show_fast_state(const json_t *fast)
+{
+    const char *reason = ox_json_text(fast, "reason");
+    if (!ox_json_true(fast, "enabled"))
+        ctl_print_line("Fast writes: off; %s",
+                       reason ? reason : "acknowledgements wait for the bucket (see 'oxbowctl fast-writes on --help')");
+    else if (reason)
+        ctl_print_line("Fast writes: on, but not in use: %s", reason);
+    else
+        ctl_print_line("Fast writes: on");
+}
+
+void ctl_show_fast_writes(const json_t *fast)
+{
+    show_fast_state(fast);
+    if (!ox_json_true(fast, "installed"))
+        return;
+    if (ox_json_int(fast, "journalsNeedingRows") > 0)
+        ctl_print_line("Journals whose latest records may be only in PostgreSQL: %lld",
+                       ox_json_int(fast, "journalsNeedingRows"));
+    else if (!ox_json_true(fast, "enabled"))
+        ctl_print_line("No record depends on a row in PostgreSQL.");
+    ctl_print_line("This cluster can no longer go back to release 0.3.0, even with fast writes off.");
+}
+
 void ctl_show_cluster_status(const json_t *status)
 {
     show_brokers(json_object_get(status, "brokers"));
     show_storages(json_object_get(status, "storage"));
     putchar('\n');
     ctl_print_line("Metadata store: %s", ox_json_text_or(status, "metadataStore", "?"));
+    const json_t *fast = json_object_get(status, "fastWrites");
+    if (fast && (!ox_json_text(fast, "cause") || ox_json_text_is(fast, "state", "fallback"))) // the set-up suits them
+        show_fast_state(fast);
     show_rows("Moves under way", json_object_get(status, "moves"), " none");
     show_rows("Needs attention", json_object_get(status, "attention"), " nothing");
 }

@@ -19,6 +19,7 @@
 #include "oxbowd/cluster/connect.h"
 #include "oxbowd/cluster/staging.h"
 #include "oxbowd/config/metadata_url.h"
+#include "oxbowd/storage/fast_writes.h"
 #include "oxbowd/storage/store_settings.h"
 
 #define LMDB_SCHEME "lmdb:"
@@ -246,6 +247,15 @@ static enum ox_err step_reset_schemas_since(struct command *c)
     return err == OX_E_NOT_FOUND ? OX_OK : err;
 }
 
+// An original without the switch has them off. Its copy would count as a new cluster, and get them.
+static enum ox_err step_keep_fast_writes_off(struct command *c)
+{
+    struct ox_buf off = fast_writes_encode(false);
+    enum ox_err err = call_create(c, FAST_WRITES_PATH, off);
+    ox_buf_unref(&off);
+    return err == OX_E_BAD_VERSION ? OX_OK : err;
+}
+
 static enum ox_err step_block_source(struct command *c)
 {
     OX_CLEANUP(ox_free_ptr)
@@ -365,8 +375,10 @@ int metadata_copy_run(const struct ox_config *config, const char *data_dir, cons
 
 int metadata_copy_settings(const struct ox_config *config, const char *data_dir, const char *target_url)
 {
-    static const command_step steps[] = {step_open_any_source, step_check_source,    step_select_settings,
-                                         step_open_target,     step_claim_target,    step_copy,
-                                         step_release_target,  step_report_settings, NULL};
+    static const command_step steps[] = {step_open_any_source,      step_check_source,
+                                         step_select_settings,      step_open_target,
+                                         step_claim_target,         step_copy,
+                                         step_keep_fast_writes_off, step_release_target,
+                                         step_report_settings,      NULL};
     return command_run(config, data_dir, target_url, steps);
 }

@@ -10,6 +10,7 @@
 #include "broker/model/internal_topic.h"
 #include "kafka/log/rules/stored.h"
 #include "mledger/format/record.h"
+#include "oxbowd/storage/fast_writes.h"
 #include "wire/kafka/uuid.h"
 
 // Patterns are those of fnmatch, separated by spaces.
@@ -151,6 +152,7 @@ static const struct tree {
     {"/admin/policies", 1, 2, take_policies},
     {"/admin/resourcegroups", 1, 1, NULL},
     {"/managed-ledgers", 4, 4, take_log},
+    {FAST_WRITES_PATH, 0, 0, NULL},
     {"/oxbow/kafka-access", 1, 1, NULL},
     {"/oxbow/kafka-quotas", 0, 0, NULL},
 };

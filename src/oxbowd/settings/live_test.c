@@ -141,10 +141,10 @@ struct snapshot {
     struct ox_kafka_settings kafka;
     struct ox_ownership_settings ownership;
     struct ox_balance_settings balance;
-    uint64_t cache_bytes;
+    uint64_t cache_bytes, row_bytes_per_s;
     int64_t shutdown_ms;
     int level;
-    bool superuser;
+    bool superuser, trusts_failover;
 };
 
 static void snapshot_take(struct rig *r, struct snapshot *s)
@@ -160,6 +160,8 @@ static void snapshot_take(struct rig *r, struct snapshot *s)
     s->ownership = b->ownership_settings;
     memcpy(&s->balance, &b->balance_settings, sizeof s->balance);
     s->cache_bytes = b->mledgers.cache.setting;
+    s->row_bytes_per_s = b->opener.fast->bytes_per_s;
+    s->trusts_failover = b->fast_writes.trusts_failover;
     s->shutdown_ms = b->config->brokerShutdownTimeoutMs;
     s->level = (int)b->log->level;
     char role[] = "Shared";

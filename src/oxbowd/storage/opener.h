@@ -40,6 +40,7 @@ struct opener {
     struct bucket_source buckets;   // public
     struct ox_meta *meta;           // public: the broker's, in which a bucket's ledgers are described
     struct ox_bucket_user *user;    // public: for the heartbeats in buckets, or NULL
+    struct ox_fast_writes *fast;    // public: for buckets, or NULL
     const char *instance;           // public: the cluster's id; NULL while there is none
     bool restoring;                 // public: a bucket of this instance opens even if those descriptions are missing
     bool used_only;                 // public: an empty prefix is refused

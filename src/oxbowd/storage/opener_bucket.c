@@ -60,6 +60,7 @@ static ox_step opening_open(struct ox_seq *s)
                                                   .meta = b->opener->meta,
                                                   .metrics = b->opener->metrics,
                                                   .user = b->opener->user,
+                                                  .fast = b->opener->fast,
                                                   .name = b->name,
                                                   .uri = b->uri,
                                                   .instance = b->opener->instance,

@@ -2,6 +2,7 @@
 // reference. A place that is dead is first cleared of its copies, as far as their primaries can be read whole.
 #include <string.h>
 
+#include "ledger/bucket/bucket_rows.h"
 #include "move/storage/loss/loss_int.h"
 #include "move/storage/operations/audit.h"
 
@@ -32,6 +33,7 @@ static ox_step leave_deletes(struct ox_seq *s);
 static ox_step leave_close(struct ox_seq *s);
 static ox_step leave_detach(struct ox_seq *s);
 static ox_step leave_detached(struct ox_seq *s);
+static ox_step leave_rows(struct ox_seq *s);
 static ox_step leave_identity(struct ox_seq *s);
 static ox_step leave_entry(struct ox_seq *s);
 static ox_step leave_forget(struct ox_seq *s);
@@ -344,14 +346,29 @@ static ox_step leave_detached(struct ox_seq *s)
         storage_place_find(l->st, l->name)->opened = false; // if it does not go after all, it is opened again
     ox_seq_bind(s, &l->op, "storage.unregister.deletes");
     loss_deletes_forget(l->st, &l->op, l->name);
-    return busy ? OX_WAIT(s, leave_pause) : OX_WAIT(s, leave_identity);
+    return busy ? OX_WAIT(s, leave_pause) : OX_WAIT(s, leave_rows);
+}
+
+// No broker will rescue or trim the rows of a bucket that is not registered.
+static ox_step leave_rows(struct ox_seq *s)
+{
+    struct leaving *l = leave_of(s);
+    if (s->err != OX_OK)
+        return leave_refuse(s, s->err, "the pending ledger deletions in %s could not be removed: %s; unregister it again",
+                            l->name, ox_err_text(s->err));
+    const struct storage_place *p = storage_place_find(l->st, l->name);
+    if (!p->uri || !ox_storage_uri_is_bucket(p->uri) || !*p->identity)
+        return OX_GOTO(s, leave_identity);
+    ox_seq_bind(s, &l->op, "storage.unregister.rows");
+    ox_bucket_rows_discard(l->st->p.meta, &l->op, p->identity);
+    return OX_WAIT(s, leave_identity);
 }
 
 static ox_step leave_identity(struct ox_seq *s)
 {
     struct leaving *l = leave_of(s);
     if (s->err != OX_OK)
-        return leave_refuse(s, s->err, "the pending ledger deletions in %s could not be removed: %s; unregister it again",
+        return leave_refuse(s, s->err, "the rows of fast writes to %s could not be deleted: %s; unregister it again",
                             l->name, ox_err_text(s->err));
     OX_CRASHPOINT(s->loop, "unregister.after_close");
     storage_remove(l->st, s, &l->del, storage_identity_path(l->name));

@@ -1,0 +1,24 @@
+// buckets.c - finds the buckets among the registered storages.
+#include "move/storage/buckets.h"
+
+#include "ledger/bucket/bucket_rows.h"
+#include "move/storage/registry/registry_int.h"
+
+bool ox_storage_appends_to_bucket(const struct ox_storage *st)
+{
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p)
+        if (p->uri && ox_storage_uri_is_bucket(p->uri) && p->index != STORAGE_NO_INDEX &&
+            (p->index == st->p.router->active || storage_target_user(st, p->index)))
+            return true;
+    return false;
+}
+
+void ox_storage_count_rows(const struct ox_storage *st, struct ox_op *op, struct ox_meta *meta, size_t *ret_journals)
+{
+    struct ox_kv buckets = {0};
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p)
+        if (*p->identity && (!p->uri || ox_storage_uri_is_bucket(p->uri)))
+            ox_kv_set(&buckets, p->identity, "");
+    ox_bucket_rows_count(meta, op, &buckets, ret_journals);
+    ox_kv_fini(&buckets);
+}

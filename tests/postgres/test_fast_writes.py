@@ -1,0 +1,308 @@
+"""Fast writes as an operator meets them. The counters, not the latency, show what has acknowledged a record."""
+
+import contextlib
+import json
+
+import pytest
+from binaries import BUILD, run
+from bucket_proxy import BucketProxy
+from confluent_kafka import Producer
+from records import Load, client_config, read, write
+from release_build import release_build
+from stores import DEADLINE, storage
+from test_move import Barrier, failed_start, move, outcome
+from test_serving import PARTITION, SHORT_SESSION, assert_stored
+from waiting import wait_for
+
+OFF = "fastWritesInNewCluster=false"
+# No ledger rolls over, and a row has time to overtake its object.
+CALM = (
+    "managedLedgerMaxEntriesPerLedger=1000000",
+    "bucketFlushIntervalMs=250",
+    "bucketRepackIntervalSeconds=600",
+    "loadBalancerSheddingEnabled=false",
+)
+BY_ROWS = 'oxbow_fast_writes_entries_total{by="row"}'
+NO_WAY_BACK = "no longer go back to release 0.3.0"
+
+
+def status(broker):
+    return broker.must("GET", "fast-writes").json()
+
+
+def wait_status(broker, **wanted):
+    wait_for(lambda: wanted.items() <= status(broker).items(), f"the status {wanted}", DEADLINE, 0.05)
+
+
+def switch(broker, word, status=0):
+    return broker.ctl("fast-writes", word, status=status).output
+
+
+def one_record(broker):
+    return lambda: write(broker.bootstrap, "probe", [{"value": b"probe"}])
+
+
+def assert_fast(broker, advance=None):
+    wait_status(broker, state="active")
+    before, advance = broker.metrics()[BY_ROWS], advance or one_record(broker)
+    wait_for(lambda: advance() or broker.metrics()[BY_ROWS] > before, "a row acknowledges an entry", DEADLINE)
+
+
+def assert_slow(broker, advance=None):
+    wait_status(broker, journalsNeedingRows=0)
+    before = broker.metrics()["oxbow_fast_writes_rows_total"]
+    (advance or one_record(broker))()
+    assert broker.metrics()["oxbow_fast_writes_rows_total"] == before
+
+
+def assert_fallback(broker, cause):
+    wait_status(broker, state="fallback", cause=cause)
+    metrics, health = broker.metrics(), broker.rest("GET", "brokers/health")
+    assert (metrics["oxbow_fast_writes_active"], metrics[f'oxbow_fast_writes_fallback{{cause="{cause}"}}']) == (0, 1)
+    assert (health.status, health.text) == (200, "ok")
+    assert status(broker)["reason"] in health.headers["X-Oxbow-Warning"]
+    assert "fast writes have fallen back" in broker.ctl("status").output
+    assert any(f"cause={cause}" in line for line in broker.events("fast_writes.fallback"))
+
+
+def count_rows(postgres, schema):
+    return int(postgres.sql(f"SELECT count(*) FROM {schema}.oxbow_rows"))
+
+
+# ---- the switch
+
+
+def test_a_new_cluster_is_fast_and_is_switched_off_and_on_under_load(brokers, postgres, schema):
+    first, second = brokers.start(2, *CALM)
+    with Load(first.bootstrap, "load") as load:
+        brokers.move(PARTITION, second)
+        assert_fast(second, load.advance)
+        assert status(first)["journalsNeedingRows"] > 0
+        switch(first, "off")
+        wait_for(lambda: second.events("fast_writes.stopped"), "the other broker follows", DEADLINE)
+        assert_slow(second, load.advance)
+        assert "No record depends on a row" in switch(first, "status")
+        wait_for(lambda: count_rows(postgres, schema) == 0, "an empty table", DEADLINE, 0.1)
+        assert NO_WAY_BACK in switch(first, "on")
+        assert_fast(second, load.advance)
+    assert_stored(brokers, load)
+
+
+def test_a_cluster_without_them_and_its_staging_copy_stay_so(brokers, new_broker, postgres, schema, bucket):
+    [broker] = brokers.start(1, OFF)
+    broker.stop()
+    broker.start(*brokers.settings)
+    assert status(broker) == {"enabled": False, "state": "off", "installed": False, "journalsNeedingRows": 0}
+    assert "oxbowctl fast-writes on" in broker.ctl("status").output
+    assert json.loads(broker.ctl("status", "-o", "json").output)["attention"] == []
+    assert not status(start_staging(broker, new_broker, postgres.url(schema=f"{schema}_copy"), bucket))["enabled"]
+
+
+def start_staging(original, broker, url, bucket):
+    run("oxbowd", *original.command(*original.settings)[1:], "--copy-settings-to", url)
+    return broker.start(f"metadataStoreUrl={url}", f"storageUrl={bucket.uri('staging')}")
+
+
+@pytest.mark.soak
+def test_a_broker_that_grows_into_a_cluster_gets_them(brokers, new_broker, postgres, schema, url, bucket):
+    [broker] = brokers.start(1, *CALM, "metadataStoreUrl=", "storageUrl=")
+    assert "not in PostgreSQL" in switch(broker, "on", status=1)
+    assert "Fast writes" not in broker.ctl("status").output
+    move(broker, url)
+    wait_status(broker, state="unused", cause="no_bucket", installed=False)
+    storage(broker, "register", "cloud", "--uri", bucket.uri())
+    storage(broker, "switch", "cloud", "--wait")
+    assert_fast(broker)
+    broker.stop()
+    broker.start(*brokers.settings)
+    assert_fast(start_staging(broker, new_broker, postgres.url(schema=f"{schema}_copy"), bucket))
+
+
+@pytest.mark.soak
+def test_release_030_can_return_until_they_are_switched_on(brokers, new_broker, postgres, schema, bucket):
+    old = brokers.enter_context(brokers.new_member(brokers.folder / "old"))
+    old.build = release_build("aa7580b1")
+    write(old.start(*brokers.settings).bootstrap, "kept", [{"value": b"old"}])
+    [new] = brokers.start(1, *CALM)
+    assert "a broker of release 0.3.0 has a session" in switch(new, "on", status=1)
+    assert old.stop() == 0
+    write(new.bootstrap, "kept", [{"value": b"new"}])
+    wait_status(new, enabled=False, installed=False)
+    assert not status(start_staging(new, new_broker, postgres.url(schema=f"{schema}_copy"), bucket))["enabled"]
+    assert new.stop() == 0
+    assert values(old.start(), "kept") == [b"old", b"new"]
+    assert old.stop() == 0
+
+    assert NO_WAY_BACK in switch(new.start(), "on")
+    assert_fast(new)
+    assert "newer" in failed_start(old)
+    switch(new, "off")
+    assert "newer" in failed_start(old)
+    old.build = BUILD
+    assert values(old.start(), "kept") == [b"old", b"new"]
+
+
+# ---- standbys
+
+
+@pytest.mark.soak
+def test_an_asynchronous_standby_or_an_untrusted_quorum_means_a_fall_back(brokers, new_pair, peers):
+    primary, standby = new_pair(synchronous=False)
+    [broker] = brokers.start(1, *CALM, f"metadataStoreUrl={primary.url()}", "fastWritesTrustFailover=true")
+    assert_fallback(broker, "async_standby")
+    assert_slow(broker)
+    assert broker.metrics()[BY_ROWS] == 0
+
+    other = peers.postgres_standby(primary, synchronous=False)
+    try:
+        primary.require_one_of(standby, other)
+        assert_fast(broker)
+        assert not [name for name in broker.metrics() if name.startswith("oxbow_fast_writes_fallback")]
+        broker.must("POST", "brokers/configuration/fastWritesTrustFailover/false")
+        assert_fallback(broker, "untrusted_failover")
+        assert_slow(broker)
+    finally:
+        other.kill()
+
+
+# ---- moves of the metadata
+
+
+@pytest.mark.soak
+def test_metadata_moves_under_load(brokers, postgres, schema, zookeeper):
+    first, second = brokers.start(2, *CALM)
+    target = postgres.url(schema=f"{schema}_target")
+    with Load(first.bootstrap, "load") as load:
+        brokers.move(PARTITION, second)
+        assert_fast(second, load.advance)
+        with Barrier(postgres, target) as barrier, barrier.stopped_move(first) as command:
+            assert status(first)["journalsNeedingRows"] == 0
+            assert_fallback(second, "metadata_move")
+            assert_slow(second, load.advance)
+            second.ctl("metadata", "abort")
+            outcome(command, 1)
+        assert_fast(second, load.advance)
+
+        move(first, target)
+        postgres.sql(f"DROP SCHEMA {schema} CASCADE")
+        assert_fast(second, load.advance)
+
+        move(first, f"zk:{zookeeper.start().address}/{schema}")
+        wait_status(second, enabled=True, state="unused", cause="unsupported")
+        assert_slow(second, load.advance)
+        second.restart("kill")
+        load.advance()
+    brokers.stop()
+    assert load.streams(read(first.start().bootstrap, "load", load.PARTITIONS)) == load.streams(load.consumed)
+
+
+# ---- a bucket that is down
+
+
+@pytest.fixture
+def proxy(brokers, bucket):
+    with BucketProxy(bucket.store.port) as started:
+        brokers.settings += (*CALM, f"storageUrl={bucket.uri(endpoint=started.url)}", "bucketWriteTimeoutSeconds=8")
+        yield started
+        brokers.stop()
+
+
+def values(broker, topic="load"):
+    return [record.value() for record in read(broker.bootstrap, topic)]
+
+
+class Writer:
+    """Has one record in flight."""
+
+    def __init__(self, broker):
+        self.broker, self.acknowledged = broker, []
+        self.producer = Producer(client_config(broker.bootstrap, enable_idempotence=True, message_timeout_ms=0))
+
+    def delivered(self, error, record):
+        if not error:
+            self.acknowledged.append(record.value())
+
+    def step(self):
+        if len(self.producer) == 0:
+            self.producer.produce("load", str(len(self.acknowledged)), on_delivery=self.delivered)
+        self.producer.poll(0.1)
+
+    def advance(self):
+        wanted = len(self.acknowledged) + 3
+        wait_for(lambda: self.step() or len(self.acknowledged) >= wanted, "acknowledgements", DEADLINE)
+
+    def close(self):
+        self.producer.purge()
+        self.producer = None
+
+    @contextlib.contextmanager
+    def outage(self, proxy):
+        """Enters once the acknowledgements have stopped. Only rows hold the last records."""
+        assert_fast(self.broker, self.advance)
+        with proxy.outage():
+            before = len(self.acknowledged)
+            wait_for(lambda: self.step() or status(self.broker).get("cause") == "bucket_behind", "a stall", DEADLINE)
+            stalled = len(self.acknowledged)
+            for _ in range(10):
+                self.step()
+            assert before < len(self.acknowledged) <= stalled + 1
+            yield
+
+    def assert_stored(self, broker):
+        stored = values(broker)
+        assert stored[: len(self.acknowledged)] == self.acknowledged and len(stored) <= len(self.acknowledged) + 1
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("restart", [None, "stop", "kill"])
+def test_the_bucket_is_down_and_writes_are_switched_away(brokers, proxy, postgres, schema, restart):
+    [broker] = brokers.start(1)
+    storage(broker, "register", "disk", "--uri", f"embedded:{broker.folder}/disk")
+    writer = Writer(broker)
+    with writer.outage(proxy):
+        storage(broker, "switch", "disk")
+        writer.advance()
+        if restart:
+            getattr(broker, restart)()
+            broker.start()
+        assert "may be only in PostgreSQL: 1" in switch(broker, "off")
+        assert count_rows(postgres, schema) > 0
+        assert "move-data" in storage(broker, "safe-to-release", "default", status=1)
+    writer.assert_stored(broker)
+    storage(broker, "move-data", "disk", "--wait")
+    storage(broker, "cleanup", "--force")
+    storage(broker, "unregister", "default")
+    assert count_rows(postgres, schema) == 0
+    writer.assert_stored(broker.restart())
+
+
+@pytest.mark.soak
+def test_metadata_moves_only_after_the_rows_of_a_dead_broker_are_rescued(brokers, proxy, postgres, schema):
+    (first,), (second,) = brokers.start(1), brokers.start(1, SHORT_SESSION)
+    target, writer = postgres.url(schema=f"{schema}_target"), Writer(second)
+    writer.advance()
+    brokers.move(PARTITION, second)
+    with writer.outage(proxy):
+        second.kill()
+        writer.close()
+        wait_for(lambda: second.id not in first.must("GET", "brokers").json(), "the expiry", DEADLINE, 0.1)
+        assert "have not reached their bucket" in move(first, target, status=1)
+    move(first, target)
+    postgres.sql(f"DROP SCHEMA {schema} CASCADE")
+    writer.assert_stored(first.restart())
+
+
+@pytest.mark.soak
+def test_a_lost_bucket_is_unregistered_with_its_rows(brokers, proxy, postgres, schema):
+    [broker] = brokers.start(1)
+    storage(broker, "register", "disk", "--uri", f"embedded:{broker.folder}/disk")
+    writer = Writer(broker)
+    with writer.outage(proxy):
+        storage(broker, "switch", "disk", "--wait")
+        writer.advance()
+        storage(broker, "unregister", "default", status=1)
+        assert count_rows(postgres, schema) > 0
+        storage(broker, "unregister", "default", "--accept-loss")
+        assert count_rows(postgres, schema) == 0
+        move(broker, postgres.url(schema=f"{schema}_target"))
+        writer.advance()
