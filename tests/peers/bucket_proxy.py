@@ -98,6 +98,7 @@ class BucketProxy(contextlib.AbstractContextManager):
         self.delays: dict[str, float] = {}  # seconds, for "PUT", "GET", "DELETE" and "LIST"
         self.slow_puts = 0.0  # the share of PUTs that take a second instead
         self.is_denied = False  # every request gets a 403
+        self.failing_uploads: str | None = None  # a PUT whose path has this text is reset before the server gets it
         self.is_expired: Callable[[str], bool] = lambda key: False  # of an access key
         self.requests: collections.Counter[str] = collections.Counter()  # by kind, including those that failed
         self.injected: collections.Counter[str] = collections.Counter()  # by fault
@@ -162,7 +163,7 @@ class BucketProxy(contextlib.AbstractContextManager):
         if fault := self._choose_fault(kind, key):
             self._count(self.injected, fault)
         self._audible.wait()
-        if fault == "reset":
+        if fault == "reset" or (kind == "PUT" and (text := self.failing_uploads) and text.encode() in head.split()[1]):
             raise ConnectionResetError
         if header(head, b"expect"):
             client.offer(b"HTTP/1.1 100 Continue\r\n\r\n")

@@ -125,6 +125,7 @@ void evidence_clear(struct evidence *e)
     for (uint32_t i = 0; e->storages && i < e->factory->router->count; i++) {
         ox_ranges_fini(&e->storages[i].unclear);
         ox_place_rebuild_fini(&e->storages[i].rebuild);
+        ox_free(e->storages[i].rows.ledgers);
     }
     ox_free_ptr(&e->storages);
 }

@@ -2,6 +2,7 @@
 #ifndef OXBOWD_RESTORE_EVIDENCE_H
 #define OXBOWD_RESTORE_EVIDENCE_H
 
+#include "ledger/bucket/rebuild.h"
 #include "mledger/format/chain.h"
 #include "mledger/places.h"
 
@@ -29,9 +30,11 @@ struct held {
     struct ox_buf last_entry; // of a cursor ledger; empty if it could not be read
     bool ours;                // it carries this instance's id
     bool copy, closed;
-    bool finished;   // of a compacted ledger: its compaction is known to have written all of it
-    bool has_intent; // the metadata plans to delete it
-    bool may_be_new; // it may have got entries after the backup
+    bool finished;       // of a compacted ledger: its compaction is known to have written all of it
+    bool has_intent;     // the metadata plans to delete it
+    bool is_short;       // its last entries may have been in rows that are lost
+    bool awaits_consent; // it counts as closed, but its storage keeps it open until that loss is accepted
+    bool may_be_new;     // it may have got entries after the backup
 };
 
 // The node of a topic, a schema or a cursor.
@@ -77,6 +80,7 @@ struct searched {
     uint64_t generation_ms;   // a wall time before the backup was taken, or 0
     struct ox_ranges unclear; // ids of ledgers whose metadata says nothing, or cannot be decoded
     struct ox_place_rebuild rebuild;
+    struct ox_rebuild_rows rows;
 };
 
 // Whether the backup's retention, subscriptions and other settings are the latest ones.

@@ -58,6 +58,15 @@ static void log_drop(struct draft *d, const struct ox_record_ledger *l, bool is_
     ox_record_drop(d->record, l->id);
 }
 
+// A backup can be older than the restore that has accepted this loss. If the topic has not gone on since, it needs its
+// gap again, but no second consent.
+static void log_end_short_ledger(struct draft *d, const struct held *l, bool is_last)
+{
+    bool is_new = d->evidence->storages[l->where.place].rows.is_new_loss;
+    if ((is_new || is_last) && log_give_up(d, (struct ox_gap){l->where.id, l->entries, OX_GAP_UNCOUNTED}, true) && is_new)
+        draft_lose(d, (struct loss){.kind = LOSS_LEDGER_SHORT, .ledger = l->where.id});
+}
+
 // Neither the backup nor a link says where this ledger ends, so its storage decides. Only a finished ledger is copied,
 // but an original may have grown after its storage was backed up.
 static void log_end_open_ledger(struct draft *d, int64_t id, const struct located *found, bool is_last)
@@ -70,6 +79,8 @@ static void log_end_open_ledger(struct draft *d, int64_t id, const struct locate
         log_give_up(d, (struct ox_gap){id, found->entries, OX_GAP_UNCOUNTED}, true))
         draft_lose(d, (struct loss){
                           .kind = LOSS_LEDGER_WENT_BACK, .ledger = id, .count = found->entries, .place = l->where.place});
+    if (l->is_short && !l->copy && l->entries == found->entries)
+        log_end_short_ledger(d, l, is_last);
     d->gained |= found->entries > 0 && l->may_be_new;
     if (found->entries > 0)
         ox_record_seal(d->record, id, found->entries, l->entries == found->entries ? l->bytes : 0, d->evidence->now_ms);

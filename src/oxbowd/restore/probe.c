@@ -158,7 +158,7 @@ static void probe_done(struct ox_seq *s, enum ox_err err)
 // A compacted ledger that is not closed is unfinished, and must not come to look finished.
 static bool probing_wants(const struct held *l)
 {
-    if (l->state == HELD_GONE)
+    if (l->state == HELD_GONE || l->awaits_consent)
         return false;
     return l->kind == OX_ML_KIND_SCHEMA ? l->closed : l->ours && (l->closed || l->kind != OX_ML_KIND_COMPACTED);
 }

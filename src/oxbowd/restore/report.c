@@ -80,6 +80,10 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
                     "later ones are lost",
                     l->ledger, l->count, cluster);
         break;
+    case LOSS_LEDGER_SHORT:
+        ox_str_addf(line, "ledger %" PRId64 " was open, and may have lost its last entries with the rows of fast writes",
+                    l->ledger);
+        break;
     case LOSS_LEDGER_BYPASSED:
         ox_str_addf(line,
                     "ledger %" PRId64 " (%" PRId64 " entries) is in storage %s, but the topic has continued "

@@ -18,14 +18,16 @@ struct run {
     struct evidence evidence;
     struct restore_plan plan;
     struct report report;
-    bool consented; // the buckets may give up what they have listed
-    size_t bucket;  // of the request, that is registered next
+    bool consented;        // the buckets may give up what they have listed
+    bool may_lack_commits; // the metadata, as it was before the restore
+    size_t bucket;         // of the request, that is registered next
     uint32_t place;
     struct ox_op step;
     struct ox_meta_children brokers, guests;
     struct ox_meta_get get;
     struct ox_meta_put put;
     struct ox_storage_call call;
+    struct ox_pg_recovery server;
 };
 
 static ox_step run_register(struct ox_seq *s);
@@ -41,6 +43,22 @@ static struct ox_op *run_step(struct run *u, const char *name)
 {
     ox_seq_bind(&u->seq, &u->step, name);
     return &u->step;
+}
+
+static void run_call_server(struct run *u, enum ox_pg_action action)
+{
+    u->server = (struct ox_pg_recovery){.action = action};
+    ox_seq_bind(&u->seq, &u->server.op, "restore.server");
+    ox_meta_pg_recover(u->request->postgres, &u->server);
+}
+
+// Until a restore has ended, no broker starts on flagged tables, and no restore takes their rows for complete.
+static ox_step run_flag_tables(struct run *u, ox_step_fn then)
+{
+    if (!u->request->postgres || u->server.op.err == OX_E_UNSUPPORTED)
+        return OX_GOTO(&u->seq, then);
+    run_call_server(u, OX_PG_EXCLUDE);
+    return OX_THEN(&u->seq, then);
 }
 
 // ---- writing
@@ -202,6 +220,16 @@ static ox_step run_leave_to_operator(struct run *u)
     return OX_WAIT(&u->seq, ox_seq_end);
 }
 
+// Sealing a journal without its rows may remove the only sign of that loss, and the restore may be interrupted.
+static ox_step run_consent(struct run *u)
+{
+    bool loses_rows = false;
+    for (uint32_t i = 0; i < u->factory->router->count; i++)
+        loses_rows |= u->evidence.storages[i].rows.is_new_loss;
+    u->consented = true;
+    return loses_rows ? run_flag_tables(u, run_gather) : OX_GOTO(&u->seq, run_gather);
+}
+
 // A bucket closes a ledger whose end is lost only with consent, and the rest of that ledger can be read only then. So
 // the evidence is gathered once more, and the new plan must stay within the list.
 static ox_step run_decide(struct ox_seq *s)
@@ -216,10 +244,8 @@ static ox_step run_decide(struct ox_seq *s)
         return run_leave_to_operator(u);
     if (listed > 0 && !accepted)
         return run_refuse(u);
-    if (!u->consented && run_has_bucket_losses(u)) {
-        u->consented = true;
-        return OX_GOTO(s, run_gather);
-    }
+    if (!u->consented && run_has_bucket_losses(u))
+        return run_consent(u);
     u->place = 0;
     nodes_write(&u->evidence, run_step(u, "restore.write"), &u->plan);
     return OX_THEN(s, run_push_ids);
@@ -268,8 +294,10 @@ static ox_step run_generation_read(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     uint64_t generation = s->err == OX_OK ? generation_range_take(&u->get.value).current : 0;
-    u->evidence.storages[u->place++].generation_ms = generation <= ox_wall_ms(s->loop) ? generation : 0;
-    return OX_GOTO(s, run_rebuild);
+    struct searched *storage = &u->evidence.storages[u->place++];
+    storage->generation_ms = generation <= ox_wall_ms(s->loop) ? generation : 0;
+    u->may_lack_commits |= storage->rows.lacks_commits;
+    return storage->rows.lacks_commits ? run_flag_tables(u, run_rebuild) : OX_GOTO(s, run_rebuild);
 }
 
 static ox_step run_rebuilt(struct ox_seq *s)
@@ -298,10 +326,18 @@ static ox_step run_rebuild(struct ox_seq *s)
         inventory_take(&u->evidence, run_step(u, "restore.inventory"), INVENTORY_RESTORE, u->trouble);
         return OX_THEN(s, run_probe);
     }
-    struct ox_place_rebuild *rebuild = &u->evidence.storages[u->place].rebuild;
-    rebuild->accept_loss = u->consented;
-    ox_seq_bind(s, &rebuild->op, "restore.rebuild");
-    ox_place_rebuild(ox_router_place(router, u->place), rebuild);
+    struct ox_place *place = ox_router_place(router, u->place);
+    struct searched *storage = &u->evidence.storages[u->place];
+    if (storage->went_back)
+        storage->rows.age = OX_REBUILD_OLD_BUCKET;
+    else
+        storage->rows.age = u->may_lack_commits ? OX_REBUILD_OLD_METADATA : OX_REBUILD_CURRENT;
+    storage->rebuild.accept_loss = u->consented;
+    ox_seq_bind(s, &storage->rebuild.op, "restore.rebuild");
+    if (ox_storage_uri_is_bucket(place->uri))
+        ox_bucket_place_rebuild(place, &storage->rebuild, &storage->rows);
+    else
+        ox_place_rebuild(place, &storage->rebuild);
     return OX_WAIT(s, run_rebuilt);
 }
 
@@ -323,6 +359,25 @@ static ox_step run_gather(struct ox_seq *s)
 
 // ---- before it begins
 
+static ox_step run_inspected(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    u->may_lack_commits |= u->server.doubt != OX_PG_TRUSTED;
+    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, run_gather) : OX_FINISH(s, s->err);
+}
+
+// A takeover by another copy's restore that has refused is no sign of lost commits.
+static ox_step run_inspect(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct restore_request *q = u->request;
+    u->may_lack_commits = q->went_back || generation_verdicts_have(&q->mismatched, GENERATION_AHEAD);
+    if (!q->postgres)
+        return OX_GOTO(s, run_gather);
+    run_call_server(u, OX_PG_INSPECT);
+    return OX_WAIT(s, run_inspected);
+}
+
 static ox_step run_check_names(struct ox_seq *s)
 {
     struct run *u = run_of(s);
@@ -336,7 +391,7 @@ static ox_step run_check_names(struct ox_seq *s)
             ox_str_addf(u->trouble, " %s", ox_router_name(router, k));
         return OX_FINISH(s, OX_E_NO_PLACE);
     }
-    return OX_GOTO(s, run_gather);
+    return OX_GOTO(s, run_inspect);
 }
 
 static ox_step run_registered(struct ox_seq *s)

@@ -13,7 +13,7 @@ static const char *const patterns[] = {
     [BP_KEY_CHUNK] = "c/L-N/E-A",       [BP_KEY_END] = "c/L-N/end-E",     [BP_KEY_JOURNAL] = "j/J/S",
     [BP_KEY_TRIMMED] = "n/J/trimmed-S", [BP_KEY_SEALED] = "n/J/sealed-S", [BP_KEY_CUT] = "n/J/cut-S-N",
     [BP_KEY_CUSTOM] = "c/L-N/custom-S", [BP_KEY_DELETED] = "d/L-N",       [BP_KEY_FAST] = "n/J/fast-E",
-    [BP_KEY_WHOLE] = "n/J/whole-E-S",
+    [BP_KEY_WHOLE] = "n/J/whole-E-S",   [BP_KEY_SHORT] = "n/J/short",
 };
 
 void bp_key_format(char text[BP_KEY_BYTES], struct bp_key key)
@@ -46,6 +46,7 @@ void bp_key_format(char text[BP_KEY_BYTES], struct bp_key key)
     case BP_KEY_WHOLE:
         snprintf(text, BP_KEY_BYTES, "n/%016" PRIx64 "/whole-%" PRId64 "-%" PRIu32, key.journal, key.entry, key.object);
         break;
+    case BP_KEY_SHORT: snprintf(text, BP_KEY_BYTES, "n/%016" PRIx64 "/short", key.journal); break;
     case BP_KEY_OTHER: OX_UNREACHABLE("key kind");
     }
 }

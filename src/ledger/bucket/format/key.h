@@ -9,6 +9,7 @@
 //   n/<journal>/cut-<sequence>-<nonce>     this ledger's entries in the objects after this one are void
 //   n/<journal>/fast-<phase>               from now on, rows may hold acknowledged entries that the bucket lacks
 //   n/<journal>/whole-<phase>-<sequence>   the objects up to this one hold all entries of the rows of that phase
+//   n/<journal>/short                      a restore has ended the journal, although rows of it may be lost
 //   c/<ledger>-<nonce>/end-<entries>       the writer has finished this ledger; see bp_end_is_noted
 //   c/<ledger>-<nonce>/custom-<number>     an amendment: this ledger's custom metadata has changed; the highest counts
 //   d/<ledger>-<nonce>                     this ledger was deleted, so what is left of it is no sign of a loss
@@ -38,6 +39,7 @@ enum bp_key_kind {
     BP_KEY_CUT,     // journal, object, ledger.nonce
     BP_KEY_FAST,    // journal, entry (the phase, from 1)
     BP_KEY_WHOLE,   // journal, entry (the phase), object
+    BP_KEY_SHORT,   // journal
     BP_KEY_OTHER,
 };
 

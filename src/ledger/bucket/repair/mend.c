@@ -51,6 +51,16 @@ static const struct bp_found_journal *mender_journal(const struct mender *m)
     return at < found->journal_count && found->journals[at].id == m->node.journal ? &found->journals[at] : NULL;
 }
 
+// Chunks do not name a journal, but the note of a trim names the ledgers that the journal may have had.
+static void mender_find_short_journal(struct mender *m)
+{
+    for (size_t i = 0; !m->stored && m->node.journal == 0 && i < m->found->journal_count; i++) {
+        const struct bp_found_journal *j = &m->found->journals[i];
+        if ((j->ending.is_short || j->short_noted) && ox_ranges_has(&j->written, m->trace.ledger.id))
+            m->node.journal = j->id;
+    }
+}
+
 // The ledger's first extent in the journal that ends after `entry`, or NULL.
 static const struct bp_extent *mender_journal_extent(const struct mender *m, int64_t entry)
 {
@@ -108,9 +118,10 @@ static void mender_refill_tail(struct mender *m)
         node->tail.count--;
 }
 
-// A ledger stays open if it was never finished, or if a hole hides its end and the operator may yet fill that hole.
-static void mender_close(struct mender *m, const struct bp_index *index)
+// A ledger stays open if it was never finished, or if the operator may yet find the object or the rows with its end.
+static void mender_close(struct mender *m, const struct bp_found_journal *j)
 {
+    const struct bp_index *index = j ? j->index : NULL;
     struct bp_node *node = &m->node;
     const struct bp_key *last = m->trace.key_count ? &m->trace.keys[m->trace.key_count - 1] : NULL;
     bool was_closed = node->state == BP_CLOSED, finished = last && last->kind == BP_KEY_END, end_lost = false;
@@ -120,7 +131,8 @@ static void mender_close(struct mender *m, const struct bp_index *index)
         mender_apply_cut(m);
         end_lost = bp_node_find_tail(node, index) && !finished;
     }
-    if (!was_closed && !finished && (bp_end_is_noted(&node->custom) || (end_lost && !m->found->accept_loss)))
+    bool needs_consent = end_lost || (j && j->ending.is_short);
+    if (!was_closed && !finished && (bp_end_is_noted(&node->custom) || (needs_consent && !m->found->accept_loss)))
         return;
     bp_node_close(node, end_lost);
     node->last_entry = OX_MAX(node->last_entry, m->unpacked_end - 1);
@@ -173,7 +185,7 @@ static bool mender_extend(struct mender *m, const struct bp_found_journal *j)
         for (size_t i = 0; i < c->blocks.packed.count; i++)
             bp_extents_add(&node->packed, c->blocks.packed.items[i]);
     bp_node_trim_tail(node);
-    mender_close(m, j ? j->index : NULL);
+    mender_close(m, j);
     int64_t end = bp_node_end(node);
     if (was_closed || had_grown || end <= packed_end)
         return had_grown;
@@ -196,6 +208,8 @@ static ox_step mender_decide(struct ox_seq *s)
 {
     struct mender *m = bp_job_of(s);
     struct bp_node *node = &m->node;
+    struct ox_rebuild_rows *rows = m->found->rows;
+    mender_find_short_journal(m);
     const struct bp_found_journal *j = mender_journal(m);
     int64_t id = m->trace.ledger.id;
     // An open ledger without entries may have been written and repacked after the backup, and have lost its chunks.
@@ -214,6 +228,8 @@ static ox_step mender_decide(struct ox_seq *s)
         ox_ranges_add(&m->found->request->damaged, id, id);
     if (present < entries && !m->trace.deleted)
         mender_report(m, "some of its entries are missing; it was deleted after the backup, or objects are lost");
+    if (j && (j->ending.is_short || j->short_noted) && !m->found->rehearsal)
+        *OX_APPEND(rows->ledgers, rows->count, rows->cap) = (struct ox_short_ledger){id, entries};
     if (grown)
         ox_ranges_add(&m->found->request->grown, id, id);
     if (grown && node->state != BP_FENCED)

@@ -1,5 +1,5 @@
 // rebuild.c - after a restore of the metadata: lists the bucket, seals each journal at its true head, and has the node
-// of each ledger mended. It stores only its takeover and beats, and gives the same results when it is run again.
+// of each ledger mended. It deletes nothing, and gives the same results when it is run again.
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,12 +8,15 @@
 #include "base/text.h"
 #include "ledger/bucket/core/fan.h"
 #include "ledger/bucket/core/lease.h"
+#include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/core/scan.h"
 #include "ledger/bucket/core/users.h"
 #include "ledger/bucket/repair/rebuild_int.h"
 #include "ledger/bucket/repair/repair.h"
 #include "ledger/bucket/write/journal_int.h"
+#include "ledger/bucket/write/rescue.h"
+#include "metastore/rows.h"
 
 #define LEDGERS_AT_ONCE 32u
 #define QUIET_NS (2 * OX_SEC) // between two listings, which must show the same journal objects
@@ -34,6 +37,7 @@ struct rebuild {
     struct ox_bucket_call list;
     struct ox_place_users users;
     bool identity_listed, beats_listed, taken_over;
+    bool surveying; // a first pass over the journals only looks for a lost commit, which puts the rows of all in doubt
     bool awaits_consent; // a journal has a hole, or is older than its node
     uint32_t listings;
     uint64_t digest; // of the journal objects in the last one
@@ -41,6 +45,8 @@ struct rebuild {
     size_t next; // index of the journal in hand
     struct ox_meta_get get;
     struct bp_journal_node state; // of that journal
+    struct ox_rows_call last_row;
+    struct ox_rebuild_rows unasked; // for a caller that has passed none
     struct ox_meta_update update;
     struct bp_get note;
     struct ox_op op, preload;
@@ -54,8 +60,7 @@ struct rebuild {
 
 static ox_step journal_read(struct ox_seq *s);
 static ox_step rebuild_list(struct ox_seq *s);
-
-static int key_compare(const void *left, const void *right);
+static ox_step journal_end(struct ox_seq *s);
 
 static int rebuild_compare(uint64_t a, uint64_t b)
 {
@@ -145,10 +150,19 @@ static void mending_start(struct bp_fan *fan, size_t item)
     bp_mend(r->job.place, &m->op, &r->found, r->traces + m->from, m->count);
 }
 
+static int short_compare(const void *left, const void *right)
+{
+    const struct ox_short_ledger *a = left, *b = right;
+    return rebuild_compare((uint64_t)a->id, (uint64_t)b->id);
+}
+
 // The operator must see all that consent would give up. So the same steps run again as if it were given, without writing.
 static ox_step rebuild_rehearse(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
+    struct ox_rebuild_rows *rows = r->found.rows;
+    if (rows->count > 0)
+        qsort(rows->ledgers, rows->count, sizeof *rows->ledgers, short_compare);
     if (r->found.accept_loss || !r->awaits_consent)
         return OX_FINISH(s, OX_OK);
     r->found.accept_loss = r->found.rehearsal = true;
@@ -213,10 +227,8 @@ static ox_step journal_load(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
     struct bp_found_journal *j = &r->found.journals[r->next];
-    if (!j->index)
-        j->index = bp_index_ref(r->job.place, j->id);
-    if (r->state.trimmed < j->index->trimmed)
-        bp_index_reset(j->index, r->found.rehearsal ? &r->state : NULL);
+    if (r->found.rehearsal && r->state.trimmed < j->index->trimmed)
+        bp_index_reset(j->index, &r->state);
     ox_seq_bind(s, &r->op, "bucket.rebuild.load");
     bp_index_load(j->index, &r->op, OX_BUCKET_BACKGROUND);
     return OX_THEN(s, journal_loaded);
@@ -231,8 +243,13 @@ static bool journal_is_older(const struct bp_found_journal *j, const struct bp_j
 // The ledgers' nodes account for the entries in trimmed objects. One hole stands for all later objects that are missing.
 static void journal_rewind(const struct bp_found_journal *j, struct bp_journal_node *node)
 {
-    if (j->last < node->trimmed)
-        node->head = j->last + (node->head > node->trimmed);
+    if (j->last < node->trimmed) {
+        uint32_t last = j->last;
+        while (last >= j->first && bp_journal_node_is_skipped(node, last))
+            last--;
+        node->head = last + (node->head > node->trimmed);
+        node->rows = node->sealed ? BP_ROWS_NONE : node->rows;
+    }
     node->trimmed = j->first - 1;
 }
 
@@ -243,27 +260,41 @@ static bool journal_has_forked(const struct bp_found_journal *j, const struct bp
                          j->last > (uint64_t)j->first_seal + BP_UNCOMMITTED_MAX);
 }
 
-static void journal_report(struct rebuild *r, const char *cause)
+static void journal_report(struct rebuild *r, struct ox_kv *list, const char *cause)
 {
     char name[32];
     snprintf(name, sizeof name, "journal %016" PRIx64, r->found.journals[r->next].id);
-    bp_findings_add(&r->found, &r->found.request->lost, name, cause);
+    bp_findings_add(&r->found, list, name, cause);
 }
 
-// Without a seal, any stored object may have been acknowledged.
-static enum ox_err journal_seal_change(struct ox_meta_update *u)
+static void journal_report_short(struct rebuild *r)
 {
-    struct rebuild *r = CONTAINER_OF(u, struct rebuild, update);
+    r->found.rows->is_new_loss = true;
+    journal_report(r, &r->found.request->hidden,
+                   "its broker ended during fast writes, and the database may lack their last rows or has a damaged "
+                   "one; the last seconds of acknowledged messages may be lost, also in topics that neither the "
+                   "database nor the bucket knows");
+}
+
+// Makes r->state what the journal's node is to be.
+static void journal_apply_ending(struct rebuild *r, enum bp_rows rows)
+{
     const struct bp_found_journal *j = &r->found.journals[r->next];
     struct bp_journal_node *node = &r->state;
-    if (!node->sealed)
-        node->head = OX_MAX(node->head, j->sealed ? j->sealed->object : j->last);
-    node->sealed = true;
+    if (!node->sealed) {
+        node->head = j->ending.head;
+        node->rows = rows;
+        node->sealed = rows != BP_ROWS_STRANDED;
+    }
     node->trimmed = OX_MAX(node->trimmed, j->trimmed);
     node->head = OX_MAX(node->head, node->trimmed);
     if (journal_is_older(j, node) && r->found.accept_loss)
         journal_rewind(j, node);
-    return ox_meta_update_put(u, bp_journal_node_encode(node));
+}
+
+static enum ox_err journal_seal_change(struct ox_meta_update *u)
+{
+    return ox_meta_update_put(u, bp_journal_node_encode(&CONTAINER_OF(u, struct rebuild, update)->state));
 }
 
 // True if the journal in hand was wholly repacked, and stays so.
@@ -273,53 +304,130 @@ static bool journal_is_finished(const struct rebuild *r)
     return r->state.sealed && r->state.trimmed == r->state.head && !rewinds;
 }
 
+static ox_step journal_rescued(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    struct bp_ending *ending = &r->found.journals[r->next].ending;
+    if (s->err != OX_E_LEDGER_END_DAMAGED || ending->is_short)
+        return s->err == OX_OK ? OX_GOTO(s, journal_load) : OX_FINISH(s, s->err);
+    ending->head = r->state.head;
+    ending->is_short = true;
+    return OX_GOTO(s, journal_end);
+}
+
+static ox_step journal_rescue(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    const struct bp_found_journal *j = &r->found.journals[r->next];
+    if (r->state.trimmed < j->index->trimmed)
+        bp_index_reset(j->index, NULL);
+    if (r->state.sealed)
+        return OX_GOTO(s, journal_load);
+    ox_seq_bind(s, &r->op, "bucket.rebuild.rescue");
+    (j->ending.is_short ? bp_salvage : bp_rescue)(j->index, &r->op);
+    return OX_WAIT(s, journal_rescued);
+}
+
 static ox_step journal_seal(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
+    const struct bp_found_journal *j = &r->found.journals[r->next];
     if (journal_is_finished(r))
         return OX_GOTO(s, journal_load);
-    bp_journal_update(&r->job, &r->update, r->found.journals[r->next].id, journal_seal_change);
-    return OX_THEN(s, journal_load);
+    journal_apply_ending(r, j->ending.rows);
+    bp_journal_update(&r->job, &r->update, j->id, journal_seal_change);
+    return OX_THEN(s, journal_rescue);
 }
 
-static bool journal_has_object(const struct bp_findings *found, uint64_t journal, uint32_t object)
-{
-    struct bp_key key = {BP_KEY_JOURNAL, object, .journal = journal};
-    return bsearch(&key, found->keys, found->key_count, sizeof key, key_compare) != NULL;
-}
-
-// The last object of the unbroken run that follows `committed`, or the highest object that is known to be committed.
-static uint32_t journal_find_end(const struct rebuild *r, uint32_t committed)
-{
-    const struct bp_found_journal *j = &r->found.journals[r->next];
-    uint32_t end = OX_MAX(OX_MAX(committed, j->last_cut), OX_MAX(r->state.head, j->trimmed));
-    while (journal_has_object(&r->found, j->id, end + 1))
-        end++;
-    return end;
-}
-
-static ox_step journal_last_read(struct ox_seq *s)
+// A seal or a rescue object says that nothing is missing, and a database with all rows may yet be found. So without
+// consent, only the index gets the ending.
+static ox_step journal_pretend(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
-    if (s->err == OX_OK)
-        r->found.journals[r->next].last = journal_find_end(r, r->note.footer.head);
-    bp_footer_fini(&r->note.footer);
-    bool answered = s->err == OX_OK || s->err == OX_E_NOT_FOUND || s->err == OX_E_CORRUPT;
-    return answered ? OX_GOTO(s, journal_seal) : OX_FINISH(s, s->err);
+    journal_apply_ending(r, BP_ROWS_NONE);
+    bp_index_reset(r->found.journals[r->next].index, &r->state);
+    return OX_GOTO(s, journal_load);
 }
 
-// Uploads overtake each other, so a writer that dies can leave objects 41 and 43. If the footer of 43 has the head 41,
-// then 42 was in flight, and the journal ends at 41, as after any crash. With the head 42, that object is lost.
-static ox_step journal_read_last(struct ox_seq *s)
+// A restore that is interrupted after the short note must list the loss again. One that has finished has made the
+// metadata current, and only the brokers that follow it note the seal.
+static ox_step journal_end(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
     const struct bp_found_journal *j = &r->found.journals[r->next];
-    if (r->state.sealed || j->sealed || journal_find_end(r, 0) >= j->last)
+    bool has_finished = j->sealed || (r->state.sealed && r->found.rows->age == OX_REBUILD_CURRENT);
+    if (j->ending.is_short || (j->short_noted && !has_finished))
+        journal_report_short(r);
+    if (!j->ending.is_short)
         return OX_GOTO(s, journal_seal);
-    bp_journal_key(r->note.key, j->id, j->last);
-    ox_seq_bind(s, &r->note.op, "bucket.rebuild.last");
+    if (!r->found.accept_loss)
+        return OX_GOTO(s, journal_pretend);
+    ox_seq_bind(s, &r->op, "bucket.rebuild.short");
+    bp_note(r->job.place, &r->op, (struct bp_key){BP_KEY_SHORT, .journal = j->id});
+    return OX_THEN(s, journal_seal);
+}
+
+static ox_step journal_survey(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    const struct bp_found_journal *j = &r->found.journals[r->next++];
+    r->found.rows->lacks_commits |= !r->state.sealed && bp_ending_shows_lost_commit(j, &r->state, &r->note.footer);
+    bp_footer_fini(&r->note.footer);
+    return OX_GOTO(s, journal_read);
+}
+
+static ox_step journal_decide(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    struct bp_found_journal *j = &r->found.journals[r->next];
+    struct bp_ending_facts facts = {r->found.rows->age, r->note.footer, r->last_row.object};
+    bool lacks_table = r->last_row.op.err == OX_E_UNSUPPORTED;
+    if (journal_is_older(j, &r->state))
+        facts.age = OX_REBUILD_OLD_BUCKET;
+    else if (facts.age == OX_REBUILD_CURRENT && (lacks_table || r->found.rows->lacks_commits))
+        facts.age = OX_REBUILD_OLD_METADATA;
+    j->ending = bp_ending_decide(j, &r->state, &facts);
+    bp_footer_fini(&r->note.footer);
+    return OX_GOTO(s, journal_end);
+}
+
+static ox_step journal_witness_read(struct ox_seq *s)
+{
+    const struct rebuild *r = bp_job_of(s);
+    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_CORRUPT)
+        return OX_FINISH(s, s->err);
+    return r->surveying ? journal_survey(s) : journal_decide(s);
+}
+
+static ox_step journal_read_witness(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    const struct bp_found_journal *j = &r->found.journals[r->next];
+    uint32_t witness = bp_ending_witness(j, &r->state);
+    if (witness == 0)
+        return r->surveying ? journal_survey(s) : journal_decide(s);
+    bp_journal_key(r->note.key, j->id, witness);
+    ox_seq_bind(s, &r->note.op, "bucket.rebuild.witness");
     bp_get_footer(r->job.place, &r->note);
-    return OX_WAIT(s, journal_last_read);
+    return OX_WAIT(s, journal_witness_read);
+}
+
+static ox_step journal_rows_found(struct ox_seq *s)
+{
+    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, journal_read_witness) : OX_FINISH(s, s->err);
+}
+
+static ox_step journal_find_rows(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    if (r->state.sealed)
+        return OX_GOTO(s, journal_end);
+    r->last_row = (struct ox_rows_call){.kind = OX_ROWS_LAST, .journal = r->found.journals[r->next].id};
+    if (!bp_journal_node_needs_rows(&r->state))
+        return OX_GOTO(s, journal_read_witness);
+    ox_seq_bind(s, &r->last_row.op, "bucket.rebuild.rows");
+    ox_meta_rows(r->job.place->meta, &r->last_row);
+    return OX_WAIT(s, journal_rows_found);
 }
 
 // The pending node keeps the backup's numbers for a later run, because the journal's own node is about to lose them.
@@ -348,16 +456,25 @@ static ox_step journal_node_read(struct ox_seq *s)
     ox_buf_unref(&r->get.value);
     if (err != OX_OK && err != OX_E_NOT_FOUND)
         return OX_FINISH(s, err);
-    const struct bp_found_journal *j = &r->found.journals[r->next];
+    if (r->surveying)
+        return OX_GOTO(s, journal_read_witness);
+    struct bp_found_journal *j = &r->found.journals[r->next];
+    struct ox_kv *lost = &r->found.request->lost;
+    if (!j->index)
+        j->index = bp_index_ref(r->job.place, j->id);
     if (journal_has_forked(j, &r->state))
-        journal_report(r, "its writer went on after a broker with other metadata had taken over; messages of one of "
-                          "them may be missing, or hidden behind the same Kafka offsets");
+        journal_report(r, lost,
+                       "its writer went on after a broker with other metadata had taken over; messages of one of "
+                       "them may be missing, or hidden behind the same Kafka offsets");
     // Until the operator consents, the nodes must still fit the current bucket, which may yet be put back.
     bool older = journal_is_older(j, &r->state);
     r->awaits_consent |= older;
     if (older && !r->found.accept_loss)
-        journal_report(r, "the bucket is older than the metadata; --accept-loss takes the entries of missing chunks "
-                          "from this journal, which can save ledgers that are listed here");
+        journal_report(r, lost,
+                       "the bucket is older than the metadata; --accept-loss takes the entries of missing chunks "
+                       "from this journal, which can save ledgers that are listed here");
+    if (r->found.rehearsal && !r->state.sealed)
+        return OX_GOTO(s, journal_pretend);
     if (older && r->found.rehearsal)
         journal_rewind(j, &r->state);
     if (r->found.rehearsal)
@@ -366,12 +483,16 @@ static ox_step journal_node_read(struct ox_seq *s)
     char *path = bp_journal_path(r->job.place, "pending", r->found.journals[r->next].id);
     ox_seq_bind(s, &r->update.op, "bucket.rebuild.pending");
     ox_meta_update(r->job.place->meta, &r->update, path, journal_pending_change);
-    return OX_THEN(s, journal_read_last);
+    return OX_THEN(s, journal_find_rows);
 }
 
 static ox_step journal_read(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
+    if (r->surveying && r->next == r->found.journal_count) {
+        r->surveying = false;
+        r->next = 0;
+    }
     if (r->next == r->found.journal_count)
         return OX_GOTO(s, rebuild_scan);
     OX_CLEANUP(ox_free_ptr)
@@ -404,13 +525,20 @@ static void journals_note(struct bp_findings *found, const struct bp_key *key)
         j->sealed = key;
     } else if (key->kind == BP_KEY_TRIMMED) {
         j->trimmed = OX_MAX(j->trimmed, key->object);
+    } else if (key->kind == BP_KEY_FAST) {
+        j->fast_phase = key->entry;
+    } else if (key->kind == BP_KEY_WHOLE) {
+        j->whole_phase = key->entry;
+        j->whole = OX_MAX(j->whole, key->object);
+    } else if (key->kind == BP_KEY_SHORT) {
+        j->short_noted = true;
     } else {
         j->last = OX_MAX(j->last, key->object);
         j->last_cut = OX_MAX(j->last_cut, key->kind == BP_KEY_CUT ? key->object : 0);
     }
 }
 
-static void journals_find_first(struct bp_findings *found)
+static void journals_find_objects(struct bp_findings *found)
 {
     struct bp_found_journal *j = found->journals;
     for (size_t i = 0; i < found->key_count; i++) {
@@ -419,6 +547,8 @@ static void journals_find_first(struct bp_findings *found)
             continue;
         while (j->id != key->journal)
             j++;
+        if (j->object_count++ == 0)
+            j->objects = key;
         if (j->first == 0 && key->object > j->trimmed)
             j->first = key->object;
     }
@@ -441,7 +571,8 @@ static ox_step rebuild_pending_listed(struct ox_seq *s)
     for (size_t i = 0; i < found->key_count; i++)
         if (found->keys[i].journal != 0)
             journals_note(found, &found->keys[i]);
-    journals_find_first(found);
+    journals_find_objects(found);
+    r->surveying = found->rows->age == OX_REBUILD_CURRENT;
     return OX_GOTO(s, journal_read);
 }
 
@@ -570,6 +701,7 @@ static void rebuild_fini(struct bp_job *job)
     ox_bucket_call_fini(&r->list);
     ox_meta_children_fini(&r->pending);
     bp_journal_node_fini(&r->state);
+    ox_free(r->unasked.ledgers);
     ox_free(r->found.keys);
     ox_free(r->found.journals);
     ox_free(r->scan.ids);
@@ -577,11 +709,17 @@ static void rebuild_fini(struct bp_job *job)
     ox_free(r->mendings);
 }
 
-void bp_rebuild(struct ox_place *place, struct ox_place_rebuild *op)
+void ox_bucket_place_rebuild(struct ox_place *place, struct ox_place_rebuild *op, struct ox_rebuild_rows *rows)
 {
     struct bp_place *p = bp_place_of(place);
     ox_step_fn first = p->own_takeover ? rebuild_take_over : rebuild_list;
     struct rebuild *r = bp_job_busy(bp_job_start(p, sizeof *r, &op->op, "bucket.rebuild", first, rebuild_fini));
     r->found.accept_loss = op->accept_loss;
     r->found.request = op;
+    r->found.rows = rows ? rows : &r->unasked;
+}
+
+void bp_rebuild(struct ox_place *place, struct ox_place_rebuild *op)
+{
+    ox_bucket_place_rebuild(place, op, NULL);
 }

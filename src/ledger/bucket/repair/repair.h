@@ -15,7 +15,7 @@ void bp_sweep_if_due(struct bp_place *p);
 
 // Implements ox_place_rebuild.
 void bp_rebuild(struct ox_place *place, struct ox_place_rebuild *op);
-// Implements ox_place_give_up.
+// Implements ox_place_give_up. It fails with LEDGER_END_DAMAGED if a row is damaged, which only a rebuild can pass.
 void bp_give_up(struct ox_place *place, struct ox_place_give_up *op);
 
 #endif

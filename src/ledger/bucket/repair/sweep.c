@@ -233,7 +233,8 @@ static ox_step sweep_object(struct ox_seq *s)
     w->key = bp_key_parse(object->key);
     if (w->key.kind == BP_KEY_CHUNK || w->key.kind == BP_KEY_END || w->key.kind == BP_KEY_CUSTOM)
         return chunk_read_node(w);
-    if (w->key.kind == BP_KEY_JOURNAL || w->key.kind == BP_KEY_CUT || w->key.kind == BP_KEY_TRIMMED)
+    if (w->key.kind == BP_KEY_JOURNAL || w->key.kind == BP_KEY_CUT || w->key.kind == BP_KEY_TRIMMED ||
+        w->key.kind == BP_KEY_FAST || w->key.kind == BP_KEY_WHOLE)
         return journal_read_node(w);
     return w->key.kind == BP_KEY_DELETED || ox_starts_with(object->key, "probe/") ? sweep_discard(w) : sweep_keep(w);
 }

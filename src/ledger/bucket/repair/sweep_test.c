@@ -320,9 +320,29 @@ static void test_an_interrupted_delete_is_completed(void **state)
     assert_int_equal(rig_verify(r, 0, 2), 20);
 }
 
+static void test_the_notes_of_phases_and_a_rescue_object_stay_until_their_journal_is_finished(void **state)
+{
+    rig_use_rows(*state);
+    struct rig *r = begin(state);
+    char rescue[BP_KEY_BYTES];
+    (void)rig_write(r, 0, 1, 1);
+    ox_sim_run_for(r->sim, OX_SEC);
+    bp_journal_key(rescue, bp_key_parse(rig_key(r, "j/", 0)).journal, bp_rescue_sequence(1));
+    store(r, rescue);
+    r->fast.enabled = false;
+    assert_int_equal(sweep(r, DAY_NS + 700 * OX_SEC), OX_OK);
+    assert_int_equal(count(r, "n/"), 3); // fast, trimmed and whole
+    assert_int_equal(count(r, rescue), 1);
+    rig_crash(r, 0);
+    rig_lead(begin(state), 0, 15 * OX_SEC);
+    assert_int_equal(sweep(r, 0), OX_OK);
+    assert_int_equal(count(r, "n/"), 2); // sealed and trimmed
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        RIG_TEST(test_the_notes_of_phases_and_a_rescue_object_stay_until_their_journal_is_finished),
         RIG_TEST(test_old_objects_of_no_ledger_are_deleted),
         RIG_TEST(test_the_leader_sweeps_once_a_day),
         RIG_TEST(test_restored_metadata_sweeps_nothing),

@@ -21,6 +21,7 @@ struct rescue {
     struct ox_rows_call rows;
     uint64_t give_up_ns; // of a wait
 
+    bool salvages;
     uint32_t head;        // after which the rows were read
     struct ox_buf object; // empty if there were none
     char key[BP_KEY_BYTES];
@@ -114,37 +115,39 @@ static ox_step rescue_store(struct ox_seq *s)
     return OX_WAIT(s, rescue_stored);
 }
 
-// False if the row is damaged.
+// Adds the intact sections of a row. False if any part of it is damaged.
 static bool rescue_add_row(const struct rescue *r, struct ox_buf row, struct bp_shares *shares)
 {
     OX_CLEANUP(bp_footer_fini)
     struct bp_footer footer = {0};
     bool intact = bp_footer_decode(row, &footer) == OX_OK && footer.journal == r->journal && footer.object > r->head &&
                   footer.count > 0 && bp_footer_offset(&footer) + bp_envelope_bytes(row) == row.len;
+    size_t before = shares->count;
     for (size_t i = 0; intact && i < footer.count; i++) {
         const struct bp_section *section = &footer.sections[i];
         struct ox_buf records = ox_buf_sub(row, section->extent.offset, section->extent.bytes);
-        intact = bp_records_valid(records, section->ledger.nonce, &section->extent);
-        bp_shares_add_records(shares, section, records);
+        if (bp_records_valid(records, section->ledger.nonce, &section->extent))
+            bp_shares_add_records(shares, section, records);
         ox_buf_unref(&records);
     }
-    return intact;
+    return intact && shares->count - before == footer.count;
 }
 
 // False if a row is damaged or missing.
 static bool rescue_assemble(struct rescue *r)
 {
-    struct bp_shares shares = {0};
+    struct bp_shares shares = {.allows_gaps = r->salvages};
     struct bp_footer footer = {.journal = r->journal, .object = bp_rescue_sequence(r->head), .head = r->head};
     bool intact = true;
     for (size_t i = 0; intact && i < r->rows.count; i++)
-        intact = rescue_add_row(r, r->rows.values[i], &shares);
-    if (intact && bp_shares_sort(&shares))
+        intact = rescue_add_row(r, r->rows.values[i], &shares) || r->salvages;
+    intact = intact && (shares.count == 0 || bp_shares_sort(&shares));
+    if (intact && shares.count > 0)
         r->object = bp_shares_assemble(&shares, &footer);
     bp_footer_fini(&footer);
     bp_shares_fini(&shares);
     ox_rows_call_fini(&r->rows);
-    return r->object.len > 0;
+    return intact;
 }
 
 // If the metadata forgot that the journal is stranded, its writer could reach the rescue object's sequence number.
@@ -156,9 +159,12 @@ static ox_step rescue_outdate(struct ox_seq *s)
     if (!rescue_assemble(r)) {
         ox_error(s->loop->log, "bucket.rows.damaged", "place=%s journal=%016" PRIx64 " hint=" OX_LOG_Q,
                  r->job.place->place.name, r->journal,
-                 "acknowledged entries in the metadata store are damaged or missing; see `oxbowctl storage give-up`");
+                 "acknowledged entries in the metadata store are damaged or missing; stop all brokers, "
+                 "and run oxbowd --restore-metadata");
         return OX_FINISH(s, OX_E_LEDGER_END_DAMAGED);
     }
+    if (r->object.len == 0)
+        return OX_GOTO(s, rescue_seal);
     ox_seq_bind(s, &r->step, "bucket.rescue.outdate");
     bp_outdate(r->job.place, &r->step);
     return OX_THEN(s, rescue_store);
@@ -211,6 +217,13 @@ void bp_rescue(struct bp_index *index, struct ox_op *op)
 {
     struct rescue *r = bp_job_start(index->place, sizeof *r, op, "bucket.rescue", rescue_begin, rescue_fini);
     r->journal = index->journal;
+}
+
+void bp_salvage(struct bp_index *index, struct ox_op *op)
+{
+    struct rescue *r = bp_job_start(index->place, sizeof *r, op, "bucket.salvage", rescue_begin, rescue_fini);
+    r->journal = index->journal;
+    r->salvages = true;
 }
 
 // ---- the wait

@@ -40,7 +40,8 @@ bool bp_shares_sort(struct bp_shares *shares)
     qsort(shares->items, shares->count, sizeof *shares->items, share_compare);
     for (size_t i = 1; i < shares->count; i++) {
         const struct bp_section *a = &shares->items[i - 1].section, *b = &shares->items[i].section;
-        if (bp_ref_compare(a->ledger, b->ledger) == 0 && bp_extent_end(&a->extent) != b->extent.first)
+        int64_t gap = bp_ref_compare(a->ledger, b->ledger) == 0 ? b->extent.first - bp_extent_end(&a->extent) : 0;
+        if (gap < 0 || (gap > 0 && !shares->allows_gaps))
             return false;
     }
     return true;
@@ -49,7 +50,7 @@ bool bp_shares_sort(struct bp_shares *shares)
 static void section_merge(const struct bp_section *section, struct bp_footer *footer)
 {
     struct bp_section *last = footer->count > 0 ? &footer->sections[footer->count - 1] : NULL;
-    if (last && bp_ref_compare(last->ledger, section->ledger) == 0) {
+    if (last && bp_ref_compare(last->ledger, section->ledger) == 0 && bp_extent_end(&last->extent) == section->extent.first) {
         last->extent.count += section->extent.count;
         last->extent.bytes += section->extent.bytes;
     } else {

@@ -16,7 +16,8 @@ struct bp_share {
 struct bp_shares {
     struct bp_share *items;
     size_t count, cap;
-    uint64_t bytes; // of all records
+    uint64_t bytes;   // of all records
+    bool allows_gaps; // public: a ledger may lack entries between its shares, and then gets several sections
 };
 
 // Adds an append from the writer's list `sent`. The list must be assembled before the loop runs again.

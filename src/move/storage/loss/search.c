@@ -138,6 +138,19 @@ static ox_step search_require_objects(struct ox_seq *q)
     return OX_FINISH(q, OX_OK);
 }
 
+// A damaged row hides the ends of all open ledgers of its journal, and the walk would give those up whole.
+static ox_step search_objects_listed(struct ox_seq *q)
+{
+    struct loss_search *s = search_of(q);
+    if (q->err != OX_E_LEDGER_END_DAMAGED)
+        return s->release ? search_require_objects(q) : search_objects_found(q);
+    loss_search_leave(
+        s, search_name(s), -1,
+        "a row of fast writes is damaged; stop all brokers and run oxbowd --restore-metadata, which keeps "
+        "the entries that can be read");
+    return OX_FINISH(q, OX_OK);
+}
+
 static ox_step search_objects(struct ox_seq *q)
 {
     struct loss_search *s = search_of(q);
@@ -146,7 +159,7 @@ static ox_step search_objects(struct ox_seq *q)
         return OX_GOTO(q, search_walk);
     ox_seq_bind(q, &s->objects.op, "storage.loss.find_objects");
     ox_place_give_up(place, &s->objects);
-    return s->release ? OX_WAIT(q, search_require_objects) : OX_WAIT(q, search_objects_found);
+    return OX_WAIT(q, search_objects_listed);
 }
 
 // ---- the place

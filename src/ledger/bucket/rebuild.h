@@ -1,0 +1,33 @@
+// rebuild.h - a rebuild of a bucket whose entries may have been acknowledged by rows (ledger/fast_writes.h).
+#ifndef LEDGER_BUCKET_REBUILD_H
+#define LEDGER_BUCKET_REBUILD_H
+
+#include "ledger/place.h"
+
+// How the metadata store compares with the bucket.
+enum ox_rebuild_age {
+    OX_REBUILD_OLD_METADATA, // it may lack commits, and with them rows
+    OX_REBUILD_CURRENT,      // both are current, unless the rebuild finds a sign of a lost commit
+    OX_REBUILD_OLD_BUCKET,   // the bucket comes from a backup
+};
+
+// A ledger of a journal that may have lost rows. Unless something else states its end, it may have had more entries.
+// A rebuild without consent leaves it open. It must then not be recovered, because that would seal the journal.
+struct ox_short_ledger {
+    int64_t id;
+    int64_t entries; // that the bucket has
+};
+
+// Zero it and set the input.
+struct ox_rebuild_rows {
+    enum ox_rebuild_age age;         // in
+    bool lacks_commits;              // result: it was taken for CURRENT, but is not; a later rebuild may not see that
+    bool is_new_loss;                // result: `hidden` names such a journal, because its loss is not yet accepted
+    struct ox_short_ledger *ledgers; // result, by id; the caller frees it
+    size_t count, cap;
+};
+
+// Like ox_place_rebuild, for a place from ox_bucket_place_open. `rows` is borrowed until `op` is done.
+void ox_bucket_place_rebuild(struct ox_place *place, struct ox_place_rebuild *op, struct ox_rebuild_rows *rows);
+
+#endif
