@@ -1,5 +1,7 @@
 """One broker on MinIO, behind a proxy that adds 100 ms to a PUT and 30 ms to a GET.
 
+Its metadata store is embedded, so each write waits for its upload. fast_writes.py measures a cluster on PostgreSQL.
+
 latency    10 MB/s to 1,000 Kafka partitions, each with a consumer
 sustained  50 MB/s for 30 minutes while retention deletes data: memory, and the backlog of repacking
 replay     a consumer reads 10 GB that no cache holds, beside a producer

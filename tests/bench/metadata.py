@@ -4,9 +4,9 @@ transfer  the pause of a transfer of all bundles, on PostgreSQL and on ZooKeeper
 failover  from the request to promote a synchronous standby until every producer has a receipt again
 recovery  from the request to promote an asynchronous standby until each of 1,000 Kafka partitions of three brokers has
           acknowledged a record: with and without lost commits, and with and without the loss of a broker
-takeover  from kill -9 of a broker until each of its active topics has stored a message again
+takeover  from the freeze of a broker until each of its active topics has stored a message again
 move      the pause while one broker's metadata moves from the embedded store to PostgreSQL, ZooKeeper and PostgreSQL
-latency   10 MB/s to 1,000 Kafka partitions of three brokers, each with a consumer
+latency   10 MB/s to 1,000 Kafka partitions of three brokers, each with a consumer, with and without fast writes
 
 A pause is the longest time between two receipts of one producer of the stock Go client. PostgreSQL has a standby only
 in the parts failover, recovery and latency. The exit status is 1 if a target is missed.
@@ -47,6 +47,7 @@ Client = subprocess.Popen[str]
 ACTIVE = [f"persistent://public/default/t{number}" for number in range(20)]  # each has a producer and a consumer
 RATE = 1000  # messages per second, in all
 PATIENCE_SECONDS = 120
+BUCKET_PACE = "fastWritesInNewCluster=false"  # as on ZooKeeper, and during a fall-back
 
 
 class Servers(contextlib.ExitStack):
@@ -108,7 +109,7 @@ def publishing(broker: transfers.Node) -> Iterator[Client]:
 
 def transfer(report: Report, args: argparse.Namespace, servers: Servers) -> None:
     servers.proxy.delays.clear()
-    settings = "bucketFlushIntervalMs=10", "loadBalancerEnabled=false"
+    settings = BUCKET_PACE, "bucketFlushIntervalMs=10", "loadBalancerEnabled=false"
     urls = {"PostgreSQL": servers.new_schema(), "ZooKeeper": f"zk:{servers.peers.zookeeper().address}/oxbow"}
     sides = {name: gather(servers.enter_context(servers.cluster(2, url, *settings))) for name, url in urls.items()}
     results = {name: Result() for name in sides}
@@ -170,9 +171,9 @@ def takeover(report: Report, args: argparse.Namespace, servers: Servers) -> None
     def measure() -> float:
         with servers.cluster(2, servers.new_schema(), session) as cluster:
             owner, heir = gather(cluster)
-            return transfers.takeover_seconds(owner, heir, ACTIVE, RATE)
+            return transfers.takeover_seconds(owner, heir, ACTIVE, RATE, freeze=True)
 
-    what = f"kill -9 of a broker with a session of {args.session} s: writes resume"
+    what = f"freeze of a broker with a session of {args.session} s: writes resume"
     report.line(what, Median(steal.each(args.rounds, measure)), "s", args.session + 10)
 
 
@@ -221,10 +222,12 @@ def move(report: Report, args: argparse.Namespace, servers: Servers) -> None:
 
 
 def latency(report: Report, args: argparse.Namespace, servers: Servers) -> None:
-    url = servers.postgres.url(servers.peers.postgres_standby(servers.postgres))
+    standby = servers.peers.postgres_standby(servers.postgres)
     servers.proxy.slow_puts = args.slow_puts
-    with servers.cluster(3, url, *KEEP, CACHE) as cluster:
-        measure_latency(report, args, Site(cluster.members[0], servers.bucket, servers.proxy))
+    for settings in ([], [BUCKET_PACE]):
+        url = servers.postgres.url(standby, schema=next(servers.names))
+        with servers.cluster(3, url, *KEEP, CACHE, *settings) as cluster:
+            measure_latency(report, args, Site(cluster.members[0], servers.bucket, servers.proxy))
 
 
 def main() -> None:

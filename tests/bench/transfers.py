@@ -15,6 +15,7 @@ import itertools
 import functools
 import json
 import re
+import signal
 import statistics
 import subprocess
 import sys
@@ -185,15 +186,18 @@ def measure(nodes: list[Node], topics: list[str], args: argparse.Namespace) -> R
     return result
 
 
-def takeover_seconds(owner: Node, heir: Node, topics: list[str], rate: int) -> float:
-    """From kill -9 until each topic has stored a message again, if its producer reconnects without a backoff."""
+def takeover_seconds(owner: Node, heir: Node, topics: list[str], rate: int, freeze: bool = False) -> float:
+    """From kill -9 or a freeze until each topic has stored a message again, if producers reconnect without backoff."""
     with start_client(owner, topics, rate) as load:
         window(load, 0)
         window(load, 5)
         stats = [call(owner, "GET", f"/admin/v2/{topic_path(topic)}/stats").json() for topic in topics]
         names = [topic["publishers"][0]["producerName"] for topic in stats]
         began = time.monotonic()
-        owner.kill()
+        if freeze:
+            owner.process.send_signal(signal.SIGSTOP)
+        else:
+            owner.kill()
         load.kill()
     for topic in topics if isinstance(heir, Pulsar) else ():  # Pulsar takes a bundle only when it is looked up
         lookup = f"/lookup/v2/topic/{topic_path(topic)}"
