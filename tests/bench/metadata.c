@@ -7,6 +7,7 @@
 
 #include "io/posix/posix.h"
 #include "metastore/postgres/postgres.h"
+#include "metastore/rows.h"
 #include "metastore/zookeeper/zookeeper.h"
 
 #define IMPORTS 128u // in one call
@@ -127,12 +128,67 @@ static void run_stop(struct ox_op *op)
     ox_posix_stop(op->loop);
 }
 
+static void run_wake(struct ox_timer *timer)
+{
+    ox_posix_stop(timer->loop);
+}
+
+static void run_trimmed(struct ox_op *op)
+{
+    OX_ASSERT(op->err == OX_OK);
+}
+
+static void run_pause(struct ox_loop *loop)
+{
+    struct ox_timer timer = {0};
+    ox_timer_init(&timer, loop, run_wake);
+    ox_timer_start(&timer, 10 * OX_MS);
+    ox_posix_run(loop);
+}
+
+// Appends one row at a time, and trims every second, as a journal's writer does.
+static void run_rows(struct run *run, size_t bytes)
+{
+    struct ox_loop *loop = run->meta->loop;
+    uint8_t *value;
+    struct ox_rows_call append = {.kind = OX_ROWS_APPEND, .journal = ox_loop_random(loop), .fence = FENCE_PATH};
+    struct ox_rows_call trim = {.kind = OX_ROWS_TRIM, .journal = append.journal};
+    append.value = ox_buf_new(bytes, &value);
+    for (size_t i = 0; i < bytes; i++)
+        value[i] = (uint8_t)ox_loop_random(loop);
+    ox_op_init(&append.op, loop, run_stop, "bench.append");
+    ox_op_init(&trim.op, loop, run_trimmed, "bench.trim");
+    ox_meta_pg_install_rows(run->meta, &append.op);
+    ox_posix_run(loop);
+    ox_meta_pg_configure_rows(run->meta, true, false);
+    for (unsigned tries = 0; ox_meta_rows_advice(run->meta).obstacle && tries < 1000; tries++)
+        run_pause(loop);
+    uint64_t began_ns = ox_now_ns(loop);
+    for (; append.number < run->total; append.number++) {
+        append.object = 1 + (uint32_t)((ox_now_ns(loop) - began_ns) / OX_SEC);
+        if (append.object - 1 > trim.object && !ox_op_pending(&trim.op)) {
+            trim.object = append.object - 1;
+            ox_meta_rows(run->meta, &trim);
+        }
+        ox_meta_rows(run->meta, &append);
+        ox_posix_run(loop);
+        OX_ASSERT(append.op.err == OX_OK);
+    }
+    printf("%f 0 0\n", (double)run->total * 1e9 / (double)(ox_now_ns(loop) - began_ns));
+    while (ox_op_pending(&trim.op))
+        run_pause(loop);
+    append.kind = OX_ROWS_TRIM;
+    ox_meta_rows(run->meta, &append);
+    ox_posix_run(loop);
+    ox_buf_unref(&append.value);
+}
+
 int main(int argc, char **argv)
 {
     int64_t total, in_flight;
     if (argc != 5 || ox_parse_i64(argv[3], 1, INT32_MAX, &total) != OX_OK ||
         ox_parse_i64(argv[4], 1, 4096, &in_flight) != OX_OK) {
-        fprintf(stderr, "usage: %s URL write|failover|import|read CALLS IN-FLIGHT\n", argv[0]);
+        fprintf(stderr, "usage: %s URL write|failover|import|read CALLS IN-FLIGHT, or URL rows CALLS KIB\n", argv[0]);
         return 2;
     }
     struct ox_loop *loop = ox_posix_loop_new(NULL);
@@ -154,7 +210,10 @@ int main(int argc, char **argv)
     ox_op_init(&fence.op, loop, run_stop, "bench.fence");
     ox_meta_put(run.meta, &fence, FENCE_PATH, ox_buf_empty(), OX_META_ABSENT, 0);
     ox_posix_run(loop);
-    run_calls(&run, (size_t)in_flight);
+    if (strcmp(run.mode, "rows") == 0)
+        run_rows(&run, (size_t)in_flight << 10);
+    else
+        run_calls(&run, (size_t)in_flight);
     ox_meta_close(run.meta, &op);
     ox_posix_run(loop);
     ox_posix_loop_free(loop);

@@ -1,6 +1,7 @@
 """The metadata store on PostgreSQL, without brokers. Exits with status 1 if a target is missed.
 
 rate      writes of 256 bytes, each with a version check, beside ZooKeeper; all servers sync
+rows      bare commits of rows, one at a time, with a synchronous standby: the ceiling of one broker's fast writes
 copy      the imports and reads of a move
 failover  from the request to promote a synchronous standby to the next write, while the old primary is frozen
 size      tables and indexes during a million writes to 1,000 nodes; a fifth of the writes create or delete a node
@@ -59,6 +60,18 @@ def rate(peers: Peers, report: Report, args: argparse.Namespace) -> None:
                 report.line("  time for 1,000 writes", 1000 / median, "s", 1)
 
 
+def rows(peers: Peers, report: Report, args: argparse.Namespace) -> None:
+    primary = peers.postgres()
+    peers.postgres_standby(primary)
+    for kib in (1, 16, 64, 256, 1024):
+        calls, rates = max(args.writes // (200 + 2 * kib), 1), list[float]()
+        for _ in steal.rounds(args.rounds, rates):
+            rates.append(run(primary.url(), "rows", calls, kib).per_second)
+        remark = f"{Median(rates) * kib * 1024 / 1e6:.1f} MB/s"
+        report.line(f"a commit of {kib:,} KiB", Median([1000 / each for each in rates]), "ms", remark=remark)
+    report.line("the table afterwards", int(primary.sql("SELECT pg_table_size('oxbow.oxbow_rows')")) / 1e6, "MB")
+
+
 def copy(peers: Peers, report: Report, args: argparse.Namespace) -> None:
     url, calls = peers.postgres().url(), args.nodes // IMPORTS
     report.line(f"importing {calls * IMPORTS:,} nodes", run(url, "import", calls, 4).per_second * IMPORTS, "nodes/s")
@@ -95,11 +108,11 @@ def size(peers: Peers, report: Report, args: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in (rate, copy, failover, size)}
+    parts = {part.__name__: part for part in (rate, rows, copy, failover, size)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--writes", type=int, default=1_000_000, help="of `size`; `rate` uses a fraction of them")
+    parser.add_argument("--writes", type=int, default=1_000_000, help="of `size`; `rate` and `rows` use a fraction")
     parser.add_argument("--in-flight", type=int, default=16, help="of `size`; with 1, each write is a transaction")
     parser.add_argument("--nodes", type=int, default=400_000, help="of `copy`")
     args, report = parser.parse_args(), Report()
