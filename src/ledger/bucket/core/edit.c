@@ -109,6 +109,10 @@ static ox_step editor_write(struct ox_seq *s)
 static ox_step editor_read(struct ox_seq *s)
 {
     struct editor *e = bp_job_of(s);
+    if (e->edit->is_new && e->attempts == 0) {
+        s->err = OX_E_NOT_FOUND;
+        return editor_write(s);
+    }
     ox_seq_bind(s, &e->get.op, "bucket.edit.read");
     ox_meta_get(e->job.place->meta, &e->get, e->path);
     return OX_WAIT(s, editor_write);

@@ -24,6 +24,7 @@ typedef enum ox_err (*bp_change_fn)(struct bp_edit *e);
 struct bp_edit {
     struct ox_op op;
     bool may_create;           // in: a missing node is given to the change, zeroed
+    bool is_new;               // in: the first attempt takes the node for missing, without a read
     bool exists;               // read-only: the node existed at the last read
     struct bp_node node;       // as read and changed; the caller may take it, and frees it with bp_node_fini
     enum bp_action action;     // for the change to set; BP_KEEP before each call

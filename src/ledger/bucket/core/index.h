@@ -1,7 +1,8 @@
 // index.h - where the entries in a journal's committed objects are.
 //
-// The journal's writer adds each object as it commits it. Any other process reads the footers, once, to recover a
-// ledger or to repack the journal. An index that is not in use is dropped after a minute.
+// The journal's writer adds each object as it commits it. Any other process reads the summaries (format/summary.h)
+// to open a ledger, and all footers to repack or repair the journal.
+// An index that is not in use is dropped after a minute.
 #ifndef LEDGER_BUCKET_CORE_INDEX_H
 #define LEDGER_BUCKET_CORE_INDEX_H
 
@@ -26,9 +27,11 @@ struct bp_index {
     size_t extent_count;          // in all trails
     uint32_t *holes;              // the covered objects whose footer is missing or damaged, in order
     size_t hole_count, hole_cap;
+    struct ox_ranges unseen; // the covered objects that are known only from a summary, and so may be missing
 
     struct ox_ranges idle;  // for write/window.c: the ids of the writer's empty ledgers at its last repack
     bool seal_noted;        // for note.c: the note of the seal is stored or owed
+    struct ox_list noters;  // for note.c: struct ox_op, waiting for that note to be owed
     bool fencing;           // for write/fence.c: a fence is changing the journal's node
     struct ox_list fencers; // for write/fence.c: struct ox_op, waiting for that
     bool sealing;           // for write/fence.c: a seal is under way
@@ -53,6 +56,9 @@ void bp_indexes_fini(struct bp_place *p);
 // until a later load can read it.
 // Errors: CORRUPT (the node is damaged or missing), UNSUPPORTED, and those of the bucket and the metadata store.
 void bp_index_load(struct bp_index *index, struct ox_op *op, enum ox_bucket_traffic traffic);
+// The same, but it skips the footers that a summary repeats. It thus finds every entry, but not every hole.
+// `op` may be NULL.
+void bp_index_skim(struct bp_index *index, struct ox_op *op);
 // Loads the indexes of all journals that await a repack, all at once, so that later loads have less to read. It fails
 // with the first error of a load.
 void bp_indexes_preload(struct bp_place *p, struct ox_op *op);
@@ -64,6 +70,8 @@ void bp_index_trim(struct bp_index *index, uint32_t trimmed);
 // use it in place of the journal's node until the next reset. No load may be under way (asserted).
 void bp_index_reset(struct bp_index *index, struct bp_journal_node *give_state);
 
+// For the journal's writer: the summary that belongs into this object, or no bytes. The caller owns the result.
+struct ox_buf bp_index_summarize(const struct bp_index *index, uint32_t carrier);
 // A ledger's trail, or NULL.
 struct bp_trail *bp_index_find(const struct bp_index *index, uint64_t nonce);
 // The first hole after the object `after` that has not been given up, or 0.

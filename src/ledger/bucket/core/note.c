@@ -17,7 +17,8 @@ struct noter {
     struct bp_key note;
     char key[BP_KEY_BYTES];
     struct ox_buf contents;
-    char *path; // of its node, if it is owed
+    char *path;             // of its node, if it is owed
+    struct bp_index *index; // whose seal is being owed, or NULL
     struct ox_op outdate, lease;
     struct ox_bucket_call put;
     struct ox_meta_put owe;
@@ -33,6 +34,11 @@ static void text_replace(char *text, char from, char to)
 static void noter_fini(struct bp_job *job)
 {
     struct noter *n = CONTAINER_OF(job, struct noter, job);
+    if (n->index) {
+        n->index->seal_noted = job->seq.err == OX_OK;
+        ox_op_finish_all(&n->index->noters, job->seq.err);
+    }
+    bp_index_unref(&n->index);
     ox_bucket_call_fini(&n->put);
     ox_buf_unref(&n->contents);
     ox_free(n->path);
@@ -46,11 +52,12 @@ static struct noter *noter_start(struct bp_place *p, struct ox_op *op, struct bp
     return n;
 }
 
-static void noter_start_owed(struct bp_place *p, struct ox_op *op, struct bp_key note, ox_step_fn first)
+static struct noter *noter_start_owed(struct bp_place *p, struct ox_op *op, struct bp_key note, ox_step_fn first)
 {
     struct noter *n = noter_start(p, op, note, first);
     n->path = ox_asprintf("%s/owed/%s", p->root, n->key);
     text_replace(n->path + strlen(n->path) - strlen(n->key), '/', '.');
+    return n;
 }
 
 // ---- storing a note
@@ -125,9 +132,6 @@ static ox_step noter_owed(struct ox_seq *s)
     struct bp_place *p = n->job.place;
     if (s->err != OX_OK && s->err != OX_E_BAD_VERSION)
         return OX_FINISH(s, s->err);
-    struct bp_index *index = bp_index_ref(p, n->note.journal);
-    index->seal_noted |= n->note.kind == BP_KEY_SEALED;
-    bp_index_unref(&index);
     if (!bp_stopping(p) && bp_writable(p, NULL) == OX_OK)
         bp_notes_settle(p, NULL);
     return OX_FINISH(s, OX_OK);
@@ -136,20 +140,33 @@ static ox_step noter_owed(struct ox_seq *s)
 static ox_step noter_owe(struct ox_seq *s)
 {
     struct noter *n = bp_job_of(s);
-    struct bp_index *index = bp_index_ref(n->job.place, n->note.journal);
-    bool noted = n->note.kind == BP_KEY_SEALED && index->seal_noted;
-    bp_index_unref(&index);
-    if (noted)
-        return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &n->owe.op, "bucket.note.owe");
     ox_meta_put_settled(n->job.place->meta, &n->owe, n->path, ox_buf_empty(), OX_META_ABSENT, 0);
     return OX_WAIT(s, noter_owed);
 }
 
+// The recoveries of all the journal's ledgers share one write.
+static void note_owe_seal(struct bp_place *p, struct ox_op *op, struct bp_key note)
+{
+    OX_CLEANUP(bp_index_unref)
+    struct bp_index *index = bp_index_ref(p, note.journal);
+    if (index->seal_noted) {
+        ox_op_complete(op, OX_OK);
+        return;
+    }
+    if (ox_list_empty(&index->noters))
+        noter_start_owed(p, NULL, note, noter_owe)->index = bp_index_ref(p, note.journal);
+    ox_op_begin(op);
+    ox_list_push_back(&index->noters, &op->link);
+}
+
 void bp_note_owe(struct bp_place *p, struct ox_op *op, struct bp_key note)
 {
     OX_ASSERT(note.kind == BP_KEY_SEALED || note.kind == BP_KEY_CUT);
-    noter_start_owed(p, op, note, noter_owe);
+    if (note.kind == BP_KEY_SEALED)
+        note_owe_seal(p, op, note);
+    else
+        (void)noter_start_owed(p, op, note, noter_owe);
 }
 
 // ---- settling: one listing serves all calls that are waiting
@@ -186,7 +203,7 @@ static void debt_start(struct bp_fan *fan, size_t item)
     d->settler = t;
     ox_op_init(&d->op, fan->op.loop, debt_done, "bucket.notes.note");
     if (note.kind == BP_KEY_SEALED || note.kind == BP_KEY_CUT)
-        noter_start_owed(t->job.place, &d->op, note, noter_outdate);
+        (void)noter_start_owed(t->job.place, &d->op, note, noter_outdate);
     else
         ox_op_complete(&d->op, OX_OK);
 }

@@ -8,7 +8,8 @@
 #include "ledger/bucket/core/lease.h"
 #include "ledger/bucket/core/outdate.h"
 
-#define FOOTER_GUESS_BYTES (32u << 10) // holds the sections of about 1,500 ledgers
+#define FOOTER_GUESS_BYTES (32u << 10)   // holds the sections of about 1,500 ledgers
+#define SUMMARY_GUESS_BYTES (160u << 10) // holds the footer and the summary of about 1,000 busy ledgers
 #define FOOTER_BYTES_MAX (64u << 20)
 #define NOTE_BYTES_MAX (1u << 20)
 #define NOTE_READS_MAX 4u // of a damaged note, because the damage may have happened in transit
@@ -17,7 +18,7 @@
 struct getter {
     struct bp_job job;
     struct bp_get *get;
-    bool footer, note, repeated;
+    bool footer, summary, note, repeated;
     uint32_t offset, note_reads;
     size_t bytes;
     struct ox_bucket_call call;
@@ -39,6 +40,22 @@ static ox_step getter_missing(struct ox_seq *s)
     return getter_fail(bp_job_of(s), OX_E_NOT_FOUND, "it is missing from the bucket");
 }
 
+// The footer says where the records end, so the bytes of an entry are never taken for a summary.
+static ox_step getter_take_summary(struct getter *g)
+{
+    struct ox_buf suffix = g->call.data;
+    uint64_t footer_bytes = bp_envelope_bytes(suffix);
+    uint64_t needed = g->call.object_bytes - OX_MIN(bp_footer_offset(&g->get->footer), g->call.object_bytes);
+    if (needed > g->bytes && needed <= FOOTER_BYTES_MAX) {
+        bp_footer_fini(&g->get->footer);
+        g->bytes = needed;
+        return OX_GOTO(&g->job.seq, getter_send);
+    }
+    if (needed > footer_bytes && needed <= suffix.len)
+        g->get->data = ox_buf_sub(suffix, suffix.len - needed, needed - footer_bytes);
+    return OX_FINISH(&g->job.seq, OX_OK);
+}
+
 // Damage may have happened in transit, so only the second failure counts.
 static ox_step getter_decode(struct getter *g)
 {
@@ -49,7 +66,7 @@ static ox_step getter_decode(struct getter *g)
     }
     enum ox_err err = bp_footer_decode(g->call.data, &g->get->footer);
     if (err == OX_OK)
-        return OX_FINISH(&g->job.seq, OX_OK);
+        return g->summary ? getter_take_summary(g) : OX_FINISH(&g->job.seq, OX_OK);
     if (g->repeated)
         return getter_fail(g, err, err == OX_E_CORRUPT ? "its footer is damaged" : "its footer has a newer format");
     g->repeated = true;
@@ -109,6 +126,12 @@ void bp_get_range(struct bp_place *p, struct bp_get *get, uint32_t offset, size_
 void bp_get_footer(struct bp_place *p, struct bp_get *get)
 {
     getter_start(p, get, FOOTER_GUESS_BYTES)->footer = true;
+}
+
+void bp_get_summary(struct bp_place *p, struct bp_get *get)
+{
+    struct getter *g = getter_start(p, get, SUMMARY_GUESS_BYTES);
+    g->footer = g->summary = true;
 }
 
 void bp_get_note(struct bp_place *p, struct bp_get *get, struct bp_key note)

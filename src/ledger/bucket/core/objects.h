@@ -11,14 +11,16 @@ struct bp_get {
     struct ox_op op;
     enum ox_bucket_traffic traffic; // in
     char key[BP_KEY_BYTES];         // in
-    struct ox_buf data;             // result of bp_get_range and bp_get_note, owned by the caller
-    struct bp_footer footer;        // result of bp_get_footer, owned by the caller
+    struct ox_buf data;             // result of bp_get_range, _summary and _note, owned by the caller
+    struct bp_footer footer;        // result of bp_get_footer and _summary, owned by the caller
     char why[BP_WHY_BYTES];         // result of a failure
 };
 // Reads `bytes` from `offset`. It returns fewer, or none, if the object ends earlier.
 void bp_get_range(struct bp_place *p, struct bp_get *get, uint32_t offset, size_t bytes);
 // Reads and decodes the footer. Errors: also CORRUPT (twice in a row) and UNSUPPORTED.
 void bp_get_footer(struct bp_place *p, struct bp_get *get);
+// The same, and `data` gets the bytes between the records and the footer, which may be none.
+void bp_get_summary(struct bp_place *p, struct bp_get *get);
 // Sets the key, and reads the note's contents. A missing note reads as empty.
 void bp_get_note(struct bp_place *p, struct bp_get *get, struct bp_key note);
 

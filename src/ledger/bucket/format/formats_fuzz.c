@@ -2,7 +2,7 @@
 #include "fuzz.h"
 #include "ledger/bucket/format/beat.h"
 #include "ledger/bucket/format/key.h"
-#include "ledger/bucket/format/node.h"
+#include "ledger/bucket/format/summary.h"
 
 // The input becomes the body of an envelope, so that the fuzzer gets behind the checksum.
 static struct ox_buf formats_wrap(struct ox_buf input, const char *magic)
@@ -30,6 +30,19 @@ static void formats_footer(struct ox_buf bytes)
     formats_expect_equal(encoded, bp_footer_encode(&again));
     bp_footer_fini(&footer);
     bp_footer_fini(&again);
+}
+
+static void formats_summary(struct ox_buf bytes)
+{
+    struct bp_summary summary, again;
+    if (bp_summary_decode(bytes, &summary) != OX_OK)
+        return;
+    struct ox_buf encoded = bp_summary_encode(&summary);
+    enum ox_err err = bp_summary_decode(encoded, &again);
+    OX_ASSERT(err == OX_OK && again.count == summary.count);
+    formats_expect_equal(encoded, bp_summary_encode(&again));
+    bp_summary_fini(&summary);
+    bp_summary_fini(&again);
 }
 
 static void formats_ledger(struct ox_buf bytes)
@@ -113,8 +126,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static const struct {
         const char *magic;
         void (*run)(struct ox_buf bytes);
-    } formats[] = {{"OXF", formats_footer},  {"OXL", formats_ledger},   {"OXJ", formats_journal}, {"OXG", formats_ids},
-                   {"OXW", formats_written}, {"OXI", formats_identity}, {"OXH", formats_beat}};
+    } formats[] = {{"OXF", formats_footer}, {"OXL", formats_ledger},  {"OXJ", formats_journal},
+                   {"OXG", formats_ids},    {"OXW", formats_written}, {"OXI", formats_identity},
+                   {"OXH", formats_beat},   {"OXS", formats_summary}};
     struct ox_buf input = ox_buf_static(data, size);
     for (size_t i = 0; i < OX_COUNT(formats); i++) {
         struct ox_buf wrapped = formats_wrap(input, formats[i].magic);

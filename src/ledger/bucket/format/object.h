@@ -32,6 +32,8 @@
 //     the nonce, the first entry id, the number of records and their bytes
 //     custom metadata; empty except in the first section of a chunk and in a section that begins with entry 0
 //
+// A journal object may have a summary (summary.h) between its records and its footer.
+//
 // A row (metastore/rows.h) has the same encoding, and the sequence number of the journal object that has its entries too.
 // A *rescue object* holds the rows of a journal whose writer is gone. Only its footer has the sequence number
 // bp_rescue_sequence(head).
@@ -117,7 +119,7 @@ bool bp_records_valid(struct ox_buf records, uint64_t nonce, const struct bp_ext
 
 // Adds a section after the others, and sets its extent's object and offset. `custom` is copied, and may be NULL.
 void bp_footer_add(struct bp_footer *footer, struct bp_ref ledger, struct bp_extent extent, const struct ox_kv *custom);
-// The bytes of all records, which is where the footer begins.
+// The bytes of all records, which is where the summary or the footer begins.
 uint32_t bp_footer_offset(const struct bp_footer *footer);
 // The caller owns the result.
 struct ox_buf bp_footer_encode(const struct bp_footer *footer);

@@ -7,6 +7,7 @@
 
 #define CACHE_IDLE_NS (30 * OX_SEC) // a block that is not used for so long is dropped
 #define SPAN_BYTES_MIN (64u << 10)
+#define SPAN_BYTES_WIDE (256u << 10)
 #define SPAN_BYTES_MAX (2u << 20)
 #define SPAN_FACTOR 16u
 
@@ -15,6 +16,7 @@ struct bp_cache {
     struct ox_map objects;  // struct cache_object, by key
     struct ox_list loaded;  // struct cache_block, the next to be evicted first
     struct ox_list starved; // struct bp_fetch: waiting for room
+    struct ox_list unsent;  // struct cache_block: ranges of shared objects that this loop iteration has asked for
     uint64_t bytes;         // charged for all blocks, including those that are being fetched
     uint64_t unread_bytes;  // charged for prefetched blocks that no read has asked for yet
     uint64_t serial;
@@ -24,6 +26,7 @@ struct bp_cache {
 struct cache_object {
     struct ox_map_node node;
     struct ox_list blocks; // struct cache_block, the newest first
+    bool missing;          // at the last answer; this only stops prefetches
     char key[BP_KEY_BYTES];
 };
 
@@ -31,11 +34,13 @@ struct cache_block {
     struct bp_cache *cache;
     struct cache_object *object;
     struct ox_link sibling;
+    struct ox_link unsent;
     struct ox_link link;    // in cache->loaded once it has arrived
     struct ox_list waiters; // struct bp_fetch, until then
     uint32_t offset;
     uint64_t bytes; // that were asked for
-    uint64_t serial, used_ns;
+    uint64_t charge;
+    uint64_t serial, used_ns; // the serial is UINT64_MAX until the request is sent
     bool unread;
     struct bp_get get;
 };
@@ -45,10 +50,19 @@ static uint64_t block_charge(uint64_t bytes)
     return bytes + sizeof(struct cache_block) + sizeof(struct cache_object);
 }
 
+static void block_set_charge(struct cache_block *b, uint64_t bytes)
+{
+    uint64_t charge = block_charge(bytes);
+    b->cache->bytes = b->cache->bytes - b->charge + charge;
+    if (b->unread)
+        b->cache->unread_bytes = b->cache->unread_bytes - b->charge + charge;
+    b->charge = charge;
+}
+
 static void block_note_read(struct cache_block *b)
 {
     if (b->unread)
-        b->cache->unread_bytes -= block_charge(b->bytes);
+        b->cache->unread_bytes -= b->charge;
     b->unread = false;
 }
 
@@ -56,7 +70,7 @@ static void block_free(struct cache_block *b)
 {
     struct bp_cache *c = b->cache;
     block_note_read(b);
-    c->bytes -= block_charge(b->bytes);
+    c->bytes -= b->charge;
     if (ox_link_linked(&b->link))
         ox_list_remove(&c->loaded, &b->link);
     ox_list_remove(&b->object->blocks, &b->sibling);
@@ -121,6 +135,8 @@ static bool cache_make_room(struct bp_cache *c, uint64_t charge)
 // is then widened to multiples of this size, which bounds the waste if they are not.
 static uint64_t cache_span(const struct bp_cache *c, const struct bp_range *range)
 {
+    if (range->wide)
+        return SPAN_BYTES_WIDE;
     if (!range->shared || !cache_find_object(c, range->key))
         return 1;
     uint64_t span = SPAN_BYTES_MIN;
@@ -130,6 +146,54 @@ static uint64_t cache_span(const struct bp_cache *c, const struct bp_range *rang
 }
 
 static void block_arrived(struct ox_op *op);
+
+static void block_send(struct cache_block *b)
+{
+    struct bp_cache *c = b->cache;
+    b->serial = c->serial;
+    b->get.traffic = OX_BUCKET_READ;
+    memcpy(b->get.key, b->object->key, sizeof b->get.key);
+    ox_op_init(&b->get.op, c->place->place.loop, block_arrived, "bucket.cache.load");
+    bp_get_range(c->place, &b->get, b->offset, b->bytes);
+}
+
+// Takes over an unsent block that overlaps or touches this one. False if there is none.
+static bool block_absorb(struct cache_block *b)
+{
+    OX_LIST_EACH_OF(&b->object->blocks, struct cache_block, sibling, other) {
+        uint32_t offset = OX_MIN(b->offset, other->offset);
+        uint64_t bytes = OX_MAX(b->offset + b->bytes, other->offset + other->bytes) - offset;
+        if (!ox_link_linked(&other->unsent) || bytes > OX_MIN(b->bytes + other->bytes, SPAN_BYTES_MAX))
+            continue;
+        if (!other->unread)
+            block_note_read(b);
+        b->offset = offset;
+        b->bytes = bytes;
+        block_set_charge(b, bytes);
+        ox_list_splice(&b->waiters, &other->waiters);
+        ox_list_remove(&b->cache->unsent, &other->unsent);
+        block_free(other);
+        return true;
+    }
+    return false;
+}
+
+static ox_step cache_send(struct ox_seq *s)
+{
+    const struct bp_job *job = bp_job_of(s);
+    struct bp_cache *c = job->place->cache;
+    OX_LIST_DRAIN(&c->unsent, struct cache_block, unsent, b) {
+        for (bool grown = true; grown;)
+            grown = block_absorb(b);
+        block_send(b);
+    }
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step cache_gather(struct ox_seq *s)
+{
+    return OX_SLEEP(s, 0, cache_send);
+}
 
 // Starts a request that covers the range. NULL if there is no room.
 static struct cache_block *cache_load(struct bp_cache *c, const struct bp_range *range)
@@ -146,14 +210,16 @@ static struct cache_block *cache_load(struct bp_cache *c, const struct bp_range 
         ox_map_put_str(&c->objects, &object->node, object->key);
     }
     struct cache_block *b = ox_malloc(sizeof *b);
-    *b = (struct cache_block){.cache = c, .object = object, .offset = (uint32_t)offset, .bytes = bytes, .serial = c->serial};
+    *b = (struct cache_block){.cache = c, .object = object, .offset = (uint32_t)offset, .bytes = bytes, .serial = UINT64_MAX};
     ox_list_init(&b->waiters);
     ox_list_push_front(&object->blocks, &b->sibling);
-    c->bytes += block_charge(bytes);
-    b->get.traffic = OX_BUCKET_READ;
-    memcpy(b->get.key, range->key, sizeof b->get.key);
-    ox_op_init(&b->get.op, c->place->place.loop, block_arrived, "bucket.cache.load");
-    bp_get_range(c->place, &b->get, b->offset, bytes);
+    block_set_charge(b, bytes);
+    if (range->shared && ox_list_empty(&c->unsent))
+        (void)bp_job_start(c->place, sizeof(struct bp_job), NULL, "bucket.cache.send", cache_gather, NULL);
+    if (range->shared)
+        ox_list_push_back(&c->unsent, &b->unsent);
+    else
+        block_send(b);
     return b;
 }
 
@@ -179,7 +245,15 @@ static void block_arrived(struct ox_op *op)
     struct bp_cache *c = b->cache;
     OX_LIST_DRAIN(&b->waiters, struct bp_fetch, op.link, fetch)
         block_serve(b, fetch);
-    if (op->err == OX_OK)
+    if (b->get.data.slab) // a small object does not fill a widened request
+        block_set_charge(b, OX_MIN(b->get.data.slab->size, b->bytes));
+    b->object->missing = op->err == OX_E_NOT_FOUND;
+    if (b->object->missing) { // an empty block serves no read, but keeps that mark
+        b->bytes = 0;
+        block_note_read(b);
+        block_set_charge(b, 0);
+    }
+    if (op->err == OX_OK || b->object->missing)
         block_touch(b);
     else
         block_free(b);
@@ -198,16 +272,20 @@ void bp_cache_fetch(struct bp_cache *c, struct bp_fetch *fetch)
         ox_list_push_back(&c->starved, &fetch->op.link);
 }
 
+// After a repack, the handles of all its ledgers still point to the deleted objects.
 bool bp_cache_prefetch(struct bp_cache *c, const struct bp_range *range)
 {
     if (cache_find(c, range))
         return true;
+    const struct cache_object *object = cache_find_object(c, range->key);
+    if (object && object->missing)
+        return false;
     if (c->unread_bytes + range->bytes > c->place->config.cache_bytes / 2 || !ox_list_empty(&c->starved))
         return false;
     struct cache_block *b = cache_load(c, range);
     if (b) {
         b->unread = true;
-        c->unread_bytes += block_charge(b->bytes);
+        c->unread_bytes += b->charge;
     }
     return b != NULL;
 }
@@ -244,6 +322,7 @@ struct bp_cache *bp_cache_new(struct bp_place *p)
     c->place = p;
     ox_list_init(&c->loaded);
     ox_list_init(&c->starved);
+    ox_list_init(&c->unsent);
     ox_timer_init(&c->expiry, p->place.loop, cache_expire);
     return c;
 }

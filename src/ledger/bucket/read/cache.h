@@ -1,4 +1,5 @@
 // cache.h - ranges of objects that reads have fetched, in bounded memory. Reads of the same range share one request.
+// So do adjacent ranges of a journal object that are asked for in one loop iteration.
 #ifndef LEDGER_BUCKET_READ_CACHE_H
 #define LEDGER_BUCKET_READ_CACHE_H
 
@@ -10,6 +11,7 @@ struct bp_range {
     uint32_t offset, bytes;
     uint64_t since; // from bp_cache_serial: the bytes must come from a request that began after that call
     bool shared;    // other ledgers have entries in the object, so the request may cover more than the range
+    bool wide;      // those entries will be needed too
 };
 
 // Errors: those of struct bp_get.
@@ -28,7 +30,8 @@ void bp_cache_free(struct bp_cache *c);
 uint64_t bp_cache_serial(struct bp_cache *c);
 // Gets a range. It waits if the whole cache is taken by requests that are under way.
 void bp_cache_fetch(struct bp_cache *c, struct bp_fetch *fetch);
-// Starts a request for a range that will be needed soon. False if half of the cache is waiting to be read already.
+// Starts a request for a range that will be needed soon. False if half of the cache is waiting to be read already,
+// or if the object was missing a moment ago.
 bool bp_cache_prefetch(struct bp_cache *c, const struct bp_range *range);
 // Says that a reader has passed the range, which is then the first to be evicted.
 void bp_cache_pass(struct bp_cache *c, const struct bp_range *range);

@@ -10,6 +10,10 @@
 
 #define AHEAD_BYTES (8u << 20) // beyond a read that continues the previous one
 #define AHEAD_EXTENTS 32u
+#define END_OBJECTS 84u // the 20 s between two snapshots (mledger/replay.h); half as many if rows acknowledged
+#define END_BYTES (128u << 10)
+#define STRIPE_OBJECTS 16u
+#define STRIPE_EXTENTS_MIN 8u
 
 struct reading {
     struct bp_job job;
@@ -18,6 +22,7 @@ struct reading {
     int64_t next, last; // the entries that are left
     uint64_t bytes;     // of those that it has
     size_t cap;         // of op->entries
+    size_t shared;      // extents in journal objects that it has fetched
     bool sequential;
     struct bp_extent extent; // that holds `next`
     struct bp_fetch fetch;
@@ -30,10 +35,27 @@ static ox_step reading_locate(struct ox_seq *s);
 
 struct ox_ledger *bp_ledger_hand_out(struct bp_ledger *l, bool writer)
 {
-    l->since = bp_cache_serial(l->place->cache);
+    if (l->since == 0)
+        l->since = bp_cache_serial(l->place->cache);
     bp_info_fill(&l->handle.info, l->ref.id, &l->node);
     ox_ledger_attach(&l->handle, &l->place->place, writer);
     return &l->handle;
+}
+
+void bp_prefetch_end(const struct bp_index *index, uint64_t nonce, uint64_t since)
+{
+    const struct bp_trail *trail = bp_index_find(index, nonce);
+    uint32_t objects = index->state.rows == BP_ROWS_RESCUED ? END_OBJECTS / 2 + BP_UNCOMMITTED_MAX : END_OBJECTS;
+    uint64_t bytes = 0;
+    for (size_t i = trail ? trail->extents.count : 0; i-- > 0;) {
+        const struct bp_extent *extent = &trail->extents.items[i];
+        struct bp_range range = {
+            .offset = extent->offset, .bytes = extent->bytes, .since = since, .shared = true, .wide = true};
+        bp_journal_key(range.key, index->journal, extent->object);
+        bytes += extent->bytes;
+        if (index->loaded - extent->object >= objects || bytes > END_BYTES || !bp_cache_prefetch(index->place->cache, &range))
+            return;
+    }
 }
 
 // The extent that holds an entry, or NULL if the handle knows of none.
@@ -204,6 +226,14 @@ static ox_step reading_take_kept(struct reading *r, const struct bp_kept *kept)
     return reading_is_complete(r) ? OX_FINISH(&r->job.seq, OX_OK) : OX_GOTO(&r->job.seq, reading_locate);
 }
 
+// A read of many journal objects ends at a multiple of STRIPE_OBJECTS. Readers of different ledgers that take turns then
+// need the same few objects. Otherwise each would pull the whole journal through the cache.
+static bool reading_leaves_stripe(const struct reading *r, const struct bp_extent *next)
+{
+    return r->shared >= STRIPE_EXTENTS_MIN && r->op->count > 0 && r->op->bytes_max != UINT64_MAX &&
+           next->object / STRIPE_OBJECTS != r->extent.object / STRIPE_OBJECTS;
+}
+
 static ox_step reading_locate(struct ox_seq *s)
 {
     struct reading *r = bp_job_of(s);
@@ -215,10 +245,14 @@ static ox_step reading_locate(struct ox_seq *s)
         return reading_fail(r, OX_E_CORRUPT, "the journal object that held it is lost");
     if (!extent)
         return OX_GOTO(s, reading_refresh);
+    if (reading_leaves_stripe(r, extent))
+        return OX_FINISH(s, OX_OK);
     r->extent = *extent;
     ox_seq_bind(s, &r->fetch.op, "bucket.read.fetch");
     bp_cache_fetch(r->job.place->cache, &r->fetch);
-    reading_prefetch(r);
+    if (r->shared % STRIPE_OBJECTS == 0 || extent->bytes > AHEAD_BYTES / AHEAD_EXTENTS) // else it is far enough ahead
+        reading_prefetch(r);
+    r->shared += r->fetch.range.shared;
     return OX_WAIT(s, reading_fetched);
 }
 

@@ -39,7 +39,7 @@ static ox_step creator_written(struct ox_seq *s)
 static ox_step creator_write(struct ox_seq *s)
 {
     struct creator *c = bp_job_of(s);
-    c->edit.may_create = true;
+    c->edit.may_create = c->edit.is_new = true;
     ox_seq_bind(s, &c->edit.op, "bucket.create.write");
     bp_edit(c->job.place, &c->edit, (struct bp_ref){.id = c->writer->ledger.ref.id}, creator_change);
     return OX_WAIT(s, creator_written);

@@ -66,7 +66,9 @@ static struct object *object_build(struct bp_journal *j)
     struct object *o = ox_malloc(sizeof *o);
     o->journal = j;
     o->footer = (struct bp_footer){.journal = j->index->journal, .object = ++j->built, .head = j->head};
-    o->bytes = bp_shares_assemble(&j->staged, &o->footer);
+    struct ox_buf summary = bp_index_summarize(j->index, o->footer.object);
+    o->bytes = bp_shares_assemble(&j->staged, summary, &o->footer);
+    ox_buf_unref(&summary);
     bp_shares_fini(&j->staged);
     return o;
 }

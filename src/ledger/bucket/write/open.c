@@ -1,5 +1,7 @@
 // open.c - opens a ledger. The end of one that is not closed comes from its journal, after a fence if it is recovered.
 #include "ledger/bucket/core/note.h"
+#include "ledger/bucket/core/outdate.h"
+#include "ledger/bucket/read/cache.h"
 #include "ledger/bucket/read/read.h"
 #include "ledger/bucket/write/access.h"
 #include "ledger/bucket/write/fence.h"
@@ -11,11 +13,15 @@ struct opening {
     struct ox_ledger_open *op;
     struct bp_ref ledger;
     enum ox_open_mode mode;
+    uint64_t since; // of the cache, when the open began
     struct ox_kv expected;
     struct bp_index *index; // of its journal; NULL for a bulk ledger
+    enum bp_state noted;    // of the node, when the note of its end was chosen
     struct bp_edit edit;
     struct ox_op step;
 };
+
+static ox_step opening_note_cut(struct ox_seq *s);
 
 static ox_step opening_hand_out(struct ox_seq *s)
 {
@@ -23,6 +29,7 @@ static ox_step opening_hand_out(struct ox_seq *s)
     if (bp_stopping(o->job.place))
         return OX_FINISH(s, OX_E_SHUTDOWN);
     struct bp_ledger *l = bp_ledger_new(o->job.place, sizeof *l, o->ledger);
+    l->since = o->since;
     bp_ledger_take_node(l, &o->edit.node);
     o->op->ledger = bp_ledger_hand_out(l, false);
     return OX_FINISH(s, OX_OK);
@@ -40,6 +47,12 @@ static enum ox_err opening_find_tail(const struct opening *o, struct bp_node *no
     return hole != 0 && hole <= cut && o->mode != OX_OPEN_READ_ONLY ? OX_E_LEDGER_END_DAMAGED : OX_OK;
 }
 
+// True if the ledger has been fenced since it was read, so that its own cut needs a note.
+static bool opening_lacks_note(const struct opening *o)
+{
+    return o->mode == OX_OPEN_RECOVER && o->index && o->edit.node.state == BP_FENCED && o->noted != BP_FENCED;
+}
+
 // The node is read after the index, so its chunks cover all that the index has dropped. The first close wins.
 static enum ox_err opening_end_change(struct bp_edit *e)
 {
@@ -47,7 +60,7 @@ static enum ox_err opening_end_change(struct bp_edit *e)
     if (e->node.state >= BP_CLOSED)
         return e->node.state == BP_DELETING ? OX_E_NO_LEDGER : OX_OK;
     enum ox_err err = o->index ? opening_find_tail(o, &e->node) : OX_OK;
-    if (err != OX_OK || o->mode != OX_OPEN_RECOVER)
+    if (err != OX_OK || o->mode != OX_OPEN_RECOVER || opening_lacks_note(o))
         return err;
     e->node.state = BP_CLOSED;
     e->node.last_entry = bp_node_end(&e->node) - 1;
@@ -56,12 +69,17 @@ static enum ox_err opening_end_change(struct bp_edit *e)
     return OX_OK;
 }
 
+static ox_step opening_end_found(struct ox_seq *s)
+{
+    return opening_lacks_note(bp_job_of(s)) ? OX_GOTO(s, opening_note_cut) : OX_GOTO(s, opening_hand_out);
+}
+
 static ox_step opening_find_end(struct ox_seq *s)
 {
     struct opening *o = bp_job_of(s);
     ox_seq_bind(s, &o->edit.op, "bucket.open.end");
     bp_edit(o->job.place, &o->edit, o->ledger, opening_end_change);
-    return OX_THEN(s, opening_hand_out);
+    return OX_THEN(s, opening_end_found);
 }
 
 static ox_step opening_note_cut(struct ox_seq *s)
@@ -75,6 +93,7 @@ static ox_step opening_note_cut(struct ox_seq *s)
         note = (struct bp_key){BP_KEY_CUT, node->cut, .journal = node->journal, .ledger.nonce = node->nonce};
     else if (!o->index->state.sealed)
         return OX_FINISH(s, OX_E_BUSY);
+    o->noted = node->state;
     ox_seq_bind(s, &o->step, "bucket.open.note");
     bp_note_owe(o->job.place, &o->step, note);
     return OX_THEN(s, opening_find_end);
@@ -85,6 +104,10 @@ static ox_step opening_read_cut(struct ox_seq *s)
     struct opening *o = bp_job_of(s);
     if (o->mode != OX_OPEN_RECOVER)
         return OX_GOTO(s, opening_find_end);
+    if (o->index->state.sealed && bp_has_generation(o->job.place)) // a restore replays nothing
+        bp_prefetch_end(o->index, o->ledger.nonce, o->since);
+    if (o->index->state.sealed)
+        return OX_GOTO(s, opening_note_cut);
     ox_seq_bind(s, &o->edit.op, "bucket.open.cut");
     bp_edit(o->job.place, &o->edit, o->ledger, NULL);
     return OX_THEN(s, opening_note_cut);
@@ -94,7 +117,7 @@ static ox_step opening_load(struct ox_seq *s)
 {
     struct opening *o = bp_job_of(s);
     ox_seq_bind(s, &o->step, "bucket.open.load");
-    bp_index_load(o->index, &o->step, OX_BUCKET_READ);
+    bp_index_skim(o->index, &o->step);
     return OX_THEN(s, opening_read_cut);
 }
 
@@ -180,6 +203,7 @@ void bp_open(struct ox_place *place, struct ox_ledger_open *op, int64_t id, enum
     o->op = op;
     o->ledger.id = id;
     o->mode = mode;
+    o->since = bp_cache_serial(o->job.place->cache);
     if (expected)
         ox_kv_copy(&o->expected, expected);
 }

@@ -143,7 +143,7 @@ static bool rescue_assemble(struct rescue *r)
         intact = rescue_add_row(r, r->rows.values[i], &shares) || r->salvages;
     intact = intact && (shares.count == 0 || bp_shares_sort(&shares));
     if (intact && shares.count > 0)
-        r->object = bp_shares_assemble(&shares, &footer);
+        r->object = bp_shares_assemble(&shares, ox_buf_empty(), &footer);
     bp_footer_fini(&footer);
     bp_shares_fini(&shares);
     ox_rows_call_fini(&r->rows);

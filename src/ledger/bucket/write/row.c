@@ -107,7 +107,7 @@ bool bp_row_build(struct bp_row *row, struct bp_journal *j, uint64_t room)
             row_add_writer(row, list.items[i].writer, &room);
     ox_free(list.items);
     struct bp_footer footer = {.journal = j->index->journal, .object = row->object, .head = j->head};
-    row->value = bp_shares_assemble(&row->shares, &footer);
+    row->value = bp_shares_assemble(&row->shares, ox_buf_empty(), &footer);
     bp_footer_fini(&footer);
     row_keep(row, j);
     return true;

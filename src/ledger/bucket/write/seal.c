@@ -108,6 +108,8 @@ static ox_step sealer_node_read(struct ox_seq *s)
     ox_buf_unref(&c->get.value);
     c->head = c->stored = node.head;
     c->has_rows = bp_journal_node_needs_rows(&node);
+    if (c->for_fence && c->has_rows && bp_has_generation(c->job.place)) // the index can load during the rescue
+        bp_index_skim(c->index, NULL);
     if (node.rows == BP_ROWS_STRANDED)
         return OX_GOTO(s, sealer_rescue);
     return err != OX_OK || node.sealed ? OX_FINISH(s, err) : OX_GOTO(s, sealer_probe);

@@ -72,14 +72,14 @@ static void share_put(const struct bp_share *share, uint8_t *to)
     }
 }
 
-struct ox_buf bp_shares_assemble(struct bp_shares *shares, struct bp_footer *footer)
+struct ox_buf bp_shares_assemble(struct bp_shares *shares, struct ox_buf summary, struct bp_footer *footer)
 {
     bool consecutive = bp_shares_sort(shares);
     OX_ASSERT(consecutive && footer->count == 0);
     for (size_t i = 0; i < shares->count; i++)
         section_merge(&shares->items[i].section, footer);
     uint8_t *data;
-    struct ox_buf encoded = bp_footer_encode(footer), object = ox_buf_new(shares->bytes + encoded.len, &data);
+    struct ox_buf encoded = bp_footer_encode(footer), object = ox_buf_new(shares->bytes + summary.len + encoded.len, &data);
     size_t offset = 0;
     for (struct bp_share *share = shares->items; share < shares->items + shares->count; share++) {
         share_put(share, data + offset);
@@ -89,7 +89,9 @@ struct ox_buf bp_shares_assemble(struct bp_shares *shares, struct bp_footer *foo
         offset += share->records.len;
     }
     OX_ASSERT(offset == shares->bytes);
-    memcpy(data + offset, encoded.data, encoded.len);
+    if (summary.len > 0)
+        memcpy(data + offset, summary.data, summary.len);
+    memcpy(data + offset + summary.len, encoded.data, encoded.len);
     ox_buf_unref(&encoded);
     return object;
 }
