@@ -12,6 +12,7 @@
 #include "broker/producer/dedup_source.h"
 #include "mledger/checkpoint.h"
 
+#define NAMES_PER_UPLOAD 128u // in a snapshot, which cost as much as replaying one upload to a bucket
 #define NAME_OF(n) CONTAINER_OF(n, struct dedup_name, by_name)
 
 void dedup_set_state(struct ox_dedup *d, enum dedup_state to, const char *why)
@@ -176,6 +177,8 @@ void ox_dedup_pass(struct ox_topic *t, struct ox_pos pos)
         return;
     d->stored = pos;
     d->noted++;
+    if (d->state == DEDUP_ON && ox_ml_replay_note(&d->replay, t->ml, pos.ledger, d->order.count / NAMES_PER_UPLOAD))
+        dedup_snapshot(d);
     dedup_schedule(d);
 }
 
@@ -205,6 +208,7 @@ static void snapshot_write(struct ox_dedup *d, struct ox_cursor_ack *ack)
     snapshot_fill(d, &kv);
     dedup_sources_save(d->topic, &kv);
     d->noted = 0;
+    d->replay = (struct ox_ml_replay){0};
     ox_cursor_mark_delete_with(d->cursor, ack, d->stored, &kv);
     ox_kv_fini(&kv);
 }

@@ -4,6 +4,7 @@
 
 #include "broker/producer/dedup.h"
 #include "mledger/cursor.h"
+#include "mledger/replay.h"
 
 #define DEDUP_NONE INT64_MIN // no sequence id yet
 
@@ -29,6 +30,7 @@ struct ox_dedup {
     struct ox_cursor *cursor; // NULL: not open
     struct ox_pos stored;     // the newest entry that is noted
     uint64_t noted;           // entries since the last snapshot
+    struct ox_ml_replay replay;
     struct ox_timer snapshot_timer;
     struct ox_cursor_ack snapshot; // pending while one is being stored
     struct ox_cursor_open open;

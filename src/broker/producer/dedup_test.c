@@ -228,6 +228,24 @@ static void test_snapshots_advance_by_count_and_by_time(void **state)
     rig_fini(&r);
 }
 
+static void test_snapshots_bound_the_objects_that_a_replay_reads(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct rig_producer p;
+    dedup_rig(&r);
+    ox_router_place(&r.router, 0)->caps.append_delay_ns = OX_SEC;
+    struct ox_topic *t = rig_topic(&r, "t");
+    assert_int_equal(rig_produce(&r, &p, t, "p", true), OX_OK);
+    for (uint64_t i = 0; i < 50; i++) {
+        send_until(&p, i, i + 1);
+        ox_sim_run_for(r.sim, OX_SEC);
+    }
+    assert_in_range(ox_cursor_find(t->ml, OX_DEDUP_CURSOR)->mark_delete.entry, 29, 49);
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
 static void test_snapshots_let_consumed_ledgers_go(void **state)
 {
     (void)state;
@@ -452,6 +470,7 @@ int main(void)
         cmocka_unit_test(test_failed_send_is_not_a_duplicate_later),
         cmocka_unit_test(test_ids_are_learned_from_the_log_after_a_crash),
         cmocka_unit_test(test_snapshots_advance_by_count_and_by_time),
+        cmocka_unit_test(test_snapshots_bound_the_objects_that_a_replay_reads),
         cmocka_unit_test(test_snapshots_let_consumed_ledgers_go),
         cmocka_unit_test(test_clean_close_leaves_nothing_to_read),
         cmocka_unit_test(test_cursor_is_no_subscription_and_goes_with_the_policy),

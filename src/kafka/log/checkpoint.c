@@ -17,9 +17,7 @@
 #define PART_BYTES ((size_t)512 * 1024)
 #define INTERVAL_BYTES ((uint64_t)64 << 20) // appended between two snapshots
 #define INTERVAL_FACTOR 256                 // or so many times the snapshot's size, if that is more
-#define INTERVAL_UPLOADS 64u                // to a bucket, between two snapshots
-#define BYTES_PER_UPLOAD 32u                // or one upload for so many bytes of the snapshot, if that is more
-#define UPLOAD_GAP_NS (100 * OX_MS)         // entries that are stored within this time count as one upload
+#define BYTES_PER_UPLOAD 32u                // of a snapshot, which cost as much as replaying one upload to a bucket
 
 struct checkpoint {
     struct ox_seq seq;
@@ -65,7 +63,7 @@ static void checkpoint_set_due(const struct checkpoint *c)
 {
     c->partition->saved.due_bytes = c->partition->pub.bytes + OX_MAX(INTERVAL_BYTES, INTERVAL_FACTOR * c->bytes.len);
     c->partition->saved.bytes = c->bytes.len;
-    c->partition->saved.uploads = 0;
+    c->partition->saved.replay = (struct ox_ml_replay){0};
 }
 
 static void checkpoint_done(struct ox_seq *s, enum ox_err err)
@@ -323,25 +321,12 @@ void checkpoint_save(struct partition *p, struct ox_op *op)
     ox_seq_start(&checkpoint_new(p, NULL)->seq, partition_loop(p), "checkpoint.save", save_start, save_done);
 }
 
-// A replay from a bucket needs a request for each upload, however small it was. True if there have been enough of them.
-// The ledger's id varies the interval, so that busy partitions do not all write their snapshots together.
-static bool checkpoint_count_upload(struct partition *p, int64_t ledger)
-{
-    const struct ox_mledger *ml = p->pub.topic->ml;
-    uint64_t now_ns = ox_now_ns(partition_loop(p));
-    if (now_ns - p->saved.upload_ns < UPLOAD_GAP_NS)
-        return false;
-    p->saved.upload_ns = now_ns;
-    const struct ox_place *place = ox_router_place(ml->factory->router, ox_ml_ledger(ml, ledger)->where.place);
-    uint64_t due = OX_MAX(INTERVAL_UPLOADS, p->saved.bytes / BYTES_PER_UPLOAD) + (uint64_t)ledger % INTERVAL_UPLOADS;
-    return place && place->caps.append_delay_ns > 0 && ++p->saved.uploads >= due;
-}
-
 // A snapshot after each rollover keeps recovery independent of earlier ledgers, whose bookie cluster may be gone.
 void checkpoint_note_stored(struct partition *p, struct ox_pos pos)
 {
     bool rolled = pos.entry == 0 && ox_ml_count(p->pub.topic->ml, p->saved.last, pos) > 1;
-    if (rolled || p->pub.bytes >= p->saved.due_bytes || checkpoint_count_upload(p, pos.ledger))
+    if (rolled || p->pub.bytes >= p->saved.due_bytes ||
+        ox_ml_replay_note(&p->saved.replay, p->pub.topic->ml, pos.ledger, p->saved.bytes / BYTES_PER_UPLOAD))
         checkpoint_save(p, NULL);
 }
 

@@ -9,6 +9,7 @@
 #include "kafka/log/config.h"
 #include "kafka/log/state.h"
 #include "mledger/observer.h"
+#include "mledger/replay.h"
 
 #define READ_HINTS 8
 
@@ -83,13 +84,12 @@ struct partition {
         int64_t generation;     // of the stored snapshot or of a later attempt
         uint64_t due_bytes;     // pub.bytes at which the next one is due
         uint64_t bytes;         // of the last one
-        uint64_t uploads;       // since then, to a bucket, that had entries of this partition
-        uint64_t upload_ns;     // when the last of them was counted
         struct ox_list waiters; // operations that wait for the next one
         bool has_parts;         // there may be nodes with parts of a snapshot
         bool truncates;         // the next one also drops the entries after state.last
         bool deletes;           // the next one has a log start offset that a user has raised
         bool running, wanted;
+        struct ox_ml_replay replay;
     } saved;
     struct {
         struct ox_timer timer;

@@ -292,7 +292,8 @@ static void test_snapshots_bound_the_objects_that_a_replay_reads(void **state)
     assert_int_equal(count_snapshots(&w, 250 * OX_MS), 0);
     ox_router_place(&w.rig.router, 0)->caps.append_delay_ns = OX_SEC;
     assert_int_equal(count_snapshots(&w, OX_MS), 0);
-    assert_in_range(count_snapshots(&w, 250 * OX_MS), 3, 6);
+    assert_in_range(count_snapshots(&w, 250 * OX_MS), 4, 6);
+    assert_in_range(count_snapshots(&w, OX_SEC), 19, 22);
 }
 
 // ---- offsets

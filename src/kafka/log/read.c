@@ -16,6 +16,7 @@ struct reading {
     int64_t first;                  // no offset below it is returned
     uint64_t pruned;                // reads.pruned at the start
     uint64_t splits;                // aligned.splits at the start
+    uint64_t store_read_entries;    // of the log, when `read` began
     size_t taken;                   // entries of `read`
     struct translation translation; // of its compressed Pulsar entries
     bool cleaned;                   // `read` goes to the compacted ledger
@@ -125,6 +126,7 @@ static ox_step read_more(struct ox_seq *s)
                                   .bytes_max = r->at.offset < c->offset ? OX_MAX(bytes, SEEK_BYTES) : bytes,
                                   .cached = c->cached,
                                   .reservation = c->reservation};
+    r->store_read_entries = t->ml->store_read_entries;
     r->cleaned = partition_is_cleaned(r->partition, r->at.pos);
     ox_seq_bind(s, &r->read.op, "partition.read");
     if (r->cleaned)
@@ -228,6 +230,21 @@ static ox_step read_stop_at_gap(struct reading *r)
     return OX_WAIT(&r->seq, read_realigned);
 }
 
+// A bucket ends a read early if it crosses many journal objects. The other partitions of the request need the same
+// objects, so they get their turn while those are cached.
+static bool read_yields(const struct reading *r)
+{
+    const struct ox_mledger *ml = r->partition->pub.topic->ml;
+    const struct ox_ml_read *read = &r->read;
+    if (r->cleaned || r->caller->count == 0 || read->count == read->entries_max || !ox_ml_is_uploaded(ml, read->next.ledger))
+        return false;
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < read->count; i++)
+        bytes += read->entries[i].data.len;
+    return bytes < read->bytes_max && read->next.entry < ox_ml_ledger(ml, read->next.ledger)->entries &&
+           ml->store_read_entries != r->store_read_entries;
+}
+
 // Runs after a read of the log, and again after each translation.
 static ox_step read_arrived(struct ox_seq *s)
 {
@@ -253,6 +270,7 @@ static ox_step read_arrived(struct ox_seq *s)
     bool more = took == TAKE_DONE;
     if (more)
         r->at.pos = r->read.next;
+    more = more && !read_yields(r);
     read_release(r);
     return more ? OX_GOTO(s, read_more) : OX_GOTO(s, read_end);
 }

@@ -5,6 +5,7 @@
 #include "broker/producer/append.h"
 #include "kafka/state/format.h"
 #include "mledger/observer.h"
+#include "mledger/replay.h"
 
 #define STATE_NO_SNAPSHOT "-1:-1" // OX_PROPERTY_STATE_LOG of a new log; later it is the snapshot's "LEDGER:ENTRY"
 #define STATE_ENTRY_COST 256u     // reading an entry takes about as long as reading this many bytes
@@ -17,6 +18,7 @@ struct state_log {
     struct ox_turn_hook flush;
     struct ox_list sent; // entries in flight, oldest first
     uint64_t tail_cost;  // of replaying what follows the snapshot
+    struct ox_ml_replay replay;
     struct {
         struct ox_pos first;   // where a replay starts, as the log's property says
         struct ox_pos writing; // the first entry of the snapshot in progress

@@ -160,6 +160,20 @@ static void test_snapshots_bound_the_replay_and_release_ledgers(void **state)
     assert_int_equal(counter_value(world_write(w, 0, false)), 202);
 }
 
+static void test_snapshots_bound_the_objects_that_a_replay_reads(void **state)
+{
+    struct world *w = *state;
+    ox_router_place(&w->rig.router, 0)->caps.append_delay_ns = OX_SEC;
+    for (int i = 0; i < 400; i++) {
+        (void)world_write(w, 1, false);
+        ox_sim_run_for(w->rig.sim, 250 * OX_MS);
+    }
+    world_crash(w, &machine);
+    const struct counter *c = world_write(w, 0, false)->state;
+    assert_int_equal(c->value, 800);
+    assert_in_range(c->replayed, 1, 1 + 2 * 80);
+}
+
 static void expect_health_to_say(const struct world *w, const char *words)
 {
     char *failures = ox_load_failures_dup(&w->rig.shard);
@@ -369,6 +383,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         WORLD_TEST(test_snapshots_bound_the_replay_and_release_ledgers),
+        WORLD_TEST(test_snapshots_bound_the_objects_that_a_replay_reads),
         WORLD_TEST(test_a_damaged_or_newer_log_does_not_load),
         WORLD_TEST(test_health_omits_a_failure_once_another_broker_owns_the_topic),
         WORLD_TEST(test_a_missing_snapshot_is_skipped_once_and_for_all),

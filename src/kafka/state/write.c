@@ -4,6 +4,7 @@
 
 #define TAIL_COST_MIN (1u << 20) // a shorter tail is not worth a snapshot
 #define TAIL_COST_MAX (64u << 20)
+#define BYTES_PER_UPLOAD 8192u // of a snapshot, which cost as much as replaying one upload to a bucket
 
 struct sent_part {
     struct ox_topic_append append;
@@ -60,7 +61,8 @@ static void snapshot_part_stored(struct state_log *log, const struct sent_part *
 static void snapshot_consider(struct state_log *log, int64_t ledger)
 {
     uint64_t cost_max = OX_MIN(TAIL_COST_MIN + 2 * log->snapshot.bytes, TAIL_COST_MAX);
-    if (log->snapshot.running || (log->tail_cost < cost_max && ledger == log->snapshot.last_ledger))
+    bool is_old = ox_ml_replay_note(&log->replay, log->pub.topic->ml, ledger, log->snapshot.bytes / BYTES_PER_UPLOAD);
+    if (log->snapshot.running || (!is_old && log->tail_cost < cost_max && ledger == log->snapshot.last_ledger))
         return;
     snapshot_schedule(log);
 }
@@ -118,6 +120,7 @@ static void writer_flush(struct ox_turn_hook *hook)
         writer_send(log, false);
     if (!log->snapshot.due)
         return;
+    log->replay = (struct ox_ml_replay){0};
     log->snapshot.due = false;
     log->snapshot.running = true;
     log->snapshot.taken = log->snapshot.asked;

@@ -146,6 +146,10 @@ static void admit_note_remotes(const struct admit *a)
 static ox_step admit_transactions_loaded(struct ox_seq *s)
 {
     struct admit *a = admit_of(s);
+    bool may_have_transactions =
+        !ml_transactions_empty(a->transactions) || ox_record_find_property(a->record, OX_PROPERTY_TRANSACTIONS_THROUGH);
+    if (!may_have_transactions && !a->snapshots && !a->result->remotes)
+        return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &a->cursors.op, "mledger.admit.cursors");
     ox_meta_children(a->factory->meta, &a->cursors, a->path);
     return OX_THEN(s, admit_cursors_listed);
