@@ -436,6 +436,16 @@ static bool oxbowd_leads(struct owner *o)
     return b->running && (!b->ownership || ox_ownership_leads(b->ownership));
 }
 
+static size_t oxbowd_count_brokers(struct owner *o)
+{
+    const struct oxbowd *b = CONTAINER_OF(o, struct oxbowd, generations);
+    struct ox_broker_info broker;
+    size_t count = 0;
+    while (b->running && b->ownership && ox_owners_broker_at(&b->shard.owners, count, &broker))
+        count++;
+    return count;
+}
+
 // From here on, an older copy of the metadata cannot start with these stores.
 static ox_step start_generations(struct ox_seq *s)
 {
@@ -449,6 +459,7 @@ static ox_step start_generations(struct ox_seq *s)
     b->generations =
         (struct owner){.fs = b->fs, .meta = b->meta, .router = &b->router, .home = &b->home, .instance = b->instance};
     b->generations.leads = oxbowd_leads;
+    b->generations.count_brokers = oxbowd_count_brokers;
     b->generations.restoring = b->restore != NULL;
     ox_seq_bind(s, &b->op, "oxbowd.generations.start");
     owner_start(&b->generations, &b->op);

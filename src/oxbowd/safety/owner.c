@@ -7,6 +7,7 @@
 #define OWNER_TICK_NS OX_SEC // all storages follow a change of ledgers or storages this soon
 #define OWNER_SLOW_TICKS 10  // other writes, and failures, after this many ticks
 #define OWNER_IDLE_TICKS 60  // the leader outdates every backup after this many, even if nothing is written
+#define OWNER_TAKEOVER_TICKS 8
 // The generation before the current one matches too, so a copy of a store is outdated only by two passes.
 #define OWNER_STOP_PASSES 2
 #define OWNER_STOP_WAIT_NS (6 * OX_SEC) // for one advance in a bucket, while the broker stops
@@ -289,9 +290,24 @@ static void owner_pass_done(struct ox_seq *s, enum ox_err err)
         ox_timer_start(&o->timer, OWNER_TICK_NS);
 }
 
+// The repack of a dead broker's journal would compete with the loads of its topics. Brokers that keep leaving cannot
+// prolong the pause.
+static bool owner_awaits_takeover(struct owner *o)
+{
+    size_t before = o->brokers;
+    o->brokers = o->count_brokers(o);
+    if (o->takeover_ticks > 0)
+        o->takeover_ticks--;
+    else if (o->brokers < before)
+        o->takeover_ticks = OWNER_TAKEOVER_TICKS;
+    return o->takeover_ticks > 0;
+}
+
 // Upkeep deletes objects that the metadata does not know. Every open place has passed the guard.
 static void owner_upkeep(struct owner *o)
 {
+    if (owner_awaits_takeover(o))
+        return;
     if (o->meta->stale || o->meta->session != OX_META_CONNECTED || !o->leads(o))
         return;
     for (uint32_t slot = 0; slot < o->router->count; slot++)

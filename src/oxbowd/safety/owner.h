@@ -17,14 +17,15 @@
 // each minute, and at the stop. A cluster that is ahead of the metadata makes it declare the metadata stale. While the
 // metadata is trusted, it starts their upkeep.
 struct owner {
-    struct ox_fs *fs;               // public
-    struct ox_meta *meta;           // public
-    struct ox_router *router;       // public
-    struct home *home;              // public
-    const char *instance;           // public
-    bool restoring;                 // public: clusters that do not match the metadata are made to match
-    bool (*leads)(struct owner *o); // public: true while this broker may do the places' upkeep
-    bool failed;                    // read-only: the last pass could not advance every cluster
+    struct ox_fs *fs;                         // public
+    struct ox_meta *meta;                     // public
+    struct ox_router *router;                 // public
+    struct home *home;                        // public
+    const char *instance;                     // public
+    bool restoring;                           // public: clusters that do not match the metadata are made to match
+    bool (*leads)(struct owner *o);           // public: true while this broker may do the places' upkeep
+    size_t (*count_brokers)(struct owner *o); // public: of the cluster
+    bool failed;                              // read-only: the last pass could not advance every cluster
 
     // private
     struct ox_seq seq;
@@ -36,6 +37,8 @@ struct owner {
     uint32_t slot;             // the next slot of the router
     uint64_t ledgers, appends; // fingerprints of the stores when the last pass began
     uint32_t ticks;            // since then
+    size_t brokers;            // at the last tick
+    uint32_t takeover_ticks;   // until upkeep goes on, after a broker has left
     bool again;                // the last pass followed a change, which takes two
     bool distrusted;           // the data directory has been told that the metadata is stale
     bool ending;               // the last pass is over

@@ -338,6 +338,9 @@ static void test_only_the_leader_repacks_for_a_dead_broker(void **state)
     faults(s)->choose = note_repacker;
     faults(s)->ctx = &repacker;
     rig_kill(s->source);
+    traffic_await_progress(s->traffic);
+    rig_run(s->rig, 4 * OX_SEC);
+    assert_null(repacker); // the takeover goes first
     AWAIT(s, repacker);
     rig_run(s->rig, 3 * OX_SEC);
     assert_ptr_equal(repacker, ox_sim_loop(s->leader->node));
@@ -430,6 +433,7 @@ struct watch {
     char journal[20];     // "j/<journal>/"
     unsigned listings;    // that could show this journal
     unsigned others;      // requests that concern neither a mark nor the identity
+    unsigned footers;     // reads of the end of an object
     unsigned slow_chunks; // uploads of chunks that were slowed down
     bool slows_chunks;
 };
@@ -440,6 +444,7 @@ static void watch_request(void *ctx, const struct ox_bucket_call *call, struct o
     enum ox_bucket_verb verb = call->request.verb;
     const char *key = call->request.keys ? call->request.keys[0] : call->key;
     w->listings += verb == OX_BUCKET_LIST && strncmp(key, w->journal, OX_MIN(strlen(key), strlen(w->journal))) == 0;
+    w->footers += verb == OX_BUCKET_GET && call->request.suffix;
     w->others += strncmp(key, "m/", 2) != 0 && (verb != OX_BUCKET_GET || strcmp(key, "identity") != 0);
     if (w->slows_chunks && verb == OX_BUCKET_PUT && key[0] == 'c') {
         fate->effect_ns = fate->answer_ns = 4 * OX_SEC;
@@ -472,6 +477,7 @@ static void test_scenario_04_writes_resume_soon_after_an_owner_dies_with_a_full_
     traffic_await_progress(s->traffic);
     assert_in_range(s->traffic->longest_send_ns / OX_MS, RIG_SESSION_NS / OX_MS / 2, RIG_SESSION_NS / OX_MS + 10000);
     assert_int_equal(watch.listings, 0);
+    assert_in_range(watch.footers, 1, 250);
     scenario_end(s);
 }
 
