@@ -5,11 +5,12 @@ failover  from the request to promote a synchronous standby until every producer
 recovery  from the request to promote an asynchronous standby until each of 1,000 Kafka partitions of three brokers has
           acknowledged a record: with and without lost commits, and with and without the loss of a broker
 takeover  from the freeze of a broker until each of its active topics has stored a message again
+crash     from kill -9 of the busiest of three brokers until each of 1,000 Kafka partitions has acknowledged a record
 move      the pause while one broker's metadata moves from the embedded store to PostgreSQL, ZooKeeper and PostgreSQL
 latency   10 MB/s to 1,000 Kafka partitions of three brokers, each with a consumer, with and without fast writes
 
 A pause is the longest time between two receipts of one producer of the stock Go client. PostgreSQL has a standby only
-in the parts failover, recovery and latency. The exit status is 1 if a target is missed.
+in the parts failover, recovery, crash and latency. The exit status is 1 if a target is missed.
 """
 
 import argparse
@@ -26,6 +27,7 @@ from typing import Any, NamedTuple
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers", "cluster")]
 sys.path.append(str(Path(__file__).resolve().parents[1] / "kafka"))
+import crashes  # noqa: E402
 import promotions  # noqa: E402
 import steal  # noqa: E402
 import transfers  # noqa: E402
@@ -35,6 +37,7 @@ from brokers import Brokers, Member  # noqa: E402
 from bucket_proxy import BucketProxy  # noqa: E402
 from buckets import CACHE, DELAYS, Site, measure_latency  # noqa: E402
 from kafka_variants import start  # noqa: E402
+from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import MinIO, use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
 from report import Median, Report  # noqa: E402
@@ -177,6 +180,23 @@ def takeover(report: Report, args: argparse.Namespace, servers: Servers) -> None
     report.line(what, Median(steal.each(args.rounds, measure)), "s", args.session + 10)
 
 
+def crash(report: Report, args: argparse.Namespace, servers: Servers) -> None:
+    url = servers.postgres.url(servers.peers.postgres_standby(servers.postgres))
+
+    def measure() -> crashes.Outcome:
+        servers.postgres.sql("DROP SCHEMA IF EXISTS oxbow CASCADE")
+        with (
+            MemoryBucket(DELAYS) as bucket,
+            servers.cluster(3, url, f"storageUrl={bucket.uri}", *args.settings) as cluster,
+        ):
+            return crashes.measure(args, cluster, bucket, servers.postgres)
+
+    resumed, read = map(Median, zip(*steal.each(args.rounds, measure), strict=True))
+    what = f"{args.partitions:,} partitions, kill -9 after {args.age:g} s: writes resume"
+    report.line(what, resumed, "s", 3 if args.partitions <= 1000 else None)
+    report.line("  reading all records afterwards", read, "s")
+
+
 class Moved(NamedTuple):
     seen: Result
     seconds: float
@@ -231,15 +251,16 @@ def latency(report: Report, args: argparse.Namespace, servers: Servers) -> None:
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in (transfer, failover, recovery, takeover, latency, move)}
+    parts = {part.__name__: part for part in (transfer, failover, recovery, takeover, crash, latency, move)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
     parser.add_argument("--rounds", type=int, default=3, help="of every part but move")
     parser.add_argument("--topics", type=int, nargs="+", default=[10_000, 100_000], help="move: the sizes")
-    parser.add_argument("--partitions", type=int, default=1000, help="of latency and recovery; the topics of transfer")
+    parser.add_argument("--partitions", type=int, default=1000, help="of Kafka; for transfer, the topics")
     parser.add_argument("--cases", nargs="+", choices=promotions.CASES, default=promotions.CASES, help="of recovery")
-    parser.add_argument("--age", type=float, default=5, help="recovery: seconds of writing before the promotion")
-    parser.add_argument("--pause", type=int, default=250, help="recovery: milliseconds between a partition's records")
+    parser.add_argument("--age", type=float, default=5, help="recovery, crash: seconds of writing before the fault")
+    parser.add_argument("--pause", type=int, default=250, help="recovery, crash: ms between a partition's records")
+    parser.add_argument("--settings", nargs="+", default=[], metavar="NAME=VALUE", help="crash: for the brokers")
     parser.add_argument("--seconds", type=float, default=15, help="latency: the length of a round")
     parser.add_argument("--slow-puts", type=float, default=0, help="latency: the share of PUTs that take a second")
     parser.add_argument("--session", type=int, default=10, help="takeover: the session timeout, in seconds")
