@@ -315,6 +315,7 @@ def sustained(bench: Bench, clients: Clients) -> None:
     with ThreadPoolExecutor() as pool, clusters(["oxbow"], *SUSTAINED_SETTINGS, *args.set) as (side,):
         announce("The topic", SUSTAINED_CONFIGS)
         side.create_topics(SUSTAINED_CONFIGS)
+        clients.measure(side, case, args.client_warmup)
         running = pool.submit(clients.measure, side, case, args.minutes * 60)
         while wait([running], max(2, args.minutes * 60 / SAMPLES)).not_done:
             samples.append(side.sizes())
