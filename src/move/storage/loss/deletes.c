@@ -84,13 +84,21 @@ static ox_step deletes_probe_read(struct ox_seq *s)
     return OX_GOTO(s, deletes_alive);
 }
 
+// A bucket's ledger can open from what the broker has in memory, even if it is not closed.
+static bool deletes_open_is_proof(const struct ox_ledger *ledger)
+{
+    struct ox_capacity capacity = {0};
+    ox_place_capacity(ledger->place, &capacity);
+    return ledger->info.state != OX_LEDGER_CLOSED && (capacity.writable || !ox_storage_uri_is_bucket(ledger->place->uri));
+}
+
 // A closed ledger opens without its bookies, so only an entry shows that they answer.
 static ox_step deletes_probe_opened(struct ox_seq *s)
 {
     struct deletes *d = deletes_of(s);
     if (s->err != OX_OK)
         return OX_GOTO(s, deletes_probe);
-    if (d->open.ledger->info.state != OX_LEDGER_CLOSED) {
+    if (deletes_open_is_proof(d->open.ledger)) {
         ox_ledger_release(d->open.ledger);
         return OX_GOTO(s, deletes_alive);
     }
