@@ -1042,7 +1042,7 @@ static void stop_late(struct ox_timer *t)
     b->late(b);
 }
 
-// Whatever waits for a bucket that is down has not been acknowledged, and the next owner recovers its ledger.
+// An entry that waits for a bucket that is down is either unacknowledged or in a row. The next owner recovers its ledger.
 static void stop_abandon(struct ox_timer *t)
 {
     struct oxbowd *b = CONTAINER_OF(t, struct oxbowd, abandon);

@@ -6,8 +6,11 @@
 
 struct ox_storage;
 
-// True if the active storage, or the target of a namespace or topic, is a bucket. A cold tier does not count.
-bool ox_storage_appends_to_bucket(const struct ox_storage *st);
+enum ox_buckets_use { OX_BUCKETS_UNUSED, OX_BUCKETS_WRITABLE, OX_BUCKETS_FAILING };
+
+// Returns the state of the buckets that get appends: the active storage, and the targets of namespaces and topics. A
+// cold tier does not count. They are FAILING if any of them is not open or takes no writes.
+enum ox_buckets_use ox_storage_buckets_use(const struct ox_storage *st);
 // Runs ox_bucket_rows_count for all registered buckets, open or not. `st` is borrowed only for the call.
 void ox_storage_count_rows(const struct ox_storage *st, struct ox_op *op, struct ox_meta *meta, size_t *ret_journals);
 

@@ -25,7 +25,7 @@ const char *fast_writes_explain_install(enum ox_err err)
                "sessions of killed ones have expired";
     if (err == OX_E_ACCESS)
         return "the PostgreSQL role cannot create the table of rows; grant it CREATE on the schema and UPDATE on "
-               "oxbow_format";
+               "the table oxbow_format";
     if (err == OX_E_UNSUPPORTED)
         return "PostgreSQL still has the routines of release 0.3.0; start one broker with the role that owns them";
     return ox_err_text(err);
@@ -38,13 +38,13 @@ static bool fast_must_install(const struct fast_writes *f)
     return f->shared.enabled && f->postgres && !ox_meta_pg_has_rows(f->postgres);
 }
 
-static struct finding fast_examine(const struct fast_writes *f)
+static struct finding fast_examine(const struct fast_writes *f, enum ox_buckets_use use)
 {
     struct ox_rows_advice advice = ox_meta_rows_advice(f->meta);
     const char *obstacle = advice.obstacle ? advice.obstacle : "";
     if (strcmp(obstacle, "unsupported") == 0)
         return (struct finding){FAST_UNUSED, obstacle, advice.why};
-    if (!ox_storage_appends_to_bucket(f->storage))
+    if (use == OX_BUCKETS_UNUSED)
         return (struct finding){FAST_UNUSED, "no_bucket", "no topic writes to a bucket"};
     if (!f->is_on) // the server is not checked
         return (struct finding){FAST_OFF, "", ""};
@@ -54,9 +54,9 @@ static struct finding fast_examine(const struct fast_writes *f)
         return (struct finding){FAST_CHECKING, "", ""};
     if (*obstacle)
         return (struct finding){FAST_FALLBACK, obstacle, advice.why};
-    if (f->shared.stalled > 0)
+    if (f->shared.stalled > 0 || use == OX_BUCKETS_FAILING)
         return (struct finding){FAST_FALLBACK, "bucket_behind",
-                                "the uploads are too far behind; check the bucket and the network to it"};
+                                "the uploads fail or are too far behind; check the bucket and the network to it"};
     return (struct finding){FAST_ACTIVE, "", ""};
 }
 
@@ -95,10 +95,11 @@ static void fast_update_metrics(struct fast_writes *f)
 
 void fast_writes_refresh(struct fast_writes *f)
 {
-    f->shared.enabled = f->is_on && ox_storage_appends_to_bucket(f->storage);
+    enum ox_buckets_use use = ox_storage_buckets_use(f->storage);
+    f->shared.enabled = f->is_on && use != OX_BUCKETS_UNUSED;
     if (f->postgres)
         ox_meta_pg_configure_rows(f->postgres, f->shared.enabled, f->trusts_failover);
-    struct finding next = fast_examine(f);
+    struct finding next = fast_examine(f, use);
     if (!f->is_on)
         next.state = FAST_OFF;
     if (next.state != f->state || strcmp(next.cause, f->cause) != 0)

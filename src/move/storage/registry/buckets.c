@@ -4,13 +4,27 @@
 #include "ledger/bucket/bucket_rows.h"
 #include "move/storage/registry/registry_int.h"
 
-bool ox_storage_appends_to_bucket(const struct ox_storage *st)
+static bool bucket_gets_appends(const struct ox_storage *st, const struct storage_place *p)
 {
-    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p)
-        if (p->uri && ox_storage_uri_is_bucket(p->uri) && p->index != STORAGE_NO_INDEX &&
-            (p->index == st->p.router->active || storage_target_user(st, p->index)))
-            return true;
-    return false;
+    return p->uri && ox_storage_uri_is_bucket(p->uri) && p->index != STORAGE_NO_INDEX &&
+           (p->index == st->p.router->active || storage_target_user(st, p->index));
+}
+
+enum ox_buckets_use ox_storage_buckets_use(const struct ox_storage *st)
+{
+    enum ox_buckets_use use = OX_BUCKETS_UNUSED;
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p) {
+        if (!bucket_gets_appends(st, p))
+            continue;
+        struct ox_place *place = ox_router_place(st->p.router, p->index);
+        struct ox_capacity capacity = {0};
+        if (place)
+            ox_place_capacity(place, &capacity);
+        if (!capacity.writable)
+            return OX_BUCKETS_FAILING;
+        use = OX_BUCKETS_WRITABLE;
+    }
+    return use;
 }
 
 void ox_storage_count_rows(const struct ox_storage *st, struct ox_op *op, struct ox_meta *meta, size_t *ret_journals)
