@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "ledger/bucket/core/place_int.h"
+#include "ledger/bucket/core/ledger.h"
 #include "ledger/bucket/rig.h"
 
 #define SOON_NS (10 * OX_MS) // much less than an upload
@@ -186,6 +186,42 @@ static void test_fence_stops_the_rows_of_an_idle_writer(void **state)
     assert_int_equal(rig_append(r, l, 1), OX_E_FENCED);
 }
 
+static void test_own_fences_outlast_a_slow_upload(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *kept = started(r, 1), *deleted = started(r, 2), *recovered = started(r, 3);
+    r->faults->put_ns = 3500 * OX_MS;
+    append_fast(r, deleted, 1);
+    append_fast(r, recovered, 1);
+    ox_ledger_release(recovered);
+    assert_int_equal(rig_verify(r, 0, 3), 2);
+    ox_ledger_release(deleted);
+    assert_int_equal(rig_append(r, kept, 1), OX_OK);
+    assert_int_equal(rig_delete(r, 0, 2), OX_OK);
+    assert_int_equal(rig_append(r, kept, 1), OX_OK);
+}
+
+static void test_first_write_after_a_quiet_minute_is_fast(void **state)
+{
+    struct rig *r = *state;
+    r->faults->other_ns = 30 * OX_MS;
+    struct ox_ledger *l = started(r, 1);
+    ox_sim_run_for(r->sim, 60 * OX_SEC);
+    append_fast(r, l, 1);
+}
+
+static void test_rows_that_a_live_writer_could_not_upload_are_missed(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = in_rows_only(r);
+    struct ox_rows_call lose = {.kind = OX_ROWS_TRIM, .journal = bp_ledger_of(l)->node.journal, .object = UINT32_MAX};
+    ox_op_init(&lose.op, l->place->loop, ox_sim_done, "lose the rows");
+    ox_meta_rows(r->metas[0], &lose);
+    assert_int_equal(ox_sim_wait(r->sim, &lose.op), OX_OK);
+    ox_sim_run_for(r->sim, 40 * OX_SEC);
+    assert_int_equal(rig_open(r, 1, 1, OX_OPEN_RECOVER, &l), OX_E_LEDGER_END_DAMAGED);
+}
+
 static void test_recoverer_dies_at_each_step(void **state)
 {
     static const char *const points[] = {"bucket.rows.after_fence", "bucket.rescue.before_fence", "bucket.rescue.after_fence",
@@ -344,6 +380,9 @@ int main(void)
         ROWS_TEST(test_two_recoverers_store_the_same_object),
         ROWS_TEST(test_fence_of_one_ledger_waits_for_its_rows_and_spares_the_others),
         ROWS_TEST(test_fence_stops_the_rows_of_an_idle_writer),
+        ROWS_TEST(test_own_fences_outlast_a_slow_upload),
+        ROWS_TEST(test_first_write_after_a_quiet_minute_is_fast),
+        ROWS_TEST(test_rows_that_a_live_writer_could_not_upload_are_missed),
         cmocka_unit_test(test_recoverer_dies_at_each_step),
         cmocka_unit_test(test_writer_dies_at_each_step),
         ROWS_TEST(test_damaged_row_is_never_taken_for_the_end),

@@ -282,6 +282,7 @@ static void journal_apply_ending(struct rebuild *r, enum bp_rows rows)
     const struct bp_found_journal *j = &r->found.journals[r->next];
     struct bp_journal_node *node = &r->state;
     if (!node->sealed) {
+        node->row_count = node->head == j->ending.head ? node->row_count : 0;
         node->head = j->ending.head;
         node->rows = rows;
         node->sealed = rows != BP_ROWS_STRANDED;

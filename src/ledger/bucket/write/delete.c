@@ -125,7 +125,7 @@ static ox_step deletion_fence(struct ox_seq *s)
         return OX_FINISH(s, OX_E_BUSY);
     d->ledger.nonce = node->nonce;
     d->was_open = node->state != BP_CLOSED && node->journal != 0;
-    if (node->state != BP_OPEN || node->journal == 0)
+    if (node->state != BP_OPEN || node->journal == 0 || bp_journal_is_current(p, node->journal)) // no writer to fence
         return OX_GOTO(s, deletion_mark);
     struct bp_index *index = bp_index_ref(p, node->journal);
     ox_seq_bind(s, &d->step, "bucket.delete.fence");

@@ -5,9 +5,9 @@
 #include "ledger/bucket/core/index.h"
 
 // For bp_journal_update: seals the journal at its head or at `stored`, whichever is later, unless it is sealed or
-// stranded. If its rows may belong to objects up to `needed`, and that is later still, it strands the journal instead.
-// Errors: CORRUPT, UNSUPPORTED.
-enum ox_err bp_seal_change(struct ox_meta_update *u, uint32_t stored, uint32_t needed) OX_CHECKED;
+// stranded. If its rows may belong to objects up to `needed`, and that is later still, it strands the journal instead,
+// with that `row_count`. Errors: CORRUPT, UNSUPPORTED.
+enum ox_err bp_seal_change(struct ox_meta_update *u, uint32_t stored, uint32_t needed, uint32_t row_count) OX_CHECKED;
 // Seals the journal if its writer's registration is gone. That commits the stored objects that follow its head, and
 // rescues its rows. Errors: BUSY (the writer is at work), and those of bp_rescue.
 void bp_seal_abandoned(struct bp_index *index, struct ox_op *op);

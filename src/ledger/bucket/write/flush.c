@@ -193,6 +193,7 @@ void bp_flush_acknowledge(struct bp_journal *j, uint32_t head)
     for (; j->head < head; j->head++) {
         struct object *o = CONTAINER_OF(ox_list_first(&j->objects), struct object, link);
         bp_index_add(j->index, &o->footer);
+        j->row_counts[o->footer.object % BP_UNCOMMITTED_MAX] = 0;
         for (size_t i = 0; i < o->footer.count; i++) {
             struct bp_writer *w = bp_writer_find(j->job.place, o->footer.sections[i].ledger.nonce);
             if (w)

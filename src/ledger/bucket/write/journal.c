@@ -74,8 +74,10 @@ static enum ox_err journal_seal_change(struct ox_meta_update *u)
     OX_CLEANUP(bp_journal_node_fini)
     struct bp_journal_node node = {0};
     bool went_back = bp_journal_node_decode(u->value, &node) == OX_OK && node.head < j->head;
-    uint32_t stored = OX_MIN(bp_flush_stored(j), j->last_kept);
-    return went_back ? bp_journal_went_back(j->job.place) : bp_seal_change(u, stored, j->needed);
+    uint32_t stored = OX_MIN(bp_flush_stored(j), j->last_kept), row_count = 0;
+    for (uint32_t object = OX_MAX(node.head, stored) + 1; object <= j->needed && !went_back; object++)
+        row_count += j->row_counts[object % BP_UNCOMMITTED_MAX];
+    return went_back ? bp_journal_went_back(j->job.place) : bp_seal_change(u, stored, j->needed, row_count);
 }
 
 // If this fails, whoever finds the registration gone seals the journal.

@@ -60,6 +60,8 @@ struct bp_journal {
     struct ox_list unanswered; // struct bp_writer with pending appends
     struct bp_shares staged;   // the entries of the next object that are in rows
     uint32_t needed;           // the last object of any row that may be stored
+    // The committed rows of each object after the head, by its number modulo the size.
+    uint32_t row_counts[BP_UNCOMMITTED_MAX];
 
     // audit.c
     uint64_t audit_due_ns;

@@ -132,7 +132,6 @@ static ox_step opening_rows_rescued(struct ox_seq *s)
     return s->err == OX_OK ? OX_GOTO(s, opening_load) : OX_FINISH(s, s->err == OX_E_BUSY ? OX_E_BUCKET_UNAVAILABLE : s->err);
 }
 
-// As on bookies, only a peek must not miss the last entries of a writer that is stuck or dead.
 static ox_step opening_rows_awaited(struct ox_seq *s)
 {
     struct opening *o = bp_job_of(s);
@@ -145,6 +144,15 @@ static ox_step opening_rows_awaited(struct ox_seq *s)
     return OX_WAIT(s, opening_rows_rescued);
 }
 
+// As on bookies, a read-only open may miss the last entries of another process. It does not wait for a stalled upload.
+static bool opening_has_own_rows(const struct opening *o)
+{
+    const struct bp_place *p = o->job.place;
+    const struct bp_writer *w = bp_writer_find(p, o->ledger.nonce);
+    return p->fast && p->fast->stalled == 0 && bp_journal_is_current(p, o->index->journal) &&
+           (!w || w->ledger.kept_count > 0);
+}
+
 static ox_step opening_fence(struct ox_seq *s)
 {
     struct opening *o = bp_job_of(s);
@@ -155,7 +163,7 @@ static ox_step opening_fence(struct ox_seq *s)
     if (node->journal == 0) // closing a bulk ledger fences it, because its writer records each chunk in the node
         return OX_GOTO(s, opening_find_end);
     o->index = bp_index_ref(o->job.place, node->journal);
-    if (node->state == BP_FENCED)
+    if (node->state == BP_FENCED || (o->mode == OX_OPEN_READ_ONLY && !opening_has_own_rows(o)))
         return OX_GOTO(s, opening_load);
     if (o->mode != OX_OPEN_RECOVER) {
         ox_seq_bind(s, &o->step, "bucket.open.rows");

@@ -22,7 +22,7 @@ struct bp_phases {
     bool is_noted;       // that phase still needs its closing note; counted in bp_place.open_phases
     bool is_stalled;     // counted in ox_fast_writes.stalled
     bool is_interrupted; // the session has changed its state during this phase, so a failover may have lost rows
-    uint64_t opened_ns, retry_ns;
+    uint64_t opened_ns, retry_ns, prolong_ns;
     struct ox_backoff backoff;
     struct ox_meta_listener listener;
     struct ox_meta_get fence;
@@ -195,6 +195,7 @@ static ox_step phase_appended(struct ox_seq *s)
     if (s->err != OX_OK || f->is_interrupted || !bp_lease_lasts(p, 0))
         return OX_GOTO(s, phase_stop);
     OX_CRASHPOINT(s->loop, "bucket.rows.after_append");
+    f->journal->row_counts[f->row.object % BP_UNCOMMITTED_MAX] += f->row.object > f->journal->head;
     p->fast->rows++;
     p->fast->row_bytes += f->row.value.len;
     bp_row_acknowledge(&f->row, p);
@@ -245,6 +246,10 @@ static ox_step phase_write(struct ox_seq *s)
     if (f->row.value.len > 0)
         return OX_GOTO(s, phase_append);
     j->writes_rows = true;
+    if (bp_writable(p, NULL) == OX_OK && ox_map_count(&p->writers) > 0 && ox_now_ns(s->loop) >= f->prolong_ns) {
+        f->prolong_ns = ox_now_ns(s->loop) + TICK_NS;
+        bp_journal_prolong(j); // also while it is idle, or the next append would wait for the lease
+    }
     trim_start(f);
     flag_set(&f->is_stalled, bp_journal_stalled_ns(p) > STALL_NS || bp_window_pause_ns(j) > 0, &p->fast->stalled);
     if (ox_list_empty(&j->unanswered))

@@ -1,4 +1,4 @@
-// rescue.c - turns the rows of a journal without a writer into its last object, or waits for a writer that is at work.
+// rescue.c - turns the rows of a journal without a writer into its last object.
 #include "ledger/bucket/write/rescue.h"
 
 #include <inttypes.h>
@@ -9,9 +9,6 @@
 #include "metastore/rows.h"
 #include "metastore/settle.h"
 
-#define WRITER_PATIENCE_NS (2 * OX_SEC) // beyond the flush interval
-#define WRITER_POLL_NS (50 * OX_MS)
-
 struct rescue {
     struct bp_job job;
     uint64_t journal;
@@ -19,7 +16,6 @@ struct rescue {
     struct ox_meta_update update;
     struct ox_meta_del fence;
     struct ox_rows_call rows;
-    uint64_t give_up_ns; // of a wait
 
     bool salvages;
     uint32_t head;        // after which the rows were read
@@ -44,8 +40,6 @@ static void rescue_fini(struct bp_job *job)
     ox_buf_unref(&r->object);
     ox_bucket_call_fini(&r->put);
 }
-
-// ---- the rescue
 
 static enum ox_err rescue_check(struct ox_meta_update *u)
 {
@@ -138,7 +132,7 @@ static bool rescue_assemble(struct rescue *r)
 {
     struct bp_shares shares = {.allows_gaps = r->salvages};
     struct bp_footer footer = {.journal = r->journal, .object = bp_rescue_sequence(r->head), .head = r->head};
-    bool intact = true;
+    bool intact = r->rows.count >= r->node.row_count || r->salvages;
     for (size_t i = 0; intact && i < r->rows.count; i++)
         intact = rescue_add_row(r, r->rows.values[i], &shares) || r->salvages;
     intact = intact && (shares.count == 0 || bp_shares_sort(&shares));
@@ -174,7 +168,7 @@ static ox_step rescue_outdate(struct ox_seq *s)
 static ox_step rescue_confirm(struct ox_seq *s)
 {
     struct rescue *r = bp_job_of(s);
-    if (r->rows.count == 0)
+    if (r->rows.count == 0 && r->node.row_count == 0)
         return OX_GOTO(s, rescue_seal);
     bp_journal_update(&r->job, &r->update, r->journal, rescue_check);
     return OX_THEN(s, rescue_outdate);
@@ -224,42 +218,4 @@ void bp_salvage(struct bp_index *index, struct ox_op *op)
     struct rescue *r = bp_job_start(index->place, sizeof *r, op, "bucket.salvage", rescue_begin, rescue_fini);
     r->journal = index->journal;
     r->salvages = true;
-}
-
-// ---- the wait
-
-static ox_step wait_read_node(struct ox_seq *s);
-
-static ox_step wait_judge(struct ox_seq *s)
-{
-    struct rescue *r = bp_job_of(s);
-    struct bp_place *p = r->job.place;
-    if (!bp_journal_node_needs_rows(&r->node))
-        return OX_FINISH(s, OX_OK);
-    if (r->rows.kind != OX_ROWS_LAST) {
-        r->rows = (struct ox_rows_call){.kind = OX_ROWS_LAST, .journal = r->journal};
-        ox_seq_bind(s, &r->rows.op, "bucket.rows.last");
-        ox_meta_rows(p->meta, &r->rows);
-        return OX_THEN(s, wait_judge);
-    }
-    if (r->node.head >= r->rows.object)
-        return OX_FINISH(s, OX_OK);
-    if (r->node.rows == BP_ROWS_STRANDED || ox_now_ns(s->loop) >= r->give_up_ns)
-        return OX_FINISH(s, OX_E_BUSY);
-    return OX_SLEEP(s, WRITER_POLL_NS, wait_read_node);
-}
-
-static ox_step wait_read_node(struct ox_seq *s)
-{
-    struct rescue *r = bp_job_of(s);
-    bp_journal_update(&r->job, &r->update, r->journal, rescue_decode);
-    return OX_THEN(s, wait_judge);
-}
-
-void bp_await_rows(struct bp_index *index, struct ox_op *op)
-{
-    struct bp_place *p = index->place;
-    struct rescue *r = bp_job_start(p, sizeof *r, op, "bucket.rows.wait", wait_read_node, rescue_fini);
-    r->journal = index->journal;
-    r->give_up_ns = ox_now_ns(p->place.loop) + p->config.flush_interval_ns + WRITER_PATIENCE_NS;
 }

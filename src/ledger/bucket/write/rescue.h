@@ -12,7 +12,7 @@ void bp_rescue(struct bp_index *index, struct ox_op *op);
 // Like bp_rescue, but it leaves out what is damaged or missing. The operator must have accepted that loss.
 void bp_salvage(struct bp_index *index, struct ox_op *op);
 // Waits until committed objects hold the entries of all rows that the journal has now.
-// Errors: BUSY (its writer has not done that within a few seconds, or no longer can), CORRUPT, UNSUPPORTED, and those of
+// Errors: BUSY (its writer has not committed for a few seconds, or no longer can), CORRUPT, UNSUPPORTED, and those of
 // the metadata store.
 void bp_await_rows(struct bp_index *index, struct ox_op *op);
 

@@ -26,7 +26,7 @@ struct sealer {
 
 static ox_step sealer_probe(struct ox_seq *s);
 
-enum ox_err bp_seal_change(struct ox_meta_update *u, uint32_t stored, uint32_t needed)
+enum ox_err bp_seal_change(struct ox_meta_update *u, uint32_t stored, uint32_t needed, uint32_t row_count)
 {
     OX_CLEANUP(bp_journal_node_fini)
     struct bp_journal_node node = {0};
@@ -36,6 +36,7 @@ enum ox_err bp_seal_change(struct ox_meta_update *u, uint32_t stored, uint32_t n
     node.head = OX_MAX(node.head, stored);
     node.sealed = node.rows == BP_ROWS_NONE || needed <= node.head;
     node.rows = node.sealed ? BP_ROWS_NONE : BP_ROWS_STRANDED;
+    node.row_count = row_count;
     return ox_meta_update_put(u, bp_journal_node_encode(&node));
 }
 
@@ -48,7 +49,7 @@ static enum ox_err sealer_change(struct ox_meta_update *u)
     c->has_rows = bp_journal_node_decode(u->value, &node) == OX_OK && bp_journal_node_needs_rows(&node);
     if (c->has_rows && c->seen_head > node.head)
         return bp_journal_went_back(c->job.place);
-    return bp_seal_change(u, c->stored, UINT32_MAX);
+    return bp_seal_change(u, c->stored, UINT32_MAX, 0);
 }
 
 static ox_step sealer_rescue(struct ox_seq *s)

@@ -133,7 +133,7 @@ void bp_release(struct ox_ledger *handle)
     bp_ledger_unref(bp_ledger_of(handle));
 }
 
-// ---- closing works after the bucket has failed, because it needs the bucket only for an end note
+// ---- closing needs the bucket only for the entries of rows and for an end note
 
 struct closer {
     struct bp_job job;
@@ -200,7 +200,7 @@ static enum ox_err closer_seal_change(struct ox_meta_update *u)
     struct bp_journal_node node = {0};
     if (bp_journal_node_decode(u->value, &node) != OX_OK || node.head < head) // the journal reports these
         return OX_OK;
-    return node.head > head || node.rows == BP_ROWS_STRANDED ? OX_E_FENCED : bp_seal_change(u, head, head);
+    return node.head > head || node.rows == BP_ROWS_STRANDED ? OX_E_FENCED : bp_seal_change(u, head, head, 0);
 }
 
 // Failed entries are void only once the journal is sealed before them. Another broker's seal would commit them.

@@ -1,0 +1,88 @@
+// await.c - waits for a journal's writer to upload the entries of its rows.
+#include "ledger/bucket/write/rescue.h"
+#include "ledger/bucket/write/writer.h"
+#include "metastore/rows.h"
+
+#define PATIENCE_NS (2 * OX_SEC) // for the next commit, beyond the flush interval
+#define POLL_NS (50 * OX_MS)
+
+struct waiter {
+    struct bp_job job;
+    uint64_t journal;
+    struct bp_journal_node node; // as last read
+    struct ox_meta_update read;
+    struct ox_rows_call last;
+    uint32_t head;              // when the patience began
+    uint64_t since_ns, read_ns; // when the patience began, and when the last read did
+};
+
+static ox_step waiter_poll(struct ox_seq *s);
+
+static enum ox_err waiter_decode(struct ox_meta_update *u)
+{
+    struct waiter *w = CONTAINER_OF(u, struct waiter, read);
+    bp_journal_node_fini(&w->node);
+    return bp_journal_node_decode(u->value, &w->node);
+}
+
+static ox_step waiter_renew_patience(struct ox_seq *s)
+{
+    struct waiter *w = bp_job_of(s);
+    w->head = w->node.head;
+    w->since_ns = ox_now_ns(s->loop);
+    return OX_GOTO(s, waiter_poll);
+}
+
+// This process's own journal either commits or ends within the write timeout.
+static ox_step waiter_judge(struct ox_seq *s)
+{
+    struct waiter *w = bp_job_of(s);
+    const struct bp_place *p = w->job.place;
+    if (!bp_journal_node_needs_rows(&w->node) || w->node.head >= w->last.object)
+        return OX_FINISH(s, OX_OK);
+    if (w->node.head > w->head)
+        return OX_GOTO(s, waiter_renew_patience);
+    bool is_stuck = w->read_ns - w->since_ns >= p->config.flush_interval_ns + PATIENCE_NS;
+    if (w->node.rows == BP_ROWS_STRANDED || (is_stuck && !bp_journal_is_current(p, w->journal)))
+        return OX_FINISH(s, OX_E_BUSY);
+    return OX_SLEEP(s, POLL_NS, waiter_poll);
+}
+
+static ox_step waiter_poll(struct ox_seq *s)
+{
+    struct waiter *w = bp_job_of(s);
+    w->read_ns = ox_now_ns(s->loop);
+    bp_journal_update(&w->job, &w->read, w->journal, waiter_decode);
+    return OX_THEN(s, waiter_judge);
+}
+
+static ox_step waiter_find_last(struct ox_seq *s)
+{
+    struct waiter *w = bp_job_of(s);
+    if (!bp_journal_node_needs_rows(&w->node))
+        return OX_FINISH(s, OX_OK);
+    if (w->node.rows == BP_ROWS_STRANDED) // only a rescue can tell if its rows are complete
+        return OX_FINISH(s, OX_E_BUSY);
+    w->last = (struct ox_rows_call){.kind = OX_ROWS_LAST, .journal = w->journal};
+    ox_seq_bind(s, &w->last.op, "bucket.rows.last");
+    ox_meta_rows(w->job.place->meta, &w->last);
+    return OX_THEN(s, waiter_renew_patience);
+}
+
+static ox_step waiter_begin(struct ox_seq *s)
+{
+    struct waiter *w = bp_job_of(s);
+    bp_journal_update(&w->job, &w->read, w->journal, waiter_decode);
+    return OX_THEN(s, waiter_find_last);
+}
+
+static void waiter_fini(struct bp_job *job)
+{
+    bp_journal_node_fini(&CONTAINER_OF(job, struct waiter, job)->node);
+}
+
+void bp_await_rows(struct bp_index *index, struct ox_op *op)
+{
+    struct waiter *w = bp_job_start(index->place, sizeof *w, op, "bucket.rows.wait", waiter_begin, waiter_fini);
+    w->journal = index->journal;
+}
