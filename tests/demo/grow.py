@@ -8,7 +8,7 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka")]
 from brokers import Brokers, Member  # noqa: E402
-from local_postgres import SESSION, SESSION_SECONDS, start_stores  # noqa: E402
+from local_postgres import start_stores  # noqa: E402
 from peers import Peers  # noqa: E402
 from presenter import present, show_ctl  # noqa: E402
 from records import DEADLINE, create, read  # noqa: E402
@@ -18,7 +18,6 @@ from waiting import wait_for  # noqa: E402
 KAFKA_TOPIC, PULSAR_TOPIC = "orders", "payments"
 RATE = 100  # records per second, which Pulsar's Python client sustains also on a busy machine
 SETTINGS = (
-    SESSION,
     "brokerDeduplicationEnabled=true",  # Pulsar's counterpart of an idempotent producer
     "loadBalancerSheddingEnabled=false",  # the first broker must still own the topics when it is killed
     "kafkaGroupInitialRebalanceDelayMs=0",
@@ -92,7 +91,7 @@ class Demo:
         with self.step("Kill the first broker, which owns both topics"):
             print(f"$ kill -9 {self.first.process.pid}")
             self.first.kill()
-            print(f"The others take over when its session expires, after {SESSION_SECONDS} seconds.")
+            print("The others notice that its process is gone, and take over.")
         show_ctl(self.second, "brokers status", lines=4)
 
     def verdict(self) -> bool:

@@ -18,8 +18,6 @@ from local_cluster import ctl_command, main, start_brokers
 from object_stores import ROOT, MinIO, use_dummy_credentials
 from peers import Peers
 
-SESSION_SECONDS = 10  # shorter than the default, so that a takeover is quick to watch
-SESSION = f"metadataStoreSessionTimeoutMillis={SESSION_SECONDS * 1000}"
 NO_MICROMAMBA = (
     "micromamba is not installed. It downloads the S3 server MinIO from conda-forge, and Debian 12 has a package of "
     "neither. Put micromamba on the PATH (see https://mamba.readthedocs.io), and try again."
@@ -31,7 +29,7 @@ Oxbow is ready:
   storage         {storage}
   logs and data   {directory}
 
-The others take over {seconds} seconds after a broker has crashed. Try this in another terminal:
+The others take over as soon as a broker has crashed. Try this in another terminal:
 
   seq 1000 | {ctl} produce numbers
   {ctl} namespaces unload public/default --destinationBroker {last_id}
@@ -71,14 +69,13 @@ def start_cluster(peers: Peers, running: contextlib.ExitStack) -> str:
     metadata, storage = start_stores(peers)
     if "--no-brokers" in sys.argv:
         return STORES_ONLY.format(build=shlex.quote(str(BUILD)), metadata=metadata, storage=storage, login=ROOT)
-    stores = f"metadataStoreUrl={metadata}", f"storageUrl={storage}", SESSION
+    stores = f"metadataStoreUrl={metadata}", f"storageUrl={storage}"
     brokers = start_brokers(running, peers.directory, 3, stores)
     return INSTRUCTIONS.format(
         brokers="\n".join(f"  {b.folder.name:16}{b.url}  {b.web_url}  Kafka {b.bootstrap}" for b in brokers),
         metadata=metadata,
         storage=storage,
         directory=peers.directory,
-        seconds=SESSION_SECONDS,
         ctl=ctl_command(brokers[0]),
         last_id=brokers[-1].id,
         last_pid=brokers[-1].process.pid,

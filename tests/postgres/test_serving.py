@@ -54,7 +54,7 @@ def test_scenario_03_three_brokers_serve_a_thousand_partitions(brokers):
 
 
 def test_scenario_04_a_killed_owner_loses_nothing(brokers):
-    (first,), (second,) = brokers.start(1), brokers.start(1, SHORT_SESSION, "bucketRepackIntervalSeconds=600")
+    (first,), (second,) = brokers.start(1), brokers.start(1, "bucketRepackIntervalSeconds=600")
     with Load(first.bootstrap, "load") as load:
         brokers.move(PARTITION, second)
         load.advance()
