@@ -116,6 +116,7 @@ def test_scenario_16_a_topic_is_compacted(broker, bucket):
     assert is_compacted()
 
 
+@pytest.mark.soak
 def test_a_mirror_is_copied_forwarded_and_promoted(peers, broker, bucket):
     kafka = peers.kafka()
     source = Log(kafka, "orders").create(PARTITIONS).write(range(1000))

@@ -1,10 +1,12 @@
 """A real Pulsar opens a cursor with far more acknowledgement holes than it would store itself."""
 
 import bulk
+import pytest
 
 TOPIC = "persistent://public/default/holes"
 
 
+@pytest.mark.soak
 def test_pulsar_reads_200_000_holes(peers, zookeeper, chroot, cluster_a, broker):
     with bulk.subscribe(broker.port, TOPIC) as consumer:
         ledger = bulk.publish(broker.port, TOPIC, 400_000)

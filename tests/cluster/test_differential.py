@@ -49,12 +49,12 @@ def compare(standalone, new_broker, tmp_path):
 
 
 def test_applications_see_the_same_as_on_pulsar(compare):
-    compare(range(8))
+    compare(range(2))
 
 
 @pytest.mark.soak
 @pytest.mark.explore
 def test_applications_see_the_same_with_more_seeds(compare, standalone):
-    first = first_seed(8)
-    compare(range(first, first + 100))
+    first = first_seed(2)
+    compare(range(first, first + 106))
     standalone.stop()  # with so many topics loaded, it takes a tenth of a core when idle

@@ -110,6 +110,7 @@ ODD_DEFINITIONS = [
 ]
 
 
+@pytest.mark.soak
 def test_odd_definitions_get_the_status_that_pulsar_gives(standalone, new_broker):
     def statuses(web_url):
         with closing(connect(web_url, timeout=120)) as connection:

@@ -180,7 +180,7 @@ def sweep(image, folder, cases):
     assert not failures, "\n".join(failures)
 
 
-@pytest.fixture(scope="module", params=["stop", "kill"])
+@pytest.fixture(scope="module", params=[pytest.param("stop", marks=pytest.mark.soak), "kill"])
 def image(request, tmp_path_factory):
     return Image(tmp_path_factory.mktemp("image"), request.param)
 

@@ -10,6 +10,7 @@ import pytest
 
 from moving import Operator
 from oxbowd import CRASH_STATUS
+from tiers import soak_except
 from waiting import wait_for
 
 RATE = int(os.environ.get("OX_VERIFY_RATE", "5000"))  # messages a second; a build with sanitizers wants fewer
@@ -61,7 +62,7 @@ SHORT = [("--topics", "1", "--ack", "single"), ("--topics", "10", "--ack", "hole
          ("--topics", "10", "--ack", "single", "--no-batching")]
 
 
-@pytest.mark.parametrize("options", SHORT, ids=" ".join)
+@pytest.mark.parametrize("options", soak_except(SHORT, *SHORT[1:3]), ids=" ".join)
 def test_nothing_is_lost_or_twice(verify, options):
     report = verify(*options)
     assert report["acked"] == report["sent"] == report["consumed"] == report["reread"]
@@ -113,7 +114,7 @@ def move(broker, what):
 MOVES = [switch, switch_and_back, switch_and_move_data]
 
 
-@pytest.mark.parametrize("topics", ["1", "50"])
+@pytest.mark.parametrize("topics", soak_except(["1", "50"], "50"))
 @pytest.mark.parametrize("what", MOVES, ids=lambda f: f.__name__)
 def test_nothing_is_lost_or_twice_by_a(verify, what, topics):
     report = verify("--topics", topics, seconds=5, during=move(verify.broker, what), again=False)

@@ -6,6 +6,7 @@ import itertools
 import pytest
 
 from test_verify import AFTER, RATE, Runner, has_moved
+from tiers import soak_except
 from waiting import wait_for
 
 TYPES = ["Exclusive", "Failover", "Shared", "KeyShared"]
@@ -28,7 +29,7 @@ ALL = [options_of(*each) for each in itertools.product(TYPES, ["1", "3"], ["1", 
        if each[:2] != ("Exclusive", "3")]  # an Exclusive subscription always gets one consumer
 
 
-@pytest.mark.parametrize("options", SHORT, ids=" ".join)
+@pytest.mark.parametrize("options", soak_except(SHORT, *SHORT[:3]), ids=" ".join)
 def test_nothing_is_lost_or_twice(verify, options):
     report = verify(*options)
     assert report["acked"] == report["sent"] == report["consumed"] == report["reread"]

@@ -9,6 +9,7 @@ from group_requests import Classic, Group, Modern, payload
 from members import HEARTBEAT_MS, PARTITIONS, Applications, feeding, quick_kafka
 from mirroring import Log, until
 from protocol import Error
+from tiers import soak_except
 
 KINDS = ("eager", "cooperative", "static", "consumer")
 
@@ -72,7 +73,7 @@ def subscription(*topics):
     return [{"name": "range", "metadata": payload("ConsumerProtocolSubscription", topics=topics)}]
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", soak_except(KINDS, "cooperative"))
 def test_scenario_11_members_on_both_clusters_form_one_group(peers, kafka, broker, mirror, source, log, kind):
     with Applications(peers, log.name, kind) as applications:
         with feeding(log):
@@ -115,7 +116,7 @@ def test_scenario_11_a_commit_crosses_clusters_without_its_leader_epoch(peers, k
         assert fetch(source) == (10, 0) and fetch(Log(here.server, here.name)) == (10, -1)
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", soak_except(KINDS, "eager", "consumer"))
 def test_scenario_12_groups_are_promoted_without_a_rebalance(peers, kafka, broker, mirror, source, kind):
     with Applications(peers, source.name, kind) as applications:
         applications.start(applications.members, kafka)

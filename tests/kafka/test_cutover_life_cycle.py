@@ -74,7 +74,7 @@ def test_a_new_topic_of_the_source_is_forwarded(kafka, broker, source):
     assert values(new) == values(copy) == ["moved"]
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize("protocol", ["classic", pytest.param("consumer", marks=pytest.mark.soak)])
 def test_a_group_is_relayed_before_its_topic_is_here(kafka, broker, source, protocol):
     forwarding(broker, kafka, source, NEVER)
     with kafka.gated.hold("DescribeConfigs"), Group(kafka, f"{source.name}.new") as there:
@@ -87,7 +87,7 @@ def test_a_group_is_relayed_before_its_topic_is_here(kafka, broker, source, prot
         assert not topic_id(Log(broker, there.name))
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize("protocol", [pytest.param("classic", marks=pytest.mark.soak), "consumer"])
 def test_a_group_whose_pattern_has_no_match_yet_is_relayed_with_its_first_topic(kafka, broker, source, protocol):
     forwarding(broker, kafka, source)
     new, copy = both(kafka, broker, f"{source.name}.new")

@@ -145,7 +145,7 @@ def test_a_member_joins_again_before_it_commits_in_the_new_topic(broker, kafka, 
     assert commit_and_beat() == (Error.NONE, Error.NONE, 121)
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize("protocol", ["classic", pytest.param("consumer", marks=pytest.mark.soak)])
 def test_a_group_with_a_member_on_each_cluster_skips_no_record_of_the_new_topic(broker, kafka, topic, protocol):
     def fill(prefix, count):
         producer = Producer(client_config(kafka.bootstrap))

@@ -179,6 +179,7 @@ def test_each_property_of_a_login_with_a_token(kafka, issuer, open_mirror, tmp_p
     assert "in the clear" not in str(mirror.describe().get("warning"))
 
 
+@pytest.mark.soak
 def test_a_mirror_outlives_its_tokens_and_an_outage_of_their_endpoint(kafka, issuer, open_mirror, source):
     issuer.seconds = 2
     mirror = open_mirror.create(kafka.bearer, *options(login(issuer)))

@@ -35,7 +35,7 @@ def rows(text):
     return [line.split() for line in text.splitlines()]
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize("protocol", [pytest.param("classic", marks=pytest.mark.soak), "consumer"])
 def test_librdkafka_continues_without_a_rebalance_after_kill_9(broker, group, protocol):
     with Readers(broker.bootstrap, "t", 4) as readers:
         readers.add(protocol)

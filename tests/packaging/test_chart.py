@@ -153,6 +153,7 @@ def test_a_password_in_the_url_is_refused_and_not_printed(helm, rest):
     assert done.returncode and "cluster.metadataStoreUrl" in done.stderr and "hush" not in done.stdout + done.stderr
 
 
+@pytest.mark.soak
 def test_every_value_has_an_effect(helm):
     def check(path, content, others, name, wanted):
         key = tuple(name.split("/"))

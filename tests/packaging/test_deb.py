@@ -72,6 +72,7 @@ def test_programs_are_stripped_and_debug_symbols_beside(deb):
     assert list(Path().glob("oxbow-dbgsym_*.ddeb"))
 
 
+@pytest.mark.soak
 def test_same_sources_same_package(deb, tmp_path):
     other = pack(tmp_path / "again")
     assert other.read_bytes() == deb.read_bytes()

@@ -53,6 +53,7 @@ def test_scenario_03_three_brokers_serve_a_thousand_partitions(brokers):
     assert sorted((int(m.value()), m.offset()) for m in found) == [(n, n // 1000) for n in range(10000)]
 
 
+@pytest.mark.soak
 def test_scenario_04_a_killed_owner_loses_nothing(brokers):
     (first,), (second,) = brokers.start(1), brokers.start(1, "bucketRepackIntervalSeconds=600")
     with Load(first.bootstrap, "load") as load:

@@ -19,7 +19,7 @@
 #define ALL 0xFU // a set of entries has one bit for each
 #define LEDGERS_MAX 5
 #ifdef __SANITIZE_ADDRESS__
-#define STRIDE 23 // a sample, because all worlds would take minutes
+#define STRIDE 47 // a sample, because all worlds would take minutes
 #else
 #define STRIDE 1
 #endif

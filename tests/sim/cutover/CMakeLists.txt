@@ -9,5 +9,5 @@ ox_test(NAME sim.cutover.scenarios LABELS release TIMEOUT 300 COMMAND test_sim_c
 ox_test(NAME sim.cutover LABELS release TIMEOUT 300 COMMAND oxsim --cutover --seeds 1-8)
 ox_test(NAME sim.cutover.long LABELS release soak TIMEOUT 1800 COMMAND oxsim --cutover --once --seeds 1-500 --jobs 2)
 if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)
-    ox_test(NAME sim.cutover.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 21-23)
+    ox_test(NAME sim.cutover.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 21-22)
 endif()
