@@ -27,12 +27,13 @@ void ml_handle_release(struct ox_ml_ledger *l)
     l->handle = NULL;
 }
 
-// Closes the longest unused handles above the limit, and those unused for too long.
+// Closes the longest unused handles above the limit, and those unused for too long. The limit leaves one for each log,
+// or a consumer of many partitions would open a ledger for each read.
 static void handles_close(struct ox_ml_factory *f)
 {
     uint64_t now = ox_now_ns(f->loop);
     OX_LIST_EACH_OF(&f->handles, struct ox_ml_ledger, idle, l) {
-        if (f->handles.count <= ML_HANDLES_MAX && now - l->used_ns < ML_HANDLE_IDLE_NS)
+        if (f->handles.count < ML_HANDLES_MAX + ox_map_count(&f->open) && now - l->used_ns < ML_HANDLE_IDLE_NS)
             break;
         if (l->pins == 0)
             ml_handle_release(l);

@@ -444,6 +444,26 @@ static void test_read_handles_have_a_limit(void **state)
     rig_fini(&r);
 }
 
+static void test_read_handles_have_room_for_each_open_log(void **state)
+{
+    (void)state;
+    struct world w;
+    struct ox_mledger *logs[ML_HANDLES_MAX + 20];
+    world_init(&w, 1);
+    for (size_t i = 0; i < OX_COUNT(logs); i++) {
+        char *name = ox_asprintf("public/default/persistent/t%zu", i);
+        logs[i] = world_open(&w, name);
+        ox_free(name);
+        ox_mledger_hold_trim(logs[i]);
+        world_fill(&w, logs[i], 0, 1);
+        assert_int_equal(world_roll(&w, logs[i]), OX_OK);
+    }
+    assert_int_equal(w.factory.handles.count, OX_COUNT(logs));
+    for (size_t i = 0; i < OX_COUNT(logs); i++)
+        assert_int_equal(world_close(&w, logs[i]), OX_OK);
+    world_fini(&w);
+}
+
 // ---- trap S07 --------------------------------------------------------------------------------------------------------
 
 // fault: S07
@@ -527,6 +547,7 @@ int main(void)
         cmocka_unit_test(test_read_ledger_of_a_stranger_is_never_used),
         cmocka_unit_test(test_read_handles_are_closed_when_unused),
         cmocka_unit_test(test_read_handles_have_a_limit),
+        cmocka_unit_test(test_read_handles_have_room_for_each_open_log),
         cmocka_unit_test(test_read_cursor_between_two_ledgers_is_clamped),
         cmocka_unit_test(test_read_cursor_ledger_without_entries_falls_back_to_the_node),
     };
