@@ -66,7 +66,7 @@ static void test_scenario_04_killed_owner_is_recovered_without_a_listing(void **
         assert_int_equal(rig_open(r, 1, id, OX_OPEN_RECOVER, &ledgers[id]), OX_OK);
         assert_int_equal(ledgers[id]->info.last_entry, 5);
     }
-    assert_int_equal(r->counts->requests[OX_BUCKET_GET], 30); // 3 summaries, 24 footers, the next object, the identity twice
+    assert_int_equal(r->counts->requests[OX_BUCKET_GET], 31); // 3 summaries, 24 footers, the next object, 3 identities
     for (int64_t id = 0; id < 20; id++)
         assert_int_equal(rig_read_all(r, ledgers[id]), OX_OK);
     assert_int_equal(r->counts->requests[OX_BUCKET_LIST], 1); // the marks, for the note of the seal

@@ -1,6 +1,7 @@
 // seal.c - ends a whole journal whose writer is gone, after the last object that it may have acknowledged.
 #include <inttypes.h>
 
+#include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/core/outdate.h"
 #include "ledger/bucket/write/fence.h"
@@ -20,7 +21,7 @@ struct sealer {
     uint32_t seen_head;    // with rows: the highest head that a stored object's footer shows
     struct ox_meta_get get;
     struct bp_get probe;
-    struct ox_op rescue;
+    struct ox_op step;
     struct ox_meta_update update;
 };
 
@@ -52,12 +53,39 @@ static enum ox_err sealer_change(struct ox_meta_update *u)
     return bp_seal_change(u, c->stored, UINT32_MAX, 0);
 }
 
+static enum ox_err sealer_take_head(struct ox_meta_update *u)
+{
+    OX_CLEANUP(bp_journal_node_fini)
+    struct bp_journal_node node = {0};
+    enum ox_err err = bp_journal_node_decode(u->value, &node);
+    CONTAINER_OF(u, struct sealer, update)->head = node.head;
+    return err != OX_OK || node.sealed ? err : OX_E_DISCONNECTED;
+}
+
+static ox_step sealer_owe(struct ox_seq *s)
+{
+    struct sealer *c = bp_job_of(s);
+    ox_seq_bind(s, &c->step, "bucket.seal.owe");
+    bp_note_owe(c->job.place, &c->step, (struct bp_key){BP_KEY_SEALED, c->head, .journal = c->index->journal});
+    return OX_WAIT(s, ox_seq_end);
+}
+
+// The recoveries would owe the note too. Its advance of the generation would then queue up behind all their writes.
+static ox_step sealer_end(struct ox_seq *s)
+{
+    struct sealer *c = bp_job_of(s);
+    if (!c->for_fence)
+        return OX_FINISH(s, OX_OK);
+    bp_journal_update(&c->job, &c->update, c->index->journal, sealer_take_head);
+    return OX_THEN(s, sealer_owe);
+}
+
 static ox_step sealer_rescue(struct ox_seq *s)
 {
     struct sealer *c = bp_job_of(s);
-    ox_seq_bind(s, &c->rescue, "bucket.seal.rescue");
-    bp_rescue(c->index, &c->rescue);
-    return OX_WAIT(s, ox_seq_end);
+    ox_seq_bind(s, &c->step, "bucket.seal.rescue");
+    bp_rescue(c->index, &c->step);
+    return OX_THEN(s, sealer_end);
 }
 
 static ox_step sealer_sealed(struct ox_seq *s)
@@ -66,7 +94,7 @@ static ox_step sealer_sealed(struct ox_seq *s)
     if (c->update.written && c->stored > c->head)
         ox_info(s->loop->log, "bucket.journal.extended", "place=%s journal=%016" PRIx64 " objects=%" PRIu32,
                 c->job.place->place.name, c->index->journal, c->stored - c->head);
-    return c->has_rows ? OX_GOTO(s, sealer_rescue) : OX_FINISH(s, OX_OK);
+    return c->has_rows ? OX_GOTO(s, sealer_rescue) : OX_GOTO(s, sealer_end);
 }
 
 static ox_step sealer_probed(struct ox_seq *s)
