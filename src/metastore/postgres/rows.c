@@ -1,5 +1,6 @@
 // rows.c - runs the calls of metastore/rows.h: appends on one channel, and everything else on the other.
 #include <inttypes.h>
+#include <openssl/sha.h>
 #include <string.h>
 
 #include "base/bytes.h"
@@ -7,8 +8,9 @@
 
 #define ROWS_APPEND_SILENCE_NS (5 * OX_SEC)
 #define ROWS_UPKEEP_SILENCE_NS (30 * OX_SEC)
-#define ROWS_UPKEEP_IDLE_NS OX_SEC   // without checks, the channel is closed after this time
-#define ROWS_CONFIRM_NS (50 * OX_MS) // see append_committed
+#define ROWS_UPKEEP_IDLE_NS OX_SEC     // without checks, the channel is closed after this time
+#define ROWS_CONFIRM_NS (50 * OX_MS)   // see append_committed
+#define ROWS_DIGEST_BYTES ((size_t)20) // see oxbow_digest
 #define ROWS_FAILURES_MAX 3u
 #define ROWS_VACUUM_PIECES 2048 // at most 16 MiB
 #define ROWS_VACUUM_PAUSE_NS (2 * OX_SEC)
@@ -260,17 +262,28 @@ static void append_committed(void *owner)
         append_finish(channel, OX_OK);
 }
 
+// Computes oxbow_id (schema.sql), which would take a sixth of the server's time for a small append.
+static struct ox_buf append_fence_id(const char *path, uint8_t id[static ROWS_DIGEST_BYTES + SHA256_DIGEST_LENGTH])
+{
+    const char *last_slash = strrchr(path, '/');
+    OX_ASSERT(last_slash);
+    SHA256((const uint8_t *)path, (size_t)(last_slash - path), id);
+    SHA256((const uint8_t *)path, strlen(path), id + ROWS_DIGEST_BYTES);
+    return ox_buf_static(id, 2 * ROWS_DIGEST_BYTES);
+}
+
 static void append_send(struct pg_channel *channel, struct ox_rows_call *call)
 {
     struct pg_rows *rows = &channel->pg->rows;
     ox_free(rows->durability);
     rows->durability = ox_strdup(rows->guards.durability);
     uint64_t journal = call->journal, object = call->object, number = call->number, version = (uint64_t)call->fence_version;
+    uint8_t id[ROWS_DIGEST_BYTES + SHA256_DIGEST_LENGTH];
     struct ox_buf parameters[] = {rows_number(&journal),
                                   rows_number(&object),
                                   rows_number(&number),
                                   rows_number(&version),
-                                  rows_text(call->fence),
+                                  append_fence_id(call->fence, id),
                                   rows_text(rows->durability),
                                   call->value.len > 0 ? call->value : rows_text("")};
     rows_mark_sent(channel, call);

@@ -46,24 +46,26 @@ CREATE OR REPLACE FUNCTION oxbow_durability() RETURNS text LANGUAGE sql STABLE A
 $$;
 
 -- It commits by itself. A plain INSERT would hold the lock until the client's Sync message, which may never come.
+-- `fence` is the id of a node.
 CREATE OR REPLACE PROCEDURE oxbow_append(INOUT outcome text, journal bigint, object bigint, number bigint,
                                          expected bigint, fence bytea, durability text, value bytea)
 LANGUAGE plpgsql AS $$
 DECLARE
-    key bytea := oxbow_id(encode(fence, 'escape'));
     actual bigint;
 BEGIN
     -- After waiting for a concurrent write, this returns the new version, or nothing if the node was deleted.
-    SELECT version INTO actual FROM oxbow_nodes WHERE id BETWEEN key AND key ORDER BY id DESC LIMIT 1 FOR SHARE;
+    SELECT version INTO actual FROM oxbow_nodes WHERE id BETWEEN fence AND fence ORDER BY id DESC LIMIT 1 FOR SHARE;
     outcome := CASE
         WHEN actual IS NULL THEN 'NOT_FOUND'
         WHEN actual <> expected THEN 'BAD_VERSION'
         WHEN durability <> oxbow_durability() THEN 'CHANGED'
         ELSE 'OK'
     END;
-    IF outcome = 'OK' THEN
+    IF outcome = 'OK' AND length(value) <= 8000 THEN -- the simpler plan starts sooner
+        INSERT INTO oxbow_rows VALUES (journal, object, number, 0, value);
+    ELSIF outcome = 'OK' THEN
         INSERT INTO oxbow_rows SELECT journal, object, number, at, substr(value, at + 1, 8000)
-        FROM generate_series(0, greatest(length(value) - 1, 0), 8000) AS at;
+        FROM generate_series(0, length(value) - 1, 8000) AS at;
     END IF;
     COMMIT;
 END $$;
