@@ -296,3 +296,13 @@ def test_logical_replication_is_no_standby(server, stores):
     with subprocess.Popen([program("psql"), "-X", server.url(replication="database")], stdin=subprocess.PIPE):
         server.wait_for("SELECT count(*) = 1 FROM pg_stat_replication")
         assert call(open_writer(stores, server.url()), "append", 1, 1, "a") == "OK"
+
+
+@pytest.mark.parametrize("name", ["barman_receive_wal", "vault"])
+def test_wal_archiver_is_no_standby(server, stores, name):
+    server.sql("SELECT pg_create_physical_replication_slot('tape')")
+    url = server.url(user=f"postgres:{server.password}", replication="true", application_name=name)
+    with subprocess.Popen([program("psql"), "-X", url], stdin=subprocess.PIPE):
+        server.wait_for("SELECT count(*) = 1 FROM pg_stat_replication")
+        open_writer(stores, server.url(options="-coxbow.wal_archivers=vault,tape"))
+        open_writer(stores, server.url(), "async_standby")

@@ -120,6 +120,20 @@ def test_table_stays_flat_and_is_not_vacuumed_while_idle(stores, postgres, url, 
 
 
 @pytest.mark.soak
+def test_read_does_not_wait_for_a_long_vacuum(stores, postgres, schema):
+    store = open_writer(stores, postgres.url(schema=schema, options="-cvacuum_cost_delay=100 -cvacuum_cost_limit=1"))
+    postgres.sql(f"ALTER TABLE {schema}.oxbow_rows SET (autovacuum_enabled = off)")
+    for number in range(20):
+        assert call(store, "append", 1, number, "x" * 1024, repeats=1024) == "OK"
+    assert call(store, "append", 2, 20, "kept") == call(store, "trim", 1) == "OK"
+    vacuums = f"FROM pg_stat_progress_vacuum WHERE relid = '{schema}.oxbow_rows'::regclass"
+    postgres.wait_for(f"SELECT count(*) = 1 {vacuums}")
+    assert call(store, "read") == "OK kept"
+    assert store.ok("advice") == "100"  # no timeout has ended the wait
+    assert postgres.sql(f"SELECT pg_terminate_backend(pid) {vacuums}") == "t"
+
+
+@pytest.mark.soak
 def test_read_of_100_mb(stores, url):
     store, part = open_writer(stores, url), secrets.token_hex(512)
     for number in range(100):

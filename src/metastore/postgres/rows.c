@@ -12,7 +12,8 @@
 #define ROWS_CONFIRM_NS (50 * OX_MS)   // see append_committed
 #define ROWS_DIGEST_BYTES ((size_t)20) // see oxbow_digest
 #define ROWS_FAILURES_MAX 3u
-#define ROWS_VACUUM_PIECES 2048 // at most 16 MiB
+#define ROWS_VACUUM_PIECES 2048               // at most 16 MiB
+#define ROWS_VACUUM_PATIENCE_NS (100 * OX_MS) // see upkeep_leave_vacuum
 #define ROWS_VACUUM_PAUSE_NS (2 * OX_SEC)
 #define ROWS_VACUUM_PAUSE_FACTOR 5u // a vacuum that can free nothing takes ever longer, and so does the pause
 
@@ -170,16 +171,32 @@ static void upkeep_send_vacuum(struct pg_channel *channel)
     pg_connection_query(channel->connection, upkeep_vacuumed, "VACUUM (SKIP_LOCKED, INDEX_CLEANUP ON) oxbow_rows");
 }
 
-// A vacuum goes ahead of trims, but never of a read, for which a takeover may be waiting.
+static bool upkeep_has_reader(struct pg_channel *channel)
+{
+    OX_LIST_EACH_OF(&channel->waiting, struct ox_rows_call, op.link, call)
+        if (call->kind != OX_ROWS_TRIM)
+            return true;
+    return false;
+}
+
+// A takeover may be waiting for a read, so that gets a new connection if a vacuum takes long. The server finishes the
+// vacuum, and skips any other meanwhile.
+static void upkeep_leave_vacuum(struct pg_channel *channel, uint64_t now_ns)
+{
+    bool is_vacuuming = channel->connection && channel->connection->then == upkeep_vacuumed;
+    if (is_vacuuming && now_ns >= channel->sent_ns + ROWS_VACUUM_PATIENCE_NS && upkeep_has_reader(channel)) {
+        pg_channel_close(channel);
+        upkeep_vacuumed(channel);
+    }
+}
+
+// A vacuum goes ahead of trims, but not of reads.
 static bool upkeep_should_vacuum(struct pg_store *pg)
 {
     struct pg_rows *rows = &pg->rows;
-    OX_LIST_EACH_OF(&rows->upkeep.waiting, struct ox_rows_call, op.link, call)
-        if (call->kind != OX_ROWS_TRIM)
-            return false;
     bool is_full = rows->guards.obstacle == PG_TABLE_SIZE || (rows->guards.obstacle == PG_DISK_FULL && rows->trimmed > 0);
     return pg_guards_are_active(pg) && (is_full || rows->trimmed >= ROWS_VACUUM_PIECES) &&
-           ox_now_ns(pg_loop(pg)) >= rows->vacuum_after_ns;
+           ox_now_ns(pg_loop(pg)) >= rows->vacuum_after_ns && !upkeep_has_reader(&rows->upkeep);
 }
 
 static void upkeep_advance(struct pg_store *pg)
@@ -187,6 +204,7 @@ static void upkeep_advance(struct pg_store *pg)
     struct pg_channel *channel = &pg->rows.upkeep;
     struct ox_rows_call *call = rows_first(&channel->waiting);
     uint64_t now_ns = ox_now_ns(pg_loop(pg));
+    upkeep_leave_vacuum(channel, now_ns);
     bool checks = pg_guards_are_due(pg), vacuums = upkeep_should_vacuum(pg);
     if (!call && ox_list_empty(&channel->sent) && !pg_guards_are_active(pg) && now_ns >= channel->sent_ns + ROWS_UPKEEP_IDLE_NS)
         pg_channel_close(channel);

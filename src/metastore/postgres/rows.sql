@@ -98,19 +98,22 @@ DECLARE
     required bigint := coalesce(parts[1], '1');
     listed text[] := ARRAY(SELECT DISTINCT btrim(word[1], '"')
                            FROM regexp_matches(coalesce(parts[2], setting), '"[^"]*"|[^[:space:],]+', 'g') AS word);
+    -- The application names and slots of WAL receivers that cannot be promoted, such as Barman and Neon's storage.
+    archivers text[] := '{pg_receivewal,barman_receive_wal,barman,walproposer,wal_proposer_slot}'::text[]
+        || regexp_split_to_array(nullif(current_setting('oxbow.wal_archivers', true), ''), ' *, *');
     connected bigint;
     unlisted bigint;
     slots text[] := ARRAY(
         SELECT slot_name FROM pg_replication_slots
-        WHERE slot_type = 'physical' AND NOT active AND NOT temporary AND slot_name <> 'wal_proposer_slot');
+        WHERE slot_type = 'physical' AND NOT active AND NOT temporary AND slot_name <> ALL (archivers));
     known bigint;
     absent text := '';
 BEGIN
-    -- Logical replication is connected to a database. For Neon's walproposer, see oxbow_find_lagging_standby.
+    -- Logical replication is connected to a database. An archiver counts if it can confirm in place of a standby.
     SELECT count(*), count(*) FILTER (WHERE NOT listed && ARRAY['*', lower(sender.application_name)])
     INTO connected, unlisted FROM pg_stat_replication AS sender JOIN pg_stat_activity USING (pid)
-    WHERE datid IS NULL AND sender.application_name NOT IN ('pg_basebackup', 'pg_receivewal')
-      AND (sender.application_name <> 'walproposer' OR listed && '{*,walproposer}');
+    WHERE datid IS NULL AND sender.application_name NOT IN ('pg_basebackup', 'barman_streaming_backup')
+      AND (sender.application_name <> ALL (archivers) OR listed && ARRAY['*', lower(sender.application_name)]);
     known := greatest(oxbow_recall_standbys(connected), connected + cardinality(slots));
     IF slots <> '{}' THEN
         absent := format('; the unused replication slot %L counts as a standby until it is dropped', slots[1]);
@@ -119,7 +122,7 @@ BEGIN
     END IF;
     IF (setting = '' AND known > 0) OR (connected > 0 AND unlisted = connected) THEN
         why := 'no standby of PostgreSQL is synchronous, so a failover could lose acknowledged records; list one in '
-               'synchronous_standby_names' || absent;
+               'synchronous_standby_names, or a backup tool in oxbow.wal_archivers' || absent;
     ELSIF unlisted > 0 OR greatest(known, cardinality(listed)) > required THEN
         doubt := format('PostgreSQL waits for only %s of its standbys', required) || absent;
     ELSIF setting <> '' AND current_setting('synchronous_commit') = 'remote_write' THEN
@@ -136,12 +139,13 @@ DECLARE
     target regclass := to_regclass('oxbow_rows');
     pieces bigint := CASE WHEN current_setting('track_counts')::boolean
                           THEN pg_stat_get_live_tuples(target) + pg_stat_get_dead_tuples(target) END;
+    bytes_max bigint := oxbow_limit_bytes('oxbow.max_rows_size', false);
     used bigint := greatest(least(pg_relation_size(target), pieces * 8192), pieces * 4096);
 BEGIN
     RETURN CASE WHEN used > oxbow_limit_bytes('oxbow.max_rows_size', tripped) THEN format(
-        'the PostgreSQL table oxbow_rows has reached its limit of %s; end the long transaction, dump or standby query '
-        'that prevents vacuuming, and check that the brokers'' role owns the table',
-        pg_size_pretty(oxbow_limit_bytes('oxbow.max_rows_size', false))) END;
+        'the PostgreSQL table oxbow_rows has reached its limit of %s or %s rows; end the long transaction, dump or '
+        'standby query that prevents vacuuming, and check that the brokers'' role owns the table',
+        pg_size_pretty(bytes_max), bytes_max / 4096) END;
 END $$;
 
 CREATE OR REPLACE FUNCTION oxbow_guard_slots(tripped boolean) RETURNS text LANGUAGE plpgsql AS $$
