@@ -28,9 +28,12 @@ struct run {
     struct ox_meta_put put;
     struct ox_storage_call call;
     struct ox_pg_recovery server;
+    struct ox_place_rebuild survey;
+    struct ox_rebuild_rows surveyed;
 };
 
 static ox_step run_register(struct ox_seq *s);
+static ox_step run_survey(struct ox_seq *s);
 static ox_step run_gather(struct ox_seq *s);
 static ox_step run_rebuild(struct ox_seq *s);
 
@@ -294,22 +297,23 @@ static ox_step run_generation_read(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     uint64_t generation = s->err == OX_OK ? generation_range_take(&u->get.value).current : 0;
-    struct searched *storage = &u->evidence.storages[u->place++];
-    storage->generation_ms = generation <= ox_wall_ms(s->loop) ? generation : 0;
-    u->may_lack_commits |= storage->rows.lacks_commits;
-    return storage->rows.lacks_commits ? run_flag_tables(u, run_rebuild) : OX_GOTO(s, run_rebuild);
+    u->evidence.storages[u->place++].generation_ms = generation <= ox_wall_ms(s->loop) ? generation : 0;
+    return OX_GOTO(s, run_rebuild);
+}
+
+static ox_step run_fail_rebuild(struct run *u, const struct ox_place_rebuild *rebuild)
+{
+    ox_str_addf(u->trouble, "cannot find the ledgers of storage %s: %s; then run the command again",
+                ox_router_name(u->factory->router, u->place), rebuild->why ? rebuild->why : ox_err_text(rebuild->op.err));
+    return OX_FINISH(&u->seq, rebuild->op.err);
 }
 
 static ox_step run_rebuilt(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     const struct ox_place *place = ox_router_place(u->factory->router, u->place);
-    const char *why = u->evidence.storages[u->place].rebuild.why;
-    if (s->err != OX_OK) {
-        ox_str_addf(u->trouble, "cannot find the ledgers of storage %s: %s; then run the command again", place->name,
-                    why ? why : ox_err_text(s->err));
-        return OX_FINISH(s, s->err);
-    }
+    if (s->err != OX_OK)
+        return run_fail_rebuild(u, &u->evidence.storages[u->place].rebuild);
     ox_seq_bind(s, &u->get.op, "restore.generation");
     ox_meta_getf(u->factory->meta, &u->get, GENERATION_NODE_PREFIX "%s", place->identity);
     return OX_WAIT(s, run_generation_read);
@@ -359,11 +363,37 @@ static ox_step run_gather(struct ox_seq *s)
 
 // ---- before it begins
 
+static ox_step run_surveyed(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    if (s->err != OX_OK)
+        return run_fail_rebuild(u, &u->survey);
+    u->place++;
+    u->may_lack_commits = u->surveyed.lacks_commits;
+    return u->may_lack_commits ? run_flag_tables(u, run_gather) : OX_GOTO(s, run_survey);
+}
+
+// A lost commit that one bucket shows puts the rows of all in doubt, so this comes before any journal is sealed.
+static ox_step run_survey(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    for (; !u->may_lack_commits && u->place < u->factory->router->count; u->place++) {
+        struct ox_place *place = ox_router_place(u->factory->router, u->place);
+        if (!place || !ox_storage_uri_is_bucket(place->uri))
+            continue;
+        u->surveyed.is_survey = true;
+        ox_seq_bind(s, &u->survey.op, "restore.survey");
+        ox_bucket_place_rebuild(place, &u->survey, &u->surveyed);
+        return OX_WAIT(s, run_surveyed);
+    }
+    return OX_GOTO(s, run_gather);
+}
+
 static ox_step run_inspected(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     u->may_lack_commits |= u->server.doubt != OX_PG_TRUSTED;
-    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, run_gather) : OX_FINISH(s, s->err);
+    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, run_survey) : OX_FINISH(s, s->err);
 }
 
 // A takeover by another copy's restore that has refused is no sign of lost commits.
@@ -372,8 +402,9 @@ static ox_step run_inspect(struct ox_seq *s)
     struct run *u = run_of(s);
     const struct restore_request *q = u->request;
     u->may_lack_commits = q->went_back || generation_verdicts_have(&q->mismatched, GENERATION_AHEAD);
+    u->place = 0;
     if (!q->postgres)
-        return OX_GOTO(s, run_gather);
+        return OX_GOTO(s, run_survey);
     run_call_server(u, OX_PG_INSPECT);
     return OX_WAIT(s, run_inspected);
 }

@@ -60,5 +60,8 @@ struct bp_ending bp_ending_decide(const struct bp_found_journal *j, const struct
                                .is_short = !has_all_rows && !ending_needs_no_rows(j, node, facts)};
     if (facts->last_row > ending.head && (has_all_rows || ending.is_short))
         ending.rows = BP_ROWS_STRANDED;
+    // A stranded node may say how many rows follow its head, which only a rescue from that head checks.
+    if (has_all_rows && node->rows == BP_ROWS_STRANDED && (ending.rows == BP_ROWS_STRANDED || j->whole_phase < j->fast_phase))
+        return (struct bp_ending){.head = node->head, .rows = BP_ROWS_STRANDED};
     return ending;
 }

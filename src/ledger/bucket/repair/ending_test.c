@@ -89,6 +89,16 @@ static void rebuild(struct rig *r, enum ox_rebuild_age age, bool accept_loss, co
     }
 }
 
+static bool lacks_commits(struct rig *r)
+{
+    struct ox_place_rebuild op = {0};
+    struct ox_rebuild_rows rows = {.is_survey = true};
+    ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "survey");
+    ox_bucket_place_rebuild(r->places[0], &op, &rows);
+    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
+    return rows.lacks_commits;
+}
+
 static void retire(struct rig *r)
 {
     rig_lead(r, 1, 15 * OX_SEC);
@@ -121,6 +131,7 @@ static void test_current_metadata_loses_no_row(void **state)
     struct rig *r = *state;
     append_row(r, begin(r));
     crash(r);
+    assert_false(lacks_commits(r));
     rebuild(r, CURRENT, false, "");
     expect_entries(r, 11);
 }
@@ -169,7 +180,9 @@ static void test_a_footer_shows_lost_commits_also_after_a_refused_rebuild(void *
     append_object(r, l);
     append_object(r, l);
     go_back(r, backup);
-    rebuild(r, CURRENT, false, "rows;1:30;");
+    assert_true(lacks_commits(r));
+    rebuild(r, OLD, false, "rows;1:30;");
+    assert_true(lacks_commits(r));
     assert_int_not_equal(rig_open(r, 1, 1, OX_OPEN_RECOVER, &l), OX_OK);
     assert_non_null(r->metas[1]->stale);
 }
@@ -185,7 +198,8 @@ static void test_a_lost_commit_of_one_journal_puts_the_rows_of_all_in_doubt(void
     rig_disconnect(r, 1);
     append_row(r, l);
     go_back(r, backup);
-    rebuild_once(r, CURRENT, false, "rows;1:10;");
+    assert_true(lacks_commits(r));
+    rebuild(r, OLD, false, "rows;1:10;");
 }
 
 static void test_a_ledger_that_only_chunks_show_is_short_too(void **state)

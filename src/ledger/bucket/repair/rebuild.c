@@ -37,7 +37,6 @@ struct rebuild {
     struct ox_bucket_call list;
     struct ox_place_users users;
     bool identity_listed, beats_listed, taken_over;
-    bool surveying; // a first pass over the journals only looks for a lost commit, which puts the rows of all in doubt
     bool awaits_consent; // a journal has a hole, or is older than its node
     uint32_t listings;
     uint64_t digest; // of the journal objects in the last one
@@ -385,7 +384,7 @@ static ox_step journal_decide(struct ox_seq *s)
     bool lacks_table = r->last_row.op.err == OX_E_UNSUPPORTED;
     if (journal_is_older(j, &r->state))
         facts.age = OX_REBUILD_OLD_BUCKET;
-    else if (facts.age == OX_REBUILD_CURRENT && (lacks_table || r->found.rows->lacks_commits))
+    else if (facts.age == OX_REBUILD_CURRENT && lacks_table)
         facts.age = OX_REBUILD_OLD_METADATA;
     j->ending = bp_ending_decide(j, &r->state, &facts);
     bp_footer_fini(&r->note.footer);
@@ -397,7 +396,7 @@ static ox_step journal_witness_read(struct ox_seq *s)
     const struct rebuild *r = bp_job_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_CORRUPT)
         return OX_FINISH(s, s->err);
-    return r->surveying ? journal_survey(s) : journal_decide(s);
+    return r->found.rows->is_survey ? journal_survey(s) : journal_decide(s);
 }
 
 static ox_step journal_read_witness(struct ox_seq *s)
@@ -406,7 +405,7 @@ static ox_step journal_read_witness(struct ox_seq *s)
     const struct bp_found_journal *j = &r->found.journals[r->next];
     uint32_t witness = bp_ending_witness(j, &r->state);
     if (witness == 0)
-        return r->surveying ? journal_survey(s) : journal_decide(s);
+        return r->found.rows->is_survey ? journal_survey(s) : journal_decide(s);
     bp_journal_key(r->note.key, j->id, witness);
     ox_seq_bind(s, &r->note.op, "bucket.rebuild.witness");
     bp_get_footer(r->job.place, &r->note);
@@ -457,7 +456,7 @@ static ox_step journal_node_read(struct ox_seq *s)
     ox_buf_unref(&r->get.value);
     if (err != OX_OK && err != OX_E_NOT_FOUND)
         return OX_FINISH(s, err);
-    if (r->surveying)
+    if (r->found.rows->is_survey)
         return OX_GOTO(s, journal_read_witness);
     struct bp_found_journal *j = &r->found.journals[r->next];
     struct ox_kv *lost = &r->found.request->lost;
@@ -490,12 +489,8 @@ static ox_step journal_node_read(struct ox_seq *s)
 static ox_step journal_read(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
-    if (r->surveying && r->next == r->found.journal_count) {
-        r->surveying = false;
-        r->next = 0;
-    }
     if (r->next == r->found.journal_count)
-        return OX_GOTO(s, rebuild_scan);
+        return r->found.rows->is_survey ? OX_FINISH(s, OX_OK) : OX_GOTO(s, rebuild_scan);
     OX_CLEANUP(ox_free_ptr)
     char *path = bp_journal_path(r->job.place, "journals", r->found.journals[r->next].id);
     ox_seq_bind(s, &r->get.op, "bucket.rebuild.journal");
@@ -573,7 +568,6 @@ static ox_step rebuild_pending_listed(struct ox_seq *s)
         if (found->keys[i].journal != 0)
             journals_note(found, &found->keys[i]);
     journals_find_objects(found);
-    r->surveying = found->rows->age == OX_REBUILD_CURRENT;
     return OX_GOTO(s, journal_read);
 }
 
