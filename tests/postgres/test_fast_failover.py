@@ -175,7 +175,9 @@ def test_a_writer_dies_with_a_primary_that_has_two_standbys(fast, new_trio, stan
     if trusted:
         fast.send_row()
     else:
-        wait_for(lambda: "fastWritesTrustFailover" in fast.writer.must("GET", "fast-writes").text, "the cause", DEADLINE)
+        wait_for(
+            lambda: "fastWritesTrustFailover" in fast.writer.must("GET", "fast-writes").text, "the cause", DEADLINE
+        )
         fast.send()
         assert fast.rows() == 0
     fast.fail_over_without_writer()
