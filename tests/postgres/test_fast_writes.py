@@ -7,6 +7,7 @@ import pytest
 from binaries import BUILD, run
 from bucket_proxy import BucketProxy
 from confluent_kafka import Producer
+from object_stores import ROOT
 from records import Load, client_config, read, write
 from release_build import release_build
 from stores import DEADLINE, storage
@@ -88,6 +89,7 @@ def test_a_new_cluster_is_fast_and_is_switched_off_and_on_under_load(brokers, po
     assert_stored(brokers, load)
 
 
+@pytest.mark.soak
 def test_a_cluster_without_them_and_its_staging_copy_stay_so(brokers, new_broker, postgres, schema, bucket):
     [broker] = brokers.start(1, OFF)
     broker.stop()
@@ -293,11 +295,30 @@ def test_metadata_moves_only_after_the_rows_of_a_dead_broker_are_rescued(brokers
 
 
 @pytest.mark.soak
+def test_records_in_rows_are_not_given_up_while_the_bucket_refuses_uploads(brokers, proxy, minio, tmp_path):
+    keys, limited = tmp_path / "keys", minio.temporary("s3:PutObject")
+    keys.write_text(ROOT.profile())
+    [broker] = brokers.start(1, f"bucketCredentialsFilePath={keys}")
+    storage(broker, "register", "disk", "--uri", f"embedded:{broker.folder}/disk")
+    writer = Writer(broker)
+    with writer.outage(proxy):
+        keys.write_text(limited.profile())
+        storage(broker, "switch", "disk", "--wait")
+        writer.advance()
+        broker.kill()
+    assert "may be intact" in storage(broker.start(), "give-up", "default", "--accept-loss", status=1)
+    keys.write_text(ROOT.profile())
+    writer.assert_stored(broker.restart())
+
+
+@pytest.mark.soak
 def test_a_lost_bucket_is_unregistered_with_its_rows(brokers, proxy, postgres, schema):
     [broker] = brokers.start(1)
     storage(broker, "register", "disk", "--uri", f"embedded:{broker.folder}/disk")
     writer = Writer(broker)
     with writer.outage(proxy):
+        wait_for(lambda: broker.events("bucket.journal.ended"), "the uploads time out", DEADLINE, 0.1)
+        assert status(broker)["cause"] == "bucket_behind"
         storage(broker, "switch", "disk", "--wait")
         writer.advance()
         storage(broker, "unregister", "default", status=1)

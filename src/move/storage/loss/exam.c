@@ -39,6 +39,14 @@ static void exam_fail_proof(struct loss_exam *e, enum ox_err err)
     e->tail = false;
 }
 
+// A recovery uploads the entries that only the rows of fast writes hold. A bucket that answers but takes no upload thus
+// makes the ledger look too short.
+static bool exam_recovery_was_refused(const struct loss_exam *e)
+{
+    enum ox_err err = e->proof.op.err;
+    return e->proof.recover && (loss_is_refusal(err) || (err == OX_E_BUCKET_UNAVAILABLE && !e->whole));
+}
+
 static void exam_done(struct ox_seq *s)
 {
     struct loss_exam *e = exam_of(s);
@@ -46,6 +54,7 @@ static void exam_done(struct ox_seq *s)
         ox_ledger_release(e->open.ledger);
     if (e->holes.count == 1 && e->holes.items[0].first == 0 && e->holes.items[0].last == e->count - 1)
         e->whole = e->entries >= 0 || e->proof.kind != OX_ML_KIND_DATA; // a writer may still add to an open ledger
+    e->refused |= exam_recovery_was_refused(e);
 }
 
 static ox_step exam_ask(struct ox_seq *s, int64_t first, int64_t last, ox_step_fn then, const char *name)
