@@ -22,7 +22,7 @@ groups:
         annotations: {summary: "The metadata store's set-up needs attention. oxbowctl brokers health gives the cause."}
 
       - alert: OxbowFastWritesFallback
-        expr: max without (cause) (oxbow_fast_writes_fallback) == 1
+        expr: max by (job, instance) (oxbow_fast_writes_fallback) == 1
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "Fast writes have fallen back, so producers wait for the bucket. oxbowctl status gives the cause."}

@@ -129,7 +129,7 @@ def test_keys_and_tokens_are_interchangeable_with_pulsars(new_broker, tmp_path, 
 # ---- Real Pulsar
 
 OWN_GROUPS = {"console", "auth", "balance", "bookie_clusters", "guest", "kafka_groups", "mirrors", "ownership", "peers"}
-OWN_GROUPS |= {"kafka_access", "metadata"}
+OWN_GROUPS |= {"kafka_access", "metadata", "fast_writes"}
 # Where Oxbow differs on purpose: the permission that Pulsar requires. docs/security.md gives the reasons.
 IN_PULSAR = {
     "GET /admin/v2/brokers/health": "superuser",

@@ -92,8 +92,8 @@ LEADER = "oxbow_cluster_leader{}"
 CASES = {
     "OxbowBrokerDown": plus(lasting("up{}", 1, 0), quiet=[{of_pulsar("up{}"): "0x30"}]),
     "OxbowHalted": on('oxbow_halted{cluster="c"}', ["0x9 1x2 0x9"], ["0x30", "0x9 1 1 0x30"]),
-    "OxbowFastWritesFallback": on('oxbow_fast_writes_fallback{cause="archive"}', ["1x30"], ["_x9 1x2 stale"]),
     "OxbowMetadataWarning": on('oxbow_metadata_warning{cluster="c"}', ["1x30"], ["0x30", "0x9 1x9 0x30"]),
+    "OxbowFastWritesFallback": on('oxbow_fast_writes_fallback{cause="archive"}', ["1x30"], ["_x9 1x2 stale"]),
     "OxbowStoreFailed": on('oxbow_store_failed{place="default"}', ["0 1"], ["0x30"]),
     "OxbowDiskFull": lasting('oxbow_store_full{place="default"}', 0, 1),
     "OxbowDiskSpaceLow": disk(["11900x30"], ["12100x30", "50000 5000x2 50000x30"]),

@@ -31,13 +31,15 @@ def secured(folder):
 
 
 def clustered(folder, source):
-    """On PostgreSQL and a bucket, with a mirror."""
+    """On PostgreSQL and a bucket, with a mirror. A publication makes the fast writes fall back."""
     use_dummy_credentials()
     with Peers(folder / "peers") as peers, Brokers(folder, "loadBalancerEnabled=false") as brokers:
         bucket = start(peers, MinIO(peers.directory / "minio")).new_bucket()
-        (broker,) = brokers.start(1, f"metadataStoreUrl={peers.postgres().url()}", f"storageUrl={bucket.uri()}")
+        postgres = peers.postgres()
+        postgres.sql("CREATE PUBLICATION everything FOR ALL TABLES")
+        (broker,) = brokers.start(1, f"metadataStoreUrl={postgres.url()}", f"storageUrl={bucket.uri()}")
         Mirror(broker).create(source).add(source)
-        page = page_with(broker, "oxbow_mirror_left_behind_records")
+        page = page_with(broker, "oxbow_mirror_left_behind_records", "oxbow_fast_writes_fallback")
         assert "oxbow_disk_" not in page
         yield page
         brokers.stop()

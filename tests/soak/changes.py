@@ -46,7 +46,7 @@ SUITES_BY_FOLDER = {
     "src/metastore/zookeeper": "cluster.zookeeper* fault_run.zookeeper",
     "src/mledger": f"{BROKER} {RECOVERY} sim.bookies.* interop.crashpoints.* cluster.handover* cluster.released.*",
     "src/move": "demo.all",
-    "src/move/metadata": "sim.metadata.* postgres.move.* guest.leaving_java.*",
+    "src/move/metadata": "sim.metadata.* postgres.move.* postgres.fast_writes.* guest.leaving_java.*",
     "src/move/ownership": "sim.cluster.* sim.guest.* cluster.balancing.* cluster.transfers.* rolling_upgrade.*",
     "src/move/ownership/guest": "sim.guest.* guest.*",
     "src/move/storage": f"{BROKER} {RECOVERY} cluster.switch.* buckets.moves.* buckets.cold_tier.* fault_run.*",
