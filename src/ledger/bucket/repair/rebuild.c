@@ -226,8 +226,6 @@ static ox_step journal_load(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
     struct bp_found_journal *j = &r->found.journals[r->next];
-    if (r->found.rehearsal && r->state.trimmed < j->index->trimmed)
-        bp_index_reset(j->index, &r->state);
     ox_seq_bind(s, &r->op, "bucket.rebuild.load");
     bp_index_load(j->index, &r->op, OX_BUCKET_BACKGROUND);
     return OX_THEN(s, journal_loaded);
@@ -477,6 +475,8 @@ static ox_step journal_node_read(struct ox_seq *s)
         return OX_GOTO(s, journal_pretend);
     if (older && r->found.rehearsal)
         journal_rewind(j, &r->state);
+    if (r->found.rehearsal && r->state.trimmed < j->index->trimmed)
+        bp_index_reset(j->index, &r->state);
     if (r->found.rehearsal)
         return OX_GOTO(s, journal_load);
     OX_CLEANUP(ox_free_ptr)
