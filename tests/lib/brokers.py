@@ -37,11 +37,11 @@ class Brokers(contextlib.ExitStack):
         self.members: list[Member] = []
         self.new_member: Callable[[Path], Member] = Member
 
-    def start(self, count: int, *settings: str) -> list[Member]:
+    def start(self, count: int, *settings: str, crash_point: str | None = None) -> list[Member]:
         """Adds brokers, and waits until all running brokers know each other."""
         for _ in range(count):
             self.members.append(self.enter_context(self.new_member(self.folder / f"broker-{len(self.members)}")))
-            self.members[-1].start(*self.settings, *settings)
+            self.members[-1].start(*self.settings, *settings, crash_point=crash_point)
         ids = {member.id for member in self.running()}
         wait_for(
             lambda: all(ids <= set(m.must("GET", "brokers").json()) for m in self.running()), "all have joined", 60

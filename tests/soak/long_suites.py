@@ -52,6 +52,7 @@ PARTS = {
     "interop.crashpoints": 2,
     "interop.verify": 2,
     "interop.verify_types": 2,
+    "postgres.fast_crashes": 2,
     "replication.with_pulsar": 2,
 }
 BACKGROUND_PREFIXES = ("mutants.", "sim.")  # of the CTest tests that mostly compute
