@@ -12,7 +12,7 @@ import pulsar
 import workloads
 from exemptions import UNKNOWN_OUTCOMES
 from records import read
-from tally import tally, tally_compacted
+from tally import tally, tally_compacted, tally_counts
 from testbed import DEADLINE, require
 
 HERE = Path(__file__).resolve().parent
@@ -25,15 +25,22 @@ def key(number):
     return number // KEY_RUN
 
 
-def compile_java(folder):
+def javac(folder, source, *parts):
     """Downloads the jars if necessary, so it needs the machine's network."""
-    for part, source in (("pulsar", workloads.FOLDER / "Workload.java"), ("kafka", HERE / "KafkaWorkload.java")):
-        command = ["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jvm.classpath(part), "-d", str(folder)]
-        jvm.run([*command, str(source)], f"compiling {source.name}")
+    command = ["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{jvm.classpath(*parts)}:{folder}"]
+    jvm.run([*command, "-d", str(folder), str(source)], f"compiling {source.name}")
 
 
-def java(part, folder, main):
-    *options, classpath = jvm.command(part)
+def compile_java(folder, with_streams=False):
+    javac(folder, workloads.FOLDER / "Workload.java", "pulsar")
+    javac(folder, HERE / "KafkaWorkload.java", "kafka")
+    if with_streams:
+        javac(folder, HERE / "StreamsWorkload.java", "kafka", "streams")
+
+
+def java(folder, main, *parts):
+    *options, classpath = jvm.command(*parts)
+    options.insert(1, f"-Djava.io.tmpdir={folder}")  # Streams keeps its stores there
     return [*options, f"{classpath}:{folder}", "-Xmx128m", "-Dpeers.log.target=SYSTEM_ERR", main]
 
 
@@ -85,6 +92,10 @@ class Client:
         for stream, source in self.STREAMS.items():
             with contextlib.suppress(AssertionError):  # the tally counts what is missing
                 self.await_events(lambda events, s=stream, a=source: set(events[a]) <= set(events[s]), stream)
+        self.close()
+
+    def close(self):
+        program = self.programs[-1]
         program.process.stdin.close()
         with contextlib.suppress(subprocess.TimeoutExpired):
             program.process.wait(DEADLINE)
@@ -99,7 +110,7 @@ class PulsarClient(Client):
     STREAMS = dict.fromkeys(workloads.STREAMS[1:], "receipt")
 
     def start(self):
-        words = java("pulsar", self.bed.folder, "Workload") if self.language == "java" else workloads.command("python")
+        words = java(self.bed.folder, "Workload", "pulsar") if self.language == "java" else workloads.command("python")
         self.launch(*words, self.bed.url, self.topic)
         return self
 
@@ -149,7 +160,7 @@ class KafkaClient(Client):
 
     def start(self, bootstrap):
         python = [sys.executable, HERE / "kafka_workload.py"]
-        words = java("kafka", self.bed.folder, "KafkaWorkload") if self.language == "java" else python
+        words = java(self.bed.folder, "KafkaWorkload", "kafka") if self.language == "java" else python
         self.launch(*words, bootstrap, self.topic, str(len(self.programs) * PARTITIONS * 10**6))
         return self
 
@@ -178,3 +189,33 @@ class KafkaClient(Client):
         whole = [number for number in isolated if number // PARTITIONS in complete]
         yield "transactions", tally(committed, isolated, lane, whole)
         yield "read_committed group", tally(committed, self.deliveries("isolated"), lane, whole)
+
+
+class StreamsClient(Client):
+    """Kafka Streams counts the records of another client, which must finish first."""
+
+    RUN = 10  # so many consecutive records share a count
+
+    def __init__(self, bed, source):
+        super().__init__(bed, "java", "streams")
+        self.source, self.topics = source, [self.topic]
+
+    def start(self):
+        words = java(self.bed.folder, "StreamsWorkload", "kafka", "streams")
+        self.launch(*words, self.bed.bootstrap, self.source.topic, self.topic, str(self.RUN))
+        return self
+
+    def mark(self):
+        return {"counted": self.source.mark()["group"] // self.RUN}
+
+    def tally(self):
+        counts = [(int(m.key()), int.from_bytes(m.value())) for m in read(self.bed.bootstrap, self.topic, PARTITIONS)]
+        return tally_counts([number // self.RUN for number in self.source.events("receipt")], counts)
+
+    def finish(self):
+        with contextlib.suppress(AssertionError):  # the tally counts what is missing
+            self.await_events(lambda _: not self.tally().lost, "a count is too low")
+        self.close()
+
+    def tallies(self):
+        yield "exactly_once_v2", self.tally()

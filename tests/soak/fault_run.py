@@ -19,15 +19,20 @@ from run import Run, conduct, missing_program  # first: it extends the module pa
 # isort: split
 import conda
 import schedule
-from clients import compile_java
-from faults import find_targets, strike
+from clients import StreamsClient, compile_java
+from exemptions import FAULT
+from faults import find_targets, killed, strike
 from layouts import PostgresBed, ZooKeeperBed
+from moves import Moves, create_topics
 from network import Network
+from row_counts import RowCounts
 from runner import SKIP_STATUS
 from server import Server
 
 BEDS = {"zookeeper": ZooKeeperBed, "postgresql": PostgresBed}
 OVERTIME_SECONDS = 3600  # after which a run that has not ended fails
+BY_ROWS, BY_OBJECTS = "entries acknowledged by rows", "entries acknowledged by objects"
+PROMOTIONS, RESCUES = "promotions with rows in use", "rescues of rows"
 
 
 class FaultRun(Run):
@@ -58,6 +63,8 @@ class FaultRun(Run):
                     assert not self.bed.ending
 
         for index, step in enumerate(episode.steps):
+            if any(fault.step == index and fault.kind == "lag" for fault in episode.faults):
+                self.bed.fall_back()
             begun[index] = time.monotonic()
             if step != "transfer":
                 await_faults(index, ["lag"])
@@ -78,7 +85,7 @@ class FaultRun(Run):
                 server, due = targets[fault.target], begun.get(fault.step, float("inf")) + fault.delay
                 if not injected[fault].is_set() and time.monotonic() >= due and server.alive():
                     active[fault] = contextlib.ExitStack(), time.monotonic() + fault.seconds
-                    active[fault][0].enter_context(strike(self.bed, self.network, targets, fault))
+                    active[fault][0].enter_context(self.strike(targets, fault))
                     injected[fault].set()
                     self.say(f"    {dataclasses.replace(fault, target=server.directory.name)}")
                     self.struck.update([(fault.kind, episode.move), (fault.kind, fault.role)])
@@ -94,6 +101,9 @@ class FaultRun(Run):
                 former.wait_ready()
             self.bed.rebuild_former_primary()
 
+    def strike(self, targets, fault):
+        return strike(self.bed, self.network, targets, fault)
+
     def end_fault(self, fault: schedule.Fault, server: Server, effect: contextlib.ExitStack) -> None:
         """After a failover, the brokers must recover while the old primary is still dead or silent."""
         if fault.role == "failover":
@@ -106,7 +116,7 @@ class FaultRun(Run):
             effect.close()
             self.say(f"    the {fault.kind} of {server.directory.name} is over")
 
-    def summarize(self):
+    def summarize(self, evidence=Moves.EVIDENCE):
         columns = (*schedule.MOVES, *self.layout.roles)
         print(f"\n{'faults':12}{''.join(f'{column:>11}' for column in columns)}")
         for kind in self.kinds:
@@ -118,9 +128,57 @@ class FaultRun(Run):
         spared = (role for role in self.layout.roles if not any(self.struck[kind, role] for kind in schedule.KINDS))
         self.problems += [f"no fault of a {role}" for role in spared]
         self.problems += [f"no {kind}" for kind in set(self.layout.failovers) if not self.struck[kind, "failover"]]
-        if self.layout.failovers:
-            print("\ncommits lost in each lagging promotion:", *self.bed.lost_commits)
-        super().summarize()
+        super().summarize(evidence)
+
+
+class PostgresFaultRun(FaultRun):
+    """With fast writes and Kafka Streams. The run promotes the most advanced standby, so it vouches for the quorum."""
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.bed.configure(fastWritesTrustFailover="true")
+        self.rows = RowCounts(self.bed)
+
+    def start_clients(self):
+        self.rows.start()
+        super().start_clients()
+        streams = StreamsClient(self.bed, next(client for client in self.clients if client.topic == "kafka-java"))
+        create_topics(self.bed, self.bed.bootstrap, streams)
+        self.clients.append(streams.start())
+        self.steady.append(streams)
+        self.recover()
+
+    def play(self):
+        self.kill_only_owner()
+        super().play()
+
+    def kill_only_owner(self):
+        """The schedule's kills can all strike brokers that have no rows."""
+        victim = self.bed.brokers[0]
+        self.step(f"all bundles move to {victim.directory.name}, which is then killed", self.moves.transfer, [victim])
+        self.await_rows()
+        with self.bed.exemptions.disturbing(FAULT), killed(self.bed, victim):
+            self.attend(self.recover)
+        self.attend(self.recover)
+
+    def await_rows(self):
+        self.attend(lambda: self.bed.insist(self.bed.require_fast_writes, state="active"))
+
+    def play_episode(self, episode):
+        self.await_rows()
+        super().play_episode(episode)
+
+    def strike(self, targets, fault):
+        self.moves.done[PROMOTIONS] += fault.role == "failover" and fault.kind != "lag" and self.rows.are_rising()
+        return super().strike(targets, fault)
+
+    def summarize(self):
+        by_rows, by_objects = self.rows.entries("row"), self.rows.entries("object")
+        self.moves.done.update({BY_ROWS: by_rows, BY_OBJECTS: by_objects, RESCUES: self.rows.rescues()})
+        super().summarize([*Moves.EVIDENCE, BY_ROWS, BY_OBJECTS, PROMOTIONS, RESCUES])
+        print("\ncommits lost in each lagging promotion:", *self.bed.lost_commits)
+        if by_rows <= by_objects:
+            self.problems.append("most entries have waited for their object")
 
 
 def why_not(layout):
@@ -147,12 +205,13 @@ def main():
     layout, seed, seconds = options.layout, options.seed, options.minutes * 60
 
     def job(folder):
-        compile_java(folder)
+        compile_java(folder, with_streams=layout == "postgresql")
         if layout == "postgresql":
             conda.program(conda.MINIO, "minio")  # the private network allows no download
         with Network() as network:
             network.open()
-            return FaultRun(folder, network, layout, seed, seconds).execute()
+            run = PostgresFaultRun if layout == "postgresql" else FaultRun
+            return run(folder, network, layout, seed, seconds).execute()
 
     if options.schedule:
         print(*itertools.islice(schedule.episodes(seed, schedule.LAYOUTS[layout]), options.schedule), sep="\n")

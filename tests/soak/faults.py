@@ -60,8 +60,7 @@ def partitioned(bed, network, server, side):
 
 @contextlib.contextmanager
 def lagged(bed, primary):
-    """The primary confirms commits without its standbys, and is then killed for good."""
-    primary.configure(synchronous_standby_names="")
+    """After `bed.fall_back`, the primary confirms commits without its standbys, and is then killed for good."""
     for standby in bed.standbys:
         standby.catch_up(primary).pause_shipping()
     shipped = primary.revision()

@@ -10,7 +10,7 @@ from peers import Bookie, BookieCluster, ZooKeeper
 from ports import free_port
 from postgres import Postgres
 from server import Server
-from testbed import Testbed
+from testbed import Testbed, require
 
 STORAGES = ("default", "second")
 
@@ -104,6 +104,17 @@ class PostgresBed(Testbed):
 
     def aliases(self) -> dict[str, Server]:
         return {"primary": self.primary, "standby": self.standbys[0]}
+
+    def require_fast_writes(self, **expected: object) -> None:
+        """Every broker that is not struck must show these members in its status."""
+        for broker in set(self.brokers) - self.struck:
+            status = self.get("fast-writes", broker)
+            require(expected.items() <= status.items(), f"{broker.directory.name} reports {status}")
+
+    def fall_back(self) -> None:
+        """Makes both standbys asynchronous, and waits until no acknowledged record depends on a row."""
+        self.primary.configure(synchronous_standby_names="")
+        self.insist(self.require_fast_writes, state="fallback", cause="async_standby", journalsNeedingRows=0)
 
     def fail_over(self) -> None:
         """Promotes the most advanced standby. Both leave the old primary first, so that it can confirm no commit."""

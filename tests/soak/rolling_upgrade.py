@@ -27,6 +27,7 @@ from guest_upgrade import GuestUpgrade
 from layouts import PostgresBed, ZooKeeperBed
 from network import Host
 from release_build import release_build
+from row_counts import RowCounts
 from runner import SKIP_STATUS
 from testbed import NotYet, require
 
@@ -81,6 +82,9 @@ class Upgrade(Run):
     def upgrade_source(self):
         self.restart(self.bed.source, BUILD)
 
+    def use_new_features(self):
+        """Is called once the last broker is upgraded."""
+
     def play(self):
         self.step("an application starts on the mirror's source", self.moves.prepare_mirror)
         self.step("its topics are mirrored", self.moves.mirror)
@@ -97,6 +101,7 @@ class Upgrade(Run):
         self.step("a broker is drained", self.moves.drain)
         for broker in self.brokers_of(self.release):
             self.restart(broker, BUILD)
+        self.use_new_features()
         self.upgrade_source()
         for step in ("catch-up", "failover", "resume", "switch", "move-data", "cleanup"):
             self.step(f"{step}, after the upgrade", self.moves.take, step)
@@ -170,6 +175,18 @@ class BucketUpgrade(UpgradeFrom020):
             leader.build = BUILD
             self.say(f"{leader.directory.name} restarts with {BUILD}")
         self.attend(self.recover)
+
+    def use_new_features(self):
+        self.step("fast writes are switched on", self.switch_fast_writes_on)
+
+    def switch_fast_writes_on(self):
+        bed, rows = self.bed, RowCounts(self.bed)
+        bed.insist(bed.require_fast_writes, state="off")
+        bed.insist(bed.ctl, "brokers", "update-dynamic-config", "-c", "fastWritesTrustFailover", "-v", "true")
+        bed.insist(bed.ctl, "fast-writes", "on")
+        bed.insist(bed.require_fast_writes, state="active")
+        rows.start()
+        bed.insist(lambda: require(rows.entries("row"), "no row has acknowledged an entry"))
 
     def summarize(self):
         super().summarize([*self.moves.EVIDENCE, KILLED])

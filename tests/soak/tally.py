@@ -1,5 +1,6 @@
 """Compares the numbered records that a reader has seen with those that were acknowledged."""
 
+import collections
 import math
 from dataclasses import dataclass
 
@@ -35,3 +36,12 @@ def tally_compacted(acknowledged, seen, key, has_tail):
     latest = {key(number): number for number in sorted(acknowledged)}.values()
     horizon = max(set(acknowledged) - set(seen), default=math.inf) if has_tail else math.inf
     return tally(latest, seen, lambda _: 0, [number for number in acknowledged if number > horizon])
+
+
+def tally_counts(keys, counts):
+    """`counts` has (key, count) pairs. A key's counts must rise to the number of its occurrences, and may skip some."""
+    wanted, last, reordered = collections.Counter(keys), collections.Counter(), 0
+    for key, count in counts:
+        reordered += count <= last[key]
+        last[key] = count
+    return Tally(len(keys), (wanted - last).total(), (last - wanted).total(), reordered, len(last.keys() - wanted))

@@ -13,7 +13,7 @@ import testbed
 from exemptions import FAILED_STARTS, FAULT, RECOVERY_SECONDS, REDELIVERIES, STORE_FAULT, Disturbance, Exemptions
 from layouts import ZooKeeperBed
 from network import Host
-from tally import Tally, tally, tally_compacted
+from tally import Tally, tally, tally_compacted, tally_counts
 from testbed import Oxbow
 
 
@@ -33,6 +33,14 @@ def test_tally_counts_lost_duplicated_reordered_and_forbidden_records(seen, coun
     found = tally(range(4), seen, lambda number: number % 2, uncertain=[4])
     assert found == Tally(4, *counts)
     assert found.is_clean() == (not any(counts))
+
+
+@pytest.mark.parametrize(
+    ("seen", "counts"),
+    [([1, 3], (0, 0, 0, 0)), ([1, 2], (1, 0, 0, 0)), ([3, 4], (0, 1, 0, 0)), ([2, 2, 3], (0, 0, 1, 0))],
+)
+def test_the_counts_of_a_key_must_rise_to_its_total(seen, counts):
+    assert tally_counts("aaa", [("a", count) for count in seen]) == Tally(3, *counts)
 
 
 def test_a_stream_without_records_is_not_clean():
