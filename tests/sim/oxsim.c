@@ -93,7 +93,7 @@ static bool run_seed(uint64_t seed, const struct options *o, bool verbose, json_
     if (o->cluster)
         return chaos_run(seed, verbose, ret_hash);
     if (o->disasters)
-        return disaster_run(seed, verbose, NULL, ret_hash);
+        return disaster_run(seed, verbose, counts, ret_hash);
     if (o->mirror)
         return mirror_run(seed, verbose, ret_hash);
     if (o->cutover)
@@ -189,6 +189,8 @@ static int run_share(const struct options *o, unsigned offset)
             break;
     }
     if (o->cutover && !cutover_report(counts))
+        return 1;
+    if (o->disasters && !disaster_report(counts))
         return 1;
     if (o->guest)
         guest_report(counts);

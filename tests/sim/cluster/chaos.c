@@ -217,11 +217,23 @@ void chaos_heal(struct chaos *c)
     rig_wait(r, &c->storage.op);
 }
 
+static void chaos_use_fast_writes(struct rig *r)
+{
+    rig_add_bucket(r);
+    rig_advise_rows(r->tree, 100);
+    rig_set(r, "bookkeeperMetadataServiceUri", "");
+    rig_set(r, "storageUrl", RIG_BUCKET_URI);
+    rig_set(r, "bucketRepackIntervalSeconds", "3");
+    ox_sim_bucket_faults(r->bucket)->put_ns = 40 * OX_MS;
+}
+
 bool chaos_run(uint64_t seed, bool verbose, uint64_t *ret_hash)
 {
     struct rig *r = rig_new(seed, 3 + seed % 3);
     struct chaos c = {.rig = r};
     r->verbose = verbose;
+    if (seed % 5 == 0)
+        chaos_use_fast_writes(r);
     chaos_begin(&c);
     struct traffic *traffic = traffic_start(r, 4, 10 * OX_MS, NULL);
     r->meta_fault_rate = rig_roll(r, 3) ? 0 : 20;

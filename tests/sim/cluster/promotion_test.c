@@ -1,7 +1,8 @@
 // promotion_test.c - under load, the metadata of a cluster on a bucket loses its last commits, again and again.
 //
 // If the brokers then start, nothing may be missing. If they refuse, a restore must list no loss, and nothing may be
-// missing after it. `test_sim_cluster_promotion FIRST LAST` runs other seeds.
+// missing after it. Seeds 80 to 119 of each 120 have fast writes, and lag only while those fall back.
+// `test_sim_cluster_promotion FIRST LAST` runs other seeds.
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,7 +29,8 @@ struct run {
     struct restore_request restore;
     uint64_t generation;
     bool has_announced; // the last step has written a new generation to the metadata
-    bool is_disturbed;
+    bool is_disturbed, has_rows;
+    bool has_seen_rows;
     char data_dir[16];
     const char *trigger; // the primary fails at the next upload with this prefix, or with "" at the next delete
 };
@@ -80,6 +82,7 @@ static void run_disturb(void *ctx)
     struct run *run = ctx;
     struct rig *r = run->rig;
     struct rig_broker *b = &r->brokers[rig_roll(r, r->count)];
+    run->has_seen_rows |= ox_meta_memory_tree_count_rows(r->tree) > 0;
     if (!run->is_disturbed || rig_roll(r, 30) != 0)
         return;
     if (!b->process)
@@ -132,6 +135,15 @@ static void run_lag(struct run *run, bool is_unnoticed)
             run->trigger = triggers[rig_roll(r, OX_COUNT(triggers))];
             armed = true;
         }
+    }
+}
+
+static void run_fall_back(struct run *run)
+{
+    rig_advise_rows(run->rig->tree, 0);
+    RIG_UNTIL(run->rig, !rig_needs_rows(run->rig->tree))
+    {
+        rig_run(run->rig, RIG_TICK_NS);
     }
 }
 
@@ -211,10 +223,23 @@ static bool run_is_refused(struct run *run)
     return !b->process;
 }
 
-static void run_put_writers(struct run *run, const char *value)
+static void run_put_writers(struct run *run)
 {
     for (size_t i = 0; i < run->writers.count && !run->rig->violation[0]; i++)
-        rig_put(run->rig, run->writers.pairs[i].key, value);
+        rig_put(run->rig, run->writers.pairs[i].key, "");
+}
+
+// A rescue may have deleted some of them.
+static void run_end_writers(struct run *run)
+{
+    struct rig *r = run->rig;
+    for (size_t i = 0; i < run->writers.count && !r->violation[0]; i++) {
+        struct ox_meta_del del = {0};
+        ox_op_init(&del.op, r->meta->loop, ox_sim_done, "rig.put");
+        ox_meta_del(r->meta, &del, run->writers.pairs[i].key, OX_META_ANY);
+        enum ox_err err = ox_sim_wait(r->sim, &del.op);
+        assert_true(err == OX_OK || (err == OX_E_NOT_FOUND && run->has_rows));
+    }
 }
 
 // Without a first replication, the standby also lacks the previous recovery. Returns true if it took a restore.
@@ -224,13 +249,19 @@ static bool run_fail_over(struct run *run)
     bool is_unnoticed = rig_roll(r, 2), sessions_last = rig_roll(r, 2), restored = false;
     run->is_disturbed = true;
     rig_run(r, rig_roll(r, 3000) * OX_MS);
-    if (is_unnoticed || rig_roll(r, 3) != 0)
+    bool lags = !run->has_rows || rig_roll(r, 2);
+    if (run->has_rows && lags)
+        run_fall_back(run);
+    if (run->has_rows || is_unnoticed || rig_roll(r, 3) != 0)
         run_replicate(run);
-    run_lag(run, is_unnoticed);
+    if (lags)
+        run_lag(run, is_unnoticed);
     run->is_disturbed = false;
     run_promote(run);
+    if (run->has_rows)
+        rig_advise_rows(r->tree, 100);
     if (sessions_last)
-        run_put_writers(run, "");
+        run_put_writers(run);
     for (; run_is_refused(run); restored = true)
         run_restore(run);
     if (!r->violation[0])
@@ -238,7 +269,7 @@ static bool run_fail_over(struct run *run)
     records_check(run->records);
     traffic_await_progress(run->traffic);
     if (sessions_last)
-        run_put_writers(run, NULL);
+        run_end_writers(run);
     return restored;
 }
 
@@ -251,6 +282,8 @@ static void run_configure(struct run *run)
     r->tick = run_disturb;
     r->tick_ctx = run;
     rig_add_bucket(r);
+    if (run->has_rows)
+        rig_advise_rows(r->tree, 100);
     rig_set(r, "bookkeeperMetadataServiceUri", "");
     rig_set(r, "storageUrl", RIG_BUCKET_URI);
     rig_set(r, "defaultNumberOfNamespaceBundles", "2");
@@ -285,7 +318,7 @@ static void run_add_tier(struct rig *r)
 // Returns how many of the promotions took a restore.
 static unsigned run_seed(uint64_t seed)
 {
-    struct run run = {.rig = rig_new(seed, 1 + seed % 3), .standby = ox_meta_memory_tree_new()};
+    struct run run = {.rig = rig_new(seed, 1 + seed % 3), .standby = ox_meta_memory_tree_new(), .has_rows = seed % 120 >= 80};
     struct rig *r = run.rig;
     unsigned restores = 0;
     run_configure(&run);
@@ -306,6 +339,7 @@ static unsigned run_seed(uint64_t seed)
     }
     if (r->violation[0] || !rig_stop_all(r))
         fail_msg("seed %llu: %s", (unsigned long long)seed, r->violation);
+    assert_int_equal(run.has_seen_rows, run.has_rows);
     assert_true(!r->cold_bucket || ox_sim_bucket_count(r->cold_bucket, "c/") > 0);
     ox_http_call_fini(&run.call);
     ox_kv_fini(&run.writers);

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "ledger/bucket/format/node.h"
+
 struct observed {
     struct ox_map_node by_key;
     char *key;
@@ -499,6 +501,27 @@ struct rig_broker *rig_add_standalone(struct rig *r, const char *name)
 void rig_add_bucket(struct rig *r)
 {
     r->bucket = ox_sim_bucket_new(r->sim, "s3");
+}
+
+void rig_advise_rows(struct ox_meta_memory_tree *tree, uint32_t percent)
+{
+    struct ox_rows_advice obstacle = {.obstacle = "async_standby", .why = "the simulated standby is asynchronous"};
+    ox_meta_memory_tree_set_rows(tree, percent ? (struct ox_rows_advice){.budget_percent = percent} : obstacle);
+}
+
+static void note_needed_rows(void *ctx, const char *path, struct ox_buf value)
+{
+    OX_CLEANUP(bp_journal_node_fini)
+    struct bp_journal_node node = {0};
+    if (strstr(path, "/journals/") && bp_journal_node_decode(value, &node) == OX_OK)
+        *(bool *)ctx |= bp_journal_node_needs_rows(&node);
+}
+
+bool rig_needs_rows(const struct ox_meta_memory_tree *tree)
+{
+    bool needs_rows = false;
+    ox_meta_memory_tree_visit(tree, note_needed_rows, &needs_rows);
+    return needs_rows;
 }
 
 struct rig *rig_new(uint64_t seed, size_t brokers)

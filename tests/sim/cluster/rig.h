@@ -96,6 +96,10 @@ struct rig_broker *rig_add_broker(struct rig *r);
 struct rig_broker *rig_add_standalone(struct rig *r, const char *name);
 // Adds the bucket that RIG_BUCKET_URI names.
 void rig_add_bucket(struct rig *r);
+// Gives a tree the table of fast writes, which takes this share of the brokers' budget. With 0, they must fall back.
+void rig_advise_rows(struct ox_meta_memory_tree *tree, uint32_t percent);
+// True if the node of a journal says that rows may hold entries which its objects lack.
+bool rig_needs_rows(const struct ox_meta_memory_tree *tree);
 // Moves the observer to the tree (borrowed until rig_free) that now has the cluster's metadata.
 void rig_observe(struct rig *r, struct ox_meta_memory_tree *tree);
 // Stops all brokers. False after a violation.

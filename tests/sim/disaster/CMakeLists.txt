@@ -1,6 +1,6 @@
 # Storage moves while whole clusters fail: `oxsim --disasters`.
 add_library(sim_disaster STATIC clients.c disaster.c kafka.c model.c operator.c pulsar.c rest.c site_bookies.c
-    site_bucket.c site_disk.c requests.c stored.c strikes.c holdings.c transactions.c)
+    site_bucket.c site_disk.c requests.c rows.c stored.c strikes.c holdings.c transactions.c)
 target_link_libraries(sim_disaster PUBLIC sim_cluster PRIVATE ox_strict)
 foreach(name coverage restore scenarios)
     add_executable(test_sim_disaster_${name} ${name}_test.c)
@@ -11,6 +11,8 @@ ox_test(NAME sim.disasters LABELS release TIMEOUT 300 COMMAND test_sim_disaster_
 ox_test(NAME sim.disasters.soak LABELS release soak TIMEOUT 1800 COMMAND oxsim --disasters --seeds 1-500 --jobs 2)
 ox_test(NAME sim.disasters.buckets.soak LABELS release soak TIMEOUT 3600
     COMMAND oxsim --disasters --seeds 1000-1999 --jobs 2)
+ox_test(NAME sim.disasters.buckets.rows.soak LABELS release soak TIMEOUT 3600
+    COMMAND oxsim --disasters --seeds 3000-3999 --once --jobs 2)
 if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)
     ox_test(NAME sim.disasters.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --disasters --seeds 61-66 --once)
     ox_test(NAME sim.disasters.buckets.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --disasters --seeds 1061-1064 --once)

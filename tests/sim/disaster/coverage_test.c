@@ -11,6 +11,7 @@
 
 #define SEEDS 60U
 #define BUCKET_SEEDS 24U
+#define ROW_SEEDS 6U
 #define SEEDS_MAX 200U
 
 // Any change of the product reshuffles the runs, so further seeds follow while a rare step has not been reached.
@@ -96,11 +97,20 @@ static void test_seeds_reach_every_fault_of_a_bucket(void **state)
     expect_steps(DISASTER_BUCKET_SEEDS, BUCKET_SEEDS, steps, sizeof steps / sizeof *steps);
 }
 
+static void test_seeds_use_and_rescue_rows(void **state)
+{
+    static const char *const steps[] = {"a row acknowledges", "a row fails", "a row waits for the budget",
+                                        "rows are rescued", "fast-writes off: done"};
+    (void)state;
+    expect_steps(DISASTER_ROW_SEEDS, ROW_SEEDS, steps, sizeof steps / sizeof *steps);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_seeds_reach_every_step),
         cmocka_unit_test(test_seeds_reach_every_fault_of_a_bucket),
+        cmocka_unit_test(test_seeds_use_and_rescue_rows),
     };
     exemptions_start();
     int failed = cmocka_run_group_tests(tests, NULL, NULL);

@@ -138,15 +138,17 @@ static void run_step(struct run *run)
 {
     static const struct {
         void (*take)(struct run *run);
-        uint32_t weight; // those after the first 106 need a bucket
-    } steps[] = {{operator_step, 42},      {step_write, 22},      {step_read, 5},
-                 {step_consume, 4},        {step_wait, 3},        {step_unload, 2},
-                 {step_restart, 4},        {strike_site, 6},      {strike_prepare, 6},
-                 {strike_metadata, 2},     {step_end_outage, 4},  {step_transact, 5},
-                 {step_delete_topic, 1},   {requests_disturb, 4}, {requests_freeze_writer, 5},
-                 {operator_place_data, 10}};
+        uint32_t weight; // those after the first 106 need a bucket, and after 125 rows
+    } steps[] = {{operator_step, 42},       {step_write, 22},      {step_read, 5},
+                 {step_consume, 4},         {step_wait, 3},        {step_unload, 2},
+                 {step_restart, 4},         {strike_site, 6},      {strike_prepare, 6},
+                 {strike_metadata, 2},      {step_end_outage, 4},  {step_transact, 5},
+                 {step_delete_topic, 1},    {requests_disturb, 4}, {requests_freeze_writer, 5},
+                 {operator_place_data, 10}, {rows_disturb, 6},     {rows_strike_point, 22},
+                 {rows_strike_early, 5}};
     size_t i = 0;
-    for (uint32_t roll = rig_roll(run->rig, run->rig->bucket ? 125 : 106); roll >= steps[i].weight; i++)
+    uint32_t without_rows = run->rig->bucket ? 125 : 106;
+    for (uint32_t roll = rig_roll(run->rig, run->rows.exist ? 158 : without_rows); roll >= steps[i].weight; i++)
         roll -= steps[i].weight;
     if (run->must_restore && rig_roll(run->rig, 6) == 0)
         operator_restore_metadata(run);
@@ -284,6 +286,8 @@ struct run *run_new(uint64_t seed)
     run_configure(run);
     if (run->rig->bucket)
         requests_configure(run);
+    if (seed % (DISASTER_ROW_SEEDS + DISASTER_BUCKET_SEEDS) >= DISASTER_ROW_SEEDS)
+        rows_configure(run);
     return run;
 }
 
@@ -324,6 +328,8 @@ bool disaster_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_has
     r->verbose = verbose;
     r->expects_losses = run->model.may_lose = false; // until the model has seen a disaster
     run->counts = counts;
+    if (run->rows.exist)
+        run_note(run, "seeds with rows");
     rig_start_all(r);
     clients_prepare(run);
     for (enum item_kind kind = 0; kind < ITEM_KINDS; kind++)

@@ -4,6 +4,7 @@
 
 #include "client/http/call.h"
 #include "disaster.h"
+#include "ledger/fast_writes.h"
 #include "model.h"
 
 #define CLIENT_TIMEOUT_NS (3 * OX_SEC)
@@ -14,6 +15,15 @@ struct transaction {
     int64_t producer_id;
     int16_t epoch;
     struct item *open; // NULL, or a record of the transaction that is to be ended
+};
+
+struct rows {
+    bool exist; // the run has fast writes
+    bool advice_flaps, budget_flaps, is_tight;
+    const char *point;                               // NULL, or the crash point that is armed on all brokers
+    bool freezes;                                    // the first broker to reach it is frozen instead of killed
+    struct rig_broker *writer;                       // NULL, or the last broker whose row has acknowledged an entry
+    struct ox_fast_writes counters[RIG_BROKERS_MAX]; // after the previous step of the simulation
 };
 
 struct run {
@@ -40,6 +50,7 @@ struct run {
     const char *freeze_prefix;   // NULL, or the next broker that uploads such a key is to be frozen
     struct rig_broker *freezing; // NULL, or the broker that has just done so
     enum item_kind frozen_kind;  // what clients write meanwhile
+    struct rows rows;
 };
 
 // Prepares a run whose brokers are not started yet. With seed % 6 below 3, it has two BookKeeper clusters and up to
@@ -130,10 +141,23 @@ bool operator_retire(struct run *run);
 void requests_configure(struct run *run);
 // Chooses new rates for the faults of requests, which are all 0 once the run is calm.
 void requests_disturb(struct run *run);
+// Writes items of run->frozen_kind with a client that outwaits a frozen broker.
+void requests_write_patiently(struct run *run);
 // Writes items, and freezes the broker that next uploads a journal object or a chunk.
 void requests_freeze_writer(struct run *run);
 // Freezes run->freezing, writes to the same topic through another broker, and thaws it.
 void requests_while_frozen(struct run *run);
+
+// ---- rows.c, for runs with fast writes
+
+// Gives the metadata store its table of rows.
+void rows_configure(struct run *run);
+// Switches fast writes on or off, and chooses whether their budget and the store's advice flap.
+void rows_disturb(struct run *run);
+// Leads the brokers to a crash point of fast writes, and kills or freezes the first that reaches it.
+void rows_strike_point(struct run *run);
+// Writes items, strikes a site or the metadata before their object is stored, and goes on writing.
+void rows_strike_early(struct run *run);
 
 // ---- strikes.c
 

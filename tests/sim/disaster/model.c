@@ -173,6 +173,9 @@ void model_audit(struct model *m, enum cause cause, const char *what)
     struct copies *found = ox_calloc(ITEMS_MAX, sizeof *found);
     m->rig->expects_losses |= cause != CAUSE_BROKER;
     m->history = m->history ? m->history : json_object();
+    size_t bucket = m->sites[0].bucket ? 0 : 1;
+    bool loses_rows = cause == CAUSE_RESTORE && m->holdings.stored[bucket].needs_rows;
+    m->lost_rows |= loses_rows;
     holdings_fini(&m->holdings);
     holdings_read(&m->holdings, m->sites);
     for (size_t i = 0; i < SITES; i++) {
@@ -193,6 +196,7 @@ void model_audit(struct model *m, enum cause cause, const char *what)
         struct item *item = &m->items[i];
         if (item->acknowledged && !item->given_up)
             item_audit(m, item, &found[i], cause, what);
+        item->lost_row = !found[i].stored[bucket] && (item->lost_row || (loses_rows && item->copies.stored[bucket]));
         item->copies = found[i];
         item->audited = item->acknowledged;
     }
@@ -229,9 +233,14 @@ void model_end_strike(struct model *m)
         m->items[i].struck = false;
 }
 
+static bool site_is_in_reach(const struct model *m, size_t site)
+{
+    return m->sites[site].state == SITE_UP && m->holdings.registered[site];
+}
+
 static bool item_is_in_reach(const struct model *m, const struct item *item, size_t site)
 {
-    return item->copies.stored[site] && m->sites[site].state == SITE_UP && m->holdings.registered[site];
+    return item->copies.stored[site] && site_is_in_reach(m, site);
 }
 
 // NULL if the row gives up no entries of a topic.
@@ -304,6 +313,23 @@ void model_give_up(struct model *m, const json_t *lost, bool whole_ledgers)
             model_give_up_row(m, json_array_get(lost, n), whole_ledgers);
 }
 
+static bool item_has_named_home(const struct model *m, const struct item *item)
+{
+    for (size_t i = 0; i < m->holdings.count; i++) {
+        const struct holding *l = &m->holdings.ledgers[i];
+        if (l->named && l->logical == item->homes->ledger && strcmp(local_name(l->owner), item->homes->topic) == 0)
+            return true;
+    }
+    return false;
+}
+
+void model_give_up_rows(struct model *m)
+{
+    for (struct item *item = m->items; item < m->items + m->count; item++)
+        if (item->lost_row && !item->given_up && !item_is_undecided(item))
+            item->given_up = exempt(EXEMPT_CONSENT, !item_has_named_home(m, item));
+}
+
 void model_doubt_cursor(struct model *m, const struct site *site)
 {
     bool hit = !site;
@@ -346,7 +372,7 @@ void model_check_orphans(struct model *m, const json_t *lost)
             continue;
         bool visible = false, in_reach = false;
         for (size_t i = 0; i < SITES; i++) {
-            bool here = item_is_in_reach(m, item, i);
+            bool here = item_is_in_reach(m, item, i) || (item->lost_row && m->sites[i].bucket && site_is_in_reach(m, i));
             in_reach |= here;
             visible |= here && !site_is_listed(&m->sites[i], lost);
         }

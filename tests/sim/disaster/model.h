@@ -45,6 +45,7 @@ struct item {
     bool audited;         // `copies` is from after the acknowledgement
     bool given_up;        // the operator has accepted its loss, or has deleted its topic
     bool struck;          // the present disaster has taken one of its copies, or a site that has one
+    bool lost_row;        // only a row had it when the metadata was replaced
     struct item *partner; // NULL, or the other record of its transaction. Only the commit acknowledges them
     bool may_commit;      // their producer has asked for the commit
     struct copies copies;
@@ -71,6 +72,7 @@ struct model {
     const struct site *struck; // by the present disaster, or NULL
     json_t *history; // by "SITE:LEDGER": "named", "dropped" or "orphaned"; by log: its newest compacted ledger in use
     bool may_lose;   // a site was struck, or the metadata has forgotten a site: a restore may list losses
+    bool lost_rows;  // the metadata was replaced while a journal needed its rows: a restore may list those
     bool may_hang;   // a transaction may have lost its marker or its coordinator's state
     bool was_deleted[ITEM_KINDS];        // the topic of a kind, whose ledgers a restore may then list
     bool registered_since_backup[SITES]; // at any audit; public
@@ -99,6 +101,8 @@ void model_end_strike(struct model *m);
 // Exempts the unreadable items of the ledgers that a command lists as lost, and with `whole_ledgers` all that have no
 // copy in an undamaged ledger. `lost` has the rows of `give-up`. One without "ledger" stands for the compacted ledger.
 void model_give_up(struct model *m, const json_t *lost, bool whole_ledgers);
+// The same for a list that names a journal's lost rows. That covers the ledgers of which nothing but rows existed.
+void model_give_up_rows(struct model *m);
 // Exempts the commits so far, because the operator has accepted the loss of a site or of their coordinator's state.
 void model_doubt_transactions(struct model *m);
 // Stops requiring that the subscription remembers its acknowledgements, if its cursor ledger, or the one that it is

@@ -263,6 +263,8 @@ static void restore_say(void *ctx, const char *line)
         fprintf(stderr, "=== %s\n", line);
     if (ox_starts_with(line, "lost: "))
         ox_str_addf(&output->run->listed, "%s\n", line);
+    if (row && strstr(line, " rows"))
+        run_note(output->run, "a restore lists lost rows");
     if (row)
         json_array_append_new(output->lost, row);
 }
@@ -278,10 +280,16 @@ static bool loss_is_of_deleted_topic(const struct model *m, const char *line)
     return false;
 }
 
+static bool loss_is_of_rows(const struct model *m, const char *line)
+{
+    return m->lost_rows && (memmem(line, strcspn(line, "\n"), " rows", 5) || ox_starts_with(line, "lost: any topic"));
+}
+
 static void restore_check_list(struct run *run)
 {
     for (const char *line = ox_str_get(&run->listed); *line; line = strchr(line, '\n') + 1)
-        if (!exempt(EXEMPT_LISTED, run->model.may_lose || loss_is_of_deleted_topic(&run->model, line)))
+        if (!exempt(EXEMPT_LISTED, run->model.may_lose || loss_is_of_deleted_topic(&run->model, line) ||
+                                       loss_is_of_rows(&run->model, line)))
             rig_violation(run->rig, "nothing was lost, but the restore says: %s", line);
 }
 
@@ -317,6 +325,8 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
         if (b->trouble.len == 0 && run->sites[i].state == SITE_UP && run->model.holdings.registered[i])
             site_forget_metadata(&run->sites[i], 0);
     model_audit(&run->model, CAUSE_BROKER, "--restore-metadata");
+    if (accept_loss && strstr(ox_str_get(&run->listed), "may lack their last rows"))
+        model_give_up_rows(&run->model);
     return b->trouble.len == 0;
 }
 

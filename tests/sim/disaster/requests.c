@@ -1,4 +1,6 @@
 // requests.c - faults of single requests to a bucket, and brokers that freeze during an upload. None may lose anything.
+#include <string.h>
+
 #include "base/text.h"
 #include "disaster_int.h"
 #include "ledger/bucket/format/node.h"
@@ -32,11 +34,14 @@ static void request_choose(void *ctx, const struct ox_bucket_call *call, struct 
     }
 }
 
-// Commits, fences and the records of chunks lose their answers too.
+// Commits, rows, fences and the records of chunks lose their answers too.
 static void request_choose_metadata(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
 {
     struct rig *r = b->rig;
-    if (!write || !rig_serving(b) || !ox_starts_with(path, BP_ROOT) || rig_roll(r, 100) >= run_of(r)->lost_commits)
+    bool of_rows = strcmp(path, "/rows") == 0;
+    if (of_rows && rig_roll(r, 50) < run_of(r)->lost_commits) // an object or a fence overtakes the row, or its answer
+        *(rig_roll(r, 2) ? &fault->before_ns : &fault->after_ns) += rig_roll(r, OX_SEC);
+    if (!write || !rig_serving(b) || !(of_rows || ox_starts_with(path, BP_ROOT)) || rig_roll(r, 100) >= run_of(r)->lost_commits)
         return;
     run_note(run_of(r), "lose the answer to a commit");
     fault->outcome = rig_roll(r, 2) ? OX_META_FAIL_AFTER : OX_META_FAIL_UNKNOWN;
@@ -75,17 +80,22 @@ void requests_disturb(struct run *run)
     run->lost_commits = requests_roll_percent(run, 5);
 }
 
-void requests_freeze_writer(struct run *run)
+void requests_write_patiently(struct run *run)
 {
-    struct rig *r = run->rig;
-    run->frozen_kind = rig_roll(r, ITEM_KINDS);
-    run->freeze_prefix = rig_roll(r, 3) ? "j/" : "c/";
     run->client_timeout_ns = FROZEN_CLIENT_NS;
     for (size_t i = 0; i < SITES; i++)
         if (run->sites[i].state != SITE_UP)
             run->client_timeout_ns = CLIENT_TIMEOUT_NS;
     clients_write(run, run->frozen_kind);
     run->client_timeout_ns = CLIENT_TIMEOUT_NS;
+}
+
+void requests_freeze_writer(struct run *run)
+{
+    struct rig *r = run->rig;
+    run->frozen_kind = rig_roll(r, ITEM_KINDS);
+    run->freeze_prefix = rig_roll(r, 3) ? "j/" : "c/";
+    requests_write_patiently(run);
     uint64_t end_ns = ox_sim_now(r->sim) + 2 * OX_SEC;
     RIG_UNTIL(r, run->freezing || !run->freeze_prefix || ox_sim_now(r->sim) > end_ns)
     {

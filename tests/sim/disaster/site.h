@@ -15,12 +15,14 @@ struct stored_ledger {
     struct ox_kv custom;
     struct ox_buf *entries; // a damaged or missing entry is empty
     size_t count;
+    size_t in_rows; // so many of them were found in rows of the metadata store
 };
 
 // All ledgers of a site. Zeroed memory is an empty list.
 struct stored_ledgers {
     struct stored_ledger *items;
     size_t count;
+    bool needs_rows; // a journal of the bucket has an open phase of fast writes
 };
 
 enum site_state {

@@ -11,8 +11,15 @@
 struct scan {
     const struct ox_sim_bucket *bucket;
     struct stored_ledgers *found;
-    bool replaced; // the tree is no longer the metadata
-    json_t *heads; // by the journal's name in its path
+    bool replaced; // the tree is no longer the metadata, so its rows are lost
+    struct scanned_journal {
+        uint64_t id;
+        struct bp_journal_node node;
+        uint32_t committed; // its highest head in any metadata. Objects replace the rows up to it, also in a backup
+    } * journals;
+    size_t journal_count, journal_cap;
+    struct ox_buf *rows; // borrowed
+    size_t row_count, row_cap;
 };
 
 // ---- scanning
@@ -36,25 +43,50 @@ static void ledger_take(struct stored_ledger *ledger, const struct ox_buf *objec
     }
 }
 
-// The entries of a ledger that is not closed are in the committed objects of its journal, up to its cut.
+// Takes a ledger's entries from a journal object or a row, if its sequence number is above `after`.
+static void ledger_take_sections(struct stored_ledger *ledger, const struct bp_node *node, const struct ox_buf *object,
+                                 uint32_t after)
+{
+    OX_CLEANUP(bp_footer_fini)
+    struct bp_footer footer = {0};
+    if (bp_footer_decode(*object, &footer) != OX_OK || footer.object <= after)
+        return;
+    for (const struct bp_section *s = footer.sections; s && s < footer.sections + footer.count; s++)
+        if (s->ledger.nonce == node->nonce && bp_extent_end(&s->extent) > bp_extents_end(&node->packed))
+            ledger_take(ledger, object, &s->extent);
+}
+
+static struct scanned_journal *scan_find_journal(const struct scan *scan, uint64_t id)
+{
+    for (size_t i = 0; i < scan->journal_count; i++)
+        if (scan->journals[i].id == id)
+            return &scan->journals[i];
+    return NULL;
+}
+
+// The entries of a ledger that is not closed are in the committed objects of its journal, up to its cut. Without a
+// cut, the rows after the head count too. If those are lost, the objects that directly follow the head replace them.
 static void scan_journal(const struct scan *scan, const struct bp_node *node, struct stored_ledger *ledger)
 {
-    char name[17], prefix[BP_KEY_BYTES];
-    snprintf(name, sizeof name, "%016llx", (unsigned long long)node->journal);
-    snprintf(prefix, sizeof prefix, "j/%s/", name);
-    json_int_t last = node->state == BP_FENCED ? node->cut : json_integer_value(json_object_get(scan->heads, name));
+    const struct scanned_journal *scanned = scan_find_journal(scan, node->journal);
+    if (!scanned)
+        return;
+    const struct bp_journal_node *journal = &scanned->node;
+    bool has_rows = node->state == BP_OPEN && bp_journal_node_needs_rows(journal);
+    uint32_t last = node->state == BP_FENCED ? node->cut : journal->head;
+    char prefix[BP_KEY_BYTES];
+    snprintf(prefix, sizeof prefix, "j/%016llx/", (unsigned long long)node->journal);
     const char *key;
     for (size_t i = 0; (key = ox_sim_bucket_key(scan->bucket, prefix, i)); i++) {
-        const struct ox_buf *object = ox_sim_bucket_find(scan->bucket, key);
-        long long sequence = strtoll(key + strlen(prefix), NULL, 10);
-        struct bp_footer footer = {0};
-        if (sequence <= node->after || sequence > last || bp_footer_decode(*object, &footer) != OX_OK)
-            continue;
-        for (const struct bp_section *s = footer.sections; s && s < footer.sections + footer.count; s++)
-            if (s->ledger.nonce == node->nonce && bp_extent_end(&s->extent) > bp_extents_end(&node->packed))
-                ledger_take(ledger, object, &s->extent);
-        bp_footer_fini(&footer);
+        uint32_t sequence = (uint32_t)strtoul(key + strlen(prefix), NULL, 10);
+        last += has_rows && scan->replaced && sequence == last + 1;
+        if (sequence > node->after && sequence <= last && !bp_journal_node_is_skipped(journal, sequence))
+            ledger_take_sections(ledger, node, ox_sim_bucket_find(scan->bucket, key), 0);
     }
+    size_t in_objects = ledger->count;
+    for (size_t i = 0; has_rows && i < scan->row_count; i++)
+        ledger_take_sections(ledger, node, &scan->rows[i], scanned->committed);
+    ledger->in_rows += ledger->count - in_objects;
 }
 
 static struct stored_ledger *scan_find_ledger(const struct scan *scan, int64_t id, const struct bp_node *node)
@@ -106,14 +138,31 @@ static const char *node_name(const char *path, struct ox_buf value, const char *
 
 static void scan_journal_node(void *ctx, const char *path, struct ox_buf value)
 {
-    const struct scan *scan = ctx;
+    struct scan *scan = ctx;
     const char *name = node_name(path, value, "/journals/");
-    struct bp_journal_node node = {0};
     if (!name)
         return;
-    OX_ASSERT(bp_journal_node_decode(value, &node) == OX_OK);
-    json_object_set_new(scan->heads, name, json_integer(node.head));
-    bp_journal_node_fini(&node);
+    struct scanned_journal *journal = OX_APPEND(scan->journals, scan->journal_count, scan->journal_cap);
+    *journal = (struct scanned_journal){.id = strtoull(name, NULL, 16)};
+    OX_ASSERT(bp_journal_node_decode(value, &journal->node) == OX_OK);
+    journal->committed = journal->node.head;
+    scan->found->needs_rows |= !scan->replaced && bp_journal_node_needs_rows(&journal->node);
+}
+
+static void scan_replaced_journal_node(void *ctx, const char *path, struct ox_buf value)
+{
+    const char *name = node_name(path, value, "/journals/");
+    struct scanned_journal *journal = name ? scan_find_journal(ctx, strtoull(name, NULL, 16)) : NULL;
+    OX_CLEANUP(bp_journal_node_fini)
+    struct bp_journal_node node = {0};
+    if (journal && bp_journal_node_decode(value, &node) == OX_OK)
+        journal->committed = OX_MAX(journal->committed, node.head);
+}
+
+static void scan_row(void *ctx, struct ox_buf value)
+{
+    struct scan *scan = ctx;
+    *OX_APPEND(scan->rows, scan->row_count, scan->row_cap) = value;
 }
 
 static void scan_ledger_node(void *ctx, const char *path, struct ox_buf value)
@@ -132,10 +181,17 @@ static void scan_ledger_node(void *ctx, const char *path, struct ox_buf value)
 
 static void scan_tree(const struct site *s, const struct ox_meta_memory_tree *tree, struct stored_ledgers *ret)
 {
-    struct scan scan = {s->bucket, ret, tree != s->rig->tree, json_object()};
+    struct scan scan = {.bucket = s->bucket, .found = ret, .replaced = tree != s->rig->tree};
+    if (!scan.replaced)
+        ox_meta_memory_tree_visit_rows(tree, scan_row, &scan);
     ox_meta_memory_tree_visit(tree, scan_journal_node, &scan);
+    for (size_t i = 0; scan.row_count > 0 && i < s->replaced_count; i++)
+        ox_meta_memory_tree_visit(s->replaced[i], scan_replaced_journal_node, &scan);
     ox_meta_memory_tree_visit(tree, scan_ledger_node, &scan);
-    json_decref(scan.heads);
+    for (size_t i = 0; i < scan.journal_count; i++)
+        bp_journal_node_fini(&scan.journals[i].node);
+    ox_free(scan.journals);
+    ox_free(scan.rows);
 }
 
 static void bucket_scan(struct site *s, struct stored_ledgers *ret)
@@ -182,7 +238,7 @@ static void bucket_set_down(struct site *s, bool down)
         f->refusal = s->state == SITE_GONE ? OX_E_NO_BUCKET : OX_E_BUCKET_DENIED;
 }
 
-// Damages the entry or its object's footer, or loses the object.
+// Damages the entry or its object's footer, or loses the object. An entry that only a row has is out of its reach.
 static void bucket_damage(struct site *s, const struct stored_ledger *ledger, size_t entry)
 {
     uintptr_t last = (uintptr_t)ledger->entries[entry].data + ledger->entries[entry].len - 1;
@@ -201,7 +257,7 @@ static void bucket_damage(struct site *s, const struct stored_ledger *ledger, si
             ox_sim_bucket_damage(s->bucket, key, how == 1 ? object->len - 1 : offset);
         return;
     }
-    OX_ASSERT(!"the entry is in no object");
+    OX_ASSERT(ledger->in_rows > 0);
 }
 
 static void bucket_copy(struct ox_sim_bucket *to, const struct ox_sim_bucket *from)

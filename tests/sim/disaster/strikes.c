@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "broker/compaction/compaction.h"
 #include "disaster_int.h"
 
@@ -198,10 +199,29 @@ static bool backup_has_site(const struct run *run)
     return false;
 }
 
+// Widens a range to the generations that a storage may have.
+static void generations_add(void *ctx, const char *path, struct ox_buf value)
+{
+    struct generation_range *all = ctx;
+    if (!ox_starts_with(path, OX_GENERATION_NODE_PREFIX))
+        return;
+    struct generation_range range = generation_range_parse(value);
+    *all = (struct generation_range){OX_MIN(all->previous, range.previous), OX_MAX(all->current, range.current)};
+}
+
+// PostgreSQL shows by itself that it was loaded from a dump. Here, only the generations can show that rows are lost.
+static bool backup_is_outdated(const struct run *run)
+{
+    struct generation_range then = {UINT64_MAX, 0}, now = then;
+    ox_meta_memory_tree_visit(run->saved_metadata, generations_add, &then);
+    ox_meta_memory_tree_visit(run->rig->tree, generations_add, &now);
+    return now.previous > then.current;
+}
+
 void strike_metadata(struct run *run)
 {
     struct rig *r = run->rig;
-    if (!backup_has_site(run) || run->strikes_left == 0 || run->must_restore)
+    if (!backup_has_site(run) || run->strikes_left == 0 || run->must_restore || (run->rows.exist && !backup_is_outdated(run)))
         return;
     run->strikes_left--;
     run_stop_brokers(run);

@@ -27,6 +27,9 @@ static void run_configure(struct site *s)
     rig_set(r, "bucketFlushIntervalMs", "40");
     rig_set(r, "bucketRepackIntervalSeconds", "3");
     site_count(s, "seeds on a bucket");
+    for (struct store *store = s->stores.all; store < s->stores.all + STORES_MAX; store++)
+        if (!store->embedded && rig_roll(r, 3))
+            rig_advise_rows(store->tree, 100);
 }
 
 static void run_stir(struct site *s)

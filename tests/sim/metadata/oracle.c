@@ -52,6 +52,8 @@ static void shadow_commit(struct shadow *source)
     struct shadow *target = &s->shadows[stores_find(&s->stores, ox_json_text(source->record, "target")) - s->stores.all];
     if (target->role != STORE_SPARE || !target->claimed)
         shadow_violation(target, MOVE_CLAIM_PATH, "the commit names a store that is not claimed");
+    if (rig_needs_rows(source->store->tree))
+        shadow_violation(source, MOVE_RECORD_PATH, "the commit leaves rows behind that a journal needs");
     shadow_require_subset(source, target);
     shadow_require_subset(target, source);
     source->role = STORE_LEFT;
@@ -72,6 +74,8 @@ static void shadow_record_changed(struct shadow *w, struct ox_buf value)
         shadow_commit(w);
     else if (state == MOVE_ABORTED)
         site_count(w->site, "moves aborted");
+    else if (state == MOVE_COPYING && ox_meta_memory_tree_count_rows(w->store->tree) > 0)
+        site_count(w->site, "moves that met rows");
 }
 
 static void shadow_protocol_changed(struct shadow *w, const char *path, struct ox_buf value)
