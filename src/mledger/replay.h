@@ -14,7 +14,8 @@ struct ox_ml_replay {
 };
 
 // Notes that an entry has been stored in this ledger. True if a snapshot is due: every 20 s, or every 10 s if the log is
-// very busy, but never outside a bucket. `cost` is the number of uploads that are cheaper to replay than to snapshot.
+// very busy. That time grows on a broker with over 1,000 logs, and outside a bucket none is ever due.
+// `cost` is the number of uploads that are cheaper to replay than to snapshot.
 bool ox_ml_replay_note(struct ox_ml_replay *replay, const struct ox_mledger *ml, int64_t ledger, uint64_t cost);
 // True if the log has this ledger, and it is in a storage that gathers the appends of many ledgers into uploads.
 bool ox_ml_is_uploaded(const struct ox_mledger *ml, int64_t ledger);

@@ -63,7 +63,7 @@ END $$;
 
 SELECT CASE
     WHEN to_regclass('oxbow_format') IS NULL THEN 'missing'
-    WHEN substring(obj_description(to_regproc('oxbow_run'), 'pg_proc') FROM '^edition ([0-9]+)')::int >= 2 THEN 'current'
+    WHEN substring(obj_description(to_regproc('oxbow_run'), 'pg_proc') FROM '^edition ([0-9]+)')::int >= 3 THEN 'current'
     WHEN (SELECT bool_and(pg_has_role(proowner, 'USAGE') AND has_schema_privilege(pronamespace, 'CREATE')) FROM pg_proc
           WHERE proname ~ '^oxbow_' AND pronamespace = to_regnamespace(quote_ident(current_schema)))
         THEN 'replaceable'

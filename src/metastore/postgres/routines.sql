@@ -409,7 +409,7 @@ DECLARE
     warning bytea := convert_to(oxbow_warning(), 'UTF8');
     caller bigint := current_setting('oxbow.session', true);
     watches boolean := current_setting('oxbow.has_lock', true) = '1'; -- only ordinary sessions have one
-    items bytea := oxbow_item('w', warning, 2);
+    items bytea := oxbow_item('w', warning, 3);
     other record;
     address text[];
     is_free boolean;
@@ -626,5 +626,5 @@ BEGIN
     PERFORM set_config('synchronous_commit', 'off', true);
 END $$;
 
-COMMENT ON PROCEDURE oxbow_run IS 'edition 2';
+COMMENT ON PROCEDURE oxbow_run IS 'edition 3';
 SELECT oxbow_check_server();

@@ -25,7 +25,7 @@
 #define ML_TRIM_SOON_NS (100 * OX_MS)   // after the opening: who has opened it may hold it until then
 #define ML_HANDLE_IDLE_NS (60 * OX_SEC) // a handle that nobody read through for so long is closed
 #define ML_LATE_MAX 8                   // reads of one ledger that are over and still without an answer
-#define ML_HANDLES_MAX 100              // open ones, all logs together
+#define ML_HANDLES_MAX 100              // open ones, all logs together, beyond one for each open log
 
 // Where an append is.
 enum ml_stage {

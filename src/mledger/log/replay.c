@@ -7,6 +7,8 @@
 #define UPLOADS_MIN 4u
 #define UPLOADS_BUSY 48u // halve the period
 #define PERIOD_S 20u
+#define PERIOD_LOGS \
+    1024u // each so many open logs add a period, so a broker stores at most about 100 snapshots a second
 #define GROUP_LEDGERS 32u
 
 bool ox_ml_is_uploaded(const struct ox_mledger *ml, int64_t ledger)
@@ -27,5 +29,6 @@ bool ox_ml_replay_note(struct ox_ml_replay *replay, const struct ox_mledger *ml,
     if (!ox_ml_is_uploaded(ml, ledger) || ++replay->uploads < OX_MAX(cost, UPLOADS_MIN))
         return false;
     uint64_t period_s = replay->uploads >= UPLOADS_BUSY ? PERIOD_S / 2 : PERIOD_S, shift_s = (uint64_t)ledger / GROUP_LEDGERS;
+    period_s *= 1 + ox_map_count(&ml->factory->open) / PERIOD_LOGS;
     return (now_ns / OX_SEC + shift_s) / period_s != (before_ns / OX_SEC + shift_s) / period_s;
 }

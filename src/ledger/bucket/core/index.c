@@ -404,6 +404,22 @@ static void load_request_new(struct load *l)
     }
 }
 
+// A recovery must not close a ledger whose last entries are missing, so a summary does not suffice for those.
+static void load_request_ends(struct load *l)
+{
+    struct bp_index *index = l->index;
+    struct ox_ranges requested = {0};
+    OX_MAP_EACH_OF(&index->trails, const struct bp_trail, node, trail) {
+        uint32_t last = trail->extents.items[trail->extents.count - 1].object;
+        if (l->count == LOAD_BATCH || ox_ranges_count_in(&index->unseen, last, last) == 0 ||
+            ox_ranges_count_in(&requested, last, last) > 0 || bp_index_hole(index, last) != 0)
+            continue;
+        ox_ranges_add(&requested, last, last);
+        load_request(l, last, false);
+    }
+    ox_ranges_fini(&requested);
+}
+
 static bool load_has_unseen(const struct load *l)
 {
     return l->thorough && l->index->unseen.count > 0;
@@ -428,6 +444,8 @@ static ox_step load_batch(struct ox_seq *s)
         load_request_covered(l);
     l->rechecked = true;
     load_request_new(l);
+    if (l->count == 0 && l->index->unseen.count > 0)
+        load_request_ends(l);
     if (l->count > 0)
         return OX_JOIN(s, load_apply);
     load_release(l, OX_OK);

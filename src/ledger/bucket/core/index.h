@@ -34,8 +34,8 @@ struct bp_index {
     struct ox_list noters;  // for note.c: struct ox_op, waiting for that note to be owed
     bool fencing;           // for write/fence.c: a fence is changing the journal's node
     struct ox_list fencers; // for write/fence.c: struct ox_op, waiting for that
-    bool sealing;           // for write/fence.c: a seal is under way
-    struct ox_list sealers; // for write/fence.c: struct ox_op, waiting for its outcome
+    bool sealing;           // for write/seal.c: a seal is under way
+    struct ox_list sealers; // for write/seal.c: struct ox_op, waiting for its outcome
 
     bool rehearsing; // loads keep `state` instead of taking the stored node
     uint32_t refs;
@@ -56,8 +56,8 @@ void bp_indexes_fini(struct bp_place *p);
 // until a later load can read it.
 // Errors: CORRUPT (the node is damaged or missing), UNSUPPORTED, and those of the bucket and the metadata store.
 void bp_index_load(struct bp_index *index, struct ox_op *op, enum ox_bucket_traffic traffic);
-// The same, but it skips the footers that a summary repeats. It thus finds every entry, but not every hole.
-// `op` may be NULL.
+// The same, but it skips the footers that a summary repeats. It thus finds every entry, and each hole that has
+// a ledger's last entries, but may miss other holes. `op` may be NULL.
 void bp_index_skim(struct bp_index *index, struct ox_op *op);
 // Loads the indexes of all journals that await a repack, all at once, so that later loads have less to read. It fails
 // with the first error of a load.

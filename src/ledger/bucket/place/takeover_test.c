@@ -132,6 +132,17 @@ static void test_summary_does_not_hide_a_missing_object_from_a_repack(void **sta
     assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), OBJECTS - 250);
 }
 
+// A cursor would take an older record for its last, and putting the object back would not undo that.
+static void test_summary_does_not_hide_that_a_ledgers_last_object_is_missing(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *quiet = rig_write(r, 0, LEDGERS, 2);
+    write_and_crash(r);
+    assert_true(ox_sim_bucket_lose(r->bucket, object_key(r, 2)));
+    assert_int_equal(rig_open(r, 1, LEDGERS, OX_OPEN_RECOVER, &quiet), OX_E_LEDGER_END_DAMAGED);
+    assert_int_equal(rig_verify(r, 1, 0), OBJECTS);
+}
+
 static void test_object_that_is_put_back_after_a_summary_is_repacked(void **state)
 {
     struct rig *r = *state;
@@ -260,6 +271,7 @@ int main(void)
         RIG_TEST(test_damaged_summary_is_replaced_by_the_footers),
         RIG_TEST(test_records_that_look_like_a_summary_are_not_used),
         RIG_TEST(test_summary_does_not_hide_a_missing_object_from_a_repack),
+        RIG_TEST(test_summary_does_not_hide_that_a_ledgers_last_object_is_missing),
         RIG_TEST(test_object_that_is_put_back_after_a_summary_is_repacked),
         RIG_TEST(test_ledgers_that_are_read_together_need_one_request_for_each_object),
         RIG_TEST(test_ledgers_that_take_turns_share_a_cache_that_is_smaller_than_the_journal),
