@@ -234,25 +234,31 @@ def test_brokers_halt_if_commits_and_their_writer_are_both_lost(fast, new_trio):
 @pytest.mark.soak
 @pytest.mark.parametrize("first_step", ["start", "restore"])
 def test_a_footer_shows_lost_rows_although_all_brokers_are_dead_and_the_generation_matches(fast, new_trio, first_step):
-    def generation():
-        return max(key for key in fast.bucket.keys("oxbow/m/") if "/start/" not in key)
+    """The generation advances every few seconds, so the test takes back those that fall into the lag."""
 
-    def lags_within_one_generation():
-        fast.release()
+    def generation():
+        return set(fast.bucket.keys("oxbow/m/")), (fast.writer.data / "cluster").read_bytes()
+
+    def fall_behind():
         fast.standby.resume_shipping()
-        older = generation()
-        wait_for(lambda: fast.send_object() or generation() != older, "a new generation", DEADLINE)
-        current = generation()
+        before = generation()
         fast.fall_behind()
-        for _ in range(4):
-            fast.send_object()
-        fast.send_row()
-        return generation() == current
+        return generation() == before and before
 
     fast.start_on(new_trio("quorum")[:2], 1, TRUST)
-    wait_for(lags_within_one_generation, "the lag", DEADLINE)
+    fast.send_row()
+    fast.release()
+    marks, remembered = wait_for(fall_behind, "the standby's generation", DEADLINE)
+    for _ in range(4):
+        fast.send_object()
+    fast.send_row()
     fast.primary.kill()
     fast.kill_writer()
+    for key in generation()[0] - marks:
+        fast.bucket.delete(key)
+    for key in marks:
+        fast.bucket.put(key, b"")
+    (fast.writer.data / "cluster").write_bytes(remembered)
     if first_step == "restore":
         start_as_snapshot(fast.standby)
         restore(fast.first, status=1)
