@@ -62,6 +62,6 @@ struct bp_ending bp_ending_decide(const struct bp_found_journal *j, const struct
         ending.rows = BP_ROWS_STRANDED;
     // A stranded node may say how many rows follow its head, which only a rescue from that head checks.
     if (has_all_rows && node->rows == BP_ROWS_STRANDED && (ending.rows == BP_ROWS_STRANDED || j->whole_phase < j->fast_phase))
-        return (struct bp_ending){.head = node->head, .rows = BP_ROWS_STRANDED};
+        return (struct bp_ending){.head = node->head, .stored = ending.head, .rows = BP_ROWS_STRANDED};
     return ending;
 }

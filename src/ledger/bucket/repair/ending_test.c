@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "ledger/bucket/format/key.h"
 #include "ledger/bucket/rebuild.h"
 #include "ledger/bucket/rig.h"
 
@@ -300,6 +301,39 @@ static void test_a_restore_keeps_the_rows_around_a_damaged_one(void **state)
         assert_int_equal(read_entry(r, entry), entry == 11 ? OX_E_CORRUPT : OX_OK);
 }
 
+static void store_only_object_2_without_an_answer(void *ctx, const struct ox_bucket_call *call,
+                                                  struct ox_sim_bucket_fate *fate)
+{
+    fail_uploads(ctx, call, fate);
+    if (fate->err != OX_OK)
+        fate->effect = bp_key_parse(call->key).object == 2;
+}
+
+static void test_rows_that_their_writer_has_counted_are_missed_also_after_a_late_upload(void **state)
+{
+    (void)state;
+    for (int late = 0; late < 2; late++) {
+        struct rig rig, *r = &rig;
+        rig_init(r, 1);
+        struct ox_ledger *l = begin(r);
+        append_row(r, l);
+        ox_sim_run_for(r->sim, OX_SEC);
+        append_row(r, l);
+        r->faults->choose = late ? store_only_object_2_without_an_answer : fail_uploads;
+        struct ox_rows_call lose = {
+            .kind = OX_ROWS_TRIM, .journal = bp_key_parse(rig_key(r, "j/", 0)).journal, .object = UINT32_MAX};
+        ox_op_init(&lose.op, l->place->loop, ox_sim_done, "lose the rows");
+        ox_meta_rows(r->metas[0], &lose);
+        assert_int_equal(ox_sim_wait(r->sim, &lose.op), OX_OK);
+        ox_sim_run_for(r->sim, 40 * OX_SEC);
+        crash(r);
+        rebuild(r, CURRENT, false, late ? "rows;1:11;" : "rows;1:10;");
+        rebuild_once(r, CURRENT, true, late ? "rows;1:11;" : "rows;1:10;");
+        expect_entries(r, 10 + late);
+        rig_fini(r);
+    }
+}
+
 static void test_an_old_bucket_gets_the_rows_only_with_consent(void **state)
 {
     struct rig *r = *state;
@@ -337,6 +371,7 @@ int main(void)
         RIG_TEST(test_a_whole_note_says_nothing_of_the_next_phase),
         cmocka_unit_test(test_a_rescue_object_completes_its_journal),
         RIG_TEST(test_a_restore_keeps_the_rows_around_a_damaged_one),
+        cmocka_unit_test(test_rows_that_their_writer_has_counted_are_missed_also_after_a_late_upload),
         RIG_TEST(test_an_old_bucket_gets_the_rows_only_with_consent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

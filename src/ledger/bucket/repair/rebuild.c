@@ -308,7 +308,7 @@ static ox_step journal_rescued(struct ox_seq *s)
     struct bp_ending *ending = &r->found.journals[r->next].ending;
     if (s->err != OX_E_LEDGER_END_DAMAGED || ending->is_short)
         return s->err == OX_OK ? OX_GOTO(s, journal_load) : OX_FINISH(s, s->err);
-    ending->head = r->state.head;
+    ending->head = OX_MAX(r->state.head, ending->stored);
     ending->is_short = true;
     return OX_GOTO(s, journal_end);
 }

@@ -19,6 +19,7 @@ struct bp_trace {
 // What becomes of a journal whose node is not sealed.
 struct bp_ending {
     uint32_t head;
+    uint32_t stored;   // the last of the late uploads that follow the head, which count if the rescue fails; or 0
     enum bp_rows rows; // STRANDED: rows follow the head, and are to be rescued
     bool is_short;     // acknowledged entries may be missing, so it is sealed only with consent
 };
