@@ -22,7 +22,7 @@ struct stored_ledger {
 struct stored_ledgers {
     struct stored_ledger *items;
     size_t count;
-    bool needs_rows; // a journal of the bucket has an open phase of fast writes
+    bool needs_rows; // the node or the notes of a journal show an open phase of fast writes
 };
 
 enum site_state {

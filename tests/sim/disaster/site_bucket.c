@@ -136,6 +136,21 @@ static const char *node_name(const char *path, struct ox_buf value, const char *
     return at ? at + strlen(folder) : NULL;
 }
 
+// A broker can die after it has ended a phase in the metadata, and before the bucket has the note.
+static bool bucket_shows_open_phase(const struct ox_sim_bucket *bucket, const char *journal)
+{
+    static const char *const notes[] = {"fast", "whole", "sealed"};
+    long long highest[OX_COUNT(notes)] = {-1, -1, -1};
+    for (size_t n = 0; n < OX_COUNT(notes); n++) {
+        char prefix[BP_KEY_BYTES];
+        snprintf(prefix, sizeof prefix, "n/%s/%s-", journal, notes[n]);
+        const char *key;
+        for (size_t i = 0; (key = ox_sim_bucket_key(bucket, prefix, i)); i++)
+            highest[n] = OX_MAX(highest[n], strtoll(key + strlen(prefix), NULL, 10));
+    }
+    return highest[0] > highest[1] && highest[2] < 0;
+}
+
 static void scan_journal_node(void *ctx, const char *path, struct ox_buf value)
 {
     struct scan *scan = ctx;
@@ -146,7 +161,8 @@ static void scan_journal_node(void *ctx, const char *path, struct ox_buf value)
     *journal = (struct scanned_journal){.id = strtoull(name, NULL, 16)};
     OX_ASSERT(bp_journal_node_decode(value, &journal->node) == OX_OK);
     journal->committed = journal->node.head;
-    scan->found->needs_rows |= !scan->replaced && bp_journal_node_needs_rows(&journal->node);
+    if (!scan->replaced && !scan->found->needs_rows)
+        scan->found->needs_rows = bp_journal_node_needs_rows(&journal->node) || bucket_shows_open_phase(scan->bucket, name);
 }
 
 static void scan_replaced_journal_node(void *ctx, const char *path, struct ox_buf value)

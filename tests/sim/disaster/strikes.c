@@ -9,6 +9,7 @@
 #define GRACE_NS (100 * OX_MS)  // for steps that had their evidence when the disaster struck
 #define COMMIT_NS OX_SEC        // for a compaction to store its cursor in a bucket
 #define REPACK_NS (10 * OX_SEC) // for a repack to record the chunks that it has read back
+#define LEASE_NS (15 * OX_SEC)  // for which a broker may take a bucket to exist, and acknowledge entries by rows
 
 static void site_set_state(struct site *site, enum site_state state)
 {
@@ -142,6 +143,10 @@ void strike_end(struct run *run, struct site *site)
     // A broker does not start if its only cluster is gone.
     bool returns =
         other->state == SITE_GONE || !run->model.holdings.registered[other - run->sites] || rig_roll(run->rig, 2);
+    if (!returns && site->bucket && run->rows.exist) {
+        rig_run(run->rig, LEASE_NS);
+        model_audit(&run->model, CAUSE_BROKER, "background work");
+    }
     if (run->rig->verbose)
         fprintf(stderr, "=== end of the outage of %s\n", site->name);
     run_note(run, returns ? "site returns" : "site is gone");
