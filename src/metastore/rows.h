@@ -8,6 +8,8 @@
 #include "metastore/metastore.h"
 
 #define OX_ROW_BYTES_MAX (2u << 20)
+// OX_ROWS_LAST of this journal gives the table's id, which changes when anything but a trim empties the table.
+#define OX_ROWS_TABLE_ID 0u
 
 enum ox_rows_kind {
     // Stores a row if the node `fence` has the version `fence_version`. Once a change or the deletion of that node is
@@ -43,6 +45,7 @@ struct ox_rows_advice {
     const char *obstacle;    // NULL if it should; otherwise a static word for a metric's label, such as "async_standby"
     const char *why;         // with an obstacle: a sentence that gives the cause and the remedy
     uint32_t budget_percent; // without one: the share of the writer's budget that the store can take, from 1 to 100
+    uint32_t table_id;       // without one: as last seen; 0 if the store cannot lose its table
 };
 
 // Starts a call. call->op must be initialised.

@@ -61,7 +61,10 @@ class Cluster:
         loads.assert_stored()
 
     def has_rows_without_object(self):
-        query = f"SELECT lpad(to_hex(journal), 16, '0'), max(object) FROM {self.schema}.oxbow_rows GROUP BY journal"
+        query = (
+            f"SELECT lpad(to_hex(journal), 16, '0'), max(object) FROM {self.schema}.oxbow_rows "
+            "WHERE journal <> 0 GROUP BY journal"
+        )
         last = (line.split("|") for line in self.postgres.sql(query).splitlines())
         return {f"oxbow/j/{journal}/{int(number):010}" for journal, number in last} - self.bucket.keys(
             "oxbow/j/"

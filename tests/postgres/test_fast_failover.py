@@ -273,11 +273,11 @@ def test_a_footer_shows_lost_rows_although_all_brokers_are_dead_and_the_generati
 
 
 @pytest.mark.soak
-def test_a_restore_of_the_current_database_keeps_its_rows(fast):
+def test_a_restore_trusts_no_rows_and_leaves_them_to_a_start(fast):
     fast.start(1)
     fast.send_row()
     fast.kill_writer()
-    assert "lost:" not in restore(fast.first)
+    assert "first start a broker" in restore(fast.first, status=1)
     fast.first.start()
     fast.check_complete()
 
@@ -313,7 +313,12 @@ def test_a_dump_from_the_load_needs_consent_after_a_kill(fast, postgres, schema,
     fast.accept_loss()
     fast.first.start()
     fast.check_jump(kept)
-    wait_for(lambda: not int(postgres.sql(f"SELECT count(*) FROM {schema}.oxbow_rows")), "the trim", DEADLINE, 0.2)
+    wait_for(
+        lambda: not int(postgres.sql(f"SELECT count(*) FROM {schema}.oxbow_rows WHERE journal <> 0")),
+        "the trim",
+        DEADLINE,
+        0.2,
+    )
     stored = fast.stored()
     fast.brokers.stop()
     dump.load()
@@ -328,10 +333,44 @@ def test_give_up_leaves_a_damaged_row_to_the_restore(fast, postgres, schema):
     fast.send_object()
     fast.send_row()
     fast.kill_writer()
-    postgres.sql(f"UPDATE {schema}.oxbow_rows SET piece = set_byte(piece, 9, get_byte(piece, 9) # 1)")
+    postgres.sql(
+        f"UPDATE {schema}.oxbow_rows SET piece = set_byte(piece, 9, get_byte(piece, 9) # 1) WHERE journal <> 0"
+    )
     await_event(fast.first.start(), "bucket.rows.damaged")
     assert "--restore-metadata" in fast.first.ctl("storage", "give-up", "default", "--accept-loss", status=1).output
     fast.brokers.stop()
     fast.accept_loss()
     fast.first.start()
     fast.check_jump(1)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("statement", ["TRUNCATE", "DROP TABLE"])
+def test_a_table_that_was_emptied_is_not_taken_for_a_dead_writers_end(fast, postgres, schema, statement):
+    fast.start(1)
+    fast.send_object()
+    fast.send_row()
+    fast.kill_writer()
+    postgres.sql(f"{statement} {schema}.oxbow_rows")
+    await_event(fast.first.start(), "bucket.rows.damaged")
+    fast.brokers.stop()
+    fast.accept_loss()
+    fast.first.start()
+    fast.check_jump(1)
+
+
+@pytest.mark.soak
+def test_a_live_writer_gets_over_an_emptied_table(fast, postgres, schema):
+    def phases():
+        return {key for key in fast.bucket.keys("oxbow/n/") if "/fast-" in key}
+
+    fast.start(1)
+    fast.send_row()
+    before = phases()
+    postgres.sql(f"TRUNCATE {schema}.oxbow_rows")
+    fast.release()
+    wait_for(lambda: phases() - before, "a new phase", DEADLINE, 0.1)
+    fast.send_row()
+    fast.kill_writer()
+    fast.first.start()
+    fast.check_complete()

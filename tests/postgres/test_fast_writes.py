@@ -67,7 +67,7 @@ def assert_fallback(broker, cause):
 
 
 def count_rows(postgres, schema):
-    return int(postgres.sql(f"SELECT count(*) FROM {schema}.oxbow_rows"))
+    return int(postgres.sql(f"SELECT count(*) FROM {schema}.oxbow_rows WHERE journal <> 0"))
 
 
 # ---- the switch

@@ -167,6 +167,14 @@ def test_publication_covers_all_tables(server, writer):
     writer.expect_rows()
 
 
+def test_table_is_unlogged(postgres, url, schema, writer):
+    writer.start(url)
+    postgres.sql(f"ALTER TABLE {schema}.oxbow_rows SET UNLOGGED")
+    writer.expect_fallback("database_error", "SET LOGGED")
+    postgres.sql(f"ALTER TABLE {schema}.oxbow_rows SET LOGGED")
+    writer.expect_rows()
+
+
 def test_metadata_commits_become_slow(postgres, url, schema, writer):
     delay = f"CREATE OR REPLACE FUNCTION {schema}.delay() RETURNS trigger LANGUAGE plpgsql AS "
     writer.start(url)

@@ -181,7 +181,7 @@ def test_writer_that_freezes_before_its_sync_message_holds_no_lock(stores, postg
     link.cut_at = -5
     send(writer, "append", 1, 1, "held")
     cut, release = link.held.get(timeout=PATIENCE)
-    postgres.wait_for(f"SELECT count(*) = 1 FROM {schema}.oxbow_rows")
+    postgres.wait_for(f"SELECT count(*) = 1 FROM {schema}.oxbow_rows WHERE journal <> 0")
     recoverer.ok("delete", "/fence")
     cut()
     assert writer.answer() == "UNKNOWN_OUTCOME"
@@ -230,7 +230,7 @@ def test_append_refuses_settings_that_no_check_has_seen(stores, postgres, link, 
         postgres.configure(synchronous_commit="off")
         release()
         assert store.answer() == "UNKNOWN_OUTCOME"
-        assert postgres.sql(f"SELECT count(*) FROM {schema}.oxbow_rows") == "0"
+        assert postgres.sql(f"SELECT count(*) FROM {schema}.oxbow_rows WHERE journal <> 0") == "0"
     finally:
         postgres.configure(synchronous_commit="on")
 

@@ -6,8 +6,8 @@
 
 // How the metadata store compares with the bucket.
 enum ox_rebuild_age {
-    OX_REBUILD_OLD_METADATA, // it may lack commits, and with them rows
-    OX_REBUILD_CURRENT,      // both are current, and no survey of any bucket has found a lost commit
+    OX_REBUILD_OLD_METADATA, // it is known to lack commits, or is in doubt
+    OX_REBUILD_CURRENT,      // nothing shows a difference, which does not prove that it has every row
     OX_REBUILD_OLD_BUCKET,   // the bucket comes from a backup
 };
 
@@ -21,8 +21,6 @@ struct ox_short_ledger {
 // Zero it and set the inputs.
 struct ox_rebuild_rows {
     enum ox_rebuild_age age;         // in
-    bool is_survey;                  // in: it only takes the bucket over and sets `lacks_commits`
-    bool lacks_commits;              // result: an object shows a lost commit; a rebuild may remove that sign
     bool is_new_loss;                // result: `hidden` names such a journal, because its loss is not yet accepted
     struct ox_short_ledger *ledgers; // result, by id; the caller frees it
     size_t count, cap;

@@ -10,7 +10,7 @@
 
 // A slow commit adds one or two points, and a quick one removes one. Each point above HARMLESS halves the budget.
 enum { PRESSURE_HARMLESS = 2, PRESSURE_MAX = 6 };
-enum { CHECK_OBSTACLE, CHECK_WHY, CHECK_DOUBT, CHECK_DURABILITY }; // the result of oxbow_check_rows
+enum { CHECK_OBSTACLE, CHECK_WHY, CHECK_DOUBT, CHECK_DURABILITY, CHECK_TABLE_ID }; // the result of oxbow_check_rows
 
 static const struct {
     const char *name;
@@ -96,6 +96,7 @@ static void guards_checked(void *owner)
     guards->check_took_ns = ox_now_ns(pg_loop(pg)) - channel->sent_ns;
     guards_set_text(&guards->doubt, pg_connection_text(c, CHECK_DOUBT));
     guards_set_text(&guards->durability, pg_connection_text(c, CHECK_DURABILITY));
+    guards->table_id = (uint32_t)pg_connection_number(c, CHECK_TABLE_ID);
     enum pg_obstacle found = PG_NO_OBSTACLE;
     while (found < PG_DATABASE_ERROR && strcmp(obstacles[found].name, pg_connection_text(c, CHECK_OBSTACLE)) != 0)
         found++;
@@ -128,8 +129,8 @@ struct ox_rows_advice pg_guards_advise(const struct pg_store *pg)
     if (guards->is_slow)
         return guards_refuse("slow_commits", "PostgreSQL needs more than 500 ms to commit metadata; check its disk and "
                                              "its synchronous standby, or lower fastWritesMaxMBPerSecond");
-    return (struct ox_rows_advice){.budget_percent =
-                                       100u >> (OX_MAX(guards->pressure, PRESSURE_HARMLESS) - PRESSURE_HARMLESS)};
+    return (struct ox_rows_advice){.budget_percent = 100u >> (OX_MAX(guards->pressure, PRESSURE_HARMLESS) - PRESSURE_HARMLESS),
+                                   .table_id = guards->table_id};
 }
 
 struct ox_rows_advice pg_rows_advice(struct ox_meta *meta)

@@ -39,6 +39,18 @@ BEGIN
     END LOOP;
 END $$;
 
+-- Returns the table's id, which is the `object` of a row of journal 0. A table that was emptied gets a new one.
+CREATE OR REPLACE FUNCTION oxbow_table_id() RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+    id bigint := (SELECT object FROM oxbow_rows WHERE journal = 0 ORDER BY object DESC LIMIT 1);
+BEGIN
+    IF id IS NULL THEN
+        id := 1 + (uuid_hash_extended(gen_random_uuid(), 0) & 2147483647);
+        INSERT INTO oxbow_rows VALUES (0, id, 0, 0, '');
+    END IF;
+    RETURN id;
+END $$;
+
 -- The settings that decide how durable a commit is.
 CREATE OR REPLACE FUNCTION oxbow_durability() RETURNS text LANGUAGE sql STABLE AS $$
     SELECT current_setting('fsync') || ' ' || current_setting('synchronous_commit') || ' '
@@ -214,11 +226,15 @@ END $$;
 
 -- Returns the first obstacle, if there is one. `previous` is the caller's current one. guards.c has their names too.
 CREATE OR REPLACE FUNCTION oxbow_check_rows(previous text, OUT obstacle text, OUT why text, OUT doubt text,
-                                            OUT durability text)
+                                            OUT durability text, OUT table_id bigint)
 LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM oxbow_check_server();
+    IF (SELECT relpersistence FROM pg_class WHERE oid = to_regclass('oxbow_rows')) <> 'p' THEN
+        RAISE 'oxbow_rows is unlogged, so a crash would lose acknowledged records; run ALTER TABLE ... SET LOGGED';
+    END IF;
     durability := oxbow_durability();
+    table_id := oxbow_table_id();
     SELECT * INTO why, doubt FROM oxbow_guard_standbys();
     SELECT name, cause INTO obstacle, why FROM (VALUES
         (1, 'connections', oxbow_guard_connections(previous = 'connections')),
@@ -234,4 +250,5 @@ EXCEPTION WHEN OTHERS THEN -- reads share this connection, and an error would en
     why := 'the broker cannot check whether PostgreSQL can take records: ' || SQLERRM;
 END $$;
 
+SELECT oxbow_table_id();
 UPDATE oxbow_format SET version = 2;

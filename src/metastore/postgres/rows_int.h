@@ -44,6 +44,7 @@ struct pg_guards {
     uint64_t checked_ns;      // when the last answered check was sent; 0 if this server has had none
     uint64_t check_took_ns;   // how long a query takes that commits nothing
     char *doubt, *durability; // from that check; see rows.sql
+    uint32_t table_id;        // likewise
     unsigned pressure;        // rises with slow commits of the session, and falls with quick ones
     bool is_slow;
 };

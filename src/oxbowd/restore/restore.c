@@ -28,12 +28,9 @@ struct run {
     struct ox_meta_put put;
     struct ox_storage_call call;
     struct ox_pg_recovery server;
-    struct ox_place_rebuild survey;
-    struct ox_rebuild_rows surveyed;
 };
 
 static ox_step run_register(struct ox_seq *s);
-static ox_step run_survey(struct ox_seq *s);
 static ox_step run_gather(struct ox_seq *s);
 static ox_step run_rebuild(struct ox_seq *s);
 
@@ -55,7 +52,7 @@ static void run_call_server(struct run *u, enum ox_pg_action action)
     ox_meta_pg_recover(u->request->postgres, &u->server);
 }
 
-// Until a restore has ended, no broker starts on flagged tables, and no restore takes their rows for complete.
+// Until a restore has ended, no broker starts on flagged tables, and each restore lists the loss again.
 static ox_step run_flag_tables(struct run *u, ox_step_fn then)
 {
     if (!u->request->postgres || u->server.op.err == OX_E_UNSUPPORTED)
@@ -363,37 +360,11 @@ static ox_step run_gather(struct ox_seq *s)
 
 // ---- before it begins
 
-static ox_step run_surveyed(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    if (s->err != OX_OK)
-        return run_fail_rebuild(u, &u->survey);
-    u->place++;
-    u->may_lack_commits = u->surveyed.lacks_commits;
-    return u->may_lack_commits ? run_flag_tables(u, run_gather) : OX_GOTO(s, run_survey);
-}
-
-// A lost commit that one bucket shows puts the rows of all in doubt, so this comes before any journal is sealed.
-static ox_step run_survey(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    for (; !u->may_lack_commits && u->place < u->factory->router->count; u->place++) {
-        struct ox_place *place = ox_router_place(u->factory->router, u->place);
-        if (!place || !ox_storage_uri_is_bucket(place->uri))
-            continue;
-        u->surveyed.is_survey = true;
-        ox_seq_bind(s, &u->survey.op, "restore.survey");
-        ox_bucket_place_rebuild(place, &u->survey, &u->surveyed);
-        return OX_WAIT(s, run_surveyed);
-    }
-    return OX_GOTO(s, run_gather);
-}
-
 static ox_step run_inspected(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     u->may_lack_commits |= u->server.doubt != OX_PG_TRUSTED;
-    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, run_survey) : OX_FINISH(s, s->err);
+    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, run_gather) : OX_FINISH(s, s->err);
 }
 
 // A takeover by another copy's restore that has refused is no sign of lost commits.
@@ -402,9 +373,8 @@ static ox_step run_inspect(struct ox_seq *s)
     struct run *u = run_of(s);
     const struct restore_request *q = u->request;
     u->may_lack_commits = q->went_back || generation_verdicts_have(&q->mismatched, GENERATION_AHEAD);
-    u->place = 0;
     if (!q->postgres)
-        return OX_GOTO(s, run_survey);
+        return OX_GOTO(s, run_gather);
     run_call_server(u, OX_PG_INSPECT);
     return OX_WAIT(s, run_inspected);
 }

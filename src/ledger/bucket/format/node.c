@@ -144,8 +144,8 @@ struct ox_buf bp_journal_node_encode(const struct bp_journal_node *node)
         return bp_envelope_close(&body, JOURNAL_MAGIC);
     OX_ASSERT(node->sealed == (node->rows == BP_ROWS_RESCUED));
     ox_varint_add(&body, node->rows);
-    if (node->rows == BP_ROWS_STRANDED)
-        ox_varint_add(&body, node->row_count);
+    ox_varint_add(&body, node->table_id);
+    ox_varint_add(&body, node->row_count);
     return bp_envelope_close_as(&body, JOURNAL_MAGIC, JOURNAL_WITH_ROWS);
 }
 
@@ -165,7 +165,8 @@ enum ox_err bp_journal_node_decode(struct ox_buf value, struct bp_journal_node *
         *OX_APPEND(node.lost, node.lost_count, node.lost_cap) = bp_read_u32(&r);
     if (r.version == JOURNAL_WITH_ROWS) {
         node.rows = (enum bp_rows)bp_read_number(&r, BP_ROWS_RESCUED);
-        node.row_count = node.rows == BP_ROWS_STRANDED ? bp_read_u32(&r) : 0;
+        node.table_id = bp_read_u32(&r);
+        node.row_count = bp_read_u32(&r);
         r.bad |= node.rows == BP_ROWS_NONE || node.sealed != (node.rows == BP_ROWS_RESCUED);
     }
     err = bp_read_end(&r);

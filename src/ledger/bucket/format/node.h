@@ -24,8 +24,8 @@
 //   the number of entries, and the bytes of their records
 //   0 if it continues in the same object; otherwise its offset plus 1, then its object less the previous one, modulo 2^32
 //
-// A journal's node has version 2 and ends with `rows`, unless that is BP_ROWS_NONE. Release 0.3.0 thus refuses it.
-// `row_count` follows only BP_ROWS_STRANDED.
+// A journal's node has version 2, which release 0.3.0 refuses, unless `rows` is BP_ROWS_NONE. Version 1 lacks that
+// member and the following ones.
 #ifndef LEDGER_BUCKET_FORMAT_NODE_H
 #define LEDGER_BUCKET_FORMAT_NODE_H
 
@@ -80,6 +80,7 @@ struct bp_journal_node {
     uint32_t *lost; // objects without a readable footer that the operator has given up
     size_t lost_count, lost_cap;
     enum bp_rows rows;
+    uint32_t table_id;  // that has its rows (metastore/rows.h)
     uint32_t row_count; // if its writer has stranded it: at least so many rows follow the head
 };
 

@@ -380,7 +380,8 @@ static void world_break(struct world *w, size_t client)
 
 static void world_flap(struct world *w)
 {
-    struct ox_rows_advice advice = {world_random(w, 8) ? NULL : "test", "", 1 + world_random(w, 100)};
+    struct ox_rows_advice advice = {
+        .obstacle = world_random(w, 8) ? NULL : "test", .why = "", .budget_percent = 1 + world_random(w, 100)};
     ox_meta_memory_tree_set_rows(w->rig.tree, advice);
     w->rig.fast.enabled = world_random(w, 8) != 0;
     w->rig.fast.bytes_per_s = UINT64_C(1000) << world_random(w, 20);

@@ -24,13 +24,6 @@ uint32_t bp_ending_witness(const struct bp_found_journal *j, const struct bp_jou
     return is_open_to_doubt && last > OX_MAX(node->head, j->trimmed) ? last : 0;
 }
 
-// A footer has the head that its writer had seen committed.
-bool bp_ending_shows_lost_commit(const struct bp_found_journal *j, const struct bp_journal_node *node,
-                                 const struct bp_footer *footer)
-{
-    return footer->head > node->head || j->last > bp_rescue_sequence(node->head);
-}
-
 // An old copy of the bucket knows nothing of a later phase.
 static bool ending_needs_no_rows(const struct bp_found_journal *j, const struct bp_journal_node *node,
                                  const struct bp_ending_facts *facts)
@@ -52,16 +45,10 @@ struct bp_ending bp_ending_decide(const struct bp_found_journal *j, const struct
     if (j->sealed)
         return (struct bp_ending){.head = OX_MAX(node->head, j->sealed->object)};
 
-    bool has_all_rows = facts->age == OX_REBUILD_CURRENT;
+    // Rows prove no end, because a copy of the database from a second ago looks like the original.
     uint32_t committed = OX_MAX(j->whole, is_readable ? facts->footer.head : witness);
-    if (has_all_rows && facts->last_row > node->head && facts->last_row >= j->whole)
-        committed = node->head; // the rows replace any later object that is missing
-    struct bp_ending ending = {.head = ending_follow(j, node, committed),
-                               .is_short = !has_all_rows && !ending_needs_no_rows(j, node, facts)};
-    if (facts->last_row > ending.head && (has_all_rows || ending.is_short))
+    struct bp_ending ending = {.head = ending_follow(j, node, committed), .is_short = !ending_needs_no_rows(j, node, facts)};
+    if (facts->last_row > ending.head && ending.is_short)
         ending.rows = BP_ROWS_STRANDED;
-    // A stranded node may say how many rows follow its head, which only a rescue from that head checks.
-    if (has_all_rows && node->rows == BP_ROWS_STRANDED && (ending.rows == BP_ROWS_STRANDED || j->whole_phase < j->fast_phase))
-        return (struct bp_ending){.head = node->head, .stored = ending.head, .rows = BP_ROWS_STRANDED};
     return ending;
 }

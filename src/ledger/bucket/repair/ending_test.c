@@ -90,16 +90,6 @@ static void rebuild(struct rig *r, enum ox_rebuild_age age, bool accept_loss, co
     }
 }
 
-static bool lacks_commits(struct rig *r)
-{
-    struct ox_place_rebuild op = {0};
-    struct ox_rebuild_rows rows = {.is_survey = true};
-    ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "survey");
-    ox_bucket_place_rebuild(r->places[0], &op, &rows);
-    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
-    return rows.lacks_commits;
-}
-
 static void retire(struct rig *r)
 {
     rig_lead(r, 1, 15 * OX_SEC);
@@ -127,13 +117,13 @@ static enum ox_err read_entry(struct rig *r, int64_t entry)
     return err;
 }
 
-static void test_current_metadata_loses_no_row(void **state)
+static void test_metadata_that_looks_current_proves_no_end(void **state)
 {
     struct rig *r = *state;
     append_row(r, begin(r));
     crash(r);
-    assert_false(lacks_commits(r));
-    rebuild(r, CURRENT, false, "");
+    rebuild(r, CURRENT, false, "rows;1:10;");
+    rebuild_once(r, CURRENT, true, "rows;1:11;");
     expect_entries(r, 11);
 }
 
@@ -169,7 +159,7 @@ static void test_a_refused_rebuild_leaves_the_rows_to_the_current_metadata(void 
     go_back(r, backup);
     rebuild(r, OLD, false, "rows;1:10;");
     go_back(r, current);
-    rebuild(r, CURRENT, false, "");
+    rebuild(r, CURRENT, false, "rows;1:10;");
     expect_entries(r, 12);
 }
 
@@ -181,9 +171,7 @@ static void test_a_footer_shows_lost_commits_also_after_a_refused_rebuild(void *
     append_object(r, l);
     append_object(r, l);
     go_back(r, backup);
-    assert_true(lacks_commits(r));
     rebuild(r, OLD, false, "rows;1:30;");
-    assert_true(lacks_commits(r));
     assert_int_not_equal(rig_open(r, 1, 1, OX_OPEN_RECOVER, &l), OX_OK);
     assert_non_null(r->metas[1]->stale);
 }
@@ -199,7 +187,6 @@ static void test_a_lost_commit_of_one_journal_puts_the_rows_of_all_in_doubt(void
     rig_disconnect(r, 1);
     append_row(r, l);
     go_back(r, backup);
-    assert_true(lacks_commits(r));
     rebuild(r, OLD, false, "rows;1:10;");
 }
 
@@ -361,7 +348,7 @@ static void test_an_old_bucket_gets_the_rows_only_with_consent(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        RIG_TEST(test_current_metadata_loses_no_row),
+        RIG_TEST(test_metadata_that_looks_current_proves_no_end),
         RIG_TEST(test_the_rows_of_a_backup_are_used_but_prove_no_end),
         RIG_TEST(test_a_refused_rebuild_leaves_the_rows_to_the_current_metadata),
         RIG_TEST(test_a_footer_shows_lost_commits_also_after_a_refused_rebuild),

@@ -59,7 +59,6 @@ struct rebuild {
 
 static ox_step journal_read(struct ox_seq *s);
 static ox_step rebuild_list(struct ox_seq *s);
-static ox_step journal_end(struct ox_seq *s);
 
 static int rebuild_compare(uint64_t a, uint64_t b)
 {
@@ -267,10 +266,12 @@ static void journal_report(struct rebuild *r, struct ox_kv *list, const char *ca
 static void journal_report_short(struct rebuild *r)
 {
     r->found.rows->is_new_loss = true;
-    journal_report(r, &r->found.request->hidden,
-                   "its broker ended during fast writes, and the database may lack their last rows or has a damaged "
-                   "one; the last seconds of acknowledged messages may be lost, also in topics that neither the "
-                   "database nor the bucket knows");
+    journal_report(
+        r, &r->found.request->hidden,
+        "its broker ended during fast writes, and the database may lack their last rows or has a damaged "
+        "one; the last seconds of acknowledged messages may be lost, also in topics that neither the "
+        "database nor the bucket knows. If the database that it wrote to is intact, first start a broker on that, "
+        "which saves them");
 }
 
 // Makes r->state what the journal's node is to be.
@@ -279,7 +280,6 @@ static void journal_apply_ending(struct rebuild *r, enum bp_rows rows)
     const struct bp_found_journal *j = &r->found.journals[r->next];
     struct bp_journal_node *node = &r->state;
     if (!node->sealed) {
-        node->row_count = node->head == j->ending.head ? node->row_count : 0;
         node->head = j->ending.head;
         node->rows = rows;
         node->sealed = rows != BP_ROWS_STRANDED;
@@ -302,17 +302,6 @@ static bool journal_is_finished(const struct rebuild *r)
     return r->state.sealed && r->state.trimmed == r->state.head && !rewinds;
 }
 
-static ox_step journal_rescued(struct ox_seq *s)
-{
-    struct rebuild *r = bp_job_of(s);
-    struct bp_ending *ending = &r->found.journals[r->next].ending;
-    if (s->err != OX_E_LEDGER_END_DAMAGED || ending->is_short)
-        return s->err == OX_OK ? OX_GOTO(s, journal_load) : OX_FINISH(s, s->err);
-    ending->head = OX_MAX(r->state.head, ending->stored);
-    ending->is_short = true;
-    return OX_GOTO(s, journal_end);
-}
-
 static ox_step journal_rescue(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
@@ -322,8 +311,8 @@ static ox_step journal_rescue(struct ox_seq *s)
     if (r->state.sealed)
         return OX_GOTO(s, journal_load);
     ox_seq_bind(s, &r->op, "bucket.rebuild.rescue");
-    (j->ending.is_short ? bp_salvage : bp_rescue)(j->index, &r->op);
-    return OX_WAIT(s, journal_rescued);
+    bp_salvage(j->index, &r->op);
+    return OX_THEN(s, journal_load);
 }
 
 static ox_step journal_seal(struct ox_seq *s)
@@ -365,25 +354,13 @@ static ox_step journal_end(struct ox_seq *s)
     return OX_THEN(s, journal_seal);
 }
 
-static ox_step journal_survey(struct ox_seq *s)
-{
-    struct rebuild *r = bp_job_of(s);
-    const struct bp_found_journal *j = &r->found.journals[r->next++];
-    r->found.rows->lacks_commits |= !r->state.sealed && bp_ending_shows_lost_commit(j, &r->state, &r->note.footer);
-    bp_footer_fini(&r->note.footer);
-    return OX_GOTO(s, journal_read);
-}
-
 static ox_step journal_decide(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
     struct bp_found_journal *j = &r->found.journals[r->next];
     struct bp_ending_facts facts = {r->found.rows->age, r->note.footer, r->last_row.object};
-    bool lacks_table = r->last_row.op.err == OX_E_UNSUPPORTED;
     if (journal_is_older(j, &r->state))
         facts.age = OX_REBUILD_OLD_BUCKET;
-    else if (facts.age == OX_REBUILD_CURRENT && lacks_table)
-        facts.age = OX_REBUILD_OLD_METADATA;
     j->ending = bp_ending_decide(j, &r->state, &facts);
     bp_footer_fini(&r->note.footer);
     return OX_GOTO(s, journal_end);
@@ -391,10 +368,9 @@ static ox_step journal_decide(struct ox_seq *s)
 
 static ox_step journal_witness_read(struct ox_seq *s)
 {
-    const struct rebuild *r = bp_job_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_CORRUPT)
         return OX_FINISH(s, s->err);
-    return r->found.rows->is_survey ? journal_survey(s) : journal_decide(s);
+    return OX_GOTO(s, journal_decide);
 }
 
 static ox_step journal_read_witness(struct ox_seq *s)
@@ -403,7 +379,7 @@ static ox_step journal_read_witness(struct ox_seq *s)
     const struct bp_found_journal *j = &r->found.journals[r->next];
     uint32_t witness = bp_ending_witness(j, &r->state);
     if (witness == 0)
-        return r->found.rows->is_survey ? journal_survey(s) : journal_decide(s);
+        return OX_GOTO(s, journal_decide);
     bp_journal_key(r->note.key, j->id, witness);
     ox_seq_bind(s, &r->note.op, "bucket.rebuild.witness");
     bp_get_footer(r->job.place, &r->note);
@@ -454,8 +430,6 @@ static ox_step journal_node_read(struct ox_seq *s)
     ox_buf_unref(&r->get.value);
     if (err != OX_OK && err != OX_E_NOT_FOUND)
         return OX_FINISH(s, err);
-    if (r->found.rows->is_survey)
-        return OX_GOTO(s, journal_read_witness);
     struct bp_found_journal *j = &r->found.journals[r->next];
     struct ox_kv *lost = &r->found.request->lost;
     if (!j->index)
@@ -490,7 +464,7 @@ static ox_step journal_read(struct ox_seq *s)
 {
     struct rebuild *r = bp_job_of(s);
     if (r->next == r->found.journal_count)
-        return r->found.rows->is_survey ? OX_FINISH(s, OX_OK) : OX_GOTO(s, rebuild_scan);
+        return OX_GOTO(s, rebuild_scan);
     OX_CLEANUP(ox_free_ptr)
     char *path = bp_journal_path(r->job.place, "journals", r->found.journals[r->next].id);
     ox_seq_bind(s, &r->get.op, "bucket.rebuild.journal");

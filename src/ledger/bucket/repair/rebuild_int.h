@@ -19,7 +19,6 @@ struct bp_trace {
 // What becomes of a journal whose node is not sealed.
 struct bp_ending {
     uint32_t head;
-    uint32_t stored;   // the last of the late uploads that follow the head, which count if the rescue fails; or 0
     enum bp_rows rows; // STRANDED: rows follow the head, and are to be rescued
     bool is_short;     // acknowledged entries may be missing, so it is sealed only with consent
 };
@@ -64,9 +63,6 @@ struct bp_ending_facts {
 };
 // The object whose footer must be read to end a journal that is not sealed, or 0.
 uint32_t bp_ending_witness(const struct bp_found_journal *j, const struct bp_journal_node *node);
-// True if the bucket, with that footer, shows a commit that the journal's node lacks.
-bool bp_ending_shows_lost_commit(const struct bp_found_journal *j, const struct bp_journal_node *node,
-                                 const struct bp_footer *footer);
 // Decides how such a journal ends.
 struct bp_ending bp_ending_decide(const struct bp_found_journal *j, const struct bp_journal_node *node,
                                   const struct bp_ending_facts *facts);

@@ -22,6 +22,7 @@ struct bp_phases {
     bool is_noted;       // that phase still needs its closing note; counted in bp_place.open_phases
     bool is_stalled;     // counted in ox_fast_writes.stalled
     bool is_interrupted; // the session has changed its state during this phase, so a failover may have lost rows
+    uint32_t table_id;   // when this phase began
     uint64_t opened_ns, retry_ns, prolong_ns;
     struct ox_backoff backoff;
     struct ox_meta_listener listener;
@@ -53,8 +54,9 @@ static void flag_set(bool *flag, bool value, uint32_t *count)
 static bool phase_is_wanted(const struct bp_phases *f)
 {
     const struct bp_place *p = f->job.place;
+    struct ox_rows_advice advice = ox_meta_rows_advice(p->meta);
     return p->fast->enabled && f->journal->state == BP_JOURNAL_RUNNING && !bp_stopping(p) &&
-           f->journal->session_id == p->meta->session_id && !ox_meta_rows_advice(p->meta).obstacle;
+           f->journal->session_id == p->meta->session_id && !advice.obstacle && advice.table_id == f->table_id;
 }
 
 // ---- trimming
@@ -100,6 +102,7 @@ static enum ox_err phase_change(struct ox_meta_update *u, enum bp_rows rows)
     if (node.head < j->needed)
         return bp_journal_went_back(j->job.place);
     node.rows = rows;
+    node.table_id = j->phases->table_id;
     return ox_meta_update_put(u, bp_journal_node_encode(&node));
 }
 
@@ -306,6 +309,7 @@ static ox_step phase_await(struct ox_seq *s)
     if (f->journal->state == BP_JOURNAL_ENDING)
         return ox_op_pending(&f->trim.op) ? OX_SLEEP(s, OX_FOREVER, phase_await) : OX_FINISH(s, OX_OK);
     trim_start(f);
+    f->table_id = ox_meta_rows_advice(f->job.place->meta).table_id;
     if (!phase_is_wanted(f) || ox_now_ns(s->loop) < f->retry_ns || bp_writable(f->job.place, NULL) != OX_OK)
         return OX_SLEEP(s, TICK_NS, phase_await);
     OX_ASSERT(f->journal->head >= f->journal->needed);
@@ -328,6 +332,9 @@ static void phases_fini(struct bp_job *job)
 {
     struct bp_phases *f = CONTAINER_OF(job, struct bp_phases, job);
     OX_ASSERT(!f->is_recorded && !f->is_noted && !f->is_stalled);
+    if (bp_flush_stored(f->journal) < f->journal->needed)
+        ox_warn(job->seq.loop->log, "bucket.rows.left", "place=%s hint=" OX_LOG_Q,
+                job->place->place.name, "acknowledged records are only in PostgreSQL until a broker reaches the bucket; do not replace the database");
     ox_meta_unlisten(job->place->meta, &f->listener);
     f->journal->phases = NULL;
     ox_seq_wake(&f->journal->job.seq, OX_OK);

@@ -15,7 +15,7 @@ struct rescue {
     struct bp_journal_node node; // as last read
     struct ox_meta_update update;
     struct ox_meta_del fence;
-    struct ox_rows_call rows;
+    struct ox_rows_call rows, table;
 
     bool salvages;
     uint32_t head;        // after which the rows were read
@@ -127,12 +127,17 @@ static bool rescue_add_row(const struct rescue *r, struct ox_buf row, struct bp_
     return intact && shares->count - before == footer.count;
 }
 
+static bool rescue_misses_rows(const struct rescue *r)
+{
+    return r->rows.count < r->node.row_count || r->table.object != r->node.table_id;
+}
+
 // False if a row is damaged or missing.
 static bool rescue_assemble(struct rescue *r)
 {
     struct bp_shares shares = {.allows_gaps = r->salvages};
     struct bp_footer footer = {.journal = r->journal, .object = bp_rescue_sequence(r->head), .head = r->head};
-    bool intact = r->rows.count >= r->node.row_count || r->salvages;
+    bool intact = !rescue_misses_rows(r) || r->salvages;
     for (size_t i = 0; intact && i < r->rows.count; i++)
         intact = rescue_add_row(r, r->rows.values[i], &shares) || r->salvages;
     intact = intact && (shares.count == 0 || bp_shares_sort(&shares));
@@ -153,7 +158,7 @@ static ox_step rescue_outdate(struct ox_seq *s)
     if (!rescue_assemble(r)) {
         ox_error(s->loop->log, "bucket.rows.damaged", "place=%s journal=%016" PRIx64 " hint=" OX_LOG_Q,
                  r->job.place->place.name, r->journal,
-                 "acknowledged entries in the metadata store are damaged or missing; stop all brokers, "
+                 "rows of the table oxbow_rows are damaged or were deleted; stop all brokers, "
                  "and run oxbowd --restore-metadata");
         return OX_FINISH(s, OX_E_LEDGER_END_DAMAGED);
     }
@@ -168,10 +173,21 @@ static ox_step rescue_outdate(struct ox_seq *s)
 static ox_step rescue_confirm(struct ox_seq *s)
 {
     struct rescue *r = bp_job_of(s);
-    if (r->rows.count == 0 && r->node.row_count == 0)
+    if (r->rows.count == 0 && !rescue_misses_rows(r))
         return OX_GOTO(s, rescue_seal);
     bp_journal_update(&r->job, &r->update, r->journal, rescue_check);
     return OX_THEN(s, rescue_outdate);
+}
+
+static ox_step rescue_identify_table(struct ox_seq *s)
+{
+    struct rescue *r = bp_job_of(s);
+    if (r->node.table_id == 0)
+        return OX_GOTO(s, rescue_confirm);
+    r->table = (struct ox_rows_call){.kind = OX_ROWS_LAST, .journal = OX_ROWS_TABLE_ID};
+    ox_seq_bind(s, &r->table.op, "bucket.rescue.table");
+    ox_meta_rows(r->job.place->meta, &r->table);
+    return OX_THEN(s, rescue_confirm);
 }
 
 static ox_step rescue_read(struct ox_seq *s)
@@ -183,7 +199,7 @@ static ox_step rescue_read(struct ox_seq *s)
     r->rows = (struct ox_rows_call){.kind = OX_ROWS_READ, .journal = r->journal, .object = r->head};
     ox_seq_bind(s, &r->rows.op, "bucket.rescue.read");
     ox_meta_rows(r->job.place->meta, &r->rows);
-    return OX_THEN(s, rescue_confirm);
+    return OX_THEN(s, rescue_identify_table);
 }
 
 static ox_step rescue_fence(struct ox_seq *s)
