@@ -743,6 +743,15 @@ def add_revisions(server, schema, count):
     server.sql(settings, f"SELECT count(oxbow_record(oxbow_event('=', '/a'))) FROM generate_series(1, {count})")
 
 
+def test_commit_during_a_survey_does_not_make_a_young_snapshot_look_old(stores, postgres, url, schema):
+    stores.open(url).close()
+    with old_snapshot(postgres):
+        postgres.sql(
+            f"INSERT INTO {schema}.oxbow_changes SELECT revision + 1, revision + 1, '' FROM {schema}.oxbow_head"
+        )
+        assert "vacuuming" not in stores.open(url).ok("warning")
+
+
 def test_write_reads_few_of_the_row_versions_that_an_old_snapshot_keeps(stores, postgres, url, schema):
     blocks = f"SELECT sum(heap_blks_hit + heap_blks_read) FROM pg_statio_user_tables WHERE schemaname = '{schema}'"
 

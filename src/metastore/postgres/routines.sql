@@ -346,7 +346,9 @@ BEGIN
         warnings := array_append(warnings,
             'PostgreSQL has autovacuum=off, so the metadata tables keep growing; set it to on');
     END IF;
-    SELECT age(xmin) INTO ring_age FROM oxbow_changes WHERE slot = (head.revision + 1) % 4096;
+    -- A commit since the read of the head may have reused the slot.
+    SELECT age(xmin) INTO ring_age FROM oxbow_changes
+    WHERE slot = (head.revision + 1) % 4096 AND revision <= head.revision;
     BEGIN
         -- Every snapshot is as old as the oldest transaction that has written, in any database. That one is named first.
         warnings := warnings || ARRAY(
