@@ -285,6 +285,16 @@ static bool loss_is_of_rows(const struct model *m, const char *line)
     return m->lost_rows && (memmem(line, strcspn(line, "\n"), " rows", 5) || ox_starts_with(line, "lost: any topic"));
 }
 
+// A restore cannot tell the current metadata from a recent copy, so it doubts the rows of every killed writer.
+static void restore_note_open_phases(struct run *run)
+{
+    struct holdings now = {0};
+    holdings_read(&now, run->sites);
+    for (size_t i = 0; i < SITES; i++)
+        run->model.lost_rows |= now.stored[i].needs_rows;
+    holdings_fini(&now);
+}
+
 static void restore_check_list(struct run *run)
 {
     for (const char *line = ox_str_get(&run->listed); *line; line = strchr(line, '\n') + 1)
@@ -302,6 +312,7 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
     run_stop_brokers(run);
     if (run->rig->violation[0])
         return false;
+    restore_note_open_phases(run);
     run->disturbed_requests = 0;
     ox_str_fini(&run->listed);
     for (size_t i = 0; i < SITES; i++)
