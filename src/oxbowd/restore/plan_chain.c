@@ -19,6 +19,7 @@ struct member {
     bool recorded, sealed;  // in the backup
     bool was_recorded;      // the metadata has referenced it at some time, so its entries may have been acknowledged
     bool in_log;
+    bool is_fork; // it continues another history of the log, which lacks entries that the backup has
 };
 
 struct chain {
@@ -241,6 +242,20 @@ static void chain_report_bypassed(const struct chain *c, const struct member *m)
             d, (struct loss){.kind = LOSS_LEDGER_BYPASSED, .ledger = m->id, .count = l->entries, .place = l->where.place});
 }
 
+// An event in the log of topic policies replaces all policies of its topic. Appending the events of another history
+// would thus undo changes that the backup has, so those ledgers are listed instead.
+static void chain_find_forks(struct chain *c)
+{
+    int64_t last_sealed = -1;
+    for (struct member *m = c->members; m < c->members + c->count; m++) {
+        int64_t after = m->link.after.id;
+        if (m->recorded && m->sealed && m->in_log)
+            last_sealed = m->id;
+        else if (!m->recorded && after >= 0)
+            m->is_fork = (after < last_sealed && !m->link.after_gap) || c->members[chain_seek(c, after)].is_fork;
+    }
+}
+
 static void chain_store(const struct chain *c, const struct member *m)
 {
     struct draft *d = c->draft;
@@ -249,7 +264,8 @@ static void chain_store(const struct chain *c, const struct member *m)
         ox_record_drop(d->record, m->id);
         return;
     }
-    if (!m->recorded && (m->id <= d->known_until || m->id < d->incarnation || ox_record_terminated(d->record, &end))) {
+    if (!m->recorded &&
+        (m->is_fork || m->id <= d->known_until || m->id < d->incarnation || ox_record_terminated(d->record, &end))) {
         chain_report_bypassed(c, m);
         return;
     }
@@ -287,6 +303,8 @@ void chain_follow(struct draft *d)
     struct chain c = {.draft = d, .start_offset = -1, .truncated = ox_record_get_number(d->record, OX_PROPERTY_TRUNCATED)};
     chain_collect(&c);
     chain_walk(&c);
+    if (holder_is_internal(d->holder) && !holder_is_state_log(d->holder))
+        chain_find_forks(&c);
     chain_store_start(&c);
     d->restarted = c.start_offset == 0 && ox_record_get_number(d->record, OX_PROPERTY_TRUNCATED) >= 0;
     for (size_t i = 0; i < c.count; i++)
