@@ -100,6 +100,9 @@ bool txn_losses_review(const struct txn *t, struct txn_command *c, void (*procee
     for (size_t i = 0; i < ox_map_count(&t->partitions); i++)
         review_add(r, k, partitions[i]);
     ox_free(partitions);
+    OX_CLEANUP(ox_free_ptr)
+    char *own_path = ox_topic_name_log_path(&t->log->topic->name); // a lost record may have added another partition
+    ox_kv_add(&r->logs, own_path, OX_KAFKA_TRANSACTIONS_TOPIC);
     ox_seq_start(&r->seq, k->shard->loop, "kafka.txn.review", review_read, review_done);
     return true;
 }

@@ -8,6 +8,8 @@ foreach(name coverage restore scenarios)
     target_link_libraries(test_sim_disaster_${name} PRIVATE sim_disaster ox_strict ox_pkg_cmocka)
 endforeach()
 ox_test(NAME sim.disasters LABELS release TIMEOUT 300 COMMAND test_sim_disaster_coverage)
+# 3983 commits a transaction whose state has lost a partition. 3985 restores two histories of the topic policies.
+ox_test(NAME sim.disasters.regressions LABELS release TIMEOUT 300 COMMAND oxsim --disasters --seeds 3983-3985 --once)
 ox_test(NAME sim.disasters.soak LABELS release soak TIMEOUT 1800 COMMAND oxsim --disasters --seeds 1-500 --jobs 2)
 ox_test(NAME sim.disasters.buckets.soak LABELS release soak TIMEOUT 3600
     COMMAND oxsim --disasters --seeds 1000-1999 --jobs 2)
