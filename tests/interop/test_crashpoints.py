@@ -49,6 +49,14 @@ bucket.recover.after_fence: a bucket; src/ledger/bucket/place/fence_test.c
 bucket.repack.after_record: a bucket; src/ledger/bucket/place/repack_test.c
 bucket.repack.after_trim: a bucket; src/ledger/bucket/place/repack_test.c
 bucket.repack.after_upload: a bucket; src/ledger/bucket/place/repack_test.c
+bucket.rescue.after_fence: fast writes; src/ledger/bucket/place/rows_test.c
+bucket.rescue.after_put: fast writes; src/ledger/bucket/place/rows_test.c
+bucket.rescue.after_seal: fast writes; src/ledger/bucket/place/rows_test.c
+bucket.rescue.before_fence: fast writes; src/ledger/bucket/place/rows_test.c
+bucket.rows.after_append: fast writes; src/ledger/bucket/place/rows_test.c
+bucket.rows.after_close: fast writes; src/ledger/bucket/place/rows_test.c
+bucket.rows.after_fence: fast writes; src/ledger/bucket/place/rows_test.c
+bucket.rows.after_open: fast writes; src/ledger/bucket/place/rows_test.c
 cleanup.after_leftover: a copy that no record names, which moving again would have taken over; src/move/storage/copy/data_test.c
 partitions.after_part: a growth too large for one transaction; src/broker/catalog/partitions_test.c
 partitions.after_mark: a partitioned topic that is deleted; src/broker/catalog/partitions_test.c

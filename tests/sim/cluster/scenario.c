@@ -133,6 +133,8 @@ bool scenario_ask(struct scenario *s, const char *method, const char *path, cons
     ox_op_init(&call.op, ox_sim_loop(s->rig->outside), ox_sim_done, "test");
     ox_http_call(ox_sim_net(s->rig->outside), &call, method, url, body);
     bool good = rig_wait(s->rig, &call.op) == OX_OK && call.status / 100 == 2 && strstr(ox_str_get(&call.body), words);
+    if (!good && s->rig->verbose)
+        print_error("%s %s: %s\n", method, path, ox_str_get(&call.body));
     scenario_check(s);
     ox_http_call_fini(&call);
     ox_free(url);

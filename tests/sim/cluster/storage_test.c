@@ -126,6 +126,7 @@ static void test_an_owner_that_freezes_in_its_rollover_is_replaced(void **state)
     order(s, "bookie-clusters/move-data");
     await_done(s);
     rig_freeze(s->source, false);
+    rig_run(s->rig, 2 * OX_SEC); // it restarts, and no storage can be unregistered while a broker is starting
     scenario_settle(s);
     release(s);
     end_without_it(s);

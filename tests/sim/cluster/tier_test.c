@@ -15,8 +15,11 @@ static void ask(struct scenario *s, const char *method, const char *path, const 
 
 static void await_answer(struct scenario *s, const char *path, const char *words)
 {
-    for (int tries = 0; tries < 300 && !scenario_ask(s, "GET", path, NULL, words); tries++)
+    for (int tries = 0; tries < 300; tries++) {
+        if (scenario_ask(s, "GET", path, NULL, words))
+            return; // the traffic goes on, so the next answer may differ again
         rig_run(s->rig, OX_SEC);
+    }
     ask(s, "GET", path, NULL, words);
 }
 
