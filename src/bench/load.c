@@ -147,9 +147,13 @@ static uint64_t load_due(const struct load *l)
 }
 
 // The loop's timers count milliseconds; messages are due at microseconds.
+// At 100,000 messages/s, a wake-up for each would take a whole core from the broker. Those that wait in a batch anyway
+// share one, and their wait counts as latency.
 static void load_arm(struct load *l)
 {
     uint64_t due = load_due(l);
+    if (l->o->batch > 1)
+        due = OX_MAX(due, ox_now_ns(l->loop) + l->o->batch_delay_ns / 4);
     struct itimerspec at = {.it_value = {.tv_sec = (time_t)(due / OX_SEC), .tv_nsec = (long)(due % OX_SEC)}};
     timerfd_settime(l->tick_fd, TFD_TIMER_ABSTIME, &at, NULL);
 }

@@ -177,15 +177,16 @@ class Bench:
         self.rows.append((what, target, value, holds, sides))
 
     def ratio(self, what: str, medians: Medians, key: str, least: float = 0, most: float = 0) -> None:
-        """Adds the ratio of the first side to the second. 90 % of a side "null" also meets the target `least`."""
+        """Adds the ratio of the first side to the second. 90 % of a side "null" or "bare" also meets `least`."""
         values = {side: results[key] for side, results in medians.items() if key in results}
         ours, theirs, *_ = values.values()
         ratio = ours / theirs
         target = f">= {least:g}" if least else f"<= {most:.3g}" if most else ""
         text, holds = f"{ratio:.2f}", ratio >= least and (not most or ratio <= most)
-        if least and "null" in values:
-            share = ours / values["null"]
-            target, text, holds = f"{target}, or >= 0.9 of null", f"{text}; of null {share:.2f}", holds or share >= 0.9
+        for ceiling in values.keys() & {"null", "bare"} if least else ():
+            share = ours / values[ceiling]
+            target, text = f"{target}, or >= 0.9 of {ceiling}", f"{text}; of {ceiling} {share:.2f}"
+            holds = holds or share >= 0.9
         sides = (f"{side} {value:,.{0 if theirs >= 100 else 2}f}" for side, value in values.items())
         self.row(what, target, text, holds, "; ".join(sides))
 

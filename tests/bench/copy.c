@@ -3,52 +3,12 @@
 // oxbow-bench-copy FROM_URI TO_URI copies every closed ledger with the default quorums and prints the bytes per second.
 // It reads the next megabyte while it writes the last one. It verifies nothing, and deletes each copy again.
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "io/posix/posix.h"
-#include "ledger/bookkeeper/bookkeeper.h"
-#include "metastore/zookeeper/zookeeper.h"
+#include "bare.h"
 
 #define BATCH_BYTES (1U << 20)
 #define BATCH_ENTRIES 4096
 #define LEDGERS_MAX 10000
-
-static void op_done(struct ox_op *op)
-{
-    if (op->err != OX_OK) {
-        fprintf(stderr, "oxbow-bench-copy: %s: %s\n", op->name, ox_err_text(op->err));
-        exit(1);
-    }
-    ox_posix_stop(op->loop);
-}
-
-static void op_wait(const struct ox_op *op)
-{
-    while (ox_op_pending(op))
-        ox_posix_run(op->loop);
-}
-
-// Starts an operation with `call` and waits for it.
-#define AWAIT(loop, op, call) (ox_op_init(op, loop, op_done, #call), call, op_wait(op))
-
-static struct ox_place *cluster_open(struct ox_loop *loop, const char *text)
-{
-    struct ox_bk_uri uri;
-    struct ox_bk_open open = {0};
-    if (ox_bk_uri_parse(text, &uri, open.why) != OX_OK) {
-        fprintf(stderr, "oxbow-bench-copy: %s\n", open.why);
-        exit(2);
-    }
-    OX_CLEANUP(ox_free_ptr)
-    char *url = ox_asprintf("zk:%s", uri.servers);
-    struct ox_meta_zk_config zookeeper = {.url = url};
-    struct ox_bk_params params = {
-        .net = ox_posix_net(loop), .name = "bench", .uri = text, .root = uri.root, .config = ox_bk_config_default()};
-    AWAIT(loop, &open.op, ox_meta_zk_open(loop, &open.op, &zookeeper, &params.give_meta));
-    AWAIT(loop, &open.op, ox_bk_open(&open, &params));
-    ox_bk_uri_fini(&uri);
-    return open.place;
-}
 
 // Reads nothing if `first` is beyond the end.
 static void read_batch(struct ox_ledger *from, struct ox_read *read, int64_t first)
@@ -110,7 +70,8 @@ int main(int argc, char **argv)
     struct ox_log log;
     ox_posix_log_init(&log, OX_LOG_WARN);
     struct ox_loop *loop = ox_posix_loop_new(&log);
-    struct ox_place *from = cluster_open(loop, argv[1]), *to = cluster_open(loop, argv[2]);
+    struct ox_place *from = cluster_open(loop, argv[1], ox_bk_config_default());
+    struct ox_place *to = cluster_open(loop, argv[2], ox_bk_config_default());
     struct ox_ledger_list list = {.after = -1, .max = LEDGERS_MAX};
     AWAIT(loop, &list.op, ox_ledger_list(from, &list));
     uint64_t bytes = 0, took_ns = 1;

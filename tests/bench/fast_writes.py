@@ -41,10 +41,11 @@ from beside_pulsar import SCRATCH, TICK, Bench, Medians, Results, cpu_seconds, r
 from brokers import Brokers  # noqa: E402
 from buckets import CACHE, DELAYS  # noqa: E402
 from confluent_kafka.admin import NewTopic  # noqa: E402
-from kafka_as_shipped import PAYLOAD, start_kafka_cluster  # noqa: E402
+from kafka_as_shipped import start_kafka_cluster  # noqa: E402
 from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
+from perf_tools import PAYLOAD  # noqa: E402
 from postgres import Postgres  # noqa: E402
 from server import announce  # noqa: E402
 from transfers import print_warnings, progress  # noqa: E402

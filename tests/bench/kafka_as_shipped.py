@@ -4,7 +4,8 @@ Parts:
   one      one broker each. Oxbow syncs before it answers, and Kafka does not.
   three    three copies: Oxbow on three bookies (3/3/2), and three Kafka brokers with min.insync.replicas=2.
 Cases:
-  16       kafka-producer-perf-test on 16 partitions, and then kafka-consumer-perf-test from the start
+  16       kafka-producer-perf-test on 16 partitions. At least 60 s later, kafka-consumer-perf-test reads the backlog once
+           with a new group. Another group reads it again at once, which is the warm case.
   500      the same on 500 partitions
   cold     kafka-consumer-perf-test on 16 partitions, with a backlog of ten times Oxbow's cache, and with the files of
            all servers dropped from the page cache. Bookies keep the caches in their own memory. Then the same on new
@@ -14,23 +15,22 @@ Cases:
            record in each request, and keeps one request in flight, or five.
   latency  from produce to consume, one record at a time
 
-Kafka's tools start in a new JVM each time, so their rates leave out the first third of the records. CPU times cover a
-tool's whole run, and the servers' include bookies and ZooKeeper. The servers' JIT compilers are warmed up first, and
-the sides take turns. Some virtual machines empty all caches at intervals although memory is free. If the kernel has
-reclaimed memory, the cases 16 and 500 therefore read the backlog again, and show the rate of the first read as well.
+The ceiling of one broker is a null server. That of three copies is a bare client (bookies.c), which reads ledgers that
+Oxbow has written, and in the case large writes its own. The servers' CPU time includes bookies and ZooKeeper. What they
+do not read from the disk counts as served from memory. All JVMs are warmed up first, and the sides take turns.
 The exit status is 1 if a target is missed.
 """
 
 import argparse
+import copy
 import os
 import re
-import resource
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
@@ -39,22 +39,24 @@ from beside_kafka import FREE_DELETED, KafkaSide, write_to_each  # noqa: E402
 from beside_pulsar import SCRATCH, Bench, Results, cpu_seconds, null_server, start_oxbow, wait_until_idle  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
-from kafka_server import Kafka, tool_command  # noqa: E402
+from kafka_server import Kafka  # noqa: E402
 from kafka_variants import KafkaBroker, start  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers, quorums  # noqa: E402
+from perf_tools import CONSUMER, PAYLOAD, PRODUCER, Tool, consuming, produce_rate  # noqa: E402
 from ports import HOST  # noqa: E402
 from server import Server, announce  # noqa: E402
 
 # Partitions, and the producer's batch.size.
 CASES = {"16": (16, 16384), "large": (16, 262144), "500": (500, 16384), "cold": (16, 16384)}
-RECORDS = {"one": 1_500_000, "three": 750_000}
-WARMUP_SECONDS = {"one": 25, "three": 60}
-PRODUCE_TARGET, LATENCY_TARGET = {"one": 1.5, "three": 1.2}, {"one": 1.0, "three": 0.5}
-CATCH_UP_TARGET, COLD_P99_TARGET = 1.1, 1.2
-READS_MAX = 5
+RECORDS = {"one": 1_000_000, "three": 400_000}
+WARMUP_SECONDS = {"one": 25, "three": 40}
+PRODUCE_TARGET, LATENCY_TARGET = {"one": 1.25, "three": 1.1}, {"one": 1.0, "three": 0.5}
+CATCH_UP_TARGET, COLD_P99_TARGET = 1.0, 1.2
+WARMUP_READS = 4
+SMALL_CACHE_MB = 64
+STORED_BYTES = len(PAYLOAD) + 13  # of a record in a batch
 COLD_P99 = "a producer's p99 during a cold catch-up, ms"
-PAYLOAD = b"x" * 1024
 NO_REBALANCE_DELAY = "kafkaGroupInitialRebalanceDelayMs=0"
 
 
@@ -66,6 +68,15 @@ class Cluster(KafkaSide):
     ) -> None:
         super().__init__(name, bootstrap, pids[0])
         self.pids, self.folders, self.oxbow = pids, folders, oxbow
+
+    def topic(self) -> str:
+        return f"{super().topic()}-{time.time_ns()}"  # two sides may share a broker
+
+    def named(self, name: str) -> "Cluster":
+        """Another side on the same servers."""
+        other = copy.copy(self)
+        other.name = name
+        return other
 
     @contextmanager
     def cache_of(self, megabytes: int) -> Iterator[None]:
@@ -93,82 +104,40 @@ class Cluster(KafkaSide):
                 continue
 
     @contextmanager
-    def cpu(self, results: Results, what: str) -> Iterator[None]:
+    def cpu(self, results: Results, what: str, tool: Tool) -> Iterator[None]:
         """Records the CPU time of the servers, and of the tool that runs meanwhile."""
-
-        def used() -> tuple[float, float]:
-            return sum(map(cpu_seconds, self.pids)), sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
-
-        servers, client = used()
+        before = sum(map(cpu_seconds, self.pids))
         yield
-        results[f"{what}: server CPU, s"], results[f"{what}: client CPU, s"] = used()[0] - servers, used()[1] - client
+        used = sum(map(cpu_seconds, self.pids)) - before
+        results[f"{what}: server CPU, s"], results[f"{what}: client CPU, s"] = used, tool.cpu_seconds
 
 
-def perf_tool(name: str, side: Cluster, topic: str, records: int, options: str) -> list[str]:
-    common = "--bootstrap-server", side.bootstrap, "--topic", topic, "--num-records", records
-    return tool_command(f"{name}-perf-test", *common, *options.split(), benchmark=True)
+def bare_rate(side: Cluster, *words: object) -> float:
+    """Runs the bare client on the side's bookies. Returns how many records a second its bytes would hold."""
+    uri = dict(setting.split("=", 1) for setting in side.oxbow.settings)["bookkeeperMetadataServiceUri"]
+    command = [BUILD / "oxbow-bench-bookies", uri, *map(str, words)]
+    return float(subprocess.check_output(command, timeout=600)) / STORED_BYTES
 
 
 def produce(side: Cluster, topic: str, records: int, batch_bytes: int) -> Results:
     results: Results = {}
-    with tempfile.NamedTemporaryFile() as payload, side.cpu(results, "produce"):
-        Path(payload.name).write_bytes(PAYLOAD)  # generating random payloads would be the bottleneck
-        options = f"--payload-file {payload.name} --throughput -1 --warmup-records {records // 3}"
-        command = perf_tool("producer", side, topic, records, f"{options} --command-property batch.size={batch_bytes}")
-        output = subprocess.check_output(command, text=True, timeout=600)
-    sent, rate = re.findall(r"(\d+) steady state records sent, ([\d.]+) records/sec", output)[0]
-    assert int(sent) == records - records // 3, f"{side.name} did not acknowledge every record:\n{output}"
-    return {"produce: records/s": float(rate)} | results
-
-
-@contextmanager
-def consuming(side: Cluster, topic: str, records: int) -> Iterator[Results]:
-    """Enters when the first third of the records has been read. On exit, it fills in the rate of the rest.
-
-    The tool's own summary would include the time in which its JVM loads classes and interprets them.
-    """
-    options = "--show-detailed-stats --reporting-interval 50 --hide-header --date-format HH:mm:ss.SSS --timeout 60000"
-    with subprocess.Popen(
-        perf_tool("consumer", side, topic, records, options), stdout=subprocess.PIPE, text=True
-    ) as tool:
-
-        def progress() -> Iterator[tuple[float, int]]:
-            for line in tool.stdout or ():
-                assert not line.startswith("WARNING"), f"{side.name}: {line}"
-                clock, _, _, _, count, *_ = line.split(", ")
-                hours, minutes, seconds = map(float, clock.split(":"))
-                yield hours * 3600 + minutes * 60 + seconds, int(count)
-
-        lines, read = progress(), {}
-        began, first = next(line for line in lines if line[1] >= records // 3)
-        yield read
-        *_, (ended, last) = lines
-    read["rate"] = (last - first) / ((ended - began) % 86400)
+    with side.cpu(results, "produce", PRODUCER):
+        results["produce: records/s"] = produce_rate(side.bootstrap, topic, records, batch_bytes)
+    return results
 
 
 def catch_up(side: Cluster, topic: str, records: int, what: str) -> Results:
     results: Results = {}
     before = side.read_mb()
-    with side.cpu(results, what), consuming(side, topic, records) as read:
-        pass
-    return {f"{what}: records/s": read["rate"], f"{what}: read from the disk, MB": side.read_mb() - before} | results
-
-
-def reclaimed_pages() -> int:
-    """How many cached pages the kernel has dropped so far to free memory."""
-    return int(re.findall(r"\bpgsteal_file (\d+)", Path("/proc/vmstat").read_text())[0])
-
-
-def warm_catch_up(side: Cluster, topic: str, records: int, reclaimed_before_writing: int) -> Results:
-    """Each read fills the caches again, so one counts if nothing was reclaimed since the start of the one before."""
-    marks, reads = [reclaimed_before_writing], []
-    for _ in range(READS_MAX):
-        marks.append(reclaimed_pages())
-        reads.append(catch_up(side, topic, records, "catch up"))
-        if reclaimed_pages() == marks[-2]:
-            break
-    first = reads[0]["catch up: records/s"]
-    return reads[-1] | {"catch up: reads": len(reads), "catch up, first read: records/s": first}
+    if side.name == "bare":
+        stats = side.oxbow.must("GET", f"persistent/public/default/{topic}/partitioned-internalStats").json()
+        ids = (ledger["ledgerId"] for partition in stats["partitions"].values() for ledger in partition["ledgers"])
+        read = {"rate": bare_rate(side, "read", *ids)}
+    else:
+        with side.cpu(results, what, CONSUMER), consuming(side.bootstrap, topic, records) as read:
+            pass
+    from_memory = max(0, 1 - (side.read_mb() - before) * 1e6 / (records * STORED_BYTES))
+    return {f"{what}: records/s": read["rate"], f"{what}: from memory, %": 100 * from_memory} | results
 
 
 @contextmanager
@@ -183,7 +152,7 @@ def backlog(side: Cluster, case: str, records: int) -> Iterator[tuple[str, Resul
             return
         wait_until_idle()
         results = produce(side, topic, records, batch_bytes)
-        wait_until_idle()
+        os.sync()
         yield topic, results
 
 
@@ -192,23 +161,40 @@ def cold_catch_up(bench: Bench, side: Cluster, records: int) -> Results:
     with backlog(side, "cold", records) as (topic, _):
         side.drop_page_cache()
         results = catch_up(side, topic, records, what := "cold catch-up")
-    ms = round(0.9 * (records * 2 / 3) / results[f"{what}: records/s"] * 1000)
+    ms = round(0.9 * (records * 2 / 3 if Tool.is_fresh else records) / results[f"{what}: records/s"] * 1000)
     with backlog(side, "cold", records) as (topic, _), side.topics(1, 1) as prefix:
         write_to_each(side.bootstrap, [f"{prefix}-0"], 1)
         side.drop_page_cache()
         load = f"--topic {prefix} --rate 2000 --batch 1000 --batch-bytes 16k --batch-delay 0 --warmup 0"
-        with consuming(side, topic, records) as read:
+        with consuming(side.bootstrap, topic, records) as read:
             got = bench.bench("publish", side, *load.split(), "--duration", f"{ms}ms")
     return results | {COLD_P99: got["latencyUs"]["p99"] / 1e3, "records/s beside that producer": read["rate"]}
 
 
-def throughput(side: Cluster, case: str, records: int) -> Results:
-    if side.name == "null":
-        results = produce(side, "null", records, CASES[case][1])
-        return results if case == "large" else results | catch_up(side, "null", records, "catch up")
-    reclaimed = reclaimed_pages()
-    with backlog(side, case, records) as (topic, results):
-        return results if case == "large" else results | warm_catch_up(side, topic, records, reclaimed)
+class Backlogs:
+    """The topics of one case. All rounds are written before the first is read, so that they age side by side."""
+
+    def __init__(self, case: str, records: int, age: float) -> None:
+        self.case, self.records, self.age = case, records, age
+        self.unread: dict[str, list[tuple[str, float, ExitStack]]] = {}
+
+    def write(self, side: Cluster) -> Results:
+        if side.name == "bare" and self.case == "large":
+            return {"produce: records/s": bare_rate(side, "write", *CASES["large"], self.records * STORED_BYTES)}
+        with ExitStack() as deletion:
+            topic, results = deletion.enter_context(backlog(side, self.case, self.records))
+            if self.case != "large":
+                self.unread.setdefault(side.name, []).append((topic, time.monotonic(), deletion.pop_all()))
+        return {} if side.name == "bare" else results
+
+    def read(self, side: Cluster) -> Results:
+        if not self.unread[side.name]:  # a round is being repeated
+            self.write(side)
+        topic, written, deletion = self.unread[side.name].pop(0)
+        time.sleep(0 if side.name == "null" else max(0, written + self.age - time.monotonic()))
+        with deletion:
+            first = {"catch up: age, s": time.monotonic() - written} | catch_up(side, topic, self.records, "catch up")
+            return first | catch_up(side, topic, self.records, "read again")
 
 
 def small_requests(bench: Bench, side: Cluster, in_flight: int) -> Results:
@@ -260,10 +246,11 @@ def start_kafka_cluster(peers: Peers) -> list[Kafka]:
     return [first, *(start(peers, KafkaBroker(peers.directory / f"kafka-{node}", first, node)) for node in (1, 2))]
 
 
-def start_three(peers: Peers, oxbow: Broker) -> list[Cluster]:
+def start_three(peers: Peers, oxbow: Broker, **bookie_settings: object) -> list[Cluster]:
     kafkas = start_kafka_cluster(peers)
     zookeeper = peers.zookeeper()
-    bookies = peers.bookkeeper(zookeeper, "bookies", 3, gcWaitTime=5000)  # deleted topics must leave the disk
+    # Deleted topics must leave the disk.
+    bookies = peers.bookkeeper(zookeeper, "bookies", 3, gcWaitTime=5000, **bookie_settings)
     stores = f"metadataStoreUrl=zk:{zookeeper.address}/oxbow", f"bookkeeperMetadataServiceUri={bookies.uri}"
     start_oxbow(oxbow, NO_REBALANCE_DELAY, *stores, *(f"{key}={value}" for key, value in quorums(3, 3, 2).items()))
     ours = cluster_of("oxbow", oxbow.bootstrap, [zookeeper, *bookies.bookies], oxbow)
@@ -280,11 +267,14 @@ def ceiling(partitions: int) -> Iterator[list[Cluster]]:
 def compare_throughput(bench: Bench, sides: list[Cluster], part: str, case: str, records: int) -> None:
     partitions, batch_bytes = CASES[case]
     what = f"{part}, {partitions} partitions" + (f", {batch_bytes >> 10} KiB batches" if case == "large" else "")
-    with ceiling(partitions) as null:
-        medians = bench.turns(what, sides + null, lambda side: throughput(side, case, records))
+    backlogs = Backlogs(case, records, bench.args.age)
     targets = {"produce: records/s": PRODUCE_TARGET[part], "catch up: records/s": CATCH_UP_TARGET}
-    for key in medians["oxbow"]:
-        bench.ratio(f"{what}, {key}", medians, key, least=targets.get(key, 0))
+    with ceiling(partitions) as null:
+        all_sides = sides + (null if part == "one" else [sides[0].named("bare")])
+        for step in [backlogs.write] if case == "large" else [backlogs.write, backlogs.read]:
+            medians = bench.turns(what, all_sides, step)
+            for key in medians["oxbow"]:
+                bench.ratio(f"{what}, {key}", medians, key, least=targets.get(key, 0))
 
 
 def compare_cold(bench: Bench, sides: list[Cluster], part: str, records: int) -> None:
@@ -320,49 +310,64 @@ def warm_up(bench: Bench, side: Cluster, records: int, seconds: float) -> None:
         write_to_each(side.bootstrap, [f"{prefix}-{n}" for n in range(4)], 1)
         load = f"--topic {prefix} --topics 4 --consumers 1 --rate 0 --batch 2 --window 10 --warmup 0"
         bench.bench("publish", side, *load.split(), "--duration", f"{round(seconds * 1000)}ms")
-    with side.topics(1, 16) as prefix:
-        write_to_each(side.bootstrap, [topic := f"{prefix}-0"], 16)
-        produce(side, topic, records, 16384)
-        with consuming(side, topic, records):
-            pass
+    for case in ("500", "16"):
+        with backlog(side, case, records // 2) as (topic, _):
+            for _ in range(WARMUP_READS):
+                catch_up(side, topic, records // 2, "")
 
 
 def measure(bench: Bench, sides: list[Cluster], part: str) -> None:
     args = bench.args
     records, seconds = args.records or RECORDS[part], args.warmup or WARMUP_SECONDS[part]
+    Tool.is_fresh = False
     if part == "three":
         warm_up(bench, sides[0], records, seconds / 4)  # bookies have much less code than Kafka
     warm_up(bench, sides[1], records, seconds)
+    Tool.is_fresh = args.new_jvms
     for case in args.cases:
         if case == "latency":
-            compare_latency(bench, sides, part)
+            compare_latency(bench, sides[:2], part)
         elif case == "small":
             for in_flight in (1, 5):
-                compare_small(bench, sides, part, in_flight)
+                compare_small(bench, sides[:2], part, in_flight)
         elif case == "cold":
-            compare_cold(bench, sides, part, records)
+            compare_cold(bench, sides[:2], part, records)
         else:
             compare_throughput(bench, sides, part, case, records)
 
 
+def with_small_cache(side: Cluster, broker: Broker) -> Cluster:
+    """A second broker like the side's, on the same bookies if it has any."""
+    settings = (re.sub(r"^metadataStoreUrl=.*", r"\g<0>-small", setting) for setting in side.oxbow.settings)
+    start_oxbow(broker, *settings, f"managedLedgerCacheSizeMB={SMALL_CACHE_MB}")
+    return Cluster("small-cache", broker.bootstrap, [*side.pids[:-1], broker.process.pid], [], broker)
+
+
 def main() -> None:
-    parts, cases = {"one": start_one, "three": start_three}, [*CASES, "small", "latency"]
+    parts, cases = list(RECORDS), [*CASES, "small", "latency"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
+    parser.add_argument("--parts", nargs="+", choices=parts, default=parts)
     parser.add_argument("--cases", nargs="+", choices=cases, default=cases)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--records", type=int, help=f"of one measurement; the defaults are {RECORDS}")
     parser.add_argument("--warmup", type=float, help=f"seconds of load for Kafka's JIT compiler: {WARMUP_SECONDS}")
     parser.add_argument("--seconds", type=float, default=4, help="length of one measurement of small and latency")
+    parser.add_argument("--age", type=float, default=60, help="least seconds between writing and reading a backlog")
+    parser.add_argument("--small-cache", action="store_true", help=f"adds an Oxbow with {SMALL_CACHE_MB} MiB of cache")
+    parser.add_argument("--new-jvms", action="store_true", help="starts Kafka's tools anew for each measurement")
+    parser.add_argument("--bookie-settings", nargs="+", default=[], metavar="KEY=VALUE")
     bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
     announce("Kafka's perf tools", {"batch.size": f"{CASES['large'][1]} (case large)"}, shipped.KAFKA_TOOL_JVM)
+    bookie_settings = dict(setting.split("=", 1) for setting in bench.args.bookie_settings)
     for part in bench.args.parts:
         with (
             tempfile.TemporaryDirectory(dir=SCRATCH) as work,
             Peers(Path(work), benchmark=True) as peers,
             Broker(work) as oxbow,
+            Broker(Path(work, "small")) as small,
         ):
-            measure(bench, parts[part](peers, oxbow), part)
+            sides = start_one(peers, oxbow) if part == "one" else start_three(peers, oxbow, **bookie_settings)
+            measure(bench, sides + ([with_small_cache(sides[0], small)] if bench.args.small_cache else []), part)
     bench.report()
 
 

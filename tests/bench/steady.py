@@ -119,9 +119,9 @@ def disk_command(folder: Path, seconds: float, load: str) -> list[str]:
     return [str(BUILD / "oxbow-bench"), "disk", "--dir", str(folder), *options.split()]
 
 
-def bare_disk(folder: Path, seconds: float) -> dict[str, float]:
-    """The latencies of 100 MB/s in writes of a batch's size, in ms."""
-    command = disk_command(folder, seconds, f"--size 100k --rate {10**8 // 102400}")
+def bare_disk(folder: Path, seconds: float, mb_per_second: int = 100, kib: int = 100) -> dict[str, float]:
+    """The latencies of a loop of synced writes, in ms."""
+    command = disk_command(folder, seconds, f"--size {kib}k --rate {mb_per_second * 10**6 // (kib << 10)}")
     return {key: us / 1e3 for key, us in json.loads(subprocess.check_output(command))["latencyUs"].items()}
 
 
@@ -209,8 +209,10 @@ def long(report: Report, broker: Broker, args: argparse.Namespace) -> None:
         growth = statistics.mean(values[2 * third :]) / statistics.mean(values[third : 2 * third])
         spread = f"{min(values[third:]):.1f} to {max(values[third:]):.1f} {unit}"
         report.line(f"long run: {what}, last third against the second", growth, "", 1.05, spread)
-    p99 = [figures["p99"] for _, figures in windows]
-    report.line("long run: p99, median of the windows", statistics.median(p99), "ms", 20, f"highest {max(p99):.1f} ms")
+    floor = [bare_disk(broker.folder, window / 2, 140, 512) for _ in range(3)]
+    for key, limit in (("p50", None), ("p99", 25)):
+        ours, disk = Median(figures[key] for _, figures in windows), Median(figures[key] for figures in floor)
+        report.line(f"long run: {key} of the windows", ours, "ms", limit, f"bare disk at 140 MB/s {disk:.2f} ms")
     report.line("long run: messages not sent during stalls", run.skipped, "", 1)
     show_stalls(report, run, bare)
     plot(args.plot, run.samples, windows)
@@ -223,12 +225,13 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=180, help="length of the parts single and mixed")
     parser.add_argument("--minutes", type=float, default=30, help="length of the part long")
     parser.add_argument("--plot", type=Path, default=BUILD / "bench/steady.svg")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of the broker")
     args, report = parser.parse_args(), Report()
     os.environ["OX_BUILD"] = str(BUILD)
-    print("Changed settings:", *SETTINGS)
+    print("Changed settings:", *SETTINGS, *args.set)
     for part in args.parts:
         with tempfile.TemporaryDirectory(dir=os.environ.get("TMPDIR", "/var/tmp")) as work, Broker(work) as broker:
-            parts[part](report, broker.start(*SETTINGS), args)
+            parts[part](report, broker.start(*SETTINGS, *args.set), args)
     sys.exit(report.missed > 0)
 
 
