@@ -54,7 +54,7 @@ struct ox_file_range {
 
 enum ox_read_mode {
     OX_READ_CACHED,
-    OX_READ_DIRECT, // a hint to bypass the page cache; the buffer and all ranges must be aligned to OX_DIRECT_ALIGN
+    OX_READ_DIRECT, // a hint to bypass the page cache
 };
 
 // Free space of a file system.

@@ -351,8 +351,7 @@ static struct sim_file *sim_file_of(struct ox_file *f)
 static void file_read(struct ox_file *f, struct ox_op *op, void *buf, const struct ox_file_range *ranges, size_t count,
                       enum ox_read_mode mode, size_t *ret_len)
 {
-    for (size_t i = 0; i < count && mode == OX_READ_DIRECT; i++)
-        OX_ASSERT(((uintptr_t)buf | ranges[i].offset | ranges[i].len) % OX_DIRECT_ALIGN == 0);
+    (void)mode;
     struct disk_task *t = disk_task_new(f->fs, sim_file_of(f), op, read_run);
     t->buf = buf;
     t->ranges = ox_memdup(ranges, count * sizeof *ranges);

@@ -157,8 +157,12 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_rest(uint64_t crc, cons
 __attribute__((target("sse4.2,pclmul"))) static uint32_t crc32c_fast(uint32_t start, const uint8_t *p, size_t len)
 {
     uint64_t crc = start;
-    for (; len >= 3 * CRC32C_LANE; p += 3 * CRC32C_LANE, len -= 3 * CRC32C_LANE)
+    for (; len >= 3 * CRC32C_LANE; p += 3 * CRC32C_LANE, len -= 3 * CRC32C_LANE) {
+        // The processor does not see three lanes as one stream, so it would wait for bytes that are not in its caches.
+        for (size_t at = 6 * CRC32C_LANE; at < 9 * CRC32C_LANE && at < len; at += 64)
+            __builtin_prefetch(p + at);
         crc = crc32c_lanes(crc, p);
+    }
     return crc32c_rest(crc, p, len);
 }
 

@@ -88,22 +88,23 @@ static void test_posix_file_reads_what_many_parts_wrote(void **state)
     files_end(&t);
 }
 
-// There are more ranges than the kernel's queue takes at once. The second read ends in the middle of its last range.
+// No range is aligned, there are more than the kernel's queue takes at once, and the last exceeds the queue's buffer. The
+// second read ends in the middle of that range.
 static void test_posix_direct_reads_are_like_others(void **state)
 {
     (void)state;
     enum { RANGES = 100 };
-    const size_t block = OX_DIRECT_ALIGN, bytes = block * 2 * RANGES;
+    const size_t bytes = (6U << 20) + 77;
     struct files t;
     struct ox_file *f;
     struct ox_file_range ranges[RANGES];
     files_start(&t);
     assert_int_equal(files_open(&t, "f", OX_OPEN_WRITE | OX_OPEN_CREATE, &f, NULL), OX_OK);
-    uint8_t *data = malloc(bytes), *back = aligned_alloc(block, bytes);
+    uint8_t *data = malloc(bytes), *back = malloc(bytes);
     for (size_t i = 0; i < bytes; i++)
         data[i] = (uint8_t)(i % 251);
     for (size_t i = 0; i < RANGES; i++)
-        ranges[i] = (struct ox_file_range){(2 * i + 1) * block, block};
+        ranges[i] = (struct ox_file_range){i * 9001 + 1, i + 1 < RANGES ? i * 90 + 1 : bytes - i * 9001 - 1};
     for (size_t missing = 0, n = 0; missing <= 100; missing += 100) {
         ox_file_truncate(f, &t.op, 0);
         assert_int_equal(rig_wait(&t.op), OX_OK);
@@ -112,9 +113,10 @@ static void test_posix_direct_reads_are_like_others(void **state)
         memset(back, 0, bytes);
         ox_file_read_ranges(f, &t.op, back, ranges, RANGES, OX_READ_DIRECT, &n);
         assert_int_equal(rig_wait(&t.op), OX_OK);
-        assert_int_equal(n, RANGES * block - missing);
-        for (size_t i = 0; i < RANGES; i++)
-            assert_memory_equal(back + i * block, data + ranges[i].offset, OX_MIN(block, n - i * block));
+        size_t at = 0;
+        for (size_t i = 0; i < RANGES; at += ranges[i++].len)
+            assert_memory_equal(back + at, data + ranges[i].offset, OX_MIN(ranges[i].len, n - at));
+        assert_int_equal(n, at - missing);
     }
     free(data);
     free(back);

@@ -3,11 +3,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "io/direct.h"
 
 #define READ_GAP (32U << 10)    // reading a gap up to this size costs a disk less than another request
 #define READ_AHEAD (128U << 10) // the kernel may cut longer announcements short
@@ -65,31 +67,72 @@ enum ox_err posix_read_cached(struct posix_read *r)
     return err;
 }
 
-// Returns only when the kernel has finished with every buffer. True if all ranges were read whole.
-static bool read_wave(struct posix_read *r, int fd, aio_context_t context, size_t first, size_t count)
+// The requests that the disk gets at once. They fill the queue's buffer with whole blocks.
+struct wave {
+    struct iocb requests[READ_QUEUE_DEPTH];
+    struct iovec wanted[READ_QUEUE_DEPTH]; // the bytes of each that were asked for
+    size_t count;
+    size_t range, done; // the next wave starts after so many bytes of this range
+};
+
+static void wave_plan(struct wave *w, const struct posix_read *r, int fd, const struct posix_read_queue *queue)
 {
-    struct iocb requests[READ_QUEUE_DEPTH], *list[READ_QUEUE_DEPTH];
-    struct io_event events[READ_QUEUE_DEPTH];
-    for (size_t i = 0; i < count; i++) {
-        struct ox_file_range range = r->ranges[first + i];
-        requests[i] = (struct iocb){.aio_data = range.len,
-                                    .aio_lio_opcode = IOCB_CMD_PREAD,
-                                    .aio_fildes = (uint32_t)fd,
-                                    .aio_buf = (uintptr_t)(r->buf + r->got),
-                                    .aio_nbytes = range.len,
-                                    .aio_offset = (int64_t)range.offset};
-        list[i] = &requests[i];
-        r->got += range.len;
+    size_t used = 0;
+    for (w->count = 0; w->count < READ_QUEUE_DEPTH && w->range < r->count && used < queue->bytes; w->count++) {
+        struct ox_file_range range = r->ranges[w->range];
+        size_t skip = (range.offset + w->done) % OX_DIRECT_ALIGN;
+        size_t len = OX_MIN(range.len - w->done, queue->bytes - used - skip);
+        size_t blocks = (skip + len + OX_DIRECT_ALIGN - 1) / OX_DIRECT_ALIGN * OX_DIRECT_ALIGN;
+        w->requests[w->count] = (struct iocb){.aio_data = skip + len,
+                                              .aio_lio_opcode = IOCB_CMD_PREAD,
+                                              .aio_fildes = (uint32_t)fd,
+                                              .aio_buf = (uintptr_t)(queue->buffer + used),
+                                              .aio_nbytes = blocks,
+                                              .aio_offset = (int64_t)(range.offset + w->done - skip)};
+        w->wanted[w->count] = (struct iovec){queue->buffer + used + skip, len};
+        used += blocks;
+        w->done += len;
+        if (w->done == range.len) {
+            w->range++;
+            w->done = 0;
+        }
     }
-    long pending = syscall(SYS_io_submit, context, count, list);
-    bool whole = pending == (long)count;
+}
+
+// Returns only when the kernel has finished with the buffer. True if all wanted bytes were read.
+static bool wave_run(struct wave *w, aio_context_t context)
+{
+    struct iocb *list[READ_QUEUE_DEPTH];
+    struct io_event events[READ_QUEUE_DEPTH];
+    for (size_t i = 0; i < w->count; i++)
+        list[i] = &w->requests[i];
+    long pending = syscall(SYS_io_submit, context, w->count, list);
+    bool whole = pending == (long)w->count;
     while (pending > 0) {
         long done = syscall(SYS_io_getevents, context, pending, pending, events, NULL);
         OX_ASSERT(done >= 0 || errno == EINTR);
         for (long i = 0; i < done; i++, pending--)
-            whole &= events[i].res == (int64_t)events[i].data;
+            whole &= events[i].res >= (int64_t)events[i].data;
     }
     return whole;
+}
+
+// A virtual disk fills one huge page about twice as fast as the scattered pages of the heap, which pays for the copy.
+static bool read_through(struct posix_read *r, int fd, struct posix_read_queue *queue)
+{
+    if (!queue->context && syscall(SYS_io_setup, READ_QUEUE_DEPTH, &queue->context) != 0)
+        return false;
+    if (!queue->buffer)
+        queue->buffer = ox_direct_alloc(OX_DIRECT_LARGE, &queue->bytes);
+    r->got = 0;
+    for (struct wave w = {0}; w.range < r->count;) {
+        wave_plan(&w, r, fd, queue);
+        if (!wave_run(&w, queue->context))
+            return false;
+        for (size_t i = 0; i < w.count; r->got += w.wanted[i++].iov_len)
+            memcpy(r->buf + r->got, w.wanted[i].iov_base, w.wanted[i].iov_len);
+    }
+    return true;
 }
 
 bool posix_read_direct(struct posix_read *r, int direct_fd, struct posix_read_queue *queues, size_t count)
@@ -99,10 +142,7 @@ bool posix_read_direct(struct posix_read *r, int direct_fd, struct posix_read_qu
         queue++;
     if (queue == queues + count)
         return false;
-    bool whole = queue->context || syscall(SYS_io_setup, READ_QUEUE_DEPTH, &queue->context) == 0;
-    r->got = 0;
-    for (size_t i = 0; whole && i < r->count; i += READ_QUEUE_DEPTH)
-        whole = read_wave(r, direct_fd, queue->context, i, OX_MIN(r->count - i, (size_t)READ_QUEUE_DEPTH));
+    bool whole = read_through(r, direct_fd, queue);
     atomic_store(&queue->taken, false);
     return whole;
 }
@@ -111,4 +151,5 @@ void posix_read_queue_fini(struct posix_read_queue *queue)
 {
     if (queue->context)
         (void)syscall(SYS_io_destroy, queue->context);
+    ox_direct_free(queue->buffer, queue->bytes);
 }

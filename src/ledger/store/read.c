@@ -296,27 +296,11 @@ static ox_step read_rebuilt(struct ox_seq *q)
 }
 
 // Synced entries are not in the page cache, and filling it costs more than the read itself. That pays only for a ledger
-// that is read more than once.
+// that has many readers, so it begins with the third.
 static bool read_is_direct(const struct reading *g)
 {
-    return g->is_bulk && g->store->cfg.sync == OX_STORE_SYNC && g->sl->read_bytes < g->sl->length &&
+    return g->is_bulk && g->store->cfg.sync == OX_STORE_SYNC && g->sl->read_bytes < 2 * g->sl->length &&
            g->want / g->range_count >= READ_DIRECT_RANGE;
-}
-
-// Widens the ranges to whole blocks. They stay apart, because a gap between two is longer than a block.
-static void read_align(struct reading *g)
-{
-    _Static_assert(STORE_READ_GAP >= OX_DIRECT_ALIGN && OX_SEG_BLOCK == OX_DIRECT_ALIGN,
-                   "aligned ranges do not overlap");
-    g->want = 0;
-    for (uint32_t i = 0, item = 0; i < g->range_count; i++) {
-        struct ox_file_range *range = &g->ranges[i];
-        uint64_t from = range->offset - range->offset % OX_SEG_BLOCK, to = ox_align_block(range->offset + range->len);
-        for (; item < g->item_count && g->items[item].offset < to; item++)
-            g->item_at[item] = (uint32_t)(g->want + g->items[item].offset - from);
-        *range = (struct ox_file_range){from, to - from};
-        g->want += range->len;
-    }
 }
 
 static ox_step read_data(struct ox_seq *q)
@@ -338,11 +322,7 @@ static ox_step read_fetch(struct ox_seq *q)
 {
     struct reading *g = read_of(q);
     enum ox_read_mode mode = read_is_direct(g) ? OX_READ_DIRECT : OX_READ_CACHED;
-    size_t alignment = mode == OX_READ_DIRECT ? OX_DIRECT_ALIGN : 1;
-    if (mode == OX_READ_DIRECT)
-        read_align(g);
-    g->data = ox_buf_new(g->want + alignment - 1, &g->into);
-    g->into += -(uintptr_t)g->into % alignment;
+    g->data = ox_buf_new(g->want, &g->into);
     ox_seq_bind(q, &g->op, "read entries");
     ox_file_read_ranges(g->seg->file, &g->op, g->into, g->ranges, g->range_count, mode, &g->got);
     return OX_WAIT(q, read_data_got);
@@ -351,7 +331,7 @@ static ox_step read_fetch(struct ox_seq *q)
 static void read_give(struct reading *g, size_t from, size_t len)
 {
     struct ox_read *r = g->read;
-    *OX_APPEND(r->entries, r->count, g->cap) = ox_buf_sub(g->data, (size_t)(g->into - g->data.data) + from, len);
+    *OX_APPEND(r->entries, r->count, g->cap) = ox_buf_sub(g->data, from, len);
     g->sl->read_bytes += len;
     g->bytes += len;
     g->entry++;

@@ -16,9 +16,29 @@ static size_t entry_bytes(int64_t entry)
     return 9000 + (size_t)entry * 131;
 }
 
-// Reads the whole ledger, and returns whether its first entry came in a buffer that was widened to whole blocks.
+// Takes the place of the simulated disk's calls, and counts the direct reads.
+struct spy {
+    struct ox_fs_body body;
+    const struct ox_fs_body *real;
+    unsigned *direct;
+};
+
+static void spy_read(struct ox_file *f, struct ox_op *op, void *buf, const struct ox_file_range *ranges, size_t count,
+                     enum ox_read_mode mode, size_t *ret_len)
+{
+    const struct spy *spy = (const struct spy *)f->fs->body;
+    *spy->direct += mode == OX_READ_DIRECT;
+    spy->real->read(f, op, buf, ranges, count, mode, ret_len);
+}
+
+// Reads the whole ledger, and returns whether that bypassed the page cache.
 static bool read_all(struct store_rig *rig, struct ox_ledger *l)
 {
+    unsigned direct = 0;
+    struct ox_fs *fs = ox_sim_fs(rig->node);
+    struct spy spy = {*fs->body, fs->body, &direct};
+    spy.body.read = spy_read;
+    fs->body = &spy.body;
     struct ox_read r = {.last = ENTRIES - 1, .bytes_max = UINT64_C(8) << 20};
     ox_op_init(&r.op, rig->loop, ox_sim_done, "read");
     ox_ledger_read(l, &r);
@@ -29,12 +49,12 @@ static bool read_all(struct store_rig *rig, struct ox_ledger *l)
         struct ox_buf expected = store_rig_bytes(1, e, entry_bytes(e));
         assert_true(ox_buf_equal(r.entries[e], expected));
     }
-    bool aligned = r.entries[0].slab->size % OX_DIRECT_ALIGN == OX_DIRECT_ALIGN - 1;
+    fs->body = spy.real;
     ox_read_fini(&r);
-    return aligned;
+    return direct > 0;
 }
 
-static void test_only_the_first_pass_over_a_synced_ledger_is_direct(void **state)
+static void test_only_the_first_two_passes_over_a_synced_ledger_are_direct(void **state)
 {
     (void)state;
     for (int synced = 0; synced < 2; synced++) {
@@ -51,6 +71,7 @@ static void test_only_the_first_pass_over_a_synced_ledger_is_direct(void **state
             if (e % 3 == 0)
                 assert_int_equal(store_rig_append(&rig, other, e / 3, (size_t)e * 97 + 1), OX_OK);
         }
+        assert_int_equal(read_all(&rig, l), synced);
         assert_int_equal(read_all(&rig, l), synced);
         assert_false(read_all(&rig, l));
         ox_ledger_release(l);
@@ -214,7 +235,7 @@ static void test_reads_that_wait_go_on_after_a_failed_one_and_end_with_a_crash(v
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_the_first_pass_over_a_synced_ledger_is_direct),
+        cmocka_unit_test(test_only_the_first_two_passes_over_a_synced_ledger_are_direct),
         cmocka_unit_test(test_the_index_cache_keeps_to_its_size),
         cmocka_unit_test(test_large_reads_hold_back_but_progress_under_constant_appends),
         cmocka_unit_test(test_large_reads_fill_the_pool_beside_an_idle_journal),
