@@ -47,7 +47,7 @@ struct ox_ml_ledger {
     struct ox_mledger *ml;                 // private
     struct ox_link idle;                   // private: in factory->handles while its handle can be closed
     uint64_t cache_id;                     // private: names it in the cache
-    struct ox_cache_demand *demand;        // private: for its appended entries in the cache, or NULL
+    struct ox_cache_demand *demand;        // private: for its entries in the cache, or NULL
     struct ox_list fetches;                // private: cached reads that are waiting for its storage
 };
 

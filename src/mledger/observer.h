@@ -5,6 +5,16 @@
 #include "mledger/format/observed.h"
 #include "mledger/mledger.h"
 
+#define OX_ML_READERS 4
+
+// A reader that has no cursor, such as a Kafka consumer.
+struct ox_ml_reader {
+    int64_t offset;      // where its next read will start, in the observer's numbers
+    struct ox_pos next;  // it has read all entries before this one
+    uint64_t since_ns;   // its first read
+    uint64_t expires_ns; // it is forgotten then
+};
+
 // Set ml->observer to attach one. The callbacks run inside the log's own steps and must not call back into it.
 struct ox_ml_observer {
     // An entry has been acknowledged. Readers and its writer have not been told yet. May be NULL.
@@ -31,7 +41,12 @@ struct ox_ml_observer {
     uint64_t mirror_ended_ms;   // wall time at which that ended; 0 if that is not known
     bool passive;    // it only numbers the entries: none of its clients has read or written them, so no policy changes
     bool needs_keys; // the log is compacted by key, and compaction never removes a record without one
+    struct ox_ml_reader readers[OX_ML_READERS]; // private: the slowest ones
 };
+
+// Says that a reader has got the offsets from `from` to before `to`, and the entries before `next`. For five minutes, the
+// cache then grows for the entries that it has not read. The log must have an observer.
+void ox_ml_note_reader(struct ox_mledger *ml, int64_t from, int64_t to, struct ox_pos next);
 
 // Says that the observer has caught up with the log, so that its first_offset can be stored.
 void ox_ml_observer_ready(struct ox_mledger *ml);

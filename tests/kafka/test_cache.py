@@ -63,10 +63,20 @@ def test_a_backlog_is_served_from_memory_that_the_kernel_may_take(broker):
     assert mib_of(broker, "oxbow_memory_needed_bytes") < mib_of(broker, "process_resident_memory_bytes") - 40
 
 
+def test_a_consumer_that_keeps_up_costs_no_new_memory(broker):
+    records.create(broker.bootstrap, "t", 1)
+    with records.assigned(broker.bootstrap, "t", 1, fetch_queue_backoff_ms=10) as consumer:
+        for first in range(0, 4 * 72, 48):
+            records.write(broker.bootstrap, "t", ({"value": value(first + i)} for i in range(48)))
+            assert all(consumer.poll(records.DEADLINE).value() == value(first + i) for i in range(48))
+    assert mib_of(broker, "pulsar_ml_cache_used_size") < 48
+
+
 def test_a_configured_size_bounds_the_cache_and_a_scan_evicts_nothing(new_broker):
     broker = new_broker.start("managedLedgerCacheSizeMB=16")
     write(broker, "old", 32)
     write(broker, "recent", 8)
+    check(broker, "old", 1)  # a scan is cached only if another reader is behind it
     check(broker, "old", 32)
     assert (before := misses(broker)) > 0
     check(broker, "recent", 8)
@@ -209,6 +219,7 @@ def test_another_process_can_take_the_memory_of_the_cache(cgroup, tmp_path):
             write(broker, topic, 140)
             if (cached := mib_of(broker, "oxbow_cache_reclaimable_bytes")) > 100:
                 break
+            broker.restart()  # or else the cache would not grow for a while
         assert cached > 100
         subprocess.run(cgroup.command(sys.executable, "-c", f"b'x' * {170 * MIB}"), check=True)
         assert mib_of(broker, "oxbow_cache_reclaimable_bytes") < 80

@@ -438,6 +438,35 @@ static void test_storage_works_while_a_consumer_processes_records(void **state)
     }
 }
 
+static void test_two_responses_are_read_ahead_for_a_quick_consumer_and_nothing_twice(void **state)
+{
+    struct kafka_world *w = *state;
+    struct fetcher f;
+    start_catching_up(w, &f);
+    const struct ox_mledger *ml = ox_topic_find(&w->rig.shard, TOPIC)->ml;
+    uint64_t before = ml->read_entries;
+    for (int64_t offset = 2; offset < 20; offset += 2) {
+        ox_sim_run_for(w->rig.sim, 240 * OX_MS);
+        uint64_t start = ox_sim_now(w->rig.sim);
+        assert_int_equal(fetch_at(w, &f, offset), offset);
+        assert_int_equal(fetch_at(w, &f, offset + 1), offset + 1);
+        assert_true(ox_sim_now(w->rig.sim) - start < 50 * OX_MS);
+    }
+    assert_int_equal(ml->read_entries - before, 18);
+}
+
+static void test_cache_learns_where_a_consumer_is(void **state)
+{
+    struct kafka_world *w = *state;
+    struct fetcher f;
+    start_catching_up(w, &f);
+    assert_int_equal(fetch_at(w, &f, 2), 2); // this was read ahead
+    const struct ox_mledger *ml = ox_topic_find(&w->rig.shard, TOPIC)->ml;
+    const struct ox_ml_reader *reader = &ml->observer->readers[OX_ML_READERS - 1];
+    assert_true(reader->offset == 3 && ox_pos_equal(reader->next, (struct ox_pos){ml->ledgers[0]->where.id, 3}));
+    assert_int_equal(reader[-1].expires_ns, 0);
+}
+
 static void test_records_that_were_read_ahead_follow_seeks_deletes_and_unloads(void **state)
 {
     struct kafka_world *w = *state;
@@ -543,6 +572,8 @@ int main(void)
         KAFKA_TEST(test_long_poll_waits_for_min_bytes_across_an_unload),
         KAFKA_TEST(test_session_reports_changes_fairly),
         KAFKA_TEST(test_storage_works_while_a_consumer_processes_records),
+        KAFKA_TEST(test_two_responses_are_read_ahead_for_a_quick_consumer_and_nothing_twice),
+        KAFKA_TEST(test_cache_learns_where_a_consumer_is),
         KAFKA_TEST(test_records_that_were_read_ahead_follow_seeks_deletes_and_unloads),
         KAFKA_TEST(test_a_partition_that_is_out_of_range_closes_while_another_is_read),
         KAFKA_TEST(test_nothing_is_read_ahead_for_a_slow_consumer),

@@ -25,8 +25,8 @@ struct fetch {
     size_t quota_bytes;       // what the client's quota allows
     size_t empty_bytes;       // of those, in partitions that return no record: they do not count towards min_bytes
     struct ox_buf no_records; // what an empty list points to: some clients cannot read a null one
+    uint64_t pause_ns;        // since the last response of its session; UINT64_MAX if there was none
     bool urgent;              // answer without waiting for more
-    bool is_prompt;           // it came soon enough after the last response to find what was read ahead
     bool is_short;            // this attempt got less room than it wanted
     bool was_refused;         // it has waited for its turn after a refused read
     bool changed;             // a change has happened during this attempt
@@ -437,21 +437,37 @@ static bool fetch_rotate(struct fetch *f)
     return is_behind;
 }
 
-// Starts the first wave of the next request, so that storage works while the consumer processes this response.
-static void fetch_read_ahead(struct fetch *f)
+// Starts the first wave of a later request, beginning with the part after `last`, and returns the last part of that wave.
+// Past the end of the list, parts get their second turn.
+static struct ox_link *fetch_read_wave_ahead(struct fetch *f, struct ox_link *last, bool is_far)
 {
-    size_t room = fetch_bytes_max(f), reads = 0;
-    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
-        int64_t offset = part->read.count ? part->read.next : part->wanted.fetch_offset;
-        size_t share = part_share(part, room);
-        if (share == 0 || reads == WAVE_READS_MAX)
-            return;
-        if (part->target.error || !part_is_open(part) || offset >= part_limit(f, part))
+    struct ox_list *active = &f->session->active;
+    struct ox_partition_ahead ahead = {.consumer = f->session->id, .is_far = is_far};
+    size_t room = fetch_bytes_max(f);
+    for (size_t seen = 0, reads = 0; seen < active->count && room > 0 && reads < WAVE_READS_MAX; seen++) {
+        ahead.follows |= !ox_list_next(active, last);
+        last = ox_list_next(active, last) ? last->next : active->head.next;
+        const struct fetch_part *part = FETCH_PART_OF(last);
+        ahead.offset = part->read.count ? part->read.next : part->wanted.fetch_offset;
+        ahead.bytes_max = part_share(part, room);
+        if (ahead.bytes_max == 0 || part->target.error || !part_is_open(part) || ahead.offset >= part_limit(f, part))
             continue;
-        ox_partition_read_ahead(part->target.partition, offset, share);
-        room -= OX_MIN(room, part_cost(part, share));
+        ox_partition_read_ahead(part->target.partition, ahead);
+        room -= OX_MIN(room, part_cost(part, ahead.bytes_max));
         reads++;
     }
+    return last;
+}
+
+// Storage works while the consumer processes this response. A quick consumer would still wait for the slowest read of each
+// request, so the reads of its second request start too.
+static void fetch_read_ahead(struct fetch *f)
+{
+    if (f->pause_ns >= OX_PARTITION_AHEAD_NS)
+        return;
+    struct ox_link *last = fetch_read_wave_ahead(f, &f->session->active.head, false);
+    if (f->pause_ns < OX_PARTITION_AHEAD_NS / 4)
+        (void)fetch_read_wave_ahead(f, last, true);
 }
 
 static void fetch_done(struct ox_seq *s, enum ox_err err)
@@ -464,7 +480,7 @@ static void fetch_done(struct ox_seq *s, enum ox_err err)
     bool is_behind = fetch_rotate(f);
     if (is_behind && f->is_short)
         ox_log_limit(s->loop->log, "kafkaUnsentBytes", ox_egress_ample_bytes(f->reservation.egress), "peer=%s", f->r->peer);
-    else if (is_behind && f->is_prompt && !must_wait && !f->r->canceled)
+    else if (is_behind && !must_wait && !f->r->canceled)
         fetch_read_ahead(f);
     fetch_drop_records(f);
     f->session->answered_ns = ox_now_ns(s->loop);
@@ -491,7 +507,7 @@ void kafka_handle_fetch(struct ox_kafka_request *r)
     f->session->wake = fetch_wake;
     f->reservation.granted = fetch_granted;
     r->reservation = &f->reservation;
-    f->is_prompt = f->session->answered_ns && ox_now_ns(r->loop) - f->session->answered_ns < OX_PARTITION_AHEAD_NS;
+    f->pause_ns = f->session->answered_ns ? ox_now_ns(r->loop) - f->session->answered_ns : UINT64_MAX;
     f->urgent = f->request->max_wait_ms <= 0 || f->session->part_count == 0;
     r->cancel = r->hurry = fetch_hurry;
     r->state_bytes = f->session->id ? 0 : f->session->part_count * sizeof(struct fetch_part);

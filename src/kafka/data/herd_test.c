@@ -167,7 +167,7 @@ static void test_waiting_for_a_read_ahead_counts_as_waiting_for_a_store(void **s
     assert_int_equal(world_put(&w, NULL, "a=1"), 0);
     ox_cache_clear(&w.rig.factory.cache);
     w.rig.on_place = slow_reads;
-    ox_partition_read_ahead(w.p, 0, 400);
+    ox_partition_read_ahead(w.p, (struct ox_partition_ahead){.bytes_max = 400});
     assert_true(ox_reservation_take(&reservation, &w.rig.factory.egress, 400, 400));
     rig_op(&w.rig, &read.op);
     ox_partition_read(w.p, &read);

@@ -9,6 +9,8 @@ struct ahead {
     struct ox_partition_read read;
     uint64_t charged; // in ahead_bytes: the read's limit while it runs, and then the memory that it holds
     uint64_t splits;  // aligned.splits at the start
+    int32_t consumer;
+    size_t then_bytes; // the limit of the read that is to follow this one, or 0
     bool running;
     struct ox_partition_read *claimant; // or NULL
     struct ox_timer expiry;
@@ -62,11 +64,32 @@ static void ahead_deliver(struct ahead *a)
         c->bytes = r->bytes;
         c->records = r->records;
         c->next = r->next;
+        c->next_pos = r->next_pos;
         c->aborted = r->aborted;
         *r = (struct ox_partition_read){0};
         ox_op_finish(&c->op, OX_OK);
     }
     ahead_free(a);
+}
+
+static struct ahead *ahead_find(const struct partition *p, int32_t consumer, int64_t offset)
+{
+    struct ahead *newest = NULL;
+    OX_LIST_EACH_OF(&p->reads.ahead, struct ahead, link, a)
+        if (a->consumer == consumer && a->read.offset == offset)
+            newest = a;
+    return newest;
+}
+
+static void ahead_start(struct partition *p, struct ox_partition_ahead wanted);
+
+static void ahead_continue(const struct ahead *a)
+{
+    if (!a->then_bytes || a->running || a->read.op.err || !partition_is_open(a->partition))
+        return;
+    struct ox_partition_ahead next = {
+        .consumer = a->consumer, .offset = a->read.next, .bytes_max = a->then_bytes, .is_far = true};
+    ahead_start(a->partition, next);
 }
 
 static void ahead_done(struct ox_op *op)
@@ -75,31 +98,41 @@ static void ahead_done(struct ox_op *op)
     struct ox_topic *topic = a->partition->pub.topic;
     a->running = false;
     if (a->claimant) {
+        ahead_continue(a);
         ox_reservation_leave(a->claimant->reservation, OX_EGRESS_ANY_STORE);
         ahead_deliver(a);
     } else if (op->err || !partition_is_open(a->partition) || !ahead_charge(a, ahead_held_bytes(&a->read))) {
         ahead_free(a);
     } else {
+        ahead_continue(a);
         ox_timer_start(&a->expiry, OX_PARTITION_AHEAD_NS);
     }
     ox_topic_unpin(topic);
 }
 
-void ox_partition_read_ahead(struct ox_partition *pub, int64_t offset, size_t bytes_max)
+static void ahead_start(struct partition *p, struct ox_partition_ahead wanted)
 {
-    struct partition *p = PARTITION_OF(pub);
+    struct ox_partition *pub = &p->pub;
+    struct ahead *a = ahead_find(p, wanted.consumer, wanted.offset);
+    if (a && a->read.bytes_max == wanted.bytes_max) {
+        if (!a->running)
+            ox_timer_start(&a->expiry, OX_PARTITION_AHEAD_NS);
+        return;
+    }
     struct partition_feature *f = partition_feature_of(pub->topic->shard);
     if (!f->ahead_bytes_max)
         f->ahead_bytes_max = ox_egress_memory(partition_loop(p)) / 4;
-    if (offset < pub->start || offset >= pub->stable || f->ahead_bytes + bytes_max > f->ahead_bytes_max)
+    uint64_t limit_bytes = wanted.is_far ? f->ahead_bytes_max / 2 : f->ahead_bytes_max;
+    if (wanted.offset < pub->start || wanted.offset >= pub->stable || f->ahead_bytes + wanted.bytes_max > limit_bytes)
         return;
-    struct ahead *a = ox_malloc(sizeof *a);
+    a = ox_malloc(sizeof *a);
+    a->consumer = wanted.consumer;
     a->partition = p;
     a->running = true;
     a->splits = p->aligned.splits;
     a->read = (struct ox_partition_read){
-        .offset = offset, .limit = pub->stable, .bytes_max = bytes_max, .covers_tail = true, .cached = true};
-    ahead_charge(a, bytes_max);
+        .offset = wanted.offset, .limit = pub->stable, .bytes_max = wanted.bytes_max, .covers_tail = true, .cached = true};
+    ahead_charge(a, wanted.bytes_max);
     ox_list_push_back(&p->reads.ahead, &a->link);
     ox_timer_init(&a->expiry, partition_loop(p), ahead_expire);
     ox_topic_pin(pub->topic);
@@ -108,10 +141,31 @@ void ox_partition_read_ahead(struct ox_partition *pub, int64_t offset, size_t by
     partition_read_start(p, &a->read);
 }
 
+void ox_partition_read_ahead(struct ox_partition *pub, struct ox_partition_ahead wanted)
+{
+    if (!wanted.follows) {
+        ahead_start(PARTITION_OF(pub), wanted);
+        return;
+    }
+    struct ahead *before = ahead_find(PARTITION_OF(pub), wanted.consumer, wanted.offset);
+    if (!before)
+        return;
+    before->then_bytes = wanted.bytes_max;
+    ahead_continue(before);
+}
+
+// True if a read with this limit would return the same batches.
+static bool ahead_fits(const struct ahead *a, size_t bytes_max)
+{
+    if (a->running || bytes_max >= a->read.bytes_max)
+        return bytes_max == a->read.bytes_max;
+    return a->read.bytes <= bytes_max;
+}
+
 bool ahead_claim(struct partition *p, struct ox_partition_read *c)
 {
     OX_LIST_EACH_OF(&p->reads.ahead, struct ahead, link, a) {
-        if (a->read.offset != c->offset || a->read.bytes_max != c->bytes_max || a->read.limit > c->limit ||
+        if (a->read.offset != c->offset || !ahead_fits(a, c->bytes_max) || a->read.limit > c->limit ||
             !c->covers_tail || !c->cached)
             continue;
         if (a->running && !ox_reservation_may_enter(c->reservation, OX_EGRESS_ANY_STORE))

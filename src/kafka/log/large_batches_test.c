@@ -141,7 +141,7 @@ static void test_reads_ahead_count_with_the_memory_that_they_hold(void **state)
     assert_int_equal(world_put(&w, NULL, spec), 0);
     world_restart(&w, rig_restart);
     for (int i = 0; i < 100; i++)
-        ox_partition_read_ahead(w.p, 0, 1);
+        ox_partition_read_ahead(w.p, (struct ox_partition_ahead){.consumer = i, .bytes_max = 1});
     ox_sim_run_for(w.rig.sim, OX_PARTITION_AHEAD_NS / 2);
     assert_in_range(PARTITION_OF(w.p)->reads.ahead.count, 60, 67); // 64 MiB
     ox_sim_run_for(w.rig.sim, OX_PARTITION_AHEAD_NS);

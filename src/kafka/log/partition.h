@@ -132,6 +132,7 @@ struct ox_partition_read {
     struct ox_buf *batches;             // result: must be NULL at the start; free with ox_partition_read_fini
     size_t count, bytes, records;       // result
     int64_t next;                       // result: the offset after the last batch
+    struct ox_pos next_pos;             // result: no entry before it is left to read
     struct ox_pos first;                // result without covers_tail: the first batch's entry; unchanged if it has none
     struct {
         struct ox_aborted *items;
@@ -140,12 +141,20 @@ struct ox_partition_read {
 };
 void ox_partition_read(struct ox_partition *p, struct ox_partition_read *r);
 #define OX_PARTITION_AHEAD_NS OX_SEC
-// Starts the read that a consumer is expected to ask for next, unless too much memory is in such reads already. A read
-// with the same offset and bytes_max, with covers_tail and cached, gets the result. It is kept for OX_PARTITION_AHEAD_NS.
-void ox_partition_read_ahead(struct ox_partition *p, int64_t offset, size_t bytes_max);
+// A read that a consumer is expected to ask for.
+struct ox_partition_ahead {
+    int32_t consumer; // any number that tells it from the others
+    int64_t offset;
+    size_t bytes_max;
+    bool is_far;  // it is for the request after the next, so it leaves half of the memory to nearer reads
+    bool follows; // it starts where the consumer's read ahead from `offset` ends, and not at all if there is none
+};
+// Starts it, unless that has been done or too much memory is in such reads. A read with the same offset and bytes_max,
+// with covers_tail and cached, gets the result. It is kept for OX_PARTITION_AHEAD_NS.
+void ox_partition_read_ahead(struct ox_partition *p, struct ox_partition_ahead wanted);
 // Frees the result.
 void ox_partition_read_fini(struct ox_partition_read *r);
-// Counts a result as delivered in the topic's and the broker's statistics.
+// Counts a result as delivered in the topic's and the broker's statistics, and tells the cache.
 void ox_partition_count_sent(struct ox_partition *p, const struct ox_partition_read *r);
 
 #define OX_PARTITION_MAX_TIMESTAMP INT64_C(-3)

@@ -302,6 +302,7 @@ static ox_step read_end(struct ox_seq *s)
     }
     if (c->count > 0 && p->reads.hints[p->reads.next_hint % READ_HINTS].offset != r->at.offset)
         p->reads.hints[++p->reads.next_hint % READ_HINTS] = r->at;
+    c->next_pos = r->at.pos;
     if (c->count == 0 || (c->covers_tail && r->exhausted))
         read_cover_gap(c);
     for (const struct aborted *a = NULL; (a = aborted_next(&p->state.producers, r->first, c->next, a));)
@@ -362,4 +363,6 @@ void ox_partition_count_sent(struct ox_partition *p, const struct ox_partition_r
     sh->out_messages.value += (int64_t)r->records;
     sh->out_bytes.value += (int64_t)r->bytes;
     sh->out_bytes_by[p->topic->is_system].value += (int64_t)r->bytes;
+    if (r->count > 0 && partition_is_open(PARTITION_OF(p)))
+        ox_ml_note_reader(p->topic->ml, r->offset, r->next, r->next_pos);
 }

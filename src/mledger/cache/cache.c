@@ -11,7 +11,6 @@
 #define FETCHED_BYTES_MAX (UINT64_C(512) << 20) // a scan must not make the kernel take much of the other share
 #define INDEX_SMALL_BYTES (UINT64_C(4) << 20)   // up to this size, the index may be large compared with its share
 #define RUNS_DROPPED 1024U                      // at once
-#define REVIEW_BYTES (UINT64_C(1) << 20)        // are written between two reviews of the demand
 #define WALK_RECORDS_MAX (2 * OX_CACHE_RUN)     // entries that were lost and put again make a chain longer
 
 // Precedes an entry's bytes.
@@ -27,9 +26,6 @@ struct run {
     struct ox_cache_key key; // of slot 0
     uint64_t present;        // a bit for each slot
     uint64_t newest;         // the position of a record
-    struct ox_link needed;   // in the share's list of that name, or in none
-    uint64_t needed_from;    // the position of the first record since it joined that list
-    struct ox_cache_demand *demand;
 };
 
 // Where an entry's bytes are.
@@ -104,68 +100,6 @@ static void run_walk(struct ox_cache *c, const struct cache_share *s, struct run
     }
 }
 
-// ---- demand
-
-struct ox_cache_demand *ox_cache_demand_new(bool (*wants)(void *ctx, int64_t entry), void *ctx)
-{
-    return ox_memdup(&(struct ox_cache_demand){wants, ctx, 1}, sizeof(struct ox_cache_demand));
-}
-
-static void demand_unref(struct ox_cache_demand *d)
-{
-    if (d && --d->refs == 0)
-        ox_free(d);
-}
-
-void ox_cache_demand_end(struct ox_cache_demand *d)
-{
-    if (d)
-        d->ctx = NULL;
-    demand_unref(d);
-}
-
-// Call before a record of the run is written.
-static void run_need(struct cache_share *s, struct run *run, struct ox_cache_demand *demand)
-{
-    if (ox_link_linked(&run->needed))
-        return;
-    ox_list_push_back(&s->needed, &run->needed);
-    run->needed_from = s->ring.tail;
-    run->demand = demand;
-    if (demand)
-        demand->refs++;
-}
-
-static void run_release(struct cache_share *s, struct run *run)
-{
-    if (!ox_link_linked(&run->needed))
-        return;
-    ox_list_remove(&s->needed, &run->needed);
-    demand_unref(run->demand);
-}
-
-static bool run_is_wanted(const struct run *run)
-{
-    const struct ox_cache_demand *d = run->demand;
-    int64_t last = run->key.entry + OX_CACHE_RUN - 1 - __builtin_clzll(run->present | 1);
-    return !d || (d->ctx && d->wants(d->ctx, last));
-}
-
-// Tells the ring where the oldest entry is that a reader may still want.
-static void share_review(struct cache_share *s)
-{
-    unsigned released = 0;
-    s->review_at = s->ring.tail + REVIEW_BYTES;
-    s->ring.needed_from = s->ring.tail;
-    OX_LIST_EACH_OF(&s->needed, struct run, needed, run) {
-        if (released++ == RUNS_DROPPED || run_is_wanted(run)) {
-            s->ring.needed_from = run->needed_from;
-            return;
-        }
-        run_release(s, run);
-    }
-}
-
 // ---- shares
 
 // Drops some of the runs whose records are gone or that exceed the index's limit. False if more of them are left.
@@ -178,7 +112,6 @@ static bool share_prune(struct ox_cache *c, struct cache_share *s)
         if (dropped++ == RUNS_DROPPED)
             return false;
         run_forget(c, run, UINT64_MAX);
-        run_release(s, run);
         ox_list_remove(&s->by_age, &run->link);
         ox_map_remove(&s->runs, &run->node);
         ox_free(run);
@@ -260,7 +193,6 @@ void ox_cache_init(struct ox_cache *c, struct ox_loop *loop, uint64_t setting)
     for (size_t i = 0; i < OX_CACHE_SOURCES; i++) {
         cache_ring_init(&c->shares[i].ring, loop);
         ox_list_init(&c->shares[i].by_age);
-        ox_list_init(&c->shares[i].needed);
     }
     ox_cache_limit(c, setting);
 }
@@ -289,14 +221,14 @@ void ox_cache_put(struct ox_cache *c, enum ox_cache_source source, struct ox_cac
     for (size_t i = 0; i < entry.part_count; i++)
         len += entry.parts[i].len;
     OX_ASSERT(key.ledger > 0 && key.entry >= 0 && len <= UINT32_MAX);
-    if ((run && run->present & slot_bit(key_slot(key))) || !cache_ring_reserve(&s->ring, sizeof(struct record) + len))
+    if ((run && run->present & slot_bit(key_slot(key))) ||
+        !cache_ring_reserve(&s->ring, sizeof(struct record) + len, (struct cache_sample){entry.demand, key.entry}))
         return;
     if (run)
         ox_list_remove(&s->by_age, &run->link);
     else
         run = run_new(s, key);
     struct record record = {run->newest * OX_CACHE_RUN + key_slot(key), (uint32_t)len, entry_crc(key, entry)};
-    run_need(s, run, entry.demand);
     run->newest = s->ring.tail;
     run->present |= slot_bit(key_slot(key));
     ox_list_push_back(&s->by_age, &run->link);
@@ -305,8 +237,6 @@ void ox_cache_put(struct ox_cache *c, enum ox_cache_source source, struct ox_cac
         cache_ring_write(&s->ring, entry.parts[i].data, entry.parts[i].len);
     c->inserted++;
     (void)share_prune(c, s);
-    if (s->ring.tail >= s->review_at)
-        share_review(s);
 }
 
 size_t ox_cache_get(struct ox_cache *c, struct ox_cache_key key, size_t count_max, uint64_t bytes_max,

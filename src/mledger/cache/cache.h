@@ -27,9 +27,7 @@ struct cache_share {
     struct cache_ring ring;
     struct ox_map runs;
     struct ox_list by_age; // the runs, in the order of their newest entries
-    struct ox_list needed; // those that a reader may still want, in the order of the oldest such entries
     size_t runs_max;
-    uint64_t review_at; // the position from which on `needed` is reviewed again
 };
 
 struct ox_cache {
@@ -54,23 +52,12 @@ void ox_cache_limit(struct ox_cache *c, uint64_t setting);
 // A number for a ledger's keys that no other ledger gets. Ledger ids would not do, because they can repeat.
 uint64_t ox_cache_new_ledger(struct ox_cache *c);
 
-// Tells whether a reader may still want a ledger's appended entries. The cache grows only for those that one may.
-struct ox_cache_demand {
-    bool (*wants)(void *ctx, int64_t entry); // false only if no earlier entry is wanted either
-    void *ctx;                               // public: NULL once the ledger is gone
-    size_t refs;                             // private
-};
-// A new one, which the caller ends with ox_cache_demand_end.
-struct ox_cache_demand *ox_cache_demand_new(bool (*wants)(void *ctx, int64_t entry), void *ctx);
-// No entry is wanted any more, and `wants` is not called again. NULL is allowed.
-void ox_cache_demand_end(struct ox_cache_demand *d);
-
 // An entry on its way into the cache.
 struct ox_cache_entry {
     const struct ox_buf *parts; // its bytes, one part after another; borrowed
     size_t part_count;
     uint32_t tail_len, tail_crc;    // optional: the CRC-32C of so many bytes at the end of the last part is known
-    struct ox_cache_demand *demand; // the same for all entries of a ledger; NULL: they are always wanted
+    struct ox_cache_demand *demand; // the same for all entries of a ledger; NULL: they are costly
 };
 // Copies an entry into the cache, unless it is too large for its source's share or is there already.
 void ox_cache_put(struct ox_cache *c, enum ox_cache_source source, struct ox_cache_key key, struct ox_cache_entry entry);

@@ -200,6 +200,69 @@ static void test_cache_does_not_grow_while_the_kernel_takes_its_pages(void **sta
     rig_fini(&r);
 }
 
+static enum ox_cache_need need_as_given(void *need, int64_t entry)
+{
+    (void)entry;
+    return *(enum ox_cache_need *)need;
+}
+
+// Appends to a new ledger at 200 MiB/s, and returns the ring's size in MiB. Then the ledger is gone.
+static uint64_t flood(struct rig *r, enum ox_cache_need need, int64_t mib)
+{
+    struct ox_cache_key key = {ox_cache_new_ledger(&r->cache), 0};
+    struct ox_buf bytes = bytes_of(key, MIB / 4);
+    struct ox_cache_entry entry = {&bytes, 1, MIB / 4, 0, ox_cache_demand_new(need_as_given, &need)};
+    for (; key.entry < 4 * mib; key.entry++) {
+        ox_cache_put(&r->cache, OX_CACHE_APPENDED, key, entry);
+        ox_sim_run_for(r->sim, OX_SEC / 800);
+    }
+    ox_cache_demand_end(entry.demand);
+    ox_buf_unref(&bytes);
+    return 2 * r->cache.shares[OX_CACHE_APPENDED].ring.count;
+}
+
+static void test_cache_grows_as_its_entries_are_needed(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r, 1, 1024 * MIB);
+    assert_int_equal(flood(&r, OX_CACHE_UNWANTED, 64), 32);
+    assert_int_equal(flood(&r, OX_CACHE_KEPT, 300), 256);
+    assert_in_range(flood(&r, OX_CACHE_AWAITED, 456), 256 + 60, 256 + 68); // one second, and one that was saved up
+    assert_in_range(flood(&r, OX_CACHE_COSTLY, 400), 400, 406);
+    rig_fini(&r);
+}
+
+static void test_cache_grows_to_no_more_than_eight_times_a_backlog(void **state)
+{
+    (void)state;
+    struct rig r;
+    enum ox_cache_need need = OX_CACHE_AWAITED;
+    rig_init(&r, 1, 1024 * MIB);
+    struct ox_cache_key key = {ox_cache_new_ledger(&r.cache), 0};
+    struct ox_buf bytes = bytes_of(key, 6 * MIB);
+    struct ox_cache_entry entry = {.parts = &bytes, .part_count = 1, .demand = ox_cache_demand_new(need_as_given, &need)};
+    ox_cache_put(&r.cache, OX_CACHE_APPENDED, key, entry);
+    assert_in_range(flood(&r, OX_CACHE_UNWANTED, 100), 46, 52);
+    ox_cache_demand_end(entry.demand);
+    ox_buf_unref(&bytes);
+    rig_fini(&r);
+}
+
+static void test_cache_pauses_its_growth_after_the_kernel_has_taken_pages(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r, 1, 1024 * MIB);
+    ox_sim_faults(r.sim)->page_taken = ALL;
+    (void)flood(&r, OX_CACHE_AWAITED, 16);
+    ox_sim_faults(r.sim)->page_taken = 0;
+    assert_int_equal(flood(&r, OX_CACHE_AWAITED, 64), 32);
+    ox_sim_run_for(r.sim, 10 * OX_SEC);
+    assert_in_range(flood(&r, OX_CACHE_AWAITED, 64), 64, 68);
+    rig_fini(&r);
+}
+
 static void test_cache_leaves_mappings_for_the_heap_on_a_large_machine(void **state)
 {
     (void)state;
@@ -268,6 +331,9 @@ int main(void)
         cmocka_unit_test(test_cache_notices_a_taken_page_that_the_checksum_misses),
         cmocka_unit_test(test_cache_index_is_bounded),
         cmocka_unit_test(test_cache_does_not_grow_while_the_kernel_takes_its_pages),
+        cmocka_unit_test(test_cache_grows_as_its_entries_are_needed),
+        cmocka_unit_test(test_cache_grows_to_no_more_than_eight_times_a_backlog),
+        cmocka_unit_test(test_cache_pauses_its_growth_after_the_kernel_has_taken_pages),
         cmocka_unit_test(test_cache_leaves_mappings_for_the_heap_on_a_large_machine),
         cmocka_unit_test(test_cache_shrinks_in_steps_and_can_be_turned_off),
         cmocka_unit_test(test_cache_never_returns_wrong_bytes),

@@ -7,12 +7,13 @@
 #define MLEDGER_CACHE_RING_H
 
 #include "io/loop.h"
+#include "mledger/cache/demand.h"
 
 struct ring_chunk;
 
 struct cache_ring {
     uint64_t head, tail;       // read-only: the positions of the oldest byte and of the next one
-    uint64_t needed_from;      // public: older bytes may give way to new ones before the ring has reached its limit
+    uint64_t grow_at_ns;       // private: until then, it grows only for costly bytes
     struct ox_loop *loop;      // private
     uint64_t bytes_max;        // private
     size_t chunk_bytes;        // private
@@ -34,8 +35,9 @@ void cache_ring_clear(struct cache_ring *r);
 // Sets how much memory the ring may have, and frees a little of any excess. False until all of the excess is freed.
 // A ring whose new limit needs chunks of another size then starts empty.
 bool cache_ring_limit(struct cache_ring *r, uint64_t bytes_max);
-// Makes room for `len` more bytes at the expense of the oldest. False if they cannot fit, or no memory is to be had.
-bool cache_ring_reserve(struct cache_ring *r, size_t len);
+// Makes room for the `len` bytes of an entry, which the caller must then write. The ring grows or drops its oldest bytes.
+// False if they cannot fit, or no memory is to be had.
+bool cache_ring_reserve(struct cache_ring *r, size_t len, struct cache_sample entry);
 // Appends bytes for which room has been reserved.
 void cache_ring_write(struct cache_ring *r, const void *data, size_t len);
 // Copies bytes that were written at a position. False if any of them is gone; `to` is then undefined.

@@ -530,14 +530,6 @@ static struct ox_pos cursor_passed(const struct ox_cursor *c)
     return c->position_properties.count && ox_pos_cmp(stored, c->mark_delete) < 0 ? stored : c->mark_delete;
 }
 
-bool ox_cursors_have_passed(const struct ox_mledger *ml, struct ox_pos pos)
-{
-    OX_LIST_EACH_OF(&ml->cursors, const struct ox_cursor, link, c)
-        if (ox_pos_cmp(c->mark_delete, pos) < 0)
-            return false;
-    return true;
-}
-
 bool ox_cursors_slowest(const struct ox_mledger *ml, struct ox_pos *ret)
 {
     bool found = false;

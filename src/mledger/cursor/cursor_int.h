@@ -13,8 +13,6 @@ void ox_cursors_close(struct ox_mledger *ml, struct ox_op *op);
 void ox_cursors_remove(struct ox_mledger *ml, struct ox_op *op);
 // The smallest mark_delete of all cursors that hold back trimming (durable ones); false if there is none.
 bool ox_cursors_slowest(const struct ox_mledger *ml, struct ox_pos *ret);
-// True if every cursor, durable or not, has acknowledged all entries up to a position.
-bool ox_cursors_have_passed(const struct ox_mledger *ml, struct ox_pos pos);
 // A ledger left the list (trimmed, empty, or lost and skipped): cursors on it step to the next legal position, holes in it are forgotten (trap S08).
 void ox_cursors_ledger_gone(struct ox_mledger *ml, int64_t ledger);
 // The log was fenced or failed: pending acks and reads end with err.

@@ -4,8 +4,7 @@
 #include "io/age.h"
 #include "mledger/format/loss_time.h"
 
-static const struct ml_cursor_ops opening_cursor_ops = {ox_cursors_slowest, ox_cursors_ledger_gone, ox_cursors_fail,
-                                                        ox_cursors_have_passed};
+static const struct ml_cursor_ops opening_cursor_ops = {ox_cursors_slowest, ox_cursors_ledger_gone, ox_cursors_fail};
 
 struct ml_opening *opening_of(struct ox_seq *s)
 {

@@ -1,5 +1,6 @@
 // append.c - appends: to the current (or next) ledger, acknowledged in the order of the calls once the node names the ledger that holds them.
 #include "io/age.h"
+#include "mledger/log/caching.h"
 #include "mledger/log/mledger_int.h"
 #include "mledger/observer.h"
 #include "mledger/pause.h"
@@ -73,26 +74,6 @@ static void append_end(struct ox_ml_append *a, enum ox_err err)
     ox_op_finish(&a->op, err);
 }
 
-// Only cursors tell what has been consumed. Kafka's consumers, and readers of retained entries, can come at any time.
-static bool append_is_wanted(void *ledger, int64_t entry)
-{
-    const struct ox_ml_ledger *l = ledger;
-    return !l->gone && (ox_ml_has_active_observer(l->ml) || ml_has_retention(l->ml) ||
-                        !ml_impl(l->ml)->cursors->have_passed(l->ml, (struct ox_pos){l->where.id, entry}));
-}
-
-// Entries that nothing retains would only evict others.
-static void append_cache(const struct ox_ml_append *a)
-{
-    const struct ox_mledger *ml = a->ml;
-    if (ox_list_empty(&ml->cursors) && !ox_ml_has_active_observer(ml) && !ml_has_retention(ml))
-        return;
-    if (!a->home->demand)
-        a->home->demand = ox_cache_demand_new(append_is_wanted, a->home);
-    struct ox_cache_entry entry = {a->append.parts, a->append.part_count, a->tail_len, a->tail_crc, a->home->demand};
-    ox_cache_put(&ml->factory->cache, OX_CACHE_APPENDED, (struct ox_cache_key){a->home->cache_id, a->pos.entry}, entry);
-}
-
 static void append_acknowledge(struct mledger_impl *impl, struct ox_ml_append *a)
 {
     struct ox_mledger *ml = impl->ml;
@@ -108,7 +89,7 @@ static void append_acknowledge(struct mledger_impl *impl, struct ox_ml_append *a
     f->append_bytes.value += (int64_t)bytes;
     if (ml->observer && ml->observer->stored)
         ml->observer->stored(ml->observer, a);
-    append_cache(a);
+    ml_cache_appended(a);
     append_end(a, OX_OK);
 }
 

@@ -126,8 +126,6 @@ struct ml_cursor_ops {
     void (*ledger_gone)(struct ox_mledger *ml, int64_t ledger);
     // The log was fenced or has failed.
     void (*fail)(struct ox_mledger *ml, enum ox_err err);
-    // True if every cursor, durable or not, has acknowledged all entries up to a position.
-    bool (*have_passed)(const struct ox_mledger *ml, struct ox_pos pos);
 };
 
 struct mledger_impl {

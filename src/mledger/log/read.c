@@ -3,6 +3,7 @@
 
 #include "ledger/sealed.h"
 #include "mledger/compacted.h"
+#include "mledger/log/caching.h"
 #include "mledger/log/mledger_int.h"
 
 static ox_step read_start(struct ox_seq *s);
@@ -97,14 +98,6 @@ static void read_cached(struct ox_ml_read *r, const struct ox_ml_ledger *l)
     }
 }
 
-static void read_cache_result(const struct ox_ml_read *r)
-{
-    for (size_t i = 0; i < r->count; i++)
-        ox_cache_put(&r->ml->factory->cache, OX_CACHE_FETCHED,
-                     (struct ox_cache_key){r->ledger->cache_id, r->entries[i].pos.entry},
-                     (struct ox_cache_entry){.parts = &r->entries[i].data, .part_count = 1});
-}
-
 // True if another read is fetching from the same position, and r now waits for it. Readers of a backlog meet like that,
 // because the cache lets each of them catch up with the first.
 static bool read_follow(struct ox_ml_read *r, struct ox_ml_ledger *l)
@@ -132,7 +125,7 @@ static void read_leave_ledger(struct ox_ml_read *r, enum ox_err err)
 {
     if (r->cached) {
         ox_list_remove(&r->ledger->fetches, &r->link);
-        read_cache_result(r);
+        ml_cache_fetched(r);
     }
     OX_LIST_DRAIN(&r->followers, struct ox_ml_read, link, f) {
         size_t count = OX_MIN(r->count, f->entries_max);

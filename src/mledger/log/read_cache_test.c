@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "mledger/fixture.h"
+#include "mledger/observer.h"
 
 #define NAME "public/default/persistent/x"
 
@@ -225,19 +226,93 @@ static void test_cache_grows_only_for_entries_that_a_reader_may_want(void **stat
     assert_in_range(rig_flood(&r, busy, cursor), 32, 34);
 
     world_fill(&r.w, r.ml, 0, 1); // nobody consumes this entry
-    struct ox_ml_read read;
-    assert_in_range(rig_flood(&r, busy, cursor), 64, 68);
-    r.ledger = r.ml->last.ledger;
-    read_start(&r, &read, 0, 1, true);
-    read_expect(&r, &read, OX_OK, 1);
-    assert_int_equal(r.reads, 0);
+    ox_mledger_set_retention(busy, -1, -1);
+    assert_in_range(rig_flood(&r, busy, cursor), 32, 34);
+    assert_in_range(rig_flood(&r, r.ml, NULL), 64, 68);
 
     world_close(&r.w, r.ml);
     r.ml = busy;
-    assert_in_range(rig_flood(&r, busy, cursor), 64, 70);
-    ox_mledger_set_retention(busy, -1, -1);
-    (void)rig_flood(&r, busy, cursor);
-    assert_in_range(rig_flood(&r, busy, cursor), 128, 150); // the last run of 16 MiB is now retained too
+    assert_in_range(rig_flood(&r, busy, cursor), 64, 68);
+    rig_fini(&r);
+}
+
+static bool keeps_all(struct ox_ml_observer *o, const struct ox_ml_ledger *l)
+{
+    (void)o, (void)l;
+    return false;
+}
+
+static enum ox_cache_need need_of(const struct ox_mledger *ml, int64_t entry)
+{
+    const struct ox_cache_demand *d = ox_ml_ledger(ml, ml->last.ledger)->demand;
+    return d->need(d->ctx, entry);
+}
+
+static void reader_advance(struct ox_mledger *ml, int64_t from, int64_t to)
+{
+    ox_ml_note_reader(ml, from, to, (struct ox_pos){ml->last.ledger, to});
+}
+
+static void test_slowest_reader_without_a_cursor_is_awaited_for_five_minutes(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct ox_ml_observer observer = {.may_trim = keeps_all, .undecided = OX_POS_LATEST};
+    rig_init(&r);
+    struct ox_mledger *ml = world_open(&r.w, NAME "-observed");
+    ml->observer = &observer;
+    world_fill(&r.w, ml, 0, 10);
+    assert_int_equal(need_of(ml, 9), OX_CACHE_KEPT);
+    for (int i = 0; i < 2 * OX_ML_READERS; i++)
+        reader_advance(ml, 9, 10);
+    reader_advance(ml, 0, 2);
+    reader_advance(ml, 2, 4); // and there it stops
+    for (int minute = 0; minute < 7; minute += 2) {
+        reader_advance(ml, 10, 10);
+        assert_int_equal(need_of(ml, 3), OX_CACHE_UNWANTED);
+        assert_int_equal(need_of(ml, 4), minute < 5 ? OX_CACHE_AWAITED : OX_CACHE_UNWANTED);
+        ox_sim_run_for(r.w.sim, 120 * OX_SEC);
+    }
+    reader_advance(ml, 3, 4);
+    ox_sim_run_for(r.w.sim, 20 * OX_SEC);
+    reader_advance(ml, 1, 2); // it has restarted
+    reader_advance(ml, 2, 6);
+    assert_int_equal(need_of(ml, 5), OX_CACHE_UNWANTED);
+    ml->observer = NULL;
+    world_close(&r.w, ml);
+    rig_fini(&r);
+}
+
+// The readers take turns at reading the 40 entries of the last ledger, 4 at a time. Returns the reads of the storage.
+static unsigned rig_scan(struct rig *r, int readers)
+{
+    r->reads = 0;
+    for (int64_t i = 0; i < INT64_C(10) * readers; i++) {
+        struct ox_ml_read read = {
+            .from = {r->ml->last.ledger, i / readers * 4}, .entries_max = 4, .bytes_max = 1 << 20, .cached = true};
+        world_op(&r->w, &read.op);
+        ox_mledger_read(r->ml, &read);
+        assert_true(world_wait(&r->w, &read.op) == OX_OK && read.count == 4);
+        ox_ml_read_fini(&read);
+    }
+    return r->reads;
+}
+
+static void test_scan_is_cached_only_for_several_readers(void **state)
+{
+    (void)state;
+    static char text[32 << 10];
+    struct rig r;
+    rig_init(&r);
+    memset(text, 'x', sizeof text - 1);
+    for (int i = 0; i < 40; i++)
+        assert_int_equal(world_append(&r.w, r.ml, text, NULL), OX_OK);
+    ox_cache_clear(&r.w.factory.cache);
+    ox_cache_limit(&r.w.factory.cache, 1 << 30);
+    assert_int_equal(rig_scan(&r, 1), 10);
+    assert_int_equal(ox_cache_measure(&r.w.factory.cache).bytes, 0);
+    world_cursor(&r.w, r.ml, "second", OX_POS_EARLIEST);
+    assert_int_equal(rig_scan(&r, 2), 10);
     rig_fini(&r);
 }
 
@@ -252,6 +327,8 @@ int main(void)
         cmocka_unit_test(test_rehearsed_loss_of_a_cluster_is_not_hidden),
         cmocka_unit_test(test_large_reads_leave_the_loop_to_others),
         cmocka_unit_test(test_cache_grows_only_for_entries_that_a_reader_may_want),
+        cmocka_unit_test(test_slowest_reader_without_a_cursor_is_awaited_for_five_minutes),
+        cmocka_unit_test(test_scan_is_cached_only_for_several_readers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
