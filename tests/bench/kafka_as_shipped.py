@@ -4,8 +4,8 @@ Parts:
   one      one broker each. Oxbow syncs before it answers, and Kafka does not.
   three    three copies: Oxbow on three bookies (3/3/2), and three Kafka brokers with min.insync.replicas=2.
 Cases:
-  16       kafka-producer-perf-test on 16 partitions. At least 60 s later, kafka-consumer-perf-test reads the backlog once
-           with a new group. Another group reads it again at once, which is the warm case.
+  16       kafka-producer-perf-test on 16 partitions. At least 60 s later, kafka-consumer-perf-test reads the backlog
+           once with a new group. Another group reads it again at once, which is the warm case.
   500      the same on 500 partitions
   cold     kafka-consumer-perf-test on 16 partitions, with a backlog of ten times Oxbow's cache, and with the files of
            all servers dropped from the page cache. Bookies keep the caches in their own memory. Then the same on new

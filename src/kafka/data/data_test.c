@@ -467,6 +467,30 @@ static void test_cache_learns_where_a_consumer_is(void **state)
     assert_int_equal(reader[-1].expires_ns, 0);
 }
 
+static void damaged_reads(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                          struct ox_sim_place_fault *fault)
+{
+    (void)r, (void)ledger, (void)entry;
+    fault->err = call == OX_SIM_CALL_READ ? OX_E_CORRUPT : OX_OK;
+}
+
+static void test_a_consumer_cannot_retry_a_failed_read_without_a_pause(void **state)
+{
+    struct kafka_world *w = *state;
+    struct fetcher f;
+    start_catching_up(w, &f);
+    w->rig.on_place = damaged_reads;
+    ox_cache_clear(&w->rig.factory.cache);
+    f.request.max_wait_ms = 10000;
+    f.request.min_bytes = 1;
+    uint64_t start = ox_sim_now(w->rig.sim);
+    for (int i = 0; i < 5; i++)
+        assert_int_equal(fetch_at(w, &f, 15), -OX_KAFKA_KAFKA_STORAGE_ERROR);
+    assert_in_range(ox_sim_now(w->rig.sim) - start, 2 * OX_SEC, 2300 * OX_MS);
+    w->rig.on_place = NULL;
+    assert_int_equal(fetch_at(w, &f, 15), 15);
+}
+
 static void test_records_that_were_read_ahead_follow_seeks_deletes_and_unloads(void **state)
 {
     struct kafka_world *w = *state;
@@ -574,6 +598,7 @@ int main(void)
         KAFKA_TEST(test_storage_works_while_a_consumer_processes_records),
         KAFKA_TEST(test_two_responses_are_read_ahead_for_a_quick_consumer_and_nothing_twice),
         KAFKA_TEST(test_cache_learns_where_a_consumer_is),
+        KAFKA_TEST(test_a_consumer_cannot_retry_a_failed_read_without_a_pause),
         KAFKA_TEST(test_records_that_were_read_ahead_follow_seeks_deletes_and_unloads),
         KAFKA_TEST(test_a_partition_that_is_out_of_range_closes_while_another_is_read),
         KAFKA_TEST(test_nothing_is_read_ahead_for_a_slow_consumer),

@@ -22,6 +22,7 @@ struct fetch_part {
     struct ox_partition_watch watch;
     struct oxk_fetch_request_partition wanted;
     int64_t told_start, told_stable, told_end; // in the last response that listed it
+    uint64_t retry_ns;                         // after a storage error, it is not read again until then
     // For the running request.
     struct oxk_fetch_response_diverging_epoch diverging; // end_offset -1: it does not diverge
     struct ox_partition_read read;

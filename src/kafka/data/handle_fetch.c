@@ -8,6 +8,7 @@
 #define SMALL_RESPONSE_BYTES (1 << 20)
 #define WAVE_READS_MAX 32          // each may return one batch beyond its share
 #define NEARLY_FULL_FROM (1 << 20) // smaller responses are filled to the last batch
+#define RETRY_MS 500               // after a storage error
 #define WITH_PULSAR_MARKERS 11
 #define WITH_STORAGE_ERROR 6
 
@@ -123,6 +124,8 @@ static void part_read_done(struct ox_op *op)
     part->target.error = ox_kafka_partition_error(is_refused ? OX_OK : op->err);
     if (op->err == OX_E_NO_ENTRY)
         part->target.error = OX_KAFKA_OFFSET_OUT_OF_RANGE;
+    if (part->target.error == OX_KAFKA_KAFKA_STORAGE_ERROR)
+        part->retry_ns = ox_now_ns(op->loop) + RETRY_MS * OX_MS;
     fetch_join(part->session->request->state);
 }
 
@@ -138,6 +141,16 @@ static size_t part_cost(const struct fetch_part *part, size_t share)
     return OX_MAX(OX_MAX(share, 1), (size_t)(ml->total_bytes / OX_MAX(ml->total_entries, 1)));
 }
 
+// The Java consumer repeats a failed Fetch at once, so a damaged entry would be read and logged thousands of times a second.
+// The part has no records during a pause instead, and a long poll ends with that pause.
+static bool part_pauses(struct fetch *f, const struct fetch_part *part)
+{
+    uint64_t now_ns = part->retry_ns ? ox_now_ns(f->r->loop) : 0;
+    if (now_ns < part->retry_ns && f->request->max_wait_ms > RETRY_MS && ox_timer_started(&f->deadline))
+        ox_timer_start(&f->deadline, part->retry_ns - now_ns);
+    return now_ns < part->retry_ns;
+}
+
 // Starts a read if there is something to read, and returns how much of `room` it may take.
 static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
 {
@@ -150,7 +163,7 @@ static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
     size_t share = part_share(part, room);
     part->seen_bytes = p->bytes;
     part->seen_stable = limit < p->end ? limit : -1;
-    if (part->wanted.fetch_offset >= limit || (share == 0 && f->bytes > 0) || !f->reservation.bytes)
+    if (part->wanted.fetch_offset >= limit || (share == 0 && f->bytes > 0) || !f->reservation.bytes || part_pauses(f, part))
         return 0;
     part->read = (struct ox_partition_read){.offset = part->wanted.fetch_offset,
                                             .limit = limit,
@@ -450,7 +463,8 @@ static struct ox_link *fetch_read_wave_ahead(struct fetch *f, struct ox_link *la
         const struct fetch_part *part = FETCH_PART_OF(last);
         ahead.offset = part->read.count ? part->read.next : part->wanted.fetch_offset;
         ahead.bytes_max = part_share(part, room);
-        if (ahead.bytes_max == 0 || part->target.error || !part_is_open(part) || ahead.offset >= part_limit(f, part))
+        if (ahead.bytes_max == 0 || part->target.error || !part_is_open(part) || ahead.offset >= part_limit(f, part) ||
+            part_pauses(f, part))
             continue;
         ox_partition_read_ahead(part->target.partition, ahead);
         room -= OX_MIN(room, part_cost(part, ahead.bytes_max));
