@@ -14,6 +14,8 @@ PANELS = {
     "Throughput in thousand messages/s (longer is better)": [
         ("One broker: produce", ONE, "produce, 16 partitions, thousand"),
         ("One broker: 100 producers, 1 in flight", ONE, "100 producers with `linger.ms=0` and one"),
+        ("One broker: catch up", ONE, "catch up, 16"),
+        ("Three copies: catch up", THREE, "catch up, 16"),
         ("Three copies: produce", THREE, "produce, 16 partitions, thousand"),
         ("Three copies: batches of 256 KiB", THREE, "produce, 16 partitions, 256 KiB"),
         ("One broker: Pulsar, unbatched", PULSAR, "unbatched, thousand"),

@@ -55,6 +55,7 @@ PRODUCE_TARGET, LATENCY_TARGET = {"one": 1.25, "three": 1.1}, {"one": 1.0, "thre
 CATCH_UP_TARGET, COLD_P99_TARGET = 1.0, 1.2
 WARMUP_READS = 4
 SMALL_CACHE_MB = 64
+TUNED = {"readBufferSizeBytes": 65536, "journalWriteBufferSizeKB": 1024, "dbStorage_readAheadCacheMaxSizeMb": 128}
 STORED_BYTES = len(PAYLOAD) + 13  # of a record in a batch
 COLD_P99 = "a producer's p99 during a cold catch-up, ms"
 NO_REBALANCE_DELAY = "kafkaGroupInitialRebalanceDelayMs=0"
@@ -196,6 +197,12 @@ class Backlogs:
             first = {"catch up: age, s": time.monotonic() - written} | catch_up(side, topic, self.records, "catch up")
             return first | catch_up(side, topic, self.records, "read again")
 
+    def close(self) -> None:
+        """Deletes the topics that repeated rounds have left."""
+        for topics in self.unread.values():
+            for *_, deletion in topics:
+                deletion.close()
+
 
 def small_requests(bench: Bench, side: Cluster, in_flight: int) -> Results:
     with side.topics(20, 1) as prefix:
@@ -269,7 +276,7 @@ def compare_throughput(bench: Bench, sides: list[Cluster], part: str, case: str,
     what = f"{part}, {partitions} partitions" + (f", {batch_bytes >> 10} KiB batches" if case == "large" else "")
     backlogs = Backlogs(case, records, bench.args.age)
     targets = {"produce: records/s": PRODUCE_TARGET[part], "catch up: records/s": CATCH_UP_TARGET}
-    with ceiling(partitions) as null:
+    with ceiling(partitions) as null, closing(backlogs):
         all_sides = sides + (null if part == "one" else [sides[0].named("bare")])
         for step in [backlogs.write] if case == "large" else [backlogs.write, backlogs.read]:
             medians = bench.turns(what, all_sides, step)
@@ -355,10 +362,10 @@ def main() -> None:
     parser.add_argument("--age", type=float, default=60, help="least seconds between writing and reading a backlog")
     parser.add_argument("--small-cache", action="store_true", help=f"adds an Oxbow with {SMALL_CACHE_MB} MiB of cache")
     parser.add_argument("--new-jvms", action="store_true", help="starts Kafka's tools anew for each measurement")
-    parser.add_argument("--bookie-settings", nargs="+", default=[], metavar="KEY=VALUE")
+    parser.add_argument("--tuned", action="store_true", help="the bookie settings of docs/bookkeeper.md")
     bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
     announce("Kafka's perf tools", {"batch.size": f"{CASES['large'][1]} (case large)"}, shipped.KAFKA_TOOL_JVM)
-    bookie_settings = dict(setting.split("=", 1) for setting in bench.args.bookie_settings)
+    bookie_settings = TUNED if bench.args.tuned else {}
     for part in bench.args.parts:
         with (
             tempfile.TemporaryDirectory(dir=SCRATCH) as work,

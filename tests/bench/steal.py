@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
 SHARE_MAX = 0.1
-TRIES_MAX = 3
+TRIES_MAX = int(os.environ.get("BENCH_TRIES", "3"))
 STAT = Path("/proc/stat")
 T = TypeVar("T")
 

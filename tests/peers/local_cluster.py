@@ -21,6 +21,7 @@ from peers import BookieCluster, Peers
 from ports import free_port
 
 BOOKIES = 3  # one more than the default ensemble, so that a bookie may fail
+BUFFERS = {"readBufferSizeBytes": 65536, "journalWriteBufferSizeKB": 1024}  # as docs/bookkeeper.md recommends
 PORTS = ("brokerServicePort", "webServicePort", "kafkaServicePort")
 READY = re.compile(r" oxbowd\.ready .*?\bpulsar=(\S+) web=(\S+)")
 INSTRUCTIONS = """
@@ -119,10 +120,10 @@ def start_cluster(peers: Peers, running: contextlib.ExitStack) -> str:
         raise jvm.PeerError(f"{program} is not installed")
     print("== starting ZooKeeper and the bookies", flush=True)
     zookeeper = peers.zookeeper()
-    first = peers.bookkeeper(zookeeper, "a", BOOKIES)
+    first = peers.bookkeeper(zookeeper, "a", BOOKIES, **BUFFERS)
     if "--no-brokers" in sys.argv:
         return STORES_ONLY.format(build=BUILD, zookeeper=zookeeper.address, uri=first.uri)
-    second = peers.bookkeeper(zookeeper, "b", BOOKIES)
+    second = peers.bookkeeper(zookeeper, "b", BOOKIES, **BUFFERS)
     stores = f"metadataStoreUrl=zk:{zookeeper.address}/oxbow", f"bookkeeperMetadataServiceUri={first.uri}"
     one, two = start_brokers(running, peers.directory, 2, stores)
     return INSTRUCTIONS.format(
