@@ -1,0 +1,43 @@
+// formats.h - parses, prints and compares the schemas of the schema registry, and decodes records with them.
+//
+// The calls may run on any thread, but only one thread at a time may use a schema. A large schema can take a second,
+// so a broker makes them on a worker. Text is appended to `why`, `out` and `json`, and is valid UTF-8.
+#ifndef SCHEMA_FORMATS_FORMATS_H
+#define SCHEMA_FORMATS_FORMATS_H
+
+#include <stdint.h>
+
+#include "base/err.h"
+#include "base/str.h"
+#include "schema/formats/core/source.h"
+
+enum { OX_FORMAT_PREFIX_BYTES = 5 }; // a zero byte and the schema's id, big-endian
+
+struct ox_format_schema;
+
+// The format's `schemaType`: "AVRO", "JSON" or "PROTOBUF".
+const char *ox_format_name(enum ox_format format);
+// The format with this `schemaType`. Returns false if there is none.
+bool ox_format_find(const char *name, enum ox_format *ret);
+
+// Parses and checks a schema. The result keeps no pointer into `source`.
+// Errors, each with its reason in `why`: INVALID, TOO_BIG, UNSUPPORTED.
+enum ox_err ox_format_schema_new(const struct ox_format_source *source, struct ox_str *why,
+                                 struct ox_format_schema **ret) OX_CHECKED;
+// Frees a schema, which may be NULL.
+void ox_format_schema_free(struct ox_format_schema *schema);
+// Appends the schema's text, without that of its references.
+void ox_format_print(const struct ox_format_schema *schema, enum ox_format_style style, struct ox_str *out);
+// Whether `reader` can read the data of `writer`. Under BACKWARD, the reader is the new schema. Otherwise appends the
+// reasons, one a line, with no newline after the last. Schemas of different formats cannot read each other's data.
+bool ox_format_can_read(const struct ox_format_schema *reader, const struct ox_format_schema *writer,
+                        struct ox_str *why);
+
+// Finds the schema's id at the start of a record's key or value. Returns false if it has no such prefix.
+bool ox_format_find_id(const void *record, size_t len, int32_t *ret_id);
+// Appends a record as JSON. `data` is what follows the prefix. An error leaves `json` unchanged.
+// Errors, each with its reason in `why`: INVALID, TOO_BIG (too deep, or above OX_FORMAT_DECODED_BYTES_MAX).
+enum ox_err ox_format_decode(const struct ox_format_schema *schema, const void *data, size_t len, struct ox_str *json,
+                             struct ox_str *why) OX_CHECKED;
+
+#endif
