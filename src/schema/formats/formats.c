@@ -1,0 +1,130 @@
+// formats.c - the table of formats, and the limits and clean-up that apply to all of them.
+#include "schema/formats/formats.h"
+
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/log/printable.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "schema/formats/core/ops.h"
+
+enum { REASON_BYTES_MAX = 2000 };
+
+static const struct {
+    const char *name;
+    const struct format_ops *ops;
+} formats[] = {
+    [OX_FORMAT_AVRO] = {"AVRO", NULL},
+    [OX_FORMAT_JSON] = {"JSON", NULL},
+    [OX_FORMAT_PROTOBUF] = {"PROTOBUF", NULL},
+};
+
+struct ox_format_schema {
+    enum ox_format format;
+    void *parsed;
+};
+
+const char *ox_format_name(enum ox_format format)
+{
+    return formats[format].name;
+}
+
+bool ox_format_find(const char *name, enum ox_format *ret)
+{
+    for (size_t i = 0; i < OX_COUNT(formats); i++) {
+        if (strcmp(name, formats[i].name) == 0) {
+            *ret = (enum ox_format)i;
+            return true;
+        }
+    }
+    return false;
+}
+
+// Reasons quote the input, which may be long or not text at all.
+static void reasons_move(struct ox_str *why, struct ox_str *give_reasons)
+{
+    size_t start = why->len;
+    for (struct ox_word line = {.at = ox_str_get(give_reasons)}; ox_word_next(&line, "\n");) {
+        ox_str_adds(why, why->len > start ? "\n" : "");
+        ox_printable_add(why, line.at, OX_MIN(line.len, REASON_BYTES_MAX));
+    }
+    ox_str_fini(give_reasons);
+}
+
+static bool source_fits(const struct ox_format_source *source, struct ox_str *why)
+{
+    size_t bytes = source->root.len;
+    for (size_t i = 0; i < source->count; i++)
+        bytes += source->references[i].len;
+    if (bytes <= OX_FORMAT_SOURCE_BYTES_MAX && source->count <= OX_FORMAT_REFERENCES_MAX)
+        return true;
+    ox_str_addf(why, "the schema and its %zu references have %zu bytes; the limits are %d references and %d bytes",
+                source->count, bytes, OX_FORMAT_REFERENCES_MAX, OX_FORMAT_SOURCE_BYTES_MAX);
+    return false;
+}
+
+enum ox_err ox_format_schema_new(const struct ox_format_source *source, struct ox_str *why, struct ox_format_schema **ret)
+{
+    if (!source_fits(source, why))
+        return OX_E_TOO_BIG;
+    if (!formats[source->format].ops)
+        return OX_E_UNSUPPORTED;
+    struct ox_format_schema schema = {.format = source->format};
+    struct ox_str reasons = {0};
+    enum ox_err err = formats[schema.format].ops->parse(source, &reasons, &schema.parsed);
+    reasons_move(why, &reasons);
+    if (err == OX_OK)
+        *ret = ox_memdup(&schema, sizeof schema);
+    return err;
+}
+
+void ox_format_schema_free(struct ox_format_schema *schema)
+{
+    if (schema)
+        formats[schema->format].ops->free(schema->parsed);
+    ox_free(schema);
+}
+
+void ox_format_print(const struct ox_format_schema *schema, enum ox_format_style style, struct ox_str *out)
+{
+    formats[schema->format].ops->print(schema->parsed, style, out);
+}
+
+bool ox_format_can_read(const struct ox_format_schema *reader, const struct ox_format_schema *writer, struct ox_str *why)
+{
+    if (reader->format != writer->format) {
+        ox_str_addf(why, "a schema of type %s cannot read data of type %s", ox_format_name(reader->format),
+                    ox_format_name(writer->format));
+        return false;
+    }
+    struct ox_str reasons = {0};
+    bool readable = formats[reader->format].ops->can_read(reader->parsed, writer->parsed, &reasons);
+    reasons_move(why, &reasons);
+    return readable;
+}
+
+bool ox_format_find_id(const void *record, size_t len, int32_t *ret_id)
+{
+    const uint8_t *bytes = record;
+    if (len < OX_FORMAT_PREFIX_BYTES || bytes[0] != 0 || ox_get_be32(bytes + 1) > INT32_MAX)
+        return false;
+    *ret_id = (int32_t)ox_get_be32(bytes + 1);
+    return true;
+}
+
+enum ox_err ox_format_decode(const struct ox_format_schema *schema, const void *data, size_t len, struct ox_str *json,
+                             struct ox_str *why)
+{
+    struct ox_str text = {0}, reasons = {0};
+    enum ox_err err = formats[schema->format].ops->decode(schema->parsed, len ? data : "", len, &text, &reasons);
+    if (err == OX_OK && text.len > OX_FORMAT_DECODED_BYTES_MAX) {
+        ox_str_addf(&reasons, "the record has more than %d bytes as JSON", OX_FORMAT_DECODED_BYTES_MAX);
+        err = OX_E_TOO_BIG;
+    }
+    if (err == OX_OK)
+        ox_str_add(json, ox_str_get(&text), text.len);
+    ox_str_fini(&text);
+    reasons_move(why, &reasons);
+    return err;
+}
