@@ -1,0 +1,38 @@
+// registry.h - the schema registry as a service of the cluster. The owner of `_schemas` answers every request.
+#ifndef KAFKA_REGISTRY_REGISTRY_H
+#define KAFKA_REGISTRY_REGISTRY_H
+
+#include "broker/core/peer.h"
+#include "kafka/registry/api/api.h"
+
+struct ox_kafka;
+struct ox_registry;
+
+// Attaches a registry to k->shard, before the shard starts. It stops with the shard. A broker whose port is off needs
+// one too, because it may own the topic, which it then replays only when another broker calls.
+struct ox_registry *ox_registry_new(struct ox_kafka *k, bool port_is_on);
+// Frees it, once the shard has stopped. NULL is allowed.
+void ox_registry_free(struct ox_registry *registry);
+// The registry of a shard, or NULL.
+struct ox_registry *ox_registry_find(const struct ox_shard *sh);
+// True if this broker's port is on. NULL is allowed.
+bool ox_registry_is_on(const struct ox_registry *registry);
+// The catalog's statistics, or NULL unless this broker holds it. Borrowed until the caller returns to the loop.
+const struct ox_catalog_stats *ox_registry_find_stats(const struct ox_registry *registry);
+
+// One request, which waits through a transfer or takeover. The operation always succeeds and cannot be canceled: a
+// failure is an answer in Confluent's form, with the status 503 if it may pass.
+struct ox_registry_call {
+    struct ox_op op;
+    int status;         // result: HTTP
+    struct ox_str body; // result: the caller frees it
+};
+// Serves the routes of api/api.h, and GET /oxbow/status, POST /oxbow/take-over and POST /oxbow/reserve. The request is
+// copied. The caller has checked the permission.
+void ox_registry_call(struct ox_registry *registry, struct ox_registry_call *call,
+                      const struct ox_registry_request *request);
+
+// Serves the calls of other brokers. Its context is the struct ox_registry.
+extern const struct ox_peer_service ox_registry_service;
+
+#endif
