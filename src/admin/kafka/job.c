@@ -114,6 +114,8 @@ ox_step mirror_job_survey(struct mirror_job *job, struct source_offsets *offsets
         (struct source_offsets){.starts = starts, .survey.all = ox_kv_find(&mirror->config, OX_MIRROR_TOPICS_INCLUDE)};
     for (size_t i = 0; i < mirror->n_topics; i++)
         survey_want(&offsets->survey, mirror->topics[i].name);
+    if (job->evidence.question == ASK_READY && offsets == job->evidence.first)
+        survey_want(&offsets->survey, SCHEMAS_TOPIC);
     ox_seq_bind(&job->seq, &offsets->op, "admin.mirror.survey");
     source_offsets_start(offsets, ox_mirror_source(job->server->mirrors, job->name));
     return OX_WAIT(&job->seq, next);

@@ -137,7 +137,8 @@ static ox_step ready_find_source_ends(struct ox_seq *s)
                                       .last = &job->source,
                                       .before = &job->before.listed,
                                       .left_behind = &job->left_behind,
-                                      .unsearched = &job->unsearched};
+                                      .unsearched = &job->unsearched,
+                                      .serves_schemas = job->server->mirrors->schemas.are_served};
     return mirror_job_survey(job, &job->source, false, ready_find_our_ends);
 }
 

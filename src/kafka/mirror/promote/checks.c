@@ -57,12 +57,12 @@ static ox_step checks_judge(struct ox_seq *s)
     struct driver *d = driver_of(s);
     struct ox_mirror_promote *p = d->promote;
     OX_CLEANUP(verdict_fini)
-    struct verdict v = verdict_judge(
-        &(struct evidence){p->force ? ASK_FORCED : ASK_PROMOTE, &d->plan, &p->moved_topics, .whole = p->n_topics == 0,
-                           .first = &d->ends, .last = &d->ends, .before = &d->rows, .after = &d->rows,
-                           .relayed = &p->groups, .now_ms = d->clients.since_ms + p->quiet_ms, .quiet_ms = p->quiet_ms,
-                           .stricter = d->limits.op.err ? d->limits.why : NULL, .members = d->clients.members,
-                           .n_members = d->clients.n_members, .tied_ids = &d->tied_ids, .tied_topics = &d->tied_topics});
+    struct verdict v = verdict_judge(&(struct evidence){
+        p->force ? ASK_FORCED : ASK_PROMOTE, &d->plan, &p->moved_topics, .whole = p->n_topics == 0, .first = &d->ends,
+        .last = &d->ends, .before = &d->rows, .after = &d->rows, .relayed = &p->groups,
+        .now_ms = d->clients.since_ms + p->quiet_ms, .quiet_ms = p->quiet_ms,
+        .stricter = d->limits.op.err ? d->limits.why : NULL, .members = d->clients.members, .n_members = d->clients.n_members,
+        .tied_ids = &d->tied_ids, .tied_topics = &d->tied_topics, .serves_schemas = d->all->schemas.are_served});
     if (v.problems)
         return checks_refuse(d, &v);
     ox_str_adds(&p->warning, d->limits.why);

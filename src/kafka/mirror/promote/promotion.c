@@ -224,6 +224,8 @@ ox_step driver_list_ends(struct driver *d, ox_step_fn next)
     d->ends = (struct source_offsets){.survey.all = !d->id && d->promote->n_topics == 0}; // for the verdict
     PROMOTING_EACH(&d->plan, t)
         survey_want(&d->ends.survey, t->name);
+    if (!d->id && d->all->schemas.are_served)
+        survey_want(&d->ends.survey, SCHEMAS_TOPIC);
     d->next = next;
     ox_seq_bind(&d->seq, &d->ends.op, "mirror.promotion.ends");
     source_offsets_start(&d->ends, ox_source_ref(d->source));

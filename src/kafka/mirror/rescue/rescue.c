@@ -76,6 +76,8 @@ static ox_step rescue_call(struct ox_mirror_rescue *r, int64_t run, const struct
 // The caller frees the text.
 static char *rescue_check(const struct ox_mirror_rescue *r, const struct planned_topic *t, const struct ox_kafka_topic *own)
 {
+    if (strcmp(own->name, SCHEMAS_TOPIC) == 0)
+        return ox_strdup("the source's registry has written later records. " SCHEMAS_RESCUE_TEXT);
     if (own->mirror.run > t->run)
         return ox_strdup("another mirror has copied the topic since, so it may have these records. Use that mirror, "
                          "or " ELSEWHERE);
@@ -138,6 +140,8 @@ static ox_step rescue_choose(struct ox_seq *s)
         return rescue_finish(r, ox_asprintf("there is no topic %s here. Create it, or " ELSEWHERE, name));
     if (target->mirror.read_only)
         return rescue_finish(r, ox_asprintf("topic %s is being mirrored: " ELSEWHERE, name));
+    if (r->target && r->all->schemas.are_served && strcmp(name, SCHEMAS_TOPIC) == 0)
+        return rescue_finish(r, ox_strdup("the target is the schema registry's topic. " SCHEMAS_RESCUE_TEXT));
     return rescue_fetch(r, t, target, done.next);
 }
 

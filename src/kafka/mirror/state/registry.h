@@ -49,6 +49,11 @@ struct ox_mirrors {
     struct relays *relays;     // relay/
     struct ox_list promotions; // promote/
     bool rescuing;             // rescue/: a step is running
+    struct mirrored_schemas {
+        bool are_served;          // this broker's registry port is on
+        uint64_t asked, answered; // copy/: count the inquiries for the end of SCHEMAS_TOPIC at the source
+        int64_t source_end;       // copy/: the last answer, or -1 after a failure
+    } schemas;
     struct ox_state_logs logs;
     struct ox_list changes; // control/
     struct ox_list audits;  // audit/

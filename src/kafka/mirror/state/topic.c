@@ -3,6 +3,7 @@
 
 #include "base/log/printable.h"
 #include "kafka/log/rules/stored.h"
+#include "kafka/mirror/state/registry.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
@@ -141,6 +142,15 @@ static void source_note(struct ox_kafka_topic *topic, const struct ox_mirror_top
     ox_kv_set(&topic->clusters, OX_CONFIG_MIRROR_ENDED, text);
 }
 
+static void handover_note(struct ox_kafka_topic *topic, const struct ox_mirror_topic_edit *e)
+{
+    if (!topic->mirror.read_only || e->mark.read_only || strcmp(e->name, SCHEMAS_TOPIC) != 0)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *run = ox_asprintf("%lld", (long long)e->mark.run);
+    ox_kv_set(&topic->clusters, SCHEMAS_HANDED_OVER, run);
+}
+
 static bool editing_change(struct ox_kafka_topic_configure *c, struct ox_kv *configs)
 {
     (void)configs; // they are those of c->topic
@@ -158,6 +168,8 @@ static bool editing_change(struct ox_kafka_topic_configure *c, struct ox_kv *con
     struct ox_kafka_topic before = ox_kafka_topic_dup_configs(&c->topic);
     configs_follow(&c->topic, e);
     source_note(&c->topic, e, ox_wall_ms(g->seq.loop));
+    if (g->server->mirrors->schemas.are_served)
+        handover_note(&c->topic, e);
     bool marked = e->mark.epoch != c->topic.mirror.epoch || e->archives != c->topic.archives;
     // A source with one replica may be Oxbow on its embedded store, which does not show the factor that was asked for.
     if (e->configs && e->source && e->source->replication_factor > 1)

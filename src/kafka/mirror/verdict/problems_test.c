@@ -15,7 +15,7 @@ struct world {
     struct evidence e;
     struct plan plan;
     struct planned_topic *t, *old;
-    struct oxk_mirror_record_row before, after;
+    struct oxk_mirror_record_row before, after, with_schemas[2];
     struct oxk_mirror_record records[2];
     struct mirror_request listed[2];
     struct ox_mirror_status *status;
@@ -132,6 +132,33 @@ static void tie(struct world *w, bool input, bool output)
     w->e.whole = false;
 }
 
+// The source has a registry's topic, and the registry's port here is on or off. The question names only "t".
+static void source_schemas(struct world *w, bool served)
+{
+    survey_want(&w->ends[0].survey, SCHEMAS_TOPIC);
+    struct surveyed_topic *t = survey_find(&w->ends[0].survey, SCHEMAS_TOPIC);
+    t->n_partitions = 1;
+    t->leaders = ox_memdup(w->first->leaders, sizeof *t->leaders);
+    w->e.topics = only(w, "t");
+    w->e.whole = false;
+    w->e.serves_schemas = served;
+}
+
+// Likewise, and the mirror has copied it up to `end`.
+static struct planned_topic *copied_schemas(struct world *w, bool served, int64_t end)
+{
+    source_schemas(w, served);
+    struct planned_topic *t = plan_add(&w->plan, SCHEMAS_TOPIC);
+    t->run = RUN;
+    t->partitions = 1;
+    t->phase = PHASE_COPYING;
+    w->with_schemas[0] = w->with_schemas[1] = w->after;
+    w->with_schemas[0].topic = SCHEMAS_TOPIC;
+    w->with_schemas[0].end = end;
+    w->records[1] = (struct oxk_mirror_record){"m", w->with_schemas, 2};
+    return t;
+}
+
 #define MOVES (homes_add_group(&w->plan.homes, "g")->promoting = true)
 #define GROUP(list) groups_report_name(&w->status->groups, OX_MIRROR_GROUPS_##list, "t", "g")
 #define OUT_OF_RANGE (w->proof.error = (char *)"OFFSET_OUT_OF_RANGE")
@@ -204,6 +231,14 @@ static void tie(struct world *w, bool input, bool output)
     X(unsearched,            "R",    "unknown",       w->e.unsearched = only(w, "old")) \
     X(no_topic,              "R",    "empty",         w->e.topics = only(w, "old")) \
     X(paused_outside_a_set,  "RCP",  "notMirrored empty", w->t->paused = true; w->e.topics = only(w, "old")) \
+    X(schemas_missing,       "RP",   "schemas",       source_schemas(w, true)) \
+    X(schemas_may_stay,      "",     "schemas?",      source_schemas(w, false)) \
+    X(schemas_excluded,      "",     "",              source_schemas(w, true); configure(w, OX_MIRROR_TOPICS_EXCLUDE, SCHEMAS_TOPIC)) \
+    X(schemas_copied,        "",     "",              copied_schemas(w, true, END)) \
+    X(schemas_behind,        "R",    "schemas",       copied_schemas(w, true, END - 1)) \
+    X(schemas_not_served,    "",     "schemas?",      copied_schemas(w, false, END - 1)) \
+    X(schemas_paused,        "RP",   "schemas",       copied_schemas(w, true, END)->paused = true) \
+    X(schemas_taken_over,    "",     "",              copied_schemas(w, true, END)->phase = PHASE_STOPPED) \
     X(forwarded,             "",     "forwarded?",    w->t->forwarding = true) \
     X(throttled,             "",     "throttled?",    w->after.throttled = true) \
     X(gap,                   "",     "gap?",          w->after.gap_records = 3) \

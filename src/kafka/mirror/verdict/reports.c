@@ -63,7 +63,7 @@ static ox_step lane_ask(struct ox_seq *s)
         l->row = &r->listed.reply->rows[p->next++];
         const struct planned_topic *t = mirror ? plan_find(&mirror->plan, l->row->topic) : NULL;
         l->row->fenced = p->leaders_silent || !t || t->run != l->row->run || t->phase == PHASE_STOPPED ||
-                         (r->topics && !notes_last(r->topics, t->name));
+                         (r->topics && !notes_last(r->topics, t->name) && strcmp(t->name, SCHEMAS_TOPIC) != 0);
         if (l->row->fenced)
             continue;
         ox_seq_bind(s, &l->request.op, "mirror.reports.row");

@@ -10,9 +10,9 @@
 // Errors: those of registry_sync and of REQUEST_LIST or REQUEST_SYNC.
 struct reports {
     struct ox_op op;
-    const char *mirror;                // in
-    const struct ox_map *topics;       // in: notes, of which only the names count; NULL for all
-    bool synced;                       // in: the coordinator syncs the groups first
+    const char *mirror;          // in
+    const struct ox_map *topics; // in: notes, of which only the names count; NULL for all. SCHEMAS_TOPIC is implied
+    bool synced;                 // in: the coordinator syncs the groups first
     const struct source_offsets *ends; // in, may be NULL: a copy that has reached them proves its last batch
     bool probe;                        // in: and that each of its ledgers answers
     // result: the coordinator's rows, each replaced by its leader's. One that no leader has confirmed is `fenced`

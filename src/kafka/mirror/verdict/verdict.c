@@ -205,6 +205,9 @@ static void judge_stopped(struct judge *j)
     const char *cause = j->e->left_behind ? notes_last(j->e->left_behind, j->topic) : NULL;
     if (cause && *cause)
         judge_if(j, true, ASK_READY, "leftBehind", "%s", cause);
+    else if (cause && strcmp(j->topic, SCHEMAS_TOPIC) == 0)
+        judge_if(j, true, ASK_READY, "leftBehind",
+                 "it has failed over, but the source has later records. " SCHEMAS_RESCUE_TEXT);
     else if (cause)
         judge_if(j, true, ASK_READY, "leftBehind",
                  "it has failed over, but the source has later records. Unless their application writes them again "
@@ -246,6 +249,34 @@ static void judge_listing(struct judge *j)
         judge_if(
             j, why, j->e->whole ? COPIED | ASK_PROMOTE : WARNING, "notMirrored",
             "it matches a pattern but is not mirrored: %s. If it is not needed, list it in " OX_MIRROR_TOPICS_EXCLUDE, why);
+    }
+    j->topic = NULL;
+}
+
+// Records need their schemas, whichever topics the question names. With the registry's port off, the source's registry
+// may be meant to stay, so these are only warnings. A promotion leaves the source alive, and a running copy catches up.
+static void judge_schemas(struct judge *j)
+{
+    const struct evidence *e = j->e;
+    const struct planned_topic *t = plan_find(e->plan, SCHEMAS_TOPIC);
+    bool judged = t && (t->phase == PHASE_STOPPED || !e->topics || names_have(e->topics, t->name));
+    if (judged || !j->verdict.n_topics || ox_patterns_match(&e->plan->filters.topics_exclude, SCHEMAS_TOPIC))
+        return;
+    unsigned refuses = e->serves_schemas ? TAKEOVER : WARNING;
+    int64_t there = source_offsets_find(e->first, SCHEMAS_TOPIC, 0);
+    j->topic = SCHEMAS_TOPIC;
+    judge_if(j, !t && there > 0, refuses, "schemas",
+             "the source's schema registry is not in the mirror, so records may name schemas that are unknown here. "
+             "Add the topic. If that registry stays or has moved in another way, list the topic "
+             "in " OX_MIRROR_TOPICS_EXCLUDE);
+    if (t) {
+        const struct oxk_mirror_record_row *row = mirror_request_get(e->after, t, 0);
+        bool stalled = t->paused || row_state(row, t) != OX_MIRROR_MIRRORING;
+        bool lags = e->question == ASK_READY && (there < 0 || row->end < there);
+        judge_if(j, stalled || lags, refuses, "schemas", "%s, so records may name schemas that are unknown here",
+                 stalled     ? "its copy is paused, has failed or has not begun"
+                 : there < 0 ? "its end at the source is unknown"
+                             : "its copy is behind the source");
     }
     j->topic = NULL;
 }
@@ -322,6 +353,7 @@ struct verdict verdict_judge(const struct evidence *e)
             judge_stopped(j);
     }
     judge_listing(j);
+    judge_schemas(j);
     OX_MAP_EACH_OF(&j->status->groups.split, const struct note, node, group)
         judge_if(j, j->verdict.n_topics, WARNING, "splitGroup", "group '%.200s' " GROUP_SPLIT_TEXT, group->name);
     for (size_t i = 0; i < e->n_members; i++)

@@ -33,6 +33,7 @@ struct evidence {
     size_t n_members;
     // Likewise, with texts. By group: an id that is named after it, and the topics in which it has offsets at the source.
     const struct ox_map *tied_ids, *tied_topics;
+    bool serves_schemas; // the registry's port is on, so the records need the source's SCHEMAS_TOPIC here
 };
 
 // The names of topics are borrowed from the evidence. A zeroed verdict is empty.
