@@ -70,7 +70,7 @@ mutants: ## every deliberate bug of tests/mutants must be caught by the test it 
 
 format: ## rewrite C and Python files in the house format
 	@scripts/lint --format
-	@find src tests -name '*.[ch]' -exec clang-format -i {} +
+	@find src tests \( -name '*.[ch]' -o -name '*.cc' \) -exec clang-format -i {} +
 
 lint: ## every linter, then slow static analysis of all product code
 	@scripts/lint

@@ -4,10 +4,14 @@ add_compile_options(${OX_DEBUG_INFO} -fno-omit-frame-pointer -fno-strict-aliasin
 # Assertions stay on in release builds: no NDEBUG.
 set(CMAKE_C_FLAGS_RELEASE "-O2")
 set(CMAKE_C_FLAGS_DEBUG "-O1")
+# C++ compiles slowly, and its one file spends most of its time in a library.
+set(CMAKE_CXX_FLAGS_RELEASE "-O1")
+set(CMAKE_CXX_FLAGS_DEBUG "-O0")
 
 find_program(OX_CCACHE ccache)
 if(OX_CCACHE AND NOT CMAKE_C_COMPILER_LAUNCHER)
     set(CMAKE_C_COMPILER_LAUNCHER env CCACHE_DEPEND=1 ${OX_CCACHE}) # a miss then runs the preprocessor only once
+    set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_C_COMPILER_LAUNCHER})
 endif()
 
 add_library(ox_strict INTERFACE)

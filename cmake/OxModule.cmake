@@ -17,6 +17,7 @@
 #   ox_proto(ox_wire spec/proto/x.proto)     # #include "proto/x.pb-c.h"
 #   ox_generate(ox_base SCRIPT tools/gen.py INPUT spec/config.json OUTPUTS config_keys.h config_keys.c)
 #                                            # runs: python3 SCRIPT INPUT OUT-FOLDER; #include "gen/config_keys.h"
+#   ox_plugin(ox_x NAME y SOURCE y.cc PACKAGE z)  # lib/oxbow/y.so, which ox_x loads with dlopen
 #   ox_test(NAME sim.seeds COMMAND oxsim --seeds 10 LABELS release TIMEOUT 200)
 #   ox_pytest(NAME kafka PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES extended TIMEOUT 1800)
 #   ox_fuzz(NAME frames SOURCE frames_fuzz.c USES wire)
@@ -104,6 +105,23 @@ function(ox_add_program target module main output)
     endif()
     add_executable(${output} ${main})
     target_link_libraries(${output} PRIVATE ${target} ox_strict)
+endfunction()
+
+# A shared object in C++. It is built with `target`, but no program links it or its package.
+function(ox_plugin target)
+    cmake_parse_arguments(P "" "NAME;SOURCE;PACKAGE" "" ${ARGN})
+    set(plugin ox_plugin_${P_NAME})
+    add_library(${plugin} MODULE ${P_SOURCE})
+    set_target_properties(${plugin} PROPERTIES PREFIX "" OUTPUT_NAME ${P_NAME} VISIBILITY_INLINES_HIDDEN ON
+        LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/oxbow)
+    target_include_directories(${plugin} PRIVATE ${CMAKE_SOURCE_DIR}/src)
+    target_compile_options(${plugin} PRIVATE -g1 -Wall -Wextra -Wshadow -Wconversion -Wno-sign-conversion -Wvla -Werror)
+    target_link_libraries(${plugin} PRIVATE ox_pkg_${P_PACKAGE})
+    add_dependencies(${target} ${plugin})
+    if(OX_SANITIZE) # ASan can pass an exception on only if the C++ runtime is loaded when the program starts
+        target_compile_options(${plugin} PRIVATE -fno-sanitize=vptr $<$<CXX_COMPILER_ID:Clang>:-fno-sanitize=function>)
+        target_link_options(${target} INTERFACE LINKER:--push-state,--no-as-needed,-lstdc++,--pop-state)
+    endif()
 endfunction()
 
 # Writes nothing into the source tree: the generated code is a library of its own, compiled without our warnings.

@@ -1,5 +1,6 @@
 # What `make install` and `make deb` take along. Where things go is decided when they are installed: install.cmake.
 install(TARGETS oxbowd oxbowctl oxbow-bench oxbow-inspect RUNTIME DESTINATION bin)
+install(TARGETS ox_plugin_protobuf LIBRARY DESTINATION lib/oxbow)
 install(CODE "set(source \"${CMAKE_SOURCE_DIR}\")\nset(build \"${CMAKE_BINARY_DIR}\")")
 install(SCRIPT install.cmake)
 

@@ -19,7 +19,8 @@ EXEMPT = Path("scripts/lint-exempt.txt")
 BUILD = "build/dev"
 DATABASE = Path("build/lint/compile_commands.json")
 FOLDERS = (".ci", "console", "docs", "packaging", "scripts", "src", "tests", "tools")
-SUFFIXES = {".c": "c", ".h": "c", ".py": "python", ".sh": "shell", ".ts": "web", ".tsx": "web", ".css": "web"}
+SUFFIXES = {".c": "c", ".cc": "c", ".h": "c", ".py": "python", ".sh": "shell"}
+SUFFIXES |= {".ts": "web", ".tsx": "web", ".css": "web"}
 CONSOLE = [sys.executable, "tools/consolegen.py", "--run"]
 RUFF = [sys.executable, "-m", "ruff", "--quiet"]
 MYPY = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", "--cache-dir=build/lint/mypy"]

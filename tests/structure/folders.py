@@ -65,7 +65,7 @@ def check_the_check():
 def main():
     check_the_check()
     modules, findings = tree.modules(), large_folders()
-    product = [path for path in tree.files(".c", ".h") if not tree.is_test(path)]
+    product = [path for path in tree.files(".c", ".cc", ".h") if not tree.is_test(path)]
     for path in product:
         findings += wrong_includes(path, tree.code(path), modules)
     for name, module in modules.items():

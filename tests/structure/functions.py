@@ -5,8 +5,8 @@ import tree
 
 
 def lengths():
-    paths = [str(tree.SRC / p) for p in tree.files(".c", ".h") if not p.stem.endswith(("_test", "_fuzz"))]
-    out = subprocess.run(["ctags", "-f", "-", "--languages=C", "--langmap=C:.c.h", "--kinds-C=f", "--fields=+ne", "-L", "-"],
+    paths = [str(tree.SRC / p) for p in tree.files(".c", ".cc", ".h") if not p.stem.endswith(("_test", "_fuzz"))]
+    out = subprocess.run(["ctags", "-f", "-", "--languages=C,C++", "--langmap=C:.c.h", "--kinds-C=f", "--kinds-C++=f", "--fields=+ne", "-L", "-"],
                          input="\n".join(paths), capture_output=True, text=True, check=True).stdout
     for row in out.splitlines():
         name, path, *rest = row.split("\t")

@@ -5,7 +5,7 @@ import re
 import tree
 
 PROTOTYPE = re.compile(r"^(?!typedef|return|#|//)[A-Za-z_][\w \t*()]*?\b(ox_\w+)\s*\(")
-FIRST = {".c": "//", ".h": "//", ".def": "//"}
+FIRST = {".c": "//", ".cc": "//", ".h": "//", ".def": "//"}
 
 
 def prototypes(lines):
@@ -48,7 +48,7 @@ def documented(lines, number):
 
 def main():
     findings = []
-    for path in tree.files(".c", ".h", ".def"):
+    for path in tree.files(".c", ".cc", ".h", ".def"):
         lines = tree.text(path).split("\n")
         if not lines[0].startswith(f"// {path.name} - "):
             findings.append(f'src/{path}:1: the first line should be "// {path.name} - what it is"')

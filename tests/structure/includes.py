@@ -15,6 +15,7 @@ LIBRARIES = {
     "apr_": {"auth"},  # the hashes of htpasswd
     "pcre2.h": {"auth", "broker"},  # rules for certificate subjects; patterns of topic names
     "protobuf-c/": {"wire"},
+    "google/protobuf/": {"schema/formats"},
     "zlib.h": {"base", "wire", "wire/records"},  # a checksum; compression
     "lz4": {"wire", "wire/records"},
     "zstd": {"wire", "wire/records"},
@@ -59,7 +60,7 @@ def check_library(path, module, included):
 
 def main():
     table, findings = tree.modules(), []
-    for path in tree.files(".c", ".h", ".def"):
+    for path in tree.files(".c", ".cc", ".h", ".def"):
         module, content = tree.owner(path, table), tree.code(path)
         if module is None:
             findings.append(f"src/{path}: belongs to no ox_module")

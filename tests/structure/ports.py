@@ -22,7 +22,7 @@ ATTRIBUTE_LINES = re.compile(r"^\s*#")
 
 def main():
     findings = []
-    for path in tree.files(".c", ".h"):
+    for path in tree.files(".c", ".cc", ".h"):
         if str(path).startswith(FREE) or tree.is_test(path):
             continue
         # A line that declares a function pointer member or a parameter of such a name holds "(*name)" and does not match.

@@ -42,7 +42,7 @@ def findings(path):
 
 
 def main():
-    paths = [tree.SRC / path for path in tree.files(".c", ".h", ".def") if not tree.is_test(path)]
+    paths = [tree.SRC / path for path in tree.files(".c", ".cc", ".h", ".def") if not tree.is_test(path)]
     for pattern in ("config.json", "metrics.json", "commands/*.json", "rest/*.json"):
         paths += sorted((tree.TOP / "spec").glob(pattern))
     tree.report([finding for path in paths for finding in findings(path)], "users read the field's standard terms")

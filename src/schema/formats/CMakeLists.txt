@@ -1,4 +1,5 @@
 ox_module(NAME schema/formats LEVEL 2
     USES base schema/compat
-    FOLDERS core .
+    FOLDERS core protobuf .
     PACKAGES jansson)
+ox_plugin(ox_schema_formats NAME protobuf SOURCE protobuf/plugin.cc PACKAGE protobuf)

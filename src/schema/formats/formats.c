@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "schema/formats/core/ops.h"
+#include "schema/formats/protobuf/protobuf.h"
 
 enum { REASON_BYTES_MAX = 2000 };
 
@@ -17,7 +18,7 @@ static const struct {
 } formats[] = {
     [OX_FORMAT_AVRO] = {"AVRO", NULL},
     [OX_FORMAT_JSON] = {"JSON", NULL},
-    [OX_FORMAT_PROTOBUF] = {"PROTOBUF", NULL},
+    [OX_FORMAT_PROTOBUF] = {"PROTOBUF", &format_protobuf_ops},
 };
 
 struct ox_format_schema {
