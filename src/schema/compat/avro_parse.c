@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/encoding/json.h"
 #include "base/mem.h"
-#include "schema/compat/avro_int.h"
+#include "schema/compat/avro.h"
 
 #define NAME_BYTES_MAX 1024 // every type inherits a copy of its namespace
 #define BLANKS " \t\r\n"
@@ -19,7 +19,6 @@ struct parser {
     struct avro_schema *schema;
     struct ox_str *why;
     enum ox_err err;
-    size_t aliases;
 };
 
 // Where in the definition the parser is.
@@ -44,7 +43,7 @@ __attribute__((format(printf, 3, 4))) static void parse_fail(struct parser *p, s
 {
     if (p->err != OX_OK)
         return;
-    p->err = at.depth > OX_SCHEMA_DEPTH_MAX || p->aliases > OX_SCHEMA_ALIASES_MAX ? OX_E_TOO_BIG : OX_E_INVALID;
+    p->err = at.depth > OX_SCHEMA_DEPTH_MAX || p->schema->alias_count > OX_SCHEMA_ALIASES_MAX ? OX_E_TOO_BIG : OX_E_INVALID;
     va_list args;
     va_start(args, format);
     scope_report(at, p->why, format, args);
@@ -69,7 +68,7 @@ const char *avro_short_name(const char *name)
     return dot ? dot + 1 : name;
 }
 
-static char *name_beside(const char *neighbor, const char *name)
+char *avro_name_beside(const char *neighbor, const char *name)
 {
     int prefix = strchr(name, '.') ? 0 : (int)(avro_short_name(neighbor) - neighbor);
     return ox_asprintf("%.*s%s", prefix, neighbor, name + (*name == '.'));
@@ -96,7 +95,7 @@ static bool name_is_valid(const char *name)
 
 static void name_check(struct parser *p, struct scope at, const char *name)
 {
-    if (!name_is_valid(name))
+    if (!name_is_valid(name) && !p->schema->allows_any_name)
         parse_fail(p, at, NAME_INVALID, name);
 }
 
@@ -105,13 +104,13 @@ static void name_add_aliases(struct parser *p, struct scope at, const json_t *js
     json_t *aliases = json_object_get(json, "aliases");
     if (aliases && !json_is_array(aliases))
         parse_fail(p, at, "the aliases of '%s' are not an array", name);
-    p->aliases += json_array_size(aliases);
-    if (p->aliases > OX_SCHEMA_ALIASES_MAX)
+    p->schema->alias_count += json_array_size(aliases);
+    if (p->schema->alias_count > OX_SCHEMA_ALIASES_MAX)
         parse_fail(p, at, "the definition has more than %d aliases", OX_SCHEMA_ALIASES_MAX);
     json_auto_t *shared = aliases ? json_string(name) : NULL;
     for (size_t i = 0; p->err == OX_OK && i < json_array_size(aliases); i++) {
         OX_CLEANUP(ox_free_ptr)
-        char *alias = name_beside(name, name_text(p, at, json_array_get(aliases, i), "an alias"));
+        char *alias = avro_name_beside(name, name_text(p, at, json_array_get(aliases, i), "an alias"));
         json_object_set(table, alias, shared);
         if (table == p->schema->aliases && !name_is_valid(avro_short_name(alias))) // a field's aliases are free
             parse_flaw(p, at, "the alias " NAME_INVALID, alias);
@@ -176,7 +175,7 @@ static struct avro_member parse_field(struct parser *p, struct scope at, struct 
     if (type && (type->kind == AVRO_FLOAT || type->kind == AVRO_DOUBLE) && json_is_string(fallback) &&
         !avro_is_number_text(fallback))
         parse_flaw(p, at, "the default of a %s must be a number, \"NaN\", \"Infinity\" or \"-Infinity\"", type->name);
-    return (struct avro_member){at.field, type, fallback};
+    return (struct avro_member){at.field, type, fallback, json};
 }
 
 static struct avro_member parse_member(struct parser *p, struct scope at, struct avro_type *parent, json_t *json)
@@ -226,13 +225,16 @@ static void parse_name(struct parser *p, struct scope at, struct avro_type *type
         const char *space = name_text(p, at, given, "\"namespace\"");
         type->name = ox_asprintf("%s%s%s", space, *space ? "." : "", name);
     } else {
-        type->name = name_beside(at.record, name);
+        type->name = avro_name_beside(at.record, name);
     }
     name_check(p, at, avro_short_name(name));
     for (enum avro_kind kind = AVRO_NULL; kind <= AVRO_STRING; kind++)
         if (strcmp(type->name, kind_names[kind]) == 0)
             parse_flaw(p, at, "'%s' is the name of a primitive type: choose another name or a namespace", type->name);
     name_add_aliases(p, at, json, type->name, p->schema->aliases);
+    type->replaces = avro_schema_find(p->schema, type->name);
+    if (type->replaces && type->replaces->document < type->document)
+        ox_map_remove(&p->schema->named, ox_map_find_str(&p->schema->named, type->name));
     if (avro_schema_find(p->schema, type->name))
         parse_fail(p, at, "the type %s is defined twice", type->name);
     else
@@ -264,7 +266,7 @@ static void parse_contents(struct parser *p, struct scope at, struct avro_type *
 static const struct avro_type *parse_definition(struct parser *p, struct scope at, enum avro_kind kind, json_t *json)
 {
     struct avro_type *type = ox_malloc(sizeof *type);
-    *type = (struct avro_type){.kind = kind, .next = p->schema->types};
+    *type = (struct avro_type){.kind = kind, .json = json, .document = p->schema->documents, .next = p->schema->types};
     p->schema->types = type;
     if (kind >= AVRO_RECORD)
         parse_name(p, at, type, json);
@@ -280,7 +282,7 @@ static const struct avro_type *parse_definition(struct parser *p, struct scope a
 static const struct avro_type *parse_reference(struct parser *p, struct scope at, const char *name)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *full = name_beside(at.record, name);
+    char *full = avro_name_beside(at.record, name);
     const struct avro_type *type = avro_schema_find(p->schema, full);
     if (!type)
         type = avro_schema_find(p->schema, name);
@@ -296,6 +298,11 @@ static const struct avro_type *parse_type(struct parser *p, struct scope at, jso
 {
     if (++at.depth > OX_SCHEMA_DEPTH_MAX)
         parse_fail(p, at, "types are nested more than %d deep", OX_SCHEMA_DEPTH_MAX);
+    size_t bytes_max = p->schema->canonical_bytes_max;
+    if (p->err == OX_OK && bytes_max && p->schema->canonical.len > bytes_max) {
+        parse_fail(p, at, "the types have more than %zu bytes with their full names", bytes_max);
+        p->err = OX_E_TOO_BIG;
+    }
     if (p->err != OX_OK)
         return NULL;
     if (json_is_array(json))
@@ -313,7 +320,8 @@ static const struct avro_type *parse_type(struct parser *p, struct scope at, jso
 enum ox_err avro_schema_parse(struct avro_schema *schema, json_t *json, struct ox_str *why)
 {
     struct parser p = {.schema = schema, .why = why};
-    schema->aliases = json_object();
+    if (schema->documents++ == 0)
+        schema->aliases = json_object();
     schema->root = parse_type(&p, (struct scope){.record = ""}, json);
     return p.err;
 }

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "schema/compat/avro_int.h"
+#include "schema/compat/avro.h"
 
 // References let a small definition describe a long chain or very many pairs of types, and this runs on the loop.
 #define STEPS_MAX 1000000
@@ -180,7 +180,7 @@ static bool record_fields_pass(struct check *c, const struct avro_type *r, const
 
 // ---- unions
 
-static bool kind_promotes(enum avro_kind from, enum avro_kind to)
+bool avro_kind_promotes(enum avro_kind from, enum avro_kind to)
 {
     return (from >= AVRO_INT && from < to && to <= AVRO_DOUBLE) || (from == AVRO_BYTES && to == AVRO_STRING) ||
            (from == AVRO_STRING && to == AVRO_BYTES);
@@ -195,7 +195,7 @@ static const struct avro_type *union_branch(struct check *c, const struct avro_t
     const struct avro_type *best = NULL;
     for (size_t i = 0; i < r->count && check_spend(c, 0, depth); i++) {
         const struct avro_type *branch = r->members[i].type;
-        if (kind_promotes(w->kind, branch->kind))
+        if (avro_kind_promotes(w->kind, branch->kind))
             return branch;
         bool is_candidate = w->kind == AVRO_RECORD && (!best || alias_same_short_name(c, branch, w));
         if (is_candidate && check_outline(c, branch, w, depth) && record_fields_pass(c, branch, w, depth, check_outline))
@@ -243,7 +243,7 @@ static bool check_outline(struct check *c, const struct avro_type *r, const stru
     if (r->kind == AVRO_UNION)
         return union_branch(c, r, w, depth) || check_refuse(c, "no branch of the reader's union reads %s", w->name);
     if (r->kind != w->kind)
-        return kind_promotes(w->kind, r->kind) || check_refuse(c, "%s cannot be read as %s", w->name, r->name);
+        return avro_kind_promotes(w->kind, r->kind) || check_refuse(c, "%s cannot be read as %s", w->name, r->name);
     if (r->kind == AVRO_RECORD)
         return record_is_filled(c, r, w, depth);
     if (r->kind > AVRO_RECORD && !alias_same_short_name(c, r, w))

@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/encoding/json.h"
 #include "base/encoding/varint.h"
-#include "schema/compat/avro_int.h"
+#include "schema/compat/avro.h"
 
 struct writer {
     struct ox_str *out;

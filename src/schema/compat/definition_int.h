@@ -2,7 +2,7 @@
 #ifndef SCHEMA_COMPAT_DEFINITION_INT_H
 #define SCHEMA_COMPAT_DEFINITION_INT_H
 
-#include "schema/compat/avro_int.h"
+#include "schema/compat/avro.h"
 
 struct ox_schema_def {
     enum ox_schema_type type;

@@ -7,6 +7,7 @@
 #include "base/log/printable.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "schema/formats/avro/avro.h"
 #include "schema/formats/core/ops.h"
 #include "schema/formats/protobuf/protobuf.h"
 
@@ -16,7 +17,7 @@ static const struct {
     const char *name;
     const struct format_ops *ops;
 } formats[] = {
-    [OX_FORMAT_AVRO] = {"AVRO", NULL},
+    [OX_FORMAT_AVRO] = {"AVRO", &format_avro_ops},
     [OX_FORMAT_JSON] = {"JSON", NULL},
     [OX_FORMAT_PROTOBUF] = {"PROTOBUF", &format_protobuf_ops},
 };

@@ -30,8 +30,7 @@ void ox_format_schema_free(struct ox_format_schema *schema);
 void ox_format_print(const struct ox_format_schema *schema, enum ox_format_style style, struct ox_str *out);
 // Whether `reader` can read the data of `writer`. Under BACKWARD, the reader is the new schema. Otherwise appends the
 // reasons, one a line, with no newline after the last. Schemas of different formats cannot read each other's data.
-bool ox_format_can_read(const struct ox_format_schema *reader, const struct ox_format_schema *writer,
-                        struct ox_str *why);
+bool ox_format_can_read(const struct ox_format_schema *reader, const struct ox_format_schema *writer, struct ox_str *why);
 
 // Finds the schema's id at the start of a record's key or value. Returns false if it has no such prefix.
 bool ox_format_find_id(const void *record, size_t len, int32_t *ret_id);
