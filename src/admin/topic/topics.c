@@ -7,7 +7,9 @@
 #include "admin/rest/each.h"
 #include "admin/rest/node.h"
 #include "admin/topic/topic_properties.h"
+#include "base/text.h"
 #include "broker/compaction/compaction.h"
+#include "broker/core/guard.h"
 #include "broker/model/internal_topic.h"
 #include "gen/rest_routes.h"
 #include "mledger/observer.h"
@@ -257,6 +259,8 @@ static const char *delete_why(const struct admin_request *r, enum ox_err err)
 {
     if (err == OX_E_NOT_ALLOWED && ox_ml_is_snapshots(r->topic.local))
         return "consumers would get aborted messages without this topic, so it is deleted only with its namespace";
+    if (err == OX_E_NOT_ALLOWED && ox_starts_with(r->topic.local, OX_GUARDED_NAME))
+        return OX_GUARDED_SHAPE_TEXT ", and end any mirror of it";
     if (err == OX_E_NOT_ALLOWED)
         return ox_topic_name_is_internal(&r->topic) ? OX_INTERNAL_TEXT("delete") : OX_MIRRORED_TEXT;
     if (err == OX_E_TIMEOUT)
@@ -352,6 +356,8 @@ static ox_step terminate_run(struct admin_each *e)
         return each_refuse(e, HTTP_METHOD_NOT_ALLOWED, "Termination of a non-persistent topic is not allowed");
     if (ox_topic_name_is_internal(&e->topic->name))
         return each_refuse(e, HTTP_PRECONDITION_FAILED, OX_INTERNAL_TEXT("terminate"));
+    if (ox_guard_check_write(e->topic) != OX_OK)
+        return each_refuse(e, HTTP_PRECONDITION_FAILED, OX_GUARDED_SHAPE_TEXT);
     if (ox_ml_awaits_decision(e->topic->ml))
         return each_refuse(e, HTTP_CONFLICT, "The topic has an open Kafka transaction. Try again once it has ended.");
     each_bind(e, &e->u.terminate.op);

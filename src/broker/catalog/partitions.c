@@ -8,6 +8,7 @@
 #include "broker/catalog/partition_census.h"
 #include "broker/catalog/partition_seed.h"
 #include "broker/core/grants.h"
+#include "broker/core/guard.h"
 #include "broker/core/refusal.h"
 #include "broker/core/topic_int.h"
 #include "broker/format/policy_event.h"
@@ -397,6 +398,8 @@ static ox_step update_got(struct ox_seq *s)
         return update_fail(p, OX_E_INVALID, "the number of partitions cannot be less than the current number");
     if (p->partitions > p->had && !p->by_mirror && ox_partitions_mark(p->get.value).read_only)
         return update_fail(p, OX_E_NOT_ALLOWED, OX_MIRRORED_TEXT);
+    if (p->partitions > p->had && ox_guard_keeps(p->shard, &p->name, p->get.value))
+        return update_fail(p, OX_E_NOT_ALLOWED, OX_GUARDED_SHAPE_TEXT);
     return p->partitions > p->had ? update_room(p) : update_seed(p);
 }
 
@@ -762,6 +765,8 @@ static ox_step delete_got(struct ox_seq *s)
     struct ox_mirror_mark mark = ox_partitions_mark(p->get.value);
     if (p->mirror_run && !(mark.read_only && mark.run == p->mirror_run))
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
+    if (!p->marked && !p->with_namespace && ox_guard_keeps(p->shard, &p->name, p->get.value))
+        return OX_FINISH(s, OX_E_NOT_ALLOWED);
     p->version = p->get.stat.version;
     p->resumed = p->marked;
     return delete_survey(p);

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "broker/core/grants.h"
+#include "broker/core/guard.h"
 #include "broker/core/peer.h"
 #include "broker/core/refusal.h"
 #include "broker/core/topic_int.h"
@@ -229,7 +230,7 @@ static void deletion_judge(struct deletion *d, struct ox_topic *t)
         deletion_finish(d, OX_E_NOT_ALLOWED);
     } else if (d->request->absent || (!d->request->force && ox_topic_is_used(t))) {
         deletion_finish(d, OX_E_BUSY);
-    } else if (!d->request->marked && ox_ml_is_mirrored(t->ml)) {
+    } else if (!d->request->marked && (ox_ml_is_mirrored(t->ml) || ox_guard_check_write(t) != OX_OK)) {
         deletion_finish(d, OX_E_NOT_ALLOWED);
     } else if (deletion_loses_backlog(d, t)) {
         deletion_await_replicators(d);

@@ -1,6 +1,7 @@
 // topic_load.c - loading a topic: the namespace, the partition's number, then the log with its cursors.
 #include "base/mem.h"
 #include "base/text.h"
+#include "broker/core/guard.h"
 #include "broker/core/lifecycle_int.h"
 #include "broker/core/load_failures.h"
 #include "broker/core/refusal.h"
@@ -41,7 +42,8 @@ static ox_step load_unread_features(struct ox_seq *s)
     struct topic_impl *impl = load_of(s);
     if (!s->err && hooks_wait(impl, HOOK(load_unread)))
         return OX_WAIT(s, load_unread_features);
-    return OX_FINISH(s, !s->err && !impl->marked && ox_ml_is_mirrored(impl->topic->ml) ? OX_E_NOT_ALLOWED : s->err);
+    bool is_kept = ox_ml_is_mirrored(impl->topic->ml) || ox_guard_check_write(impl->topic) != OX_OK;
+    return OX_FINISH(s, !s->err && !impl->marked && is_kept ? OX_E_NOT_ALLOWED : s->err);
 }
 
 static ox_step load_ready(struct topic_impl *impl)

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "broker/core/guard.h"
 #include "broker/core/topic_int.h"
 #include "broker/format/partitions_node.h"
 #include "broker/model/internal_topic.h"
@@ -103,6 +104,11 @@ static enum ox_err opening_refusal(struct ox_producer_open *o)
     if (ox_ml_is_mirrored(t->ml)) {
         o->why = opening_explain_mirrored(o);
         return OX_E_NOT_ALLOWED;
+    }
+    enum ox_err guarded = ox_guard_check_write(t);
+    if (guarded) {
+        o->why = guarded == OX_E_NOT_ALLOWED ? OX_GUARDED_WRITE_TEXT : "the schema registry is still reading this topic";
+        return guarded;
     }
     if (o->name && topic_replicates_as(t, o->name)) {
         o->why = "the replicator has reached its own cluster: correct the other cluster's URL, or its clusterName";

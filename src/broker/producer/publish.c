@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "broker/core/guard.h"
 #include "broker/core/topic_int.h"
 #include "broker/dispatch/nonpersistent.h"
 #include "broker/format/entry.h"
@@ -471,8 +472,8 @@ bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
     if (p->resending && publish_is_resend(p, send))
         return true;
     struct publish *pub = publish_new(p, send);
-    if (ox_ml_is_mirrored(t->ml)) {
-        pub->receipt.why = OX_MIRRORED_TEXT;
+    if (ox_ml_is_mirrored(t->ml) || ox_guard_check_write(t) != OX_OK) {
+        pub->receipt.why = ox_ml_is_mirrored(t->ml) ? OX_MIRRORED_TEXT : OX_GUARDED_WRITE_TEXT;
         publish_answer(pub, OX_E_NOT_ALLOWED);
         return true;
     }

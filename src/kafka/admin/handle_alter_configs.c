@@ -1,4 +1,5 @@
 // handle_alter_configs.c - IncrementalAlterConfigs, and AlterConfigs as its special case that starts from no overrides.
+#include "broker/core/guard.h"
 #include "kafka/admin/handlers.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
@@ -140,6 +141,8 @@ static ox_step alteration_finish(struct ox_seq *s)
         return kafka_admin_refuse(&a->job, OX_KAFKA_REQUEST_TIMED_OUT,
                                   ox_kafka_printf(r, "The change is stored, but not yet in force on %s: %s. Repeat it.",
                                                   *broker ? broker : "every broker", ox_err_text(s->err)));
+    if (s->err == OX_E_NOT_ALLOWED && strcmp(a->job.name, OX_GUARDED_NAME) == 0)
+        return kafka_admin_refuse(&a->job, OX_KAFKA_POLICY_VIOLATION, OX_GUARDED_SHAPE_TEXT);
     if (s->err == OX_E_UNSUPPORTED && *broker)
         return kafka_admin_refuse(
             &a->job, OX_KAFKA_POLICY_VIOLATION,

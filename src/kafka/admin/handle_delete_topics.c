@@ -1,5 +1,6 @@
 // handle_delete_topics.c - DeleteTopics, by name or by id.
 #include "broker/catalog/partitions.h"
+#include "broker/core/guard.h"
 #include "kafka/admin/handlers.h"
 
 struct deletion {
@@ -26,6 +27,8 @@ static ox_step deletion_report(struct ox_seq *s)
             &d->job, OX_KAFKA_POLICY_VIOLATION,
             "The topic has records that have not been replicated to another cluster yet. Stop its "
             "producers and try again, or delete it with oxbowctl and --accept-loss.");
+    if (s->err == OX_E_NOT_ALLOWED && strcmp(d->job.name, OX_GUARDED_NAME) == 0)
+        return kafka_admin_refuse(&d->job, OX_KAFKA_POLICY_VIOLATION, OX_GUARDED_SHAPE_TEXT);
     if (s->err)
         return OX_FINISH(s, s->err == OX_E_TOPIC_FENCED ? OX_E_BUSY : s->err);
     ox_info(r->server->shard->log, "kafka.topic.deleted", "topic=%s peer=%s", d->job.name, r->peer);

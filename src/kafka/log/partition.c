@@ -293,6 +293,8 @@ static void hook_closing(struct ox_topic *t)
     if (!p)
         return;
     ahead_drop(p);
+    if (!ox_list_empty(&p->writes.waiting)) // some may be waiting for the guard
+        writes_pump(p);
     partition_publish(p);
     bool has_records = p->ready && p->state.managed && p->state.spans.count > 0;
     if (has_records && t->state == OX_TOPIC_CLOSING && t->shard->config.preload)

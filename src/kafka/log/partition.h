@@ -62,6 +62,9 @@ enum ox_partition_origin {
     OX_FROM_PRODUCER,    // fully validated; gets the next offsets and the leader epoch
     OX_FROM_COORDINATOR, // a transaction marker from ox_kmarker_build; likewise
     OX_FROM_MIRROR,      // keeps its offsets and epoch; it may leave a gap, but must not start below the end
+    // From the schema registry: not validated, and stored only at its own base offset. A refusal closes the topic,
+    // because the batches after it build on it.
+    OX_FROM_REGISTRY,
 };
 
 // Appends one batch. The batches of one producer id are stored in the order of the calls. A repeated batch is answered
@@ -91,6 +94,8 @@ struct ox_partition_append {
     void *private_;
 };
 void ox_partition_append(struct ox_partition *p, struct ox_partition_append *a);
+// Continues the appends that wait because ox_guard_check_write could not decide yet.
+void ox_partition_resume(struct ox_partition *p);
 // The transaction coordinator's answer: 0 if the partition is in the transaction, else a Kafka error code, and
 // whether the producer will send the batch again after it.
 void ox_partition_verified(struct ox_partition_append *a, int16_t code, bool retriable);

@@ -3,6 +3,7 @@
 // The state holds acknowledged entries only. A batch is checked against its producer's newest batch in flight, if there
 // is one, so that a pipeline of batches shares one sync. A failed append closes the topic, so nothing is ever undone.
 #include "broker/core/decoding.h"
+#include "broker/core/guard.h"
 #include "broker/producer/append.h"
 #include "kafka/log/partition_int.h"
 
@@ -52,6 +53,8 @@ static void write_answer(struct write *w, enum ox_err err, int64_t offset, int64
 static void write_refuse(struct write *w, enum ox_err err)
 {
     ox_list_remove(&w->partition->writes.waiting, &w->link);
+    if (w->caller->origin == OX_FROM_REGISTRY)
+        ox_topic_fail(w->partition->pub.topic, err);
     write_answer(w, err, -1, -1);
 }
 
@@ -339,10 +342,27 @@ static enum ox_err write_refused_by(const struct write *w)
 static void write_refuse_read_only(struct write *w)
 {
     bool produced = w->caller->origin == OX_FROM_PRODUCER;
-    bool needed = writes_producer(w->partition, w->batch.producer_id).transaction_start >= 0;
+    bool needed = w->caller->origin == OX_FROM_REGISTRY ||
+                  writes_producer(w->partition, w->batch.producer_id).transaction_start >= 0;
     if (produced)
         w->caller->verdict = ox_krefuse(OX_KREFUSAL_POLICY, OX_MIRRORED_TEXT);
     write_refuse(w, produced ? OX_E_INVALID : needed ? OX_E_TOPIC_FENCED : OX_OK);
+}
+
+// True if the write waits or has been refused, so that the schema registry's topic has one writer at a time.
+static bool write_yields(struct write *w)
+{
+    struct partition *p = w->partition;
+    if (w->caller->origin == OX_FROM_REGISTRY && w->batch.base_offset != writes_next_offset(p)) {
+        write_refuse(w, OX_E_TOPIC_FENCED);
+        return true;
+    }
+    enum ox_err err = w->caller->origin == OX_FROM_PRODUCER ? ox_guard_check_write(p->pub.topic) : OX_OK;
+    if (err == OX_E_NOT_ALLOWED)
+        w->caller->verdict = ox_krefuse(OX_KREFUSAL_POLICY, OX_GUARDED_WRITE_TEXT);
+    if (err && err != OX_E_TOPIC_FENCED)
+        write_refuse(w, err == OX_E_NOT_ALLOWED ? OX_E_INVALID : err);
+    return err != OX_OK;
 }
 
 // A marker does not wait for its producer's batches, because their verification may be waiting for the marker.
@@ -354,6 +374,8 @@ static void write_advance(struct write *w)
         return;
     if (w->caller->origin == OX_FROM_PRODUCER &&
         writes_find_before(&w->partition->writes.waiting, &w->link, w->batch.producer_id))
+        return;
+    if (partition_is_open(w->partition) && write_yields(w))
         return;
     if (w->partition->config.mirror.read_only && w->caller->origin != OX_FROM_MIRROR) {
         write_refuse_read_only(w);
@@ -395,6 +417,11 @@ static void writes_advance(struct partition *p, struct write *added)
 void writes_pump(struct partition *p)
 {
     writes_advance(p, NULL);
+}
+
+void ox_partition_resume(struct ox_partition *p)
+{
+    writes_pump(PARTITION_OF(p));
 }
 
 void ox_partition_append(struct ox_partition *pub, struct ox_partition_append *a)

@@ -5,12 +5,21 @@
 #include "broker/core/peer.h"
 #include "kafka/registry/api/api.h"
 
+#define OX_REGISTRY_HOME_PATH "/oxbow/schema-registry" // see history.c
+
 struct ox_kafka;
 struct ox_registry;
 
 // Attaches a registry to k->shard, before the shard starts. It stops with the shard. A broker whose port is off needs
 // one too, because it may own the topic, which it then replays only when another broker calls.
 struct ox_registry *ox_registry_new(struct ox_kafka *k, bool port_is_on);
+// The file that holds embedded metadata. Another file than at the last start is a backup, so the ids leap ahead.
+struct ox_registry_file {
+    uint32_t id;      // differs in a copy; 0 if there is no such file
+    uint64_t born_ms; // its creation time, or 0
+};
+// Names that file, before the shard starts.
+void ox_registry_set_file(struct ox_registry *registry, struct ox_registry_file file);
 // Frees it, once the shard has stopped. NULL is allowed.
 void ox_registry_free(struct ox_registry *registry);
 // The registry of a shard, or NULL.
@@ -29,8 +38,7 @@ struct ox_registry_call {
 };
 // Serves the routes of api/api.h, and GET /oxbow/status, POST /oxbow/take-over and POST /oxbow/reserve. The request is
 // copied. The caller has checked the permission.
-void ox_registry_call(struct ox_registry *registry, struct ox_registry_call *call,
-                      const struct ox_registry_request *request);
+void ox_registry_call(struct ox_registry *registry, struct ox_registry_call *call, const struct ox_registry_request *request);
 
 // Serves the calls of other brokers. Its context is the struct ox_registry.
 extern const struct ox_peer_service ox_registry_service;

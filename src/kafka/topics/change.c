@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "broker/core/guard.h"
 #include "kafka/log/partition.h"
 #include "kafka/server/relay.h"
 #include "kafka/topics/configs.h"
@@ -247,6 +248,16 @@ static ox_step configure_read_log(struct ox_seq *s)
 
 #define ASK_OWNERS_FIRST OX_E_NOT_OWNER // ends an update without a write; the metadata store never reports it
 
+// A mirror may take the topic over, with the configs of its source.
+static bool configure_endangers_schemas(const struct ox_kafka_topic_configure *c)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, c->name);
+    return ox_guard_keeps(c->server->shard, &name, c->update.value) && !c->topic.mirror.read_only &&
+           ox_kafka_topic_preview(&c->topic).cleanup.value != OX_CLEANUP_COMPACTS;
+}
+
 static enum ox_err configure_edit(struct ox_meta_update *u)
 {
     struct ox_kafka_topic_configure *c = CONTAINER_OF(u, struct ox_kafka_topic_configure, update);
@@ -255,6 +266,8 @@ static enum ox_err configure_edit(struct ox_meta_update *u)
     bool allowed = c->topic.native || (c->any && !c->topic.rules.created);
     if (!err)
         err = !allowed ? OX_E_UNSUPPORTED : c->edit(c, &c->topic.configs) ? OX_OK : OX_E_CANCELED;
+    if (!err && configure_endangers_schemas(c))
+        err = OX_E_NOT_ALLOWED;
     if (!err && !c->topic.native && !c->asked)
         err = ASK_OWNERS_FIRST;
     if (!err)

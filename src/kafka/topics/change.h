@@ -38,7 +38,7 @@ void ox_kafka_topic_create(struct ox_kafka *k, struct ox_kafka_topic_create *c);
 
 // Changes a topic's configs by compare-and-set.
 // Errors: TOPIC_NOT_FOUND, UNSUPPORTED (not created through Kafka), CANCELED (by `edit`), those of the metadata store.
-// With `any`: those of ox_partition_configure.
+// NOT_ALLOWED: the schema registry needs the old cleanup.policy. With `any`: those of ox_partition_configure.
 struct ox_kafka_topic_configure {
     struct ox_op op;
     const char *name; // in: valid; borrowed until done

@@ -44,6 +44,7 @@ static const char *const routine_trees[] = {
     "/oxbow/places",
     "/oxbow/restored",
     "/oxbow/restoring",
+    "/oxbow/schema-registry",
     "/oxbow/schemas",
     "/oxbow/stores",
     "/oxbow/topic-policies", // only a signal: the policies are messages, which the bucket has

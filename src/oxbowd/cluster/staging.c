@@ -155,6 +155,7 @@ static const struct tree {
     {FAST_WRITES_PATH, 0, 0, NULL},
     {"/oxbow/kafka-access", 1, 1, NULL},
     {"/oxbow/kafka-quotas", 0, 0, NULL},
+    {"/oxbow/schema-registry", 0, 0, NULL}, // it names the original, so the copy's schema ids leap ahead
 };
 
 // True if `path` is `root` or lies below it.
