@@ -2,6 +2,6 @@
 ox_module(NAME kafka/registry LEVEL 7 USES base io wire wire/kafka wire/records metastore ledger mledger broker kafka/log kafka
         schema/formats
     FOLDERS catalog api .
-    PACKAGES jansson
+    PACKAGES jansson openssl
     TEST_SOURCES ../fixture.c ../../broker/fixture.c
     TEST_USES sim sim/place)

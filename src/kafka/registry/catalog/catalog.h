@@ -23,6 +23,7 @@ struct ox_catalog_stats {
     int32_t highest_id;              // ever applied or reserved, in any context; 0 at first
     uint64_t unreadable;             // records that could not be applied
     int64_t first_unreadable_offset; // -1 if there is none
+    uint64_t out_of_sequence;        // records of a Redpanda node that lost a race, which Redpanda skips too
 };
 
 // An empty catalog.

@@ -31,6 +31,7 @@ enum ox_format_style {
     OX_FORMAT_CANONICAL,  // what the registry stores; equal for the same schema in another layout
     OX_FORMAT_NORMALIZED, // also equal if only an order without meaning differs
     OX_FORMAT_SERIALIZED, // Protobuf's descriptor in base64; other formats give the canonical text
+    OX_FORMAT_RESOLVED,   // Avro's canonical text with the referenced types inlined
 };
 
 #endif

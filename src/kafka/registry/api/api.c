@@ -1,0 +1,198 @@
+// api.c - finds a request's route, and runs its handler.
+#include <string.h>
+
+#include "base/text.h"
+#include "kafka/registry/api/decision.h"
+
+enum { BODY_VALUES_MAX = 20000 };
+
+struct decision_route {
+    const char *method;
+    const char *path; // S is a subject, and * any other argument
+    enum ox_registry_access access;
+    decision_handler *handler;
+};
+
+static const struct decision_route routes[] = {
+    {"GET", "schemas/ids/*", OX_REGISTRY_READS, decide_id},
+    {"GET", "schemas/ids/*/schema", OX_REGISTRY_READS, decide_id_text},
+    {"GET", "schemas/ids/*/subjects", OX_REGISTRY_READS, decide_id_subjects},
+    {"GET", "schemas/ids/*/versions", OX_REGISTRY_READS, decide_id_versions},
+    {"GET", "schemas/guids/*", OX_REGISTRY_READS, decide_guid},
+    {"GET", "schemas/guids/*/ids", OX_REGISTRY_READS, decide_guid_ids},
+    {"GET", "schemas/types", OX_REGISTRY_READS, decide_types},
+    {"GET", "schemas", OX_REGISTRY_READS, decide_schemas},
+    {"GET", "subjects", OX_REGISTRY_READS, decide_subjects},
+    {"POST", "subjects/S", OX_REGISTRY_READS, decide_look_up},
+    {"DELETE", "subjects/S", OX_REGISTRY_ADMINISTERS, decide_delete_subject},
+    {"GET", "subjects/S/metadata", OX_REGISTRY_READS, decide_by_metadata},
+    {"GET", "subjects/S/versions", OX_REGISTRY_READS, decide_versions},
+    {"POST", "subjects/S/versions", OX_REGISTRY_REGISTERS, decide_register},
+    {"GET", "subjects/S/versions/*", OX_REGISTRY_READS, decide_version},
+    {"DELETE", "subjects/S/versions/*", OX_REGISTRY_ADMINISTERS, decide_delete_version},
+    {"GET", "subjects/S/versions/*/schema", OX_REGISTRY_READS, decide_version_text},
+    {"GET", "subjects/S/versions/*/referencedby", OX_REGISTRY_READS, decide_referrers},
+    {"POST", "compatibility/subjects/S/versions", OX_REGISTRY_READS, decide_compatibility},
+    {"POST", "compatibility/subjects/S/versions/*", OX_REGISTRY_READS, decide_compatibility},
+    {"GET", "config", OX_REGISTRY_READS, decide_get_config},
+    {"PUT", "config", OX_REGISTRY_ADMINISTERS, decide_put_config},
+    {"DELETE", "config", OX_REGISTRY_ADMINISTERS, decide_delete_config},
+    {"GET", "config/S", OX_REGISTRY_READS, decide_get_config},
+    {"PUT", "config/S", OX_REGISTRY_ADMINISTERS, decide_put_config},
+    {"DELETE", "config/S", OX_REGISTRY_ADMINISTERS, decide_delete_config},
+    {"GET", "mode", OX_REGISTRY_READS, decide_get_mode},
+    {"PUT", "mode", OX_REGISTRY_ADMINISTERS, decide_put_mode},
+    {"DELETE", "mode", OX_REGISTRY_ADMINISTERS, decide_delete_mode},
+    {"GET", "mode/S", OX_REGISTRY_READS, decide_get_mode},
+    {"PUT", "mode/S", OX_REGISTRY_ADMINISTERS, decide_put_mode},
+    {"DELETE", "mode/S", OX_REGISTRY_ADMINISTERS, decide_delete_mode},
+    {"GET", "contexts", OX_REGISTRY_READS, decide_contexts},
+    {"GET", "", OX_REGISTRY_READS, decide_root},
+};
+
+// The texts are the request's segments, or NULL.
+struct target {
+    const struct decision_route *route;
+    bool is_known_path;
+    const char *context, *subject, *argument;
+};
+
+static bool route_matches(const char *path, const char *const *segments, size_t count, struct target *t)
+{
+    size_t at = 0;
+    t->subject = t->argument = NULL;
+    for (struct ox_word w = {.at = path}; ox_word_next(&w, "/"); at++) {
+        if (at == count)
+            return false;
+        if (*w.at == 'S')
+            t->subject = segments[at];
+        else if (*w.at == '*')
+            t->argument = segments[at];
+        else if (strncmp(segments[at], w.at, w.len) != 0 || segments[at][w.len])
+            return false;
+    }
+    return at == count;
+}
+
+static struct target route_find(const struct ox_registry_request *request)
+{
+    struct target t = {0};
+    const char *const *segments = request->segments;
+    size_t count = request->segment_count;
+    if (count > 0 && !*segments[count - 1])
+        count--;
+    if (count > 2 && strcmp(segments[0], "contexts") == 0) {
+        t.context = segments[1];
+        segments += 2;
+        count -= 2;
+    }
+    for (size_t i = 0; i < OX_COUNT(routes) && !t.route; i++) {
+        if (!route_matches(routes[i].path, segments, count, &t))
+            continue;
+        t.is_known_path = true;
+        t.route = strcmp(routes[i].method, request->method) == 0 ? &routes[i] : NULL;
+    }
+    return t;
+}
+
+enum ox_registry_access ox_registry_classify(const struct ox_registry_request *request, const char **ret_subject)
+{
+    struct target t = route_find(request);
+    const char *subject = t.route && t.subject && !t.context ? t.subject : "";
+    while (ox_starts_with(subject, ":.:"))
+        subject += 3;
+    OX_CLEANUP(ox_free_ptr)
+    char *name = catalog_qualify("", subject);
+    *ret_subject = name[catalog_context_len(name)] ? subject : NULL;
+    return t.route ? t.route->access : OX_REGISTRY_READS;
+}
+
+// "eu", ".eu" and ":.eu:" all give ":.eu:".
+static char *route_dup_context(const char *segment)
+{
+    const char *name = ox_skip_prefix(ox_skip_prefix(segment, ":"), ".");
+    int len = (int)strcspn(name, ":");
+    return len ? ox_asprintf(":.%.*s:", len, name) : ox_strdup("");
+}
+
+struct ox_registry_decision *ox_registry_decision_new(const struct ox_registry_request *request)
+{
+    struct ox_registry_decision *d = ox_malloc(sizeof *d);
+    struct target t = route_find(request);
+    d->context = route_dup_context(t.context ? t.context : "");
+    d->named_subject = catalog_qualify(d->context, t.subject ? t.subject : "");
+    d->argument = t.argument ? ox_strdup(t.argument) : NULL;
+    for (size_t i = 0; request->query && i < request->query->count; i++)
+        ox_kv_add(&d->query, request->query->pairs[i].key, request->query->pairs[i].value);
+    bool needs_body = strcmp(request->method, "POST") == 0 || strcmp(request->method, "PUT") == 0;
+    if (!t.route)
+        d->refusal = t.is_known_path ? ERROR_BAD_METHOD : ERROR_NO_ROUTE;
+    else if (request->body_len > OX_REGISTRY_BODY_BYTES_MAX)
+        d->refusal = ERROR_TOO_LARGE;
+    else if (needs_body && !(d->body = catalog_parse(request->body, request->body_len, BODY_VALUES_MAX)))
+        d->refusal = ERROR_BAD_REQUEST;
+    else
+        d->route = t.route;
+    return d;
+}
+
+void ox_registry_decision_free(struct ox_registry_decision *d)
+{
+    if (!d)
+        return;
+    decision_drop_tasks(d);
+    decision_drop_records(d);
+    ox_str_fini(&d->outcome.body);
+    json_decref(d->body);
+    ox_kv_fini(&d->query);
+    ox_free(d->context);
+    ox_free(d->named_subject);
+    ox_free(d->argument);
+    ox_free(d);
+}
+
+static void route_refuse(struct ox_registry_decision *d)
+{
+    if (d->refusal == ERROR_TOO_LARGE)
+        decision_fail(d, d->refusal, "The request has more than %d bytes. Split the schema with references.",
+                      OX_REGISTRY_BODY_BYTES_MAX);
+    else if (d->refusal == ERROR_BAD_REQUEST)
+        decision_fail(d, d->refusal, "The body must be a JSON object with at most %d values.", BODY_VALUES_MAX);
+    else
+        decision_fail(d, d->refusal, d->refusal == ERROR_NO_ROUTE ? "HTTP 404 Not Found" : "HTTP 405 Method Not Allowed");
+}
+
+static void route_run(struct ox_registry_decision *d)
+{
+    const struct catalog_subject *named = catalog_find_subject(d->catalog, d->named_subject);
+    const char *alias = named && strstr(d->route->path, "subjects/S") ? ox_json_text(named->config, "alias") : NULL;
+    OX_CLEANUP(ox_free_ptr)
+    char *target = alias && *alias ? catalog_qualify(d->named_subject, alias) : NULL;
+    d->name = target ? target : d->named_subject;
+    d->subject = catalog_find_subject(d->catalog, d->name);
+    d->route->handler(d);
+    OX_ASSERT(d->outcome.record_count == 0 || d->route->access != OX_REGISTRY_READS);
+}
+
+struct ox_registry_outcome *ox_registry_decide(struct ox_registry_decision *d, struct ox_catalog *catalog,
+                                               const char *read_only_reason)
+{
+    struct ox_registry_outcome *o = &d->outcome;
+    decision_drop_records(d);
+    ox_str_fini(&o->body);
+    *o = (struct ox_registry_outcome){.highest_id = catalog->stats.highest_id};
+    d->catalog = catalog;
+    d->read_only_reason = read_only_reason;
+    if (d->route)
+        route_run(d);
+    else
+        route_refuse(d);
+    OX_ASSERT(decision_is_settled(d));
+    if (o->record_count > 0 && read_only_reason)
+        decision_fail(d, ERROR_NOT_PERMITTED, "%s", read_only_reason);
+    if (o->record_count > 0) {
+        OX_ASSERT(o->status == 200 && o->next == OX_REGISTRY_ANSWER);
+        o->next = OX_REGISTRY_APPEND;
+    }
+    return o;
+}

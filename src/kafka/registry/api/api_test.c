@@ -1,0 +1,456 @@
+// api_test.c - the catalog and the API on a log in memory. In all texts, ' stands for " and ` for \".
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/text.h"
+#include "kafka/registry/api/api.h"
+#include "kafka/registry/catalog/schema.h"
+
+#define PRINTF(at) __attribute__((format(printf, at, (at) + 1)))
+#define INT "'schema':'`int`'"
+#define LONG "'schema':'`long`'"
+#define FIXED "'schema':'{`type`:`fixed`,`name`:`F`,`size`:%d}'"
+
+struct entry {
+    char *key, *value; // both NULL once it is compacted
+};
+
+struct world {
+    struct ox_catalog *catalog;
+    struct entry *log;
+    size_t count, cap;
+    const char *read_only_reason;
+    char *answer;
+    int work_count;
+    unsigned seed;
+};
+
+enum form { CONFLUENT, KARAPACE, REDPANDA, FORM_COUNT };
+
+static int world_open(void **state)
+{
+    struct world *w = *state = ox_malloc(sizeof *w);
+    w->catalog = ox_catalog_new();
+    return 0;
+}
+
+static int world_close(void **state)
+{
+    struct world *w = *state;
+    for (size_t i = 0; i < w->count; i++) {
+        ox_free(w->log[i].key);
+        ox_free(w->log[i].value);
+    }
+    ox_catalog_free(w->catalog);
+    ox_free(w->log);
+    ox_free(w->answer);
+    ox_free(w);
+    return 0;
+}
+
+static char *quote(const char *text)
+{
+    struct ox_str out = {0};
+    for (const char *c = text; c && *c; c++) {
+        if (*c == '`')
+            ox_str_adds(&out, "\\");
+        ox_str_add(&out, *c == '\'' || *c == '`' ? "\"" : c, 1);
+    }
+    return text ? ox_str_take(&out) : NULL;
+}
+
+static const char *apply(struct world *w, size_t offset)
+{
+    const struct entry *e = &w->log[offset];
+    struct ox_catalog_record r = {e->key, e->key ? strlen(e->key) : 0, e->value, e->value ? strlen(e->value) : 0};
+    return ox_catalog_apply(w->catalog, (int64_t)offset, &r);
+}
+
+static const char *append(struct world *w, const char *key, const char *value)
+{
+    *OX_APPEND(w->log, w->count, w->cap) = (struct entry){quote(key), quote(value)};
+    return apply(w, w->count - 1);
+}
+
+// Writes as another registry does. Only a SCHEMA has a `version`.
+static void foreign(struct world *w, enum form form, const char *type, const char *subject, int version, const char *value)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str key = {0};
+    ox_str_adds(&key, "{");
+    if (form != KARAPACE)
+        ox_str_addf(&key, "'keytype':'%s',", type);
+    ox_str_addf(&key, "'subject':'%s',", subject);
+    if (version)
+        ox_str_addf(&key, "'version':%d,", version);
+    ox_str_addf(&key, "'magic':%d", version != 0);
+    if (form == KARAPACE)
+        ox_str_addf(&key, ",'keytype':'%s'", type);
+    if (form == REDPANDA)
+        ox_str_addf(&key, ",'seq':%zu,'node':0", w->count);
+    ox_str_adds(&key, "}");
+    assert_null(append(w, key.data, value));
+}
+
+// Keeps the last record of each key, drops the tombstones, and replays the rest.
+static void compact(struct world *w)
+{
+    json_auto_t *seen = json_object();
+    for (size_t i = w->count; i-- > 0;) {
+        struct entry *e = &w->log[i];
+        bool is_kept = e->key && e->value && !json_object_get(seen, e->key);
+        json_object_set_new(seen, e->key, json_true());
+        if (!is_kept) {
+            ox_free(e->key);
+            ox_free(e->value);
+            *e = (struct entry){0};
+        }
+    }
+    int32_t highest = ox_catalog_get_stats(w->catalog)->highest_id;
+    ox_catalog_free(w->catalog);
+    w->catalog = ox_catalog_new();
+    ox_catalog_reserve(w->catalog, highest);
+    for (size_t i = 0; i < w->count; i++)
+        if (w->log[i].key)
+            assert_null(apply(w, i));
+}
+
+// `line` is "METHOD PATH?QUERY BODY".
+static struct ox_registry_decision *begin(const char *line)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *text = quote(line);
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv query = {0};
+    const char *segments[8];
+    char *body = text, *method = strsep(&body, " "), *pairs = strsep(&body, " "), *path = strsep(&pairs, "?");
+    size_t count = 0;
+    while (path)
+        segments[count++] = strsep(&path, "/");
+    while (pairs) {
+        const char *key = strsep(&pairs, "=");
+        ox_kv_add(&query, key, strsep(&pairs, "&"));
+    }
+    return ox_registry_decision_new(
+        &(struct ox_registry_request){method, segments, count, &query, body, body ? strlen(body) : 0});
+}
+
+// Returns the error code.
+static int finish(struct world *w, struct ox_registry_decision *d)
+{
+    struct ox_registry_outcome *o;
+    for (w->work_count = 0; (o = ox_registry_decide(d, w->catalog, w->read_only_reason))->next == OX_REGISTRY_WORK;) {
+        assert_true(++w->work_count < 10);
+        ox_registry_work(d);
+    }
+    assert_int_equal(o->next == OX_REGISTRY_APPEND, o->record_count > 0);
+    for (size_t i = 0; i < o->record_count; i++)
+        assert_null(append(w, o->records[i].key, o->records[i].value));
+    assert_int_equal(o->highest_id, ox_catalog_get_stats(w->catalog)->highest_id);
+    ox_free(w->answer);
+    w->answer = ox_str_take(&o->body);
+    int code = o->error_code;
+    ox_registry_decision_free(d);
+    return code;
+}
+
+PRINTF(2) static int call(struct world *w, const char *format, ...)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str line = {0};
+    va_list args;
+    va_start(args, format);
+    ox_str_addv(&line, format, args);
+    va_end(args);
+    return finish(w, begin(line.data));
+}
+
+// The request succeeds, and its answer contains `part`.
+static void expect(struct world *w, const char *line, const char *part)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *quoted = quote(part);
+    if (call(w, "%s", line) != 0 || !strstr(w->answer, quoted))
+        fail_msg("%s: %s lacks %s", line, w->answer, quoted);
+}
+
+static void assert_last_record(const struct world *w, const char *key, const char *value)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *quoted_key = quote(key);
+    OX_CLEANUP(ox_free_ptr)
+    char *quoted_value = quote(value);
+    assert_string_equal(w->log[w->count - 1].key, quoted_key);
+    assert_string_equal(w->log[w->count - 1].value, quoted_value);
+}
+
+static void test_records_have_confluents_form(void **state)
+{
+    struct world *w = *state;
+    expect(w, "POST subjects/a/versions {'schema':'{`type`: `int`}'}", "'id':1");
+    assert_last_record(w, "{'keytype':'SCHEMA','subject':'a','version':1,'magic':1}",
+                       "{'subject':'a','version':1,'id':1," INT ",'deleted':false}");
+    expect(w, "PUT config {'compatibility':'full'}", "{'compatibility':'FULL'}");
+    assert_last_record(w, "{'keytype':'CONFIG','subject':null,'magic':0}", "{'compatibilityLevel':'FULL'}");
+    expect(w, "DELETE subjects/a", "[1]");
+    assert_last_record(w, "{'keytype':'DELETE_SUBJECT','subject':'a','magic':0}", "{'subject':'a','version':1}");
+    expect(w, "PUT mode/a {'mode':'IMPORT'}", "IMPORT");
+    assert_last_record(w, "{'keytype':'MODE','subject':'a','magic':0}", "{'subject':'a','mode':'IMPORT'}");
+    expect(w, "GET schemas/ids/1", INT);
+}
+
+static void test_tombstones_cover_every_form_of_a_key(void **state)
+{
+    struct world *w = *state;
+    for (enum form form = 0; form < FORM_COUNT; form++) {
+        foreign(w, form, "SCHEMA", "a", 1, "{'id':7," INT ",'references':null,'deleted':false}");
+        foreign(w, form, "CONFIG", "a", 0, "{'compatibilityLevel':'NONE'}");
+        foreign(w, form, "MODE", "a", 0, "{'mode':'READWRITE'}");
+    }
+    assert_int_equal(call(w, "DELETE subjects/a/versions/1?permanent=true"), 40407);
+    assert_int_equal(call(w, "DELETE subjects/a?permanent=true"), 40405);
+    expect(w, "DELETE subjects/a/versions/1", "1");
+    expect(w, "DELETE subjects/a/versions/1?permanent=true", "1");
+    compact(w);
+    for (size_t i = 0; i < w->count; i++)
+        assert_null(w->log[i].key);
+    expect(w, "POST subjects/a/versions {" INT "}", "'version':1,'id':8");
+}
+
+static void test_cleared_versions_do_not_return_after_compaction(void **state)
+{
+    struct world *w = *state;
+    foreign(w, CONFLUENT, "SCHEMA", "a", 2, "{'id':1," INT "}");
+    foreign(w, CONFLUENT, "DELETE_SUBJECT", "a", 0, "{'subject':'a','version':2}");
+    foreign(w, CONFLUENT, "CLEAR_SUBJECT", "a", 0, "{'subject':'a'}");
+    expect(w, "POST subjects/a/versions {" LONG "}", "'version':1,'id':2");
+    expect(w, "DELETE subjects/a", "[1]");
+    compact(w);
+    expect(w, "GET subjects/a/versions?deleted=true", "[1]");
+}
+
+static void test_redpandas_late_write_is_void(void **state)
+{
+    struct world *w = *state;
+    foreign(w, REDPANDA, "SCHEMA", "a", 1, "{'id':1," INT "}");
+    assert_null(append(w, "{'keytype':'SCHEMA','subject':'a','version':1,'magic':1,'seq':0,'node':1}", "{'id':1," LONG "}"));
+    expect(w, "GET subjects/a/versions/1", INT);
+    assert_int_equal(ox_catalog_get_stats(w->catalog)->out_of_sequence, 1);
+    foreign(w, REDPANDA, "DELETE_SUBJECT", "a", 0, "{'subject':'a','version':0}");
+    expect(w, "GET subjects", "[]");
+    assert_null(append(w, w->log[0].key, NULL));
+    assert_int_equal(call(w, "GET schemas/ids/1"), 40403);
+}
+
+static void test_unreadable_records_are_counted_and_keep_their_numbers(void **state)
+{
+    struct world *w = *state;
+    assert_null(append(w, "{'keytype':'NOOP','magic':0}", NULL));
+    assert_non_null(append(w, NULL, "x"));
+    assert_non_null(append(w, "{'keytype':'NEW'}", "{}"));
+    assert_non_null(append(w, "{'keytype':'MODE','subject':null}", "{"));
+    assert_non_null(append(w, "{'keytype':'CONFIG','seq':99}", "{}"));
+    assert_non_null(append(w, "{'keytype':'SCHEMA','subject':'a','version':4}", "{'id':30,'schema':5}"));
+    assert_int_equal(ox_catalog_get_stats(w->catalog)->unreadable, 5);
+    assert_int_equal(ox_catalog_get_stats(w->catalog)->first_unreadable_offset, 1);
+    expect(w, "POST subjects/a/versions {" INT "}", "'version':5,'id':31");
+    size_t count = w->count;
+    expect(w, "DELETE subjects/a", "[5]");
+    assert_int_equal(w->count, count + 1);
+}
+
+static void test_another_layout_is_found_while_read_only_and_then_without_work(void **state)
+{
+    struct world *w = *state;
+    foreign(w, CONFLUENT, "SCHEMA", "p", 1,
+            "{'id':5,'schemaType':'PROTOBUF','schema':'syntax=`proto3`;\\n message  M{int32 a=1;}'}");
+    foreign(w, CONFLUENT, "SCHEMA", "p", 2, "{'id':6,'schemaType':'PROTOBUF','schema':'not for our parser'}");
+    w->read_only_reason = "it is a mirror";
+    for (int i = 0; i < 2; i++) {
+        expect(w, "POST subjects/p/versions {'schemaType':'PROTOBUF','schema':'syntax = `proto3`; message M { int32 a = 1; }'}",
+               "'id':5");
+        assert_int_equal(w->work_count > 0, i == 0);
+    }
+    expect(w, "POST subjects/p {'schemaType':'PROTOBUF','schema':'not for our parser'}", "'id':6");
+    expect(w, "GET schemas/ids/5", "message  M{");
+    assert_int_equal(call(w, "POST subjects/p/versions {" INT "}"), 42205);
+    assert_non_null(strstr(w->answer, w->read_only_reason));
+    assert_int_equal(call(w, "PUT mode {'mode':'READWRITE'}"), 42205);
+    assert_int_equal(w->count, 2);
+}
+
+static void test_contexts_and_aliases_of_another_registry(void **state)
+{
+    struct world *w = *state;
+    assert_null(append(w, "{'keytype':'CONTEXT','tenant':'default','context':'.eu','magic':0}", "{}"));
+    foreign(w, CONFLUENT, "SCHEMA", ":.eu:b", 1, "{'id':1," LONG "}");
+    assert_int_equal(call(w, "GET schemas/ids/1"), 40403);
+    foreign(w, CONFLUENT, "SCHEMA", "a", 1, "{'id':1," INT "}");
+    foreign(w, CONFLUENT, "CONFIG", "short", 0, "{'alias':':.eu:b','validateFields':true}");
+    expect(w, "GET contexts", "['.','.eu']");
+    expect(w, "GET schemas/ids/1", INT);
+    expect(w, "GET schemas/ids/1?subject=other", INT);
+    expect(w, "GET schemas/ids/1?subject=b", LONG);
+    expect(w, "GET schemas/ids/1?subject=:.eu:", LONG);
+    expect(w, "GET contexts/.eu/schemas/ids/1/subjects", "[':.eu:b']");
+    assert_int_equal(call(w, "GET schemas/ids/1?subject=:.us:a"), 40403);
+    expect(w, "GET subjects/short/versions/1", LONG);
+    expect(w, "PUT config/short {'compatibility':'NONE'}", "'validateFields':true");
+    expect(w, "POST subjects/:.:c/versions {" LONG "}", "'subject':'c','version':1,'id':2");
+    expect(w, "POST contexts/eu/subjects/c/versions {" LONG "}", "'subject':':.eu:c','version':1,'id':1");
+}
+
+static void test_a_decision_follows_changes_during_its_work(void **state)
+{
+    struct world *w = *state;
+    expect(w, "POST subjects/a/versions {" INT "}", "'id':1");
+    struct ox_registry_decision *d = begin("POST subjects/a/versions {" LONG "}");
+    while (ox_registry_decide(d, w->catalog, NULL)->next == OX_REGISTRY_WORK) {
+        compact(w);
+        ox_registry_work(d);
+    }
+    expect(w, "POST subjects/a/versions {'schema':'`double`'}", "'id':2");
+    assert_int_equal(finish(w, d), 40901);
+}
+
+static void test_a_referenced_version_outlives_its_referrers(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(call(w, "POST subjects/f/versions {" FIXED "}", 1), 0);
+    expect(w, "POST subjects/u/versions {'schema':'[`F`]','references':[{'name':'F','subject':'f','version':-1}]}",
+           "'version':1}]");
+    assert_int_equal(call(w, "DELETE subjects/f"), 42206);
+    expect(w, "DELETE subjects/u", "[1]");
+    expect(w, "DELETE subjects/f", "[1]");
+    assert_int_equal(call(w, "DELETE subjects/f?permanent=true"), 42206);
+    assert_int_equal(call(w, "POST subjects/f/versions {" FIXED "}", 1), 0);
+    expect(w, "GET subjects/f/versions?deleted=true", "[1,2]");
+}
+
+static void test_an_import_overwrites_nothing_and_ids_do_not_wrap(void **state)
+{
+    struct world *w = *state;
+    expect(w, "PUT mode {'mode':'IMPORT'}", "IMPORT");
+    expect(w, "POST subjects/a/versions {'id':2147483647,'version':3," INT "}", "'version':3");
+    assert_int_equal(call(w, "POST subjects/b/versions {'id':2147483647," LONG "}"), 42205);
+    assert_int_equal(call(w, "POST subjects/a/versions {'id':5,'version':3," LONG "}"), 42205);
+    assert_int_equal(call(w, "POST subjects/a/versions {'id':5,'version':3," INT "}"), 42207);
+    expect(w, "DELETE mode", "IMPORT");
+    assert_int_equal(call(w, "POST subjects/b/versions {" LONG "}"), 42205);
+}
+
+static int draw(struct world *w, int count)
+{
+    return rand_r(&w->seed) % count;
+}
+
+static void model_step(struct world *w)
+{
+    const char *subject = (const char *[]){"a", "b", ":.eu:a"}[draw(w, 3)], *permanent = draw(w, 2) ? "true" : "false";
+    int size = 1 + draw(w, 5), version = 1 + draw(w, 4), id = ox_catalog_get_stats(w->catalog)->highest_id + 1;
+    enum form form = (enum form)draw(w, FORM_COUNT);
+    OX_CLEANUP(ox_free_ptr)
+    char *value = ox_asprintf("{'id':%d," FIXED "}", id, size);
+    switch (draw(w, 12)) {
+    case 0: foreign(w, form, "SCHEMA", subject, version, value); break;
+    case 1: foreign(w, form, "CONFIG", subject, 0, "{'compatibilityLevel':'NONE'}"); break;
+    case 2: call(w, "PUT config/%s {'compatibility':'NONE','normalize':%s}", subject, permanent); break;
+    case 3: call(w, "DELETE config/%s", subject); break;
+    case 4:
+    case 5: call(w, "DELETE subjects/%s?permanent=%s", subject, permanent); break;
+    case 6:
+    case 7: call(w, "DELETE subjects/%s/versions/%d?permanent=%s", subject, version, permanent); break;
+    case 8:
+        call(w, "POST subjects/%s/versions {'schema':'[`F`]','references':[{'name':'F','subject':'b','version':-1}]}",
+             subject);
+        break;
+    default: call(w, "POST subjects/%s/versions {" FIXED "}", subject, size);
+    }
+}
+
+// All that a client can see. `meanings` has the GUID that each id has ever had.
+static char *model_view(struct world *w, json_t *meanings)
+{
+    struct ox_str view = {0};
+    const char *paths = "config/a config/b config/:.eu:a contexts subjects subjects/b/versions/1/referencedby "
+                        "schemas?deleted=true&subjectPrefix=:*:";
+    for (struct ox_word path = {.at = paths}; ox_word_next(&path, " ");) {
+        call(w, "GET %.*s", (int)path.len, path.at);
+        ox_str_adds(&view, w->answer);
+    }
+    json_auto_t *versions = json_loads(w->answer, 0, NULL);
+    OX_JSON_EACH(versions, v) {
+        OX_CLEANUP(ox_free_ptr)
+        char *id = ox_asprintf("%lld", ox_json_int(v, "id"));
+        const char *guid = ox_json_text(v, "guid");
+        assert_string_equal(ox_json_text_or(meanings, id, guid), guid);
+        json_object_set_new(meanings, id, json_string(guid));
+        assert_int_equal(call(w, "GET schemas/ids/%s?subject=%s", id, ox_json_text(v, "subject")), 0);
+        assert_non_null(strstr(w->answer, guid));
+    }
+    const struct ox_catalog_stats *stats = ox_catalog_get_stats(w->catalog);
+    assert_int_equal(stats->versions, json_array_size(versions));
+    ox_str_addf(&view, "%zu %zu %zu", stats->subjects, stats->schemas, stats->text_bytes);
+    return ox_str_take(&view);
+}
+
+static void test_compaction_changes_no_answer(void **state)
+{
+    struct world *w = *state;
+    json_auto_t *meanings = json_object();
+    for (int i = 0; i < 400; i++) {
+        for (int steps = draw(w, 20); steps > 0; steps--)
+            model_step(w);
+        OX_CLEANUP(ox_free_ptr)
+        char *before = model_view(w, meanings);
+        compact(w);
+        OX_CLEANUP(ox_free_ptr)
+        char *after = model_view(w, meanings);
+        assert_string_equal(before, after);
+    }
+    assert_true(json_object_size(meanings) > 200);
+}
+
+static void test_classify_names_the_subject_that_is_changed(void **state)
+{
+    (void)state;
+    const char *subject, *path[] = {"contexts", "eu", "subjects", ":.:a", "versions"};
+    struct ox_registry_request r = {.method = "POST", .segments = path + 2, .segment_count = 3};
+    assert_int_equal(ox_registry_classify(&r, &subject), OX_REGISTRY_REGISTERS);
+    assert_string_equal(subject, "a");
+    r.segment_count = 2;
+    assert_int_equal(ox_registry_classify(&r, &subject), OX_REGISTRY_READS);
+    r = (struct ox_registry_request){.method = "DELETE", .segments = path, .segment_count = 4};
+    assert_int_equal(ox_registry_classify(&r, &subject), OX_REGISTRY_ADMINISTERS);
+    assert_null(subject);
+    r = (struct ox_registry_request){.method = "PUT", .segments = (const char *[]){"config", ":.eu"}, .segment_count = 2};
+    assert_int_equal(ox_registry_classify(&r, &subject), OX_REGISTRY_ADMINISTERS);
+    assert_null(subject);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, world_open, world_close)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_records_have_confluents_form),
+        TEST(test_tombstones_cover_every_form_of_a_key),
+        TEST(test_cleared_versions_do_not_return_after_compaction),
+        TEST(test_redpandas_late_write_is_void),
+        TEST(test_unreadable_records_are_counted_and_keep_their_numbers),
+        TEST(test_another_layout_is_found_while_read_only_and_then_without_work),
+        TEST(test_contexts_and_aliases_of_another_registry),
+        TEST(test_a_decision_follows_changes_during_its_work),
+        TEST(test_a_referenced_version_outlives_its_referrers),
+        TEST(test_an_import_overwrites_nothing_and_ids_do_not_wrap),
+        TEST(test_compaction_changes_no_answer),
+        TEST(test_classify_names_the_subject_that_is_changed),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

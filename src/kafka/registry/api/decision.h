@@ -1,0 +1,204 @@
+// decision.h - the state of a request, and what its handlers share.
+//
+// A handler runs from its start at each ox_registry_decide. It returns as soon as the decision is *settled*: it has an
+// answer, or it waits for a task.
+#ifndef KAFKA_REGISTRY_API_DECISION_H
+#define KAFKA_REGISTRY_API_DECISION_H
+
+#include "kafka/registry/api/api.h"
+#include "kafka/registry/catalog/subjects.h"
+#include "schema/formats/formats.h"
+
+// Confluent's error codes. The first three digits are the HTTP status.
+enum decision_error {
+    ERROR_BAD_REQUEST = 400,
+    ERROR_NO_ROUTE = 404,
+    ERROR_BAD_METHOD = 405,
+    ERROR_NO_SUBJECT = 40401,
+    ERROR_NO_VERSION = 40402,
+    ERROR_NO_SCHEMA = 40403,
+    ERROR_SUBJECT_DELETED = 40404,
+    ERROR_SUBJECT_LIVE = 40405,
+    ERROR_VERSION_DELETED = 40406,
+    ERROR_VERSION_LIVE = 40407,
+    ERROR_NO_CONFIG = 40408,
+    ERROR_NO_MODE = 40409,
+    ERROR_INCOMPATIBLE = 40901,
+    ERROR_BAD_SCHEMA = 42201,
+    ERROR_BAD_VERSION = 42202,
+    ERROR_BAD_LEVEL = 42203,
+    ERROR_BAD_MODE = 42204,
+    ERROR_NOT_PERMITTED = 42205,
+    ERROR_REFERENCED = 42206,
+    ERROR_OTHER_ID = 42207,
+    ERROR_BAD_SUBJECT = 42208,
+    ERROR_TOO_LARGE = 42209,
+    ERROR_BAD_RULES = 42210,
+};
+
+struct ox_registry_decision {
+    const struct decision_route *route; // NULL if `refusal` is set
+    enum decision_error refusal;
+    char *context;       // from the prefix /contexts/C, as ":.eu:", or ""
+    char *named_subject; // from the path, with its context. Only the context if the path has no subject
+    char *argument;      // the path's version, id or GUID, or NULL
+    struct ox_kv query;
+    json_t *body;        // an object for POST and PUT. It never changes, so a task may read it
+    struct ox_map tasks; // struct task
+
+    // These are valid during one ox_registry_decide.
+    struct ox_catalog *catalog;
+    const char *read_only_reason;
+    const char *name;                // `named_subject`, or the subject for which that is an alias
+    struct catalog_subject *subject; // of that name, or NULL
+
+    struct ox_registry_outcome outcome;
+    size_t record_cap;
+};
+
+// answer.c
+
+// True if there is an answer, or a task has to run first.
+bool decision_is_settled(const struct ox_registry_decision *d);
+// Answers with status 200.
+void decision_answer(struct ox_registry_decision *d, json_t *give_value);
+// Answers with an error instead of any earlier answer. No records are stored then. Returns false.
+bool decision_fail(struct ox_registry_decision *d, enum decision_error code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+// A query parameter, or `fallback` if it is absent or empty.
+const char *decision_query(const struct ox_registry_decision *d, const char *name, const char *fallback);
+// True if a query parameter is "true", in any case.
+bool decision_flag(const struct ox_registry_decision *d, const char *name);
+// A new object that describes a version.
+json_t *decision_describe(const struct catalog_version *v);
+// Likewise, with the schema in the format that the query names. NULL if the decision is settled.
+json_t *decision_present(struct ox_registry_decision *d, const struct catalog_version *v);
+// Answers with that object. Does nothing if `v` is NULL.
+void decision_answer_version(struct ox_registry_decision *d, const struct catalog_version *v);
+
+// records.c
+
+// Adds the record of a version of the decision's subject.
+void decision_store_version(struct ox_registry_decision *d, const struct catalog_version *v);
+// Adds a record with the keytype CONFIG, MODE or DELETE_SUBJECT for the decision's subject.
+void decision_store(struct ox_registry_decision *d, const char *keytype, json_t *give_members);
+// Adds a tombstone for every stored key of a slot. `s` may be NULL.
+void decision_erase(struct ox_registry_decision *d, const struct catalog_subject *s, int32_t slot);
+// Frees the records that were added.
+void decision_drop_records(struct ox_registry_decision *d);
+
+// task.c
+
+// A schema with all that it references. It holds a reference count of each.
+struct task_source {
+    struct ox_format_source source;
+    struct catalog_schema **schemas;
+    size_t count, cap;
+    struct ox_format_text *texts;
+    size_t text_cap;
+    struct catalog_digest digest;
+};
+
+struct task;
+
+struct task_input {
+    // Runs on the worker if the schemas could be parsed.
+    void (*run)(struct task *task, const struct ox_format_schema *schema, const struct ox_format_schema *other);
+    struct catalog_schema *schema;
+    struct catalog_schema *other; // a stored schema, or NULL
+    bool is_new;                  // `schema` is checked strictly
+    int option;                   // for `run`
+};
+
+struct task {
+    int option;
+    const json_t *body; // the request's
+    enum ox_err err;    // why a schema could not be parsed. NOT_FOUND is a missing reference
+    struct ox_str why;  // the text for `err`
+    struct ox_str out;  // the result of `run`
+
+    // Private.
+    void (*run)(struct task *task, const struct ox_format_schema *schema, const struct ox_format_schema *other);
+    struct task_source sources[2];
+    struct catalog_digest key;
+    bool is_done;
+    struct ox_map_node node;
+};
+
+// The finished task for this input, which the decision owns. Otherwise queues it, settles the decision and returns NULL.
+const struct task *decision_task(struct ox_registry_decision *d, struct task_input input);
+// Likewise for a task that prints the schema.
+const struct task *decision_print(struct ox_registry_decision *d, struct catalog_schema *schema,
+                                  enum ox_format_style style, bool is_new);
+// True if the task is not NULL and has succeeded. If it has failed, answers with its error.
+bool decision_task_succeeded(struct ox_registry_decision *d, const struct task *task);
+// Frees the tasks.
+void decision_drop_tasks(struct ox_registry_decision *d);
+
+// reads.c
+
+// True if the subject has a version that counts. Otherwise answers with an error.
+bool decision_need_subject(struct ox_registry_decision *d, bool with_deleted);
+// The path's version number, which is -1 for the latest. If it is invalid, answers with an error and returns 0.
+int32_t decision_need_number(struct ox_registry_decision *d);
+// The path's version. If there is none, answers with an error and returns NULL.
+struct catalog_version *decision_need_version(struct ox_registry_decision *d, bool with_deleted);
+// A version with the path's schema id, preferably of the query's subject. Otherwise answers with an error.
+struct catalog_version *decision_need_id(struct ox_registry_decision *d);
+
+// settings.c
+
+enum { LEVEL_BACKWARD = 1, LEVEL_FORWARD = 2, LEVEL_TRANSITIVE = 4 };
+
+// The LEVEL_ bits of a compatibility level. If it is unknown, answers with an error and returns -1.
+int decision_need_level(struct ox_registry_decision *d, const char *name);
+// A new object with the config that applies to a subject. It always has `compatibilityLevel`.
+json_t *decision_dup_config(const struct ox_catalog *c, const char *subject);
+// The mode that applies to the decision's subject.
+const char *decision_get_mode(const struct ox_registry_decision *d);
+// True if neither the service nor the mode forbids changes. Otherwise answers with an error.
+bool decision_need_writable(struct ox_registry_decision *d);
+// True if records may be stored under the subject's name. Otherwise answers with an error.
+bool decision_need_valid_name(struct ox_registry_decision *d, bool may_be_context);
+
+// contract.c
+
+// True if the metadata and the rules, which may be NULL, are valid. Otherwise answers with an error.
+bool decision_need_valid_contract(struct ox_registry_decision *d, const json_t *metadata, const json_t *rules);
+// True if the config has default or overriding metadata or rules.
+bool contract_is_configured(const json_t *config);
+// Completes `metadata` and `ruleSet` of `value` from the config and from the latest version, which may be NULL. Both
+// are copies afterwards.
+void contract_inherit(json_t *value, const json_t *config, const struct catalog_version *latest);
+// A property of a schema's metadata as a new reference, or JSON's null.
+json_t *contract_dup_property(const struct catalog_schema *schema, const char *name);
+
+// match.c
+
+struct match {
+    struct catalog_schema *schema;
+    enum ox_format_style style;
+    int32_t stated_version; // the request's own, as opposed to an inherited one
+    bool with_deleted;
+    bool is_latest_only;
+};
+
+// The subject's version with the same schema in any layout. NULL if there is none, or if the decision is settled.
+struct catalog_version *decision_match(struct ox_registry_decision *d, const struct match *match);
+
+// deletes.c
+
+// A version that references `v`, or NULL. It skips the versions of `ignored`, which may be NULL.
+const struct catalog_version *decision_find_referrer(const struct catalog_version *v, bool with_deleted,
+                                                     const struct catalog_subject *ignored);
+
+// The handlers. The table in api.c gives their routes.
+typedef void decision_handler(struct ox_registry_decision *d);
+decision_handler decide_root, decide_types, decide_contexts, decide_subjects, decide_versions, decide_version,
+    decide_version_text, decide_referrers, decide_by_metadata, decide_schemas, decide_id, decide_id_text,
+    decide_id_subjects, decide_id_versions, decide_guid, decide_guid_ids;
+decision_handler decide_register, decide_look_up, decide_compatibility, decide_delete_subject, decide_delete_version;
+decision_handler decide_get_config, decide_put_config, decide_delete_config, decide_get_mode, decide_put_mode,
+    decide_delete_mode;
+
+#endif

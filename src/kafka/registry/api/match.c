@@ -1,0 +1,122 @@
+// match.c - finds the version that has a request's schema, although the two texts may differ.
+//
+// It tries the cheapest way first: the text as it was sent, then that text as we print it, and then the stored texts
+// as we print them. The last finds what another registry has stored in its own layout.
+#include <string.h>
+
+#include "kafka/registry/api/decision.h"
+
+enum { STYLE_COUNT = OX_FORMAT_RESOLVED + 1, SPELLINGS_MAX = 4 };
+
+// Digests of a stored schema's other texts.
+struct match_cache {
+    struct catalog_digest printed[STYLE_COUNT]; // zero if it cannot be parsed
+    bool is_printed[STYLE_COUNT];
+    struct catalog_digest spellings[SPELLINGS_MAX]; // the last requests that matched; see match_spelling
+    size_t spelling_count;
+};
+
+static struct match_cache *match_get_cache(struct catalog_schema *schema)
+{
+    if (!schema->cache)
+        schema->cache = ox_malloc(sizeof *schema->cache);
+    return schema->cache;
+}
+
+static struct catalog_digest match_spelling(const struct match *m)
+{
+    struct catalog_digest parts[] = {m->schema->text_digest, m->schema->references_digest, {{(uint8_t)m->style}}};
+    return catalog_digest_of(parts, sizeof parts);
+}
+
+// Java's Avro serializer sends no references. Its text includes the referenced types instead.
+static bool match_is_inlined(const struct match *m, const struct catalog_schema *stored)
+{
+    return m->schema->reference_count == 0 && stored->reference_count > 0 && strcmp(stored->type, "AVRO") == 0;
+}
+
+// True if all but the text matches.
+static bool match_is_candidate(const struct match *m, const struct catalog_version *v)
+{
+    const struct catalog_schema *sent = m->schema, *stored = v->schema;
+    if ((v->is_deleted && !m->with_deleted) || (m->is_latest_only && v != catalog_find_version(v->subject, -1)))
+        return false;
+    if (m->stated_version && m->stated_version != (stored->stated_version ? stored->stated_version : v->number))
+        return false;
+    if (sent->has_metadata && !sent->stated_version && !stored->has_metadata)
+        return false;
+    return strcmp(sent->type, stored->type) == 0 && catalog_digest_equal(sent->contract_digest, stored->contract_digest) &&
+           (catalog_digest_equal(sent->references_digest, stored->references_digest) || match_is_inlined(m, stored));
+}
+
+static struct catalog_version *match_text(const struct catalog_subject *s, const struct match *m, struct catalog_digest text)
+{
+    struct catalog_digest spelling = match_spelling(m);
+    for (size_t i = s->count; i-- > 0;) {
+        const struct catalog_schema *stored = s->versions[i]->schema;
+        bool is_same = catalog_digest_equal(stored->text_digest, text) && !match_is_inlined(m, stored);
+        for (size_t k = 0; stored->cache && k < SPELLINGS_MAX; k++)
+            is_same |= catalog_digest_equal(stored->cache->spellings[k], spelling);
+        if (is_same && match_is_candidate(m, s->versions[i]))
+            return s->versions[i];
+    }
+    return NULL;
+}
+
+static void match_digest(struct task *t, const struct ox_format_schema *schema, const struct ox_format_schema *other)
+{
+    (void)other;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    ox_format_print(schema, (enum ox_format_style)t->option, &text);
+    struct catalog_digest digest = catalog_digest_of(ox_str_get(&text), text.len);
+    ox_str_add(&t->out, &digest, sizeof digest);
+}
+
+// The digest of the printed schema, or NULL if a task has to run or the schema cannot be parsed.
+static const struct catalog_digest *match_printed(struct ox_registry_decision *d, struct catalog_schema *schema,
+                                                  enum ox_format_style style)
+{
+    struct match_cache *cache = match_get_cache(schema);
+    if (!cache->is_printed[style]) {
+        const struct task *t = decision_task(d, (struct task_input){match_digest, schema, .option = (int)style});
+        cache->is_printed[style] = t && t->err != OX_E_NOT_FOUND; // a missing reference may still arrive
+        if (t && t->err == OX_OK)
+            memcpy(&cache->printed[style], t->out.data, t->out.len);
+    }
+    return catalog_digest_equal(cache->printed[style], (struct catalog_digest){0}) ? NULL : &cache->printed[style];
+}
+
+static struct catalog_version *match_stored(struct ox_registry_decision *d, const struct match *m)
+{
+    struct catalog_version *found = NULL;
+    for (size_t i = 0; i < d->subject->count; i++) {
+        struct catalog_version *v = d->subject->versions[i];
+        if (!match_is_candidate(m, v))
+            continue;
+        enum ox_format_style style = match_is_inlined(m, v->schema) ? OX_FORMAT_RESOLVED : m->style;
+        const struct catalog_digest *sent = match_printed(d, m->schema, style);
+        const struct catalog_digest *stored = match_printed(d, v->schema, style);
+        if (sent && stored && catalog_digest_equal(*sent, *stored))
+            found = v;
+    }
+    return decision_is_settled(d) ? NULL : found;
+}
+
+struct catalog_version *decision_match(struct ox_registry_decision *d, const struct match *m)
+{
+    if (!d->subject || d->subject->count == 0)
+        return NULL;
+    struct catalog_version *v = match_text(d->subject, m, m->schema->text_digest);
+    const struct catalog_digest *printed = v ? NULL : match_printed(d, m->schema, m->style);
+    if (!printed)
+        return v;
+    v = match_text(d->subject, m, *printed);
+    if (!v)
+        v = match_stored(d, m);
+    if (v) {
+        struct match_cache *cache = match_get_cache(v->schema);
+        cache->spellings[cache->spelling_count++ % SPELLINGS_MAX] = match_spelling(m);
+    }
+    return v;
+}

@@ -1,0 +1,188 @@
+// reads.c - the routes that return one schema.
+#include <string.h>
+#include <strings.h>
+
+#include "base/text.h"
+#include "kafka/registry/api/decision.h"
+
+bool decision_need_subject(struct ox_registry_decision *d, bool with_deleted)
+{
+    if (d->subject && (with_deleted ? d->subject->count : d->subject->live_count) > 0)
+        return true;
+    decision_fail(d, ERROR_NO_SUBJECT, "Subject '%s' not found.", d->name);
+    return false;
+}
+
+int32_t decision_need_number(struct ox_registry_decision *d)
+{
+    int64_t number = -1;
+    if (strcasecmp(d->argument, "latest") == 0 || (ox_parse_i64(d->argument, -1, INT32_MAX, &number) == OX_OK && number))
+        return (int32_t)number;
+    decision_fail(d, ERROR_BAD_VERSION, "The version '%s' is invalid. Use 1 to %d, or \"latest\".", d->argument, INT32_MAX);
+    return 0;
+}
+
+struct catalog_version *decision_need_version(struct ox_registry_decision *d, bool with_deleted)
+{
+    int32_t number = decision_need_number(d);
+    if (number == 0 || !decision_need_subject(d, with_deleted))
+        return NULL;
+    struct catalog_version *v = catalog_find_version(d->subject, number);
+    if (v && (with_deleted || !v->is_deleted))
+        return v;
+    decision_fail(d, ERROR_NO_VERSION, "Version %d not found.", number);
+    return NULL;
+}
+
+// The newest version of the subject with this id, or NULL.
+static struct catalog_version *read_find_in_subject(const struct ox_catalog *c, const char *name,
+                                                    const struct catalog_schema *schema)
+{
+    const struct catalog_subject *s = catalog_find_subject(c, name);
+    for (size_t i = s ? s->count : 0; i-- > 0;)
+        if (s->versions[i]->schema == schema)
+            return s->versions[i];
+    return NULL;
+}
+
+static struct catalog_version *read_any_version(struct catalog_schema *schema)
+{
+    return CONTAINER_OF(ox_list_first(&schema->versions), struct catalog_version, link);
+}
+
+// A deserializer names its topic's subject without a context. As with Confluent, it gets another context's schema
+// only if the subject has this id there, and not in the default context.
+static struct catalog_version *read_find_id(const struct ox_catalog *c, const char *subject, int32_t id)
+{
+    struct catalog_schema *own = catalog_find_id(c, subject, id);
+    struct catalog_version *v = own ? read_find_in_subject(c, subject, own) : NULL;
+    for (struct catalog_schema *s = NULL; !v && *subject && (s = catalog_next_with_id(c, id, s));) {
+        OX_CLEANUP(ox_free_ptr)
+        char *name = catalog_qualify(s->context, subject);
+        v = read_find_in_subject(c, name, s);
+    }
+    return v || !own ? v : read_any_version(own);
+}
+
+struct catalog_version *decision_need_id(struct ox_registry_decision *d)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *subject = catalog_qualify(d->context, decision_query(d, "subject", ""));
+    int64_t id = 0;
+    bool is_number = ox_parse_i64(d->argument, 0, INT32_MAX, &id) == OX_OK;
+    struct catalog_version *v = is_number ? read_find_id(d->catalog, subject, (int32_t)id) : NULL;
+    if (!v)
+        decision_fail(d, ERROR_NO_SCHEMA, "Schema %s not found", d->argument);
+    return v;
+}
+
+// An id or a GUID can belong to many versions, so the answer names one only if the query names its subject.
+static void read_answer_schema(struct ox_registry_decision *d, const struct catalog_version *v)
+{
+    json_t *value = v ? decision_present(d, v) : NULL;
+    if (!value)
+        return;
+    const char *asked = decision_query(d, "subject", ""), *name = v->subject->name;
+    if (strcmp(asked + catalog_context_len(asked), name + catalog_context_len(name)) != 0) {
+        json_object_del(value, "subject");
+        json_object_del(value, "version");
+        json_object_del(value, "deleted");
+    }
+    json_object_del(value, "id");
+    decision_answer(d, value);
+}
+
+static void read_answer_text(struct ox_registry_decision *d, const struct catalog_version *v)
+{
+    json_auto_t *value = v ? decision_present(d, v) : NULL;
+    if (!value)
+        return;
+    d->outcome.status = 200;
+    ox_str_adds(&d->outcome.body, ox_json_text(value, "schema"));
+}
+
+void decide_id(struct ox_registry_decision *d)
+{
+    read_answer_schema(d, decision_need_id(d));
+}
+
+void decide_id_text(struct ox_registry_decision *d)
+{
+    read_answer_text(d, decision_need_id(d));
+}
+
+void decide_version(struct ox_registry_decision *d)
+{
+    decision_answer_version(d, decision_need_version(d, decision_flag(d, "deleted")));
+}
+
+void decide_version_text(struct ox_registry_decision *d)
+{
+    read_answer_text(d, decision_need_version(d, decision_flag(d, "deleted")));
+}
+
+static struct catalog_schema *read_need_guid(struct ox_registry_decision *d)
+{
+    struct catalog_digest guid = {0};
+    size_t digits = 0;
+    const char *c = d->argument;
+    for (; digits < 2 * sizeof guid && (*c == '-' || ox_hex_digit(*c) >= 0); c++) {
+        if (*c == '-')
+            continue;
+        guid.bytes[digits / 2] |= (uint8_t)(ox_hex_digit(*c) << (digits % 2 ? 0 : 4));
+        digits++;
+    }
+    struct catalog_schema *s = digits == 2 * sizeof guid && !*c ? catalog_next_with_guid(d->catalog, guid, NULL) : NULL;
+    if (!s)
+        decision_fail(d, ERROR_NO_SCHEMA, "Schema %s not found", d->argument);
+    return s;
+}
+
+void decide_guid(struct ox_registry_decision *d)
+{
+    struct catalog_schema *best = read_need_guid(d);
+    for (struct catalog_schema *s = best; s; s = catalog_next_with_guid(d->catalog, s->guid, s))
+        if (strcmp(s->context, best->context) < 0)
+            best = s;
+    if (best)
+        read_answer_schema(d, read_any_version(best));
+}
+
+void decide_guid_ids(struct ox_registry_decision *d)
+{
+    json_auto_t *ids = json_array();
+    for (struct catalog_schema *s = read_need_guid(d); s; s = catalog_next_with_guid(d->catalog, s->guid, s)) {
+        const char *context = *s->context ? s->context : ":.:";
+        json_array_append_new(ids, json_pack("{ss% si}", "context", context + 1, strlen(context) - 2, "id", s->id));
+    }
+    if (!decision_is_settled(d))
+        decision_answer(d, json_incref(ids));
+}
+
+// The query's first `key` belongs to its first `value`, and so on.
+static bool read_has_properties(const struct ox_kv *query, const struct catalog_schema *schema)
+{
+    json_auto_t *members = catalog_schema_dup_members(schema);
+    const json_t *properties = json_object_get(json_object_get(members, "metadata"), "properties");
+    for (size_t key = 0, value = 0; key < query->count; key++) {
+        if (strcmp(query->pairs[key].key, "key") != 0)
+            continue;
+        while (value < query->count && strcmp(query->pairs[value].key, "value") != 0)
+            value++;
+        if (value == query->count || !ox_json_text_is(properties, query->pairs[key].value, query->pairs[value++].value))
+            return false;
+    }
+    return schema->has_metadata;
+}
+
+void decide_by_metadata(struct ox_registry_decision *d)
+{
+    bool with_deleted = decision_flag(d, "deleted");
+    for (size_t i = decision_need_subject(d, with_deleted) ? d->subject->count : 0; i-- > 0 && !decision_is_settled(d);) {
+        const struct catalog_version *v = d->subject->versions[i];
+        if ((with_deleted || !v->is_deleted) && read_has_properties(&d->query, v->schema))
+            decision_answer_version(d, v);
+    }
+    if (!decision_is_settled(d))
+        decision_fail(d, ERROR_NO_SCHEMA, "No version of subject '%s' has this metadata.", d->name);
+}
