@@ -130,6 +130,12 @@ static void test_refusal_names_the_cause(void **state)
     parse_expecting(M3("Other a=1;"), NULL, OX_E_INVALID, "\"Other\" is not defined");
     parse_expecting("import 'a.proto';", NULL, OX_E_INVALID, "import \"a.proto\": no reference");
     parse_expecting("import 'a.proto';", "import 'a.proto';", OX_E_INVALID, "cycle");
+    parse_expecting(M3("M m=1 [weak=true];"), NULL, OX_E_UNSUPPORTED, "M.m: the option weak");
+    parse_expecting(M3("M m=1 [(google.protobuf.FieldOptions.weak)=true];"), NULL, OX_E_INVALID, "standard option");
+    parse_expecting(M2("extensions 1; extend M{repeated XEntry x=1;}"
+                       "message XEntry{option map_entry=true; optional bool key=1; optional bool value=2;}"),
+                    NULL, OX_E_INVALID, "cannot be a map");
+    parse_expecting("package google.protobuf; message FileOptions{} option a={};", NULL, OX_E_INVALID, "already defined");
     parse_expecting("edition='2023';", NULL, OX_E_UNSUPPORTED, "editions");
     parse_expecting("QgPAPgE=", NULL, OX_E_UNSUPPORTED, "option number 1000");
 }
@@ -158,13 +164,14 @@ static void test_limits_apply_to_schemas_and_references(void **state)
         {"", "message M{>", "", "nesting", 33},
         {"option (o)={", "a<", "};", "nesting", 33},
         {"option a", ".a", "=1;", "nesting", 33},
-        {"", ";", "", "tokens", 200001},
+        {"", ";", "", "tokens", 100001},
         {"", "IgAiACIA", "", "tokens", 70000}, // a descriptor with empty messages
         {"", "message M{}", "", "messages", 5001},
         {"", "import 'google/type/date.proto';", "", "imports", 5001},
         {"extend a", ".a", "{}", "full name", 300},
         {"message M{reserved 1", ",1", ";}", "combinations", 1500},
         {"message M{extensions 1", ",1", "[a=1];}", "tokens", 1000},
+        {M2("required M m=1;") "option (o)={", "m{}", "};", "combinations", 2000},
         {"", "option (o)=1;", "", "combinations", 1500},
         {P3 "message M{", "optional bool a=1;", "}", "combinations", 100},
     };

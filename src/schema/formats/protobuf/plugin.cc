@@ -21,7 +21,7 @@ using Field = FieldDescriptor;
 using Wire = internal::WireFormatLite;
 
 // The counts apply to a schema and its imports together. README.md has the reason for each limit.
-constexpr int TOKENS_MAX = 200000, MESSAGES_MAX = 5000, IMPORTS_MAX = 5000, STEPS_MAX = 2000000;
+constexpr int TOKENS_MAX = 100000, MESSAGES_MAX = 5000, IMPORTS_MAX = 5000, STEPS_MAX = 2000000;
 constexpr int DEPTH_MAX = 32, NAME_BYTES_MAX = 512;
 constexpr int VALUES_MAX = 1000000, VALUE_DEPTH_MAX = 100, REASONS_MAX = 20, REASON_BYTES_MAX = 1000;
 
@@ -96,10 +96,11 @@ struct Splitter {
     {
         const Field *field = member.field;
         if (!field->is_repeated() && field->message_type() && !member.values.empty()) {
-            if (member.merged.empty())
+            size_t before = member.merged.size();
+            if (!before)
                 member.merged = string(member.values[0].bytes);
-            count += (member.merged.size() + value.bytes.size()) / sizeof value;
             value.bytes = member.merged.append(value.bytes);
+            count += (member.merged.size() - before) / sizeof value;
         }
         limit(++count, VALUES_MAX, "values");
         if (!field->is_repeated())
@@ -191,8 +192,10 @@ constexpr char NEWER_OPTIONS[] = R"(message FieldOptions {
         TARGET_TYPE_MESSAGE = 3; TARGET_TYPE_FIELD = 4; TARGET_TYPE_ONEOF = 5; TARGET_TYPE_ENUM = 6;
         TARGET_TYPE_ENUM_ENTRY = 7; TARGET_TYPE_SERVICE = 8; TARGET_TYPE_METHOD = 9; } })";
 
+using Pool = std::unique_ptr<DescriptorPool>;
+
 struct Schema {
-    DescriptorPool pool;
+    Pool pool = std::make_unique<DescriptorPool>();
     const FileDescriptor *file = nullptr;
     std::set<string> spelled_entries; // the messages whose text has `option map_entry`
     string canonical, normalized;
@@ -215,7 +218,7 @@ struct Tokens {
     }
 };
 
-const FileDescriptor *pool_build(DescriptorPool &pool, const FileDescriptorProto &proto)
+const FileDescriptor *pool_build(Pool &pool, const FileDescriptorProto &proto)
 {
     struct : DescriptorPool::ErrorCollector {
         string first;
@@ -225,7 +228,10 @@ const FileDescriptor *pool_build(DescriptorPool &pool, const FileDescriptorProto
                 first = element + ": " + message;
         }
     } errors;
-    const FileDescriptor *file = pool.BuildFileCollectingErrors(proto, &errors);
+    // If one of the library's checks throws, the pool must leak, because its destructor would abort the process.
+    DescriptorPool *busy = pool.release();
+    const FileDescriptor *file = busy->BuildFileCollectingErrors(proto, &errors);
+    pool.reset(busy);
     if (!file)
         refuse(errors.first);
     return file;
@@ -270,12 +276,26 @@ void options_remove_custom(Message &part, const string &)
     }
 }
 
+// Refuses what the library accepts in a schema, but crashes on or garbles in the value of an option.
+void part_check(const DescriptorPool &pool, Message &part, const string &name)
+{
+    if (auto field = dynamic_cast<FieldDescriptorProto *>(&part);
+        field && (field->has_extendee() || field->type() == field->TYPE_GROUP))
+        if (auto type = pool.FindMessageTypeByName(StripPrefixString(field->type_name(), "."));
+            type && type->options().map_entry())
+            refuse(name + ": an extension or a group cannot be a map");
+    if (auto field = dynamic_cast<FieldOptions *>(&part); field && field->weak())
+        refuse(name + ": the option weak is not supported", PROTOBUF_UNSUPPORTED);
+    if (auto type = dynamic_cast<MessageOptions *>(&part); type && type->message_set_wire_format())
+        refuse(name + ": the option message_set_wire_format is not supported", PROTOBUF_UNSUPPORTED);
+}
+
 struct Loader {
     const ox_format_source &source;
     Schema &schema;
-    DescriptorPool strict{};
+    Pool strict = std::make_unique<DescriptorPool>();
     std::set<string> begun{};
-    int64_t tokens = 0, messages = 0, imports = 0, steps = 0, fields = 0, widest = 0;
+    int64_t tokens = 0, messages = 0, imports = 0, steps = 0, fields = 0, widest = 0, most_required = 0;
 
     struct Block {
         char closer;
@@ -305,7 +325,7 @@ struct Loader {
             if (token == "=" && is_optional)
                 steps += NAME_BYTES_MAX * open.back().optionals[previous]++;
             is_optional = token == "optional" || (is_optional && token != "=");
-            limit(++tokens, TOKENS_MAX, "tokens");
+            limit(tokens += 1 + open.size() / 8, TOKENS_MAX, "tokens");
             limit(open.size() - 1, DEPTH_MAX, "levels of nesting");
             limit(name_bytes, NAME_BYTES_MAX, "bytes in a full name");
             limit(steps, STEPS_MAX, "combinations of ranges, options and fields to check");
@@ -374,7 +394,7 @@ struct Loader {
     {
         limit(++imports, IMPORTS_MAX, "imports");
         limit(name.size(), NAME_BYTES_MAX, "bytes in the name of an import");
-        if (schema.pool.FindFileByName(name))
+        if (schema.pool->FindFileByName(name))
             return;
         try {
             if (!begun.insert(name).second)
@@ -389,7 +409,8 @@ struct Loader {
 
     struct Needs {
         bool options, meta;
-        int64_t objects; // at least the number of messages in the values of options
+        int64_t objects;                     // at least the number of messages in the values of options
+        int64_t path_bytes, most_path_bytes; // of the paths to those messages: in all options, and in one
     };
 
     void weigh_option(UninterpretedOption &option, const string &owner, Needs &needs)
@@ -401,12 +422,21 @@ struct Loader {
             limit(part.name_part().size(), NAME_BYTES_MAX, "bytes in a full name");
         string name = StripPrefixString(option.name(0).name_part(), ".");
         needs.meta |= HasPrefixString(name, "confluent.") && HasSuffixString(name, "_meta");
+        // `(google.protobuf.FieldOptions.weak)` would set a standard option that the strict pool has not seen.
+        if (name.find("Options.") != name.npos &&
+            DescriptorPool::generated_pool()->FindFieldByName(
+                "google.protobuf." + StripPrefixString(StripPrefixString(name, "google."), "protobuf.")))
+            refuse(owner + ": write the standard option " + name + " without its type and parentheses");
         if (name == "map_entry")
             schema.spelled_entries.insert(owner);
         if (option.has_aggregate_value()) {
             option.set_aggregate_value(scan(option.aggregate_value()));
-            for (char c : "{" + option.aggregate_value())
-                needs.objects += c == '{' || c == '<';
+            const string &text = option.aggregate_value();
+            int64_t objects = 1 + std::count_if(text.begin(), text.end(), [](char c) { return c == '{' || c == '<'; });
+            int64_t bytes = objects * std::min<int64_t>(NAME_BYTES_MAX + text.size(), NAME_BYTES_MAX * DEPTH_MAX);
+            needs.objects += objects;
+            needs.path_bytes += bytes;
+            needs.most_path_bytes = std::max(needs.most_path_bytes, bytes);
         }
     }
 
@@ -418,6 +448,9 @@ struct Loader {
             steps += ranges * (ranges + type->field_size());
             fields += type->field_size();
             widest = std::max<int64_t>(widest, type->field_size());
+            auto is_required = [](auto &f) { return f.label() == FieldDescriptorProto::LABEL_REQUIRED; };
+            most_required =
+                std::max<int64_t>(most_required, std::count_if(type->field().begin(), type->field().end(), is_required));
             limit(++messages, MESSAGES_MAX, "messages");
         } else if (auto values = dynamic_cast<EnumDescriptorProto *>(&part)) {
             steps += int64_t(values->reserved_range_size()) * (values->reserved_range_size() + values->value_size());
@@ -441,16 +474,23 @@ struct Loader {
         parts_visit(proto, "", [&](Message &part, const string &full_name) { weigh(part, full_name, needs); });
         for (const string &dependency : proto.dependency())
             load_import(dependency);
-        if (needs.options && proto.package() != "google.protobuf")
+        // Some clients register descriptor.proto itself. No other file may redefine the standard options.
+        bool is_standard =
+            name == DESCRIPTOR_FILE || (!begun.count(name) && proto.package() == "google.protobuf" && !needs.objects);
+        if (needs.options && !is_standard)
             load_import(DESCRIPTOR_FILE);
         if (needs.meta && !std::count(proto.dependency().begin(), proto.dependency().end(), META_FILE) &&
-            (begun.count(META_FILE) || !strict.FindMessageTypeByName("confluent.Meta")))
+            (begun.count(META_FILE) || !strict->FindMessageTypeByName("confluent.Meta")))
             load_import(*proto.add_dependency() = META_FILE);
         steps += needs.objects ? needs.objects * widest + fields : 0;
+        // An error lists the path of each required field that an option lacks. Allow 16 MB at once, and 500 MB in all.
+        steps += most_required * std::max(needs.most_path_bytes / 8, needs.path_bytes / 256);
         limit(steps, STEPS_MAX, "combinations of ranges, options and fields to check");
         FileDescriptorProto plain = proto;
         parts_visit(plain, "", options_remove_custom);
-        pool_build(strict, plain);
+        FileDescriptorProto checked;
+        pool_build(strict, plain)->CopyTo(&checked);
+        parts_visit(checked, "", [&](Message &part, const string &full_name) { part_check(*strict, part, full_name); });
         return pool_build(schema.pool, proto);
     }
 };
@@ -574,7 +614,7 @@ struct Printer {
 
     vector<string> assignments(const Message &options)
     {
-        const Descriptor *extended = schema.pool.FindMessageTypeByName(options.GetTypeName());
+        const Descriptor *extended = schema.pool->FindMessageTypeByName(options.GetTypeName());
         return assignments(extended ? extended : options.GetDescriptor(), options.SerializeAsString(), 0);
     }
 
@@ -1050,7 +1090,7 @@ template <class Call> protobuf_result guard(protobuf_sink why, Call call)
 std::unique_ptr<Schema> schema_new(const ox_format_source &source, string_view text)
 {
     auto schema = std::make_unique<Schema>();
-    schema->pool.AllowUnknownDependencies();
+    schema->pool->AllowUnknownDependencies();
     Loader loader{source, *schema};
     schema->file = loader.load("default", loader.read(text));
     schema->canonical = Printer{*schema, false}.print();
@@ -1061,7 +1101,7 @@ std::unique_ptr<Schema> schema_new(const ox_format_source &source, string_view t
 void schema_check_indexes(const Schema &schema, const vector<const Descriptor *> &originals)
 {
     for (auto type : originals) {
-        const Descriptor *same = schema.pool.FindMessageTypeByName(type->full_name());
+        const Descriptor *same = schema.pool->FindMessageTypeByName(type->full_name());
         if (!is_entry(type) && (!same || same->index() != type->index()))
             refuse("the message " + type->full_name() + " cannot keep its index; declare groups as messages",
                    PROTOBUF_UNSUPPORTED);
