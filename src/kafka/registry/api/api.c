@@ -22,6 +22,8 @@ static const struct decision_route routes[] = {
     {"GET", "schemas/guids/*/ids", OX_REGISTRY_READS, decide_guid_ids},
     {"GET", "schemas/types", OX_REGISTRY_READS, decide_types},
     {"GET", "schemas", OX_REGISTRY_READS, decide_schemas},
+    {"POST", "oxbow/decode/*", OX_REGISTRY_READS, decide_decode},
+    {"GET", "oxbow/subjects", OX_REGISTRY_READS, decide_search},
     {"GET", "subjects", OX_REGISTRY_READS, decide_subjects},
     {"POST", "subjects/S", OX_REGISTRY_READS, decide_look_up},
     {"DELETE", "subjects/S", OX_REGISTRY_ADMINISTERS, decide_delete_subject},
