@@ -13,7 +13,7 @@ LIBRARIES = {
     "jansson.h": {"base", "auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "kafka/log", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
     "expat.h": {"bucket/s3"},
     "apr_": {"auth"},  # the hashes of htpasswd
-    "pcre2.h": {"auth", "broker"},  # rules for certificate subjects; patterns of topic names
+    "pcre2.h": {"auth", "broker", "schema/formats"},  # rules for certificate subjects; patterns of topic and property names
     "protobuf-c/": {"wire"},
     "google/protobuf/": {"schema/formats"},
     "zlib.h": {"base", "wire", "wire/records"},  # a checksum; compression

@@ -1,5 +1,5 @@
 ox_module(NAME schema/formats LEVEL 2
     USES base schema/compat
-    FOLDERS core avro protobuf .
-    PACKAGES jansson)
+    FOLDERS core avro json protobuf .
+    PACKAGES jansson pcre2)
 ox_plugin(ox_schema_formats NAME protobuf SOURCE protobuf/plugin.cc PACKAGE protobuf)

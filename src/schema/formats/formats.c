@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "schema/formats/avro/avro.h"
-#include "schema/formats/core/ops.h"
+#include "schema/formats/json/json.h"
 #include "schema/formats/protobuf/protobuf.h"
 
 enum { REASON_BYTES_MAX = 2000 };
@@ -18,7 +18,7 @@ static const struct {
     const struct format_ops *ops;
 } formats[] = {
     [OX_FORMAT_AVRO] = {"AVRO", &format_avro_ops},
-    [OX_FORMAT_JSON] = {"JSON", NULL},
+    [OX_FORMAT_JSON] = {"JSON", &format_json_ops},
     [OX_FORMAT_PROTOBUF] = {"PROTOBUF", &format_protobuf_ops},
 };
 
@@ -70,8 +70,6 @@ enum ox_err ox_format_schema_new(const struct ox_format_source *source, struct o
 {
     if (!source_fits(source, why))
         return OX_E_TOO_BIG;
-    if (!formats[source->format].ops)
-        return OX_E_UNSUPPORTED;
     struct ox_format_schema schema = {.format = source->format};
     struct ox_str reasons = {0};
     enum ox_err err = formats[schema.format].ops->parse(source, &reasons, &schema.parsed);

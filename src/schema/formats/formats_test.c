@@ -167,6 +167,169 @@ static void test_avro_verdicts(void **state)
         assert_change((struct ox_format_source){.format = OX_FORMAT_AVRO}, avro_changes[i]);
 }
 
+#define TEXT "{'type':'string'}"
+#define NUMBER(rest) "{'type':'number'," rest "}"
+#define OPEN(properties, rest) "{'type':'object','properties':{" properties "}" rest "}"
+#define CLOSED(properties, rest) OPEN(properties, ",'additionalProperties':false" rest)
+#define SEALED(base) "{'allOf':[" OPEN(base, "") "],'unevaluatedProperties':false}"
+#define PYDANTIC(type)                                                                                       \
+    "{'$defs':{'Node':" OPEN(                                                                                \
+        "'next':{'anyOf':[{'$ref':'#/$defs/Node'},{'type':'null'}],'default':null},'n':{'type':'" type "'}", \
+        "") "},'$ref':'#/$defs/Node'}"
+#define JACKSON(values) \
+    CLOSED("'e':{'oneOf':[{'type':'null','title':'Not included'},{'type':'string','enum':[" values "]}]}", "")
+// A trial of `A` passes `B` on the assumption that `A` passes, and then fails.
+#define MUTUAL(type)                                                                                \
+    "{'properties':{'x':{'anyOf':[{'$ref':'#/A'},{}]},'y':{'$ref':'#/B'}},'B':{'items':{'$ref':'#/" \
+    "A'}},'A':{'properties':{'b':{'$ref':'#/B'},'n':{'type':'" type "'}}}}"
+
+static const struct change json_changes[] = {
+    {TEXT, "{'type':'string','title':'T','x-owner':1}", NULL, NULL},
+    {"false", "true", NULL, "at the top: the writer allows the type object"},
+    {"{'type':['string','null']}", "{'anyOf':[{'not':{}},{'type':'null'}," TEXT "]}", NULL, NULL},
+    {"{'properties':{}}", OPEN("", ""), NULL, NULL},
+    {"{'type':'string','connect.type':'bytes'}", NUMBER("'connect.type':'bytes'"), NULL, NULL},
+    {"{'const':1.0}", "{'enum':[2,1]}", NULL, "lacks the writer's value 2"},
+    {NUMBER("'minimum':1,'exclusiveMinimum':true"), NUMBER("'exclusiveMinimum':1"), NULL, NULL},
+    {NUMBER("'exclusiveMaximum':0.1"), NUMBER("'maximum':0.1"), NULL, "exclusiveMaximum of 0.1"},
+    {NUMBER("'multipleOf':0.3"), NUMBER("'multipleOf':0.1"), NULL, "multipleOf of 0.3"},
+    {"{'pattern':'a'}", "{'pattern':'b'}", "pattern 'b'", "pattern 'a'"},
+    {OPEN("", ""), OPEN("'a':" TEXT, ""), "at /a: the reader restricts a property", NULL},
+    {OPEN("", ""), OPEN("'a':{}", ",'propertyNames':" TEXT), NULL, NULL},
+    {CLOSED("", ""), CLOSED("'a':" TEXT, ""), NULL, "at /a: the writer allows a property"},
+    {OPEN("'a':{}", ""), OPEN("'a':{}", ",'required':['a']"), "requires 'a', which has no default", NULL},
+    {OPEN("'a':{}", ""), OPEN("'a':{'default':1}", ",'required':['a']"), NULL, NULL},
+    {CLOSED("'s1':" TEXT, ""), CLOSED("", ",'patternProperties':{'^s':" TEXT "}"), NULL, "at /^s:"},
+    {CLOSED("", ",'patternProperties':{'^a':{}}"), CLOSED("", ",'patternProperties':{'^a':{},'^b':" TEXT "}"), NULL, "/^b"},
+    {CLOSED("", ",'patternProperties':{'^a':{}}"), CLOSED("", ",'patternProperties':{'^a':{},'^b?':" TEXT "}"), "/^b?", "/^b?"},
+    {"{'dependencies':{'a':['b','c']}}", "{'dependentRequired':{'a':['b']}}", NULL, "'c' beside 'a'"},
+    {"{'items':[" TEXT "],'additionalItems':false}", "{'prefixItems':[" TEXT ",{}],'items':false}", NULL, "at /1:"},
+    {"{'contains':{},'maxContains':1}", "{'contains':{},'minContains':0}", NULL, "minContains of 1"},
+    {"{'not':{'type':'number'}}", "{'not':{'type':'integer'}}", NULL, "\"not\""},
+    {"{'if':" TEXT ",'then':{'maxLength':1}}", "{'if':" TEXT ",'then':{'maxLength':2}}", NULL, "at /then:"},
+    {"{'if':" TEXT ",'then':false}", "{'if':{},'then':false}", "cannot be judged", "cannot be judged"},
+    {"{'oneOf':[{'minimum':1},{'maximum':2}]}", "{'anyOf':[{'maximum':2},{'minimum':1}]}", NULL, "two branches"},
+    {"{'allOf':[{'maxLength':2}," TEXT "]}", TEXT, NULL, "maxLength of 2"},
+    {SEALED("'a':" TEXT), SEALED("'a':{}"), NULL, "at /a:"},
+    {SEALED("'a':{}"), SEALED("'b':{}"), "cannot be judged", "cannot be judged"},
+    {PYDANTIC("integer"), PYDANTIC("number"), NULL, "at /n: the writer allows the type number"},
+    {JACKSON("'A'"), JACKSON("'A','B'"), NULL, "at /e: the reader's enum or const lacks the writer's value \"B\""},
+    {MUTUAL("integer"), MUTUAL("number"), NULL, "at /y/items/n:"},
+    {"t.json=" TEXT ";{'$id':'urn:a','$ref':'t.json'}", "t.json={};{'$ref':'./t.json#'}", NULL, "type object"},
+    {TEXT, "t={'$id':'x://h/t','$defs':{'a/ b':" TEXT "}};{'$id':'x://h/d/r','$ref':'../t#/$defs/a~1%20b'}", NULL, NULL},
+    {TEXT, "{'$ref':'#t','$defs':{'a':{'$anchor':'t','type':'string'}}}", NULL, NULL},
+    {TEXT, "{'anyOf':[{'$ref':'#'},{'type':'null'}]}", "cannot be judged", "cannot be judged"},
+    {CLOSED("'aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!':{}", ""), "{'patternProperties':{'^(a+)+$':{}}}", "steps", "steps"},
+};
+
+static void test_json_verdicts(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < OX_COUNT(json_changes); i++)
+        assert_change((struct ox_format_source){.format = OX_FORMAT_JSON}, json_changes[i]);
+}
+
+static void test_json_no_added_restriction_passes(void **state)
+{
+    (void)state;
+    static const char *const restrictions[] = {"'enum':[1]",
+                                               "'const':1",
+                                               "'not':{'const':1}",
+                                               "'if':{},'then':false",
+                                               "'minimum':1",
+                                               "'maximum':1",
+                                               "'exclusiveMinimum':1",
+                                               "'exclusiveMaximum':1",
+                                               "'multipleOf':2",
+                                               "'minLength':1",
+                                               "'maxLength':1",
+                                               "'pattern':'a'",
+                                               "'format':'date'",
+                                               "'contentEncoding':'base64'",
+                                               "'contentMediaType':'a/b'",
+                                               "'contentSchema':false",
+                                               "'items':false",
+                                               "'prefixItems':[false]",
+                                               "'additionalItems':false",
+                                               "'unevaluatedItems':false",
+                                               "'contains':{}",
+                                               "'minItems':1",
+                                               "'maxItems':1",
+                                               "'uniqueItems':true",
+                                               "'patternProperties':{'a':false}",
+                                               "'additionalProperties':false",
+                                               "'unevaluatedProperties':false",
+                                               "'propertyNames':false",
+                                               "'required':['a']",
+                                               "'minProperties':1",
+                                               "'maxProperties':1",
+                                               "'dependentSchemas':{'a':false}",
+                                               "'$dynamicRef':'#/a','a':false"};
+    for (size_t i = 0; i < OX_COUNT(restrictions); i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *text = ox_asprintf("{%s}", restrictions[i]);
+        assert_change((struct ox_format_source){.format = OX_FORMAT_JSON}, (struct change){"{}", text, "reader", NULL});
+        assert_change((struct ox_format_source){.format = OX_FORMAT_JSON}, (struct change){text, text, NULL, NULL});
+    }
+}
+
+static void test_json_text_keeps_numbers_and_order(void **state)
+{
+    (void)state;
+    const char *text = "{ 'minimum': 0.10,\n'maximum': 18446744073709551615, 'a': '\\'1.5' }";
+    assert_prints(OX_FORMAT_JSON, OX_FORMAT_CANONICAL, text, "{'minimum':0.10,'maximum':18446744073709551615,'a':'\\'1.5'}");
+    assert_prints(OX_FORMAT_JSON, OX_FORMAT_NORMALIZED, text, "{'a':'\\'1.5','maximum':18446744073709551615,'minimum':0.10}");
+}
+
+static void test_json_faults_refuse_only_new_schemas(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"[]", "a schema must be an object"},
+        {OPEN("'a':{'type':'int'}", ""), "at /properties/a/type: the value must be null, boolean"},
+        {"{'required':true}", "an array of property names"},
+        {"{'$ref':'other.json'}", "register that document first"},
+        {"{'$ref':'#/a','a':{'$ref':'#'}}", "leads back to itself"},
+    };
+    struct ox_format_source stored = {.format = OX_FORMAT_JSON, .is_stored = true};
+    for (size_t i = 0; i < OX_COUNT(rows); i++) {
+        assert_refused(OX_FORMAT_JSON, rows[i][0], OX_E_INVALID, rows[i][1]);
+        assert_change(stored, (struct change){rows[i][0], rows[i][0], NULL, NULL});
+        assert_change(stored, (struct change){TEXT, rows[i][0], "cannot be judged", "writer"});
+    }
+}
+
+// `piece` is a format for its own number and the next.
+static const char *repeat(struct ox_str *text, const char *start, const char *piece, int count, const char *end)
+{
+    ox_str_truncate(text, 0);
+    ox_str_adds(text, start);
+    for (int i = 0; i < count; i++)
+        ox_str_addf(text, piece, i, i + 1);
+    ox_str_adds(text, end);
+    return text->data;
+}
+
+static void test_limits_end_large_work(void **state)
+{
+    (void)state;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str t = {0}, start = {0};
+    assert_refused(OX_FORMAT_AVRO, repeat(&t, "r=", "%1024d", 4096, ";'int'"), OX_E_TOO_BIG, "4194304 bytes");
+    assert_refused(OX_FORMAT_AVRO, repeat(&t, "", "[", 5000, ""), OX_E_TOO_BIG, "400 levels");
+    assert_refused(OX_FORMAT_JSON, repeat(&t, "[", "1,", 200000, "1]"), OX_E_TOO_BIG, "200000 values");
+    repeat(&start, "{'type':'record','name':'", "n", 1000, ".R','fields':[");
+    assert_refused(OX_FORMAT_AVRO, repeat(&t, start.data, FIELD("f%d", "'R'") ",", 9000, "0]}"), OX_E_TOO_BIG, "full names");
+    repeat(&t, "{'$ref':'#/0',", "'%d':{'$ref':'#/%d'},", 500, "'500':{}}");
+    assert_refused(OX_FORMAT_JSON, t.data, OX_E_TOO_BIG, "400 $refs");
+    struct ox_format_source json = {.format = OX_FORMAT_JSON};
+    repeat(&t, "{'$ref':'#/0',", "'%d':{'items':{'$ref':'#/%d'}},", 2000, "'2000':{}}");
+    assert_change(json, (struct change){t.data, t.data, "1000 levels", "1000 levels"});
+    repeat(&t, "{'$ref':'#/0',", "'%1$d':{'items':[{'$ref':'#/%2$d'},{'$ref':'#/%2$d'}]},", 99, "'99':{}}");
+    assert_change(json, (struct change){t.data, t.data, NULL, NULL}); // 2^99 paths
+    assert_change(json, (struct change){"{}", repeat(&t, "{'required':[", "'%d',", 29, "'z']}"), "and 10 more", NULL});
+}
+
 static const struct {
     enum ox_format format;
     enum ox_err err;
@@ -174,6 +337,8 @@ static const struct {
     size_t len;
     const char *expected;
 } records[] = {
+    {OX_FORMAT_JSON, OX_OK, "{}", BYTES("[ 0.1,\n18446744073709551615 ]"), "[0.1,18446744073709551615]"},
+    {OX_FORMAT_JSON, OX_E_INVALID, "{}", BYTES("1\0"), "zero byte"},
     {OX_FORMAT_AVRO, OX_OK, ITEM("['null','R']"), BYTES("\2\0"), "{'item':{'R':{'item':null}}}"},
     {OX_FORMAT_AVRO, OX_OK, "'long'", BYTES("\xff\xff\xff\xff\xff\xff\xff\xff\xff\1"), "-9223372036854775808"},
     {OX_FORMAT_AVRO, OX_OK, "'float'", BYTES("\xcd\xcc\xcc\x3d"), "0.1"},
@@ -213,6 +378,11 @@ int main(void)
         cmocka_unit_test(test_avro_text_is_that_of_java),
         cmocka_unit_test(test_avro_refusals_name_the_cause),
         cmocka_unit_test(test_avro_verdicts),
+        cmocka_unit_test(test_json_verdicts),
+        cmocka_unit_test(test_json_no_added_restriction_passes),
+        cmocka_unit_test(test_json_text_keeps_numbers_and_order),
+        cmocka_unit_test(test_json_faults_refuse_only_new_schemas),
+        cmocka_unit_test(test_limits_end_large_work),
         cmocka_unit_test(test_records_become_json),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -7,8 +7,7 @@
 #include "base/mem.h"
 
 enum {
-    PAIR_STEPS = 16, // a new verdict takes about 150 bytes, so the steps also limit the memory
-    NAME_BYTES_PER_STEP = 32,
+    PAIR_STEPS = 16,      // a new verdict takes about 150 bytes, so the steps also limit the memory
     PATH_BYTES_MAX = 500, // of a longer path, a reason shows the end
 };
 
@@ -22,7 +21,7 @@ bool comparison_spend(struct comparison *c, size_t steps)
 
 bool comparison_spend_on(struct comparison *c, const char *name)
 {
-    return comparison_spend(c, 1) && comparison_spend(c, strlen(name) / NAME_BYTES_PER_STEP);
+    return comparison_spend(c, 1) && comparison_spend(c, strlen(name) / COMPARISON_BYTES_PER_STEP);
 }
 
 static json_t *comparison_get_verdict(struct comparison *c, struct comparison_pair pair)

@@ -6,6 +6,7 @@
 
 enum {
     COMPARISON_STEPS_MAX = 5000000,
+    COMPARISON_BYTES_PER_STEP = 32,
     COMPARISON_DEPTH_MAX = 1000, // pairs in progress, which take less than 1 MiB of stack
     COMPARISON_REASONS_MAX = 20,
 };
