@@ -3,12 +3,25 @@
 
 #include "admin/console/handlers.h"
 #include "admin/guest/compare.h"
+#include "admin/registry/port.h"
 #include "admin/rest/access.h"
 #include "admin/rest/warning.h"
 #include "admin/routes.h"
 
+static void admin_log_in(struct admin_request *r, const struct ox_stream *stream)
+{
+    (r->for_registry ? admin_registry_identify : admin_identify)(r, stream);
+}
+
+static void admin_serve(struct admin_request *r)
+{
+    (r->for_registry ? admin_registry_dispatch : admin_dispatch)(r);
+}
+
 static void admin_finish(struct admin_request *r)
 {
+    if (r->for_registry)
+        admin_registry_finish(r);
     admin_warnings_finish(r);
     admin_audit(r);
 }
@@ -35,9 +48,10 @@ enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin 
         .http = {.loop = sh->loop,
                  .log = sh->log,
                  .limits = config->limits,
-                 .dispatch = admin_dispatch,
+                 .registry_listener = config->give_registry_listener,
+                 .dispatch = admin_serve,
                  .finish = admin_finish,
-                 .identify = admin_identify},
+                 .identify = admin_log_in},
         .tables = admin_route_tables,
         .shard = sh,
         .storage = config->storage,
@@ -53,6 +67,8 @@ enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin 
     ox_list_init(&admin->snapshots);
     http_server_open(&admin->http, listener, sh->metrics);
     admin_register_metrics(admin, sh->metrics);
+    if (config->give_registry_listener)
+        admin->registry = admin_registry_new(admin);
     *ret = admin;
     return OX_OK;
 }
@@ -79,6 +95,7 @@ void ox_admin_close(struct ox_admin *admin)
 {
     http_server_close(&admin->http);
     admin_traffic_stop(admin);
+    admin_registry_free(admin->registry);
     ox_metric_fini(&admin->turn_longest);
     ox_metric_fini(&admin->turns_slow);
     ox_metric_fini(&admin->held_topics);

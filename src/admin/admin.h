@@ -21,7 +21,8 @@ struct ox_admin_config {
     const char *host;           // address to listen on, borrowed for the call
     uint16_t port;              // 0: any
     struct ox_net *net;
-    struct ox_listener *give_listener; // replaces the three members above, unless it is NULL
+    struct ox_listener *give_listener;          // replaces the three members above, unless it is NULL
+    struct ox_listener *give_registry_listener; // the schema registry's port; NULL: it is off
     struct ox_admin_limits limits;
     struct ox_admin_settings settings;
     struct ox_admin_fast_writes fast_writes;

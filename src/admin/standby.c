@@ -13,7 +13,7 @@ struct ox_standby {
 
 static void standby_dispatch(struct admin_request *r)
 {
-    if (r->path_err == OX_OK && r->count == 1 && strcmp(r->segments[0], "status.html") == 0)
+    if (!r->for_registry && r->path_err == OX_OK && r->count == 1 && strcmp(r->segments[0], "status.html") == 0)
         admin_text(r, HTTP_OK, "text/plain", "OK");
     else
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the broker has lost its registration in the metadata store and is waiting to join again; its log gives the cause");
@@ -31,12 +31,14 @@ static void standby_identify(struct admin_request *r, const struct ox_stream *st
     r->stranger = true;
 }
 
-struct ox_standby *ox_standby_new(struct ox_loop *loop, struct ox_listener *give_listener, const struct ox_admin_limits *limits)
+struct ox_standby *ox_standby_new(struct ox_loop *loop, struct ox_listener *give_listener,
+                                  struct ox_listener *give_registry_listener, const struct ox_admin_limits *limits)
 {
     struct ox_standby *standby = ox_malloc(sizeof *standby);
     standby->http = (struct http_server){.loop = loop,
                                          .log = loop->log,
                                          .limits = *limits,
+                                         .registry_listener = give_registry_listener,
                                          .dispatch = standby_dispatch,
                                          .finish = standby_finish,
                                          .identify = standby_identify};

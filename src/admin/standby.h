@@ -7,9 +7,10 @@
 
 struct ox_standby;
 
-// Starts serving: the liveness route gets 200, and every other request 503. `limits` is copied.
+// Starts serving: the liveness route gets 200, and every other request 503. `limits` is copied. The schema
+// registry's listener may be NULL.
 struct ox_standby *ox_standby_new(struct ox_loop *loop, struct ox_listener *give_listener,
-                                  const struct ox_admin_limits *limits);
+                                  struct ox_listener *give_registry_listener, const struct ox_admin_limits *limits);
 // Closes the listener and all connections. Has no effect on NULL.
 void ox_standby_free(struct ox_standby *standby);
 

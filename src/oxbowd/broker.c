@@ -7,8 +7,8 @@
 
 #include "base/version.h"
 #include "broker/model/internal_topic.h"
-#include "io/posix/posix.h"
 #include "kafka/log/extension.h"
+#include "kafka/registry/registry.h"
 #include "kafka/security/doubt.h"
 #include "kafka/topics/replicated.h"
 #include "oxbowd/cluster.h"
@@ -21,6 +21,7 @@
 #include "oxbowd/settings/settings.h"
 #include "oxbowd/settings/unused.h"
 #include "oxbowd/storage/store_settings.h"
+#include "oxbowd/web.h"
 
 #define SWEEP_AGAIN_NS (30 * OX_SEC)  // after a sweep that a store has cut short
 #define STOP_ABANDON_NS (200 * OX_MS) // how often a stop looks for storage that is down
@@ -521,41 +522,6 @@ static enum ox_err start_kafka(struct oxbowd *b)
     return oxbowd_kafka_listen(&b->kafka, c, b->instance);
 }
 
-static void process_usage(struct ox_admin_process *ret)
-{
-    struct ox_posix_usage usage;
-    struct ox_posix_files files = {0};
-    if (ret->wants_files)
-        ox_posix_files(&files);
-    ox_posix_usage(&usage);
-    *ret = (struct ox_admin_process){.cpu_ns = usage.cpu_ns,
-                                     .resident_bytes = usage.resident_bytes,
-                                     .memory_bytes = usage.memory_bytes,
-                                     .processors = usage.processors,
-                                     .virtual_bytes = files.virtual_bytes,
-                                     .files_open = files.open,
-                                     .files_max = files.max};
-}
-
-static enum ox_err start_admin(struct oxbowd *b)
-{
-    const struct ox_config *c = b->config;
-    if (!b->rest)
-        return OX_OK;
-    struct ox_admin_config admin = {.shard = &b->shard,
-                                    .storage = b->storage,
-                                    .kafka = &b->kafka,
-                                    .mover = b->mover,
-                                    .fs = b->fs,
-                                    .settings = dynamic_port(&b->dynamic),
-                                    .fast_writes = fast_writes_port(&b->fast_writes),
-                                    .process = process_usage};
-    settings_admin(c, &admin.limits);
-    rejoin_release_port(b);
-    enum ox_err err = network_listen(&b->network, NETWORK_WEB, &b->trouble, &admin.give_listener);
-    return err == OX_OK ? ox_admin_open(&admin, &b->admin) : err;
-}
-
 static void start_addresses(struct oxbowd *b)
 {
     const struct network_address *at = b->network.addresses;
@@ -595,11 +561,12 @@ static ox_step start_shard(struct ox_seq *s)
     b->replication = ox_replication_new(&b->shard, &replication);
     enum ox_err err = start_pulsar(b);
     if (err == OX_OK)
-        err = start_admin(b);
+        err = web_open(b);
     if (err == OX_OK)
         err = start_kafka(b);
     if (err != OX_OK)
         return OX_FINISH(s, err);
+    b->registry = ox_registry_new(&b->kafka, network_has_registry(b->config));
     start_addresses(b);
     b->shard.config.service_url = b->service_url;
     b->shard.config.web_url = b->web_url;
@@ -695,7 +662,7 @@ static ox_step start_ready(struct ox_seq *s)
         ox_warn(b->log, "oxbowd.guest.ignored", "hint=" OX_LOG_Q,
                 "pulsarGuestMode has no effect, because the cluster is Oxbow's; remove the setting");
     settings_log_unused_by_storage(b->config, &b->router, b->log);
-    ox_info(b->log, "oxbowd.console", "url=%s/console/", b->web_url);
+    web_log_addresses(b);
     ox_info(b->log, "oxbowd.ready", "version=%s pulsar=%s web=%s data=%s ms=%llu kafka=%s", OX_VERSION, b->service_url,
             b->web_url, b->data_dir, (unsigned long long)((ox_now_ns(b->loop) - b->started_ns) / OX_MS),
             b->kafka_address ? b->kafka_address : "off");
@@ -893,6 +860,8 @@ static ox_step stop_doors(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     if (b->pulsar_made)
         ox_pulsar_fini(&b->pulsar);
+    ox_registry_free(b->registry);
+    b->registry = NULL;
     if (b->kafka_address)
         ox_kafka_fini(&b->kafka);
     if (b->admin)

@@ -108,6 +108,7 @@ struct oxbowd {
     struct ox_kafka kafka;
     const char *kafka_address; // NULL without a Kafka listener
     struct ox_admin *admin;
+    struct ox_registry *registry;
     bool router_made, storage_started, mledgers_made, shard_made, pulsar_made;
     size_t path_done; // of data_dir, while its folders are made
     char *folder;

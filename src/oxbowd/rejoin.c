@@ -3,6 +3,7 @@
 
 #include "oxbowd/broker.h"
 #include "oxbowd/settings/settings.h"
+#include "oxbowd/web.h"
 
 #define REJOIN_PAUSE_NS (5 * OX_SEC)
 
@@ -11,10 +12,11 @@ static void rejoin_hold_port(struct oxbowd *b)
 {
     struct ox_admin_limits limits = {0};
     struct ox_listener *listener = NULL;
+    struct ox_listener *registry = NULL;
     struct ox_str why = {0};
     settings_admin(b->config, &limits);
-    if (network_listen(&b->network, NETWORK_WEB, &why, &listener) == OX_OK)
-        b->rejoin.standby = ox_standby_new(b->loop, listener, &limits);
+    if (web_listen(b, &why, &listener, &registry) == OX_OK)
+        b->rejoin.standby = ox_standby_new(b->loop, listener, registry, &limits);
     ox_str_fini(&why);
 }
 

@@ -2,6 +2,7 @@
 #include "admin/rest/op.h"
 #include "broker/catalog/peer_requests.h"
 #include "gen/rest_routes.h"
+#include "kafka/registry/registry.h"
 
 static void peer_served(struct admin_request *r, struct ox_op *op)
 {
@@ -16,6 +17,20 @@ static void peer_request(struct admin_request *r)
         return;
     struct ox_peer_request *served = ADMIN_OP_NEW(r, struct ox_peer_request, peer_served, "admin.peer");
     ox_peer_serve(r->admin->shard, served, r->segments[r->count - 1], args);
+}
+
+static void peer_registry(struct admin_request *r)
+{
+    json_t *args;
+    struct ox_registry *registry = ox_registry_find(r->admin->shard);
+    if (!admin_body(r, &args))
+        return;
+    struct ox_peer_request *served = ADMIN_OP_NEW(r, struct ox_peer_request, peer_served, "admin.peer.registry");
+    ox_op_begin(&served->op);
+    if (registry)
+        ox_registry_service.serve(registry, served, args);
+    else
+        ox_op_finish(&served->op, OX_E_NOT_OWNER);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_PEERS};

@@ -199,6 +199,15 @@ void admin_bytes(struct admin_request *r, unsigned status, const void *data, siz
     admin_added(r, status, "application/json"); // whatever it is: that is what Pulsar says
 }
 
+// Confluent's clients read a meaning into 40401, so an unknown route has the bare status as its code.
+static void fail_for_registry(struct admin_request *r, unsigned status, json_t *take_message)
+{
+    bool numbered = status == HTTP_UNAUTHORIZED || status == HTTP_FORBIDDEN || status >= HTTP_INTERNAL_SERVER_ERROR;
+    int code = (int)(numbered ? status * 100 + 1 : status);
+    admin_json(r, status, json_pack("{s:i, s:o}", "error_code", code, "message", take_message));
+    r->type = ADMIN_REGISTRY_MEDIA_TYPE;
+}
+
 void admin_fail(struct admin_request *r, unsigned status, const char *format, ...)
 {
     struct ox_str reason = {0};
@@ -210,6 +219,10 @@ void admin_fail(struct admin_request *r, unsigned status, const char *format, ..
     admin_parts_fini(r->server, &r->answer); // of an answer that could not be ended
     r->broken = r->too_long = false;
     // JSON takes only UTF-8, and what the client sent may be anything.
-    admin_json(r, status, json_pack("{s:o}", "reason", ox_json_string(ox_str_get(&reason))));
+    json_t *text = ox_json_string(ox_str_get(&reason));
+    if (r->for_registry)
+        fail_for_registry(r, status, text);
+    else
+        admin_json(r, status, json_pack("{s:o}", "reason", text));
     ox_str_fini(&reason);
 }

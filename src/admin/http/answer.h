@@ -4,6 +4,8 @@
 
 #include "admin/http/exchange.h"
 
+#define ADMIN_REGISTRY_MEDIA_TYPE "application/vnd.schemaregistry.v1+json"
+
 // Answers with JSON, and takes the reference.
 void admin_json(struct admin_request *r, unsigned status, json_t *take_json);
 // Answers without a body.
@@ -14,7 +16,7 @@ void admin_text(struct admin_request *r, unsigned status, const char *type, cons
 void admin_bytes(struct admin_request *r, unsigned status, const void *data, size_t len);
 // Answers 200 with a JSON array of names, however many.
 void admin_answer_names(struct admin_request *r, char *const *names, size_t count);
-// Answers with {"reason": ...}, dropping whatever was added before.
+// Answers with {"reason": ...}, or in the schema registry's form, dropping whatever was added before.
 void admin_fail(struct admin_request *r, unsigned status, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 // Add a piece to a long response, which may be built over many loop iterations.

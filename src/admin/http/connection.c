@@ -5,6 +5,7 @@
 
 #include "auth/credentials/token.h"
 #include "broker/core/peer.h"
+#include "kafka/registry/api/api.h"
 
 #define CONN_WRITE_BYTES (256u * 1024) // of a long answer, before the others have their turn
 #define CONN_CHUNK_HEAD 10u            // its length in eight digits, and the line's end
@@ -30,11 +31,12 @@ void http_connection_wait(struct http_connection *c)
     connection_set(c, c->state);
 }
 
-void http_connection_new(struct http_server *server, struct ox_stream *give_stream)
+void http_connection_new(struct http_server *server, struct ox_stream *give_stream, bool for_registry)
 {
     struct http_connection *c = ox_malloc(sizeof *c);
     c->server = server;
     c->stream = give_stream;
+    c->for_registry = for_registry;
     c->since_ns = ox_now_ns(server->loop);
     ox_list_push_back(&server->in[CONN_SILENT], &c->link);
     server->connections.value++;
@@ -104,6 +106,7 @@ void http_connection_refuse(struct http_connection *c, unsigned status, const ch
         c->request = admin_request_new(c, "", 0);
     struct admin_request *r = c->request;
     ox_key_wait_stop(&r->key_wait);
+    r->login_job = NULL;
     r->head.keep_alive = false;
     r->dispatched = true;
     ox_stream_pause(c->stream);
@@ -126,9 +129,12 @@ static size_t connection_body_max(const struct http_connection *c)
 {
     if (c->request->stranger)
         return OX_AUTH_LOGIN_BYTES_MAX;
+    if (c->request->for_registry)
+        return OX_REGISTRY_BODY_BYTES_MAX;
     if (strncmp(c->request->head.path, "/topics/", strlen("/topics/")) == 0)
         return ADMIN_PRODUCE_BODY_BYTES_MAX;
-    return path_is_internal(c->request->head.path) && !c->request->restricted ? ADMIN_PEER_BODY_BYTES_MAX : ADMIN_BODY_BYTES_MAX;
+    return path_is_internal(c->request->head.path) && !c->request->restricted ? ADMIN_PEER_BODY_BYTES_MAX
+                                                                              : ADMIN_BODY_BYTES_MAX;
 }
 
 static void connection_body_too_long(struct http_connection *c)
@@ -185,7 +191,12 @@ static void connection_continue(struct http_connection *c)
 
 static void connection_key_fetched(struct ox_key_wait *wait);
 
-// False: it was refused, or waits for the key of its token.
+static bool login_is_pending(const struct admin_request *r)
+{
+    return ox_key_wait_pending(&r->key_wait) || r->login_job;
+}
+
+// False: it was refused, or its login is pending.
 static bool connection_head_sound(struct http_connection *c)
 {
     const struct http_head *head = &c->request->head;
@@ -195,7 +206,7 @@ static bool connection_head_sound(struct http_connection *c)
     }
     if (c->server->identify)
         c->server->identify(c->request, c->stream);
-    if (ox_key_wait_pending(&c->request->key_wait)) {
+    if (login_is_pending(c->request)) {
         ox_stream_pause(c->stream);
         return false;
     }
@@ -291,7 +302,7 @@ static void connection_key_fetched(struct ox_key_wait *wait)
 static void connection_space(struct ox_stream *s, uint8_t **ret_data, size_t *ret_len)
 {
     struct http_connection *c = connection_of(s);
-    bool waits = c->request && ox_key_wait_pending(&c->request->key_wait);
+    bool waits = c->request && login_is_pending(c->request);
     bool wanted = !waits && (c->state == CONN_SILENT || c->state == CONN_COMING);
     *ret_len = wanted ? admin_server_space(c->server, ret_data) : 0;
     if (wanted && !*ret_len && !ox_link_linked(&c->unread)) {

@@ -22,10 +22,11 @@ struct http_connection {
     struct admin_source *source;   // makes the parts behind it, or NULL
     bool chunked;                  // they are chunks
     bool ends;                     // after this answer
+    bool for_registry;             // it came to the schema registry's port
 };
 
 // A stream was accepted.
-void http_connection_new(struct http_server *server, struct ox_stream *give_stream);
+void http_connection_new(struct http_server *server, struct ox_stream *give_stream, bool for_registry);
 // The turn of a QUEUED or a ROOM one has come.
 void http_connection_go(struct http_connection *c);
 // The time in its state begins anew.

@@ -32,6 +32,8 @@ struct admin_request {
     struct ox_link link;                // in server->requests or server->answered
     bool dispatched;                    // a handler has it
     bool secure;                        // it came over TLS
+    bool for_registry;                  // it is for the schema registry, so its errors have Confluent's form
+    size_t registry_at;                 // the segment at which the registry's own path begins: 0 on its own port
 
     // What the client sent.
     char *head_text; // holds the strings of `head`
@@ -48,6 +50,7 @@ struct admin_request {
     bool restricted;             // authorization is on and it is no superuser, so it cannot be another broker
     struct ox_key_wait key_wait; // while it is pending, the request is not read further
     bool key_awaited;
+    const void *login_job; // likewise until http_server_resume_logins is called with this
 
     // Filled in by the REST layer. The server only frees these.
     struct ox_admin *admin;

@@ -36,12 +36,24 @@ static void request_split(struct admin_request *r, const char *path)
         ox_free(r->segments[--r->count]); // a slash at the end
 }
 
+// The web port serves the schema registry below this path.
+static void request_find_registry(struct admin_request *r)
+{
+    static const char *const mount[] = {"admin", "v2", "schema-registry"};
+    for (size_t i = 0; i < OX_COUNT(mount); i++)
+        if (i == r->count || strcmp(r->segments[i], mount[i]) != 0)
+            return;
+    r->for_registry = true;
+    r->registry_at = OX_COUNT(mount);
+}
+
 struct admin_request *admin_request_new(struct http_connection *c, const char *head, size_t len)
 {
     struct admin_request *r = ox_malloc(sizeof *r);
     r->server = c->server;
     r->connection = c;
     r->secure = c->stream->secure;
+    r->for_registry = c->for_registry;
     ox_list_push_back(&c->server->requests, &r->link);
     if (!len)
         return r;
@@ -50,6 +62,8 @@ struct admin_request *admin_request_new(struct http_connection *c, const char *h
     http_head_parse(&r->head, r->head_text, len);
     if (!r->head.status)
         request_split(r, r->head.path);
+    if (!r->for_registry)
+        request_find_registry(r);
     return r;
 }
 
@@ -81,13 +95,13 @@ void admin_request_dispatch(struct admin_request *r)
     r->server->dispatch(r);
 }
 
-// Requests that a handler has and that have no answer yet.
+// Requests that a handler has and that have no answer yet, or a login on a worker.
 static bool admin_busy(struct http_server *server)
 {
     OX_LIST_EACH_OF(&server->requests, struct admin_request, link, request)
         if (request->dispatched)
             return true;
-    return false;
+    return server->login_job_runs;
 }
 
 // Answers that are not with the kernel yet.
@@ -115,6 +129,24 @@ void admin_server_check_drain(struct http_server *server)
         server_drained(&server->drain);
     else if (!ox_timer_started(&server->drain))
         ox_timer_start(&server->drain, SERVER_DRAIN_NS);
+}
+
+static struct admin_request *server_find_login(struct http_server *server, const void *job)
+{
+    OX_LIST_EACH_OF(&server->requests, struct admin_request, link, r)
+        if (r->login_job == job)
+            return r;
+    return NULL;
+}
+
+// A request that continues can evict others, so each search starts again.
+void http_server_resume_logins(struct http_server *server, const void *job)
+{
+    for (struct admin_request *r; (r = server_find_login(server, job));) {
+        r->login_job = NULL;
+        r->key_wait.done(&r->key_wait);
+    }
+    admin_server_check_drain(server);
 }
 
 void http_server_drain(struct http_server *server, struct ox_op *op)
@@ -269,10 +301,9 @@ void admin_server_make_room(struct http_server *server)
     if (full == server->full)
         return;
     server->full = full;
-    if (full)
-        ox_listener_pause(server->listener);
-    else
-        ox_listener_resume(server->listener);
+    struct ox_listener *listeners[] = {server->listener, server->registry_listener};
+    for (size_t i = 0; i < OX_COUNT(listeners) && listeners[i]; i++)
+        (server->full ? ox_listener_pause : ox_listener_resume)(listeners[i]); // resuming one can fill the server
 }
 
 void admin_server_shed(struct http_server *server)
@@ -305,7 +336,7 @@ static void server_look(struct ox_timer *timer)
 static void server_accept(struct ox_listener *l, struct ox_stream *give_s)
 {
     struct http_server *server = (struct http_server *)l->owner;
-    http_connection_new(server, give_s);
+    http_connection_new(server, give_s, l == server->registry_listener);
     admin_server_make_room(server);
     if (!ox_timer_started(&server->look))
         ox_timer_start(&server->look, SERVER_LOOK_NS);
@@ -349,12 +380,18 @@ void http_server_open(struct http_server *server, struct ox_listener *give_liste
     server->listener = give_listener;
     give_listener->owner = server;
     give_listener->accept = server_accept;
+    if (server->registry_listener) {
+        server->registry_listener->owner = server;
+        server->registry_listener->accept = server_accept;
+    }
 }
 
 void http_server_close(struct http_server *server)
 {
     OX_ASSERT(!admin_busy(server));
     ox_net_unlisten(server->listener);
+    if (server->registry_listener)
+        ox_net_unlisten(server->registry_listener);
     server->listener = NULL;
     server_answer(server);
     for (int state = 0; state < CONN_STATE_COUNT; state++) {

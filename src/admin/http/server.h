@@ -26,8 +26,10 @@ struct http_server {
     void (*finish)(struct admin_request *r);   // public: its response is about to be sent
     // Public: the head of a request has arrived. May be NULL. If it begins r->key_wait, it is called again after that.
     void (*identify)(struct admin_request *r, const struct ox_stream *stream);
-    struct ox_listener *listener; // read-only; NULL while closing
-    bool draining;                // read-only: `dispatch` should refuse new requests
+    struct ox_listener *registry_listener; // public: the schema registry's port, which the server takes over, or NULL
+    bool login_job_runs;                   // public: a drain waits for the next http_server_resume_logins
+    struct ox_listener *listener;          // read-only; NULL while closing
+    bool draining;                         // read-only: `dispatch` should refuse new requests
 
     // Private.
     bool full; // the listener is paused
@@ -50,9 +52,11 @@ struct http_server {
 
 // Starts accepting connections.
 void http_server_open(struct http_server *server, struct ox_listener *give_listener, struct ox_metrics *metrics);
+// Calls `identify` again for the requests whose login_job is `job`.
+void http_server_resume_logins(struct http_server *server, const void *job);
 // Finishes `op` when every dispatched request is answered and clients have read the responses, or had a second to.
 void http_server_drain(struct http_server *server, struct ox_op *op);
-// Closes the listener and all connections. No request may be in progress (asserted).
+// Closes the listeners and all connections. No request may be in progress (asserted).
 void http_server_close(struct http_server *server);
 
 #endif

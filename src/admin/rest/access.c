@@ -74,11 +74,9 @@ static const char *login_by_header(struct admin_request *r, const char *peer)
 }
 
 // Missing credentials are logged only once the route turns out to need them, because probes send none.
-void admin_identify(struct admin_request *r, const struct ox_stream *stream)
+static void login_by_provider(struct admin_request *r, const struct ox_stream *stream)
 {
     struct ox_auth *auth = auth_of(r);
-    if (!auth)
-        return;
     const char *name = ox_tls_peer_name(stream);
     if (r->head.authorization)
         r->login_error = login_by_header(r, stream->peer);
@@ -86,6 +84,15 @@ void admin_identify(struct admin_request *r, const struct ox_stream *stream)
         r->login_error = ox_auth_login_certificate(auth, name, ox_tls_peer_subject(stream), stream->peer, &r->principal);
     else if (ox_auth_offers(auth, OX_AUTH_ANONYMOUS))
         r->login_error = ox_auth_login(auth, OX_AUTH_ANONYMOUS, "", 0, stream->peer, &r->principal);
+}
+
+void admin_identify(struct admin_request *r, const struct ox_stream *stream)
+{
+    struct ox_auth *auth = auth_of(r);
+    if (!auth)
+        return;
+    if (!r->principal.role && !r->login_error)
+        login_by_provider(r, stream);
     if (r->principal.role)
         r->login_error = ox_auth_act_for(auth, &r->principal, r->head.original_principal);
     if (r->login_error)
@@ -113,6 +120,7 @@ bool admin_require_login(struct admin_request *r, const struct admin_route *rout
         return false;
     }
     bool basic = ox_auth_offers(auth, OX_AUTH_BASIC) && !ox_auth_offers(auth, OX_AUTH_TOKEN);
+    basic |= r->for_registry && r->registry_at == 0; // for Kafka's SCRAM users
     ox_kv_set(&r->headers, "WWW-Authenticate", basic ? "Basic realm=\"oxbow\"" : "Bearer realm=\"oxbow\"");
     admin_fail(r, HTTP_UNAUTHORIZED, "Authentication required: %s", r->login_error);
     return false;

@@ -5,7 +5,7 @@
 #include "admin/rest/request.h"
 
 // For http_server.identify: checks the credentials in the head, and sets r->principal or r->stranger, or
-// begins r->key_wait.
+// begins r->key_wait. It keeps a role or a login_error that the caller has set.
 void admin_identify(struct admin_request *r, const struct ox_stream *stream);
 // True if the client has logged in, or `route` (which may be NULL) needs no login. Otherwise it answers 401, or
 // 503 during an outage of the token's issuer.

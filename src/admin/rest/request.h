@@ -35,11 +35,12 @@ struct ox_admin {
     uint64_t started_ms; // wall time
     struct ox_metric turn_longest, turns_slow;
     struct ox_metric held_topics;
-    uint64_t holds_due_ns;         // when a scrape next starts a scan for that metric
-    struct admin_metrics *metrics; // a walk for the metrics page, or NULL
-    struct admin_traffic *traffic; // the samples for the console, or NULL
-    struct ox_list walks;          // of struct admin_walk: the first one goes on, the others wait
-    struct ox_list snapshots;      // of struct metrics_snapshot: pages on their way
+    uint64_t holds_due_ns;           // when a scrape next starts a scan for that metric
+    struct admin_metrics *metrics;   // a walk for the metrics page, or NULL
+    struct admin_traffic *traffic;   // the samples for the console, or NULL
+    struct admin_registry *registry; // NULL: the schema registry's port is off
+    struct ox_list walks;            // of struct admin_walk: the first one goes on, the others wait
+    struct ox_list snapshots;        // of struct metrics_snapshot: pages on their way
 };
 
 // If the broker has halted, answers 503 with the cause and the remedy, and returns true.

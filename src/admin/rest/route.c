@@ -149,9 +149,11 @@ static void route_refuse_method(struct admin_request *r, const char *method, con
     admin_fail(r, HTTP_METHOD_NOT_ALLOWED, "%s is not a method of %s", method, what);
 }
 
-static bool route_refuses(struct admin_request *r)
+bool admin_refuse_early(struct admin_request *r)
 {
-    if (r->admin->http.draining && strcmp(r->head.path, "/status.html") == 0) // a failed probe would cut the stop short
+    r->admin = CONTAINER_OF(r->server, struct ox_admin, http);
+    bool probe = !r->for_registry && strcmp(r->head.path, "/status.html") == 0;
+    if (r->admin->http.draining && probe) // a failed probe would cut the stop short
         admin_text(r, HTTP_OK, "text/plain", "OK");
     else if (r->admin->http.draining)
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the broker is shutting down");
@@ -169,8 +171,7 @@ void admin_dispatch(struct admin_request *r)
     const char *method = r->head.method;
     bool path_known = false;
     struct route_search search = {0};
-    r->admin = CONTAINER_OF(r->server, struct ox_admin, http);
-    if (route_refuses(r))
+    if (admin_refuse_early(r))
         return;
     if (strcmp(method, "HEAD") == 0)
         method = "GET"; // the server leaves the body out

@@ -71,6 +71,8 @@ struct admin_route_table {
 
 // Finds the request's route, checks the names in its path and has its handler run. Answers 401, 403, 404, 405 and 412 itself.
 void admin_dispatch(struct admin_request *r);
+// Sets r->admin. True if the request was refused because of a shutdown, its web origin or a malformed path.
+bool admin_refuse_early(struct admin_request *r) OX_CHECKED;
 // For a handler that finds `word` in place of a name: answers 405 if another method has that path, otherwise 404.
 void admin_unknown(struct admin_request *r, const char *word);
 

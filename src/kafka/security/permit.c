@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "kafka/acl/store.h"
+#include "kafka/security/security.h"
 #include "kafka/topics/catalog.h"
 
 #define BIT(operation) (1 << OX_ACL_##operation)
@@ -73,6 +73,29 @@ bool ox_kafka_principal_may(const struct ox_kafka *k, const struct ox_principal 
     struct question q;
     question_init(&q, action);
     return ox_auth_decide(k->shard->auth, who, &q.request, NULL);
+}
+
+bool ox_kafka_principal_is_denied(const struct ox_kafka *k, const struct ox_principal *who, struct ox_acl_action action)
+{
+    const struct ox_auth_request request = {.kafka = &action};
+    struct ox_names names = ox_names_of(k->shard->auth, who->role, &who->certificate);
+    names.groups = who->groups;
+    bool denied = ox_kafka_acls_match(&k->access->acls, &names, who->peer, &request, NULL) == OX_AUTH_ACL_DENY;
+    if (denied || !who->proxy)
+        return denied;
+    names = ox_names_of(k->shard->auth, who->proxy, &who->proxy_certificate);
+    names.groups = who->proxy_groups;
+    return ox_kafka_acls_match(&k->access->acls, &names, who->peer, &request, NULL) == OX_AUTH_ACL_DENY;
+}
+
+char *ox_kafka_principal_refuse(const struct ox_kafka *k, const struct ox_principal *who, struct ox_acl_action action,
+                                const char *operation)
+{
+    struct question q;
+    question_init(&q, action);
+    bool allowed = ox_auth_check(k->shard->auth, who, &q.request, operation);
+    OX_ASSERT(!allowed);
+    return ox_auth_refusal_dup(k->shard->auth, who, &q.request);
 }
 
 // Decides and logs. Only the first refusal of a request is logged: it may name thousands of resources.

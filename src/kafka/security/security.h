@@ -11,6 +11,13 @@
 enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, const struct ox_names *names,
                                              const char *peer, const struct ox_auth_request *request, struct ox_str *rule);
 
+// True if an ACL denies the action to a client or to its proxy, rather than that nothing allows it.
+bool ox_kafka_principal_is_denied(const struct ox_kafka *k, const struct ox_principal *who, struct ox_acl_action action);
+// Logs that ox_kafka_principal_may has refused a client of another port, and returns what to tell that client, which the
+// caller frees. `operation` names the request.
+char *ox_kafka_principal_refuse(const struct ox_kafka *k, const struct ox_principal *who, struct ox_acl_action action,
+                                const char *operation);
+
 // NULL if CreateAcls accepts the ACL, else a sentence that lives as long as the request.
 const char *ox_kafka_acl_check_create(struct ox_kafka_request *r, const struct oxk_access_record_acl *acl);
 // The same for a filter of DeleteAcls. Authorization must be on.

@@ -43,12 +43,18 @@ enum ox_err network_check_ports(const struct ox_config *c, struct ox_config_trou
         {"brokerServicePort", c->bindAddress, network_plain_port(c, NETWORK_PULSAR), false},
         {"webServicePortTls", c->bindAddress, c->webServicePortTls, false},
         {"webServicePort", c->bindAddress, network_plain_port(c, NETWORK_WEB), false},
+        {"schemaRegistryPortTls", c->bindAddress, c->schemaRegistryPortTls, false},
+        {"schemaRegistryPort", c->bindAddress, c->schemaRegistryPort, false},
     };
     size_t count = 2 * (size_t)NETWORK_PROTOCOLS, before = t->errors.len;
     struct ox_kafka_listeners kafka;
     OX_CLEANUP(ox_str_fini)
     struct ox_str reported_elsewhere = {0};
     bool valid = network_kafka_configure(c, network_clustered(c), &kafka, &reported_elsewhere);
+    if (valid && !kafka.count && network_has_registry(c))
+        ox_config_complain(
+            &t->errors, "the schema registry keeps its data in a Kafka topic, so it needs a Kafka listener; set kafkaServicePort, or remove schemaRegistryPort%s",
+            c->schemaRegistryPort < 0 ? "Tls" : "");
     for (size_t i = 0; valid && i < kafka.count; i++)
         claims[count++] = claim_of_listener(c, &kafka.items[i], kafka.named);
     for (const struct claim *late = claims; late < claims + count; late++)

@@ -57,7 +57,7 @@ static bool open_servers(struct network *n, struct ox_str *why)
     const struct ox_config *c = n->config;
     struct ox_tls_config config = server_config(c);
     bool binary = c->brokerServicePortTls >= 0 || kafka_has_listener(n, true);
-    if (!binary && c->webServicePortTls < 0)
+    if (!binary && !network_has_https(c))
         return !(c->tlsEnabled || c->tlsEnabledWithKeyStore || config.require_certificate) ||
                endpoint_refuse(why,
                                "tlsEnabled, tlsEnabledWithKeyStore and tlsRequireTrustedClientCertOnConnect need a "
@@ -75,7 +75,7 @@ static bool open_servers(struct network *n, struct ox_str *why)
         config.protocols = c->webServiceTlsProtocols;
     if (*c->webServiceTlsCiphers)
         config.ciphers = c->webServiceTlsCiphers;
-    return c->webServicePortTls < 0 || endpoint_open(n, "https", &config, why, &n->web);
+    return !network_has_https(c) || endpoint_open(n, "https", &config, why, &n->web);
 }
 
 // The plugin's certificate comes first, as in Pulsar's client. Where one is needed and none is named, the broker's own

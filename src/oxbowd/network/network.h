@@ -8,7 +8,7 @@
 #include "oxbowd/config/config.h"
 #include "replication/replication.h"
 
-enum network_protocol { NETWORK_PULSAR, NETWORK_WEB, NETWORK_PROTOCOLS };
+enum network_protocol { NETWORK_PULSAR, NETWORK_WEB, NETWORK_REGISTRY, NETWORK_PROTOCOLS };
 
 // Zero it and set the public members, which are borrowed.
 struct network {
@@ -55,13 +55,17 @@ bool network_kafka_configure(const struct ox_config *c, bool clustered, struct o
                              struct ox_str *why) OX_CHECKED;
 // Opens the Kafka listeners, of which there may be none. Errors: as for network_listen; none is open then.
 enum ox_err network_kafka_listen(struct network *n, struct ox_str *why) OX_CHECKED;
-// Reports each pair of listeners that have the same port and address. Errors: INVALID, unless only the default Kafka
-// port is lost, which is a warning.
+// Reports each pair of listeners that have the same port and address, and a schema registry without Kafka.
+// Errors: INVALID, unless only the default Kafka port is lost, which is a warning.
 enum ox_err network_check_ports(const struct ox_config *c, struct ox_config_trouble *t) OX_CHECKED;
 // Appends a sentence about a port that could not be opened. `key` is the setting of the plain port.
 void network_explain_port(struct ox_str *why, const char *host, uint16_t port, enum ox_err err, const char *key, bool secure);
 // The configured plain port, or OX_CONFIG_OFF.
 int64_t network_plain_port(const struct ox_config *c, enum network_protocol protocol);
+// True if the settings give the schema registry a port.
+bool network_has_registry(const struct ox_config *c);
+// True if they give it or the REST API a TLS port.
+bool network_has_https(const struct ox_config *c);
 // The configured port in the broker's id: the HTTP port, or else the HTTPS port.
 uint16_t network_id_port(const struct ox_config *c);
 // True if the settings name shared metadata, so that the broker may have to call others.

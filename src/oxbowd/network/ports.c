@@ -7,23 +7,35 @@
 
 static const struct {
     const char *key, *scheme, *tls_scheme;
-    uint16_t standard_port;
+    int64_t standard_port;
 } protocols[NETWORK_PROTOCOLS] = {
     [NETWORK_PULSAR] = {"brokerServicePort", "pulsar://", "pulsar+ssl://", 6650},
     [NETWORK_WEB] = {"webServicePort", "http://", "https://", 8080},
+    [NETWORK_REGISTRY] = {"schemaRegistryPort", "http://", "https://", OX_CONFIG_OFF},
 };
 
 static int64_t port_tls(const struct ox_config *c, enum network_protocol protocol)
 {
-    const int64_t ports[NETWORK_PROTOCOLS] = {c->brokerServicePortTls, c->webServicePortTls};
+    const int64_t ports[NETWORK_PROTOCOLS] = {c->brokerServicePortTls, c->webServicePortTls, c->schemaRegistryPortTls};
     return ports[protocol];
 }
 
 // Pulsar and HTTP always have a port, so without a TLS port an empty setting selects the default.
 int64_t network_plain_port(const struct ox_config *c, enum network_protocol protocol)
 {
-    int64_t port = protocol == NETWORK_PULSAR ? c->brokerServicePort : c->webServicePort;
+    const int64_t ports[NETWORK_PROTOCOLS] = {c->brokerServicePort, c->webServicePort, c->schemaRegistryPort};
+    int64_t port = ports[protocol];
     return port < 0 && port_tls(c, protocol) < 0 ? protocols[protocol].standard_port : port;
+}
+
+bool network_has_registry(const struct ox_config *c)
+{
+    return c->schemaRegistryPort >= 0 || c->schemaRegistryPortTls >= 0;
+}
+
+bool network_has_https(const struct ox_config *c)
+{
+    return c->webServicePortTls >= 0 || c->schemaRegistryPortTls >= 0;
 }
 
 uint16_t network_id_port(const struct ox_config *c)
@@ -78,7 +90,7 @@ static enum ox_err port_open(struct network *n, enum network_protocol protocol, 
     int64_t port = secure ? port_tls(c, protocol) : network_plain_port(c, protocol);
     if (port < 0)
         return OX_OK;
-    struct ox_tls *tls = protocol == NETWORK_WEB ? n->web : n->binary;
+    struct ox_tls *tls = protocol == NETWORK_PULSAR ? n->binary : n->web;
     enum ox_err err = ox_net_listen(secure ? ox_tls_net(tls) : n->net, c->bindAddress, (uint16_t)port, ret);
     if (err)
         network_explain_port(why, c->bindAddress, (uint16_t)port, err, protocols[protocol].key, secure);

@@ -102,7 +102,7 @@ static void search_tls(const struct search *s)
 {
     const struct ox_config *c = s->config;
     bool kafka = kafka_may_have_tls(c);
-    bool served = kafka || c->brokerServicePortTls >= 0 || c->webServicePortTls >= 0;
+    bool served = kafka || c->brokerServicePortTls >= 0 || network_has_https(c);
     bool called = c->brokerClientTlsEnabled || c->replicationTlsEnabled ||
                   strcasestr(c->brokerClientAuthenticationPlugin, "tls") || kafka ||
                   network_plain_port(c, NETWORK_PULSAR) < 0 || network_plain_port(c, NETWORK_WEB) < 0;
@@ -113,7 +113,7 @@ static void search_tls(const struct search *s)
          "with tlsEnabledWithKeyStore=true; use tlsKeyStore and tlsTrustStore"},
         {!c->tlsEnabledWithKeyStore, "tlsKeyStore tlsKeyStorePassword tlsTrustStore tlsTrustStorePassword",
          "without tlsEnabledWithKeyStore=true"},
-        {c->webServicePortTls < 0, "webServiceTls*", "without webServicePortTls"},
+        {!network_has_https(c), "webServiceTls*", "without webServicePortTls"},
         {!kafka, "kafkaAdvertisedAddressTls", "without kafkaServicePortTls"},
         {!called,
          "brokerClientTrustCertsFilePath brokerClientCertificateFilePath brokerClientKeyFilePath "

@@ -1,0 +1,97 @@
+// permit.c - translates a request of the schema registry into an operation of Kafka's ACLs.
+#include "admin/registry/permit.h"
+
+#include <string.h>
+
+#include "base/text.h"
+#include "kafka/security/permit.h"
+#include "kafka/security/security.h"
+#include "kafka/topics/names.h"
+
+struct need {
+    struct ox_acl_action action;
+    const char *subject; // borrowed, or NULL
+    char *topic;         // action.name, if there is a subject
+};
+
+static void need_fini(struct need *need)
+{
+    ox_free(need->topic);
+}
+
+static char *subject_dup_topic(const char *subject)
+{
+    char *topic = ox_strdup(subject);
+    if (ox_ends_with(topic, "-key") || ox_ends_with(topic, "-value"))
+        *strrchr(topic, '-') = 0;
+    for (char *c = topic; *c; c++)
+        if (!strchr(OX_KAFKA_NAME_CHARACTERS, *c))
+            *c = '_';
+    return topic;
+}
+
+static bool segment_is(const struct ox_registry_request *request, size_t at, const char *text)
+{
+    return at < request->segment_count && strcmp(request->segments[at], text) == 0;
+}
+
+static enum ox_registry_access request_classify(const struct ox_registry_request *request, const char **ret_subject)
+{
+    if (!segment_is(request, 0, "oxbow"))
+        return ox_registry_classify(request, ret_subject);
+    *ret_subject = NULL;
+    return strcmp(request->method, "GET") == 0 || segment_is(request, 1, "decode") ? OX_REGISTRY_READS
+                                                                                   : OX_REGISTRY_ADMINISTERS;
+}
+
+bool admin_registry_is_change(const struct ox_registry_request *request)
+{
+    const char *subject = NULL;
+    return request_classify(request, &subject) != OX_REGISTRY_READS;
+}
+
+// A subject's mode belongs to the cluster, because IMPORT lets its producers choose ids, which are global.
+static struct need need_of(const struct ox_registry_request *request)
+{
+    const char *subject = NULL;
+    enum ox_registry_access access = request_classify(request, &subject);
+    if (access == OX_REGISTRY_READS)
+        return (struct need){.action = {OX_ACL_DESCRIBE, OX_ACL_TOPIC, NULL}};
+    bool configures = segment_is(request, 0, "config");
+    if (!subject || !(configures || segment_is(request, 0, "subjects")))
+        return (struct need){.action = {OX_ACL_ALTER, OX_ACL_CLUSTER, NULL}};
+    enum ox_acl_operation change = configures ? OX_ACL_ALTER_CONFIGS : OX_ACL_DELETE;
+    char *topic = subject_dup_topic(subject);
+    return (struct need){{access == OX_REGISTRY_REGISTERS ? OX_ACL_WRITE : change, OX_ACL_TOPIC, topic}, subject, topic};
+}
+
+enum admin_registry_permit admin_registry_permit(const struct admin_request *r, const struct ox_registry_request *request)
+{
+    const struct ox_kafka *k = r->admin->kafka;
+    const struct ox_principal *who = &r->principal;
+    OX_CLEANUP(need_fini)
+    struct need need = need_of(request);
+    if (ox_kafka_principal_may(k, who, need.action))
+        return ADMIN_REGISTRY_ALLOWED;
+    if (need.action.operation != OX_ACL_WRITE || ox_kafka_principal_is_denied(k, who, need.action) ||
+        !ox_kafka_principal_may(k, who, (struct ox_acl_action){OX_ACL_WRITE, OX_ACL_TOPIC, NULL}))
+        return ADMIN_REGISTRY_DENIED;
+    return ox_ends_with(need.subject, ".proto") ? ADMIN_REGISTRY_IF_KNOWN_OR_FIRST : ADMIN_REGISTRY_IF_KNOWN;
+}
+
+void admin_registry_refuse(struct admin_request *r, const struct ox_registry_request *request)
+{
+    OX_CLEANUP(need_fini)
+    struct need need = need_of(request);
+    OX_CLEANUP(ox_free_ptr)
+    char *operation = ox_asprintf("%s %s", r->head.method, r->head.path);
+    OX_CLEANUP(ox_free_ptr)
+    char *why = ox_kafka_principal_refuse(r->admin->kafka, &r->principal, need.action, operation);
+    const char *name = ox_acl_operation_name((int)need.action.operation);
+    if (need.subject)
+        admin_fail(r, HTTP_FORBIDDEN, "%s; for the subject %s, this needs %s on the topic name %s", why, need.subject,
+                   name, need.topic);
+    else
+        admin_fail(r, HTTP_FORBIDDEN, "%s; this needs %s on %s", why, name,
+                   need.action.resource == OX_ACL_CLUSTER ? "the cluster" : "at least one Kafka topic");
+}

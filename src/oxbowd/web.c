@@ -1,0 +1,62 @@
+// web.c - opens the HTTP server on the web port and the schema registry's port.
+#include "oxbowd/web.h"
+
+#include "io/posix/posix.h"
+#include "oxbowd/settings/settings.h"
+
+static void process_usage(struct ox_admin_process *ret)
+{
+    struct ox_posix_usage usage;
+    struct ox_posix_files files = {0};
+    if (ret->wants_files)
+        ox_posix_files(&files);
+    ox_posix_usage(&usage);
+    *ret = (struct ox_admin_process){.cpu_ns = usage.cpu_ns,
+                                     .resident_bytes = usage.resident_bytes,
+                                     .memory_bytes = usage.memory_bytes,
+                                     .processors = usage.processors,
+                                     .virtual_bytes = files.virtual_bytes,
+                                     .files_open = files.open,
+                                     .files_max = files.max};
+}
+
+enum ox_err web_listen(struct oxbowd *b, struct ox_str *why, struct ox_listener **ret_web, struct ox_listener **ret_registry)
+{
+    struct ox_listener *web = NULL;
+    enum ox_err err = network_listen(&b->network, NETWORK_WEB, why, &web);
+    if (err)
+        return err;
+    err = network_listen(&b->network, NETWORK_REGISTRY, why, ret_registry);
+    if (err)
+        ox_net_unlisten(web);
+    else
+        *ret_web = web;
+    return err;
+}
+
+enum ox_err web_open(struct oxbowd *b)
+{
+    const struct ox_config *c = b->config;
+    if (!b->rest)
+        return OX_OK;
+    struct ox_admin_config admin = {.shard = &b->shard,
+                                    .storage = b->storage,
+                                    .kafka = &b->kafka,
+                                    .mover = b->mover,
+                                    .fs = b->fs,
+                                    .settings = dynamic_port(&b->dynamic),
+                                    .fast_writes = fast_writes_port(&b->fast_writes),
+                                    .process = process_usage};
+    settings_admin(c, &admin.limits);
+    rejoin_release_port(b);
+    enum ox_err err = web_listen(b, &b->trouble, &admin.give_listener, &admin.give_registry_listener);
+    return err == OX_OK ? ox_admin_open(&admin, &b->admin) : err;
+}
+
+void web_log_addresses(const struct oxbowd *b)
+{
+    const struct network_address *registry = &b->network.addresses[NETWORK_REGISTRY];
+    if (registry->main)
+        ox_info(b->log, "oxbowd.registry", "url=%s tls=%s", registry->main, registry->tls ? registry->tls : "off");
+    ox_info(b->log, "oxbowd.console", "url=%s/console/", b->web_url);
+}
