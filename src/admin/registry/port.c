@@ -97,14 +97,19 @@ static struct ox_registry_request request_of(const struct admin_request *r)
                                         .body_len = r->body.len};
 }
 
-// Fills r->query. False if there are too many parameters.
+// Fills r->query, in which a name may repeat. False if there are too many parameters.
 static bool request_read_query(struct admin_request *r)
 {
     size_t count = 0;
     for (struct ox_word w = {.at = r->head.query}; ox_word_next(&w, "&") && ++count <= PARAMETERS_MAX;) {
+        size_t name_len = strcspn(w.at, "=&");
+        if (name_len == w.len)
+            continue;
         OX_CLEANUP(ox_free_ptr)
-        char *name = ox_strndup(w.at, strcspn(w.at, "=&"));
-        admin_query(r, name);
+        char *name = admin_decoded(w.at, name_len);
+        OX_CLEANUP(ox_free_ptr)
+        char *value = admin_decoded(w.at + name_len + 1, w.len - name_len - 1);
+        ox_kv_add(&r->query, name, value);
     }
     return count <= PARAMETERS_MAX;
 }
