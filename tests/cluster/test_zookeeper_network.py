@@ -12,6 +12,7 @@ from link import Link
 from peers import ZooKeeper
 from ports import free_port
 from test_zookeeper import BROKERS, LocalBroker, backlog, send
+from rest import request
 from waiting import wait_for
 
 DEADLINE = 120
@@ -226,9 +227,11 @@ def lose_session_in_an_outage(broker, zookeeper, chroot, links):
 
 
 def test_broker_that_lost_its_session_waits_for_zookeeper(lone, links, zookeeper, chroot):
-    send(lone.start(store(links, chroot), session(4)), b"before")
+    registry = free_port()
+    send(lone.start(store(links, chroot), session(4), f"schemaRegistryPort={registry}"), b"before")
     lose_session_in_an_outage(lone, zookeeper, chroot, links)
     await_event(lone, "oxbowd.rejoin.waiting", 2)
+    assert request("GET", f"http://127.0.0.1:{registry}/subjects").json()["error_code"] == 50301
     probes = "/status.html", "/admin/v2/brokers/ready", "/admin/v2/brokers/health"
     assert [status(lone, path) for path in probes] == [200, 503, 503]
     assert lone.stop() == 0

@@ -1,0 +1,204 @@
+"""Logins and permissions, on the registry's port and on the web port."""
+
+import base64
+import contextlib
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from certificates import Authority
+from issuers import Issuer, Key, openid_settings
+from kafka_security import PASSWORD, oxbow_settings
+from ports import free_port
+from registry import MEDIA_TYPE, RegistryBroker, avro_record, checked_registry, quoted
+from rest import connect, request
+from secured import Caller, settings, token
+from waiting import wait_for
+
+MOUNT = "/admin/v2/schema-registry"
+ORDER = {"schema": avro_record("Order")}
+VERSION = "/subjects/orders-value/versions/1"
+READS = f"""/ /subjects /subjects/orders-value/versions {VERSION} {VERSION}/schema {VERSION}/referencedby /schemas
+    /schemas/types /schemas/guids/0 /schemas/ids/1 /schemas/ids/1/schema /schemas/ids/1/versions /schemas/ids/1/subjects
+    /config /config/orders-value /mode /mode/orders-value /contexts /oxbow/status /oxbow/subjects"""
+CHECKS = f"/subjects/orders-value /compatibility/subjects/orders-value/versions /compatibility{VERSION} /oxbow/decode/1"
+GLOBAL = "/config /config/:.: /mode /mode/orders-value"
+ACLS = {"writer": ["WRITE"], "reader": ["READ"], "steward": ["DELETE", "ALTER_CONFIGS"]}
+READERS = {"writer", "reader", "steward", "granted"}
+ROLES = READERS | {"operator", "nobody"}
+# Methods, paths and the roles that may use them. Requests have no body, and no deletion finds its subject.
+ROUTES = [
+    ("GET", READS, READERS),
+    ("POST", CHECKS, READERS),
+    ("POST", "/subjects/orders-key/versions /subjects/:.:orders-value/versions", {"writer", "granted"}),
+    ("DELETE", "/subjects/orders-key /subjects/orders-key/versions/1?permanent=true", {"steward"}),
+    ("PUT DELETE", "/config/orders-value", {"steward"}),
+    ("DELETE", "/subjects/other-value /subjects/other-value/versions/1 /subjects/:.eu:orders-value", set()),
+    ("PUT DELETE", "/config/other-value", set()),
+    ("PUT DELETE", GLOBAL, {"operator"}),
+    ("POST", "/oxbow/take-over /oxbow/reserve /oxbow/import/orders-value", {"operator"}),
+]
+
+
+def bearer(role):
+    return {"Authorization": f"Bearer {token(role)}"}
+
+
+def basic(user, password):
+    return {"Authorization": "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()}
+
+
+def admin(broker, method, path, body=None):
+    return Caller(broker, token("admin")).must(method, path, body)
+
+
+def add_acl(broker, role, operation, name, **more):
+    acl = {"principal": f"User:{role}", "operation": operation, "resourceType": "TOPIC", "name": name}
+    admin(broker, "POST", "kafka/acls", {"acls": [acl | more]})
+
+
+def register(broker, role, subject, body):
+    return broker.registry("POST", f"/subjects/{quoted(subject)}/versions", body, bearer(role))
+
+
+def prepare(broker):
+    for role, operations in ACLS.items():
+        for operation in operations:
+            add_acl(broker, role, operation, "orders")
+    add_acl(broker, "operator", "ALTER", "kafka-cluster", resourceType="CLUSTER")
+    admin(broker, "PUT", "persistent/public/default/orders/partitions", 1)
+    admin(broker, "POST", "persistent/public/default/orders/permissions/granted", ["produce"])
+    assert register(broker, "writer", "orders-value", ORDER).ok().json()["id"] == 1
+
+
+@pytest.fixture(scope="module")
+def secured(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("secured")
+    with checked_registry(folder) as broker:
+        broker.authority, broker.tls_port = Authority(folder / "tls"), free_port()
+        tls = broker.authority.broker_settings() | {"schemaRegistryPortTls": broker.tls_port}
+        prepare(broker.start(*oxbow_settings(folder), *(f"{key}={value}" for key, value in tls.items())))
+        yield broker
+
+
+def check_route(method, url, allowed):
+    assert request(method, url).json()["error_code"] == 40101
+    for role in ROLES:
+        answer = request(method, url, headers=bearer(role))
+        if role in allowed:
+            assert answer.status in (200, 400, 404, 422), (role, answer, answer.text)
+        else:
+            assert (answer.status, answer.json()["error_code"]) == (403, 40301), (role, answer)
+
+
+def check_every_route(broker):
+    for url in (broker.registry_url, broker.web_url + MOUNT):
+        for methods, paths, allowed in ROUTES:
+            for method, path in ((method, path) for method in methods.split() for path in paths.split()):
+                check_route(method, url + path, allowed)
+        assert request("GET", f"{url}/schemas/ids/1", headers=bearer("reader")).json()["schema"] == ORDER["schema"]
+    assert Caller(broker, token("writer")).call("POST", "brokers/internal/schema-registry", {}).status == 403
+
+
+def test_every_route_needs_its_permission(secured):
+    check_every_route(secured)
+    assert any("writer" in line and "orders-value" in line for line in secured.events("auth.audit"))
+    assert not any("compatibility" in line for line in secured.events("auth.audit"))
+    assert any("nobody" in line for line in secured.events("auth.denied"))
+
+
+@pytest.mark.soak
+def test_a_broker_that_is_not_the_owner_checks_the_same(brokers, monkeypatch):
+    plain = RegistryBroker.http
+    monkeypatch.setattr(
+        RegistryBroker, "http", lambda b, m, p, body=None, _=None: plain(b, m, p, body, bearer("admin"))
+    )
+    owner, other = brokers.start(2, *settings(superUserRoles="admin"))
+    prepare(other)
+    brokers.move("_schemas-partition-0", owner)
+    check_every_route(other)
+    assert other.registry("GET", "/oxbow/status", None, bearer("reader")).json()["broker"] == owner.id
+    admin(owner, "PUT", "kafka/users/reader", {"password": "secret"})
+    wait_for(lambda: login(other, "reader", "secret") == 200, "the new user")
+    admin(owner, "DELETE", "kafka/users/reader")
+    wait_for(lambda: login(other, "reader", "secret") == 401, "the deletion")
+
+
+def test_another_subject_needs_a_grant_unless_it_has_the_schema(secured):
+    subject, changed = "com.shop.Order", {"schema": avro_record("Order", "note")}
+    assert "needs WRITE on the topic name com.shop.Order" in register(secured, "writer", subject, ORDER).text
+    register(secured, "admin", subject, ORDER).ok()
+    assert register(secured, "writer", subject, ORDER).json()["id"] == 1
+    for before, after in (("", ""), ("", "/"), ("", "//"), ("/contexts/.", "")):
+        assert (
+            secured.registry("POST", f"{before}/subjects/{subject}/versions{after}", changed, bearer("writer")).status
+            == 403
+        )
+    assert secured.registry("GET", f"/subjects/{subject}/versions", None, bearer("reader")).json() == [1]
+    add_acl(secured, "writer", "WRITE", "com.shop.", patternType="PREFIXED")
+    register(secured, "writer", subject, changed).ok()
+
+
+def test_a_producer_creates_an_import_but_does_not_change_it(secured):
+    first, second = (
+        {"schemaType": "PROTOBUF", "schema": f'syntax = "proto3"; message Money {{ {fields} }}'}
+        for fields in ("", "int64 cents = 1;")
+    )
+    assert register(secured, "reader", "shop/money.proto", first).status == 403
+    assert (
+        len({register(secured, role, "shop/money.proto", first).ok().json()["id"] for role in ("writer", "granted")})
+        == 1
+    )
+    assert register(secured, "writer", "shop/money.proto", second).status == 403
+    grant = "acls create --user writer --operation WRITE --topic shop.Order --topic shop_money.proto"
+    secured.ctl("--token", token("admin"), *grant.split())
+    register(secured, "writer", "shop/money.proto", second).ok()
+    add_acl(secured, "writer", "WRITE", "bank_", patternType="PREFIXED", permission="DENY")
+    assert register(secured, "writer", "bank/money.proto", first).status == 403
+
+
+def login(broker, user, password):
+    return broker.registry("GET", "/subjects", None, basic(user, password)).status
+
+
+@pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "SCRAM-SHA-512"])
+def test_a_scram_user_follows_its_credential(secured, mechanism):
+    admin(secured, "PUT", "kafka/users/writer", {"password": "o:ld é", "mechanism": mechanism})
+    passwords = ["o:ld é", "", "wrong", "o:ld"] * 4
+    with ThreadPoolExecutor(len(passwords)) as pool:
+        assert list(pool.map(lambda each: login(secured, "writer", each), passwords)) == [200, 401, 401, 401] * 4
+    assert login(secured, "reader", "o:ld é") == 401
+    admin(secured, "POST", "kafka/users/writer", {"password": "wrong"})
+    large, headers = json.dumps(ORDER) + " " * 1_500_000, MEDIA_TYPE | basic("writer", "wrong")
+    secured.http("POST", f"{MOUNT}/subjects/orders-value/versions", large, headers).ok()
+    assert secured.http("GET", "/admin/v2/clusters", None, headers).status == 401
+    assert login(secured, "writer", "o:ld é") == 401
+    admin(secured, "DELETE", "kafka/users/writer")
+    assert login(secured, "writer", "wrong") == 401
+
+
+def test_the_password_file_and_certificates_log_in(secured):
+    admin(secured, "PUT", "kafka/users/admin", {"password": "other"})
+    assert [login(secured, "admin", each) for each in (PASSWORD, "other", "third")] == [200, 200, 401]
+    url, authority = f"https://127.0.0.1:{secured.tls_port}/subjects", secured.authority
+    for identity, status in ((authority.issue("reader"), 200), (authority.issue("nobody"), 403), (None, 401)):
+        assert request("GET", url, tls=authority.client_context(identity)).status == status
+
+
+def test_openid_logs_in(new_broker, tmp_path):
+    with Issuer(Key(tmp_path, "key")) as issuer:
+        new_broker.start(*openid_settings(issuer))
+        new_broker.registry("GET", "/subjects", None, {"Authorization": f"Bearer {issuer.token()}"}).ok()
+        assert new_broker.registry("GET", "/subjects", None, bearer("app")).status == 401
+
+
+def test_the_broker_stops_while_passwords_are_checked(new_broker):
+    broker = new_broker.start(*settings(superUserRoles="admin"))
+    admin(broker, "PUT", "kafka/users/app", {"password": "secret", "iterations": 16384})
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(contextlib.closing(connect(broker.registry_url, 60))) for _ in range(30)]
+        for number, client in enumerate(clients):
+            client.request("GET", "/subjects", headers=basic("app", number))
+        clients[1].close()
+        assert b"wrong password" in clients[2].getresponse().read()
+        assert broker.stop() == 0
