@@ -9,8 +9,8 @@ PREFIX = /usr/local
 build: ## set up what is missing, build Release into build/
 	@scripts/build
 
-run: build ## ... and start a broker on 127.0.0.1:6650 and :9092, data in ./data
-	@exec build/oxbowd $(ARGS)
+run: build ## ... and start a broker on 127.0.0.1:6650, :9092 and :8081 (schema registry), data in ./data
+	@exec env OXBOW_schemaRegistryPort="$${OXBOW_schemaRegistryPort-8081}" build/oxbowd $(ARGS)
 
 demo: build ## ... and watch a broker's storage move while messages flow (half a minute, needs nothing else)
 	@exec build/oxbow-demo

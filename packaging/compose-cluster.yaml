@@ -3,6 +3,7 @@
 #   (umask 077; for name in DB_PASSWORD S3_SECRET RPC_SECRET; do echo $name=$(openssl rand -hex 32); done >packaging/.env)
 #   docker compose -f packaging/compose-cluster.yaml up --build
 # Clients use pulsar://localhost:6650,localhost:6651,localhost:6652 and localhost:9092,localhost:9093,localhost:9094.
+# The schema registry is at http://localhost:18081,http://localhost:18082,http://localhost:18083.
 # The console is at http://localhost:8080. Give further services of this file `network_mode: service:network`.
 name: oxbow-cluster
 
@@ -44,6 +45,7 @@ services:
       - 127.0.0.1:6650-6652:6650-6652
       - 127.0.0.1:8080-8082:8080-8082
       - 127.0.0.1:9092-9094:9092-9094
+      - 127.0.0.1:18081-18083:18081-18083
   broker-1:
     <<: *broker
     environment:
@@ -53,6 +55,7 @@ services:
       OXBOW_kafkaServicePort: 9092
       OXBOW_kafkaAdvertisedAddress: localhost:9092
       OXBOW_webServicePort: 8080
+      OXBOW_schemaRegistryPort: 18081
       OXBOWCTL_URL: http://localhost:8080
     volumes: ["broker-1:/var/lib/oxbow"]
   broker-2:
@@ -64,6 +67,7 @@ services:
       OXBOW_kafkaServicePort: 9093
       OXBOW_kafkaAdvertisedAddress: localhost:9093
       OXBOW_webServicePort: 8081
+      OXBOW_schemaRegistryPort: 18082
       OXBOWCTL_URL: http://localhost:8081
     volumes: ["broker-2:/var/lib/oxbow"]
   broker-3:
@@ -75,6 +79,7 @@ services:
       OXBOW_kafkaServicePort: 9094
       OXBOW_kafkaAdvertisedAddress: localhost:9094
       OXBOW_webServicePort: 8082
+      OXBOW_schemaRegistryPort: 18083
       OXBOWCTL_URL: http://localhost:8082
     volumes: ["broker-3:/var/lib/oxbow"]
   postgres:

@@ -79,7 +79,7 @@ def schema() -> Schema:
     postgresql = "postgres(ql)?://.*"  # a template checks the rest, because Helm's error would quote a password
     values = record(
         *("global", "enabled", "fullnameOverride", "service", "networkPolicy", "podManagementPolicy"),
-        *("extraVolumes", "extraVolumeMounts", "bucket", "postgresql", "restore"),
+        *("extraVolumes", "extraVolumeMounts", "bucket", "postgresql", "restore", "schemaRegistry"),
         **{"global": anything},  # Helm adds it to the values of a subchart
         enabled=flag,
         fullnameOverride=text(r"([a-z]([-a-z0-9]{0,50}[a-z0-9])?)?"),
@@ -108,6 +108,7 @@ def schema() -> Schema:
         settings=anything | {"additionalProperties": False, "properties": {key["name"]: setting(key) for key in keys}},
         secrets=array(text(name)),
         tls=record(secretName=text(f"({name})?"), caKey=text(r"[-\w.]*"), keepPlainPorts=flag),
+        schemaRegistry=record("enabled", enabled=flag),
         service=record(*service, **service),
         outside=record(*service.keys() - {"type"}, brokers=array(broker), **service, allowWithoutAuthentication=flag),
         networkPolicy=record(*policy, **policy),

@@ -259,6 +259,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The subscription oxbow-restore suspends the retention of topics. Run oxbowctl status to see how to release them."}
 
+      - alert: OxbowSchemaRegistryFailing
+        expr: increase(oxbow_schema_registry_requests_total{status="5xx"}[5m]) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations: {summary: "The schema registry keeps failing requests. Run oxbowctl registry status to see why."}
+
       - alert: OxbowClockSuspect
         expr: oxbow_clock_suspect == 1
         for: 15m

@@ -150,6 +150,10 @@ CASES = {
     ),
     "OxbowOpenIDKeysMissing": lasting('oxbow_openid_keys{issuer="i"}', 2, 0),
     "OxbowRestoreHoldsTopics": lasting("oxbow_restore_held_topics{}", 0, 3),
+    "OxbowSchemaRegistryFailing": plus(
+        on('oxbow_schema_registry_requests_total{status="5xx"}', ["0+1x30"], ["0x9 500x30"]),
+        quiet=[{'oxbow_schema_registry_requests_total{status="4xx"}': "0+1x30"}],
+    ),
     "OxbowClockSuspect": lasting("oxbow_clock_suspect{}", 0, 1),
     "OxbowFileDescriptorsLow": lasting(
         'process_open_fds{cluster="c"}', 790, 810, {'process_max_fds{cluster="c"}': "1000x60"}

@@ -97,6 +97,9 @@ def test_the_brokers_form_a_cluster_and_advertise_the_published_ports(project, s
         records.write("localhost:9092", "orders", [{"value": owner}])
         found = request("GET", f"http://{inside}:8080/lookup/v2/topic/persistent/public/default/moves").ok().json()
         advertised |= {found[key].split("//")[1] for key in ("brokerUrl", "httpUrl")}
+    for port in (18081, 18082, 18083):
+        assert request("GET", f"http://{inside}:{port}/subjects").ok().json() == []
+        advertised.add(f"localhost:{port}")
     assert advertised == {f"localhost:{port['published']}" for port in project["services"]["network"]["ports"]}
     assert oxbowctl(*ctl, "consume", "moves", "--subscription", "all").stdout.split() == owners
     assert [message.value().decode() for message in records.read("localhost:9092", "orders")] == owners

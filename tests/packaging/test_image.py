@@ -157,9 +157,10 @@ def test_it_runs_as_any_user_who_owns_the_volume(host, tmp_path):
 def test_the_compose_files_settings_give_each_side_its_address(host, compose):
     assert compose["image"] == IMAGE and Path(compose["build"]["context"], compose["build"]["dockerfile"]) == FILE
     assert {(port["host_ip"], port["published"]) for port in compose["ports"]} == {
-        ("127.0.0.1", port) for port in ("6650", "8080", "9092")
+        ("127.0.0.1", port) for port in ("6650", "8080", "8081", "9092")
     }
     with container(host, *(f"--env={name}={value}" for name, value in compose["environment"].items())):
+        assert request("GET", f"http://{host.address}:8081/subjects").ok().json() == []
         for port, advertised in ((9092, "localhost"), (19092, "oxbow")):
             brokers = AdminClient({"bootstrap.servers": f"{host.address}:{port}"}).list_topics(timeout=DEADLINE).brokers
             assert [(broker.host, broker.port) for broker in brokers.values()] == [(advertised, port)]

@@ -62,9 +62,13 @@ tls:
   # Keep the plain ports open too, inside the Kubernetes cluster.
   keepPlainPorts: false
 
+# The schema registry with Confluent's API, on port 8081 of `service`, or 8444 with TLS.
+schemaRegistry:
+  enabled: false
+
 # The Service at which clients begin.
 service:
-  # LoadBalancer and NodePort expose the REST API and the console. Other clients outside need `outside`.
+  # LoadBalancer and NodePort expose the REST API, the console and the schema registry. Other clients need `outside`.
   type: ClusterIP
   annotations: {}
   labels: {}

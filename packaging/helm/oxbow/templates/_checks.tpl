@@ -93,6 +93,7 @@
   "clusterName" "cluster.name" "metadataStoreUrl" "cluster.metadataStoreUrl" "pulsarGuestMode" "cluster.guest"
   "bookkeeperMetadataServiceUri" "cluster.bookkeeperMetadataServiceUri" "advertisedAddress" "clusterDomain"
   "brokerShutdownTimeoutMs" "shutdown.timeoutSeconds" "bindAddress" "the value bindAddress"
+  "schemaRegistryPort" "schemaRegistry.enabled" "schemaRegistryPortTls" "schemaRegistry.enabled"
   "storageUrl" "bucket.url or cluster.bookkeeperMetadataServiceUri" -}}
 {{- $ports := "^((broker|web|kafka)ServicePort(Tls)?|kafkaAdvertisedAddress(Tls)?|(advertised|kafka|kafkaAdvertised)Listeners|(internal|kafkaInterBroker)ListenerName|kafkaListenerSecurityProtocolMap|tls(Certificate|Key)FilePath|brokerClientTlsEnabled)$" -}}
 {{- range $key, $value := $v.settings -}}

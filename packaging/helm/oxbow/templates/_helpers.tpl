@@ -116,11 +116,17 @@ pulsar{{ if (first $).Values.tls.secretName }}-tls{{ end }}: {{ int . }}
 pulsar: 6650
 http: 8080
 kafka: 9092
+{{- if (.Values.schemaRegistry).enabled }}
+registry: 8081
+{{- end }}
 {{- end }}
 {{- if .Values.tls.secretName }}
 pulsar-tls: 6651
 https: 8443
 kafka-tls: 9093
+{{- if (.Values.schemaRegistry).enabled }}
+registry-tls: 8444
+{{- end }}
 {{- end }}
 {{- end -}}
 

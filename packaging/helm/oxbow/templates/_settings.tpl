@@ -61,6 +61,13 @@ bucketCredentialsFilePath=/etc/oxbow/bucket/credentials
 {{- end }}
 brokerServicePort={{ if $plain }}6650{{ end }}
 webServicePort={{ if $plain }}8080{{ end }}
+{{- $ports := include "oxbow.ports" $ | fromYaml }}
+{{- with $ports.registry }}
+schemaRegistryPort={{ . }}
+{{- end }}
+{{- with get $ports "registry-tls" }}
+schemaRegistryPortTls={{ . }}
+{{- end }}
 kafkaListeners={{ join "," $listeners }}
 kafkaListenerSecurityProtocolMap={{ join "," $protocols }}
 kafkaInterBrokerListenerName=BROKER
