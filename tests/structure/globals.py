@@ -9,6 +9,7 @@ import tree
 # A signal handler is given nothing of its owner's: it has to find its state by itself.
 ALLOWED = {("crash.c.o", "crash_state"), ("records.c.o", "records_interrupted")}
 WRITABLE = (".data", ".bss", ".tdata", ".tbss", "*COM*", "COMMON")
+CXX_RUNTIME = ("DW.ref.", "_ZStL8__ioinit")  # the compiler adds these for exceptions and for <iostream>
 
 
 def objects(build):
@@ -32,7 +33,7 @@ def main():
     found = list(objects(sys.argv[1]))
     if not found:
         sys.exit("no object files: build first")
-    findings = [f"{path}: {name} is writable (section {section})" for path, name, section in writable(found) if (str(path), name) not in ALLOWED]
+    findings = [f"{path}: {name} is writable (section {section})" for path, name, section in writable(found) if (str(path), name) not in ALLOWED and not name.startswith(CXX_RUNTIME)]
     tree.report(findings, "no mutable globals: state hangs off its owner, constants are const")
 
 

@@ -564,14 +564,14 @@ struct Printer {
         limit(out.size(), OX_FORMAT_SOURCE_BYTES_MAX, "bytes of text");
     }
 
-    void open(const string &head, const Message &options)
+    void enter(const string &head, const Message &options)
     {
         line((indent.empty() ? "\n" : "") + head + " {");
         indent += "  ";
         statements(options);
     }
 
-    void close()
+    void leave()
     {
         indent.resize(indent.size() - 2);
         line("}");
@@ -657,14 +657,14 @@ struct Printer {
 
     void enumeration(const EnumDescriptor *type)
     {
-        open("enum " + type->name(), type->options());
+        enter("enum " + type->name(), type->options());
         reserved(type, 0, INT32_MAX);
         vector<std::pair<int64_t, string>> items;
         for (auto value : ALL(type, value)) // the first value is the default, and the first alias is a number's name
             items.emplace_back(value->index() ? int64_t(value->number()) * TOKENS_MAX + value->index() : INT64_MIN,
                                StrCat(value->name(), " = ", value->number(), brackets(value->options())));
         lines(items);
-        close();
+        leave();
     }
 
     // A record names its message by its index in a scope, where each map and group also declares a message.
@@ -744,13 +744,13 @@ struct Printer {
             if (std::any_of(next, end, [&](auto f) { return scope.inlined.count(f->message_type()); }))
                 messages(scope);
             if (oneof)
-                open("oneof " + oneof->name(), oneof->options());
+                enter("oneof " + oneof->name(), oneof->options());
             else if (first->is_extension())
-                open("extend ." + first->containing_type()->full_name(), OneofOptions());
+                enter("extend ." + first->containing_type()->full_name(), OneofOptions());
             while (next != end)
                 field(*next++, scope);
             if (oneof || first->is_extension())
-                close();
+                leave();
         }
         messages(scope);
         for (auto type : ALL(owner, enum_type))
@@ -762,25 +762,25 @@ struct Printer {
         limit(indent.size() / 2, DEPTH_MAX, "levels of nesting");
         if (!printed.insert(type).second)
             refuse("the group " + type->full_name() + " is declared twice");
-        open(head, type->options());
+        enter(head, type->options());
         reserved(type, -1, Field::kMaxNumber);
         for (auto numbers : ALL(type, extension_range))
             line("extensions " + range(numbers->start, int64_t(numbers->end) - 1, Field::kMaxNumber) +
                  (numbers->options_ ? brackets(*numbers->options_) : "") + ";");
         members(type, ALL(type, field), {ALL(type, nested_type)});
-        close();
+        leave();
     }
 
     void service(const ServiceDescriptor *service)
     {
-        open("service " + service->name(), service->options());
+        enter("service " + service->name(), service->options());
         for (auto rpc : ALL(service, method)) {
-            open(StrCat("rpc ", rpc->name(), rpc->client_streaming() ? "(stream ." : "(.", rpc->input_type()->full_name(),
-                        ") returns ", rpc->server_streaming() ? "(stream ." : "(.", rpc->output_type()->full_name(), ")"),
-                 rpc->options());
-            close();
+            enter(StrCat("rpc ", rpc->name(), rpc->client_streaming() ? "(stream ." : "(.", rpc->input_type()->full_name(),
+                         ") returns ", rpc->server_streaming() ? "(stream ." : "(.", rpc->output_type()->full_name(), ")"),
+                  rpc->options());
+            leave();
         }
-        close();
+        leave();
     }
 
     string print()
