@@ -567,6 +567,9 @@ static ox_step start_shard(struct ox_seq *s)
     if (err != OX_OK)
         return OX_FINISH(s, err);
     b->registry = ox_registry_new(&b->kafka, network_has_registry(b->config));
+    struct ox_registry_file file = {0};
+    file.id = guard_metadata_file_id(b->home.url, &file.born_ms);
+    ox_registry_set_file(b->registry, file);
     start_addresses(b);
     b->shard.config.service_url = b->service_url;
     b->shard.config.web_url = b->web_url;

@@ -33,8 +33,8 @@ static const char *mode_find_refusal(struct ox_catalog *catalog)
     if (ox_json_text_is(answer, "mode", "READWRITE"))
         return NULL;
     return ox_json_text_is(answer, "mode", "IMPORT")
-               ? "the registry's mode is IMPORT; end that with `oxbowctl registry mode READWRITE`"
-               : "the registry's mode is READONLY; end that with `oxbowctl registry mode READWRITE`";
+               ? "the registry's mode is IMPORT; end that with `oxbowctl registry set-mode READWRITE`"
+               : "the registry's mode is READONLY; end that with `oxbowctl registry set-mode READWRITE`";
 }
 
 json_t *status_answer(const struct ox_registry *registry, const struct view *v, enum view_role role)

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/encoding/crc32c.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "ledger/bucket/bucket_place.h"
@@ -406,4 +407,22 @@ void guard_metadata_opened(const char *data_dir)
     int fd = open(marker, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd >= 0)
         (void)close(fd);
+}
+
+// The device and the host are left out, because they change whenever a container is created again.
+uint32_t guard_metadata_file_id(const char *url, uint64_t *ret_born_ms)
+{
+    *ret_born_ms = 0;
+    if (!ox_starts_with(url, "lmdb:"))
+        return 0;
+    OX_CLEANUP(ox_free_ptr)
+    char *file = ox_asprintf("%s/data.mdb", url + strlen("lmdb:"));
+    struct stat status;
+    struct statx birth = {0}; // stays 0 where the file system does not know it
+    if (stat(file, &status) != 0)
+        return 0;
+    (void)statx(AT_FDCWD, file, 0, STATX_BTIME, &birth);
+    *ret_born_ms = (uint64_t)birth.stx_btime.tv_sec * 1000 + birth.stx_btime.tv_nsec / OX_MS;
+    const uint64_t identity[] = {status.st_ino, *ret_born_ms};
+    return ox_crc32c(0, identity, sizeof identity) | 1;
 }
