@@ -48,6 +48,7 @@ static const struct decision_route routes[] = {
     {"GET", "mode/S", OX_REGISTRY_READS, decide_get_mode},
     {"PUT", "mode/S", OX_REGISTRY_ADMINISTERS, decide_put_mode},
     {"DELETE", "mode/S", OX_REGISTRY_ADMINISTERS, decide_delete_mode},
+    {"POST", "oxbow/import/S", OX_REGISTRY_ADMINISTERS, decide_copy},
     {"GET", "contexts", OX_REGISTRY_READS, decide_contexts},
     {"GET", "", OX_REGISTRY_READS, decide_root},
 };

@@ -137,6 +137,8 @@ void decision_drop_tasks(struct ox_registry_decision *d);
 
 // reads.c
 
+// Reads 32 hexadecimal digits, with or without hyphens. False if the text is something else.
+bool decision_parse_guid(const char *text, struct catalog_digest *ret);
 // True if the subject has a version that counts. Otherwise answers with an error.
 bool decision_need_subject(struct ox_registry_decision *d, bool with_deleted);
 // The path's version number, which is -1 for the latest. If it is invalid, answers with an error and returns 0.
@@ -199,6 +201,7 @@ decision_handler decide_root, decide_types, decide_contexts, decide_subjects, de
     decide_version_text, decide_referrers, decide_by_metadata, decide_schemas, decide_id, decide_id_text,
     decide_id_subjects, decide_id_versions, decide_guid, decide_guid_ids;
 decision_handler decide_register, decide_look_up, decide_compatibility, decide_delete_subject, decide_delete_version;
+decision_handler decide_copy;
 decision_handler decide_get_config, decide_put_config, decide_delete_config, decide_get_mode, decide_put_mode,
     decide_delete_mode;
 

@@ -121,18 +121,28 @@ void decide_version_text(struct ox_registry_decision *d)
     read_answer_text(d, decision_need_version(d, decision_flag(d, "deleted")));
 }
 
-static struct catalog_schema *read_need_guid(struct ox_registry_decision *d)
+bool decision_parse_guid(const char *text, struct catalog_digest *ret)
 {
     struct catalog_digest guid = {0};
     size_t digits = 0;
-    const char *c = d->argument;
+    const char *c = text;
     for (; digits < 2 * sizeof guid && (*c == '-' || ox_hex_digit(*c) >= 0); c++) {
         if (*c == '-')
             continue;
         guid.bytes[digits / 2] |= (uint8_t)(ox_hex_digit(*c) << (digits % 2 ? 0 : 4));
         digits++;
     }
-    struct catalog_schema *s = digits == 2 * sizeof guid && !*c ? catalog_next_with_guid(d->catalog, guid, NULL) : NULL;
+    if (digits < 2 * sizeof guid || *c)
+        return false;
+    *ret = guid;
+    return true;
+}
+
+static struct catalog_schema *read_need_guid(struct ox_registry_decision *d)
+{
+    struct catalog_digest guid;
+    struct catalog_schema *s =
+        decision_parse_guid(d->argument, &guid) ? catalog_next_with_guid(d->catalog, guid, NULL) : NULL;
     if (!s)
         decision_fail(d, ERROR_NO_SCHEMA, "Schema %s not found", d->argument);
     return s;

@@ -1,6 +1,7 @@
 // register.c - the requests that carry a schema: registration, import, look-up and the compatibility check.
 #include <string.h>
 
+#include "base/encoding/base64.h"
 #include "base/text.h"
 #include "kafka/registry/api/decision.h"
 
@@ -232,7 +233,7 @@ static const struct catalog_version *import_find_repeated(const struct ox_regist
     return NULL;
 }
 
-static bool import_check(struct ox_registry_decision *d, const struct proposal *p)
+static bool import_check_vacant(struct ox_registry_decision *d, const struct proposal *p)
 {
     const struct catalog_schema *holder = catalog_find_id(d->catalog, d->name, p->id);
     if (holder && !catalog_schema_equal(holder, p->schema))
@@ -243,6 +244,13 @@ static bool import_check(struct ox_registry_decision *d, const struct proposal *
         return decision_fail(d, catalog_schema_equal(v->schema, p->schema) ? ERROR_OTHER_ID : ERROR_NOT_PERMITTED,
                              "Version %d of subject '%s' exists with the id %d. Delete it permanently to replace it.",
                              v->number, d->name, v->schema->id);
+    return true;
+}
+
+static bool import_check(struct ox_registry_decision *d, const struct proposal *p)
+{
+    if (!import_check_vacant(d, p))
+        return false;
     // Records with this id exist, so a schema is imported even if it is beyond our parsers.
     const struct task *t = decision_print(d, p->schema, OX_FORMAT_CANONICAL, false);
     return (t && (t->err == OX_E_UNSUPPORTED || t->err == OX_E_TOO_BIG)) || decision_task_succeeded(d, t);
@@ -363,4 +371,43 @@ void decide_register(struct ox_registry_decision *d)
         register_new(d, &p);
     else if (import_check(d, &p))
         register_store(d, p.schema, p.id, p.version > 0 ? p.version : catalog_next_number(d->subject));
+}
+
+// Records may carry the source's GUID, so it is stored if it is not the one that the content gives.
+static bool copy_keep_guid(struct ox_registry_decision *d, struct proposal *p)
+{
+    const char *text = ox_json_text(d->body, "guid");
+    struct catalog_digest guid = p->schema->guid;
+    if (text && !decision_parse_guid(text, &guid))
+        return decision_fail(d, ERROR_BAD_REQUEST, "The GUID '%.100s' is not a UUID.", text);
+    if (catalog_digest_equal(guid, p->schema->guid))
+        return true;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str encoded = {0};
+    ox_base64_encode(&encoded, guid.bytes, sizeof guid.bytes);
+    json_object_set_new(p->value, "md5", json_string(encoded.data));
+    return proposal_build(d, p);
+}
+
+// Stores a version as another registry has it, in any mode and without parsing it. Of an existing version, it can change
+// only whether that is soft-deleted.
+void decide_copy(struct ox_registry_decision *d)
+{
+    OX_CLEANUP(proposal_fini)
+    struct proposal p = {0};
+    if (!decision_need_valid_name(d, false) || !proposal_init(d, &p) || !copy_keep_guid(d, &p))
+        return;
+    if (p.id < 0 || p.version < 1) {
+        decision_fail(d, ERROR_NOT_PERMITTED, "An imported schema needs an id and a version.");
+        return;
+    }
+    const struct catalog_version *known = import_find_repeated(d, &p);
+    if (!known && !import_check_vacant(d, &p))
+        return;
+    struct catalog_subject subject = {.name = (char *)d->name};
+    struct catalog_version v = {&subject, p.schema, p.version, .is_deleted = ox_json_true(d->body, "deleted")};
+    p.schema->id = p.id;
+    decision_answer(d, json_pack("{si}", "id", p.id));
+    if (!known || known->is_deleted != v.is_deleted)
+        decision_store_version(d, &v);
 }
