@@ -18,6 +18,7 @@ import restgen
 
 SPEC, PAGE = restgen.TOP / "spec" / "commands", restgen.TOP / "docs" / "oxbowctl.md"
 HEADINGS = json.loads((SPEC / "help.json").read_text())
+REGISTRY = "/admin/v2/schema-registry/"  # the schema registry has its own table of routes
 VERB_MEMBERS = {"verb", "aliases", "summary", "help", "example", "route", "args", "options", "fixed", "exactly_one", "at_least_one", "update_of", "answer",
                 "good", "done", "patient", "run", "like"}
 WORD_MEMBERS = {"name", "names", "type", "value", "to", "required", "optional", "default", "help", "in", "min", "max", "values", "many", "encode"}
@@ -162,7 +163,7 @@ def wrong_routes(row, known):
         method, _, path = route.partition(" ")
         names = set(re.findall(r"\{(\w+)\}", restgen.whole(path)))
         wanted |= names
-        if (method, restgen.whole(path)) not in known:
+        if (method, restgen.whole(path)) not in known and not path.startswith(REGISTRY):
             yield f"'{route}' is not in spec/rest"
         if "run" not in row and names - filled - fixed:
             yield f"nothing fills {', '.join(sorted(names - filled - fixed))} of '{route}'"

@@ -1,6 +1,6 @@
 ox_module(NAME oxbowctl LEVEL 9
-    USES base io io/posix io/tls wire wire/records client client/kafka client/options auth
-    FOLDERS command output requests access messages verbs overview .
+    USES base io io/posix io/tls wire wire/records client client/kafka client/options auth schema/formats
+    FOLDERS command output requests access registry messages verbs overview .
     MAIN main.c OUTPUT oxbowctl
     PACKAGES libcurl jansson)
 

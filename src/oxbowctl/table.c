@@ -6,6 +6,7 @@
 #include "oxbowctl/cli.h"
 #include "oxbowctl/messages/messages.h"
 #include "oxbowctl/overview/overview.h"
+#include "oxbowctl/registry/registry.h"
 #include "oxbowctl/verbs/mirrors.h"
 
 #include "base/text.h"

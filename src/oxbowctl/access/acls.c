@@ -221,16 +221,15 @@ static int delete_ask(struct ctl *ctl, bool dry_run, json_t **ret)
 static int delete_confirm(struct ctl *ctl)
 {
     json_auto_t *matches = NULL;
-    char reply[16];
+    char question[48];
     int status = delete_ask(ctl, true, &matches);
     if (status != CTL_DONE || !matches)
         return status;
     ctl_acls_print(json_object_get(matches, "acls"), stderr);
     if (!isatty(STDIN_FILENO))
         return ctl_fail("nothing was deleted; add --yes to delete these ACLs");
-    fprintf(stderr, "Delete %zu ACL%s? [y/N] ", answer_count(matches), answer_count(matches) == 1 ? "" : "s");
-    bool agreed = fgets(reply, sizeof reply, stdin) && (strcasecmp(reply, "y\n") == 0 || strcasecmp(reply, "yes\n") == 0);
-    return agreed ? CTL_DONE : ctl_fail("nothing was deleted");
+    snprintf(question, sizeof question, "Delete %zu ACL%s?", answer_count(matches), answer_count(matches) == 1 ? "" : "s");
+    return ctl_confirm(question) ? CTL_DONE : ctl_fail("nothing was deleted");
 }
 
 int ctl_acls_delete(struct ctl *ctl)

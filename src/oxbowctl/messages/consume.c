@@ -4,10 +4,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/encoding/base64.h"
 #include "base/mem.h"
 #include "base/pos.h"
 #include "base/str.h"
 #include "oxbowctl/messages/chunks.h"
+#include "oxbowctl/messages/decoder.h"
 #include "oxbowctl/messages/kafka_view.h"
 #include "oxbowctl/messages/messages.h"
 #include "wire/records/batch.h"
@@ -48,6 +50,7 @@ struct consume_part {
 
 struct consume {
     struct ctl_session session;
+    struct ctl_decoder *decoder; // or NULL
     struct ctl_topic topic;
     const char *subscription, *from;
     char *reader_name;
@@ -167,18 +170,50 @@ static void consume_print_key(struct ox_str *line, const struct ox_received *m, 
     }
 }
 
+// Turns properties back into Kafka's headers. A binary one has arrived as NAME.base64.
+static void consume_add_headers(struct ox_str *headers, struct ox_property_iter properties)
+{
+    const size_t suffix = strlen(".base64");
+    for (struct ox_span key, value; ox_property_next(&properties, &key, &value);) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str bytes = {0};
+        if (key.len > suffix && memcmp(key.data + key.len - suffix, ".base64", suffix) == 0 &&
+            ox_base64_decode(&bytes, value.data, value.len)) {
+            key.len -= suffix;
+            value = ox_span_of_str(&bytes);
+        }
+        ox_krecord_add_header(headers, key, value);
+    }
+}
+
+static void consume_decode_key(const struct consume *c, struct ox_str *line, const struct ox_received *m, struct ox_span headers)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str bytes = {0};
+    bool is_binary = m->is_key_base64 && ox_base64_decode(&bytes, m->key.data, m->key.len);
+    ox_str_adds(line, ",");
+    ctl_decoder_add_member(c->decoder, line, CTL_FIELD_KEY, is_binary ? ox_span_of_str(&bytes) : m->key, headers);
+}
+
 static void consume_print_json(const struct consume *c, const struct ox_received *m)
 {
     struct ox_str line = {0};
     ox_str_addf(&line, "{\"messageId\":\"%lld:%lld:%d:%d\"", (long long)m->id.ledger, (long long)m->id.entry,
                 m->id.partition, m->id.batch_index);
-    if (m->key.data)
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str headers = {0};
+    if (c->decoder)
+        consume_add_headers(&headers, m->properties);
+    if (m->key.data && c->decoder)
+        consume_decode_key(c, &line, m, ox_span_of_str(&headers));
+    else if (m->key.data)
         consume_print_key(&line, m, c->kafka.used);
     consume_print_properties(&line, m->properties);
     ox_str_addf(&line, ",\"publishTime\":%llu,\"redeliveryCount\":%u,", (unsigned long long)m->meta->publish_time_ms,
                 m->redelivery_count);
     struct ox_span payload = {m->payload.len ? m->payload.data : (const uint8_t *)"", m->payload.len};
-    ctl_record_add_member(&line, "payload", m->is_null_value ? (struct ox_span){0} : payload);
+    ctl_decoder_add_member(c->decoder, &line, CTL_FIELD_VALUE, m->is_null_value ? (struct ox_span){0} : payload,
+                           ox_span_of_str(&headers));
     ox_str_adds(&line, "}");
     ctl_print_data(c->session.ctl, line.data, line.len);
     ox_str_fini(&line);
@@ -568,11 +603,12 @@ static void consume_part_free(struct consume_part *part)
     ox_free(part);
 }
 
-int ctl_consume(struct ctl *ctl)
+static int consume_run(struct ctl *ctl, struct ctl_decoder *decoder)
 {
     if (ctl_records_wanted(ctl))
-        return ctl_records_consume(ctl);
+        return ctl_records_consume(ctl, decoder);
     struct consume *c = ox_malloc(sizeof *c);
+    c->decoder = decoder;
     int status = CTL_USAGE;
     if (ctl_topic_parse(ctl_text(ctl, "TOPIC"), &c->topic) && consume_has_end(c, ctl)) {
         consume_configure(c, ctl);
@@ -587,4 +623,15 @@ int ctl_consume(struct ctl *ctl)
     ox_free(c->reader_name);
     ox_free(c);
     return status;
+}
+
+int ctl_consume(struct ctl *ctl)
+{
+    if (!ctl_flag(ctl, "--decode") || ctl->print_request)
+        return consume_run(ctl, NULL);
+    if (ctl->only_service_url)
+        return ctl_misuse(ctl, "--decode fetches schemas through the HTTP port: give --url");
+    ctl->json = true;
+    struct ctl_decoder *decoder = ctl_decoder_new(ctl);
+    return decoder ? ctl_decoder_end(decoder, consume_run(ctl, decoder)) : CTL_FAILED;
 }

@@ -4,6 +4,7 @@
 
 #include "oxbowctl/requests/requests.h"
 
+struct ctl_decoder;
 struct ox_krecord;
 
 // Runs `produce`.
@@ -13,10 +14,11 @@ int ctl_consume(struct ctl *ctl);
 
 // True if the options of `consume` ask for records as Kafka clients see them.
 bool ctl_records_wanted(const struct ctl *ctl);
-// Runs `consume` with such options.
-int ctl_records_consume(struct ctl *ctl);
+// Runs `consume` with such options. Here and below, `decoder` is NULL without --decode.
+int ctl_records_consume(struct ctl *ctl, struct ctl_decoder *decoder);
 // Prints a record's value as a line, or with -o json the whole record.
-void ctl_record_print(const struct ctl *ctl, uint32_t partition, int64_t offset, const struct ox_krecord *record);
+void ctl_record_print(const struct ctl *ctl, struct ctl_decoder *decoder, uint32_t partition, int64_t offset,
+                      const struct ox_krecord *record);
 // Appends a JSON member, which is null if bytes.data is. Bytes that are not UTF-8 are repeated as NAMEBase64.
 void ctl_record_add_member(struct ox_str *line, const char *name, struct ox_span bytes);
 

@@ -1,5 +1,6 @@
 // record_print.c - a Kafka record as a line of output.
 #include "base/encoding/base64.h"
+#include "oxbowctl/messages/decoder.h"
 #include "oxbowctl/messages/messages.h"
 #include "wire/records/batch.h"
 
@@ -28,7 +29,8 @@ static void record_add_headers(struct ox_str *line, struct ox_span headers)
     }
 }
 
-void ctl_record_print(const struct ctl *ctl, uint32_t partition, int64_t offset, const struct ox_krecord *record)
+void ctl_record_print(const struct ctl *ctl, struct ctl_decoder *decoder, uint32_t partition, int64_t offset,
+                      const struct ox_krecord *record)
 {
     if (!ctl->json) {
         ctl_print_data(ctl, record->value.data, record->value.len);
@@ -38,11 +40,11 @@ void ctl_record_print(const struct ctl *ctl, uint32_t partition, int64_t offset,
     struct ox_str line = {0};
     ox_str_addf(&line, "{\"partition\":%u,\"offset\":%lld,\"timestamp\":%lld,", partition, (long long)offset,
                 (long long)record->timestamp);
-    ctl_record_add_member(&line, "key", record->key);
+    ctl_decoder_add_member(decoder, &line, CTL_FIELD_KEY, record->key, record->headers);
     ox_str_adds(&line, ",\"headers\":[");
     record_add_headers(&line, record->headers);
     ox_str_adds(&line, "],");
-    ctl_record_add_member(&line, "payload", record->value);
+    ctl_decoder_add_member(decoder, &line, CTL_FIELD_VALUE, record->value, record->headers);
     ox_str_adds(&line, "}");
     ctl_print_data(ctl, line.data, line.len);
 }

@@ -20,6 +20,7 @@ struct part {
 
 struct records {
     struct ctl *ctl;
+    struct ctl_decoder *decoder; // or NULL
     struct ctl_topic topic;
     char *path;        // of the topic
     const char *group; // or NULL
@@ -183,7 +184,7 @@ static bool records_print(void *ctx, const struct ctl_reader *r, const struct ox
         ctl_warn("%s: chunks and encrypted messages are printed as stored; a plain 'oxbowctl consume' joins chunks", r->name);
         c->warned = true;
     }
-    ctl_record_print(c->ctl, CONTAINER_OF(r, struct part, reader)->index, r->at.offset, record);
+    ctl_record_print(c->ctl, c->decoder, CONTAINER_OF(r, struct part, reader)->index, r->at.offset, record);
     c->left--;
     return true;
 }
@@ -276,10 +277,11 @@ static const char *records_mistake(const struct records *c)
     return NULL;
 }
 
-int ctl_records_consume(struct ctl *ctl)
+int ctl_records_consume(struct ctl *ctl, struct ctl_decoder *decoder)
 {
     int64_t count = ctl_integer(ctl, "--count");
     struct records c = {.ctl = ctl,
+                        .decoder = decoder,
                         .group = ctl_text(ctl, "--group"),
                         .left = count ? count : INT64_MAX,
                         .waits = count || ctl_flag(ctl, "--follow")};

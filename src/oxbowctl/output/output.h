@@ -23,6 +23,8 @@ int ctl_misuse(const struct ctl *ctl, const char *format, ...) __attribute__((fo
 void ctl_print_data(const struct ctl *ctl, const void *data, size_t len);
 // Likewise prints a JSON text, whatever the output format is.
 void ctl_print_json_text(const char *text);
+// Asks a question on the terminal. False if the reply is not yes, or standard input is no terminal.
+bool ctl_confirm(const char *question);
 // Sends what was printed on its way. False: some of it, now or before, could not be written.
 bool ctl_flush(void);
 // Prints how the verb, the noun or the program is used, as far as they are known.

@@ -85,6 +85,15 @@ void ctl_print_json_text(const char *text)
     ctl_print_data(&(struct ctl){.json = true, .terminal = isatty(fileno(stdout))}, text, strlen(text));
 }
 
+bool ctl_confirm(const char *question)
+{
+    char reply[16];
+    if (!isatty(STDIN_FILENO))
+        return false;
+    fprintf(stderr, "%s [y/N] ", question);
+    return fgets(reply, sizeof reply, stdin) && (strcasecmp(reply, "y\n") == 0 || strcasecmp(reply, "yes\n") == 0);
+}
+
 bool ctl_flush(void)
 {
     return fflush(stdout) == 0 && !ferror(stdout); // a failed fwrite drops its bytes, and the next fflush knows nothing of it

@@ -6,6 +6,13 @@
 
 // ---- rest.c
 
+// A connection that stays open between requests. Zero it.
+struct ctl_connection {
+    void *curl; // private
+};
+// Closes it, if it was used.
+void ctl_connection_close(struct ctl_connection *connection);
+
 // A request; the path's segments are percent-encoded already.
 struct ctl_ask {
     const char *method;
@@ -15,6 +22,9 @@ struct ctl_ask {
     const char *media;  // of the body; NULL: application/json
     bool wants_message; // the answer is a message: its headers are kept, and its metadata is asked for in the body
     bool keeps_warning; // the broker's warning goes into the answer, and is not printed
+    bool is_foreign;    // the server is no broker, so its redirects are not followed
+
+    struct ctl_connection *connection; // NULL: one for this request alone
 };
 struct ctl_answer {
     long status; // HTTP
@@ -22,6 +32,7 @@ struct ctl_answer {
     struct ox_str headers; // lines, if they were wanted
     char *trouble;         // why there is no answer, or NULL
     char *warning;         // if it was kept, or NULL
+    long retry_after_s;    // how long the server asks to wait, or 0
 };
 // Asks the REST door; with --print-request only shows what it would ask. False: ret->trouble says why there is no answer ("": none was wanted). *ret is to be given to ctl_answer_fini in any case.
 bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_answer *ret);

@@ -43,8 +43,8 @@ static void rest_prepare(CURL *curl, const struct ctl *ctl, const struct ctl_ask
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
     curl_easy_setopt(curl, CURLOPT_REDIR_PROTOCOLS_STR, "http,https");
-    curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 1L);                   // another broker may be the one to ask
-    curl_easy_setopt(curl, CURLOPT_POSTREDIR, (long)CURL_REDIR_POST_ALL); // a POST without its body removes a policy
+    curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, (long)!ask->is_foreign); // another broker may be the one to ask
+    curl_easy_setopt(curl, CURLOPT_POSTREDIR, (long)CURL_REDIR_POST_ALL);   // a POST without its body removes a policy
     OX_CLEANUP(ox_free_ptr)
     char *no_proxy = ctl_no_proxy();
     curl_easy_setopt(curl, CURLOPT_NOPROXY, no_proxy);
@@ -78,6 +78,12 @@ static CURL *rest_curl(const char *url)
     CURL *curl = curl_easy_init();
     OX_ASSERT(curl);
     return curl;
+}
+
+void ctl_connection_close(struct ctl_connection *connection)
+{
+    curl_easy_cleanup(connection->curl);
+    connection->curl = NULL;
 }
 
 static bool rest_set_pem(CURL *curl, CURLoption option, const struct ox_tls_source *file, struct ox_str *why)
@@ -144,6 +150,14 @@ static char *rest_trouble(const struct ctl *ctl, CURL *curl, long requests, CURL
     return ctl_http_trouble(ctl, redirects ? url : NULL, requests > redirects, (int)code, detail);
 }
 
+static char *rest_foreign_trouble(const struct ctl *ctl, CURLcode code, const char *detail)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *proxy = ctl_proxy_note(ctl->url);
+    return ox_asprintf("%s: %s%s%s", ctl->url, *detail ? detail : curl_easy_strerror(code),
+                       code == CURLE_PEER_FAILED_VERIFICATION ? "; check --source-ca and the host name" : "", proxy);
+}
+
 static void rest_show_source(CURL *curl)
 {
     struct curl_header *header;
@@ -176,7 +190,12 @@ bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_
     char *url = ox_asprintf("%.*s%s", (int)(len && ctl->url[len - 1] == '/' ? len - 1 : len), ctl->url, ask->path);
     OX_CLEANUP(ox_free_ptr)
     char *media = ox_asprintf("Content-Type: %s", ask->media ? ask->media : "application/json");
-    CURL *curl = rest_curl(url);
+    OX_CLEANUP(ctl_connection_close)
+    struct ctl_connection own = {0};
+    struct ctl_connection *connection = ask->connection ? ask->connection : &own;
+    if (!connection->curl)
+        connection->curl = rest_curl(url);
+    CURL *curl = connection->curl;
     struct curl_slist *headers = ask->body ? curl_slist_append(NULL, media) : NULL;
     if (ask->wants_message)
         headers = curl_slist_append(headers, "Prefer: metadata-in-body");
@@ -201,9 +220,15 @@ bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &ret->status);
     rest_show_warning(ctl, ask, curl, ret);
     rest_show_source(curl);
-    if (code != CURLE_OK)
-        ret->trouble = why.len ? ox_str_take(&why) : rest_trouble(ctl, curl, requests, code, detail);
-    curl_easy_cleanup(curl);
+    curl_off_t retry_after_s = 0;
+    curl_easy_getinfo(curl, CURLINFO_RETRY_AFTER, &retry_after_s);
+    ret->retry_after_s = OX_MAX(retry_after_s, 0);
+    if (why.len)
+        ret->trouble = ox_str_take(&why);
+    else if (code != CURLE_OK)
+        ret->trouble =
+            ask->is_foreign ? rest_foreign_trouble(ctl, code, detail) : rest_trouble(ctl, curl, requests, code, detail);
+    curl_easy_reset(curl);
     curl_slist_free_all(headers);
     return code == CURLE_OK;
 }
@@ -333,7 +358,7 @@ static int rest_failed_halted(const char *reason)
 int ctl_rest_failed(const struct ctl *ctl, const struct ctl_answer *answer, const char *what)
 {
     json_auto_t *body = ctl_answer_json(answer);
-    const char *reason = ox_json_text(body, "reason");
+    const char *reason = ox_json_text(body, json_object_get(body, "error_code") ? "message" : "reason");
     if (reason && ox_starts_with(reason, "the broker has halted"))
         return rest_failed_halted(reason);
     struct ox_str advice = {0};

@@ -1,0 +1,90 @@
+// verbs.c - the registry's verbs that send one request.
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "oxbowctl/registry/registry.h"
+
+static void schema_show(const json_t *answer)
+{
+    const char *text = ox_json_text_or(answer, "schema", "");
+    json_auto_t *summary = json_deep_copy(answer);
+    json_object_del(summary, "schema");
+    json_object_set_new(summary, "schemaType", json_string(ox_json_text_or(answer, "schemaType", "AVRO")));
+    ctl_show_auto(summary);
+    json_auto_t *definition = json_loads(text, JSON_ALLOW_NUL, NULL);
+    char *indented = json_dumps(definition, JSON_INDENT(2) | JSON_REAL_PRECISION(15));
+    ctl_print_json_text(indented ? indented : text);
+    free(indented);
+}
+
+int ctl_registry_show(struct ctl *ctl)
+{
+    if (ctl_given(ctl, "--id") && ctl_given(ctl, "--version"))
+        return ctl_misuse(ctl, "--id and --version exclude each other");
+    json_auto_t *answer = NULL;
+    int status = ctl_row_ask(ctl, &answer);
+    if (answer && ctl_flag(ctl, "--schema-only"))
+        ctl_print_json_text(ox_json_text_or(answer, "schema", ""));
+    else if (answer)
+        ctl_print(ctl, answer, schema_show);
+    return status;
+}
+
+int ctl_registry_send(struct ctl *ctl)
+{
+    OX_CLEANUP(ctl_request_fini)
+    struct ctl_request request = {0};
+    int status = ctl_request_make(ctl, &request);
+    request.body = json_object();
+    if (status == CTL_DONE)
+        status = ctl_schema_file_read(ctl, request.body);
+    return status == CTL_DONE ? ctl_request_run(ctl, &request) : status;
+}
+
+void ctl_show_registry_id(const json_t *answer)
+{
+    ctl_print_line("registered with id %lld", ox_json_int(answer, "id"));
+}
+
+void ctl_show_registry_check(const json_t *answer)
+{
+    ctl_print_line("%s", ox_json_true(answer, "is_compatible") ? "compatible" : "not compatible");
+    OX_JSON_EACH(json_object_get(answer, "messages"), message)
+        ctl_show_text(message);
+}
+
+static bool verb_is_confirmed(const struct ctl *ctl, const char *consequence)
+{
+    if (ctl_flag(ctl, "--yes") || ctl->print_request)
+        return true;
+    ctl_warn("%s", consequence);
+    if (ctl_confirm("Continue?"))
+        return true;
+    ctl_fail("nothing was changed; add --yes to go ahead");
+    return false;
+}
+
+int ctl_registry_delete(struct ctl *ctl)
+{
+    bool is_permanent = ctl_flag(ctl, "--permanent");
+    if (is_permanent &&
+        !verb_is_confirmed(ctl, "records that use a permanently deleted schema can no longer be decoded"))
+        return CTL_FAILED;
+    json_auto_t *answer = NULL;
+    int status = ctl_row_ask(ctl, &answer);
+    size_t count = json_is_array(answer) ? json_array_size(answer) : 1;
+    if (answer && ctl->json)
+        ctl_print_json(answer);
+    else if (answer)
+        ctl_print_line("%s: %zu version%s %s", ctl_text(ctl, "SUBJECT"), count, count == 1 ? "" : "s",
+                       is_permanent ? "permanently deleted" : "soft-deleted");
+    return status;
+}
+
+int ctl_registry_take_over(struct ctl *ctl)
+{
+    if (!verb_is_confirmed(ctl,
+                           "any other registry that writes _schemas will be refused from now on, so stop it first"))
+        return CTL_FAILED;
+    return ctl_row_ask_and_show(ctl);
+}
