@@ -9,11 +9,16 @@
 #define FIELD_KEYS "type name doc aliases default order"
 #define TYPE_WORDS "null boolean int long float double bytes string array map union record enum fixed"
 
+// References can form a chain of any length. Beyond this depth, their types keep only their names.
+enum { INLINED_DEPTH_MAX = 500 };
+
 struct printer {
     const struct format_avro *avro;
     bool normalizes;
+    bool inlines;     // the types of references are printed in full
     json_t *declared; // the full names printed so far
     struct ox_str *out;
+    int depth;
 };
 
 static void print_type(struct printer *p, const struct avro_type *type, const char *outer);
@@ -171,19 +176,21 @@ static void print_unnamed(struct printer *p, const struct avro_type *type, const
 
 static void print_type(struct printer *p, const struct avro_type *type, const char *outer)
 {
+    bool inlines = ++p->depth <= INLINED_DEPTH_MAX && p->inlines;
     if (type->kind == AVRO_UNION)
         print_members(p, type, outer);
     else if (type->kind < AVRO_RECORD)
         print_unnamed(p, type, outer);
-    else if (type->document < p->avro->graph.documents || json_object_get(p->declared, type->name))
+    else if ((!inlines && type->document < p->avro->graph.documents) || json_object_get(p->declared, type->name))
         print_name(p, type->name, outer, false);
     else
         print_named(p, type, outer);
+    p->depth--;
 }
 
 void format_avro_print(const void *schema, enum ox_format_style style, struct ox_str *out)
 {
-    struct printer p = {schema, style == OX_FORMAT_NORMALIZED, json_object(), out};
+    struct printer p = {schema, style == OX_FORMAT_NORMALIZED, style == OX_FORMAT_RESOLVED, json_object(), out, 0};
     print_type(&p, p.avro->graph.root, "");
     json_decref(p.declared);
 }
