@@ -5,3 +5,4 @@ ox_module(NAME kafka/registry LEVEL 7 USES base io wire wire/kafka wire/records 
     PACKAGES jansson openssl
     TEST_SOURCES ../fixture.c ../../broker/fixture.c
     TEST_USES sim sim/place)
+ox_fuzz(NAME registry_api SOURCE api/api_fuzz.c USES kafka/registry)

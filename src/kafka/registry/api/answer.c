@@ -9,12 +9,44 @@ bool decision_is_settled(const struct ox_registry_decision *d)
     return d->outcome.status != 0 || d->outcome.next == OX_REGISTRY_WORK;
 }
 
+// A schema is full of quotes, and jansson makes two calls for each.
+static void answer_escape(struct ox_str *out, const char *text, size_t len)
+{
+    for (size_t i = 0; i < len;) {
+        char *start = ox_str_reserve(out, 2 * (len - i)), *to = start;
+        for (; i < len && ((unsigned char)text[i] >= ' ' || text[i] == '\n'); i++) {
+            if (text[i] == '"' || text[i] == '\\' || text[i] == '\n')
+                *to++ = '\\';
+            *to++ = text[i] == '\n' ? 'n' : text[i];
+        }
+        ox_str_grew(out, (size_t)(to - start));
+        if (i < len)
+            ox_str_addf(out, "\\u%04x", text[i++]);
+    }
+}
+
+void decision_write(struct ox_registry_decision *d, json_t *give_value)
+{
+    struct ox_str *out = &d->outcome.body;
+    json_auto_t *value = give_value, *text = NULL;
+    if (ox_json_text(value, "schema") && json_object_size(value) > 1) {
+        text = json_incref(json_object_get(value, "schema"));
+        json_object_del(value, "schema");
+    }
+    ox_json_append(out, value, 0);
+    if (!text)
+        return;
+    ox_str_truncate(out, out->len - 1);
+    ox_str_adds(out, ",\"schema\":\"");
+    answer_escape(out, json_string_value(text), json_string_length(text));
+    ox_str_adds(out, "\"}");
+}
+
 void decision_answer(struct ox_registry_decision *d, json_t *give_value)
 {
     OX_ASSERT(give_value && !decision_is_settled(d));
     d->outcome.status = 200;
-    ox_json_append(&d->outcome.body, give_value, 0);
-    json_decref(give_value);
+    decision_write(d, give_value);
 }
 
 bool decision_fail(struct ox_registry_decision *d, enum decision_error code, const char *format, ...)

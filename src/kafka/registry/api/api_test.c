@@ -301,6 +301,10 @@ static void test_contexts_and_aliases_of_another_registry(void **state)
     expect(w, "GET contexts/.eu/schemas/ids/1/subjects", "[':.eu:b']");
     assert_int_equal(call(w, "GET schemas/ids/1?subject=:.us:a"), 40403);
     expect(w, "GET subjects/short/versions/1", LONG);
+    assert_int_equal(call(w, "GET subjects/b/versions/1"), 40401);
+    foreign(w, CONFLUENT, "SCHEMA", ":.eu:u", 1, "{'id':0," INT ",'references':[{'name':'B','subject':'b','version':1}]}");
+    expect(w, "GET subjects/b/versions/1", "'subject':':.eu:b'");
+    assert_int_equal(call(w, "GET subjects/b/versions/latest"), 40401);
     expect(w, "PUT config/short {'compatibility':'NONE'}", "'validateFields':true");
     expect(w, "POST subjects/:.:c/versions {" LONG "}", "'subject':'c','version':1,'id':2");
     expect(w, "POST contexts/eu/subjects/c/versions {" LONG "}", "'subject':':.eu:c','version':1,'id':1");

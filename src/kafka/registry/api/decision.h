@@ -60,6 +60,8 @@ struct ox_registry_decision {
 
 // True if there is an answer, or a task has to run first.
 bool decision_is_settled(const struct ox_registry_decision *d);
+// Appends a value to the answer's body.
+void decision_write(struct ox_registry_decision *d, json_t *give_value);
 // Answers with status 200.
 void decision_answer(struct ox_registry_decision *d, json_t *give_value);
 // Answers with an error instead of any earlier answer. No records are stored then. Returns false.

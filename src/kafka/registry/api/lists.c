@@ -38,8 +38,7 @@ static void page_add(struct page *p, json_t *give_item)
 {
     struct ox_str *body = &p->d->outcome.body;
     ox_str_adds(body, body->len ? "," : "[");
-    ox_json_append(body, give_item, 0);
-    json_decref(give_item);
+    decision_write(p->d, give_item);
     if (body->len > PAGE_BYTES_MAX)
         decision_fail(p->d, ERROR_TOO_LARGE, "The list has more than %d bytes. Set a lower limit.", PAGE_BYTES_MAX);
 }

@@ -111,8 +111,27 @@ void decide_id_text(struct ox_registry_decision *d)
     read_answer_text(d, decision_need_id(d));
 }
 
+// A client follows a reference inside a context by the subject's plain name and a number. It does not use that id.
+static void read_try_contexts(struct ox_registry_decision *d)
+{
+    int64_t number = 0;
+    if ((d->subject && d->subject->count > 0) || ox_parse_i64(d->argument, 1, INT32_MAX, &number) != OX_OK)
+        return;
+    struct catalog_subject *first = NULL;
+    OX_JSON_MEMBERS(d->catalog->contexts, context, value) {
+        OX_CLEANUP(ox_free_ptr)
+        char *name = ox_asprintf(":%s:%s", context, d->name);
+        struct catalog_subject *s = catalog_find_subject(d->catalog, name);
+        const struct catalog_version *v = catalog_find_version(s, (int32_t)number);
+        if (v && decision_find_referrer(v, true, NULL) && (!first || strcmp(name, first->name) < 0))
+            first = s;
+    }
+    d->subject = first;
+}
+
 void decide_version(struct ox_registry_decision *d)
 {
+    read_try_contexts(d);
     decision_answer_version(d, decision_need_version(d, decision_flag(d, "deleted")));
 }
 

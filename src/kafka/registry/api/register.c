@@ -205,6 +205,19 @@ void decide_look_up(struct ox_registry_decision *d)
         decision_fail(d, ERROR_NO_SCHEMA, "Schema not found");
 }
 
+// Python's client caches the answer's text by id, and can read Protobuf only as the descriptor that it has sent.
+static void register_answer(struct ox_registry_decision *d, const struct catalog_version *v)
+{
+    json_t *value = v ? decision_present(d, v) : NULL;
+    if (!value)
+        return;
+    const char *sent = ox_json_text_or(d->body, "schema", "");
+    bool is_descriptor = strcmp(v->schema->type, "PROTOBUF") == 0 && *sent && !strpbrk(sent, " ;{");
+    if (is_descriptor && !decision_query(d, "format", NULL))
+        json_object_set_new(value, "schema", json_string(sent));
+    decision_answer(d, value);
+}
+
 // Answers with a new version, and adds its record. False if the decision is settled in another way.
 static bool register_store(struct ox_registry_decision *d, struct catalog_schema *schema, int64_t id, int64_t number)
 {
@@ -215,7 +228,7 @@ static bool register_store(struct ox_registry_decision *d, struct catalog_schema
     struct catalog_version v = {.subject = &subject, .schema = schema, .number = (int32_t)number};
     if (ox_list_empty(&schema->versions))
         schema->id = (int32_t)id;
-    decision_answer_version(d, &v);
+    register_answer(d, &v);
     if (d->outcome.status == 200)
         decision_store_version(d, &v);
     return d->outcome.status == 200;
@@ -364,7 +377,7 @@ void decide_register(struct ox_registry_decision *d)
     struct proposal p = {0};
     if (!proposal_init(d, &p))
         return;
-    decision_answer_version(d, register_find_known(d, &p));
+    register_answer(d, register_find_known(d, &p));
     if (decision_is_settled(d) || !register_check_mode(d, &p))
         return;
     if (!p.is_import)

@@ -173,7 +173,7 @@ void decide_put_config(struct ox_registry_decision *d)
     if (!decision_need_valid_name(d, true) || !decision_need_writable(d))
         return;
     if (!json_equal(old, config))
-        decision_store(d, "CONFIG", json_incref(config));
+        decision_store(d, "CONFIG", config_dup(config));
     json_t *answer = json_pack("{sO*}", "compatibility", json_object_get(config, "compatibilityLevel"));
     json_object_update(answer, config);
     json_object_del(answer, "compatibilityLevel");

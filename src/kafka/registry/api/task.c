@@ -4,18 +4,22 @@
 
 #include "kafka/registry/api/decision.h"
 
+enum { EDGES_MAX = 10 * OX_FORMAT_REFERENCES_MAX };
+
 struct collector {
     const struct ox_catalog *catalog;
     struct task_source *to;
     struct ox_str *why;
     json_t *names;          // of the references that were visited, which ends a cycle
+    size_t edges;           // all their references, including repeated ones
     struct ox_str identity; // what the source's digest covers
 };
 
 static enum ox_err source_collect(struct collector *c, struct catalog_schema *schema, const char *name)
 {
     struct task_source *s = c->to;
-    if (s->count > OX_FORMAT_REFERENCES_MAX) {
+    c->edges += schema->reference_count;
+    if (s->count > OX_FORMAT_REFERENCES_MAX || c->edges > EDGES_MAX) {
         ox_str_addf(c->why, "it has more than %d direct and indirect references", OX_FORMAT_REFERENCES_MAX);
         return OX_E_TOO_BIG;
     }

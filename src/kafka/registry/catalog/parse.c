@@ -1,74 +1,93 @@
-// parse.c - reads the member `schema` without jansson, whose lexer would take most of the time of a replay.
+// parse.c - reads an object's simple members without jansson, whose lexer would take most of the time of a replay.
+// Nested values, rare escapes and all faults are left to jansson.
 #include <string.h>
 
 #include "kafka/registry/catalog/schema.h"
 
-// The index of the quote that ends the string whose content starts at `at`, or at least `len`.
-static size_t parse_string_end(const char *text, size_t at, size_t len)
+// Unescapes the string at *at into `out`, and advances. Returns the length, or -1 unless it is simple ASCII.
+static ptrdiff_t parse_string(const char **at, char *out)
 {
-    while (at < len && text[at] != '"')
-        at += text[at] == '\\' ? 2 : 1;
-    return at;
-}
-
-// `text` includes both quotes. Rare escapes and all faults are left to jansson.
-static json_t *parse_string(const char *text, size_t len)
-{
-    OX_CLEANUP(ox_free_ptr)
-    char *plain = ox_malloc_raw(len);
-    size_t count = 0;
-    unsigned char bits = 0;
-    for (size_t i = 1; i < len - 1; i++) {
-        bool is_escaped = text[i] == '\\';
-        i += is_escaped;
-        unsigned char c = (unsigned char)text[i];
-        if (c < ' ' || (is_escaped && c != '"' && c != '\\' && c != 'n'))
-            return json_loadb(text, len, JSON_DECODE_ANY, NULL);
-        plain[count++] = (char)(is_escaped && c == 'n' ? '\n' : c);
-        bits |= c;
+    const char *from = *at;
+    char *to = out;
+    if (*from++ != '"')
+        return -1;
+    for (char c; (c = *from++) != '"'; *to++ = c) {
+        if ((signed char)c < ' ')
+            return -1;
+        if (c != '\\' || (c = *from++) == '"' || c == '\\')
+            continue;
+        if (c != 'n')
+            return -1;
+        c = '\n';
     }
-    return bits < 0x80 ? json_stringn_nocheck(plain, count) : json_stringn(plain, count);
+    *to = 0;
+    *at = from;
+    return to - out;
 }
 
-// `open` and `close` are the indexes of the quotes around the schema.
-static json_t *parse_around(const char *text, size_t len, size_t open, size_t close)
+static json_t *parse_value(const char **at, const char *end, char *scratch)
 {
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str rest = {0};
-    ox_str_add(&rest, text, open + 1);
-    ox_str_add(&rest, text + close, len - close);
-    json_auto_t *value = json_loadb(rest.data, rest.len, JSON_REJECT_DUPLICATES, NULL);
-    if (json_object_set_new(value, "schema", parse_string(text + open, close - open + 1)) != 0)
-        return NULL;
-    return json_incref(value);
+    ptrdiff_t len = parse_string(at, scratch);
+    if (len >= 0)
+        return json_stringn_nocheck(scratch, (size_t)len);
+    if (strncmp(*at, "false", 5) == 0) {
+        *at += 5;
+        return json_false();
+    }
+    if (**at >= '1' && **at <= '9') {
+        json_int_t number = 0;
+        while (**at >= '0' && **at <= '9' && number <= INT32_MAX)
+            number = number * 10 + (*(*at)++ - '0');
+        return json_integer(number);
+    }
+    json_error_t error;
+    json_t *value = json_loadb(*at, (size_t)(end - *at), JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK, &error);
+    *at += value ? error.position : 0;
+    return value;
+}
+
+static bool parse_skip(const char **at, char punctuation)
+{
+    if (**at != punctuation)
+        return false;
+    *at += (*at)[1] == ' ' ? 2 : 1;
+    return true;
+}
+
+// `text` has a terminator, and `scratch` has the same size. NULL if the text is invalid or unusual.
+static json_t *parse_object(const char *text, size_t len, char *scratch)
+{
+    json_auto_t *object = json_object();
+    const char *at = text;
+    for (char before = '{'; parse_skip(&at, before); before = ',') {
+        ptrdiff_t name_len = parse_string(&at, scratch);
+        if (name_len < 0 || !parse_skip(&at, ':') ||
+            json_object_set_new_nocheck(object, scratch, parse_value(&at, text + len, scratch + name_len + 1)) != 0)
+            return NULL;
+    }
+    return at > text && parse_skip(&at, '}') && at == text + len ? json_incref(object) : NULL;
+}
+
+static size_t parse_count_values(const char *text, size_t len)
+{
+    size_t count = 0;
+    bool is_in_string = false;
+    for (size_t i = 0; i < len; i += text[i] == '\\' ? 2 : 1) {
+        is_in_string ^= text[i] == '"';
+        count += !is_in_string && (text[i] == '{' || text[i] == '[' || text[i] == ',');
+    }
+    return count;
 }
 
 json_t *catalog_parse(const char *text, size_t len, size_t values_max)
 {
-    size_t open = 0, close = 0, values = 0;
-    ptrdiff_t depth = 0;
-    bool follows_name = false;
-    for (size_t i = 0; i < len; i++) {
-        char c = text[i];
-        depth += (c == '{' || c == '[') - (c == '}' || c == ']');
-        values += c == '{' || c == '[' || c == ',';
-        if (c != '"') {
-            follows_name &= c == ':' || c == ' ';
-            continue;
-        }
-        size_t end = parse_string_end(text, i + 1, len);
-        if (end >= len)
-            return NULL;
-        if (follows_name) {
-            open = i;
-            close = end;
-        }
-        follows_name = depth == 1 && end - i == 7 && memcmp(text + i, "\"schema", 7) == 0;
-        i = end;
-    }
-    if (values == 0 || values > values_max)
+    if (len == 0 || (len > values_max && parse_count_values(text, len) > values_max))
         return NULL;
-    json_auto_t *value = open ? parse_around(text, len, open, close) : NULL;
+    OX_CLEANUP(ox_free_ptr)
+    char *copy = ox_malloc_raw(2 * (len + 1));
+    memcpy(copy, text, len);
+    copy[len] = 0;
+    json_auto_t *value = parse_object(copy, len, copy + len + 1);
     if (!value)
         value = json_loadb(text, len, 0, NULL);
     return json_is_object(value) ? json_incref(value) : NULL;

@@ -254,7 +254,7 @@ bool catalog_schema_equal(const struct catalog_schema *a, const struct catalog_s
 
 json_t *catalog_schema_dup_members(const struct catalog_schema *schema)
 {
-    return schema->members ? json_loads(schema->members, 0, NULL) : json_object();
+    return schema->members ? catalog_parse(schema->members, strlen(schema->members), SIZE_MAX) : json_object();
 }
 
 struct catalog_digest catalog_digest_of(const void *data, size_t len)

@@ -50,7 +50,7 @@ struct catalog_schema {
     struct match_cache *cache; // one allocation of api/match.c, or NULL
 };
 
-// Parses a record's value or a request's body, several times faster than jansson if most of it is the member `schema`.
+// Parses a record's value or a request's body, several times faster than jansson.
 // Returns NULL unless it is a JSON object with at most about `values_max` values.
 json_t *catalog_parse(const char *text, size_t len, size_t values_max);
 
