@@ -6,9 +6,13 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from brokers import Brokers
 from certificates import Authority
 from issuers import Issuer, Key, openid_settings
 from kafka_security import PASSWORD, oxbow_settings
+from kafka_variants import start
+from object_stores import MinIO, use_dummy_credentials
+from peers import Peers
 from ports import free_port
 from registry import MEDIA_TYPE, RegistryBroker, avro_record, checked_registry, quoted
 from rest import connect, request
@@ -105,6 +109,18 @@ def test_every_route_needs_its_permission(secured):
     assert any("writer" in line and "orders-value" in line for line in secured.events("auth.audit"))
     assert not any("compatibility" in line for line in secured.events("auth.audit"))
     assert any("nobody" in line for line in secured.events("auth.denied"))
+
+
+@pytest.fixture
+def brokers(tmp_path):
+    use_dummy_credentials()
+    with Peers(tmp_path / "peers") as peers:
+        bucket = start(peers, MinIO(peers.directory / "minio")).new_bucket()
+        stores = f"metadataStoreUrl={peers.postgres().url()}", f"storageUrl={bucket.uri()}"
+        with Brokers(tmp_path, *stores, "loadBalancerEnabled=false") as cluster:
+            cluster.new_member = RegistryBroker
+            yield cluster
+            cluster.stop()
 
 
 @pytest.mark.soak
