@@ -36,6 +36,8 @@ def test_fifty_registrations_through_two_brokers_during_a_transfer(brokers):
             calls = [pool.submit(add, members[i % 2], len(ids) + i) for i in range(50)]
             brokers.move(PARTITION, members[target])
             ids += [call.result() for call in calls]
+        found = pool.map(lambda n: members[1].registry("GET", f"/schemas/ids/{n}").json().get("schema"), [999, *ids])
+        assert list(found) == [None, *(avro_record("Order", f"field{i}") for i in range(100))]
     assert sorted(ids) == list(range(1, 101))
     for member in members:
         assert member.registry("GET", "/subjects/orders/versions").json() == sorted(ids)

@@ -33,6 +33,13 @@ struct view *view_get(struct ox_registry *registry, struct ox_topic *t)
     return v;
 }
 
+const struct view *view_find(const struct ox_registry *registry)
+{
+    const struct ox_topic *t = ox_topic_find(registry->shard, PARTITION_FULL_NAME);
+    const struct view *v = t ? ox_topic_attachment(t, &hooks) : NULL;
+    return v && v->is_loaded ? v : NULL;
+}
+
 bool view_is_open(const struct view *v)
 {
     return v->topic->state == OX_TOPIC_OPEN;
@@ -192,6 +199,8 @@ struct ox_registry *ox_registry_new(struct ox_kafka *k, bool port_is_on)
     enum ox_err err = ox_topic_name_parse(&registry->name, PARTITION_FULL_NAME);
     OX_ASSERT(err == OX_OK);
     ox_list_init(&registry->queue);
+    ox_list_init(&registry->lookups.sent);
+    ox_list_init(&registry->lookups.waiting);
     ox_topic_hooks_add(k->shard, &hooks, registry);
     if (port_is_on)
         ox_guard_install(k->shard, &registry->guard);
@@ -223,7 +232,6 @@ bool ox_registry_is_on(const struct ox_registry *registry)
 
 const struct ox_catalog_stats *ox_registry_find_stats(const struct ox_registry *registry)
 {
-    const struct ox_topic *t = ox_topic_find(registry->shard, PARTITION_FULL_NAME);
-    const struct view *v = t ? ox_topic_attachment(t, &hooks) : NULL;
-    return v && v->is_loaded ? &v->stats : NULL;
+    const struct view *v = view_find(registry);
+    return v ? &v->stats : NULL;
 }

@@ -27,6 +27,11 @@ struct ox_registry {
     struct history history;         // read at the start
     size_t calls, requests;         // in progress
     struct ox_list queue;           // of the requests that need the worker; the first one has it
+
+    struct {
+        struct ox_peer_call call; // one batch at a time
+        struct ox_list sent, waiting;
+    } lookups;
 };
 
 // Each of our batches ends with the state record. Other registries read its key as their own NOOP and ignore its
@@ -88,6 +93,8 @@ enum view_role {
 // registry.c
 // The view of the registry's open topic, which is created if there is none.
 struct view *view_get(struct ox_registry *registry, struct ox_topic *t);
+// The view if this broker has loaded one, or NULL.
+const struct view *view_find(const struct ox_registry *registry);
 // True until the topic starts to close.
 bool view_is_open(const struct view *v);
 // Wakes the waiters.
@@ -110,6 +117,17 @@ const char *view_find_deletion(const struct view *v, const char *call);
 // them. `deletion` is the id of a call that deletes, or NULL. Errors, with nothing changed: TOO_BIG,
 // ENCRYPTION_REQUIRED, those of ox_topic_append_check.
 enum ox_err view_append(struct view *v, const struct ox_registry_outcome *outcome, const char *deletion) OX_CHECKED;
+
+// lookup.c
+// The N of GET /schemas/ids/N, or -1 for any other request.
+int32_t lookup_find_id(const struct ox_registry_request *request);
+// True for a look-up of a durable id. Its schema never changes, so it need not wait for the storage or the metadata
+// store. `v` may be NULL.
+bool lookup_is_durable(const struct view *v, const struct ox_registry_request *request);
+// Answers such a look-up at once with the status 200, if this broker can. The caller frees the body.
+bool lookup_serve(const struct ox_registry *registry, const struct ox_registry_request *request, struct ox_str *ret_body);
+// The result of another broker's batch. The caller owns it.
+json_t *lookup_serve_batch(const struct ox_registry *registry, const json_t *calls);
 
 // status.c
 // Why the registry takes no writes in this role, as a static text, or NULL.

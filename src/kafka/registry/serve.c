@@ -156,15 +156,6 @@ static ox_step request_answer(struct request *r, json_t *give_answer, bool may_b
     return OX_GOTO(&r->seq, request_await_appends);
 }
 
-// The schema of a durable id never changes, so consumers wait neither for the storage nor for the metadata store.
-static bool request_reads_stored_id(const struct request *r)
-{
-    const struct ox_registry_request *q = &r->message.request;
-    int64_t id = 0;
-    return r->view && q->segment_count == 3 && request_is(r, "GET", "schemas", "ids") &&
-           ox_parse_i64(q->segments[2], 0, r->view->stored_id, &id) == OX_OK;
-}
-
 static ox_step request_source_asked(struct ox_seq *s)
 {
     struct request *r = request_of(s);
@@ -190,7 +181,7 @@ static ox_step request_conclude(struct request *r, const struct ox_registry_outc
     if (role == ROLE_MIRROR && outcome_may_lag(o) && r->source == SOURCE_AHEAD && o->status == 404)
         return request_end(r, message_error(REGISTRY_UNAVAILABLE, OX_SCHEMAS_BEHIND_TEXT));
     json_t *answer = message_answer(o->status, o->body.data, o->body.len);
-    if (o->error_code == UNKNOWN_ROUTE || (!o->error_code && request_reads_stored_id(r)))
+    if (o->error_code == UNKNOWN_ROUTE || (!o->error_code && lookup_is_durable(r->view, &r->message.request)))
         return request_end(r, answer);
     bool is_known_schema = !o->error_code && request_is(r, "POST", "subjects", NULL);
     return request_answer(r, answer, !is_known_schema);
@@ -407,6 +398,11 @@ static void request_serve(void *context, struct ox_peer_request *caller, const j
     struct ox_shard *sh = registry->shard;
     if (sh->state != OX_SHARD_RUNNING) {
         ox_op_finish(&caller->op, OX_E_SHUTDOWN);
+        return;
+    }
+    if (json_object_get(args, "lookUps")) {
+        caller->result = lookup_serve_batch(registry, json_object_get(args, "lookUps"));
+        ox_op_finish(&caller->op, OX_OK);
         return;
     }
     struct request *r = ox_malloc(sizeof *r);
