@@ -3,3 +3,4 @@ ox_module(NAME schema/formats LEVEL 2
     FOLDERS core avro json protobuf .
     PACKAGES jansson pcre2)
 ox_plugin(ox_schema_formats NAME protobuf SOURCE protobuf/plugin.cc PACKAGE protobuf)
+ox_fuzz(NAME schema_formats SOURCE formats_fuzz.c USES schema/formats)

@@ -31,7 +31,10 @@ static bool member_accepts(struct members *m, const char *name, const json_t *of
         accepts = node_accepts(m->c, r, w, TYPE_ALL);
     else
         accepts = node_try(m->c, r, w, TYPE_ALL) ||
-                  comparison_refuse(base, "the reader restricts %s for which the writer is open to any value", m->noun);
+                  comparison_refuse(base,
+                                    "the reader restricts %s for which the writer is open to any value; "
+                                    "only a closed schema can gain one",
+                                    m->noun);
     return comparison_leave(base, mark, accepts);
 }
 
