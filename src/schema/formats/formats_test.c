@@ -130,6 +130,7 @@ static void test_avro_refusals_name_the_cause(void **state)
         {ITEM("'string','default':null"), "field 'item' of R: the default does not fit"},
         {ITEM("{'type':'array','items':'int'},'default':[3000000000]"), "does not fit"},
         {ITEM("'R','default':{}"), "expands too far"},
+        {RECORD("..R", ""), "must not start with a dot"},
         {RECORD("a-b", ""), "not a valid name"},
         {"r=" ITEM("['int']") ";" ITEM("['long']"), "R has another definition"},
     };

@@ -69,6 +69,8 @@ static bool graph_is_valid(const struct avro_schema *graph, struct ox_str *why)
     for (const struct avro_type *type = graph->types; type && !why->len; type = type->next) {
         if (type->replaces && !type_repeats(type, type->replaces))
             ox_str_addf(why, "the type %s has another definition in a reference", type->name);
+        else if (*type->name == '.' && type->document == graph->documents)
+            ox_str_addf(why, "the namespace of %s must not start with a dot", type->name);
         for (size_t i = 0; type->document == graph->documents && i < type->count && !why->len; i++) {
             const struct avro_member *field = &type->members[i];
             if (field->fallback && !default_fits(&budget, field->type, field->fallback, 0))
