@@ -295,7 +295,8 @@ struct Loader {
     Schema &schema;
     Pool strict = std::make_unique<DescriptorPool>();
     std::set<string> begun{};
-    int64_t tokens = 0, messages = 0, imports = 0, steps = 0, fields = 0, widest = 0, most_required = 0;
+    int64_t tokens = 0, messages = 0, imports = 0, steps = 0, fields = 0;
+    int64_t widest = 21, most_required = 2; // fields in one message; descriptor.proto has so many
 
     struct Block {
         char closer;
@@ -371,16 +372,22 @@ struct Loader {
         return proto;
     }
 
+    // The library's own files need no checks.
+    void load_standard(const FileDescriptor *file)
+    {
+        FileDescriptorProto proto;
+        file->CopyTo(&proto);
+        for (auto &type : *proto.mutable_message_type())
+            if (type.name() == "FieldOptions" && !FieldOptions::descriptor()->FindFieldByName("debug_redact"))
+                type.MergeFrom(read(NEWER_OPTIONS).message_type(0));
+        for (const string &dependency : proto.dependency())
+            load_import(dependency);
+        pool_build(strict, proto);
+        pool_build(schema.pool, proto);
+    }
+
     FileDescriptorProto read_import(const string &name)
     {
-        if (auto own = DescriptorPool::generated_pool()->FindFileByName(name)) {
-            FileDescriptorProto proto;
-            own->CopyTo(&proto);
-            for (auto &type : *proto.mutable_message_type())
-                if (type.name() == "FieldOptions" && !FieldOptions::descriptor()->FindFieldByName("debug_redact"))
-                    type.MergeFrom(read(NEWER_OPTIONS).message_type(0));
-            return proto;
-        }
         for (size_t i = source.count; i-- > 0;)
             if (source.references[i].name && name == source.references[i].name)
                 return read({source.references[i].text, source.references[i].len});
@@ -399,6 +406,8 @@ struct Loader {
         try {
             if (!begun.insert(name).second)
                 refuse("the imports form a cycle");
+            if (auto standard = DescriptorPool::generated_pool()->FindFileByName(name))
+                return load_standard(standard);
             load(name, read_import(name));
         } catch (Refusal &refusal) {
             if (!HasPrefixString(refusal.why, "import "))
@@ -475,8 +484,7 @@ struct Loader {
         for (const string &dependency : proto.dependency())
             load_import(dependency);
         // Some clients register descriptor.proto itself. No other file may redefine the standard options.
-        bool is_standard =
-            name == DESCRIPTOR_FILE || (!begun.count(name) && proto.package() == "google.protobuf" && !needs.objects);
+        bool is_standard = !begun.count(name) && proto.package() == "google.protobuf" && !needs.objects;
         if (needs.options && !is_standard)
             load_import(DESCRIPTOR_FILE);
         if (needs.meta && !std::count(proto.dependency().begin(), proto.dependency().end(), META_FILE) &&
@@ -1131,7 +1139,7 @@ void plugin_print(const void *parsed, ox_format_style style, protobuf_sink out)
 {
     auto schema = static_cast<const Schema *>(parsed);
     if (style != OX_FORMAT_SERIALIZED)
-        return sink_add(out, style == OX_FORMAT_CANONICAL ? schema->canonical : schema->normalized);
+        return sink_add(out, style == OX_FORMAT_NORMALIZED ? schema->normalized : schema->canonical);
     FileDescriptorProto proto;
     schema->file->CopyTo(&proto);
     schema->file->CopyJsonNameTo(&proto);
