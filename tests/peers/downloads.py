@@ -35,6 +35,7 @@ FOR_TEST = [
 FOR_TEST_ALL = [
     ("mvn", "class archives, which pay off only when many servers start", peers.install),
     ("mvn", "pulsar-admin", partial(fetch_jars, BUILD / "java-admin")),
+    ("mvn", "the Java client of the schema registry", partial(jvm.classpath, "registry")),
     ("go", "Pulsar's Go client", partial(compile_go, "cluster/workload/go")),
     ("go", "franz-go", partial(compile_go, "kafka/go")),
     ("micromamba", "Helm", partial(conda.program, conda.HELM, "helm")),
