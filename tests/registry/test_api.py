@@ -366,3 +366,11 @@ def test_recursive_types_are_compared_and_empty_cycles_are_refused(api, topic):
     cycle = '{"$ref":"#/definitions/a","definitions":{"a":{"$ref":"#/definitions/b"},"b":{"$ref":"#/definitions/a"}}}'
     assert api.error(register, schema=cycle, schemaType="JSON") == 42201
     assert api.error(register, schema='"R"', references=[{"name": "R", "subject": topic, "version": 1}]) == 42201
+
+
+def test_the_largest_schema_is_stored_and_deleted(api, topic):
+    text = '{"type":"int","note":"' + '\\"' * 200000
+    text = text.ljust(2**20 - 2, "x") + '"}'
+    number = api.register(topic, text)
+    assert api(f"DELETE /subjects/{topic}/versions/1") == 1
+    assert api(f"GET /schemas/ids/{number}")["schema"] == text
