@@ -49,7 +49,7 @@ def assert_copied(broker, source):
         assert broker.registry("GET", path).status == (404 if row["deleted"] else 200)
 
 
-@pytest.mark.parametrize("page_size", [2, None])
+@pytest.mark.parametrize("page_size", [2, pytest.param(None, marks=pytest.mark.soak)])
 def test_an_import_keeps_everything_and_ends_explicitly(broker, source, page_size):
     source.page_size = page_size
     source.add("orders", avro_record("Order", "a"), deleted=True)
