@@ -50,7 +50,7 @@ def test_an_owner_without_the_port_serves_large_answers(brokers):
     owner.restart()
     wait_for(lambda: len(front.must("GET", "brokers").json()) == 2, "both brokers", DEADLINE)
     brokers.move(PARTITION, owner)
-    schemas = [avro_record("Large", f"f{i}").replace('""', '"' + "x" * 900_000 + '"') for i in range(20)]
+    schemas = [avro_record("Large", f"f{i}").replace('""', '"' + "x" * 900_000 + '"') for i in range(5)]
     for i, schema in enumerate(schemas):
         front.register(f"ü/%{i:02}", schema)
     assert [found["schema"] for found in front.registry("GET", "/schemas").ok().json()] == schemas

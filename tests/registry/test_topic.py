@@ -172,15 +172,21 @@ def test_pulsars_ways_of_deleting_messages_leave_the_schemas(broker):
     wait_for(lambda: stored_ids(broker) == {1}, "the compaction", 60, 0.2)
     add(broker, "recent")
     broker.stop()
-    broker.start("brokerDeleteInactiveTopicsFrequencySeconds=1", "brokerDeleteInactiveTopicsMaxInactiveDurationSeconds=1",
-                 "brokerDeleteInactivePartitionedTopicMetadataEnabled=true", "ttlDurationDefaultInSeconds=1")
+    broker.start(
+        "brokerDeleteInactiveTopicsFrequencySeconds=1",
+        "brokerDeleteInactiveTopicsMaxInactiveDurationSeconds=1",
+        "brokerDeleteInactivePartitionedTopicMetadataEnabled=true",
+        "ttlDurationDefaultInSeconds=1",
+    )
     configure(broker, {"cleanup.policy": "compact", "retention.ms": "1", "retention.bytes": "1"})
     broker.must("POST", "namespaces/public/default/retention", '{"retentionTimeInMinutes":0,"retentionSizeInMB":0}')
     broker.must("POST", "namespaces/public/default/clearBacklog")
     for method, path in [("DELETE", "truncate"), ("POST", "trim"), ("DELETE", "subscription/__compaction?force=true")]:
         assert broker.rest(method, f"{TOPIC}/{path}").status < 500
     broker.must("PUT", "persistent/public/default/idle")
-    wait_for(lambda: "idle" not in broker.must("GET", "persistent/public/default").text, "an inactive topic's end", 60, 0.2)
+    wait_for(
+        lambda: "idle" not in broker.must("GET", "persistent/public/default").text, "an inactive topic's end", 60, 0.2
+    )
     broker.restart()
     assert stored_ids(broker) == {1, 3} and add(broker, "new") == 4
 

@@ -123,7 +123,7 @@ static const char *call_find_obstacle(const struct ox_registry *registry)
     if (registry->shard->owners.guest)
         return "the schema registry is stored in a Kafka topic, and a guest of a Pulsar cluster has no Kafka topics "
                "before `oxbowctl pulsar finish`";
-    return registry->calls >= REGISTRY_REQUESTS_MAX ? REGISTRY_BUSY_TEXT : NULL;
+    return registry_is_full(registry, registry->calls) ? REGISTRY_BUSY_TEXT : NULL;
 }
 
 void ox_registry_call(struct ox_registry *registry, struct ox_registry_call *call, const struct ox_registry_request *request)

@@ -45,7 +45,8 @@ json_t *lookup_serve_batch(const struct ox_registry *registry, const json_t *cal
         struct message m = {0};
         struct ox_str body = {0};
         bool is_found = bytes < BATCH_BYTES_MAX && message_decode(&m, args) && lookup_serve(registry, &m.request, &body);
-        json_array_append_new(results, is_found ? message_answer(200, body.data, body.len) : json_null());
+        json_t *result = is_found ? message_answer(200, body.data, body.len) : NULL;
+        json_array_append_new(results, result ? result : json_null());
         bytes += body.len;
         ox_str_fini(&body);
         message_fini(&m);

@@ -5,7 +5,7 @@
 #include "base/encoding/base64.h"
 #include "kafka/registry/registry_int.h"
 
-#define ANSWER_BYTES_MAX (40U << 20) // in base64, it must fit into OX_HTTP_RESPONSE_BYTES_MAX
+#define ANSWER_BYTES_MAX (40U << 20) // with its escapes, it must fit into OX_HTTP_RESPONSE_BYTES_MAX
 
 static json_t *bytes_encode(const char *data, size_t len)
 {
@@ -78,7 +78,7 @@ void message_fini(struct message *m)
 
 static json_t *answer_encode(int status, const char *body, size_t len)
 {
-    return json_pack("{s:i, s:o}", "status", status, "body", bytes_encode(body, len));
+    return json_pack("{s:i, s:s%}", "status", status, "body", len ? body : "", len);
 }
 
 json_t *message_answer_json(int status, json_t *give_body)
@@ -115,5 +115,6 @@ bool message_read_answer(const json_t *result, struct ox_registry_call *call)
     json_int_t status = ox_json_int(result, "status");
     call->status = (int)status;
     ox_str_fini(&call->body);
-    return status >= 200 && status < 600 && bytes_decode(json_object_get(result, "body"), &call->body);
+    ox_str_add(&call->body, ox_json_text_or(result, "body", ""), json_string_length(json_object_get(result, "body")));
+    return status >= 200 && status < 600;
 }

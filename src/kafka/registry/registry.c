@@ -7,6 +7,7 @@
 #include "kafka/registry/registry_int.h"
 #include "mledger/observer.h"
 
+#define REQUESTS_MAX 4096U // that one broker has sent, and that it serves
 #define TOPIC_FULL_NAME "persistent://" OX_KAFKA_NAMESPACE "/" REGISTRY_TOPIC
 #define PARTITION_FULL_NAME TOPIC_FULL_NAME "-partition-0"
 
@@ -163,6 +164,13 @@ static bool guard_keeps(const struct ox_topic_name *name, struct ox_buf node)
 }
 
 // ---- the registry
+
+bool registry_is_full(const struct ox_registry *registry, size_t count)
+{
+    if (count >= REQUESTS_MAX)
+        ox_log_limit(registry->shard->log, "registryRequests", REQUESTS_MAX, "queued=%zu", registry->queue.count);
+    return count >= REQUESTS_MAX;
+}
 
 // After a failure, the first replay reads it again.
 static void registry_history_read(struct ox_op *op)

@@ -11,7 +11,6 @@
 
 #define REGISTRY_TOPIC OX_GUARDED_NAME
 #define REGISTRY_RETRY_NS (100 * OX_MS)
-#define REGISTRY_REQUESTS_MAX 4096U // that one broker has sent, and that it serves
 #define REGISTRY_BUSY_TEXT "the schema registry has too many requests in progress; try again"
 
 enum registry_error { REGISTRY_REFUSED = 42205, REGISTRY_TOO_LARGE = 42209, REGISTRY_UNAVAILABLE = 50301 };
@@ -91,6 +90,8 @@ enum view_role {
 };
 
 // registry.c
+// True if `count` requests leave no room for another one. It then logs the limit.
+bool registry_is_full(const struct ox_registry *registry, size_t count);
 // The view of the registry's open topic, which is created if there is none.
 struct view *view_get(struct ox_registry *registry, struct ox_topic *t);
 // The view if this broker has loaded one, or NULL.
@@ -151,7 +152,7 @@ json_t *message_encode(const struct ox_registry_request *request, uint64_t call)
 bool message_decode(struct message *m, const json_t *args) OX_CHECKED;
 // Frees it.
 void message_fini(struct message *m);
-// The result of a call. The caller owns it.
+// The result of a call, or NULL if the body is not UTF-8. The caller owns it.
 json_t *message_answer(int status, const char *body, size_t len);
 // Likewise with a JSON body.
 json_t *message_answer_json(int status, json_t *give_body);

@@ -11,10 +11,11 @@ struct replay {
     struct ox_op step;
     struct ox_partition_get get;
     struct history history;
-    struct ox_partition_read read;
+    struct ox_partition_read ahead; // runs beside the job, so the storage and the worker are busy at once
 
     // The worker has these while the job runs.
     struct ox_job job;
+    struct ox_partition_read read;
     struct ox_catalog *catalog;
     int64_t last_offset, state_offset;
     struct ox_str state;    // the value of the last state record of this read
@@ -25,6 +26,7 @@ struct replay {
 
 static ox_step replay_begin(struct ox_seq *s);
 static ox_step replay_read(struct ox_seq *s);
+static ox_step replay_apply(struct ox_seq *s);
 
 static struct view *view_of(struct ox_seq *s)
 {
@@ -114,10 +116,8 @@ static ox_step replay_applied(struct ox_seq *s)
     int64_t next = r->read.next;
     v->catalog = r->catalog;
     ox_partition_read_fini(&r->read);
-    if (s->err || r->is_damaged) { // part of the read may have been applied, so it cannot be repeated
-        v->replay_error = s->err ? s->err : OX_E_CORRUPT;
-        return OX_FINISH(s, v->replay_error);
-    }
+    if (r->job.op.err || r->is_damaged) // part of the read may have been applied, so it cannot be repeated
+        return OX_FINISH(s, r->is_damaged ? OX_E_CORRUPT : r->job.op.err);
     if (r->unreadable)
         ox_warn(s->loop->log, "registry.record.skipped", "offset=%lld why=" OX_LOG_Q, (long long)r->unreadable_offset,
                 r->unreadable);
@@ -129,38 +129,47 @@ static ox_step replay_applied(struct ox_seq *s)
     v->stored_id = v->stats.highest_id;
     v->replay_error = OX_OK;
     view_changed(v);
-    return OX_GOTO(s, replay_read);
+    return r->ahead.count ? OX_GOTO(s, replay_apply) : OX_GOTO(s, replay_read);
+}
+
+static void replay_fork_read(struct view *v, int64_t offset)
+{
+    struct ox_partition_read *read = &v->replaying->ahead;
+    *read = (struct ox_partition_read){
+        .offset = offset, .limit = v->partition->end, .bytes_max = REPLAY_BYTES, .cached = v->is_loaded};
+    ox_seq_fork(&v->replay, &read->op, "registry.read");
+    ox_partition_read(v->partition, read);
 }
 
 static ox_step replay_apply(struct ox_seq *s)
 {
     struct view *v = view_of(s);
     struct replay *r = v->replaying;
-    if (s->err)
-        return replay_retry(v, s->err);
+    if (r->ahead.op.err)
+        return replay_retry(v, r->ahead.op.err);
+    r->read = r->ahead;
+    r->ahead = (struct ox_partition_read){0};
+    if (!v->is_loaded && r->read.next < v->partition->end) // later, requests need the catalog between two jobs
+        replay_fork_read(v, r->read.next);
     r->catalog = v->catalog;
     v->catalog = NULL;
     r->last_offset = v->last_offset;
     r->unreadable = NULL;
     ox_str_fini(&r->state);
     r->job = (struct ox_job){.run = replay_run, .lane = OX_LANE_POOL};
-    ox_seq_bind(s, &r->job.op, "registry.apply");
+    ox_seq_fork(s, &r->job.op, "registry.apply");
     ox_job_submit(s->loop, &r->job);
-    return OX_WAIT(s, replay_applied);
+    return OX_JOIN(s, replay_applied);
 }
 
 static ox_step replay_read(struct ox_seq *s)
 {
     struct view *v = view_of(s);
-    struct ox_partition_read *read = &v->replaying->read;
     v->next = OX_MAX(v->next, v->partition->start);
     if (v->next >= v->partition->end)
         return OX_FINISH(s, OX_OK);
-    *read = (struct ox_partition_read){
-        .offset = v->next, .limit = v->partition->end, .bytes_max = REPLAY_BYTES, .cached = v->is_loaded};
-    ox_seq_bind(s, &read->op, "registry.read");
-    ox_partition_read(v->partition, read);
-    return OX_WAIT(s, replay_apply);
+    replay_fork_read(v, v->next);
+    return OX_JOIN(s, replay_apply);
 }
 
 static ox_step replay_prepared(struct ox_seq *s)
@@ -204,6 +213,7 @@ static void replay_done(struct ox_seq *s, enum ox_err err)
     struct view *v = view_of(s);
     struct ox_shard *sh = v->topic->shard;
     ox_str_fini(&v->replaying->state);
+    ox_partition_read_fini(&v->replaying->ahead);
     ox_free(v->replaying);
     v->replaying = NULL;
     v->replay_error = err;

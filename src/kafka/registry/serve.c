@@ -102,6 +102,8 @@ static ox_step request_work(struct request *r)
     struct ox_list *queue = &r->registry->queue;
     if (!ox_link_linked(&r->link) && queue->count < QUEUE_MAX)
         ox_list_push_back(queue, &r->link);
+    if (!ox_link_linked(&r->link))
+        ox_log_limit(r->registry->shard->log, "registryQueue", QUEUE_MAX, "requests=%zu", r->registry->requests);
     if (!ox_link_linked(&r->link) || !request_left_ns(r))
         return request_end(r, message_error(REGISTRY_UNAVAILABLE, REGISTRY_BUSY_TEXT));
     if (queue->head.next != &r->link)
@@ -358,7 +360,7 @@ static ox_step request_begin(struct ox_seq *s)
                                             "the broker %s owns the topic " REGISTRY_TOPIC
                                             " but has no Kafka listener; set its kafkaServicePort to a free port",
                                             ox_owners_self(&r->registry->shard->owners).id));
-    if (r->registry->requests > REGISTRY_REQUESTS_MAX)
+    if (registry_is_full(r->registry, r->registry->requests - 1))
         return request_end(r, message_error(REGISTRY_UNAVAILABLE, REGISTRY_BUSY_TEXT));
     r->route = request_find_route(r);
     if (r->route == ROUTE_API)

@@ -97,7 +97,7 @@ static int ask(struct world *w, const char *method, const char *path)
 static void send_schema(struct world *w, struct ox_registry_call *call, int number)
 {
     json_auto_t *body = json_pack(
-        "{s:o}", "schema", json_sprintf("{\"type\":\"record\",\"name\":\"r\",\"doc\":\"%d\",\"fields\":[]}", number));
+        "{s:o}", "schema", json_sprintf("{\"type\":\"record\",\"name\":\"r\",\"doc\":\"%5000d\",\"fields\":[]}", number));
     OX_CLEANUP(ox_str_fini)
     struct ox_str text = {0};
     ox_json_append(&text, body, 0);
@@ -246,6 +246,23 @@ static void test_a_failed_replay_serves_nothing(void **state)
     assert_int_equal(add(w, 2), 2);
 }
 
+static void test_a_full_queue_refuses_and_a_long_log_is_replayed(void **state)
+{
+    enum { QUEUE = 1024, CALLS = QUEUE + 10 };
+    struct world *w = *state;
+    struct ox_registry_call *calls = ox_calloc(CALLS, sizeof *calls);
+    int refused = 0;
+    assert_int_equal(add(w, CALLS), 1);
+    for (int i = 0; i < CALLS; i++)
+        send_schema(w, &calls[i], i);
+    for (int i = 0; i < CALLS; i++)
+        refused += finish(w, &calls[i]) == -REGISTRY_UNAVAILABLE;
+    assert_int_equal(refused, CALLS - QUEUE);
+    ox_free(calls);
+    restart(w, kafka_world_crash, true);
+    assert_int_equal(ask(w, "GET", "subjects/s/versions"), QUEUE + 1);
+}
+
 // Loses the log's last entry, or else its whole open ledger.
 static void lose_end(struct world *w, bool whole)
 {
@@ -359,6 +376,7 @@ int main(void)
         TEST(test_acknowledged_ids_survive_failures_and_crashes),
         TEST(test_a_repeated_deletion_deletes_one_version),
         TEST(test_a_failed_replay_serves_nothing),
+        TEST(test_a_full_queue_refuses_and_a_long_log_is_replayed),
         TEST(test_ids_leap_over_a_lost_end),
         TEST(test_producers_are_refused_only_while_we_write_with_the_port_on),
         TEST(test_a_foreign_write_in_flight_wins),
