@@ -17,6 +17,7 @@ struct world {
     uint64_t delay_ns;        // of each append
     unsigned failure_percent; // of appends
     bool reads_fail;
+    size_t foreign_bytes; // of the value that another registry writes
 };
 
 static void place_choose(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
@@ -97,7 +98,7 @@ static int ask(struct world *w, const char *method, const char *path)
 static void send_schema(struct world *w, struct ox_registry_call *call, int number)
 {
     json_auto_t *body = json_pack(
-        "{s:o}", "schema", json_sprintf("{\"type\":\"record\",\"name\":\"r\",\"doc\":\"%5000d\",\"fields\":[]}", number));
+        "{s:o}", "schema", json_sprintf("{\"type\":\"record\",\"name\":\"r\",\"doc\":\"%d\",\"fields\":[]}", number));
     OX_CLEANUP(ox_str_fini)
     struct ox_str text = {0};
     ox_json_append(&text, body, 0);
@@ -118,7 +119,11 @@ static struct ox_kafka_call *produce_send(struct world *w)
     struct ox_kbatch header = ox_kbatch_blank(0);
     OX_CLEANUP(ox_str_fini)
     struct ox_str plain = {0};
-    ox_krecord_add(&header, &plain, &(struct ox_krecord){.timestamp = 1, .key = {(const uint8_t *)key, strlen(key)}});
+    uint8_t *value = ox_malloc(w->foreign_bytes + 1);
+    ox_krecord_add(&header, &plain,
+                   &(struct ox_krecord){
+                       .timestamp = 1, .key = {(const uint8_t *)key, strlen(key)}, .value = {value, w->foreign_bytes}});
+    ox_free(value);
     struct ox_buf batch = ox_kbatch_build(&header, ox_span_of_str(&plain));
     struct oxk_produce_request_partition partition = {0, {&batch, 1}};
     struct oxk_produce_request_topic topic = {.name = "_schemas", .partition_data = &partition, .n_partition_data = 1};
@@ -246,7 +251,7 @@ static void test_a_failed_replay_serves_nothing(void **state)
     assert_int_equal(add(w, 2), 2);
 }
 
-static void test_a_full_queue_refuses_and_a_long_log_is_replayed(void **state)
+static void test_a_full_queue_refuses(void **state)
 {
     enum { QUEUE = 1024, CALLS = QUEUE + 10 };
     struct world *w = *state;
@@ -254,13 +259,25 @@ static void test_a_full_queue_refuses_and_a_long_log_is_replayed(void **state)
     int refused = 0;
     assert_int_equal(add(w, CALLS), 1);
     for (int i = 0; i < CALLS; i++)
-        send_schema(w, &calls[i], i);
+        send_schema(w, &calls[i], 0);
     for (int i = 0; i < CALLS; i++)
         refused += finish(w, &calls[i]) == -REGISTRY_UNAVAILABLE;
     assert_int_equal(refused, CALLS - QUEUE);
     ox_free(calls);
+}
+
+static void test_a_log_of_several_reads_is_replayed(void **state)
+{
+    struct world *w = *state;
+    restart(w, kafka_world_restart, false);
+    w->foreign_bytes = 900000;
+    for (int i = 0; i < 7; i++) {
+        assert_true(add(w, i) > 0);
+        assert_int_equal(produce(w), OX_KAFKA_NONE);
+        assert_int_equal(ask(w, "POST", "oxbow/take-over"), 0);
+    }
     restart(w, kafka_world_crash, true);
-    assert_int_equal(ask(w, "GET", "subjects/s/versions"), QUEUE + 1);
+    assert_int_equal(ask(w, "GET", "subjects/s/versions"), 7);
 }
 
 // Loses the log's last entry, or else its whole open ledger.
@@ -376,7 +393,8 @@ int main(void)
         TEST(test_acknowledged_ids_survive_failures_and_crashes),
         TEST(test_a_repeated_deletion_deletes_one_version),
         TEST(test_a_failed_replay_serves_nothing),
-        TEST(test_a_full_queue_refuses_and_a_long_log_is_replayed),
+        TEST(test_a_full_queue_refuses),
+        TEST(test_a_log_of_several_reads_is_replayed),
         TEST(test_ids_leap_over_a_lost_end),
         TEST(test_producers_are_refused_only_while_we_write_with_the_port_on),
         TEST(test_a_foreign_write_in_flight_wins),
