@@ -183,6 +183,8 @@ void decide_compatibility(struct ox_registry_decision *d)
         return;
     contract_inherit(p.value, p.config, p.latest);
     const struct task *parsed = proposal_build(d, &p) ? decision_print(d, p.schema, p.style, true) : NULL;
+    if (decision_query(d, "level", NULL)) // the caller asks about the data, whatever the subject's config allows
+        json_object_del(p.config, "compatibilityGroup");
     const char *level = decision_query(d, "level", ox_json_text(p.config, "compatibilityLevel"));
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
