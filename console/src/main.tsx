@@ -3,6 +3,7 @@ import { type FunctionComponent, render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { type Cluster, getCluster, getIdentity, type Identity } from "./api/brokers";
 import { hasStatus, token, warningListeners } from "./api/client";
+import { searchSubjects } from "./api/registry";
 import { getListing } from "./api/security";
 import { words } from "./lib/format";
 import { FAST, NORMAL, ONCE, type Polled, usePoll } from "./lib/poll";
@@ -15,6 +16,8 @@ import { Groups } from "./views/groups";
 import { Mirrors } from "./views/mirrors";
 import { Overview } from "./views/overview";
 import { Pulsar } from "./views/pulsar";
+import { SubjectView } from "./views/schemas/subject";
+import { Subjects } from "./views/schemas/subjects";
 import { Security } from "./views/security/security";
 import { Storage } from "./views/storage";
 import { TopicView } from "./views/topic/topic";
@@ -22,12 +25,14 @@ import { type TopicProps, Topics } from "./views/topics";
 import "./style.css";
 
 const THEME_KEY = "oxbow.theme";
-const NAVIGATION = ["overview", "topics", "groups", "security", "storage", "brokers", "mirrors"];
+const NAVIGATION = ["overview", "topics", "groups", "schemas", "security", "storage", "brokers", "mirrors"];
 const VIEWS_OF_ALL_ROLES = new Map<string, FunctionComponent<TopicProps>>([
   ["topics", Topics],
   ["topic", TopicView],
   ["groups", Groups],
   ["group", GroupView],
+  ["schemas", Subjects],
+  ["schema", SubjectView],
   ["security", Security],
 ]);
 const CLUSTER_VIEWS = new Map<string, FunctionComponent<{ cluster: Cluster; params: Params }>>([
@@ -41,6 +46,7 @@ const GUEST_NOTES = new Map([
   ["topics", "The figures leave out the topics and partitions that Pulsar serves."],
   ["topic", "You can browse, publish and reset only where Oxbow serves the topic or partition."],
   ["groups", "The Kafka listener starts when guest mode ends."],
+  ["schemas", "The schema registry starts when guest mode ends."],
   ["security", "The Kafka listener starts when guest mode ends."],
   ["storage", "Storage cannot be switched until guest mode ends."],
   ["mirrors", "The Kafka listener and mirrors start when guest mode ends."],
@@ -175,10 +181,12 @@ function useSession() {
   return { ...session.data, outage: session.error, logIn };
 }
 
-/** An ACL can open Security to a role that is no superuser, which only a request shows. */
+/** Only a request shows whether a role that is no superuser can use Schemas or Security. */
 function useViews(identity?: Identity): string[] {
   const acls = usePoll(async () => identity?.superuser === false && getListing("acls", { limit: 1 }), ONCE, [identity]);
-  return identity?.superuser ? NAVIGATION : ["topics", "groups", ...(acls.data ? ["security"] : [])];
+  const subjects = usePoll(async () => identity?.superuser === false && searchSubjects({ limit: 1 }), ONCE, [identity]);
+  if (identity?.superuser) return NAVIGATION;
+  return ["topics", "groups", ...(subjects.data ? ["schemas"] : []), ...(acls.data ? ["security"] : [])];
 }
 
 function App() {

@@ -47,28 +47,33 @@ export function queryParts(name: string, values: string[]): string[] {
 /** These hear the warning of each change that the broker accepted, but that does not have its full effect. */
 export const warningListeners = new Set<(warning: string) => void>();
 
-async function request<T>(target: string, init: RequestInit): Promise<T> {
+async function request<T>(target: string, init: RequestInit, isChange = false): Promise<T> {
   if (/\/\.\.?([/?]|$)/.test(target)) throw new Error("A browser cannot send the names “.” and “..” in a path.");
   // The page may talk to one broker only, so that broker relays what it would otherwise redirect.
   const headers = new Headers({ Prefer: "no-redirect", "Content-Type": "application/json" });
   if (token.get()) headers.set("Authorization", `Bearer ${token.get()}`);
   const response = await fetch(`/admin/v2/${target}`, { ...init, headers, cache: "no-store" }).catch(() => {
-    const advice = init.method ? " Check whether the action took effect before you repeat it." : "";
+    const advice = isChange ? " Check whether the action took effect before you repeat it." : "";
     throw new ApiError(0, `The broker at ${location.host} does not answer.${advice}`);
   });
-  const warning = response.ok && init.method && response.headers.get("X-Oxbow-Warning");
+  const warning = response.ok && isChange && response.headers.get("X-Oxbow-Warning");
   if (warning) for (const listener of warningListeners) listener(warning);
   if (response.ok) return JSON.parse((await response.text()) || "null");
   const refusal = await response.json().catch(() => null);
-  throw new ApiError(response.status, refusal?.reason ?? `The broker answered with status ${response.status}.`);
+  const reason = refusal?.reason ?? refusal?.message; // the schema registry uses the latter
+  throw new ApiError(response.status, reason ?? `The broker answered with status ${response.status}.`);
 }
 
 const reads = new Set<Promise<unknown>>();
 
-/** A browser opens six connections to a host. Reads that wait for a hung broker must leave some for pings and actions. */
-export async function get<T>(target: string, query: Query = {}): Promise<T> {
+/**
+ * A browser opens six connections to a host. Reads that wait for a hung broker must leave some for pings and actions.
+ * A read with a body is sent as a POST.
+ */
+export async function get<T>(target: string, query: Query = {}, body?: object): Promise<T> {
   while (reads.size >= READS_MAX) await Promise.race(reads).catch(() => {});
-  const read = request<T>(withQuery(target, query), { signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
+  const post = body && { method: "POST", body: JSON.stringify(body) };
+  const read = request<T>(withQuery(target, query), { ...post, signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
   reads.add(read);
   return read.finally(() => reads.delete(read));
 }
@@ -88,7 +93,7 @@ export function send<T>(
   target: string,
   body?: object | number | boolean,
 ): Promise<T> {
-  return request(target, { method, body: JSON.stringify(body) });
+  return request(target, { method, body: JSON.stringify(body) }, true);
 }
 
 export function hasStatus(error: unknown, status: number): boolean {

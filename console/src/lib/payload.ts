@@ -24,7 +24,7 @@ function asText(bytes: Uint8Array, size: number): string | undefined {
 }
 
 /** Works on the tokens, because parsing and printing would round large numbers. */
-export function indentJson(text: string): string {
+function indentJson(text: string): string {
   JSON.parse(text);
   let depth = 0;
   const line = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
@@ -34,6 +34,14 @@ export function indentJson(text: string): string {
     depth += step;
     return step < 0 ? line() + token : token + line();
   });
+}
+
+export function indentIfJson(text: string): string {
+  try {
+    return indentJson(text);
+  } catch {
+    return text;
+  }
 }
 
 function hexDump(bytes: Uint8Array): string {

@@ -2,11 +2,12 @@
 import { useMemo, useRef, useState } from "preact/hooks";
 import { getSchema, getWholeValue, type Message, partitionNumbers, type Schema, type Topic } from "../../api/topics";
 import { bytes, count, dateTime, inputTime, plural } from "../../lib/format";
-import { bytesOf, FORMATS, fieldText, firstLine, type Rendered, renderValue } from "../../lib/payload";
+import { bytesOf, FORMATS, fieldText, firstLine, indentIfJson, type Rendered, renderValue } from "../../lib/payload";
 import { FAST, ON_REFRESH, ONCE, refresh, usePoll, useSettled, useTask } from "../../lib/poll";
-import { type Params, setParams } from "../../lib/route";
+import { link, type Params, setParams } from "../../lib/route";
 import { Empty, Failure, Input, Loaded, Notice, Select } from "../../ui/parts";
 import { Table } from "../../ui/table";
+import { DECODED_BYTES_MAX, type Decoded, isCut, useDecoded } from "./decoding";
 import { type Feed, jumpTime, readFirst, readMore, type Source, visible } from "./feed";
 
 /** Each partition costs a request, so larger topics are browsed one partition at a time. */
@@ -16,6 +17,7 @@ const KEY_CHARACTERS_MAX = 128;
 
 type MessageProps = { topic: Topic; message: Message };
 type Look = { format: string; forwards: boolean };
+type Decodings = { decodedKey?: Decoded; decodedValue?: Decoded };
 
 async function download({ topic, message }: MessageProps) {
   const content = new Blob([bytesOf(await getWholeValue(topic, message))], { type: "application/octet-stream" });
@@ -26,7 +28,28 @@ async function download({ topic, message }: MessageProps) {
   setTimeout(() => URL.revokeObjectURL(anchor.href), 60_000);
 }
 
-function MessageDetails({ topic, message, value }: MessageProps & { value: Rendered }) {
+function SchemaNote({ part, id, type, error }: Decoded & { part: string }) {
+  const schema = <a href={link("schemas", { id })}>schema {id}</a>;
+  if (!error)
+    return (
+      <p class="muted">
+        The {part} is decoded with {schema} ({type}).
+      </p>
+    );
+  return (
+    <Notice tone="warn">
+      The {part} seems to name {schema}, but is shown as stored: {error}
+    </Notice>
+  );
+}
+
+function MessageDetails({
+  topic,
+  message,
+  value,
+  decodedKey,
+  decodedValue,
+}: MessageProps & Decodings & { value: Rendered }) {
   const task = useTask();
   const { headers, headerCount } = message;
   const read = message.value ? atob(message.value.base64).length : 0;
@@ -34,19 +57,22 @@ function MessageDetails({ topic, message, value }: MessageProps & { value: Rende
     `Id ${message.id}`,
     `published ${dateTime(message.publishedAt)}`,
     `timestamp ${dateTime(message.timestamp)}`,
-    message.key && `key ${fieldText(message.key)}`,
+    message.key && !decodedKey?.json && `key ${fieldText(message.key)}`,
     message.producer && `producer ${fieldText(message.producer)}`,
     message.transactional && "part of a transaction, which may be open or aborted",
     headerCount > headers.length && `${plural(headerCount - headers.length, "header")} not shown`,
   ];
   return (
     <div class="stack">
-      {read < (message.value?.size ?? 0) && (
+      {decodedKey && <SchemaNote part="key" {...decodedKey} />}
+      {decodedKey?.json && <pre>{indentIfJson(decodedKey.json)}</pre>}
+      {decodedValue && <SchemaNote part="value" {...decodedValue} />}
+      {read < (message.value?.size ?? 0) && !decodedValue?.json && (
         <Notice tone="plain">
           Showing the first {bytes(read)} of {bytes(message.value?.size)}. Download the value to see all of it.
         </Notice>
       )}
-      {value.problem && <Notice tone="warn">{value.problem}</Notice>}
+      {value.problem && !decodedValue && <Notice tone="warn">{value.problem}</Notice>}
       {value.text && <pre>{value.text}</pre>}
       {headers.length > 0 && (
         <Table
@@ -75,27 +101,41 @@ function positionText({ topic, message }: MessageProps): string {
   return `${topic.partitions > 1 ? `p${message.partition} · ` : ""}${message.offset ?? message.id}`;
 }
 
-function keyText(message: Message): string {
-  const characters = [...fieldText(message.key)];
+function keyText(message: Message, decoded?: Decoded): string {
+  const characters = [...(decoded?.json ?? fieldText(message.key))];
   return characters.slice(0, KEY_CHARACTERS_MAX).join("") + (characters.length > KEY_CHARACTERS_MAX ? "…" : "");
 }
 
-function MessageRow({ topic, message, format, forwards, schema }: MessageProps & Look & { schema?: Schema }) {
+/** A value that the broker has shortened is read whole and decoded while its message is open. */
+function useWholeDecoded({ topic, message }: MessageProps, open: boolean, decoded?: Decoded): Decoded | undefined {
+  const wanted = open && decoded && message.value && message.value.size <= DECODED_BYTES_MAX && isCut(message.value);
+  const whole = usePoll(async () => (wanted ? getWholeValue(topic, message) : null), ONCE, [Boolean(wanted)]);
+  return useDecoded([whole.data])(whole.data) ?? decoded;
+}
+
+function MessageRow(props: MessageProps & Look & Decodings & { schema?: Schema }) {
+  const { topic, message, format, forwards, schema, decodedKey } = props;
   const [open, setOpen] = useState(false);
-  const value = useMemo(() => renderValue(message.value, format, schema), [message, format, schema]);
+  const decoded = useWholeDecoded(props, open, props.decodedValue);
+  const value = useMemo<Rendered>(() => {
+    if (decoded?.type && decoded.json) return { kind: decoded.type, text: indentIfJson(decoded.json) };
+    return renderValue(message.value, format, schema);
+  }, [message, format, schema, decoded]);
+  // If Pulsar's schema fits the value, its zero byte was no sign of an id.
+  const decodedValue = decoded?.error && value.kind === "Avro" ? undefined : decoded;
   return (
     <details onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary class="message">
         <span>{dateTime(forwards ? jumpTime(message) : message.publishedAt)}</span>
         <span class="muted">{positionText({ topic, message })}</span>
-        <code class={message.key ? "key" : "keyless"}>{keyText(message)}</code>
+        <code class={message.key ? "key" : "keyless"}>{keyText(message, decodedKey)}</code>
         <code class="preview">{firstLine(value)}</code>
         <span>
-          <span class={value.problem ? "badge warn" : "badge plain"}>{value.kind}</span>
+          <span class={value.problem || decodedValue?.error ? "badge warn" : "badge plain"}>{value.kind}</span>
         </span>
         <span class="number muted">{bytes(message.value?.size)}</span>
       </summary>
-      {open && <MessageDetails topic={topic} message={message} value={value} />}
+      {open && <MessageDetails {...props} value={value} decodedValue={decodedValue} />}
     </details>
   );
 }
@@ -104,8 +144,14 @@ function MessageRow({ topic, message, format, forwards, schema }: MessageProps &
 function Messages({ topic, messages, ...look }: { topic: Topic; messages: Message[] } & Look) {
   const versions = [...new Set(messages.map((message) => message.schemaVersion))].sort();
   const schemas = usePoll(() => Promise.all(versions.map((version) => getSchema(topic, version))), ONCE, versions);
+  const isRaw = look.format === "Text" || look.format === "Hex";
+  const candidates = isRaw ? [] : messages.filter((message) => message.schemaVersion === undefined);
+  const decoded = useDecoded([...candidates.map(({ value }) => value), ...candidates.map(({ key }) => key)]);
   const longest = (text: (message: Message) => string) => `${Math.max(7, ...messages.map((m) => text(m).length))}`;
-  const lengths = { "--position": longest((message) => positionText({ topic, message })), "--key": longest(keyText) };
+  const lengths = {
+    "--position": longest((message) => positionText({ topic, message })),
+    "--key": longest((message) => keyText(message, decoded(message.key))),
+  };
   return (
     <div class="table" style={lengths}>
       <Failure error={schemas.error} />
@@ -121,6 +167,8 @@ function Messages({ topic, messages, ...look }: { topic: Topic; messages: Messag
           topic={topic}
           message={message}
           {...look}
+          decodedKey={decoded(message.key)}
+          decodedValue={decoded(message.value)}
           schema={schemas.data?.[versions.indexOf(message.schemaVersion)]}
         />
       ))}

@@ -1,9 +1,9 @@
 // The tabs of a topic that show its configs, its schema and its permissions.
 import { getGrants, getSchemas, type KafkaTopic, kafkaName, type Topic, type TopicAcl } from "../../api/topics";
 import { count, dateTime, words } from "../../lib/format";
-import { indentJson } from "../../lib/payload";
+import { indentIfJson } from "../../lib/payload";
 import { ON_REFRESH, usePoll } from "../../lib/poll";
-import { type Params, setParams } from "../../lib/route";
+import { link, type Params, setParams } from "../../lib/route";
 import { Opens } from "../../ui/action";
 import { Card, Empty, Loaded, Notice, Permitted, Select, State } from "../../ui/parts";
 import { Table } from "../../ui/table";
@@ -31,22 +31,18 @@ export function Configs({ topic, kafka, mayChange }: Props & { mayChange: boolea
 
 function Definition({ data }: { data: string }) {
   if (!data) return <p class="muted">This type needs no definition.</p>;
-  try {
-    return <pre class="tall">{indentJson(data)}</pre>;
-  } catch {
-    return <pre class="tall">{data}</pre>;
-  }
+  return <pre class="tall">{indentIfJson(data)}</pre>;
 }
 
 export function SchemaVersions({ topic, kafka, params }: Props & { params: Params }) {
   const schemas = usePoll(() => getSchemas(topic), ON_REFRESH);
-  const elsewhere = kafka ? " Kafka clients keep their schemas in a separate registry, which is not shown here." : "";
+  const subjects = <a href={link("schemas", { search: `${kafkaName(topic)}-` })}>Subjects in the schema registry</a>;
   return (
-    <Card title="Schema">
+    <Card title="Schema" aside={kafka && subjects}>
       <Loaded from={schemas}>
         {(versions) => {
           const shown = versions.find((schema) => String(schema.version) === params.version) ?? versions.at(-1);
-          if (!shown) return <Empty>This topic has no schema.{elsewhere}</Empty>;
+          if (!shown) return <Empty>This topic has no Pulsar schema.</Empty>;
           const properties = Object.entries(shown.properties ?? {});
           return (
             <>
