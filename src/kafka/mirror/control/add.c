@@ -297,9 +297,8 @@ static ox_step add_check_topic(struct ox_seq *s)
     else if (s->err == OX_E_IDENTITY_MISMATCH && strcmp(item->name, SCHEMAS_TOPIC) == 0)
         REFUSE(item, s->err,
                "this cluster has a schema registry with ids of its own. Merge the source's into it with `oxbowctl "
-               "registry import --merge`, and list the topic in " OX_MIRROR_TOPICS_EXCLUDE
-               ". Or, only if no record uses the "
-               "schemas here, delete the local topic");
+               "registry import --merge`, and name the topic in `oxbowctl mirrors update --exclude`. Or, only if no "
+               "record uses the schemas here, turn the registry's port off and delete the local topic");
     else if (s->err == OX_E_IDENTITY_MISMATCH)
         REFUSE(item, s->err,
                "a local topic of the same name exists with other data: its topic id is not the source's "

@@ -12,11 +12,10 @@
 #define SCHEMAS_TOPIC "_schemas" // of a schema registry
 // Among that topic's `clusters`: the last run that ended while the registry's port was on. It is stored with the mark.
 #define SCHEMAS_HANDED_OVER "kafka.cluster.mirror.registry"
-#define SCHEMAS_RESCUE_TEXT                                                                                          \
-    "Replaying a schema registry's records could replace schemas here. Bring the schemas over with `oxbowctl "       \
-    "registry "                                                                                                      \
-    "import --merge`, and then save these records in another topic with `oxbowctl mirrors rescue --topics _schemas " \
-    "--to`"
+#define SCHEMAS_RESCUE_TEXT                                                                          \
+    "Replaying a schema registry's records could replace schemas here. Bring the schemas over with " \
+    "`oxbowctl registry import --merge`, and then save these records in another topic with "         \
+    "`oxbowctl mirrors rescue --topics _schemas --to`"
 
 // NULL if a topic of this name can be mirrored, else a sentence that says why not.
 const char *mirror_name_check(const char *topic);
