@@ -1,0 +1,204 @@
+"""The schema registry while its topic is mirrored, and after a promotion, a failover or a failback."""
+
+import contextlib
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from cutover import Cutover, GatedLink
+from mirroring import Log, until
+from old_registry import OldRegistry
+from ports import free_port
+from registry import avro_record, checked_registry
+
+
+def schema(field):
+    return avro_record("Order", field)
+
+
+def by_id(broker, number):
+    return broker.registry("GET", f"/schemas/ids/{number}")
+
+
+def text_of(broker, number):
+    return by_id(broker, number).ok().json()["schema"]
+
+
+def refusal(broker):
+    answer = broker.registry("POST", "/subjects/s/versions", {"schema": schema("refused")}).json()
+    assert answer.get("error_code") == 42205, answer
+    return answer["message"]
+
+
+def findings(mirror, which):
+    answer = mirror.rest("GET", "/ready?topics=orders&watchSeconds=0").ok().json()
+    return [finding["kind"] for finding in answer[which]]
+
+
+@pytest.fixture
+def source(tmp_path_factory):
+    """Not started yet."""
+    with checked_registry(tmp_path_factory.mktemp("source")) as started:
+        yield started
+
+
+@pytest.fixture
+def link(source):
+    """The source with its port off, and a second listener that leads through this link."""
+    source.registry_on = False
+    plain = f"127.0.0.1:{free_port(source)}"
+    with GatedLink(free_port()) as gated:
+        source.start(
+            f"kafkaListeners=PLAIN://{plain},GATED://127.0.0.1:{gated.target_port}",
+            f"kafkaAdvertisedListeners=PLAIN://{plain},GATED://{gated.bootstrap}",
+            "kafkaListenerSecurityProtocolMap=PLAIN:PLAINTEXT,GATED:PLAINTEXT",
+        )
+        yield gated
+
+
+@pytest.fixture
+def old(source, link):
+    with OldRegistry(source) as registry:
+        registry.add("s", schema("first"))
+        yield registry
+
+
+@pytest.fixture
+def mirror(broker, link, old):
+    created = Cutover(broker).create(link)
+    created.add(old.log)
+    return created
+
+
+def test_unknown_schema_waits_for_the_copy_and_is_never_a_stale_404(broker, link, old, mirror):
+    with ThreadPoolExecutor() as pool, link.hold("Fetch", replies=True) as fetches:
+        assert by_id(broker, 7).json()["error_code"] == 40403  # it needs no fetch
+        late = old.add("late", schema("late"))
+        with link.hold("ListOffsets", replies=True) as question:
+            text = pool.submit(text_of, broker, late["id"])
+            number = pool.submit(broker.register, "late", late["schema"])
+            question.wait()
+            assert broker.registry("GET", "/associations/resources/-/late").status == 404
+        assert not text.done() and not number.done()
+        fetches.opened.set()
+        assert (text.result(), number.result()) == (late["schema"], late["id"])
+
+    with link.down():
+        lost = old.add("lost", schema("lost"))
+        for answer in (by_id(broker, lost["id"]), broker.registry("GET", "/subjects/lost/versions/latest")):
+            assert answer.status == 503 and "mirrors remove" in answer.json()["message"]
+        assert broker.register("late", late["schema"]) == late["id"]
+        assert "mirrors remove" in refusal(broker)
+        assert broker.registry("POST", "/oxbow/take-over", {}).status == 422
+        mirror.fail_over()
+        assert by_id(broker, lost["id"]).status == 404
+        assert broker.register("s", schema("new")) > lost["id"]
+
+
+@pytest.mark.soak
+def test_silent_source_ends_the_wait_and_does_not_hold_up_a_stop(broker, link, mirror):
+    with link.hold("ListOffsets"):
+        assert by_id(broker, 7).status == 503
+        assert broker.stop() == 0
+
+
+def test_ready_objects_and_rescued_records_get_their_schemas(broker, source, link, old):
+    orders, mirror = Log(source, "orders").create(), Cutover(broker).create(link)
+    mirror.add_and_forward(orders)
+    assert findings(mirror, "problems") == ["schemas"]
+    assert "_schemas: the source's schema registry is not in the mirror" in mirror.refusal(409, "promote", orders)
+    copy = mirror.add(old.log)
+    assert findings(mirror, "problems") == []
+    with link.hold("Fetch", replies=True):
+        lost = old.add("s", schema("lost"))
+        assert findings(mirror, "problems") == ["schemas"]
+        mirror.fail_over()
+
+    ours = broker.register("s", schema("ours"))  # the same version as `lost`
+    end = copy.offset()
+    for words in ((), ("--topics", "_schemas", "--to", "_schemas", "--force")):
+        assert "registry import --merge" in mirror.ctl("rescue", *words, status=1)
+    assert copy.offset() == end
+    broker.ctl("registry", "import", old.url, "--merge")
+    assert (text_of(broker, lost["id"]), text_of(broker, ours)) == (schema("lost"), schema("ours"))
+    assert broker.registry("GET", "/subjects/s/versions/latest").json()["id"] == ours
+    Log(broker, "old-schemas").create()
+    mirror.ctl("rescue", "--topics", "_schemas", "--to", "old-schemas")
+    mirror.ctl("delete")
+
+
+@pytest.mark.parametrize(
+    ("verb", "point"),
+    [
+        ("remove", "mirror.after_mark"),
+        pytest.param("remove", "mirror.after_reset", marks=pytest.mark.soak),
+        pytest.param("promote", "mirror.promotion.after_commit", marks=pytest.mark.soak),
+        pytest.param("promote", "mirror.promotion.after_marks", marks=pytest.mark.soak),
+    ],
+)
+def test_registry_takes_over_across_a_crash(broker, old, mirror, verb, point):
+    broker.restart(crash_point=point)
+    if verb == "promote":
+        mirror.forward(old.log)
+    with contextlib.suppress(OSError):
+        mirror.post(verb, old.log, **({"quietMs": 0} if verb == "promote" else {})).ok()
+    until(lambda: not broker.alive(), "the crash")
+    broker.start()
+    mirror.wait(old.log, state="STOPPED")
+    lost = old.add("s", schema("lost"))
+    old.connect(broker)
+    with pytest.raises(AssertionError, match="POLICY_VIOLATION"):
+        old.add("s", schema("second writer"))
+    assert broker.register("s", schema("new")) > lost["id"]
+
+
+@pytest.mark.parametrize("port_was_on", [False, pytest.param(True, marks=pytest.mark.soak)])
+def test_registry_that_has_moved_here_stays_the_writer_when_the_port_is_turned_on(new_broker, link, old, port_was_on):
+    new_broker.registry_on = port_was_on
+    broker = new_broker.start()
+    mirror = Cutover(broker).create(link)
+    mirror.add_and_forward(old.log)
+    old.connect(broker)
+    old.add("s", schema("forwarded"))
+    mirror.promote(old.log)
+    mirror.wait(old.log, state="STOPPED")
+    if port_was_on:  # by mistake
+        broker.registry_on = False
+        broker.restart()
+        old.add("s", schema("promoted"))
+    broker.registry_on = True
+    broker.restart()
+    assert "take-over" in refusal(broker)
+    assert text_of(broker, old.add("s", schema("later"))["id"]) == schema("later")
+
+
+def test_failback_follows_the_truncation_and_reuses_no_id(source, broker):
+    ids = [source.start().register("s", schema("shared"))]
+    there, back = Cutover(broker).create(source), Cutover(source, "back").create(broker)
+    copy = there.add(Log(source, "_schemas"))
+    assert "mirrors remove" in refusal(broker)
+    there.fail_over()
+    ids += [source.register("s", schema("divergent")), broker.register("s", schema("kept"))]
+
+    back.add(copy)
+    assert text_of(source, ids[2]) == schema("kept") and by_id(source, ids[1]).status == 404
+    assert "mirrors remove" in refusal(source)
+    back.fail_over()
+    ids.append(source.register("s", schema("rehearsal")))
+
+    back.add(copy, "--truncate")  # the second failover starts from the same records
+    back.fail_over()
+    ids.append(source.register("s", schema("home")))
+    assert len(set(ids)) == len(ids), ids
+    assert source.registry("GET", "/subjects/s/versions").json() == [1, 2, 3]
+
+
+def test_mirror_does_not_replace_the_schemas_of_this_cluster(broker, link, old):
+    ours, mirror = broker.register("own", schema("ours")), Cutover(broker).create(link)
+    for words in (("--topics", "_schemas", "--truncate"), ("--all-topics",)):
+        assert "registry import --merge" in mirror.ctl("add", *words, "--wait", status=1)
+    assert text_of(broker, ours) == schema("ours")
+    broker.ctl("registry", "import", old.url, "--merge")
+    mirror.ctl("update", "--exclude", "_schemas")
+    mirror.add(Log(link, "orders").create())
+    assert findings(mirror, "problems") == []
+    assert broker.registry("GET", "/subjects").json() == ["own", "s"]
