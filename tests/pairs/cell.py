@@ -26,8 +26,8 @@ def cell_name(kind, first, second):
 
 
 class Cell:
-    def __init__(self, clusters, kind, first, second):
-        self.clusters, self.kind, self.name = clusters, kind, cell_name(kind, first, second)
+    def __init__(self, clusters, kind, first, second, name=None):
+        self.clusters, self.kind, self.name = clusters, kind, name or cell_name(kind, first, second)
         self.pair, self.features = (first, second), []
         origin = Copy(clusters["source" if first.needs_source or second.needs_source else "home"], self.name)
         self.copies = [origin]

@@ -1,4 +1,4 @@
-"""Every pair of features, in both orders, on a Kafka topic and on a Pulsar topic."""
+"""Every pair of features, in both orders, on a Kafka topic and on a Pulsar topic, and each with the schema registry."""
 
 import contextlib
 import itertools
@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from cell import Cell, cell_name
 from clusters import Cluster
-from features import FEATURES
+from features import FEATURES, Replication
+from registry_cell import RegistryCell, RegistryCluster
 from sites import introduce
 from topics import KINDS
 
@@ -21,7 +22,7 @@ def run_phase(cells, phase):
 
     def run(cell):
         try:
-            phase(cell)
+            getattr(cell, phase.__name__)()  # a subclass may override it
         except (Exception, pytest.fail.Exception) as error:
             error.add_note(f"in the phase {phase.__name__}")
             cell.error = error
@@ -36,7 +37,7 @@ def prepare(clusters):
         cluster.register_cold_storage()
     introduce(*clusters)
     for cluster in clusters:
-        cluster.must("POST", "tenants/public", json.dumps({"allowedClusters": NAMES}))
+        cluster.must("POST", "tenants/public", json.dumps({"allowedClusters": [each.name for each in clusters]}))
 
 
 def play(clusters, cells):
@@ -56,10 +57,15 @@ def play(clusters, cells):
     run_phase(cells, Cell.check_storage)
 
 
+def selection(request, parameter):
+    chosen = (item.callspec.params for item in request.session.items if item.module is request.module)
+    return [parameters[parameter] for parameters in chosen if parameter in parameters]
+
+
 @pytest.fixture(scope="module")
 def cells(request, tmp_path_factory):
     """The cells that pytest has selected, after their last phase."""
-    selected = [item.callspec.params["name"] for item in request.session.items if item.module is request.module]
+    selected = selection(request, "name")
     with contextlib.ExitStack() as stack:
         clusters = {name: stack.enter_context(Cluster(tmp_path_factory.mktemp(name), name)) for name in NAMES}
         prepare(list(clusters.values()))
@@ -72,3 +78,34 @@ def cells(request, tmp_path_factory):
 def test_pair(cells, name):
     if cells[name].error:
         raise cells[name].error
+
+
+def needed(feature):
+    return ["home"] + ["source"] * feature.needs_source + ["remote"] * (feature is Replication)
+
+
+def play_registry(feature, folders):
+    with contextlib.ExitStack() as stack:
+        clusters = {name: stack.enter_context(RegistryCluster(folder, name)) for name, folder in folders.items()}
+        prepare(list(clusters.values()))
+        cell = RegistryCell(clusters, feature)
+        play(clusters.values(), [cell])
+    return cell
+
+
+@pytest.fixture(scope="module")
+def registry_cells(request, tmp_path_factory):
+    """The futures of the selected cells, which also run side by side."""
+    with ThreadPoolExecutor(len(FEATURES)) as pool:
+        return {
+            feature: pool.submit(
+                play_registry, feature, {name: tmp_path_factory.mktemp(name) for name in needed(feature)}
+            )
+            for feature in selection(request, "feature")
+        }
+
+
+@pytest.mark.parametrize("feature", FEATURES, ids=lambda feature: f"registry-{feature.__name__.lower()}")
+def test_pair_with_the_registry(registry_cells, feature):
+    if error := registry_cells[feature].result().error:
+        raise error

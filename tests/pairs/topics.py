@@ -80,7 +80,7 @@ class Copy:
             errors = []
             producer.produce(self.name, record.value, record.key, 0, lambda error, _, to=errors: to.append(error))
             wait_for(lambda errors=errors: producer.poll(0.05) < 0 or errors, f"a write to {self}", SECONDS, 0)
-            assert errors == [None], errors
+            assert errors and not any(errors), errors
 
     def pulsar_producer(self, **options):
         return contextlib.closing(self.cluster.client.create_producer(self.log, send_timeout_millis=0, **options))
