@@ -1,5 +1,5 @@
 ox_module(NAME oxbowctl LEVEL 9
-    USES base io io/posix io/tls wire wire/records client client/kafka client/options auth schema/formats
+    USES base io bucket io/posix io/tls wire wire/records client client/kafka client/options auth schema/formats
     FOLDERS command output requests access registry messages verbs overview .
     MAIN main.c OUTPUT oxbowctl
     PACKAGES libcurl jansson)

@@ -99,7 +99,7 @@ export type ReleaseCheck = { safe: boolean; reasons: string[]; dataRead: boolean
 export const getRelease = (name: string) => getSlow<ReleaseCheck>(path`bookie-clusters/safe-to-release/${name}`);
 
 export function storageKind({ metadataServiceUri: uri }: BookieCluster): string {
-  if (uri?.startsWith("s3:")) return "Bucket";
+  if (/^(s3|gs|azblob):/.test(uri ?? "")) return "Bucket";
   return uri?.startsWith("embedded:") ? "Embedded" : "BookKeeper";
 }
 

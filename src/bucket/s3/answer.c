@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
-#include <time.h>
 
 #include "base/log/printable.h"
 #include "base/text.h"
@@ -25,6 +24,10 @@ enum cause {
     CAUSE_CLOCK,
     CAUSE_ARCHIVED,
     CAUSE_DENIED,
+    CAUSE_BEARER,
+    CAUSE_AZURE_SECRET,
+    CAUSE_AZURE_NETWORK,
+    CAUSE_PROTECTED,
 };
 
 // The first match counts. Garage tells some causes apart only by the message.
@@ -57,6 +60,42 @@ static const struct known_error {
     {"IncompleteBody", "", CAUSE_TRANSIENT},
     {"BadDigest", "", CAUSE_TRANSIENT}, // the bytes were damaged on their way
     {"InvalidDigest", "", CAUSE_TRANSIENT},
+    // Google Cloud Storage
+    {"AuthenticationRequired", "", CAUSE_BEARER},
+    {"RetentionPolicyNotMet", "", CAUSE_PROTECTED},
+    {"ObjectUnderActiveHold", "", CAUSE_PROTECTED},
+    // Azure Blob Storage
+    {"BlobNotFound", "", CAUSE_NO_KEY},
+    {"ContainerNotFound", "", CAUSE_NO_BUCKET},
+    {"ContainerBeingDeleted", "", CAUSE_NO_BUCKET},
+    {"InvalidAuthenticationInfo", "", CAUSE_BEARER},
+    {"AuthenticationFailed", "", CAUSE_AZURE_SECRET},
+    {"AuthorizationFailure", "", CAUSE_AZURE_NETWORK},
+    {"BlobArchived", "", CAUSE_ARCHIVED},
+    {"BlobBeingRehydrated", "", CAUSE_ARCHIVED},
+    {"BlobImmutableDueToPolicy", "", CAUSE_PROTECTED},
+    {"BlobImmutableDueToLegalHold", "", CAUSE_PROTECTED},
+    {"SnapshotsPresent", "", CAUSE_PROTECTED},
+    {"LeaseIdMissing", "", CAUSE_PROTECTED},
+    {"ServerBusy", "", CAUSE_THROTTLED},
+    {"Md5Mismatch", "", CAUSE_TRANSIENT},
+};
+
+static const struct dialect {
+    const char *api;
+    int put_status, delete_status; // of a success; 0: any from 200 to 299
+    const char *permissions[OX_BUCKET_VERBS];
+} dialects[OX_BUCKET_SCHEMES] = {
+    [OX_BUCKET_S3] = {"S3",
+                      200,
+                      0,
+                      {"s3:PutObject", "s3:GetObject, or s3:ListBucket to learn that a key is missing,",
+                       "s3:DeleteObject", "s3:ListBucket"}},
+    [OX_BUCKET_GS] = {"object storage",
+                      200,
+                      204,
+                      {"storage.objects.create", "storage.objects.get", "storage.objects.delete", "storage.objects.list"}},
+    [OX_BUCKET_AZBLOB] = {"Azure Blob", 201, 202, {"to write blobs", "to read blobs", "to delete blobs", "to list blobs"}},
 };
 
 // An <Error> element.
@@ -128,9 +167,9 @@ static void answer_explain_region(const struct s3_answer *a, struct ox_str *out)
 static void answer_explain_clock(const struct s3_answer *a, struct ox_str *out)
 {
     char date[HEADER_BYTES];
-    struct tm tm = {0};
-    if (answer_header(a, "date", date) && strptime(date, "%a, %d %b %Y %H:%M:%S GMT", &tm)) {
-        long long ahead = (long long)(a->now_ms / 1000) - timegm(&tm);
+    uint64_t server_ms;
+    if (answer_header(a, "date", date) && s3_date_parse(date, &server_ms)) {
+        long long ahead = (long long)(a->now_ms / 1000) - (long long)(server_ms / 1000);
         ox_str_addf(out, "this machine's clock is %lld s %s the server's", ahead < 0 ? -ahead : ahead,
                     ahead < 0 ? "behind" : "ahead of");
     } else {
@@ -141,8 +180,7 @@ static void answer_explain_clock(const struct s3_answer *a, struct ox_str *out)
 
 static enum ox_err answer_explain(const struct s3_answer *a, enum cause cause, enum ox_bucket_verb verb, struct ox_str *out)
 {
-    static const char *const permissions[OX_BUCKET_VERBS] = {
-        "s3:PutObject", "s3:GetObject, or s3:ListBucket to learn that a key is missing,", "s3:DeleteObject", "s3:ListBucket"};
+    const struct dialect *dialect = &dialects[a->uri->scheme];
     const char *bucket = a->uri->bucket;
     switch (cause) {
     case CAUSE_THROTTLED:
@@ -156,19 +194,29 @@ static enum ox_err answer_explain(const struct s3_answer *a, enum cause cause, e
         ox_str_addf(out, "the bucket %s does not exist; create it, or correct its name", bucket);
         return OX_E_NO_BUCKET;
     case CAUSE_DENIED:
-        ox_str_addf(out, "the credentials lack the permission %s on the bucket %s", permissions[verb], bucket);
+        ox_str_addf(out, "the credentials lack the permission %s on the bucket %s", dialect->permissions[verb], bucket);
         return OX_E_BUCKET_DENIED;
     case CAUSE_ARCHIVED:
         ox_str_addf(out, "a lifecycle rule of the bucket %s has archived the object; restore it", bucket);
         return OX_E_BUCKET_DENIED;
+    case CAUSE_PROTECTED:
+        ox_str_addf(out, "a retention policy, hold, lease or snapshot protects the object in the bucket %s", bucket);
+        return OX_E_BUCKET_DENIED;
+    case CAUSE_AZURE_NETWORK:
+        ox_str_adds(out, "the storage account refuses the request; check its network rules and the credentials");
+        return OX_E_BUCKET_DENIED;
+    case CAUSE_AZURE_SECRET:
+        ox_str_adds(out, "the account's key or the token is wrong or has expired, or this machine's clock is wrong");
+        break;
+    case CAUSE_BEARER: ox_str_adds(out, "the access token has expired or is not valid"); break;
     case CAUSE_ACCESS_KEY: ox_str_adds(out, "the server does not know the access key ID"); break;
     case CAUSE_SECRET: ox_str_adds(out, "the secret access key is wrong, or a proxy has changed the request"); break;
     case CAUSE_TOKEN: ox_str_adds(out, "the session token has expired or is not valid"); break;
     case CAUSE_REGION: answer_explain_region(a, out); break;
     case CAUSE_CLOCK: answer_explain_clock(a, out); break;
     case CAUSE_UNKNOWN:
-        ox_str_addf(out, "the endpoint refuses a %s; check that it is the S3 API of the bucket %s",
-                    ox_bucket_verb_name(verb), bucket);
+        ox_str_addf(out, "the endpoint refuses a %s; check that it is the %s API of the bucket %s",
+                    ox_bucket_verb_name(verb), dialect->api, bucket);
         break;
     }
     return OX_E_BUCKET_MISCONFIGURED;
@@ -197,7 +245,12 @@ static enum ox_err answer_read_error(const struct s3_answer *a, struct ox_bucket
     OX_CLEANUP(refusal_fini)
     struct refusal r = {0};
     s3_xml_find(a->exchange->body, "/Error/Code", &r.code);
-    s3_xml_find(a->exchange->body, "/Error/Message", &r.message);
+    if (a->uri->scheme == OX_BUCKET_GS) // its Message only repeats the code
+        s3_xml_find(a->exchange->body, "/Error/Details", &r.message);
+    if (r.message.len == 0)
+        s3_xml_find(a->exchange->body, "/Error/Message", &r.message);
+    if (a->uri->scheme == OX_BUCKET_AZBLOB && r.message.len > 0) // the request's id and time follow
+        ox_str_truncate(&r.message, strcspn(r.message.data, "\n"));
     return answer_refuse(a, &r, call);
 }
 
@@ -218,8 +271,9 @@ static enum ox_err answer_read_failure(const struct s3_answer *a, struct ox_buck
 static enum ox_err answer_malformed(const struct s3_answer *a, struct ox_bucket_call *call)
 {
     return ox_bucket_explain(call, OX_E_BUCKET_UNAVAILABLE,
-                             "the answer to a %s in the bucket %s is incomplete, or is not from an S3 server (HTTP %d)",
-                             ox_bucket_verb_name(call->request.verb), a->uri->bucket, a->exchange->status);
+                             "the answer to a %s in the bucket %s is incomplete, or is not from an %s server (HTTP %d)",
+                             ox_bucket_verb_name(call->request.verb), a->uri->bucket, dialects[a->uri->scheme].api,
+                             a->exchange->status);
 }
 
 // ---- gets
@@ -275,7 +329,8 @@ struct listing {
     struct ox_str key, token;
     int64_t bytes;        // -1 until the current object has them
     uint64_t modified_ms; // 0 likewise
-    bool more, last;      // what IsTruncated says
+    bool more, last;      // what IsTruncated or NextMarker says
+    bool skipped;         // the current entry is not one of our objects
     bool malformed;
 };
 
@@ -285,11 +340,12 @@ static void listing_add(struct listing *l)
     const char *key = ox_skip_prefix(ox_str_get(&l->key), l->prefix);
     if (l->key.len == 0 || l->bytes < 0 || l->modified_ms == 0 || !ox_starts_with(l->key.data, l->prefix) ||
         !ox_starts_with(key, l->call->key))
-        l->malformed = true;
-    else if (ox_bucket_key_valid(key))
+        l->malformed |= !l->skipped;
+    else if (!l->skipped && ox_bucket_key_valid(key))
         *OX_APPEND(l->call->objects, l->call->object_count, l->object_cap) =
             (struct ox_bucket_object){ox_strdup(key), (uint64_t)l->bytes, l->modified_ms};
     ox_str_fini(&l->key);
+    l->skipped = false;
     l->bytes = -1;
     l->modified_ms = 0;
 }
@@ -299,8 +355,7 @@ static void listing_visit(void *ctx, const char *path, const char *text)
     struct listing *l = ctx;
     path = ox_skip_prefix(path, "/ListBucketResult/");
     if (strcmp(path, "Contents/Key") == 0) {
-        if (ox_percent_decode(&l->key, text, strlen(text)) != OX_OK) // a foreign key, which is left out as not valid
-            ox_str_addf(&l->key, "%s%s%%", l->prefix, l->call->key);
+        l->skipped |= ox_percent_decode(&l->key, text, strlen(text)) != OX_OK;
     } else if (strcmp(path, "Contents/Size") == 0) {
         l->malformed |= ox_parse_i64(text, 0, INT64_MAX, &l->bytes) != OX_OK;
     } else if (strcmp(path, "Contents/LastModified") == 0) {
@@ -315,10 +370,34 @@ static void listing_visit(void *ctx, const char *path, const char *text)
     }
 }
 
+// Azure percent-encodes only the names that XML cannot hold. With a hierarchical namespace it also lists directories.
+static void listing_visit_azure(void *ctx, const char *path, const char *text)
+{
+    struct listing *l = ctx;
+    path = ox_skip_prefix(path, "/EnumerationResults/");
+    if (strcmp(path, "Blobs/Blob/Name") == 0) {
+        ox_str_adds(&l->key, text);
+        l->skipped |= strchr(text, '%') != NULL;
+    } else if (strcmp(path, "Blobs/Blob/Properties/ResourceType") == 0) {
+        l->skipped |= strcmp(text, "directory") == 0;
+    } else if (strcmp(path, "Blobs/Blob/Properties/Content-Length") == 0) {
+        l->malformed |= ox_parse_i64(text, 0, INT64_MAX, &l->bytes) != OX_OK;
+    } else if (strcmp(path, "Blobs/Blob/Properties/Last-Modified") == 0) {
+        l->malformed |= !s3_date_parse(text, &l->modified_ms);
+    } else if (strcmp(path, "Blobs/Blob") == 0) {
+        listing_add(l);
+    } else if (strcmp(path, "NextMarker") == 0) {
+        ox_str_adds(&l->token, text);
+        l->more |= *text != 0;
+        l->last |= *text == 0;
+    }
+}
+
 static enum ox_err answer_read_listing(const struct s3_answer *a, struct ox_bucket_call *call)
 {
     struct listing l = {.call = call, .prefix = a->uri->prefix, .bytes = -1};
-    bool valid = s3_xml_walk(a->exchange->body, listing_visit, &l) && !l.malformed && l.more != l.last;
+    s3_xml_fn visit = a->uri->scheme == OX_BUCKET_AZBLOB ? listing_visit_azure : listing_visit;
+    bool valid = s3_xml_walk(a->exchange->body, visit, &l) && !l.malformed && l.more != l.last;
     if (valid && l.more) {
         call->next = ox_str_take(&l.token);
         valid = *call->next && (!call->request.token || strcmp(call->next, call->request.token) != 0);
@@ -363,6 +442,7 @@ static enum ox_err answer_read_deletion(const struct s3_answer *a, struct ox_buc
 enum ox_err s3_answer_read(const struct s3_answer *answer, struct ox_bucket_call *call)
 {
     const struct ox_http_exchange *x = answer->exchange;
+    const struct dialect *dialect = &dialects[answer->uri->scheme];
     char etag[HEADER_BYTES];
     if (x->op.err != OX_OK)
         return answer_read_failure(answer, call);
@@ -372,7 +452,7 @@ enum ox_err s3_answer_read(const struct s3_answer *answer, struct ox_bucket_call
         return answer_read_error(answer, call);
     switch (call->request.verb) {
     case OX_BUCKET_PUT: // any web server can say 200, and producers are acknowledged on this answer
-        return x->status == 200 && answer_header(answer, "etag", etag) && x->body.len == 0
+        return x->status == dialect->put_status && answer_header(answer, "etag", etag) && x->body.len == 0
                    ? OX_OK
                    : answer_malformed(answer, call);
     case OX_BUCKET_GET: return answer_read_range(answer, call);
@@ -381,5 +461,7 @@ enum ox_err s3_answer_read(const struct s3_answer *answer, struct ox_bucket_call
     }
     if (call->request.keys)
         return answer_read_deletion(answer, call);
+    if (dialect->delete_status && x->status != dialect->delete_status)
+        return answer_malformed(answer, call);
     return x->body.len == 0 ? OX_OK : answer_malformed(answer, call);
 }

@@ -6,7 +6,7 @@
 
 #include "base/encoding/properties.h"
 #include "base/text.h"
-#include "bucket/s3/document.h"
+#include "bucket/s3/google.h"
 #include "io/whole_file.h"
 
 #define DOCUMENT_BYTES_MAX ((size_t)256 * 1024)
@@ -23,12 +23,15 @@ struct s3_renewal {
     struct ox_seq seq;
     struct s3_credentials *credentials;
     struct ox_job read;
-    struct ox_str file; // the job's result
+    const char *path;   // the job's input
+    ox_step_fn loaded;  // runs once that file has been read
+    struct ox_str file; // the job's result, in UTF-8
     int file_errno;     // likewise
     struct ox_http_exchange exchange;
     struct ox_str url, headers, form;
     struct ox_buf body;
     ox_step_fn answered; // runs after a 200
+    struct google_login login;
     struct s3_keys keys;
     bool canceled;
 };
@@ -64,7 +67,7 @@ static ox_step renewal_judge(struct ox_seq *s)
         return OX_GOTO(s, r->answered);
     OX_CLEANUP(ox_str_fini)
     struct ox_str code = {0};
-    s3_xml_find(r->exchange.body, "/Error/Code", &code);
+    s3_source_parse_refusal(r->exchange.body, &code);
     const char *name = code.len <= 40 && strspn(ox_str_get(&code), NAME_CHARACTERS) == code.len ? ox_str_get(&code) : "";
     bool transient = status >= 500 || status == 429 || ox_starts_with(name, "Throttling") ||
                      strcmp(name, "IDPCommunicationError") == 0;
@@ -78,14 +81,14 @@ static void renewal_clear_answer(struct s3_renewal *r)
     ox_str_fini(&r->exchange.answer_headers);
 }
 
-// Sends r->headers and r->form to a path of the service.
+// Sends r->headers and r->form to a path of the service, or to a whole URL if the source has none.
 static ox_step renewal_ask(struct s3_renewal *r, const char *method, const char *path, ox_step_fn answered)
 {
     struct s3_credentials *c = r->credentials;
     if (r->canceled)
         return OX_FINISH(&r->seq, OX_E_CANCELED);
     ox_str_fini(&r->url);
-    ox_str_addf(&r->url, "%s%s", c->source.url.data, path);
+    ox_str_addf(&r->url, "%s%s", ox_str_get(&c->source.url), path);
     renewal_clear_answer(r);
     r->body = ox_buf_static(r->form.data, r->form.len);
     r->answered = answered;
@@ -95,7 +98,7 @@ static ox_step renewal_ask(struct s3_renewal *r, const char *method, const char 
                                             .parts = &r->body,
                                             .part_count = 1,
                                             .trust = c->trust,
-                                            .direct = c->source.kind != S3_SOURCE_WEB_IDENTITY,
+                                            .direct = r->form.len == 0, // only the remote services take a body
                                             .bytes_max = DOCUMENT_BYTES_MAX};
     ox_seq_bind(&r->seq, &r->exchange.op, "ask for credentials");
     c->http->send(c->http, &r->exchange);
@@ -108,6 +111,81 @@ static ox_step renewal_parse_answer(struct ox_seq *s)
     if (!s3_source_parse(&r->credentials->source, r->exchange.body, &r->keys))
         return renewal_fail(r, OX_E_BUCKET_UNAVAILABLE, "its answer has no valid keys");
     return OX_FINISH(s, OX_OK);
+}
+
+static ox_step renewal_post_form(struct s3_renewal *r, const char *path, ox_step_fn answered)
+{
+    ox_str_adds(&r->headers, "Content-Type: application/x-www-form-urlencoded\n");
+    return renewal_ask(r, "POST", path, answered);
+}
+
+static void renewal_read_job(struct ox_job *job)
+{
+    struct s3_renewal *r = CONTAINER_OF(job, struct s3_renewal, read);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str bytes = {0};
+    r->file_errno = ox_whole_file_read(r->path, DOCUMENT_BYTES_MAX, &bytes);
+    ox_properties_decode(&r->file, (const uint8_t *)bytes.data, bytes.len);
+}
+
+static ox_step renewal_judge_file(struct ox_seq *s)
+{
+    struct s3_renewal *r = renewal_of(s);
+    if (r->file_errno != 0)
+        return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "%s cannot be read: %s", r->path, strerror(r->file_errno));
+    return OX_GOTO(s, r->loaded);
+}
+
+static ox_step renewal_load(struct s3_renewal *r, const char *path, ox_step_fn loaded)
+{
+    ox_str_fini(&r->file);
+    r->path = path;
+    r->loaded = loaded;
+    r->read = (struct ox_job){.run = renewal_read_job, .lane = OX_LANE_POOL};
+    ox_seq_bind(&r->seq, &r->read.op, "read a file of credentials");
+    ox_job_submit(r->seq.loop, &r->read);
+    return OX_THEN(&r->seq, renewal_judge_file);
+}
+
+static const char *renewal_trim_file(struct s3_renewal *r)
+{
+    return r->file.data ? ox_properties_trim(r->file.data) : "";
+}
+
+// An external account of Google's may have to exchange its first token for that of a service account.
+static ox_step renewal_parse_token(struct ox_seq *s)
+{
+    struct s3_renewal *r = renewal_of(s);
+    const char *url = r->login.impersonation_url;
+    if (!s3_source_parse_token(r->exchange.body, ox_wall_ms(s->loop), &r->keys))
+        return renewal_fail(r, OX_E_BUCKET_UNAVAILABLE, "its answer has no valid token");
+    if (!url)
+        return OX_FINISH(s, OX_OK);
+    r->login.impersonation_url = NULL;
+    ox_str_fini(&r->headers);
+    ox_str_addf(&r->headers, "Content-Type: application/json\nAuthorization: Bearer %s\n", r->keys.token.data);
+    ox_str_fini(&r->form);
+    ox_str_adds(&r->form, "{\"scope\":[\"" GOOGLE_STORAGE_SCOPE "\"]}");
+    s3_keys_fini(&r->keys);
+    return renewal_ask(r, "POST", url, renewal_parse_token);
+}
+
+static ox_step renewal_present_subject(struct ox_seq *s)
+{
+    struct s3_renewal *r = renewal_of(s);
+    if (!google_login_add_subject(&r->login, renewal_trim_file(r), &r->form))
+        return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "%s does not hold a token", r->path);
+    return renewal_post_form(r, r->login.url, renewal_parse_token);
+}
+
+static ox_step renewal_log_in_to_google(struct s3_renewal *r)
+{
+    const char *wrong = google_login_parse(renewal_trim_file(r), ox_wall_ms(r->seq.loop), &r->login, &r->form);
+    if (wrong)
+        return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "%s %s", r->path, wrong);
+    if (r->login.subject_file)
+        return renewal_load(r, r->login.subject_file, renewal_present_subject);
+    return renewal_post_form(r, r->login.url, renewal_parse_token);
 }
 
 // The first line of the answer, which the caller frees.
@@ -146,6 +224,12 @@ static ox_step instance_ask_role(struct ox_seq *s)
 static ox_step renewal_parse_file(struct s3_renewal *r)
 {
     const struct s3_source *source = &r->credentials->source;
+    if (source->uri.scheme == OX_BUCKET_AZBLOB) {
+        const char *wrong = s3_source_parse_azure(source, ox_str_get(&r->file), &r->keys);
+        return wrong ? renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "in the section [%s] of %s, %s", source->profile.data,
+                                    r->path, wrong)
+                     : OX_FINISH(&r->seq, OX_OK);
+    }
     if (s3_source_parse(source, ox_buf_static(r->file.data, r->file.len), &r->keys))
         return OX_FINISH(&r->seq, OX_OK);
     return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED,
@@ -157,16 +241,19 @@ static ox_step renewal_obtain(struct ox_seq *s)
 {
     struct s3_renewal *r = renewal_of(s);
     const struct s3_source *source = &r->credentials->source;
-    if (r->file_errno != 0)
-        return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "%s cannot be read: %s", source->file.data,
-                            strerror(r->file_errno));
+    if (source->kind == S3_SOURCE_GOOGLE_FILE)
+        return renewal_log_in_to_google(r);
+    if (source->kind == S3_SOURCE_GOOGLE_METADATA) {
+        ox_str_adds(&r->headers, "Metadata-Flavor: Google\n");
+        return renewal_ask(r, "GET", "", renewal_parse_token);
+    }
     if (source->kind == S3_SOURCE_FILE)
         return renewal_parse_file(r);
     if (source->kind == S3_SOURCE_INSTANCE) {
         ox_str_adds(&r->headers, "X-aws-ec2-metadata-token-ttl-seconds: 60\n");
         return renewal_ask(r, "PUT", "/latest/api/token", instance_ask_role);
     }
-    const char *token = r->file.data ? ox_properties_trim(r->file.data) : ox_str_get(&source->authorization);
+    const char *token = r->path ? renewal_trim_file(r) : ox_str_get(&source->authorization);
     if (source->file.len > 0 && !s3_is_header_value(token, strlen(token)))
         return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "%s does not hold a token on one line", source->file.data);
     if (source->kind == S3_SOURCE_CONTAINER) {
@@ -174,16 +261,9 @@ static ox_step renewal_obtain(struct ox_seq *s)
             ox_str_addf(&r->headers, "Authorization: %s\n", token);
         return renewal_ask(r, "GET", "", renewal_parse_answer);
     }
-    ox_str_adds(&r->headers, "Content-Type: application/x-www-form-urlencoded\n");
     ox_str_adds(&r->form, source->form.data);
     ox_percent_encode(&r->form, token);
-    return renewal_ask(r, "POST", "", renewal_parse_answer);
-}
-
-static void renewal_read_job(struct ox_job *job)
-{
-    struct s3_renewal *r = CONTAINER_OF(job, struct s3_renewal, read);
-    r->file_errno = ox_whole_file_read(r->credentials->source.file.data, DOCUMENT_BYTES_MAX, &r->file);
+    return renewal_post_form(r, "", source->kind == S3_SOURCE_AZURE_IDENTITY ? renewal_parse_token : renewal_parse_answer);
 }
 
 static ox_step renewal_read(struct ox_seq *s)
@@ -191,10 +271,7 @@ static ox_step renewal_read(struct ox_seq *s)
     struct s3_renewal *r = renewal_of(s);
     if (r->credentials->source.file.len == 0)
         return OX_GOTO(s, renewal_obtain);
-    r->read = (struct ox_job){.run = renewal_read_job, .lane = OX_LANE_POOL};
-    ox_seq_bind(s, &r->read.op, "read a file of credentials");
-    ox_job_submit(s->loop, &r->read);
-    return OX_THEN(s, renewal_obtain);
+    return renewal_load(r, r->credentials->source.file.data, renewal_obtain);
 }
 
 static bool keys_equal(const struct s3_keys *a, const struct s3_keys *b)
@@ -253,6 +330,7 @@ static void renewal_done(struct ox_seq *s, enum ox_err err)
     ox_str_fini(&r->url);
     ox_str_fini(&r->headers);
     ox_str_fini(&r->form);
+    json_decref(r->login.json);
     ox_free(r);
 }
 

@@ -10,6 +10,7 @@
 #include "base/text.h"
 
 #define PATH_BYTES_MAX 512
+#define HTTP_DATE "%a, %d %b %Y %H:%M:%S GMT"
 
 struct walk {
     XML_Parser parser;
@@ -102,4 +103,23 @@ bool s3_time_parse(const char *text, uint64_t *ret_ms)
         return false;
     *ret_ms = (uint64_t)seconds * 1000;
     return true;
+}
+
+bool s3_date_parse(const char *text, uint64_t *ret_ms)
+{
+    struct tm tm = {0};
+    const char *rest = strptime(text, HTTP_DATE, &tm);
+    int64_t seconds = rest && !*rest ? timegm(&tm) : 0;
+    if (seconds > 0)
+        *ret_ms = (uint64_t)seconds * 1000;
+    return seconds > 0;
+}
+
+void s3_date_add(struct ox_str *out, const char *name, uint64_t ms)
+{
+    char date[OX_TIME_TEXT_BYTES];
+    struct tm tm;
+    time_t seconds = (time_t)(ms / 1000);
+    OX_ASSERT(strftime(date, sizeof date, HTTP_DATE, gmtime_r(&seconds, &tm)) > 0);
+    ox_str_addf(out, "%s:%s\n", name, date);
 }

@@ -15,5 +15,9 @@ bool s3_xml_walk(struct ox_buf document, s3_xml_fn visit, void *ctx) OX_CHECKED;
 void s3_xml_find(struct ox_buf document, const char *suffix, struct ox_str *out);
 // Parses a time after 1970 such as "2024-05-01T12:00:00.250Z", to the second. The zone may also be an offset.
 bool s3_time_parse(const char *text, uint64_t *ret_ms) OX_CHECKED;
+// Parses a time after 1970 in HTTP's form, "Wed, 01 May 2024 12:00:00 GMT".
+bool s3_date_parse(const char *text, uint64_t *ret_ms) OX_CHECKED;
+// Appends a header line with a time in that form.
+void s3_date_add(struct ox_str *out, const char *name, uint64_t ms);
 
 #endif

@@ -7,7 +7,10 @@
 #include "base/encoding/base64.h"
 #include "base/text.h"
 #include "bucket/s3/answer.h"
+#include "bucket/s3/azure.h"
 #include "bucket/s3/credentials.h"
+#include "bucket/s3/google.h"
+#include "bucket/s3/split.h"
 #include "io/whole_file.h"
 
 #define ERROR_BYTES_MAX ((size_t)64 * 1024)
@@ -62,6 +65,18 @@ static void request_describe_listing(struct request *r)
     ox_percent_encode(&r->query, r->call->key);
 }
 
+static void request_describe_azure_listing(struct request *r)
+{
+    ox_str_adds(&r->query, "comp=list");
+    if (r->call->request.token)
+        s3_form_add(&r->query, "marker", r->call->request.token);
+    ox_str_addf(&r->query, "&maxresults=%u", OX_BUCKET_KEYS_MAX);
+    if (*r->s3->uri.prefix || *r->call->key)
+        s3_form_add(&r->query, "prefix", r->s3->uri.prefix);
+    ox_percent_encode(&r->query, r->call->key);
+    ox_str_adds(&r->query, "&restype=container");
+}
+
 static void request_describe_deletion(struct request *r)
 {
     OX_CLEANUP(ox_str_fini)
@@ -86,8 +101,10 @@ static void request_describe(struct request *r)
     x->trust = r->s3->trust.data;
     x->fresh = r->call->fresh;
     x->bytes_max = asked->verb == OX_BUCKET_GET ? OX_MAX(asked->length, ERROR_BYTES_MAX) : XML_BYTES_MAX;
-    ox_str_addf(&r->path, "/%s", uri->host_style ? "" : uri->bucket);
-    if (asked->verb == OX_BUCKET_LIST)
+    ox_str_addf(&r->path, "%s/%s", uri->root, uri->host_style ? "" : uri->bucket);
+    if (asked->verb == OX_BUCKET_LIST && uri->scheme == OX_BUCKET_AZBLOB)
+        request_describe_azure_listing(r);
+    else if (asked->verb == OX_BUCKET_LIST)
         request_describe_listing(r);
     else if (asked->keys)
         request_describe_deletion(r);
@@ -97,13 +114,28 @@ static void request_describe(struct request *r)
         x->parts = asked->parts;
         x->part_count = asked->count;
     }
-    ox_str_addf(&r->url, "%s%s%s%s", r->s3->origin.data, r->path.data, r->query.len ? "?" : "", ox_str_get(&r->query));
-    x->url = r->url.data;
 }
 
 static bool request_has_body(const struct request *r)
 {
     return r->call->request.verb == OX_BUCKET_PUT || r->call->request.keys;
+}
+
+// From here on the URL is a secret, because it may end with a SAS token.
+static void request_authorize(struct request *r, const struct s3_signed *canonical)
+{
+    const struct s3_uri *uri = &r->s3->uri;
+    ox_str_fini(&r->headers);
+    ox_str_fini(&r->url);
+    ox_str_addf(&r->url, "%s%s%s%s", r->s3->origin.data, r->path.data, r->query.len ? "?" : "", ox_str_get(&r->query));
+    if (uri->scheme == OX_BUCKET_AZBLOB)
+        azure_sign(canonical, uri->account, request_has_body(r) ? r->call->request.length : 0, &r->keys, &r->url, &r->headers);
+    else if (uri->scheme == OX_BUCKET_GS)
+        google_sign(canonical, &r->keys, &r->headers);
+    else
+        s3_sign(canonical, &r->keys, &r->headers);
+    r->exchange.url = r->url.data;
+    r->exchange.headers = r->headers.data;
 }
 
 // The signature covers the body through Content-MD5, which unlike SHA-256 every server checks.
@@ -130,9 +162,7 @@ static void request_sign(struct request *r)
                                   .payload = "UNSIGNED-PAYLOAD",
                                   .region = r->s3->uri.region,
                                   .now_ms = ox_wall_ms(r->seq.loop)};
-    ox_str_fini(&r->headers);
-    s3_sign(&canonical, &r->keys, &r->headers);
-    r->exchange.headers = r->headers.data;
+    request_authorize(r, &canonical);
 }
 
 // ---- steps, last first
@@ -184,8 +214,8 @@ static ox_step request_send(struct ox_seq *s)
     if (err != OX_OK)
         return request_fail(r, err);
     s3_keys_fini(&r->keys);
-    ox_str_adds(&r->keys.id, credentials->keys.id.data);
-    ox_str_adds(&r->keys.secret, credentials->keys.secret.data);
+    ox_str_adds(&r->keys.id, ox_str_get(&credentials->keys.id));
+    ox_str_adds(&r->keys.secret, ox_str_get(&credentials->keys.secret));
     ox_str_adds(&r->keys.token, ox_str_get(&credentials->keys.token));
     r->generation = credentials->generation;
     request_sign(r);
@@ -239,8 +269,14 @@ static void request_cancel(struct ox_op *op)
 
 static void s3_start(struct ox_bucket *bucket, struct ox_bucket_call *call)
 {
+    struct s3 *s3 = CONTAINER_OF(bucket, struct s3, bucket);
+    if ((call->request.keys && s3->uri.scheme != OX_BUCKET_S3) ||
+        (call->request.suffix && s3->uri.scheme == OX_BUCKET_AZBLOB)) {
+        s3_split_start(bucket, call);
+        return;
+    }
     struct request *r = ox_malloc(sizeof *r);
-    r->s3 = CONTAINER_OF(bucket, struct s3, bucket);
+    r->s3 = s3;
     r->s3->requests++;
     r->call = call;
     call->state = r;
@@ -285,8 +321,8 @@ static void s3_close(struct ox_bucket *bucket, struct ox_op *op)
 
 static enum ox_err s3_read_trust(struct s3 *s3, const struct ox_s3_options *options, struct ox_str *why)
 {
-    const char *path =
-        options->trust_file && *options->trust_file ? options->trust_file : s3_variable(options, "AWS_CA_BUNDLE");
+    const char *bundle = s3->uri.scheme == OX_BUCKET_S3 ? s3_variable(options, "AWS_CA_BUNDLE") : NULL;
+    const char *path = options->trust_file && *options->trust_file ? options->trust_file : bundle;
     if (!path)
         return OX_OK;
     int error = ox_whole_file_read(path, TRUST_BYTES_MAX, &s3->trust);

@@ -1,4 +1,4 @@
-// s3.h - the bucket port on the S3 API.
+// s3.h - the bucket port on the S3 API, and on the similar APIs of Google Cloud Storage and Azure Blob Storage.
 //
 //     s3://BUCKET[/PREFIX][?NAME=VALUE&...]
 //
@@ -6,6 +6,11 @@
 //   region       required without an endpoint; otherwise us-east-1 by default
 //   addressing   path (the default with an endpoint) or host (the default without one, unless the name has dots)
 //   profile      the section of the credentials file to use, whatever the broker's source of credentials is
+//
+//     gs://BUCKET[/PREFIX][?endpoint=URL]
+//     azblob://CONTAINER[/PREFIX]?account=NAME[&endpoint=URL][&profile=NAME]
+//
+// The endpoint of an emulator of Azure ends with /ACCOUNT.
 //
 // A URI is stored in the metadata and shown to users, so one with a user, a password or any other parameter is refused.
 #ifndef BUCKET_S3_S3_H
@@ -27,7 +32,9 @@ struct ox_s3_options {
     //   file           AWS_SHARED_CREDENTIALS_FILE, AWS_PROFILE
     //   container      AWS_CONTAINER_CREDENTIALS_RELATIVE_URI or _FULL_URI, AWS_CONTAINER_AUTHORIZATION_TOKEN[_FILE]
     // The instance service is at AWS_EC2_METADATA_SERVICE_ENDPOINT if that is set, and AWS_EC2_METADATA_DISABLED=true
-    // forbids it.
+    // forbids it; "instance" then means "auto". The other providers use the first of these that is configured:
+    //   gs       GOOGLE_APPLICATION_CREDENTIALS; with "instance", the metadata server (GCE_METADATA_HOST)
+    //   azblob   the URI's profile; AZURE_STORAGE_CONNECTION_STRING, _KEY or _SAS_TOKEN; AZURE_FEDERATED_TOKEN_FILE
     const char *credentials;
     const char *credentials_file; // in the format of ~/.aws/credentials; read again every 10 s and after a refusal
     const char *trust_file;       // the trusted authorities in PEM; without it AWS_CA_BUNDLE, or else the system's

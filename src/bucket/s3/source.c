@@ -8,7 +8,9 @@
 #include "base/encoding/properties.h"
 #include "base/sets/search.h"
 #include "base/text.h"
+#include "bucket/s3/azure.h"
 #include "bucket/s3/document.h"
+#include "bucket/s3/google.h"
 
 #define CONTAINER_HOST "169.254.170.2"
 #define INSTANCE_URL "http://169.254.169.254"
@@ -37,6 +39,12 @@ bool s3_is_header_value(const char *text, size_t len)
         if (text[i] < ' ' || text[i] > '~')
             return false;
     return len > 0;
+}
+
+void s3_form_add(struct ox_str *form, const char *name, const char *value)
+{
+    ox_str_addf(form, "%s%s=", form->len ? "&" : "", name);
+    ox_percent_encode(form, value);
 }
 
 static bool key_is_usable(const struct ox_str *key)
@@ -95,7 +103,7 @@ static const char *select_web_identity(const struct ox_s3_options *options, cons
 }
 
 // Without TLS, credentials may come only from this machine, or from the agents of ECS and EKS.
-static bool container_url_is_safe(const char *url)
+bool s3_url_is_private(const char *url)
 {
     static const char hosts[] = "localhost [::1] " CONTAINER_HOST " 169.254.170.23 [fd00:ec2::23]";
     if (!ox_starts_with(url, "http://"))
@@ -119,12 +127,17 @@ static const char *select_container(const struct ox_s3_options *options, struct 
     ox_str_adds(&source->authorization, text_or(s3_variable(options, "AWS_CONTAINER_AUTHORIZATION_TOKEN"), ""));
     if (source->authorization.len > 0 && !s3_is_header_value(source->authorization.data, source->authorization.len))
         return "AWS_CONTAINER_AUTHORIZATION_TOKEN contains a line break or a character outside ASCII";
-    return container_url_is_safe(source->url.data) ? NULL : "AWS_CONTAINER_CREDENTIALS_FULL_URI must use https://, a loopback address or a container agent's address";
+    return s3_url_is_private(source->url.data) ? NULL : "AWS_CONTAINER_CREDENTIALS_FULL_URI must use https://, a loopback address or a container agent's address";
+}
+
+static bool instance_is_disabled(const struct ox_s3_options *options)
+{
+    return strcasecmp(text_or(s3_variable(options, "AWS_EC2_METADATA_DISABLED"), ""), "true") == 0;
 }
 
 static const char *select_instance(const struct ox_s3_options *options, struct s3_source *source)
 {
-    if (strcasecmp(text_or(s3_variable(options, "AWS_EC2_METADATA_DISABLED"), ""), "true") == 0)
+    if (instance_is_disabled(options))
         return "bucketCredentialsSource=instance conflicts with AWS_EC2_METADATA_DISABLED=true";
     ox_str_adds(&source->url, text_or(s3_variable(options, "AWS_EC2_METADATA_SERVICE_ENDPOINT"), INSTANCE_URL));
     if (ox_ends_with(source->url.data, "/"))
@@ -156,6 +169,8 @@ static const char *select_any(const struct ox_s3_options *options, const struct 
     const char *name = *uri->profile ? "file" : text_or(options->credentials, "auto");
     bool automatic = strcmp(name, "auto") == 0;
     int kind = automatic ? select_automatically(options) : ox_strings_index((const void *)names, OX_COUNT(names), name);
+    if (kind == S3_SOURCE_INSTANCE && instance_is_disabled(options) && select_automatically(options) >= 0)
+        kind = select_automatically(options); // the setting is meant for a bucket on Google Cloud
     if (kind < 0)
         return automatic
                    ? "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the broker's environment, or use the "
@@ -167,15 +182,30 @@ static const char *select_any(const struct ox_s3_options *options, const struct 
     case S3_SOURCE_WEB_IDENTITY: return select_web_identity(options, uri, source);
     case S3_SOURCE_CONTAINER: return select_container(options, source);
     case S3_SOURCE_INSTANCE: return select_instance(options, source);
+    case S3_SOURCE_GOOGLE_FILE: // these three have no name in the setting
+    case S3_SOURCE_GOOGLE_METADATA:
+    case S3_SOURCE_AZURE_IDENTITY:
     case S3_SOURCE_ENVIRONMENT: break;
     }
     return select_environment(options, keys);
 }
 
+static const char *select_for_provider(const struct ox_s3_options *options, struct s3_source *source, struct s3_keys *keys)
+{
+    const struct s3_uri *uri = &source->uri;
+    if (uri->scheme == OX_BUCKET_S3 || *uri->profile)
+        return select_any(options, uri, source, keys);
+    const char *wrong = uri->scheme == OX_BUCKET_GS ? google_select(options, source) : azure_select(options, source, keys);
+    if (!wrong && source->kind >= S3_SOURCE_GOOGLE_FILE && *uri->endpoint && !s3_url_is_private(uri->endpoint))
+        return "a bearer token needs an endpoint with https://";
+    return wrong;
+}
+
 enum ox_err s3_source_select(const struct ox_s3_options *options, const struct s3_uri *uri, struct s3_source *source,
                              struct s3_keys *keys, struct ox_str *why)
 {
-    const char *wrong = select_any(options, uri, source, keys);
+    source->uri = *uri;
+    const char *wrong = select_for_provider(options, source, keys);
     if (wrong)
         ox_str_addf(why, "the broker has no credentials for the bucket %s: %s", uri->bucket, wrong);
     return wrong ? OX_E_BUCKET_MISCONFIGURED : OX_OK;
@@ -192,17 +222,22 @@ void s3_source_fini(struct s3_source *source)
 
 const char *s3_source_name(const struct s3_source *source)
 {
-    static const char *const names[] = {"the environment", "the credentials file", "the token service (STS)",
-                                        "the container endpoint", "the instance metadata service"};
+    static const char *const names[] = {"the environment",
+                                        "the credentials file",
+                                        "the token service (STS)",
+                                        "the container endpoint",
+                                        "the instance metadata service",
+                                        "Google's token service",
+                                        "Google's metadata server",
+                                        "Microsoft Entra ID"};
     return names[source->kind];
 }
 
 // ---- formats
 
-static void parse_profile(struct ox_buf document, const char *profile, struct s3_keys *keys)
+// `names` ends with NULL, and each has its place in `values`.
+static void parse_section(struct ox_buf document, const char *profile, const char *const *names, struct ox_str *const *values)
 {
-    static const char *const names[] = {"aws_access_key_id", "aws_secret_access_key", "aws_session_token"};
-    struct ox_str *values[] = {&keys->id, &keys->secret, &keys->token};
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_strndup((const char *)document.data, document.len);
     bool inside = false;
@@ -214,13 +249,19 @@ static void parse_profile(struct ox_buf document, const char *profile, struct s3
             continue;
         }
         const char *name = ox_properties_trim(strsep(&value, "="));
-        for (size_t i = 0; inside && value && i < OX_COUNT(names); i++) {
+        for (size_t i = 0; inside && value && names[i]; i++) {
             if (strcasecmp(name, names[i]) != 0)
                 continue;
             ox_str_fini(values[i]);
             ox_str_adds(values[i], ox_properties_unquote(value));
         }
     }
+}
+
+static void parse_profile(struct ox_buf document, const char *profile, struct s3_keys *keys)
+{
+    static const char *const names[] = {"aws_access_key_id", "aws_secret_access_key", "aws_session_token", NULL};
+    parse_section(document, profile, names, (struct ox_str *[]){&keys->id, &keys->secret, &keys->token});
 }
 
 static bool parse_sts(struct ox_buf document, struct s3_keys *keys)
@@ -255,4 +296,43 @@ bool s3_source_parse(const struct s3_source *source, struct ox_buf document, str
     else if (!(source->kind == S3_SOURCE_WEB_IDENTITY ? parse_sts(document, keys) : parse_json(document, keys)))
         return false;
     return keys_are_usable(keys);
+}
+
+const char *s3_source_parse_azure(const struct s3_source *source, const char *text, struct s3_keys *keys)
+{
+    static const char *const names[] = {"connection_string", "key", "sas_token", NULL}; // as in ~/.azure/config
+    struct ox_str secrets[AZURE_SECRETS] = {0};
+    if (*text)
+        parse_section(ox_buf_static(text, strlen(text)), source->profile.data, names,
+                      (struct ox_str *[]){&secrets[AZURE_CONNECTION_STRING], &secrets[AZURE_KEY], &secrets[AZURE_SAS_TOKEN]});
+    const char *wrong = azure_keys_parse(&source->uri, secrets, keys);
+    for (size_t i = 0; i < AZURE_SECRETS; i++)
+        ox_str_fini(&secrets[i]);
+    return wrong;
+}
+
+// The members are those of RFC 6749, or of Google's generateAccessToken.
+bool s3_source_parse_token(struct ox_buf document, uint64_t now_ms, struct s3_keys *keys)
+{
+    json_t *json = ox_json_parse(document);
+    ox_str_adds(&keys->token, ox_json_text_or(json, "access_token", ox_json_text_or(json, "accessToken", "")));
+    json_int_t seconds = ox_json_int_or(json, "expires_in", -1);
+    if (seconds >= 0 && seconds <= INT32_MAX)
+        keys->expires_ms = now_ms + (uint64_t)seconds * 1000;
+    const char *end = ox_json_text(json, "expireTime");
+    bool valid = !end || s3_time_parse(end, &keys->expires_ms);
+    json_decref(json);
+    return valid && key_is_usable(&keys->token);
+}
+
+void s3_source_parse_refusal(struct ox_buf document, struct ox_str *code)
+{
+    s3_xml_find(document, "/Error/Code", code);
+    json_t *json = ox_json_parse(document);
+    json_int_t number = json_integer_value(json_array_get(json_object_get(json, "error_codes"), 0));
+    if (number > 0)
+        ox_str_addf(code, "AADSTS%lld", number);
+    else
+        ox_str_adds(code, ox_json_text_or(json, "error", ox_json_text_or(json_object_get(json, "error"), "status", "")));
+    json_decref(json);
 }

@@ -13,9 +13,26 @@
 #define DIGITS "0123456789"
 #define LOWER "abcdefghijklmnopqrstuvwxyz"
 #define UPPER "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-#define NO_SECRETS "credentials come from the AWS_* variables or the setting bucketCredentialsFilePath"
 
-enum parameter { PARAMETER_ENDPOINT, PARAMETER_REGION, PARAMETER_ADDRESSING, PARAMETER_PROFILE, PARAMETERS };
+enum parameter {
+    PARAMETER_ENDPOINT,
+    PARAMETER_REGION,
+    PARAMETER_ADDRESSING,
+    PARAMETER_PROFILE,
+    PARAMETER_ACCOUNT,
+    PARAMETERS
+};
+
+static const struct syntax {
+    const char *start, *example, *parameters, *credentials;
+} syntaxes[OX_BUCKET_SCHEMES] = {
+    [OX_BUCKET_S3] = {"s3://", "BUCKET/PREFIX?endpoint=URL&region=REGION", "endpoint, region, addressing and profile",
+                      "the AWS_* variables or the setting bucketCredentialsFilePath"},
+    [OX_BUCKET_GS] = {"gs://", "BUCKET/PREFIX", "endpoint",
+                      "GOOGLE_APPLICATION_CREDENTIALS or the setting bucketCredentialsSource"},
+    [OX_BUCKET_AZBLOB] = {"azblob://", "CONTAINER/PREFIX?account=NAME", "account, endpoint and profile",
+                          "the AZURE_* variables or the setting bucketCredentialsFilePath"},
+};
 
 static bool text_is_made_of(const char *text, const char *characters, size_t len_min, size_t len_max)
 {
@@ -31,8 +48,12 @@ static bool uri_refuse(struct ox_str *why, const char *cause)
 
 static bool uri_set_bucket(struct s3_uri *uri, const char *name, struct ox_str *why)
 {
-    if (!text_is_made_of(name, LOWER DIGITS ".-", 3, sizeof uri->bucket - 1) || strchr(".-", *name) ||
-        strchr(".-", name[strlen(name) - 1]) || strstr(name, ".."))
+    if (uri->scheme == OX_BUCKET_AZBLOB && (!text_is_made_of(name, LOWER DIGITS "-", 3, 63) || strstr(name, "--")))
+        return uri_refuse(why, "a container's name has 3 to 63 lower-case letters, digits and single hyphens; the "
+                               "storage account belongs in ?account=");
+    const char *characters = uri->scheme == OX_BUCKET_GS ? LOWER DIGITS "._-" : LOWER DIGITS ".-";
+    if (!text_is_made_of(name, characters, 3, sizeof uri->bucket - 1) || strchr("._-", *name) ||
+        strchr("._-", name[strlen(name) - 1]) || strstr(name, ".."))
         return uri_refuse(why,
                           "a bucket's name has 3 to 63 lower-case letters, digits, dots and hyphens, and begins and "
                           "ends with a letter or digit; the server's address belongs in ?endpoint=");
@@ -73,10 +94,17 @@ static bool uri_set_endpoint(struct s3_uri *uri, char *url, struct ox_str *why)
     char *host = strchr(url, '/') + 2;
     if (ox_ends_with(host, "/"))
         host[strlen(host) - 1] = 0;
+    char *path = strchr(host, '/');
+    if (path && *uri->account && strcmp(path + 1, uri->account) == 0) {
+        snprintf(uri->root, sizeof uri->root, "/%s", uri->account);
+        *path = 0;
+    }
     size_t len = host_len(host);
     int64_t default_port = tls ? 443 : 80, port = default_port;
     if (len == 0 || len > 253 || (host[len] && (host[len] != ':' || ox_parse_i64(host + len + 1, 1, 65535, &port))))
-        return uri_refuse(why, "the endpoint must be http[s]://HOST[:PORT], without a user or a path");
+        return uri_refuse(
+            why, *uri->account ? "the endpoint must be http[s]://HOST[:PORT][/ACCOUNT], without a container or a token"
+                               : "the endpoint must be http[s]://HOST[:PORT], without a user or a path");
     host[len] = 0;
     snprintf(uri->endpoint, sizeof uri->endpoint, port == default_port ? "%s" : "%s:%d", url, (int)port);
     return true;
@@ -85,7 +113,7 @@ static bool uri_set_endpoint(struct s3_uri *uri, char *url, struct ox_str *why)
 // A certificate for *.s3.amazonaws.com does not cover a bucket's name with dots.
 static bool uri_default_host_style(const struct s3_uri *uri)
 {
-    return !*uri->endpoint && !strchr(uri->bucket, '.');
+    return uri->scheme == OX_BUCKET_S3 && !*uri->endpoint && !strchr(uri->bucket, '.');
 }
 
 static bool uri_set_addressing(struct s3_uri *uri, const char *value, struct ox_str *why)
@@ -102,9 +130,14 @@ static bool uri_set_addressing(struct s3_uri *uri, const char *value, struct ox_
 static bool uri_set_parameters(struct s3_uri *uri, struct ox_str values[PARAMETERS], struct ox_str *why)
 {
     const char *region = values[PARAMETER_REGION].data, *profile = values[PARAMETER_PROFILE].data;
+    const char *account = ox_str_get(&values[PARAMETER_ACCOUNT]);
+    if (uri->scheme == OX_BUCKET_AZBLOB && !text_is_made_of(account, LOWER DIGITS, 3, sizeof uri->account - 1))
+        return uri_refuse(
+            why, "the URI needs ?account= with the storage account's name of 3 to 24 lower-case letters and digits");
+    snprintf(uri->account, sizeof uri->account, "%s", account);
     if (values[PARAMETER_ENDPOINT].data && !uri_set_endpoint(uri, values[PARAMETER_ENDPOINT].data, why))
         return false;
-    if (!region && !*uri->endpoint)
+    if (uri->scheme == OX_BUCKET_S3 && !region && !*uri->endpoint)
         return uri_refuse(why, "the URI needs ?region= for a bucket on AWS, or ?endpoint= for another server");
     if (region && !text_is_made_of(region, LOWER UPPER DIGITS "_-", 1, sizeof uri->region - 1))
         return uri_refuse(why, "the region may have up to 63 letters, digits, hyphens and underscores");
@@ -116,16 +149,16 @@ static bool uri_set_parameters(struct s3_uri *uri, struct ox_str values[PARAMETE
 }
 
 // Decodes one NAME=VALUE into its place among the values.
-static bool uri_read_parameter(char *name, struct ox_str values[PARAMETERS], struct ox_str *why)
+static bool uri_read_parameter(const struct syntax *syntax, char *name, struct ox_str values[PARAMETERS], struct ox_str *why)
 {
-    static const char *const names[PARAMETERS] = {"endpoint", "region", "addressing", "profile"};
+    static const char *const names[PARAMETERS] = {"endpoint", "region", "addressing", "profile", "account"};
     char *value = name;
     strsep(&value, "=");
     int index = ox_strings_index((const void *)names, PARAMETERS, name);
-    if (index < 0) {
+    if (index < 0 || !ox_words_have(syntax->parameters, ", ", name, strlen(name))) {
         bool quotable = value && text_is_made_of(name, LOWER UPPER "_-", 1, 24);
-        ox_str_addf(why, "the URI has an unknown parameter%s%s; it takes endpoint, region, addressing and profile, and %s",
-                    quotable ? " " : "", quotable ? name : "", NO_SECRETS);
+        ox_str_addf(why, "the URI has an unknown parameter%s%s; it takes %s, and credentials come from %s",
+                    quotable ? " " : "", quotable ? name : "", syntax->parameters, syntax->credentials);
         return false;
     }
     if (values[index].data || !value || !*value || ox_percent_decode(&values[index], value, strlen(value)) != OX_OK) {
@@ -137,15 +170,21 @@ static bool uri_read_parameter(char *name, struct ox_str values[PARAMETERS], str
 
 static bool uri_read(char *text, struct s3_uri *uri, struct ox_str values[PARAMETERS], struct ox_str *why)
 {
-    if (!ox_starts_with(text, "s3://"))
-        return uri_refuse(why, "a bucket's URI is s3://BUCKET/PREFIX?endpoint=URL&region=REGION");
-    if (strchr(text, '@'))
-        return uri_refuse(why, "the URI must not contain a user or a password; " NO_SECRETS);
-    char *query = text + strlen("s3://"), *prefix = strsep(&query, "?"), *bucket = strsep(&prefix, "/");
+    uri->scheme = ox_bucket_scheme_find(text) ? ox_bucket_scheme_of(text) : OX_BUCKET_S3;
+    const struct syntax *syntax = &syntaxes[uri->scheme];
+    if (!ox_starts_with(text, syntax->start)) {
+        ox_str_addf(why, "a bucket's URI is %s%s", syntax->start, syntax->example);
+        return false;
+    }
+    if (strchr(text, '@')) {
+        ox_str_addf(why, "the URI must not contain a user or a password; credentials come from %s", syntax->credentials);
+        return false;
+    }
+    char *query = text + strlen(syntax->start), *prefix = strsep(&query, "?"), *bucket = strsep(&prefix, "/");
     if (!uri_set_bucket(uri, bucket, why) || !uri_set_prefix(uri, prefix ? prefix : "", why))
         return false;
     while (query && *query)
-        if (!uri_read_parameter(strsep(&query, "&"), values, why))
+        if (!uri_read_parameter(syntax, strsep(&query, "&"), values, why))
             return false;
     return uri_set_parameters(uri, values, why);
 }
@@ -167,12 +206,16 @@ enum ox_err ox_s3_uri_check(const char *uri, struct ox_str *out, struct ox_str *
     struct s3_uri parts;
     if (s3_uri_parse(uri, &parts, why) != OX_OK)
         return OX_E_INVALID;
-    ox_str_addf(out, "s3://%s/%s", parts.bucket, parts.prefix);
+    ox_str_addf(out, "%s%s/%s", syntaxes[parts.scheme].start, parts.bucket, parts.prefix);
     ox_str_truncate(out, out->len - 1);
     ox_str_adds(out, "?");
+    if (*parts.account)
+        ox_str_addf(out, "account=%s&", parts.account);
     if (*parts.endpoint)
-        ox_str_addf(out, "endpoint=%s&", parts.endpoint);
-    ox_str_addf(out, "region=%s", parts.region);
+        ox_str_addf(out, "endpoint=%s%s&", parts.endpoint, parts.root);
+    if (parts.scheme == OX_BUCKET_S3)
+        ox_str_addf(out, "region=%s&", parts.region);
+    ox_str_truncate(out, out->len - 1);
     if (parts.host_style != uri_default_host_style(&parts))
         ox_str_addf(out, "&addressing=%s", parts.host_style ? "host" : "path");
     if (*parts.profile)
@@ -191,6 +234,10 @@ void s3_uri_origin(const struct s3_uri *uri, struct ox_str *out)
     struct ox_str endpoint = {0};
     if (*uri->endpoint)
         ox_str_adds(&endpoint, uri->endpoint);
+    else if (uri->scheme == OX_BUCKET_GS)
+        ox_str_adds(&endpoint, "https://storage.googleapis.com");
+    else if (uri->scheme == OX_BUCKET_AZBLOB)
+        ox_str_addf(&endpoint, "https://%s.blob.core.windows.net", uri->account);
     else
         s3_aws_origin("s3", uri->region, &endpoint);
     const char *host = strchr(endpoint.data, '/') + 2;

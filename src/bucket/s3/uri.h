@@ -1,17 +1,21 @@
-// uri.h - the parts of an s3:// URI, whose syntax is in s3.h.
+// uri.h - the parts of a bucket's URI, whose syntax is in s3.h.
 #ifndef BUCKET_S3_URI_H
 #define BUCKET_S3_URI_H
 
 #include "base/str.h"
+#include "bucket/scheme.h"
 
 // Every text is checked, so that it needs no escaping in a URL, a header or XML.
 struct s3_uri {
+    enum ox_bucket_scheme scheme;
     char bucket[64];
     char prefix[258];   // "", or ending with '/'
-    char endpoint[280]; // "http[s]://HOST[:PORT]" in lower case, without a default port; "" for AWS's
+    char endpoint[280]; // "http[s]://HOST[:PORT]" in lower case, without a default port; "" for the provider's
     char region[64];
     char profile[64]; // or ""
     bool host_style;  // the bucket's name is part of the host name
+    char account[25]; // Azure's storage account
+    char root[26];    // the endpoint's path: "/ACCOUNT" on an emulator of Azure, otherwise ""
 };
 
 // Parses a URI. Errors: INVALID, with the cause appended to `why`.

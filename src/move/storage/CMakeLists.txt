@@ -1,6 +1,6 @@
 # The storage switch: registry of places, the directive, its stages; moving the data.
 ox_module(NAME move/storage LEVEL 6
-    USES base io wire/records metastore ledger ledger/bucket mledger schema
+    USES base io wire/records metastore bucket ledger ledger/bucket mledger schema
     FOLDERS . core peers registry copy loss switch tier operations
     PACKAGES jansson
     TEST_USES sim sim/place ledger/store wire

@@ -1,4 +1,5 @@
 // bookie_clusters.c - oxbowctl bookie-clusters: the verbs that are more than one request.
+#include "bucket/scheme.h"
 #include "oxbowctl/verbs/bookie_clusters.h"
 
 #include <string.h>
@@ -60,7 +61,7 @@ int ctl_clusters_register(struct ctl *ctl)
 
 static const char *unregistered_advice(const char *uri)
 {
-    if (uri && strncmp(uri, "s3:", 3) == 0)
+    if (uri && ox_bucket_scheme_find(uri))
         return "the objects under this prefix can be deleted";
     return uri && strncmp(uri, "zk", 2) == 0 ? "its bookies can be stopped, unless other systems use them"
                                              : "it can be deleted";

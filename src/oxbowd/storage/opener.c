@@ -105,7 +105,8 @@ static char *opener_canonical(struct ox_place_opener *opener, const char *uri, c
     if (strncmp(uri, EMBEDDED, strlen(EMBEDDED)) == 0)
         *why = "the directory is missing: use embedded:DIR";
     else
-        *why = "unknown kind of storage: use zk+hierarchical://HOST:PORT/ledgers, s3://BUCKET/PREFIX or embedded:DIR";
+        *why = "unknown kind of storage: use zk+hierarchical://HOST:PORT/ledgers, s3://BUCKET/PREFIX, "
+               "gs://BUCKET/PREFIX, azblob://CONTAINER/PREFIX?account=NAME or embedded:DIR";
     return NULL;
 }
 

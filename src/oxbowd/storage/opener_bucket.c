@@ -139,7 +139,7 @@ static ox_step outer_next(struct ox_seq *s)
 static ox_step opening_checked(struct ox_seq *s)
 {
     struct bucket_opening *b = opening_of(s);
-    b->outer_len = strlen("s3:/");
+    b->outer_len = strcspn(b->uri, "/") + 1;
     return s->err == OX_OK && b->ret ? OX_GOTO(s, outer_next) : opening_close(b, s->err);
 }
 

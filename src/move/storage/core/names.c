@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "bucket/scheme.h"
 #include "move/storage/core/records.h"
 
 // Siblings of a place's node in the store, and siblings of its name in the REST paths.
@@ -43,12 +44,14 @@ struct storage_place *storage_place_find(const struct ox_storage *st, const char
 
 bool ox_storage_uri_is_bucket(const char *uri)
 {
-    return ox_starts_with(uri, "s3:");
+    return ox_bucket_scheme_find(uri) != NULL;
 }
 
 const char *ox_storage_uri_shown(const char *uri)
 {
-    return ox_storage_uri_is_bucket(uri) ? "s3://..." : uri;
+    if (ox_storage_uri_is_bucket(uri))
+        return ox_bucket_scheme_find(uri);
+    return strchr(uri, '=') ? "..." : uri; // it may be a signed URL or a connection string
 }
 
 struct ox_place_caps storage_caps(const struct ox_storage *st, const struct storage_place *p)

@@ -1,0 +1,109 @@
+// split.c - the first part that fails ends the call, once the parts beside it are done.
+#include "bucket/s3/split.h"
+
+#include "io/seq.h"
+
+#define PARTS_MAX 32u
+#define FIRST_GET_BYTES ((size_t)64 * 1024)
+
+struct split {
+    struct ox_seq seq;
+    struct ox_bucket *bucket;
+    struct ox_bucket_call *call;
+    size_t started; // parts, in all batches
+    bool canceled;
+    struct ox_bucket_call parts[PARTS_MAX];
+};
+
+static struct split *split_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct split, seq);
+}
+
+static struct ox_bucket_call *split_fork(struct split *p, const char *key)
+{
+    struct ox_bucket_call *part = &p->parts[p->started % PARTS_MAX];
+    *part = (struct ox_bucket_call){.traffic = p->call->traffic, .key = key, .fresh = p->call->fresh && p->started < PARTS_MAX};
+    p->started++;
+    ox_seq_fork(&p->seq, &part->op, "a part of a bucket's call");
+    return part;
+}
+
+static ox_step split_fail(struct split *p)
+{
+    for (const struct ox_bucket_call *part = p->parts; !p->canceled && part < p->parts + PARTS_MAX; part++)
+        if (part->op.err != OX_OK)
+            return OX_FINISH(&p->seq, ox_bucket_explain(p->call, part->op.err, "%s", part->why));
+    return OX_FINISH(&p->seq, ox_bucket_explain(p->call, OX_E_CANCELED, "%s", ox_err_text(OX_E_CANCELED)));
+}
+
+static ox_step split_delete(struct ox_seq *s)
+{
+    struct split *p = split_of(s);
+    const struct ox_bucket_request *asked = &p->call->request;
+    if (s->err != OX_OK || p->canceled)
+        return split_fail(p);
+    if (p->started == asked->count)
+        return OX_FINISH(s, OX_OK);
+    for (size_t i = 0; i < PARTS_MAX && p->started < asked->count; i++)
+        ox_bucket_delete(p->bucket, split_fork(p, asked->keys[p->started]));
+    return OX_JOIN(s, split_delete);
+}
+
+// Runs after each get, until one has returned the suffix.
+static ox_step split_get_end(struct ox_seq *s)
+{
+    struct split *p = split_of(s);
+    const struct ox_bucket_call *last = &p->parts[p->started - 1];
+    if (s->err != OX_OK || p->canceled)
+        return split_fail(p);
+    if (last->object_bytes != p->parts[0].object_bytes)
+        return OX_FINISH(s, ox_bucket_explain(p->call, OX_E_BUCKET_UNAVAILABLE,
+                                              "the size of the object %s changed between two requests", last->key));
+    size_t length = OX_MIN(p->call->request.length, last->object_bytes);
+    if (last->request.offset + last->data.len < last->object_bytes) {
+        ox_bucket_get(p->bucket, split_fork(p, last->key), last->object_bytes - length, length);
+        return OX_JOIN(s, split_get_end);
+    }
+    OX_ASSERT(last->data.len == length);
+    p->call->data = ox_buf_ref(last->data);
+    p->call->object_bytes = last->object_bytes;
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step split_get_start(struct ox_seq *s)
+{
+    struct split *p = split_of(s);
+    if (p->canceled)
+        return split_fail(p);
+    ox_bucket_get(p->bucket, split_fork(p, p->call->key), 0, OX_MIN(p->call->request.length, FIRST_GET_BYTES));
+    return OX_JOIN(s, split_get_end);
+}
+
+static void split_done(struct ox_seq *s, enum ox_err err)
+{
+    struct split *p = split_of(s);
+    ox_op_finish(&p->call->op, err);
+    for (size_t i = 0; i < PARTS_MAX; i++)
+        ox_bucket_call_fini(&p->parts[i]);
+    ox_free(p);
+}
+
+static void split_cancel(struct ox_op *op)
+{
+    struct split *p = CONTAINER_OF(op, struct ox_bucket_call, op)->state;
+    p->canceled = true;
+    for (size_t i = 0; i < PARTS_MAX; i++)
+        ox_op_cancel(&p->parts[i].op);
+}
+
+void s3_split_start(struct ox_bucket *bucket, struct ox_bucket_call *call)
+{
+    OX_ASSERT(call->request.keys || call->request.suffix);
+    struct split *p = ox_malloc(sizeof *p);
+    p->bucket = bucket;
+    p->call = call;
+    call->state = p;
+    call->op.cancel = split_cancel;
+    ox_seq_start(&p->seq, bucket->loop, "split a call", call->request.keys ? split_delete : split_get_start, split_done);
+}

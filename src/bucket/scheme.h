@@ -1,0 +1,12 @@
+// scheme.h - tells the URI of a bucket from that of another storage.
+#ifndef BUCKET_SCHEME_H
+#define BUCKET_SCHEME_H
+
+enum ox_bucket_scheme { OX_BUCKET_S3, OX_BUCKET_GS, OX_BUCKET_AZBLOB, OX_BUCKET_SCHEMES };
+
+// The scheme with which the text begins, or OX_BUCKET_SCHEMES if it is not a bucket's.
+enum ox_bucket_scheme ox_bucket_scheme_of(const char *uri);
+// A static text such as "s3://..." to show in place of a bucket's URI, or NULL if the text is not one.
+const char *ox_bucket_scheme_find(const char *uri);
+
+#endif
