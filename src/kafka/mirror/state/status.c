@@ -63,6 +63,7 @@ void groups_report_fini(struct ox_mirror_groups_report *report)
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         notes_fini(&report->lists[i]);
     notes_fini(&report->unmirrored);
+    notes_fini(&report->uncopied);
     notes_fini(&report->split);
     ox_free(report->error);
     ox_free(report->awaited);
@@ -129,6 +130,7 @@ json_t *groups_report_encode(const struct ox_mirror_groups_report *report)
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         json_object_set_new(out, ox_mirror_group_list_names[i], notes_encode(&report->lists[i], true));
     json_object_set_new(out, "unmirrored", notes_encode(&report->unmirrored, true));
+    json_object_set_new(out, "uncopied", notes_encode(&report->uncopied, true));
     json_object_set_new(out, "split", notes_encode_names(&report->split));
     json_object_set_new(out, "synced", json_integer(report->synced));
     json_object_set_new(out, "awaitedTopic", ox_json_string(report->awaited));
@@ -199,6 +201,7 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         notes_decode(&status->groups.lists[i], json_object_get(groups, ox_mirror_group_list_names[i]));
     notes_decode(&status->groups.unmirrored, json_object_get(groups, "unmirrored"));
+    notes_decode(&status->groups.uncopied, json_object_get(groups, "uncopied"));
     OX_JSON_EACH(json_object_get(groups, "split"), name)
         if (json_is_string(name))
             notes_add(&status->groups.split, json_string_value(name), "");

@@ -23,6 +23,7 @@ struct ox_mirror_groups_report {
     char *awaited;                              // a topic whose records have held offsets back, or NULL
     struct ox_map lists[OX_MIRROR_GROUP_LISTS]; // notes: group ids by topic
     struct ox_map unmirrored;                   // notes: by topic, sentences on what else its groups need
+    struct ox_map uncopied;                     // notes: by topic, sentences on share groups that cannot continue here
     struct ox_map split;                        // notes, of which only the names count: see sync/leaders.h
 };
 

@@ -16,6 +16,8 @@ struct worker {
     const struct oxk_list_groups_response_group *group;
     char what[200]; // the group, for errors
     struct oxk_offset_fetch_request request;
+    struct oxk_describe_share_group_offsets_request share_request;
+    struct oxk_describe_share_group_offsets_request_group share;
     struct ox_source_call call;
     struct ox_op check;
 };
@@ -100,10 +102,9 @@ static bool group_has_offsets(const struct oxk_list_groups_response_group *g)
     return strcmp(g->protocol_type, "connect") != 0;
 }
 
-// Share groups have neither committed offsets nor a leader.
 static bool read_wants(struct group_read *read, const struct oxk_list_groups_response_group *g)
 {
-    if (strcmp(g->protocol_type, "share") == 0 || !ox_patterns_match(&read->sync->filters->groups_include, g->group_id) ||
+    if (!ox_patterns_match(&read->sync->filters->groups_include, g->group_id) ||
         ox_patterns_match(&read->sync->filters->groups_exclude, g->group_id))
         return false;
     bool valid = ox_utf8_valid(g->group_id, strlen(g->group_id));
@@ -167,6 +168,33 @@ static ox_step worker_fetched(struct ox_seq *s)
     return OX_GOTO(s, worker_check);
 }
 
+static ox_step worker_described_share(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    struct group_read *read = w->lister->read;
+    const struct oxk_describe_share_group_offsets_response *response = w->call.call.response;
+    if (s->err)
+        return worker_fetched(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *sentence = ox_asprintf("the state of share %s is not copied, so its waiting records would be skipped", w->what);
+    read_note_code(read, w->what, response->n_groups ? response->groups->error_code : OX_KAFKA_UNKNOWN_SERVER_ERROR);
+    for (size_t t = 0; response->n_groups && t < response->groups->n_topics; t++)
+        if (sync_topic_find(read->sync, response->groups->topics[t].topic_name))
+            notes_add(&read->report->uncopied, response->groups->topics[t].topic_name, sentence);
+    return OX_GOTO(s, worker_fetch);
+}
+
+static ox_step worker_describe_share(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    w->share.group_id = w->group->group_id;
+    w->share_request = (struct oxk_describe_share_group_offsets_request){.groups = &w->share, .n_groups = 1};
+    w->call = (struct ox_source_call){.key = OX_KAFKA_API_DESCRIBE_SHARE_GROUP_OFFSETS, .node = w->lister->listing.node};
+    ox_seq_bind(s, &w->call.op, "mirror.groups.share");
+    ox_source_call(w->lister->read->sync->source, &w->call, &w->share_request);
+    return OX_WAIT(s, worker_described_share);
+}
+
 static ox_step worker_fetch(struct ox_seq *s)
 {
     struct worker *w = worker_of(s);
@@ -184,6 +212,8 @@ static ox_step worker_fetch(struct ox_seq *s)
     w->request.group_id = w->group->group_id;
     w->request.topics = NULL;
     snprintf(w->what, sizeof w->what, "group '%.180s'", w->request.group_id);
+    if (strcmp(w->group->protocol_type, "share") == 0)
+        return OX_GOTO(s, worker_describe_share);
     w->call = (struct ox_source_call){
         .key = OX_KAFKA_API_OFFSET_FETCH, .version_min = 2, .version_max = 7, .node = l->listing.node};
     ox_seq_bind(s, &w->call.op, "mirror.groups.fetch");

@@ -145,6 +145,10 @@ static void judge_groups(struct judge *j, const struct planned_topic *t, bool la
         judge_if(j, true, TAKEOVER, "unmirrored",
                  "%s. Add them to the mirror. If they or the group are not needed here, list them in %s or %s",
                  unmirrored->texts[i], OX_MIRROR_TOPICS_EXCLUDE, OX_MIRROR_GROUPS_EXCLUDE);
+    const struct note *uncopied = notes_get(&j->status->groups.uncopied, t->name);
+    for (size_t i = 0; i < uncopied->count; i++)
+        judge_if(j, true, TAKEOVER, "shareGroup", "%s. If the group is not needed here, list it in %s",
+                 uncopied->texts[i], OX_MIRROR_GROUPS_EXCLUDE);
     judge_group_list(
         j, OX_MIRROR_GROUPS_ACTIVE, WARNING,
         "had members at the source at the last sync; what they read after the failover is read again here");
