@@ -3,6 +3,7 @@
 #define OXBOWD_BROKER_H
 
 #include "admin/admin.h"
+#include "bucket/s3/s3.h"
 #include "io/file.h"
 #include "io/seq.h"
 #include "io/stream.h"
@@ -106,6 +107,7 @@ struct oxbowd {
     struct token_key token_key;
     struct ox_access access; // open if the shard has `auth`
     struct ox_kafka kafka;
+    struct ox_s3_options aws;  // for `kafka`
     const char *kafka_address; // NULL without a Kafka listener
     struct ox_admin *admin;
     struct ox_registry *registry;

@@ -30,6 +30,7 @@ SHOWN = {
     "mirror.topics.exclude": ShownBy(SCENARIOS, "test_patterns_add_and_stop_topics", "TOPICS_EXCLUDE"),
     "mirror.topics.include": ShownBy(SCENARIOS, "test_patterns_add_and_stop_topics", "TOPICS_INCLUDE"),
     "mirror.unclean.leader.election.enable": ShownBy(SCENARIOS, "test_divergence_at_equal_length_is_found", "_UNCLEAN"),
+    "sasl.aws.region": ShownBy("tests/kafka/test_msk.py", "test_mistakes_are_named"),
     "sasl.jaas.config": ShownBy(SECURED, "test_each_way_to_log_in", "jaas("),
     **{f"sasl.oauthbearer.{name}": ShownBy(SETTINGS, "login") for name in f"{BEARER} scope extensions".split()},
     **{f"https.ca.{form}": ShownBy(SETTINGS, "login") for form in ("location", "base64", "pem")},

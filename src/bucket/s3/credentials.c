@@ -9,6 +9,7 @@
 #include "bucket/s3/google.h"
 #include "io/whole_file.h"
 
+#define TRUST_BYTES_MAX ((size_t)4 * 1024 * 1024)
 #define DOCUMENT_BYTES_MAX ((size_t)256 * 1024)
 #define SERVICE_NS (4 * OX_SEC)     // for one request; less than a bucket call's first attempt, which waits for it
 #define PAUSE_NS OX_SEC             // the least time between two renewals from a service
@@ -304,7 +305,7 @@ static void credentials_postpone(struct s3_credentials *c, enum ox_err err)
 {
     uint64_t left_ns = c->expires_ns - OX_MIN(c->renewed_ns, c->expires_ns);
     c->due_ns = c->renewed_ns + OX_MAX(OX_MIN(left_ns / 4, FILE_NS), PAUSE_NS);
-    if (c->err != OX_OK || c->renewal->canceled || err == OX_E_SHUTDOWN)
+    if (c->quiet || c->err != OX_OK || c->renewal->canceled || err == OX_E_SHUTDOWN)
         return;
     OX_CLEANUP(ox_str_fini)
     struct ox_str quoted = {0};
@@ -341,6 +342,21 @@ static void credentials_renew(struct s3_credentials *c)
     c->renewal = ox_malloc(sizeof *c->renewal);
     c->renewal->credentials = c;
     ox_seq_start(&c->renewal->seq, c->loop, "renew credentials", renewal_read, renewal_done);
+}
+
+enum ox_err s3_trust_read(const struct ox_s3_options *options, const struct s3_uri *uri, struct ox_str *trust,
+                          struct ox_str *why)
+{
+    const char *bundle = uri->scheme == OX_BUCKET_S3 ? s3_variable(options, "AWS_CA_BUNDLE") : NULL;
+    const char *path = options->trust_file && *options->trust_file ? options->trust_file : bundle;
+    if (!path)
+        return OX_OK;
+    int error = ox_whole_file_read(path, TRUST_BYTES_MAX, trust);
+    if (error == 0 && strstr(ox_str_get(trust), "CERTIFICATE-----"))
+        return OX_OK;
+    ox_str_addf(why, "the bucket's trusted authorities cannot be read from %s: %s", path,
+                error ? strerror(error) : "it has no certificate in PEM");
+    return OX_E_BUCKET_MISCONFIGURED;
 }
 
 void s3_credentials_init(struct s3_credentials *c, struct ox_loop *loop, struct ox_http *http, const char *trust)

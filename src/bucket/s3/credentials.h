@@ -15,6 +15,7 @@ struct s3_credentials {
     enum ox_err err;               // read-only: the outcome of the last renewal
     char why[OX_BUCKET_WHY_BYTES]; // read-only: its cause
     struct ox_list waiters;        // public: to park on; finished with the outcome of the running renewal
+    bool quiet;                    // public: the caller reports a failed renewal, so it is not logged
     // private
     struct ox_loop *loop;
     struct ox_http *http;
@@ -23,6 +24,9 @@ struct s3_credentials {
     uint64_t renewed_ns, due_ns, expires_ns;
 };
 
+// Appends the configured authorities, if any, to `trust`. Errors: BUCKET_MISCONFIGURED, with the cause in `why`.
+enum ox_err s3_trust_read(const struct ox_s3_options *options, const struct s3_uri *uri, struct ox_str *trust,
+                          struct ox_str *why) OX_CHECKED;
 // Prepares them. `http` and `trust` (PEM, or NULL for the system's authorities) are borrowed.
 void s3_credentials_init(struct s3_credentials *c, struct ox_loop *loop, struct ox_http *http, const char *trust);
 // Frees them, with no renewal running (asserted).

@@ -11,11 +11,9 @@
 #include "bucket/s3/credentials.h"
 #include "bucket/s3/google.h"
 #include "bucket/s3/split.h"
-#include "io/whole_file.h"
 
 #define ERROR_BYTES_MAX ((size_t)64 * 1024)
 #define XML_BYTES_MAX ((size_t)8 * 1024 * 1024) // 1,000 of the longest keys, percent-encoded
-#define TRUST_BYTES_MAX ((size_t)4 * 1024 * 1024)
 
 struct s3 {
     struct ox_bucket bucket;
@@ -319,20 +317,6 @@ static void s3_close(struct ox_bucket *bucket, struct ox_op *op)
     ox_seq_start(&s3->closing, bucket->loop, "close a bucket", s3_end_renewal, s3_closed);
 }
 
-static enum ox_err s3_read_trust(struct s3 *s3, const struct ox_s3_options *options, struct ox_str *why)
-{
-    const char *bundle = s3->uri.scheme == OX_BUCKET_S3 ? s3_variable(options, "AWS_CA_BUNDLE") : NULL;
-    const char *path = options->trust_file && *options->trust_file ? options->trust_file : bundle;
-    if (!path)
-        return OX_OK;
-    int error = ox_whole_file_read(path, TRUST_BYTES_MAX, &s3->trust);
-    if (error == 0 && strstr(ox_str_get(&s3->trust), "CERTIFICATE-----"))
-        return OX_OK;
-    ox_str_addf(why, "the bucket's trusted authorities cannot be read from %s: %s", path,
-                error ? strerror(error) : "it has no certificate in PEM");
-    return OX_E_BUCKET_MISCONFIGURED;
-}
-
 enum ox_err ox_s3_open(struct ox_loop *loop, const char *uri, const struct ox_s3_options *options, struct ox_str *why,
                        struct ox_bucket **ret_bucket)
 {
@@ -342,7 +326,7 @@ enum ox_err ox_s3_open(struct ox_loop *loop, const char *uri, const struct ox_s3
     if (err == OX_OK)
         err = s3_source_select(options, &s3->uri, &s3->credentials.source, &s3->credentials.keys, why);
     if (err == OX_OK)
-        err = s3_read_trust(s3, options, why);
+        err = s3_trust_read(options, &s3->uri, &s3->trust, why);
     if (err != OX_OK) {
         s3_free(s3);
         return err;

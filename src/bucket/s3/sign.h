@@ -24,6 +24,17 @@ struct s3_signed {
     uint64_t now_ms; // since 1970
 };
 
+// A GET of https://HOST/?QUERY that carries its signature in the URL.
+struct s3_presigned {
+    const char *host;
+    const char *query; // not empty, sorted and percent-encoded, with all names before "X-Amz-"
+    const char *service, *region;
+    uint64_t now_ms; // since 1970
+    unsigned lifetime_s;
+};
+
+// Appends the signed URL.
+void s3_presign(const struct s3_presigned *request, const struct s3_keys *keys, struct ox_str *out);
 // Frees the texts, and leaves the keys empty.
 void s3_keys_fini(struct s3_keys *keys);
 // Appends all header lines of the request: its own, the x-amz ones, and the authorization.

@@ -207,7 +207,8 @@ enum ox_err s3_source_select(const struct ox_s3_options *options, const struct s
     source->uri = *uri;
     const char *wrong = select_for_provider(options, source, keys);
     if (wrong)
-        ox_str_addf(why, "the broker has no credentials for the bucket %s: %s", uri->bucket, wrong);
+        ox_str_addf(why, "the broker has no credentials for %s%s: %s", *uri->bucket ? "the bucket " : "AWS",
+                    uri->bucket, wrong);
     return wrong ? OX_E_BUCKET_MISCONFIGURED : OX_OK;
 }
 

@@ -32,6 +32,13 @@ struct kafka_bearer *kafka_bearer_new(const char *url, const char *id, const cha
     return b;
 }
 
+struct kafka_bearer *kafka_bearer_new_iam(void)
+{
+    struct kafka_bearer *b = ox_malloc(sizeof *b);
+    ox_list_init(&b->waiters);
+    return b;
+}
+
 bool kafka_bearer_extend(struct kafka_bearer *b, const char *name, const char *value)
 {
     for (const char *at = value; *at; at++)
@@ -90,10 +97,13 @@ void kafka_bearer_end(struct kafka_bearer *b, struct ox_fetch *fetch, uint64_t n
 {
     OX_ASSERT(b->fetching);
     b->fetching = false;
+    b->fetched_ns = now_ns;
     if (fetch->op.err != OX_E_CANCELED && (fetch->op.err || !bearer_read_answer(b, &fetch->body, now_ns))) {
         b->due_ns = now_ns + RETRY_NS;
         snprintf(b->why, sizeof b->why,
-                 "the token endpoint gave no token (%.250s). Check its URL, the client id and the client secret",
+                 b->url
+                     ? "the token endpoint gave no token (%.250s). Check its URL, the client id and the client secret"
+                     : "cannot log in with IAM: %s",
                  fetch->op.err ? fetch->why : "its answer is not a JSON object with a valid access_token");
     }
     ox_str_fini(&fetch->body);
@@ -108,7 +118,7 @@ bool kafka_bearer_write(const struct kafka_bearer *b, uint64_t now_ns, struct ox
     return true;
 }
 
-void kafka_bearer_refused(struct kafka_bearer *b, uint64_t now_ns)
+void kafka_bearer_refused(struct kafka_bearer *b)
 {
-    b->due_ns = OX_MIN(b->due_ns, now_ns + RETRY_NS);
+    b->due_ns = OX_MIN(b->due_ns, b->fetched_ns + RETRY_NS);
 }

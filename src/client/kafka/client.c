@@ -27,6 +27,7 @@ struct ox_kafka_client {
     struct kafka_login login;
     enum { HEARD_NOTHING, HEARD_VERSIONS, HEARD_MORE } heard; // on this connection
     bool failed;                                              // this connection's calls have been failed
+    bool retrying;                                            // a refused login is being repeated
     char error[768];
 };
 
@@ -67,6 +68,14 @@ static enum ox_err client_explain(struct ox_kafka_client *c, enum ox_err err)
     return err == OX_E_TLS && c->heard == HEARD_NOTHING ? OX_E_ACCESS : err;
 }
 
+static void client_abort(struct ox_kafka_client *c, enum ox_err err)
+{
+    if (c->state == CLIENT_OPEN) {
+        c->state = CLIENT_ABORTING;
+        ox_stream_abort(c->stream, err);
+    }
+}
+
 static void client_fail(struct ox_kafka_client *c, enum ox_err cause)
 {
     enum ox_err err = client_explain(c, cause);
@@ -75,10 +84,7 @@ static void client_fail(struct ox_kafka_client *c, enum ox_err cause)
     ox_timer_stop(&c->timeout);
     ox_list_splice(&c->sent, &c->unsent);
     ox_op_finish_all(&c->sent, err);
-    if (c->state == CLIENT_OPEN) {
-        c->state = CLIENT_ABORTING;
-        ox_stream_abort(c->stream, err);
-    }
+    client_abort(c, err);
 }
 
 static void client_timed_out(struct ox_timer *timer)
@@ -203,10 +209,15 @@ static void client_closed(struct ox_stream *stream, enum ox_err err)
     client_advance(c);
 }
 
+// With IAM, the token's keys may have been replaced, and Kafka renews a session only for the same principal. After a
+// refusal, the waiting calls therefore get one new connection.
 static void client_logged_in(struct ox_op *op)
 {
     struct ox_kafka_client *c = CONTAINER_OF(op, struct ox_kafka_client, login.op);
-    if (!c->failed && (op->err || c->state != CLIENT_OPEN))
+    c->retrying = op->err == OX_E_ACCESS && c->security->iam.used && !c->retrying && ox_list_empty(&c->sent);
+    if (c->retrying)
+        client_abort(c, op->err);
+    else if (!c->failed && (op->err || c->state != CLIENT_OPEN))
         client_fail(c, op->err ? op->err : OX_E_DISCONNECTED);
     client_advance(c);
 }

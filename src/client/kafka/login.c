@@ -46,7 +46,11 @@ static ox_step login_finish(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err);
     if (l->security->bearer && (response->error_code || response->auth_bytes.len)) { // a challenge is a refusal
-        kafka_bearer_refused(l->security->bearer, ox_now_ns(s->loop));
+        kafka_bearer_refused(l->security->bearer);
+        if (l->security->iam.used)
+            return login_refused(l,
+                                 "authentication with IAM failed: the source refuses the token. Check the broker's AWS "
+                                 "credentials and clock, the region, and the permission kafka-cluster:Connect");
         return login_refused(l, "authentication with OAUTHBEARER failed: the broker refuses the token. Check the token "
                                 "endpoint, the scope and the extensions");
     }
@@ -97,8 +101,9 @@ static ox_step login_wrong_mechanism(struct kafka_login *l, const struct oxk_sas
     ox_str_fini(&l->message); // it may hold a token
     for (size_t i = 0; i < response->n_mechanisms; i++)
         ox_str_addf(&l->message, "%s%s", i ? ", " : "", response->mechanisms[i]);
-    return login_refused(l, "sasl.mechanism is %s, but the broker offers only %s", ox_sasl_name(l->security->mechanism),
-                         ox_str_get(&l->message));
+    return login_refused(l, "%s %s, but the broker offers only %s",
+                         l->security->iam.used ? "a login with IAM needs" : "sasl.mechanism is",
+                         ox_sasl_name(l->security->mechanism), ox_str_get(&l->message));
 }
 
 // Credentials hold "USER:PASSWORD", or a token, which has no colon and goes with the user name "token".
@@ -148,15 +153,19 @@ static ox_step login_get_token(struct ox_seq *s)
 {
     struct kafka_login *l = login_of(s);
     struct kafka_bearer *b = l->security->bearer;
+    const struct ox_kafka_iam *iam = &l->security->iam;
     uint64_t now = ox_now_ns(s->loop);
     if (l->canceled)
         return OX_FINISH(s, OX_E_CANCELED);
-    if (b && !l->security->fetch)
+    if (b && (iam->used ? !iam->options : !l->security->fetch))
         return login_refused(l, "this program cannot log in with OAUTHBEARER");
     if (b && !b->fetching && now >= b->due_ns) {
         kafka_bearer_begin(b, &l->fetch);
         ox_seq_bind(s, &l->fetch.op, "kafka.login.token");
-        l->security->fetch(&l->fetch);
+        if (iam->used)
+            iam->fetch(iam->options, iam->region, iam->profile, &l->fetch);
+        else
+            l->security->fetch(&l->fetch);
         return OX_WAIT(s, login_fetched);
     }
     if (b && b->fetching)

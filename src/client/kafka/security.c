@@ -9,6 +9,8 @@
 #include "base/text.h"
 #include "client/kafka/bearer.h"
 
+#define IAM_PACKAGE "software.amazon.msk.auth.iam."
+#define IAM_PROFILE "awsProfileName"
 #define JAAS_EXTENSION "extension_"
 
 enum material { TRUST, CERTIFICATE, KEY, ENDPOINT_TRUST, MATERIALS };
@@ -251,18 +253,79 @@ static enum ox_err security_set_bearer(struct ox_kafka_security *security, const
     return security_set_extensions(security->bearer, p, options, why);
 }
 
+static const char *properties_get_mechanism(const struct ox_kv *p)
+{
+    return property_find(p, "sasl.mechanism", property_find(p, "sasl.mechanisms", "PLAIN"));
+}
+
+// The package has a prefix where the library has been shaded.
+bool ox_kafka_property_is_iam_handler(const char *key, const char *value)
+{
+    return ox_starts_with(key, "sasl.") && ox_ends_with(key, ".callback.handler.class") && strstr(value, IAM_PACKAGE);
+}
+
+bool ox_kafka_login_is_iam(const struct ox_kv *p)
+{
+    const char *mechanism = properties_get_mechanism(p);
+    bool iam = strcasecmp(mechanism, "AWS_MSK_IAM") == 0;
+    for (size_t i = 0; i < p->count && ox_sasl_find(mechanism) == OX_SASL_OAUTHBEARER; i++)
+        iam |= ox_kafka_property_is_iam_handler(p->pairs[i].key, p->pairs[i].value);
+    return iam && ox_kafka_protocol_has_sasl(p);
+}
+
+// The region in a name such as b-1.shop.a1b2c3.c2.kafka.eu-west-1.amazonaws.com, or NULL.
+static char *servers_dup_region(const char *servers)
+{
+    for (struct ox_word w = {.at = servers}; ox_word_next(&w, ".");) {
+        const char *end = w.at + w.len;
+        bool like_region = w.len > 3 && w.at[2] == '-' && end[-1] >= '0' && end[-1] <= '9';
+        if (like_region && ox_starts_with(end, ".amazonaws.com"))
+            return ox_strndup(w.at, w.len);
+    }
+    return NULL;
+}
+
+// MSK takes the same signature through OAUTHBEARER as through its own mechanism AWS_MSK_IAM.
+static enum ox_err security_set_iam(struct ox_kafka_security *security, const struct ox_kv *p,
+                                    const struct ox_kv *options, struct ox_str *why)
+{
+    if (!ox_kafka_protocol_has_tls(p))
+        return security_refuse(why, "a login with IAM needs security.protocol=SASL_SSL, because its token is a secret");
+    for (size_t i = 0; i < options->count; i++)
+        if (strcmp(options->pairs[i].key, IAM_PROFILE) != 0)
+            return security_refuse(
+                why,
+                "sasl.jaas.config: the option %.40s is not supported with IAM. Remove it; the mirror "
+                "uses the broker's own AWS credentials, or those that " IAM_PROFILE " names",
+                options->pairs[i].key);
+    for (const struct ox_kv_pair *at = p->pairs; at < p->pairs + p->count; at++)
+        if (*at->value && (ox_starts_with(at->key, "sasl.oauthbearer.") || ox_starts_with(at->key, "https.ca.")))
+            return security_refuse(why, "%.60s is not supported with IAM. Remove it", at->key);
+    const char *region = property_find(p, "sasl.aws.region", NULL);
+    const char *profile = property_find(options, IAM_PROFILE, NULL);
+    security->iam.region = region ? ox_strdup(region) : servers_dup_region(ox_kv_find(p, "bootstrap.servers"));
+    security->iam.profile = profile ? ox_strdup(profile) : NULL;
+    security->user = ox_strdup("IAM");
+    security->bearer = kafka_bearer_new_iam();
+    return OX_OK;
+}
+
 static enum ox_err security_set_sasl(struct ox_kafka_security *security, const struct ox_kv *p, struct ox_str *why)
 {
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv options = {0};
-    const char *mechanism = property_find(p, "sasl.mechanism", property_find(p, "sasl.mechanisms", "PLAIN"));
+    const char *mechanism = properties_get_mechanism(p);
     const char *jaas = property_find(p, "sasl.jaas.config", NULL);
-    security->mechanism = ox_sasl_find(mechanism);
+    security->iam.used = ox_kafka_login_is_iam(p);
+    security->mechanism = security->iam.used ? OX_SASL_OAUTHBEARER : ox_sasl_find(mechanism);
     if (security->mechanism == OX_SASL_MECHANISMS)
         return security_refuse(
-            why, "sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER, not '%.20s'", mechanism);
+            why, "sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM, not '%.20s'",
+            mechanism);
     if (jaas && ox_kafka_jaas_parse(jaas, &options, why) != OX_OK)
         return OX_E_INVALID;
+    if (security->iam.used)
+        return security_set_iam(security, p, &options, why);
     if (security->mechanism == OX_SASL_OAUTHBEARER)
         return security_set_bearer(security, p, &options, why);
     const char *user = property_find(&options, "username", property_find(p, "sasl.username", NULL));
@@ -309,6 +372,8 @@ void ox_kafka_security_unref(struct ox_kafka_security *security)
         return;
     ox_tls_free(security->tls);
     kafka_bearer_free(security->bearer);
+    ox_free(security->iam.region);
+    ox_free(security->iam.profile);
     ox_free(security->user);
     ox_free(security->password);
     ox_free(security);

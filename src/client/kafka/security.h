@@ -8,6 +8,17 @@
 #include "io/tls/tls.h"
 #include "wire/sasl/sasl.h"
 
+struct ox_s3_options;
+
+// A login with AWS's IAM, whose tokens the program signs itself.
+struct ox_kafka_iam {
+    bool used;
+    char *region, *profile; // or NULL
+    // public: ox_msk_fetch_token and its options
+    void (*fetch)(const struct ox_s3_options *options, const char *region, const char *profile, struct ox_fetch *fetch);
+    const struct ox_s3_options *options;
+};
+
 // Read-only, and shared by all connections to one cluster. NULL stands for PLAINTEXT in every function.
 struct ox_kafka_security {
     size_t refs;
@@ -18,11 +29,16 @@ struct ox_kafka_security {
     struct ox_credentials *credentials; // or NULL; it replaces the user and the password
     struct kafka_bearer *bearer;        // private: with OAUTHBEARER, where the user is the client id
     ox_fetch_fn fetch;                  // public: OAUTHBEARER needs it for its tokens
+    struct ox_kafka_iam iam;
 };
 
 // True if security.protocol asks for TLS, or for SASL.
 bool ox_kafka_protocol_has_tls(const struct ox_kv *p);
 bool ox_kafka_protocol_has_sasl(const struct ox_kv *p);
+// True if the properties ask for a login with IAM, in either of the ways of AWS's library for Java.
+bool ox_kafka_login_is_iam(const struct ox_kv *p);
+// True if the property names a callback handler of that library.
+bool ox_kafka_property_is_iam_handler(const char *key, const char *value);
 
 // Reads security.protocol, sasl.*, ssl.* and https.ca.*, under their Java or librdkafka names, and ignores other
 // properties. Files must have been embedded (ox_kafka_properties_embed), and references resolved (references.h). *ret

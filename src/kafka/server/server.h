@@ -14,6 +14,7 @@ struct ox_kafka_request;
 struct ox_kafka_config;
 struct ox_kafka_relay;
 struct ox_kafka_txn_check;
+struct ox_s3_options;
 
 // Names in comments are configuration keys. Strings are borrowed for the server's life.
 struct ox_kafka_settings {
@@ -76,6 +77,7 @@ struct ox_kafka {
     struct ox_kafka_listeners listeners;            // public: open ones to take over; none: settings.host and .port
     struct ox_net *peer_net;                        // public: for calls to the inter-broker listener of named listeners
     ox_fetch_fn fetch;                              // public: for the tokens of mirrors, or NULL
+    const struct ox_s3_options *aws;                // public: for mirrors that log in with IAM, or NULL
     uint16_t port;          // read-only: the real port of the first listener; 0 before ox_kafka_listen
     bool serving, stopping; // read-only
 

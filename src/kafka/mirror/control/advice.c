@@ -37,6 +37,7 @@ static const char *const used[] = {
     "sasl.jaas.config",
     "sasl.username",
     "sasl.password",
+    "sasl.aws.region",
     "sasl.oauthbearer.method",
     "sasl.oauthbearer.token.endpoint.url",
     "sasl.oauthbearer.client.id",
@@ -151,11 +152,12 @@ void advice_add_deleted(const struct mirror *mirror, struct ox_str *text)
                     text->len ? "; " : "", names.data);
 }
 
-// The type of a store is detected, Java's class for OAUTHBEARER does what the mirror does, and the name of a config
-// provider is part of the key of its class.
+// The type of a store is detected, Java's classes for OAUTHBEARER and IAM do what the mirror does, and the name of a
+// config provider is part of the key of its class.
 static bool property_is_unknown(const struct ox_kv *config, const char *name)
 {
     bool implied = ox_ends_with(ox_kv_find(config, name), ".OAuthBearerLoginCallbackHandler") ||
+                   (ox_kafka_property_is_iam_handler(name, ox_kv_find(config, name)) && ox_kafka_login_is_iam(config)) ||
                    strcmp(name, "ssl.keystore.type") == 0 || strcmp(name, "ssl.truststore.type") == 0 ||
                    (ox_starts_with(name, "config.providers.") && ox_ends_with(name, ".class"));
     return !implied && !ox_strings_have(used, OX_COUNT(used), name) && !property_find_meant(name);
@@ -178,6 +180,11 @@ static bool property_lacks_bearer(const struct ox_kv *config, const char *name)
     return (strstr(name, ".oauthbearer.") || ox_starts_with(name, "https.")) &&
            ox_strings_have(used, OX_COUNT(used), name) && ox_kafka_protocol_has_sasl(config) &&
            ox_sasl_find(mechanism ? mechanism : "") != OX_SASL_OAUTHBEARER;
+}
+
+static bool property_lacks_iam(const struct ox_kv *config, const char *name)
+{
+    return strcmp(name, "sasl.aws.region") == 0 && ox_kafka_protocol_has_sasl(config) && !ox_kafka_login_is_iam(config);
 }
 
 static void advice_add_ignored(const struct ox_kv *config, bool (*is_ignored)(const struct ox_kv *, const char *),
@@ -203,4 +210,5 @@ void advice_add_unused(const struct ox_kv *config, struct ox_str *text)
     advice_add_ignored(config, property_lacks_tls, " until security.protocol is SSL or SASL_SSL", text);
     advice_add_ignored(config, property_lacks_sasl, " until security.protocol is SASL_PLAINTEXT or SASL_SSL", text);
     advice_add_ignored(config, property_lacks_bearer, " until sasl.mechanism is OAUTHBEARER", text);
+    advice_add_ignored(config, property_lacks_iam, " until sasl.mechanism is AWS_MSK_IAM", text);
 }

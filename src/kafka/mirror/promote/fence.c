@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/kafka/security.h"
 #include "kafka/acl/acl.h"
 #include "kafka/mirror/promote/principal.h"
 
@@ -207,8 +208,13 @@ static ox_step fencing_change(struct ox_seq *s)
 
 static ox_step fencing_start(struct ox_seq *s)
 {
-    PLAN_EACH(fencing_of(s)->plan, t)
-        if (fencing_concerns(fencing_of(s), t))
+    struct fencing *f = fencing_of(s);
+    if (f->verb == FENCE_PLAN && ox_kafka_login_is_iam(&f->plan->config))
+        return fencing_fail(f, OX_E_UNSUPPORTED,
+                            "MSK applies no ACLs to clients that log in with IAM. Promote without --fence, and then "
+                            "deny kafka-cluster:WriteData in their policies");
+    PLAN_EACH(f->plan, t)
+        if (fencing_concerns(f, t))
             return OX_GOTO(s, fencing_read);
     return OX_FINISH(s, OX_OK);
 }

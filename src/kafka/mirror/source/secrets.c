@@ -1,6 +1,7 @@
 // secrets.c - reads the files again when the source is used, and replaces the credentials if they have changed.
 #include "kafka/mirror/source/secrets.h"
 
+#include "bucket/s3/msk.h"
 #include "client/kafka/references.h"
 #include "io/tls/confined.h"
 
@@ -30,9 +31,12 @@ static enum ox_err secrets_new_security(const struct source_secrets *s, const st
                                         struct ox_kafka_security **ret, struct ox_str *why)
 {
     enum ox_err err = ox_kafka_security_new(s->server->net, properties, ret, why);
-    if (!err)
-        (*ret)->fetch = s->server->fetch;
-    return err;
+    if (err)
+        return err;
+    (*ret)->fetch = s->server->fetch;
+    (*ret)->iam.fetch = ox_msk_fetch_token;
+    (*ret)->iam.options = s->server->aws;
+    return OX_OK;
 }
 
 static void secrets_adopt(struct source_secrets *s)
