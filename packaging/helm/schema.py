@@ -77,9 +77,10 @@ def schema() -> Schema:
     policy = {"enabled": flag, "clients": peers, "monitoring": peers, "outside": peers}
     zookeeper = r"zk:[-\w\[][-\w.:,\[\]]*(/[-\w.]+)*"
     postgresql = "postgres(ql)?://.*"  # a template checks the rest, because Helm's error would quote a password
+    parameters = "endpoint|region|addressing|profile|encryption|kmsKey|account"
     values = record(
         *("global", "enabled", "fullnameOverride", "service", "networkPolicy", "podManagementPolicy"),
-        *("extraVolumes", "extraVolumeMounts", "bucket", "postgresql", "restore", "schemaRegistry"),
+        *("extraVolumes", "extraVolumeMounts", "bucket", "postgresql", "restore", "schemaRegistry", "serviceAccount"),
         **{"global": anything},  # Helm adds it to the values of a subchart
         enabled=flag,
         fullnameOverride=text(r"([a-z]([-a-z0-9]{0,50}[a-z0-9])?)?"),
@@ -101,7 +102,7 @@ def schema() -> Schema:
         ),
         bucket=record(
             *("url", "credentialsSecret", "roleArn"),
-            url=text(r"(s3://[-a-z0-9.]+(/[-\w.]+)*/?([?&](endpoint|region|addressing|profile)=[-\w.:/%\[\]]+)*)?"),
+            url=text(rf"((s3|gs|azblob)://[-a-z0-9._]+(/[-\w.]+)*/?([?&]({parameters})=[-\w.:/%\[\]]+)*)?"),
             credentialsSecret=text(f"({name})?"),
             roleArn=text(r"(arn:[-\w+=,.@:/]+)?"),
         ),
@@ -141,6 +142,7 @@ def schema() -> Schema:
         topologySpreadConstraints=array(anything),
         priorityClassName=text(f"({name})?"),
         serviceAccountName=text(f"({name})?"),
+        serviceAccount=record("create", "annotations", create=flag, annotations=strings),
         podAnnotations=strings,
         podLabels=labels,
         extraEnv=array(

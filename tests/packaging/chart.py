@@ -1,4 +1,4 @@
-"""The Helm chart, and the examples of its guide."""
+"""The Helm chart, and the examples of its guides."""
 
 import re
 from pathlib import Path
@@ -7,11 +7,12 @@ import yaml
 
 TOP = Path(__file__).resolve().parents[2]
 CHART = TOP / "packaging/helm/oxbow"
-# Each YAML block of the guide begins with a comment that names its file.
+# Each YAML block of the guides begins with a comment that names its file.
 EXAMPLES = {
     name: yaml.safe_load(text)
+    for guide in ("kubernetes.md", "kubernetes-clouds.md")
     for name, text in re.findall(
-        r"^```yaml\n# ([\w-]+)\.yaml\n(.*?)^```", (TOP / "docs/kubernetes.md").read_text(), re.M | re.S
+        r"^```yaml\n# ([\w-]+)\.yaml\n(.*?)^```", (TOP / "docs" / guide).read_text(), re.M | re.S
     )
 }
 
@@ -55,6 +56,7 @@ SETUPS = {
     "cluster": example("cluster", "monitoring"),
     "bucket": example("bucket"),
     "web-identity": merge(example("bucket"), WEB_IDENTITY),
+    **{provider: example("cloud", provider) for provider in ("aws", "google", "azure")},
     "guest": example("guest"),
     "secure": example("cluster", "secure", "outside", "monitoring"),
     "mixed": merge(example("cluster", "secure"), {"tls": {"keepPlainPorts": True}, "persistence": {"enabled": False}}),

@@ -44,6 +44,7 @@ BUCKET, KEYS = value("bucket.url", URL), value("bucket.credentialsSecret", "keys
 DATABASE = "postgres://me%40corp@a:5433,[::1]/oxbow?target_session_attrs=read-write&schema=prod"
 PASSWORD = value("postgresql.passwordSecret", "db")
 ROLE, ACCOUNT = "arn:aws:iam::123456789012:role/oxbow", {"serviceAccountName": "mine"}
+NEW_ACCOUNT = value("serviceAccount.create", True)
 POLICY = value("networkPolicy.enabled", True)
 MONITOR = value("podMonitor.enabled", True)
 PEERS = [{"namespaceSelector": {"matchLabels": {"team": "a"}}}]
@@ -151,6 +152,8 @@ EFFECTS = [
     ("topologySpreadConstraints", [{"maxSkew": 1}], {}, SET, '"topologySpreadConstraints": [{"maxSkew": 1}]'),
     ("priorityClassName", "high", {}, SET, '"priorityClassName": "high"'),
     ("serviceAccountName", "mine", {}, SET, '"serviceAccountName": "mine"'),
+    ("serviceAccount.create", True, ACCOUNT, "ServiceAccount/mine", '"name": "mine"'),
+    ("serviceAccount.annotations", {"a": "b"}, ACCOUNT | NEW_ACCOUNT, "ServiceAccount/mine", '{"a": "b"}'),
     ("podAnnotations", {"a": "b"}, {}, SET, '"annotations": {"a": "b", "oxbow/settings-checksum"'),
     ("podLabels", {"a": "b"}, {}, SET, '"labels": {"a": "b", '),
     ("extraEnv", [POD_NAME, {"name": "TZ", "value": "UTC"}], {}, SET, '"0.0.0.0"}, {"name": "TZ", "value": "UTC"}'),
@@ -194,6 +197,8 @@ REFUSED = [
     (merge(BUCKET, value("persistence.enabled", False)), "persistence.enabled"),
     (merge(KEYS, ACCOUNT, value("bucket.roleArn", ROLE)), "bucket.credentialsSecret: it excludes"),
     (value("bucket.roleArn", ROLE), "set serviceAccountName"),
+    (NEW_ACCOUNT, "serviceAccount.create: set serviceAccountName"),
+    (value("bucket.url", "azblob://streams?account=shop&sig=hush"), "url"),
     (merge(CLUSTER, settings(storageUrl="embedded:/tmp")), "settings.storageUrl"),
     ({"settings": {"logLevle": "info"}}, "logLevle"),
     ({"settings": {"maxMessageSize": 10}}, "maxMessageSize"),
@@ -268,6 +273,13 @@ WARNED = [
         ["settings.authenticationEnabled: the brokers cannot log in"],
     ),
     (BUCKET, ["bucket.url: the brokers have no credentials"]),
+    (ACCOUNT | value("bucket.url", "gs://streams"), ["bucket.url: the brokers have no credentials for Google"]),
+    (
+        ACCOUNT
+        | value("bucket.url", "azblob://streams?account=shop")
+        | value("serviceAccount.annotations", {"a": "b"}),
+        ["bucket.url: the brokers have no credentials for Azure", "serviceAccount.annotations: it takes effect only"],
+    ),
     (postgresql("db/a"), ["cluster.metadataStoreUrl: the brokers have no password"]),
     (merge(OUTSIDE, GUEST), ["outside.brokers: a guest"]),
     (merge(OUTSIDE, value("outside.type", "NodePort")), ["outside.brokers[0]: Kubernetes by default refuses"]),

@@ -88,6 +88,23 @@ def test_listeners_for_logins_by_certificate_have_no_sasl(helm, providers, clien
     assert f"=INSIDE:SASL_PLAINTEXT,INSIDE_TLS:{clients},BROKER:SSL\n" in text
 
 
+@pytest.mark.parametrize(
+    "provider, wanted",
+    [
+        ("aws", ["storageUrl=s3://", "AWS_ROLE_ARN", '"audience": "sts.amazonaws.com"']),
+        ("google", ["storageUrl=gs://", r"bucketCredentialsSource=\"instance", "iam.gke.io/gcp-service-account"]),
+        ("azure", ["storageUrl=azblob://", '"azure.workload.identity/use": "true"', "identity/client-id"]),
+    ],
+)
+def test_on_a_cloud_the_only_secret_is_that_of_the_database(helm, provider, wanted):
+    rendered = render(helm, SETUPS[provider])
+    pod = rendered["StatefulSet", "oxbow"]["spec"]["template"]
+    account = rendered["ServiceAccount", pod["spec"]["serviceAccountName"]]
+    text = json.dumps([pod, account, rendered["ConfigMap", "oxbow"]])
+    assert all(part in text for part in wanted) and not warnings(rendered)
+    assert set(re.findall(r'"secretName": "(.*?)"', text)) == {"oxbow-db"}
+
+
 def test_settings_keep_their_values(helm):
     wanted = [
         ("kafkaLogRetentionMs", 604800000, "604800000"),
@@ -192,7 +209,7 @@ def test_a_template_can_be_applied_to_what_an_earlier_release_installed(helm):
 def test_an_upgrade_can_reuse_values_that_lack_the_newer_ones(helm):
     newer = "enabled fullnameOverride service networkPolicy podManagementPolicy extraVolumes extraVolumeMounts"
     newer += " bucket persistence.existingClaim outside.labels outside.loadBalancerClass"
-    newer += " outside.externalTrafficPolicy postgresql restore schemaRegistry"
+    newer += " outside.externalTrafficPolicy postgresql restore schemaRegistry serviceAccount"
     absent = merge(*(value(path, None) for path in newer.split()))
     values = SETUPS["secure"] | {"podManagementPolicy": "", "schemaRegistry": {"enabled": False}}
     assert render(helm, merge(values, absent)) == render(helm, values)

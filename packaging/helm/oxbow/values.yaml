@@ -38,15 +38,22 @@ postgresql:
   # Its key. Empty: password.
   passwordKey: ""
 
-# An existing S3 bucket. With `url` and cluster.metadataStoreUrl, brokers need neither BookKeeper nor a volume.
+# An existing bucket. With `url` and cluster.metadataStoreUrl, brokers need neither BookKeeper nor a volume.
 bucket:
-  # The setting storageUrl of a new installation: s3://BUCKET/PREFIX?endpoint=URL&region=NAME. Leave it empty for a
-  # bucket that you add with `oxbowctl storage register`.
+  # The setting storageUrl of a new installation: s3://BUCKET/PREFIX?endpoint=URL&region=NAME, gs://BUCKET/PREFIX or
+  # azblob://CONTAINER/PREFIX?account=NAME. Leave it empty for a bucket that you add with `oxbowctl storage register`.
   url: ""
   # A Secret whose key `credentials` has the format of ~/.aws/credentials. Brokers follow its changes without a restart.
   credentialsSecret: ""
   # Instead of a Secret: the IAM role to assume with the web identity of serviceAccountName.
   roleArn: ""
+
+# For a cloud's workload identity; docs/kubernetes-clouds.md has examples.
+serviceAccount:
+  # Create the account that serviceAccountName names. It gets no rights in Kubernetes.
+  create: false
+  # After changing the identity here, restart the brokers.
+  annotations: {}
 
 # Any other setting of docs/configuration.md. A change restarts the brokers, one at a time.
 settings: {}

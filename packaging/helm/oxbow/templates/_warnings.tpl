@@ -59,7 +59,16 @@ cluster.metadataStoreUrl: the brokers have no password for PostgreSQL; set postg
 {{- $v := .Values -}}
 {{- $sources := list ($v.bucket).credentialsSecret ($v.bucket).roleArn $v.serviceAccountName
   $v.settings.bucketCredentialsFilePath $v.settings.bucketCredentialsSource (contains "\"AWS_" (toJson $v.extraEnv)) -}}
-{{- if and ($v.bucket).url (not (compact $sources)) }}
+{{- $url := ($v.bucket).url | default "" -}}
+{{- if hasPrefix "gs:" $url }}
+{{- if not (or (eq (toString $v.settings.bucketCredentialsSource) "instance") (contains "\"GOOGLE_" (toJson $v.extraEnv))) }}
+bucket.url: the brokers have no credentials for Google; set settings.bucketCredentialsSource to instance, or GOOGLE_APPLICATION_CREDENTIALS in extraEnv.
+{{- end }}
+{{- else if hasPrefix "azblob:" $url }}
+{{- if not (or (eq (get $v.podLabels "azure.workload.identity/use") "true") (contains "\"AZURE_" (toJson $v.extraEnv))) }}
+bucket.url: the brokers have no credentials for Azure; set azure.workload.identity/use to "true" in podLabels, or AZURE_STORAGE_KEY in extraEnv.
+{{- end }}
+{{- else if and $url (not (compact $sources)) }}
 bucket.url: the brokers have no credentials; set bucket.credentialsSecret or bucket.roleArn.
 {{- end }}
 {{- end -}}
@@ -96,6 +105,7 @@ networkPolicy.monitoring: it is empty, so only clients reach the metrics; add Pr
   (list "networkPolicy" "with outside.brokers or an exposed service.type" $open (pick $policy "outside"))
   (list "persistence" "with persistence.enabled and without persistence.existingClaim" (include "oxbow.ownClaims" .)
     (dict "size" (ne $v.persistence.size "20Gi") "storageClass" $v.persistence.storageClass))
+  (list "serviceAccount" "with serviceAccount.create" ($v.serviceAccount).create ($v.serviceAccount | default dict))
   (list "restore" "with restore.enabled" ($v.restore).enabled ($v.restore | default dict))
   (list "podMonitor" "with podMonitor.enabled" $v.podMonitor.enabled $v.podMonitor) -}}
 {{- range $row := $rows }}
