@@ -23,7 +23,8 @@ struct append {
 
 static json_int_t view_history(const struct view *v)
 {
-    return (json_int_t)(v->history + (uint64_t)ox_partition_mark(v->partition).run);
+    uint64_t token = v->history + (uint64_t)ox_partition_mark(v->partition).run;
+    return (json_int_t)token;
 }
 
 // A state record at the very end has the highest id, even if earlier records are lost. A lost end leaves a gap after it.
