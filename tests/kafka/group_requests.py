@@ -6,6 +6,27 @@ import uuid
 from protocol import Codec, Connection, Error
 from waiting import wait_for
 
+GROUP = 32  # the type of resource
+
+
+def alter_configs(connection, group, configs, operation=0, api="IncrementalAlterConfigs", **fields):
+    edit = {} if api == "AlterConfigs" else {"config_operation": operation}
+    configs = [{"name": name, "value": value} | edit for name, value in configs.items()]
+    resources = [{"resource_type": GROUP, "resource_name": group, "configs": configs}]
+    return connection.call(api, 1, resources=resources, **fields).responses[0].error_code
+
+
+def describe_configs(connection, group, own=True):
+    resources = [{"resource_type": GROUP, "resource_name": group, "configuration_keys": None}]
+    (result,) = connection.call("DescribeConfigs", 4, resources=resources).results
+    assert result.error_code == Error.NONE
+    return {config.name: config.value for config in result.configs if config.config_source == 8 or not own}
+
+
+def set_configs(connection, group, configs):
+    assert alter_configs(connection, group, configs) == Error.NONE
+    wait_for(lambda: configs.items() <= describe_configs(connection, group).items(), "the configs", 60)
+
 
 def payload(name, **fields):
     return b"\0\1" + Codec(name, 1).write(fields)

@@ -106,12 +106,11 @@ WITHOUT_EFFECT = {
     "unclean.leader.election.enable": ("true", REMOVE),
 }
 UNKNOWN = {"internal.segment.bytes"}  # Kafka has it for its own tests
-# The types of resource besides TOPIC, with the number and one config of each. No config of theirs can be changed.
+# The types of resource besides TOPIC and GROUP, with the number and one config of each. None can be changed.
 RESOURCES = {
     "BROKER": (BROKER, "log.retention.ms", Refused("oxbowctl brokers")),
     "BROKER_LOGGER": (8, "root", Refused("logLevel")),
     "CLIENT_METRICS": (16, "interval.ms", Refused("from the clients")),
-    "GROUP": (32, "consumer.session.timeout.ms", Refused("kafkaGroup")),
 }
 
 
@@ -173,7 +172,7 @@ def test_the_tables_have_all_that_kafka_has():
     assert kafka.pop("quotas") | kafka.pop("ip-quotas") == test_every_quota.KEYS.keys()
     assert kafka == {
         "configs": EFFECTS.keys() | TIERING.keys() | WITHOUT_EFFECT.keys() | UNKNOWN,
-        "config-resources": {"TOPIC", *RESOURCES},
+        "config-resources": {"TOPIC", "GROUP", *RESOURCES},
         "resources": test_every_acl.NEEDED.keys(),
         "operations": test_every_acl.OPERATIONS.keys(),
         "patterns": test_every_acl.PATTERNS.keys(),

@@ -50,7 +50,7 @@ def requests(api, version, name, topic_id):
         "ListConfigResources": {"resource_types": []},
     }.get(api, {})
     if api.endswith("Configs"):
-        for key, resource in {"topic": (2, name), "cluster": (4, "")}.items():
+        for key, resource in {"topic": (2, name), "group": (32, name), "cluster": (4, "")}.items():
             yield {"resources": [{"resource_type": resource[0], "resource_name": resource[1]}]}, {key: needs[key]}
     elif api == "FindCoordinator":
         for key_type, key in enumerate(["group", "transactional_id"][: version + 1]):
@@ -60,7 +60,7 @@ def requests(api, version, name, topic_id):
         yield fields, needs
     elif api == "AddPartitionsToTxn":
         yield fields, {key: value for key, value in needs.items() if (key == "cluster") == (version >= 4)}
-    elif api in ("ConsumerGroupDescribe", "DescribeTransactions"):  # their topics are not in the request
+    elif api in ("ConsumerGroupDescribe", "ShareGroupDescribe", "DescribeTransactions"):  # they name no topics
         yield fields, {key: value for key, value in needs.items() if key != "topic"}
     else:
         yield fields, {} if api in LISTS else needs

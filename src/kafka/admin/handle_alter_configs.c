@@ -1,6 +1,8 @@
 // handle_alter_configs.c - IncrementalAlterConfigs, and AlterConfigs as its special case that starts from no overrides.
+#include "base/encoding/json.h"
 #include "broker/core/guard.h"
 #include "kafka/admin/handlers.h"
+#include "kafka/groups/configs/configs.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
@@ -12,6 +14,7 @@ struct alteration {
     const bool *duplicate;
     bool replace;
     struct ox_kafka_topic_configure configure;
+    struct ox_group_configs_edit group;
 };
 
 // What makes the list of edits itself invalid, or NULL.
@@ -167,14 +170,48 @@ static ox_step alteration_read_policies(struct ox_seq *s)
     return s->err ? OX_FINISH(s, s->err) : kafka_admin_read_policies(ox_kafka_each_state(s), alteration_write);
 }
 
+static ox_step alteration_finish_group(struct ox_seq *s)
+{
+    struct alteration *a = ox_kafka_each_state(s);
+    enum ox_kafka_error code = kafka_admin_verdict(a->job.each.r, "", s->err).code;
+    if (s->err == OX_E_INVALID || s->err == OX_E_TOO_BIG)
+        code = s->err == OX_E_INVALID ? OX_KAFKA_INVALID_CONFIG : OX_KAFKA_POLICY_VIOLATION;
+    return code ? kafka_admin_refuse(&a->job, code, ox_kafka_strdup(a->job.each.r, a->group.why)) : OX_FINISH(s, OX_OK);
+}
+
+static ox_step alteration_of_group(struct alteration *a)
+{
+    struct ox_kafka_request *r = a->job.each.r;
+    const char *group = a->resource->resource_name, *wrong = alteration_check(a);
+    if (ox_kafka_permit(r, OX_ACL_GROUP, group))
+        return kafka_admin_refuse(&a->job, OX_KAFKA_GROUP_AUTHORIZATION_FAILED, NULL);
+    if (wrong || !*group || a->duplicate[a->job.each.at])
+        return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REQUEST, wrong ? wrong : "Name each group, and only once.");
+    a->group = (struct ox_group_configs_edit){
+        .group = group, .changes = json_object(), .replace = a->replace, .validate_only = a->request.validate_only};
+    for (size_t i = 0; i < a->resource->n_configs; i++) {
+        const struct oxk_incremental_alter_configs_request_config *edit = &a->resource->configs[i];
+        if (json_object_get(a->group.changes, edit->name))
+            return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REQUEST,
+                                      ox_kafka_printf(r, "The request changes %s more than once.", edit->name));
+        if (edit->config_operation > OX_KAFKA_EDIT_DELETE)
+            return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_CONFIG, "No config of a group is a list. Set it instead.");
+        json_object_set_new_nocheck(a->group.changes, edit->name,
+                                    ox_json_string(edit->config_operation == OX_KAFKA_EDIT_SET ? edit->value : NULL));
+    }
+    ox_seq_bind(&a->job.each.seq, &a->group.op, "kafka.group.configure");
+    ox_group_configs_edit(r->server, &a->group);
+    return OX_WAIT(&a->job.each.seq, alteration_finish_group);
+}
+
 static const char *resource_refusal(int8_t type)
 {
     switch (type) {
     case RESOURCE_LOGGER: return "Oxbow has no loggers. Set logLevel with oxbowctl brokers update-dynamic-config.";
     case RESOURCE_CLIENT_METRICS: return "Oxbow does not collect the metrics of clients. Read them from the clients.";
-    case RESOURCE_GROUP: return "Groups have no configs of their own. Set the kafkaGroup... settings in oxbowd.conf.";
     default:
-        return "Only topic configs can be changed here. Change broker settings in oxbowd.conf or with oxbowctl "
+        return "Only topic and group configs can be changed here. Change broker settings in oxbowd.conf or with "
+               "oxbowctl "
                "brokers.";
     }
 }
@@ -183,6 +220,8 @@ static ox_step alteration_begin(struct ox_seq *s)
 {
     struct alteration *a = ox_kafka_each_state(s);
     a->resource = &a->request.resources[a->job.each.at];
+    if (a->resource->resource_type == RESOURCE_GROUP)
+        return alteration_of_group(a);
     if (a->resource->resource_type != RESOURCE_TOPIC && ox_kafka_permit(a->job.each.r, OX_ACL_CLUSTER, NULL))
         return kafka_admin_refuse(&a->job, OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED, NULL);
     const char *wrong = alteration_check(a);
@@ -199,6 +238,7 @@ static void alteration_end(struct ox_kafka_each *each, enum ox_err err)
     int16_t code;
     const char *message, *name = a->resource->resource_name;
     kafka_admin_end(&a->job, err, &code, &message);
+    json_decrefp(&a->group.changes);
     if (a->replace) {
         struct oxk_alter_configs_response *response = each->r->response;
         *OX_KAFKA_APPEND(&each->r->arena, response, responses) =

@@ -1,10 +1,12 @@
 // handle_describe_configs.c - DescribeConfigs and ListConfigResources.
 #include <inttypes.h>
 
+#include "base/encoding/json.h"
 #include "base/sets/search.h"
 #include "base/text.h"
 #include "client/credentials.h"
 #include "kafka/admin/handlers.h"
+#include "kafka/groups/configs/configs.h"
 #include "kafka/log/mirrored.h"
 #include "kafka/log/rules/stored.h"
 #include "kafka/topics/configs.h"
@@ -20,6 +22,7 @@ struct description {
     struct oxk_describe_configs_response_result *result;
     struct ox_topic_name name;         // while `stored` is read
     struct ox_rule_configs_get stored; // of a topic that is not managed
+    struct ox_op groups_read;
 };
 
 static bool description_wants(const struct description *d, const char *name)
@@ -32,7 +35,7 @@ static bool description_wants(const struct description *d, const char *name)
 struct config_values {
     const struct ox_rule *replacement;
     int8_t replacement_source;
-    const char *of_topic, *of_broker;
+    const char *of_topic, *of_broker; // a group's own value is also of_topic
 };
 
 static void synonym_add(struct ox_kafka_request *r, struct oxk_describe_configs_response_config *out, const char *name,
@@ -47,7 +50,8 @@ static void description_add(struct description *d, const struct ox_kafka_config 
 {
     struct ox_kafka_request *r = d->job.each.r;
     const struct oxk_describe_configs_request *request = r->body;
-    const char *name = d->resource->resource_type == RESOURCE_TOPIC ? config->name : config->broker_name;
+    const char *name = d->resource->resource_type == RESOURCE_BROKER ? config->broker_name : config->name;
+    int8_t own = d->resource->resource_type == RESOURCE_GROUP ? SOURCE_GROUP : SOURCE_TOPIC;
     if (!name || !description_wants(d, name))
         return;
     struct oxk_describe_configs_response_config *out = &d->result->configs[d->result->n_configs++];
@@ -55,7 +59,7 @@ static void description_add(struct description *d, const struct ox_kafka_config 
     const char *of_topic = ox_kafka_strdup(r, values.of_topic), *of_broker = ox_kafka_strdup(r, values.of_broker);
     out->value = of_topic ? of_topic : of_broker ? of_broker : config->default_value;
     out->read_only = read_only;
-    out->config_source = (int8_t)(of_topic ? SOURCE_TOPIC : of_broker ? SOURCE_STATIC_BROKER : SOURCE_DEFAULT);
+    out->config_source = (int8_t)(of_topic ? own : of_broker ? SOURCE_STATIC_BROKER : SOURCE_DEFAULT);
     out->config_type = (int8_t)config->type;
     if (values.replacement) {
         out->value = ox_kafka_printf(r, "%" PRId64, values.replacement->value);
@@ -68,7 +72,7 @@ static void description_add(struct description *d, const struct ox_kafka_config 
         return;
     if (values.replacement)
         synonym_add(r, out, ox_rule_origin(values.replacement), out->value, values.replacement_source);
-    synonym_add(r, out, name, of_topic, SOURCE_TOPIC);
+    synonym_add(r, out, name, of_topic, own);
     synonym_add(r, out, config->broker_name, of_broker, SOURCE_STATIC_BROKER);
     synonym_add(r, out, config->broker_name, config->default_value, SOURCE_DEFAULT);
 }
@@ -258,6 +262,36 @@ static ox_step description_of_broker(struct description *d)
     return description_finish(d, (struct verdict){0});
 }
 
+static ox_step description_of_group(struct ox_seq *s)
+{
+    struct description *d = ox_kafka_each_state(s);
+    struct ox_kafka_request *r = d->job.each.r;
+    if (s->err)
+        return description_finish(
+            d, (struct verdict){kafka_admin_verdict(r, "", s->err).code,
+                                ox_kafka_printf(r, "The configs of groups cannot be read: %s.", ox_err_text(s->err))});
+    const json_t *own = json_object_get(ox_group_configs_all(r->server), d->resource->resource_name);
+    d->result->configs = ox_kafka_alloc(r, OX_GROUP_CONFIGS, sizeof *d->result->configs);
+    for (enum ox_group_config i = 0; i < OX_GROUP_CONFIGS; i++) {
+        struct ox_kafka_config config = ox_group_config_describe(r->server, &r->arena, i);
+        description_add(d, &config, (struct config_values){.of_topic = ox_json_text(own, config.name)}, false);
+    }
+    return description_finish(d, (struct verdict){0});
+}
+
+// One read serves all groups of the request.
+static ox_step description_read_groups(struct description *d)
+{
+    struct ox_seq *s = &d->job.each.seq;
+    if (!*d->resource->resource_name)
+        return description_finish(d, (struct verdict){OX_KAFKA_INVALID_REQUEST, "The id of the group is empty."});
+    if (d->groups_read.loop && !d->groups_read.err)
+        return OX_GOTO(s, description_of_group);
+    ox_seq_bind(s, &d->groups_read, "kafka.group.configs");
+    ox_group_configs_sync(d->job.each.r->server, &d->groups_read);
+    return OX_WAIT(s, description_of_group);
+}
+
 static ox_step description_begin(struct ox_seq *s)
 {
     struct description *d = ox_kafka_each_state(s);
@@ -271,14 +305,17 @@ static ox_step description_begin(struct ox_seq *s)
     if (r->arena.used > RESPONSE_BYTES_MAX)
         return description_finish(d, (struct verdict){OX_KAFKA_INVALID_REQUEST, "Describe fewer resources at once."});
     enum ox_acl_resource type = d->resource->resource_type == RESOURCE_TOPIC ? OX_ACL_TOPIC : OX_ACL_CLUSTER;
-    int16_t refusal = ox_kafka_permit(r, type, d->resource->resource_name);
+    bool of_group = d->resource->resource_type == RESOURCE_GROUP;
+    int16_t refusal = ox_kafka_permit(r, of_group ? OX_ACL_GROUP : type, d->resource->resource_name);
     if (refusal)
         return description_finish(d, (struct verdict){refusal, NULL});
+    if (of_group)
+        return description_read_groups(d);
     if (d->resource->resource_type == RESOURCE_BROKER)
         return description_of_broker(d);
     if (d->resource->resource_type != RESOURCE_TOPIC)
-        return description_finish(d,
-                                  (struct verdict){OX_KAFKA_INVALID_REQUEST, "Only topics and brokers have configs."});
+        return description_finish(
+            d, (struct verdict){OX_KAFKA_INVALID_REQUEST, "Only topics, groups and brokers have configs."});
     return kafka_admin_read_policies(&d->job, description_read_topic);
 }
 
@@ -307,5 +344,7 @@ void kafka_handle_list_config_resources(struct ox_kafka_request *r)
             resources_add(r, RESOURCE_BROKER, ox_kafka_printf(r, "%d", broker.kafka_node_id));
     for (const struct ox_kafka_topic *t = ox_kafka_topic_next(r->server, NULL); t; t = ox_kafka_topic_next(r->server, t))
         resources_add(r, RESOURCE_TOPIC, t->name);
+    OX_JSON_MEMBERS(ox_group_configs_all(r->server), group, configs)
+        resources_add(r, RESOURCE_GROUP, group);
     ox_kafka_reply(r);
 }

@@ -20,7 +20,7 @@ enum {
     RESOURCE_CLIENT_METRICS = 16,
     RESOURCE_GROUP = 32
 };
-enum { SOURCE_TOPIC = 1, SOURCE_CLUSTER = 3, SOURCE_STATIC_BROKER = 4, SOURCE_DEFAULT = 5 };
+enum { SOURCE_TOPIC = 1, SOURCE_CLUSTER = 3, SOURCE_STATIC_BROKER = 4, SOURCE_DEFAULT = 5, SOURCE_GROUP = 8 };
 
 // The result for one item of a request.
 struct verdict {

@@ -22,6 +22,10 @@ void ox_kafka_settings_init(struct ox_kafka_settings *settings)
         .groups.heartbeat_ms = 5000,
         .groups.members_max = 10000,
         .groups.retention_minutes = 10080,
+        .groups.share_members_max = 200,
+        .groups.lock_ms = 30000,
+        .groups.lock_ms_min = 15000,
+        .groups.lock_ms_max = 60000,
     };
 }
 

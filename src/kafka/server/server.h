@@ -36,6 +36,10 @@ struct ox_kafka_settings {
         int32_t heartbeat_ms;      // kafkaGroupConsumerHeartbeatIntervalMs
         int32_t members_max;       // kafkaGroupMaxSize
         int32_t retention_minutes; // kafkaOffsetsRetentionMinutes
+        int32_t share_members_max; // kafkaGroupShareMaxSize
+        int32_t lock_ms;           // kafkaGroupShareRecordLockDurationMs
+        int32_t lock_ms_min;       // kafkaGroupShareMinRecordLockDurationMs
+        int32_t lock_ms_max;       // kafkaGroupShareMaxRecordLockDurationMs
     } groups;
     struct ox_kafka_topic_default {
         const char *config; // the static name of a topic config; NULL: the slot is unused
@@ -86,6 +90,7 @@ struct ox_kafka {
     struct ox_kafka_data *data;
     struct ox_kafka_departed *departed;
     struct ox_kafka_groups *groups;
+    struct ox_kafka_group_configs *group_configs;
     struct ox_kafka_quotas *quotas;
     struct ox_kafka_txns *txns;
     struct ox_mirrors *mirrors;

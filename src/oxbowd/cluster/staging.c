@@ -154,6 +154,7 @@ static const struct tree {
     {"/managed-ledgers", 4, 4, take_log},
     {FAST_WRITES_PATH, 0, 0, NULL},
     {"/oxbow/kafka-access", 1, 1, NULL},
+    {"/oxbow/kafka-group-configs", 0, 0, NULL},
     {"/oxbow/kafka-quotas", 0, 0, NULL},
     {"/oxbow/schema-registry", 0, 0, NULL}, // it names the original, so the copy's schema ids leap ahead
 };

@@ -79,6 +79,10 @@ void oxbowd_kafka_settings(const struct ox_config *c, struct ox_kafka_settings *
     settings->groups.heartbeat_ms = (int32_t)c->kafkaGroupConsumerHeartbeatIntervalMs;
     settings->groups.members_max = (int32_t)c->kafkaGroupMaxSize;
     settings->groups.retention_minutes = (int32_t)c->kafkaOffsetsRetentionMinutes;
+    settings->groups.share_members_max = (int32_t)c->kafkaGroupShareMaxSize;
+    settings->groups.lock_ms = (int32_t)c->kafkaGroupShareRecordLockDurationMs;
+    settings->groups.lock_ms_min = (int32_t)c->kafkaGroupShareMinRecordLockDurationMs;
+    settings->groups.lock_ms_max = (int32_t)c->kafkaGroupShareMaxRecordLockDurationMs;
     defaults_set(c, settings);
 }
 

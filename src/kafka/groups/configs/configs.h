@@ -1,0 +1,65 @@
+// configs.h - the configs of groups, which every broker follows in the metadata node /oxbow/kafka-group-configs.
+//
+// The node is JSON: {"groups": {GROUP: {NAME: "VALUE"}}}. Members that a broker does not know are kept. As in Kafka,
+// configs exist independently of their group: they can be set before it is created, and they outlive its deletion.
+#ifndef KAFKA_GROUPS_CONFIGS_CONFIGS_H
+#define KAFKA_GROUPS_CONFIGS_CONFIGS_H
+
+#include <jansson.h>
+
+#include "kafka/server/server.h"
+#include "kafka/topics/configs.h"
+#include "metastore/update.h"
+
+// In the order of their names.
+enum ox_group_config {
+    OX_GROUP_CONSUMER_HEARTBEAT_MS,
+    OX_GROUP_CONSUMER_SESSION_MS,
+    OX_GROUP_SHARE_ASSIGNMENT_MS,
+    OX_GROUP_SHARE_RESET,          // OX_GROUP_RESET_LATEST, OX_GROUP_RESET_EARLIEST, or the milliseconds of by_duration
+    OX_GROUP_SHARE_DELIVERY_LIMIT, // 2 to 25
+    OX_GROUP_SHARE_HEARTBEAT_MS,
+    OX_GROUP_SHARE_READ_COMMITTED, // 0 or 1
+    OX_GROUP_SHARE_LOCKS_MAX,      // 100 to 10,000
+    OX_GROUP_SHARE_LOCK_MS,
+    OX_GROUP_SHARE_RENEWAL, // 0 or 1
+    OX_GROUP_SHARE_SESSION_MS,
+    OX_GROUP_CONFIGS,
+};
+enum { OX_GROUP_RESET_EARLIEST = -2, OX_GROUP_RESET_LATEST = -1 };
+
+// It holds back all requests until the node has been read.
+extern const struct ox_kafka_service ox_kafka_group_configs_service;
+
+// The value in force: the group's own, or else the default. It is cheap enough for every request.
+int64_t ox_group_config(const struct ox_kafka *k, const char *group, enum ox_group_config config);
+// The config of a name, or OX_GROUP_CONFIGS.
+enum ox_group_config ox_group_config_find(const char *name);
+// The name, type, default and help of a config. The default may live in the arena.
+struct ox_kafka_config ox_group_config_describe(const struct ox_kafka *k, struct ox_arena *arena, enum ox_group_config config);
+// {GROUP: {NAME: "VALUE"}} or NULL, borrowed until control returns to the loop.
+json_t *ox_group_configs_all(const struct ox_kafka *k);
+// Finishes once this broker shows every change that was answered before the call.
+// Errors: CORRUPT (the last configs that could be read stay in force), SHUTDOWN, those of the metadata store.
+void ox_group_configs_sync(struct ox_kafka *k, struct ox_op *op);
+
+// An atomic change of one group's configs. When it is done, this broker shows the result. If nothing changes, nothing is
+// written. Errors: INVALID, TOO_BIG, CORRUPT, SHUTDOWN, those of the metadata store.
+struct ox_group_configs_edit {
+    struct ox_op op;
+    const char *group;  // in: borrowed until done
+    json_t *changes;    // in, borrowed until done: {NAME: "VALUE", or null to remove it}
+    bool replace;       // in: remove the configs that `changes` lacks
+    bool validate_only; // in
+    bool imported;      // in: the values are another cluster's, so they may be outside this one's bounds
+    char why[320];      // result, after any error: sentences for the user
+
+    // private
+    struct ox_kafka *server;
+    struct ox_seq seq;
+    struct ox_meta_update update;
+};
+// Starts a change in zeroed memory with its inputs set. The caller holds the server, or is a request.
+void ox_group_configs_edit(struct ox_kafka *k, struct ox_group_configs_edit *e);
+
+#endif
