@@ -53,6 +53,17 @@ def wait_until_repacked(bucket):
     assert bucket.keys("oxbow/c/")
 
 
+class ReconnectingLoad(test_switch.Load):
+    """A consumer that reconnects gets its unacknowledged messages again. The log must still have each only once."""
+
+    def receive(self, consumer, message):
+        number = int(message.data())
+        if number >= len(self.received):
+            super().receive(consumer, message)
+        elif number % 10:
+            consumer.acknowledge(message)
+
+
 class Loads(contextlib.ExitStack):
     """Kafka and Pulsar clients that run until the context is left, and must see each record once and in order."""
 

@@ -31,11 +31,15 @@ def outcomes(lines):
     return [line.split()[0] for line in lines]
 
 
-@pytest.fixture(autouse=True)
-def files(tmp_path, monkeypatch):
+def prepare_files(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "data").write_bytes(DATA)
     (tmp_path / "empty").write_bytes(b"")
+
+
+@pytest.fixture(autouse=True)
+def files(tmp_path, monkeypatch):
+    prepare_files(tmp_path, monkeypatch)
 
 
 @on_both

@@ -1,37 +1,15 @@
 """A real OpenID provider on loopback: npm's oidc-provider, over HTTPS."""
 
-import fcntl
-import hashlib
-import shutil
 import urllib.parse
 from pathlib import Path
 from typing import Self
 
 import certificates
-import jvm
+import npm
 from rest import request
 from server import Server
 
 AUDIENCE, CLIENT_SECRET = "urn:oxbow:test", "the-secret-of-every-client"
-
-
-def install() -> Path:
-    """The program with its packages. The first call downloads them."""
-    files = sorted((jvm.HERE / "openid").glob("p*.js*"))
-    digest = hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()[:12]
-    directory = jvm.CACHE / f"openid-{digest}"
-    jvm.CACHE.mkdir(parents=True, exist_ok=True)
-    with (jvm.CACHE / "openid.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not directory.exists():
-            partial = directory.with_suffix(".partial")
-            shutil.rmtree(partial, ignore_errors=True)
-            partial.mkdir()
-            for file in files:
-                shutil.copy(file, partial)
-            jvm.run(["npm", "ci", "--prefix", str(partial), "--ignore-scripts", "--no-audit", "--no-fund"], "npm ci")
-            partial.rename(directory)
-    return directory / "provider.js"
 
 
 class Provider(Server):
@@ -58,7 +36,7 @@ class Provider(Server):
         }
 
     def command(self, settings_file: str) -> list[str]:
-        return ["node", str(install()), settings_file]
+        return ["node", str(npm.install("openid") / "provider.js"), settings_file]
 
     def ready(self) -> bool:
         return request("GET", f"{self.url}/jwks", timeout=30, tls=self.authority.client_context()).status == 200

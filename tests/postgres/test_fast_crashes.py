@@ -8,8 +8,7 @@ import pytest
 from bucket_proxy import BucketProxy
 from oxbowd import CRASH_STATUS
 from records import read, write
-from stores import DEADLINE, Loads, wait_until_repacked
-from test_patroni import ReconnectingLoad
+from stores import DEADLINE, Loads, ReconnectingLoad, wait_until_repacked
 from waiting import wait_for
 
 TOPICS = "busy", *(f"load-partition-{n}" for n in range(3))

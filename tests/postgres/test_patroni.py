@@ -1,11 +1,10 @@
 """Real Patroni switches over, fails over and restarts PostgreSQL. No broker may need an operator."""
 
 import pytest
-import test_switch
 from mirroring import Log
 from patroni import Patroni
 from producers import PARTITIONS, stream
-from stores import Loads
+from stores import Loads, ReconnectingLoad
 from test_failover import Acknowledged
 from toolchain import need
 
@@ -25,17 +24,6 @@ def new_member(zookeeper, schema, tmp_path):
     yield add
     for member in members:
         member.kill()
-
-
-class ReconnectingLoad(test_switch.Load):
-    """A consumer that reconnects gets its unacknowledged messages again. The log must still have each only once."""
-
-    def receive(self, consumer, message):
-        number = int(message.data())
-        if number >= len(self.received):
-            super().receive(consumer, message)
-        elif number % 10:
-            consumer.acknowledge(message)
 
 
 def assert_no_halt(brokers):

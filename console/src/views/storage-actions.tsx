@@ -41,7 +41,8 @@ export function Register() {
       />
       <p class="muted">
         BookKeeper is zk+hierarchical://HOST:2181/ledgers, and a disk is embedded:/DIRECTORY. A bucket's credentials
-        come from the brokers' settings, never from the URI.
+        come from the brokers' settings, never from the URI. Google Cloud Storage is gs://BUCKET/PREFIX, and Azure is
+        azblob://CONTAINER/PREFIX?account=NAME.
       </p>
     </Action>
   );

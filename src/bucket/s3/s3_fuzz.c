@@ -3,7 +3,8 @@
 #include <string.h>
 
 #include "bucket/s3/answer.h"
-#include "bucket/s3/source.h"
+#include "bucket/s3/azure.h"
+#include "bucket/s3/google.h"
 #include "fuzz.h"
 
 // A canonical URI is its own canonical form.
@@ -30,9 +31,44 @@ static void fuzz_keys(struct ox_buf document)
     s3_source_fini(&source);
 }
 
-static void fuzz_answer(const struct ox_http_exchange *exchange, struct ox_bucket_request request)
+// Whatever is accepted as Azure's credentials can sign a request.
+static void fuzz_azure(const char *text)
 {
-    struct s3_uri uri = {.bucket = "streams", .prefix = "oxbow/", .region = "eu-west-1"};
+    struct s3_uri uri = {.scheme = OX_BUCKET_AZBLOB, .account = "shop"};
+    struct s3_signed request = {.method = "GET", .path = "/", .query = "", .headers = ""};
+    for (size_t i = 0; i < AZURE_SECRETS; i++) {
+        struct ox_str secrets[AZURE_SECRETS] = {0}, url = {0}, headers = {0};
+        struct s3_keys keys = {0};
+        ox_str_adds(&secrets[i], text);
+        if (!azure_keys_parse(&uri, secrets, &keys))
+            azure_sign(&request, uri.account, 0, &keys, &url, &headers);
+        OX_ASSERT(!strpbrk(ox_str_get(&url), " #\r\n"));
+        s3_keys_fini(&keys);
+        ox_str_fini(&secrets[i]);
+        ox_str_fini(&url);
+        ox_str_fini(&headers);
+    }
+}
+
+static void fuzz_tokens(const char *text)
+{
+    struct ox_buf document = ox_buf_static(text, strlen(text));
+    struct google_login login = {0};
+    struct s3_keys keys = {0};
+    struct ox_str out = {0};
+    if (!google_login_parse(text, 1000, &login, &out) && google_login_add_subject(&login, text, &out))
+        OX_ASSERT(s3_url_is_private(login.url) && s3_is_header_value(out.data, out.len));
+    if (s3_source_parse_token(document, 1000, &keys))
+        OX_ASSERT(!strchr(keys.token.data, '\n'));
+    s3_source_parse_refusal(document, &out);
+    json_decref(login.json);
+    s3_keys_fini(&keys);
+    ox_str_fini(&out);
+}
+
+static void fuzz_answer(const struct ox_http_exchange *exchange, enum ox_bucket_scheme scheme, struct ox_bucket_request request)
+{
+    struct s3_uri uri = {.scheme = scheme, .bucket = "streams", .prefix = "oxbow/", .region = "eu-west-1"};
     struct s3_keys keys = {0};
     struct s3_answer answer = {.exchange = exchange, .uri = &uri, .keys = &keys, .now_ms = 1000};
     struct ox_bucket_call call = {.key = "c", .request = request};
@@ -59,6 +95,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_strndup((const char *)data, size);
     fuzz_uri(text);
+    fuzz_azure(text);
+    fuzz_tokens(text);
     fuzz_keys(ox_buf_static(data, size));
     const char *gap = strstr(text, "\n\n");
     if (!gap)
@@ -68,7 +106,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                         .body = ox_buf_static(data + head, size - head)};
     ox_str_add(&exchange.answer_headers, text, head);
     for (size_t i = 0; i < OX_COUNT(requests); i++)
-        fuzz_answer(&exchange, requests[i]);
+        for (enum ox_bucket_scheme scheme = 0; scheme < OX_BUCKET_SCHEMES; scheme++)
+            fuzz_answer(&exchange, scheme, requests[i]);
     ox_str_fini(&exchange.answer_headers);
     return 0;
 }

@@ -1,0 +1,132 @@
+"""azblob:// on Azurite."""
+
+import base64
+import urllib.parse
+
+import pytest
+import test_conformance
+import test_s3_port
+from aftermath import restart_without
+from azure_blob import ACCOUNT, KEY, Azurite, sas_token
+from certificates import Authority
+from cloud_services import SUBJECT, CloudServices
+from kafka_variants import start
+from oxbowd import checked_broker
+from ports import HOST, free_port
+from stores import DEADLINE, SETTINGS, Loads, ReconnectingLoad, data_objects, storage
+from test_credentials import assert_kept, assert_no_append_failed
+from test_s3_port import drive, prepare_files
+from test_switch import empty, lines, move
+from toolchain import need
+from waiting import wait_for
+
+pytestmark = pytest.mark.soak  # Azurite has hundreds of packages to install
+
+
+@pytest.fixture(scope="module")
+def azurite(peers):
+    need("node", "npm")
+    return start(peers, Azurite(peers.directory / "azurite"))
+
+
+@pytest.fixture
+def container(azurite, monkeypatch):
+    monkeypatch.setenv("AZURE_STORAGE_KEY", KEY)
+    return azurite.new_bucket()
+
+
+def signatures(token):
+    encoded = token.partition("sig=")[2]
+    return [encoded, urllib.parse.unquote(encoded)]
+
+
+@pytest.mark.parametrize("variable", ["KEY", "SAS_TOKEN", "CONNECTION_STRING"])
+def test_objects_are_written_read_listed_and_deleted(azurite, tmp_path, monkeypatch, variable):
+    connection = f"DefaultEndpointsProtocol=http;AccountName={ACCOUNT};AccountKey={KEY};BlobEndpoint={azurite.url};"
+    values = {"KEY": f"{KEY}\n", "SAS_TOKEN": f"?{sas_token()}", "CONNECTION_STRING": connection}
+    monkeypatch.setenv(f"AZURE_STORAGE_{variable}", values[variable])
+    prepare_files(tmp_path, monkeypatch)
+    test_s3_port.test_objects_are_written_read_listed_and_deleted(azurite.new_bucket(), tmp_path)
+
+
+def test_a_listing_has_several_pages(container):
+    test_s3_port.test_a_listing_has_several_pages(container)
+
+
+def test_it_passes_the_conformance_suite(container, request, tmp_path):
+    test_conformance.test_scenario_01_a_bucket_passes_the_conformance_suite(container, "lmdb", request, tmp_path)
+
+
+def test_each_misconfiguration_is_named_without_the_token(container):
+    uri = container.uri()
+    cases = [
+        (uri, sas_token("rwl"), "lack the permission to delete blobs"),
+        (uri, sas_token("rwd"), "lack the permission to list blobs"),
+        (uri, sas_token(expiry="2020-01-01T00:00:00Z"), "HTTP 403"),
+        (uri.replace(container.name, "missing"), sas_token(), "missing does not exist"),
+        (uri.replace(container.store.address, f"{HOST}:{free_port()}"), sas_token(), "cannot be reached"),
+    ]
+    for wrong, token, cause in cases:
+        (line,) = drive(wrong, "check", AZURE_STORAGE_KEY="", AZURE_STORAGE_SAS_TOKEN=token)
+        assert cause in line and not any(secret in line for secret in signatures(token))
+    assert "HTTP 403" in drive(uri, "check", AZURE_STORAGE_KEY=base64.b64encode(b"wrong").decode())[0]
+
+
+def test_a_sas_token_in_a_file_is_replaced_and_kept_secret(azurite, new_broker, tmp_path):
+    container, file, tokens = azurite.new_bucket(), tmp_path / "credentials", (sas_token("rl"), sas_token())
+    uri = f"{container.uri()}&profile=azure"
+    file.write_text(f"[azure]\nsas_token = {tokens[0]}\n")
+    broker = new_broker.start(*SETTINGS, "logLevel=debug", f"bucketCredentialsFilePath={file}")
+    assert "to write blobs" in storage(broker, "register", "cloud", "--uri", uri, status=1)
+    for pasted in (f"{uri}&{tokens[1]}", f"{azurite.url}/{container.name}?{tokens[1]}", f"AccountKey={KEY}"):
+        refusal = storage(broker, "register", "cloud", "--uri", pasted, status=1)
+        assert "sig=" not in refusal and KEY not in refusal
+    file.write_text(f'[azure]\r\nsas_token = "?{tokens[1]}"\r\n', encoding="utf-16")
+    storage(broker, "register", "cloud", "--uri", uri)
+    move(broker, "cloud")
+    broker.ctl("produce", "numbers", stdin=lines(range(10)))
+    assert data_objects(container)
+    assert_kept([KEY, *signatures(tokens[0]), *signatures(tokens[1])], broker, container)
+
+
+def test_a_prefix_within_another_storage_is_refused(container, new_broker, tmp_path):
+    new_broker.start(*SETTINGS, f"storageUrl={container.uri('')}")
+    with checked_broker(tmp_path / "other") as other:
+        refusal = storage(other.start(), "register", "cloud", "--uri", container.uri("a/b"), status=1)
+    assert f"it lies within azblob://{container.name}," in refusal
+
+
+def test_workload_identity_renews_its_token_under_load(peers, new_broker, tmp_path):
+    need("node", "npm")
+    authority = Authority(tmp_path / "authority")
+    container = start(peers, Azurite(tmp_path / "azurite", authority)).new_bucket()
+    settings = "logLevel=debug", f"bucketTrustCertsFilePath={authority.certificate}", f"storageUrl={container.uri()}"
+    with CloudServices(tmp_path, seconds=2) as entra:
+        broker = new_broker.start(*SETTINGS, *settings, env=entra.azure_environment())
+        with Loads(broker):
+            wanted = len(entra.issued) + 3
+            wait_for(lambda: len(entra.issued) >= wanted, "new tokens", DEADLINE)
+        assert_no_append_failed(container)
+        assert_kept([SUBJECT, *entra.issued], broker, container)
+    container.store.kill()
+
+
+def test_streams_move_from_s3_to_azure_and_back_across_kills(container, new_broker, bucket, uri):
+    """Azurite is too slow for the many small objects that the other tests' settings produce."""
+    broker = new_broker.start(
+        *SETTINGS, "bucketFlushIntervalMs=250", "brokerDeduplicationEnabled=true", f"storageUrl={uri}"
+    )
+    with Loads(broker, ReconnectingLoad) as loads:
+        storage(broker, "register", "azure", "--uri", container.uri())
+        for source, target, objects in (("default", "azure", container), ("azure", "default", bucket)):
+            storage(broker, "switch", target, "--wait")
+            loads.advance()
+            storage(broker, "move-data", target)
+            broker.restart("kill")
+            loads.advance()
+            storage(broker, "move-data", target, "--wait")
+            storage(broker, "verify", target)
+            empty(broker, source)
+            assert data_objects(objects)
+    restart_without("azure", broker)
+    loads.assert_stored()
