@@ -43,6 +43,7 @@ static void bucket_clear_results(struct ox_bucket_call *call)
     call->next = NULL;
     call->object_count = 0;
     call->object_bytes = 0;
+    call->signs = (struct ox_bucket_signs){0};
 }
 
 void ox_bucket_call_fini(struct ox_bucket_call *call)
@@ -111,6 +112,12 @@ void ox_bucket_get_suffix(struct ox_bucket *bucket, struct ox_bucket_call *call,
 {
     OX_ASSERT(length > 0);
     ox_bucket_start(bucket, call, (struct ox_bucket_request){.verb = OX_BUCKET_GET, .suffix = true, .length = length});
+}
+
+void ox_bucket_get_rules(struct ox_bucket *bucket, struct ox_bucket_call *call, const char *beginnings)
+{
+    OX_ASSERT(bucket->has_rules && beginnings);
+    ox_bucket_start(bucket, call, (struct ox_bucket_request){.verb = OX_BUCKET_GET, .rules = beginnings});
 }
 
 void ox_bucket_delete(struct ox_bucket *bucket, struct ox_bucket_call *call)

@@ -28,7 +28,7 @@
 
 #define OX_BUCKET_KEY_BYTES_MAX 255u
 #define OX_BUCKET_KEYS_MAX 1000u // in one delete, and in one page of a listing
-#define OX_BUCKET_WHY_BYTES 400u
+#define OX_BUCKET_WHY_BYTES 1200u
 
 enum ox_bucket_verb { OX_BUCKET_PUT, OX_BUCKET_GET, OX_BUCKET_DELETE, OX_BUCKET_LIST };
 #define OX_BUCKET_VERBS 4
@@ -49,6 +49,14 @@ struct ox_bucket_object {
     uint64_t modified_ms; // since 1970, by the server's clock
 };
 
+// What the server says about the life of objects. False means only that it has not said so.
+struct ox_bucket_signs {
+    bool expires;         // a rule will delete the object; of the rules: some objects that were asked about
+    bool versioned;       // the object has a version, which a delete leaves behind
+    bool rules_known;     // of the rules: the server has shown them
+    bool prunes_versions; // of the rules: one deletes all old versions under the prefix
+};
+
 // What a call asks for, apart from its key. The functions below fill it in.
 struct ox_bucket_request {
     enum ox_bucket_verb verb;
@@ -59,6 +67,7 @@ struct ox_bucket_request {
     size_t length;              // get: the most bytes to return; put: the sum of the parts
     bool suffix;                // get: the range ends with the object
     const char *token;          // list
+    const char *rules;          // get: not NULL for ox_bucket_get_rules
 };
 
 // One call. Zero it, set the inputs and initialize `op`. All that the inputs and arguments point to is borrowed until
@@ -74,6 +83,7 @@ struct ox_bucket_call {
     struct ox_bucket_object *objects; // result of a listing, in no particular order
     size_t object_count;              // result of a listing; a page may be empty although more follow
     char *next;                       // result of a listing: the token of the next page, or NULL after the last
+    struct ox_bucket_signs signs;     // result of a put or get
     char why[OX_BUCKET_WHY_BYTES];    // result of a failure: a sentence with the cause, and without secrets
 
     struct ox_bucket_request request; // read-only
@@ -90,12 +100,18 @@ struct ox_bucket_body {
     void (*start)(struct ox_bucket *bucket, struct ox_bucket_call *call);
     // Frees the bucket and finishes `op`, which has begun.
     void (*close)(struct ox_bucket *bucket, struct ox_op *op);
+    // May be NULL. The last time, up to now, at which calls had to wait for credentials or for the first look-up of the
+    // server's name. Time limits count from then. The implementation bounds these waits.
+    uint64_t (*setup_ns)(const struct ox_bucket *bucket);
 };
 
 // Implementations embed it.
 struct ox_bucket {
     const struct ox_bucket_body *body; // read-only
     struct ox_loop *loop;              // read-only
+    bool shows_expiry;                 // read-only: puts and gets can set signs.expires
+    bool has_rules;                    // read-only: ox_bucket_get_rules may be called
+    const char *warning;               // read-only: a sentence about the connection's settings, or NULL
 };
 
 // Stores the concatenation of `count` parts, which may be 0, as call->key. The object appears whole or not at all.
@@ -106,6 +122,9 @@ void ox_bucket_put(struct ox_bucket *bucket, struct ox_bucket_call *call, const 
 void ox_bucket_get(struct ox_bucket *bucket, struct ox_bucket_call *call, uint64_t offset, size_t length);
 // Like ox_bucket_get for the last `length` bytes, or all of a shorter object. An empty object gives END_OF_FILE.
 void ox_bucket_get_suffix(struct ox_bucket *bucket, struct ox_bucket_call *call, size_t length);
+// Reads the lifecycle rules into call->signs. `beginnings` says how the keys of interest begin, as in "c/ identity".
+// It also succeeds if the server refuses to show the rules. call->key must be valid, but has no meaning.
+void ox_bucket_get_rules(struct ox_bucket *bucket, struct ox_bucket_call *call, const char *beginnings);
 // Deletes call->key. A missing key is a success.
 void ox_bucket_delete(struct ox_bucket *bucket, struct ox_bucket_call *call);
 // Deletes 1 to OX_BUCKET_KEYS_MAX keys in one request, and ignores call->key. After a failure, any of them may be gone.

@@ -55,6 +55,7 @@ struct retry {
     struct attempt probe;
     bool answered;                    // since the last probe began
     char outage[OX_BUCKET_WHY_BYTES]; // the cause while the bucket is down, otherwise ""
+    struct ox_bucket_seen seen;
     bool stopped;
     struct ox_op *closing;
     struct retry_metrics metrics;
@@ -86,6 +87,13 @@ static void task_attempt(struct task *t);
 static bool err_is_refusal(enum ox_err err)
 {
     return err == OX_E_BUCKET_DENIED || err == OX_E_BUCKET_MISCONFIGURED || err == OX_E_NO_BUCKET;
+}
+
+// What is left of a time limit that starts again after each wait for credentials or a look-up.
+static uint64_t retry_extension_ns(const struct retry *r, uint64_t limit_ns)
+{
+    uint64_t setup_ns = r->inner->body->setup_ns ? r->inner->body->setup_ns(r->inner) : 0;
+    return setup_ns ? limit_ns - OX_MIN(limit_ns, ox_now_ns(r->bucket.loop) - setup_ns) : 0;
 }
 
 // ---- attempts
@@ -192,9 +200,19 @@ static void task_end(struct task *t, enum ox_err err, const char *why)
     task_finish_if_idle(t);
 }
 
+static void retry_note_signs(struct retry *r, const struct ox_bucket_call *call)
+{
+    if (call->signs.expires && !call->request.rules)
+        snprintf(r->seen.expiring, sizeof r->seen.expiring, "%s", call->key);
+    if (call->request.verb == OX_BUCKET_PUT)
+        r->seen.versioned = call->signs.versioned;
+}
+
 static void task_take_results(struct task *t, struct attempt *a)
 {
     struct ox_bucket_call *to = t->call, *from = &a->call;
+    retry_note_signs(t->retry, from);
+    to->signs = from->signs;
     to->data = ox_buf_ref(from->data);
     to->object_bytes = from->object_bytes;
     to->objects = from->objects;
@@ -265,9 +283,19 @@ static void task_again(struct ox_timer *timer)
     task_attempt(t);
 }
 
+static uint64_t task_limit_ns(const struct task *t)
+{
+    return t->call->timeout_ns ? t->call->timeout_ns : traffic_rules[t->call->traffic].timeout_ns;
+}
+
 static void task_timed_out(struct ox_timer *timer)
 {
     struct task *t = CONTAINER_OF(timer, struct task, timeout);
+    uint64_t extension_ns = retry_extension_ns(t->retry, task_limit_ns(t));
+    if (extension_ns > 0) {
+        ox_timer_start(timer, extension_ns);
+        return;
+    }
     if (t->err != OX_OK)
         task_end(t, t->err, NULL);
     else if (*t->retry->outage)
@@ -342,7 +370,7 @@ static void retry_probed(struct ox_op *op)
     ox_bucket_call_fini(&r->probe.call);
     if (r->closing)
         retry_free(r);
-    else if (err == OX_E_BUCKET_UNAVAILABLE && !r->answered && !r->stopped)
+    else if (err == OX_E_BUCKET_UNAVAILABLE && !r->answered && !r->stopped && !retry_extension_ns(r, SILENCE_NS))
         retry_down(r, r->probe.call.why);
     else if (err == OX_E_BUCKET_UNAVAILABLE)
         ox_timer_start(&r->silence, SILENCE_NS);
@@ -393,7 +421,7 @@ static void retry_start(struct ox_bucket *bucket, struct ox_bucket_call *call)
     ox_timer_init(&t->again, bucket->loop, task_again);
     ox_timer_init(&t->timeout, bucket->loop, task_timed_out);
     if (call->timeout_ns != OX_FOREVER)
-        ox_timer_start(&t->timeout, call->timeout_ns ? call->timeout_ns : rules->timeout_ns);
+        ox_timer_start(&t->timeout, task_limit_ns(t));
     ox_list_push_back(&task_traffic(t)->waiting, &t->link);
     traffic_admit(r, call->traffic);
 }
@@ -442,7 +470,8 @@ static void retry_register(struct retry_metrics *m, struct ox_metrics *registry,
 struct ox_bucket *ox_bucket_retry_new(struct ox_bucket *give_inner, const char *name, struct ox_metrics *metrics)
 {
     struct retry *r = ox_malloc(sizeof *r);
-    r->bucket = (struct ox_bucket){.body = &retry_body, .loop = give_inner->loop};
+    r->bucket = *give_inner;
+    r->bucket.body = &retry_body;
     r->inner = give_inner;
     r->name = ox_strdup(name);
     r->hedge_credits = HEDGE_CREDITS_MAX;
@@ -474,6 +503,12 @@ struct ox_bucket_counts ox_bucket_retry_counts(const struct ox_bucket *bucket)
     for (size_t i = 0; i < OX_BUCKET_VERBS; i++)
         counts.requests[i] = (uint64_t)m->requests[i].value;
     return counts;
+}
+
+struct ox_bucket_seen *ox_bucket_retry_seen(struct ox_bucket *bucket)
+{
+    OX_ASSERT(bucket->body == &retry_body);
+    return &CONTAINER_OF(bucket, struct retry, bucket)->seen;
 }
 
 void ox_bucket_retry_stop(struct ox_bucket *bucket)

@@ -9,6 +9,7 @@
 // Calls beyond the limit wait in order, and the timeout includes that wait. It may be OX_FOREVER. BUCKET_UNAVAILABLE
 // is always retried, with back-off. The refusals are BUCKET_DENIED, BUCKET_MISCONFIGURED and NO_BUCKET. A call that
 // runs out of time fails with the error and cause of its last attempt, or else with BUCKET_UNAVAILABLE.
+// A timeout starts again after a wait for credentials or for the first look-up of the server's name.
 //
 // Hedging repeats a put or get on a new connection once it has taken three times as long as is usual for its size.
 // The first answer wins. Hedging adds at most a tenth to the requests.
@@ -36,6 +37,13 @@ struct ox_bucket_counts {
 };
 // The present counts.
 struct ox_bucket_counts ox_bucket_retry_counts(const struct ox_bucket *bucket);
+// What the answers to puts and gets have said.
+struct ox_bucket_seen {
+    char expiring[OX_BUCKET_KEY_BYTES_MAX + 1]; // the last key that a rule will delete, or ""; the owner may clear it
+    bool versioned;                             // the last put has created a version
+};
+// Borrowed for the life of the bucket.
+struct ox_bucket_seen *ox_bucket_retry_seen(struct ox_bucket *bucket);
 // Ends all pending and later calls with SHUTDOWN, so that the owner need not wait for a bucket that is down.
 void ox_bucket_retry_stop(struct ox_bucket *bucket);
 

@@ -8,6 +8,7 @@
 #include "base/log/printable.h"
 #include "base/text.h"
 #include "bucket/s3/document.h"
+#include "bucket/s3/lifecycle.h"
 
 #define HEADER_BYTES 80
 
@@ -148,7 +149,7 @@ static void answer_quote(const struct s3_answer *a, const char *before, const st
         if (secrets[i]->len > 0 && memmem(text->data, text->len, secrets[i]->data, OX_MIN(secrets[i]->len, 16u)))
             return;
     ox_str_adds(out, before);
-    ox_printable_add(out, text->data, OX_MIN(text->len, 160u));
+    ox_printable_add(out, text->data, OX_MIN(text->len, OX_BUCKET_WHY_BYTES));
 }
 
 static void answer_explain_region(const struct s3_answer *a, struct ox_str *out)
@@ -195,6 +196,8 @@ static enum ox_err answer_explain(const struct s3_answer *a, enum cause cause, e
         return OX_E_NO_BUCKET;
     case CAUSE_DENIED:
         ox_str_addf(out, "the credentials lack the permission %s on the bucket %s", dialect->permissions[verb], bucket);
+        if (verb == OX_BUCKET_PUT && a->uri->scheme == OX_BUCKET_S3)
+            ox_str_adds(out, ", or a policy demands other values of the URI's encryption= and kmsKey=");
         return OX_E_BUCKET_DENIED;
     case CAUSE_ARCHIVED:
         ox_str_addf(out, "a lifecycle rule of the bucket %s has archived the object; restore it", bucket);
@@ -439,6 +442,33 @@ static enum ox_err answer_read_deletion(const struct s3_answer *a, struct ox_buc
     return err;
 }
 
+// ---- the life of objects
+
+// Reading the rules takes a permission that a broker need not have, so a refusal is no failure.
+static enum ox_err answer_read_rules(const struct s3_answer *a, struct ox_bucket_call *call)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str code = {0};
+    if (a->exchange->status / 100 != 2 && answer_read_error(a, call) == OX_E_BUCKET_UNAVAILABLE)
+        return OX_E_BUCKET_UNAVAILABLE;
+    *call->why = 0;
+    s3_xml_find(a->exchange->body, "/Error/Code", &code);
+    call->signs = s3_lifecycle_read(a->exchange->body, a->uri->prefix, call->request.rules);
+    call->signs.rules_known |=
+        a->exchange->status == 204 || strcmp(ox_str_get(&code), "NoSuchLifecycleConfiguration") == 0;
+    return OX_OK;
+}
+
+// The version is "null" while versioning is suspended.
+static void answer_read_signs(const struct s3_answer *a, struct ox_bucket_signs *signs)
+{
+    char value[HEADER_BYTES];
+    signs->expires = (answer_header(a, "x-amz-expiration", value) && strstr(value, "expiry-date")) ||
+                     answer_header(a, "x-goog-expiration", value);
+    signs->versioned = (answer_header(a, "x-amz-version-id", value) || answer_header(a, "x-ms-version-id", value)) &&
+                       *value && strcmp(value, "null") != 0;
+}
+
 enum ox_err s3_answer_read(const struct s3_answer *answer, struct ox_bucket_call *call)
 {
     const struct ox_http_exchange *x = answer->exchange;
@@ -446,6 +476,10 @@ enum ox_err s3_answer_read(const struct s3_answer *answer, struct ox_bucket_call
     char etag[HEADER_BYTES];
     if (x->op.err != OX_OK)
         return answer_read_failure(answer, call);
+    if (call->request.rules)
+        return answer_read_rules(answer, call);
+    if (call->request.verb == OX_BUCKET_PUT || call->request.verb == OX_BUCKET_GET)
+        answer_read_signs(answer, &call->signs);
     if (x->status == 416 && call->request.verb == OX_BUCKET_GET)
         return answer_past_the_end(call);
     if (x->status / 100 != 2)

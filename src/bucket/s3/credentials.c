@@ -11,7 +11,7 @@
 
 #define TRUST_BYTES_MAX ((size_t)4 * 1024 * 1024)
 #define DOCUMENT_BYTES_MAX ((size_t)256 * 1024)
-#define SERVICE_NS (4 * OX_SEC)     // for one request; less than a bucket call's first attempt, which waits for it
+#define SERVICE_NS (20 * OX_SEC)    // for one request, including the look-up of the service's name
 #define PAUSE_NS OX_SEC             // the least time between two renewals from a service
 #define FILE_NS (10 * OX_SEC)       // between two reads of the credentials file, and after a failure
 #define UNLIMITED_NS (600 * OX_SEC) // between two renewals of a service's keys that do not expire
@@ -233,9 +233,9 @@ static ox_step renewal_parse_file(struct s3_renewal *r)
     }
     if (s3_source_parse(source, ox_buf_static(r->file.data, r->file.len), &r->keys))
         return OX_FINISH(&r->seq, OX_OK);
-    return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED,
-                        "%s has no section [%s] with aws_access_key_id and aws_secret_access_key", source->file.data,
-                        source->profile.data);
+    return renewal_fail(
+        r, OX_E_BUCKET_MISCONFIGURED, "%s has no section [%s] with aws_access_key_id and aws_secret_access_key; role_arn and credential_process are not supported",
+        source->file.data, source->profile.data);
 }
 
 static ox_step renewal_obtain(struct ox_seq *s)
@@ -317,6 +317,7 @@ static void renewal_done(struct ox_seq *s, enum ox_err err)
 {
     struct s3_renewal *r = renewal_of(s);
     struct s3_credentials *c = r->credentials;
+    c->awaited_ns = s3_credentials_awaited_ns(c);
     c->renewed_ns = ox_now_ns(c->loop);
     if (err == OX_OK)
         credentials_adopt(c, &r->keys);
@@ -385,6 +386,12 @@ enum ox_err s3_credentials_prepare(struct s3_credentials *c)
         return OX_OK;
     OX_ASSERT(c->renewal || c->err != OX_OK);
     return c->renewal ? OX_E_BUSY : c->err;
+}
+
+uint64_t s3_credentials_awaited_ns(const struct s3_credentials *c)
+{
+    uint64_t now_ns = ox_now_ns(c->loop);
+    return c->renewal && c->err == OX_OK && now_ns >= c->expires_ns ? now_ns : c->awaited_ns;
 }
 
 bool s3_credentials_refused(struct s3_credentials *c)

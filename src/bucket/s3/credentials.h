@@ -21,7 +21,7 @@ struct s3_credentials {
     struct ox_http *http;
     const char *trust;
     struct s3_renewal *renewal; // or NULL
-    uint64_t renewed_ns, due_ns, expires_ns;
+    uint64_t renewed_ns, due_ns, expires_ns, awaited_ns;
 };
 
 // Appends the configured authorities, if any, to `trust`. Errors: BUCKET_MISCONFIGURED, with the cause in `why`.
@@ -34,6 +34,9 @@ void s3_credentials_fini(struct s3_credentials *c);
 // To be called before each request. It starts a renewal if one is due, and returns OK if `keys` can be used meanwhile.
 // Errors: BUSY (park on `waiters`), or `err` for up to a second after a failed renewal.
 enum ox_err s3_credentials_prepare(struct s3_credentials *c) OX_CHECKED;
+// The last time, up to now, at which a renewal ran while there were no valid keys; or 0. After a failure, further
+// renewals do not count.
+uint64_t s3_credentials_awaited_ns(const struct s3_credentials *c);
 // The server has refused the current keys. True if a renewal now runs, for which the caller may park.
 bool s3_credentials_refused(struct s3_credentials *c);
 // Asks a running renewal to end soon. True if there is one, for which the caller must park.

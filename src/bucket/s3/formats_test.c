@@ -27,6 +27,10 @@ static void test_uri_has_one_canonical_form(void **state)
         {"s3://abc?profile=p&addressing=host&endpoint=http://localhost:9000",
          "s3://abc?endpoint=http://localhost:9000&region=us-east-1&addressing=host&profile=p", "http://abc.localhost:9000"},
         {"s3://abc?endpoint=http://[::1]:81&region=r", "s3://abc?endpoint=http://[::1]:81&region=r", "http://[::1]:81"},
+        {"s3://a_b?region=r", "s3://a_b?region=r", "https://s3.r.amazonaws.com"},
+        {"s3://abc?region=eusc-de-east-1", "s3://abc?region=eusc-de-east-1", "https://abc.s3.eusc-de-east-1.amazonaws.eu"},
+        {"s3://abc?kmsKey=alias%2Fk&region=r", "s3://abc?region=r&encryption=aws:kms&kmsKey=alias/k",
+         "https://abc.s3.r.amazonaws.com"},
     };
     (void)state;
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
@@ -65,6 +69,10 @@ static void test_uri_refusals_name_the_cause_and_no_secret(void **state)
         {"s3://abc?endpoint=http://localhost:65536", "HOST[:PORT]"},
         {"s3://abc?endpoint=http://127.0.0.1:9000&addressing=host", "not an IP address"},
         {"s3://abc?region=r&addressing=virtual", "path or host"},
+        {"s3://abc--usw2-az1--x-s3?region=us-west-2", "S3 Express"},
+        {"s3://abc?region=r&encryption=Hidden", "encryption must be"},
+        {"s3://abc?region=r&kmsKey=Hidden%0a", "kmsKey must be"},
+        {"s3://abc?region=r&encryption=AES256&kmsKey=k", "kmsKey needs"},
         {"s3:abc", "s3://BUCKET"},
     };
     (void)state;
@@ -74,6 +82,37 @@ static void test_uri_refusals_name_the_cause_and_no_secret(void **state)
         assert_contains(why.data, cases[i][1]);
         assert_null(strcasestr(why.data, "hidden"));
         ox_str_fini(&why);
+    }
+}
+
+static void test_variables_supply_only_what_the_uri_lacks(void **state)
+{
+    static const struct {
+        const char *uri, *environment[3], *query;
+        bool warns;
+    } cases[] = {
+        {"s3://abc", {"AWS_DEFAULT_REGION=d", "AWS_REGION=r"}, "region=r", false},
+        {"s3://abc?region=r", {"AWS_DEFAULT_REGION=d"}, "region=r", true},
+        {"s3://abc?region=r", {"AWS_ENDPOINT_URL=http://a", "AWS_ENDPOINT_URL_S3=http://B:80/"}, "endpoint=http://b&region=r", false},
+        {"s3://abc?endpoint=http://b", {"AWS_ENDPOINT_URL=nonsense"}, "endpoint=http://b&region=us-east-1", true},
+        {"s3://abc?region=r", {"AWS_ENDPOINT_URL=http://a", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true"}, "region=r", false},
+        {"s3://abc?region=r",
+         {"AWS_USE_FIPS_ENDPOINT=True", "AWS_USE_DUALSTACK_ENDPOINT=false"},
+         "endpoint=https://s3-fips.r.amazonaws.com&region=r&addressing=host",
+         false},
+        {"s3://a.c?region=r", {"AWS_USE_DUALSTACK_ENDPOINT=true"}, "endpoint=https://s3.dualstack.r.amazonaws.com&region=r", false},
+    };
+    (void)state;
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        struct ox_str resolved = {0}, warning = {0};
+        struct s3_uri uri;
+        assert_int_equal(ox_s3_uri_resolve(cases[i].uri, cases[i].environment, &resolved, NULL), OX_OK);
+        assert_string_equal(strchr(resolved.data, '?') + 1, cases[i].query);
+        assert_int_equal(s3_uri_parse(resolved.data, &uri, NULL), OX_OK);
+        s3_uri_compare(&uri, cases[i].environment, &warning);
+        assert_int_equal(warning.len > 0, cases[i].warns);
+        ox_str_fini(&resolved);
+        ox_str_fini(&warning);
     }
 }
 
@@ -168,6 +207,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_uri_has_one_canonical_form),
         cmocka_unit_test(test_uri_refusals_name_the_cause_and_no_secret),
+        cmocka_unit_test(test_variables_supply_only_what_the_uri_lacks),
         cmocka_unit_test(test_sign_matches_the_published_examples),
         cmocka_unit_test(test_md5_works_where_openssl_allows_only_fips_algorithms),
         cmocka_unit_test(test_source_is_the_one_that_is_configured),

@@ -14,12 +14,17 @@
 
 #define ERROR_BYTES_MAX ((size_t)64 * 1024)
 #define XML_BYTES_MAX ((size_t)8 * 1024 * 1024) // 1,000 of the longest keys, percent-encoded
+#define LOOKUP_NS (15 * OX_SEC)                 // the resolver waits 5 s for each name server that is down
+#define RENEWAL_NS (2 * OX_SEC) // how long a request waits for a source that has failed; less than any attempt's limit
 
 struct s3 {
     struct ox_bucket bucket;
     struct s3_uri uri;
-    struct ox_str origin; // "http[s]://HOST[:PORT]"
-    struct ox_str trust;  // PEM, or empty
+    struct ox_str origin;     // "http[s]://HOST[:PORT]"
+    struct ox_str trust;      // PEM, or empty
+    struct ox_str encryption; // the header lines of a put
+    struct ox_str warning;
+    uint64_t lookup_ns; // until when the first look-up of the server's name may run, or ran; 0 before it
     struct ox_http *http;
     struct s3_credentials credentials;
     size_t requests; // pending
@@ -98,12 +103,14 @@ static void request_describe(struct request *r)
     x->method = asked->verb == OX_BUCKET_LIST ? "GET" : ox_bucket_verb_name(asked->verb);
     x->trust = r->s3->trust.data;
     x->fresh = r->call->fresh;
-    x->bytes_max = asked->verb == OX_BUCKET_GET ? OX_MAX(asked->length, ERROR_BYTES_MAX) : XML_BYTES_MAX;
+    x->bytes_max = asked->verb == OX_BUCKET_GET && !asked->rules ? OX_MAX(asked->length, ERROR_BYTES_MAX) : XML_BYTES_MAX;
     ox_str_addf(&r->path, "%s/%s", uri->root, uri->host_style ? "" : uri->bucket);
     if (asked->verb == OX_BUCKET_LIST && uri->scheme == OX_BUCKET_AZBLOB)
         request_describe_azure_listing(r);
     else if (asked->verb == OX_BUCKET_LIST)
         request_describe_listing(r);
+    else if (asked->rules)
+        ox_str_adds(&r->query, "lifecycle=");
     else if (asked->keys)
         request_describe_deletion(r);
     else
@@ -150,13 +157,14 @@ static void request_sign(struct request *r)
     ox_str_addf(&own, "host:%s\n", strchr(r->s3->origin.data, '/') + 2);
     if (asked->verb == OX_BUCKET_GET && asked->suffix)
         ox_str_addf(&own, "range:bytes=-%zu\n", asked->length);
-    else if (asked->verb == OX_BUCKET_GET)
+    else if (asked->verb == OX_BUCKET_GET && !asked->rules)
         ox_str_addf(&own, "range:bytes=%llu-%llu\n", (unsigned long long)asked->offset,
                     (unsigned long long)asked->offset + asked->length - 1);
     struct s3_signed canonical = {.method = r->exchange.method,
                                   .path = r->path.data,
                                   .query = ox_str_get(&r->query),
                                   .headers = own.data,
+                                  .late_headers = asked->verb == OX_BUCKET_PUT ? r->s3->encryption.data : NULL,
                                   .payload = "UNSIGNED-PAYLOAD",
                                   .region = r->s3->uri.region,
                                   .now_ms = ox_wall_ms(r->seq.loop)};
@@ -189,6 +197,8 @@ static ox_step request_answered(struct ox_seq *s)
     struct s3_credentials *credentials = &r->s3->credentials;
     struct s3_answer answer = {.exchange = &r->exchange, .uri = &r->s3->uri, .keys = &r->keys, .now_ms = ox_wall_ms(s->loop)};
     *r->call->why = 0;
+    if (s->err != OX_E_CANCELED)
+        r->s3->lookup_ns = OX_MIN(r->s3->lookup_ns, ox_now_ns(s->loop));
     enum ox_err err = s3_answer_read(&answer, r->call);
     ox_buf_unref(&r->exchange.body);
     ox_str_fini(&r->exchange.answer_headers);
@@ -202,11 +212,21 @@ static ox_step request_answered(struct ox_seq *s)
     return OX_FINISH(s, err);
 }
 
+// If the attempt ran out of time instead, its cause would blame the bucket.
+static ox_step request_awaited_retry(struct ox_seq *s)
+{
+    struct request *r = request_of(s);
+    bool failing = r->s3->credentials.err != OX_OK && !atomic_load(&r->canceled);
+    return failing ? request_fail(r, r->s3->credentials.err) : OX_GOTO(s, request_send);
+}
+
 static ox_step request_send(struct ox_seq *s)
 {
     struct request *r = request_of(s);
     struct s3_credentials *credentials = &r->s3->credentials;
     enum ox_err err = atomic_load(&r->canceled) ? OX_E_CANCELED : s3_credentials_prepare(credentials);
+    if (err == OX_E_BUSY && credentials->err != OX_OK)
+        return OX_PARK(s, &credentials->waiters, RENEWAL_NS, request_awaited_retry);
     if (err == OX_E_BUSY)
         return OX_PARK(s, &credentials->waiters, OX_FOREVER, request_send);
     if (err != OX_OK)
@@ -217,6 +237,8 @@ static ox_step request_send(struct ox_seq *s)
     ox_str_adds(&r->keys.token, ox_str_get(&credentials->keys.token));
     r->generation = credentials->generation;
     request_sign(r);
+    if (!r->s3->lookup_ns && s3_uri_has_host_name(&r->s3->uri))
+        r->s3->lookup_ns = ox_now_ns(s->loop) + LOOKUP_NS;
     ox_seq_bind(s, &r->exchange.op, "ask the bucket");
     r->s3->http->send(r->s3->http, &r->exchange);
     return OX_WAIT(s, request_answered);
@@ -283,6 +305,13 @@ static void s3_start(struct ox_bucket *bucket, struct ox_bucket_call *call)
     ox_seq_start(&r->seq, bucket->loop, "S3 request", request_hash, request_done);
 }
 
+static uint64_t s3_setup_ns(const struct ox_bucket *bucket)
+{
+    const struct s3 *s3 = CONTAINER_OF(bucket, struct s3, bucket);
+    uint64_t lookup_ns = OX_MIN(s3->lookup_ns, ox_now_ns(bucket->loop));
+    return OX_MAX(lookup_ns, s3_credentials_awaited_ns(&s3->credentials));
+}
+
 static void s3_free(struct s3 *s3)
 {
     s3_credentials_fini(&s3->credentials);
@@ -290,6 +319,8 @@ static void s3_free(struct s3 *s3)
         s3->http->free(s3->http);
     ox_str_fini(&s3->origin);
     ox_str_fini(&s3->trust);
+    ox_str_fini(&s3->encryption);
+    ox_str_fini(&s3->warning);
     ox_free(s3);
 }
 
@@ -320,7 +351,7 @@ static void s3_close(struct ox_bucket *bucket, struct ox_op *op)
 enum ox_err ox_s3_open(struct ox_loop *loop, const char *uri, const struct ox_s3_options *options, struct ox_str *why,
                        struct ox_bucket **ret_bucket)
 {
-    static const struct ox_bucket_body body = {.start = s3_start, .close = s3_close};
+    static const struct ox_bucket_body body = {.start = s3_start, .close = s3_close, .setup_ns = s3_setup_ns};
     struct s3 *s3 = ox_malloc(sizeof *s3);
     enum ox_err err = s3_uri_parse(uri, &s3->uri, why);
     if (err == OX_OK)
@@ -331,7 +362,17 @@ enum ox_err ox_s3_open(struct ox_loop *loop, const char *uri, const struct ox_s3
         s3_free(s3);
         return err;
     }
-    s3->bucket = (struct ox_bucket){.body = &body, .loop = loop};
+    if (*s3->uri.encryption)
+        ox_str_addf(&s3->encryption, "x-amz-server-side-encryption:%s\n", s3->uri.encryption);
+    if (*s3->uri.kms_key)
+        ox_str_addf(&s3->encryption, "x-amz-server-side-encryption-aws-kms-key-id:%s\n", s3->uri.kms_key);
+    if (s3->uri.scheme == OX_BUCKET_S3)
+        s3_uri_compare(&s3->uri, options->environment, &s3->warning);
+    s3->bucket = (struct ox_bucket){.body = &body,
+                                    .loop = loop,
+                                    .shows_expiry = s3->uri.scheme != OX_BUCKET_AZBLOB,
+                                    .has_rules = s3->uri.scheme == OX_BUCKET_S3,
+                                    .warning = s3->warning.data};
     s3->http = options->http_new(loop);
     s3_uri_origin(&s3->uri, &s3->origin);
     s3_credentials_init(&s3->credentials, loop, s3->http, s3->trust.data);

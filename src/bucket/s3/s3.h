@@ -4,8 +4,10 @@
 //
 //   endpoint     http[s]://HOST[:PORT]; without it, AWS's endpoint for the region
 //   region       required without an endpoint; otherwise us-east-1 by default
-//   addressing   path (the default with an endpoint) or host (the default without one, unless the name has dots)
+//   addressing   path (the default with an endpoint) or host (the default without one, unless the name has . or _)
 //   profile      the section of the credentials file to use, whatever the broker's source of credentials is
+//   encryption   AES256, aws:kms or aws:kms:dsse: the server-side encryption that each put asks for
+//   kmsKey       the id, alias or ARN of the KMS key; with it, the encryption is aws:kms by default
 //
 //     gs://BUCKET[/PREFIX][?endpoint=URL]
 //     azblob://CONTAINER[/PREFIX]?account=NAME[&endpoint=URL][&profile=NAME]
@@ -43,6 +45,12 @@ struct ox_s3_options {
 // Checks a URI, and appends its canonical form to `out`. Two URIs with the same meaning have the same canonical form.
 // Errors: INVALID; then it appends the cause to `why` instead, without quoting any value that might be a secret.
 enum ox_err ox_s3_uri_check(const char *uri, struct ox_str *out, struct ox_str *why) OX_CHECKED;
+// Like ox_s3_uri_check for a storage that is being registered. The environment, which may be NULL, supplies what the
+// URI leaves out, and the result then names it:
+//   region     AWS_REGION, AWS_DEFAULT_REGION
+//   endpoint   AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL; else AWS_USE_FIPS_ENDPOINT and AWS_USE_DUALSTACK_ENDPOINT
+enum ox_err ox_s3_uri_resolve(const char *uri, const char *const *environment, struct ox_str *out,
+                              struct ox_str *why) OX_CHECKED;
 
 // Opens the bucket that a URI names. It sends no request, so wrong credentials show in the first call. Wrap the result
 // with ox_bucket_retry_new. Errors, with the cause appended to `why`: INVALID (the URI), BUCKET_MISCONFIGURED (no

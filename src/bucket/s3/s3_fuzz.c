@@ -88,6 +88,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         {.verb = OX_BUCKET_PUT},
         {.verb = OX_BUCKET_GET, .offset = 2, .length = 3},
         {.verb = OX_BUCKET_GET, .suffix = true, .length = 8},
+        {.verb = OX_BUCKET_GET, .rules = "c/ identity"},
         {.verb = OX_BUCKET_DELETE},
         {.verb = OX_BUCKET_DELETE, .keys = keys, .count = 1},
         {.verb = OX_BUCKET_LIST, .token = "t"},

@@ -256,6 +256,20 @@ static void test_s3_put_has_a_signed_md5_and_needs_an_etag(void **state)
     assert_contains(r->asked.data, "SignedHeaders=content-md5;host;");
 }
 
+#define LONG_DENIAL                                                                                       \
+    "User: arn:aws:sts::000000000000:assumed-role/streaming-brokers/oxbow is not authorized to perform: " \
+    "s3:PutObject on resource: arn:aws:s3:::streams/oxbow/probe/0123456789abcdef with an explicit deny in a policy"
+
+static void test_s3_denial_has_the_whole_reason(void **state)
+{
+    struct rig *r = *state;
+    rig_open_static(r);
+    ox_bucket_put(r->bucket, &r->call, NULL, 0);
+    rig_expect(r, &(struct answer_case){{403, "", ERROR("AccessDenied", "<Message>" LONG_DENIAL "</Message>")},
+                                        OX_E_BUCKET_DENIED,
+                                        LONG_DENIAL});
+}
+
 #define LISTING(text) "<ListBucketResult>" text "</ListBucketResult>"
 #define LAST "<IsTruncated>false</IsTruncated>"
 #define MORE(token) "<IsTruncated>true</IsTruncated><NextContinuationToken>" token "</NextContinuationToken>"
@@ -450,6 +464,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         RIG_TEST(test_s3_get_names_each_cause),
         RIG_TEST(test_s3_put_has_a_signed_md5_and_needs_an_etag),
+        RIG_TEST(test_s3_denial_has_the_whole_reason),
         RIG_TEST(test_s3_only_a_complete_listing_counts),
         RIG_TEST(test_s3_delete_reads_the_errors_in_a_200),
         RIG_TEST(test_s3_delete_succeeds_on_a_404_only_for_a_missing_key),

@@ -105,6 +105,8 @@ void s3_sign(const struct s3_signed *request, const struct s3_keys *keys, struct
     ox_str_addf(out, "%sx-amz-content-sha256:%s\nx-amz-date:%s\n", request->headers, request->payload, date);
     if (keys->token.len > 0)
         ox_str_addf(out, "x-amz-security-token:%s\n", keys->token.data);
+    if (request->late_headers)
+        ox_str_adds(out, request->late_headers);
     struct ox_str names = {0}, text = {0};
     for (struct ox_word line = {.at = out->data + start}; ox_word_next(&line, "\n");)
         ox_str_addf(&names, "%s%.*s", names.len ? ";" : "", (int)strcspn(line.at, ":"), line.at);

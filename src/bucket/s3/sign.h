@@ -17,9 +17,10 @@ struct s3_keys {
 struct s3_signed {
     const char *method;
     const char *path;
-    const char *query;   // sorted and percent-encoded, without '?'
-    const char *headers; // sorted lines "name:value\n" with lower-case names, all before x-amz-content-sha256
-    const char *payload; // the body's SHA-256 in hexadecimal, or "UNSIGNED-PAYLOAD"
+    const char *query;        // sorted and percent-encoded, without '?'
+    const char *headers;      // sorted lines "name:value\n" with lower-case names, all before x-amz-content-sha256
+    const char *late_headers; // likewise, all after x-amz-security-token; or NULL
+    const char *payload;      // the body's SHA-256 in hexadecimal, or "UNSIGNED-PAYLOAD"
     const char *region;
     uint64_t now_ms; // since 1970
 };

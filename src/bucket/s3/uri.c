@@ -4,11 +4,12 @@
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/mem.h"
 #include "base/sets/search.h"
 #include "base/text.h"
-#include "bucket/s3/s3.h"
+#include "bucket/s3/source.h"
 
 #define DIGITS "0123456789"
 #define LOWER "abcdefghijklmnopqrstuvwxyz"
@@ -20,13 +21,16 @@ enum parameter {
     PARAMETER_ADDRESSING,
     PARAMETER_PROFILE,
     PARAMETER_ACCOUNT,
+    PARAMETER_ENCRYPTION,
+    PARAMETER_KMS_KEY,
     PARAMETERS
 };
 
 static const struct syntax {
     const char *start, *example, *parameters, *credentials;
 } syntaxes[OX_BUCKET_SCHEMES] = {
-    [OX_BUCKET_S3] = {"s3://", "BUCKET/PREFIX?endpoint=URL&region=REGION", "endpoint, region, addressing and profile",
+    [OX_BUCKET_S3] = {"s3://", "BUCKET/PREFIX?endpoint=URL&region=REGION",
+                      "endpoint, region, addressing, profile, encryption and kmsKey",
                       "the AWS_* variables or the setting bucketCredentialsFilePath"},
     [OX_BUCKET_GS] = {"gs://", "BUCKET/PREFIX", "endpoint",
                       "GOOGLE_APPLICATION_CREDENTIALS or the setting bucketCredentialsSource"},
@@ -51,12 +55,11 @@ static bool uri_set_bucket(struct s3_uri *uri, const char *name, struct ox_str *
     if (uri->scheme == OX_BUCKET_AZBLOB && (!text_is_made_of(name, LOWER DIGITS "-", 3, 63) || strstr(name, "--")))
         return uri_refuse(why, "a container's name has 3 to 63 lower-case letters, digits and single hyphens; the "
                                "storage account belongs in ?account=");
-    const char *characters = uri->scheme == OX_BUCKET_GS ? LOWER DIGITS "._-" : LOWER DIGITS ".-";
-    if (!text_is_made_of(name, characters, 3, sizeof uri->bucket - 1) || strchr("._-", *name) ||
+    if (!text_is_made_of(name, LOWER DIGITS "._-", 3, sizeof uri->bucket - 1) || strchr("._-", *name) ||
         strchr("._-", name[strlen(name) - 1]) || strstr(name, ".."))
         return uri_refuse(why,
-                          "a bucket's name has 3 to 63 lower-case letters, digits, dots and hyphens, and begins and "
-                          "ends with a letter or digit; the server's address belongs in ?endpoint=");
+                          "a bucket's name has 3 to 63 lower-case letters, digits, dots, hyphens and underscores, "
+                          "and begins and ends with a letter or digit; the server's address belongs in ?endpoint=");
     snprintf(uri->bucket, sizeof uri->bucket, "%s", name);
     return true;
 }
@@ -110,10 +113,16 @@ static bool uri_set_endpoint(struct s3_uri *uri, char *url, struct ox_str *why)
     return true;
 }
 
-// A certificate for *.s3.amazonaws.com does not cover a bucket's name with dots.
+// A certificate for *.s3.amazonaws.com does not cover a bucket's name with dots, and a host name has no underscore.
 static bool uri_default_host_style(const struct s3_uri *uri)
 {
-    return uri->scheme == OX_BUCKET_S3 && !*uri->endpoint && !strchr(uri->bucket, '.');
+    return uri->scheme == OX_BUCKET_S3 && !*uri->endpoint && !strpbrk(uri->bucket, "._");
+}
+
+bool s3_uri_has_host_name(const struct s3_uri *uri)
+{
+    const char *host = *uri->endpoint ? strchr(uri->endpoint, '/') + 2 : "aws";
+    return *host != '[' && host[strspn(host, DIGITS ".:")];
 }
 
 static bool uri_set_addressing(struct s3_uri *uri, const char *value, struct ox_str *why)
@@ -121,10 +130,29 @@ static bool uri_set_addressing(struct s3_uri *uri, const char *value, struct ox_
     if (value && strcmp(value, "host") != 0 && strcmp(value, "path") != 0)
         return uri_refuse(why, "addressing must be path or host");
     uri->host_style = value ? strcmp(value, "host") == 0 : uri_default_host_style(uri);
-    const char *host = *uri->endpoint ? strchr(uri->endpoint, '/') + 2 : "aws";
-    if (uri->host_style && (*host == '[' || !host[strspn(host, DIGITS ".:")]))
+    if (uri->host_style && !s3_uri_has_host_name(uri))
         return uri_refuse(why, "addressing=host needs an endpoint with a host name, not an IP address");
     return true;
+}
+
+static bool uri_set_encryption(struct s3_uri *uri, const char *kind, const char *key, struct ox_str *why)
+{
+    if (kind && !ox_words_have("AES256 aws:kms aws:kms:dsse", " ", kind, strlen(kind)))
+        return uri_refuse(why, "encryption must be AES256, aws:kms or aws:kms:dsse");
+    if (key && !text_is_made_of(key, LOWER UPPER DIGITS ":/._-", 1, sizeof uri->kms_key - 1))
+        return uri_refuse(why, "kmsKey must be the id, alias or ARN of a key");
+    if (key && kind && !ox_starts_with(kind, "aws:kms"))
+        return uri_refuse(why, "kmsKey needs encryption=aws:kms or aws:kms:dsse");
+    snprintf(uri->encryption, sizeof uri->encryption, "%s", kind ? kind : key ? "aws:kms" : "");
+    snprintf(uri->kms_key, sizeof uri->kms_key, "%s", key ? key : "");
+    return true;
+}
+
+// Only AWS reserves these endings.
+static bool uri_is_express(const struct s3_uri *uri)
+{
+    return (ox_ends_with(uri->bucket, "--x-s3") || ox_ends_with(uri->bucket, "--xa-s3")) &&
+           (!*uri->endpoint || strstr(uri->endpoint, ".amazonaws."));
 }
 
 static bool uri_set_parameters(struct s3_uri *uri, struct ox_str values[PARAMETERS], struct ox_str *why)
@@ -136,6 +164,11 @@ static bool uri_set_parameters(struct s3_uri *uri, struct ox_str values[PARAMETE
             why, "the URI needs ?account= with the storage account's name of 3 to 24 lower-case letters and digits");
     snprintf(uri->account, sizeof uri->account, "%s", account);
     if (values[PARAMETER_ENDPOINT].data && !uri_set_endpoint(uri, values[PARAMETER_ENDPOINT].data, why))
+        return false;
+    if (uri->scheme == OX_BUCKET_S3 && uri_is_express(uri))
+        return uri_refuse(why,
+                          "S3 Express and other directory buckets are not supported; use a general purpose bucket");
+    if (!uri_set_encryption(uri, values[PARAMETER_ENCRYPTION].data, values[PARAMETER_KMS_KEY].data, why))
         return false;
     if (uri->scheme == OX_BUCKET_S3 && !region && !*uri->endpoint)
         return uri_refuse(why, "the URI needs ?region= for a bucket on AWS, or ?endpoint= for another server");
@@ -151,7 +184,8 @@ static bool uri_set_parameters(struct s3_uri *uri, struct ox_str values[PARAMETE
 // Decodes one NAME=VALUE into its place among the values.
 static bool uri_read_parameter(const struct syntax *syntax, char *name, struct ox_str values[PARAMETERS], struct ox_str *why)
 {
-    static const char *const names[PARAMETERS] = {"endpoint", "region", "addressing", "profile", "account"};
+    static const char *const names[PARAMETERS] = {"endpoint", "region",     "addressing", "profile",
+                                                  "account",  "encryption", "kmsKey"};
     char *value = name;
     strsep(&value, "=");
     int index = ox_strings_index((const void *)names, PARAMETERS, name);
@@ -168,7 +202,70 @@ static bool uri_read_parameter(const struct syntax *syntax, char *name, struct o
     return true;
 }
 
-static bool uri_read(char *text, struct s3_uri *uri, struct ox_str values[PARAMETERS], struct ox_str *why)
+static const char *variable_find(const char *const *environment, const char *name, const char *fallback_name)
+{
+    const struct ox_s3_options options = {.environment = environment};
+    const char *value = s3_variable(&options, name);
+    return value || !fallback_name ? value : s3_variable(&options, fallback_name);
+}
+
+static bool variable_is_true(const char *const *environment, const char *name)
+{
+    const char *value = variable_find(environment, name, NULL);
+    return value && strcasecmp(value, "true") == 0;
+}
+
+// Appends the endpoint that the variables ask for, if any. Returns true if it is a variant of AWS's own.
+static bool variables_endpoint(const char *const *environment, const char *region, struct ox_str *out)
+{
+    static const char *const services[2][2] = {{NULL, "s3.dualstack"}, {"s3-fips", "s3-fips.dualstack"}};
+    const char *url = variable_find(environment, "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL");
+    if (url && !variable_is_true(environment, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")) {
+        ox_str_adds(out, url);
+        return false;
+    }
+    bool fips = variable_is_true(environment, "AWS_USE_FIPS_ENDPOINT");
+    const char *service = services[fips][variable_is_true(environment, "AWS_USE_DUALSTACK_ENDPOINT")];
+    if (service && region)
+        s3_aws_origin(service, region, out);
+    return service && region;
+}
+
+// Fills in the values that the URI lacks. Returns true if there were any.
+static bool uri_complete(const struct s3_uri *uri, const char *const *environment, struct ox_str values[PARAMETERS])
+{
+    struct ox_str *region = &values[PARAMETER_REGION], *endpoint = &values[PARAMETER_ENDPOINT];
+    size_t given = region->len + endpoint->len;
+    const char *variable = variable_find(environment, "AWS_REGION", "AWS_DEFAULT_REGION");
+    if (!region->data && variable)
+        ox_str_adds(region, variable);
+    bool is_aws = !endpoint->data && variables_endpoint(environment, region->data, endpoint);
+    if (is_aws && !values[PARAMETER_ADDRESSING].data && uri_default_host_style(uri))
+        ox_str_adds(&values[PARAMETER_ADDRESSING], "host");
+    return region->len + endpoint->len > given;
+}
+
+void s3_uri_compare(const struct s3_uri *uri, const char *const *environment, struct ox_str *out)
+{
+    struct ox_str url = {0}, own = {0}, ignored = {0};
+    struct s3_uri asked = {0};
+    const char *region = variable_find(environment, "AWS_REGION", "AWS_DEFAULT_REGION");
+    bool is_aws = variables_endpoint(environment, uri->region, &url);
+    s3_aws_origin("s3", uri->region, &own);
+    const char *endpoint = *uri->endpoint ? uri->endpoint : own.data;
+    if (url.data && (!uri_set_endpoint(&asked, url.data, &ignored) || strcmp(asked.endpoint, endpoint) != 0))
+        ox_str_addf(out, "it keeps its endpoint %s, although %s asks for another", endpoint,
+                    is_aws ? "AWS_USE_FIPS_ENDPOINT or AWS_USE_DUALSTACK_ENDPOINT"
+                           : "AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL");
+    else if (region && strcmp(region, uri->region) != 0)
+        ox_str_addf(out, "it keeps its region %s, although AWS_REGION or AWS_DEFAULT_REGION names another", uri->region);
+    ox_str_fini(&url);
+    ox_str_fini(&own);
+    ox_str_fini(&ignored);
+}
+
+static bool uri_read(char *text, const char *const *environment, struct s3_uri *uri, struct ox_str values[PARAMETERS],
+                     struct ox_str *why)
 {
     uri->scheme = ox_bucket_scheme_find(text) ? ox_bucket_scheme_of(text) : OX_BUCKET_S3;
     const struct syntax *syntax = &syntaxes[uri->scheme];
@@ -186,25 +283,39 @@ static bool uri_read(char *text, struct s3_uri *uri, struct ox_str values[PARAME
     while (query && *query)
         if (!uri_read_parameter(syntax, strsep(&query, "&"), values, why))
             return false;
-    return uri_set_parameters(uri, values, why);
+    bool completed = uri->scheme == OX_BUCKET_S3 && uri_complete(uri, environment, values);
+    bool valid = uri_set_parameters(uri, values, why);
+    if (completed && !valid)
+        ox_str_adds(why, " (AWS_* variables supply the endpoint or region that the URI lacks)");
+    return valid;
 }
 
-enum ox_err s3_uri_parse(const char *text, struct s3_uri *uri, struct ox_str *why)
+static enum ox_err uri_parse(const char *text, const char *const *environment, struct s3_uri *uri, struct ox_str *why)
 {
     OX_CLEANUP(ox_free_ptr)
     char *copy = ox_strdup(text);
     struct ox_str values[PARAMETERS] = {0};
     *uri = (struct s3_uri){0};
-    bool valid = uri_read(copy, uri, values, why);
+    bool valid = uri_read(copy, environment, uri, values, why);
     for (size_t i = 0; i < PARAMETERS; i++)
         ox_str_fini(&values[i]);
     return valid ? OX_OK : OX_E_INVALID;
 }
 
+enum ox_err s3_uri_parse(const char *text, struct s3_uri *uri, struct ox_str *why)
+{
+    return uri_parse(text, NULL, uri, why);
+}
+
 enum ox_err ox_s3_uri_check(const char *uri, struct ox_str *out, struct ox_str *why)
 {
+    return ox_s3_uri_resolve(uri, NULL, out, why);
+}
+
+enum ox_err ox_s3_uri_resolve(const char *uri, const char *const *environment, struct ox_str *out, struct ox_str *why)
+{
     struct s3_uri parts;
-    if (s3_uri_parse(uri, &parts, why) != OX_OK)
+    if (uri_parse(uri, environment, &parts, why) != OX_OK)
         return OX_E_INVALID;
     ox_str_addf(out, "%s%s/%s", syntaxes[parts.scheme].start, parts.bucket, parts.prefix);
     ox_str_truncate(out, out->len - 1);
@@ -220,12 +331,24 @@ enum ox_err ox_s3_uri_check(const char *uri, struct ox_str *out, struct ox_str *
         ox_str_addf(out, "&addressing=%s", parts.host_style ? "host" : "path");
     if (*parts.profile)
         ox_str_addf(out, "&profile=%s", parts.profile);
+    if (*parts.encryption)
+        ox_str_addf(out, "&encryption=%s", parts.encryption);
+    if (*parts.kms_key)
+        ox_str_addf(out, "&kmsKey=%s", parts.kms_key);
     return OX_OK;
 }
 
 void s3_aws_origin(const char *service, const char *region, struct ox_str *out)
 {
-    ox_str_addf(out, "https://%s.%s.amazonaws.com%s", service, region, ox_starts_with(region, "cn-") ? ".cn" : "");
+    static const struct {
+        const char *regions, *domain;
+    } partitions[] = {{"cn-", "amazonaws.com.cn"},   {"eusc-", "amazonaws.eu"},      {"us-iso-", "c2s.ic.gov"},
+                      {"us-isob-", "sc2s.sgov.gov"}, {"eu-isoe-", "cloud.adc-e.uk"}, {"us-isof-", "csp.hci.ic.gov"}};
+    const char *domain = "amazonaws.com";
+    for (size_t i = 0; i < OX_COUNT(partitions); i++)
+        if (ox_starts_with(region, partitions[i].regions))
+            domain = partitions[i].domain;
+    ox_str_addf(out, "https://%s.%s.%s", service, region, domain);
 }
 
 void s3_uri_origin(const struct s3_uri *uri, struct ox_str *out)

@@ -9,7 +9,7 @@
 
 struct ox_bucket;
 
-#define OX_BUCKET_PLACE_WHY_BYTES 320           // a sentence that names the cause of an error
+#define OX_BUCKET_PLACE_WHY_BYTES 1200          // a sentence that names the cause of an error
 #define OX_BUCKET_PLACE_IDENTITY_KEY "identity" // the object that shows a prefix to be a place
 
 // The end of the refusal of a bucket that this cluster has used after its metadata was backed up.
@@ -59,13 +59,15 @@ struct ox_bucket_place_params {
     const char *name, *uri;        // of the place
     bool create;                   // an empty prefix gets a new identity
     const char *instance;          // the cluster's id, by which its marks are known; NULL if it has none yet
-    bool adopt; // for a restore: an identity that the metadata does not know is accepted, if the instance has a mark
+    bool adopt; // for a restore: an identity that the metadata does not know is accepted, if the instance has a mark;
+                // and a missing one is stored again, if the other objects prove it
     struct ox_bucket_place_config config;
 };
 
 // Errors: NOT_FOUND (the prefix has no identity, and `create` is false), CORRUPT (the identity is damaged, or the prefix
 // has objects and no identity), CONFLICT (the identity was not created with this metadata), UNSUPPORTED (a newer
-// format), and those of the bucket and the metadata store.
+// format), BUCKET_MISCONFIGURED (a rule would expire the objects of an empty prefix), and those of the bucket and the
+// metadata store.
 struct ox_bucket_place_open {
     struct ox_op op;
     struct ox_place *place;              // result
@@ -81,5 +83,14 @@ struct ox_bucket_place_open {
 // With fast writes, OX_OPEN_READ_ONLY can miss the last entries of a ledger that is not closed.
 // Reading a mark also starts a check that the committed objects of this process's journal still exist.
 void ox_bucket_place_open(struct ox_bucket_place_open *op, const struct ox_bucket_place_params *params);
+
+// What the operator should know about an open bucket, such as a rule that expires its objects. The caller frees it.
+// NULL if there is nothing, or if `place` is NULL or of another kind.
+char *ox_bucket_place_warning_dup(struct ox_place *place);
+// Starts to bring that warning up to date, which otherwise happens every five minutes. `place` must be a bucket for
+// which ox_bucket_place_has_lifecycle is true. Errors: those of the bucket.
+void ox_bucket_place_check_lifecycle(struct ox_place *place, struct ox_op *op);
+// True if `place`, which may be NULL, is a bucket whose server can tell of rules that expire objects.
+bool ox_bucket_place_has_lifecycle(struct ox_place *place);
 
 #endif

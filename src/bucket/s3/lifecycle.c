@@ -1,0 +1,64 @@
+// lifecycle.c - our objects have no tags, and any size. So a filter on tags excludes them, and one on sizes does not.
+#include "bucket/s3/lifecycle.h"
+
+#include <string.h>
+
+#include "base/text.h"
+#include "bucket/s3/document.h"
+
+struct rule {
+    bool enabled, expires, prunes;
+    bool foreign; // it matches none of our objects
+    bool partial; // it spares some of our objects or versions
+};
+
+struct lifecycle {
+    const char *prefix, *beginnings;
+    bool is_google; // its S3 API answers with rules of another form
+    struct rule rule;
+    struct ox_bucket_signs signs;
+};
+
+// With the prefix "oxbow/" and the beginning "c/", the filters "oxbow/c" and "oxbow/c/1" both match some keys.
+static bool lifecycle_matches_some(const struct lifecycle *l, const char *filter)
+{
+    if (!ox_starts_with(filter, l->prefix))
+        return false;
+    const char *rest = filter + strlen(l->prefix);
+    for (struct ox_word word = {.at = l->beginnings}; ox_word_next(&word, " ");)
+        if (strncmp(rest, word.at, OX_MIN(word.len, strlen(rest))) == 0)
+            return true;
+    return false;
+}
+
+static void lifecycle_visit(void *ctx, const char *path, const char *text)
+{
+    struct lifecycle *l = ctx;
+    struct rule *rule = &l->rule;
+    bool is_set = *text && strcmp(text, "0") != 0;
+    l->is_google |= ox_ends_with(path, "/Rule/Action");
+    l->signs.rules_known = !l->is_google && strcmp(path, "/LifecycleConfiguration") == 0;
+    rule->enabled |= ox_ends_with(path, "/Rule/Status") && strcmp(text, "Enabled") == 0;
+    rule->expires |= is_set && (ox_ends_with(path, "/Expiration/Days") || ox_ends_with(path, "/Expiration/Date"));
+    rule->prunes |= ox_ends_with(path, "/NoncurrentVersionExpiration/NoncurrentDays");
+    rule->foreign |= *text && ox_ends_with(path, "/Tag/Key");
+    rule->partial |=
+        is_set && (strstr(path, "/ObjectSize") || ox_ends_with(path, "Expiration/NewerNoncurrentVersions"));
+    if (ox_ends_with(path, "/Prefix") && !ox_starts_with(l->prefix, text)) {
+        rule->partial = true;
+        rule->foreign |= !lifecycle_matches_some(l, text);
+    }
+    if (!ox_ends_with(path, "/Rule"))
+        return;
+    if (rule->enabled && !rule->foreign) {
+        l->signs.expires |= rule->expires;
+        l->signs.prunes_versions |= rule->prunes && !rule->partial;
+    }
+    *rule = (struct rule){0};
+}
+
+struct ox_bucket_signs s3_lifecycle_read(struct ox_buf document, const char *prefix, const char *beginnings)
+{
+    struct lifecycle l = {.prefix = prefix, .beginnings = beginnings};
+    return s3_xml_walk(document, lifecycle_visit, &l) && l.signs.rules_known ? l.signs : (struct ox_bucket_signs){0};
+}
