@@ -6,6 +6,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "io/posix/http_names.h"
 #include "io/posix/libcurl.h"
 #include "io/posix/posix_int.h"
 
@@ -18,6 +19,7 @@
 struct pool {
     struct ox_http http;
     size_t pending;
+    struct posix_name *names;
     int wake_fd; // an eventfd that interrupts the thread's poll; -1 until the thread runs
     uv_thread_t thread;
     uv_async_t ended;
@@ -38,6 +40,8 @@ struct transfer {
     atomic_bool canceled;
     enum ox_err err;
     CURL *easy;
+    struct posix_name_advice advice;
+    struct curl_slist addresses; // points into the advice
     char *header_text;
     struct curl_slist *headers; // an array, whose elements point into header_text
     size_t part, part_offset;   // the next byte to send
@@ -176,10 +180,13 @@ static bool transfer_configure(struct transfer *t)
     curl->easy_setopt(t->easy, CURLOPT_WRITEDATA, t);
     if (x->direct)
         curl->easy_setopt(t->easy, CURLOPT_PROXY, "");
-    if (x->fresh) {
+    if (x->fresh)
         curl->easy_setopt(t->easy, CURLOPT_FRESH_CONNECT, 1L);
+    if (x->fresh && t->advice.is_quick)
         curl->easy_setopt(t->easy, CURLOPT_DNS_CACHE_TIMEOUT, 0L);
-    }
+    t->addresses.data = t->advice.addresses;
+    if (t->addresses.data)
+        curl->easy_setopt(t->easy, CURLOPT_RESOLVE, &t->addresses);
     const char *bundle = NULL;
     if (curl->easy_getinfo(t->easy, CURLINFO_CAINFO, &bundle) == CURLE_OK && bundle)
         curl->easy_setopt(t->easy, CURLOPT_CAPATH, NULL); // with a directory, each connection parses the bundle again
@@ -196,6 +203,7 @@ static void transfer_end(struct transfer *t)
         p->curl.multi_remove_handle(p->multi, t->easy);
         p->curl.easy_cleanup(t->easy);
     }
+    ox_free(t->advice.addresses);
     ox_free(t->headers);
     ox_free(t->header_text);
     ox_list_remove(&p->active, &t->link);
@@ -335,6 +343,7 @@ static void pool_send(struct ox_http *http, struct ox_http_exchange *exchange)
     struct transfer *t = ox_malloc(sizeof *t);
     t->pool = p;
     t->exchange = exchange;
+    t->advice = posix_names_advise(&p->names, exchange);
     exchange->state = t;
     exchange->op.cancel = transfer_cancel;
     p->pending++;
@@ -359,6 +368,7 @@ static void pool_free(struct ox_http *http)
         uv_thread_join(&p->thread);
         close(p->wake_fd);
     }
+    posix_names_free(p->names);
     uv_mutex_destroy(&p->mutex);
     uv_close((uv_handle_t *)&p->ended, pool_closed);
 }
