@@ -254,6 +254,7 @@ static void request_finish(struct request *r, enum ox_err err, const char *why)
 {
     if (err != OX_OK)
         r->outcome = ox_bucket_explain(r->call, err, "%s", why ? why : ox_err_text(err));
+    r->call->signs.expires = r->outcome == OX_OK && r->fate.expires;
     ox_sim_note(r->server->sim, ox_bucket_verb_name(r->verb), (uint64_t)r->outcome);
     ox_timer_stop(&r->answer);
     ox_op_finish(&r->call->op, r->outcome);
@@ -333,7 +334,8 @@ struct ox_bucket *ox_sim_bucket_connect(struct ox_sim_bucket *server, struct ox_
 {
     static const struct ox_bucket_body body = {.start = connection_start, .close = connection_close};
     struct connection *c = ox_malloc(sizeof *c);
-    *c = (struct connection){.bucket = {.body = &body, .loop = loop}, .server = server};
+    *c = (struct connection){.bucket = {.body = &body, .loop = loop, .shows_expiry = server->faults.shows_expiry},
+                             .server = server};
     server->connections++;
     return &c->bucket;
 }

@@ -18,6 +18,7 @@ struct ox_sim_bucket_fate {
     bool effect;        // with an error: it takes effect all the same
     bool flip;          // a get returns one wrong bit
     const char *why;    // static: the cause that goes with the error, or NULL
+    bool expires;       // a success says that a rule will delete the object
 };
 #define OX_SIM_BUCKET_SILENT (600 * OX_SEC)
 
@@ -36,6 +37,7 @@ struct ox_sim_bucket_faults {
     uint64_t put_ns;     // the usual time of a put, which varies by a quarter; 2 ms at first
     uint64_t other_ns;   // likewise for other requests; 1 ms at first
     size_t page_keys;    // the most keys in a page of a listing; OX_BUCKET_KEYS_MAX at first
+    bool shows_expiry;   // of later connections
     // If set, it may change the fate that was drawn. call->request and call->key say what is asked, and
     // call->op.loop who asks. It may inspect and change the bucket, and crash or freeze nodes.
     void (*choose)(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate);

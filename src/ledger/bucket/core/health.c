@@ -11,7 +11,8 @@
 #define PROBE_PAUSE_FIRST_NS (250 * OX_MS)
 #define PROBE_PAUSE_MAX_NS (2 * OX_SEC)
 
-static const char changed_why[] = "the bucket's object `identity` is missing or has changed; restore the bucket";
+static const char changed_why[] = "the bucket's object `identity` is missing or has changed; restore the bucket, or if "
+                                  "only that is gone, run oxbowd --restore-metadata";
 static const char behind_why[] =
     "the bucket is behind the metadata, so it comes from a backup; put the current one back, "
     "or stop all brokers and run oxbowd --restore-metadata";

@@ -14,6 +14,9 @@
 #define NOTE_BYTES_MAX (1u << 20)
 #define NOTE_READS_MAX 4u // of a damaged note, because the damage may have happened in transit
 #define DELETE_TIMEOUT_NS (15 * OX_SEC)
+#define DELETE_QUICK_NS OX_SEC
+#define DELETE_SLOW_NS (4 * OX_SEC) // close to the limit of a first attempt
+#define DELETE_KEYS_MIN 4u
 
 struct getter {
     struct bp_job job;
@@ -146,6 +149,7 @@ struct deleter {
     struct bp_job job;
     struct bp_keys keys;
     size_t next;
+    uint64_t sent_ns;
     struct ox_op outdate, lease;
     struct ox_bucket_call call;
 };
@@ -172,17 +176,34 @@ void bp_keys_fini(struct bp_keys *keys)
 
 static ox_step deleter_send(struct ox_seq *s);
 
+// Some servers delete the keys of a request one by one. Returns true if later requests will have fewer keys.
+static bool deleter_adapt(const struct deleter *d)
+{
+    struct bp_place *p = d->job.place;
+    size_t count = d->call.request.count;
+    uint64_t took_ns = ox_now_ns(p->place.loop) - d->sent_ns;
+    bool shrinks = took_ns >= DELETE_SLOW_NS && count > DELETE_KEYS_MIN && !ox_bucket_retry_outage(p->bucket);
+    if (shrinks)
+        p->delete_keys_max = OX_MAX(count / 4, DELETE_KEYS_MIN);
+    else if (d->call.op.err == OX_OK && took_ns < DELETE_QUICK_NS && count == p->delete_keys_max)
+        p->delete_keys_max = OX_MIN(2 * count, OX_BUCKET_KEYS_MAX);
+    return shrinks;
+}
+
 static ox_step deleter_answered(struct ox_seq *s)
 {
     struct deleter *d = bp_job_of(s);
     d->job.place->leased_requests--;
-    return s->err == OX_OK ? OX_GOTO(s, deleter_send) : OX_FINISH(s, s->err);
+    bool repeats = deleter_adapt(d) && s->err == OX_E_BUCKET_UNAVAILABLE && !bp_stopping(d->job.place);
+    if (s->err == OX_OK)
+        d->next += d->call.request.count;
+    return s->err == OX_OK || repeats ? OX_GOTO(s, deleter_send) : OX_FINISH(s, s->err);
 }
 
 static ox_step deleter_send(struct ox_seq *s)
 {
     struct deleter *d = bp_job_of(s);
-    size_t count = OX_MIN(d->keys.count - d->next, OX_BUCKET_KEYS_MAX);
+    size_t count = OX_MIN(d->keys.count - d->next, d->job.place->delete_keys_max);
     if (count == 0)
         return OX_FINISH(s, OX_OK);
     if (ox_bucket_retry_outage(d->job.place->bucket))
@@ -195,7 +216,7 @@ static ox_step deleter_send(struct ox_seq *s)
     d->call.timeout_ns = DELETE_TIMEOUT_NS;
     ox_seq_bind(s, &d->call.op, "bucket.objects.delete");
     ox_bucket_delete_many(d->job.place->bucket, &d->call, (const char *const *)d->keys.items + d->next, count);
-    d->next += count;
+    d->sent_ns = ox_now_ns(s->loop);
     d->job.place->leased_requests++;
     return OX_WAIT(s, deleter_answered);
 }

@@ -71,10 +71,13 @@ struct bp_place {
     struct ox_list sleepers; // for OX_PARK: a pause that ends with SHUTDOWN when the place closes
 
     enum ox_err trouble; // why writes fail, until a probe has succeeded; otherwise OK
-    char trouble_why[BP_WHY_BYTES];
+    char trouble_why[OX_BUCKET_WHY_BYTES];
     bool behind; // its mark is older than the metadata has recorded, so writes fail
     // Fails the pending and later appends of all open ledgers with PLACE_CHANGED.
     void (*stop_writers)(struct bp_place *p, const char *why);
+
+    struct ox_bucket_signs rules; // as they were last read
+    size_t delete_keys_max;       // in one request; it adapts to the server's speed
 
     struct ox_map indexes;   // struct bp_index, by journal
     struct ox_map writers;   // struct bp_writer, by nonce: the ledgers that this process may still append to

@@ -39,6 +39,7 @@ struct identify {
     struct ox_meta_step absent;
     struct ox_meta_multi confirm;
     struct bp_marks marks;
+    struct ox_op step;
 };
 
 static ox_step identify_get(struct ox_seq *s);
@@ -189,14 +190,24 @@ static ox_step identify_announce(struct ox_seq *s)
     return OX_WAIT(s, identify_announced);
 }
 
+static ox_step identify_claim(struct ox_seq *s)
+{
+    struct identify *y = bp_job_of(s);
+    y->stage = STAGE_CLAIMED;
+    ox_seq_bind(s, &y->claim.op, "bucket.identify.claim");
+    ox_meta_update(y->job.place->meta, &y->claim, y->claim_path, identify_claim_change);
+    return OX_THEN(s, identify_get);
+}
+
 static ox_step identify_found_empty(struct ox_seq *s)
 {
     struct identify *y = bp_job_of(s);
     if (y->stage == STAGE_FIRST) {
-        y->stage = STAGE_CLAIMED;
-        ox_seq_bind(s, &y->claim.op, "bucket.identify.claim");
-        ox_meta_update(y->job.place->meta, &y->claim, y->claim_path, identify_claim_change);
-        return OX_THEN(s, identify_get);
+        if (!y->job.place->bucket->shows_expiry)
+            return identify_claim(s);
+        ox_seq_bind(s, &y->step, "bucket.identify.lifecycle");
+        bp_lifecycle_admit(y->job.place, &y->step, y->why);
+        return OX_THEN(s, identify_claim);
     }
     if (y->contested)
         return identify_fail(y, OX_E_CONFLICT,
@@ -213,6 +224,8 @@ static ox_step identify_listed(struct ox_seq *s)
         return identify_fail(y, s->err, y->call.why);
     for (size_t i = 0; i < y->call.object_count; i++) {
         const char *key = y->call.objects[i].key;
+        if (bp_lifecycle_is_probe(key))
+            continue;
         if (ox_starts_with(key, CLAIM_PREFIX)) {
             y->contested |= y->stage == STAGE_ANNOUNCED && strcmp(key, y->claim_key) != 0;
         } else if (!ox_starts_with(key, "probe/")) {
@@ -232,11 +245,29 @@ static ox_step identify_list(struct ox_seq *s)
     return OX_WAIT(s, identify_listed);
 }
 
+// The object gets the same bytes as before.
+static ox_step identify_proven(struct ox_seq *s)
+{
+    struct identify *y = bp_job_of(s);
+    const struct ox_place *place = &y->job.place->place;
+    ox_warn(s->loop->log, "bucket.identity.proven", "place=%s identity=%s hint=" OX_LOG_Q, place->name, place->identity,
+            "the object `identity` is stored again; remove what has deleted it, and run `oxbowctl storage verify`");
+    ox_buf_unref(&y->object);
+    y->object = bp_identity_encode(place->identity);
+    return OX_GOTO(s, identify_write);
+}
+
 static ox_step identify_missing(struct ox_seq *s)
 {
     struct identify *y = bp_job_of(s);
-    if (!y->create)
-        return identify_fail(y, OX_E_NOT_FOUND, "the prefix has no object `identity`; check the URI, or restore the bucket");
+    if (y->adopt && y->stage == (y->create ? STAGE_FOUND_OBJECTS : STAGE_FIRST)) {
+        ox_seq_bind(s, &y->step, "bucket.identify.prove");
+        bp_identity_prove(y->job.place, &y->step, y->job.place->place.identity, y->why);
+        return OX_THEN(s, identify_proven);
+    }
+    if (!y->create && y->stage == STAGE_FIRST)
+        return identify_fail(
+            y, OX_E_NOT_FOUND, "the prefix has no object `identity`; check the URI, or restore the bucket; if the other objects are still there, stop all brokers and run oxbowd --restore-metadata");
     switch (y->stage) {
     case STAGE_FIRST: return OX_GOTO(s, identify_list);
     case STAGE_FOUND_OBJECTS:

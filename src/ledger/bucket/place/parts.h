@@ -7,6 +7,19 @@
 // Sets p->place.identity and p->root. `create`, `adopt` and the errors are as for ox_bucket_place_open. `why` is
 // borrowed until `op` is done.
 void bp_identify(struct bp_place *p, struct ox_op *op, bool create, bool adopt, char why[OX_BUCKET_PLACE_WHY_BYTES]);
+// For a prefix without `identity`: finds the one storage in the metadata that its other objects belong to. It writes
+// nothing. `ret` and `why` are borrowed until `op` is done. Errors: NOT_FOUND (no object proves an identity), CONFLICT
+// (the objects have several owners), and those of the bucket and the metadata store; only the last leave `why` alone.
+void bp_identity_prove(struct bp_place *p, struct ox_op *op, char ret[OX_IDENTITY_BYTES],
+                       char why[OX_BUCKET_PLACE_WHY_BYTES]);
+
+// Checks that no rule would expire the objects of an empty prefix. `why` is borrowed until `op` is done.
+// Errors: BUCKET_MISCONFIGURED, and those of the bucket.
+void bp_lifecycle_admit(struct bp_place *p, struct ox_op *op, char why[OX_BUCKET_PLACE_WHY_BYTES]);
+// True for the key of one of its test objects.
+bool bp_lifecycle_is_probe(const char *key);
+// Checks the rules now, and every five minutes until the place closes.
+void bp_lifecycle_watch(struct bp_place *p);
 
 // Implements ox_ledger_list.
 void bp_list(struct ox_place *place, struct ox_ledger_list *op);

@@ -235,6 +235,7 @@ static struct bp_place *place_new(struct ox_loop *loop, const struct ox_bucket_p
     p->user = params->user;
     p->fast = params->fast;
     p->config = *config;
+    p->delete_keys_max = OX_BUCKET_KEYS_MAX;
     p->instance = params->instance ? ox_strdup(params->instance) : NULL;
     p->stop_writers = bp_stop_writers;
     ox_list_init(&p->idle);
@@ -255,6 +256,7 @@ static ox_step life_identified(struct ox_seq *s)
     life->err = s->err;
     if (s->err != OX_OK)
         return OX_GOTO(s, life_await_calls);
+    bp_lifecycle_watch(life->place);
     life->open->place = &life->place->place;
     return OX_FINISH(s, OX_OK);
 }

@@ -256,6 +256,64 @@ static void test_concurrent_ids_differ(void **state)
     }
 }
 
+static void test_restore_stores_a_lost_identity_only_on_evidence(void **state)
+{
+    struct rig *r = *state;
+    char other_key[OX_BUCKET_KEY_BYTES_MAX + 1];
+    r->faults->page_keys = 2;
+    r->params.instance = "ours";
+    (void)rig_write(r, 0, 1, 1);
+    memcpy(other_key, rig_key(r, "j/", 0), sizeof other_key);
+    rig_disconnect(r, 0);
+    ox_sim_bucket_empty(r->bucket); // the metadata gets a second storage
+    rig_write_bulk(r, 0, 2, 10);
+    rig_mark(r, 0, 1);
+    rig_disconnect(r, 0);
+    struct ox_buf identity = ox_buf_ref(*ox_sim_bucket_find(r->bucket, "identity"));
+    assert_true(ox_sim_bucket_lose(r->bucket, "identity") && ox_sim_bucket_lose(r->bucket, rig_key(r, "claim/", 0)));
+    r->params.create = false;
+    assert_int_equal(rig_connect(r, 0), OX_E_NOT_FOUND);
+    r->params.adopt = true;
+    const char *foreign[] = {other_key, "m/theirs/00000000000000000001"};
+    for (size_t i = 0; i < OX_COUNT(foreign); i++) {
+        ox_sim_bucket_store(r->bucket, foreign[i], ox_buf_empty());
+        assert_int_equal(rig_connect(r, 0), OX_E_CONFLICT);
+        assert_null(ox_sim_bucket_find(r->bucket, "identity"));
+        ox_sim_bucket_lose(r->bucket, foreign[i]);
+    }
+    assert_int_equal(rig_verify(r, 0, 2), 10);
+    assert_true(ox_buf_equal(identity, *ox_sim_bucket_find(r->bucket, "identity")));
+    ox_buf_unref(&identity);
+    assert_true(ox_sim_bucket_lose(r->bucket, "identity") && ox_sim_bucket_lose(r->bucket, rig_key(r, "c/", 0)));
+    ox_sim_bucket_store(r->bucket, "j/0123456789abcdef/0000000001", ox_buf_empty());
+    assert_int_equal(rig_connect(r, 1), OX_E_NOT_FOUND); // neither that journal nor the mark proves anything
+    assert_null(ox_sim_bucket_find(r->bucket, "identity"));
+}
+
+static void expire_chunks(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    (void)ctx;
+    fate->expires = call->request.verb == OX_BUCKET_GET && strncmp(call->key, "c/", 2) == 0;
+}
+
+static void test_idle_place_notices_a_rule_and_its_removal(void **state)
+{
+    struct rig *r = *state;
+    r->faults->shows_expiry = true;
+    r->faults->choose = expire_chunks;
+    assert_int_equal(rig_connect(r, 0), OX_E_BUCKET_MISCONFIGURED);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, ""), 0);
+    r->faults->choose = NULL;
+    rig_write_bulk(r, 0, 1, 10);
+    for (int i = 0; i < 3; i++) {
+        r->faults->choose = i == 1 ? expire_chunks : NULL;
+        ox_sim_run_for(r->sim, 301 * OX_SEC);
+        char *warning = ox_bucket_place_warning_dup(r->places[0]);
+        assert_int_equal(warning != NULL, i == 1);
+        ox_free(warning);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -272,6 +330,8 @@ int main(void)
         RIG_TEST(test_lease_does_not_outlast_a_suspend),
         RIG_TEST(test_writer_notices_that_committed_objects_are_gone),
         RIG_TEST(test_concurrent_ids_differ),
+        RIG_TEST(test_restore_stores_a_lost_identity_only_on_evidence),
+        RIG_TEST(test_idle_place_notices_a_rule_and_its_removal),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

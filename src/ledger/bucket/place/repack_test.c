@@ -403,6 +403,28 @@ static void test_bulk_close_fails_unless_all_is_stored(void **state)
     assert_int_equal(rig_close(r, ledgers[2]), OX_E_BUCKET_UNAVAILABLE);
 }
 
+// The server drops a request whose client has given up, which it does after 10 s at the latest.
+static void delete_slowly(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    (void)ctx;
+    if (call->request.verb != OX_BUCKET_DELETE)
+        return;
+    fate->effect_ns = fate->answer_ns = call->request.count * 12 * OX_MS;
+    if (fate->answer_ns > 10 * OX_SEC)
+        *fate = (struct ox_sim_bucket_fate){.err = OX_E_BUCKET_UNAVAILABLE, .answer_ns = OX_SIM_BUCKET_SILENT};
+}
+
+static void test_slow_deletes_get_smaller_and_leave_nothing(void **state)
+{
+    struct rig *r = *state;
+    r->faults->choose = delete_slowly;
+    (void)rig_write(r, 0, 1, 1300);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 1300);
+    await_window(r);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
+    assert_int_equal(rig_verify(r, 1, 1), 13000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -420,6 +442,7 @@ int main(void)
         RIG_TEST(test_bulk_ledger_deleted_during_an_upload_leaves_nothing),
         RIG_TEST(test_bulk_ledger_is_durable_once_closed),
         RIG_TEST(test_bulk_close_fails_unless_all_is_stored),
+        RIG_TEST(test_slow_deletes_get_smaller_and_leave_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

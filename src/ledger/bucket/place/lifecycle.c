@@ -1,0 +1,256 @@
+// lifecycle.c - finds rules that expire the place's objects, and versions that are never deleted.
+//
+// The bucket's rules give the whole answer, but the credentials need not allow reading them. The server also says of
+// each object that is put or read whether it expires. So an empty prefix then gets a test object of each kind, and in a
+// prefix that is in use, some objects are read.
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "bucket/retry.h"
+#include "ledger/bucket/place/parts.h"
+
+#define WATCH_INTERVAL_NS (300 * OX_SEC)
+#define BEGINNINGS BP_IDENTITY_KEY " claim/ a/ c/ d/ h/ j/ m/ n/"
+#define PROBE_NAME "expiry-probe-"
+#define EXPIRES_WHY                                                                                                   \
+    "a lifecycle rule of the bucket expires objects under this prefix, which destroys messages; remove the rule, or " \
+    "limit it to other prefixes"
+
+// Any key directly in m/ would count as another cluster's mark.
+static const struct probe_kind {
+    const char *beginning;
+    bool large;
+} probe_kinds[] = {{BP_IDENTITY_KEY "-", false},
+                   {"claim/", false},
+                   {"a/", false},
+                   {"c/", false},
+                   {"d/", false},
+                   {"h/", false},
+                   {"j/", false},
+                   {"m/start/", false},
+                   {"n/", false},
+                   {"c/", true},
+                   {"j/", true}};
+
+struct survey {
+    struct bp_job job;
+    char *why; // NULL unless the prefix is empty
+    struct ox_bucket_call call;
+    size_t next; // index of a kind of probe, or of a sample
+    char probe[BP_KEY_BYTES];
+    struct ox_buf zeros;
+    char samples[3][OX_BUCKET_KEY_BYTES_MAX + 1]; // the key that was known to expire, the identity, and a chunk
+};
+
+static char *expiring_key(const struct bp_place *p)
+{
+    return ox_bucket_retry_seen(p->bucket)->expiring;
+}
+
+// ---- an empty prefix
+
+bool bp_lifecycle_is_probe(const char *key)
+{
+    return strstr(key, PROBE_NAME) != NULL;
+}
+
+static ox_step probe_put(struct ox_seq *s);
+
+static ox_step probe_delete(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    ox_seq_bind(s, &v->call.op, "bucket.lifecycle.delete");
+    ox_bucket_delete(v->job.place->bucket, &v->call);
+    return OX_THEN(s, probe_put);
+}
+
+// A server may tell of an expiry only when the object is read.
+static ox_step probe_get(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    ox_buf_unref(&v->zeros);
+    ox_seq_bind(s, &v->call.op, "bucket.lifecycle.read");
+    ox_bucket_get(v->job.place->bucket, &v->call, 0, 1);
+    return OX_THEN(s, probe_delete);
+}
+
+static ox_step probe_put(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    struct bp_place *p = v->job.place;
+    if (p->rules.expires || *expiring_key(p))
+        return OX_FINISH(s, ox_bucket_explain(&v->call, OX_E_BUCKET_MISCONFIGURED, EXPIRES_WHY));
+    if (p->rules.rules_known || v->next == OX_COUNT(probe_kinds))
+        return OX_FINISH(s, OX_OK);
+    const struct probe_kind *kind = &probe_kinds[v->next++];
+    size_t bytes = kind->large ? p->config.chunk_bytes : 1;
+    OX_CLEANUP(ox_free_ptr)
+    char *zeros = ox_malloc(bytes);
+    v->zeros = ox_buf_copy(zeros, bytes);
+    snprintf(v->probe, sizeof v->probe, "%s" PROBE_NAME "%016" PRIx64, kind->beginning, bp_random(p));
+    v->call.key = v->probe;
+    v->call.traffic = OX_BUCKET_BACKGROUND;
+    ox_seq_bind(s, &v->call.op, "bucket.lifecycle.put");
+    ox_bucket_put(p->bucket, &v->call, &v->zeros, 1);
+    return OX_THEN(s, probe_get);
+}
+
+// ---- a prefix in use
+
+// The warning ends only if no other call has seen an expiry in the meantime.
+static ox_step sample_get(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_END_OF_FILE)
+        return OX_FINISH(s, s->err);
+    if (v->call.signs.expires)
+        return OX_FINISH(s, OX_OK);
+    while (v->next < OX_COUNT(v->samples) && !*v->samples[v->next])
+        v->next++;
+    if (v->next == OX_COUNT(v->samples)) {
+        if (strcmp(expiring_key(v->job.place), v->samples[0]) == 0)
+            *expiring_key(v->job.place) = 0;
+        return OX_FINISH(s, OX_OK);
+    }
+    v->call.key = v->samples[v->next++];
+    ox_seq_bind(s, &v->call.op, "bucket.lifecycle.get");
+    ox_bucket_get(v->job.place->bucket, &v->call, 0, 1);
+    return OX_WAIT(s, sample_get);
+}
+
+static ox_step sample_choose(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    const struct ox_bucket_object *largest = NULL;
+    for (size_t i = 0; i < v->call.object_count; i++)
+        if (!largest || v->call.objects[i].bytes > largest->bytes)
+            largest = &v->call.objects[i];
+    snprintf(v->samples[1], sizeof v->samples[1], BP_IDENTITY_KEY);
+    snprintf(v->samples[2], sizeof v->samples[2], "%s", largest ? largest->key : "");
+    return OX_GOTO(s, sample_get);
+}
+
+// ---- both
+
+static ox_step survey_rules_read(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    struct bp_place *p = v->job.place;
+    p->rules = v->call.signs;
+    if (v->why)
+        return OX_GOTO(s, probe_put);
+    snprintf(v->samples[0], sizeof v->samples[0], "%s", expiring_key(p));
+    if (p->rules.rules_known)
+        return OX_GOTO(s, sample_get);
+    v->call.key = "c/";
+    ox_seq_bind(s, &v->call.op, "bucket.lifecycle.list");
+    ox_bucket_list(p->bucket, &v->call, NULL);
+    return OX_THEN(s, sample_choose);
+}
+
+static ox_step survey_begin(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    v->call = (struct ox_bucket_call){.traffic = OX_BUCKET_READ, .key = BP_IDENTITY_KEY};
+    if (!v->job.place->bucket->has_rules)
+        return OX_GOTO(s, survey_rules_read);
+    ox_seq_bind(s, &v->call.op, "bucket.lifecycle.rules");
+    ox_bucket_get_rules(v->job.place->bucket, &v->call, BEGINNINGS);
+    return OX_THEN(s, survey_rules_read);
+}
+
+static void survey_fini(struct bp_job *job)
+{
+    struct survey *v = CONTAINER_OF(job, struct survey, job);
+    if (v->why)
+        snprintf(v->why, OX_BUCKET_PLACE_WHY_BYTES, "%s", v->call.why);
+    ox_bucket_call_fini(&v->call);
+    ox_buf_unref(&v->zeros);
+}
+
+static struct survey *survey_start(struct bp_place *p, struct ox_op *op)
+{
+    return bp_job_start(p, sizeof(struct survey), op, "bucket.lifecycle", survey_begin, survey_fini);
+}
+
+void bp_lifecycle_admit(struct bp_place *p, struct ox_op *op, char why[OX_BUCKET_PLACE_WHY_BYTES])
+{
+    survey_start(p, op)->why = why;
+}
+
+void ox_bucket_place_check_lifecycle(struct ox_place *place, struct ox_op *op)
+{
+    OX_ASSERT(ox_bucket_place_has_lifecycle(place));
+    (void)survey_start(bp_place_of(place), op);
+}
+
+// ---- warnings
+
+static bool place_is_bucket(const struct ox_place *place)
+{
+    return place && place->body->mark == bp_mark;
+}
+
+bool ox_bucket_place_has_lifecycle(struct ox_place *place)
+{
+    return place_is_bucket(place) && !bp_place_of(place)->closing && bp_place_of(place)->bucket->shows_expiry;
+}
+
+char *ox_bucket_place_warning_dup(struct ox_place *place)
+{
+    if (!place_is_bucket(place) || bp_place_of(place)->closing)
+        return NULL;
+    const struct bp_place *p = bp_place_of(place);
+    const char *versions = p->rules.rules_known
+                               ? "the bucket keeps old versions, so deleted objects stay on the bill; add a lifecycle "
+                                 "rule that expires all noncurrent versions"
+                               : "the bucket keeps old versions, and the broker cannot read its lifecycle rules; "
+                                 "deleted objects stay on the bill unless one expires noncurrent versions";
+    const char *findings[] = {
+        p->rules.expires || *expiring_key(p) ? EXPIRES_WHY : NULL,
+        ox_bucket_retry_seen(p->bucket)->versioned && !p->rules.prunes_versions ? versions : NULL, p->bucket->warning,
+        p->trouble == OX_E_BUCKET_DENIED ? p->trouble_why : NULL, // ox_capacity.why has only its beginning
+    };
+    struct ox_str text = {0};
+    for (size_t i = 0; i < OX_COUNT(findings); i++)
+        if (findings[i])
+            ox_str_addf(&text, "%s%s", text.len ? "; " : "", findings[i]);
+    return text.data;
+}
+
+struct watch {
+    struct bp_job job;
+    struct ox_op survey;
+};
+
+static ox_step watch_survey(struct ox_seq *s);
+
+static ox_step watch_report(struct ox_seq *s)
+{
+    struct bp_place *p = ((struct watch *)bp_job_of(s))->job.place;
+    if (bp_stopping(p))
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    OX_CLEANUP(ox_free_ptr)
+    char *warning = ox_bucket_place_warning_dup(&p->place);
+    if (warning)
+        ox_warn(s->loop->log, "bucket.place.warning", "place=%s why=" OX_LOG_Q, p->place.name, warning);
+    return OX_PARK(s, &p->sleepers, WATCH_INTERVAL_NS, watch_survey);
+}
+
+static ox_step watch_survey(struct ox_seq *s)
+{
+    struct watch *w = bp_job_of(s);
+    if (bp_stopping(w->job.place))
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    ox_seq_bind(s, &w->survey, "bucket.lifecycle.survey");
+    (void)survey_start(w->job.place, &w->survey);
+    return OX_WAIT(s, watch_report);
+}
+
+void bp_lifecycle_watch(struct bp_place *p)
+{
+    if (p->bucket->shows_expiry)
+        (void)bp_job_start(p, sizeof(struct watch), NULL, "bucket.lifecycle.watch", watch_survey, NULL);
+}
