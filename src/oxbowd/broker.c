@@ -20,6 +20,7 @@
 #include "oxbowd/safety/storage_url.h"
 #include "oxbowd/settings/settings.h"
 #include "oxbowd/settings/unused.h"
+#include "oxbowd/storage/address.h"
 #include "oxbowd/storage/store_settings.h"
 #include "oxbowd/web.h"
 
@@ -35,11 +36,13 @@ static struct oxbowd *oxbowd_of(struct ox_seq *s)
 static ox_step start_folder(struct ox_seq *s);
 static ox_step start_metadata(struct ox_seq *s);
 static ox_step start_home_check(struct ox_seq *s);
+static ox_step start_address(struct ox_seq *s);
 static ox_step start_storage_url(struct ox_seq *s);
 static ox_step start_triage(struct ox_seq *s);
 static ox_step start_places(struct ox_seq *s);
 static ox_step start_check(struct ox_seq *s);
 static ox_step start_sharing(struct ox_seq *s);
+static ox_step start_address_record(struct ox_seq *s);
 static ox_step start_new_cluster(struct ox_seq *s);
 static ox_step start_instance(struct ox_seq *s);
 static ox_step start_changes(struct ox_seq *s);
@@ -100,7 +103,8 @@ static void start_names(struct oxbowd *b)
     char *uri = settings_storage_uri(c, b->data_dir);
     start_opener(b);
     b->store_uri = b->opener.opener.canonical(&b->opener.opener, uri, &why);
-    OX_ASSERT(b->store_uri);                                              // settings_check has seen it
+    if (!b->store_uri) // settings_check has seen it, so it is a bucket's, which start_address completes
+        b->store_uri = ox_strdup(uri);
     b->opener.data = b->data_path = opener_absolute(b->cwd, b->data_dir); // from now on nothing is made around it
 }
 
@@ -184,9 +188,27 @@ static ox_step start_home_check(struct ox_seq *s)
         return start_failed(s, s->err, b->metadata_url, start_advice(b, s->err));
     b->opener.meta = b->meta;
     if (!metadata_lasts(b))
-        return OX_GOTO(s, start_places);
+        return OX_GOTO(s, start_address);
     ox_seq_bind(s, &b->op, "oxbowd.home.check");
     home_check(&b->home, &b->op, b->meta, b->restore != NULL);
+    return OX_THEN(s, start_address);
+}
+
+static bool address_may_vary(const struct oxbowd *b)
+{
+    return b->buckets.environment && ox_storage_uri_is_bucket(b->store_uri);
+}
+
+static ox_step start_address(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    b->opener.instance = b->home.instance;
+    if (!address_may_vary(b))
+        return start_storage_url(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *setting = settings_storage_uri(b->config, b->data_dir);
+    ox_seq_bind(s, &b->op, "oxbowd.address");
+    address_resolve(&b->opener, &b->op, setting, &b->store_uri, &b->trouble);
     return OX_THEN(s, start_storage_url);
 }
 
@@ -195,7 +217,8 @@ static ox_step start_storage_url(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     bool has_run_here = b->home.record.instance && home_is_current(&b->home);
     bool taking_over = b->restore && !b->host && metadata_url_is_shared(b->metadata_url) && !has_run_here;
-    b->opener.instance = b->home.instance;
+    if (!metadata_lasts(b))
+        return OX_GOTO(s, start_places);
     ox_seq_bind(s, &b->op, "oxbowd.storage_url");
     storage_url_check(&b->opener, &b->op, b->store_uri, taking_over, &b->trouble);
     return b->host ? OX_THEN(s, start_triage) : OX_THEN(s, start_places);
@@ -263,12 +286,12 @@ static ox_step start_check(struct ox_seq *s)
     if (s->err != OX_OK)
         return start_failed(s, s->err, b->store_uri, start_advice(b, s->err));
     if (b->restore)
-        return OX_GOTO(s, start_new_cluster);
+        return OX_GOTO(s, start_address_record);
     const struct ox_place *active = ox_router_place(&b->router, b->router.active);
     if (!active) // the broker starts only so that the operator can leave that cluster
-        return b->membership.meta ? OX_GOTO(s, start_sharing) : OX_GOTO(s, start_new_cluster);
+        return b->membership.meta ? OX_GOTO(s, start_sharing) : OX_GOTO(s, start_address_record);
     if (!b->membership.meta && !active->caps.remote)
-        return OX_GOTO(s, start_new_cluster);
+        return OX_GOTO(s, start_address_record);
     ox_seq_bind(s, &b->op, "oxbowd.check");
     first_start_check(b->meta, &b->router, &b->op, &b->trouble);
     return OX_THEN(s, start_sharing);
@@ -279,9 +302,22 @@ static ox_step start_sharing(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     if (!b->ownership)
-        return OX_GOTO(s, start_new_cluster);
+        return OX_GOTO(s, start_address_record);
     ox_seq_bind(s, &b->op, "oxbowd.sharing.check");
     ox_ownership_check(b->ownership, &b->op);
+    return OX_THEN(s, start_address_record);
+}
+
+// It precedes the instance, because a cluster with an instance and no record takes storageUrl as it stands.
+static ox_step start_address_record(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (!address_may_vary(b) || b->restore)
+        return start_new_cluster(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *setting = settings_storage_uri(b->config, b->data_dir);
+    ox_seq_bind(s, &b->op, "oxbowd.address.record");
+    address_record(&b->opener, &b->op, setting, &b->store_uri, &b->trouble);
     return OX_THEN(s, start_new_cluster);
 }
 

@@ -168,12 +168,14 @@ class MinIO(ObjectStore):
     def create_bucket(self, name: str) -> None:
         self.call("PUT", f"/{name}").ok()
 
-    def temporary(self, *denied: str) -> Credentials:
+    def temporary(self, *denied: str, condition: dict[str, dict[str, str]] | None = None) -> Credentials:
         """New session credentials for an hour, which may do everything but the actions in `denied`."""
         rules = (("Allow", ["s3:*"]), ("Deny", denied))
         statements = [
             {"Effect": effect, "Action": acts, "Resource": "arn:aws:s3:::*"} for effect, acts in rules if acts
         ]
+        if condition:  # of the denial
+            statements[-1]["Condition"] = condition
         policy = json.dumps({"Version": "2012-10-17", "Statement": statements})
         form = _encode({"Action": "AssumeRole", "Version": "2011-06-15", "DurationSeconds": "3600", "Policy": policy})
         answer = ElementTree.fromstring(self.call("POST", "/", body=form.encode(), service="sts").ok().body)

@@ -9,6 +9,7 @@
 #include "broker/maintenance/policing.h"
 #include "gen/rest_routes.h"
 #include "move/ownership/ownership.h"
+#include "move/storage/buckets.h"
 #include "move/storage/storage.h"
 #include "replication/replication.h"
 
@@ -82,6 +83,15 @@ static void health_warn_about_fast_writes(struct admin_request *r)
     ox_free(text);
 }
 
+// The route needs no login, and a provider's denial names accounts and roles.
+static void health_warn_about_buckets(struct admin_request *r)
+{
+    char *text = ox_storage_warnings_dup(r->admin->shard->router);
+    if (text)
+        admin_warn(r, r->stranger || r->restricted ? "a bucket needs attention; see `oxbowctl storage status`" : text);
+    ox_free(text);
+}
+
 // The same check for both versions of the health topic: nothing is published for it.
 static void view_health(struct admin_request *r)
 {
@@ -101,6 +111,7 @@ static void view_health(struct admin_request *r)
     }
     if (warning) // not in the body, which probes compare with "ok"
         admin_warn(r, warning);
+    health_warn_about_buckets(r);
     health_warn_about_fast_writes(r);
     health_warn_about_replicators(r);
     health_add(&findings, ox_load_failures_dup(r->admin->shard));

@@ -46,6 +46,7 @@ static const char *const routine_trees[] = {
     "/oxbow/restoring",
     "/oxbow/schema-registry",
     "/oxbow/schemas",
+    "/oxbow/storage-urls",
     "/oxbow/stores",
     "/oxbow/topic-policies", // only a signal: the policies are messages, which the bucket has
 };

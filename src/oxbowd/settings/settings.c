@@ -311,7 +311,8 @@ static enum ox_err settings_check_sizes(const struct ox_config *c, struct ox_str
 // The canonical form of a setting's URI, to be freed; or NULL. A bucket's URI is not quoted: it may hold a secret.
 static char *settings_dup_canonical(const char *key, const char *uri, struct ox_str *error)
 {
-    struct opener opener = {.cwd = "/"};
+    static const char *const any_region[] = {"AWS_REGION=us-east-1", NULL}; // only the start knows the real one
+    struct opener opener = {.cwd = "/", .buckets.environment = any_region};
     const char *why = NULL;
     opener_init(&opener);
     char *canonical = opener.opener.canonical(&opener.opener, uri, &why);

@@ -1,4 +1,5 @@
 // status.c - what the switch looks like: derived from the directive, from where ledgers were last seen, and from who has acknowledged. Nothing is hoped for.
+#include "move/storage/buckets.h"
 #include "move/storage/switch/control_int.h"
 #include "move/storage/tier/tier_int.h"
 
@@ -131,6 +132,10 @@ void ox_storage_status(struct ox_storage *st, struct ox_storage_call *c)
     char *closed = ox_router_closed_dup(st->p.router);
     if (closed)
         json_object_set_new(answer, "unavailable", json_string(closed));
+    OX_CLEANUP(ox_free_ptr)
+    char *warning = ox_storage_warnings_dup(st->p.router);
+    if (warning)
+        json_object_set_new(answer, "warning", json_string(warning));
     json_t *copy_reads = storage_copy_news_json(st);
     if (copy_reads)
         json_object_set_new(answer, "copyReads", copy_reads);

@@ -1,6 +1,7 @@
 // buckets.c - finds the buckets among the registered storages.
 #include "move/storage/buckets.h"
 
+#include "ledger/bucket/bucket_place.h"
 #include "ledger/bucket/bucket_rows.h"
 #include "move/storage/registry/registry_int.h"
 
@@ -35,4 +36,16 @@ void ox_storage_count_rows(const struct ox_storage *st, struct ox_op *op, struct
             ox_kv_set(&buckets, p->identity, "");
     ox_bucket_rows_count(meta, op, &buckets, ret_journals);
     ox_kv_fini(&buckets);
+}
+
+char *ox_storage_warnings_dup(const struct ox_router *router)
+{
+    struct ox_str text = {0};
+    for (uint32_t i = 0; i < router->count; i++) {
+        char *warning = ox_bucket_place_warning_dup(ox_router_place(router, i));
+        if (warning)
+            ox_str_addf(&text, "%sstorage %s: %s", text.len ? "; " : "", ox_router_name(router, i), warning);
+        ox_free(warning);
+    }
+    return text.data;
 }

@@ -4,6 +4,7 @@
 // records with which the broker starts as before, and a repeat of the same order finishes.
 #include <string.h>
 
+#include "ledger/bucket/bucket_place.h"
 #include "move/storage/registry/registry_int.h"
 
 const char *storage_status(const struct ox_storage *st, const struct storage_place *p)
@@ -46,11 +47,13 @@ json_t *storage_place_json(const struct ox_storage *st, const struct storage_pla
     const char *reason = place ? storage_capacity_reason(&capacity) : ox_err_text(err);
     if (place && p->old_address)
         reason = STORAGE_OLD_ADDRESS_WHY;
-    return json_pack("{s:s,s:s?,s:s,s:s?,s:s,s:b,s:s*,s:I,s:I,s:I,s:o*}", "name", p->name, "metadataServiceUri", p->uri,
-                     "status", storage_status(st, p), "identity", *p->identity ? p->identity : NULL, "state", state,
-                     "writable", place && capacity.writable, "reason", reason, "bytesTotal", (json_int_t)capacity.total,
-                     "bytesAvailable", (json_int_t)capacity.available, "bytesUsed", (json_int_t)capacity.used_live,
-                     "stats", reg_stats_json(place));
+    OX_CLEANUP(ox_free_ptr)
+    char *warning = ox_bucket_place_warning_dup(place);
+    return json_pack("{s:s,s:s?,s:s,s:s?,s:s,s:b,s:s*,s:I,s:I,s:I,s:o*,s:o*}", "name", p->name, "metadataServiceUri",
+                     p->uri, "status", storage_status(st, p), "identity", *p->identity ? p->identity : NULL, "state",
+                     state, "writable", place && capacity.writable, "reason", reason, "bytesTotal",
+                     (json_int_t)capacity.total, "bytesAvailable", (json_int_t)capacity.available, "bytesUsed",
+                     (json_int_t)capacity.used_live, "stats", reg_stats_json(place), "warning", json_string(warning));
 }
 
 void ox_storage_list(struct ox_storage *st, struct ox_storage_call *c)
@@ -251,7 +254,9 @@ void ox_storage_register(struct ox_storage *st, struct ox_storage_call *c, const
     if (!storage_call_begin(st, c))
         return;
     const char *why = "it cannot be parsed";
-    char *canonical = st->p.opener->canonical(st->p.opener, uri, &why);
+    // The opener would complete a bucket's URI from today's environment.
+    bool registered = ox_storage_uri_is_bucket(uri) && reg_same_uri(st, uri);
+    char *canonical = registered ? ox_strdup(uri) : st->p.opener->canonical(st->p.opener, uri, &why);
     if (!canonical) {
         storage_call_fail(st, c, OX_E_INVALID, "the address \"%s\" cannot be used: %s", ox_storage_uri_shown(uri), why);
         return;

@@ -1,6 +1,7 @@
 // precheck.c - may the target become active? Each check answers pass, warn or fail with one sentence.
 #include <string.h>
 
+#include "ledger/bucket/bucket_place.h"
 #include "move/storage/copy/data_int.h"
 #include "move/storage/registry/tier_rules.h"
 #include "move/storage/switch/control_int.h"
@@ -223,6 +224,18 @@ static ox_step pre_access(struct ox_seq *s, const struct ox_place *place)
     return OX_WAIT(s, pre_access_checked);
 }
 
+static ox_step pre_lifecycle_checked(struct ox_seq *s)
+{
+    struct storage_precheck *k = pre_of(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *warning = ox_bucket_place_warning_dup(pre_place(k));
+    if (warning)
+        pre_note(k, "bucket", "warn", "%s", warning);
+    else if (s->err != OX_OK)
+        pre_note(k, "bucket", "warn", "its lifecycle rules could not be checked: %s", ox_err_text(s->err));
+    return OX_GOTO(s, pre_writable);
+}
+
 static ox_step pre_access_checked(struct ox_seq *s)
 {
     struct storage_precheck *k = pre_of(s);
@@ -231,7 +244,11 @@ static ox_step pre_access_checked(struct ox_seq *s)
         return OX_GOTO(s, pre_unfinished);
     }
     pre_note(k, "access", "pass", "an object was written, read, listed and deleted");
-    return OX_GOTO(s, pre_writable);
+    if (!ox_bucket_place_has_lifecycle(pre_place(k)))
+        return pre_lifecycle_checked(s);
+    ox_seq_bind(s, &k->access, "storage.precheck.lifecycle");
+    ox_bucket_place_check_lifecycle(pre_place(k), &k->access);
+    return OX_WAIT(s, pre_lifecycle_checked);
 }
 
 // An embedded store keeps writing to open files that were removed. A listing makes it look at its directory.

@@ -1,0 +1,172 @@
+"""Buckets with lifecycle rules, versions or a demand for encryption, AWS's variables, and slow name servers."""
+
+import base64
+import hashlib
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+from credential_services import CredentialServices
+from kafka_variants import start
+from object_stores import REGION, ROOT, MinIO
+from oxbowd import checked_broker
+from ports import HOST, free_port
+from stores import DEADLINE, SETTINGS, storage, wait_until_repacked
+from test_refusals import Site
+from waiting import wait_for
+
+EXPIRE = "<Expiration><Days>30</Days></Expiration>"
+PRUNE = "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
+LARGE = "<ObjectSizeGreaterThan>1000000</ObjectSizeGreaterThan>"
+EXPIRES, VERSIONS = "expires objects", "keeps old versions"
+
+
+def configure(bucket, what, xml):
+    body = f"<{what}Configuration>{xml}</{what}Configuration>".encode()
+    md5 = base64.b64encode(hashlib.md5(body).digest()).decode()
+    bucket.store.call("PUT", f"/{bucket.name}", f"{what.lower()}=", body, more={"content-md5": md5}).ok()
+
+
+def rule(matching="", action=EXPIRE, status="Enabled"):
+    return f"<Rule><Status>{status}</Status><Filter>{matching}</Filter>{action}</Rule>"
+
+
+def health_warning(broker):
+    answer = broker.must("GET", "brokers/health")
+    assert answer.text == "ok"
+    return answer.headers.get("X-Oxbow-Warning", "")
+
+
+@pytest.fixture(params=["reads the rules", "may not read the rules"])
+def site(request, minio, tmp_path):
+    with checked_broker(tmp_path) as broker:
+        site = Site(broker)
+        site.log_in(ROOT if request.param == "reads the rules" else minio.temporary("s3:GetLifecycleConfiguration"))
+        yield site
+
+
+def test_expiry_refuses_a_new_bucket_and_warns_of_a_registered_one(site, bucket):
+    broker = site.broker
+    for matching in ("", "<Prefix>oxbow/n</Prefix>", f"<And><Prefix>oxbow/c/</Prefix>{LARGE}</And>"):
+        configure(bucket, "Lifecycle", rule(matching))
+        assert EXPIRES in site.refusal(bucket.uri()) and not bucket.keys()
+    others = "<Prefix>oxbow2</Prefix>", "<Prefix>oxbow/tmp/</Prefix>", "<Tag><Key>a</Key><Value>b</Value></Tag>"
+    harmless = "".join(map(rule, others)) + rule(status="Disabled") + rule(action=PRUNE)
+    configure(bucket, "Lifecycle", harmless)
+    assert "warning" not in storage(broker, "register", "cloud", "--uri", bucket.uri())
+    configure(bucket, "Lifecycle", rule("<Prefix>oxbow/identity</Prefix>"))
+    assert EXPIRES in storage(broker, "precheck", "cloud")
+    assert EXPIRES in health_warning(broker) and EXPIRES in storage(broker, "status")
+    assert EXPIRES in broker.ctl("status", status=None).output
+    configure(bucket, "Lifecycle", harmless)
+    assert EXPIRES not in storage(broker, "precheck", "cloud") + health_warning(broker)
+    assert broker.metrics()['oxbow_bucket_refusals_total{place="cloud"}'] == 0
+
+
+def test_expiry_refuses_only_the_first_start(new_broker, bucket):
+    configure(bucket, "Lifecycle", rule())
+    assert not new_broker.launch(*SETTINGS, f"storageUrl={bucket.uri()}").wait_ready()
+    assert EXPIRES in new_broker.log() and not bucket.keys()
+    configure(bucket, "Lifecycle", rule(status="Disabled"))
+    broker = new_broker.start()
+    configure(bucket, "Lifecycle", rule("<Prefix>oxbow/j/</Prefix>"))
+    broker.ctl("produce", "t", stdin="kept\n")
+    assert EXPIRES in health_warning(broker)
+    broker.restart()
+    wait_for(lambda: EXPIRES in health_warning(broker), "the warning", DEADLINE)
+    assert broker.ctl("consume", "t").stdout == "kept\n"
+
+
+def test_versions_get_a_warning_until_a_rule_deletes_all(new_broker, bucket):
+    configure(bucket, "Versioning", "<Status>Enabled</Status>")
+    assert VERSIONS in storage(new_broker.start(*SETTINGS), "register", "cloud", "--uri", bucket.uri())
+    configure(bucket, "Lifecycle", rule("<Prefix>oxbow/c/</Prefix>", PRUNE))
+    assert VERSIONS in storage(new_broker, "precheck", "cloud") and VERSIONS in health_warning(new_broker)
+    markers = "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"
+    configure(bucket, "Lifecycle", rule("<Prefix>oxbow/</Prefix>", PRUNE + markers))
+    assert VERSIONS not in storage(new_broker, "precheck", "cloud") and not health_warning(new_broker)
+
+
+@pytest.mark.soak
+def test_a_restore_brings_an_expired_identity_back(broker, bucket):
+    broker.ctl("produce", "t", stdin="packed\n")
+    wait_until_repacked(bucket)
+    broker.ctl("produce", "t", stdin="recent\n")
+    broker.kill()
+    identity = bucket.get("oxbow/identity")
+    for key in ("oxbow/identity", *bucket.keys("oxbow/claim/")):
+        bucket.delete(key)
+    assert not broker.launch().wait_ready()
+    refusal = broker.log()
+    broker.restore_in_place()
+    assert "--restore-metadata" in refusal and bucket.get("oxbow/identity") == identity
+    assert broker.start().ctl("consume", "t").stdout == "packed\nrecent\n"
+
+
+@pytest.fixture(scope="module")
+def kms_minio(peers):
+    """It has a key, and accepts any region."""
+    server = MinIO(peers.directory / "kms")
+    server.settings["MINIO_KMS_SECRET_KEY"] = "shop:" + base64.b64encode(bytes(32)).decode()
+    del server.settings["MINIO_SITE_REGION"]
+    return start(peers, server)
+
+
+def test_a_policy_that_demands_encryption_is_met(kms_minio, new_broker):
+    site, bucket = Site(new_broker), kms_minio.new_bucket()
+    site.log_in(kms_minio.temporary("s3:PutObject", condition={"Null": {"s3:x-amz-server-side-encryption": "true"}}))
+    refusal = site.refusal(bucket.uri())
+    for name, options, kind in (("aes", {"encryption": "AES256"}, "AES256"), ("kms", {"kmsKey": "shop"}, "aws:kms")):
+        storage(new_broker, "register", name, "--uri", bucket.uri(name, **options))
+        storage(new_broker, "precheck", name)
+        assert kms_minio.call("GET", f"/{bucket.name}/{name}/identity").headers["x-amz-server-side-encryption"] == kind
+    assert "encryption=" in refusal and "KeyNotFound" in site.refusal(bucket.uri(kmsKey="unknown"))
+
+
+def test_variables_count_only_when_a_storage_is_new(new_broker, bucket):
+    first = {"AWS_ENDPOINT_URL_S3": bucket.store.url, "AWS_REGION": REGION}
+    later = {"AWS_ENDPOINT_URL": f"http://{HOST}:{free_port()}", "AWS_REGION": "elsewhere"}
+    broker = new_broker.start(*SETTINGS, f"storageUrl=s3://{bucket.name}/oxbow", env=first)
+    broker.ctl("produce", "t", stdin="kept\n")
+    assert "keeps its endpoint" in health_warning(broker.restart(env=later))
+    storage(broker, "register", "named", "--uri", bucket.uri("named"))
+    storage(broker.restart(env=first), "register", "bare", "--uri", f"s3://{bucket.name}/bare")
+    assert bucket.uri("bare") in storage(broker, "get", "bare") and not health_warning(broker)
+    assert "storage bare: it keeps" in health_warning(broker.restart(env=later))
+    assert broker.restart().ctl("consume", "t").stdout == "kept\n"
+
+
+def test_a_cluster_that_began_without_variables_ignores_them(kms_minio, new_broker):
+    uri = f"s3://{kms_minio.new_bucket().name}/oxbow?endpoint={kms_minio.url}"
+    broker = new_broker.start(*SETTINGS, f"storageUrl={uri}").restart(env={"AWS_REGION": "elsewhere"})
+    assert "keeps its region us-east-1" in health_warning(broker)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("when", ["start", "later"])
+def test_a_dead_name_server_stops_nothing(minio, new_broker, bucket, proxy, tmp_path, when):
+    library, slow = tmp_path / "slow_names.so", tmp_path / "slow"
+    source = Path(__file__).with_name("slow_names.c")
+    subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, source], check=True)
+    uri = bucket.uri(endpoint=proxy.url.replace(HOST, "s3.test"))
+    with CredentialServices(tmp_path, minio.temporary, seconds=20) as services:
+        env = services.environment("web-identity") | {
+            "AWS_ENDPOINT_URL_STS": services.url.replace(HOST, "sts.test"),
+            "LD_PRELOAD": str(library),
+            "SLOW_NAMES_FILE": str(slow),
+            "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0",
+        }
+        if when == "start":
+            slow.touch()
+        new_broker.ready_seconds = DEADLINE
+        broker = new_broker.start(*SETTINGS, "bucketCredentialsSource=web-identity", f"storageUrl={uri}", env=env)
+        slow.touch()
+        broker.ctl("produce", "t", stdin="1\n")
+        with proxy.outage():  # it breaks the connections
+            wait_for(lambda: broker.events("bucket.down"), "the outage", DEADLINE)
+        wait_for(lambda: broker.events("bucket.up"), "its end", DEADLINE)
+        used = set(proxy.served)
+        wait_for(lambda: broker.ctl("produce", "u", stdin="x\n") and set(proxy.served) - used, "new keys", DEADLINE, 1)
+        assert broker.restart(env=env).ctl("consume", "t").stdout == "1\n"
+        assert broker.stop() == 0
