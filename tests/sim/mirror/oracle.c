@@ -56,7 +56,7 @@ static bool view_check_removals(struct site *s, int32_t index, const struct view
     for (const struct seen_record *r = before->records; r < before->records + before->count; r++) {
         bool may_go = r->outcome != COMMITTED || p->sent[r->serial].deleted ||
                       (p->compacted && record_is_superseded(p, r->serial));
-        missing[r->serial] = !may_go && !view_find(now, r->serial) &&
+        missing[r->serial] = !may_go && !view_seek(now, r->serial) &&
                              !(incomparable && range_holds(s->uncompared[index], r)) &&
                              !exempt(EXEMPT_OVERLAID, p->compacted && record_is_overlaid(p, r, now));
         any |= missing[r->serial];
@@ -124,7 +124,7 @@ static bool view_changes_later(const struct pair *p, const struct view *v, struc
 static const struct seen_record *views_find_unmatched(const struct view *one, const struct view *other, struct range range)
 {
     for (const struct seen_record *r = one->records; r < one->records + one->count; r++) {
-        const struct seen_record *twin = view_find(other, r->serial);
+        const struct seen_record *twin = view_seek(other, r->serial);
         if (range_holds(range, r) && (!twin || twin->offset != r->offset))
             return r;
     }

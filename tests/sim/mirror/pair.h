@@ -125,7 +125,7 @@ bool site_is_writable(struct site *s);
 // Reads a partition. False if that is not possible now.
 bool view_read(struct view *ret, struct site *s, const char *topic, int32_t index);
 // The record with a serial number, or NULL.
-const struct seen_record *view_find(const struct view *v, int32_t serial);
+const struct seen_record *view_seek(const struct view *v, int32_t serial);
 
 // ---- oracle.c
 

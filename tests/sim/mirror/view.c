@@ -64,7 +64,7 @@ bool view_read(struct view *ret, struct site *s, const char *topic, int32_t inde
     return !err && unchanged && site_serving(s);
 }
 
-const struct seen_record *view_find(const struct view *v, int32_t serial)
+const struct seen_record *view_seek(const struct view *v, int32_t serial)
 {
     for (size_t i = 0; i < v->count; i++)
         if (v->records[i].serial == serial)
