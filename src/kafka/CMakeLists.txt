@@ -1,7 +1,7 @@
 # The Kafka front end.
 ox_module(NAME kafka LEVEL 7 USES base io wire wire/kafka wire/records metastore client/kafka ledger mledger broker kafka/log
         io/tls wire/sasl auth client bucket/s3
-    FOLDERS acl server quotas topics groups/configs security data state groups/model groups/membership groups/offsets groups txn admin
+    FOLDERS acl server quotas topics groups/configs security data share state groups/model groups/membership groups/offsets groups txn admin
         mirror mirror/source mirror/state mirror/audit mirror/sync mirror/copy mirror/verdict mirror/relay
           mirror/promote mirror/rescue mirror/control mirror/api mirror/scenarios .
     PACKAGES jansson
@@ -20,3 +20,4 @@ ox_fuzz(NAME acl_host SOURCE acl/host_fuzz.c USES kafka)
 ox_fuzz(NAME group_records SOURCE groups/records_fuzz.c USES kafka)
 ox_fuzz(NAME quota_record SOURCE quotas/record_fuzz.c USES kafka)
 ox_fuzz(NAME mirror_plan SOURCE mirror/state/plan_fuzz.c USES kafka)
+ox_fuzz(NAME share_state SOURCE share/state_fuzz.c USES kafka)

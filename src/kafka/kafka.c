@@ -8,6 +8,7 @@
 #include "kafka/mirror/api/handlers.h"
 #include "kafka/quotas/quotas.h"
 #include "kafka/security/security.h"
+#include "kafka/share/share.h"
 #include "kafka/state/coordinator.h"
 #include "kafka/state/departed.h"
 #include "kafka/topics/catalog.h"
@@ -22,6 +23,7 @@ const struct ox_kafka_service *const ox_kafka_services[] = {
     &ox_kafka_group_configs_service, // the configs of groups
     &ox_kafka_catalog_service,       // topics by name and id
     &ox_kafka_data_service,          // Produce, Fetch and offsets
+    &ox_kafka_share_service,         // deliveries to share groups
     &ox_kafka_coordinator_service,   // FindCoordinator
     &ox_kafka_departed_service,      // brokers that have just left
     &ox_kafka_groups_service,        // groups and offsets

@@ -14,6 +14,7 @@
 #include "gen/rest_routes.h"
 #include "mledger/observer.h"
 #include "mledger/pulsar.h"
+#include "mledger/state_cursor.h"
 
 // Answers 204, or the error.
 static void topic_done(struct admin_request *r, enum ox_err err, const char *why)
@@ -451,12 +452,13 @@ static void backlog_cursors(const struct ox_mledger *ml, json_t *answer)
     json_t *cursors = json_object_get(answer, "cursorDetails");
     uint64_t all = 0;
     OX_LIST_EACH_OF(&ml->cursors, const struct ox_cursor, link, c) {
-        uint64_t entries = c->durable ? ox_cursor_backlog(c) : 0;
+        if (!c->durable || ox_cursor_is_state(c->name))
+            continue;
+        uint64_t entries = ox_cursor_backlog(c);
         all += entries;
-        if (c->durable)
-            admin_put(cursors, c->name, strlen(c->name),
-                      json_pack("{s:I, s:I}", "cursorBacklog", (json_int_t)entries, "cursorLedgerId",
-                                (json_int_t)c->cursor_ledger));
+        admin_put(cursors, c->name, strlen(c->name),
+                  json_pack("{s:I, s:I}", "cursorBacklog", (json_int_t)entries, "cursorLedgerId",
+                            (json_int_t)c->cursor_ledger));
     }
     json_object_set_new(answer, "messageBacklog", json_integer((json_int_t)all));
 }

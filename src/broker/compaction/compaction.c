@@ -8,6 +8,7 @@
 #include "broker/core/policy_scope.h"
 #include "broker/core/restore_hold.h"
 #include "broker/format/policy_event.h"
+#include "mledger/state_cursor.h"
 
 #define HELD_SHARE 4 // without a threshold, a run is due when the expired ledgers exceed 1/4 of the compacted one
 
@@ -369,7 +370,7 @@ static struct ox_pos compaction_held_upto(const struct ox_cursor *own)
 {
     struct ox_pos slowest = OX_POS_LATEST;
     OX_LIST_EACH_OF(&own->ml->cursors, const struct ox_cursor, link, c)
-        if (c != own && c->durable && ox_pos_cmp(c->mark_delete, slowest) < 0)
+        if (c != own && c->durable && !ox_cursor_is_state(c->name) && ox_pos_cmp(c->mark_delete, slowest) < 0)
             slowest = c->mark_delete;
     return ox_mledger_trimmable(own->ml, slowest);
 }

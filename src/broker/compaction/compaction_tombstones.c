@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/compaction/compaction_int.h"
 #include "io/age.h"
+#include "mledger/state_cursor.h"
 #include "wire/compress.h"
 
 #define RETENTION_MS INT64_C(86400000) // the default of Kafka's delete.retention.ms
@@ -46,7 +47,7 @@ static bool message_is_tombstone(const struct compaction_message *m)
 static struct ox_pos cursors_passed(const struct ox_cursor *compaction, struct ox_pos upto)
 {
     OX_LIST_EACH_OF(&compaction->ml->cursors, const struct ox_cursor, link, c)
-        if (ox_pos_cmp(c->mark_delete, upto) < 0)
+        if (ox_pos_cmp(c->mark_delete, upto) < 0 && !ox_cursor_is_state(c->name))
             upto = c->mark_delete;
     return upto;
 }

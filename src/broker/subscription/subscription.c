@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "broker/format/entry.h"
 #include "io/age.h"
+#include "mledger/state_cursor.h"
 
 const char *ox_sub_state_name(enum ox_sub_state state)
 {
@@ -130,7 +131,8 @@ bool cursor_is_replicator(const char *name)
 
 bool cursor_is_internal(const char *name)
 {
-    return !strcmp(name, "pulsar.dedup") || !strcmp(name, "__compaction") || cursor_is_replicator(name);
+    return !strcmp(name, "pulsar.dedup") || !strcmp(name, "__compaction") || cursor_is_replicator(name) ||
+           ox_cursor_is_state(name);
 }
 
 static void subscription_lingered(struct ox_timer *t)

@@ -4,6 +4,7 @@
 #include "broker/core/policy_scope.h"
 #include "broker/feed/feed.h"
 #include "broker/producer/producer.h"
+#include "kafka/log/extension.h"
 #include "kafka/log/partition_int.h"
 #include "kafka/log/rules/ignored.h"
 #include "kafka/log/rules/stored.h"
@@ -375,10 +376,15 @@ void partition_feature_fini(struct ox_shard *sh)
 
 // ---- getting one
 
+struct ox_partition *ox_partition_find_loading(const struct ox_topic *t)
+{
+    struct partition *p = partition_of_topic(t);
+    return p && p->ready ? &p->pub : NULL;
+}
+
 struct ox_partition *ox_partition_find(const struct ox_topic *t)
 {
-    struct partition *p = t && t->state == OX_TOPIC_OPEN ? partition_of_topic(t) : NULL;
-    return p && p->ready ? &p->pub : NULL;
+    return t && t->state == OX_TOPIC_OPEN ? ox_partition_find_loading(t) : NULL;
 }
 
 bool ox_partition_is_used(const struct ox_partition *p)

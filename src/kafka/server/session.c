@@ -1,5 +1,6 @@
 // session.c - a connection: cuts requests out of the stream, decides when each starts and writes responses in order.
 #include "kafka/server/session.h"
+#include "kafka/server/tie.h"
 
 #include <stdio.h>
 
@@ -164,6 +165,19 @@ static bool session_has_requests(const struct kafka_session *s)
     return !ox_list_empty(&s->requests) || !ox_list_empty(&s->overdue);
 }
 
+void ox_kafka_tie(struct ox_kafka_tie *tie, struct ox_kafka_request *r)
+{
+    ox_kafka_untie(tie);
+    tie->list = &r->session->ties;
+    ox_list_push_back(tie->list, &tie->link);
+}
+
+void ox_kafka_untie(struct ox_kafka_tie *tie)
+{
+    if (ox_link_linked(&tie->link))
+        ox_list_remove(tie->list, &tie->link);
+}
+
 static void session_free(struct kafka_session *s)
 {
     struct ox_kafka *k = s->server;
@@ -172,6 +186,8 @@ static void session_free(struct kafka_session *s)
     ox_scram_fini(&s->login.scram);
     ox_kv_fini(&s->forwarded);
     kafka_positions_free(s);
+    OX_LIST_DRAIN(&s->ties, struct ox_kafka_tie, link, tie)
+        tie->closed(tie);
     ox_free(s);
     ox_kafka_release(k);
 }
@@ -237,7 +253,7 @@ void ox_kafka_mute(struct ox_kafka_mutes *mutes, struct ox_kafka_request *r, uin
         return;
     duration_ns = OX_MIN(duration_ns / OX_MS, expires_ms - latest_ms) * OX_MS;
     s->mute.all = mutes;
-    s->mute.has_turn |= r->api->key == OX_KAFKA_API_FETCH;
+    s->mute.has_turn |= r->api->key == OX_KAFKA_API_FETCH || r->api->key == OX_KAFKA_API_SHARE_FETCH;
     ox_list_push_back(&mutes->sessions, &s->mute.link);
     mutes->count.value++;
     ox_timer_start(&s->mute.end, duration_ns);
@@ -369,6 +385,7 @@ struct kafka_session *kafka_session_new(const struct ox_kafka_listener *listener
     ox_frame_reader_init(&s->reader, k->settings.request_bytes_max, OX_FRAME_NO_COMMAND);
     ox_list_init(&s->requests);
     ox_list_init(&s->overdue);
+    ox_list_init(&s->ties);
     ox_op_init(&s->resume, give_stream->loop, session_resume, "kafka.session");
     ox_timer_init(&s->idle, give_stream->loop, session_check_idle);
     ox_timer_init(&s->mute.end, give_stream->loop, session_mute_ended);

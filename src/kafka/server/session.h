@@ -34,6 +34,7 @@ struct kafka_session {
     size_t request_bytes;    // in `requests` and `overdue`
     struct ox_kv forwarded;  // only the keys count: see ox_kafka_note_forwarder
     struct ox_map positions; // of position.h, by partition
+    struct ox_list ties;     // of tie.h
     bool paused, ended;
     bool librdkafka; // according to its ApiVersions request
     struct ox_op resume;

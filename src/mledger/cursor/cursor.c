@@ -5,6 +5,7 @@
 
 #include "base/sets/search.h"
 #include "mledger/nodes/named.h"
+#include "mledger/state_cursor.h"
 
 struct cursor_impl *cursor_impl(const struct ox_cursor *c)
 {
@@ -335,6 +336,24 @@ static void cursor_mark(struct ox_cursor *c, struct ox_cursor_ack *ack, struct o
     cursor_trim_behind(c, before);
 }
 
+// The position follows the log's end, so that each new ledger of the log renews the fallback.
+void ox_cursor_store_state(struct ox_cursor *c, struct ox_cursor_ack *ack, const struct ox_kv *properties, bool rewinds)
+{
+    struct cursor_impl *impl = cursor_impl(c);
+    OX_ASSERT(ox_cursor_is_state(c->name) && properties->count > 0);
+    if (cursor_refuses(c) != OX_OK) {
+        cursor_end_ack(ack, cursor_refuses(c));
+        return;
+    }
+    if (rewinds)
+        impl->rewind_version = impl->fallback_version = impl->version + 1;
+    impl->properties_dirty |= c->position_properties.count == 0; // the first state needs no cursor ledger
+    cursor_replace_properties(c, properties);
+    c->mark_delete = c->ml->last;
+    cursor_settle(c);
+    cursor_changed(c, ack);
+}
+
 void ox_cursor_mark_delete(struct ox_cursor *c, struct ox_cursor_ack *ack, struct ox_pos p)
 {
     cursor_mark(c, ack, p, NULL);
@@ -535,7 +554,7 @@ bool ox_cursors_slowest(const struct ox_mledger *ml, struct ox_pos *ret)
     bool found = false;
     OX_LIST_EACH_OF(&ml->cursors, const struct ox_cursor, link, c) {
         struct ox_pos passed = cursor_passed(c);
-        if (!c->durable || (found && ox_pos_cmp(passed, *ret) >= 0))
+        if (!c->durable || ox_cursor_is_state(c->name) || (found && ox_pos_cmp(passed, *ret) >= 0))
             continue;
         *ret = passed;
         found = true;

@@ -4,6 +4,7 @@
 #include "mledger/cursor/cursor_impl.h"
 #include "mledger/gc/journal.h"
 #include "mledger/nodes/named.h"
+#include "mledger/state_cursor.h"
 
 #define CURSOR_REREAD_NS (100 * OX_MS) // between two tries to learn what became of a node
 #define CURSOR_REREADS_ENDING 50       // a cursor that ends gives up after so many, and answers nobody
@@ -77,6 +78,8 @@ static uint64_t cursor_interval_ns(const struct cursor_impl *impl)
 // A consumer that waits for each receipt gets one for each flush, so cheap flushes follow each other closely.
 static uint64_t cursor_receipt_interval_ns(const struct cursor_impl *impl)
 {
+    if (impl->handle && ox_cursor_is_state(impl->cursor->name))
+        return 0;
     return impl->handle && impl->record_is_small ? CURSOR_SMALL_FLUSH_NS : cursor_factory(impl)->settings.ack_flush_ns;
 }
 

@@ -5,6 +5,7 @@
 #include "mledger/log/mledger_int.h"
 #include "mledger/observer.h"
 #include "mledger/replay.h"
+#include "mledger/state_cursor.h"
 
 #define READER_NS (300 * OX_SEC) // long enough for a consumer to be deployed again
 #define STOPPED_NS (10 * OX_SEC) // without a read
@@ -57,7 +58,7 @@ static size_t caching_count_readers(const struct ox_mledger *ml, struct ox_pos p
         count += r->expires_ns > now_ns && ox_pos_cmp(r->next, pos) <= 0;
     }
     OX_LIST_EACH_OF(&ml->cursors, const struct ox_cursor, link, c)
-        if (ox_pos_cmp(c->mark_delete, pos) < 0 && ++count >= 2)
+        if (ox_pos_cmp(c->mark_delete, pos) < 0 && !ox_cursor_is_state(c->name) && ++count >= 2)
             break;
     return count;
 }

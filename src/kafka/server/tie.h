@@ -1,0 +1,18 @@
+// tie.h - for state that ends with a client's connection.
+#ifndef KAFKA_SERVER_TIE_H
+#define KAFKA_SERVER_TIE_H
+
+#include "kafka/server/request.h"
+
+struct ox_kafka_tie {
+    void (*closed)(struct ox_kafka_tie *tie); // public: the connection is gone, and its requests have been answered
+    struct ox_list *list;                     // private
+    struct ox_link link;                      // private
+};
+
+// Ties it to the connection of a request, instead of any earlier one.
+void ox_kafka_tie(struct ox_kafka_tie *tie, struct ox_kafka_request *r);
+// Undoes that; no effect if it is not tied.
+void ox_kafka_untie(struct ox_kafka_tie *tie);
+
+#endif

@@ -1,0 +1,78 @@
+// share.h - the delivery state of share groups, for the rest of the broker.
+//
+// A group has one state in each partition that it consumes. The partition's owner keeps it, and it is deleted with the
+// topic. Only ox_share_initialize and ox_share_replace create one. A fetch that finds none is refused.
+#ifndef KAFKA_SHARE_SHARE_H
+#define KAFKA_SHARE_SHARE_H
+
+#include "broker/core/peer.h"
+#include "kafka/share/state.h"
+#include "kafka/topics/catalog.h"
+
+// ShareFetch and ShareAcknowledge.
+extern const struct ox_kafka_service ox_kafka_share_service;
+// Serves the calls below for other brokers. Its context is the server.
+extern const struct ox_peer_service ox_share_peer_service;
+
+// What higher folders decide, without I/O. A function may be NULL.
+struct ox_share_hooks {
+    // True while the group must get no records of the topic from this cluster. Acknowledgements are still accepted.
+    bool (*withholds)(struct ox_kafka *k, const char *group, const struct ox_kafka_topic *topic, int32_t partition);
+};
+// The hooks of a server, for the `init` of a later service to set.
+struct ox_share_hooks *ox_share_hooks_get(const struct ox_kafka *k);
+
+#define OX_SHARE_GROUP_BYTES_MAX 1000U // creating a state for a longer id fails with INVALID
+
+// Which state a call is about. It is copied.
+struct ox_share_key {
+    const char *group;
+    struct ox_kafka_uuid topic_id;
+    int32_t partition;
+};
+
+// A call from any broker to the partition's owner. Zero it, and initialise `op`. Each call is safe to repeat, works on
+// a mirror's read-only copy too, and finishes once its result is durable.
+// Errors: TOPIC_NOT_FOUND (one of the two brokers does not know the topic id or the partition, or not yet), UNSUPPORTED
+// (the owner is too old), CORRUPT (the state can only be replaced or deleted), those of ox_partition_get, of ox_peer_call_service and of the stores.
+struct ox_share_call {
+    struct ox_op op;
+    bool is_declined; // result: an import has changed nothing
+    // The other results describe the state after the call.
+    bool exists;                 // false: there is none, and those below are zero
+    struct ox_share_state state; // the caller's: free it with ox_share_state_fini
+    int64_t end;                 // the log end offset
+    int64_t lag;                 // the unfinished offsets below `end`
+    int64_t in_flight;           // the offsets that members hold
+    int32_t leader_epoch;
+};
+
+// Changes nothing.
+void ox_share_describe(struct ox_kafka *k, struct ox_share_call *call, struct ox_share_key key);
+
+#define OX_SHARE_LATEST INT64_C(-1)
+#define OX_SHARE_EARLIEST INT64_C(-2)
+// Creates the state unless it exists. It starts at one of these two, or at the first record from a timestamp on.
+void ox_share_initialize(struct ox_kafka *k, struct ox_share_call *call, struct ox_share_key key, int64_t timestamp_ms);
+
+// Creates or overwrites the state, and ends all locks. `state` is copied, and what lies beyond the log end is cut off.
+// A `mirror_run` other than 0 makes it an import. That is declined if it is the state's `used_run`, or if the partition
+// is not a read-only copy in that run. Further error: INVALID.
+void ox_share_replace(struct ox_kafka *k, struct ox_share_call *call, struct ox_share_key key,
+                      const struct ox_share_state *state, int64_t mirror_run);
+
+// Deletes the state, if there is one.
+void ox_share_delete(struct ox_kafka *k, struct ox_share_call *call, struct ox_share_key key);
+
+// A state in a partition that this broker has loaded.
+struct ox_share_statistics {
+    const char *group;
+    const struct ox_topic *topic;
+    int64_t lag, in_flight, exhausted;              // as in ox_share_call and ox_share_state
+    uint64_t accepted, released, rejected, expired; // offsets since the load
+};
+// Calls `visit` for each state of an open topic. What it gets is borrowed for the call.
+void ox_share_visit(const struct ox_topic *t, void (*visit)(void *context, const struct ox_share_statistics *s),
+                    void *context);
+
+#endif

@@ -1,0 +1,303 @@
+// window.c - each change splits the runs at its bounds, changes whole runs, and then joins those that are alike.
+#include "kafka/share/window.h"
+
+#include <string.h>
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/sets/search.h"
+
+#define NS_PER_MS UINT64_C(1000000)
+
+static bool run_is_finished(const struct share_run *run)
+{
+    return run->state == OX_SHARE_ACKNOWLEDGED || run->state == OX_SHARE_ARCHIVED;
+}
+
+static bool runs_are_alike(const struct share_run *a, const struct share_run *b)
+{
+    return a->state == b->state && a->deliveries == b->deliveries && a->holder == b->holder &&
+           a->deadline_ns == b->deadline_ns;
+}
+
+// The run that has an offset, or the first one for an offset below the window.
+static size_t window_find(const struct share_window *w, int64_t offset)
+{
+    OX_ASSERT(offset < INT64_MAX);
+    return OX_LOWER_BOUND(i, w->count, w->runs[i].end <= offset);
+}
+
+// Like window_find, but the run then starts at the offset.
+static size_t window_split(struct share_window *w, int64_t offset)
+{
+    size_t i = window_find(w, offset);
+    if (w->runs[i].first >= offset)
+        return i;
+    OX_RESERVE(w->runs, w->cap, w->count + 1);
+    memmove(w->runs + i + 1, w->runs + i, (w->count++ - i) * sizeof *w->runs);
+    w->runs[i].end = w->runs[i + 1].first = offset;
+    return i + 1;
+}
+
+// Splits the runs at both offsets, and returns the first run that does not start below `first`.
+static struct share_run *window_isolate(struct share_window *w, int64_t first, int64_t end)
+{
+    size_t i = window_split(w, first);
+    window_split(w, end);
+    return &w->runs[i];
+}
+
+static void window_join(struct share_window *w)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < w->count; i++) {
+        const struct share_run *run = &w->runs[i];
+        OX_ASSERT(run->first < run->end && (kept == 0 || w->runs[kept - 1].end == run->first));
+        OX_ASSERT(run->state == OX_SHARE_ACQUIRED ? run->holder && run->deliveries > 0 : run->deadline_ns == 0);
+        OX_ASSERT(run->state != OX_SHARE_AVAILABLE || !run->holder);
+        if (kept > 0 && runs_are_alike(&w->runs[kept - 1], run))
+            w->runs[kept - 1].end = run->end;
+        else if (kept > 0 || !run_is_finished(run))
+            w->runs[kept++] = *run;
+    }
+    w->count = kept;
+    OX_ASSERT(kept > 0 && w->runs[kept - 1].end == INT64_MAX && w->runs[kept - 1].deliveries == 0);
+}
+
+static void run_settle(struct share_window *w, struct share_run *run, enum ox_share_delivery state)
+{
+    OX_ASSERT(!run_is_finished(run) && state != OX_SHARE_ACQUIRED);
+    run->state = state;
+    run->holder = run->deadline_ns = 0;
+    w->is_dirty = true;
+}
+
+static void run_fail(struct share_window *w, struct share_run *run, uint64_t *counter)
+{
+    OX_ASSERT(run->state == OX_SHARE_ACQUIRED);
+    bool is_exhausted = run->deliveries >= w->config.delivery_limit;
+    *counter += (uint64_t)(run->end - run->first);
+    w->exhausted += is_exhausted ? run->end - run->first : 0;
+    run_settle(w, run, is_exhausted ? OX_SHARE_ARCHIVED : OX_SHARE_AVAILABLE);
+}
+
+// ---- the stored state
+
+// A member that has got the record meanwhile stays its holder, so that its acknowledgement is no error.
+static void run_merge(struct share_run *run, const struct ox_share_range *other)
+{
+    if (run_is_finished(run))
+        return;
+    if (other->deliveries > run->deliveries)
+        run->deliveries = other->deliveries;
+    if (other->state != OX_SHARE_AVAILABLE) {
+        run->state = other->state;
+        run->deadline_ns = 0;
+    }
+}
+
+void share_window_merge(struct share_window *w, const struct ox_share_state *other)
+{
+    OX_ASSERT(ox_share_state_is_valid(other));
+    share_window_trim(w, other->start);
+    for (size_t i = 0; i < other->ranges.count; i++) {
+        const struct ox_share_range *r = &other->ranges.items[i];
+        for (struct share_run *run = window_isolate(w, r->first, r->last + 1); run->first <= r->last; run++)
+            run_merge(run, r);
+    }
+    w->exhausted = OX_MAX(w->exhausted, other->exhausted);
+    w->used_run = w->used_run ? w->used_run : other->used_run;
+    w->is_dirty = true;
+    window_join(w);
+}
+
+bool share_window_load(struct share_window *w, const struct ox_share_state *state, int64_t log_end)
+{
+    w->count = 0;
+    *OX_APPEND(w->runs, w->count, w->cap) = (struct share_run){.end = INT64_MAX};
+    w->exhausted = state->exhausted;
+    w->origin = state->origin;
+    w->generation = state->generation;
+    w->used_run = state->used_run;
+    share_window_merge(w, state);
+    if (w->runs[w->count - 1].first <= log_end)
+        return false;
+    w->count = window_split(w, log_end) + 1;
+    w->runs[w->count - 1] = (struct share_run){.first = log_end, .end = INT64_MAX};
+    window_join(w);
+    return true;
+}
+
+struct ox_share_state share_window_save(const struct share_window *w)
+{
+    struct ox_share_state s = {.start = w->runs[0].first,
+                               .exhausted = w->exhausted,
+                               .origin = w->origin,
+                               .used_run = w->used_run,
+                               .generation = w->generation};
+    struct ox_share_range *last = NULL;
+    for (const struct share_run *run = w->runs; run < w->runs + w->count; run++) {
+        struct ox_share_range r = {run->first, run->end - 1, run->state, run->deliveries};
+        if (r.state == OX_SHARE_ACQUIRED) {
+            r.state = OX_SHARE_AVAILABLE;
+            r.deliveries--;
+        }
+        if (last && last->last + 1 == r.first && last->state == r.state && last->deliveries == r.deliveries) {
+            last->last = r.last;
+        } else if (r.state != OX_SHARE_AVAILABLE || r.deliveries > 0) {
+            last = OX_APPEND(s.ranges.items, s.ranges.count, s.ranges.cap);
+            *last = r;
+        }
+    }
+    return s;
+}
+
+void share_window_fini(struct share_window *w)
+{
+    ox_free(w->runs);
+}
+
+// ---- deliveries
+
+int64_t share_window_next(const struct share_window *w)
+{
+    const struct share_run *run = w->runs;
+    while (run->state != OX_SHARE_AVAILABLE)
+        run++;
+    return run->deliveries > 0 || run->first - w->runs[0].first < w->config.locks_max ? run->first : INT64_MAX;
+}
+
+static uint64_t window_deadline_ns(const struct share_window *w, uint64_t now_ns)
+{
+    return now_ns + (uint64_t)w->config.lock_ms * NS_PER_MS;
+}
+
+// A record that crashes its consumer fails all others of its response. So records that have used half of their deliveries
+// are "suspect": a response has half of their run and nothing else, and only one record at its last delivery.
+bool share_window_acquire(struct share_window *w, struct share_claim *claim, int64_t batch_end, struct ox_share_range *ret)
+{
+    int64_t first = share_window_next(w);
+    OX_ASSERT(claim->holder && first < batch_end);
+    struct share_run *run = &w->runs[window_find(w, first)];
+    bool is_suspect = 2 * run->deliveries >= w->config.delivery_limit;
+    if (claim->room <= 0 || (is_suspect && claim->has_records))
+        return false;
+    int64_t count = OX_MIN(run->end, batch_end) - first;
+    if (is_suspect)
+        count = run->deliveries + 1 >= w->config.delivery_limit ? 1 : (count + 1) / 2;
+    int64_t span = (int64_t)w->config.locks_max * (claim->is_exact ? 1 : 2);
+    count = OX_MIN(count, run->deliveries ? span : span - (first - w->runs[0].first));
+    if (claim->is_exact)
+        count = OX_MIN(count, claim->room);
+    OX_ASSERT(count > 0 && run->state == OX_SHARE_AVAILABLE);
+
+    run = window_isolate(w, first, first + count);
+    run->state = OX_SHARE_ACQUIRED;
+    run->holder = claim->holder;
+    run->deadline_ns = window_deadline_ns(w, claim->now_ns);
+    run->deliveries = (int16_t)OX_MIN(run->deliveries + 1, INT16_MAX);
+    *ret = (struct ox_share_range){first, run->end - 1, run->state, run->deliveries};
+    claim->room = is_suspect ? 0 : claim->room - count;
+    claim->has_records = true;
+    window_join(w);
+    return true;
+}
+
+void share_window_skip(struct share_window *w, int64_t end)
+{
+    for (struct share_run *run = window_isolate(w, share_window_next(w), end); run->first < end; run++)
+        if (run->state == OX_SHARE_AVAILABLE)
+            run_settle(w, run, OX_SHARE_ARCHIVED);
+    window_join(w);
+}
+
+static bool window_permits(const struct share_window *w, uint64_t holder, const struct share_ack *ack)
+{
+    for (const struct share_run *run = &w->runs[window_find(w, ack->first)]; run->first < ack->end; run++)
+        if (run->holder != holder)
+            return false;
+    return ack->type != SHARE_RENEW || w->config.may_renew;
+}
+
+static void run_acknowledge(struct share_window *w, struct share_run *run, enum share_ack_type type, uint64_t now_ns)
+{
+    if (type == SHARE_RENEW) {
+        run->deadline_ns = window_deadline_ns(w, now_ns);
+    } else if (type == SHARE_RELEASE) {
+        run_fail(w, run, &w->released);
+    } else {
+        w->accepted += type == SHARE_ACCEPT ? (uint64_t)(run->end - run->first) : 0;
+        w->rejected += type == SHARE_REJECT ? (uint64_t)(run->end - run->first) : 0;
+        run_settle(w, run, type == SHARE_ACCEPT ? OX_SHARE_ACKNOWLEDGED : OX_SHARE_ARCHIVED);
+    }
+}
+
+bool share_window_acknowledge(struct share_window *w, uint64_t holder, const struct share_ack *acks, size_t count,
+                              uint64_t now_ns)
+{
+    for (size_t i = 0; i < count; i++) {
+        OX_ASSERT(holder && acks[i].first < acks[i].end && (i == 0 || acks[i - 1].end <= acks[i].first));
+        if (!window_permits(w, holder, &acks[i]))
+            return false;
+    }
+    for (size_t i = 0; i < count; i++)
+        for (struct share_run *run = window_isolate(w, acks[i].first, acks[i].end); run->first < acks[i].end; run++)
+            if (run->state == OX_SHARE_ACQUIRED)
+                run_acknowledge(w, run, acks[i].type, now_ns);
+    window_join(w);
+    return true;
+}
+
+void share_window_release(struct share_window *w, uint64_t holder)
+{
+    for (struct share_run *run = w->runs; run < w->runs + w->count; run++)
+        if (run->state == OX_SHARE_ACQUIRED && run->holder == holder)
+            run_fail(w, run, &w->released);
+    window_join(w);
+}
+
+uint64_t share_window_expire(struct share_window *w, uint64_t now_ns)
+{
+    uint64_t next_ns = UINT64_MAX;
+    for (struct share_run *run = w->runs; run < w->runs + w->count; run++) {
+        if (run->state == OX_SHARE_ACQUIRED && run->deadline_ns <= now_ns)
+            run_fail(w, run, &w->expired);
+        else if (run->state == OX_SHARE_ACQUIRED)
+            next_ns = OX_MIN(next_ns, run->deadline_ns);
+    }
+    window_join(w);
+    return next_ns;
+}
+
+void share_window_trim(struct share_window *w, int64_t log_start)
+{
+    if (log_start <= w->runs[0].first)
+        return;
+    for (struct share_run *run = window_isolate(w, 0, log_start); run->first < log_start; run++)
+        if (!run_is_finished(run))
+            run_settle(w, run, OX_SHARE_ARCHIVED);
+    window_join(w);
+}
+
+// ---- questions
+
+int64_t share_window_count(const struct share_window *w, enum ox_share_delivery state, int64_t end)
+{
+    int64_t count = 0;
+    for (const struct share_run *run = w->runs; run < w->runs + w->count && run->first < end; run++)
+        count += run->state == state ? OX_MIN(run->end, end) - run->first : 0;
+    return count;
+}
+
+int64_t share_window_lag(const struct share_window *w, int64_t end)
+{
+    return share_window_count(w, OX_SHARE_AVAILABLE, end) + share_window_count(w, OX_SHARE_ACQUIRED, end);
+}
+
+bool share_window_has_holder(const struct share_window *w, uint64_t holder)
+{
+    for (size_t i = 0; i < w->count; i++)
+        if (w->runs[i].holder == holder)
+            return true;
+    return false;
+}
