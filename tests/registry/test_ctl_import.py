@@ -166,6 +166,27 @@ def test_objections_hold_back_the_last_step(broker, source):
     assert broker.register("new", '"float"') > source.max_id + 100_000
 
 
+@pytest.mark.parametrize("words", [(), ("--merge",)], ids=["abandoned", "merged"])
+def test_a_source_that_goes_on_assigns_other_ids(broker, source, words):
+    copy(broker, source.url, *words)
+    broker.ctl("registry", "set-mode", "READWRITE")
+    assert broker.register("ours", '"int"') != source.add("theirs", '"long"')["id"]
+    assert copy(broker, source.url, "--merge")["complete"]
+
+
+def test_associations_and_exporters_are_reported(broker, source):
+    source.modes[""] = "READONLY"
+    links = [{"subject": "orders-value", "resourceName": name, "associationType": "value"} for name in ("orders", "eu")]
+    answers = {"/associations/resources/-/-": (200, links), "/exporters": (200, ["backup"])}
+    source.intercept = lambda path: answers.get(path.partition("?")[0])
+    said = refusal(broker, source.url, "--finish")
+    assert "would use eu-value" in said and "exporter backup" in said
+    links.pop()
+    answers["/exporters"] = error(40301)
+    said = broker.ctl("registry", "import", source.url, "--finish").stderr
+    assert "associations are not copied" in said and "403 to GET /exporters" in said
+
+
 def test_a_merge_fetches_what_a_failover_left_behind(broker, tmp_path):
     (tmp_path / "old").mkdir()
     with checked_registry(tmp_path / "old") as old:

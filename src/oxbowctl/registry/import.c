@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "oxbowctl/registry/registry.h"
 
-#define IMPORT_ID_MARGIN 100000 // ids that are skipped if the source's highest one is uncertain
+#define IMPORT_ID_MARGIN 100000 // ids that are left to the source, which may assign more at any time
 #define IMPORT_REST_FACTOR 10   // --wait rests this many times as long as a pass took, to spare the source's quota
 #define IMPORT_PROGRESS_VERSIONS 1000
 #define IMPORT_POLL_US 500000
@@ -28,8 +28,7 @@ struct pass {
     json_t *ids;  // those of the source, as keys
     struct import_plan plan;
     json_int_t version_count, highest_id;
-    bool knows_highest_id; // the source has reported it, so it covers permanently deleted schemas
-    bool is_live;          // Oxbow has schemas, and is not in IMPORT mode
+    bool is_live; // Oxbow has schemas, and is not in IMPORT mode
     bool has_refused_config;
 };
 
@@ -86,7 +85,6 @@ static void pass_read_ids(struct import *im, struct pass *pass)
             json_object_setn_new(asked, subject, context_len, json_true());
             json_auto_t *answer = ctl_registry_get(&im->source, subject, "/schemas/ids/%lld?fetchMaxId=true%s", id,
                                                    context_len ? "&subject={}" : "");
-            pass->knows_highest_id = ox_json_int(answer, "maxId") > 0;
             pass->highest_id = OX_MAX(pass->highest_id, ox_json_int(answer, "maxId"));
         }
 }
@@ -109,6 +107,47 @@ static void pass_read(struct import *im, struct pass *pass)
         pass->is_live |= !is_importing && json_object_get(entry, "versions");
     json_auto_t *wanted = json_deep_copy(pass->read);
     pass->plan = import_plan_new(wanted, pass->ours, im->is_merge);
+}
+
+// Most registries lack these routes, and a login that reads schemas need not be allowed to use them.
+static void pass_allow_refusal(struct import *im, struct pass *pass)
+{
+    ctl_registry_allow_absent(&im->source);
+    if (!im->source.why.len || im->source.status / 100 != 4 || im->source.status == 429)
+        return;
+    json_array_append_new(pass->plan.notes, json_sprintf("not checked: %s", im->source.why.data));
+    ox_str_truncate(&im->source.why, 0);
+}
+
+// An association names the subject of a topic. Without one, a serializer takes TOPIC-key or TOPIC-value.
+static void pass_read_associations(struct import *im, struct pass *pass)
+{
+    json_auto_t *all = ctl_registry_list(&im->source, NULL, "/associations/resources/-/-?resourceType=topic");
+    pass_allow_refusal(im, pass);
+    if (json_object_size(all))
+        json_array_append_new(pass->plan.notes, json_string("the source's associations are not copied"));
+    OX_JSON_MEMBERS(all, key, one) {
+        const char *topic = ox_json_text_or(one, "resourceName", ""), *subject = ox_json_text_or(one, "subject", "");
+        OX_CLEANUP(ox_free_ptr)
+        char *usual = ox_asprintf("%s-%s", topic, ox_json_text_or(one, "associationType", "value"));
+        if (strcmp(subject, usual) != 0)
+            json_array_append_new(
+                im->is_merge ? pass->plan.notes : pass->plan.objections,
+                json_sprintf("the source associates the topic %s with %s, but serializers here would use %s", topic,
+                             subject, usual));
+    }
+}
+
+static void pass_read_exporters(struct import *im, struct pass *pass)
+{
+    json_auto_t *names = ctl_registry_get(&im->source, NULL, "/exporters");
+    pass_allow_refusal(im, pass);
+    OX_JSON_EACH(names, name)
+        if (json_is_string(name))
+            json_array_append_new(
+                pass->plan.notes,
+                json_sprintf("the source's exporter %s is not copied, so its destination gets no schemas from Oxbow",
+                             json_string_value(name)));
 }
 
 static void pass_check(struct import *im, struct pass *pass)
@@ -139,13 +178,6 @@ static void import_set_mode(struct import *im, const char *name, const char *mod
     ctl_registry_write(&im->here, "PUT", name, *name ? "/mode/{}?force=true" : "/mode?force=true", body);
 }
 
-static void import_reserve(struct import *im, json_int_t id)
-{
-    json_auto_t *body = json_pack("{s:I}", "id", id);
-    if (id > 0)
-        ctl_registry_write(&im->here, "POST", NULL, "/oxbow/reserve", body);
-}
-
 // A PUT keeps the members that it does not name. Each is sent alone, so that a refused one does not take others along.
 static void pass_write_config(struct import *im, struct pass *pass, const char *name)
 {
@@ -171,7 +203,8 @@ static void pass_write(struct import *im, struct pass *pass)
         import_set_mode(im, "", "IMPORT");
         import_set_mode(im, IMPORT_ALL_CONTEXTS, "IMPORT");
     }
-    import_reserve(im, pass->highest_id);
+    json_auto_t *reserved = json_pack("{s:I}", "id", pass->highest_id + IMPORT_ID_MARGIN);
+    ctl_registry_write(&im->here, "POST", NULL, "/oxbow/reserve", reserved);
     OX_JSON_EACH(pass->plan.versions, version) {
         ctl_registry_write(&im->here, "POST", ox_json_text(version, "subject"), "/oxbow/import/{}", version);
         if (import_is_sound(im) && (version_index + 1) % IMPORT_PROGRESS_VERSIONS == 0)
@@ -184,8 +217,6 @@ static void pass_write(struct import *im, struct pass *pass)
 // The subjects' modes come last, because one that is READWRITE assigns ids. Contexts were READONLY for the cut-over.
 static void pass_finish(struct import *im, const struct pass *pass)
 {
-    if (!pass->knows_highest_id || json_array_size(pass->plan.objections))
-        import_reserve(im, pass->highest_id + IMPORT_ID_MARGIN);
     OX_JSON_MEMBERS(pass->read, name, entry) {
         const char *mode = name[import_context_len(name)] ? ox_json_text(entry, "mode") : NULL;
         if (mode)
@@ -294,7 +325,8 @@ static void pass_report(struct import *im, const struct pass *pass, bool is_comp
 // Returns true if nothing is left to wait for.
 static bool pass_run(struct import *im, struct pass *pass)
 {
-    static void (*const steps[])(struct import *, struct pass *) = {pass_read, pass_check, pass_write, pass_verify};
+    static void (*const steps[])(struct import *, struct pass *) = {
+        pass_read, pass_read_associations, pass_read_exporters, pass_check, pass_write, pass_verify};
     for (size_t i = 0; i < OX_COUNT(steps) && import_is_sound(im) && !(im->is_dry && steps[i] == pass_write); i++)
         steps[i](im, pass);
     if (import_is_sound(im) && !im->is_dry && (im->is_forced || !json_array_size(pass->plan.objections)))
