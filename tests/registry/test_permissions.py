@@ -155,6 +155,29 @@ def test_another_subject_needs_a_grant_unless_it_has_the_schema(secured):
     register(secured, "writer", subject, changed).ok()
 
 
+def test_a_context_in_the_url_has_the_permissions_of_one_in_the_subject(secured):
+    def status(role, method, path, body=ORDER):
+        return secured.registry(method, f"/contexts/.us/{path}", body, bearer(role)).status
+
+    versions = "subjects/orders-value/versions"
+    add_acl(secured, "american", "ALL", "_.us_", patternType="PREFIXED")
+    roles = ("operator", "writer", "american", "writer")
+    assert [status(role, "POST", versions) for role in roles] == [403, 403, 200, 200]
+    assert status("writer", "POST", versions, {"schema": avro_record("Order", "note")}) == 403
+    assert status("american", "DELETE", "subjects/:.:orders-value") == 403
+    paths = ("config/orders-value", "config", "mode/orders-value")
+    assert [status("american", "PUT", path, {}) for path in paths] == [200, 403, 403]
+
+
+def test_a_producer_does_not_choose_ids_during_an_import(secured):
+    add_acl(secured, "mover", "WRITE", "moved")
+    secured.registry("PUT", "/mode/moved", {"mode": "IMPORT"}, bearer("admin")).ok()
+    assert "ALTER on the cluster" in register(secured, "mover", "moved", ORDER | {"id": 500}).text
+    register(secured, "operator", "moved", ORDER | {"id": 500}).ok()
+    for unset in ({}, {"id": None}, {"id": -1}):
+        assert register(secured, "mover", "moved", ORDER | unset).json()["id"] == 500
+
+
 def test_a_producer_creates_an_import_but_does_not_change_it(secured):
     first, second = (
         {"schemaType": "PROTOBUF", "schema": f'syntax = "proto3"; message Money {{ {fields} }}'}

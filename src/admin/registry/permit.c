@@ -10,12 +10,13 @@
 
 struct need {
     struct ox_acl_action action;
-    const char *subject; // borrowed, or NULL
-    char *topic;         // action.name, if there is a subject
+    char *subject; // or NULL
+    char *topic;   // action.name, if there is a subject
 };
 
 static void need_fini(struct need *need)
 {
+    ox_free(need->subject);
     ox_free(need->topic);
 }
 
@@ -35,34 +36,36 @@ static bool segment_is(const struct ox_registry_request *request, size_t at, con
     return at < request->segment_count && strcmp(request->segments[at], text) == 0;
 }
 
-static enum ox_registry_access request_classify(const struct ox_registry_request *request, const char **ret_subject)
+static enum ox_registry_access request_classify(const struct ox_registry_request *request)
 {
-    if (!segment_is(request, 0, "oxbow"))
-        return ox_registry_classify(request, ret_subject);
-    *ret_subject = NULL;
-    return strcmp(request->method, "GET") == 0 || segment_is(request, 1, "decode") ? OX_REGISTRY_READS
-                                                                                   : OX_REGISTRY_ADMINISTERS;
+    bool administers =
+        segment_is(request, 0, "oxbow") && strcmp(request->method, "GET") != 0 && !segment_is(request, 1, "decode");
+    return administers ? OX_REGISTRY_ADMINISTERS : ox_registry_classify(request);
 }
 
 bool admin_registry_is_change(const struct ox_registry_request *request)
 {
-    const char *subject = NULL;
-    return request_classify(request, &subject) != OX_REGISTRY_READS;
+    return request_classify(request) != OX_REGISTRY_READS;
 }
 
-// A subject's mode belongs to the cluster, because IMPORT lets its producers choose ids, which are global.
+// Ids belong to the cluster. Whoever chooses one can take it from an import, or use up all that are left.
 static struct need need_of(const struct ox_registry_request *request)
 {
-    const char *subject = NULL;
-    enum ox_registry_access access = request_classify(request, &subject);
+    static const enum ox_acl_operation operations[] = {
+        [OX_REGISTRY_REGISTERS] = OX_ACL_WRITE,
+        [OX_REGISTRY_DELETES] = OX_ACL_DELETE,
+        [OX_REGISTRY_CONFIGURES] = OX_ACL_ALTER_CONFIGS,
+    };
+    enum ox_registry_access access = request_classify(request);
     if (access == OX_REGISTRY_READS)
         return (struct need){.action = {OX_ACL_DESCRIBE, OX_ACL_TOPIC, NULL}};
-    bool configures = segment_is(request, 0, "config");
-    if (!subject || !(configures || segment_is(request, 0, "subjects")))
+    bool is_global =
+        access == OX_REGISTRY_ADMINISTERS || (access == OX_REGISTRY_REGISTERS && ox_registry_chooses_id(request));
+    char *subject = is_global ? NULL : ox_registry_dup_subject(request);
+    if (!subject)
         return (struct need){.action = {OX_ACL_ALTER, OX_ACL_CLUSTER, NULL}};
-    enum ox_acl_operation change = configures ? OX_ACL_ALTER_CONFIGS : OX_ACL_DELETE;
     char *topic = subject_dup_topic(subject);
-    return (struct need){{access == OX_REGISTRY_REGISTERS ? OX_ACL_WRITE : change, OX_ACL_TOPIC, topic}, subject, topic};
+    return (struct need){{operations[access], OX_ACL_TOPIC, topic}, subject, topic};
 }
 
 enum admin_registry_permit admin_registry_permit(const struct admin_request *r, const struct ox_registry_request *request)

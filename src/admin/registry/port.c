@@ -184,7 +184,8 @@ void admin_registry_dispatch(struct admin_request *r)
     case ADMIN_REGISTRY_DENIED: admin_registry_refuse(r, &request); break;
     case ADMIN_REGISTRY_IF_KNOWN:
     case ADMIN_REGISTRY_IF_KNOWN_OR_FIRST:
-        request.segment_count = 2; // POST /subjects/S/versions becomes the look-up POST /subjects/S
+        // POST /subjects/S/versions becomes the look-up POST /subjects/S.
+        request.segment_count = strcmp(request.segments[0], "contexts") == 0 ? 4 : 2;
         request_call(r, &request, request_looked_up);
     }
 }

@@ -26,12 +26,12 @@ static const struct decision_route routes[] = {
     {"GET", "oxbow/subjects", OX_REGISTRY_READS, decide_search},
     {"GET", "subjects", OX_REGISTRY_READS, decide_subjects},
     {"POST", "subjects/S", OX_REGISTRY_READS, decide_look_up},
-    {"DELETE", "subjects/S", OX_REGISTRY_ADMINISTERS, decide_delete_subject},
+    {"DELETE", "subjects/S", OX_REGISTRY_DELETES, decide_delete_subject},
     {"GET", "subjects/S/metadata", OX_REGISTRY_READS, decide_by_metadata},
     {"GET", "subjects/S/versions", OX_REGISTRY_READS, decide_versions},
     {"POST", "subjects/S/versions", OX_REGISTRY_REGISTERS, decide_register},
     {"GET", "subjects/S/versions/*", OX_REGISTRY_READS, decide_version},
-    {"DELETE", "subjects/S/versions/*", OX_REGISTRY_ADMINISTERS, decide_delete_version},
+    {"DELETE", "subjects/S/versions/*", OX_REGISTRY_DELETES, decide_delete_version},
     {"GET", "subjects/S/versions/*/schema", OX_REGISTRY_READS, decide_version_text},
     {"GET", "subjects/S/versions/*/referencedby", OX_REGISTRY_READS, decide_referrers},
     {"POST", "compatibility/subjects/S/versions", OX_REGISTRY_READS, decide_compatibility},
@@ -40,8 +40,8 @@ static const struct decision_route routes[] = {
     {"PUT", "config", OX_REGISTRY_ADMINISTERS, decide_put_config},
     {"DELETE", "config", OX_REGISTRY_ADMINISTERS, decide_delete_config},
     {"GET", "config/S", OX_REGISTRY_READS, decide_get_config},
-    {"PUT", "config/S", OX_REGISTRY_ADMINISTERS, decide_put_config},
-    {"DELETE", "config/S", OX_REGISTRY_ADMINISTERS, decide_delete_config},
+    {"PUT", "config/S", OX_REGISTRY_CONFIGURES, decide_put_config},
+    {"DELETE", "config/S", OX_REGISTRY_CONFIGURES, decide_delete_config},
     {"GET", "mode", OX_REGISTRY_READS, decide_get_mode},
     {"PUT", "mode", OX_REGISTRY_ADMINISTERS, decide_put_mode},
     {"DELETE", "mode", OX_REGISTRY_ADMINISTERS, decide_delete_mode},
@@ -98,24 +98,34 @@ static struct target route_find(const struct ox_registry_request *request)
     return t;
 }
 
-enum ox_registry_access ox_registry_classify(const struct ox_registry_request *request, const char **ret_subject)
-{
-    struct target t = route_find(request);
-    const char *subject = t.route && t.subject && !t.context ? t.subject : "";
-    while (ox_starts_with(subject, ":.:"))
-        subject += 3;
-    OX_CLEANUP(ox_free_ptr)
-    char *name = catalog_qualify("", subject);
-    *ret_subject = name[catalog_context_len(name)] ? subject : NULL;
-    return t.route ? t.route->access : OX_REGISTRY_READS;
-}
-
 // "eu", ".eu" and ":.eu:" all give ":.eu:".
 static char *route_dup_context(const char *segment)
 {
     const char *name = ox_skip_prefix(ox_skip_prefix(segment, ":"), ".");
     int len = (int)strcspn(name, ":");
     return len ? ox_asprintf(":.%.*s:", len, name) : ox_strdup("");
+}
+
+enum ox_registry_access ox_registry_classify(const struct ox_registry_request *request)
+{
+    const struct decision_route *route = route_find(request).route;
+    return route ? route->access : OX_REGISTRY_READS;
+}
+
+char *ox_registry_dup_subject(const struct ox_registry_request *request)
+{
+    struct target t = route_find(request);
+    OX_CLEANUP(ox_free_ptr)
+    char *context = route_dup_context(t.context ? t.context : "");
+    OX_CLEANUP(ox_free_ptr)
+    char *name = catalog_qualify(context, t.route && t.subject ? t.subject : "");
+    return name[catalog_context_len(name)] ? ox_strdup(name) : NULL;
+}
+
+bool ox_registry_chooses_id(const struct ox_registry_request *request)
+{
+    json_auto_t *body = catalog_parse(request->body, request->body_len, BODY_VALUES_MAX);
+    return ox_json_int_or(body, "id", -1) >= 0;
 }
 
 struct ox_registry_decision *ox_registry_decision_new(const struct ox_registry_request *request)

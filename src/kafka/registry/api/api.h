@@ -25,12 +25,18 @@ struct ox_registry_request {
 enum ox_registry_access {
     OX_REGISTRY_READS,       // also look-ups, compatibility checks and unknown routes
     OX_REGISTRY_REGISTERS,   // POST /subjects/S/versions
-    OX_REGISTRY_ADMINISTERS, // deletes, or changes a config or a mode
+    OX_REGISTRY_DELETES,     // a subject or a version
+    OX_REGISTRY_CONFIGURES,  // changes /config/S
+    OX_REGISTRY_ADMINISTERS, // imports, or changes a mode or the global config
 };
 
-// What a request does. *ret_subject is the subject in its path, borrowed from the request, or NULL if it has none or
-// names a whole context. The default context's prefix ":.:" is skipped; that of another context (":.eu:") is not.
-enum ox_registry_access ox_registry_classify(const struct ox_registry_request *request, const char **ret_subject);
+// What a request does.
+enum ox_registry_access ox_registry_classify(const struct ox_registry_request *request);
+// The subject in its path, which the caller frees, or NULL if it has none or names a whole context. It starts with its
+// context (":.eu:"), unless that is the default one.
+char *ox_registry_dup_subject(const struct ox_registry_request *request);
+// True if the body of a registration names the schema's id.
+bool ox_registry_chooses_id(const struct ox_registry_request *request);
 
 enum ox_registry_next {
     OX_REGISTRY_ANSWER, // send the outcome's status and body
@@ -60,7 +66,7 @@ void ox_registry_decision_free(struct ox_registry_decision *decision);
 // needs records gets the error 42205 with that message instead. The registration of a known schema needs none.
 struct ox_registry_outcome *ox_registry_decide(struct ox_registry_decision *decision, struct ox_catalog *catalog,
                                                const char *read_only_reason);
-// Parses, prints and compares schemas. It runs on any thread, and does not use the catalog.
+// Parses, prints and compares some megabytes of schemas. It runs on any thread, and does not use the catalog.
 void ox_registry_work(struct ox_registry_decision *decision);
 
 #endif

@@ -27,7 +27,7 @@ static void fuzz_request(struct ox_catalog *catalog, int64_t *offset, char *line
 {
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv query = {0};
-    const char *segments[8], *subject;
+    const char *segments[8];
     char *method = strsep(&line, " "), *pairs = strsep(&line, " "), *path = strsep(&pairs, "?");
     struct ox_registry_request request = {method, segments, 0, &query, line, line ? strlen(line) : 0};
     while (path && request.segment_count < OX_COUNT(segments))
@@ -43,7 +43,7 @@ static void fuzz_request(struct ox_catalog *catalog, int64_t *offset, char *line
         ox_registry_work(d);
     }
     OX_ASSERT(ox_utf8_valid(ox_str_get(&o->body), o->body.len));
-    OX_ASSERT(ox_registry_classify(&request, &subject) != OX_REGISTRY_READS || o->record_count == 0);
+    OX_ASSERT(ox_registry_classify(&request) != OX_REGISTRY_READS || o->record_count == 0);
     for (size_t i = 0; i < o->record_count; i++)
         OX_ASSERT(!ox_catalog_apply(catalog, (*offset)++, &o->records[i]));
     OX_ASSERT(o->highest_id == ox_catalog_get_stats(catalog)->highest_id);

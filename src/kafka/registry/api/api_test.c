@@ -258,7 +258,6 @@ static void test_unreadable_records_are_counted_and_keep_their_numbers(void **st
     assert_non_null(append(w, "{'keytype':'CONFIG','seq':99}", "{}"));
     assert_non_null(append(w, "{'keytype':'SCHEMA','subject':'a','version':4}", "{'id':30,'schema':5}"));
     assert_int_equal(ox_catalog_get_stats(w->catalog)->unreadable, 5);
-    assert_int_equal(ox_catalog_get_stats(w->catalog)->first_unreadable_offset, 1);
     expect(w, "POST subjects/a/versions {" INT "}", "'version':5,'id':31");
     size_t count = w->count;
     expect(w, "DELETE subjects/a", "[5]");
@@ -400,7 +399,7 @@ static char *model_view(struct world *w, json_t *meanings)
     }
     const struct ox_catalog_stats *stats = ox_catalog_get_stats(w->catalog);
     assert_int_equal(stats->versions, json_array_size(versions));
-    ox_str_addf(&view, "%zu %zu %zu", stats->subjects, stats->schemas, stats->text_bytes);
+    ox_str_addf(&view, "%zu %zu", stats->subjects, stats->schemas);
     return ox_str_take(&view);
 }
 
@@ -421,21 +420,32 @@ static void test_compaction_changes_no_answer(void **state)
     assert_true(json_object_size(meanings) > 200);
 }
 
+static void test_long_work_is_split_so_that_a_deadline_can_end_it(void **state)
+{
+    struct world *w = *state;
+    for (int i = 1; i <= 12; i++)
+        assert_int_equal(call(w, "POST oxbow/import/a {'id':%d,'version':%d,'schema':'`int`%*s'}", i, i, 1000000 + i, ""), 0);
+    expect(w, "POST compatibility/subjects/a/versions?level=BACKWARD_TRANSITIVE {" LONG "}", "true");
+    assert_true(w->work_count > 3);
+}
+
+static void assert_class(struct ox_registry_request request, enum ox_registry_access access, const char *subject)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *named = ox_registry_dup_subject(&request);
+    assert_int_equal(ox_registry_classify(&request), access);
+    assert_string_equal(named ? named : "none", subject);
+}
+
 static void test_classify_names_the_subject_that_is_changed(void **state)
 {
     (void)state;
-    const char *subject, *path[] = {"contexts", "eu", "subjects", ":.:a", "versions"};
-    struct ox_registry_request r = {.method = "POST", .segments = path + 2, .segment_count = 3};
-    assert_int_equal(ox_registry_classify(&r, &subject), OX_REGISTRY_REGISTERS);
-    assert_string_equal(subject, "a");
-    r.segment_count = 2;
-    assert_int_equal(ox_registry_classify(&r, &subject), OX_REGISTRY_READS);
-    r = (struct ox_registry_request){.method = "DELETE", .segments = path, .segment_count = 4};
-    assert_int_equal(ox_registry_classify(&r, &subject), OX_REGISTRY_ADMINISTERS);
-    assert_null(subject);
-    r = (struct ox_registry_request){.method = "PUT", .segments = (const char *[]){"config", ":.eu"}, .segment_count = 2};
-    assert_int_equal(ox_registry_classify(&r, &subject), OX_REGISTRY_ADMINISTERS);
-    assert_null(subject);
+    const char *path[] = {"contexts", "eu", "subjects", ":.:a", "versions"}, *context[] = {"config", ":.eu"};
+    assert_class((struct ox_registry_request){"POST", path + 2, .segment_count = 3}, OX_REGISTRY_REGISTERS, "a");
+    assert_class((struct ox_registry_request){"POST", path, .segment_count = 4}, OX_REGISTRY_READS, "a");
+    path[3] = "a";
+    assert_class((struct ox_registry_request){"DELETE", path, .segment_count = 4}, OX_REGISTRY_DELETES, ":.eu:a");
+    assert_class((struct ox_registry_request){"PUT", context, .segment_count = 2}, OX_REGISTRY_CONFIGURES, "none");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_open, world_close)
@@ -454,6 +464,7 @@ int main(void)
         TEST(test_a_referenced_version_outlives_its_referrers),
         TEST(test_an_import_overwrites_nothing_and_ids_do_not_wrap),
         TEST(test_compaction_changes_no_answer),
+        TEST(test_long_work_is_split_so_that_a_deadline_can_end_it),
         TEST(test_classify_names_the_subject_that_is_changed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

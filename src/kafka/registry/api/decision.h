@@ -98,6 +98,7 @@ struct task_source {
     size_t count, cap;
     struct ox_format_text *texts;
     size_t text_cap;
+    size_t bytes; // of all texts
     struct catalog_digest digest;
 };
 

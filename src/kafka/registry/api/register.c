@@ -296,8 +296,9 @@ static bool register_check_mode(struct ox_registry_decision *d, const struct pro
     if (!decision_need_valid_name(d, false) || !decision_need_writable(d))
         return false;
     if (p->is_import && p->id < 0)
-        return decision_fail(d, ERROR_NOT_PERMITTED,
-                             "Subject '%s' is in IMPORT mode. Give an id, or set the mode READWRITE.", d->name);
+        return decision_fail(
+            d, ERROR_NOT_PERMITTED,
+            "Subject '%s' is in IMPORT mode. Register the schema at the import's source, or give an id.", d->name);
     if (!p->is_import && p->id >= 0)
         return decision_fail(d, ERROR_NOT_PERMITTED,
                              "Subject '%s' is not in import mode. Omit the id, or set the mode IMPORT.", d->name);

@@ -4,7 +4,7 @@
 
 #include "kafka/registry/api/decision.h"
 
-enum { EDGES_MAX = 10 * OX_FORMAT_REFERENCES_MAX };
+enum { EDGES_MAX = 10 * OX_FORMAT_REFERENCES_MAX, WORK_BYTES = 4 << 20 };
 
 struct collector {
     const struct ox_catalog *catalog;
@@ -23,6 +23,7 @@ static enum ox_err source_collect(struct collector *c, struct catalog_schema *sc
         ox_str_addf(c->why, "it has more than %d direct and indirect references", OX_FORMAT_REFERENCES_MAX);
         return OX_E_TOO_BIG;
     }
+    s->bytes += schema->text_len;
     *OX_APPEND(s->schemas, s->count, s->cap) = catalog_schema_ref(schema);
     for (size_t i = 0; i < schema->reference_count; i++) {
         const struct catalog_reference *r = &schema->references[i];
@@ -142,14 +143,17 @@ void decision_drop_tasks(struct ox_registry_decision *d)
     }
 }
 
-// At most two schemas are parsed at a time. A new schema is parsed once for all its comparisons.
+// At most two schemas are parsed at a time, and a new schema once for all comparisons of a call. A subject can have any
+// number of versions, so a call ends after WORK_BYTES. The thread's other jobs then run, and the request can time out.
 void ox_registry_work(struct ox_registry_decision *d)
 {
     struct ox_format_schema *schema = NULL;
     struct catalog_digest parsed = {0};
+    size_t bytes = 0;
     OX_MAP_EACH_OF(&d->tasks, struct task, node, t) {
-        if (t->is_done)
+        if (t->is_done || bytes >= WORK_BYTES)
             continue;
+        bytes += t->sources[0].bytes + t->sources[1].bytes;
         if (!schema || !catalog_digest_equal(parsed, t->sources[0].digest)) {
             ox_format_schema_free(schema);
             schema = NULL;

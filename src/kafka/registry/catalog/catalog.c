@@ -10,7 +10,6 @@ struct ox_catalog *ox_catalog_new(void)
 {
     struct ox_catalog *c = ox_malloc(sizeof *c);
     c->contexts = json_object();
-    c->stats.first_unreadable_offset = -1;
     return c;
 }
 
@@ -188,7 +187,6 @@ const char *ox_catalog_apply(struct ox_catalog *c, int64_t offset, const struct 
     r.key_len = r.key ? r.key_len : 0;
     r.value = r.value_len > 0 ? r.value : NULL; // Redpanda reads an empty value as a tombstone
     const char *why = apply_record(c, offset, &r);
-    if (why && c->stats.unreadable++ == 0)
-        c->stats.first_unreadable_offset = offset;
+    c->stats.unreadable += why != NULL;
     return why;
 }

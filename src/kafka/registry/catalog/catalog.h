@@ -16,14 +16,12 @@ struct ox_catalog_record {
 };
 
 struct ox_catalog_stats {
-    size_t subjects;                 // with a version that is not soft-deleted
-    size_t versions;                 // including soft-deleted ones
-    size_t schemas;                  // distinct ids
-    size_t text_bytes;               // of all schemas
-    int32_t highest_id;              // ever applied or reserved, in any context; 0 at first
-    uint64_t unreadable;             // records that could not be applied
-    int64_t first_unreadable_offset; // -1 if there is none
-    uint64_t out_of_sequence;        // records of a Redpanda node that lost a race, which Redpanda skips too
+    size_t subjects;          // with a version that is not soft-deleted
+    size_t versions;          // including soft-deleted ones
+    size_t schemas;           // distinct ids
+    int32_t highest_id;       // ever applied or reserved, in any context; 0 at first
+    uint64_t unreadable;      // records that could not be applied
+    uint64_t out_of_sequence; // records of a Redpanda node that lost a race, which Redpanda skips too
 };
 
 // An empty catalog.

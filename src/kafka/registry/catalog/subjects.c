@@ -152,7 +152,6 @@ static struct catalog_schema *schema_index(struct ox_catalog *c, struct catalog_
         ox_list_push_back(&catalog_get_subject(c, r->subject)->referrers, &r->link);
     }
     c->stats.schemas++;
-    c->stats.text_bytes += schema->text_len;
     return catalog_schema_ref(schema);
 }
 
@@ -165,7 +164,6 @@ static void schema_unindex(struct ox_catalog *c, struct catalog_schema *schema)
         ox_list_remove(&catalog_get_subject(c, r->subject)->referrers, &r->link);
     }
     c->stats.schemas--;
-    c->stats.text_bytes -= schema->text_len;
     catalog_schema_unref(&schema);
 }
 
