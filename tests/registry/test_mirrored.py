@@ -157,6 +157,8 @@ def test_registry_that_has_moved_here_stays_the_writer_when_the_port_is_turned_o
     broker = new_broker.start()
     mirror = Cutover(broker).create(link)
     mirror.add_and_forward(old.log)
+    deletion = broker.http("DELETE", "/admin/v2/persistent/public/default/_schemas-partition-0?force=true")
+    assert "mirror" in deletion.text and ("schemaRegistryPort" in deletion.text) == port_was_on
     old.connect(broker)
     old.add("s", schema("forwarded"))
     mirror.promote(old.log)
@@ -192,6 +194,13 @@ def test_failback_follows_the_truncation_and_reuses_no_id(source, broker):
     assert source.registry("GET", "/subjects/s/versions").json() == [1, 2, 3]
 
 
+def test_status_counts_the_records_that_redpanda_would_skip(broker):
+    with OldRegistry(broker) as redpanda:
+        row = redpanda.add("s", schema("first"))
+        redpanda.write({"keytype": "SCHEMA", "subject": "s", "version": 2, "seq": 0}, row)
+    assert broker.registry("GET", "/oxbow/status").json()["outOfSequenceRecords"] == 1
+
+
 def test_mirror_does_not_replace_the_schemas_of_this_cluster(broker, link, old):
     ours, mirror = broker.register("own", schema("ours")), Cutover(broker).create(link)
     for words in (("--topics", "_schemas", "--truncate"), ("--all-topics",)):
@@ -202,3 +211,13 @@ def test_mirror_does_not_replace_the_schemas_of_this_cluster(broker, link, old):
     mirror.add(Log(link, "orders").create())
     assert findings(mirror, "problems") == []
     assert broker.registry("GET", "/subjects").json() == ["own", "s"]
+
+
+def test_new_schema_does_not_take_an_id_of_a_source_whose_schemas_are_not_mirrored(broker, link, old):
+    theirs = old.add("s", schema("theirs"), id=1)
+    Cutover(broker).create(link)
+    with link.down():
+        first, second = (broker.register("own", schema(name)) for name in ("a", "b"))
+    assert by_id(broker, 1).status == 404 and second == first + 1
+    broker.ctl("registry", "import", old.url, "--merge")
+    assert text_of(broker, 1) == theirs["schema"]

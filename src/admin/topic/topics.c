@@ -260,7 +260,7 @@ static const char *delete_why(const struct admin_request *r, enum ox_err err)
 {
     if (err == OX_E_NOT_ALLOWED && ox_ml_is_snapshots(r->topic.local))
         return "consumers would get aborted messages without this topic, so it is deleted only with its namespace";
-    if (err == OX_E_NOT_ALLOWED && ox_starts_with(r->topic.local, OX_GUARDED_NAME))
+    if (err == OX_E_NOT_ALLOWED && r->admin->registry && ox_starts_with(r->topic.local, OX_GUARDED_NAME))
         return OX_GUARDED_SHAPE_TEXT ", and end any mirror of it";
     if (err == OX_E_NOT_ALLOWED)
         return ox_topic_name_is_internal(&r->topic) ? OX_INTERNAL_TEXT("delete") : OX_MIRRORED_TEXT;

@@ -12,7 +12,6 @@
 #define INSTANCE_PATH "/oxbow/instance"
 #define RESTORED_PATH "/oxbow/restored"
 
-#define LEAP_MIN 1000000
 #define LEAP_WINDOW (1 << 22)
 #define LEAP_TICK_MS 10
 #define LEAP_SHARE 64 // of the remaining ids, for each of the leap's two parts

@@ -5,6 +5,8 @@
 #include "kafka/registry/registry.h"
 #include "metastore/update.h"
 
+#define LEAP_MIN 1000000 // ids, until they run out
+
 // Finds out when the cluster's metadata was last restored or copied. Errors: those of the metadata store.
 struct history {
     struct ox_op op;

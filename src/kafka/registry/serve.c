@@ -221,10 +221,10 @@ static ox_step request_await_view(struct request *r, const char *verb)
     return OX_PARK(&r->seq, &r->view->waiters, request_left_ns(r), request_find_topic);
 }
 
-static ox_step request_leap(struct request *r)
+static ox_step request_leap(struct request *r, uint64_t clock_ms)
 {
     int32_t from = r->view->stats.highest_id;
-    struct ox_registry_outcome leap = {.highest_id = history_leap(from, ox_wall_ms(r->seq.loop))};
+    struct ox_registry_outcome leap = {.highest_id = history_leap(from, clock_ms)};
     enum ox_err err = view_append(r->view, &leap, NULL);
     if (err)
         return request_fail(r, "write", err);
@@ -240,7 +240,10 @@ static ox_step request_write(struct request *r, const struct ox_registry_outcome
     if (v->replaying || v->next < v->partition->end || v->topic->inflight_bytes > APPENDS_BYTES_MAX)
         return request_await_view(r, "write");
     if (!view_knows_all_ids(v))
-        return request_leap(r);
+        return request_leap(r, ox_wall_ms(r->seq.loop));
+    // A mirror's source may use the low ids. It may also leap at this very moment, so the distance is random.
+    if (v->stats.highest_id < LEAP_MIN && ox_mirror_may_bring_ids(r->registry->server))
+        return request_leap(r, ox_loop_random(r->seq.loop));
     enum ox_err err = view_append(v, o, strcmp(r->message.request.method, "DELETE") == 0 ? r->message.call : NULL);
     if (err)
         return request_fail(r, "write", err);

@@ -33,7 +33,8 @@ static const char *mode_find_refusal(struct ox_catalog *catalog)
     if (ox_json_text_is(answer, "mode", "READWRITE"))
         return NULL;
     return ox_json_text_is(answer, "mode", "IMPORT")
-               ? "the registry's mode is IMPORT; end that with `oxbowctl registry set-mode READWRITE`"
+               ? "the registry's mode is IMPORT; complete the import with `oxbowctl registry import URL --finish`, or "
+                 "abandon it with `oxbowctl registry set-mode READWRITE`"
                : "the registry's mode is READONLY; end that with `oxbowctl registry set-mode READWRITE`";
 }
 
@@ -41,11 +42,11 @@ json_t *status_answer(const struct ox_registry *registry, const struct view *v, 
 {
     struct ox_catalog_stats stats = v ? v->stats : (struct ox_catalog_stats){0};
     const char *reason = roles[role].refusal || !v ? roles[role].refusal : mode_find_refusal(v->catalog);
-    json_t *status =
-        json_pack("{s:s, s:b, s:s*, s:s, s:s?, s:I, s:I, s:I, s:i, s:I, s:I}", "state", roles[role].name, "writable",
-                  !reason, "reason", reason, "topic", REGISTRY_TOPIC, "broker",
-                  ox_owners_self(&registry->shard->owners).id, "subjects", (json_int_t)stats.subjects, "versions",
-                  (json_int_t)stats.versions, "schemas", (json_int_t)stats.schemas, "highestId", stats.highest_id,
-                  "endOffset", (json_int_t)(v ? v->next : 0), "unreadableRecords", (json_int_t)stats.unreadable);
+    json_t *status = json_pack("{s:s, s:b, s:s*, s:s, s:s?, s:I, s:I, s:I, s:i, s:I, s:I, s:I}", "state",
+                               roles[role].name, "writable", !reason, "reason", reason, "topic", REGISTRY_TOPIC, "broker",
+                               ox_owners_self(&registry->shard->owners).id, "subjects", (json_int_t)stats.subjects,
+                               "versions", (json_int_t)stats.versions, "schemas", (json_int_t)stats.schemas, "highestId",
+                               stats.highest_id, "endOffset", (json_int_t)(v ? v->next : 0), "unreadableRecords",
+                               (json_int_t)stats.unreadable, "outOfSequenceRecords", (json_int_t)stats.out_of_sequence);
     return message_answer_json(200, status);
 }

@@ -14,6 +14,11 @@ void ox_mirror_serve_schemas(struct ox_kafka *k)
     k->mirrors->schemas.are_served = true;
 }
 
+bool ox_mirror_may_bring_ids(const struct ox_kafka *k)
+{
+    return ox_map_count(&k->mirrors->mirrors) > 0;
+}
+
 // The mark's epoch is above that of the copied batches, and no later batch has a lower one.
 bool ox_mirror_schemas_are_handed_over(struct ox_kafka *k, const struct ox_partition *p)
 {

@@ -18,6 +18,8 @@ struct ox_kafka;
 
 // Tells the mirrors that this broker's registry port is on. Call it between ox_kafka_listen and ox_kafka_serve.
 void ox_mirror_serve_schemas(struct ox_kafka *k);
+// True if this cluster has a mirror, whose records may contain the ids of another registry.
+bool ox_mirror_may_bring_ids(const struct ox_kafka *k);
 // True if the topic was promoted or failed over while the port was on, and has had no record since. The registry is
 // then its writer, and must leap ahead of the ids that only the source knows.
 bool ox_mirror_schemas_are_handed_over(struct ox_kafka *k, const struct ox_partition *p);
