@@ -113,6 +113,7 @@ def kms_minio(peers):
     return start(peers, server)
 
 
+@pytest.mark.soak
 def test_a_policy_that_demands_encryption_is_met(kms_minio, new_broker):
     site, bucket = Site(new_broker), kms_minio.new_bucket()
     site.log_in(kms_minio.temporary("s3:PutObject", condition={"Null": {"s3:x-amz-server-side-encryption": "true"}}))
@@ -137,6 +138,7 @@ def test_variables_count_only_when_a_storage_is_new(new_broker, bucket):
     assert broker.restart().ctl("consume", "t").stdout == "kept\n"
 
 
+@pytest.mark.soak
 def test_a_cluster_that_began_without_variables_ignores_them(kms_minio, new_broker):
     uri = f"s3://{kms_minio.new_bucket().name}/oxbow?endpoint={kms_minio.url}"
     broker = new_broker.start(*SETTINGS, f"storageUrl={uri}").restart(env={"AWS_REGION": "elsewhere"})
