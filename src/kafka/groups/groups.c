@@ -17,7 +17,8 @@ static void table_init(struct ox_state_log *log)
 {
     struct ox_kafka *k = CONTAINER_OF(log->logs, struct ox_kafka_coordinator, logs)->server;
     struct group_table *table = log->state = ox_malloc_raw(sizeof *table);
-    *table = (struct group_table){.log = log, .server = k, .settings = &k->settings.groups, .loop = k->shard->loop};
+    *table = (struct group_table){
+        .log = log, .server = k, .settings = &k->settings.groups, .types = group_types, .loop = k->shard->loop};
     ox_list_init(&table->waiting);
 }
 

@@ -6,7 +6,7 @@
 #include "base/encoding/json.h"
 #include "base/log/printable.h"
 #include "kafka/groups/handle_admin.h"
-#include "kafka/groups/membership/mixed.h"
+#include "kafka/groups/membership/membership.h"
 #include "kafka/groups/model/offsets.h"
 #include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
@@ -56,7 +56,7 @@ static json_t *report_member(json_t *topics, const struct member *m)
     OX_CLEANUP(ox_arena_fini)
     struct ox_arena arena;
     ox_arena_init(&arena, SIZE_MAX);
-    struct oxk_member_record_set set = m->group->r.type == GROUP_CLASSIC ? mixed_assigned(&arena, m) : m->r->assigned;
+    struct oxk_member_record_set set = m->group->ops->assigned(&arena, m);
     json_t *id = report_text(m->id);
     for (size_t i = 0; i < set.n_items; i++) {
         const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(m->group->table->server, set.items[i].topic_id);

@@ -9,7 +9,7 @@
 #include "base/encoding/json.h"
 #include "base/log/printable.h"
 #include "kafka/groups/manage.h"
-#include "kafka/groups/membership/mixed.h"
+#include "kafka/groups/membership/membership.h"
 #include "kafka/groups/model/offsets.h"
 #include "kafka/security/permit.h"
 #include "kafka/server/relay.h"
@@ -150,7 +150,7 @@ static void visit_member(struct scan *q, struct visit *v, const struct member *m
     OX_CLEANUP(ox_arena_fini)
     struct ox_arena arena;
     ox_arena_init(&arena, SIZE_MAX);
-    struct oxk_member_record_set set = m->group->r.type == GROUP_CLASSIC ? mixed_assigned(&arena, m) : m->r->assigned;
+    struct oxk_member_record_set set = m->group->ops->assigned(&arena, m);
     for (size_t i = 0; i < set.n_items; i++)
         visit_note(q, v, scan_topic_find(q, set.items[i].topic_id), 0);
 }

@@ -92,10 +92,7 @@ static enum ox_kafka_error join_run(struct group_call *c)
     classic_uninvite(g, next.member_id);
     if (group_size(g) == 0)
         join_claim(g, request->protocol_type);
-    if (g->r.type == GROUP_CONSUMER)
-        return mixed_join(c, previous, &next);
-    classic_join(c, previous, &next);
-    return OX_KAFKA_NONE;
+    return g->ops->join(c, previous, &next);
 }
 
 static void join_finish(struct group_call *c)
@@ -125,7 +122,7 @@ static enum ox_kafka_error caller_identify(const struct group_call *c, const cha
         return error;
     if (!member_is_classic(*m))
         return OX_KAFKA_UNKNOWN_MEMBER_ID;
-    if (generation != (c->group->r.type == GROUP_CLASSIC ? c->group->r.epoch : (*m)->r->epoch))
+    if (generation != (c->group->ops->has_member_epochs ? (*m)->r->epoch : c->group->r.epoch))
         return OX_KAFKA_ILLEGAL_GENERATION;
     member_touch(*m);
     return OX_KAFKA_NONE;
@@ -140,18 +137,15 @@ static enum ox_kafka_error sync_run(struct group_call *c)
         caller_identify(c, request->member_id, request->group_instance_id, request->generation_id, &m);
     if (error)
         return error;
-    const struct oxk_group_record *g = &c->group->r;
-    if (g->type == GROUP_CLASSIC && g->phase == PHASE_JOINING)
+    const struct group *g = c->group;
+    if (g->ops->phase(g) == PHASE_JOINING)
         return OX_KAFKA_REBALANCE_IN_PROGRESS;
-    response->protocol_type = ox_kafka_strdup(c->r, g->protocol_type);
-    response->protocol_name = ox_kafka_strdup(c->r, g->type == GROUP_CLASSIC ? g->protocol : m->r->protocols[0].name);
+    response->protocol_type = ox_kafka_strdup(c->r, g->r.protocol_type);
+    response->protocol_name = ox_kafka_strdup(c->r, g->ops->has_member_epochs ? m->r->protocols[0].name : g->r.protocol);
     if ((request->protocol_type && strcmp(request->protocol_type, response->protocol_type) != 0) ||
         (request->protocol_name && strcmp(request->protocol_name, response->protocol_name) != 0))
         return OX_KAFKA_INCONSISTENT_GROUP_PROTOCOL;
-    if (g->type == GROUP_CLASSIC)
-        classic_sync(c, m);
-    else
-        response->assignment = mixed_sync(c, m);
+    g->ops->sync(c, m);
     return OX_KAFKA_NONE;
 }
 
@@ -176,8 +170,7 @@ static enum ox_kafka_error heartbeat_run(struct group_call *c)
         caller_identify(c, request->member_id, request->group_instance_id, request->generation_id, &m);
     if (error)
         return error;
-    bool rejoin = c->group->r.type == GROUP_CLASSIC ? c->group->r.phase == PHASE_JOINING : mixed_heartbeat(c, m);
-    return rejoin ? OX_KAFKA_REBALANCE_IN_PROGRESS : OX_KAFKA_NONE;
+    return c->group->ops->must_rejoin(c, m) ? OX_KAFKA_REBALANCE_IN_PROGRESS : OX_KAFKA_NONE;
 }
 
 void groups_handle_heartbeat(struct ox_kafka_request *r)

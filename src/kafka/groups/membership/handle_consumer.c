@@ -4,7 +4,6 @@
 #include "broker/model/topic_pattern.h"
 #include "kafka/groups/membership/assignor.h"
 #include "kafka/groups/membership/consumer.h"
-#include "kafka/groups/membership/mixed.h"
 #include "kafka/security/permit.h"
 
 #define WAITING_INTERVAL_MS \
@@ -69,11 +68,8 @@ static enum ox_kafka_error beat_admit(struct group_call *c, const struct oxk_con
         return beat_refuse(c, OX_KAFKA_UNRELEASED_INSTANCE_ID, "A member with this InstanceId is still in the group.");
     if (!m && membership_is_full(g))
         return beat_refuse(c, OX_KAFKA_GROUP_MAX_SIZE_REACHED, "The group has reached kafkaGroupMaxSize.");
-    if (g->r.type == GROUP_CLASSIC && !mixed_upgrade(&c->r->arena, g))
-        return beat_refuse(
-            c, OX_KAFKA_GROUP_ID_NOT_FOUND,
-            "The group has classic members with another protocol type or a custom assignor. Stop them first.");
-    return OX_KAFKA_NONE;
+    const char *obstacle = g->ops->admit_consumer(&c->r->arena, g);
+    return obstacle ? beat_refuse(c, OX_KAFKA_GROUP_ID_NOT_FOUND, obstacle) : OX_KAFKA_NONE;
 }
 
 // A member whose group is gone gets UNKNOWN_MEMBER_ID too, which makes it join again.

@@ -6,7 +6,6 @@
 #include "base/sets/search.h"
 #include "kafka/groups/membership/classic.h"
 #include "kafka/groups/membership/consumer.h"
-#include "kafka/groups/membership/mixed.h"
 
 #define ID_PREFIX_BYTES_MAX 1000
 
@@ -29,10 +28,7 @@ void member_expel(struct member *m, const char *why)
     membership_log(g, m->id, why);
     group_call_answer(m->waiting, OX_KAFKA_UNKNOWN_MEMBER_ID);
     member_delete(m);
-    if (g->r.type == GROUP_CLASSIC || mixed_downgrade(g))
-        classic_rebalance(g);
-    else
-        consumer_raise_epoch(g);
+    g->ops->rebalance(g);
 }
 
 static void member_session_expired(struct ox_timer *timer)
@@ -95,7 +91,7 @@ void membership_start(struct group *g)
         if (member->r->revoking.n_items)
             member_set_deadline(member);
     }
-    if (g->r.type == GROUP_CLASSIC && (g->r.phase == PHASE_JOINING || g->r.phase == PHASE_SYNCING))
+    if (g->ops->phase(g) == PHASE_JOINING || g->ops->phase(g) == PHASE_SYNCING)
         classic_rebalance(g);
 }
 

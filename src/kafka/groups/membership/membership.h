@@ -2,7 +2,10 @@
 #ifndef KAFKA_GROUPS_MEMBERSHIP_MEMBERSHIP_H
 #define KAFKA_GROUPS_MEMBERSHIP_MEMBERSHIP_H
 
-#include "kafka/groups/model/call.h"
+#include "kafka/groups/model/type.h"
+
+// For group_table.types.
+extern const struct group_ops group_types[GROUP_TYPES];
 
 // Starts the timers of a group that has just been loaded. Every member gets a full session.
 void membership_start(struct group *g);

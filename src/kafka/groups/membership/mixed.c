@@ -142,7 +142,7 @@ bool mixed_downgrade(struct group *g)
     return true;
 }
 
-enum ox_kafka_error mixed_join(struct group_call *c, const struct member *previous, struct oxk_member_record *next)
+enum ox_kafka_error mixed_join(struct group_call *c, struct member *previous, struct oxk_member_record *next)
 {
     if (!next->topics)
         return OX_KAFKA_INCONSISTENT_GROUP_PROTOCOL;
@@ -162,13 +162,14 @@ enum ox_kafka_error mixed_join(struct group_call *c, const struct member *previo
     return OX_KAFKA_NONE;
 }
 
-struct ox_buf mixed_sync(struct group_call *c, struct member *m)
+void mixed_sync(struct group_call *c, struct member *m)
 {
     if (m->r->revoking.n_items == 0)
         ox_timer_stop(&m->deadline);
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf assignment = assignment_encode(m->group, m->r->assigned);
-    return group_call_copy(c, assignment);
+    struct oxk_sync_group_response *response = c->r->response;
+    response->assignment = group_call_copy(c, assignment);
 }
 
 bool mixed_heartbeat(struct group_call *c, struct member *m)

@@ -20,9 +20,9 @@ bool mixed_upgrade(struct ox_arena *arena, struct group *g);
 bool mixed_downgrade(struct group *g);
 
 // Serves a JoinGroup; see classic_join. Errors: INCONSISTENT_GROUP_PROTOCOL.
-enum ox_kafka_error mixed_join(struct group_call *c, const struct member *previous, struct oxk_member_record *next);
-// Serves a SyncGroup and returns the assignment.
-struct ox_buf mixed_sync(struct group_call *c, struct member *m);
+enum ox_kafka_error mixed_join(struct group_call *c, struct member *previous, struct oxk_member_record *next);
+// Serves a SyncGroup.
+void mixed_sync(struct group_call *c, struct member *m);
 // Serves a Heartbeat. True if the member must rejoin.
 bool mixed_heartbeat(struct group_call *c, struct member *m);
 

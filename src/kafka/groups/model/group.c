@@ -5,7 +5,7 @@
 
 #include "io/age.h"
 #include "kafka/groups/model/offsets.h"
-#include "kafka/groups/model/set.h"
+#include "kafka/groups/model/type.h"
 
 // A deep copy of a member's record, made by encoding and decoding it.
 struct member_storage {
@@ -158,6 +158,7 @@ void group_apply(struct ox_state_log *log, const void *record)
     next.leader = ox_strdup(next.leader);
     group_drop_strings(&g->r);
     g->r = next;
+    g->ops = &table->types[next.type >= 0 && next.type < GROUP_TYPES ? next.type : GROUP_CONSUMER];
 }
 
 void group_forget(struct group *g)
@@ -210,23 +211,10 @@ size_t group_size(const struct group *g)
 
 const char *group_state_name(const struct group *g)
 {
-    if (group_size(g) == 0)
-        return "Empty";
-    if (g->r.type == GROUP_CLASSIC && g->r.phase == PHASE_STABLE)
-        return "Stable";
-    if (g->r.type == GROUP_CLASSIC)
-        return g->r.phase == PHASE_JOINING ? "PreparingRebalance" : "CompletingRebalance";
-    if (g->r.target_epoch != g->r.epoch)
-        return "Assigning";
-    OX_MAP_EACH_OF(&g->members, struct member, by_id, member) {
-        const struct oxk_member_record *m = member->r;
-        if (m->epoch != g->r.epoch || !set_equal(m->assigned, m->target))
-            return "Reconciling";
-    }
-    return "Stable";
+    return group_size(g) ? g->ops->state(g) : "Empty";
 }
 
 const char *group_type_name(const struct group *g)
 {
-    return g->r.type == GROUP_CLASSIC ? "classic" : "consumer";
+    return g->ops->name;
 }

@@ -18,7 +18,7 @@ enum group_record_kind {
     RECORD_OFFSET_REMOVAL,
     RECORD_OFFSET_PRODUCER,
 };
-enum group_type { GROUP_CLASSIC, GROUP_CONSUMER };
+enum group_type { GROUP_CLASSIC, GROUP_CONSUMER, GROUP_TYPES };
 enum group_phase {
     PHASE_EMPTY,
     PHASE_JOINING, // waits for every member's JoinGroup
@@ -36,6 +36,7 @@ struct group_table {
     struct ox_state_log *log;
     struct ox_kafka *server;
     const struct ox_kafka_group_settings *settings;
+    const struct group_ops *types; // by enum group_type
     struct ox_loop *loop;
     struct ox_map groups;
     struct ox_map producers;    // see offsets.h
@@ -46,6 +47,7 @@ struct group_table {
 
 struct group {
     struct oxk_group_record r;
+    const struct group_ops *ops; // of r.type; see type.h
     struct group_table *table;
     struct ox_map_node by_id;
     struct ox_map members;   // oldest first
@@ -88,7 +90,7 @@ void group_delete(struct group *g);
 size_t group_size(const struct group *g);
 // Kafka's name of the group's state, such as "Stable".
 const char *group_state_name(const struct group *g);
-// "classic" or "consumer".
+// Kafka's name of the group's type, such as "classic".
 const char *group_type_name(const struct group *g);
 
 // The member with this id, or NULL.

@@ -47,7 +47,7 @@ static size_t expire_topic(struct offset_topic *topic)
 
 static void expire_group(struct group *g)
 {
-    if (ox_map_count(&g->invited) || (g->r.type == GROUP_CLASSIC && g->r.phase == PHASE_JOINING))
+    if (ox_map_count(&g->invited) || g->ops->phase(g) == PHASE_JOINING)
         return; // the subscriptions are not known yet
     if (g->table->server->relay && g->table->server->relay->has_group(g->table->server, g->r.group_id))
         return; // only a mirror's source knows them

@@ -99,7 +99,7 @@ static enum ox_kafka_error commit_authorize(const struct committing *job, const 
     enum ox_kafka_error error = member_identify(g, job->member_id, job->instance_id, &m);
     if (error)
         return error;
-    if (g->r.type == GROUP_CLASSIC) {
+    if (!g->ops->has_member_epochs) {
         if (job->generation != g->r.epoch)
             return OX_KAFKA_ILLEGAL_GENERATION;
         if (!in_transaction)

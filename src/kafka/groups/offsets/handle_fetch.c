@@ -1,5 +1,6 @@
 // handle_fetch.c - OffsetFetch. The single group of the older versions is served as a list of one.
 #include "kafka/groups/model/call.h"
+#include "kafka/groups/model/type.h"
 #include "kafka/groups/offsets/cleanup.h"
 #include "kafka/groups/offsets/handlers.h"
 #include "kafka/security/permit.h"
@@ -74,7 +75,7 @@ static enum ox_kafka_error fetch_validate(const struct group *g, const struct ox
             return OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
         }
     }
-    if (g->r.type == GROUP_CLASSIC || ((!in->member_id || !*in->member_id) && in->member_epoch < 0))
+    if (!g->ops->has_member_epochs || ((!in->member_id || !*in->member_id) && in->member_epoch < 0))
         return OX_KAFKA_NONE;
     const struct member *m = in->member_id ? member_find(g, in->member_id) : NULL;
     if (!m)

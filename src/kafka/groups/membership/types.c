@@ -1,0 +1,99 @@
+// types.c - the operations of each type of group.
+#include "kafka/groups/membership/classic.h"
+#include "kafka/groups/membership/consumer.h"
+#include "kafka/groups/membership/mixed.h"
+
+// ---- classic groups
+
+static const char *classic_state(const struct group *g)
+{
+    if (g->r.phase == PHASE_STABLE)
+        return "Stable";
+    return g->r.phase == PHASE_JOINING ? "PreparingRebalance" : "CompletingRebalance";
+}
+
+static enum group_phase classic_phase(const struct group *g)
+{
+    return (enum group_phase)g->r.phase;
+}
+
+static const char *classic_admit_consumer(struct ox_arena *arena, struct group *g)
+{
+    if (mixed_upgrade(arena, g))
+        return NULL;
+    return "The group has classic members with another protocol type or a custom assignor. Stop them first.";
+}
+
+static enum ox_kafka_error classic_serve_join(struct group_call *c, struct member *previous, struct oxk_member_record *next)
+{
+    classic_join(c, previous, next);
+    return OX_KAFKA_NONE;
+}
+
+static bool classic_must_rejoin(struct group_call *c, struct member *m)
+{
+    (void)m;
+    return c->group->r.phase == PHASE_JOINING;
+}
+
+// ---- consumer groups
+
+static const char *consumer_state(const struct group *g)
+{
+    if (g->r.target_epoch != g->r.epoch)
+        return "Assigning";
+    OX_MAP_EACH_OF(&g->members, const struct member, by_id, m)
+        if (m->r->epoch != g->r.epoch || !set_equal(m->r->assigned, m->r->target))
+            return "Reconciling";
+    return "Stable";
+}
+
+static enum group_phase consumer_phase(const struct group *g)
+{
+    (void)g;
+    return PHASE_STABLE;
+}
+
+static struct oxk_member_record_set consumer_assigned(struct ox_arena *arena, const struct member *m)
+{
+    (void)arena;
+    return m->r->assigned;
+}
+
+static void consumer_rebalance(struct group *g)
+{
+    if (mixed_downgrade(g))
+        classic_rebalance(g);
+    else
+        consumer_raise_epoch(g);
+}
+
+static const char *consumer_admit_consumer(struct ox_arena *arena, struct group *g)
+{
+    (void)arena, (void)g;
+    return NULL;
+}
+
+const struct group_ops group_types[GROUP_TYPES] = {
+    [GROUP_CLASSIC] = {.name = "classic",
+                       .state = classic_state,
+                       .phase = classic_phase,
+                       .assigned = mixed_assigned,
+                       .rebalance = classic_rebalance,
+                       .admit_consumer = classic_admit_consumer,
+                       .join = classic_serve_join,
+                       .sync = classic_sync,
+                       .must_rejoin = classic_must_rejoin},
+    [GROUP_CONSUMER] = {.name = "consumer",
+                        .has_member_epochs = true,
+                        .session = OX_GROUP_CONSUMER_SESSION_MS,
+                        .heartbeat = OX_GROUP_CONSUMER_HEARTBEAT_MS,
+                        .state = consumer_state,
+                        .phase = consumer_phase,
+                        .assigned = consumer_assigned,
+                        .rebalance = consumer_rebalance,
+                        .admit_consumer = consumer_admit_consumer,
+                        .join = mixed_join,
+                        .sync = mixed_sync,
+                        .must_rejoin = mixed_heartbeat},
+};
