@@ -27,6 +27,7 @@ const struct ox_kafka_service *const ox_kafka_services[] = {
     &ox_kafka_coordinator_service,   // FindCoordinator
     &ox_kafka_departed_service,      // brokers that have just left
     &ox_kafka_groups_service,        // groups and offsets
+    &ox_kafka_share_groups_service,  // the members and offsets of share groups
     &ox_kafka_txn_service,           // producer ids and transactions
     &ox_kafka_admin_service,         // Metadata and administration
     &ox_kafka_mirror_service,        // mirrors, and the APIs of KIP-1279

@@ -81,7 +81,7 @@ TIERING = {  # without a cold storage; test_tiering.py shows their effect
     "remote.storage.enable": ("true", Refused("oxbowctl storage tier")),
 }
 SINCE_4_4 = {
-    "errors.deadletterqueue.group.enable": ("true", Warned("no share groups")),
+    "errors.deadletterqueue.group.enable": ("true", Warned("no dead letters")),
     "max.decompressed.message.bytes": ("1000", Warned("max.message.bytes")),
     "remote.copy.lag.bytes": ("1000", Warned("local.retention.bytes")),
     "remote.copy.lag.ms": ("1000", Warned("local.retention.ms")),

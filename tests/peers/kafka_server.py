@@ -79,6 +79,7 @@ class Kafka(Server):
                 "log.cleaner.dedupe.buffer.size": 16 << 20,
                 "offsets.topic.num.partitions": 4,
                 "transaction.state.log.num.partitions": 4,
+                "share.coordinator.state.topic.num.partitions": 1,
             }
 
     def command(self, settings_file: str) -> list[str]:

@@ -21,6 +21,8 @@ KAFKA: dict[str, object] = {
     "offsets.topic.replication.factor": 1,
     "transaction.state.log.replication.factor": 1,
     "transaction.state.log.min.isr": 1,
+    "share.coordinator.state.topic.replication.factor": 1,
+    "share.coordinator.state.topic.min.isr": 1,
 }
 
 # Pulsar's conf/pulsar_env.sh. On Java 21 and 22 it adds -XX:+ZGenerational, which Java 17 lacks.

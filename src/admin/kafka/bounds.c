@@ -165,6 +165,7 @@ void admin_bounds_add_lag(const struct admin_bounds *b, json_t *group)
     OX_JSON_EACH(rows, row) {
         json_t *offset = json_object_get(row, "offset");
         struct admin_bound bound;
+        complete &= !ox_json_true(row, "unavailable");
         if (!admin_bounds_find(b, ox_json_text(row, "topic"), ox_json_int(row, "partition"), &bound)) {
             complete &= !offset;
             continue;
@@ -173,7 +174,7 @@ void admin_bounds_add_lag(const struct admin_bounds *b, json_t *group)
         json_object_set_new(row, "logEndOffset", json_integer(bound.end));
         if (!offset)
             continue;
-        int64_t lag = OX_MAX(bound.end - json_integer_value(offset), 0);
+        int64_t lag = ox_json_int_or(row, "lag", OX_MAX(bound.end - json_integer_value(offset), 0));
         json_object_set_new(row, "lag", json_integer(lag));
         total += lag;
         if (admin_bound_expired(&bound, json_integer_value(offset)) > 0)

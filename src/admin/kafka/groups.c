@@ -47,6 +47,8 @@ static void job_fail(struct job *job, enum ox_err err)
     else if (err == OX_E_NOT_ALLOWED)
         admin_fail(job->r, HTTP_CONFLICT,
                    "the group is relayed to a mirror's source; change it with Kafka's tools, or after the promotion");
+    else if (err == OX_E_CONFLICT)
+        admin_fail(job->r, HTTP_CONFLICT, "the group is a share group; read with a share consumer, or use another group");
     else if (err == OX_E_BUSY)
         admin_fail(job->r, HTTP_CONFLICT, "the group has members; stop its consumers first");
     else if (*job->peers.broker)
@@ -368,6 +370,8 @@ static ox_step consume_reported(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     if (job->server->relay && job->server->relay->has_group(job->server, job->group_id))
         return OX_FINISH(s, OX_E_NOT_ALLOWED);
+    if (ox_json_text_is(group, "type", "share"))
+        return OX_FINISH(s, OX_E_CONFLICT);
     if (ox_json_int(group, "memberCount") > 0)
         return OX_FINISH(s, OX_E_BUSY);
     job->offsets = json_array();

@@ -6,6 +6,7 @@
 #include "kafka/groups/model/waiting.h"
 #include "kafka/groups/offsets/cleanup.h"
 #include "kafka/groups/offsets/handlers.h"
+#include "kafka/groups/share/handlers.h"
 #include "kafka/topics/names.h"
 
 #define UPKEEP_NS OX_SEC
@@ -158,4 +159,19 @@ const struct ox_kafka_service ox_kafka_groups_service = {
     .changed = groups_changed,
     .stop = groups_stop,
     .fini = groups_fini,
+};
+
+static const struct ox_kafka_handler share_handlers[] = {
+    {OX_KAFKA_API_SHARE_GROUP_HEARTBEAT, .handle = groups_handle_share_heartbeat},
+    {OX_KAFKA_API_SHARE_GROUP_DESCRIBE, .handle = groups_handle_share_describe},
+    {OX_KAFKA_API_DESCRIBE_SHARE_GROUP_OFFSETS, .handle = groups_handle_describe_share_offsets},
+    {OX_KAFKA_API_ALTER_SHARE_GROUP_OFFSETS, .handle = groups_handle_alter_share_offsets},
+    {OX_KAFKA_API_DELETE_SHARE_GROUP_OFFSETS, .handle = groups_handle_delete_share_offsets},
+};
+
+const struct ox_kafka_service ox_kafka_share_groups_service = {
+    .handlers = share_handlers,
+    .n_handlers = OX_COUNT(share_handlers),
+    .feature = "share.version",
+    .feature_level = 1,
 };

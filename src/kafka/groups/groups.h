@@ -1,4 +1,4 @@
-// groups.h - the group coordinator: classic and KIP-848 groups, and their offsets.
+// groups.h - the group coordinator: classic, KIP-848 and share groups, and their offsets.
 #ifndef KAFKA_GROUPS_GROUPS_H
 #define KAFKA_GROUPS_GROUPS_H
 
@@ -21,5 +21,7 @@ struct ox_kafka_groups_marker {
 void ox_kafka_groups_marker(struct ox_kafka *k, struct ox_kafka_groups_marker *m);
 
 extern const struct ox_kafka_service ox_kafka_groups_service;
+// The requests of share groups, which the same coordinator serves.
+extern const struct ox_kafka_service ox_kafka_share_groups_service;
 
 #endif

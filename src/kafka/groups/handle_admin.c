@@ -1,10 +1,11 @@
-// handle_admin.c - ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups.
+// handle_admin.c - ListGroups, DescribeGroups, ConsumerGroupDescribe, ShareGroupDescribe and DeleteGroups.
 #include "kafka/groups/handle_admin.h"
 
 #include <strings.h>
 
 #include "kafka/groups/membership/classic.h"
 #include "kafka/groups/model/set.h"
+#include "kafka/groups/share/job.h"
 #include "kafka/security/permit.h"
 #include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
@@ -186,21 +187,30 @@ static bool consumer_set_is_hidden(struct ox_kafka_request *r, struct oxk_member
     return false;
 }
 
-static enum ox_kafka_error consumer_describe_run(struct group_call *c)
+static enum ox_kafka_error consumer_describe_check(struct group_call *c, enum group_type type, const char **message)
 {
-    const struct oxk_consumer_group_describe_request *request = c->r->body;
-    struct oxk_consumer_group_describe_response_group *out = c->out;
     const struct group *g = c->group;
     if (!*c->group_id)
         return OX_KAFKA_INVALID_GROUP_ID;
-    out->error_message = describe_refusal(c, GROUP_CONSUMER);
-    if (!g || out->error_message)
+    *message = describe_refusal(c, type);
+    if (!g || *message)
         return OX_KAFKA_GROUP_ID_NOT_FOUND;
     OX_MAP_EACH_OF(&g->members, struct member, by_id, member) {
         const struct oxk_member_record *m = member->r;
         if (consumer_set_is_hidden(c->r, m->assigned) || consumer_set_is_hidden(c->r, m->target))
             return OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
     }
+    return OX_KAFKA_NONE;
+}
+
+static enum ox_kafka_error consumer_describe_run(struct group_call *c)
+{
+    const struct oxk_consumer_group_describe_request *request = c->r->body;
+    struct oxk_consumer_group_describe_response_group *out = c->out;
+    const struct group *g = c->group;
+    enum ox_kafka_error error = consumer_describe_check(c, GROUP_CONSUMER, &out->error_message);
+    if (error)
+        return error;
     out->group_state = group_state_name(g);
     out->group_epoch = g->r.epoch;
     out->assignment_epoch = g->r.target_epoch;
@@ -227,11 +237,64 @@ void groups_handle_consumer_describe(struct ox_kafka_request *r)
     ox_kafka_reply(r);
 }
 
+// ---- ShareGroupDescribe
+
+static struct oxk_share_group_describe_response_member share_describe_member(struct ox_kafka_request *r,
+                                                                             const struct member *member)
+{
+    struct oxk_consumer_group_describe_response_member m = consumer_describe_member(r, member);
+    struct oxk_share_group_describe_response_member out = {m.member_id,
+                                                           m.rack_id,
+                                                           m.member_epoch,
+                                                           m.client_id,
+                                                           m.client_host,
+                                                           m.subscribed_topic_names,
+                                                           .n_subscribed_topic_names = m.n_subscribed_topic_names};
+    for (size_t i = 0; i < m.assignment.n_topic_partitions; i++) {
+        const struct oxk_consumer_group_describe_response_topic *t = &m.assignment.topic_partitions[i];
+        *OX_KAFKA_APPEND(&r->arena, &out.assignment, topic_partitions) =
+            (struct oxk_share_group_describe_response_topic){t->topic_id, t->topic_name, t->partitions, t->n_partitions};
+    }
+    return out;
+}
+
+static enum ox_kafka_error share_describe_run(struct group_call *c)
+{
+    const struct oxk_share_group_describe_request *request = c->r->body;
+    struct oxk_share_group_describe_response_group *out = c->out;
+    enum ox_kafka_error error = consumer_describe_check(c, GROUP_SHARE, &out->error_message);
+    if (error)
+        return error;
+    out->group_state = group_state_name(c->group);
+    out->group_epoch = c->group->r.epoch;
+    out->assignment_epoch = c->group->r.target_epoch;
+    out->assignor_name = GROUP_SHARE_ASSIGNOR;
+    OX_MAP_EACH_OF(&c->group->members, const struct member, by_id, m)
+        *OX_KAFKA_APPEND(&c->r->arena, out, members) = share_describe_member(c->r, m);
+    if (request->include_authorized_operations)
+        out->authorized_operations = ox_kafka_operations(c->r, OX_ACL_GROUP, c->group_id);
+    return OX_KAFKA_NONE;
+}
+
+void groups_handle_share_describe(struct ox_kafka_request *r)
+{
+    const struct oxk_share_group_describe_request *request = r->body;
+    struct oxk_share_group_describe_response *response = r->response;
+    struct oxk_share_group_describe_response_group *out = OX_KAFKA_ARRAY(&r->arena, response, groups, request->n_group_ids);
+    for (size_t i = 0; i < request->n_group_ids; i++, out++) {
+        out->group_id = request->group_ids[i];
+        ox_kafka_defer(r);
+        group_call_start(
+            r, (struct group_call){out->group_id, share_describe_run, .error_code = &out->error_code, .out = out});
+    }
+    ox_kafka_reply(r);
+}
+
 // ---- DeleteGroups
 
 enum ox_kafka_error groups_delete(struct group *g)
 {
-    if (!g)
+    if (!g || g->ops->shares)
         return OX_KAFKA_GROUP_ID_NOT_FOUND;
     if (group_size(g) > 0)
         return OX_KAFKA_NON_EMPTY_GROUP;
@@ -241,9 +304,18 @@ enum ox_kafka_error groups_delete(struct group *g)
     return OX_KAFKA_NONE;
 }
 
+static void delete_share_done(struct share_job *job)
+{
+    group_call_answer(job->context, job->error);
+}
+
 static enum ox_kafka_error delete_run(struct group_call *c)
 {
-    return groups_delete(c->group);
+    if (!c->group || !c->group->ops->shares)
+        return groups_delete(c->group);
+    c->task.parked = true;
+    share_job_start(c->r->server, share_job_new(c->group, SHARE_DELETE_GROUP, delete_share_done, c));
+    return OX_KAFKA_NONE;
 }
 
 void groups_handle_delete(struct ox_kafka_request *r)

@@ -10,9 +10,12 @@ void groups_handle_list(struct ox_kafka_request *r);
 void groups_handle_describe(struct ox_kafka_request *r);
 // ConsumerGroupDescribe.
 void groups_handle_consumer_describe(struct ox_kafka_request *r);
+// ShareGroupDescribe.
+void groups_handle_share_describe(struct ox_kafka_request *r);
 // DeleteGroups.
 void groups_handle_delete(struct ox_kafka_request *r);
-// Deletes a group, which may be NULL, with its offsets. Errors: GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP.
+// Deletes a group, which may be NULL, with its offsets.
+// Errors: GROUP_ID_NOT_FOUND (also for a share group, which needs a job), NON_EMPTY_GROUP.
 enum ox_kafka_error groups_delete(struct group *g);
 
 #endif

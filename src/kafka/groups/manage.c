@@ -7,7 +7,7 @@
 #include "base/log/printable.h"
 #include "kafka/groups/handle_admin.h"
 #include "kafka/groups/membership/membership.h"
-#include "kafka/groups/model/offsets.h"
+#include "kafka/groups/share/job.h"
 #include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
 
@@ -39,10 +39,22 @@ static json_t *report_row(json_t *topics, const char *topic, int32_t index)
     return json_object_get(rows, key);
 }
 
+static void report_progress(json_t *row, const struct share_progress *p)
+{
+    if (!p)
+        json_object_set_new(row, "unavailable", json_true());
+    else if (p->exists)
+        json_object_update_new(row, json_pack("{s:I, s:I, s:I, s:I}", "offset", (json_int_t)p->start, "lag",
+                                              (json_int_t)p->lag, "inFlight", (json_int_t)p->in_flight, "exhausted",
+                                              (json_int_t)p->exhausted));
+}
+
 static void report_offsets(json_t *topics, const struct offset_topic *topic)
 {
     OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, partition) {
         const struct oxk_offsets_record_commit *commit = offset_committed(partition);
+        if (topic->group->ops->shares)
+            report_progress(report_row(topics, topic->name, partition->index), partition->progress);
         if (!commit || commit->offset < 0)
             continue;
         json_t *row = report_row(topics, topic->name, commit->partition);
@@ -60,8 +72,11 @@ static json_t *report_member(json_t *topics, const struct member *m)
     json_t *id = report_text(m->id);
     for (size_t i = 0; i < set.n_items; i++) {
         const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(m->group->table->server, set.items[i].topic_id);
-        if (topic)
-            json_object_set(report_row(topics, topic->name, set.items[i].index), "member", id);
+        json_t *row = topic ? report_row(topics, topic->name, set.items[i].index) : NULL;
+        if (row && m->group->ops->shares)
+            json_object_set_new(row, "memberCount", json_integer(ox_json_int(row, "memberCount") + 1));
+        else if (row)
+            json_object_set(row, "member", id);
     }
     return json_pack("{s:o, s:o, s:o, s:o, s:I}", "member", id, "instance", report_text(m->r->instance_id), "client",
                      report_text(m->r->client_id), "host", report_text(m->r->client_host), "partitions",
@@ -101,7 +116,7 @@ static void report_group(struct ox_kafka_report_part *part, const struct group *
     json_array_append_new(part->groups, groups_report_one(g, part->report->detailed));
 }
 
-static void report_run(struct ox_kafka_task *t)
+static void report_collect(struct ox_kafka_task *t)
 {
     struct ox_kafka_report_part *part = CONTAINER_OF(t, struct ox_kafka_report_part, task);
     const struct group_table *table = t->log->state;
@@ -111,6 +126,15 @@ static void report_run(struct ox_kafka_task *t)
             report_group(part, group);
     else if (group_find(table, id))
         report_group(part, group_find(table, id));
+}
+
+static void report_run(struct ox_kafka_task *t)
+{
+    const struct ox_kafka_groups_report *report = CONTAINER_OF(t, struct ox_kafka_report_part, task)->report;
+    if (report->detailed)
+        share_survey(t, report->group_id, report_collect);
+    else
+        report_collect(t);
 }
 
 static void report_done(struct ox_kafka_task *t, enum ox_kafka_error error)
@@ -140,6 +164,29 @@ void ox_kafka_groups_report(struct ox_kafka *k, struct ox_kafka_groups_report *r
 
 // ---- changes
 
+static void change_share_done(struct share_job *job)
+{
+    struct ox_kafka_group_change *change = job->context;
+    bool failed = job->error;
+    for (size_t i = 0; i < job->rows.count; i++)
+        failed |= job->rows.items[i].error != OX_KAFKA_NONE;
+    if (failed)
+        change->err = job->error == OX_KAFKA_NON_EMPTY_GROUP ? OX_E_BUSY : OX_E_TOPIC_FENCED;
+    ox_kafka_task_resume(&change->task);
+}
+
+static void change_share(struct ox_kafka_group_change *change, const struct group *g)
+{
+    struct share_job *job = share_job_new(g, change->delete ? SHARE_DELETE_GROUP : SHARE_RESET, change_share_done, change);
+    for (size_t t = 0; t < change->n_offsets; t++) {
+        const struct oxk_offsets_record *r = &change->offsets[t];
+        for (size_t i = 0; i < r->n_commits; i++)
+            share_job_add(job, (struct share_row){r->topic_id, r->commits[i].partition, .offset = r->commits[i].offset});
+    }
+    change->task.parked = true;
+    share_job_start(change->task.server, job);
+}
+
 static void change_run(struct ox_kafka_task *t)
 {
     struct ox_kafka_group_change *change = CONTAINER_OF(t, struct ox_kafka_group_change, task);
@@ -148,6 +195,10 @@ static void change_run(struct ox_kafka_task *t)
         change->err = OX_E_NOT_ALLOWED;
     } else if (g && group_size(g) > 0) {
         change->err = OX_E_BUSY;
+    } else if (g && g->ops->shares && change->consumed) {
+        change->err = OX_E_CONFLICT;
+    } else if (g && g->ops->shares) {
+        change_share(change, g);
     } else if (change->delete) {
         change->err = groups_delete(g) ? OX_E_NOT_FOUND : OX_OK;
     } else {

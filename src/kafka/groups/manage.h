@@ -11,6 +11,8 @@ const struct ox_topic_name *ox_kafka_group_log(const struct ox_kafka *k, const c
 
 // Describes groups as JSON objects (docs/admin.md), without log end offsets and lag. Errors: TOPIC_FENCED (a
 // state log is moving or cannot be loaded; the groups of the other logs are still reported).
+// A partition of a share group has "offset" (its start), "lag", "inFlight" and "exhausted" from its owner, or
+// "unavailable". It has "memberCount" instead of "member".
 struct ox_kafka_groups_report {
     struct ox_op op;
     const char *group_id; // in: borrowed until done; NULL for all groups
@@ -30,9 +32,9 @@ struct group;
 // One group of such a report, for this folder. The caller owns it.
 json_t *groups_report_one(const struct group *g, bool detailed);
 
-// Changes a group that has no members, completely or not at all.
+// Changes a group that has no members, completely or not at all. A share group changes partition by partition.
 // Errors: BUSY (it has members), NOT_ALLOWED (its home is a mirror's source), NOT_FOUND (no group to delete),
-// TOPIC_FENCED (the coordinator is unavailable).
+// TOPIC_FENCED (the coordinator or a partition's owner is unavailable), CONFLICT (`consumed` with a share group).
 struct ox_kafka_group_change {
     struct ox_op op;
     const char *group_id; // in: borrowed until done

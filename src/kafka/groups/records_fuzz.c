@@ -2,6 +2,7 @@
 #include "fuzz.h"
 #include "kafka/groups/groups.h"
 #include "kafka/groups/membership/mixed.h"
+#include "kafka/groups/share/roster.h"
 #include "kafka/state/format.h"
 
 static uint64_t fixed_wall_ms(struct ox_loop *loop)
@@ -19,6 +20,9 @@ static void read_subscriptions(const struct group *g)
         if (member_is_classic(MEMBER_OF(node)))
             mixed_subscription(&arena, MEMBER_OF(node)->r);
     membership_subscribes(g, "t");
+    OX_ASSERT(*group_type_name(g) && *group_state_name(g));
+    OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic)
+        roster_stage(g, &(struct ox_kafka_topic){topic->name, .id = topic->id}, 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -10,7 +10,7 @@
 #include "base/log/printable.h"
 #include "kafka/groups/manage.h"
 #include "kafka/groups/membership/membership.h"
-#include "kafka/groups/model/offsets.h"
+#include "kafka/groups/share/job.h"
 #include "kafka/security/permit.h"
 #include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
@@ -42,6 +42,7 @@ struct scan {
     const char *search, *state;
     struct ox_principal viewer; // without a role, it sees everything. It owns only its groups
     bool by_lag;
+    bool surveys;      // the lag of share groups is read from their partitions' owners
     struct rank after; // its name is NULL for the first page
     struct ox_map topics;
     uint64_t visits;
@@ -136,7 +137,10 @@ static void visit_offsets(struct scan *q, struct visit *v, const struct offset_t
         return;
     OX_MAP_EACH_OF(&offsets->partitions, struct offset_partition, by_index, partition) {
         const struct oxk_offsets_record_commit *commit = offset_committed(partition);
-        if (commit && commit->offset >= 0) {
+        if (offsets->group->ops->shares) {
+            any = v->has_offsets = true;
+            lag = lag_add(lag, q->surveys && partition->progress ? partition->progress->lag : LAG_UNKNOWN);
+        } else if (commit && commit->offset >= 0) {
             any = v->has_offsets = true;
             lag = lag_add(lag, scan_partition_lag(t, commit->partition, commit->offset));
         }
@@ -246,7 +250,7 @@ static json_t *scan_result(struct scan *q)
     return json_pack("{s:I, s:I, s:o, s:o}", "total", q->total, "offset", q->offset, "groups", groups, "topics", topics);
 }
 
-static void scan_run(struct ox_kafka_task *t)
+static void scan_collect(struct ox_kafka_task *t)
 {
     struct scan *q = CONTAINER_OF(t, struct scan, task);
     const struct group_table *table = t->log->state;
@@ -257,6 +261,16 @@ static void scan_run(struct ox_kafka_task *t)
     else if (group_find(table, id))
         scan_group(q, group_find(table, id));
     q->request->result = scan_result(q);
+}
+
+static void scan_run(struct ox_kafka_task *t)
+{
+    struct scan *q = CONTAINER_OF(t, struct scan, task);
+    q->surveys = json_object_size(q->ends) > 0 || ox_json_text(q->args, "group");
+    if (q->surveys)
+        share_survey(t, ox_json_text(q->args, "group"), scan_collect);
+    else
+        scan_collect(t);
 }
 
 static void scan_done(struct ox_kafka_task *t, enum ox_kafka_error error)

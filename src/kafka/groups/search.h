@@ -19,7 +19,8 @@
 //     search      a part of the id, in any ASCII case
 //     state       Kafka's name of a state, in any case
 //     topics      {TOPIC: true}: only the groups that read one of these, and only their lag there
-//     ends        {TOPIC: [end, ...]}: the offsets from which lag is computed, by partition; -1 if unknown
+//     ends        {TOPIC: [end, ...]}: the offsets from which lag is computed, by partition; -1 if unknown.
+//                 With this or `group`, share groups have the lag that their partitions' owners report
 //     byLag       order by lag, the largest first, and only then by id
 //     after       with afterLag, the last group of the previous page
 //

@@ -28,7 +28,7 @@
     "Records are copied to the cold storage when they move. Set local.retention.ms or local.retention.bytes."
 #define NO_RECORD_LIMIT \
     "Only a whole batch is limited, to 32 MiB once decompressed. Remove it, or set max.message.bytes."
-#define NO_SHARE_GROUPS "There are no share groups to write dead letters. Remove it."
+#define NO_DEAD_LETTERS "Share groups write no dead letters. Remove it."
 #define REMOTE "remote.storage.enable"
 
 const struct ox_kafka_config ox_kafka_configs[] = {
@@ -42,7 +42,7 @@ const struct ox_kafka_config ox_kafka_configs[] = {
     {"compression.zstd.level", INT, "3", .min = -131072, .remedy = FIXED_LEVEL},
     {"delete.retention.ms", LONG, "86400000", "log.cleaner.delete.retention.ms",
      "How long compaction keeps a tombstone.", .min = 0},
-    {"errors.deadletterqueue.group.enable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_SHARE_GROUPS},
+    {"errors.deadletterqueue.group.enable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_DEAD_LETTERS},
     {"file.delete.delay.ms", LONG, "60000", .min = 0, .remedy = NO_FILES},
     {"flush.messages", LONG, NEVER, .min = 1, .remedy = NO_FLUSH},
     {"flush.ms", LONG, NEVER, .min = 0, .remedy = NO_FLUSH},

@@ -6,6 +6,17 @@
 #include "auth/auth.h"
 #include "base/sets/search.h"
 
+// A member that waits for partitions asks more often, so that they lie idle only briefly.
+#define WAITING_INTERVAL_MS 500
+
+int32_t consumer_heartbeat_ms(const struct member *m)
+{
+    const struct group *g = m->group;
+    int32_t ms = (int32_t)OX_MIN(group_config(g, g->ops->heartbeat), group_config(g, g->ops->session) / 3);
+    bool waits = g->r.target_epoch != g->r.epoch || !set_equal(m->r->assigned, m->r->target);
+    return waits ? OX_MIN(ms, WAITING_INTERVAL_MS) : ms;
+}
+
 void consumer_raise_epoch(struct group *g)
 {
     struct oxk_group_record next = g->r;

@@ -1,4 +1,5 @@
 // consumer.h - consumer groups (KIP-848). The broker computes a target assignment, and each member converges on it alone.
+// Share groups use its epochs, subscriptions and targets too.
 #ifndef KAFKA_GROUPS_MEMBERSHIP_CONSUMER_H
 #define KAFKA_GROUPS_MEMBERSHIP_CONSUMER_H
 
@@ -22,6 +23,8 @@ struct oxk_member_record consumer_next_step(struct ox_arena *arena, const struct
                                             const struct oxk_member_record_set *owned);
 // Refreshes the target and takes that step. True if the member's assignment changed.
 bool consumer_reconcile(struct ox_arena *arena, struct member *m, const struct oxk_member_record_set *owned);
+// The time until the member's next heartbeat.
+int32_t consumer_heartbeat_ms(const struct member *m);
 // True if a regular expression matches the whole name.
 bool consumer_regex_matches(const char *regex, const char *topic);
 

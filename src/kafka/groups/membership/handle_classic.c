@@ -19,7 +19,8 @@ static enum ox_kafka_error join_validate(const struct group_call *c, const struc
         return OX_KAFKA_INVALID_SESSION_TIMEOUT;
     if (!c->group && *request->member_id)
         return OX_KAFKA_UNKNOWN_MEMBER_ID;
-    if (!*request->protocol_type || request->n_protocols == 0 || request->n_protocols > PROTOCOLS_MAX)
+    if (!*request->protocol_type || request->n_protocols == 0 || request->n_protocols > PROTOCOLS_MAX ||
+        (c->group && !c->group->ops->join))
         return OX_KAFKA_INCONSISTENT_GROUP_PROTOCOL;
     if (c->group && group_size(c->group) > 0 && strcmp(c->group->r.protocol_type, request->protocol_type) != 0)
         return OX_KAFKA_INCONSISTENT_GROUP_PROTOCOL;
@@ -185,7 +186,7 @@ void groups_handle_heartbeat(struct ox_kafka_request *r)
 // An administrator names a static member by its instance id alone.
 static enum ox_kafka_error leave_one(struct group *g, const char *id, const char *instance_id)
 {
-    if (!g)
+    if (!g || !g->ops->join)
         return OX_KAFKA_UNKNOWN_MEMBER_ID;
     if (classic_uninvite(g, id)) {
         classic_advance(g);

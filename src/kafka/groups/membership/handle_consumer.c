@@ -6,9 +6,6 @@
 #include "kafka/groups/membership/consumer.h"
 #include "kafka/security/permit.h"
 
-#define WAITING_INTERVAL_MS \
-    500 // a member that waits for partitions asks more often, so that they lie idle only briefly
-
 static enum ox_kafka_error beat_refuse(struct group_call *c, enum ox_kafka_error error, const char *message)
 {
     struct oxk_consumer_group_heartbeat_response *response = c->r->response;
@@ -76,7 +73,7 @@ static enum ox_kafka_error beat_admit(struct group_call *c, const struct oxk_con
 static enum ox_kafka_error beat_identify(struct group_call *c, const struct oxk_consumer_group_heartbeat_request *request,
                                          const struct oxk_member_record_set *owned, struct member **m)
 {
-    if (!c->group)
+    if (!c->group || c->group->ops->shares)
         return OX_KAFKA_UNKNOWN_MEMBER_ID;
     enum ox_kafka_error error = member_identify(c->group, request->member_id, request->instance_id, m);
     if (error || member_is_classic(*m))
@@ -132,17 +129,15 @@ static struct oxk_member_record beat_draft(struct group_call *c, const struct me
     return next;
 }
 
-static void beat_respond(struct group_call *c, const struct oxk_member_record *m, bool with_assignment)
+static void beat_respond(struct group_call *c, const struct member *m, bool with_assignment)
 {
     struct oxk_consumer_group_heartbeat_response *response = c->r->response;
-    response->member_epoch = m->epoch;
-    response->heartbeat_interval_ms = OX_MIN(c->table->settings->heartbeat_ms, c->table->settings->session_ms / 3);
-    if (!set_equal(m->assigned, m->target))
-        response->heartbeat_interval_ms = OX_MIN(response->heartbeat_interval_ms, WAITING_INTERVAL_MS);
+    response->member_epoch = m->r->epoch;
+    response->heartbeat_interval_ms = consumer_heartbeat_ms(m);
     if (!with_assignment)
         return;
     response->assignment = ox_kafka_alloc(c->r, 1, sizeof *response->assignment);
-    for (struct set_topic topic = {0}; set_next_topic(&c->r->arena, m->assigned, &topic);)
+    for (struct set_topic topic = {0}; set_next_topic(&c->r->arena, m->r->assigned, &topic);)
         *OX_KAFKA_APPEND(&c->r->arena, response->assignment, topic_partitions) =
             (struct oxk_consumer_group_heartbeat_response_topic){topic.id, topic.indexes, topic.count};
 }
@@ -181,7 +176,7 @@ static enum ox_kafka_error beat_run(struct group_call *c)
         m = consumer_subscribe(c->group, m, &next);
         // The member must learn its epoch before it gets another, or a second lost response would fence it.
         bool changed = !behind && consumer_reconcile(&c->r->arena, m, owned);
-        beat_respond(c, m->r, changed || behind || beat_is_full(request));
+        beat_respond(c, m, changed || behind || beat_is_full(request));
     }
     return OX_KAFKA_NONE;
 }

@@ -43,7 +43,7 @@ static void member_session_expired(struct ox_timer *timer)
 void member_touch(struct member *m)
 {
     const struct group_table *table = m->group->table;
-    int32_t timeout_ms = member_is_classic(m) ? m->r->session_timeout_ms : table->settings->session_ms;
+    int64_t timeout_ms = member_is_classic(m) ? m->r->session_timeout_ms : group_config(m->group, m->group->ops->session);
     if (!ox_timer_started(&m->session))
         ox_timer_init(&m->session, table->loop, member_session_expired);
     ox_timer_start(&m->session, (uint64_t)timeout_ms * OX_MS);
@@ -107,13 +107,16 @@ void membership_stop(struct group *g)
 
 bool membership_is_full(const struct group *g)
 {
-    size_t max = (size_t)g->table->settings->members_max;
+    size_t max = (size_t)(g->ops->shares ? g->table->settings->share_members_max : g->table->settings->members_max);
     if (group_size(g) + ox_map_count(&g->invited) < max)
         return false;
     OX_CLEANUP(ox_str_fini)
     struct ox_str name = {0};
     ox_log_quote(&name, g->r.group_id);
-    ox_log_limit(g->table->server->shard->log, "kafkaGroupMaxSize", max, "group=%s", name.data);
+    if (g->ops->shares)
+        ox_log_limit(g->table->server->shard->log, "kafkaGroupShareMaxSize", max, "group=%s", name.data);
+    else
+        ox_log_limit(g->table->server->shard->log, "kafkaGroupMaxSize", max, "group=%s", name.data);
     return true;
 }
 

@@ -1,4 +1,4 @@
-// target.c - the target assignment of a consumer group: resolving subscriptions and running the assignor.
+// target.c - the target assignment of a consumer or share group: resolving subscriptions and running the assignor.
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -131,7 +131,7 @@ static void plan_add_member(struct plan *plan, uint32_t member)
     const struct oxk_member_record *m = plan->members[member]->r;
     for (size_t i = 0; i < m->n_topics; i++) {
         const struct ox_kafka_topic *topic = ox_kafka_topic_find(plan->group->table->server, m->topics[i]);
-        if (topic)
+        if (topic && !(topic->internal && plan->group->ops->shares))
             plan_subscribe(plan, plan_include(plan, topic), member);
     }
     if (m->regex && !plan_has_matches_of(plan, m))
@@ -191,17 +191,46 @@ static const struct assignor *plan_elect_assignor(const struct plan *plan)
     return best;
 }
 
+static bool plan_is_crowded(const struct plan *plan, const struct plan_topic *topic)
+{
+    return plan->group->ops->shares && topic->shares.n_subscribers > topic->shares.n_partitions;
+}
+
+// With more subscribers than partitions, the two change roles: the assignor deals the members out to the partitions.
+static void plan_share(struct plan *plan, const struct plan_topic *topic, struct oxk_member_record_set *targets)
+{
+    const uint32_t *members = topic->shares.subscribers;
+    size_t n_members = topic->shares.n_subscribers, n_indexes = topic->shares.n_partitions;
+    uint32_t *indexes = ox_kafka_values(&plan->arena, NULL, sizeof *indexes, n_indexes);
+    uint32_t *chosen = ox_kafka_values(&plan->arena, NULL, sizeof *chosen, n_members);
+    for (size_t m = 0; m < n_members; m++)
+        chosen[m] = ASSIGNOR_NOBODY;
+    for (uint32_t i = 0; i < n_indexes; i++) {
+        indexes[i] = i;
+        for (size_t m = 0; m < n_members; m++)
+            if (set_find(plan->members[members[m]]->r->target, topic->id, (int32_t)i))
+                chosen[m] = i;
+    }
+    assignors->assign(&(struct assignor_topic){indexes, n_indexes, chosen, n_members}, 1, n_indexes);
+    for (size_t m = 0; m < n_members; m++)
+        set_add(&plan->arena, &targets[members[m]], (struct oxk_member_record_partition){topic->id, (int32_t)chosen[m], 0});
+}
+
 static void plan_assign(struct plan *plan, const struct assignor *assignor)
 {
+    struct oxk_member_record_set *targets = ox_kafka_values(&plan->arena, NULL, sizeof *targets, plan->n_members);
     struct assignor_topic *topics = ox_kafka_values(&plan->arena, NULL, sizeof *topics, ox_map_count(&plan->topics));
     size_t n_topics = 0;
-    OX_MAP_EACH(&plan->topics, node)
-        topics[n_topics++] = PLAN_TOPIC_OF(node)->shares;
+    OX_MAP_EACH_OF(&plan->topics, const struct plan_topic, by_id, topic) {
+        if (plan_is_crowded(plan, topic))
+            plan_share(plan, topic, targets);
+        else
+            topics[n_topics++] = topic->shares;
+    }
     assignor->assign(topics, n_topics, plan->n_members);
 
-    struct oxk_member_record_set *targets = ox_kafka_values(&plan->arena, NULL, sizeof *targets, plan->n_members);
     OX_MAP_EACH_OF(&plan->topics, const struct plan_topic, by_id, topic)
-        for (int32_t i = 0; (size_t)i < topic->shares.n_partitions; i++)
+        for (int32_t i = 0; (size_t)i < topic->shares.n_partitions && !plan_is_crowded(plan, topic); i++)
             set_add(&plan->arena, &targets[topic->shares.owners[i]], (struct oxk_member_record_partition){topic->id, i, 0});
     for (uint32_t i = 0; i < plan->n_members; i++) {
         struct oxk_member_record next = *plan->members[i]->r;
@@ -230,7 +259,7 @@ void consumer_refresh_target(struct group *g)
     next.epoch += same_members;
     next.target_epoch = next.epoch;
     next.topics_hash = plan.hash;
-    next.protocol = assignor->name;
+    next.protocol = g->ops->shares ? GROUP_SHARE_ASSIGNOR : assignor->name;
     group_store(g, &next);
     if (same_members)
         membership_log(g, "", "the subscribed topics changed");

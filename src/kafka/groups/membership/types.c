@@ -74,6 +74,20 @@ static const char *consumer_admit_consumer(struct ox_arena *arena, struct group 
     return NULL;
 }
 
+// ---- share groups
+
+static const char *share_state(const struct group *g)
+{
+    (void)g;
+    return "Stable";
+}
+
+static const char *share_admit_consumer(struct ox_arena *arena, struct group *g)
+{
+    (void)arena, (void)g;
+    return "The group is a share group. Use another group.id.";
+}
+
 const struct group_ops group_types[GROUP_TYPES] = {
     [GROUP_CLASSIC] = {.name = "classic",
                        .state = classic_state,
@@ -96,4 +110,14 @@ const struct group_ops group_types[GROUP_TYPES] = {
                         .join = mixed_join,
                         .sync = mixed_sync,
                         .must_rejoin = mixed_heartbeat},
+    [GROUP_SHARE] = {.name = "share",
+                     .has_member_epochs = true,
+                     .shares = true,
+                     .session = OX_GROUP_SHARE_SESSION_MS,
+                     .heartbeat = OX_GROUP_SHARE_HEARTBEAT_MS,
+                     .state = share_state,
+                     .phase = consumer_phase,
+                     .assigned = consumer_assigned,
+                     .rebalance = consumer_raise_epoch,
+                     .admit_consumer = share_admit_consumer},
 };

@@ -218,3 +218,8 @@ const char *group_type_name(const struct group *g)
 {
     return g->ops->name;
 }
+
+int64_t group_config(const struct group *g, enum ox_group_config config)
+{
+    return ox_group_config(g->table->server, g->r.group_id, config);
+}

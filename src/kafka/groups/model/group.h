@@ -8,6 +8,7 @@
 #include "kafka/state/coordinator.h"
 
 #define GROUP_CONSUMER_PROTOCOL "consumer" // the protocol type whose metadata the broker understands
+#define GROUP_SHARE_ASSIGNOR "simple"
 
 // The values of these three enums are stored.
 enum group_record_kind {
@@ -18,7 +19,7 @@ enum group_record_kind {
     RECORD_OFFSET_REMOVAL,
     RECORD_OFFSET_PRODUCER,
 };
-enum group_type { GROUP_CLASSIC, GROUP_CONSUMER, GROUP_TYPES };
+enum group_type { GROUP_CLASSIC, GROUP_CONSUMER, GROUP_SHARE, GROUP_TYPES };
 enum group_phase {
     PHASE_EMPTY,
     PHASE_JOINING, // waits for every member's JoinGroup
@@ -57,7 +58,11 @@ struct group {
     struct ox_map invited;       // classic: member ids that were handed out and have not joined yet
     struct ox_timer join_timer;  // classic: ends the join phase
     uint64_t gather_until_ns;    // classic: the latest end of the initial delay; 0 in any other rebalance
-    uint64_t catalog_generation; // consumer: at which the subscriptions were last resolved
+    uint64_t catalog_generation; // consumer and share: at which the subscriptions were last resolved
+    uint64_t assigned_ns;        // share: when the target was last computed, or 0
+    struct share_job *job;       // share: the one that is changing its states, or NULL
+    uint64_t start_after_ns;     // share: the earliest time for the next SHARE_START
+    uint64_t check_after_ns;     // share: from when that also covers the partitions that have begun
 };
 
 struct member {

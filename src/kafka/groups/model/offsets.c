@@ -2,6 +2,7 @@
 #include "kafka/groups/model/offsets.h"
 
 #include "io/age.h"
+#include "kafka/groups/model/type.h"
 #include "kafka/groups/model/waiting.h"
 
 #include <string.h>
@@ -64,6 +65,7 @@ static void partition_free(struct offset_partition *p)
     OX_LIST_EACH_OF(&p->commits, struct commit, in_partition, commit)
         commit_free(commit);
     ox_map_remove(&p->topic->partitions, &p->by_index);
+    ox_free(p->progress);
     ox_free(p);
 }
 
@@ -241,9 +243,10 @@ bool offset_is_local(const struct oxk_offsets_record_commit *commit)
 
 void offsets_store(struct group_table *table, const struct oxk_offsets_record *record)
 {
-    if (record->n_commits == 0)
+    const struct group *g = group_find(table, record->group_id);
+    if (record->n_commits == 0 || (g && g->ops->shares))
         return;
-    if (!group_find(table, record->group_id))
+    if (!g)
         group_create(table, record->group_id);
     ox_state_change(table->log, RECORD_OFFSETS, record);
 }

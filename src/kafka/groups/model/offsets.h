@@ -25,11 +25,19 @@ struct offset_topic {
     struct ox_map partitions;
 };
 
+// A share group's state in a partition, as in struct ox_share_call.
+struct share_progress {
+    bool exists;
+    int32_t leader_epoch;
+    int64_t start, lag, in_flight, exhausted;
+};
+
 struct offset_partition {
     struct ox_map_node by_index;
     struct offset_topic *topic;
     int32_t index;
     struct ox_list commits;
+    struct share_progress *progress; // in a share group: the owner's last answer, or NULL. It is not stored
 };
 
 struct offset_producer {
@@ -54,7 +62,7 @@ bool offset_is_pending(struct offset_partition *p);
 struct oxk_offsets_record_commit offset_relayed(struct ox_loop *loop, int32_t partition, int64_t offset, const char *metadata);
 // True unless a mirror has taken the commit from its source.
 bool offset_is_local(const struct oxk_offsets_record_commit *commit);
-// Stores the commits of a record, if it has any, and creates its group if necessary.
+// Stores the commits of a record, if it has any, and creates its group if necessary. A share group takes none.
 void offsets_store(struct group_table *table, const struct oxk_offsets_record *record);
 // Deletes the offsets of one partition or of OFFSET_ALL_PARTITIONS. The topic is freed with its last partition.
 void offsets_delete(struct offset_topic *topic, int32_t index);

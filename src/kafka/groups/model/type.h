@@ -6,8 +6,9 @@
 #include "kafka/groups/model/call.h"
 
 struct group_ops {
-    const char *name;                        // Kafka's
-    bool has_member_epochs;                  // otherwise all members have the group's epoch as their generation
+    const char *name;       // Kafka's
+    bool has_member_epochs; // otherwise all members have the group's epoch as their generation
+    bool shares;            // members share partitions, and the group has delivery states instead of offsets
     enum ox_group_config session, heartbeat; // for members that are not classic
     // Kafka's name of the state of a group that has members.
     const char *(*state)(const struct group *g);
@@ -20,10 +21,13 @@ struct group_ops {
     // Prepares the group for a member that joins by ConsumerGroupHeartbeat. Returns NULL, or why it cannot.
     const char *(*admit_consumer)(struct ox_arena *arena, struct group *g);
 
-    // The requests of a classic member. See classic_join for the arguments.
+    // The requests of a classic member, or NULL if none may join. See classic_join for the arguments.
     enum ox_kafka_error (*join)(struct group_call *c, struct member *previous, struct oxk_member_record *next);
     void (*sync)(struct group_call *c, struct member *m);
     bool (*must_rejoin)(struct group_call *c, struct member *m);
 };
+
+// The value of a config for the group.
+int64_t group_config(const struct group *g, enum ox_group_config config);
 
 #endif

@@ -51,6 +51,8 @@ static void expire_group(struct group *g)
         return; // the subscriptions are not known yet
     if (g->table->server->relay && g->table->server->relay->has_group(g->table->server, g->r.group_id))
         return; // only a mirror's source knows them
+    if (g->job)
+        return;
     size_t expired = 0;
     OX_MAP_EACH_OF(&g->topics, struct offset_topic, by_name, topic)
         expired += expire_topic(topic);

@@ -91,6 +91,8 @@ static enum ox_kafka_error commit_authorize(const struct committing *job, const 
 {
     bool in_transaction = job->producer_id != OFFSET_NO_PRODUCER;
     bool knows_epochs = !in_transaction && job->r->version >= MEMBER_EPOCH_VERSION;
+    if (g && g->ops->shares)
+        return OX_KAFKA_GROUP_ID_NOT_FOUND;
     if (job->generation < 0 && (!g || group_size(g) == 0 || (in_transaction && !*job->member_id && !job->instance_id)))
         return OX_KAFKA_NONE;
     if (!g)

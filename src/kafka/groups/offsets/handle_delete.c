@@ -35,7 +35,7 @@ static enum ox_kafka_error delete_run(struct group_call *c)
     struct oxk_offset_delete_response *response = c->r->response;
     if (!*c->group_id)
         return OX_KAFKA_INVALID_GROUP_ID;
-    if (!c->group)
+    if (!c->group || c->group->ops->shares)
         return OX_KAFKA_GROUP_ID_NOT_FOUND;
     if (group_size(c->group) > 0 && strcmp(c->group->r.protocol_type, GROUP_CONSUMER_PROTOCOL) != 0)
         return OX_KAFKA_NON_EMPTY_GROUP;

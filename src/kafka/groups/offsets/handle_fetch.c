@@ -87,6 +87,8 @@ static enum ox_kafka_error fetch_group(struct group_call *c)
 {
     const struct oxk_offset_fetch_request_group *in = c->in;
     const struct group *g = group_find(c->table, c->group_id);
+    if (g && g->ops->shares)
+        g = NULL;
     enum ox_kafka_error error = g ? fetch_validate(g, in) : OX_KAFKA_NONE;
     if (error)
         return error;

@@ -1,0 +1,335 @@
+// job.c - a job stores what it is about to do, calls the owners in batches, and stores what they have done.
+#include "kafka/groups/share/job.h"
+
+#include "kafka/groups/membership/consumer.h"
+#include "kafka/groups/offsets/cleanup.h"
+#include "kafka/share/share.h"
+
+#define CALLS_MAX 64u
+#define CHECK_NS (30 * OX_SEC) // how often a group with members looks for states that have been lost
+
+static ox_step job_call(struct ox_seq *s);
+
+static struct share_job *job_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct share_job, seq);
+}
+
+// NULL unless it is a share group. Only for SHARE_DESCRIBE can the result change after job_begin.
+static struct group *job_group(const struct share_job *job)
+{
+    struct group *g = group_find(job->task.log->state, job->group_id);
+    return g && g->ops->shares ? g : NULL;
+}
+
+static const struct ox_kafka_topic *job_topic(const struct share_job *job, struct ox_kafka_uuid id)
+{
+    return ox_kafka_topic_find_id(job->task.server, id);
+}
+
+static ox_step job_fail(struct share_job *job, enum ox_kafka_error error)
+{
+    job->error = error;
+    return OX_FINISH(&job->seq, OX_OK);
+}
+
+// ---- finding the rows
+
+void share_job_add(struct share_job *job, struct share_row row)
+{
+    *OX_APPEND(job->rows.items, job->rows.count, job->rows.cap) = row;
+}
+
+static void rows_add_topic(struct share_job *job, const struct offset_topic *topic, int32_t except)
+{
+    OX_MAP_EACH_OF(&topic->partitions, const struct offset_partition, by_index, p)
+        if (p->index != except)
+            share_job_add(job, (struct share_row){topic->id, .partition = p->index});
+}
+
+static void rows_add_targets(struct share_job *job, struct group *g)
+{
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    ox_arena_init(&arena, SIZE_MAX);
+    struct oxk_member_record_set all = {0};
+    OX_MAP_EACH_OF(&g->members, const struct member, by_id, m)
+        for (size_t i = 0; i < m->r->target.n_items; i++)
+            set_add(&arena, &all, m->r->target.items[i]);
+    set_sort(&all);
+    bool checks = ox_now_ns(job->seq.loop) >= g->check_after_ns;
+    if (checks)
+        g->check_after_ns = ox_now_ns(job->seq.loop) + CHECK_NS;
+    for (size_t i = 0; i < all.n_items; i++)
+        if (checks || roster_stage(g, job_topic(job, all.items[i].topic_id), all.items[i].index) != ROSTER_BEGUN)
+            share_job_add(job, (struct share_row){all.items[i].topic_id, .partition = all.items[i].index});
+}
+
+static void rows_find(struct share_job *job, struct group *g)
+{
+    if (job->verb == SHARE_START)
+        rows_add_targets(job, g);
+    for (size_t i = 0, count = job->rows.count; i < count; i++) {
+        struct share_row *row = &job->rows.items[i];
+        const struct ox_kafka_topic *topic = job_topic(job, row->topic_id);
+        if ((job->verb == SHARE_START || job->verb == SHARE_RESET) && topic && !roster_find(g, topic, row->partition))
+            roster_add(g, topic);
+        const struct offset_partition *p = roster_find(g, topic, row->partition);
+        if (!p && job->verb != SHARE_DESCRIBE)
+            row->error = OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+        if (p && job->verb == SHARE_DELETE)
+            rows_add_topic(job, p->topic, p->index);
+    }
+    if (job->whole || job->verb == SHARE_DELETE_GROUP)
+        OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic)
+            rows_add_topic(job, topic, -1);
+}
+
+// ---- one row
+
+static int64_t row_start_ms(const struct share_job *job, enum roster_stage stage)
+{
+    int64_t reset = ox_group_config(job->task.server, job->group_id, OX_GROUP_SHARE_RESET);
+    if (stage != ROSTER_NEW || reset == OX_GROUP_RESET_EARLIEST)
+        return OX_SHARE_EARLIEST;
+    return reset == OX_GROUP_RESET_LATEST ? OX_SHARE_LATEST : OX_MAX((int64_t)ox_wall_ms(job->seq.loop) - reset, 0);
+}
+
+static void row_call(struct share_job *job, const struct share_row *row, struct ox_share_call *call)
+{
+    struct ox_kafka *k = job->task.server;
+    struct ox_share_key key = {job->group_id, row->topic_id, row->partition};
+    enum roster_stage stage = roster_stage(job_group(job), job_topic(job, row->topic_id), row->partition);
+    if (row->error || (job->verb == SHARE_DESCRIBE && stage == ROSTER_ABSENT))
+        return;
+    ox_seq_fork(&job->seq, &call->op, "kafka.share.job.call");
+    if (stage == ROSTER_ABSENT || (stage == ROSTER_NEW && job->configs_read.err)) {
+        ox_op_begin(&call->op);
+        ox_op_finish(&call->op, stage == ROSTER_NEW ? job->configs_read.err : OX_E_TOPIC_NOT_FOUND);
+        return;
+    }
+    switch (job->verb) {
+    case SHARE_DESCRIBE: ox_share_describe(k, call, key); break;
+    case SHARE_START: ox_share_initialize(k, call, key, row_start_ms(job, stage)); break;
+    case SHARE_RESET: ox_share_replace(k, call, key, &(struct ox_share_state){.start = row->offset}, 0); break;
+    case SHARE_DELETE:
+    case SHARE_DELETE_GROUP: ox_share_delete(k, call, key); break;
+    }
+}
+
+static void row_fail(struct share_job *job, struct share_row *row, enum ox_err err)
+{
+    const struct ox_kafka_topic *topic = job_topic(job, row->topic_id);
+    row->error = OX_KAFKA_COORDINATOR_NOT_AVAILABLE;
+    if (job->verb == SHARE_DESCRIBE || job->error)
+        return;
+    job->error = row->error;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str group = {0};
+    ox_log_quote(&group, job->group_id);
+    if (topic && err != OX_E_TOPIC_NOT_FOUND && job->task.server->serving)
+        ox_warn(job->task.server->shard->log, "kafka.share.unavailable", "topic=%s partition=%d error=%s group=%s",
+                topic->name, row->partition, ox_err_name(err), group.data);
+}
+
+static void row_take(struct share_job *job, struct share_row *row, struct ox_share_call *call)
+{
+    if (call->op.err)
+        row_fail(job, row, call->op.err);
+    else if (call->exists)
+        row->progress = (struct share_progress){true,      call->leader_epoch, call->state.start,
+                                                call->lag, call->in_flight,    call->state.exhausted};
+    if (row->progress.exists && job->verb != SHARE_DESCRIBE)
+        roster_begin(job_group(job), job_topic(job, row->topic_id), row->partition);
+    struct offset_partition *p = roster_find(job_group(job), job_topic(job, row->topic_id), row->partition);
+    if (p)
+        ox_free_ptr(&p->progress);
+    if (p && !row->error) {
+        p->progress = ox_malloc_raw(sizeof *p->progress);
+        *p->progress = row->progress;
+    }
+    ox_share_state_fini(&call->state);
+}
+
+// ---- the steps, last to first
+
+static ox_step job_conclude(struct ox_seq *s)
+{
+    struct share_job *job = job_of(s);
+    struct group *g = job_group(job);
+    if (!g || job->error || job->verb == SHARE_DESCRIBE)
+        return OX_FINISH(s, OX_OK);
+    for (size_t i = 0; job->verb == SHARE_DELETE && i < job->rows.count; i++) {
+        const struct share_row *row = &job->rows.items[i];
+        struct offset_partition *p = roster_find(g, job_topic(job, row->topic_id), row->partition);
+        if (p && !row->error)
+            offsets_delete(p->topic, OFFSET_ALL_PARTITIONS);
+    }
+    g->start_after_ns = 0;
+    if (job->verb == SHARE_RESET || job->verb == SHARE_DELETE)
+        membership_log(g, "", job->verb == SHARE_RESET ? "the offsets were reset" : "offsets were deleted");
+    if (job->verb == SHARE_DELETE_GROUP) {
+        membership_log(g, "", "the group was deleted");
+        group_delete(g);
+    }
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step job_take(struct ox_seq *s)
+{
+    struct share_job *job = job_of(s);
+    for (size_t i = 0; i < job->n_calls; i++)
+        row_take(job, &job->rows.items[job->first++], &job->calls[i]);
+    ox_free_ptr(&job->calls);
+    return OX_SLEEP(s, 0, job_call);
+}
+
+static ox_step job_call(struct ox_seq *s)
+{
+    struct share_job *job = job_of(s);
+    if (!ox_state_is_open(job->task.log) || job->task.server->stopping)
+        return job_fail(job, OX_KAFKA_NOT_COORDINATOR);
+    job->n_calls = OX_MIN(job->rows.count - job->first, CALLS_MAX);
+    if (job->n_calls == 0)
+        return OX_GOTO(s, job_conclude);
+    job->calls = ox_calloc(job->n_calls, sizeof *job->calls);
+    for (size_t i = 0; i < job->n_calls; i++)
+        row_call(job, &job->rows.items[job->first + i], &job->calls[i]);
+    return OX_JOIN(s, job_take);
+}
+
+// Another broker may just have answered a change of share.auto.offset.reset.
+static ox_step job_read_configs(struct ox_seq *s)
+{
+    struct share_job *job = job_of(s);
+    if (job->verb != SHARE_START)
+        return OX_GOTO(s, job_call);
+    ox_seq_bind(s, &job->configs_read, "kafka.share.job.configs");
+    ox_group_configs_sync(job->task.server, &job->configs_read);
+    return OX_WAIT(s, job_call);
+}
+
+static ox_step job_begin(struct ox_seq *s)
+{
+    struct share_job *job = job_of(s);
+    bool changes = job->verb != SHARE_DESCRIBE, overwrites = changes && job->verb != SHARE_START;
+    struct group *g = job->verb == SHARE_RESET ? roster_claim_group(job->task.log->state, job->group_id) : job_group(job);
+    if (!g)
+        return job_fail(job, changes ? OX_KAFKA_GROUP_ID_NOT_FOUND : OX_KAFKA_NONE);
+    if (overwrites && group_size(g) > 0)
+        return job_fail(job, OX_KAFKA_NON_EMPTY_GROUP);
+    if (changes && g->job)
+        return OX_PARK(s, &g->job->waiters, OX_FOREVER, job_begin);
+    if (changes)
+        g->job = job;
+    if (overwrites) // only a write shows that no other coordinator has taken over and admitted members
+        consumer_raise_epoch(g);
+    rows_find(job, g);
+    ox_seq_bind(s, &job->step, "kafka.share.job.sync");
+    ox_state_sync(job->task.log, &job->step);
+    return OX_THEN(s, job_read_configs);
+}
+
+// No owner answers for a deleted topic, so it has to leave the roster first.
+static ox_step job_prune(struct ox_seq *s)
+{
+    struct share_job *job = job_of(s);
+    ox_seq_bind(s, &job->step, "kafka.share.job.prune");
+    return cleanup_prune(job->task.log->state, &job->step) ? OX_WAIT(s, job_begin) : OX_GOTO(s, job_begin);
+}
+
+static void job_ended(struct ox_seq *s, enum ox_err err)
+{
+    struct share_job *job = job_of(s);
+    struct group *g = group_find(job->task.log->state, job->group_id);
+    if (err)
+        job->error = OX_KAFKA_NOT_COORDINATOR;
+    if (g && g->job == job)
+        g->job = NULL;
+    ox_op_finish_all(&job->waiters, OX_OK);
+    ox_kafka_task_resume(&job->task);
+}
+
+static void job_run(struct ox_kafka_task *t)
+{
+    t->parked = true;
+    ox_seq_start(&CONTAINER_OF(t, struct share_job, task)->seq, t->server->shard->loop, "kafka.share.job", job_prune,
+                 job_ended);
+}
+
+static void job_done(struct ox_kafka_task *t, enum ox_kafka_error error)
+{
+    struct share_job *job = CONTAINER_OF(t, struct share_job, task);
+    if (error)
+        job->error = error;
+    ox_op_finish(&job->op, OX_OK);
+}
+
+void share_job_start(struct ox_kafka *k, struct share_job *job)
+{
+    ox_op_begin(&job->op);
+    ox_list_init(&job->waiters);
+    job->task = (struct ox_kafka_task){.run = job_run, .done = job_done};
+    ox_kafka_task_start(&k->groups->coordinator, &job->task, ox_state_partition(job->group_id));
+}
+
+static void job_free(struct ox_op *op)
+{
+    struct share_job *job = CONTAINER_OF(op, struct share_job, op);
+    if (job->done)
+        job->done(job);
+    ox_free(job->rows.items);
+    ox_free((char *)job->group_id);
+    ox_free(job);
+}
+
+struct share_job *share_job_new(const struct group *g, enum share_verb verb, void (*done)(struct share_job *job), void *context)
+{
+    struct share_job *job = ox_malloc_raw(sizeof *job);
+    *job = (struct share_job){.verb = verb, .group_id = ox_strdup(g->r.group_id), .context = context, .done = done};
+    ox_op_init(&job->op, g->table->loop, job_free, "kafka.share.job");
+    return job;
+}
+
+// ---- surveys
+
+struct survey {
+    struct share_job job;
+    struct ox_kafka_task *task;
+    void (*run_rest)(struct ox_kafka_task *t);
+    struct ox_kv groups; // the keys are their ids
+    size_t next;
+};
+
+static void survey_advance(struct ox_op *op)
+{
+    struct survey *v = CONTAINER_OF(op, struct survey, job.op);
+    ox_free(v->job.rows.items);
+    if (v->next < v->groups.count && ox_state_is_open(v->task->log)) {
+        v->job = (struct share_job){.verb = SHARE_DESCRIBE, .group_id = v->groups.pairs[v->next++].key, .whole = true};
+        ox_op_init(op, v->task->server->shard->loop, survey_advance, "kafka.share.survey");
+        v->task->parked = true;
+        share_job_start(v->task->server, &v->job);
+        return;
+    }
+    v->run_rest(v->task);
+    if (v->task->parked)
+        ox_kafka_task_resume(v->task);
+    ox_kv_fini(&v->groups);
+    ox_free(v);
+}
+
+void share_survey(struct ox_kafka_task *t, const char *group_id, void (*run_rest)(struct ox_kafka_task *t))
+{
+    const struct group_table *table = t->log->state;
+    const struct group *only = group_id ? group_find(table, group_id) : NULL;
+    struct survey *v = ox_malloc_raw(sizeof *v);
+    *v = (struct survey){.task = t, .run_rest = run_rest};
+    if (only && only->ops->shares)
+        ox_kv_add(&v->groups, group_id, "");
+    if (!group_id)
+        OX_MAP_EACH_OF(&table->groups, const struct group, by_id, g)
+            if (g->ops->shares)
+                ox_kv_add(&v->groups, g->r.group_id, "");
+    survey_advance(&v->job.op);
+}

@@ -1,0 +1,181 @@
+"""What the coordinator of a share group answers: members, offsets and deletion."""
+
+import itertools
+import uuid
+
+import pytest
+from group_requests import Classic, Group, Modern, set_configs
+from protocol import Error
+from transactor import batch
+
+from waiting import wait_for
+
+
+class Worker(Modern):
+    def heartbeat(self, **fields):
+        usual = {"group_id": self.group.name, "member_id": self.id, "member_epoch": self.epoch}
+        usual["subscribed_topic_names"] = None if self.epoch else [self.group.name]
+        response = self.group.admin.call("ShareGroupHeartbeat", 1, **usual | fields)
+        if not response.error_code:
+            self.epoch = response.member_epoch
+        if response.assignment:
+            self.assigned = {t.topic_id: set(t.partitions) for t in response.assignment.topic_partitions}
+        return response.error_code
+
+    def leave(self):
+        assert self.heartbeat(member_epoch=-1) == Error.NONE
+
+
+class Queue(Group):
+    def produce(self, partition=0):
+        data = [
+            {"name": self.name, "partition_data": [{"index": partition, "records": batch(b"v", -1, -1, -1, False)}]}
+        ]
+
+        def error():
+            response = self.admin.call("Produce", 12, acks=-1, timeout_ms=60000, topic_data=data)
+            return response.responses[0].partition_responses[0].error_code
+
+        wait_for(lambda: not error(), "a leader", 60)
+
+    def describe(self):
+        return self.admin.call("ShareGroupDescribe", 1, group_ids=[self.name]).groups[0]
+
+    def progress(self, topics=None):
+        """The start and the lag of each partition."""
+        (group,) = self.admin.call(
+            "DescribeShareGroupOffsets", 1, groups=[{"group_id": self.name, "topics": topics}]
+        ).groups
+        rows = [row for topic in group.topics for row in topic.partitions]
+        assert not group.error_code and not any(row.error_code for row in rows)
+        return {row.partition_index: (row.start_offset, row.lag) for row in rows}
+
+    def start(self, partition=0):
+        """The first offset that is delivered, if one more record is written after the first fetch."""
+        fields = {"group_id": self.name, "member_id": uuid.uuid4().hex[:21] + "A", "max_records": 1, "batch_size": 1}
+        fields["topics"] = [{"topic_id": self.topic_id, "partitions": [{"partition_index": partition}]}]
+        fields["max_wait_ms"] = 3000 if self.progress()[partition][0] < 0 else 1  # Kafka decides during that fetch
+        epochs = itertools.count()
+
+        def fetch():
+            response = self.admin.call("ShareFetch", 1, share_session_epoch=next(epochs), **fields)
+            return [each.first_offset for t in response.responses for p in t.partitions for each in p.acquired_records]
+
+        offsets = fetch()
+        self.produce(partition)
+        return min(offsets or wait_for(fetch, "a record", 60))
+
+    def reset(self, starts):
+        partitions = [{"partition_index": index, "start_offset": start} for index, start in starts.items()]
+        topics = [{"topic_name": self.name, "partitions": partitions}]
+        response = self.admin.call("AlterShareGroupOffsets", 0, group_id=self.name, topics=topics)
+        return response.error_code or {p.partition_index: p.error_code for p in response.responses[0].partitions}
+
+    def delete_offsets(self):
+        response = self.admin.call("DeleteShareGroupOffsets", 0, group_id=self.name, topics=[{"topic_name": self.name}])
+        return response.error_code or response.responses[0].error_code
+
+    def delete(self):
+        return self.admin.call("DeleteGroups", 2, groups_names=[self.name]).results[0].error_code
+
+
+@pytest.fixture
+def queue(server, topic):
+    with Queue(server, topic) as group:
+        set_configs(group.admin, topic, {"share.assignment.interval.ms": "0"})
+        group.produce()
+        group.produce()
+        yield group
+
+
+def test_members_share_partitions(queue):
+    first = Worker(queue).await_count(4)
+    workers = [first, *(Worker(queue) for _ in range(7))]
+    assert not any(worker.heartbeat() for worker in workers)
+    assert sorted(p for worker in workers for p in worker.await_count(1).partitions) == [0, 0, 1, 1, 2, 2, 3, 3]
+    group = queue.describe()
+    assert (group.group_state, group.assignor_name) == ("Stable", "simple")
+    described = {m.member_id: (m.member_epoch, set(m.assignment.topic_partitions[0].partitions)) for m in group.members}
+    assert described == {worker.id: (worker.epoch, worker.partitions) for worker in workers}
+    listed = queue.admin.call("ListGroups", 5, types_filter=["Share"]).groups
+    assert (queue.name, "share", "share") in [(g.group_id, g.group_type, g.protocol_type) for g in listed]
+    for worker in workers[1:]:
+        worker.leave()
+    first.await_count(4).leave()
+    assert queue.describe().group_state == "Empty"
+
+
+def test_wrong_heartbeats(queue):
+    worker = Worker(queue).await_count(4)
+    assert worker.heartbeat(member_epoch=worker.epoch + 1) == Error.FENCED_MEMBER_EPOCH
+    assert worker.heartbeat(member_id="other") == Error.UNKNOWN_MEMBER_ID
+    for mistake in ({"group_id": ""}, {"member_id": ""}, {"rack_id": ""}, {"member_epoch": -2}, {"member_epoch": 0}):
+        assert worker.heartbeat(**mistake) == Error.INVALID_REQUEST, mistake
+
+
+def test_a_share_group_keeps_its_type(queue):
+    Worker(queue).await_count(4).leave()
+    assert Classic(queue).join().error_code == Error.INCONSISTENT_GROUP_PROTOCOL
+    assert Modern(queue).heartbeat() == queue.commit(1) == Error.GROUP_ID_NOT_FOUND
+    topics = [{"name": queue.name, "partitions": [{"partition_index": 0}]}]
+    for answer in (
+        queue.admin.call("OffsetDelete", 0, group_id=queue.name, topics=topics),
+        *queue.admin.call("DescribeGroups", 6, groups=[queue.name]).groups,
+        *queue.admin.call("ConsumerGroupDescribe", 1, group_ids=[queue.name]).groups,
+    ):
+        assert answer.error_code == Error.GROUP_ID_NOT_FOUND
+    assert queue.offsets() == {}
+
+
+def test_a_consumer_group_keeps_its_type(queue):
+    assert queue.commit(1) == Error.NONE
+    errors = [Worker(queue).heartbeat(), queue.describe().error_code, queue.reset({0: 0}), queue.delete_offsets()]
+    assert errors == [Error.GROUP_ID_NOT_FOUND] * 4
+    assert (queue.progress(), queue.offsets()) == ({}, {0: 1})
+
+
+def test_offsets_are_reset_described_and_deleted(queue):
+    assert queue.delete_offsets() == Error.GROUP_ID_NOT_FOUND
+    assert queue.progress([{"topic_name": "missing", "partitions": [0]}]) == {0: (-1, -1)}
+    assert queue.reset({0: 1, 9: 0}) == {0: Error.NONE, 9: Error.UNKNOWN_TOPIC_OR_PARTITION}
+    assert queue.progress() == queue.progress([{"topic_name": queue.name, "partitions": [0]}]) == {0: (1, 1)}
+    worker = Worker(queue).await_count(4)
+    assert queue.reset({0: 0}) == queue.delete_offsets() == queue.delete() == Error.NON_EMPTY_GROUP
+    assert queue.progress()[0] == (1, 1)
+    worker.leave()
+    assert queue.delete_offsets() == Error.NONE
+    assert (queue.progress(), queue.delete_offsets()) == ({}, Error.UNKNOWN_TOPIC_OR_PARTITION)
+    Worker(queue).await_count(4)
+    assert queue.start() == 2
+
+
+def test_a_group_that_is_created_again_has_no_former_state(queue):
+    assert queue.reset({0: 1}) == {0: Error.NONE}
+    set_configs(queue.admin, queue.name, {"share.auto.offset.reset": "earliest"})
+    assert (queue.delete(), queue.delete()) == (Error.NONE, Error.GROUP_ID_NOT_FOUND)
+    Worker(queue).await_count(4)
+    assert queue.start() == 0
+
+
+def test_the_topic_grows_and_is_deleted_and_created_again(queue):
+    worker = Worker(queue).await_count(4)
+    assert queue.start() == 2
+    topics = [{"name": queue.name, "count": 5, "assignments": None}]
+    assert not queue.admin.call("CreatePartitions", 3, topics=topics, timeout_ms=60000).results[0].error_code
+    queue.produce(4)
+    worker.await_count(5)
+    assert queue.start(4) == 0
+    assert not queue.admin.call("DeleteTopics", 5, topic_names=[queue.name], timeout_ms=60000).responses[0].error_code
+    worker.await_count(0)
+    assert queue.progress() == {}
+    queue.topic_id = queue.admin.create_topic(queue.name, 2)
+    queue.produce()
+    assert worker.await_count(2).partitions == {0, 1}
+    assert queue.start() == 1
+    worker.leave()
+    assert queue.delete() == Error.NONE
+
+
+def test_the_feature_is_finalized(connection):
+    response = connection.call("ApiVersions", 4, client_software_name="test", client_software_version="1")
+    assert {feature.name: feature.max_version_level for feature in response.finalized_features}["share.version"] == 1
