@@ -2,6 +2,7 @@
 
 import base64
 import concurrent.futures
+import contextlib
 import json
 import ssl
 import subprocess
@@ -10,6 +11,7 @@ import pytest
 from binaries import BUILD
 from mock_source import MockSource, error, shown
 from registry import avro_record, checked_registry, quoted
+from rest import connect
 from waiting import wait_for
 
 USER = '{"type":"record","name":"User","fields":[{"name":"part","type":"Part"}]}'
@@ -236,3 +238,28 @@ def test_the_source_gets_only_its_own_login(broker, tmp_path):
         source.intercept = lambda path: (307, {}, ("Location", elsewhere.url + path))
         assert "not followed" in refusal(broker, source.url, *trust, "--config", "bearer.auth.token=abc")
         assert not elsewhere.requests
+
+
+def test_an_id_that_the_import_has_yet_to_bring_is_awaited(broker, source):
+    copy(broker, source.url)
+    newer = source.add("orders", avro_record("Order", "a"))
+    with contextlib.closing(connect(broker.registry_url, 60)) as consumer:
+        consumer.request("GET", f"/schemas/ids/{newer['id']}")
+        copy(broker, source.url)
+        assert consumer.getresponse().status == 200
+    copy(broker, source.url, "--finish", "--force")
+    assert broker.registry("GET", "/schemas/ids/7").status == 404
+
+
+def test_a_guid_that_two_merged_registries_gave_to_different_schemas_is_refused(broker, tmp_path):
+    references = [{"name": "Part", "subject": "part", "version": 1}]
+    broker.registry("POST", "/oxbow/reserve", {"id": 1000}).ok()
+    with checked_registry(tmp_path / "other") as other:
+        for each, field in ((broker, "yen"), (other.start(), "euro")):
+            each.register("part", avro_record("Part", field))
+            each.register("user", USER, references=references)
+        path = f"/schemas/guids/{get(other, '/schemas/ids/2')['guid']}"
+        broker.registry("GET", path).ok()
+        copy(broker, other.registry_url, "--merge")
+    answer = broker.registry("GET", path)
+    assert answer.status == 422 and "1002" in answer.json()["message"]

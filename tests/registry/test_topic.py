@@ -131,7 +131,7 @@ def test_an_unsuitable_topic_is_refused_with_its_remedy(broker):
     assert "cleanup.policy=compact" in refusal(broker, "a")
     configure(broker, {"cleanup.policy": "compact"})
     wait_for(lambda: status(broker)["writable"], "the new policy")
-    assert add(broker, "a") == 1
+    assert add(broker, "a") > LEAP  # the deleted topic may have had ids
 
 
 def test_nothing_deletes_or_forks_the_schemas_while_the_port_is_on(broker):
@@ -209,3 +209,13 @@ def test_a_replicated_copy_follows_until_it_takes_over(new_broker, tmp_path):
         assert add(east, "late") == 3 and own > LEAP
         wait_for(lambda: "schema registry writes this topic" in east.log(), "the replicator's refusal", 60)
         assert stored_ids(west) == {1, 2, own}
+
+
+def test_ids_do_not_start_over_when_the_topic_was_deleted(broker):
+    assert add(broker, "first") == 1
+    broker.registry_on = False
+    admin(broker.restart(), "delete_topics", "_schemas")
+    broker.registry_on = True
+    second = add(broker.restart(), "second")
+    assert second > LEAP
+    assert add(broker.restart(), "third") == second + 1

@@ -10,7 +10,7 @@
     "or turn schemaRegistryPort off on every broker"
 #define OX_GUARDED_SHAPE_TEXT                                                                                   \
     "the schema registry needs this topic, with one partition and cleanup.policy=compact. To delete or change " \
-    "it, first turn schemaRegistryPort off"
+    "it, first turn schemaRegistryPort off. Records cannot be decoded without their schemas"
 
 // Its functions implement the calls below.
 struct ox_topic_guard {

@@ -1,9 +1,11 @@
-// history.c - notices restores and copies of the metadata.
+// history.c - notices restores and copies of the metadata, and a topic that was deleted and created again.
 //
 // `oxbowd --restore-metadata` and the automatic recovery leave a node. A copy of a whole data directory leaves none, and
-// neither does a staging copy. So OX_REGISTRY_HOME_PATH has {"instance", "file", "copiedMs"}: the cluster and the file
-// in which that node was last seen, and when they last differed.
+// neither does a staging copy. So OX_REGISTRY_HOME_PATH has {"instance", "file", "topic", "copiedMs"}: the cluster and
+// the file in which that node was last seen, the id that `_schemas` had, and when one of them last differed.
 #include "kafka/registry/history.h"
+
+#include <string.h>
 
 #include "base/encoding/crc32c.h"
 #include "base/encoding/json.h"
@@ -43,13 +45,15 @@ static enum ox_err history_update_home(struct ox_meta_update *u)
     OX_CLEANUP(ox_str_fini)
     struct ox_str instance = {0};
     ox_str_add(&instance, h->instance.value.data, h->instance.value.len);
-    bool is_copy = history_is_copy(h, home, ox_str_get(&instance));
-    json_int_t copied_ms = is_copy ? (json_int_t)ox_wall_ms(u->op.loop) : ox_json_int(home, "copiedMs");
+    const char *known = ox_json_text_or(home, "topic", ""), *topic = *h->topic ? h->topic : known;
+    bool is_same_topic = strcmp(known, topic) == 0;
+    bool is_broken = history_is_copy(h, home, ox_str_get(&instance)) || (*known && !is_same_topic);
+    json_int_t copied_ms = is_broken ? (json_int_t)ox_wall_ms(u->op.loop) : ox_json_int(home, "copiedMs");
     h->token = (uint64_t)copied_ms + ox_crc32c(0, h->restored.value.data, h->restored.value.len);
-    if (u->exists && !is_copy)
+    if (u->exists && !is_broken && is_same_topic)
         return OX_OK;
-    json_auto_t *now = json_pack("{s:o, s:I, s:I}", "instance", ox_json_string(ox_str_get(&instance)), "file",
-                                 (json_int_t)h->file.id, "copiedMs", copied_ms);
+    json_auto_t *now = json_pack("{s:o, s:I, s:s, s:I}", "instance", ox_json_string(ox_str_get(&instance)), "file",
+                                 (json_int_t)h->file.id, "topic", topic, "copiedMs", copied_ms);
     return ox_meta_update_put(u, ox_json_encode(now, 0));
 }
 
@@ -82,8 +86,8 @@ static void history_done(struct ox_seq *s)
     ox_buf_unref(&h->restored.value);
 }
 
-void history_read(struct history *h, struct ox_meta *meta, struct ox_registry_file file)
+void history_read(struct history *h, struct ox_meta *meta, struct ox_registry_file file, const char *topic)
 {
-    *h = (struct history){.op = h->op, .meta = meta, .file = file};
+    *h = (struct history){.op = h->op, .meta = meta, .file = file, .topic = topic};
     ox_seq_start_op(&h->seq, meta->loop, &h->op, "registry.history", history_begin, history_done);
 }

@@ -188,7 +188,7 @@ static void registry_start(struct ox_shard_listener *listener)
     ox_list_remove(&sh->listeners, &listener->link);
     shard_work_begin(sh);
     ox_op_init(&registry->history.op, sh->loop, registry_history_read, "registry.start");
-    history_read(&registry->history, sh->meta, registry->file);
+    history_read(&registry->history, sh->meta, registry->file, "");
 }
 
 void ox_registry_set_file(struct ox_registry *registry, struct ox_registry_file file)

@@ -172,6 +172,19 @@ static ox_step replay_read(struct ox_seq *s)
     return OX_JOIN(s, replay_apply);
 }
 
+static ox_step replay_history_read(struct ox_seq *s)
+{
+    struct view *v = view_of(s);
+    const struct replay *r = v->replaying;
+    if (s->err || !view_is_open(v))
+        return replay_retry(v, s->err ? s->err : OX_E_TOPIC_FENCED);
+    v->history = r->history.token;
+    v->catalog = ox_catalog_new();
+    v->partition = r->get.partition;
+    ox_partition_watch(v->partition, &v->watch);
+    return OX_GOTO(s, replay_read);
+}
+
 static ox_step replay_prepared(struct ox_seq *s)
 {
     struct view *v = view_of(s);
@@ -183,11 +196,9 @@ static ox_step replay_prepared(struct ox_seq *s)
     if (s->err || !topic || !view_is_open(v))
         return replay_retry(v, s->err ? s->err : OX_E_TOPIC_FENCED);
     (void)snprintf(v->writer, sizeof v->writer, "%s/%s", k->settings.instance, ox_kafka_uuid_format(topic->id).text);
-    v->history = r->history.token;
-    v->catalog = ox_catalog_new();
-    v->partition = r->get.partition;
-    ox_partition_watch(v->partition, &v->watch);
-    return OX_GOTO(s, replay_read);
+    ox_seq_bind(s, &r->history.op, "registry.history");
+    history_read(&r->history, v->topic->shard->meta, v->registry->file, v->writer);
+    return OX_WAIT(s, replay_history_read);
 }
 
 static ox_step replay_begin(struct ox_seq *s)
@@ -200,8 +211,6 @@ static ox_step replay_begin(struct ox_seq *s)
         return OX_GOTO(s, replay_read);
     ox_seq_fork(s, &r->step, "registry.topic");
     ox_kafka_topic_read(v->registry->server, &r->step, REGISTRY_TOPIC);
-    ox_seq_fork(s, &r->history.op, "registry.history");
-    history_read(&r->history, v->topic->shard->meta, v->registry->file);
     r->get = (struct ox_partition_get){0};
     ox_seq_fork(s, &r->get.op, "registry.partition");
     ox_partition_get(v->topic->shard, &r->get, &v->topic->name, false);

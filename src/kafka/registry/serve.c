@@ -5,8 +5,9 @@
 #include "kafka/registry/registry_int.h"
 #include "kafka/topics/change.h"
 
-#define REQUEST_NS (25 * OX_SEC) // less than the calling broker waits
-#define QUEUE_MAX 1024U          // requests that wait for the worker
+#define REQUEST_NS (25 * OX_SEC)     // less than the calling broker waits
+#define IMPORT_WAIT_NS (10 * OX_SEC) // for an import to bring an unknown id
+#define QUEUE_MAX 1024U              // requests that wait for the worker
 #define APPENDS_BYTES_MAX (16U << 20)
 #define RESERVE_BYTES_MAX 1024U
 #define RESERVED_ID_MAX 2000000000 // a reservation cannot be undone, so it leaves room for new schemas
@@ -182,6 +183,10 @@ static ox_step request_conclude(struct request *r, const struct ox_registry_outc
     }
     if (role == ROLE_MIRROR && outcome_may_lag(o) && r->source == SOURCE_AHEAD && o->status == 404)
         return request_end(r, message_error(REGISTRY_UNAVAILABLE, OX_SCHEMAS_BEHIND_TEXT));
+    if (o->error_code == REGISTRY_UNAVAILABLE && request_left_ns(r) > REQUEST_NS - IMPORT_WAIT_NS) {
+        worker_release(r);
+        return OX_PARK(&r->seq, &r->view->waiters, OX_SEC, request_find_topic);
+    }
     json_t *answer = message_answer(o->status, o->body.data, o->body.len);
     if (o->error_code == UNKNOWN_ROUTE || (!o->error_code && lookup_is_durable(r->view, &r->message.request)))
         return request_end(r, answer);

@@ -48,7 +48,7 @@ enum ox_registry_next {
 struct ox_registry_outcome {
     enum ox_registry_next next;
     int status;         // HTTP
-    int error_code;     // Confluent's, or 0. 40403 is an unknown schema, and 404 an unknown route
+    int error_code;     // Confluent's, or 0. 404 is an unknown route, and 50301 a schema that an import may still bring
     struct ox_str body; // JSON, except that the routes that end in /schema return the bare text. May be taken
     struct ox_catalog_record *records;
     size_t record_count;

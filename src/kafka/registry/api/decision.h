@@ -9,6 +9,8 @@
 #include "kafka/registry/catalog/subjects.h"
 #include "schema/formats/formats.h"
 
+#define GLOBAL_CONTEXT ":.__GLOBAL:" // its config and mode are the fallback for all contexts
+
 // Confluent's error codes. The first three digits are the HTTP status.
 enum decision_error {
     ERROR_BAD_REQUEST = 400,
@@ -34,6 +36,7 @@ enum decision_error {
     ERROR_BAD_SUBJECT = 42208,
     ERROR_TOO_LARGE = 42209,
     ERROR_BAD_RULES = 42210,
+    ERROR_NOT_IMPORTED = 50301,
 };
 
 struct ox_registry_decision {

@@ -64,6 +64,20 @@ static struct catalog_version *read_find_id(const struct ox_catalog *c, const ch
     return v || !own ? v : read_any_version(own);
 }
 
+// Until `oxbowctl registry import` has finished, the source assigns ids that arrive here later. Other tools set the
+// mode IMPORT too, but not for all contexts, and they expect the status 404.
+static void read_fail_unknown(struct ox_registry_decision *d)
+{
+    const struct catalog_subject *all = catalog_find_subject(d->catalog, GLOBAL_CONTEXT);
+    if (all && ox_json_text_is(all->mode, "mode", "IMPORT") && strcmp(decision_get_mode(d), "IMPORT") == 0)
+        decision_fail(
+            d, ERROR_NOT_IMPORTED,
+            "Schema %s has not been imported. Keep `oxbowctl registry import --wait` running until the cut-over.",
+            d->argument);
+    else
+        decision_fail(d, ERROR_NO_SCHEMA, "Schema %s not found", d->argument);
+}
+
 struct catalog_version *decision_need_id(struct ox_registry_decision *d)
 {
     OX_CLEANUP(ox_free_ptr)
@@ -72,7 +86,7 @@ struct catalog_version *decision_need_id(struct ox_registry_decision *d)
     bool is_number = ox_parse_i64(d->argument, 0, INT32_MAX, &id) == OX_OK;
     struct catalog_version *v = is_number ? read_find_id(d->catalog, subject, (int32_t)id) : NULL;
     if (!v)
-        decision_fail(d, ERROR_NO_SCHEMA, "Schema %s not found", d->argument);
+        read_fail_unknown(d);
     return v;
 }
 
@@ -163,8 +177,20 @@ static struct catalog_schema *read_need_guid(struct ox_registry_decision *d)
     struct catalog_schema *s =
         decision_parse_guid(d->argument, &guid) ? catalog_next_with_guid(d->catalog, guid, NULL) : NULL;
     if (!s)
-        decision_fail(d, ERROR_NO_SCHEMA, "Schema %s not found", d->argument);
+        read_fail_unknown(d);
     return s;
+}
+
+// A GUID covers the numbers of the referenced versions, but not their content. Two registries can therefore give it to
+// different schemas, and after a merge nothing tells which of them a record means.
+static bool read_need_one_meaning(struct ox_registry_decision *d, const struct catalog_schema *chosen)
+{
+    for (struct catalog_schema *s = NULL; (s = catalog_next_with_guid(d->catalog, chosen->guid, s));)
+        if (strcmp(s->context, chosen->context) == 0 && !catalog_digest_equal(s->references_digest, chosen->references_digest))
+            return decision_fail(
+                d, ERROR_OTHER_ID, "The schemas with the ids %d and %d both have the GUID %s, but different references. Fetch the right one by its id, or delete the other permanently.",
+                chosen->id, s->id, d->argument);
+    return true;
 }
 
 void decide_guid(struct ox_registry_decision *d)
@@ -173,7 +199,7 @@ void decide_guid(struct ox_registry_decision *d)
     for (struct catalog_schema *s = best; s; s = catalog_next_with_guid(d->catalog, s->guid, s))
         if (strcmp(s->context, best->context) < 0)
             best = s;
-    if (best)
+    if (best && read_need_one_meaning(d, best))
         read_answer_schema(d, read_any_version(best));
 }
 

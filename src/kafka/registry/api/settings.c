@@ -6,8 +6,6 @@
 #include "base/text.h"
 #include "kafka/registry/api/decision.h"
 
-#define GLOBAL_CONTEXT ":.__GLOBAL:"
-
 enum { SUBJECT_BYTES_MAX = 1024 };
 
 static const char *const levels[] = {
