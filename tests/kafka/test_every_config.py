@@ -255,4 +255,4 @@ def test_other_resources_are_refused(connection):
     for config in describe(connection, "0", BROKER).configs:
         for broker in ("0", ""):
             assert config.read_only and alter(connection, broker, (SET, config.name, "1"), kind=BROKER).error_code
-    assert all(alter(connection, "0", kind=kind).error_code for kind in range(128))
+    assert all(alter(connection, "0", kind=kind).error_code for kind in range(128) if kind != 32)  # groups

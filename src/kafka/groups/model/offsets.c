@@ -243,8 +243,10 @@ bool offset_is_local(const struct oxk_offsets_record_commit *commit)
 
 void offsets_store(struct group_table *table, const struct oxk_offsets_record *record)
 {
+    if (record->n_commits == 0)
+        return;
     const struct group *g = group_find(table, record->group_id);
-    if (record->n_commits == 0 || (g && g->ops->shares))
+    if (g && g->ops->shares)
         return;
     if (!g)
         group_create(table, record->group_id);
