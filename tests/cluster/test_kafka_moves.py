@@ -2,6 +2,7 @@
 
 from protocol import Connection, Error
 from records import Load
+from share_requests import ACCEPT, Queue, make_holes
 from test_switch import move, register
 
 PARTITION = "load-partition-0"
@@ -25,3 +26,19 @@ def test_load_survives_transfers_a_switch_and_a_kill(brokers, cluster_b):
         load.advance()
     epochs = [m.leader_epoch() for m in load.consumed if m.partition() == 0]
     assert epochs == sorted(epochs) and len(set(epochs)) >= 4
+
+
+def test_transfers_use_up_no_delivery_and_pass_acknowledgements_on(brokers):
+    first, second = brokers.start(2)
+    with Queue(first, "load") as queue:
+        brokers.move(PARTITION, first)
+        member = queue.member()
+        left = make_holes(queue, member)[:2]
+        for accepted, owner in ((6, second), (7, first), (8, second)):
+            brokers.move(PARTITION, owner)
+            (answer,) = member.poll((accepted, accepted, ACCEPT))
+            assert (answer.acknowledge_error_code, answer.error_code) == (Error.NONE, Error.NOT_LEADER_OR_FOLLOWER)
+            assert answer.current_leader.leader_id >= 0
+            member.connection.close()
+            member = queue.member(owner)
+            assert member.take_up_to(9) == [*left, (accepted + 1, 9, 1)]

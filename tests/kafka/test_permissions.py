@@ -41,6 +41,12 @@ def requests(api, version, name, topic_id):
     fields = filled(MESSAGES[f"{api}Request"], name, topic_id) | {
         "Produce": {"acks": 1, "topic_data": [{"name": name, "topic_id": topic_id, "partition_data": [partition]}]},
         "Fetch": {"forgotten_topics_data": []},
+        "ShareFetch": {
+            "member_id": "m",
+            "topics": [{"topic_id": topic_id, "partitions": [{}]}],
+            "forgotten_topics_data": [],
+            "max_records": 1,
+        },
         "Metadata": {"topics": [{"name": name}]},
         "DeleteTopics": {"topics": [{"name": name}], "timeout_ms": 60000},
         "DescribeAcls": EVERYTHING,
@@ -55,6 +61,8 @@ def requests(api, version, name, topic_id):
     elif api == "FindCoordinator":
         for key_type, key in enumerate(["group", "transactional_id"][: version + 1]):
             yield fields | {"key_type": key_type}, {key: needs[key]}
+    elif api == "ShareAcknowledge":  # its topics need a session: see test_share_deliveries.py
+        yield fields, {"group": needs["group"]}
     elif api == "InitProducerId":
         yield {"transactional_id": None}, {"cluster": needs.pop("cluster")}
         yield fields, needs

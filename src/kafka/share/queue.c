@@ -256,6 +256,25 @@ struct share_queue *share_queue_find(const struct ox_partition *p, const char *g
     return all ? CONTAINER_OR_NULL(ox_map_find_str(&all->queues, group), struct share_queue, by_group) : NULL;
 }
 
+static void queue_load(struct share_queue *q)
+{
+    OX_CLEANUP(ox_share_state_fini)
+    struct ox_share_state state = {0};
+    q->state = queue_decode(q, &state) ? SHARE_OPEN : SHARE_DAMAGED;
+    if (q->state == SHARE_DAMAGED) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str group = {0};
+        ox_log_quote(&group, q->group);
+        ox_error(q->timer.loop->log, "kafka.share.unreadable", "topic=%s group=%s hint=" OX_LOG_Q,
+                 q->partition->topic->name.full, group.data, "reset the group's offsets");
+        return;
+    }
+    q->was_cut = share_window_load(&q->window, &state, q->partition->end);
+    q->window.is_dirty = false;
+    if (q->was_cut)
+        share_queue_replace(q, NULL, &state);
+}
+
 struct share_queue *share_queue_get(struct ox_partition *p, const char *group)
 {
     struct share_queue *q = share_queue_find(p, group);
@@ -276,7 +295,8 @@ struct share_queue *share_queue_get(struct ox_partition *p, const char *group)
     char *name = ox_asprintf(SHARE_CURSOR_PREFIX "%s", group);
     q->cursor = ox_cursor_find(p->topic->ml, name);
     ox_free(name);
-    q->state = q->cursor && q->cursor->position_properties.count ? SHARE_DAMAGED : SHARE_ABSENT; // until it is decoded
+    if (q->cursor && q->cursor->position_properties.count)
+        queue_load(q);
     return share_queue_ref(q);
 }
 
@@ -324,22 +344,10 @@ static ox_step topic_load_queue(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     struct share_queue *q = CONTAINER_OF(all->loading, struct share_queue, by_group);
     all->loading = ox_map_next(all->loading);
-    OX_CLEANUP(ox_share_state_fini)
-    struct ox_share_state state = {0};
-    if (!queue_decode(q, &state)) {
-        OX_CLEANUP(ox_str_fini)
-        struct ox_str group = {0};
-        ox_log_quote(&group, q->group);
-        ox_error(s->loop->log, "kafka.share.unreadable", "topic=%s group=%s hint=" OX_LOG_Q,
-                 q->partition->topic->name.full, group.data, "reset the group's offsets");
-        return OX_GOTO(s, topic_load_queue);
-    }
-    share_queue_set_state(q, SHARE_OPEN);
-    q->window.is_dirty = share_window_load(&q->window, &state, q->partition->end);
-    if (!q->window.is_dirty)
+    if (!q->was_cut)
         return OX_GOTO(s, topic_load_queue);
     ox_seq_bind(s, &all->cut.op, "share.cut");
-    share_queue_replace(q, &all->cut, &state);
+    share_queue_store(q, &all->cut);
     return OX_THEN(s, topic_load_queue);
 }
 

@@ -37,6 +37,7 @@ struct share_queue {
 
     // private
     size_t refs;
+    bool was_cut; // by its load
     struct ox_map_node by_group;
     struct ox_list waiters; // oldest first
     struct ox_partition_watch watch;

@@ -72,7 +72,7 @@ static ox_step reader_sift(struct ox_seq *s)
 static ox_step reader_read(struct ox_seq *s)
 {
     struct share_reader *r = reader_of(s);
-    if (r->reservation.bytes == 0)
+    if (r->reservation.bytes == 0 || r->partition->topic->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_CANCELED);
     r->read.limit = r->is_committed ? r->partition->stable : r->partition->end;
     r->read.bytes_max = r->reservation.bytes;

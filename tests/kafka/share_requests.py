@@ -1,0 +1,107 @@
+"""Members of a share group that send raw requests. A delivery is a list of (first, last, delivery count)."""
+
+import contextlib
+import uuid
+
+import records
+from group_requests import set_configs
+from protocol import Connection, Error
+from waiting import wait_for
+
+GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
+
+
+class Queue(contextlib.ExitStack):
+    """A topic, and a share group of the same name that starts at its beginning. `configs` lack the prefix `share.`."""
+
+    def __init__(self, server, name, partitions=1, topic_configs=None, connect=None, **configs):
+        super().__init__()
+        self.server, self.name, self.partitions = server, name, partitions
+        self.admin = self.enter_context(connect() if connect else Connection(server.bootstrap))
+        self.topic_id = self.admin.create_topic(name, partitions, topic_configs)
+        configs |= {"auto_offset_reset": "earliest", "assignment_interval_ms": 0}
+        set_configs(self.admin, name, {f"share.{key.replace('_', '.')}": str(value) for key, value in configs.items()})
+        self.join(connect)
+
+    def join(self, connect):
+        """A member's first assignment proves that the group has its states. Fetching needs no membership."""
+        found = wait_for(lambda: (r := self.admin.call("FindCoordinator", 3, key=self.name)).port > 0 and r, "it", 60)
+        member = {"group_id": self.name, "member_id": str(uuid.uuid4()), "subscribed_topic_names": [self.name]}
+        with connect() if connect else Connection(f"{found.host}:{found.port}") as coordinator:
+
+            def is_assigned():
+                response = coordinator.call("ShareGroupHeartbeat", 1, **member)
+                member["member_epoch"] = response.member_epoch
+                return response.assignment and response.assignment.topic_partitions
+
+            wait_for(is_assigned, "an assignment", 60)
+            coordinator.call("ShareGroupHeartbeat", 1, **member | {"member_epoch": -1})
+
+    def write(self, count, batch=None, **record):
+        """Writes one batch, or batches of `batch` records."""
+        values = [{"value": b"v"} | record] * count
+        records.write(self.server.bootstrap, self.name, values, linger_ms=60000, batch_num_messages=batch or count)
+
+    def member(self, server=None, version=2):
+        return Member(self, self.enter_context(Connection((server or self.server).bootstrap)), version)
+
+
+class Member:
+    """An acknowledgement is (first, last, type, ...), and is for partition 0."""
+
+    def __init__(self, queue, connection, version=2):
+        self.queue, self.connection, self.version = queue, connection, version
+        self.id, self.epoch = str(uuid.uuid4()), 0
+
+    def call(self, api, *acks, **fields):
+        batches = [{"first_offset": a, "last_offset": b, "acknowledge_types": types} for a, b, *types in acks]
+        others = range(1, self.queue.partitions if self.epoch == 0 else 1)
+        partitions = [{"acknowledgement_batches": batches}, *({"partition_index": i} for i in others)]
+        usual = {"group_id": self.queue.name, "member_id": self.id, "share_session_epoch": self.epoch}
+        usual["topics"] = [{"topic_id": self.queue.topic_id, "partitions": partitions}]
+        response = self.connection.call(api, self.version, **usual | fields)
+        self.epoch += not response.error_code
+        return response
+
+    def poll(self, *acks, count=500, exact=False, **fields):
+        """The partitions in the response to one ShareFetch."""
+        usual = {"max_records": count, "batch_size": count, "share_acquire_mode": int(exact), "max_wait_ms": 100}
+        response = self.call("ShareFetch", *acks, min_bytes=1, **usual | fields)
+        assert response.error_code == Error.NONE
+        return [partition for topic in response.responses for partition in topic.partitions]
+
+    def fetch(self, *acks, **options):
+        partitions = self.poll(*acks, **options)
+        assert not any(p.error_code or p.acknowledge_error_code for p in partitions), partitions
+        return joined((r.first_offset, r.last_offset, r.delivery_count) for p in partitions for r in p.acquired_records)
+
+    def take(self, **options):
+        """Fetches until there is a delivery."""
+        return wait_for(lambda: self.fetch(**options), "a delivery", 60)
+
+    def take_up_to(self, last):
+        got = self.take()
+        while got[-1][1] < last:
+            got += self.take()
+        return joined(got)
+
+    def acknowledge(self, *acks, **fields):
+        """Returns the error of the request, or else that of the partition."""
+        response = self.call("ShareAcknowledge", *acks, **fields)
+        return response.error_code or response.responses[0].partitions[0].error_code
+
+
+def joined(ranges):
+    result = []
+    for first, last, count in ranges:
+        follows = result and result[-1][1:] == (first - 1, count)
+        result.append((result.pop()[0] if follows else first, last, count))
+    return result
+
+
+def make_holes(queue, member):
+    """Leaves ten records in every state, and returns what must be delivered once the member has lost its locks."""
+    queue.write(10)
+    assert member.take(count=8, exact=True) == [(0, 7, 1)]
+    assert member.acknowledge((0, 0, ACCEPT), (2, 5, ACCEPT, RELEASE, REJECT, ACCEPT)) == Error.NONE
+    return [(1, 1, 1), (3, 3, 2), (6, 9, 1)]
