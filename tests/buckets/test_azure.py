@@ -111,11 +111,13 @@ def test_workload_identity_renews_its_token_under_load(peers, new_broker, tmp_pa
     container.store.kill()
 
 
-def test_streams_move_from_s3_to_azure_and_back_across_kills(container, new_broker, bucket, uri):
-    """Azurite is too slow for the many small objects that the other tests' settings produce."""
-    broker = new_broker.start(
-        *SETTINGS, "bucketFlushIntervalMs=250", "brokerDeduplicationEnabled=true", f"storageUrl={uri}"
-    )
+def test_streams_move_from_s3_to_azure_and_back_across_kills(azurite, request, new_broker, bucket, uri):
+    """On a busy machine Azurite serves only dozens of requests a second, so it starts empty and gets few objects."""
+    azurite.kill().start()
+    container = request.getfixturevalue("container")
+    fewer = "bucketFlushIntervalMs=500", "bucketRepackIntervalSeconds=10", "managedLedgerMaxEntriesPerLedger=5000"
+    new_broker.http_seconds = DEADLINE
+    broker = new_broker.start(*SETTINGS, *fewer, "brokerDeduplicationEnabled=true", f"storageUrl={uri}")
     with Loads(broker, ReconnectingLoad) as loads:
         storage(broker, "register", "azure", "--uri", container.uri())
         for source, target, objects in (("default", "azure", container), ("azure", "default", bucket)):
