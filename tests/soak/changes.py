@@ -13,6 +13,7 @@ PULSAR = "suites.go_long suites.python suites.rust cluster.differential.soak int
 MIRROR = "sim.mirror.* sim.cutover.* kafka.mirror* kafka.cutover* kafka.secured_sources.* cluster.kafka_mirroring.*"
 BUCKETS = "buckets.* sim.disasters.buckets.* *.promotion.long fault_run.postgresql rolling_upgrade.*.postgresql"
 RECOVERY = "sim.disasters.* cluster.backup.* cluster.give_up.* cluster.dead_cluster.*"
+REGISTRY = "registry.* postgres.schema_registry.*"
 SECURITY = (
     "*.auth* *.tls* *.token_* *.openid* *.secured* kafka.sasl.* kafka.acls.* kafka.permissions.* *.kafka_logins.*"
 )
@@ -26,6 +27,7 @@ SUITES_BY_FOLDER = {
     "spec/rest": "cluster.authorization.* guest.routes.*",
     "src/admin": "cluster.cluster_admin.* cluster.authorization.* *.console* replication.admin.*",
     "src/admin/guest": "guest.*",
+    "src/admin/registry": REGISTRY,
     "src/auth": f"{SECURITY} kafka.single_sign_on.*",
     "src/base": BROKER,
     "src/bench": "kafka.bench.*",
@@ -37,6 +39,7 @@ SUITES_BY_FOLDER = {
     "src/io/tls": "*.tls*",
     "src/kafka": f"{KAFKA} kafka.* sim.cutover.*",
     "src/kafka/mirror": MIRROR,
+    "src/kafka/registry": REGISTRY,
     "src/ledger": f"{BROKER} sim.bookies.* sim.disasters.*",
     "src/ledger/bookkeeper": "sim.bookies.* cluster.book* cluster.faults.* fault_run.zookeeper",
     "src/ledger/bucket": BUCKETS,
@@ -51,12 +54,14 @@ SUITES_BY_FOLDER = {
     "src/move/ownership/guest": "sim.guest.* guest.*",
     "src/move/storage": f"{BROKER} {RECOVERY} cluster.switch.* buckets.moves.* buckets.cold_tier.* fault_run.*",
     "src/oxbowctl": "demo.all guest.commands.* replication.guide.*",
+    "src/oxbowctl/registry": REGISTRY,
     "src/oxbowd": f"{BROKER} sim.cluster.* cluster.released.*",
     "src/oxbowd/restore": f"{RECOVERY} postgres.patroni.* fault_run.postgresql",
     "src/oxbowd/safety": f"{RECOVERY} postgres.failover.* postgres.patroni.*",
     "src/pulsar": f"{PULSAR} cluster.pulsar* cluster.transfers.* sim.cluster.*",
     "src/replication": "sim.replication.* replication.* guest.replication.*",
     "src/schema": "cluster.schema_*",
+    "src/schema/formats": REGISTRY,
     "src/sim": "sim.*",
     "src/wire": f"{BROKER} cluster.handover* kafka.records.* kafka.refused_batches.* kafka.mirror_old_formats.*",
     "tests/cluster/workload": "cluster.* guest.* fault_run.* rolling_upgrade.*",
