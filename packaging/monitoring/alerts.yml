@@ -130,6 +130,14 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Retention will soon delete records that a Kafka group has not read. Raise the retention, let the group catch up, or delete it if it is unused."}
 
+      # The second line is for a new group, whose first sample can be above 0.
+      - alert: OxbowShareDeliveryLimitReached
+        expr: >-
+          max by (job, group) (oxbow_kafka_share_exhausted_records) > min by (job, group) (min_over_time(oxbow_kafka_share_exhausted_records[1h]))
+          or (max by (job, group) (oxbow_kafka_share_exhausted_records) > 0 unless on (job, group) count_over_time(oxbow_kafka_share_exhausted_records[1d] offset 15m))
+        labels: {severity: warning}
+        annotations: {summary: "A share group has given up records whose every delivery failed. See oxbowctl groups describe, and the logs of its consumers."}
+
       - alert: OxbowGroupOvertaken
         expr: max by (job, group) (oxbow_kafka_group_expired_records) > 0
         for: 1m

@@ -20,6 +20,7 @@ from playwright.sync_api import expect
 from records import client_config, write
 from rest import topic_path
 from secured import Caller, settings, token
+from share_requests import RELEASE, Queue, make_holes
 
 
 @pytest.fixture
@@ -286,6 +287,27 @@ def test_groups_are_listed_with_their_lag_and_members(alone, console):
         console.page.get_by_role("link", name="orders").first.click()
         console.shows(re.compile(f"{re.escape(MARKUP)}.*3500"), console.card("Members"))
         console.snapshot("group")
+
+
+def test_a_share_group_shows_its_deliveries_members_and_configs(alone, console):
+    with Queue(alone, "jobs", delivery_count_limit=2) as queue:
+        member = queue.member()
+        make_holes(queue, member)
+        member.take(count=1, exact=True)
+        assert not member.acknowledge((3, 3, RELEASE))
+        queue.admin.call(
+            "ShareGroupHeartbeat", 1, group_id="jobs", member_id=member.id, subscribed_topic_names=["jobs"]
+        )
+        console.open(alone.web_url, "groups")
+        console.shows("jobs ShareStablejobs15")
+        console.page.get_by_role("link", name="jobs").first.click()
+        console.shows("Lag5recordsIn flight3held by membersReached limit1")
+        console.shows("110531", console.card("jobs"))
+        console.shows(member.id, console.card("Members"))
+        console.shows("share.delivery.count.limit2group", console.card("Configs"))
+        console.snapshot("group-share")
+        for words in ["delete"], ["reset-offsets", "--all-topics", "--to-latest", "--execute"]:
+            assert "has members" in alone.ctl("groups", *words, "jobs", status=1).stderr
 
 
 def test_the_warning_of_an_action_stays_until_it_is_dismissed(alone, console):

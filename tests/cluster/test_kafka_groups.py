@@ -88,3 +88,32 @@ def test_the_coordinator_warns_of_records_that_expire_on_another_broker(brokers)
     assert "will soon delete records" in status and "not checked" not in status
     with b.frozen():
         assert expiring not in a.metrics()
+
+
+@pytest.mark.soak
+def test_any_broker_shows_a_share_group_and_a_silent_owner_hides_only_its_figures(brokers):
+    (a,) = brokers.start(1, "loadBalancerEnabled=false")
+    Log(a, "first").create().commit(0)
+    names = {brokers.bundle(f"q{i}-partition-0"): f"q{i}" for i in range(40)}
+    near = names.pop(brokers.bundle(LOG))
+    far = next(iter(names.values()))
+    for name, group in (near, ["d"]), (far, ["t", "--share"]):  # both groups are in LOG
+        Log(a, name).create().write(range(5))
+        a.ctl("groups", "reset-offsets", *group, "--topic", name, "--to-offset", 1, "--execute")
+    b = brokers.start(1, "loadBalancerEnabled=false")[-1]
+    brokers.move(f"{far}-partition-0", b)
+    assert [(g["lag"], g["inFlight"], g["coordinator"]) for g in (describe(a), describe(b))] == [(4, 0, a.id)] * 2
+    altered = a.ctl("groups", "alter", "t", "--config", "share.delivery.count.limit=3")
+    assert b.ctl("groups", "configs", "t").stdout == altered.stdout
+    wait_for(lambda: a.metrics().get(LAG) == 4, "the lag metric", DEADLINE)
+    with b.frozen():
+        metrics = a.metrics()
+    assert metrics['oxbow_kafka_group_lag{group="d"}'] == 4
+    assert {key.split("{")[0] for key in metrics if 'group="t"' in key} == {
+        "oxbow_kafka_group_members",
+        "oxbow_kafka_group_epoch",
+    }
+    b.ctl("groups", "reset-offsets", "t", "--all-topics", "--to-earliest", "--execute")
+    assert describe(b)["lag"] == 5
+    b.ctl("groups", "delete", "t")
+    assert a.rest("GET", "kafka/groups/t").status == 404

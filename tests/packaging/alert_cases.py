@@ -88,6 +88,7 @@ BUCKET = 'oxbow_bucket_up{place="s3"}'
 BACKLOG = 'pulsar_subscription_back_log_no_delayed{cluster="c",namespace="n",topic="t",subscription="s"}'
 NAMESPACE = 'pulsar_msg_backlog{cluster="c",namespace="n",remote_cluster="local"}'
 LEADER = "oxbow_cluster_leader{}"
+EXHAUSTED = 'oxbow_kafka_share_exhausted_records{group="g"}'
 
 CASES = {
     "OxbowBrokerDown": plus(lasting("up{}", 1, 0), quiet=[{of_pulsar("up{}"): "0x30"}]),
@@ -119,6 +120,9 @@ CASES = {
         growth(NAMESPACE), quiet=[{'pulsar_msg_backlog{cluster="c",namespace="n",topic="t"}': "0+100x90"}]
     ),
     "OxbowGroupNearRetention": lasting('oxbow_kafka_group_expiring_records{group="g"}', 0, 1),
+    "OxbowShareDeliveryLimitReached": plus(
+        first_event(EXHAUSTED), fires=[{EXHAUSTED: "0x20 stale", at_b(EXHAUSTED): "_x22 1x20"}]
+    ),
     "OxbowGroupOvertaken": lasting('oxbow_kafka_group_expired_records{group="g"}', 0, 1),
     "OxbowWritesUnderReplicated": repeated_events('oxbow_bookkeeper_degraded_adds_total{cluster="default"}'),
     "OxbowBucketDown": lasting(BUCKET, 1, 0),

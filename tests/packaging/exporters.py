@@ -81,5 +81,6 @@ def pages(folder):
         log.commit(1)
         Log(broker, "missing").metadata()
         yield from clustered(folder, log)
+        broker.ctl("groups", "reset-offsets", "workers", "--share", "--topic", "orders", "--to-earliest", "--execute")
         yield from replicating(broker)
         yield from moving(broker)

@@ -9,7 +9,7 @@ from pathlib import Path
 import exporters
 import pytest
 import yaml
-from alert_cases import CASES, MINUTES
+from alert_cases import CASES, EXHAUSTED, MINUTES, at_b
 from promtool import program
 from protocol import Error
 
@@ -39,9 +39,9 @@ def scraped(series):
     return name + "{" + ",".join(f'{label}="{value}"' for label, value in (SCRAPE_LABELS | labels).items()) + "}"
 
 
-def promtool_case(case, alerts):
-    """Counts the alerts that have fired at any time."""
-    fired = 'count(count_over_time(ALERTS{alertstate="firing"}[1d])) or vector(0)'
+def promtool_case(case, alerts, last="1d"):
+    """Counts the alerts that have fired within the `last` part of the case."""
+    fired = f'count(count_over_time(ALERTS{{alertstate="firing"}}[{last}])) or vector(0)'
     expected = [{"labels": "{}", "value": alerts}]
     return {
         "name": str(case),
@@ -49,6 +49,12 @@ def promtool_case(case, alerts):
         "input_series": [{"series": scraped(series), "values": values} for series, values in case.items()],
         "promql_expr_test": [{"expr": fired, "eval_time": f"{MINUTES}m", "exp_samples": expected}],
     }
+
+
+def promtool_test(tmp_path, rule, tests):
+    file = tmp_path / "test.yml"
+    file.write_text(json.dumps({"rule_files": [write_rules(tmp_path / "rule.yml", [rule])], "tests": tests}))
+    promtool("test", "rules", file)
 
 
 def test_prometheus_accepts_the_rules_and_the_queries_of_the_dashboard(tmp_path):
@@ -64,9 +70,15 @@ def test_an_alert_fires_and_stays_quiet(rule, tmp_path):
     assert fires and quiet
     assert rule["labels"]["severity"] in ("warning", "critical") and rule["annotations"]["summary"]
     tests = [promtool_case(case, 1) for case in fires] + [promtool_case(case, 0) for case in quiet]
-    file = tmp_path / "test.yml"
-    file.write_text(json.dumps({"rule_files": [write_rules(tmp_path / "rule.yml", [rule])], "tests": tests}))
-    promtool("test", "rules", file)
+    promtool_test(tmp_path, rule, tests)
+
+
+def test_the_alert_of_the_delivery_limit_ends_and_does_not_return_with_a_move_or_a_reset(tmp_path):
+    (rule,) = (rule for rule in RULES if rule["alert"] == "OxbowShareDeliveryLimitReached")
+    moved = {EXHAUSTED: "5x84 stale", at_b(EXHAUSTED): "_x86 5x9"}
+    quiet = {EXHAUSTED: "0x9 5x90"}, {EXHAUSTED: "5x84 2x9"}, moved
+    tests = [promtool_case(case, 0, "10m") for case in quiet] + [promtool_case({EXHAUSTED: "5x70 0x9 1x9"}, 1, "10m")]
+    promtool_test(tmp_path, rule, tests)
 
 
 @pytest.fixture(scope="module")

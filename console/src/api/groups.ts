@@ -1,4 +1,4 @@
-// Kafka's consumer groups. A lag that is absent is unknown, or the group has committed nothing.
+// Kafka's consumer groups and share groups. A lag that is absent is unknown, or the group has committed nothing.
 import { get, hasStatus, path, type Query, queryParts, withQuery } from "./client";
 
 export const GROUP_STATES = [
@@ -30,7 +30,14 @@ export interface Member {
   partitions: number;
 }
 
-export interface GroupPartition {
+/** Only of a share group, and only if the partitions' owners have answered. */
+interface Deliveries {
+  inFlight?: number;
+  /** Records that have reached the delivery limit. */
+  exhausted?: number;
+}
+
+export interface GroupPartition extends Deliveries {
   topic: string;
   partition: number;
   offset?: number;
@@ -40,9 +47,12 @@ export interface GroupPartition {
   /** Offsets that were deleted before the group read them. */
   expired?: number;
   member?: string;
+  /** These two are only for share groups. */
+  memberCount?: number;
+  unavailable?: boolean;
 }
 
-export interface GroupDetails extends Group {
+export interface GroupDetails extends Group, Deliveries {
   members: Member[];
   partitions: GroupPartition[];
 }
@@ -66,6 +76,11 @@ const SEARCH = "kafka/group-search";
 export const isKafkaOff = (error: unknown) => hasStatus(error, 404) || hasStatus(error, 409);
 
 export const searchGroups = (query: Query) => get<GroupPage>(SEARCH, query);
+
+export const isShare = (group: Group) => group.type === "share";
+
+export const getGroupConfigs = (group: string) =>
+  get<{ configs: { name: string; value: string; source: string }[] }>(path`kafka/groups/${group}/configs`);
 
 export async function getGroup(group: string): Promise<GroupDetails | null> {
   const [found] = (await get<GroupPage<GroupDetails>>(SEARCH + path`?group=${group}`)).groups;

@@ -1,6 +1,14 @@
 // One Kafka group: its members, and its offsets and lag by partition.
 import { path, send } from "../api/client";
-import { type GroupDetails, type GroupPartition, getGroup, type Member } from "../api/groups";
+import {
+  type Group,
+  type GroupDetails,
+  type GroupPartition,
+  getGroup,
+  getGroupConfigs,
+  isShare,
+  type Member,
+} from "../api/groups";
 import { topicOfKafka } from "../api/topics";
 import { count, dateTime, plural, sum, words } from "../lib/format";
 import { NORMAL, usePoll } from "../lib/poll";
@@ -12,9 +20,11 @@ import { KafkaTopicLink } from "./groups";
 import { ResetGroup } from "./topic/actions";
 import type { TopicProps } from "./topics";
 
+const hasOffset = (row: GroupPartition) => row.offset !== undefined || row.unavailable;
+
 /** A partition without a committed offset has no lag. One with an offset has none if its leader does not answer. */
 function lagOf(partitions: GroupPartition[]): number | undefined {
-  const committed = partitions.filter((row) => row.offset !== undefined);
+  const committed = partitions.filter(hasOffset);
   const known = committed.length > 0 && committed.every((row) => row.lag !== undefined);
   return known ? sum(committed, (row) => row.lag ?? 0) : undefined;
 }
@@ -30,7 +40,9 @@ function byKey(partitions: GroupPartition[], key: "topic" | "member"): Map<strin
 /** Kafka puts a slash before the address. */
 const hostOf = (member: Member) => member.host?.replace(/^\//, "") ?? "–";
 
-function DeleteGroup({ name }: { name: string }) {
+function DeleteGroup({ group }: { group: Group }) {
+  const name = group.group;
+  const config = isShare(group) ? "its share.auto.offset.reset" : "their auto.offset.reset";
   async function run() {
     await send("DELETE", path`kafka/groups/${name}`);
     location.hash = link("groups");
@@ -43,17 +55,17 @@ function DeleteGroup({ name }: { name: string }) {
       command={["groups", "delete", "--group", name]}
       run={run}
     >
-      <p>The group's offsets are deleted. If its consumers return, their auto.offset.reset decides where they start.</p>
+      <p>The group's offsets are deleted. If its consumers return, {config} decides where they start.</p>
     </Action>
   );
 }
 
-function Members({ members, partitions }: GroupDetails) {
-  const assigned = byKey(partitions, "member");
+function Members(group: GroupDetails) {
+  const assigned = byKey(group.partitions, "member");
   return (
     <Card title="Members">
       <Table
-        rows={members}
+        rows={group.members}
         id={(row) => row.member}
         limit={10}
         empty="No consumer is connected."
@@ -62,7 +74,7 @@ function Members({ members, partitions }: GroupDetails) {
           ["Host", hostOf],
           ["Member id", (row) => `${row.member}${row.instance ? ` (instance ${row.instance})` : ""}`],
           ["Partitions", (row) => count(row.partitions), "number"],
-          ["Lag", (row) => count(lagOf(assigned.get(row.member) ?? [])), "number"],
+          !isShare(group) && ["Lag", (row) => count(lagOf(assigned.get(row.member) ?? [])), "number"],
         ]}
       />
     </Card>
@@ -79,6 +91,7 @@ function CommittedOffset({ topic, partition, offset }: GroupPartition) {
 }
 
 function Offsets({ group, mayChange }: { group: GroupDetails; mayChange: boolean }) {
+  const shares = isShare(group);
   const members = new Map(group.members.map((row) => [row.member, `${row.client ?? ""} at ${hostOf(row)}`]));
   return (
     <Card title="Lag by partition">
@@ -92,20 +105,24 @@ function Offsets({ group, mayChange }: { group: GroupDetails; mayChange: boolean
               </h3>
               <span class="muted">{lagOf(rows) !== undefined && `${plural(lagOf(rows) ?? 0, "record")} behind`}</span>
             </div>
-            {mayChange && <Opens dialog={<ResetGroup topic={topic} name={group.group} />}>Reset</Opens>}
+            {mayChange && <Opens dialog={<ResetGroup topic={topic} group={group} />}>Reset</Opens>}
           </header>
           <Table
             rows={rows}
             id={(row) => row.partition}
             limit={16}
-            fixed
+            fixed={!shares}
             columns={[
               ["Partition", (row) => row.partition],
-              ["Member", (row) => <span title={row.member}>{members.get(row.member ?? "") ?? "–"}</span>],
-              ["Last commit", (row) => dateTime(row.committedAt)],
-              ["Committed offset", (row) => <CommittedOffset {...row} />, "number"],
+              shares
+                ? ["Members", (row) => count(row.memberCount ?? 0)]
+                : ["Member", (row) => <span title={row.member}>{members.get(row.member ?? "") ?? "–"}</span>],
+              !shares && ["Last commit", (row) => dateTime(row.committedAt)],
+              [shares ? "Start offset" : "Committed offset", (row) => <CommittedOffset {...row} />, "number"],
               ["End offset", (row) => count(row.logEndOffset), "number"],
               ["Lag", (row) => count(row.lag), "number"],
+              shares && ["In flight", (row) => count(row.inFlight), "number"],
+              shares && ["Reached limit", (row) => count(row.exhausted), "number"],
             ]}
           />
         </section>
@@ -114,20 +131,56 @@ function Offsets({ group, mayChange }: { group: GroupDetails; mayChange: boolean
   );
 }
 
+/** The names of a group's configs start with its type. A classic group has none. */
+function Configs({ group, type }: Group) {
+  const all = usePoll(() => getGroupConfigs(group), NORMAL, [group]);
+  return (
+    <Card title="Configs" aside="Change them with oxbowctl groups alter">
+      <Loaded from={all}>
+        {({ configs }) => (
+          <Table
+            rows={configs.filter((row) => row.name.startsWith(type))}
+            id={(row) => row.name}
+            columns={[
+              ["Config", (row) => row.name],
+              ["Value", (row) => row.value],
+              ["Source", (row) => row.source],
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
 function Details({ group, mayChange }: { group: GroupDetails; mayChange: boolean }) {
-  const unknown = group.partitions.filter((row) => row.offset !== undefined && row.lag === undefined).length;
+  const unknown = group.partitions.filter((row) => hasOffset(row) && row.lag === undefined).length;
   const expired = group.partitions.reduce((total, row) => total + (row.expired ?? 0), 0);
   return (
     <>
       {group.relayed && (
         <Notice tone="plain">This group is relayed to a mirror's source, which has its members and its offsets.</Notice>
       )}
-      {unknown > 0 && <Notice tone="warn">The end of {plural(unknown, "partition")} could not be read.</Notice>}
+      {unknown > 0 && (
+        <Notice tone="warn">
+          The {isShare(group) ? "state" : "end"} of {plural(unknown, "partition")} could not be read.
+        </Notice>
+      )}
       {expired > 0 && <Notice tone="warn">Deleted before this group read them: {plural(expired, "record")}.</Notice>}
       <div class="figures">
         <Figure label="Lag" value={count(lagOf(group.partitions))}>
           records
         </Figure>
+        {isShare(group) && (
+          <>
+            <Figure label="In flight" value={count(group.inFlight)}>
+              held by members
+            </Figure>
+            <Figure label="Reached limit" value={count(group.exhausted)}>
+              not delivered again
+            </Figure>
+          </>
+        )}
         <Figure label="State" value={words(group.state)}>
           {group.type} protocol
         </Figure>
@@ -140,6 +193,7 @@ function Details({ group, mayChange }: { group: GroupDetails; mayChange: boolean
       </div>
       <Members {...group} />
       <Offsets group={group} mayChange={mayChange} />
+      {mayChange && group.type !== "classic" && <Configs {...group} />}
     </>
   );
 }
@@ -158,7 +212,9 @@ export function GroupView({ params: { name = "" }, cluster }: TopicProps) {
           </>
         }
       >
-        {mayChange && group.data?.memberCount === 0 && <Opens dialog={<DeleteGroup name={name} />}>Delete</Opens>}
+        {mayChange && group.data?.memberCount === 0 && (
+          <Opens dialog={<DeleteGroup group={group.data} />}>Delete</Opens>
+        )}
       </Heading>
       <Loaded from={group}>
         {(data) =>

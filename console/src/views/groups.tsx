@@ -30,10 +30,11 @@ function TopicLinks({ names }: { names: string[] }) {
   );
 }
 
-function GroupName({ group, relayed }: Group) {
+function GroupName({ group, type, relayed }: Group) {
   return (
     <>
-      <a href={link("group", { name: group })}>{group}</a> {relayed && <State name="relayed" />}
+      <a href={link("group", { name: group })}>{group}</a> {type === "share" && <State name="share" />}
+      {relayed && <State name="relayed" />}
     </>
   );
 }
@@ -84,7 +85,10 @@ export function Groups({ params }: { params: Params }) {
   const filtered = query.search || query.topic || state;
   return (
     <>
-      <Heading title="Groups" about="Kafka's consumer groups. Pulsar's subscriptions are shown with their topics." />
+      <Heading
+        title="Groups"
+        about="Kafka's consumer and share groups. Pulsar's subscriptions are shown with their topics."
+      />
       <div class="card">
         <div class="toolbar">
           <Input

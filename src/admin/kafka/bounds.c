@@ -157,15 +157,35 @@ int64_t admin_bound_expired(const struct admin_bound *bound, int64_t offset)
     return bound->expiring < 0 ? 0 : OX_MAX(OX_MIN(bound->start, bound->records_end) - offset, 0);
 }
 
+bool admin_group_shares(const json_t *group)
+{
+    return ox_json_text_is(group, "type", "share");
+}
+
+bool admin_group_is_known(const json_t *group)
+{
+    const json_t *rows = json_object_get(group, "partitions");
+    OX_JSON_EACH(rows, row)
+        if (ox_json_true(row, "unavailable"))
+            return false;
+    return rows != NULL;
+}
+
+static void group_add_sum(json_t *group, const char *member)
+{
+    int64_t total = 0;
+    OX_JSON_EACH(json_object_get(group, "partitions"), row)
+        total += ox_json_int(row, member);
+    json_object_set_new(group, member, json_integer(total));
+}
+
 void admin_bounds_add_lag(const struct admin_bounds *b, json_t *group)
 {
     json_t *rows = json_object_get(group, "partitions");
-    int64_t total = 0;
-    bool complete = true;
+    bool shares = admin_group_shares(group), complete = admin_group_is_known(group);
     OX_JSON_EACH(rows, row) {
-        json_t *offset = json_object_get(row, "offset");
+        json_t *offset = shares ? NULL : json_object_get(row, "offset");
         struct admin_bound bound;
-        complete &= !ox_json_true(row, "unavailable");
         if (!admin_bounds_find(b, ox_json_text(row, "topic"), ox_json_int(row, "partition"), &bound)) {
             complete &= !offset;
             continue;
@@ -174,12 +194,15 @@ void admin_bounds_add_lag(const struct admin_bounds *b, json_t *group)
         json_object_set_new(row, "logEndOffset", json_integer(bound.end));
         if (!offset)
             continue;
-        int64_t lag = ox_json_int_or(row, "lag", OX_MAX(bound.end - json_integer_value(offset), 0));
+        int64_t lag = OX_MAX(bound.end - json_integer_value(offset), 0);
         json_object_set_new(row, "lag", json_integer(lag));
-        total += lag;
         if (admin_bound_expired(&bound, json_integer_value(offset)) > 0)
             json_object_set_new(row, "expired", json_integer(admin_bound_expired(&bound, json_integer_value(offset))));
     }
     if (complete)
-        json_object_set_new(group, "lag", json_integer(total));
+        group_add_sum(group, "lag");
+    if (complete && shares) {
+        group_add_sum(group, "inFlight");
+        group_add_sum(group, "exhausted");
+    }
 }

@@ -12,9 +12,8 @@
 #include "kafka/groups/manage.h"
 #include "kafka/security/permit.h"
 #include "kafka/server/relay.h"
+#include "kafka/share/share.h"
 #include "kafka/topics/catalog.h"
-
-#define GROUP_SEGMENT 4 // admin/v2/kafka/groups/GROUP
 
 // A step that ends without an error has answered the request.
 struct job {
@@ -47,10 +46,18 @@ static void job_fail(struct job *job, enum ox_err err)
     else if (err == OX_E_NOT_ALLOWED)
         admin_fail(job->r, HTTP_CONFLICT,
                    "the group is relayed to a mirror's source; change it with Kafka's tools, or after the promotion");
-    else if (err == OX_E_CONFLICT)
-        admin_fail(job->r, HTTP_CONFLICT, "the group is a share group; read with a share consumer, or use another group");
     else if (err == OX_E_BUSY)
         admin_fail(job->r, HTTP_CONFLICT, "the group has members; stop its consumers first");
+    else if (err == OX_E_CONFLICT && job->change.consumed)
+        admin_fail(job->r, HTTP_CONFLICT, "the group is a share group; read with a share consumer, or use another group");
+    else if (err == OX_E_CONFLICT)
+        admin_fail(job->r, HTTP_CONFLICT, "the group exists and is not a share group; delete it first, or name another");
+    else if (err == OX_E_INVALID && job->change.shares)
+        admin_fail(job->r, HTTP_BAD_REQUEST, "the id of a share group has at most %u bytes", OX_SHARE_GROUP_BYTES_MAX);
+    else if (job->change.is_partial)
+        admin_fail(job->r, HTTP_SERVICE_UNAVAILABLE,
+                   "a partition of the share group is unavailable, and the others may have been changed; see "
+                   "'oxbowctl groups describe', and try again");
     else if (*job->peers.broker)
         admin_fail(job->r, HTTP_SERVICE_UNAVAILABLE, "broker %s did not list its groups: %s", job->peers.broker,
                    ox_err_text(err));
@@ -242,8 +249,8 @@ static void groups_remove(struct admin_request *r)
 static ox_step reset_answer(struct ox_seq *s)
 {
     struct job *job = job_of(s);
-    return job_answer(job,
-                      json_pack("{s:b, s:o}", "executed", job->reset.execute, "partitions", rows_sorted(job->reset.rows)));
+    return job_answer(job, json_pack("{s:b, s:o*, s:o}", "executed", job->reset.execute, "share",
+                                     job->change.shares ? json_true() : NULL, "partitions", rows_sorted(job->reset.rows)));
 }
 
 static struct oxk_offsets_record reset_record(struct job *job, const json_t *row)
@@ -282,9 +289,12 @@ static ox_step reset_commit(struct ox_seq *s)
 static ox_step reset_find_bounds(struct ox_seq *s)
 {
     struct job *job = job_of(s);
-    if (s->err || admin_scope_retry(job->r) ||
-        !admin_reset_select(job->r, &job->reset, json_array_get(job->report.groups, 0)))
+    const json_t *group = json_array_get(job->report.groups, 0);
+    if (s->err || admin_scope_retry(job->r) || !admin_reset_select(job->r, &job->reset, group))
         return OX_FINISH(s, s->err);
+    job->change.shares = admin_group_shares(group) || ox_json_true(job->r->json, "share");
+    if (job->change.shares && group && !admin_group_shares(group))
+        return OX_FINISH(s, OX_E_CONFLICT);
     if (job->reset.kind == RESET_TO_TIME)
         job->bounds.timestamp = job->reset.value;
     job->bounds.uses = job->reset.execute;
@@ -351,7 +361,6 @@ static ox_step consume_commit(struct job *job, const struct ox_kafka_topic *topi
     OX_JSON_EACH(commits, commit)
         if (!consume_add_commit(job, topic, commit))
             return OX_FINISH(&job->seq, OX_OK);
-    job->change.consumed = true;
     reset_store(job);
     return OX_WAIT(&job->seq, consume_answer);
 }
@@ -370,7 +379,8 @@ static ox_step consume_reported(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     if (job->server->relay && job->server->relay->has_group(job->server, job->group_id))
         return OX_FINISH(s, OX_E_NOT_ALLOWED);
-    if (ox_json_text_is(group, "type", "share"))
+    job->change.consumed = true;
+    if (admin_group_shares(group))
         return OX_FINISH(s, OX_E_CONFLICT);
     if (ox_json_int(group, "memberCount") > 0)
         return OX_FINISH(s, OX_E_BUSY);

@@ -1,9 +1,15 @@
-// handlers.h - the handlers of this folder that the console's routes name. docs/console.md describes them.
+// handlers.h - the handlers of this folder that the route tables of other files name.
 #ifndef ADMIN_KAFKA_HANDLERS_H
 #define ADMIN_KAFKA_HANDLERS_H
 
 #include "admin/rest/request.h"
 
+#define GROUP_SEGMENT 4 // admin/v2/kafka/groups/GROUP
+
+// Answers with {configs} of a group.
+void admin_describe_group_configs(struct admin_request *r);
+// Applies the body {configs, reset} to a group, completely or not at all, and answers likewise.
+void admin_configure_group(struct admin_request *r);
 // Answers with a page of the groups that the caller may describe.
 void admin_search_groups(struct admin_request *r);
 // For a reader that is no member of its group. The body is {topic, commits?: [{partition, offset, previous}]}. Answers

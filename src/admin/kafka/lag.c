@@ -1,20 +1,26 @@
 // lag.c - collecting and printing the metrics of groups.
 #include "admin/kafka/lag.h"
 
+#include <string.h>
+
 #include "admin/kafka/bounds.h"
 #include "admin/kafka/listener.h"
 #include "kafka/groups/manage.h"
+#include "kafka/share/share.h"
 #include "kafka/topics/catalog.h"
 
 #define PATIENCE_NS (2 * OX_SEC) // a broker that does not answer must not fail the whole scrape
 #define COLLECTIONS_MAX 8
+#define DELIVERIES "oxbow_kafka_share_deliveries_total"
 
 struct admin_lag {
     struct ox_admin *admin;
     struct ox_kafka_groups_report report;
+    struct ox_kafka_groups_report shares; // waits for other brokers, which must not hold up the other groups
     struct admin_bounds bounds;
     struct ox_list waiters; // for the end of the collection
-    bool running, wanted;
+    unsigned running;       // operations
+    bool wanted;
 };
 
 static const struct family {
@@ -29,8 +35,12 @@ static const struct family {
      "Offsets that the group has yet to read, and that are in the last quarter of their retention.", "expiring", false},
     {"oxbow_kafka_group_expired_records",
      "Offsets that were deleted before the group read them, until it commits a later one.", "expired", false},
-    {"oxbow_kafka_group_partition_lag", "Log end offset minus committed offset.", "lag", true},
-    {"oxbow_kafka_group_partition_offset", "Committed offset.", "offset", true},
+    {"oxbow_kafka_share_in_flight_records", "Records that the members of a share group hold.", "inFlight", false},
+    {"oxbow_kafka_share_exhausted_records",
+     "Records that a share group has given up at its delivery limit, since its offsets were last reset.", "exhausted", false},
+    {"oxbow_kafka_group_partition_lag",
+     "Log end offset minus committed offset; for a share group, the unfinished offsets.", "lag", true},
+    {"oxbow_kafka_group_partition_offset", "Committed offset; for a share group, the first unfinished one.", "offset", true},
 };
 
 static void lag_release(struct admin_lag *lag)
@@ -39,24 +49,46 @@ static void lag_release(struct admin_lag *lag)
         return;
     lag->admin->lag_collections--;
     json_decref(lag->report.groups);
+    json_decref(lag->shares.groups);
     admin_bounds_fini(&lag->bounds);
     ox_free(lag);
 }
 
-static void lag_bounded(struct ox_op *op)
+static void lag_finish_part(struct admin_lag *lag)
 {
-    struct admin_lag *lag = CONTAINER_OF(op, struct admin_lag, bounds.op);
-    lag->running = false;
+    if (--lag->running)
+        return;
     ox_op_finish_all(&lag->waiters, OX_OK);
     ox_kafka_release(lag->admin->kafka);
     lag_release(lag);
 }
 
+static void lag_bounded(struct ox_op *op)
+{
+    lag_finish_part(CONTAINER_OF(op, struct admin_lag, bounds.op));
+}
+
+static void lag_surveyed(struct ox_op *op)
+{
+    lag_finish_part(CONTAINER_OF(op, struct admin_lag, shares.op));
+}
+
 static void lag_reported(struct ox_op *op)
 {
     struct admin_lag *lag = CONTAINER_OF(op, struct admin_lag, report.op);
-    OX_JSON_EACH(lag->report.groups, group)
+    bool has_shares = false;
+    OX_JSON_EACH(lag->report.groups, group) {
         admin_bounds_want(&lag->bounds, json_object_get(group, "partitions"));
+        if (admin_group_shares(group)) {
+            json_object_del(group, "partitions");
+            has_shares = true;
+        }
+    }
+    if (has_shares) {
+        lag->running++;
+        ox_op_init(&lag->shares.op, op->loop, lag_surveyed, "admin.lag.shares");
+        ox_kafka_groups_report(lag->admin->kafka, &lag->shares);
+    }
     ox_op_init(&lag->bounds.op, op->loop, lag_bounded, "admin.lag.bounds");
     admin_bounds_start(lag->admin->kafka, &lag->bounds);
 }
@@ -80,8 +112,9 @@ struct admin_lag *admin_lag_begin(struct ox_admin *admin)
     struct admin_lag *lag = ox_malloc_raw(sizeof *lag);
     *lag = (struct admin_lag){
         .admin = admin,
-        .report = {.detailed = true, .groups = json_array()},
-        .running = true,
+        .report = {.detailed = true, .shares = OX_SHARES_CACHED, .groups = json_array()},
+        .shares = {.detailed = true, .shares = OX_SHARES_ONLY, .groups = json_array()},
+        .running = 1,
         .wanted = true,
     };
     ox_list_init(&lag->waiters);
@@ -97,13 +130,25 @@ ox_step admin_lag_await(struct admin_lag *lag, struct ox_seq *s, ox_step_fn next
     return lag && lag->running ? OX_PARK(s, &lag->waiters, PATIENCE_NS, next) : OX_GOTO(s, next);
 }
 
+// Gives their partitions to the share groups whose owners have answered by now.
+static void lag_merge_shares(const struct admin_lag *lag)
+{
+    json_auto_t *by_id = json_object();
+    OX_JSON_EACH(lag->shares.groups, group)
+        json_object_set(by_id, ox_json_text(group, "group"), group);
+    OX_JSON_EACH(lag->report.groups, group)
+        json_object_update(group, json_object_get(by_id, ox_json_text(group, "group")));
+}
+
 bool admin_lag_is_complete(const struct ox_admin *admin, const struct admin_lag *lag)
 {
     if (!lag)
         return !groups_may_exist(admin->kafka);
     bool complete = !lag->running && lag->report.op.err == OX_OK;
+    lag_merge_shares(lag);
     OX_JSON_EACH(lag->report.groups, group) {
         const json_t *rows = json_object_get(group, "partitions");
+        complete &= admin_group_is_known(group);
         OX_JSON_EACH(rows, row) {
             struct admin_bound bound;
             complete &= !json_object_get(row, "offset") || admin_bounds_find(&lag->bounds, ox_json_text(row, "topic"),
@@ -114,10 +159,11 @@ bool admin_lag_is_complete(const struct ox_admin *admin, const struct admin_lag 
 }
 
 // If a partition's leader has not answered, a sum above 0 is still worth an alert, but 0 would be a guess.
+// So would "expired" for a share group, whose start follows that of the log.
 static void lag_add_expiry(const struct admin_lag *lag, json_t *group)
 {
     int64_t expiring = 0, expired = 0;
-    bool complete = true;
+    bool complete = admin_group_is_known(group);
     json_t *rows = json_object_get(group, "partitions");
     OX_JSON_EACH(rows, row) {
         if (!json_object_get(row, "offset"))
@@ -129,12 +175,13 @@ static void lag_add_expiry(const struct admin_lag *lag, json_t *group)
             continue;
         }
         int64_t offset = ox_json_int(row, "offset"), next = OX_MAX(offset, bound.start);
+        int64_t old = OX_MAX(OX_MIN(bound.expiring, bound.records_end) - next, 0);
         expired += admin_bound_expired(&bound, offset);
-        expiring += OX_MAX(OX_MIN(bound.expiring, bound.records_end) - next, 0);
+        expiring += OX_MIN(old, ox_json_int(row, "lag"));
     }
     if (complete || expiring)
         json_object_set_new(group, "expiring", json_integer(expiring));
-    if (complete || expired)
+    if ((complete || expired) && !admin_group_shares(group))
         json_object_set_new(group, "expired", json_integer(expired));
 }
 
@@ -161,6 +208,7 @@ void admin_lag_end(struct admin_lag *lag, struct ox_str *page, bool by_partition
     if (!lag)
         return;
     const json_t *groups = lag->report.groups;
+    lag_merge_shares(lag);
     OX_JSON_EACH(groups, group) {
         admin_bounds_add_lag(&lag->bounds, group);
         lag_add_expiry(lag, group);
@@ -174,4 +222,30 @@ void admin_lag_end(struct admin_lag *lag, struct ox_str *page, bool by_partition
     }
     lag->wanted = false;
     lag_release(lag);
+}
+
+static void deliveries_print(void *context, const struct ox_share_statistics *s)
+{
+    static const char *const outcomes[] = {"accepted", "released", "rejected", "timed_out"};
+    const uint64_t counts[] = {s->accepted, s->released, s->rejected, s->expired};
+    struct ox_str *page = context;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str id = {0};
+    ox_metric_escape(&id, s->group);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_topic_name_partitions_path(&s->topic->name);
+    OX_CLEANUP(ox_free_ptr)
+    char *topic = ox_kafka_name_from_node(strrchr(path, '/') + 1);
+    if (!page->len)
+        ox_str_adds(page, "# HELP " DELIVERIES
+                          " Deliveries to a share group that have ended, since the partition was loaded.\n"
+                          "# TYPE " DELIVERIES " counter\n");
+    for (size_t i = 0; topic && i < OX_COUNT(counts); i++)
+        ox_str_addf(page, DELIVERIES "{group=\"%s\",topic=\"%s\",partition=\"%d\",outcome=\"%s\"} %llu\n", ox_str_get(&id),
+                    topic, OX_MAX(s->topic->name.partition, 0), outcomes[i], (unsigned long long)counts[i]);
+}
+
+void admin_lag_add_deliveries(struct ox_str *page, const struct ox_topic *t)
+{
+    ox_share_visit(t, deliveries_print, page);
 }

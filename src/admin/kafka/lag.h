@@ -1,4 +1,4 @@
-// lag.h - the metrics of the groups that this broker coordinates.
+// lag.h - the metrics of the groups that this broker coordinates, and of its deliveries to share groups.
 #ifndef ADMIN_KAFKA_LAG_H
 #define ADMIN_KAFKA_LAG_H
 
@@ -16,5 +16,7 @@ bool admin_lag_is_complete(const struct ox_admin *admin, const struct admin_lag 
 // Appends what is known by now, and gives the collection up. A lag that is not known has no line.
 // With `by_partition`, it also prints the series of each group's partitions.
 void admin_lag_end(struct admin_lag *lag, struct ox_str *page, bool by_partition);
+// Appends the counters of a loaded partition's share groups. `page` must hold nothing but what earlier calls have added.
+void admin_lag_add_deliveries(struct ox_str *page, const struct ox_topic *t);
 
 #endif

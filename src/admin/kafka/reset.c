@@ -55,7 +55,7 @@ bool admin_reset_parse(struct admin_request *r, struct admin_reset *reset)
     if (!admin_body(r, &body))
         return false;
     OX_JSON_MEMBERS(body, name, value) {
-        if (strcmp(name, "execute") == 0 || strcmp(name, "allTopics") == 0) {
+        if (strcmp(name, "execute") == 0 || strcmp(name, "allTopics") == 0 || strcmp(name, "share") == 0) {
             mistake = json_is_boolean(value) ? NULL : "must be true or false";
         } else if (strcmp(name, "topics") == 0) {
             mistake = json_array_size(value) ? NULL : "must be a list of topics";
@@ -120,6 +120,11 @@ bool admin_reset_select(struct admin_request *r, struct admin_reset *reset, cons
             return false;
     OX_JSON_EACH(json_object_get(group, "partitions"), row) {
         json_t *selected = selection_row(selection, ox_json_text(row, "topic"), ox_json_int(row, "partition"), !topics);
+        if (selected && reset->kind == RESET_SHIFT && ox_json_true(row, "unavailable")) {
+            admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the start in partition %lld of %s cannot be read; no offset was changed",
+                       ox_json_int(row, "partition"), ox_json_text(row, "topic"));
+            return false;
+        }
         if (selected && json_object_get(row, "offset"))
             json_object_set(selected, "offset", json_object_get(row, "offset"));
     }

@@ -260,6 +260,8 @@ static ox_step walk_begin(struct ox_seq *s)
     m->gauges = ox_gauges_new(m->admin->shard);
     if (m->admin->shard->config.replication.metrics)
         m->gauges->add_replicators = stats_replication_gauges;
+    if (m->admin->kafka && m->admin->shard->config.metrics_topics)
+        m->gauges->add_text = admin_lag_add_deliveries;
     if (!m->admin->process)
         return OX_GOTO(s, walk_topics);
     ox_seq_bind(s, &m->job.op, "metrics.process");

@@ -475,6 +475,8 @@ static void walk_end_topic(struct ox_gauges *g)
     producers_put(g);
     if (g->add_replicators)
         g->add_replicators(g, w->topic);
+    if (g->add_text)
+        g->add_text(&g->text, w->topic);
     log_put(g);
     walk_let_go(w);
 }

@@ -6,9 +6,9 @@
 #include "broker/core/shard.h"
 #include "gen/metric_columns.h"
 
-#define OX_GAUGE_TABLES(X)   \
-    X(broker, BROKER)        \
-    X(namespaces, NAMESPACE) \
+#define OX_GAUGE_TABLES(X)     \
+    X(broker, BROKER)          \
+    X(namespaces, NAMESPACE)   \
     X(replicators, REPLICATOR) \
     X(topics, TOPIC) X(subscriptions, SUBSCRIPTION) X(consumers, CONSUMER) X(producers, PRODUCER) X(logs, LOG)
 
@@ -22,6 +22,8 @@ struct ox_gauges {
     struct gauges_walk *walk; // private: until it is over
     // public, may be NULL: called for each topic, to fill rows from ox_gauges_replicator_row
     void (*add_replicators)(struct ox_gauges *g, const struct ox_topic *t);
+    // public, may be NULL: called for each topic, to append to `text`
+    void (*add_text)(struct ox_str *text, const struct ox_topic *t);
 };
 
 // Begins a walk over the topics that are loaded. To be given to ox_gauges_free.

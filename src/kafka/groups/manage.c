@@ -113,7 +113,8 @@ json_t *groups_report_one(const struct group *g, bool detailed)
 
 static void report_group(struct ox_kafka_report_part *part, const struct group *g)
 {
-    json_array_append_new(part->groups, groups_report_one(g, part->report->detailed));
+    if (g->ops->shares || part->report->shares != OX_SHARES_ONLY)
+        json_array_append_new(part->groups, groups_report_one(g, part->report->detailed));
 }
 
 static void report_collect(struct ox_kafka_task *t)
@@ -131,7 +132,7 @@ static void report_collect(struct ox_kafka_task *t)
 static void report_run(struct ox_kafka_task *t)
 {
     const struct ox_kafka_groups_report *report = CONTAINER_OF(t, struct ox_kafka_report_part, task)->report;
-    if (report->detailed)
+    if (report->detailed && report->shares != OX_SHARES_CACHED)
         share_survey(t, report->group_id, report_collect);
     else
         report_collect(t);
@@ -172,6 +173,7 @@ static void change_share_done(struct share_job *job)
         failed |= job->rows.items[i].error != OX_KAFKA_NONE;
     if (failed)
         change->err = job->error == OX_KAFKA_NON_EMPTY_GROUP ? OX_E_BUSY : OX_E_TOPIC_FENCED;
+    change->is_partial = change->err == OX_E_TOPIC_FENCED;
     ox_kafka_task_resume(&change->task);
 }
 
@@ -195,10 +197,12 @@ static void change_run(struct ox_kafka_task *t)
         change->err = OX_E_NOT_ALLOWED;
     } else if (g && group_size(g) > 0) {
         change->err = OX_E_BUSY;
-    } else if (g && g->ops->shares && change->consumed) {
+    } else if (g && (g->ops->shares ? change->consumed : change->shares)) {
         change->err = OX_E_CONFLICT;
-    } else if (g && g->ops->shares) {
-        change_share(change, g);
+    } else if (change->shares && !roster_id_is_valid(change->group_id)) {
+        change->err = OX_E_INVALID;
+    } else if (g ? g->ops->shares : change->shares) {
+        change_share(change, roster_claim_group(t->log->state, change->group_id));
     } else if (change->delete) {
         change->err = groups_delete(g) ? OX_E_NOT_FOUND : OX_OK;
     } else {

@@ -18,6 +18,11 @@ struct ox_kafka_groups_report {
     const char *group_id; // in: borrowed until done; NULL for all groups
     bool detailed;        // in: with "members" and "partitions"
     json_t *groups;       // in: the array to append to
+    enum {
+        OX_SHARES_ASKED,  // a detailed report waits for the owners of the share groups' partitions
+        OX_SHARES_ONLY,   // likewise, and other groups are left out
+        OX_SHARES_CACHED, // it does not ask them, so those figures can be of any age
+    } shares;             // in
     struct ox_kafka_report_part {
         struct ox_kafka_task task;
         struct ox_kafka_groups_report *report;
@@ -34,7 +39,8 @@ json_t *groups_report_one(const struct group *g, bool detailed);
 
 // Changes a group that has no members, completely or not at all. A share group changes partition by partition.
 // Errors: BUSY (it has members), NOT_ALLOWED (its home is a mirror's source), NOT_FOUND (no group to delete),
-// TOPIC_FENCED (the coordinator or a partition's owner is unavailable), CONFLICT (`consumed` with a share group).
+// TOPIC_FENCED (the coordinator or a partition's owner is unavailable), CONFLICT (`consumed` with a share group, or
+// `shares` with another), INVALID (no share group can have this id).
 struct ox_kafka_group_change {
     struct ox_op op;
     const char *group_id; // in: borrowed until done
@@ -43,6 +49,8 @@ struct ox_kafka_group_change {
     const struct oxk_offsets_record *offsets;
     size_t n_offsets;
     bool consumed;             // in: the offsets are a reader's progress, which is not logged as a reset
+    bool shares;               // in: the group must be a share group, or is created as one
+    bool is_partial;           // result: a share group has failed to change, but some of its partitions may have
     struct ox_kafka_task task; // private
     enum ox_err err;           // private
 };

@@ -1,4 +1,4 @@
-// groups.c - prints Kafka's consumer groups.
+// groups.c - prints Kafka's consumer groups and share groups.
 #include "oxbowctl/verbs/verbs.h"
 
 // Adds a row with these members for each element of an array, and prints the table.
@@ -16,15 +16,36 @@ void ctl_show_groups(const json_t *groups)
     rows_print(&table, groups, "group type state memberCount coordinator lag");
 }
 
-void ctl_show_group(const json_t *group)
+static void group_print_deliveries(const json_t *group)
 {
-    struct ctl_table summary = {0}, partitions = {0}, members = {0};
+    struct ctl_table summary = {0}, partitions = {0};
+    CTL_TABLE_HEAD(&summary, "GROUP", "TYPE", "STATE", "LAG", "IN-FLIGHT", "REACHED-LIMIT", "COORDINATOR");
+    ctl_table_members(&summary, group, "group type state lag inFlight exhausted coordinator");
+    ctl_table_print(&summary, stdout);
+    putchar('\n');
+    CTL_TABLE_HEAD(&partitions, "TOPIC", "PARTITION", "START", "END", "LAG", "IN-FLIGHT", "REACHED-LIMIT", "MEMBERS");
+    rows_print(&partitions, json_object_get(group, "partitions"),
+               "topic partition offset logEndOffset lag inFlight exhausted memberCount");
+}
+
+static void group_print_offsets(const json_t *group)
+{
+    struct ctl_table summary = {0}, partitions = {0};
     CTL_TABLE_HEAD(&summary, "GROUP", "TYPE", "STATE", "ASSIGNOR", "LAG", "COORDINATOR");
     ctl_table_members(&summary, group, "group type state assignor lag coordinator");
     ctl_table_print(&summary, stdout);
     putchar('\n');
     CTL_TABLE_HEAD(&partitions, "TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER");
     rows_print(&partitions, json_object_get(group, "partitions"), "topic partition offset logEndOffset lag member");
+}
+
+void ctl_show_group(const json_t *group)
+{
+    struct ctl_table members = {0};
+    if (ox_json_text_is(group, "type", "share"))
+        group_print_deliveries(group);
+    else
+        group_print_offsets(group);
     if (ox_json_int(group, "memberCount")) {
         putchar('\n');
         CTL_TABLE_HEAD(&members, "MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS");
@@ -39,11 +60,21 @@ void ctl_show_group(const json_t *group)
         ctl_warn("the lag is incomplete: a partition could not be loaded, or a broker did not answer");
 }
 
+void ctl_show_group_configs(const json_t *answer)
+{
+    struct ctl_table table = {0};
+    CTL_TABLE_HEAD(&table, "CONFIG", "VALUE", "SOURCE");
+    rows_print(&table, json_object_get(answer, "configs"), "name value source");
+}
+
 void ctl_show_group_reset(const json_t *plan)
 {
     struct ctl_table table = {0};
     CTL_TABLE_HEAD(&table, "TOPIC", "PARTITION", "OLD-OFFSET", "NEW-OFFSET");
     rows_print(&table, json_object_get(plan, "partitions"), "topic partition offset newOffset");
+    if (ox_json_true(plan, "share"))
+        ctl_print_line(
+            "A share group receives every record from its new offsets on, including those that it has finished.");
     if (!ox_json_true(plan, "executed"))
         ctl_print_line("This was a dry run. Add --execute to commit these offsets.");
 }

@@ -45,6 +45,8 @@ void ctl_show_decision(const json_t *decision);
 void ctl_show_groups(const json_t *groups);
 // Prints one group with its partitions and members.
 void ctl_show_group(const json_t *group);
+// Prints the configs of a group.
+void ctl_show_group_configs(const json_t *answer);
 // Prints the old and new offsets of a reset.
 void ctl_show_group_reset(const json_t *plan);
 

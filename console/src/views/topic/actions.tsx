@@ -1,6 +1,7 @@
 // The dialogs of a topic: publishing, and resets with their preview.
 import { useState } from "preact/hooks";
 import { get, path, send } from "../../api/client";
+import { type Group, isShare } from "../../api/groups";
 import {
   fullName,
   getKafkaTopic,
@@ -146,7 +147,8 @@ export function ResetSubscription({ topic, name }: { topic: Topic; name: string 
 }
 
 /** `topic` is the Kafka name. */
-export function ResetGroup({ topic, name }: { topic: string; name: string }) {
+export function ResetGroup({ topic, group }: { topic: string; group: Group }) {
+  const name = group.group;
   type Plan = { partitions: { offset?: number | null; newOffset: number }[] };
   const reset = (timestamp: number, execute: boolean) =>
     send<Plan>("POST", path`kafka/groups/${name}/reset-offsets`, { topics: [topic], timestamp, execute });
@@ -169,6 +171,8 @@ export function ResetGroup({ topic, name }: { topic: string; name: string }) {
       run={(time) => reset(time, true)}
     >
       Stop the group's consumers first. Partitions without a committed offset are reset too, but not counted below.
+      {isShare(group) &&
+        " The counts are from its start offsets. Records that it has finished beyond the new ones return too."}
     </Reset>
   );
 }

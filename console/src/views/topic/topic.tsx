@@ -61,7 +61,7 @@ function Groups({ topic, params, cluster }: TopicProps & { topic: Topic }) {
   const name = kafkaName(topic);
   const reset: Column<Group> = [
     "",
-    (row) => <Opens dialog={<ResetGroup topic={name} name={row.group} />}>Reset</Opens>,
+    (row) => <Opens dialog={<ResetGroup topic={name} group={row} />}>Reset</Opens>,
     "actions",
   ];
   return (
