@@ -335,7 +335,8 @@ void ctl_show_verify(const json_t *verify)
     if (json_array_size(bad) == 0)
         printf("every ledger matches what was moved\n");
     else
-        printf("%zu differ from what was moved: do not clean up; see the guide (docs/switching-storage.md)\n",
+        printf("%zu differ from what was moved, or could not be read: do not clean up; see the guide "
+               "(docs/switching-storage.md)\n",
                json_array_size(bad));
 }
 
