@@ -19,10 +19,10 @@ static struct share_acks *part_get_acks(struct share_part *part)
 static bool acks_append(struct share_exchange *x, struct share_acks *acks, struct share_ack ack)
 {
     struct share_ack *last = acks->count ? &acks->items[acks->count - 1] : NULL;
-    if ((last && ack.first < last->end) || x->ack_count >= ACKS_MAX)
+    if ((acks->count && ack.first < last->end) || x->ack_count >= ACKS_MAX)
         return false;
     acks->renews |= ack.type == SHARE_RENEW;
-    if (last && last->end == ack.first && last->type == ack.type) {
+    if (acks->count && last->end == ack.first && last->type == ack.type) {
         last->end = ack.end;
     } else {
         *OX_APPEND(acks->items, acks->count, acks->cap) = ack;

@@ -123,7 +123,7 @@ int64_t share_queue_available(struct share_queue *q)
 static void delivery_add(struct share_delivery *d, struct ox_share_range range)
 {
     struct ox_share_range *last = d->range_count ? &d->ranges[d->range_count - 1] : NULL;
-    if (last && last->last + 1 == range.first && last->deliveries == range.deliveries)
+    if (d->range_count && last->last + 1 == range.first && last->deliveries == range.deliveries)
         last->last = range.last;
     else
         *OX_APPEND(d->ranges, d->range_count, d->range_cap) = range;
