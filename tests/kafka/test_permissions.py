@@ -53,6 +53,7 @@ def requests(api, version, name, topic_id):
         "CreateAcls": {"creations": [acl("bob", "READ", "topic", name)]},
         "DeleteAcls": {"filters": [EVERYTHING | {"principal_filter": "User:bob"}]},
         "AlterUserScramCredentials": {"deletions": [], "upsertions": [credential(name)]},
+        "ShareGroupHeartbeat": {"member_id": "member"},
         "ListConfigResources": {"resource_types": []},
     }.get(api, {})
     if api.endswith("Configs"):
@@ -117,6 +118,10 @@ def test_each_permission_is_needed_and_together_they_suffice(secured, admin, top
     topic_id = admin.create_topic(topic)
     if api in ("OffsetDelete", "OffsetFetch"):
         admin.create_group(topic, topic)
+    if api.endswith("ShareGroupOffsets"):
+        admin.call("FindCoordinator", 3, key=topic)
+        reset = filled(MESSAGES["AlterShareGroupOffsetsRequest"], topic, topic_id)
+        wait_for(lambda: not admin.call("AlterShareGroupOffsets", 0, **reset).error_code, "a share group", 60)
 
     def verdict(user, fields):
         with secured.connect(user) as client:

@@ -5,6 +5,7 @@ import uuid
 
 import pytest
 from group_requests import Classic, Group, Modern, set_configs
+from kafka_server import Kafka
 from protocol import Error
 from transactor import batch
 
@@ -164,7 +165,7 @@ def test_the_topic_grows_and_is_deleted_and_created_again(queue):
     assert not queue.admin.call("CreatePartitions", 3, topics=topics, timeout_ms=60000).results[0].error_code
     queue.produce(4)
     worker.await_count(5)
-    assert queue.start(4) == 0
+    assert queue.start(4) == (1 if isinstance(queue.server, Kafka) else 0)  # Kafka skips the first record
     assert not queue.admin.call("DeleteTopics", 5, topic_names=[queue.name], timeout_ms=60000).responses[0].error_code
     worker.await_count(0)
     assert queue.progress() == {}

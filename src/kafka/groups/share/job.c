@@ -304,17 +304,18 @@ struct survey {
 static void survey_advance(struct ox_op *op)
 {
     struct survey *v = CONTAINER_OF(op, struct survey, job.op);
+    struct ox_kafka_task *t = v->task;
     ox_free(v->job.rows.items);
-    if (v->next < v->groups.count && ox_state_is_open(v->task->log)) {
+    if (v->next < v->groups.count && ox_state_is_open(t->log)) {
         v->job = (struct share_job){.verb = SHARE_DESCRIBE, .group_id = v->groups.pairs[v->next++].key, .whole = true};
-        ox_op_init(op, v->task->server->shard->loop, survey_advance, "kafka.share.survey");
-        v->task->parked = true;
-        share_job_start(v->task->server, &v->job);
+        ox_op_init(op, t->server->shard->loop, survey_advance, "kafka.share.survey");
+        t->parked = true;
+        share_job_start(t->server, &v->job);
         return;
     }
-    v->run_rest(v->task);
-    if (v->task->parked)
-        ox_kafka_task_resume(v->task);
+    v->run_rest(t);
+    if (t->parked)
+        ox_kafka_task_resume(t);
     ox_kv_fini(&v->groups);
     ox_free(v);
 }
