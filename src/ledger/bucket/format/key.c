@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
+
 #define WRITTEN_MAGIC "OXW"
 
 // A capital letter stands for a number: the Journal, the Ledger id, its Nonce, an Entry, a Sequence or an Attempt.
@@ -92,6 +94,11 @@ struct bp_key bp_key_parse(const char *text)
             return key;
     }
     return (struct bp_key){.kind = BP_KEY_OTHER};
+}
+
+bool bp_key_is_probe(const char *text)
+{
+    return ox_starts_with(text, "probe/") || strstr(text, BP_EXPIRY_PROBE);
 }
 
 bool bp_end_is_noted(const struct ox_kv *custom)

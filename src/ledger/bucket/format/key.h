@@ -43,6 +43,8 @@ enum bp_key_kind {
     BP_KEY_OTHER,
 };
 
+#define BP_EXPIRY_PROBE "expiry-probe-" // in the keys of test objects, which can be in any folder
+
 // Members that do not apply to the kind are 0.
 struct bp_key {
     enum bp_key_kind kind;
@@ -56,6 +58,8 @@ struct bp_key {
 void bp_key_format(char text[BP_KEY_BYTES], struct bp_key key);
 // Gives BP_KEY_OTHER unless bp_key_format writes exactly this text.
 struct bp_key bp_key_parse(const char *text);
+// True for a test object of bucket/check.h or place/lifecycle.c.
+bool bp_key_is_probe(const char *text);
 // True if a ledger with this custom metadata gets an end note. A compacted ledger is of use only if it was finished,
 // which its entries do not show.
 bool bp_end_is_noted(const struct ox_kv *custom);

@@ -12,6 +12,7 @@
 #include "base/encoding/crc32c.h"
 #include "base/text.h"
 #include "ledger/bucket/core/lease.h"
+#include "ledger/bucket/format/key.h"
 #include "ledger/bucket/place/parts.h"
 #include "metastore/settle.h"
 
@@ -224,11 +225,11 @@ static ox_step identify_listed(struct ox_seq *s)
         return identify_fail(y, s->err, y->call.why);
     for (size_t i = 0; i < y->call.object_count; i++) {
         const char *key = y->call.objects[i].key;
-        if (bp_lifecycle_is_probe(key))
+        if (bp_key_is_probe(key))
             continue;
         if (ox_starts_with(key, CLAIM_PREFIX)) {
             y->contested |= y->stage == STAGE_ANNOUNCED && strcmp(key, y->claim_key) != 0;
-        } else if (!ox_starts_with(key, "probe/")) {
+        } else {
             y->stage = STAGE_FOUND_OBJECTS;
             return OX_GOTO(s, identify_get); // another broker may just have created the identity
         }

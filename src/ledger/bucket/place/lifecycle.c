@@ -9,11 +9,11 @@
 
 #include "base/text.h"
 #include "bucket/retry.h"
+#include "ledger/bucket/format/key.h"
 #include "ledger/bucket/place/parts.h"
 
 #define WATCH_INTERVAL_NS (300 * OX_SEC)
 #define BEGINNINGS BP_IDENTITY_KEY " claim/ a/ c/ d/ h/ j/ m/ n/"
-#define PROBE_NAME "expiry-probe-"
 #define EXPIRES_WHY                                                                                                   \
     "a lifecycle rule of the bucket expires objects under this prefix, which destroys messages; remove the rule, or " \
     "limit it to other prefixes"
@@ -51,11 +51,6 @@ static char *expiring_key(const struct bp_place *p)
 
 // ---- an empty prefix
 
-bool bp_lifecycle_is_probe(const char *key)
-{
-    return strstr(key, PROBE_NAME) != NULL;
-}
-
 static ox_step probe_put(struct ox_seq *s);
 
 static ox_step probe_delete(struct ox_seq *s)
@@ -89,7 +84,7 @@ static ox_step probe_put(struct ox_seq *s)
     OX_CLEANUP(ox_free_ptr)
     char *zeros = ox_malloc(bytes);
     v->zeros = ox_buf_copy(zeros, bytes);
-    snprintf(v->probe, sizeof v->probe, "%s" PROBE_NAME "%016" PRIx64, kind->beginning, bp_random(p));
+    snprintf(v->probe, sizeof v->probe, "%s" BP_EXPIRY_PROBE "%016" PRIx64, kind->beginning, bp_random(p));
     v->call.key = v->probe;
     v->call.traffic = OX_BUCKET_BACKGROUND;
     ox_seq_bind(s, &v->call.op, "bucket.lifecycle.put");

@@ -16,8 +16,6 @@ void bp_identity_prove(struct bp_place *p, struct ox_op *op, char ret[OX_IDENTIT
 // Checks that no rule would expire the objects of an empty prefix. `why` is borrowed until `op` is done.
 // Errors: BUCKET_MISCONFIGURED, and those of the bucket.
 void bp_lifecycle_admit(struct bp_place *p, struct ox_op *op, char why[OX_BUCKET_PLACE_WHY_BYTES]);
-// True for the key of one of its test objects.
-bool bp_lifecycle_is_probe(const char *key);
 // Checks the rules now, and every five minutes until the place closes.
 void bp_lifecycle_watch(struct bp_place *p);
 

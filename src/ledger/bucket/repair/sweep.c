@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/text.h"
 #include "io/age.h"
 #include "ledger/bucket/core/edit.h"
 #include "ledger/bucket/core/lease.h"
@@ -236,7 +235,7 @@ static ox_step sweep_object(struct ox_seq *s)
     if (w->key.kind == BP_KEY_JOURNAL || w->key.kind == BP_KEY_CUT || w->key.kind == BP_KEY_TRIMMED ||
         w->key.kind == BP_KEY_FAST || w->key.kind == BP_KEY_WHOLE)
         return journal_read_node(w);
-    return w->key.kind == BP_KEY_DELETED || ox_starts_with(object->key, "probe/") ? sweep_discard(w) : sweep_keep(w);
+    return w->key.kind == BP_KEY_DELETED || bp_key_is_probe(object->key) ? sweep_discard(w) : sweep_keep(w);
 }
 
 static ox_step sweep_list(struct ox_seq *s)

@@ -54,11 +54,12 @@ static void test_old_objects_of_no_ledger_are_deleted(void **state)
     store(r, ORPHAN);
     store(r, "c/98-0000000000000001/end-5");
     store(r, "probe/1");
+    store(r, "j/expiry-probe-0123456789abcdef");
     store(r, "c/holiday-photo");
     assert_int_equal(sweep(r, DAY_NS - 60 * OX_SEC), OX_OK);
-    assert_int_equal(count(r, ORPHAN) + count(r, "probe/") + count(r, "c/98"), 3);
+    assert_int_equal(count(r, ORPHAN) + count(r, "probe/") + count(r, "c/98") + count(r, "j/expiry"), 4);
     assert_int_equal(sweep(r, 60 * OX_SEC), OX_OK);
-    assert_int_equal(count(r, ORPHAN) + count(r, "probe/") + count(r, "c/98"), 0);
+    assert_int_equal(count(r, ORPHAN) + count(r, "probe/") + count(r, "c/98") + count(r, "j/expiry"), 0);
     assert_int_equal(count(r, "c/holiday-photo") + count(r, "identity") + count(r, "m/ours/"), 3);
     assert_int_equal(rig_verify(r, 1, 99), 20);
     assert_int_equal(rig_verify(r, 1, 1), 20);
