@@ -17,3 +17,9 @@ const char *ox_bucket_scheme_find(const char *uri)
 {
     return schemes[ox_bucket_scheme_of(uri)];
 }
+
+bool ox_bucket_uri_is_redirected(const char *given, const char *completed, const char *known)
+{
+    const char *added = strstr(completed, "?endpoint="), *own = strstr(known, "?endpoint=");
+    return added && !strstr(given, "endpoint=") && (!own || strncmp(added, own, strcspn(added, "&") + 1) != 0);
+}

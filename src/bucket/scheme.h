@@ -1,6 +1,8 @@
-// scheme.h - tells the URI of a bucket from that of another storage.
+// scheme.h - tells the URI of a bucket from that of another storage, and compares endpoints.
 #ifndef BUCKET_SCHEME_H
 #define BUCKET_SCHEME_H
+
+#include <stdbool.h>
 
 enum ox_bucket_scheme { OX_BUCKET_S3, OX_BUCKET_GS, OX_BUCKET_AZBLOB, OX_BUCKET_SCHEMES };
 
@@ -8,5 +10,8 @@ enum ox_bucket_scheme { OX_BUCKET_S3, OX_BUCKET_GS, OX_BUCKET_AZBLOB, OX_BUCKET_
 enum ox_bucket_scheme ox_bucket_scheme_of(const char *uri);
 // A static text such as "s3://..." to show in place of a bucket's URI, or NULL if the text is not one.
 const char *ox_bucket_scheme_find(const char *uri);
+// True if the environment has added an endpoint to the URI `given`, and the storage at `known` has another.
+// `completed` is `given` in its canonical form.
+bool ox_bucket_uri_is_redirected(const char *given, const char *completed, const char *known);
 
 #endif

@@ -138,6 +138,24 @@ def test_variables_count_only_when_a_storage_is_new(new_broker, bucket):
     assert broker.restart().ctl("consume", "t").stdout == "kept\n"
 
 
+@pytest.mark.parametrize("through", ["register", "storageUrl"])
+def test_a_variable_does_not_move_a_storage_whose_uri_is_given_again(new_broker, bucket, proxy, through):
+    first, later = ({"AWS_ENDPOINT_URL_S3": url, "AWS_REGION": REGION} for url in (bucket.store.url, proxy.url))
+    setting, register = f"storageUrl=s3://{bucket.name}/oxbow", ("register", "bare", "--uri")
+    broker = new_broker.start(*SETTINGS, setting, env=first)
+    if through == "register":
+        for _ in range(2):
+            storage(broker, *register, f"s3://{bucket.name}/bare")
+        assert "endpoint=" in storage(broker.restart(env=later), *register, f"s3://{bucket.name}/bare", status=1)
+        assert not proxy.served
+        storage(broker, *register, bucket.uri("bare", endpoint=proxy.url))
+    else:
+        assert broker.stop() == 0
+        assert not broker.launch(*SETTINGS, f"{setting}?addressing=path", env=later).wait_ready()
+        assert "another endpoint" in broker.log() and not proxy.served
+        broker.start(env=first)
+
+
 @pytest.mark.soak
 def test_a_cluster_that_began_without_variables_ignores_them(kms_minio, new_broker):
     uri = f"s3://{kms_minio.new_bucket().name}/oxbow?endpoint={kms_minio.url}"

@@ -5,6 +5,7 @@
 
 #include "base/encoding/json.h"
 #include "bucket/s3/s3.h"
+#include "bucket/scheme.h"
 #include "metastore/subtree.h"
 #include "metastore/update.h"
 
@@ -28,6 +29,15 @@ static struct address *address_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct address, seq);
 }
 
+// True if only the environment asks for the endpoint of `uri`, which no earlier storageUrl has had.
+static bool address_is_redirected(const struct address *a, json_t *known, const char *uri)
+{
+    OX_JSON_MEMBERS(known, setting, earlier)
+        if (json_is_string(earlier) && !ox_bucket_uri_is_redirected(a->setting, uri, json_string_value(earlier)))
+            return false;
+    return known && !a->completed_registered;
+}
+
 // A cluster that exists and has no node has always used the setting as it stands, unless its registry says otherwise.
 static enum ox_err address_choose(struct ox_meta_update *u)
 {
@@ -38,6 +48,11 @@ static enum ox_err address_choose(struct ox_meta_update *u)
     const char *uri = ox_json_text_or(known, a->setting, is_literal ? a->literal.data : a->completed.data);
     if (!uri) {
         ox_str_addf(a->trouble, "storageUrl cannot be used: %s", ox_str_get(&a->why));
+        return OX_E_INVALID;
+    }
+    if (address_is_redirected(a, known, uri)) {
+        ox_str_adds(a->trouble, "storageUrl has changed, and AWS_* variables name another endpoint than this cluster "
+                                "has used: add endpoint= to storageUrl");
         return OX_E_INVALID;
     }
     ox_free(*a->uri);

@@ -4,6 +4,7 @@
 // records with which the broker starts as before, and a repeat of the same order finishes.
 #include <string.h>
 
+#include "bucket/scheme.h"
 #include "ledger/bucket/bucket_place.h"
 #include "move/storage/registry/registry_int.h"
 
@@ -259,6 +260,14 @@ void ox_storage_register(struct ox_storage *st, struct ox_storage_call *c, const
     char *canonical = registered ? ox_strdup(uri) : st->p.opener->canonical(st->p.opener, uri, &why);
     if (!canonical) {
         storage_call_fail(st, c, OX_E_INVALID, "the address \"%s\" cannot be used: %s", ox_storage_uri_shown(uri), why);
+        return;
+    }
+    const struct storage_place *p = storage_place_find(st, name);
+    if (p && storage_place_may_move(p, canonical) && ox_bucket_uri_is_redirected(uri, canonical, p->uri)) {
+        storage_call_fail(st, c, OX_E_CONFLICT,
+                          "%s is registered at %s, but AWS_* variables name another endpoint: add endpoint= to the URI",
+                          name, p->uri);
+        ox_free(canonical);
         return;
     }
     status = status && *status ? status : "STANDBY";
