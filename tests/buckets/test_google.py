@@ -43,6 +43,30 @@ def test_it_passes_the_conformance_suite(bucket, request, tmp_path):
     test_conformance.test_scenario_01_a_bucket_passes_the_conformance_suite(bucket, "lmdb", request, tmp_path)
 
 
+def test_rules_that_no_header_announces_are_found(google, bucket, new_broker):
+    def rule(*conditions, action="<Delete/>"):
+        text = "".join("<{0}>{1}</{0}>".format(*each.split("=")) for each in ("Age=30", *conditions))
+        return f"<Rule><Action>{action}</Action><Condition>{text}</Condition></Rule>"
+
+    broker, register = new_broker.start(*SETTINGS), ("register", "cloud", "--uri", bucket.uri())
+    for conditions in (
+        (),
+        ("MatchesPrefix=oxbow/c/", "MatchesPrefix=logs/"),
+        ("MatchesPrefix=<Prefix>logs/</Prefix><Prefix>ox</Prefix>",),
+        ("IsLive=true", "NumberOfNewerVersions=0", "MatchesSuffix=0", "MatchesSuffix=.log"),
+    ):
+        google.rules = rule(*conditions)
+        assert "expires objects" in storage(broker, *register, status=1)
+    harmless = (
+        *("MatchesPrefix=logs/", "MatchesPrefix=<Prefix>logs/</Prefix>\n", "MatchesSuffix=.log", "IsLive=false"),
+        *("NumberOfNewerVersions=1", "DaysSinceNoncurrentTime=0", "DaysSinceCustomTime=1"),
+    )
+    google.rules = "".join(map(rule, harmless)) + rule(action="<AbortIncompleteMultipartUpload/>")
+    assert "warning" not in storage(broker, *register)
+    google.rules += rule()
+    assert "expires objects" in storage(broker, "precheck", "cloud")
+
+
 def timeless(path, fields):
     """An hour is the default lifetime. The stand-in has compared an assertion's signature."""
     fields = {"lifetime": "3600s"} | {name: value for name, value in fields.items() if value}

@@ -35,6 +35,7 @@ class CloudServices(contextlib.AbstractContextManager):
         self.store, self.seconds = store, seconds
         self.asked: list[tuple[str, dict]] = []  # the path and the fields of each request for a token
         self.issued: list[str] = []
+        self.rules: str | None = None  # the lifecycle rules in XML; None refuses to show them
         self.key = rsa.generate_private_key(65537, 2048)
         self.subject_file = directory / "subject"
         self.subject_file.write_text(SUBJECT)
@@ -129,6 +130,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return 401, {}, b"<Error><Code>AuthenticationRequired</Code></Error>"
         if self.command == "POST" or any(name.startswith("x-amz-") for name in self.headers):
             return 400, {}, b"<Error><Code>NotImplemented</Code></Error>"
+        if query == "lifecycle=":
+            if services.rules is None:
+                return 403, {}, b"<Error><Code>AccessDenied</Code></Error>"
+            return 200, {}, f"<LifecycleConfiguration>{services.rules}</LifecycleConfiguration>".encode()
         if self.command == "DELETE" and services.store.call("HEAD", path).status == 404:  # S3 would say 204
             return 404, {}, b"<Error><Code>NoSuchKey</Code></Error>"
         more = {name: self.headers[name] for name in ("Range", "Content-MD5") if name in self.headers}

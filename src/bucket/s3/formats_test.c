@@ -202,6 +202,45 @@ static void test_source_is_the_one_that_is_configured(void **state)
     }
 }
 
+// The URL of the service for credentials, or else the refusal, contains `text`.
+static void assert_source(const char *address, const char *const *environment, const char *text)
+{
+    struct s3_uri uri = {.region = "us-east-2"}; // without an address, as for MSK
+    struct s3_source source = {0};
+    struct s3_keys keys = {0};
+    struct ox_str why = {0};
+    assert_true(!address || s3_uri_parse(address, &uri, &why) == OX_OK);
+    enum ox_err err = s3_source_select(&(struct ox_s3_options){.environment = environment}, &uri, &source, &keys, &why);
+    assert_int_equal(err, why.len ? OX_E_BUCKET_MISCONFIGURED : OX_OK);
+    assert_contains(why.len ? why.data : source.url.len ? source.url.data : "no URL", text);
+    s3_source_fini(&source);
+    ox_str_fini(&why);
+}
+
+static void test_sts_uses_fips_unless_the_bucket_does_not(void **state)
+{
+    const char *fips[] = {"AWS_USE_FIPS_ENDPOINT=true", "AWS_WEB_IDENTITY_TOKEN_FILE=t", "AWS_ROLE_ARN=r", NULL};
+    (void)state;
+    assert_source(NULL, fips, "//sts-fips.us-east-2.amazonaws.com");
+    assert_source(NULL, fips + 1, "//sts.us-east-2.");
+    assert_source("s3://abc?endpoint=https://s3-fips.r.amazonaws.com&region=r", fips, "//sts-fips.r.");
+    assert_source("s3://abc?endpoint=https://s3-fips.us-gov-r.amazonaws.com&region=us-gov-r", fips, "//sts.us-gov-r.");
+    assert_source("s3://abc?region=r", fips, "//sts.r.");
+}
+
+static void test_a_bearer_token_is_only_for_its_provider(void **state)
+{
+    const char *both[] = {"GOOGLE_APPLICATION_CREDENTIALS=f", "AZURE_FEDERATED_TOKEN_FILE=f", "AZURE_CLIENT_ID=c",
+                          "AZURE_TENANT_ID=t", NULL};
+    (void)state;
+    assert_source("gs://abc?endpoint=https://storage-shop.p.googleapis.com", both, "no URL");
+    assert_source("gs://abc?endpoint=https://127.0.0.1:1", both, "no URL");
+    assert_source("gs://abc?endpoint=https://storage.googleapis.com.invalid", both, "bearer token");
+    assert_source("gs://abc?endpoint=http://storage.googleapis.com", both, "bearer token");
+    assert_source("azblob://abc?account=shop&endpoint=https://shop.blob.core.usgovcloudapi.net", both, "/oauth2/");
+    assert_source("azblob://abc?account=shop&endpoint=https://storage.googleapis.com", both, "bearer token");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -211,6 +250,8 @@ int main(void)
         cmocka_unit_test(test_sign_matches_the_published_examples),
         cmocka_unit_test(test_md5_works_where_openssl_allows_only_fips_algorithms),
         cmocka_unit_test(test_source_is_the_one_that_is_configured),
+        cmocka_unit_test(test_sts_uses_fips_unless_the_bucket_does_not),
+        cmocka_unit_test(test_a_bearer_token_is_only_for_its_provider),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

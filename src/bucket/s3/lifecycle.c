@@ -2,19 +2,25 @@
 #include "bucket/s3/lifecycle.h"
 
 #include <string.h>
+#include <strings.h>
 
 #include "base/text.h"
 #include "bucket/s3/document.h"
+
+// Google's lists of prefixes and suffixes, of which one entry must match.
+struct alternatives {
+    bool listed, matched;
+};
 
 struct rule {
     bool enabled, expires, prunes;
     bool foreign; // it matches none of our objects
     bool partial; // it spares some of our objects or versions
+    struct alternatives prefixes, suffixes;
 };
 
 struct lifecycle {
     const char *prefix, *beginnings;
-    bool is_google; // its S3 API answers with rules of another form
     struct rule rule;
     struct ox_bucket_signs signs;
 };
@@ -31,13 +37,38 @@ static bool lifecycle_matches_some(const struct lifecycle *l, const char *filter
     return false;
 }
 
+// Google's rules have another form, also in its S3 API. Our objects are live, and have no custom time.
+static void lifecycle_visit_google(struct lifecycle *l, const char *path, const char *text)
+{
+    struct rule *rule = &l->rule;
+    if (ox_ends_with(path, "/Action/Delete"))
+        rule->enabled = rule->expires = true;
+    if (ox_ends_with(path, "/Condition"))
+        rule->foreign |= rule->prefixes.listed != rule->prefixes.matched || rule->suffixes.listed != rule->suffixes.matched;
+    if (!text[strspn(text, " \t\r\n")])
+        return;
+    rule->foreign |= strstr(path, "NoncurrentTime") || strstr(path, "CustomTime") ||
+                     (ox_ends_with(path, "/IsLive") && strcasecmp(text, "false") == 0) ||
+                     (ox_ends_with(path, "/NumberOfNewerVersions") && strcmp(text, "0") != 0);
+    if (strstr(path, "/MatchesPrefix")) {
+        rule->prefixes.listed = true;
+        rule->prefixes.matched |= ox_starts_with(l->prefix, text) || lifecycle_matches_some(l, text);
+    } else if (strstr(path, "/MatchesSuffix")) {
+        rule->suffixes.listed = true;
+        rule->suffixes.matched |= ox_bucket_key_valid(ox_skip_prefix(text, "/"));
+    }
+}
+
 static void lifecycle_visit(void *ctx, const char *path, const char *text)
 {
     struct lifecycle *l = ctx;
     struct rule *rule = &l->rule;
     bool is_set = *text && strcmp(text, "0") != 0;
-    l->is_google |= ox_ends_with(path, "/Rule/Action");
-    l->signs.rules_known = !l->is_google && strcmp(path, "/LifecycleConfiguration") == 0;
+    if (strstr(path, "/Rule/Action") || strstr(path, "/Rule/Condition")) {
+        lifecycle_visit_google(l, path, text);
+        return;
+    }
+    l->signs.rules_known = strcmp(path, "/LifecycleConfiguration") == 0;
     rule->enabled |= ox_ends_with(path, "/Rule/Status") && strcmp(text, "Enabled") == 0;
     rule->expires |= is_set && (ox_ends_with(path, "/Expiration/Days") || ox_ends_with(path, "/Expiration/Date"));
     rule->prunes |= ox_ends_with(path, "/NoncurrentVersionExpiration/NoncurrentDays");

@@ -371,7 +371,7 @@ enum ox_err ox_s3_open(struct ox_loop *loop, const char *uri, const struct ox_s3
     s3->bucket = (struct ox_bucket){.body = &body,
                                     .loop = loop,
                                     .shows_expiry = s3->uri.scheme != OX_BUCKET_AZBLOB,
-                                    .has_rules = s3->uri.scheme == OX_BUCKET_S3,
+                                    .has_rules = s3->uri.scheme != OX_BUCKET_AZBLOB,
                                     .warning = s3->warning.data};
     s3->http = options->http_new(loop);
     s3_uri_origin(&s3->uri, &s3->origin);

@@ -33,6 +33,11 @@ const char *s3_variable(const struct ox_s3_options *options, const char *name)
     return NULL;
 }
 
+bool s3_variable_is_true(const char *const *environment, const char *name)
+{
+    return strcasecmp(text_or(s3_variable(&(struct ox_s3_options){.environment = environment}, name), ""), "true") == 0;
+}
+
 bool s3_is_header_value(const char *text, size_t len)
 {
     for (size_t i = 0; i < len; i++)
@@ -82,6 +87,13 @@ static const char *select_file(const struct ox_s3_options *options, const struct
     return NULL;
 }
 
+// A bucket that keeps another endpoint keeps its STS too. In GovCloud, the ordinary STS is the one for FIPS.
+static bool sts_needs_fips(const struct ox_s3_options *options, const struct s3_uri *uri)
+{
+    return s3_variable_is_true(options->environment, "AWS_USE_FIPS_ENDPOINT") && !ox_starts_with(uri->region, "us-gov-") &&
+           (!*uri->bucket || ox_starts_with(uri->endpoint, "https://s3-fips."));
+}
+
 static const char *select_web_identity(const struct ox_s3_options *options, const struct s3_uri *uri, struct s3_source *source)
 {
     const char *path = s3_variable(options, "AWS_WEB_IDENTITY_TOKEN_FILE"),
@@ -93,7 +105,7 @@ static const char *select_web_identity(const struct ox_s3_options *options, cons
     if (url)
         ox_str_adds(&source->url, url);
     else
-        s3_aws_origin("sts", uri->region, &source->url);
+        s3_aws_origin(sts_needs_fips(options, uri) ? "sts-fips" : "sts", uri->region, &source->url);
     ox_str_adds(&source->form, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=");
     ox_percent_encode(&source->form, role);
     ox_str_adds(&source->form, "&RoleSessionName=");
@@ -103,17 +115,19 @@ static const char *select_web_identity(const struct ox_s3_options *options, cons
 }
 
 // Without TLS, credentials may come only from this machine, or from the agents of ECS and EKS.
-bool s3_url_is_private(const char *url)
+static bool host_is_local(const char *host)
 {
     static const char hosts[] = "localhost [::1] " CONTAINER_HOST " 169.254.170.23 [fd00:ec2::23]";
-    if (!ox_starts_with(url, "http://"))
-        return ox_starts_with(url, "https://");
-    const char *host = url + strlen("http://");
     size_t len = *host == '[' ? strcspn(host, "]") : strcspn(host, ":/");
     len += host[len] == ']';
     if (memchr(host, '@', strcspn(host, "/")))
         return false;
     return ox_words_have(hosts, " ", host, len) || (ox_starts_with(host, "127.") && strspn(host, "0123456789.") == len);
+}
+
+bool s3_url_is_private(const char *url)
+{
+    return ox_starts_with(url, "http://") ? host_is_local(url + strlen("http://")) : ox_starts_with(url, "https://");
 }
 
 static const char *select_container(const struct ox_s3_options *options, struct s3_source *source)
@@ -132,7 +146,7 @@ static const char *select_container(const struct ox_s3_options *options, struct 
 
 static bool instance_is_disabled(const struct ox_s3_options *options)
 {
-    return strcasecmp(text_or(s3_variable(options, "AWS_EC2_METADATA_DISABLED"), ""), "true") == 0;
+    return s3_variable_is_true(options->environment, "AWS_EC2_METADATA_DISABLED");
 }
 
 static const char *select_instance(const struct ox_s3_options *options, struct s3_source *source)
@@ -190,14 +204,25 @@ static const char *select_any(const struct ox_s3_options *options, const struct 
     return select_environment(options, keys);
 }
 
+// Unlike a signature, a bearer token lets the server act as the broker. A URI from the admin API must not give it away.
+static bool endpoint_may_get_token(const struct s3_uri *uri)
+{
+    static const char *const azure[] = {".core.windows.net", ".storage.azure.net", ".core.usgovcloudapi.net",
+                                        ".core.chinacloudapi.cn"};
+    bool is_provider = uri->scheme == OX_BUCKET_GS && ox_ends_with(uri->endpoint, ".googleapis.com");
+    for (size_t i = 0; uri->scheme == OX_BUCKET_AZBLOB && i < OX_COUNT(azure); i++)
+        is_provider |= ox_ends_with(uri->endpoint, azure[i]);
+    return is_provider ? ox_starts_with(uri->endpoint, "https://") : host_is_local(strchr(uri->endpoint, '/') + 2);
+}
+
 static const char *select_for_provider(const struct ox_s3_options *options, struct s3_source *source, struct s3_keys *keys)
 {
     const struct s3_uri *uri = &source->uri;
     if (uri->scheme == OX_BUCKET_S3 || *uri->profile)
         return select_any(options, uri, source, keys);
     const char *wrong = uri->scheme == OX_BUCKET_GS ? google_select(options, source) : azure_select(options, source, keys);
-    if (!wrong && source->kind >= S3_SOURCE_GOOGLE_FILE && *uri->endpoint && !s3_url_is_private(uri->endpoint))
-        return "a bearer token needs an endpoint with https://";
+    if (!wrong && source->kind >= S3_SOURCE_GOOGLE_FILE && *uri->endpoint && !endpoint_may_get_token(uri))
+        return "a bearer token needs an endpoint with https:// in the provider's own domain, or one on this machine";
     return wrong;
 }
 

@@ -30,6 +30,8 @@ struct s3_source {
 
 // The value of an environment variable, or NULL if it is missing or empty. Borrowed from the options.
 const char *s3_variable(const struct ox_s3_options *options, const char *name);
+// True if the variable is "true", in any case. The environment may be NULL.
+bool s3_variable_is_true(const char *const *environment, const char *name);
 // Fills in a zeroed source, and for S3_SOURCE_ENVIRONMENT the keys. The caller frees both, whatever the outcome.
 // Errors: BUCKET_MISCONFIGURED, with the cause appended to `why`.
 enum ox_err s3_source_select(const struct ox_s3_options *options, const struct s3_uri *uri, struct s3_source *source,

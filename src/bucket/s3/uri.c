@@ -4,7 +4,6 @@
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/mem.h"
 #include "base/sets/search.h"
@@ -209,23 +208,17 @@ static const char *variable_find(const char *const *environment, const char *nam
     return value || !fallback_name ? value : s3_variable(&options, fallback_name);
 }
 
-static bool variable_is_true(const char *const *environment, const char *name)
-{
-    const char *value = variable_find(environment, name, NULL);
-    return value && strcasecmp(value, "true") == 0;
-}
-
 // Appends the endpoint that the variables ask for, if any. Returns true if it is a variant of AWS's own.
 static bool variables_endpoint(const char *const *environment, const char *region, struct ox_str *out)
 {
     static const char *const services[2][2] = {{NULL, "s3.dualstack"}, {"s3-fips", "s3-fips.dualstack"}};
     const char *url = variable_find(environment, "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL");
-    if (url && !variable_is_true(environment, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")) {
+    if (url && !s3_variable_is_true(environment, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")) {
         ox_str_adds(out, url);
         return false;
     }
-    bool fips = variable_is_true(environment, "AWS_USE_FIPS_ENDPOINT");
-    const char *service = services[fips][variable_is_true(environment, "AWS_USE_DUALSTACK_ENDPOINT")];
+    bool fips = s3_variable_is_true(environment, "AWS_USE_FIPS_ENDPOINT");
+    const char *service = services[fips][s3_variable_is_true(environment, "AWS_USE_DUALSTACK_ENDPOINT")];
     if (service && region)
         s3_aws_origin(service, region, out);
     return service && region;
