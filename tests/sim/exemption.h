@@ -18,6 +18,7 @@ enum oracle {
     ORACLE_METADATA = 1U << 6U,
     ORACLE_MIRROR = 1U << 7U,
     ORACLE_REPLICATION = 1U << 8U,
+    ORACLE_SHARES = 1U << 9U,
 };
 
 // The oracle, the name, and what one use is.
@@ -62,7 +63,9 @@ enum oracle {
     X(REPLICATION, RESTORED_TWICE, "a message that a restore erased in its source is stored twice")           \
     X(REPLICATION, RESTORED_POSITION, "a position has not passed a message from before a restore of storage") \
     X(REPLICATION, EXPIRED, "a delivery skips a message in the cluster whose backlog has expired")            \
-    X(REPLICATION, EXPIRED_POSITION, "a position has not followed after a backlog expired")
+    X(REPLICATION, EXPIRED_POSITION, "a position has not followed after a backlog expired")                   \
+    X(SHARES, LOCK_MOVED, "a record has a second holder after its partition has closed or moved")             \
+    X(SHARES, LOST_FETCH, "a fetch without an answer may have used up a delivery")
 
 enum exemption {
 #define X(oracle, name, text) EXEMPT_##name,

@@ -15,6 +15,7 @@
 #include "mirror/mirror_run.h"
 #include "operator.h"
 #include "replication/replication_run.h"
+#include "shares/shares_run.h"
 #include "workload.h"
 
 #define CONVERGE_NS (300 * OX_SEC) // virtual time in which a healed world must have settled
@@ -22,12 +23,12 @@
 struct options {
     uint64_t first, last;
     unsigned jobs;
-    bool twice, verbose, keep_going, bookies, cluster, disasters, mirror, cutover, guest, metadata, replication;
+    bool twice, verbose, keep_going, bookies, cluster, disasters, mirror, cutover, guest, metadata, replication, shares;
 };
 
 static const char usage[] = "usage: oxsim [--seeds FIRST-LAST] [--jobs N] [--once] [--verbose] [--keep-going]\n"
                             "             [--bookies | --cluster | --disasters | --mirror | --cutover | --guest |\n"
-                            "              --metadata | --replication]\n"
+                            "              --metadata | --replication | --shares]\n"
                             "  Runs each seed twice (unless --once is given) and requires the same event hash.\n"
                             "  If an invariant is violated, prints the seed and exits with status 1.\n";
 
@@ -104,6 +105,8 @@ static bool run_seed(uint64_t seed, const struct options *o, bool verbose, json_
         return metadata_run(seed, verbose, counts, ret_hash);
     if (o->replication)
         return replication_run(seed, verbose, ret_hash);
+    if (o->shares)
+        return shares_run(seed, verbose, counts, ret_hash);
     struct ox_sim *sim_for_log = NULL;
     struct ox_log log = {.level = OX_LOG_DEBUG, .write = log_stderr, .wall_ms = log_virtual_ms, .ctx = &sim_for_log};
     struct world *w = world_new(seed, o->bookies, verbose ? &log : NULL);
@@ -194,6 +197,8 @@ static int run_share(const struct options *o, unsigned offset)
         return 1;
     if (o->guest)
         guest_report(counts);
+    if (o->shares && !shares_report(counts))
+        return 1;
     if (o->metadata && !metadata_report(counts, o->jobs == 1))
         return 1;
     return failed;
@@ -232,6 +237,8 @@ static unsigned oracles_of(const struct options *o)
         return ORACLE_GUEST;
     if (o->metadata)
         return ORACLE_RIG | ORACLE_METADATA;
+    if (o->shares)
+        return ORACLE_RIG | ORACLE_SHARES;
     return ORACLE_WORLD | (o->replication ? ORACLE_REPLICATION : ORACLE_WORKLOAD);
 }
 
@@ -267,6 +274,8 @@ static bool parse(int argc, char **argv, struct options *o)
             o->metadata = true;
         else if (strcmp(argv[i], "--replication") == 0)
             o->replication = true;
+        else if (strcmp(argv[i], "--shares") == 0)
+            o->shares = true;
         else if (strcmp(argv[i], "--once") == 0)
             o->twice = false;
         else if (strcmp(argv[i], "--verbose") == 0)

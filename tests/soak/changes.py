@@ -37,7 +37,7 @@ SUITES_BY_FOLDER = {
     "src/inspect": "interop.damage_sweep.*",
     "src/io": f"{BROKER} interop.crashpoints.*",
     "src/io/tls": "*.tls*",
-    "src/kafka": f"{KAFKA} kafka.* sim.cutover.*",
+    "src/kafka": f"{KAFKA} kafka.* sim.cutover.* sim.shares.*",
     "src/kafka/mirror": MIRROR,
     "src/kafka/registry": REGISTRY,
     "src/ledger": f"{BROKER} sim.bookies.* sim.disasters.*",

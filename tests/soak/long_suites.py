@@ -35,6 +35,7 @@ SIMULATOR_MODES = {
     "guest": (["--guest"], 50),
     "metadata": (["--metadata"], 50),
     "replication": (["--replication"], 50),
+    "shares": (["--shares"], 100),
 }
 NEW_SEEDS = """
 first=$1 batch=$2 end=$(($(date +%s) + $3))

@@ -62,6 +62,13 @@ static void chaos_transfer(struct chaos *c, struct ox_bundle range, const char *
         rig_transfer(via, q, range, to);
 }
 
+static void chaos_reset(struct chaos *c, const struct rig_broker *b, struct ox_sim_node *other)
+{
+    ox_sim_net_reset(b->node, other);
+    if (other == c->rig->outside)
+        c->clients_reset_ns = ox_sim_now(c->rig->sim);
+}
+
 // ---- actions
 
 static void act_transfer(struct chaos *c, struct rig_broker *b)
@@ -136,7 +143,7 @@ static void act_partition(struct chaos *c, struct rig_broker *b)
     else if (rig_roll(r, 2))
         ox_sim_net_partition(b->node, other, true);
     else
-        ox_sim_net_reset(b->node, other);
+        chaos_reset(c, b, other);
 }
 
 static void act_switch(struct chaos *c, struct rig_broker *b)
@@ -184,9 +191,21 @@ void chaos_tick(struct chaos *c)
     rig_run(r, RIG_TICK_NS);
 }
 
-static void chaos_begin(struct chaos *c)
+static void chaos_use_fast_writes(struct rig *r)
+{
+    rig_add_bucket(r);
+    rig_advise_rows(r->tree, 100);
+    rig_set(r, "bookkeeperMetadataServiceUri", "");
+    rig_set(r, "storageUrl", RIG_BUCKET_URI);
+    rig_set(r, "bucketRepackIntervalSeconds", "3");
+    ox_sim_bucket_faults(r->bucket)->put_ns = 40 * OX_MS;
+}
+
+void chaos_begin(struct chaos *c, uint64_t seed)
 {
     struct rig *r = c->rig;
+    if (seed % 5 == 0)
+        chaos_use_fast_writes(r);
     c->enabled = rig_roll(r, 1U << OX_COUNT(actions)) | 1U;
     rig_set(r, "brokerDeduplicationEnabled", rig_roll(r, 2) ? "true" : "false");
     rig_set(r, "defaultNumberOfNamespaceBundles", rig_roll(r, 2) ? "1" : "4");
@@ -217,24 +236,12 @@ void chaos_heal(struct chaos *c)
     rig_wait(r, &c->storage.op);
 }
 
-static void chaos_use_fast_writes(struct rig *r)
-{
-    rig_add_bucket(r);
-    rig_advise_rows(r->tree, 100);
-    rig_set(r, "bookkeeperMetadataServiceUri", "");
-    rig_set(r, "storageUrl", RIG_BUCKET_URI);
-    rig_set(r, "bucketRepackIntervalSeconds", "3");
-    ox_sim_bucket_faults(r->bucket)->put_ns = 40 * OX_MS;
-}
-
 bool chaos_run(uint64_t seed, bool verbose, uint64_t *ret_hash)
 {
     struct rig *r = rig_new(seed, 3 + seed % 3);
     struct chaos c = {.rig = r};
     r->verbose = verbose;
-    if (seed % 5 == 0)
-        chaos_use_fast_writes(r);
-    chaos_begin(&c);
+    chaos_begin(&c, seed);
     struct traffic *traffic = traffic_start(r, 4, 10 * OX_MS, NULL);
     r->meta_fault_rate = rig_roll(r, 3) ? 0 : 20;
     for (uint32_t ticks = 200 + rig_roll(r, 500); ticks > 0 && !r->violation[0]; ticks--)

@@ -12,10 +12,13 @@ struct chaos {
     struct rig *rig;                     // public
     uint32_t enabled;                    // public: a bit for each action
     uint64_t repair_ns[RIG_BROKERS_MAX]; // when a broker's faults end; 0: it has none
+    uint64_t clients_reset_ns;           // read-only: when the clients' connections to a broker were last reset
     struct ox_ownership_request requests[CHAOS_REQUESTS_MAX];
     struct ox_storage_call storage;
 };
 
+// Chooses the actions, the storage and some settings, and starts the brokers.
+void chaos_begin(struct chaos *c, uint64_t seed);
 // A random broker.
 struct rig_broker *chaos_broker(struct chaos *c);
 // A request that is not in use, or NULL if there is none or the broker cannot take it.

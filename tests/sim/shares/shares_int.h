@@ -1,0 +1,147 @@
+// shares_int.h - the clients of one share group, and what the oracle knows about each record.
+#ifndef TESTS_SIM_SHARES_SHARES_INT_H
+#define TESTS_SIM_SHARES_SHARES_INT_H
+
+#include "../cluster/chaos.h"
+#include "client/kafka/client.h"
+
+#define GROUP "workers"
+#define TOPIC "jobs"
+#define BROKERS 3
+#define PARTITIONS 2
+#define MEMBERS_MAX 6
+#define RECORDS_MAX 4000 // of a partition
+#define BATCH_MAX 20
+#define LOCKS_MAX 100
+#define LOCK_NS OX_SEC
+
+enum verdict { ACCEPT = 1, RELEASE, REJECT }; // Kafka's numbers
+
+// What a long run must have seen. The unit is a record, or for the last five an occasion.
+#define EVENTS(X)             \
+    X(accepted)               \
+    X(released)               \
+    X(rejected)               \
+    X(reached_the_limit)      \
+    X(held_during_a_move)     \
+    X(confirmed_after_a_move) \
+    X(refused_as_late)        \
+    X(of_unknown_outcome)     \
+    X(beyond_the_window)      \
+    X(disconnections)         \
+    X(restarts)               \
+    X(partitions_closed)      \
+    X(storage_switches)       \
+    X(seeds)
+
+struct events {
+#define X(name) int64_t name;
+    EVENTS(X)
+#undef X
+};
+
+// One call at a time, to any broker.
+struct line {
+    struct run *run;
+    size_t broker; // gets the next call
+    struct ox_kafka_client *clients[BROKERS];
+    struct ox_kafka_call call;
+    uint64_t asked_ns;
+    struct ox_timer pause; // until the next call
+};
+
+struct delivery {
+    int64_t offset;
+    int16_t count;
+    int8_t verdict;
+};
+
+// The records that a member got from one partition in one response.
+struct hand {
+    struct delivery items[2 * LOCKS_MAX];
+    size_t count;
+    uint64_t asked_ns; // when that fetch was sent
+    bool is_held;      // the member has neither acknowledged them nor closed its connection
+    bool is_refunded;  // the partition closed under their locks, so the delivery must not count
+};
+
+struct member {
+    char id[8];
+    struct line coordinator, leader;
+    int32_t epoch, session_epochs[BROKERS];
+    bool knows_coordinator, is_assigned[PARTITIONS];
+    struct hand hands[PARTITIONS]; // all from leader.broker
+    struct ox_op disconnect;
+};
+
+struct producer {
+    struct line line;
+    int64_t id;
+    int32_t end;   // of the acknowledged records
+    int32_t count; // of the batch that is being sent, or 0
+};
+
+struct record {
+    int16_t charges;  // at most this many deliveries can have failed
+    int16_t finishes; // accepts and rejects that were sent, and not refused
+    int16_t released; // the highest delivery count whose release was confirmed
+    uint64_t released_ns;
+    uint64_t finished_ns; // when an accept or a reject was first confirmed, or 0
+};
+
+struct partition {
+    struct producer producer;
+    struct record records[RECORDS_MAX];
+    bool is_open[BROKERS];
+    uint64_t closed_ns[BROKERS];
+};
+
+enum phase { PHASE_FAULTS, PHASE_DRAINING, PHASE_STOPPING };
+
+struct run {
+    struct rig *rig;
+    struct chaos chaos;
+    enum phase phase;
+    struct line admin;
+    struct ox_kafka_uuid topic_id;
+    int16_t delivery_limit;
+    struct partition partitions[PARTITIONS];
+    struct member members[MEMBERS_MAX];
+    size_t member_count;
+    struct events events;
+};
+
+// ---- clients.c
+
+// Calls `send` at once and after each pause, and `answered` at the end of each call. `send` may be NULL.
+void line_start(struct line *l, struct run *run, void (*send)(struct ox_timer *), void (*answered)(struct ox_op *));
+// Starts a call to l->broker.
+void line_call(struct line *l, enum ox_kafka_api_key key, int16_t version, const void *request);
+// Turns to the next broker, after a pause.
+void line_move_on(struct line *l);
+// Closes the connections, and waits for that.
+void line_close(struct line *l);
+// Writes batches until the faults end. The value of each record is its offset.
+void producer_begin(struct producer *p, struct run *run);
+
+// ---- member.c
+
+// Joins the group, and works until PHASE_STOPPING.
+void member_begin(struct member *m, struct run *run);
+
+// ---- oracle.c
+
+// Notices that a broker has closed a partition. It must be called after every step, with the run.
+void oracle_watch(void *ctx);
+// A member's fetch has been answered. Fills its empty hand of that partition.
+void oracle_delivered(struct member *m, const struct oxk_share_fetch_response_partition *answer);
+// A member's fetch has ended without an answer.
+void oracle_fetch_lost(const struct member *m);
+// A member sends the verdicts of a hand.
+void oracle_acknowledging(struct member *m, int32_t partition);
+// They have been answered with this error code; -1 means no answer. Empties the hand.
+void oracle_acknowledged(struct member *m, int32_t partition, int error);
+// The brokers say that all records are finished.
+void oracle_check_finished(struct run *run);
+
+#endif
