@@ -1,4 +1,4 @@
-"""Kafka's producer and consumer perf tools, each in a JVM that stays warm from one measurement to the next.
+"""Kafka's perf tools, each in a JVM that stays warm from one measurement to the next.
 
 In a new JVM, the JIT compiler takes one of two cores for as long as a measurement lasts.
 """
@@ -14,6 +14,7 @@ from beside_pulsar import Results, cpu_seconds
 from kafka_server import tool_command
 
 PAYLOAD = b"x" * 1024
+PROGRESS = "--show-detailed-stats --reporting-interval 20 --hide-header --date-format HH:mm:ss.SSS --timeout 60000"
 
 
 class Tool:
@@ -28,19 +29,20 @@ class Tool:
 
     def start(self) -> subprocess.Popen[str]:
         *java, _ = tool_command(f"{self.name}-perf-test", benchmark=True)
-        at, source = java.index("-cp") + 1, Path(__file__).with_name("PerfTools.java")
+        at = java.index("-cp") + 1
+        sources = (Path(__file__).with_name(name) for name in ("PerfTools.java", "ShareLatency.java"))
         if self.jvm:
             self.jvm.communicate()
         else:
-            subprocess.check_call(["javac", "-proc:none", "-cp", java[at], "-d", self.classes.name, source])
+            subprocess.check_call(["javac", "-proc:none", "-cp", java[at], "-d", self.classes.name, *sources])
         java[at] += f":{self.classes.name}"
         return subprocess.Popen([*java, "PerfTools"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
-    def run(self, bootstrap: str, topic: str, records: int, options: str) -> Iterator[str]:
-        """Yields the lines of the tool's output."""
+    def run(self, bootstrap: str, topic: str, records: int, options: str, program: str = "") -> Iterator[str]:
+        """Yields the lines of the output of the tool, or of another program of PerfTools.java."""
         jvm = self.jvm = self.jvm if self.jvm and not self.is_fresh else self.start()
         before, common = cpu_seconds(jvm.pid), f"--bootstrap-server {bootstrap} --topic {topic} --num-records {records}"
-        print(self.name, common, options, file=jvm.stdin, flush=True)
+        print(program or self.name, common, options, file=jvm.stdin, flush=True)
         for line in jvm.stdout or ():
             if line == "END\n":
                 self.cpu_seconds = cpu_seconds(jvm.pid) - before
@@ -50,6 +52,11 @@ class Tool:
 
 
 PRODUCER, CONSUMER = Tool("producer"), Tool("consumer")
+
+
+def seconds_of(clock: str) -> float:
+    hours, minutes, seconds = map(float, clock.split(":"))
+    return hours * 3600 + minutes * 60 + seconds
 
 
 def produce_rate(bootstrap: str, topic: str, records: int, batch_bytes: int) -> float:
@@ -71,14 +78,12 @@ def consuming(bootstrap: str, topic: str, records: int) -> Iterator[Results]:
 
     A new JVM first reads a third of the records, during which it loads classes and interprets them.
     """
-    options = "--show-detailed-stats --reporting-interval 20 --hide-header --date-format HH:mm:ss.SSS --timeout 60000"
 
     def progress() -> Iterator[tuple[float, int]]:
-        for line in CONSUMER.run(bootstrap, topic, records, options):
+        for line in CONSUMER.run(bootstrap, topic, records, PROGRESS):
             assert not line.startswith("WARNING"), line
             clock, _, _, _, count, *_ = line.split(", ")
-            hours, minutes, seconds = map(float, clock.split(":"))
-            yield hours * 3600 + minutes * 60 + seconds, int(count)
+            yield seconds_of(clock), int(count)
 
     lines, read = progress(), {}
     began, first = next(line for line in lines if line[1] > (records // 3 if Tool.is_fresh else 0))
