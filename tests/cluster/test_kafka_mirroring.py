@@ -7,6 +7,7 @@ from mirroring import Log, Mirror, converge, until
 from protocol import Connection, Error
 from records import DEADLINE, read, write
 from release_build import release_build
+from share_requests import ACCEPT, Queue, make_holes
 from test_switch import move, register
 from transactor import Transactor
 
@@ -40,6 +41,27 @@ def test_mirroring_continues_through_transfers_and_a_storage_switch(brokers, clu
     Mirror(second).fail_over()
     assert {copy.committed(group) for group in groups} == {1}
     assert copy.write(["ours"]).offset() == source.offset() + 1
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("owner", [0, 1])
+def test_a_share_group_moves_to_two_brokers_and_back(brokers, new_broker, owner):
+    members = brokers.start(2)
+    with Queue(new_broker.start(), "t", 20) as queue:
+        unfinished, source = make_holes(queue, queue.member()), Log(new_broker, "t")
+        topics = [{"topic_name": "t", "partitions": [{"partition_index": 0, "start_offset": 4}]}]
+        for group in "abcdefghijklmnop":  # one in each state log
+            assert not source.call("AlterShareGroupOffsets", 0, group_id=group, topics=topics).error_code
+        mirror = Mirror(members[0]).create(source, refresh_ms=3000)
+        copy, queue.partitions = mirror.add(source), 1
+        brokers.move("t-partition-0", members[owner])
+        moved = queue.member(members[owner])
+        assert moved.take_up_to(9) == unfinished and moved.acknowledge((1, 1, ACCEPT)) == Error.NONE
+        mirror.fail_over()
+        for group in "abcdefghijklmnop":
+            assert queue.member(members[owner]).take(group_id=group) == [(4, 9, 1)]
+        Mirror(new_broker, "back").create(copy, refresh_ms=3000).add(copy)
+        assert queue.member().take_up_to(9) == unfinished[1:]
 
 
 def test_a_consumer_goes_back_to_a_cut_on_another_leader(brokers, new_broker):

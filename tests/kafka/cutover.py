@@ -100,9 +100,6 @@ class SourceKafka(Kafka):
             "allow.everyone.if.no.acl.found": True,
             "super.users": "User:admin",
             "log.cleaner.backoff.ms": 200,
-            "share.coordinator.state.topic.replication.factor": 1,
-            "share.coordinator.state.topic.min.isr": 1,
-            "share.coordinator.state.topic.num.partitions": 1,
             "group.share.min.heartbeat.interval.ms": 100,
             "group.share.heartbeat.interval.ms": 100,
         }

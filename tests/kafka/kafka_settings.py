@@ -12,8 +12,10 @@ REASONS = {
     "The broker tells the client this pace, or only delays its answer.": """
         group.consumer.heartbeat.interval.ms consumer.heartbeat.interval.ms *consumer.assignment.interval.ms
         group.initial.rebalance.delay.ms add.partitions.to.txn.* offsets.commit.timeout.ms *quota.*""",
-    "Share and Streams groups have their own refusal. Oxbow serves both other protocols.": """
-        group.share.* group.streams.* share.* streams.* group.coordinator.rebalance.protocols""",
+    "A share group's configs are copied with their values in effect. The others bound them, or tune the source.": """
+        share.* group.share.[!m]* group.share.min.* group.share.max.[!s]* group.share.max.s[!i]*""",
+    "Streams groups have their own refusal. Oxbow serves the other protocols.": """
+        group.streams.* streams.* group.coordinator.rebalance.protocols""",
     "It limits one response, and the client asks for the rest.": """
         fetch.max.bytes max.request.partition.size.limit max.incremental.fetch.session.cache.slots""",
     "A client connects or logs in again.": "connections.max.* connection.failed.authentication.delay.ms",

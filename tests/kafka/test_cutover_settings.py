@@ -39,6 +39,7 @@ RAISED = [
     ("group.max.session.timeout.ms", "kafkaGroupMaxSessionTimeoutMs", 3600000),
     ("group.consumer.session.timeout.ms", "kafkaGroupConsumerSessionTimeoutMs", 50000),
     ("group.consumer.max.size", "kafkaGroupMaxSize", 20000),
+    ("group.share.max.size", "kafkaGroupShareMaxSize", 300),
     ("offsets.retention.minutes", "kafkaOffsetsRetentionMinutes", 20160),
     ("message.max.bytes", "kafkaMessageMaxBytes", 2000000),
     ("log.message.timestamp.after.max.ms", "kafkaLogMessageTimestampAfterMaxMs", 7200000),

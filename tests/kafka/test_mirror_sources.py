@@ -1,6 +1,10 @@
 """Sources that take long to start: two Kafka brokers and older releases. Also the way back with MirrorMaker 2."""
 
+import contextlib
+
 import pytest
+from confluent_kafka import ShareConsumer
+from group_requests import set_configs
 from kafka_variants import KafkaBroker, MirrorMaker, OldKafka, start
 from mirroring import Log, Mirror, converge, until
 from peers import Peers
@@ -88,9 +92,14 @@ def test_an_older_kafka_is_mirrored(broker, servers, release):
         assert (failed or producer.end(False, 1)) == Error.NONE
     for codec in CODECS:
         source.write([codec * 100] * 10, compression_type=codec)
+    with Connection(broker.bootstrap) as connection:
+        set_configs(connection, "queue", {"share.auto.offset.reset": "earliest"})
     before = source.consume(20, auto_offset_reset="earliest")
     converge(source, copy)
     mirror.ctl("verify")
+    with contextlib.closing(ShareConsumer({"bootstrap.servers": broker.bootstrap, "group.id": "queue"})) as consumer:
+        consumer.subscribe(["t"])  # the source knows no share groups, so nothing keeps this one waiting
+        until(lambda: len(consumer.poll(0.2)), "a delivery")
     mirror.fail_over()
     assert [m.offset() for m in before + copy.consume(30)] == [m.offset() for m in read(kafka.bootstrap, "t")]
     assert copy.configs()["retention.ms"] == "86400000"

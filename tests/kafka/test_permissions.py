@@ -62,6 +62,8 @@ def requests(api, version, name, topic_id):
     elif api == "FindCoordinator":
         for key_type, key in enumerate(["group", "transactional_id"][: version + 1]):
             yield fields | {"key_type": key_type}, {key: needs[key]}
+        if version >= 6:
+            yield {"key_type": 2, "coordinator_keys": [f"{name}:{'A' * 22}:0"]}, {"cluster": needs["cluster"]}
     elif api == "ShareAcknowledge":  # its topics need a session: see test_share_deliveries.py
         yield fields, {"group": needs["group"]}
     elif api == "InitProducerId":

@@ -1,22 +1,300 @@
-"""Share groups on mirrored topics."""
+"""Share groups on mirrored topics: copying their state and configs, handing them over, and what `ready` says."""
 
 import contextlib
+import itertools
+import threading
+import uuid
+from concurrent.futures import ThreadPoolExecutor
 
-from confluent_kafka import ShareConsumer
+import pytest
+from confluent_kafka import AcknowledgeType, Producer, ShareConsumer
 from cutover import Cutover
+from group_requests import alter_configs, describe_configs, set_configs
+from kafka_security import acl, jaas, sasl
 from mirroring import Log, until
+from protocol import Connection, Error
+from records import DEADLINE, client_config, write
+from share_requests import ACCEPT, Queue, make_holes
+
+DELETE = 1  # a config
 
 
-def test_ready_and_promote_object_to_an_idle_share_group(broker, kafka, topic):
-    source, other = Log(kafka, topic).create(), Log(kafka, f"{topic}-other").create()
-    with contextlib.closing(ShareConsumer({"bootstrap.servers": kafka.bootstrap, "group.id": topic})) as consumer:
-        consumer.subscribe([topic])
-        until(lambda: source.write(["done"]) and len(consumer.poll(0.2)), "a delivery")
-    source.write(range(5))
-    mirror = Cutover(broker).create(kafka)
-    mirror.add_and_forward(source)
-    mirror.add_and_forward(other)
-    problems = mirror.json("ready", "--watch", 0, status=1)["problems"]
-    assert [(problem["kind"], problem["topic"]) for problem in problems] == [("shareGroup", topic)]
-    assert f"share group '{topic}'" in mirror.refusal(409, "promote", quietMs=0)
-    mirror.promote(other)
+@pytest.fixture
+def queue(shared_broker, topic):
+    with Queue(shared_broker, topic, assignment_interval_ms=0) as made:
+        yield made
+
+
+def log_of(queue):
+    return Log(queue.server, queue.name)
+
+
+def problems(mirror):
+    return {p["kind"]: p["message"] for p in mirror.rest("GET", "/ready?watchSeconds=0").ok().json()["problems"]}
+
+
+def state(server, queue):
+    """The start offset, and (first, last, state, delivery count) for each range."""
+    topics = [{"topic_id": queue.topic_id, "partitions": [{"leader_epoch": -1}]}]
+    with Connection(server.bootstrap) as connection:
+        found = connection.call("ReadShareGroupState", 0, group_id=queue.name, topics=topics).results[0].partitions[0]
+    assert found.error_code == Error.NONE
+    return found.start_offset, [tuple(vars(batch).values()) for batch in found.state_batches]
+
+
+def reset(server, queue, offset):
+    topics = [{"topic_name": queue.name, "partitions": [{"start_offset": offset}]}]
+    response = Log(server, queue.name).call("AlterShareGroupOffsets", 0, group_id=queue.name, topics=topics)
+    assert not response.error_code and not response.responses[0].partitions[0].error_code
+
+
+@contextlib.contextmanager
+def membership(server, group, topic=None):
+    """A member that fetches nothing."""
+    member = {"group_id": group, "member_id": str(uuid.uuid4()), "subscribed_topic_names": [topic or group]}
+    with Connection(server.bootstrap) as connection:
+
+        def is_assigned():
+            response = connection.call("ShareGroupHeartbeat", 1, **member)
+            member["member_epoch"] = response.member_epoch
+            return response.assignment and response.assignment.topic_partitions
+
+        until(is_assigned, "an assignment")
+        yield
+        assert not connection.call("ShareGroupHeartbeat", 1, **member | {"member_epoch": -1}).error_code
+
+
+def wait_until_withheld(broker, member, reason):
+    """Fetches, and gets nothing, until the broker has logged that reason."""
+
+    def is_logged():
+        assert not member.fetch()
+        return any("mirror.share_group.waiting" in line and reason in line for line in broker.log().splitlines())
+
+    until(is_logged, reason)
+    assert not member.fetch()
+
+
+@contextlib.contextmanager
+def running(*jobs):
+    """Runs each job in a thread until the block ends. A job gets the event that stops it."""
+    stopped = threading.Event()
+    with ThreadPoolExecutor(len(jobs)) as pool:
+        futures = [pool.submit(job, stopped) for job in jobs]
+        try:
+            yield
+        finally:
+            stopped.set()
+            for future in futures:
+                future.result()
+
+
+class Workload:
+    """Numbered records in two partitions. Workers release every fifth one once, and reject every seventh."""
+
+    def __init__(self, name):
+        self.name, self.written, self.finished, self.deliverers = name, [], [], set()
+
+    def produce(self, server, stopped):
+        producer = Producer(client_config(server.bootstrap, enable_idempotence=True))
+        for n in itertools.takewhile(lambda _: not stopped.wait(0.007), itertools.count()):
+            producer.produce(self.name, str(n), partition=n % 2)
+            self.written.append(n)
+        assert producer.flush(DEADLINE) == 0
+
+    def work(self, server, stopped):
+        config = {"bootstrap.servers": server.bootstrap, "group.id": self.name, "fetch.wait.max.ms": 50}
+        with contextlib.closing(ShareConsumer(config | {"share.acknowledgement.mode": "explicit"})) as consumer:
+            consumer.subscribe([self.name])
+            while not stopped.is_set():
+                for message in consumer.poll(0.1):
+                    self.deliverers.add(server)
+                    consumer.acknowledge(message, self.decide(int(message.value()), message.delivery_count()))
+                assert not any(consumer.commit_sync(DEADLINE).values())
+
+    def decide(self, n, deliveries):
+        if n % 5 == 0 and deliveries == 1:
+            return AcknowledgeType.RELEASE
+        self.finished.append(n)
+        return AcknowledgeType.ACCEPT if n % 7 else AcknowledgeType.REJECT
+
+    def workers(self, server):
+        return running(*[lambda stopped: self.work(server, stopped)] * 2)
+
+    def advance(self):
+        """Waits for a record that has yet to be written."""
+        wanted = len(self.written) + 60
+        until(lambda: wanted in self.finished, f"record {wanted}")
+
+
+def test_a_busy_queue_with_holes_moves_from_kafka(broker, kafka, topic):
+    """On each cluster a stuck member holds some records, so that all later acknowledgements lie behind a hole."""
+    configs = {"assignment_interval_ms": 0, "partition_max_record_locks": 4000, "record_lock_duration_ms": 60000}
+    with Queue(kafka, topic, 2, **configs) as queue:
+        mirror, load = Cutover(broker).create(kafka), Workload(topic)
+        mirror.add_and_forward(log_of(queue))
+        with running(lambda stopped: load.produce(broker, stopped)), contextlib.ExitStack() as moved:
+            stuck = queue.member()
+            until(lambda: [p for p in stuck.poll() if p.acquired_records and p.partition_index == 0], "a hole")
+            with load.workers(kafka):
+                load.advance()
+                moved.enter_context(load.workers(broker))
+                until(lambda: "no members at the source" in mirror.clients().get("warning", ""), "waiting members")
+                load.advance()
+                assert "reads" in mirror.refusal(409, "promote", quietMs=0)
+                assert load.deliverers == {kafka} and 0 not in load.finished
+                start, ranges = state(broker, queue)
+                assert start == 0 and ranges
+            load.advance()
+            queue.member(broker).take(count=3, exact=True)
+            mirror.promote()
+            load.advance()
+        broker.restart("kill")
+        with load.workers(broker):
+            until(lambda: set(load.finished) == set(load.written), "all records")
+            until(lambda: state(broker, queue) == (len(load.written[::2]), []), "the last acknowledgements")
+    assert sorted(load.finished) == load.written
+
+
+@pytest.mark.parametrize("source", ["kafka", "shared_broker"])
+def test_a_failover_continues_with_the_ranges_and_counts(broker, request, source, topic):
+    with Queue(request.getfixturevalue(source), topic, assignment_interval_ms=0) as queue:
+        member = queue.member()
+        unfinished = make_holes(queue, member)
+        mirror = Cutover(broker).create(queue.server, refresh_ms=600000)
+        mirror.add(log_of(queue))
+        assert not problems(mirror)
+        assert member.acknowledge((1, 1, ACCEPT)) == Error.NONE, "reading the state must not fence the source's leader"
+        mirror.fail_over()
+        broker.restart("kill")
+        assert queue.member(broker).take_up_to(9) == unfinished[1:]
+
+
+def test_only_one_cluster_delivers(broker, queue):
+    there, here = queue.member(), queue.member(broker)
+    unfinished = make_holes(queue, there)
+    mirror = Cutover(broker).create(queue.server, refresh_ms=600000)
+    mirror.add_and_forward(log_of(queue))
+    with membership(queue.server, queue.name), membership(broker, queue.name):
+        mirror.settle()
+        wait_until_withheld(broker, here, "it has members at the source")
+        for output in mirror.ctl("clients"), mirror.ctl("describe"), broker.ctl("status", status=None).output:
+            assert "until it has no members at the source" in " ".join(output.split())
+        assert [(m["group"], m["topics"]) for m in mirror.clients()["members"]] == [(queue.name, [queue.name])]
+        assert there.acknowledge((1, 1, ACCEPT)) == Error.NONE
+    assert here.take_up_to(9) == unfinished[1:]
+    assert here.acknowledge((3, 3, ACCEPT), (6, 9, ACCEPT)) == Error.NONE
+    assert not problems(mirror)
+
+    with membership(queue.server, queue.name):  # a member returns
+        until(lambda: broker.log().count("it has members at the source") == 2, "the end of the deliveries")
+        queue.write(1)
+        assert there.acknowledge((6, 6, ACCEPT)) == Error.NONE
+        until(lambda: problems(mirror).keys() == {"conflicting"}, "the conflict")
+        assert not here.fetch()
+    assert here.take() == [(10, 10, 1)]
+    assert "in use both here and at the source" in mirror.refusal(409, "promote", quietMs=0)
+
+
+def test_a_state_waits_for_the_records_of_all_topics(broker, queue):
+    output, member = Log(queue.server, f"{queue.name}-output").create(), queue.member()
+    unfinished = make_holes(queue, member)
+    mirror = Cutover(broker).create(queue.server)
+    mirror.add(output)
+    mirror.add(log_of(queue))
+    mirror.ctl("pause", "--topics", output.name)
+    mirror.wait_for_syncs()
+    output.write(["the result of record 1"])
+    assert member.acknowledge((1, 1, ACCEPT)) == Error.NONE
+    with membership(queue.server, late := f"{queue.name}-late", queue.name):
+        assert sorted(mirror.wait_for_syncs()["behind"][queue.name]) == [queue.name, late]
+    here = queue.member(broker)
+    wait_until_withheld(broker, here, "its last state has not been copied")
+    mirror.ctl("remove", "--topics", queue.name, "--wait")
+    assert here.take_up_to(9) == unfinished
+    assert queue.member(broker).take(group_id=late) == [(0, 9, 1)]
+
+
+def test_a_copy_follows_resets_and_configs_until_they_are_changed_here(broker, queue):
+    queue.write(10)
+    reset(queue.server, queue, 8)
+    limit, level = "share.delivery.count.limit", "share.isolation.level"
+    for group in queue.name, "unstarted", "excluded":
+        set_configs(queue.admin, group, {limit: "3", level: "read_committed"})
+    mirror = Cutover(broker).create(queue.server, "--config", "mirror.groups.exclude=excluded")
+    with membership(queue.server, "excluded", queue.name), Connection(broker.bootstrap) as here:
+        mirror.add(log_of(queue))
+        assert state(broker, queue) == (8, [])
+        assert [group.group_id for group in here.call("ListGroups", 5).groups] == [queue.name]
+        assert describe_configs(here, queue.name) == describe_configs(queue.admin, queue.name)
+        assert (len(describe_configs(here, "unstarted")), describe_configs(here, "excluded")) == (2, {})
+
+        set_configs(here, "unstarted", {limit: "9"})
+        assert not alter_configs(queue.admin, "unstarted", {limit: None, level: None}, DELETE)
+        reset(queue.server, queue, 5)
+        mirror.settle()
+        assert (state(broker, queue), describe_configs(here, "unstarted")) == ((5, []), {limit: "9"})
+        reset(broker, queue, 2)
+        assert not problems(mirror) and state(broker, queue) == (2, [])
+
+        with membership(broker, "excluded", queue.name):
+            queue.write(1)
+            assert queue.member(broker).take(group_id="excluded") == [(10, 10, 1)]
+
+
+@pytest.mark.soak
+def test_a_failback_cuts_the_ranges_and_takes_the_newer_state(broker, queue):
+    """The group `local` exists only on the first cluster, so nothing replaces its state."""
+    local, original = {"group_id": f"{queue.name}-local"}, log_of(queue)
+    with membership(queue.server, local["group_id"], queue.name):
+        unfinished = make_holes(queue, queue.member())
+    forward = Cutover(broker).create(queue.server, "--config", "mirror.groups.exclude=.*-local")
+    copy = forward.add(original)
+    forward.fail_over()
+    queue.write(5)
+    stayed, moved = queue.member(), queue.member(broker)
+    until(lambda: stayed.take(**local)[-1][1] == 14, "the divergent records")
+    assert stayed.acknowledge((0, 8, ACCEPT), (10, 14, ACCEPT), **local) == Error.NONE
+    assert moved.take_up_to(9) == unfinished and moved.acknowledge((1, 1, ACCEPT), (3, 3, ACCEPT)) == Error.NONE
+    back = Cutover(queue.server, "back").create(broker)
+    back.add(copy.write(range(7)))
+    got, member = [], queue.member()
+    until(
+        lambda: got.extend(n for a, b, _ in member.take(**local) for n in range(a, b + 1)) or 16 in got, "new records"
+    )
+    assert got == [*range(9, 17)]
+    back.fail_over()
+    back.ctl("delete")
+    assert queue.member().take_up_to(16) == [(6, 16, 1)]
+
+
+def test_a_consumer_group_of_the_same_id_is_an_objection(broker, queue):
+    Log(broker, "local").create().commit(0, queue.name)
+    mirror = Cutover(broker).create(queue.server)
+    mirror.add_and_forward(log_of(queue))
+    assert "belongs to a consumer group here" in problems(mirror)["shareGroup"]
+    assert f"share group '{queue.name}'" in mirror.refusal(409, "promote", quietMs=0)
+    broker.ctl("groups", "delete", queue.name)
+    until(lambda: not problems(mirror), "the copy of the state")
+    mirror.promote()
+    assert state(broker, queue) == (0, [])
+
+
+def test_a_source_that_denies_the_state_is_an_objection_and_skips_nothing(broker, secured, admin, topic):
+    granted = [acl("bob", "ALL", "topic", topic), acl("bob", "DESCRIBE", "group", topic)]
+    with Queue(secured, topic, connect=lambda: secured.connect("admin"), assignment_interval_ms=0) as queue:
+        member = queue.member()
+        member.connection = admin
+        write(secured.bootstrap, topic, [{"value": "v"}] * 10, **sasl("admin"))
+        assert member.take_up_to(9) and member.acknowledge((2, 9, ACCEPT)) == Error.NONE
+        (login := broker.folder / "login").write_text(f"security.protocol=SASL_PLAINTEXT\n{jaas('bob')}")
+        admin.set_acls(*granted, acl("bob", "CLUSTER_ACTION", "cluster"))
+        mirror = Cutover(broker).create(secured, "--config-file", login, refresh_ms=600000)
+        mirror.add(log_of(queue))
+        assert "DescribeConfigs on the group" in problems(mirror)["shareGroup"]
+        admin.set_acls(*granted, acl("bob", "DESCRIBE_CONFIGS", "group", topic))
+        assert "ClusterAction" in problems(mirror)["shareGroup"]
+        here = queue.member(broker)
+        wait_until_withheld(broker, here, "its last state has not been copied")
+        assert "not copied in full" in mirror.fail_over()
+        assert here.take_up_to(9) == [(0, 9, 1)]

@@ -5,6 +5,7 @@
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/sync/group_import.h"
 #include "kafka/mirror/sync/group_rewind.h"
+#include "kafka/mirror/sync/share_import.h"
 #include "kafka/share/share.h"
 #include "kafka/txn/txn.h"
 

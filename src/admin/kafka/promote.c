@@ -111,6 +111,10 @@ static ox_step clients_answer(struct ox_seq *s)
     OX_CLEANUP(ox_str_fini)
     struct ox_str warning = {0};
     ox_str_adds(&warning, clients->warning);
+    const struct ox_mirror_view *mirror = job->describe.mirrors;
+    for (size_t i = 0; i < mirror->n_topics; i++)
+        if (mirror->topics[i].state != OX_MIRROR_STOPPED)
+            groups_report_explain_waiting(&mirror->status.groups, mirror->topics[i].name, &warning);
     json_t *producers = producers_encode(job->describe.mirrors, OX_MAX(clients->since_ms, 0), &warning);
     return mirror_job_answer(job, json_pack("{s:o, s:o, s:o, s:o*}", "producers", producers, "members", members,
                                             "unmirroredTopics", notes_encode_names(&clients->unmirrored), "warning",

@@ -139,6 +139,8 @@ static ox_step job_replace(struct ox_seq *s)
     if (j->is_declined)
         return OX_GOTO(s, job_describe);
     j->state.used_run = imported ? 0 : run;
+    if (run && !imported) // the mirror must still notice if its source changes
+        j->state.origin = j->queue->window.origin;
     if (j->queue->state != SHARE_OPEN) {
         job_exclude_others(j);
         return OX_GOTO(s, job_create);

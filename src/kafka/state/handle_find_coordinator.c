@@ -5,7 +5,10 @@
 #include "kafka/state/coordinator.h"
 #include "kafka/topics/leader.h"
 
-static const char *const key_type_topics[] = {OX_KAFKA_OFFSETS_TOPIC, OX_KAFKA_TRANSACTIONS_TOPIC};
+#define SHARE_KEY_TYPE 2
+
+// Every broker answers ReadShareGroupState, so the keys of share partitions are only spread like those of groups.
+static const char *const key_type_topics[] = {OX_KAFKA_OFFSETS_TOPIC, OX_KAFKA_TRANSACTIONS_TOPIC, OX_KAFKA_OFFSETS_TOPIC};
 
 struct finding {
     struct ox_kafka_each each;
@@ -52,9 +55,13 @@ static ox_step finding_look_up(struct ox_seq *s)
     struct oxk_find_coordinator_response *response = r->response;
     const char *key = r->version >= 4 ? request->coordinator_keys[f->each.at] : request->key;
     response->coordinators[f->each.at].key = key;
-    if (request->key_type < 0 || request->key_type >= (int)OX_COUNT(key_type_topics))
-        return finding_refuse(f, OX_KAFKA_INVALID_REQUEST, "The key type must be 0 (group) or 1 (transaction).");
-    int16_t refusal = ox_kafka_permit(r, request->key_type ? OX_ACL_TRANSACTIONAL_ID : OX_ACL_GROUP, key);
+    if (request->key_type < 0 || request->key_type > SHARE_KEY_TYPE ||
+        (request->key_type == SHARE_KEY_TYPE && r->version < 6))
+        return finding_refuse(f, OX_KAFKA_INVALID_REQUEST,
+                              "The key type must be 0 (group), 1 (transaction) or, from version 6, 2 (share).");
+    int16_t refusal = request->key_type == SHARE_KEY_TYPE
+                          ? ox_kafka_permit(r, OX_ACL_CLUSTER, NULL)
+                          : ox_kafka_permit(r, request->key_type ? OX_ACL_TRANSACTIONAL_ID : OX_ACL_GROUP, key);
     if (refusal)
         return finding_refuse(f, refusal, NULL);
     OX_CLEANUP(ox_topic_name_fini)

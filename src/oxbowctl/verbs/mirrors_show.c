@@ -150,6 +150,7 @@ static void topic_print_notes(const json_t *mirror, const json_t *topic)
     topic_print_groups(mirror, name, "skipped", "is in use here, so its offsets are not copied");
     topic_print_groups(mirror, name, "conflicting", "has also committed at the source, but keeps its offsets here");
     topic_print_groups(mirror, name, "behind", "is behind its offset at the source, so it reads records again here");
+    topic_print_groups(mirror, name, "uncopied", "is a share group that is not copied in full");
 }
 
 static void groups_print(const json_t *groups)

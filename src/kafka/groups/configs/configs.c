@@ -121,6 +121,11 @@ json_t *ox_group_configs_all(const struct ox_kafka *k)
     return json_object_get(k->group_configs->stored, "groups");
 }
 
+json_t *ox_group_configs_copied(const struct ox_kafka *k, const char *mirror)
+{
+    return json_object_get(json_object_get(k->group_configs->stored, "copied"), mirror);
+}
+
 int64_t ox_group_config(const struct ox_kafka *k, const char *group, enum ox_group_config config)
 {
     const char *text = ox_json_text(json_object_get(ox_group_configs_all(k), group), rules[config].name);
@@ -202,7 +207,7 @@ static void edit_check(struct ox_group_configs_edit *e, const char *name, const 
         return;
     }
     const char *const *words = rules[config].words;
-    struct bounds bounds = e->imported ? rules[config].possible : config_bounds(e->server, config);
+    struct bounds bounds = e->mirror ? rules[config].possible : config_bounds(e->server, config);
     int64_t value;
     if (strlen(text) <= VALUE_BYTES_MAX && config_parse(config, text, bounds, &value))
         return;
@@ -212,6 +217,20 @@ static void edit_check(struct ox_group_configs_edit *e, const char *name, const 
                  config == OX_GROUP_SHARE_RESET ? BY_DURATION "PnDTnHnMnS, " : "", words[0], words[1]);
     else
         snprintf(e->why + at, sizeof e->why - at, "a whole number from %" PRId64 " to %" PRId64 ".", bounds.min, bounds.max);
+}
+
+static void edit_follow_source(const struct ox_group_configs_edit *e, json_t *own, json_t *copied)
+{
+    const json_t *last = json_object_get(copied, e->group);
+    for (const struct rule *rule = rules; rule < rules + OX_GROUP_CONFIGS; rule++) {
+        json_t *value = json_object_get(e->changes, rule->name);
+        if (strcmp(ox_json_text_or(own, rule->name, ""), ox_json_text_or(last, rule->name, "")) == 0)
+            json_object_set(own, rule->name, value ? value : json_null());
+    }
+    if (json_object_size(e->changes))
+        json_object_set(copied, e->group, e->changes);
+    else
+        json_object_del(copied, e->group);
 }
 
 static enum ox_err edit_change(struct ox_meta_update *u)
@@ -224,11 +243,14 @@ static enum ox_err edit_change(struct ox_meta_update *u)
     json_auto_t *before = json_copy(own);
     if (e->replace)
         json_object_clear(own);
-    json_object_update(own, e->changes);
+    if (e->mirror)
+        edit_follow_source(e, own, ox_json_object_at(ox_json_object_at(stored, "copied"), e->mirror));
+    else
+        json_object_update(own, e->changes);
     OX_JSON_MEMBERS(own, name, value)
         if (json_is_null(value))
             json_object_del(own, name);
-    if (json_equal(before, own))
+    if (json_equal(before, own) && !e->mirror)
         return OX_OK;
     if (json_object_size(own) == 0)
         json_object_del(groups, e->group);

@@ -2,6 +2,7 @@
 //
 // The node is JSON: {"groups": {GROUP: {NAME: "VALUE"}}}. Members that a broker does not know are kept. As in Kafka,
 // configs exist independently of their group: they can be set before it is created, and they outlive its deletion.
+// The optional member "copied" is {MIRROR: {GROUP: {NAME: "VALUE"}}}: what each mirror last found at its source.
 #ifndef KAFKA_GROUPS_CONFIGS_CONFIGS_H
 #define KAFKA_GROUPS_CONFIGS_CONFIGS_H
 
@@ -39,6 +40,8 @@ enum ox_group_config ox_group_config_find(const char *name);
 struct ox_kafka_config ox_group_config_describe(const struct ox_kafka *k, struct ox_arena *arena, enum ox_group_config config);
 // {GROUP: {NAME: "VALUE"}} or NULL, borrowed until control returns to the loop.
 json_t *ox_group_configs_all(const struct ox_kafka *k);
+// Likewise, as a mirror last found them at its source.
+json_t *ox_group_configs_copied(const struct ox_kafka *k, const char *mirror);
 // Finishes once this broker shows every change that was answered before the call.
 // Errors: CORRUPT (the last configs that could be read stay in force), SHUTDOWN, those of the metadata store.
 void ox_group_configs_sync(struct ox_kafka *k, struct ox_op *op);
@@ -51,8 +54,10 @@ struct ox_group_configs_edit {
     json_t *changes;    // in, borrowed until done: {NAME: "VALUE", or null to remove it}
     bool replace;       // in: remove the configs that `changes` lacks
     bool validate_only; // in
-    bool imported;      // in: the values are another cluster's, so they may be outside this one's bounds
-    char why[320];      // result, after any error: sentences for the user
+    // in, borrowed until done: NULL, or the mirror whose source has exactly `changes`. They may be outside this cluster's
+    // bounds. A config changes only if it is as that mirror last found it.
+    const char *mirror;
+    char why[320]; // result, after any error: sentences for the user
 
     // private
     struct ox_kafka *server;

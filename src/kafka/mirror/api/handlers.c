@@ -14,6 +14,7 @@ static const struct ox_kafka_handler handlers[] = {
     {OX_KAFKA_API_LAST_MIRRORED_OFFSETS, .handle = kafka_handle_last_mirrored_offsets},
     {OX_KAFKA_API_READ_MIRROR_STATES, .handle = kafka_handle_read_mirror_states},
     {OX_KAFKA_API_WRITE_MIRROR_STATES, .handle = kafka_handle_write_mirror_states},
+    {OX_KAFKA_API_READ_SHARE_GROUP_STATE, .handle = kafka_handle_read_share_group_state},
 };
 
 const struct ox_kafka_service ox_kafka_mirror_service = {

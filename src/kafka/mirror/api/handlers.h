@@ -27,5 +27,6 @@ void kafka_handle_describe_mirrors(struct ox_kafka_request *r);
 void kafka_handle_last_mirrored_offsets(struct ox_kafka_request *r);
 void kafka_handle_read_mirror_states(struct ox_kafka_request *r);
 void kafka_handle_write_mirror_states(struct ox_kafka_request *r);
+void kafka_handle_read_share_group_state(struct ox_kafka_request *r);
 
 #endif

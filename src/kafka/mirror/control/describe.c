@@ -169,11 +169,14 @@ static enum ox_err view_add_topics(const struct describing *d, const struct mirr
 }
 
 // The report is outdated once all topics have stopped, because nothing is synced then.
-static void warning_add_split(struct ox_str *warning, const struct plan *plan, const struct ox_mirror_groups_report *report)
+static void warning_add_groups(struct ox_str *warning, const struct plan *plan, const struct ox_mirror_groups_report *report)
 {
     bool syncs = false;
-    PLAN_EACH(plan, t)
+    PLAN_EACH(plan, t) {
         syncs |= t->phase != PHASE_STOPPED;
+        if (t->phase == PHASE_COPYING)
+            groups_report_explain_waiting(report, t->name, warning);
+    }
     if (syncs)
         OX_MAP_EACH_OF(&report->split, const struct note, node, group)
             ox_str_addf(warning, "%sgroup '%.200s' " GROUP_SPLIT_TEXT, warning->len ? "; " : "", group->name);
@@ -187,7 +190,7 @@ static enum ox_err describe_mirror(struct describing *d, const struct mirror *mi
     const char *cluster_id = text_keep(arena, plan->cluster_id);
     OX_CLEANUP(ox_str_fini)
     struct ox_str warning = {0};
-    warning_add_split(&warning, plan, &d->rows.status.groups);
+    warning_add_groups(&warning, plan, &d->rows.status.groups);
     advice_add_unused(&plan->config, &warning);
     advice_add_secrets(&plan->config, &warning);
     advice_add_archives(plan->filters.archives, &warning);

@@ -404,8 +404,13 @@ static void task_take_survey(struct task *k)
 
 static struct ox_mirror_sync_topic *sync_add_copy(struct ox_mirror_sync *sync, const struct planned_topic *t)
 {
-    sync->copies[sync->n_copies] = (struct ox_mirror_sync_topic){
-        .name = t->name, .id = t->id, .shares_id = t->shares_id, .paused = t->paused, .run = t->run, .n_partitions = t->partitions};
+    sync->copies[sync->n_copies] = (struct ox_mirror_sync_topic){.name = t->name,
+                                                                 .id = t->id,
+                                                                 .shares_id = t->shares_id,
+                                                                 .paused = t->paused,
+                                                                 .existed = t->keep != NULL,
+                                                                 .run = t->run,
+                                                                 .n_partitions = t->partitions};
     return &sync->copies[sync->n_copies++];
 }
 

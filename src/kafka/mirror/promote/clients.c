@@ -24,12 +24,14 @@ struct census {
     struct ox_source_call list, describe;
     struct oxk_describe_groups_request classic;
     struct oxk_consumer_group_describe_request consumer;
+    struct oxk_share_group_describe_request share;
     const char *largest; // of that broker's classic groups, or NULL
     size_t largest_size;
     struct ox_peer_call relayed;
 };
 
 static ox_step census_list(struct ox_seq *s);
+static ox_step census_describe_shares(struct ox_seq *s);
 
 static struct census *census_of(struct ox_seq *s)
 {
@@ -72,11 +74,6 @@ static void census_add_unreadable(struct census *c, const char *group, int16_t e
                                   ox_kafka_error_name(error), remedy));
 }
 
-static bool filters_include(const struct plan_filters *filters, const char *group)
-{
-    return ox_patterns_match(&filters->groups_include, group) && !ox_patterns_match(&filters->groups_exclude, group);
-}
-
 static void census_add_committers(struct census *c, const struct plan *plan)
 {
     OX_MAP_EACH_OF(&c->clients->status->committers, const struct note, node, note) {
@@ -84,7 +81,7 @@ static void census_add_committers(struct census *c, const struct plan *plan)
         const struct planned_topic *t =
             space ? plan_find(plan, ox_arena_strndup(&c->arena, note->name, (size_t)(space - note->name))) : NULL;
         int64_t at_ms;
-        if (!t || t->phase != PHASE_COPYING || !filters_include(&plan->filters, space + 1) ||
+        if (!t || t->phase != PHASE_COPYING || !plan_filters_group(&plan->filters, space + 1) ||
             ox_parse_i64(note->texts[0], 0, INT64_MAX, &at_ms) || at_ms <= c->clients->since_ms)
             continue;
         struct ox_mirror_member *m = census_add(c, space + 1, "", "", "");
@@ -138,6 +135,25 @@ static ox_step census_subtract(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
+static ox_step census_take_shares(struct ox_seq *s)
+{
+    struct census *c = census_of(s);
+    const struct oxk_share_group_describe_response *response = c->describe.call.response;
+    if (s->err)
+        return census_fail_call(c, &c->describe, 0);
+    for (const struct oxk_share_group_describe_response_group *g = response->groups;
+         g < response->groups + response->n_groups; g++) {
+        if (g->error_code && g->error_code != OX_KAFKA_GROUP_ID_NOT_FOUND)
+            census_add_unreadable(c, g->group_id, g->error_code);
+        for (const struct oxk_share_group_describe_response_member *in = g->members; in < g->members + g->n_members; in++) {
+            struct ox_mirror_member *m = census_add(c, g->group_id, in->member_id, in->client_id, in->client_host);
+            for (size_t i = 0; i < in->n_subscribed_topic_names; i++)
+                notes_add(&m->topics, in->subscribed_topic_names[i], "");
+        }
+    }
+    return OX_GOTO(s, census_list);
+}
+
 static ox_step census_take_consumers(struct ox_seq *s)
 {
     struct census *c = census_of(s);
@@ -156,7 +172,7 @@ static ox_step census_take_consumers(struct ox_seq *s)
                 notes_add(&m->topics, in->target_assignment.topic_partitions[i].topic_name, "");
         }
     }
-    return OX_GOTO(s, census_list);
+    return OX_GOTO(s, census_describe_shares);
 }
 
 static ox_step census_describe(struct census *c, enum ox_kafka_api_key key, int16_t version_max, const void *request,
@@ -169,11 +185,19 @@ static ox_step census_describe(struct census *c, enum ox_kafka_api_key key, int1
     return OX_WAIT(&c->seq, next);
 }
 
+static ox_step census_describe_shares(struct ox_seq *s)
+{
+    struct census *c = census_of(s);
+    if (c->share.n_group_ids == 0)
+        return OX_GOTO(s, census_list);
+    return census_describe(c, OX_KAFKA_API_SHARE_GROUP_DESCRIBE, 1, &c->share, census_take_shares);
+}
+
 static ox_step census_describe_consumers(struct ox_seq *s)
 {
     struct census *c = census_of(s);
     if (c->consumer.n_group_ids == 0)
-        return OX_GOTO(s, census_list);
+        return OX_GOTO(s, census_describe_shares);
     return census_describe(c, OX_KAFKA_API_CONSUMER_GROUP_DESCRIBE, 1, &c->consumer, census_take_consumers);
 }
 
@@ -239,15 +263,18 @@ static void census_sort_group(struct census *c, const struct plan_filters *filte
                               const struct oxk_list_groups_response_group *g)
 {
     bool idle = strcmp(g->group_state, "Empty") == 0 || strcmp(g->group_state, "Dead") == 0;
-    bool opaque = strcasecmp(g->group_type, "share") == 0 || strcasecmp(g->group_type, "streams") == 0;
-    if (!filters_include(filters, g->group_id) || (idle && opaque))
+    bool share = strcasecmp(g->group_type, "share") == 0, opaque = strcasecmp(g->group_type, "streams") == 0;
+    if (!plan_filters_group(filters, g->group_id) || (idle && opaque))
         return;
     notes_add(&c->clients->groups, g->group_id, "");
     if (opaque)
-        census_add_opaque(
-            c, g->group_id,
-            ox_strdup("at the source is a share or Streams group, which cannot be moved. Stop it, list it "
-                      "in " OX_MIRROR_GROUPS_EXCLUDE " if it reads other topics"));
+        census_add_opaque(c, g->group_id,
+                          ox_strdup("at the source is a Streams group, which cannot be moved. Stop it, list it "
+                                    "in " OX_MIRROR_GROUPS_EXCLUDE " if it reads other topics"));
+    else if (share && c->clients->status->groups.at_ms && !c->clients->status->groups.has_shares)
+        census_add_opaque(c, g->group_id, ox_strdup("is a share group, which is not copied until every broker is upgraded"));
+    else if (share)
+        *OX_KAFKA_APPEND(&c->arena, &c->share, group_ids) = g->group_id;
     else if (strcasecmp(g->group_type, "consumer") == 0)
         *OX_KAFKA_APPEND(&c->arena, &c->consumer, group_ids) = g->group_id;
     else if (!*g->protocol_type || strcmp(g->protocol_type, GROUP_CONSUMER_PROTOCOL) == 0)
@@ -265,6 +292,7 @@ static ox_step census_listed(struct ox_seq *s)
     c->largest_size = 0;
     c->classic = (struct oxk_describe_groups_request){0};
     c->consumer = (struct oxk_consumer_group_describe_request){0};
+    c->share = (struct oxk_share_group_describe_request){0};
     for (size_t i = 0; i < response->n_groups; i++)
         census_sort_group(c, &mirror->plan.filters, &response->groups[i]);
     if (c->classic.n_groups == 0)

@@ -8,6 +8,7 @@
 #include "kafka/groups/membership/consumer.h"
 #include "kafka/groups/membership/mixed.h"
 #include "kafka/groups/model/offsets.h"
+#include "kafka/groups/model/type.h"
 #include "kafka/mirror/promote/driver.h"
 #include "kafka/mirror/relay/incarnations.h"
 #include "kafka/mirror/relay/members.h"
@@ -114,6 +115,11 @@ static void store_run(struct ox_kafka_task *t)
         return;
     struct group *group = group_find(t->log->state, g->id);
     group = group ? group : group_create(t->log->state, g->id);
+    if (group->ops->shares) { // the id was relayed for a consumer group, which the source may have deleted since
+        if (g->n_members)
+            request_note_problem(g->q, "group '%.200s' is a consumer group at the source, but a share group here", g->id);
+        return;
+    }
     membership_stop(group);
     OX_MAP_EACH_OF(&group->members, struct member, by_id, member)
         member_delete(member);

@@ -8,8 +8,7 @@
 
 static bool mirror_may_have(const struct mirror *mirror, const char *group)
 {
-    return mirror->plan.forwards && ox_patterns_match(&mirror->plan.filters.groups_include, group) &&
-           !ox_patterns_match(&mirror->plan.filters.groups_exclude, group);
+    return mirror->plan.forwards && plan_filters_group(&mirror->plan.filters, group);
 }
 
 // The mirrors are asked in the order of their names.

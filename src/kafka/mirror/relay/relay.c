@@ -8,6 +8,7 @@
 #include "kafka/groups/model/offsets.h"
 #include "kafka/mirror/copy/worker.h"
 #include "kafka/mirror/relay/request.h"
+#include "kafka/mirror/relay/share_gate.h"
 #include "kafka/server/relay.h"
 #include "kafka/txn/txn.h"
 
@@ -510,6 +511,7 @@ void relays_init(struct ox_mirrors *m)
     m->relays = ox_malloc(sizeof *m->relays);
     ox_list_init(&m->relays->active);
     m->server->relay = &relay;
+    ox_share_hooks_get(m->server)->withholds = share_gate_withholds;
 }
 
 void relays_fini(struct ox_mirrors *m)

@@ -10,6 +10,7 @@ struct relays {
     size_t n_lanes, lanes_cap;
     struct ox_list active; // of struct relay
     struct ox_map members; // see members.h
+    struct ox_map gates;   // see share_gate.h
     struct ox_map split;   // notes: the transactional ids that have been refused a partition since their last EndTxn
     int32_t viewed[2][OX_STATE_PARTITIONS]; // by kind of key: one more than the log's epoch when the plans were last read
 };

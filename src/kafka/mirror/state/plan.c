@@ -83,6 +83,11 @@ bool plan_selects(const struct plan *p, const char *name)
            !ox_patterns_match(&p->filters.topics_exclude, name);
 }
 
+bool plan_filters_group(const struct plan_filters *filters, const char *group)
+{
+    return ox_patterns_match(&filters->groups_include, group) && !ox_patterns_match(&filters->groups_exclude, group);
+}
+
 bool plan_claims(const struct plan *p, const char *name)
 {
     const struct planned_topic *t = plan_find(p, name);

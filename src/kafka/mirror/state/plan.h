@@ -107,6 +107,8 @@ bool plan_has_forwarded(const struct plan *p);
 bool plan_may_select(const char *name);
 // True if the plan lacks a topic of this name, and is to take one that the source has.
 bool plan_selects(const struct plan *p, const char *name);
+// True if the filters select a group.
+bool plan_filters_group(const struct plan_filters *filters, const char *group);
 // True if a name is at home at the source. While a mirror forwards, that includes all names that it selects.
 bool plan_claims(const struct plan *p, const char *name);
 // Notes that the source has deleted a topic, unless that is not forwarded, is being promoted or is fenced. With

@@ -2,12 +2,14 @@
 #include "kafka/mirror/state/status.h"
 
 #include "base/log/printable.h"
+#include "base/sets/search.h"
 #include "kafka/mirror/mirror.h"
 
 #define NAMED_MAX 100u // groups of one topic in one list of a report
+#define EXPLAINED_BYTES_MAX 2000u
 
-const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS] = {"skipped", "ahead", "activeAtSource", "behind",
-                                                                       "conflicting"};
+const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS] = {
+    "skipped", "ahead", "activeAtSource", "behind", "conflicting", "deliveringAtSource", "waiting", "uncopied"};
 
 const char *ox_mirror_state_name(int state)
 {
@@ -54,8 +56,38 @@ void groups_report_fail(struct ox_mirror_groups_report *report, const char *what
 void groups_report_name(struct ox_mirror_groups_report *report, enum ox_mirror_group_list list, const char *topic,
                         const char *group)
 {
-    if (notes_get(&report->lists[list], topic)->count < NAMED_MAX)
+    if (!groups_report_may_name(report, list, topic, group))
         notes_add(&report->lists[list], topic, group);
+}
+
+bool groups_report_may_name(const struct ox_mirror_groups_report *report, enum ox_mirror_group_list list,
+                            const char *topic, const char *group)
+{
+    const struct note *groups = notes_get(&report->lists[list], topic);
+    return groups->count >= NAMED_MAX || ox_strings_have(groups->texts, groups->count, group);
+}
+
+void groups_report_uncopied(struct ox_mirror_groups_report *report, const char *topic, const char *group, const char *cause)
+{
+    if (!groups_report_may_name(report, OX_MIRROR_GROUPS_UNCOPIED, topic, group))
+        notes_add(&report->causes, group, cause);
+    groups_report_name(report, OX_MIRROR_GROUPS_UNCOPIED, topic, group);
+}
+
+void groups_report_explain_waiting(const struct ox_mirror_groups_report *report, const char *topic, struct ox_str *text)
+{
+    const struct note *groups = notes_get(&report->lists[OX_MIRROR_GROUPS_WAITING], topic);
+    for (size_t i = 0; i < groups->count && text->len < EXPLAINED_BYTES_MAX; i++)
+        ox_str_addf(text, "%sthe members of share group '%.200s' here get no records of %s until %s",
+                    text->len ? "; " : "", groups->texts[i], topic,
+                    groups_report_may_name(report, OX_MIRROR_GROUPS_DELIVERING, topic, groups->texts[i])
+                        ? "it has no members at the source"
+                        : "the mirror has caught up");
+    groups = notes_get(&report->lists[OX_MIRROR_GROUPS_UNCOPIED], topic);
+    for (size_t i = 0; i < groups->count && text->len < EXPLAINED_BYTES_MAX; i++)
+        if (notes_last(&report->causes, groups->texts[i]))
+            ox_str_addf(text, "%sshare group '%.200s' gets no records of %s here. It %s", text->len ? "; " : "",
+                        groups->texts[i], topic, notes_last(&report->causes, groups->texts[i]));
 }
 
 void groups_report_fini(struct ox_mirror_groups_report *report)
@@ -63,7 +95,7 @@ void groups_report_fini(struct ox_mirror_groups_report *report)
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         notes_fini(&report->lists[i]);
     notes_fini(&report->unmirrored);
-    notes_fini(&report->uncopied);
+    notes_fini(&report->causes);
     notes_fini(&report->split);
     ox_free(report->error);
     ox_free(report->awaited);
@@ -130,7 +162,7 @@ json_t *groups_report_encode(const struct ox_mirror_groups_report *report)
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         json_object_set_new(out, ox_mirror_group_list_names[i], notes_encode(&report->lists[i], true));
     json_object_set_new(out, "unmirrored", notes_encode(&report->unmirrored, true));
-    json_object_set_new(out, "uncopied", notes_encode(&report->uncopied, true));
+    json_object_set_new(out, "uncopiedCauses", notes_encode(&report->causes, false));
     json_object_set_new(out, "split", notes_encode_names(&report->split));
     json_object_set_new(out, "synced", json_integer(report->synced));
     json_object_set_new(out, "awaitedTopic", ox_json_string(report->awaited));
@@ -201,7 +233,8 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         notes_decode(&status->groups.lists[i], json_object_get(groups, ox_mirror_group_list_names[i]));
     notes_decode(&status->groups.unmirrored, json_object_get(groups, "unmirrored"));
-    notes_decode(&status->groups.uncopied, json_object_get(groups, "uncopied"));
+    notes_decode(&status->groups.causes, json_object_get(groups, "uncopiedCauses"));
+    status->groups.has_shares = json_object_get(groups, "uncopied") != NULL;
     OX_JSON_EACH(json_object_get(groups, "split"), name)
         if (json_is_string(name))
             notes_add(&status->groups.split, json_string_value(name), "");

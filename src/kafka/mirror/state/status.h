@@ -11,6 +11,9 @@ enum ox_mirror_group_list {
     OX_MIRROR_GROUPS_ACTIVE,      // it has members at the source
     OX_MIRROR_GROUPS_BEHIND,      // its offset here is lower than the source's, which waits for records to be copied
     OX_MIRROR_GROUPS_CONFLICTING, // it is skipped, and its offset at the source is not the one that was last copied
+    OX_MIRROR_GROUPS_DELIVERING,  // a share group with a member at the source that subscribes to the topic
+    OX_MIRROR_GROUPS_WAITING,     // a share group that has members here, and is delivering or behind
+    OX_MIRROR_GROUPS_UNCOPIED,    // a share group whose exact state or configs cannot be copied
     OX_MIRROR_GROUP_LISTS
 };
 extern const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS]; // in JSON
@@ -23,8 +26,9 @@ struct ox_mirror_groups_report {
     char *awaited;                              // a topic whose records have held offsets back, or NULL
     struct ox_map lists[OX_MIRROR_GROUP_LISTS]; // notes: group ids by topic
     struct ox_map unmirrored;                   // notes: by topic, sentences on what else its groups need
-    struct ox_map uncopied;                     // notes: by topic, sentences on share groups that cannot continue here
-    struct ox_map split;                        // notes, of which only the names count: see sync/leaders.h
+    struct ox_map causes;                       // notes: by uncopied group, what continues "share group 'NAME' "
+    bool has_shares;     // after decoding: it is not from release 0.3.0 or before, which ignore share groups
+    struct ox_map split; // notes, of which only the names count: see sync/leaders.h
 };
 
 // A zeroed status is empty. It owns its strings.
@@ -80,6 +84,13 @@ void groups_report_fail(struct ox_mirror_groups_report *report, const char *what
 // Adds a group to a list of a report, unless that is long enough for this topic.
 void groups_report_name(struct ox_mirror_groups_report *report, enum ox_mirror_group_list list, const char *topic,
                         const char *group);
+// True if a list names a group, or is so long that it may have left it out.
+bool groups_report_may_name(const struct ox_mirror_groups_report *report, enum ox_mirror_group_list list,
+                            const char *topic, const char *group);
+// Adds a share group to the uncopied ones.
+void groups_report_uncopied(struct ox_mirror_groups_report *report, const char *topic, const char *group, const char *cause);
+// Adds sentences on the share groups whose members here get no records of a topic, separated by semicolons.
+void groups_report_explain_waiting(const struct ox_mirror_groups_report *report, const char *topic, struct ox_str *text);
 // Free and zero a report or a status.
 void groups_report_fini(struct ox_mirror_groups_report *report);
 void quotas_report_fini(struct ox_mirror_quotas_report *report);

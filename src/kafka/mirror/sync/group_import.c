@@ -5,6 +5,7 @@
 
 #include "kafka/groups/manage.h"
 #include "kafka/groups/model/offsets.h"
+#include "kafka/groups/model/type.h"
 #include "kafka/mirror/state/link.h"
 #include "kafka/topics/catalog.h"
 
@@ -94,7 +95,8 @@ static void arrival_apply(struct import *im, struct arrival *a)
     bool local = old && offset_is_local(old) && old->time_ms >= a->run;
     const struct ox_kafka_topic *copy = ox_kafka_topic_find(im->on_log.server, a->record.topic);
     const struct relayed *home = link_find_group(im->on_log.server->mirrors, a->record.group_id).entry;
-    bool used_here = home ? home->promoted : (g && group_size(g) > 0) || offset_is_pending(partition) || local;
+    bool used_here =
+        home ? home->promoted : (g && (group_size(g) > 0 || g->ops->shares)) || offset_is_pending(partition) || local;
     bool outdated =
         old && old->time_ms >= import_read_ms(im, a->commit.time_ms) &&
         (old->retention_ms == OFFSET_RETENTION_RELAYED || (home && !used_here && a->source_offset < old->offset));

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "kafka/mirror/sync/leaders.h"
+#include "kafka/mirror/sync/share_read.h"
 #include "kafka/mirror/sync/unmirrored.h"
 
 #define FETCHES_AT_ONCE 16u // from one broker
@@ -16,8 +17,6 @@ struct worker {
     const struct oxk_list_groups_response_group *group;
     char what[200]; // the group, for errors
     struct oxk_offset_fetch_request request;
-    struct oxk_describe_share_group_offsets_request share_request;
-    struct oxk_describe_share_group_offsets_request_group share;
     struct ox_source_call call;
     struct ox_op check;
 };
@@ -44,6 +43,7 @@ static void group_offset_fini(struct group_offset *o)
     ox_free(o->group);
     ox_free(o->topic);
     ox_free(o->metadata);
+    ox_free(o->ranges.items);
 }
 
 static int group_offset_compare_keys(const void *one, const void *other)
@@ -81,7 +81,7 @@ void group_offsets_fini(struct group_offsets *offsets)
     *offsets = (struct group_offsets){0};
 }
 
-static void read_note_code(struct group_read *read, const char *what, int16_t code)
+void group_read_note_code(struct group_read *read, const char *what, int16_t code)
 {
     read->retriable |= code == OX_KAFKA_NOT_COORDINATOR || code == OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS ||
                        code == OX_KAFKA_COORDINATOR_NOT_AVAILABLE;
@@ -91,7 +91,7 @@ static void read_note_code(struct group_read *read, const char *what, int16_t co
         groups_report_fail(read->report, what, ox_kafka_error_name(code));
 }
 
-static void read_note_failed_call(struct group_read *read, const char *what, const struct ox_source_call *call)
+void group_read_note_call(struct group_read *read, const char *what, const struct ox_source_call *call)
 {
     read->retriable |= call->op.err == OX_E_DISCONNECTED;
     groups_report_fail(read->report, what, call->op.err == OX_E_SHUTDOWN ? SOURCE_SILENT_TEXT : call->why);
@@ -104,8 +104,7 @@ static bool group_has_offsets(const struct oxk_list_groups_response_group *g)
 
 static bool read_wants(struct group_read *read, const struct oxk_list_groups_response_group *g)
 {
-    if (!ox_patterns_match(&read->sync->filters->groups_include, g->group_id) ||
-        ox_patterns_match(&read->sync->filters->groups_exclude, g->group_id))
+    if (!plan_filters_group(read->sync->filters, g->group_id))
         return false;
     bool valid = ox_utf8_valid(g->group_id, strlen(g->group_id));
     if (!valid && group_has_offsets(g))
@@ -135,7 +134,7 @@ static void worker_take(const struct worker *w, const struct ox_mirror_sync_topi
 {
     struct group_read *read = w->lister->read;
     const char *id = w->group->group_id, *state = w->group->group_state;
-    read_note_code(read, w->what, p->error_code);
+    group_read_note_code(read, w->what, p->error_code);
     if (p->error_code || p->committed_offset < 0 || p->partition_index < 0 || p->partition_index >= topic->n_partitions)
         return;
     const char *metadata = p->metadata && ox_utf8_valid(p->metadata, strlen(p->metadata)) ? p->metadata : "";
@@ -153,12 +152,12 @@ static ox_step worker_fetched(struct ox_seq *s)
     struct worker *w = worker_of(s);
     struct group_read *read = w->lister->read;
     if (s->err) {
-        read_note_failed_call(read, w->what, &w->call);
+        group_read_note_call(read, w->what, &w->call);
         w->lister->at = w->lister->n_groups;
         return OX_GOTO(s, worker_fetch);
     }
     const struct oxk_offset_fetch_response *response = w->call.call.response;
-    read_note_code(read, w->what, response->error_code);
+    group_read_note_code(read, w->what, response->error_code);
     unmirrored_check_offsets(read, w->group->group_id, response);
     for (size_t t = 0; t < response->n_topics; t++) {
         const struct ox_mirror_sync_topic *topic = sync_topic_find(read->sync, response->topics[t].name);
@@ -168,31 +167,12 @@ static ox_step worker_fetched(struct ox_seq *s)
     return OX_GOTO(s, worker_check);
 }
 
-static ox_step worker_described_share(struct ox_seq *s)
+static ox_step worker_read_share(struct ox_seq *s)
 {
     struct worker *w = worker_of(s);
-    struct group_read *read = w->lister->read;
-    const struct oxk_describe_share_group_offsets_response *response = w->call.call.response;
-    if (s->err)
-        return worker_fetched(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *sentence = ox_asprintf("the state of share %s is not copied, so its waiting records would be skipped", w->what);
-    read_note_code(read, w->what, response->n_groups ? response->groups->error_code : OX_KAFKA_UNKNOWN_SERVER_ERROR);
-    for (size_t t = 0; response->n_groups && t < response->groups->n_topics; t++)
-        if (sync_topic_find(read->sync, response->groups->topics[t].topic_name))
-            notes_add(&read->report->uncopied, response->groups->topics[t].topic_name, sentence);
+    if (s->err == OX_E_TIMEOUT)
+        w->lister->at = w->lister->n_groups;
     return OX_GOTO(s, worker_fetch);
-}
-
-static ox_step worker_describe_share(struct ox_seq *s)
-{
-    struct worker *w = worker_of(s);
-    w->share.group_id = w->group->group_id;
-    w->share_request = (struct oxk_describe_share_group_offsets_request){.groups = &w->share, .n_groups = 1};
-    w->call = (struct ox_source_call){.key = OX_KAFKA_API_DESCRIBE_SHARE_GROUP_OFFSETS, .node = w->lister->listing.node};
-    ox_seq_bind(s, &w->call.op, "mirror.groups.share");
-    ox_source_call(w->lister->read->sync->source, &w->call, &w->share_request);
-    return OX_WAIT(s, worker_described_share);
 }
 
 static ox_step worker_fetch(struct ox_seq *s)
@@ -206,14 +186,17 @@ static ox_step worker_fetch(struct ox_seq *s)
     if (l->at == l->n_groups)
         return OX_FINISH(s, OX_OK);
     w->group = &listing->groups[l->at++];
+    if (strcmp(w->group->protocol_type, "share") == 0) {
+        ox_seq_bind(s, &w->check, "mirror.groups.share");
+        share_read_start(l->read, &w->check, l->listing.node, w->group->group_id);
+        return OX_WAIT(s, worker_read_share);
+    }
     if (!group_has_offsets(w->group))
         return OX_GOTO(s, worker_check);
     w->request = OX_KAFKA_DEFAULTS(oxk_offset_fetch_request);
     w->request.group_id = w->group->group_id;
     w->request.topics = NULL;
     snprintf(w->what, sizeof w->what, "group '%.180s'", w->request.group_id);
-    if (strcmp(w->group->protocol_type, "share") == 0)
-        return OX_GOTO(s, worker_describe_share);
     w->call = (struct ox_source_call){
         .key = OX_KAFKA_API_OFFSET_FETCH, .version_min = 2, .version_max = 7, .node = l->listing.node};
     ox_seq_bind(s, &w->call.op, "mirror.groups.fetch");
@@ -240,9 +223,9 @@ static void lister_answered(struct ox_op *op)
     struct lister *l = CONTAINER_OF(op, struct lister, listing.op);
     const struct oxk_list_groups_response *response = l->listing.call.response;
     if (op->err) {
-        read_note_failed_call(l->read, "listing the groups", &l->listing);
+        group_read_note_call(l->read, "listing the groups", &l->listing);
     } else {
-        read_note_code(l->read, "listing the groups", response->error_code);
+        group_read_note_code(l->read, "listing the groups", response->error_code);
         l->n_groups = response->n_groups;
     }
     for (; l->working < FETCHES_AT_ONCE; l->working++) {

@@ -3,16 +3,24 @@
 #define KAFKA_MIRROR_SYNC_GROUP_READ_H
 
 #include "kafka/mirror/sync/sync.h"
+#include "kafka/share/state.h"
 
-// A list of offsets, which owns their strings. A zeroed one is empty.
+#define SHARE_START_UNKNOWN INT64_MAX // the offset of a share group whose state could not be read
+
+// A list of offsets, which owns their strings and ranges. A zeroed one is empty.
 struct group_offsets {
     struct group_offset {
         char *group, *topic, *metadata; // UTF-8
         int64_t run;                    // of the topic
         int32_t partition;
         int64_t offset;
-        bool active;  // the group had members
-        bool changed; // see committers.h
+        bool active;   // the group had members
+        bool changed;  // see committers.h
+        bool is_share; // the offset is the start of a share group's state
+        struct {
+            struct ox_share_range *items;
+            size_t count, cap;
+        } ranges; // the rest of that state
     } * items;
     size_t count, cap;
 };
@@ -30,10 +38,14 @@ struct group_read {
     struct ox_mirror_groups_report *report; // in: gets the first error, active groups and unmirrored topics
     struct ox_seq *waiter;                  // in: is woken when `brokers` becomes 0
     struct group_offsets offsets;           // result: those in the sync's topics. They may be taken at any time
-    size_t brokers;                         // result: how many are still being read
-    bool retriable;                         // result: an error may be gone in a moment
+    struct ox_map share_topics; // result: notes, by share group, of its topics in the sync. The caller frees them
+    size_t brokers;             // result: how many are still being read
+    bool retriable;             // result: an error may be gone in a moment
 };
 // Starts to read the groups of one source broker.
 void group_read_broker(struct group_read *read, int32_t node);
+// Report an error code of the source, unless it is 0, or a failed call. `what` names the group or the step.
+void group_read_note_code(struct group_read *read, const char *what, int16_t code);
+void group_read_note_call(struct group_read *read, const char *what, const struct ox_source_call *call);
 
 #endif

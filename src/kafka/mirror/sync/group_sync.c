@@ -4,7 +4,9 @@
 // A group may have written to any topic before it committed. If its offset were stored before those records, the death
 // of the source would lose them, and the group would not produce them again.
 #include "kafka/mirror/sync/committers.h"
+#include "kafka/mirror/sync/group_configs.h"
 #include "kafka/mirror/sync/progress.h"
+#include "kafka/mirror/sync/share_import.h"
 #include "kafka/mirror/sync/unmirrored.h"
 
 #define FINAL_ATTEMPTS 10 // no later run follows the one at failover, so it outlasts a coordinator's move
@@ -34,6 +36,8 @@ struct run {
     uint64_t began_ns;
     uint64_t deadline_ns; // for the copies
     struct group_import imports[OX_STATE_PARTITIONS];
+    struct share_import shares;
+    struct ox_op configs;
     int attempts;
 };
 
@@ -63,10 +67,12 @@ static void store_add(struct run *run, const struct group_offset *from, bool ear
         topic && topic->run == from->run ? progress_row(run->sync, topic, from->partition) : NULL;
     if (topic && !row)
         groups_report_name(&run->report, OX_MIRROR_GROUPS_BEHIND, topic->name, from->group);
-    if (!row)
-        return;
-    if (!early)
+    if (row && !early)
         notes_add(&run->raised, topic->name, "");
+    if (from->is_share && topic && topic->run == from->run)
+        *OX_APPEND(run->shares.states, run->shares.count, run->shares.cap) = from;
+    if (!row || from->is_share)
+        return;
     int64_t offset = OX_MIN(from->offset, row->end);
     int64_t shared_start = OX_MAX(row->start, OX_MIN(row->source_start, offset)); // an archive begins earlier
     struct group_import *import = &run->imports[ox_state_partition(from->group)];
@@ -92,6 +98,8 @@ static bool snapshot_has_replaced(const struct group_snapshot *snapshot, const s
 // `early`: the copies have not reached the snapshot's ends.
 static ox_step store_start(struct run *run, const struct group_snapshot *snapshot, bool early, ox_step_fn next)
 {
+    run->shares =
+        (struct share_import){&run->read, .early = early, .synced = snapshot == run->current ? &run->synced : NULL};
     for (size_t i = 0; i < snapshot->offsets.count; i++)
         if (!snapshot_has_replaced(snapshot, sync_topic_find(run->sync, snapshot->offsets.items[i].topic)))
             store_add(run, &snapshot->offsets.items[i], early);
@@ -100,6 +108,7 @@ static ox_step store_start(struct run *run, const struct group_snapshot *snapsho
         ox_seq_fork(&run->seq, &import->op, "mirror.groups.import");
         group_import_start(run->server, import);
     }
+    share_import_fork(&run->seq, &run->shares);
     return OX_JOIN(&run->seq, next);
 }
 
@@ -116,6 +125,7 @@ static void store_report(struct run *run, const struct imported_offset *o)
 
 static void store_end(struct run *run, bool reports)
 {
+    ox_free_ptr(&run->shares.states);
     for (struct group_import *import = run->imports; import < run->imports + OX_STATE_PARTITIONS; import++) {
         run->read.retriable |= import->op.err == OX_E_TOPIC_FENCED;
         if (import->op.err)
@@ -133,6 +143,7 @@ static ox_step run_end(struct ox_seq *s)
 {
     struct run *run = run_of(s);
     ox_kafka_call_fini(&run->metadata.call);
+    notes_fini(&run->read.share_topics);
     if (!run->sync->final || !run->read.retriable || !run->server->serving || ++run->attempts == FINAL_ATTEMPTS)
         return OX_FINISH(s, OX_OK);
     return OX_SLEEP(s, RETRY_NS, run_begin);
@@ -143,7 +154,11 @@ static ox_step run_await_brokers(struct ox_seq *s)
     struct run *run = run_of(s);
     if (run->read.brokers)
         return OX_SLEEP(s, OX_FOREVER, run_await_brokers);
-    return run->read.offsets.count ? OX_GOTO(s, run_take_offsets) : OX_GOTO(s, run_end);
+    if (run->read.offsets.count)
+        return OX_GOTO(s, run_take_offsets);
+    ox_seq_bind(s, &run->configs, "mirror.groups.configs");
+    group_configs_copy(&run->read, &run->configs);
+    return OX_WAIT(s, run_end);
 }
 
 static ox_step run_stored(struct ox_seq *s)
@@ -306,6 +321,7 @@ static void run_done(struct ox_seq *s)
     run->report.synced = (int64_t)ox_map_count(&run->synced);
     run_keep_list(run, OX_MIRROR_GROUPS_BEHIND);
     run_keep_list(run, OX_MIRROR_GROUPS_CONFLICTING);
+    run_keep_list(run, OX_MIRROR_GROUPS_UNCOPIED);
     run_judge_topics(run);
     committers_end_run(run->sync, &run->readings, !error);
     groups_report_fini(&run->sync->status->groups);

@@ -15,7 +15,8 @@ struct ox_mirror_sync_topic {
     struct ox_kafka_uuid id; // of the local topic
     bool shares_id;          // with the source's
     bool paused;
-    int64_t run; // also the wall time of the `add` that began it
+    bool existed; // before the run, as in a failback
+    int64_t run;  // also the wall time of the `add` that began it
     int32_t n_partitions;
 };
 
@@ -46,7 +47,7 @@ static inline const struct ox_mirror_sync_topic *sync_topic_find(const struct ox
 
 // Frees deferred offsets, if there are any, and sets the pointer to NULL.
 void group_snapshot_free(struct group_snapshot **snapshot);
-// Copies the committed offsets of the source's consumer groups.
+// Copies the committed offsets of the source's consumer groups, the states of its share groups, and the configs of both.
 void ox_kafka_sync_groups(struct ox_kafka *k, struct ox_mirror_sync *sync);
 // Copies the source's ACLs on mirrored topics, on groups and on transactional ids. It deletes only ACLs that the same
 // mirror has copied.

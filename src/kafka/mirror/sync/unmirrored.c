@@ -55,6 +55,18 @@ void unmirrored_check_offsets(const struct group_read *read, const char *group, 
     ox_str_fini(&names.text);
 }
 
+void unmirrored_check_share(const struct group_read *read, const char *group,
+                            const struct oxk_describe_share_group_offsets_response_group *offsets)
+{
+    struct names names = {0};
+    for (size_t i = 0; i < offsets->n_topics; i++)
+        names_add_unmirrored(&names, read, offsets->topics[i].topic_name);
+    for (size_t i = 0; i < offsets->n_topics; i++)
+        if (sync_topic_find(read->sync, offsets->topics[i].topic_name))
+            names_report(&names, read, offsets->topics[i].topic_name, group, "also has state in topics");
+    ox_str_fini(&names.text);
+}
+
 bool unmirrored_suspects_streams(const struct group_offsets *offsets)
 {
     for (size_t i = 0; i < offsets->count; i++)

@@ -214,7 +214,8 @@ static struct planned_topic *copied_schemas(struct world *w, bool served, int64_
     X(group_behind,          "RP",   "behind",        GROUP(BEHIND)) \
     X(group_relayed,         "",     "",              GROUP(BEHIND); w->e.relayed = only(w, "g")) \
     X(group_conflicting,     "RP",   "conflicting",   GROUP(CONFLICTING)) \
-    X(share_group_uncopied,  "RP",   "shareGroup",    notes_add(&w->status->groups.uncopied, "t", "x")) \
+    X(share_group_uncopied,  "RP",   "shareGroup",    GROUP(UNCOPIED)) \
+    X(share_group_active,    "P",    "deliveringAtSource?", GROUP(DELIVERING)) \
     X(group_needs_topic,     "RP",   "unmirrored",    notes_add(&w->status->groups.unmirrored, "t", "x")) \
     X(short_retention,       "RP",   "retention",     ARCHIVE; notes_add(&w->status->topic_losses, "t", "x")) \
     X(long_retention,        "",     "",              ARCHIVE) \

@@ -126,6 +126,20 @@ static void judge_group_list(struct judge *j, enum ox_mirror_group_list list, un
                  "group '%.255s' %s", groups->texts[i], meaning);
 }
 
+// A promotion continues from the last sync. A member that has left since then may have acknowledged more.
+static void judge_share_groups(struct judge *j)
+{
+    const struct note *uncopied = notes_get(&j->status->groups.lists[OX_MIRROR_GROUPS_UNCOPIED], j->topic);
+    for (size_t i = 0; i < uncopied->count; i++) {
+        const char *cause = notes_last(&j->status->groups.causes, uncopied->texts[i]);
+        judge_if(j, true, TAKEOVER, "shareGroup", "share group '%.255s' %s. To do without, list the group in %s",
+                 uncopied->texts[i], cause ? cause : "is not copied in full", OX_MIRROR_GROUPS_EXCLUDE);
+    }
+    judge_group_list(
+        j, OX_MIRROR_GROUPS_DELIVERING,
+        j->e->question == ASK_PROMOTE ? ASK_PROMOTE : WARNING, "is a share group with members at the source, and what they still accept would be delivered again here. Point them at this cluster");
+}
+
 static void judge_groups(struct judge *j, const struct planned_topic *t, bool lagging)
 {
     const char *awaited = j->status->groups.awaited;
@@ -145,10 +159,7 @@ static void judge_groups(struct judge *j, const struct planned_topic *t, bool la
         judge_if(j, true, TAKEOVER, "unmirrored",
                  "%s. Add them to the mirror. If they or the group are not needed here, list them in %s or %s",
                  unmirrored->texts[i], OX_MIRROR_TOPICS_EXCLUDE, OX_MIRROR_GROUPS_EXCLUDE);
-    const struct note *uncopied = notes_get(&j->status->groups.uncopied, t->name);
-    for (size_t i = 0; i < uncopied->count; i++)
-        judge_if(j, true, TAKEOVER, "shareGroup", "%s. If the group is not needed here, list it in %s",
-                 uncopied->texts[i], OX_MIRROR_GROUPS_EXCLUDE);
+    judge_share_groups(j);
     judge_group_list(
         j, OX_MIRROR_GROUPS_ACTIVE, WARNING,
         "had members at the source at the last sync; what they read after the failover is read again here");

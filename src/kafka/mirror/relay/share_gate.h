@@ -1,0 +1,10 @@
+// share_gate.h - keeps a copy from delivering to a share group while the source may do so.
+#ifndef KAFKA_MIRROR_RELAY_SHARE_GATE_H
+#define KAFKA_MIRROR_RELAY_SHARE_GATE_H
+
+#include "kafka/share/share.h"
+
+// The hook of struct ox_share_hooks. The first call for a group and a read-only topic starts to watch the source.
+bool share_gate_withholds(struct ox_kafka *k, const char *group, const struct ox_kafka_topic *topic, int32_t partition);
+
+#endif

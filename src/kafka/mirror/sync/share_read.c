@@ -1,0 +1,271 @@
+// share_read.c - asks a share group's coordinator for its members and partitions, and the share coordinators for the ranges.
+//
+// The members are read first, so the state of a group without members includes their last acknowledgements.
+#include "kafka/mirror/sync/share_read.h"
+
+#include <stdio.h>
+
+#include "base/sets/search.h"
+#include "kafka/mirror/sync/unmirrored.h"
+
+#define SHARE_KEY_TYPE 2
+#define ANY_LEADER_EPOCH (-1) // Kafka stores any other, and then refuses the writes of a leader with a lower one
+#define KAFKA_ARCHIVING 3     // on its way to a dead-letter topic
+#define DENIED_TEXT                                                                                               \
+    "is copied without its acknowledgements after the oldest unfinished record, which would be delivered again. " \
+    "Give the mirror's user ClusterAction on the source cluster"
+
+struct source_partition {
+    struct ox_map_node by_key;
+    const struct ox_mirror_sync_topic *topic;
+    struct ox_kafka_uuid id; // at the source
+    int64_t start;           // as the group's coordinator tells it, or SHARE_START_UNKNOWN
+    int32_t node;            // the share coordinator that has yet to be asked, or -1
+    struct group_offset state;
+};
+
+struct reading {
+    struct ox_seq seq;
+    struct group_read *read;
+    const char *group;
+    char what[200]; // the group, for errors
+    struct ox_arena arena;
+    struct ox_map partitions;
+    struct ox_source_call members, call;
+    struct oxk_share_group_describe_request describe;
+    struct oxk_describe_share_group_offsets_request list;
+    struct oxk_find_coordinator_request find;
+    struct oxk_read_share_group_state_request states;
+};
+
+bool share_members_read(const struct oxk_share_group_describe_response_group *group, const char *topic)
+{
+    for (size_t i = 0; i < group->n_members; i++)
+        if (ox_strings_have(group->members[i].subscribed_topic_names, group->members[i].n_subscribed_topic_names, topic))
+            return true;
+    return false;
+}
+
+static struct reading *reading_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct reading, seq);
+}
+
+static const char *reading_key(struct reading *r, struct ox_kafka_uuid id, int32_t partition)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *key = ox_asprintf("%s:%s:%d", r->group, ox_kafka_uuid_format(id).text, partition);
+    return ox_arena_strndup(&r->arena, key, strlen(key));
+}
+
+static struct source_partition *reading_find(const struct reading *r, const char *key)
+{
+    return CONTAINER_OR_NULL(ox_map_find_str(&r->partitions, key), struct source_partition, by_key);
+}
+
+static ox_step reading_call(struct reading *r, enum ox_kafka_api_key key, int16_t version, int32_t node,
+                            const void *request, ox_step_fn next)
+{
+    ox_kafka_call_fini(&r->call.call);
+    r->call = (struct ox_source_call){.key = key, .version_min = version, .version_max = version, .node = node};
+    ox_seq_bind(&r->seq, &r->call.op, "mirror.shares.read");
+    ox_source_call(r->read->sync->source, &r->call, request);
+    return OX_THEN(&r->seq, next);
+}
+
+// ---- one partition
+
+static void partition_fail(struct reading *r, struct source_partition *p, int16_t error)
+{
+    if (error != OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED) {
+        group_read_note_code(r->read, r->what, error);
+        return;
+    }
+    p->state.offset = p->start;
+    groups_report_uncopied(r->read->report, p->topic->name, r->group, DENIED_TEXT);
+}
+
+// Kafka's start offset can lag behind its ranges: 0 with 0-2 accepted becomes 3. The offsets of a range that is out of
+// order count as undelivered.
+static void partition_take(struct group_offset *o, const struct oxk_read_share_group_state_response_partition *in)
+{
+    int64_t next = o->offset = OX_MAX(in->start_offset, 0);
+    o->ranges.count = 0;
+    for (size_t i = 0; i < in->n_state_batches; i++) {
+        const struct oxk_read_share_group_state_response_batch *b = &in->state_batches[i];
+        struct ox_share_range range = {OX_MAX(b->first_offset, next), b->last_offset, OX_SHARE_AVAILABLE,
+                                       (int16_t)OX_MAX(b->delivery_count, 0)};
+        if (range.last < range.first || range.last == INT64_MAX)
+            continue;
+        if (b->delivery_state == OX_SHARE_ACKNOWLEDGED)
+            range.state = OX_SHARE_ACKNOWLEDGED;
+        else if (b->delivery_state == OX_SHARE_ARCHIVED || b->delivery_state == KAFKA_ARCHIVING)
+            range.state = OX_SHARE_ARCHIVED;
+        next = range.last + 1;
+        if (range.first == o->offset && range.state != OX_SHARE_AVAILABLE)
+            o->offset = next;
+        else
+            *OX_APPEND(o->ranges.items, o->ranges.count, o->ranges.cap) = range;
+    }
+}
+
+// ---- the steps, last to first
+
+static ox_step reading_ask_states(struct ox_seq *s);
+
+static ox_step reading_take_states(struct ox_seq *s)
+{
+    struct reading *r = reading_of(s);
+    const struct oxk_read_share_group_state_response *response = r->call.call.response;
+    for (size_t t = 0; t < response->n_results; t++)
+        for (size_t i = 0; i < response->results[t].n_partitions; i++) {
+            const struct oxk_read_share_group_state_response_partition *in = &response->results[t].partitions[i];
+            struct source_partition *p = reading_find(r, reading_key(r, response->results[t].topic_id, in->partition));
+            if (p && in->error_code)
+                partition_fail(r, p, in->error_code);
+            else if (p)
+                partition_take(&p->state, in);
+        }
+    return OX_GOTO(s, reading_ask_states);
+}
+
+static ox_step reading_ask_states(struct ox_seq *s)
+{
+    struct reading *r = reading_of(s);
+    struct oxk_read_share_group_state_request_topic *topic = NULL;
+    int32_t node = -1;
+    r->states = (struct oxk_read_share_group_state_request){.group_id = r->group};
+    OX_MAP_EACH_OF(&r->partitions, struct source_partition, by_key, p) {
+        if (p->node < 0 || (topic && p->node != node))
+            continue;
+        if (!topic || !ox_kafka_uuid_equal(topic->topic_id, p->id))
+            topic = OX_KAFKA_APPEND(&r->arena, &r->states, topics);
+        topic->topic_id = p->id;
+        *OX_KAFKA_APPEND(&r->arena, topic, partitions) =
+            (struct oxk_read_share_group_state_request_partition){p->state.partition, ANY_LEADER_EPOCH};
+        node = p->node;
+        p->node = -1;
+    }
+    if (!topic)
+        return OX_FINISH(s, OX_OK);
+    return reading_call(r, OX_KAFKA_API_READ_SHARE_GROUP_STATE, 0, node, &r->states, reading_take_states);
+}
+
+static ox_step reading_take_coordinators(struct ox_seq *s)
+{
+    struct reading *r = reading_of(s);
+    const struct oxk_find_coordinator_response *response = r->call.call.response;
+    for (size_t i = 0; i < response->n_coordinators; i++) {
+        struct source_partition *p = reading_find(r, response->coordinators[i].key);
+        if (p && response->coordinators[i].error_code)
+            partition_fail(r, p, response->coordinators[i].error_code);
+        else if (p)
+            p->node = response->coordinators[i].node_id;
+    }
+    return OX_GOTO(s, reading_ask_states);
+}
+
+// Kafka chooses a partition's start at its first fetch. If the group has begun in another partition, it starts at 0 here.
+static void reading_add_topic(struct reading *r, const struct oxk_describe_share_group_offsets_response_topic *in)
+{
+    const struct oxk_share_group_describe_response *members = r->members.call.response;
+    const struct ox_mirror_sync_topic *topic = sync_topic_find(r->read->sync, in->topic_name);
+    bool active = share_members_read(members->groups, in->topic_name), begun = false;
+    if (!topic || (topic->shares_id && !ox_kafka_uuid_equal(topic->id, in->topic_id)))
+        return;
+    notes_add(&r->read->share_topics, r->group, topic->name);
+    if (active)
+        groups_report_name(r->read->report, OX_MIRROR_GROUPS_DELIVERING, topic->name, r->group);
+    for (size_t i = 0; i < in->n_partitions; i++)
+        begun |= in->partitions[i].error_code || in->partitions[i].start_offset >= 0;
+    for (size_t i = 0; begun && i < in->n_partitions; i++) {
+        int32_t index = in->partitions[i].partition_index;
+        const char *key = reading_key(r, in->topic_id, index);
+        if (index < 0 || index >= topic->n_partitions || reading_find(r, key))
+            continue;
+        struct source_partition *p = ox_kafka_values(&r->arena, NULL, sizeof *p, 1);
+        *p = (struct source_partition){.topic = topic, .id = in->topic_id, .node = -1};
+        p->start = in->partitions[i].error_code ? SHARE_START_UNKNOWN : OX_MAX(in->partitions[i].start_offset, 0);
+        p->state =
+            (struct group_offset){ox_strdup(r->group), ox_strdup(topic->name), ox_strdup(""),   topic->run, index,
+                                  SHARE_START_UNKNOWN, .active = active,       .is_share = true};
+        ox_map_put_str(&r->partitions, &p->by_key, key);
+        *OX_KAFKA_APPEND(&r->arena, &r->find, coordinator_keys) = key;
+    }
+}
+
+static ox_step reading_refused(struct reading *r, int16_t error)
+{
+    if (error != OX_KAFKA_GROUP_ID_NOT_FOUND) // it has been deleted since the listing
+        group_read_note_code(r->read, r->what, error);
+    return OX_FINISH(&r->seq, OX_OK);
+}
+
+static ox_step reading_take_partitions(struct ox_seq *s)
+{
+    struct reading *r = reading_of(s);
+    const struct oxk_describe_share_group_offsets_response *response = r->call.call.response;
+    if (response->n_groups != 1 || response->groups->error_code)
+        return reading_refused(r, response->n_groups == 1 ? response->groups->error_code : OX_KAFKA_UNKNOWN_SERVER_ERROR);
+    unmirrored_check_share(r->read, r->group, response->groups);
+    for (size_t i = 0; i < response->groups->n_topics; i++)
+        reading_add_topic(r, &response->groups->topics[i]);
+    if (r->find.n_coordinator_keys == 0)
+        return OX_FINISH(s, OX_OK);
+    return reading_call(r, OX_KAFKA_API_FIND_COORDINATOR, 6, r->members.node, &r->find, reading_take_coordinators);
+}
+
+// Kafka hides the members if the mirror's user may not describe one of their topics. The state is copied all the same.
+static ox_step reading_ask_partitions(struct ox_seq *s)
+{
+    struct reading *r = reading_of(s);
+    const struct oxk_share_group_describe_response *response = r->members.call.response;
+    int16_t error = response->n_groups == 1 ? response->groups->error_code : OX_KAFKA_UNKNOWN_SERVER_ERROR;
+    if (error && error != OX_KAFKA_TOPIC_AUTHORIZATION_FAILED)
+        return reading_refused(r, error);
+    *OX_KAFKA_ARRAY(&r->arena, &r->list, groups, 1) =
+        (struct oxk_describe_share_group_offsets_request_group){.group_id = r->group};
+    return reading_call(r, OX_KAFKA_API_DESCRIBE_SHARE_GROUP_OFFSETS, 0, r->members.node, &r->list, reading_take_partitions);
+}
+
+static ox_step reading_ask_members(struct ox_seq *s)
+{
+    struct reading *r = reading_of(s);
+    r->describe = (struct oxk_share_group_describe_request){.group_ids = &r->group, .n_group_ids = 1};
+    ox_seq_bind(s, &r->members.op, "mirror.shares.members");
+    ox_source_call(r->read->sync->source, &r->members, &r->describe);
+    return OX_THEN(s, reading_ask_partitions);
+}
+
+// A hosted source may not offer ReadShareGroupState at all, which is handled like a refusal.
+static void reading_done(struct ox_seq *s)
+{
+    struct reading *r = reading_of(s);
+    struct group_offsets *all = &r->read->offsets;
+    bool unoffered = s->err == OX_E_UNSUPPORTED && ox_map_count(&r->partitions);
+    if (s->err && !unoffered)
+        group_read_note_call(r->read, r->what, r->members.op.err ? &r->members : &r->call);
+    OX_MAP_EACH_OF(&r->partitions, struct source_partition, by_key, p) {
+        if (unoffered)
+            partition_fail(r, p, OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED);
+        *OX_APPEND(all->items, all->count, all->cap) = p->state;
+        ox_map_remove(&r->partitions, &p->by_key);
+    }
+    ox_kafka_call_fini(&r->members.call);
+    ox_kafka_call_fini(&r->call.call);
+    ox_arena_fini(&r->arena);
+    ox_free(r);
+}
+
+void share_read_start(struct group_read *read, struct ox_op *op, int32_t node, const char *group)
+{
+    struct reading *r = ox_malloc_raw(sizeof *r);
+    *r = (struct reading){
+        .read = read,
+        .group = group,
+        .members = {.key = OX_KAFKA_API_SHARE_GROUP_DESCRIBE, .version_min = 1, .version_max = 1, .node = node},
+        .find = {.key = "", .key_type = SHARE_KEY_TYPE}};
+    snprintf(r->what, sizeof r->what, "share group '%.180s'", group);
+    ox_arena_init(&r->arena, SIZE_MAX);
+    ox_seq_start_op(&r->seq, op->loop, op, "mirror.shares", reading_ask_members, reading_done);
+}
