@@ -155,7 +155,7 @@ static ox_step job_merge(struct ox_seq *s)
     struct job *j = job_of(s);
     struct share_queue *q = j->queue;
     int64_t end = j->state.ranges.count ? j->state.ranges.items[j->state.ranges.count - 1].last + 1 : j->state.start;
-    if (q->state != SHARE_OPEN || q->window.generation != j->state.generation || end > q->partition->end)
+    if (q->state != SHARE_OPEN || share_queue_generation(q) != j->state.generation || end > q->partition->end)
         return OX_FINISH(s, OX_E_BAD_VERSION);
     share_window_merge(&q->window, &j->state);
     return OX_GOTO(s, job_describe);

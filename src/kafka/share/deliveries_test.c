@@ -264,6 +264,22 @@ static void test_acknowledgements_outlive_an_unload_but_not_a_reset(void **state
     assert_string_equal(fetch(s, 2, 99), "0-9:1");
 }
 
+static void test_a_late_acknowledgement_does_not_finish_what_replaces_truncated_records(void **state)
+{
+    struct scene *s = *state;
+    produce(s, TEN);
+    assert_string_equal(fetch(s, 1, 99), "0-19:1");
+    struct ox_partition *p = ox_partition_find(topic_of(s));
+    struct ox_op op;
+    rig_op(&s->w.rig, &op);
+    PARTITION_OF(p)->config.mirror.read_only = true;
+    ox_partition_truncate(p, &op, 10);
+    assert_int_equal(rig_wait(&s->w.rig, &op), OX_OK);
+    produce(s, TEN);
+    assert_string_equal(ack(s, 1, 0, 19, SHARE_ACCEPT), "error 121");
+    assert_string_equal(fetch(s, 2, 99), "0-19:1");
+}
+
 static void test_locks_expire_unless_they_are_renewed(void **state)
 {
     struct scene *s = *state;
@@ -466,6 +482,7 @@ int main(void)
         SCENE(test_acknowledgements_share_their_writes),
         SCENE(test_restarts_and_unloads_use_up_no_delivery),
         SCENE(test_acknowledgements_outlive_an_unload_but_not_a_reset),
+        SCENE(test_a_late_acknowledgement_does_not_finish_what_replaces_truncated_records),
         SCENE(test_locks_expire_unless_they_are_renewed),
         SCENE(test_waiting_members_are_served_in_order),
         SCENE(test_a_request_on_another_connection_ends_the_waiting_one),

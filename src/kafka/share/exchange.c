@@ -170,6 +170,7 @@ static bool part_forward(struct share_exchange *x, struct share_part *part)
     if (!may_forward || !part->former || part->acks->renews || !part_apply(x, part, part->former))
         return false;
     struct ox_share_state state = share_window_save(&part->former->window);
+    state.generation = share_queue_generation(part->former);
     struct ox_share_call *call = part->acks->merged = ox_kafka_alloc(x->r, 1, sizeof *call);
     ox_seq_fork(&x->seq, &call->op, "share.forward");
     share_call_merge(x->r->server, call, (struct ox_share_key){x->group, part->key.id, part->key.index}, &state);

@@ -1,6 +1,7 @@
 // queue.c - a queue's life on its topic, and the one timer that ends locks, serves waiters and frees unneeded batches.
 #include "kafka/share/queue.h"
 
+#include "base/encoding/crc32c.h"
 #include "kafka/log/extension.h"
 #include "kafka/log/mirrored.h"
 #include "kafka/share/share.h"
@@ -87,6 +88,11 @@ void share_queue_check_write(struct share_queue *q, enum ox_err err)
 {
     if (q->partition && ox_err_class(err) == OX_CLASS_FENCED)
         ox_topic_fail(q->partition->topic, err);
+}
+
+int64_t share_queue_generation(const struct share_queue *q)
+{
+    return q->window.generation ^ q->truncations;
 }
 
 int64_t share_queue_mirror_run(const struct share_queue *q)
@@ -285,6 +291,8 @@ struct share_queue *share_queue_get(struct ox_partition *p, const char *group)
     q = ox_malloc(sizeof *q);
     q->group = ox_strdup(group);
     q->partition = p;
+    struct ox_partition_last_cut cut = ox_partition_last_cut(p);
+    q->truncations = ox_crc32c(0, &cut, sizeof cut);
     q->window.config = OX_SHARE_CONFIG_DEFAULT;
     q->watch.changed = queue_log_changed;
     ox_list_init(&q->jobs);

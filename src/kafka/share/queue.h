@@ -37,7 +37,8 @@ struct share_queue {
 
     // private
     size_t refs;
-    bool was_cut; // by its load
+    bool was_cut;         // by its load
+    uint32_t truncations; // a checksum of the partition's last one
     struct ox_map_node by_group;
     struct ox_list waiters; // oldest first
     struct ox_partition_watch watch;
@@ -75,6 +76,9 @@ void share_queue_replace(struct share_queue *q, struct ox_cursor_ack *ack, const
 // Call it with the outcome of such a write. If the cursor can never be written again, the topic is loaded again.
 void share_queue_check_write(struct share_queue *q, enum ox_err err);
 
+// Two windows may be merged only if this is equal. Unlike the stored generation, it also changes with a truncation that
+// removes only acquired records.
+int64_t share_queue_generation(const struct share_queue *q);
 // The run of the mirror if the partition is a read-only copy, or else 0.
 int64_t share_queue_mirror_run(const struct share_queue *q);
 
