@@ -5,8 +5,8 @@ Cases:
                     The rate leaves out the first fifth of the records and the last tenth.
   latency           from produce to delivery at 2,000 records/s, with one Java member and linger.ms=0
 
-Oxbow syncs records and acknowledgements before it answers, and Kafka does not. Both sides have short heartbeats, so that
-all members are at work within the first fifth. All JVMs are warmed up first, and the sides take turns.
+Oxbow syncs records and acknowledgements before it answers, and Kafka does not. Both sides have short heartbeats, so
+that all members are at work within the first fifth. All JVMs are warmed up first, and the sides take turns.
 The exit status is 1 if a target is missed.
 """
 
