@@ -170,6 +170,20 @@ def test_a_failover_continues_with_the_ranges_and_counts(broker, request, source
         assert queue.member(broker).take_up_to(9) == unfinished[1:]
 
 
+def test_a_group_that_has_acknowledged_nothing_at_kafka_skips_nothing(broker, kafka, topic):
+    with Queue(kafka, topic) as queue:
+        set_configs(queue.admin, group := f"{topic}-latest", {"share.assignment.interval.ms": "0"})
+        with membership(kafka, group, topic):
+            member = queue.member()
+            last = until(lambda: queue.write(1) or member.fetch(group_id=group), "a delivery")[-1][1]
+        mirror = Cutover(broker).create(kafka, refresh_ms=600000)
+        mirror.add(log_of(queue))
+        mirror.fail_over()
+        with membership(broker, group, topic):
+            Log(broker, topic).write(["later"])
+            assert queue.member(broker).take(group_id=group)[0][0] <= last
+
+
 def test_only_one_cluster_delivers(broker, queue):
     there, here = queue.member(), queue.member(broker)
     unfinished = make_holes(queue, there)

@@ -165,20 +165,19 @@ static ox_step reading_take_coordinators(struct ox_seq *s)
     return OX_GOTO(s, reading_ask_states);
 }
 
-// Kafka chooses a partition's start at its first fetch. If the group has begun in another partition, it starts at 0 here.
+// Kafka chooses a partition's start at its first fetch, but reports -1 until the first acknowledgement. Records may
+// be waiting in such a partition, so it starts at 0 here.
 static void reading_add_topic(struct reading *r, const struct oxk_describe_share_group_offsets_response_topic *in)
 {
     const struct oxk_share_group_describe_response *members = r->members.call.response;
     const struct ox_mirror_sync_topic *topic = sync_topic_find(r->read->sync, in->topic_name);
-    bool active = share_members_read(members->groups, in->topic_name), begun = false;
+    bool active = share_members_read(members->groups, in->topic_name);
     if (!topic || (topic->shares_id && !ox_kafka_uuid_equal(topic->id, in->topic_id)))
         return;
     notes_add(&r->read->share_topics, r->group, topic->name);
     if (active)
         groups_report_name(r->read->report, OX_MIRROR_GROUPS_DELIVERING, topic->name, r->group);
-    for (size_t i = 0; i < in->n_partitions; i++)
-        begun |= in->partitions[i].error_code || in->partitions[i].start_offset >= 0;
-    for (size_t i = 0; begun && i < in->n_partitions; i++) {
+    for (size_t i = 0; i < in->n_partitions; i++) {
         int32_t index = in->partitions[i].partition_index;
         const char *key = reading_key(r, in->topic_id, index);
         if (index < 0 || index >= topic->n_partitions || reading_find(r, key))
