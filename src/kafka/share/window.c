@@ -88,8 +88,10 @@ static void run_merge(struct share_run *run, const struct ox_share_range *other)
 {
     if (run_is_finished(run))
         return;
-    if (other->deliveries > run->deliveries)
-        run->deliveries = other->deliveries;
+    bool stays_held = run->state == OX_SHARE_ACQUIRED && other->state == OX_SHARE_AVAILABLE;
+    int deliveries = OX_MIN(other->deliveries + stays_held, INT16_MAX); // `other` does not count the present one
+    if (deliveries > run->deliveries)
+        run->deliveries = (int16_t)deliveries;
     if (other->state != OX_SHARE_AVAILABLE) {
         run->state = other->state;
         run->deadline_ns = 0;

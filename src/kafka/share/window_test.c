@@ -212,6 +212,24 @@ static void test_a_state_is_cut_at_the_end_of_the_log(void **state)
     share_window_fini(&w);
 }
 
+// A member releases a record at the former owner, while another holds it at the new one.
+static void test_a_merged_release_is_stored_while_another_member_holds_the_record(void **state)
+{
+    (void)state;
+    struct share_window w = {.config = OX_SHARE_CONFIG_DEFAULT};
+    struct ox_share_range held, released = {0, 0, OX_SHARE_AVAILABLE, 1};
+    share_window_load(&w, &(struct ox_share_state){0}, 1);
+    assert_true(share_window_acquire(&w, &(struct share_claim){.holder = 1, .room = 1}, 1, &held));
+    for (int repeat = 0; repeat < 2; repeat++) {
+        share_window_merge(&w, &(struct ox_share_state){.ranges = {&released, 1, 1}});
+        struct ox_share_state stored = share_window_save(&w);
+        assert_int_equal(stored.ranges.count, 1);
+        assert_int_equal(stored.ranges.items->deliveries, 1);
+        ox_share_state_fini(&stored);
+    }
+    share_window_fini(&w);
+}
+
 static void test_bad_texts_are_refused(void **state)
 {
     (void)state;
@@ -234,6 +252,7 @@ int main(void)
         cmocka_unit_test(test_random_histories_match_the_model),
         cmocka_unit_test(test_a_record_that_crashes_its_consumer_reaches_the_limit_alone),
         cmocka_unit_test(test_a_state_is_cut_at_the_end_of_the_log),
+        cmocka_unit_test(test_a_merged_release_is_stored_while_another_member_holds_the_record),
         cmocka_unit_test(test_bad_texts_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
