@@ -21,6 +21,7 @@ SETTINGS = (
     "defaultRetentionTimeInMinutes=-1",
     "defaultRetentionSizeInMB=-1",
     "replicationStartAt=earliest",
+    "kafkaGroupShareRecordLockDurationMs=600000",  # no lock ends on a slow machine
     # What takes minutes by default happens at once.
     f"managedLedgerMaxEntriesPerLedger={LEDGER_ENTRIES}",
     "managedLedgerMinLedgerRolloverTimeMinutes=0",

@@ -8,8 +8,10 @@ from cell import Refused
 from clusters import COLD, LEDGER_ENTRIES
 from confluent_kafka import KafkaException, Producer
 from cutover import Cutover
+from queues import ExistingQueue
 from records import client_config
 from rest import topic_path
+from share_requests import ACCEPT, REJECT, RELEASE
 from sites import SECONDS
 from topics import KAFKA, until
 
@@ -301,6 +303,36 @@ class Replication(Feature):
     def await_effect(self):
         for one, other in ((self.copy, self.remote), (self.remote, self.copy)):
             until(lambda a=one, b=other: a.has_passed_all(f"pulsar.repl.{b.cluster.name}"), f"the replicator of {one}")
+
+
+class ShareGroup(Feature):
+    """A member takes all records after each round. It always releases every third offset, so the state has holes."""
+
+    def __init__(self, cell):
+        super().__init__(cell)
+        self.finished, self.released = set(), {}  # offsets; the latter with their delivery counts
+        with ExistingQueue(self.copy) as queue:
+            queue.configure()
+
+    def await_effect(self):
+        has_moved = self.cell.origin.cluster.name == "home"
+        with ExistingQueue(self.cell.origin if has_moved else self.copy) as queue:
+            queue.join(None)
+            counts, batches = queue.take_all(member := queue.member(), self.finished)
+            verdicts = {offset: (RELEASE, ACCEPT, REJECT)[offset % 3] for offset in sorted(counts)}
+            assert not member.acknowledge(*((offset, offset, verdict) for offset, verdict in verdicts.items()))
+        assert counts == {offset: self.released.get(offset, 0) + 1 for offset in counts.keys() - self.finished}
+        if transactions := self.cell.find(Transactions):
+            assert not [record for record in transactions.aborted if record.value in batches]
+        self.released = {offset: count for offset, count in counts.items() if verdicts[offset] == RELEASE}
+        self.finished |= counts.keys() - self.released.keys()
+
+    def take_over(self):
+        """A failover continues from the last state that was copied. A promotion must copy that by itself."""
+        if self.copy is not self.cell.subject and not self.cell.find(Forwarding):
+            with ExistingQueue(self.copy) as source, ExistingQueue(self.cell.subject) as home:
+                progress = until(source.progress, f"the share group of {self.copy}")
+                until(lambda: home.progress() == progress, f"the share group of {self.cell.subject}")
 
 
 FEATURES = Feature.__subclasses__()
