@@ -12,6 +12,7 @@ from cutover import Cutover
 from group_requests import alter_configs, describe_configs, set_configs
 from kafka_security import acl, jaas, sasl
 from mirroring import Log, until
+from oxbowd import checked_broker
 from protocol import Connection, Error
 from records import DEADLINE, client_config, write
 from share_requests import ACCEPT, Queue, make_holes
@@ -208,6 +209,21 @@ def test_only_one_cluster_delivers(broker, queue):
         assert not here.fetch()
     assert here.take() == [(10, 10, 1)]
     assert "in use both here and at the source" in mirror.refusal(409, "promote", quietMs=0)
+
+
+@pytest.mark.soak
+def test_members_wait_from_the_death_of_the_source_until_the_failover(broker, tmp_path):
+    with checked_broker(tmp_path / "source") as source, Queue(source.start(), "t") as queue:
+        unfinished, here = make_holes(queue, queue.member()), queue.member(broker)
+        mirror = Cutover(broker).create(source)
+        mirror.add(log_of(queue))
+        assert here.take(count=1, exact=True) == unfinished[:1]
+        waits = len(broker.events("mirror.share_group.waiting"))
+        source.kill()
+        until(lambda: len(broker.events("mirror.share_group.waiting")) > waits, "the end of the deliveries")
+        assert not here.fetch()
+        mirror.fail_over()
+        assert here.take_up_to(9) == unfinished[1:]
 
 
 def test_a_state_waits_for_the_records_of_all_topics(broker, queue):
