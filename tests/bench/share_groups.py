@@ -37,6 +37,7 @@ CASES = {"1x1": (1, 1), "20x1": (20, 1), "20x16": (20, 16)}  # members and parti
 RATE, RATE_TARGET = "records accepted/s", 1.2
 P99, P99_TARGET = "p99, ms", 1.0
 HEARTBEAT_MS = 200
+WARMUP_ROUNDS = 2  # with 20 members, the compilers of the JVMs get little CPU time
 GROUP_CONFIGS = {"share.auto.offset.reset": "earliest", "share.assignment.interval.ms": "0"}
 # A member's time, count and number. Another member's report may follow before the line ends.
 REPORT = re.compile(r", ([\d:.]+)(?:, [^,]+){3}, (\d+), \d+ for share consumer (\d+?)(?=\n|\d\d:)")
@@ -101,7 +102,8 @@ def compare_rates(bench: Bench, sides: list[Cluster], members: int, partitions: 
         def measure(side: Cluster) -> Results:
             return accept(side, topics[side.name], records, members)
 
-        measure(sides[-1])  # warms the JVMs up
+        for _ in range(WARMUP_ROUNDS):
+            measure(sides[-1])
         compare(bench, sides, what, measure)
 
 
