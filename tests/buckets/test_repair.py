@@ -1,5 +1,6 @@
 """`--restore-metadata` and `give-up` on a bucket, as a Kafka client sees them."""
 
+import shutil
 import subprocess
 
 import pytest
@@ -60,6 +61,29 @@ def test_a_restore_registers_a_bucket_that_the_backup_lacks(new_broker, uri):
     produce(broker, range(10, 20))
     broker.stop()
     assert "lost:" not in restore(broker, "--register-bucket", f"cloud={uri}")
+    produce(broker.start(), [20])
+    assert offsets(broker) == {number: number for number in range(21)}
+
+
+def test_a_bucket_names_the_storage_that_a_restored_data_directory_lacks(broker, bucket, tmp_path):
+    create(broker.bootstrap, "k", 1)
+    produce(broker, range(10))
+    broker.stop()
+    shutil.copytree(broker.data, tmp_path / "whole")
+    broker.start()
+    for name in ("two", "gone"):
+        storage(broker, "register", name, "--uri", bucket.uri(name))
+    storage(broker.restart(), "unregister", "gone")
+    storage(broker, "switch", "two", "--wait")
+    produce(broker, range(10, 20))
+    broker.stop()
+    shutil.rmtree(broker.data)
+    shutil.copytree(tmp_path / "whole", broker.data)
+    command = [*broker.command(*broker.settings), "--restore-metadata"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
+    assert done.returncode == 1 and "storage two is not in the backup" in done.stdout
+    assert "storage gone" not in done.stdout
+    subprocess.run([*command, "--register-bucket", f"two={bucket.uri('two')}"], timeout=180, check=True)
     produce(broker.start(), [20])
     assert offsets(broker) == {number: number for number in range(21)}
 

@@ -2,9 +2,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "move/ownership/guest.h"
 #include "oxbowd/restore/restore_int.h"
 #include "oxbowd/restore/triage.h"
+#include "oxbowd/safety/storage_names.h"
 
 #define RESTORE_ID_BLOCK (INT64_C(1) << 32) // BookKeeper's generator can skip so many ids at once
 #define RESTORE_ID_BLOCKS_MAX 65536u
@@ -18,6 +20,7 @@ struct run {
     struct evidence evidence;
     struct restore_plan plan;
     struct report report;
+    struct ox_str names;   // of the storages that the data directory and the buckets know; one may occur twice
     bool consented;        // the buckets may give up what they have listed
     bool may_lack_commits; // the metadata, as it was before the restore
     size_t bucket;         // of the request, that is registered next
@@ -148,13 +151,13 @@ static void run_list_blind_spots(struct run *u)
     char *closed = ox_router_closed_dup(router);
     if (closed)
         restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_CLUSTERS_CLOSED, .clusters = closed});
-    const char *names = u->request->clusters ? u->request->clusters : "";
+    const char *names = ox_str_get(&u->names);
     for (size_t len; *names; names += len + (names[len] == ' ')) {
         uint32_t place = 0;
         len = strcspn(names, " ");
         OX_CLEANUP(ox_free_ptr)
         char *name = ox_strndup(names, len);
-        if (ox_router_find(router, name, &place) != OX_OK)
+        if (len > 0 && ox_router_find(router, name, &place) != OX_OK && !ox_words_have(names + len, " ", name, len))
             restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_CLUSTER_UNKNOWN, .clusters = ox_strdup(name)});
     }
     run_list_unmoved(u);
@@ -289,13 +292,24 @@ static ox_step run_probe(struct ox_seq *s)
     return OX_THEN(s, run_read_nodes);
 }
 
+// A bucket from a backup may name a storage that has been unregistered since.
+static ox_step run_read_names(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    uint32_t place = u->place++;
+    if (u->evidence.storages[place].went_back)
+        return OX_GOTO(s, run_rebuild);
+    storage_names_read(u->factory->router, run_step(u, "restore.names"), place, &u->names);
+    return OX_THEN(s, run_rebuild);
+}
+
 // A generation only rises, so it stays in the future after a clock has been wrong.
 static ox_step run_generation_read(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     uint64_t generation = s->err == OX_OK ? generation_range_take(&u->get.value).current : 0;
-    u->evidence.storages[u->place++].generation_ms = generation <= ox_wall_ms(s->loop) ? generation : 0;
-    return OX_GOTO(s, run_rebuild);
+    u->evidence.storages[u->place].generation_ms = generation <= ox_wall_ms(s->loop) ? generation : 0;
+    return OX_GOTO(s, run_read_names);
 }
 
 static ox_step run_fail_rebuild(struct run *u, const struct ox_place_rebuild *rebuild)
@@ -464,6 +478,7 @@ static void run_done(struct ox_seq *s)
     restore_plan_fini(&u->plan);
     evidence_clear(&u->evidence);
     report_fini(&u->report);
+    ox_str_fini(&u->names);
     ox_meta_children_fini(&u->brokers);
     ox_meta_children_fini(&u->guests);
     ox_free(u);
@@ -475,6 +490,7 @@ void restore_run(struct ox_storage *st, struct ox_ml_factory *f, struct ox_op *o
     struct run *u = ox_malloc(sizeof *u);
     *u = (struct run){
         .storage = st, .factory = f, .request = request, .trouble = trouble, .evidence.factory = f, .report.request = request};
+    ox_str_adds(&u->names, request->clusters ? request->clusters : "");
     ox_storage_start_idle(st, f);
     ox_seq_start_op(&u->seq, f->loop, op, "oxbowd.restore", request->automatic ? run_triage : run_list_brokers, run_done);
 }

@@ -1,8 +1,11 @@
 // owner.c - reads and advances the generations while the broker runs.
 #include "oxbowd/safety/owner.h"
 
+#include <string.h>
+
 #include "base/mem.h"
 #include "oxbowd/config/metadata_url.h"
+#include "oxbowd/safety/storage_names.h"
 
 #define OWNER_TICK_NS OX_SEC // all storages follow a change of ledgers or storages this soon
 #define OWNER_SLOW_TICKS 10  // other writes, and failures, after this many ticks
@@ -28,6 +31,8 @@ struct owner_place {
     struct owner *owner;
     uint32_t slot;
     uint32_t advanced; // the place's opening at the last job; 0: that job failed; UINT32_MAX: there was none
+    uint32_t named;    // its opening when it got the current names of the storages; 0: it may lack them
+    bool mismatched;   // with the metadata, at the last job
     bool is_busy;      // with the job
     struct generation_job job;
     struct generation_progress progress;
@@ -76,7 +81,8 @@ static void place_job_done(struct ox_op *op)
     o->failed = o->failed || op->err != OX_OK;
     if (op->err == OX_OK && p->job.mark.overtaken)
         ox_meta_declare_stale(o->meta, OX_PLACE_OVERTAKEN);
-    if (op->err == OX_OK && p->job.goal == GENERATION_ADVANCE && p->job.verdict != GENERATION_MATCHES)
+    p->mismatched = p->job.goal == GENERATION_ADVANCE && p->job.verdict != GENERATION_MATCHES;
+    if (op->err == OX_OK && p->mismatched)
         place_note_mismatch(p);
     place_answer(p, p->job.announced, p->job.announced, op->err);
     p->is_busy = false;
@@ -178,6 +184,9 @@ static void owner_note_clusters(struct owner *o)
     for (uint32_t slot = 0; slot < o->router->count; slot++)
         if (ox_router_place(o->router, slot) || o->router->slots[slot].err != OX_E_NO_PLACE)
             ox_str_addf(&names, "%s%s", names.len ? " " : "", ox_router_name(o->router, slot));
+    if (!home_clusters(o->home) || strcmp(home_clusters(o->home), ox_str_get(&names)) != 0)
+        for (size_t i = 0; i < o->place_count; i++)
+            o->places[i]->named = 0;
     home_set_clusters(o->home, ox_str_get(&names));
     ox_str_fini(&names);
 }
@@ -214,6 +223,26 @@ static ox_step owner_advance_home(struct ox_seq *s)
     return OX_WAIT(s, owner_home_advanced);
 }
 
+static ox_step owner_names_stored(struct ox_seq *s)
+{
+    struct owner *o = owner_of(s);
+    o->places[o->slot - 1]->named = s->err == OX_OK ? ox_router_opening(o->router, o->slot - 1) : 0;
+    o->failed = o->failed || s->err != OX_OK;
+    return OX_GOTO(s, owner_next_store);
+}
+
+// Outdated metadata must not replace the names, so they follow the comparison.
+static ox_step owner_store_names(struct ox_seq *s)
+{
+    struct owner *o = owner_of(s);
+    const struct owner_place *p = owner_get_place(o, o->slot - 1);
+    if (s->err != OX_OK || p->mismatched || !p->job.is_bucket || p->named == ox_router_opening(o->router, p->slot))
+        return OX_GOTO(s, owner_next_store);
+    ox_seq_bind(s, &o->op, "owner.names");
+    storage_names_store(o->router, &o->op, p->slot, home_clusters(o->home));
+    return OX_WAIT(s, owner_names_stored);
+}
+
 static ox_step owner_next_store(struct ox_seq *s)
 {
     struct owner *o = owner_of(s);
@@ -226,7 +255,7 @@ static ox_step owner_next_store(struct ox_seq *s)
     }
     ox_seq_bind(s, &o->op, "owner.advance");
     owner_advance(&o->generations, &o->op, o->slot - 1);
-    return OX_WAIT(s, owner_next_store);
+    return OX_WAIT(s, owner_store_names);
 }
 
 // Changes when a ledger is created, closed or deleted, or a cluster is opened.
