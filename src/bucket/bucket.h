@@ -29,6 +29,7 @@
 #define OX_BUCKET_KEY_BYTES_MAX 255u
 #define OX_BUCKET_KEYS_MAX 1000u // in one delete, and in one page of a listing
 #define OX_BUCKET_WHY_BYTES 1200u
+#define OX_BUCKET_RULE_BYTES 64u
 
 enum ox_bucket_verb { OX_BUCKET_PUT, OX_BUCKET_GET, OX_BUCKET_DELETE, OX_BUCKET_LIST };
 #define OX_BUCKET_VERBS 4
@@ -51,10 +52,12 @@ struct ox_bucket_object {
 
 // What the server says about the life of objects. False means only that it has not said so.
 struct ox_bucket_signs {
-    bool expires;         // a rule will delete the object; of the rules: some objects that were asked about
-    bool versioned;       // the object has a version, which a delete leaves behind
-    bool rules_known;     // of the rules: the server has shown them
-    bool prunes_versions; // of the rules: one deletes all old versions under the prefix
+    bool expires;                    // a rule will delete the object; of the rules: some objects that were asked about
+    bool versioned;                  // the object has a version, which a delete leaves behind
+    bool rules_known;                // of the rules: the server has shown them
+    bool prunes_versions;            // of the rules: one deletes all old versions under the prefix
+    char rule[OX_BUCKET_RULE_BYTES]; // of the rules: the ID of one that expires objects, cut to fit, or ""
+    uint64_t token_end_ms;           // when the SAS token of the request expires; 0: it has none, or does not say
 };
 
 // What a call asks for, apart from its key. The functions below fill it in.
@@ -109,6 +112,7 @@ struct ox_bucket_body {
 struct ox_bucket {
     const struct ox_bucket_body *body; // read-only
     struct ox_loop *loop;              // read-only
+    bool is_external;                  // read-only: a real server, on which others can delete objects
     bool shows_expiry;                 // read-only: puts and gets can set signs.expires
     bool has_rules;                    // read-only: ox_bucket_get_rules may be called
     const char *warning;               // read-only: a sentence about the connection's settings, or NULL

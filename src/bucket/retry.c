@@ -107,6 +107,21 @@ static void attempt_start(struct retry *r, struct attempt *a, struct ox_bucket_r
     ox_deadline_start(&a->deadline, &a->call.op, limit_ns);
 }
 
+// A cause that several verbs share, such as an expired token, ends for all of them at once.
+static void retry_note_refusal(struct ox_bucket_seen *seen, const struct ox_bucket_call *call, enum ox_err err)
+{
+    char *cause = seen->refusals[call->request.verb];
+    if (err_is_refusal(err)) {
+        memcpy(cause, call->why, sizeof call->why);
+        seen->last_refused = call->request.verb;
+    } else if (*cause && err == OX_OK && !call->request.rules) {
+        for (size_t i = 0; i < OX_BUCKET_VERBS; i++)
+            if (i != call->request.verb && strcmp(seen->refusals[i], cause) == 0)
+                *seen->refusals[i] = 0;
+        *cause = 0;
+    }
+}
+
 // Counts an attempt that is done, and returns its outcome. A timeout becomes BUCKET_UNAVAILABLE.
 static enum ox_err attempt_end(struct retry *r, struct attempt *a)
 {
@@ -118,6 +133,7 @@ static enum ox_err attempt_end(struct retry *r, struct attempt *a)
     if (err == OX_E_BUCKET_UNAVAILABLE || err_is_refusal(err))
         r->metrics.failures.value++;
     r->metrics.refusals.value += err_is_refusal(err);
+    retry_note_refusal(&r->seen, &a->call, err);
     if (err == OX_OK && a->call.request.verb == OX_BUCKET_PUT)
         r->metrics.sent_bytes.value += (int64_t)a->call.request.length;
     r->metrics.received_bytes.value += (int64_t)a->call.data.len;
@@ -204,8 +220,10 @@ static void retry_note_signs(struct retry *r, const struct ox_bucket_call *call)
 {
     if (call->signs.expires && !call->request.rules)
         snprintf(r->seen.expiring, sizeof r->seen.expiring, "%s", call->key);
-    if (call->request.verb == OX_BUCKET_PUT)
+    if (call->request.verb == OX_BUCKET_PUT) {
         r->seen.versioned = call->signs.versioned;
+        r->seen.token_end_ms = call->signs.token_end_ms;
+    }
 }
 
 static void task_take_results(struct task *t, struct attempt *a)

@@ -37,10 +37,13 @@ struct ox_bucket_counts {
 };
 // The present counts.
 struct ox_bucket_counts ox_bucket_retry_counts(const struct ox_bucket *bucket);
-// What the answers to puts and gets have said.
+// What the answers have said.
 struct ox_bucket_seen {
     char expiring[OX_BUCKET_KEY_BYTES_MAX + 1]; // the last key that a rule will delete, or ""; the owner may clear it
     bool versioned;                             // the last put has created a version
+    uint64_t token_end_ms;                      // as in the signs of the last put
+    char refusals[OX_BUCKET_VERBS][OX_BUCKET_WHY_BYTES]; // by verb: the cause, until a request succeeds; otherwise ""
+    enum ox_bucket_verb last_refused;
 };
 // Borrowed for the life of the bucket.
 struct ox_bucket_seen *ox_bucket_retry_seen(struct ox_bucket *bucket);

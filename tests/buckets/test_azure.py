@@ -1,6 +1,7 @@
 """azblob:// on Azurite."""
 
 import base64
+import time
 import urllib.parse
 
 import pytest
@@ -62,7 +63,9 @@ def test_each_misconfiguration_is_named_without_the_token(container):
     cases = [
         (uri, sas_token("rwl"), "lack the permission to delete blobs"),
         (uri, sas_token("rwd"), "lack the permission to list blobs"),
-        (uri, sas_token(expiry="2020-01-01T00:00:00Z"), "HTTP 403"),
+        (uri, sas_token(expiry="2020-01-01T00:00:00Z"), "SAS token has expired"),
+        (uri, sas_token(expiry="2020-01-01T00:00Z"), "SAS token has expired"),
+        (uri, sas_token(expiry="2020-01-01"), "SAS token has expired"),
         (uri.replace(container.name, "missing"), sas_token(), "missing does not exist"),
         (uri.replace(container.store.address, f"{HOST}:{free_port()}"), sas_token(), "cannot be reached"),
     ]
@@ -87,6 +90,15 @@ def test_a_sas_token_in_a_file_is_replaced_and_kept_secret(azurite, new_broker, 
     broker.ctl("produce", "numbers", stdin=lines(range(10)))
     assert data_objects(container)
     assert_kept([KEY, *signatures(tokens[0]), *signatures(tokens[1])], broker, container)
+
+
+def test_a_token_that_expires_soon_and_a_lost_identity_are_named(azurite, new_broker):
+    container = azurite.new_bucket()
+    token = sas_token(expiry=time.strftime("%FT%TZ", time.gmtime(time.time() + 60 * 3600)))
+    broker = new_broker.start(*SETTINGS, f"storageUrl={container.uri()}", env={"AZURE_STORAGE_SAS_TOKEN": token})
+    assert "SAS token expires within 3 day(s)" in broker.ctl("status", status=None).output
+    assert drive(container.uri(), "delete identity", AZURE_STORAGE_SAS_TOKEN=token) == ["OK"]
+    assert "`identity` is missing" in storage(broker, "precheck", "default", status=1)
 
 
 def test_a_prefix_within_another_storage_is_refused(container, new_broker, tmp_path):

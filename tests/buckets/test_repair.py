@@ -65,6 +65,7 @@ def test_a_restore_registers_a_bucket_that_the_backup_lacks(new_broker, uri):
     assert offsets(broker) == {number: number for number in range(21)}
 
 
+@pytest.mark.soak
 def test_a_bucket_names_the_storage_that_a_restored_data_directory_lacks(broker, bucket, tmp_path):
     create(broker.bootstrap, "k", 1)
     produce(broker, range(10))

@@ -105,7 +105,8 @@ void admin_warnings_finish(struct admin_request *r)
     if (r->status / 100 != 2)
         (void)ox_kv_remove(&r->headers, WARNING_HEADER);
     const char *warning = ox_kv_find(&r->headers, WARNING_HEADER);
-    if (!warning || ox_ends_with(r->head.path, "/brokers/health")) // probes would fill the log
+    // Polls and probes would fill the log.
+    if (!warning || strcmp(r->head.method, "GET") == 0 || ox_ends_with(r->head.path, "/brokers/health"))
         return;
     struct ox_str pairs = {0};
     ox_log_quote(&pairs, r->head.path);

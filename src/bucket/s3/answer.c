@@ -7,6 +7,7 @@
 
 #include "base/log/printable.h"
 #include "base/text.h"
+#include "bucket/s3/azure.h"
 #include "bucket/s3/document.h"
 #include "bucket/s3/lifecycle.h"
 
@@ -225,10 +226,18 @@ static enum ox_err answer_explain(const struct s3_answer *a, enum cause cause, e
     return OX_E_BUCKET_MISCONFIGURED;
 }
 
+static uint64_t answer_token_end_ms(const struct s3_answer *a)
+{
+    return a->uri->scheme == OX_BUCKET_AZBLOB ? azure_sas_end_ms(a->keys) : 0;
+}
+
 static enum ox_err answer_refuse(const struct s3_answer *a, const struct refusal *r, struct ox_bucket_call *call)
 {
     int status = a->exchange->status;
     enum cause cause = refusal_cause(r, status);
+    if (status == 403 && answer_token_end_ms(a) > 0 && answer_token_end_ms(a) <= a->now_ms)
+        return ox_bucket_explain(call, OX_E_BUCKET_MISCONFIGURED,
+                                 "the SAS token has expired, as its se= shows; replace it (HTTP 403)");
     if (cause == CAUSE_NO_KEY && status == 404 && call->request.verb == OX_BUCKET_GET)
         return ox_bucket_explain(call, OX_E_NOT_FOUND, "the bucket %s has no object %s%s", a->uri->bucket,
                                  a->uri->prefix, call->key);
@@ -463,6 +472,7 @@ static enum ox_err answer_read_rules(const struct s3_answer *a, struct ox_bucket
 static void answer_read_signs(const struct s3_answer *a, struct ox_bucket_signs *signs)
 {
     char value[HEADER_BYTES];
+    signs->token_end_ms = answer_token_end_ms(a);
     signs->expires = (answer_header(a, "x-amz-expiration", value) && strstr(value, "expiry-date")) ||
                      answer_header(a, "x-goog-expiration", value);
     signs->versioned = (answer_header(a, "x-amz-version-id", value) || answer_header(a, "x-ms-version-id", value)) &&

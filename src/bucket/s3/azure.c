@@ -135,6 +135,24 @@ const char *azure_select(const struct ox_s3_options *options, struct s3_source *
 
 // ---- requests
 
+// The time may lack its seconds, or be only a date.
+uint64_t azure_sas_end_ms(const struct s3_keys *keys)
+{
+    struct ox_word end = list_value(ox_str_get(&keys->token), "&", "se=");
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str time = {0};
+    uint64_t ms = 0;
+    if (ox_percent_decode(&time, end.at, end.len) != OX_OK)
+        return 0;
+    if (time.len == strlen("2030-01-01"))
+        ox_str_adds(&time, "T00:00Z");
+    if (time.len == strlen("2030-01-01T00:00Z")) {
+        ox_str_truncate(&time, time.len - 1);
+        ox_str_adds(&time, ":00Z");
+    }
+    return s3_time_parse(ox_str_get(&time), &ms) ? ms : 0;
+}
+
 // Eleven standard headers have a line each, of which only Content-Length, Content-MD5 and Range are ever sent.
 static void azure_describe(const struct s3_signed *request, const char *account, size_t body_bytes,
                            const char *ms_headers, struct ox_str *out)

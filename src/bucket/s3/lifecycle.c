@@ -13,6 +13,7 @@ struct alternatives {
 };
 
 struct rule {
+    char id[OX_BUCKET_RULE_BYTES];
     bool enabled, expires, prunes;
     bool foreign; // it matches none of our objects
     bool partial; // it spares some of our objects or versions
@@ -69,6 +70,8 @@ static void lifecycle_visit(void *ctx, const char *path, const char *text)
         return;
     }
     l->signs.rules_known = strcmp(path, "/LifecycleConfiguration") == 0;
+    for (size_t i = 0; ox_ends_with(path, "/Rule/ID") && text[i] && i < sizeof rule->id - 1; i++)
+        rule->id[i] = (char)(text[i] >= ' ' && text[i] <= '~' ? text[i] : '?');
     rule->enabled |= ox_ends_with(path, "/Rule/Status") && strcmp(text, "Enabled") == 0;
     rule->expires |= is_set && (ox_ends_with(path, "/Expiration/Days") || ox_ends_with(path, "/Expiration/Date"));
     rule->prunes |= ox_ends_with(path, "/NoncurrentVersionExpiration/NoncurrentDays");
@@ -82,6 +85,8 @@ static void lifecycle_visit(void *ctx, const char *path, const char *text)
     if (!ox_ends_with(path, "/Rule"))
         return;
     if (rule->enabled && !rule->foreign) {
+        if (rule->expires)
+            memcpy(l->signs.rule, rule->id, sizeof rule->id);
         l->signs.expires |= rule->expires;
         l->signs.prunes_versions |= rule->prunes && !rule->partial;
     }

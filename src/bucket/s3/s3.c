@@ -370,6 +370,7 @@ enum ox_err ox_s3_open(struct ox_loop *loop, const char *uri, const struct ox_s3
         s3_uri_compare(&s3->uri, options->environment, &s3->warning);
     s3->bucket = (struct ox_bucket){.body = &body,
                                     .loop = loop,
+                                    .is_external = true,
                                     .shows_expiry = s3->uri.scheme != OX_BUCKET_AZBLOB,
                                     .has_rules = s3->uri.scheme != OX_BUCKET_AZBLOB,
                                     .warning = s3->warning.data};

@@ -17,6 +17,11 @@ struct ox_bucket;
     "this cluster has used the prefix, but its metadata comes from a backup that predates that; stop all " \
     "brokers and run oxbowd --restore-metadata --register-bucket NAME=URI"
 
+// The warning of an open bucket that has lost its identity.
+#define OX_BUCKET_PLACE_NO_IDENTITY_WHY                                                                           \
+    "the object `identity` is missing, so the storage will not open again; remove what has deleted it, stop all " \
+    "brokers and run oxbowd --restore-metadata"
+
 // Every size and time of the place. docs/design/0047-ledgers-in-a-bucket.md explains the terms.
 struct ox_bucket_place_config {
     uint64_t flush_interval_ns; // the least time between two journal objects that are not full
@@ -87,10 +92,12 @@ void ox_bucket_place_open(struct ox_bucket_place_open *op, const struct ox_bucke
 // What the operator should know about an open bucket, such as a rule that expires its objects. The caller frees it.
 // NULL if there is nothing, or if `place` is NULL or of another kind.
 char *ox_bucket_place_warning_dup(struct ox_place *place);
+// Likewise, but only about a rule that expires its objects.
+char *ox_bucket_place_expiry_dup(struct ox_place *place);
 // Starts to bring that warning up to date, which otherwise happens every five minutes. `place` must be a bucket for
-// which ox_bucket_place_has_lifecycle is true. Errors: those of the bucket.
+// which ox_bucket_place_has_lifecycle is true. Errors: PLACE_CHANGED (the identity is missing), and those of the bucket.
 void ox_bucket_place_check_lifecycle(struct ox_place *place, struct ox_op *op);
-// True if `place`, which may be NULL, is a bucket whose server can tell of rules that expire objects.
+// True if `place`, which may be NULL, is a bucket whose objects a rule may expire.
 bool ox_bucket_place_has_lifecycle(struct ox_place *place);
 
 #endif

@@ -210,7 +210,7 @@ static int cleanup_show(const struct ctl *ctl, const json_t *answer)
     if (refused == 0)
         return status;
     if (!ctl->json) {
-        ctl_print_line("refused, because the primary ledger cannot be read completely:");
+        ctl_print_line("refused, because the primary ledger cannot be read completely or will expire:");
         cleanup_print_copies(ctl, answer, "refused", "refusedCount");
     }
     ctl_fail(

@@ -122,14 +122,17 @@ void ctl_show_precheck(const json_t *precheck)
 {
     const json_t *checks = json_object_get(precheck, "checks");
     struct ctl_table t = {0};
+    const char *verdict = "ready to switch";
     CTL_TABLE_HEAD(&t, "CHECK", "RESULT", "DETAIL");
     OX_JSON_EACH(checks, check) {
         ctl_table_members(&t, check, "name result detail");
+        if (ox_json_text_is(check, "name", "bucket"))
+            verdict = "a switch is possible, but read the warning about the bucket first";
     }
     ctl_table_print(&t, stdout);
     bool ready = ox_json_true(precheck, "ready");
     printf("%s -> %s: %s\n", ctl_text_of(precheck, "sourceClusterName"), ctl_text_of(precheck, "targetClusterName"),
-           ready ? "ready to switch" : "not ready: fix the failed checks");
+           ready ? verdict : "not ready: fix the failed checks");
 }
 
 static void print_time(const char *label, const json_t *o, const char *name)

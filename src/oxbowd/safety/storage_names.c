@@ -63,7 +63,8 @@ static ox_step names_listed(struct ox_seq *s)
     if (*call->name ? names_match_key(call) : !memchr(call->data.data, ' ', call->data.len))
         return OX_FINISH(s, OX_OK);
     unsigned long last = strtoul(ox_skip_prefix(call->name, NAMES_PREFIX), NULL, 16);
-    snprintf(call->name, sizeof call->name, NAMES_PREFIX "%08lx-%08x", last + 1, ox_crc32c(0, call->data.data, call->data.len));
+    snprintf(call->name, sizeof call->name, NAMES_PREFIX "%08lx-%08x", last + 1,
+             ox_crc32c(0, call->data.data, call->data.len));
     return names_call(n, OX_SIDE_PUT, ox_seq_end);
 }
 

@@ -1,4 +1,5 @@
 // health.c - checks the bucket's identity, and probes a bucket that has failed a write until it works again.
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -118,6 +119,17 @@ void bp_trouble(struct bp_place *p, enum ox_err err, const char *why)
     snprintf(p->trouble_why, sizeof p->trouble_why, "%.*s", (int)sizeof p->trouble_why - 1, why);
     if (err == OX_E_PLACE_CHANGED)
         p->stop_writers(p, why);
+}
+
+void bp_explain(char why[BP_WHY_BYTES], const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    int len = vsnprintf(why, BP_WHY_BYTES, format, args);
+    va_end(args);
+    char *space = len >= (int)BP_WHY_BYTES ? memrchr(why, ' ', BP_WHY_BYTES - strlen(" ...")) : NULL;
+    if (space)
+        memcpy(space, " ...", sizeof " ...");
 }
 
 void bp_set_behind(struct bp_place *p, bool behind)

@@ -102,7 +102,7 @@ static ox_step reader_check_claim(struct ox_seq *s);
 
 static ox_step reader_fail(struct reader *r, enum ox_err err, const char *why)
 {
-    snprintf(r->marks->why, sizeof r->marks->why, "%.*s", (int)sizeof r->marks->why - 1, why);
+    bp_explain(r->marks->why, "%s", why);
     if (r->renewal && ox_remote_failed(err))
         bp_trouble(r->job.place, err, why);
     return OX_FINISH(&r->job.seq, err);

@@ -32,7 +32,7 @@ static ox_step getter_send(struct ox_seq *s);
 
 static ox_step getter_fail(struct getter *g, enum ox_err err, const char *cause)
 {
-    snprintf(g->get->why, sizeof g->get->why, "object %.70s: %.80s", g->get->key, cause);
+    bp_explain(g->get->why, "object %s: %s", g->get->key, cause);
     return OX_FINISH(&g->job.seq, err);
 }
 

@@ -77,6 +77,7 @@ struct bp_place {
     void (*stop_writers)(struct bp_place *p, const char *why);
 
     struct ox_bucket_signs rules; // as they were last read
+    bool lacks_identity;          // at the last check of the rules
     size_t delete_keys_max;       // in one request; it adapts to the server's speed
 
     struct ox_map indexes;   // struct bp_index, by journal
@@ -170,6 +171,8 @@ static inline bool bp_is_wrong_bucket(const struct bp_place *p)
 // Notes that the bucket has failed a write or lost its identity. Creates then fail until a probe succeeds.
 // PLACE_CHANGED also stops all writers, because the bucket may lack what they have stored.
 void bp_trouble(struct bp_place *p, enum ox_err err, const char *why);
+// Formats a cause. One that is too long ends with "..." after a whole word.
+void bp_explain(char why[BP_WHY_BYTES], const char *format, ...) __attribute__((format(printf, 2, 3)));
 // Notes whether the bucket is older than the metadata. If so, it stops all writers, and creates fail.
 void bp_set_behind(struct bp_place *p, bool behind);
 // Reads the identity object. A missing object, or an empty listing, means something only if this succeeds afterwards.

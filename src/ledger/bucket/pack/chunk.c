@@ -80,7 +80,7 @@ static ox_step upload_read_back(struct ox_seq *s)
 {
     struct upload *u = bp_job_of(s);
     if (s->err != OX_OK) {
-        snprintf(u->chunk->why, sizeof u->chunk->why, "%.*s", (int)sizeof u->chunk->why - 1, u->put.why);
+        bp_explain(u->chunk->why, "%s", u->put.why);
         bp_trouble(u->job.place, s->err, u->put.why);
     }
     if (s->err != OX_OK || !u->read_back)

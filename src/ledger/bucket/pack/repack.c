@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/sets/search.h"
+#include "bucket/retry.h"
 #include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/pack/group.h"
@@ -299,9 +300,12 @@ static void repack_fini(struct bp_job *job)
     struct bp_place *p = job->place;
     enum ox_err err = job->seq.err;
     if (err != OX_OK && err != OX_E_CONFLICT && !r->damaged && !bp_stopping(p)) {
+        const struct ox_bucket_seen *seen = ox_bucket_retry_seen(p->bucket);
+        bool refused = err == OX_E_BUCKET_DENIED || err == OX_E_BUCKET_MISCONFIGURED;
+        const char *why = refused && !*r->why ? seen->refusals[seen->last_refused] : r->why;
         p->repack_failures.value++;
         ox_warn(p->place.loop->log, "bucket.repack.failed", "place=%s journal=%016" PRIx64 " error=%s why=" OX_LOG_Q,
-                p->place.name, r->index->journal, ox_err_name(err), r->why[0] ? r->why : ox_err_text(err));
+                p->place.name, r->index->journal, ox_err_name(err), *why ? why : ox_err_text(err));
     }
     bp_index_unref(&r->index);
     bp_keys_fini(&r->garbage);

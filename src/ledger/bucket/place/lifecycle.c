@@ -1,4 +1,4 @@
-// lifecycle.c - finds rules that expire the place's objects, and versions that are never deleted.
+// lifecycle.c - finds rules that expire the place's objects, versions that are never deleted, and a lost identity.
 //
 // The bucket's rules give the whole answer, but the credentials need not allow reading them. The server also says of
 // each object that is put or read whether it expires. So an empty prefix then gets a test object of each kind, and in a
@@ -14,9 +14,8 @@
 
 #define WATCH_INTERVAL_NS (300 * OX_SEC)
 #define BEGINNINGS BP_IDENTITY_KEY " claim/ a/ c/ d/ h/ j/ m/ n/"
-#define EXPIRES_WHY                                                                                                   \
-    "a lifecycle rule of the bucket expires objects under this prefix, which destroys messages; remove the rule, or " \
-    "limit it to other prefixes"
+#define DAY_MS (UINT64_C(24) * 3600 * 1000)
+#define TOKEN_WARNING_DAYS 7
 
 // Any key directly in m/ would count as another cluster's mark.
 static const struct probe_kind {
@@ -41,12 +40,22 @@ struct survey {
     size_t next; // index of a kind of probe, or of a sample
     char probe[BP_KEY_BYTES];
     struct ox_buf zeros;
-    char samples[3][OX_BUCKET_KEY_BYTES_MAX + 1]; // the key that was known to expire, the identity, and a chunk
+    char samples[3][OX_BUCKET_KEY_BYTES_MAX + 1]; // the identity, the key that was known to expire, and a chunk
 };
 
 static char *expiring_key(const struct bp_place *p)
 {
     return ox_bucket_retry_seen(p->bucket)->expiring;
+}
+
+static char *expiry_dup(const struct bp_place *p)
+{
+    if (!p->rules.expires && !*expiring_key(p))
+        return NULL;
+    return ox_asprintf(
+        "a lifecycle rule of the bucket expires objects under this prefix, which destroys messages; remove "
+        "the rule%s%s, or limit it to other prefixes",
+        *p->rules.rule ? " with the ID " : "", p->rules.rule);
 }
 
 // ---- an empty prefix
@@ -75,8 +84,10 @@ static ox_step probe_put(struct ox_seq *s)
 {
     struct survey *v = bp_job_of(s);
     struct bp_place *p = v->job.place;
-    if (p->rules.expires || *expiring_key(p))
-        return OX_FINISH(s, ox_bucket_explain(&v->call, OX_E_BUCKET_MISCONFIGURED, EXPIRES_WHY));
+    OX_CLEANUP(ox_free_ptr)
+    char *expiry = expiry_dup(p);
+    if (expiry)
+        return OX_FINISH(s, ox_bucket_explain(&v->call, OX_E_BUCKET_MISCONFIGURED, "%s", expiry));
     if (p->rules.rules_known || v->next == OX_COUNT(probe_kinds))
         return OX_FINISH(s, OX_OK);
     const struct probe_kind *kind = &probe_kinds[v->next++];
@@ -100,12 +111,17 @@ static ox_step sample_get(struct ox_seq *s)
     struct survey *v = bp_job_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_END_OF_FILE)
         return OX_FINISH(s, s->err);
-    if (v->call.signs.expires)
+    if (v->next == 1) {
+        v->job.place->lacks_identity = s->err == OX_E_NOT_FOUND;
+        if (s->err == OX_E_NOT_FOUND)
+            return OX_FINISH(s, OX_E_PLACE_CHANGED);
+    }
+    if (v->next > 0 && v->call.signs.expires)
         return OX_FINISH(s, OX_OK);
     while (v->next < OX_COUNT(v->samples) && !*v->samples[v->next])
         v->next++;
     if (v->next == OX_COUNT(v->samples)) {
-        if (strcmp(expiring_key(v->job.place), v->samples[0]) == 0)
+        if (strcmp(expiring_key(v->job.place), v->samples[1]) == 0)
             *expiring_key(v->job.place) = 0;
         return OX_FINISH(s, OX_OK);
     }
@@ -122,7 +138,6 @@ static ox_step sample_choose(struct ox_seq *s)
     for (size_t i = 0; i < v->call.object_count; i++)
         if (!largest || v->call.objects[i].bytes > largest->bytes)
             largest = &v->call.objects[i];
-    snprintf(v->samples[1], sizeof v->samples[1], BP_IDENTITY_KEY);
     snprintf(v->samples[2], sizeof v->samples[2], "%s", largest ? largest->key : "");
     return OX_GOTO(s, sample_get);
 }
@@ -136,8 +151,9 @@ static ox_step survey_rules_read(struct ox_seq *s)
     p->rules = v->call.signs;
     if (v->why)
         return OX_GOTO(s, probe_put);
-    snprintf(v->samples[0], sizeof v->samples[0], "%s", expiring_key(p));
-    if (p->rules.rules_known)
+    snprintf(v->samples[0], sizeof v->samples[0], BP_IDENTITY_KEY);
+    snprintf(v->samples[1], sizeof v->samples[1], "%s", expiring_key(p));
+    if (p->rules.rules_known || !p->bucket->shows_expiry)
         return OX_GOTO(s, sample_get);
     v->call.key = "c/";
     ox_seq_bind(s, &v->call.op, "bucket.lifecycle.list");
@@ -188,9 +204,27 @@ static bool place_is_bucket(const struct ox_place *place)
     return place && place->body->mark == bp_mark;
 }
 
+static bool place_is_watched(const struct bp_place *p)
+{
+    return !p->closing && (p->bucket->shows_expiry || p->bucket->is_external);
+}
+
 bool ox_bucket_place_has_lifecycle(struct ox_place *place)
 {
-    return place_is_bucket(place) && !bp_place_of(place)->closing && bp_place_of(place)->bucket->shows_expiry;
+    return place_is_bucket(place) && place_is_watched(bp_place_of(place));
+}
+
+char *ox_bucket_place_expiry_dup(struct ox_place *place)
+{
+    return ox_bucket_place_has_lifecycle(place) ? expiry_dup(bp_place_of(place)) : NULL;
+}
+
+// Once the token has expired, the refusals say so.
+static char *token_warning_dup(uint64_t end_ms, uint64_t now_ms)
+{
+    if (end_ms <= now_ms || end_ms >= now_ms + TOKEN_WARNING_DAYS * DAY_MS)
+        return NULL;
+    return ox_asprintf("the SAS token expires within %" PRIu64 " day(s); replace it", (end_ms - now_ms) / DAY_MS + 1);
 }
 
 char *ox_bucket_place_warning_dup(struct ox_place *place)
@@ -203,14 +237,26 @@ char *ox_bucket_place_warning_dup(struct ox_place *place)
                                  "rule that expires all noncurrent versions"
                                : "the bucket keeps old versions, and the broker cannot read its lifecycle rules; "
                                  "deleted objects stay on the bill unless one expires noncurrent versions";
+    const struct ox_bucket_seen *seen = ox_bucket_retry_seen(p->bucket);
+    OX_CLEANUP(ox_free_ptr)
+    char *expiry = expiry_dup(p);
+    OX_CLEANUP(ox_free_ptr)
+    char *token = token_warning_dup(seen->token_end_ms, ox_wall_ms(place->loop));
     const char *findings[] = {
-        p->rules.expires || *expiring_key(p) ? EXPIRES_WHY : NULL,
-        ox_bucket_retry_seen(p->bucket)->versioned && !p->rules.prunes_versions ? versions : NULL, p->bucket->warning,
+        expiry,
+        token,
+        p->lacks_identity ? OX_BUCKET_PLACE_NO_IDENTITY_WHY : NULL,
+        seen->versioned && !p->rules.prunes_versions ? versions : NULL,
+        p->bucket->warning,
         p->trouble == OX_E_BUCKET_DENIED ? p->trouble_why : NULL, // ox_capacity.why has only its beginning
+        seen->refusals[OX_BUCKET_PUT],
+        seen->refusals[OX_BUCKET_GET],
+        seen->refusals[OX_BUCKET_DELETE],
+        seen->refusals[OX_BUCKET_LIST],
     };
     struct ox_str text = {0};
     for (size_t i = 0; i < OX_COUNT(findings); i++)
-        if (findings[i])
+        if (findings[i] && !strstr(ox_str_get(&text), findings[i]))
             ox_str_addf(&text, "%s%s", text.len ? "; " : "", findings[i]);
     return text.data;
 }
@@ -246,6 +292,6 @@ static ox_step watch_survey(struct ox_seq *s)
 
 void bp_lifecycle_watch(struct bp_place *p)
 {
-    if (p->bucket->shows_expiry)
+    if (place_is_watched(p))
         (void)bp_job_start(p, sizeof(struct watch), NULL, "bucket.lifecycle.watch", watch_survey, NULL);
 }

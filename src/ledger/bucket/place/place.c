@@ -51,7 +51,7 @@ static void place_capacity(struct ox_place *place, struct ox_capacity *ret)
     ret->unreachable = err == OX_E_BUCKET_UNAVAILABLE;
     ret->damaged = bp_upkeep_has_damage(bp_place_of(place));
     ret->stalled_ns = bp_journal_stalled_ns(bp_place_of(place));
-    snprintf(ret->why, sizeof ret->why, "%.*s", (int)sizeof ret->why - 1, why);
+    bp_explain(ret->why, "%s", why);
 }
 
 static void place_stats(struct ox_place *place, struct ox_place_stats *ret)

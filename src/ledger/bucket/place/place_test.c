@@ -1,6 +1,8 @@
 // place_test.c - the identity, marks and ids.
+#include <stdio.h>
 #include <string.h>
 
+#include "ledger/bucket/core/place_int.h"
 #include "ledger/bucket/rig.h"
 
 static enum ox_err mark(struct rig *r, size_t client, uint64_t at_least, uint64_t *ret)
@@ -314,9 +316,22 @@ static void test_idle_place_notices_a_rule_and_its_removal(void **state)
     }
 }
 
+static void test_a_long_cause_is_cut_after_a_word(void **state)
+{
+    struct rig *r = *state;
+    struct ox_capacity capacity;
+    char why[200];
+    assert_int_equal(rig_connect(r, 0), OX_OK);
+    snprintf(why, sizeof why, "%0150d credentials", 0);
+    bp_trouble(bp_place_of(r->places[0]), OX_E_BUCKET_DENIED, why);
+    ox_place_capacity(r->places[0], &capacity);
+    assert_string_equal(capacity.why + 150, " ...");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        RIG_TEST(test_a_long_cause_is_cut_after_a_word),
         RIG_TEST(test_only_an_empty_prefix_gets_an_identity),
         cmocka_unit_test(test_brokers_that_start_together_agree),
         cmocka_unit_test(test_at_most_one_of_two_clusters_gets_a_prefix),

@@ -78,8 +78,7 @@ static const struct bp_extent *ledger_locate(const struct bp_ledger *l, int64_t 
 
 static ox_step reading_fail(struct reading *r, enum ox_err err, const char *cause)
 {
-    snprintf(r->op->where, sizeof r->op->where, "ledger %" PRId64 " entry %" PRId64 ": %.104s", r->ledger->ref.id,
-             r->next, cause);
+    bp_explain(r->op->where, "ledger %" PRId64 " entry %" PRId64 ": %s", r->ledger->ref.id, r->next, cause);
     return OX_FINISH(&r->job.seq, err);
 }
 

@@ -30,8 +30,9 @@ struct storage_place {
     uint32_t index;      // in the router
     uint32_t tier_moves; // ledgers that the cold tier is moving to it
     bool opened; // was open in this process: if it is not now, somebody closed it (close_client); a switch to it opens it again
-    bool old_address;        // it is open here at an address that has been replaced since
-    struct ox_metric active; // bookie_cluster_active
+    struct ox_str closed_why; // why the last attempt to open it has failed, or empty
+    bool old_address;         // it is open here at an address that has been replaced since
+    struct ox_metric active;  // bookie_cluster_active
     struct ox_metric data_ledgers, cursor_ledgers, schema_ledgers; // bookie_cluster_ledgers, as the last inventory has found
     struct ox_map_node by_name;
 };

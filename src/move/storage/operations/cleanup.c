@@ -321,9 +321,10 @@ static ox_step cleanup_delete(struct ox_seq *q)
 json_t *cleanup_row(const struct cleanup *k, const struct cleanup_target *t)
 {
     bool refused = t->doubt && !t->lost;
-    const char *error = refused
-                            ? "kept, because the primary ledger cannot be read completely and this may be the only copy"
-                            : ox_err_text(t->err);
+    const char *error =
+        refused
+            ? "kept, because the primary ledger cannot be read completely or will expire, and this may be the only copy"
+            : ox_err_text(t->err);
     json_t *item = json_pack("{s:s, s:I, s:I, s:s, s:I, s:I, s:I, s:s*, s:s*}", "place",
                              ox_router_name(k->st->p.router, t->where.place), "ledger", (json_int_t)t->where.id,
                              "physical", (json_int_t)t->where.physical, "topic", t->log, "bytes", (json_int_t)t->bytes,

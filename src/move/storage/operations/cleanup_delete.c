@@ -2,8 +2,10 @@
 //
 // A copy is taken out of its record first, by compare-and-set. If it is the primary again, that write says so and
 // nothing is deleted. mledger/migrate/relocate.c does both under the log's claim.
+#include <stdio.h>
 #include <string.h>
 
+#include "ledger/bucket/bucket_place.h"
 #include "move/storage/copy/schemas.h"
 #include "move/storage/operations/cleanup_int.h"
 #include "move/storage/tier/tier_int.h"
@@ -164,13 +166,24 @@ static ox_step cleanup_check_primary(struct ox_seq *q)
     return OX_WAIT(q, cleanup_primary_read);
 }
 
+// An intact primary does not replace its copy if the bucket is going to delete it.
+static bool cleanup_primary_expires(struct data_proof *proof)
+{
+    const struct ox_router *router = proof->st->p.router;
+    OX_CLEANUP(ox_free_ptr)
+    char *expiry = ox_bucket_place_expiry_dup(ox_router_place(router, proof->where.place));
+    if (expiry)
+        snprintf(proof->why, sizeof proof->why, "in storage %s, %s", ox_router_name(router, proof->where.place), expiry);
+    return expiry != NULL;
+}
+
 // The ledger may have been trimmed since the walk. Then the record no longer references a recorded copy, or the primary
 // of a leftover.
 static ox_step cleanup_primary_read(struct ox_seq *q)
 {
     struct cleanup_worker *w = cleanup_worker_of(q);
     const struct cleanup_target *t = cleanup_current(w);
-    if (w->proof.verdict == DATA_INTACT)
+    if (w->proof.verdict == DATA_INTACT && !cleanup_primary_expires(&w->proof))
         return OX_GOTO(q, cleanup_drop);
     if (w->batch.count > 0)
         return cleanup_batch_over(w, false);

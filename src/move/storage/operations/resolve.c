@@ -544,6 +544,7 @@ static ox_step resolve_not_open(struct ox_seq *s, struct storage_place *p)
             return resolve_fail(s, err, "%s", ox_str_get(&r->active_why));
     }
     bool changed = err == OX_E_PLACE_CHANGED;
+    ox_str_adds(&p->closed_why, ox_str_get(&r->opening.why));
     p->index = ox_router_reserve(st->p.router, p->name, changed ? OX_E_PLACE_CHANGED : OX_E_PLACE_CLOSED);
     if (changed)
         ox_error(st->p.log, "storage.place.changed", "place=%s reason=" OX_LOG_Q, p->name, ox_str_get(&r->opening.why));

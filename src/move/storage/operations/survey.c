@@ -1,6 +1,7 @@
 // survey.c - questions that one walk over all records answers: the inventory, and whether a place can be switched off.
 #include <string.h>
 
+#include "move/storage/buckets.h"
 #include "move/storage/loss/loss_int.h"
 #include "move/storage/operations/audit.h"
 #include "move/storage/registry/tier_rules.h"
@@ -278,8 +279,10 @@ static json_t *survey_release(const struct survey *s)
                        (unsigned long long)s->audit.bad_count, ox_json_text(first, "topic"),
                        ox_json_text(first, "reason"), p->name);
     }
-    return json_pack("{s:b, s:o, s:b}", "safe", json_array_size(reasons) == 0, "reasons", reasons, "dataRead",
-                     s->audit.bad != NULL);
+    OX_CLEANUP(ox_free_ptr)
+    char *warning = ox_storage_warnings_dup(router);
+    return json_pack("{s:b, s:o, s:b, s:o*}", "safe", json_array_size(reasons) == 0, "reasons", reasons, "dataRead",
+                     s->audit.bad != NULL, "warning", json_string(warning));
 }
 
 // What was found is shown as metrics, too.

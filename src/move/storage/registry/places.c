@@ -38,6 +38,7 @@ void storage_place_free(struct ox_storage *st, struct storage_place *p)
     ox_free(p->name);
     ox_free(p->uri);
     ox_free(p->status);
+    ox_str_fini(&p->closed_why);
     json_decref(p->raw);
     ox_free(p);
 }
@@ -134,6 +135,7 @@ void storage_place_attach(struct ox_storage *st, struct storage_place *p, struct
         p->index = bootstrap ? 0 : ox_router_reserve(st->p.router, p->name, OX_E_PLACE_CLOSED);
     ox_router_attach(st->p.router, p->index, take_place);
     p->opened = true;
+    ox_str_fini(&p->closed_why);
     p->old_address = p->old_address && strcmp(take_place->uri, p->uri) != 0;
     storage_refresh(st);
 }

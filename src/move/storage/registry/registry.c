@@ -46,6 +46,8 @@ json_t *storage_place_json(const struct ox_storage *st, const struct storage_pla
     enum ox_err err = st->p.router->slots[p->index].err;
     const char *state = !place ? ox_err_name(err) : capacity.unreachable ? "UNREACHABLE" : "OPEN";
     const char *reason = place ? storage_capacity_reason(&capacity) : ox_err_text(err);
+    if (!place && p->closed_why.len > 0)
+        reason = p->closed_why.data;
     if (place && p->old_address)
         reason = STORAGE_OLD_ADDRESS_WHY;
     OX_CLEANUP(ox_free_ptr)

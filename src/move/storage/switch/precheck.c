@@ -224,9 +224,22 @@ static ox_step pre_access(struct ox_seq *s, const struct ox_place *place)
     return OX_WAIT(s, pre_access_checked);
 }
 
+// The earlier check has compared only the identity that was read when the bucket was opened.
+static ox_step pre_identity_lost(struct storage_precheck *k)
+{
+    json_t *checks = json_object_get(k->report, "checks");
+    for (size_t i = json_array_size(checks); i-- > 0;)
+        if (ox_json_text_is(json_array_get(checks, i), "name", "identity"))
+            json_array_remove(checks, i);
+    pre_note(k, "identity", "fail", OX_BUCKET_PLACE_NO_IDENTITY_WHY);
+    return OX_GOTO(&k->seq, pre_unfinished);
+}
+
 static ox_step pre_lifecycle_checked(struct ox_seq *s)
 {
     struct storage_precheck *k = pre_of(s);
+    if (s->err == OX_E_PLACE_CHANGED)
+        return pre_identity_lost(k);
     OX_CLEANUP(ox_free_ptr)
     char *warning = ox_bucket_place_warning_dup(pre_place(k));
     if (warning)

@@ -77,12 +77,15 @@ static ox_step look_closed_opened(struct ox_seq *s)
     struct ox_storage *st = w->st;
     if (s->err == OX_OK)
         return look_attach(s, w->opening_name, look_back_open);
-    const struct storage_place *p = storage_place_find(st, w->opening_name);
+    struct storage_place *p = storage_place_find(st, w->opening_name);
     bool changed = s->err == OX_E_PLACE_CHANGED;
     if (p && changed && st->p.router->slots[p->index].err != OX_E_PLACE_CHANGED)
         ox_error(st->p.log, "storage.place.changed_now", "place=%s reason=" OX_LOG_Q, p->name, ox_str_get(&w->opening.why));
-    if (p && !w->opening.meta_failed)
+    if (p && !w->opening.meta_failed) {
         ox_router_reserve(st->p.router, p->name, changed ? OX_E_PLACE_CHANGED : OX_E_PLACE_CLOSED);
+        ox_str_fini(&p->closed_why);
+        ox_str_adds(&p->closed_why, ox_str_get(&w->opening.why));
+    }
     return OX_GOTO(s, look_closed);
 }
 
