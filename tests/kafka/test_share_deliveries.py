@@ -214,8 +214,7 @@ def test_holes_survive_a_kill_a_restart_and_a_storage_switch(broker, tmp_path):
 
 
 @pytest.mark.parametrize("how", ["kill", "stop"])
-def test_a_restore_of_old_metadata_skips_nothing(broker, how):
-    """A clean stop moves the state into the metadata, so the backup's state comes back."""
+def test_a_restore_of_old_metadata_keeps_the_state(broker, how):
     metadata = broker.data / "metadata/data.mdb"
     with Queue(broker, "jobs") as queue:
         broker.stop()
@@ -226,7 +225,7 @@ def test_a_restore_of_old_metadata_skips_nothing(broker, how):
         metadata.write_bytes(backup)
         subprocess.run([*broker.command(*SMALL), "--restore-metadata"], check=True)
         broker.start()
-        assert queue.member().take_up_to(9) in ([left] if how == "kill" else [left, [(0, 9, 1)]])
+        assert queue.member().take_up_to(9) == left
 
 
 def test_the_longest_group_id_fits_the_stores(broker):

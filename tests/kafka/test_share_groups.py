@@ -172,7 +172,7 @@ def test_the_topic_grows_and_is_deleted_and_created_again(queue):
     queue.topic_id = queue.admin.create_topic(queue.name, 2)
     queue.produce()
     assert worker.await_count(2).partitions == {0, 1}
-    assert queue.start() == 1
+    assert queue.start() == (1 if isinstance(queue.server, Kafka) else 0)
     worker.leave()
     assert queue.delete() == Error.NONE
 

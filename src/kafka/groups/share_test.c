@@ -245,6 +245,32 @@ static void test_a_state_that_is_lost_after_a_year_starts_at_the_earliest_offset
     }
 }
 
+static void initialize_late(struct ox_kafka *k, struct ox_share_call *call, struct ox_share_key key)
+{
+    ox_share_initialize(k, call, key, (struct ox_share_start){.epoch = 1, .timestamp_ms = OX_SHARE_LATEST});
+}
+
+static void test_a_former_coordinator_makes_no_group_skip(void **state)
+{
+    struct kafka_world *w = *state;
+    kafka_create_topic(w, "t", 1, NULL);
+    produce(w, 0);
+    assert_int_equal(at_owner(w, 0, initialize_late), 1);
+    configure(w, "share.auto.offset.reset", "earliest");
+    join_and_leave(w);
+    assert_int_equal(at_owner(w, 0, initialize_late), 0);
+}
+
+static void test_latest_does_not_pass_a_state_that_the_roster_lacks(void **state)
+{
+    struct kafka_world *w = *state;
+    kafka_create_topic(w, "t", 1, NULL);
+    assert_int_equal(at_owner(w, 0, initialize_late), 0);
+    produce(w, 0);
+    join_and_leave(w);
+    assert_int_equal(at_owner(w, 0, ox_share_describe), 0);
+}
+
 static bool second_partition_fails(const char *path)
 {
     return strstr(path, "/t-partition-1") != NULL;
@@ -330,6 +356,8 @@ int main(void)
         KAFKA_TEST(test_a_consumer_group_has_its_own_timers),
         KAFKA_TEST(test_by_duration_starts_at_the_first_younger_record),
         KAFKA_TEST(test_a_state_that_is_lost_after_a_year_starts_at_the_earliest_offset),
+        KAFKA_TEST(test_a_former_coordinator_makes_no_group_skip),
+        KAFKA_TEST(test_latest_does_not_pass_a_state_that_the_roster_lacks),
         KAFKA_TEST(test_an_unavailable_partition_is_neither_assigned_nor_forgotten),
         KAFKA_TEST(test_an_interrupted_deletion_leaves_no_orphan_and_skips_nothing),
         KAFKA_TEST(test_damaged_configs_do_not_become_latest),

@@ -1,5 +1,6 @@
 // calls.c - describing and changing a state from any broker. A request is {verb, group, topicId, partition} with
-// `timestamp`, `state` or `mirrorRun`. The result is {declined}, and for a state {state, end, lag, inFlight, leaderEpoch}.
+// {epoch, timestamp, offset}, `state` or `mirrorRun`.
+// The result is {declined}, and for a state {state, end, lag, inFlight, leaderEpoch}.
 #include "kafka/share/calls.h"
 
 #include "base/encoding/json.h"
@@ -111,7 +112,7 @@ static ox_step job_searched(struct ox_seq *s)
 {
     struct job *j = job_of(s);
     if (j->search.offset >= 0)
-        j->state.start = j->search.offset;
+        j->state.start = OX_MIN(j->state.start, j->search.offset);
     return OX_GOTO(s, job_create);
 }
 
@@ -119,11 +120,16 @@ static ox_step job_initialize(struct ox_seq *s)
 {
     struct job *j = job_of(s);
     struct ox_partition *p = j->get.partition;
-    if (j->queue->state != SHARE_ABSENT)
+    j->state.epoch = ox_json_int(j->args, "epoch");
+    bool is_outdated = j->queue->state == SHARE_OPEN && j->queue->window.epoch < j->state.epoch;
+    if (j->queue->state != SHARE_ABSENT && !is_outdated)
         return OX_GOTO(s, job_describe);
     job_exclude_others(j);
+    int64_t offset = OX_MIN(ox_json_int(j->args, "offset"), p->end);
     j->search = (struct ox_partition_search){.timestamp = ox_json_int(j->args, "timestamp"), .limit = p->end};
-    j->state.start = j->search.timestamp < OX_SHARE_LATEST ? p->start : p->end;
+    j->state.start = is_outdated ? j->queue->window.runs[0].first : p->end;
+    if (j->search.timestamp < OX_SHARE_LATEST)
+        j->state.start = OX_MAX(p->start, offset);
     if (j->search.timestamp < 0)
         return OX_GOTO(s, job_create);
     ox_seq_bind(s, &j->search.op, "share.search");
@@ -357,9 +363,11 @@ void ox_share_describe(struct ox_kafka *k, struct ox_share_call *call, struct ox
     call_start(k, call, key, "describe", json_object());
 }
 
-void ox_share_initialize(struct ox_kafka *k, struct ox_share_call *call, struct ox_share_key key, int64_t timestamp_ms)
+void ox_share_initialize(struct ox_kafka *k, struct ox_share_call *call, struct ox_share_key key, struct ox_share_start start)
 {
-    call_start(k, call, key, "initialize", json_pack("{s:I}", "timestamp", (json_int_t)timestamp_ms));
+    call_start(k, call, key, "initialize",
+               json_pack("{s:I, s:I, s:I}", "epoch", (json_int_t)start.epoch, "timestamp",
+                         (json_int_t)start.timestamp_ms, "offset", (json_int_t)start.offset));
 }
 
 // The limit leaves room for the ranges that the largest window can add.

@@ -66,7 +66,7 @@ static int64_t describe(struct scene *s)
 
 static int64_t initialize(struct scene *s, int64_t timestamp_ms)
 {
-    ox_share_initialize(&s->w.kafka, call_of(s), s->key, timestamp_ms);
+    ox_share_initialize(&s->w.kafka, call_of(s), s->key, (struct ox_share_start){.timestamp_ms = timestamp_ms});
     return called(s);
 }
 
@@ -334,7 +334,7 @@ static void test_only_the_first_initialization_counts(void **state)
         assert_true(describe(s) == -1 && !cursor_of(s));
         struct ox_share_call first = {0};
         rig_op(&s->w.rig, &first.op);
-        ox_share_initialize(&s->w.kafka, &first, s->key, starts[i][0]);
+        ox_share_initialize(&s->w.kafka, &first, s->key, (struct ox_share_start){.timestamp_ms = starts[i][0]});
         assert_int_equal(initialize(s, OX_SHARE_LATEST), starts[i][1]);
         assert_int_equal(rig_wait(&s->w.rig, &first.op), OX_OK);
     }
@@ -353,9 +353,9 @@ static void test_a_failed_deletion_is_not_taken_for_done(void **state)
 static void test_an_unreadable_state_waits_for_a_reset(void **state)
 {
     struct scene *s = *state;
-    overwrite(s, "0 0 0 0 0", "2");
+    overwrite(s, "0 0 0 0 0 0", "2");
     assert_string_equal(fetch(s, 1, 99), "error 56");
-    ox_share_initialize(&s->w.kafka, call_of(s), s->key, OX_SHARE_LATEST);
+    ox_share_initialize(&s->w.kafka, call_of(s), s->key, (struct ox_share_start){.timestamp_ms = OX_SHARE_LATEST});
     assert_int_equal(rig_wait(&s->w.rig, &s->call.op), OX_E_CORRUPT);
     reset(s, 4);
     assert_string_equal(fetch(s, 1, 99), "4-9:1");
@@ -364,7 +364,7 @@ static void test_an_unreadable_state_waits_for_a_reset(void **state)
 static void test_a_state_beyond_the_log_is_cut_before_the_log_grows(void **state)
 {
     struct scene *s = *state;
-    overwrite(s, "5 0 0 0 0 2 8 2 1", OX_SHARE_FORMAT);
+    overwrite(s, "5 0 0 0 0 0 2 8 2 1", OX_SHARE_FORMAT);
     produce(s, TEN);
     restart(s, kafka_world_crash);
     assert_string_equal(fetch(s, 1, 99), "5-6:1 10-19:1");

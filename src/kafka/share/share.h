@@ -52,8 +52,14 @@ void ox_share_describe(struct ox_kafka *k, struct ox_share_call *call, struct ox
 
 #define OX_SHARE_LATEST INT64_C(-1)
 #define OX_SHARE_EARLIEST INT64_C(-2)
-// Creates the state unless it exists. It starts at one of these two, or at the first record from a timestamp on.
-void ox_share_initialize(struct ox_kafka *k, struct ox_share_call *call, struct ox_share_key key, int64_t timestamp_ms);
+struct ox_share_start {
+    int64_t epoch;
+    int64_t timestamp_ms; // start at one of these two, or at the first record from this time on
+    int64_t offset;       // for OX_SHARE_EARLIEST: start no earlier than this
+};
+// Creates the state unless there is one of this epoch or a later one. Only `offset` can move the start beyond that of an
+// outdated state, because a group that looks new may just have lost its coordinator's record.
+void ox_share_initialize(struct ox_kafka *k, struct ox_share_call *call, struct ox_share_key key, struct ox_share_start start);
 
 // Creates or overwrites the state, and ends all locks. `state` is copied, and what lies beyond the log end is cut off.
 // A `mirror_run` other than 0 makes it an import. That is declined if it is the state's `used_run`, or if the partition

@@ -31,8 +31,8 @@ bool ox_share_state_is_valid(const struct ox_share_state *state)
 char *ox_share_state_encode(const struct ox_share_state *state)
 {
     struct ox_str text = {0};
-    ox_str_addf(&text, "%" PRId64 " %" PRId64 " %" PRId64 " %" PRId64 " %" PRId64, state->start, state->generation,
-                state->origin, state->exhausted, state->used_run);
+    ox_str_addf(&text, "%" PRId64 " %" PRId64 " %" PRId64 " %" PRId64 " %" PRId64 " %" PRId64, state->start,
+                state->generation, state->origin, state->exhausted, state->used_run, state->epoch);
     int64_t next = state->start;
     for (size_t i = 0; i < state->ranges.count; i++) {
         const struct ox_share_range *r = &state->ranges.items[i];
@@ -62,6 +62,7 @@ bool ox_share_state_decode(const char *text, struct ox_share_state *ret)
     state.origin = number_take(&text, INT64_MIN, INT64_MAX);
     state.exhausted = number_take(&text, 0, INT64_MAX);
     state.used_run = number_take(&text, INT64_MIN, INT64_MAX);
+    state.epoch = number_take(&text, INT64_MIN, INT64_MAX);
     for (int64_t next = state.start; text && *text && state.ranges.count <= OX_SHARE_RANGES_MAX;) {
         struct ox_share_range *r = OX_APPEND(state.ranges.items, state.ranges.count, state.ranges.cap);
         r->first = next + number_take(&text, 0, OX_SHARE_OFFSET_MAX - next);

@@ -39,6 +39,7 @@ struct ox_share_state {
     int64_t exhausted; // how many offsets have been archived at the delivery limit
     int64_t origin;    // belongs to the caller of ox_share_replace; 0 after ox_share_initialize
     int64_t used_run;  // the run of a mirror in which its read-only copy last delivered records or was reset here, or 0
+    int64_t epoch;     // the coordinator's number for the start or reset that this state continues
     int64_t generation; // private: changes whenever acknowledgements of earlier deliveries must no longer count
 };
 
@@ -49,9 +50,9 @@ struct ox_share_state {
 bool ox_share_state_is_valid(const struct ox_share_state *state);
 // The text that is stored, and sent between brokers; the caller frees it. It has decimal numbers separated by spaces:
 //
-//     START GENERATION ORIGIN EXHAUSTED USED_RUN, and for each range: DISTANCE LENGTH STATE DELIVERIES
+//     START GENERATION ORIGIN EXHAUSTED USED_RUN EPOCH, and for each range: DISTANCE LENGTH STATE DELIVERIES
 //
-// The distance counts from the end of the previous range, or from the start. "10 7 0 0 0 2 3 2 1" says that 10 and 11 are
+// The distance counts from the end of the previous range, or from the start. "10 7 0 0 0 0 2 3 2 1" says that 10 and 11 are
 // undelivered, and that 12 to 14 were accepted at their first delivery. Another layout needs a new OX_SHARE_FORMAT.
 char *ox_share_state_encode(const struct ox_share_state *state);
 #define OX_SHARE_FORMAT "1"

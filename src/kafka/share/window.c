@@ -121,6 +121,7 @@ bool share_window_load(struct share_window *w, const struct ox_share_state *stat
     w->origin = state->origin;
     w->generation = state->generation;
     w->used_run = state->used_run;
+    w->epoch = state->epoch;
     share_window_merge(w, state);
     if (w->runs[w->count - 1].first <= log_end)
         return false;
@@ -136,6 +137,7 @@ struct ox_share_state share_window_save(const struct share_window *w)
                                .exhausted = w->exhausted,
                                .origin = w->origin,
                                .used_run = w->used_run,
+                               .epoch = w->epoch,
                                .generation = w->generation};
     struct ox_share_range *last = NULL;
     for (const struct share_run *run = w->runs; run < w->runs + w->count; run++) {

@@ -27,7 +27,7 @@ struct share_window {
     struct share_run *runs;
     size_t count, cap;
     int64_t exhausted;                              // as in ox_share_state
-    int64_t origin, used_run, generation;           // public: likewise
+    int64_t origin, used_run, epoch, generation;    // public: likewise
     bool is_dirty;                                  // set when share_window_save would differ; the owner clears it
     uint64_t accepted, released, rejected, expired; // read-only: offsets
 };

@@ -150,7 +150,7 @@ static void test_random_histories_match_the_model(void **state)
         struct model m = {.w.config = {LOCK_MS, 2 + (int32_t)(seed % 5), LOCKS, false, true},
                           .batch = 1 + (int64_t)(seed % 31)};
         ox_random_seed(&m.random, seed);
-        load(&m.w, "0 0 0 0 0", OFFSETS);
+        load(&m.w, "0 0 0 0 0 0", OFFSETS);
         for (int step = 0; step < STEPS && model_start(&m) < OFFSETS - 5 * LOCKS; step++) {
             model_check(&m);
             int64_t what = pick(&m, 100);
@@ -179,7 +179,7 @@ static void test_a_record_that_crashes_its_consumer_reaches_the_limit_alone(void
     (void)state;
     for (int32_t limit = 2; limit <= 10; limit++) {
         struct share_window w = {.config = {LOCK_MS, limit, 2000, false, true}};
-        load(&w, "0 0 0 0 0", 500);
+        load(&w, "0 0 0 0 0 0", 500);
         while (share_window_next(&w) < 500) {
             struct share_claim claim = {.holder = 1, .room = 500};
             struct ox_share_range got = {0};
@@ -197,11 +197,11 @@ static void test_a_record_that_crashes_its_consumer_reaches_the_limit_alone(void
 static void test_a_state_is_cut_at_the_end_of_the_log(void **state)
 {
     (void)state;
-    const char *whole = "10 7 8 0 9 2 3 2 1";
+    const char *whole = "10 7 8 0 9 0 2 3 2 1";
     const struct {
         int64_t end;
         const char *left;
-    } cuts[] = {{15, whole}, {14, "10 7 8 0 9 2 2 2 1"}, {12, "10 7 8 0 9"}, {4, "4 7 8 0 9"}};
+    } cuts[] = {{15, whole}, {14, "10 7 8 0 9 0 2 2 2 1"}, {12, "10 7 8 0 9 0"}, {4, "4 7 8 0 9 0"}};
     struct share_window w = {0};
     for (size_t i = 0; i < OX_COUNT(cuts); i++) {
         assert_int_equal(load(&w, whole, cuts[i].end), i > 0);
@@ -236,12 +236,12 @@ static void test_bad_texts_are_refused(void **state)
     const char *texts[] = {NULL,
                            "",
                            "1 0 0 0",
-                           "-1 0 0 0 0",
-                           "0 0 0 0 0 0 1 2",
-                           "0 0 0 0 0 0 0 2 1",
-                           "0 0 0 0 0 0 1 1 1",
-                           "0 0 0 0 0x",
-                           "0 0 0 0 0 9223372036854775807 1 2 1"};
+                           "-1 0 0 0 0 0",
+                           "0 0 0 0 0 0 0 1 2",
+                           "0 0 0 0 0 0 0 0 2 1",
+                           "0 0 0 0 0 0 0 1 1 1",
+                           "0 0 0 0 0 0x",
+                           "0 0 0 0 0 0 9223372036854775807 1 2 1"};
     for (size_t i = 0; i < OX_COUNT(texts); i++)
         assert_false(ox_share_state_decode(texts[i], &(struct ox_share_state){0}));
 }

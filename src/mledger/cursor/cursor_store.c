@@ -538,12 +538,19 @@ static bool cursor_needs_ledger(const struct ox_cursor *c)
     return place && place->caps.pulsar && ox_batch_acks_count(&c->batches) > 0;
 }
 
+// A restore of older metadata finds a state only in a ledger. A rewind that is not stored yet must reach the node.
+static bool cursor_keeps_ledger(const struct cursor_impl *impl)
+{
+    return ox_cursor_is_state(impl->cursor->name) && impl->where.id >= 0 && !impl->cursor->fell_back &&
+           impl->fallback_version <= impl->stored_version;
+}
+
 static ox_step cursor_close_start(struct ox_seq *s)
 {
     struct cursor_impl *impl = cursor_of(s);
     struct ox_cursor *c = impl->cursor;
     bool dirty = cursor_is_dirty(impl) || impl->node_stale || (impl->where.id < 0 && cursor_needs_ledger(c));
-    bool fits = cursor_fits_node(c) && !cursor_needs_ledger(c);
+    bool fits = cursor_fits_node(c) && !cursor_needs_ledger(c) && !cursor_keeps_ledger(impl);
     bool doubted = c->fell_back && strcmp(c->name, ML_COMPACTION_CURSOR) == 0; // the next load must see the damage too
     if (!c->durable || impl->failed != OX_OK || (!dirty && (impl->where.id < 0 || !fits || doubted)))
         return OX_FINISH(s, impl->failed);

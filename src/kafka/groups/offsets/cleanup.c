@@ -93,11 +93,24 @@ static struct suspect *pruning_first(const struct pruning *p)
     return CONTAINER_OF(ox_map_first(&p->suspects), struct suspect, by_id);
 }
 
+// A share group keeps the name, so that it skips nothing if the topic is created again. See share/roster.h.
+static void prune_to_name(struct group *g, const char *name)
+{
+    struct oxk_offsets_record_commit commit = {
+        .offset = -1, .metadata = "", .retention_ms = INT64_MAX, .producer_id = OFFSET_NO_PRODUCER};
+    struct oxk_offsets_record record = {g->r.group_id, name, .commits = &commit, .n_commits = 1};
+    ox_state_change(g->table->log, RECORD_OFFSETS, &record);
+}
+
 static void prune_topic(struct group_table *table, const struct suspect *suspect)
 {
     OX_MAP_EACH_OF(&table->groups, struct group, by_id, group) {
         struct offset_topic *topic = offset_topic_find(group, suspect->name);
-        if (topic && ox_kafka_uuid_equal(topic->id, suspect->id))
+        if (!topic || !ox_kafka_uuid_equal(topic->id, suspect->id))
+            continue;
+        if (group->ops->shares)
+            prune_to_name(group, suspect->name);
+        else
             offsets_delete(topic, OFFSET_ALL_PARTITIONS);
     }
 }
@@ -133,6 +146,8 @@ static void suspects_collect(struct ox_map *suspects, const struct group *g)
 {
     OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic) {
         if (ox_kafka_topic_find_id(g->table->server, topic->id) || ox_map_find(suspects, &topic->id, sizeof topic->id))
+            continue;
+        if (g->ops->shares && ox_kafka_uuid_equal(topic->id, (struct ox_kafka_uuid){0}))
             continue;
         struct suspect *suspect = ox_malloc_raw(sizeof *suspect);
         *suspect = (struct suspect){.id = topic->id, .name = ox_strdup(topic->name)};

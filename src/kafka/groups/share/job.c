@@ -43,7 +43,7 @@ void share_job_add(struct share_job *job, struct share_row row)
 static void rows_add_topic(struct share_job *job, const struct offset_topic *topic, int32_t except)
 {
     OX_MAP_EACH_OF(&topic->partitions, const struct offset_partition, by_index, p)
-        if (p->index != except)
+        if (p->index != except && !roster_is_deleted(topic))
             share_job_add(job, (struct share_row){topic->id, .partition = p->index});
 }
 
@@ -67,6 +67,7 @@ static void rows_add_targets(struct share_job *job, struct group *g)
 
 static void rows_find(struct share_job *job, struct group *g)
 {
+    roster_refresh(g);
     if (job->verb == SHARE_START)
         rows_add_targets(job, g);
     for (size_t i = 0, count = job->rows.count; i < count; i++) {
@@ -77,6 +78,9 @@ static void rows_find(struct share_job *job, struct group *g)
         const struct offset_partition *p = roster_find(g, topic, row->partition);
         if (!p && job->verb != SHARE_DESCRIBE)
             row->error = OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+        if (p && job->verb == SHARE_RESET &&
+            (i == 0 || row[-1].error || !ox_kafka_uuid_equal(row[-1].topic_id, row->topic_id)))
+            job->epoch = OX_MAX(job->epoch, roster_next_epoch(g, topic));
         if (p && job->verb == SHARE_DELETE)
             rows_add_topic(job, p->topic, p->index);
     }
@@ -99,8 +103,11 @@ static void row_call(struct share_job *job, const struct share_row *row, struct 
 {
     struct ox_kafka *k = job->task.server;
     struct ox_share_key key = {job->group_id, row->topic_id, row->partition};
-    enum roster_stage stage = roster_stage(job_group(job), job_topic(job, row->topic_id), row->partition);
+    struct roster_entry entry = roster_get(job_group(job), job_topic(job, row->topic_id), row->partition);
+    enum roster_stage stage = entry.stage;
     if (row->error || (job->verb == SHARE_DESCRIBE && stage == ROSTER_ABSENT))
+        return;
+    if (job->repairs && (!row->is_lost || stage < ROSTER_ADDED))
         return;
     ox_seq_fork(&job->seq, &call->op, "kafka.share.job.call");
     if (stage == ROSTER_ABSENT || (stage == ROSTER_NEW && job->configs_read.err)) {
@@ -110,8 +117,12 @@ static void row_call(struct share_job *job, const struct share_row *row, struct 
     }
     switch (job->verb) {
     case SHARE_DESCRIBE: ox_share_describe(k, call, key); break;
-    case SHARE_START: ox_share_initialize(k, call, key, row_start_ms(job, stage)); break;
-    case SHARE_RESET: ox_share_replace(k, call, key, &(struct ox_share_state){.start = row->offset}, 0); break;
+    case SHARE_START:
+        ox_share_initialize(k, call, key, (struct ox_share_start){entry.epoch, row_start_ms(job, stage), entry.offset});
+        break;
+    case SHARE_RESET:
+        ox_share_replace(k, call, key, &(struct ox_share_state){.start = row->offset, .epoch = job->epoch}, 0);
+        break;
     case SHARE_DELETE:
     case SHARE_DELETE_GROUP: ox_share_delete(k, call, key); break;
     }
@@ -121,7 +132,7 @@ static void row_fail(struct share_job *job, struct share_row *row, enum ox_err e
 {
     const struct ox_kafka_topic *topic = job_topic(job, row->topic_id);
     row->error = OX_KAFKA_COORDINATOR_NOT_AVAILABLE;
-    if (job->verb == SHARE_DESCRIBE || job->error)
+    if (job->verb == SHARE_DESCRIBE || job->repairs || job->error)
         return;
     job->error = row->error;
     OX_CLEANUP(ox_str_fini)
@@ -132,16 +143,30 @@ static void row_fail(struct share_job *job, struct share_row *row, enum ox_err e
                 topic->name, row->partition, ox_err_name(err), group.data);
 }
 
+// A truncation can move a state back behind its last reset.
+static struct roster_entry row_entry(const struct share_job *job, struct roster_entry before,
+                                     const struct ox_share_state *state)
+{
+    if (job->verb == SHARE_RESET)
+        return (struct roster_entry){ROSTER_BEGUN, job->epoch, state->start};
+    return (struct roster_entry){ROSTER_BEGUN, before.epoch, OX_MIN(before.offset, state->start)};
+}
+
 static void row_take(struct share_job *job, struct share_row *row, struct ox_share_call *call)
 {
+    if (job->repairs && !row->is_lost)
+        return;
+    const struct ox_kafka_topic *topic = job_topic(job, row->topic_id);
+    struct roster_entry entry = roster_get(job_group(job), topic, row->partition);
     if (call->op.err)
         row_fail(job, row, call->op.err);
-    else if (call->exists)
+    else if (call->exists && call->state.epoch >= entry.epoch)
         row->progress = (struct share_progress){true,      call->leader_epoch, call->state.start,
                                                 call->lag, call->in_flight,    call->state.exhausted};
-    if (row->progress.exists && job->verb != SHARE_DESCRIBE)
-        roster_begin(job_group(job), job_topic(job, row->topic_id), row->partition);
-    struct offset_partition *p = roster_find(job_group(job), job_topic(job, row->topic_id), row->partition);
+    row->is_lost = !row->error && !row->progress.exists && entry.stage >= ROSTER_ADDED;
+    if (row->progress.exists && entry.stage != ROSTER_ABSENT)
+        roster_set(job_group(job), topic, row->partition, row_entry(job, entry, &call->state));
+    struct offset_partition *p = roster_find(job_group(job), topic, row->partition);
     if (p)
         ox_free_ptr(&p->progress);
     if (p && !row->error) {
@@ -157,7 +182,7 @@ static ox_step job_conclude(struct ox_seq *s)
 {
     struct share_job *job = job_of(s);
     struct group *g = job_group(job);
-    if (!g || job->error || job->verb == SHARE_DESCRIBE)
+    if (!g || job->error)
         return OX_FINISH(s, OX_OK);
     for (size_t i = 0; job->verb == SHARE_DELETE && i < job->rows.count; i++) {
         const struct share_row *row = &job->rows.items[i];
@@ -173,6 +198,27 @@ static ox_step job_conclude(struct ox_seq *s)
         group_delete(g);
     }
     return OX_FINISH(s, OX_OK);
+}
+
+// It takes its turn like any change, so that it cannot bring back a state that is being deleted.
+static ox_step job_repair(struct ox_seq *s)
+{
+    struct share_job *job = job_of(s);
+    struct group *g = job_group(job);
+    job->first = 0;
+    while (job->first < job->rows.count && !job->rows.items[job->first].is_lost)
+        job->first++;
+    if (!g || job->first == job->rows.count)
+        return OX_FINISH(s, OX_OK);
+    if (g->job)
+        return OX_PARK(s, &g->job->waiters, OX_FOREVER, job_repair);
+    g->job = job;
+    job->verb = SHARE_START;
+    job->repairs = true;
+    consumer_raise_epoch(g); // only a write shows that no other coordinator has taken over and deleted the group
+    ox_seq_bind(s, &job->step, "kafka.share.job.sync");
+    ox_state_sync(job->task.log, &job->step);
+    return OX_THEN(s, job_call);
 }
 
 static ox_step job_take(struct ox_seq *s)
@@ -191,7 +237,7 @@ static ox_step job_call(struct ox_seq *s)
         return job_fail(job, OX_KAFKA_NOT_COORDINATOR);
     job->n_calls = OX_MIN(job->rows.count - job->first, CALLS_MAX);
     if (job->n_calls == 0)
-        return OX_GOTO(s, job_conclude);
+        return job->verb == SHARE_DESCRIBE ? OX_GOTO(s, job_repair) : OX_GOTO(s, job_conclude);
     job->calls = ox_calloc(job->n_calls, sizeof *job->calls);
     for (size_t i = 0; i < job->n_calls; i++)
         row_call(job, &job->rows.items[job->first + i], &job->calls[i]);

@@ -5,10 +5,10 @@
 #include "kafka/groups/share/roster.h"
 
 enum share_verb {
-    SHARE_DESCRIBE,     // reads the rows. A group that is missing or has another type has no states
-    SHARE_START,        // creates the missing states in the members' targets. It finds its own rows
-    SHARE_RESET,        // makes each row start at its offset, and creates the group if necessary
-    SHARE_DELETE,       // deletes the states in whole topics. Each row names one, and further rows are appended
+    SHARE_DESCRIBE, // reads the rows, and starts lost states again. A missing group, or one of another type, has none
+    SHARE_START,    // creates the missing states in the members' targets. It finds its own rows
+    SHARE_RESET,    // makes each row start at its offset, and creates the group if necessary
+    SHARE_DELETE,   // deletes the states in whole topics. Each row names one, and further rows are appended
     SHARE_DELETE_GROUP, // deletes all states, and then the group. It finds its own rows
 };
 
@@ -21,6 +21,7 @@ struct share_row {
     // COORDINATOR_NOT_AVAILABLE (the owner has not answered, so the change may or may not have happened)
     enum ox_kafka_error error;
     struct share_progress progress; // result
+    bool is_lost;                   // private: its state is missing or outdated
 };
 
 // Zero it, set the inputs and initialise `op`, whose outcome is always OK. Free rows.items afterwards.
@@ -46,6 +47,8 @@ struct share_job {
     struct ox_list waiters;      // the jobs that wait for this one to end
     struct ox_share_call *calls; // for the rows from `first` on
     size_t first, n_calls;
+    int64_t epoch; // of a SHARE_RESET
+    bool repairs;  // a SHARE_DESCRIBE has become a SHARE_START for its lost rows
 };
 // A job that is ready for rows and for its start. It frees itself after `done`, which may be NULL.
 struct share_job *share_job_new(const struct group *g, enum share_verb verb, void (*done)(struct share_job *job),

@@ -1,8 +1,10 @@
 // roster.c - a share group's partitions as records of offsets.
 #include "kafka/groups/share/roster.h"
 
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "kafka/groups/model/type.h"
 #include "kafka/share/share.h"
 
@@ -33,22 +35,55 @@ struct offset_partition *roster_find(const struct group *g, const struct ox_kafk
     return listed && ox_kafka_uuid_equal(listed->id, topic->id) ? offset_partition_find(listed, index) : NULL;
 }
 
-enum roster_stage roster_stage(const struct group *g, const struct ox_kafka_topic *topic, int32_t index)
+struct roster_entry roster_get(const struct group *g, const struct ox_kafka_topic *topic, int32_t index)
 {
     const struct oxk_offsets_record_commit *commit = offset_committed(roster_find(g, topic, index));
-    for (enum roster_stage stage = ROSTER_NEW; commit && stage < ROSTER_BEGUN; stage++)
-        if (strcmp(commit->metadata, stage_names[stage]) == 0)
-            return stage;
-    return commit ? ROSTER_BEGUN : ROSTER_ABSENT;
+    if (!commit)
+        return (struct roster_entry){0};
+    struct roster_entry entry = {.stage = ROSTER_NEW};
+    while (entry.stage < ROSTER_BEGUN && !ox_starts_with(commit->metadata, stage_names[entry.stage]))
+        entry.stage++;
+    char *rest = NULL;
+    entry.epoch = strtoll(commit->metadata + strcspn(commit->metadata, " "), &rest, 10);
+    entry.offset = strtoll(rest, NULL, 10);
+    return entry;
 }
 
-static void roster_store(struct group *g, const struct ox_kafka_topic *topic, int32_t index, enum roster_stage stage)
+enum roster_stage roster_stage(const struct group *g, const struct ox_kafka_topic *topic, int32_t index)
 {
-    OX_ASSERT(g->ops->shares);
+    return roster_get(g, topic, index).stage;
+}
+
+int64_t roster_epoch(const struct group *g, const struct ox_kafka_topic *topic)
+{
+    int64_t epoch = 0;
+    for (int32_t i = 0; i < topic->partitions; i++)
+        epoch = OX_MAX(epoch, roster_get(g, topic, i).epoch);
+    return OX_MIN(epoch, INT64_MAX - 1);
+}
+
+int64_t roster_next_epoch(const struct group *g, const struct ox_kafka_topic *topic)
+{
+    return OX_MAX(roster_epoch(g, topic) + 1, (int64_t)ox_wall_ms(g->table->loop));
+}
+
+bool roster_is_deleted(const struct offset_topic *listed)
+{
+    return ox_kafka_uuid_equal(listed->id, (struct ox_kafka_uuid){0});
+}
+
+void roster_set(struct group *g, const struct ox_kafka_topic *topic, int32_t index, struct roster_entry entry)
+{
+    OX_ASSERT(g->ops->shares && entry.stage != ROSTER_ABSENT);
+    struct roster_entry before = roster_get(g, topic, index);
+    if (before.stage == entry.stage && before.epoch == entry.epoch && before.offset == entry.offset)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("%s %lld %lld", stage_names[entry.stage], (long long)entry.epoch, (long long)entry.offset);
     struct oxk_offsets_record_commit commit = {.partition = index,
                                                .leader_epoch = -1,
                                                .offset = -1,
-                                               .metadata = stage_names[stage],
+                                               .metadata = text,
                                                .time_ms = group_table_now_ms(g->table),
                                                .retention_ms = INT64_MAX,
                                                .producer_id = OFFSET_NO_PRODUCER};
@@ -58,15 +93,25 @@ static void roster_store(struct group *g, const struct ox_kafka_topic *topic, in
 
 void roster_add(struct group *g, const struct ox_kafka_topic *topic)
 {
-    enum roster_stage stage = roster_find(g, topic, 0) ? ROSTER_ADDED : ROSTER_NEW;
+    struct roster_entry entry = {offset_topic_find(g, topic->name) ? ROSTER_ADDED : ROSTER_NEW,
+                                 roster_next_epoch(g, topic), 0};
     for (int32_t i = 0; i < topic->partitions; i++)
         if (!roster_find(g, topic, i))
-            roster_store(g, topic, i, stage);
+            roster_set(g, topic, i, entry);
+}
+
+void roster_refresh(struct group *g)
+{
+    OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, listed) {
+        const struct ox_kafka_topic *topic = ox_kafka_topic_find(g->table->server, listed->name);
+        if (topic && (roster_is_deleted(listed) || ox_kafka_uuid_equal(listed->id, topic->id)))
+            roster_add(g, topic);
+    }
 }
 
 void roster_begin(struct group *g, const struct ox_kafka_topic *topic, int32_t index)
 {
-    enum roster_stage stage = roster_stage(g, topic, index);
-    if (stage == ROSTER_NEW || stage == ROSTER_ADDED)
-        roster_store(g, topic, index, ROSTER_BEGUN);
+    struct roster_entry entry = roster_get(g, topic, index);
+    if (entry.stage != ROSTER_ABSENT)
+        roster_set(g, topic, index, (struct roster_entry){ROSTER_BEGUN, entry.epoch, 0});
 }

@@ -22,6 +22,7 @@ struct adoption {
     struct ox_kafka_uuid id;
     enum ox_err err;
     size_t members;
+    int64_t epoch;
 };
 
 // All partitions count as begun, so one whose state is never copied starts at its earliest offset.
@@ -40,13 +41,15 @@ static void adoption_run(struct ox_kafka_task *t)
     for (int32_t i = 0; i < topic->partitions; i++)
         roster_begin(g, topic, i);
     a->members = group_size(g);
+    a->epoch = roster_epoch(g, topic);
 }
 
 static void adoption_done(struct ox_kafka_task *t, enum ox_kafka_error error)
 {
     struct adoption *a = CONTAINER_OF(t, struct adoption, on_log);
     enum ox_err err = error ? OX_E_TOPIC_FENCED : a->err;
-    a->request->result = err ? NULL : json_pack("{s:I}", "members", (json_int_t)a->members);
+    a->request->result =
+        err ? NULL : json_pack("{s:I, s:I}", "epoch", (json_int_t)a->epoch, "members", (json_int_t)a->members);
     ox_op_finish(&a->request->op, err);
     ox_free(a);
 }
@@ -173,6 +176,7 @@ static ox_step worker_replace(struct ox_seq *s)
             continue;
         ox_share_state_fini(&w->calls[i].state);
         w->calls[i] = (struct ox_share_call){0};
+        state.epoch = ox_json_int(w->adoption.result, "epoch");
         ox_seq_fork(s, &w->calls[i].op, "mirror.shares.replace");
         ox_share_replace(w->import->read->server, &w->calls[i], worker_key(w, i), &state, w->topic->run);
     }
