@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import threading
+import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -179,6 +180,8 @@ def test_a_group_that_has_acknowledged_nothing_at_kafka_skips_nothing(broker, ka
             last = until(lambda: queue.write(1) or member.fetch(group_id=group), "a delivery")[-1][1]
         mirror = Cutover(broker).create(kafka, refresh_ms=600000)
         mirror.add(log_of(queue))
+        warnings = mirror.rest("GET", "/ready?watchSeconds=0").ok().json()["warnings"]
+        assert any(group in w["message"] and "nothing at the source: 0." in w["message"] for w in warnings)
         mirror.fail_over()
         with membership(broker, group, topic):
             Log(broker, topic).write(["later"])
@@ -328,3 +331,53 @@ def test_a_source_that_denies_the_state_is_an_objection_and_skips_nothing(broker
         wait_until_withheld(broker, here, "its last state has not been copied")
         assert "not copied in full" in mirror.fail_over()
         assert here.take_up_to(9) == [(0, 9, 1)]
+
+
+def test_an_unused_copy_of_a_deleted_group_is_an_objection(broker, queue):
+    queue.write(10)
+    reset(queue.server, queue, 8)
+    mirror = Cutover(broker).create(queue.server)
+    mirror.add(log_of(queue))
+    queue.server.ctl("groups", "delete", queue.name)
+    assert "no longer shows" in problems(mirror)["shareGroup"]
+    broker.restart("kill")
+    until(lambda: "no longer shows" in problems(mirror).get("shareGroup", ""), "the objection")
+    wait_until_withheld(broker, here := queue.member(broker), "its last state has not been copied")
+    assert state(broker, queue) == (8, [])
+    reset(broker, queue, 0)
+    until(lambda: not problems(mirror), "the end of the objection")
+    assert here.take() == [(0, 9, 1)]
+
+
+@pytest.mark.soak
+def test_a_waiting_group_asks_for_ever_fewer_syncs(broker, queue):
+    """A slow machine only lowers the count."""
+    queue.write(1)
+    mirror = Cutover(broker).create(queue.server, refresh_ms=600000)
+    mirror.add(log_of(queue))
+    mirror.ctl("pause", "--topics", queue.name)
+    wait_until_withheld(broker, queue.member(broker), "the topic is not being copied")
+    attempts = 'oxbow_kafka_requests_total{api="ShareGroupDescribe"}'
+    before, began = queue.server.metrics()[attempts], time.monotonic()
+    time.sleep(12)
+    assert queue.server.metrics()[attempts] - before <= (time.monotonic() - began) / 2
+
+
+def test_an_error_in_another_group_withholds_nothing(broker, secured, admin, topic):
+    queues = (Queue(secured, name, connect=lambda: secured.connect("admin")) for name in (topic, f"{topic}-denied"))
+    with next(queues) as queue:
+        there = queue.member()
+        there.connection = admin
+        write(secured.bootstrap, topic, [{"value": "v"}] * 10, **sasl("admin"))
+        (login := broker.folder / "login").write_text(f"security.protocol=SASL_PLAINTEXT\n{jaas('bob')}")
+        granted = [acl("bob", "ALL", "topic", topic), acl("bob", "ALL", "group", topic)]
+        admin.set_acls(*granted, acl("bob", "CLUSTER_ACTION", "cluster"))
+        mirror = Cutover(broker).create(secured, "--config-file", login, refresh_ms=600000)
+        mirror.add(log_of(queue))
+        next(queues).close()
+        admin.set_acls(*granted, acl("bob", "ALL", "cluster"))  # now the source lists the other group
+        assert "GROUP_AUTHORIZATION_FAILED" in str(problems(mirror))
+        assert there.take_up_to(9) and there.acknowledge((0, 4, ACCEPT)) == Error.NONE
+        assert queue.member(broker).take_up_to(9) == [(5, 9, 1)]
+        broker.restart("kill")  # the group has moved, and its gate must open again
+        assert queue.member(broker).take()[0][:2] == (5, 9)

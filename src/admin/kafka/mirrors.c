@@ -6,6 +6,7 @@
 #include "kafka/mirror/sync/group_import.h"
 #include "kafka/mirror/sync/group_rewind.h"
 #include "kafka/mirror/sync/share_import.h"
+#include "kafka/mirror/sync/share_orphans.h"
 #include "kafka/share/share.h"
 #include "kafka/txn/txn.h"
 

@@ -10,6 +10,7 @@
 #include "kafka/mirror/sync/share_read.h"
 
 #define CHECK_NS OX_SEC
+#define DOUBLINGS_MAX 5u      // of CHECK_NS, between syncs that do not open the gate
 #define LEASE_NS (5 * OX_SEC) // for which an answer of the source keeps the gate open
 #define IDLE_NS (60 * OX_SEC) // without a fetch, after which the gate is freed
 #define GATES_MAX 10000u
@@ -22,7 +23,9 @@ struct gate {
     char *obstacle; // the last one that was logged, or NULL
     int64_t run;
     uint64_t fetched_ns, open_until_ns;
-    bool is_synced; // since the source's previous answer
+    unsigned failed_syncs; // since the gate was open, or the source had members
+    bool is_absent;        // the source has answered that it has no such group
+    bool is_synced;        // since the source's previous answer
     struct oxk_share_group_describe_request request;
     struct routed_call members;
     struct mirror_request sync;
@@ -42,7 +45,8 @@ static ox_step gate_set(struct gate *g, const char *obstacle)
     status_set_text(&g->obstacle, obstacle);
     g->open_until_ns = obstacle ? 0 : ox_now_ns(g->seq.loop) + LEASE_NS;
     g->is_synced = false;
-    return g->all->running ? OX_PARK(&g->seq, &g->all->plan_waiters, CHECK_NS, gate_ask_members) : OX_FINISH(&g->seq, OX_OK);
+    uint64_t pause_ns = CHECK_NS << OX_MIN(g->failed_syncs / 2, DOUBLINGS_MAX);
+    return g->all->running ? OX_PARK(&g->seq, &g->all->plan_waiters, pause_ns, gate_ask_members) : OX_FINISH(&g->seq, OX_OK);
 }
 
 // The gate's topic while it is being copied, or else NULL.
@@ -59,9 +63,12 @@ static const char *gate_explain_sync(const struct gate *g, const struct ox_mirro
     const struct planned_topic *t = gate_find_topic(g);
     if (!t || t->paused || notes_last(&status->topic_errors, g->topic))
         return "the topic is not being copied";
-    if (status->error || status->groups.error)
+    OX_CLEANUP(ox_free_ptr)
+    char *name = share_note_name(g->topic, g->group);
+    bool is_unaffected = status->groups.error && (g->is_absent || status_is_synced(status, name, status->groups.at_ms));
+    if (status->error || (status->groups.error && !is_unaffected))
         return status->error ? status->error : status->groups.error;
-    if (!status->groups.has_shares || !status_is_synced(status, g->topic, g->run))
+    if (!status->groups.has_shares || !(is_unaffected || status_is_synced(status, g->topic, g->run)))
         return "the mirror's coordinator has not synced share groups yet";
     if (groups_report_may_name(&status->groups, OX_MIRROR_GROUPS_DELIVERING, g->topic, g->group) ||
         groups_report_may_name(&status->groups, OX_MIRROR_GROUPS_BEHIND, g->topic, g->group) ||
@@ -77,6 +84,7 @@ static ox_step gate_judge_sync(struct ox_seq *s)
     struct gate *g = CONTAINER_OF(s, struct gate, seq);
     const char *obstacle = s->err ? ox_err_text(s->err) : gate_explain_sync(g, &g->sync.status);
     g->is_synced = !obstacle;
+    g->failed_syncs = obstacle ? g->failed_syncs + 1 : 0;
     return obstacle ? gate_set(g, obstacle) : OX_GOTO(s, gate_ask_members);
 }
 
@@ -102,8 +110,11 @@ static ox_step gate_judge_members(struct ox_seq *s)
     route_note_error(&g->members, error);
     if (error && error != OX_KAFKA_GROUP_ID_NOT_FOUND && error != OX_KAFKA_UNSUPPORTED_VERSION)
         return gate_set(g, ox_kafka_error_name(error));
-    if (!error && share_members_read(response->groups, g->topic))
+    g->is_absent = error != OX_KAFKA_NONE;
+    if (!error && share_members_read(response->groups, g->topic)) {
+        g->failed_syncs = 0;
         return gate_set(g, "it has members at the source");
+    }
     if (g->is_synced || ox_now_ns(s->loop) < g->open_until_ns)
         return gate_set(g, NULL);
     ox_seq_bind(s, &g->sync.op, "mirror.share_gate.sync");

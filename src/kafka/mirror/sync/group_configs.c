@@ -63,6 +63,8 @@ static ox_step copying_store(struct ox_seq *s)
     const char *mirror = c->read->sync->mirror;
     if (c->describe.op.err && ox_map_count(&c->read->share_topics))
         group_read_note_call(c->read, "reading the configs of groups", &c->describe);
+    if (c->describe.op.err) // no group counts as read without its configs
+        notes_fini(&c->read->share_topics);
     if (c->describe.op.err || c->at == response->n_results)
         return OX_FINISH(s, OX_OK);
     const struct oxk_describe_configs_response_result *result = &response->results[c->at++];

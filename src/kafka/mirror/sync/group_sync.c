@@ -7,6 +7,8 @@
 #include "kafka/mirror/sync/group_configs.h"
 #include "kafka/mirror/sync/progress.h"
 #include "kafka/mirror/sync/share_import.h"
+#include "kafka/mirror/sync/share_orphans.h"
+#include "kafka/mirror/sync/share_read.h"
 #include "kafka/mirror/sync/unmirrored.h"
 
 #define FINAL_ATTEMPTS 10 // no later run follows the one at failover, so it outlasts a coordinator's move
@@ -37,7 +39,7 @@ struct run {
     uint64_t deadline_ns; // for the copies
     struct group_import imports[OX_STATE_PARTITIONS];
     struct share_import shares;
-    struct ox_op configs;
+    struct ox_op configs, orphans;
     int attempts;
 };
 
@@ -143,10 +145,20 @@ static ox_step run_end(struct ox_seq *s)
 {
     struct run *run = run_of(s);
     ox_kafka_call_fini(&run->metadata.call);
-    notes_fini(&run->read.share_topics);
     if (!run->sync->final || !run->read.retriable || !run->server->serving || ++run->attempts == FINAL_ATTEMPTS)
         return OX_FINISH(s, OX_OK);
     return OX_SLEEP(s, RETRY_NS, run_begin);
+}
+
+// On the coordinator, `has_shares` tells that this cluster may have share groups. Without any, one search is enough.
+static ox_step run_find_orphans(struct ox_seq *s)
+{
+    struct run *run = run_of(s);
+    if (!run->report.has_shares || run->sync->final)
+        return OX_GOTO(s, run_end);
+    ox_seq_bind(s, &run->orphans, "mirror.groups.orphans");
+    share_orphans_find(&run->read, &run->orphans);
+    return OX_WAIT(s, run_end);
 }
 
 static ox_step run_await_brokers(struct ox_seq *s)
@@ -156,9 +168,10 @@ static ox_step run_await_brokers(struct ox_seq *s)
         return OX_SLEEP(s, OX_FOREVER, run_await_brokers);
     if (run->read.offsets.count)
         return OX_GOTO(s, run_take_offsets);
+    run->report.has_shares |= ox_map_count(&run->read.share_topics) > 0;
     ox_seq_bind(s, &run->configs, "mirror.groups.configs");
     group_configs_copy(&run->read, &run->configs);
-    return OX_WAIT(s, run_end);
+    return OX_WAIT(s, run_find_orphans);
 }
 
 static ox_step run_stored(struct ox_seq *s)
@@ -280,6 +293,8 @@ static ox_step run_begin(struct ox_seq *s)
     struct run *run = run_of(s);
     groups_report_fini(&run->report);
     run->report.at_ms = (int64_t)ox_wall_ms(s->loop);
+    run->report.has_shares = run->sync->status->groups.has_shares || !run->sync->status->groups.at_ms;
+    notes_fini(&run->read.share_topics);
     run->read = (struct group_read){.server = run->server, .sync = run->sync, .report = &run->report, .waiter = s};
     run->defers = false;
     run->began_ns = ox_now_ns(s->loop);
@@ -295,7 +310,8 @@ static void run_keep_list(struct run *run, enum ox_mirror_group_list list)
         bool stays = !sync_topic_find(run->sync, note->name) ||
                      (run->report.error && !notes_last(&run->report.lists[list], note->name));
         for (size_t i = 0; stays && i < note->count; i++)
-            groups_report_name(&run->report, list, note->name, note->texts[i]);
+            if (!share_is_read(&run->read, note->texts[i], note->name))
+                groups_report_name(&run->report, list, note->name, note->texts[i]);
     }
 }
 
@@ -312,6 +328,20 @@ static void run_judge_topics(struct run *run)
     }
 }
 
+// Tells the gates which share groups the report's lists are right about, in spite of its error.
+static void run_note_shares(struct run *run)
+{
+    OX_MAP_EACH_OF(&run->sync->status->synced_runs, const struct note, node, note)
+        if (strchr(note->name, ' '))
+            notes_remove(&run->sync->status->synced_runs, note->name);
+    OX_MAP_EACH_OF(&run->read.share_topics, const struct note, node, group)
+        for (size_t i = 0; run->report.error && i < group->count; i++) {
+            OX_CLEANUP(ox_free_ptr)
+            char *name = share_note_name(group->texts[i], group->name);
+            status_set_synced(run->sync->status, name, run->report.at_ms);
+        }
+}
+
 static void run_done(struct ox_seq *s)
 {
     struct run *run = run_of(s);
@@ -326,6 +356,8 @@ static void run_done(struct ox_seq *s)
     committers_end_run(run->sync, &run->readings, !error);
     groups_report_fini(&run->sync->status->groups);
     run->sync->status->groups = run->report;
+    run_note_shares(run);
+    notes_fini(&run->read.share_topics);
     notes_fini(&run->synced);
     notes_fini(&run->raised);
     ox_free(run);

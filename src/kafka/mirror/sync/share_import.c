@@ -154,6 +154,8 @@ static ox_step worker_report(struct ox_seq *s)
         groups_report_uncopied(read->report, w->topic->name, group, OTHER_TYPE_TEXT);
     else if (s->err)
         groups_report_fail(read->report, "storing the state of a share group", ox_err_text(s->err));
+    if (s->err && w->adoption.op.err != OX_E_CONFLICT)
+        w->lists |= 1u << OX_MIRROR_GROUPS_BEHIND;
     if (w->import->synced && !s->err && !w->lists)
         notes_add(w->import->synced, group, "");
     if (ox_json_int(result, "members") && (w->states[0]->active || w->lists & 1u << OX_MIRROR_GROUPS_BEHIND))

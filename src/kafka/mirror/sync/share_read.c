@@ -14,6 +14,9 @@
 #define DENIED_TEXT                                                                                               \
     "is copied without its acknowledgements after the oldest unfinished record, which would be delivered again. " \
     "Give the mirror's user ClusterAction on the source cluster"
+#define UNSTARTED_TEXT                                                                                             \
+    "starts at the earliest offset here, whatever its share.auto.offset.reset, in the partitions in which it has " \
+    "acknowledged nothing at the source:"
 
 struct source_partition {
     struct ox_map_node by_key;
@@ -44,6 +47,17 @@ bool share_members_read(const struct oxk_share_group_describe_response_group *gr
         if (ox_strings_have(group->members[i].subscribed_topic_names, group->members[i].n_subscribed_topic_names, topic))
             return true;
     return false;
+}
+
+bool share_is_read(const struct group_read *read, const char *group, const char *topic)
+{
+    const struct note *topics = notes_get(&read->share_topics, group);
+    return ox_strings_have(topics->texts, topics->count, topic);
+}
+
+char *share_note_name(const char *topic, const char *group)
+{
+    return ox_asprintf("%s %s", topic, group);
 }
 
 static struct reading *reading_of(struct ox_seq *s)
@@ -167,6 +181,19 @@ static ox_step reading_take_coordinators(struct ox_seq *s)
 
 // Kafka chooses a partition's start at its first fetch, but reports -1 until the first acknowledgement. Records may
 // be waiting in such a partition, so it starts at 0 here.
+static void reading_warn_of_starts(struct reading *r, const struct oxk_describe_share_group_offsets_response_topic *in)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    for (size_t i = 0; i < in->n_partitions; i++)
+        if (!in->partitions[i].error_code && in->partitions[i].start_offset < 0)
+            ox_str_addf(&text, "%s %d", text.len ? "," : UNSTARTED_TEXT, in->partitions[i].partition_index);
+    OX_CLEANUP(ox_free_ptr)
+    char *name = share_note_name(in->topic_name, r->group);
+    if (text.len)
+        notes_add(&r->read->report->causes, name, text.data);
+}
+
 static void reading_add_topic(struct reading *r, const struct oxk_describe_share_group_offsets_response_topic *in)
 {
     const struct oxk_share_group_describe_response *members = r->members.call.response;
@@ -175,6 +202,7 @@ static void reading_add_topic(struct reading *r, const struct oxk_describe_share
     if (!topic || (topic->shares_id && !ox_kafka_uuid_equal(topic->id, in->topic_id)))
         return;
     notes_add(&r->read->share_topics, r->group, topic->name);
+    reading_warn_of_starts(r, in);
     if (active)
         groups_report_name(r->read->report, OX_MIRROR_GROUPS_DELIVERING, topic->name, r->group);
     for (size_t i = 0; i < in->n_partitions; i++) {
