@@ -63,9 +63,7 @@ static const char *gate_explain_sync(const struct gate *g, const struct ox_mirro
     const struct planned_topic *t = gate_find_topic(g);
     if (!t || t->paused || notes_last(&status->topic_errors, g->topic))
         return "the topic is not being copied";
-    OX_CLEANUP(ox_free_ptr)
-    char *name = share_note_name(g->topic, g->group);
-    bool is_unaffected = status->groups.error && (g->is_absent || status_is_synced(status, name, status->groups.at_ms));
+    bool is_unaffected = status->groups.error && (g->is_absent || share_is_read(&status->groups, g->group, g->topic));
     if (status->error || (status->groups.error && !is_unaffected))
         return status->error ? status->error : status->groups.error;
     if (!status->groups.has_shares || !(is_unaffected || status_is_synced(status, g->topic, g->run)))

@@ -96,6 +96,8 @@ void groups_report_fini(struct ox_mirror_groups_report *report)
         notes_fini(&report->lists[i]);
     notes_fini(&report->unmirrored);
     notes_fini(&report->causes);
+    notes_fini(&report->share_starts);
+    notes_fini(&report->shares_read);
     notes_fini(&report->split);
     ox_free(report->error);
     ox_free(report->awaited);
@@ -196,6 +198,8 @@ json_t *status_encode(const struct ox_mirror_status *status)
                             notes_encode(&status->topic_warnings, false));
     json_object_set_new(out, "committers", notes_encode(&status->committers, false));
     json_object_set_new(out, "syncedRuns", notes_encode(&status->synced_runs, false));
+    json_object_set_new(out, "shareStarts", notes_encode(&status->groups.share_starts, true));
+    json_object_set_new(out, "sharesRead", notes_encode(&status->groups.shares_read, true));
     json_object_set_new(out, "topicOmissions", notes_encode(&status->topic_omissions, false));
     json_object_set_new(out, "topicLosses", notes_encode(&status->topic_losses, false));
     json_object_set_new(out, "staleGroups", notes_encode(&status->stale_groups, false));
@@ -234,6 +238,8 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
         notes_decode(&status->groups.lists[i], json_object_get(groups, ox_mirror_group_list_names[i]));
     notes_decode(&status->groups.unmirrored, json_object_get(groups, "unmirrored"));
     notes_decode(&status->groups.causes, json_object_get(groups, "uncopiedCauses"));
+    notes_decode(&status->groups.share_starts, json_object_get(in, "shareStarts"));
+    notes_decode(&status->groups.shares_read, json_object_get(in, "sharesRead"));
     status->groups.has_shares = json_object_get(groups, "uncopied") != NULL;
     OX_JSON_EACH(json_object_get(groups, "split"), name)
         if (json_is_string(name))

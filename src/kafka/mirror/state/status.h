@@ -27,8 +27,11 @@ struct ox_mirror_groups_report {
     struct ox_map lists[OX_MIRROR_GROUP_LISTS]; // notes: group ids by topic
     struct ox_map unmirrored;                   // notes: by topic, sentences on what else its groups need
     struct ox_map causes;                       // notes: by uncopied group, what continues "share group 'NAME' "
-    bool has_shares;     // after decoding: it is not from release 0.3.0 or before, which ignore share groups
-    struct ox_map split; // notes, of which only the names count: see sync/leaders.h
+    struct ox_map share_starts; // notes: by topic, sentences on share groups that start at its beginning
+    struct ox_map shares_read;  // notes: by share group, its topics that the sync has read at the source
+    bool seeks_orphans;         // not sent: this cluster may have share groups (sync/share_orphans.h)
+    bool has_shares;            // after decoding: it is not from release 0.3.0 or before, which ignore share groups
+    struct ox_map split;        // notes, of which only the names count: see sync/leaders.h
 };
 
 // A zeroed status is empty. It owns its strings.

@@ -21,7 +21,7 @@ struct copying {
 
 static void copying_fail(struct copying *c, const char *group, const char *why)
 {
-    const struct note *topics = notes_get(&c->read->share_topics, group);
+    const struct note *topics = notes_get(&c->read->report->shares_read, group);
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_asprintf("is copied without its configs: %s", why);
     for (size_t i = 0; i < topics->count; i++)
@@ -37,8 +37,9 @@ static json_t *copying_select(struct copying *c, const struct oxk_describe_confi
         enum ox_group_config config = ox_group_config_find(in->name);
         if (config == OX_GROUP_CONFIGS || !in->value)
             continue;
-        bool inherits = ox_starts_with(in->name, "share.") && notes_last(&c->read->share_topics, result->resource_name) &&
-                        strcmp(in->value, ox_group_config_describe(c->read->server, &c->arena, config).default_value) != 0;
+        bool inherits =
+            ox_starts_with(in->name, "share.") && notes_last(&c->read->report->shares_read, result->resource_name) &&
+            strcmp(in->value, ox_group_config_describe(c->read->server, &c->arena, config).default_value) != 0;
         if (in->config_source == SET_FOR_GROUP || inherits)
             json_object_set_new(values, in->name, ox_json_string(in->value));
     }
@@ -61,10 +62,10 @@ static ox_step copying_store(struct ox_seq *s)
     struct copying *c = CONTAINER_OF(s, struct copying, seq);
     const struct oxk_describe_configs_response *response = c->describe.call.response;
     const char *mirror = c->read->sync->mirror;
-    if (c->describe.op.err && ox_map_count(&c->read->share_topics))
+    if (c->describe.op.err && ox_map_count(&c->read->report->shares_read))
         group_read_note_call(c->read, "reading the configs of groups", &c->describe);
     if (c->describe.op.err) // no group counts as read without its configs
-        notes_fini(&c->read->share_topics);
+        notes_fini(&c->read->report->shares_read);
     if (c->describe.op.err || c->at == response->n_results)
         return OX_FINISH(s, OX_OK);
     const struct oxk_describe_configs_response_result *result = &response->results[c->at++];
@@ -100,7 +101,7 @@ static ox_step copying_describe(struct ox_seq *s)
     const struct oxk_list_config_resources_response *listing = c->list.call.response;
     for (size_t i = 0; !s->err && i < listing->n_config_resources; i++)
         copying_want(c, listing->config_resources[i].resource_name);
-    OX_MAP_EACH_OF(&c->read->share_topics, const struct note, node, group)
+    OX_MAP_EACH_OF(&c->read->report->shares_read, const struct note, node, group)
         copying_want(c, group->name);
     OX_JSON_MEMBERS(ox_group_configs_copied(c->read->server, c->read->sync->mirror), group, values)
         if (json_is_object(values))

@@ -38,9 +38,8 @@ struct group_read {
     struct ox_mirror_groups_report *report; // in: gets the first error, active groups and unmirrored topics
     struct ox_seq *waiter;                  // in: is woken when `brokers` becomes 0
     struct group_offsets offsets;           // result: those in the sync's topics. They may be taken at any time
-    struct ox_map share_topics; // result: notes, by share group, of its topics in the sync. The caller frees them
-    size_t brokers;             // result: how many are still being read
-    bool retriable;             // result: an error may be gone in a moment
+    size_t brokers;                         // result: how many are still being read
+    bool retriable;                         // result: an error may be gone in a moment
 };
 // Starts to read the groups of one source broker.
 void group_read_broker(struct group_read *read, int32_t node);

@@ -150,11 +150,11 @@ static ox_step run_end(struct ox_seq *s)
     return OX_SLEEP(s, RETRY_NS, run_begin);
 }
 
-// On the coordinator, `has_shares` tells that this cluster may have share groups. Without any, one search is enough.
+// In a cluster without share groups, one search is enough.
 static ox_step run_find_orphans(struct ox_seq *s)
 {
     struct run *run = run_of(s);
-    if (!run->report.has_shares || run->sync->final)
+    if (!run->report.seeks_orphans || run->sync->final)
         return OX_GOTO(s, run_end);
     ox_seq_bind(s, &run->orphans, "mirror.groups.orphans");
     share_orphans_find(&run->read, &run->orphans);
@@ -168,7 +168,7 @@ static ox_step run_await_brokers(struct ox_seq *s)
         return OX_SLEEP(s, OX_FOREVER, run_await_brokers);
     if (run->read.offsets.count)
         return OX_GOTO(s, run_take_offsets);
-    run->report.has_shares |= ox_map_count(&run->read.share_topics) > 0;
+    run->report.seeks_orphans |= ox_map_count(&run->report.shares_read) > 0;
     ox_seq_bind(s, &run->configs, "mirror.groups.configs");
     group_configs_copy(&run->read, &run->configs);
     return OX_WAIT(s, run_find_orphans);
@@ -293,8 +293,7 @@ static ox_step run_begin(struct ox_seq *s)
     struct run *run = run_of(s);
     groups_report_fini(&run->report);
     run->report.at_ms = (int64_t)ox_wall_ms(s->loop);
-    run->report.has_shares = run->sync->status->groups.has_shares || !run->sync->status->groups.at_ms;
-    notes_fini(&run->read.share_topics);
+    run->report.seeks_orphans = run->sync->status->groups.seeks_orphans || !run->sync->status->groups.at_ms;
     run->read = (struct group_read){.server = run->server, .sync = run->sync, .report = &run->report, .waiter = s};
     run->defers = false;
     run->began_ns = ox_now_ns(s->loop);
@@ -310,7 +309,7 @@ static void run_keep_list(struct run *run, enum ox_mirror_group_list list)
         bool stays = !sync_topic_find(run->sync, note->name) ||
                      (run->report.error && !notes_last(&run->report.lists[list], note->name));
         for (size_t i = 0; stays && i < note->count; i++)
-            if (!share_is_read(&run->read, note->texts[i], note->name))
+            if (!share_is_read(&run->report, note->texts[i], note->name))
                 groups_report_name(&run->report, list, note->name, note->texts[i]);
     }
 }
@@ -328,20 +327,6 @@ static void run_judge_topics(struct run *run)
     }
 }
 
-// Tells the gates which share groups the report's lists are right about, in spite of its error.
-static void run_note_shares(struct run *run)
-{
-    OX_MAP_EACH_OF(&run->sync->status->synced_runs, const struct note, node, note)
-        if (strchr(note->name, ' '))
-            notes_remove(&run->sync->status->synced_runs, note->name);
-    OX_MAP_EACH_OF(&run->read.share_topics, const struct note, node, group)
-        for (size_t i = 0; run->report.error && i < group->count; i++) {
-            OX_CLEANUP(ox_free_ptr)
-            char *name = share_note_name(group->texts[i], group->name);
-            status_set_synced(run->sync->status, name, run->report.at_ms);
-        }
-}
-
 static void run_done(struct ox_seq *s)
 {
     struct run *run = run_of(s);
@@ -356,8 +341,6 @@ static void run_done(struct ox_seq *s)
     committers_end_run(run->sync, &run->readings, !error);
     groups_report_fini(&run->sync->status->groups);
     run->sync->status->groups = run->report;
-    run_note_shares(run);
-    notes_fini(&run->read.share_topics);
     notes_fini(&run->synced);
     notes_fini(&run->raised);
     ox_free(run);

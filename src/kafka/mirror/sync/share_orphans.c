@@ -103,7 +103,7 @@ static ox_step search_next_pair(struct ox_seq *s)
     const char *group, *topic;
     while (json_unpack(json_array_get(f->pairs, f->at++), "[ss]", &group, &topic) == 0) {
         f->topic = sync_topic_find(f->read->sync, topic);
-        if (!f->topic || !plan_filters_group(f->read->sync->filters, group) || share_is_read(f->read, group, topic))
+        if (!f->topic || !plan_filters_group(f->read->sync->filters, group) || share_is_read(f->read->report, group, topic))
             continue;
         f->key = (struct ox_share_key){group, f->topic->id, 0};
         f->is_copied = false;
@@ -121,7 +121,7 @@ static ox_step search_take_listings(struct ox_seq *s)
         json_array_extend(f->pairs, call->result);
         json_decref(call->result);
     }
-    f->read->report->has_shares = s->err || json_array_size(f->pairs);
+    f->read->report->seeks_orphans = s->err || json_array_size(f->pairs);
     return OX_GOTO(s, search_next_pair);
 }
 

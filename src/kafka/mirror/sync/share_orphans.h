@@ -6,7 +6,7 @@
 #include "kafka/mirror/sync/group_read.h"
 
 // Names them in the report of a finished read. They stay, because a source also hides the groups that the mirror's user
-// may not describe. It clears the report's `has_shares` if this cluster has no share group. Failures go into the report.
+// may not describe. It clears the report's `seeks_orphans` if this cluster has no share group. Failures go into the report.
 void share_orphans_find(struct group_read *read, struct ox_op *op);
 
 // The request that lists the share groups of the state log "log", as [[group, topic]]. Its context is the struct

@@ -49,15 +49,10 @@ bool share_members_read(const struct oxk_share_group_describe_response_group *gr
     return false;
 }
 
-bool share_is_read(const struct group_read *read, const char *group, const char *topic)
+bool share_is_read(const struct ox_mirror_groups_report *report, const char *group, const char *topic)
 {
-    const struct note *topics = notes_get(&read->share_topics, group);
+    const struct note *topics = notes_get(&report->shares_read, group);
     return ox_strings_have(topics->texts, topics->count, topic);
-}
-
-char *share_note_name(const char *topic, const char *group)
-{
-    return ox_asprintf("%s %s", topic, group);
 }
 
 static struct reading *reading_of(struct ox_seq *s)
@@ -189,9 +184,9 @@ static void reading_warn_of_starts(struct reading *r, const struct oxk_describe_
         if (!in->partitions[i].error_code && in->partitions[i].start_offset < 0)
             ox_str_addf(&text, "%s %d", text.len ? "," : UNSTARTED_TEXT, in->partitions[i].partition_index);
     OX_CLEANUP(ox_free_ptr)
-    char *name = share_note_name(in->topic_name, r->group);
+    char *sentence = ox_asprintf("share group '%.255s' %s", r->group, ox_str_get(&text));
     if (text.len)
-        notes_add(&r->read->report->causes, name, text.data);
+        notes_add(&r->read->report->share_starts, in->topic_name, sentence);
 }
 
 static void reading_add_topic(struct reading *r, const struct oxk_describe_share_group_offsets_response_topic *in)
@@ -201,7 +196,7 @@ static void reading_add_topic(struct reading *r, const struct oxk_describe_share
     bool active = share_members_read(members->groups, in->topic_name);
     if (!topic || (topic->shares_id && !ox_kafka_uuid_equal(topic->id, in->topic_id)))
         return;
-    notes_add(&r->read->share_topics, r->group, topic->name);
+    notes_add(&r->read->report->shares_read, r->group, topic->name);
     reading_warn_of_starts(r, in);
     if (active)
         groups_report_name(r->read->report, OX_MIRROR_GROUPS_DELIVERING, topic->name, r->group);

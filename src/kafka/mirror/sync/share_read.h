@@ -9,11 +9,7 @@
 void share_read_start(struct group_read *read, struct ox_op *op, int32_t node, const char *group);
 // True if a member of the group subscribes to the topic.
 bool share_members_read(const struct oxk_share_group_describe_response_group *group, const char *topic);
-// True if the read has found the group's partitions of the topic at the source.
-bool share_is_read(const struct group_read *read, const char *group, const char *topic);
-// "TOPIC GROUP", which the caller frees. Under this name, a status has two notes on a share group in one topic:
-// - in `synced_runs`, the time of the last report, if that has an error but has read the group;
-// - in the report's `causes`, a warning for `ready`.
-char *share_note_name(const char *topic, const char *group);
+// True if the sync has found the group's partitions of the topic at the source.
+bool share_is_read(const struct ox_mirror_groups_report *report, const char *group, const char *topic);
 
 #endif

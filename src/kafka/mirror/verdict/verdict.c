@@ -135,12 +135,10 @@ static void judge_share_groups(struct judge *j)
         judge_if(j, true, TAKEOVER, "shareGroup", "share group '%.255s' %s. To do without, list the group in %s",
                  uncopied->texts[i], cause ? cause : "is not copied in full", OX_MIRROR_GROUPS_EXCLUDE);
     }
-    size_t length = strlen(j->topic);
-    OX_MAP_EACH_OF(&j->status->groups.causes, const struct note, node, note) // see share_note_name
-        if (strncmp(note->name, j->topic, length) == 0 && note->name[length] == ' ')
-            judge_if(j, true, WARNING, "shareStart",
-                     "share group '%.255s' %s. If it must not get their old records, reset its offsets there",
-                     note->name + length + 1, note->texts[0]);
+    const struct note *starts = notes_get(&j->status->groups.share_starts, j->topic);
+    for (size_t i = 0; i < starts->count; i++)
+        judge_if(j, true, WARNING, "shareStart", "%s. If it must not get their old records, reset its offsets there",
+                 starts->texts[i]);
     judge_group_list(
         j, OX_MIRROR_GROUPS_DELIVERING,
         j->e->question == ASK_PROMOTE ? ASK_PROMOTE : WARNING, "is a share group with members at the source, and what they still accept would be delivered again here. Point them at this cluster");
