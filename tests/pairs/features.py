@@ -229,6 +229,7 @@ class Mirror(Feature):
         super().__init__(cell)
         self.mirror = Cutover(cell.clusters["home"], cell.name)
         config = {"bootstrap.servers": cell.origin.cluster.bootstrap, "mirror.metadata.refresh.interval.ms": "1000"}
+        config["mirror.groups.include"] = cell.name  # or else sixty mirrors would read all groups every second
         self.mirror.rest("PUT", body={"config": config}).ok()
         self.mirror.post("add", cell.origin).ok()
         self.copy = cell.subject = cell.add_copy("home")

@@ -22,6 +22,7 @@ struct ox_kafka_group_configs {
     struct ox_kafka *server;
     struct subtree node;
     json_t *stored;
+    struct ox_list edits; // they take turns, because each would make all others start again
     bool loaded, damaged;
 };
 
@@ -219,18 +220,50 @@ static void edit_check(struct ox_group_configs_edit *e, const char *name, const 
         snprintf(e->why + at, sizeof e->why - at, "a whole number from %" PRId64 " to %" PRId64 ".", bounds.min, bounds.max);
 }
 
-static void edit_follow_source(const struct ox_group_configs_edit *e, json_t *own, json_t *copied)
+bool ox_group_configs_check(struct ox_kafka *k, struct ox_group_configs_edit *e, const char *group, const json_t *values)
 {
-    const json_t *last = json_object_get(copied, e->group);
+    e->server = k;
+    *e->why = '\0';
+    if (!*group || !ox_utf8_valid(group, strlen(group)))
+        snprintf(e->why, sizeof e->why, "The id of a group with configs must be UTF-8, and not empty.");
+    OX_JSON_MEMBERS(values, name, value)
+        if (!json_is_null(value))
+            edit_check(e, name, json_is_string(value) ? json_string_value(value) : "(not a string)");
+    return !*e->why;
+}
+
+static void edit_follow_source(const char *group, json_t *values, json_t *own, json_t *copied)
+{
+    const json_t *last = json_object_get(copied, group);
     for (const struct rule *rule = rules; rule < rules + OX_GROUP_CONFIGS; rule++) {
-        json_t *value = json_object_get(e->changes, rule->name);
+        json_t *value = json_object_get(values, rule->name);
         if (strcmp(ox_json_text_or(own, rule->name, ""), ox_json_text_or(last, rule->name, "")) == 0)
             json_object_set(own, rule->name, value ? value : json_null());
     }
-    if (json_object_size(e->changes))
-        json_object_set(copied, e->group, e->changes);
+    if (json_object_size(values))
+        json_object_set(copied, group, values);
     else
-        json_object_del(copied, e->group);
+        json_object_del(copied, group);
+}
+
+// True if the group's configs have changed.
+static bool edit_group(const struct ox_group_configs_edit *e, json_t *stored, const char *group, json_t *values)
+{
+    json_t *groups = ox_json_object_at(stored, "groups"), *own = ox_json_object_at(groups, group);
+    json_auto_t *before = json_copy(own);
+    if (e->replace)
+        json_object_clear(own);
+    if (e->mirror)
+        edit_follow_source(group, values, own, ox_json_object_at(ox_json_object_at(stored, "copied"), e->mirror));
+    else
+        json_object_update(own, values);
+    OX_JSON_MEMBERS(own, name, value)
+        if (json_is_null(value))
+            json_object_del(own, name);
+    bool has_changed = !json_equal(before, own);
+    if (json_object_size(own) == 0)
+        json_object_del(groups, group);
+    return has_changed;
 }
 
 static enum ox_err edit_change(struct ox_meta_update *u)
@@ -239,21 +272,12 @@ static enum ox_err edit_change(struct ox_meta_update *u)
     json_auto_t *stored = u->exists ? configs_decode(u->value) : json_object();
     if (!stored)
         return OX_E_CORRUPT;
-    json_t *groups = ox_json_object_at(stored, "groups"), *own = ox_json_object_at(groups, e->group);
-    json_auto_t *before = json_copy(own);
-    if (e->replace)
-        json_object_clear(own);
-    if (e->mirror)
-        edit_follow_source(e, own, ox_json_object_at(ox_json_object_at(stored, "copied"), e->mirror));
-    else
-        json_object_update(own, e->changes);
-    OX_JSON_MEMBERS(own, name, value)
-        if (json_is_null(value))
-            json_object_del(own, name);
-    if (json_equal(before, own) && !e->mirror)
+    if (e->mirror) {
+        OX_JSON_MEMBERS(e->changes, group, values)
+            edit_group(e, stored, group, values);
+    } else if (!edit_group(e, stored, e->group, e->changes)) {
         return OX_OK;
-    if (json_object_size(own) == 0)
-        json_object_del(groups, e->group);
+    }
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf after = ox_json_encode(stored, 0);
     if (after.len > OX_META_PORTABLE_BYTES_MAX)
@@ -277,21 +301,24 @@ static ox_step edit_read_back(struct ox_seq *s)
 static ox_step edit_update(struct ox_seq *s)
 {
     struct ox_group_configs_edit *e = CONTAINER_OF(s, struct ox_group_configs_edit, seq);
-    if (!*e->group || !ox_utf8_valid(e->group, strlen(e->group)))
-        snprintf(e->why, sizeof e->why, "The id of a group with configs must be UTF-8, and not empty.");
-    OX_JSON_MEMBERS(e->changes, name, value)
-        if (!json_is_null(value))
-            edit_check(e, name, json_is_string(value) ? json_string_value(value) : "(not a string)");
-    if (*e->why || e->server->stopping)
-        return OX_FINISH(s, *e->why ? OX_E_INVALID : OX_E_SHUTDOWN);
+    if (!e->mirror && !ox_group_configs_check(e->server, e, e->group, e->changes))
+        return OX_FINISH(s, OX_E_INVALID);
+    if (e->server->stopping)
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    if (e->server->group_configs->edits.head.next != &e->link)
+        return OX_SLEEP(s, OX_FOREVER, edit_update);
     ox_seq_bind(s, &e->update.op, "kafka.group_configs.update");
     ox_meta_update(e->server->shard->meta, &e->update, CONFIGS_PATH, edit_change);
     return OX_THEN(s, edit_read_back);
 }
 
-static void edit_explain(struct ox_seq *s)
+static void edit_done(struct ox_seq *s)
 {
     struct ox_group_configs_edit *e = CONTAINER_OF(s, struct ox_group_configs_edit, seq);
+    struct ox_list *edits = &e->server->group_configs->edits;
+    ox_list_remove(edits, &e->link);
+    if (!ox_list_empty(edits))
+        ox_seq_wake(&CONTAINER_OF(edits->head.next, struct ox_group_configs_edit, link)->seq, OX_OK);
     if (s->err == OX_E_TOO_BIG)
         snprintf(e->why, sizeof e->why, "The configs of all groups exceed 1 MB. Delete those of groups that are gone.");
     else if (s->err && !*e->why)
@@ -301,7 +328,8 @@ static void edit_explain(struct ox_seq *s)
 void ox_group_configs_edit(struct ox_kafka *k, struct ox_group_configs_edit *e)
 {
     e->server = k;
-    ox_seq_start_op(&e->seq, k->shard->loop, &e->op, "kafka.group_configs.edit", edit_update, edit_explain);
+    ox_list_push_back(&k->group_configs->edits, &e->link);
+    ox_seq_start_op(&e->seq, k->shard->loop, &e->op, "kafka.group_configs.edit", edit_update, edit_done);
 }
 
 // ---- the service
@@ -310,6 +338,7 @@ static void configs_init(struct ox_kafka *k)
 {
     k->group_configs = ox_malloc(sizeof *k->group_configs);
     k->group_configs->server = k;
+    ox_list_init(&k->group_configs->edits);
     k->group_configs->node = (struct subtree){
         .path = CONFIGS_PATH, .changed = configs_changed, .read_done = configs_read_done, .rotate_ns = REREAD_NS};
 }

@@ -54,17 +54,20 @@ struct ox_group_configs_edit {
     json_t *changes;    // in, borrowed until done: {NAME: "VALUE", or null to remove it}
     bool replace;       // in: remove the configs that `changes` lacks
     bool validate_only; // in
-    // in, borrowed until done: NULL, or the mirror whose source has exactly `changes`. They may be outside this cluster's
-    // bounds. A config changes only if it is as that mirror last found it.
+    // in, borrowed until done: NULL, or a mirror. `changes` is then {GROUP: {NAME: "VALUE"}}, with all checked configs
+    // that these groups have at its source. A config changes only if it is as that mirror last found it.
     const char *mirror;
     char why[320]; // result, after any error: sentences for the user
 
     // private
     struct ox_kafka *server;
+    struct ox_link link;
     struct ox_seq seq;
     struct ox_meta_update update;
 };
 // Starts a change in zeroed memory with its inputs set. The caller holds the server, or is a request.
 void ox_group_configs_edit(struct ox_kafka *k, struct ox_group_configs_edit *e);
+// Checks one group's values for a mirror's edit, which may be outside this cluster's bounds. If false, `why` is set.
+bool ox_group_configs_check(struct ox_kafka *k, struct ox_group_configs_edit *e, const char *group, const json_t *values);
 
 #endif

@@ -1,4 +1,4 @@
-// group_configs.c - describes the configs of all groups in one request, and stores those that have changed.
+// group_configs.c - describes the configs of all groups in one request, and stores the changes in one write.
 #include "kafka/mirror/sync/group_configs.h"
 
 #include "base/text.h"
@@ -15,7 +15,6 @@ struct copying {
     struct oxk_list_config_resources_request list_request;
     struct oxk_describe_configs_request request;
     struct ox_source_call list, describe;
-    size_t at; // among the results
     struct ox_group_configs_edit edit;
 };
 
@@ -46,41 +45,52 @@ static json_t *copying_select(struct copying *c, const struct oxk_describe_confi
     return values;
 }
 
-static ox_step copying_store(struct ox_seq *s);
+static void copying_take(struct copying *c, const struct oxk_describe_configs_response_result *result)
+{
+    const char *group = result->resource_name;
+    if (result->error_code) {
+        copying_fail(c, group,
+                     result->error_code == OX_KAFKA_GROUP_AUTHORIZATION_FAILED
+                         ? "give the mirror's user DescribeConfigs on the group at the source"
+                         : ox_kafka_error_name(result->error_code));
+        return;
+    }
+    json_auto_t *values = copying_select(c, result);
+    const json_t *copied = json_object_get(ox_group_configs_copied(c->read->server, c->edit.mirror), group);
+    bool is_current = copied ? json_equal(copied, values) : json_object_size(values) == 0;
+    if (is_current || !notes_last(&c->groups, group))
+        return;
+    struct ox_group_configs_edit check = {.mirror = c->edit.mirror};
+    if (ox_group_configs_check(c->read->server, &check, group, values))
+        json_object_set(c->edit.changes, group, values);
+    else
+        copying_fail(c, group, check.why);
+}
 
 static ox_step copying_stored(struct ox_seq *s)
 {
     struct copying *c = CONTAINER_OF(s, struct copying, seq);
-    json_decref(c->edit.changes);
-    if (s->err)
-        copying_fail(c, c->edit.group, c->edit.why);
-    return OX_GOTO(s, copying_store);
+    OX_JSON_MEMBERS(c->edit.changes, group, values)
+        if (s->err)
+            copying_fail(c, group, c->edit.why);
+    return OX_FINISH(s, OX_OK);
 }
 
 static ox_step copying_store(struct ox_seq *s)
 {
     struct copying *c = CONTAINER_OF(s, struct copying, seq);
     const struct oxk_describe_configs_response *response = c->describe.call.response;
-    const char *mirror = c->read->sync->mirror;
-    if (c->describe.op.err && ox_map_count(&c->read->report->shares_read))
-        group_read_note_call(c->read, "reading the configs of groups", &c->describe);
-    if (c->describe.op.err) // no group counts as read without its configs
-        notes_fini(&c->read->report->shares_read);
-    if (c->describe.op.err || c->at == response->n_results)
+    if (s->err) {
+        if (ox_map_count(&c->read->report->shares_read))
+            group_read_note_call(c->read, "reading the configs of groups", &c->describe);
+        notes_fini(&c->read->report->shares_read); // no group counts as read without its configs
         return OX_FINISH(s, OX_OK);
-    const struct oxk_describe_configs_response_result *result = &response->results[c->at++];
-    if (result->error_code)
-        copying_fail(c, result->resource_name,
-                     result->error_code == OX_KAFKA_GROUP_AUTHORIZATION_FAILED
-                         ? "give the mirror's user DescribeConfigs on the group at the source"
-                         : ox_kafka_error_name(result->error_code));
-    json_auto_t *values = copying_select(c, result);
-    const json_t *copied = json_object_get(ox_group_configs_copied(c->read->server, mirror), result->resource_name);
-    bool is_current = copied ? json_equal(copied, values) : json_object_size(values) == 0;
-    if (result->error_code || is_current || !notes_last(&c->groups, result->resource_name))
-        return OX_GOTO(s, copying_store);
-    c->edit =
-        (struct ox_group_configs_edit){.group = result->resource_name, .changes = json_incref(values), .mirror = mirror};
+    }
+    c->edit = (struct ox_group_configs_edit){.changes = json_object(), .mirror = c->read->sync->mirror};
+    for (size_t i = 0; i < response->n_results; i++)
+        copying_take(c, &response->results[i]);
+    if (json_object_size(c->edit.changes) == 0)
+        return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &c->edit.op, "mirror.group_configs.store");
     ox_group_configs_edit(c->read->server, &c->edit);
     return OX_WAIT(s, copying_stored);
@@ -132,6 +142,7 @@ static void copying_done(struct ox_seq *s)
     ox_kafka_call_fini(&c->describe.call);
     ox_arena_fini(&c->arena);
     notes_fini(&c->groups);
+    json_decref(c->edit.changes);
     ox_free(c);
 }
 
