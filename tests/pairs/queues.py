@@ -40,7 +40,8 @@ class ExistingQueue(Queue):
                     offsets = range(run.first_offset, run.last_offset + 1)
                     assert counts.keys().isdisjoint(offsets) and partitions[0].error_code == Error.NONE
                     counts.update(dict.fromkeys(offsets, run.delivery_count))
-            wanted = [each for each in records.read(self.server.bootstrap, self.name) if each.offset() not in finished]
+            readable = records.read(self.server.bootstrap, self.name, auto_offset_reset="earliest")
+            wanted = [each for each in readable if each.offset() not in finished]
             return all(each.offset() in counts and (each.value() or b"") in batches for each in wanted)
 
         until(has_all, f"the deliveries of {self.name} in {self.server.name}")

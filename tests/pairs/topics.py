@@ -103,7 +103,9 @@ class KafkaTopic:
         copy.produce(sent)
 
     def read(self, copy, compacted):  # a Kafka consumer has no choice
-        return labels(message.value() for message in records.read(copy.cluster.bootstrap, copy.name))
+        # Retention can overtake this consumer. The cell checks which records may be missing.
+        messages = records.read(copy.cluster.bootstrap, copy.name, auto_offset_reset="earliest")
+        return labels(message.value() for message in messages)
 
 
 class PulsarTopic:
