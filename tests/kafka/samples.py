@@ -24,5 +24,8 @@ def sample(random, layout, version, chance=0.8):
             return None
         return [element(field) for _ in range(random.choice([0, 1, 1, 2]))] if field.array else element(field)
 
-    fields = [field for field in layout.fields if version in field.versions and random.random() < chance]
+    def is_set(field):  # records are null by default, even where they must not be
+        return random.random() < chance or (field.type == "records" and version not in field.nullable)
+
+    fields = [field for field in layout.fields if version in field.versions and is_set(field)]
     return {snake(field.name): value(field) for field in fields}
