@@ -442,6 +442,7 @@ def wide_stats():
     return get(b"/admin/v2/persistent/public/default/wide/partitioned-stats?perPartition=true")
 
 
+@pytest.mark.soak
 def test_clients_that_go_in_the_middle_of_a_long_answer(wide_broker):
     with Publisher(wide_broker, "beside"):
         for at in (0, 1, 100, 100000):

@@ -137,7 +137,7 @@ def test_long_move(verify, what, topics, options):
 
 
 # Where it dies while messages flow: the move is given again after the restart, and goes to its end.
-DEATHS = ["switch.after_directive", "follow.after_cursor_entry", "relocate.after_record"]
+DEATHS = ["relocate.after_record"]
 DEATHS_LONG = ["switch.after_directive", "switch.after_activate", "switch.after_follow", "switch.after_writes", "switch.after_metadata", "follow.after_log",
                "follow.after_cursor_create", "follow.after_cursor_entry", "follow.after_cursor_move", "copy.after_create", "copy.after_range",
                "copy.after_entries", "copy.after_close", "copy.after_verify", "relocate.after_record", "data.after_relocate"]

@@ -81,6 +81,7 @@ def test_a_produce_request_with_many_of_them(shared_broker, strain, topic):
     assert not strain.findings
 
 
+@pytest.mark.soak
 def test_a_kafka_consumer_of_pulsar_batches(shared_broker, strain, topic):
     with Connection(shared_broker.bootstrap) as connection:
         connection.create_topic(topic, 8)

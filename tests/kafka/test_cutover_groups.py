@@ -116,7 +116,7 @@ def test_scenario_11_a_commit_crosses_clusters_without_its_leader_epoch(peers, k
         assert fetch(source) == (10, 0) and fetch(Log(here.server, here.name)) == (10, -1)
 
 
-@pytest.mark.parametrize("kind", soak_except(KINDS, "eager", "consumer"))
+@pytest.mark.parametrize("kind", soak_except(KINDS, "eager"))
 def test_scenario_12_groups_are_promoted_without_a_rebalance(peers, kafka, broker, mirror, source, kind):
     with Applications(peers, source.name, kind) as applications:
         applications.start(applications.members, kafka)
