@@ -1,4 +1,4 @@
-"""The Debian package as `make deb` leaves it; it stays in the working folder, where first_hour.py takes it."""
+"""The Debian package as `make deb` leaves it, but with gzip; it stays in the working folder, where first_hour.py takes it."""
 import os
 import re
 import subprocess

@@ -203,21 +203,12 @@ const char *ox_token_verify(const struct ox_token_rules *rules, const void *toke
     return why ? why : ox_token_verify_claims(rules, &jwt, now_ms, ret_role, ret_expires_ms);
 }
 
-// Appends base64url without padding.
-static void token_encode(struct ox_str *token, const char *data, size_t len)
-{
-    ox_base64_encode(token, data, len);
-    ox_str_truncate(token, strcspn(token->data, "="));
-    for (char *c = token->data; (c = strpbrk(c, "+/"));)
-        *c = *c == '+' ? '-' : '_';
-}
-
 static bool token_add_part(struct ox_str *token, const json_t *part)
 {
     char *json = json_dumps(part, JSON_COMPACT | JSON_SORT_KEYS);
     if (!json)
         return false;
-    token_encode(token, json, strlen(json));
+    ox_base64_encode_url(token, json, strlen(json));
     ox_str_adds(token, ".");
     free(json);
     return true;
@@ -236,7 +227,7 @@ const char *ox_token_sign(const struct ox_token_key *key, const char *algorithm,
     if (!token_add_part(&text, header) || !token_add_part(&text, claims) ||
         !signature_create(key, algorithm, text.data, text.len - 1, &signature))
         return "the token could not be signed with this key";
-    token_encode(&text, signature.data, signature.len);
+    ox_base64_encode_url(&text, signature.data, signature.len);
     ox_str_adds(token, text.data);
     return NULL;
 }

@@ -18,6 +18,16 @@ void ox_base64_encode(struct ox_str *out, const void *data, size_t len)
     ox_str_grew(out, size);
 }
 
+void ox_base64_encode_url(struct ox_str *out, const void *data, size_t len)
+{
+    size_t at = out->len;
+    ox_base64_encode(out, data, len);
+    for (; at < out->len && out->data[at] != '='; at++)
+        if (out->data[at] == '+' || out->data[at] == '/')
+            out->data[at] = out->data[at] == '+' ? '-' : '_';
+    ox_str_truncate(out, at);
+}
+
 // The value of a digit plus one, or 0. There are no branches, because binary data would mispredict them.
 static int base64_value(char c)
 {

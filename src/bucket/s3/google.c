@@ -35,12 +35,8 @@ const char *google_select(const struct ox_s3_options *options, struct s3_source 
 // Appends one of the three parts of a JSON Web Token, in base64url without padding.
 static void jwt_add(struct ox_str *jwt, const void *data, size_t len)
 {
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str text = {0};
-    ox_base64_encode(&text, data, len);
     ox_str_adds(jwt, jwt->len ? "." : "");
-    for (const char *c = ox_str_get(&text); *c && *c != '='; c++)
-        ox_str_add(jwt, *c == '+' ? "-" : *c == '/' ? "_" : c, 1);
+    ox_base64_encode_url(jwt, data, len);
 }
 
 static void jwt_add_json(struct ox_str *jwt, json_t *give_value)

@@ -35,12 +35,7 @@ static void token_write(const struct s3_keys *keys, const char *region, uint64_t
     struct s3_presigned request = {host, "Action=kafka-cluster%3AConnect", "kafka-cluster", region, now_ms, LIFETIME_S};
     s3_presign(&request, keys, &url);
     ox_str_adds(&url, "&User-Agent=oxbow%2F" OX_VERSION);
-    size_t at = out->len;
-    ox_base64_encode(out, url.data, url.len);
-    for (; at < out->len && out->data[at] != '='; at++)
-        if (out->data[at] == '+' || out->data[at] == '/')
-            out->data[at] = out->data[at] == '+' ? '-' : '_';
-    ox_str_truncate(out, at);
+    ox_base64_encode_url(out, url.data, url.len);
 }
 
 // A token ends with its keys. Keys that seem to have expired still get a second, because our clock may be wrong.
