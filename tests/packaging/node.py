@@ -105,7 +105,7 @@ class Pod(threading.Thread):
         words += ["--hostname", self.name, "--proc", "/proc", "--dev", "/dev"]
         mounts = [("--ro-bind", path, path) for path in ("/usr", "/bin", "/lib", "/lib64") if Path(path).exists()]
         mounts += [("--ro-bind", path, path) for path in ("/etc/hosts", "/etc/nsswitch.conf")]
-        mounts += [("--ro-bind", BUILD.resolve() / "oxbowd", "/opt/oxbowd")]
+        mounts += [("--ro-bind", BUILD.resolve() / name, f"/opt/{name}") for name in ("oxbowd", "lib/oxbow")]
         volumes = {spec["name"]: self.volume(spec) for spec in self.spec["volumes"]}
         for mount in self.container["volumeMounts"]:
             mounts += [("--ro-bind" if mount.get("readOnly") else "--bind", volumes[mount["name"]], mount["mountPath"])]

@@ -17,6 +17,7 @@ from certificates import Authority
 from chart import SETUPS, example, merge
 from clients import KafkaClient, PulsarClient, compile_java
 from confluent_kafka.admin import AdminClient
+from exemptions import RECONNECT, Exemptions
 from moves import create_topics
 from network import SUBNET, Host
 from node import Node
@@ -282,9 +283,13 @@ class Load(contextlib.ExitStack):
     def __init__(self, folder, release):
         super().__init__()
         self.folder, self.url, self.bootstrap, self.clients = folder, release.url, release.bootstrap, Host("clients")
+        self.ctl, self.exemptions = release.ctl, Exemptions()
 
     def start(self):
         self.all = [PulsarClient(self, language, f"pulsar-{language}").start() for language in ("java", "cpp")]
+        for client in self.all:
+            client.advance()  # so its topic exists
+            self.ctl("topicPolicies", "set-compaction-threshold", client.topic, "--threshold", "20K")
         for language in ("java", "librdkafka"):
             self.all.append(client := KafkaClient(self, language, f"kafka-{language}"))
             create_topics(self, self.bootstrap, client)
@@ -299,18 +304,19 @@ class Load(contextlib.ExitStack):
             client.finish()
         for client in self.all:
             assert not client.events("failed"), client.topic
-            for stream, tally, redelivery in client.tallies():
+            for stream, tally in client.tallies():
                 print(client.topic, stream, tally)
-                assert tally.is_clean(redelivery), (client.topic, stream, tally)
+                assert tally.is_clean(), (client.topic, stream, tally)
 
 
 def test_three_brokers_roll_and_are_evicted_under_load(release, bookies, classes, monkeypatch):
     # Pulsar's Java client resolves names with Netty, which otherwise reads /etc/hosts only once.
     monkeypatch.setenv("JAVA_TOOL_OPTIONS", f"-Dio.netty.hostsFileRefreshInterval={10**9}")
     kept = {"defaultRetentionTimeInMinutes": -1, "defaultRetentionSizeInMB": -1, "brokerDeduplicationEnabled": True}
-    values = merge(example("cluster"), release.stores(bookies), {"settings": kept})
+    compacted = {"brokerServiceCompactionMonitorIntervalInSeconds": 20}
+    values = merge(example("cluster"), release.stores(bookies), {"settings": kept | compacted})
     release.apply(values)
-    with Load(classes, release) as load:
+    with Load(classes, release) as load, load.exemptions.disturbing(RECONNECT):
         load.start()
         load.advance()
         old = release.running()
