@@ -72,8 +72,9 @@ struct model {
     const struct site *struck; // by the present disaster, or NULL
     json_t *history; // by "SITE:LEDGER": "named", "dropped" or "orphaned"; by log: its newest compacted ledger in use
     bool may_lose;   // a site was struck, or the metadata has forgotten a site: a restore may list losses
-    bool lost_rows;  // the metadata was replaced or restored while a journal needed rows, which may then be listed
-    bool may_hang;   // a transaction may have lost its marker or its coordinator's state
+    bool partly_outdated; // the metadata went back to a backup that only one site's generation had passed
+    bool lost_rows;       // the metadata was replaced or restored while a journal needed rows, which may then be listed
+    bool may_hang;        // a transaction may have lost its marker or its coordinator's state
     bool was_deleted[ITEM_KINDS];        // the topic of a kind, whose ledgers a restore may then list
     bool registered_since_backup[SITES]; // at any audit; public
 };

@@ -285,6 +285,14 @@ static bool loss_is_of_rows(const struct model *m, const char *line)
     return m->lost_rows && (memmem(line, strcspn(line, "\n"), " rows", 5) || ox_starts_with(line, "lost: any topic"));
 }
 
+// A site whose generation has not passed the backup looks the same as one that was restored with it.
+static bool loss_is_of_unchanged_site(const struct model *m, const char *line)
+{
+    static const char doubt[] = " is no newer than the metadata";
+    return m->partly_outdated &&
+           (memmem(line, strcspn(line, "\n"), doubt, strlen(doubt)) || ox_starts_with(line, "lost: any topic"));
+}
+
 // A restore cannot tell the current metadata from a recent copy, so it doubts the rows of every killed writer.
 static void restore_note_open_phases(struct run *run)
 {
@@ -299,7 +307,7 @@ static void restore_check_list(struct run *run)
 {
     for (const char *line = ox_str_get(&run->listed); *line; line = strchr(line, '\n') + 1)
         if (!exempt(EXEMPT_LISTED, run->model.may_lose || loss_is_of_deleted_topic(&run->model, line) ||
-                                       loss_is_of_rows(&run->model, line)))
+                                       loss_is_of_rows(&run->model, line) || loss_is_of_unchanged_site(&run->model, line)))
             rig_violation(run->rig, "nothing was lost, but the restore says: %s", line);
 }
 

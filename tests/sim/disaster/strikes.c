@@ -214,13 +214,17 @@ static void generations_add(void *ctx, const char *path, struct ox_buf value)
     *all = (struct generation_range){OX_MIN(all->previous, range.previous), OX_MAX(all->current, range.current)};
 }
 
+static struct generation_range generations_of(const struct ox_meta_memory_tree *tree)
+{
+    struct generation_range all = {UINT64_MAX, 0};
+    ox_meta_memory_tree_visit(tree, generations_add, &all);
+    return all;
+}
+
 // PostgreSQL shows by itself that it was loaded from a dump. Here, only the generations can show that rows are lost.
 static bool backup_is_outdated(const struct run *run)
 {
-    struct generation_range then = {UINT64_MAX, 0}, now = then;
-    ox_meta_memory_tree_visit(run->saved_metadata, generations_add, &then);
-    ox_meta_memory_tree_visit(run->rig->tree, generations_add, &now);
-    return now.previous > then.current;
+    return generations_of(run->rig->tree).previous > generations_of(run->saved_metadata).current;
 }
 
 void strike_metadata(struct run *run)
@@ -232,6 +236,8 @@ void strike_metadata(struct run *run)
     run_stop_brokers(run);
     struct ox_meta_memory_tree *current = ox_meta_memory_tree_new();
     ox_meta_memory_tree_copy(current, r->tree);
+    run->model.partly_outdated |=
+        !backup_is_outdated(run) && generations_of(current).current > generations_of(run->saved_metadata).current;
     strike_rewind_metadata(run);
     run_start_brokers(run);
     rig_run(r, 3 * OX_SEC);
