@@ -16,7 +16,7 @@ struct batch {
 };
 
 static ox_step batch_next(struct ox_seq *s);
-static ox_step batch_ask(struct ox_seq *s);
+static ox_step batch_recheck(struct ox_seq *s);
 
 static struct batch *batch_of(struct ox_seq *s)
 {
@@ -40,7 +40,7 @@ static ox_step batch_answered(struct ox_seq *s)
 {
     struct batch *b = batch_of(s);
     if (s->err == OX_E_BUSY && ++b->tries < DATA_BUSY_TRIES && !b->search->st->stopping)
-        return OX_SLEEP(s, DATA_BUSY_NS, batch_ask);
+        return OX_SLEEP(s, DATA_BUSY_NS, batch_recheck);
     b->rounds++;
     for (size_t i = 0, row = 0; i < b->count; i++) {
         struct loss_item *item = &b->items[i];
@@ -75,6 +75,29 @@ static ox_step batch_ask(struct ox_seq *s)
     return OX_WAIT(s, batch_answered);
 }
 
+// An earlier try may have taken effect, so its outcome stays BUSY.
+static ox_step batch_rechecked(struct ox_seq *s)
+{
+    struct batch *b = batch_of(s);
+    for (struct loss_item *item = b->items; item < b->items + b->count; item++)
+        if (item->due && item->recheck.op.err != OX_OK)
+            loss_item_conclude(item, b->tries > 0 ? OX_E_BUSY : item->recheck.op.err);
+    return OX_GOTO(s, batch_ask);
+}
+
+// All at once, so that no result has to wait for more than one timeout.
+static ox_step batch_recheck(struct ox_seq *s)
+{
+    struct batch *b = batch_of(s);
+    for (struct loss_item *item = b->items; item < b->items + b->count; item++) {
+        if (!item->due)
+            continue;
+        ox_seq_fork(s, &item->recheck.op, "storage.loss.recheck");
+        loss_recheck_start(&item->recheck);
+    }
+    return OX_JOIN(s, batch_rechecked);
+}
+
 static ox_step batch_next(struct ox_seq *s)
 {
     struct batch *b = batch_of(s);
@@ -83,7 +106,7 @@ static ox_step batch_next(struct ox_seq *s)
     if (!loss_search_goes_on(b->search))
         return OX_FINISH(s, OX_OK);
     if (b->at == b->count)
-        return OX_GOTO(s, batch_ask);
+        return OX_GOTO(s, batch_recheck);
     b->items[b->at].wanted = false;
     ox_seq_bind(s, &b->items[b->at].op, "storage.loss.item");
     loss_item_start(&b->items[b->at++]);

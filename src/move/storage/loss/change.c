@@ -21,13 +21,29 @@ static void change_done(struct ox_seq *s)
     ox_schema_txn_fini(&c->txn);
 }
 
+// The last try may have taken effect, so the result stays BUSY.
+static ox_step change_rechecked(struct ox_seq *s)
+{
+    return s->err == OX_OK ? OX_GOTO(s, change_try) : OX_FINISH(s, OX_E_BUSY);
+}
+
+static ox_step change_recheck(struct ox_seq *s)
+{
+    struct loss_change *c = change_of(s);
+    if (c->what == LOSS_CHANGE_PROMOTE)
+        return OX_GOTO(s, change_try);
+    ox_seq_bind(s, &c->recheck->op, "storage.loss.recheck");
+    loss_recheck_start(c->recheck);
+    return OX_WAIT(s, change_rechecked);
+}
+
 static ox_step change_tried(struct ox_seq *s)
 {
     struct loss_change *c = change_of(s);
     bool busy = s->err == OX_E_BUSY || s->err == OX_E_BAD_VERSION || s->err == OX_E_UNKNOWN_OUTCOME;
     if (!busy || ++c->tries == DATA_BUSY_TRIES || c->st->stopping)
         return OX_FINISH(s, busy ? OX_E_BUSY : s->err);
-    return OX_SLEEP(s, DATA_BUSY_NS, change_try);
+    return OX_SLEEP(s, DATA_BUSY_NS, change_recheck);
 }
 
 // ---- schemas

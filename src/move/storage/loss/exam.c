@@ -47,6 +47,12 @@ static bool exam_recovery_was_refused(const struct loss_exam *e)
     return e->proof.recover && (loss_is_refusal(err) || (err == OX_E_BUCKET_UNAVAILABLE && !e->whole));
 }
 
+static void exam_note_failed_read(struct loss_exam *e)
+{
+    e->failure.kind = LOSS_FAILED_READ;
+    e->failure.entry = e->read.first;
+}
+
 static void exam_done(struct ox_seq *s)
 {
     struct loss_exam *e = exam_of(s);
@@ -81,6 +87,7 @@ static ox_step exam_probed(struct ox_seq *s)
         return OX_GOTO(s, exam_probe);
     }
     bool denied = s->err == OX_E_CORRUPT || s->err == OX_E_NO_ENTRY;
+    exam_note_failed_read(e);
     e->bad = e->read.first;
     if (!denied && ++e->misses >= EXAM_MISSES_SILENT)
         e->span = OX_MIN(e->span, e->count) * 2;
@@ -119,6 +126,7 @@ static ox_step exam_answered(struct ox_seq *s)
         return OX_GOTO(s, exam_read);
     if (e->tail && s->err == OX_E_NO_ENTRY) // it was never acknowledged, and a recovery ends the ledger before it
         return OX_FINISH(s, OX_OK);
+    exam_note_failed_read(e);
     if (e->tail && e->proof.kind == OX_ML_KIND_CURSOR) { // its load passes over damage, but over no other failure
         e->whole = s->err != OX_E_CORRUPT;
         if (e->whole)
@@ -148,6 +156,7 @@ static ox_step exam_opened(struct ox_seq *s)
     e->next = (int64_t)e->proof.entries_read;
     if (s->err != OX_OK) {
         e->open.ledger = NULL;
+        e->failure.kind = LOSS_FAILED_OPEN;
         e->whole = !e->tail || e->proof.kind == OX_ML_KIND_CURSOR;
         if (e->tail) {
             ox_gaps_add(&e->holes, (struct ox_gap){e->proof.where.id, e->next, e->next});
@@ -180,12 +189,14 @@ static ox_step exam_proved(struct ox_seq *s)
     if (!e->tail && !ox_ml_is_unreadable(s->err))
         return OX_FINISH(s, s->err == OX_E_CHECKSUM ? OX_OK : s->err);
     e->whole = !place;
+    e->failure.kind = place ? LOSS_FAILED_NOTHING : LOSS_FAILED_OPEN;
+    e->failure.mode = e->tail ? OX_OPEN_PEEK : OX_OPEN_READ_ONLY;
     if (e->whole)
         return OX_FINISH(s, OX_OK);
     struct ox_kv owner = {0};
     storage_ledger_owner(p->st->factory, p->log, p->kind, p->cursor, &owner);
     ox_seq_bind(s, &e->open.op, "storage.exam.open");
-    ox_ledger_open(place, &e->open, p->where.physical, e->tail ? OX_OPEN_PEEK : OX_OPEN_READ_ONLY, &owner);
+    ox_ledger_open(place, &e->open, p->where.physical, e->failure.mode, &owner);
     ox_kv_fini(&owner);
     return OX_WAIT(s, exam_opened);
 }

@@ -22,12 +22,16 @@ struct rig {
     const struct broker *only; // if set, they do not answer this broker only
     int64_t cut_short;         // a ledger whose reads fail once it has been opened twice
     int opens;                 // of that ledger
+    int64_t revives;           // the dead bookies return when this ledger is opened
+    struct ox_timer timer;
     json_t *answer;
 };
 
 static void on_place(struct cluster *c, enum ox_sim_place_call call, int64_t ledger, struct ox_sim_place_fault *fault)
 {
     struct rig *r = CONTAINER_OF(c, struct rig, t.c);
+    if (ledger > 0 && ledger == r->revives && call == OX_SIM_CALL_OPEN)
+        memset(r->dead, 0, sizeof r->dead);
     if (ledger > 0 && ledger == r->cut_short) {
         r->opens += call == OX_SIM_CALL_OPEN;
         fault->err = call == OX_SIM_CALL_READ && r->opens > 1 ? OX_E_BOOKIES_UNAVAILABLE : OX_OK;
@@ -489,6 +493,55 @@ static void test_a_lost_schema_version_keeps_its_number(void **state)
     give_up(r, "default", false, 0, 0, 0);
 }
 
+static void test_a_ledger_that_returns_while_the_next_is_read_is_kept(void **state)
+{
+    struct rig *r = *state;
+    r->dead[0] = r->ledgers[0];
+    r->revives = r->ledgers[1];
+    give_up(r, "default", true, 1, 0, 1);
+    assert_true(json_is_false(json_object_get(lost_row(r, r->ledgers[0], "data"), "givenUp")));
+    assert_entries(r, "a b c d e f g h i");
+    give_up(r, "default", true, 0, 0, 0);
+}
+
+static void revive_with_owner(struct ox_timer *timer)
+{
+    struct rig *r = CONTAINER_OF(timer, struct rig, timer);
+    r->dead[0] = 0;
+    r->t.peers[1].silent = false;
+}
+
+static void test_a_ledger_that_returns_while_its_log_is_busy_is_kept(void **state)
+{
+    struct rig *r = *state;
+    r->dead[0] = r->ledgers[0];
+    r->t.peers[1].silent = true;
+    ox_timer_init(&r->timer, r->t.leader->loop, revive_with_owner);
+    ox_timer_start(&r->timer, 2100 * OX_MS);
+    give_up(r, "default", true, 1, 0, 1);
+    assert_entries(r, "a b c d e f g h i");
+}
+
+// The first write of the locator is lost, and the bookies return before the next.
+static void refuse_and_revive(struct cluster *c, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    struct rig *r = CONTAINER_OF(c, struct rig, t.c);
+    if (write && r->dead[0] && strcmp(path, "/schemas/" SCHEMA) == 0) {
+        fault->outcome = OX_META_FAIL_UNKNOWN;
+        r->dead[0] = 0;
+    }
+}
+
+static void test_a_version_that_returns_while_its_schema_is_busy_is_kept(void **state)
+{
+    struct rig *r = *state;
+    int64_t ledger = r->dead[0] = add_schema(r);
+    r->t.c.on_meta = refuse_and_revive;
+    give_up(r, "default", true, 1, 0, 1);
+    r->dead[0] = ledger;
+    give_up(r, "default", false, 1, 0, 0); // a version that was given up would not be listed again
+}
+
 static void test_many_holes_take_no_readable_entry_with_them(void **state)
 {
     struct rig *r = *state;
@@ -869,6 +922,9 @@ int main(void)
         TEST(test_unregister_says_so_if_it_refuses_after_a_loss),
         TEST(test_a_skipped_entry_excuses_no_other_damage_of_its_ledger),
         TEST(test_a_skipped_ledger_leaves_its_cluster_when_it_is_given_up),
+        TEST(test_a_ledger_that_returns_while_the_next_is_read_is_kept),
+        TEST(test_a_ledger_that_returns_while_its_log_is_busy_is_kept),
+        TEST(test_a_version_that_returns_while_its_schema_is_busy_is_kept),
         TEST(test_many_holes_take_no_readable_entry_with_them),
         TEST(test_a_short_copy_keeps_its_entries),
         TEST(test_the_owner_copies_a_compacted_ledger_from_all_its_locations),

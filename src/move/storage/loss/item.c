@@ -71,19 +71,9 @@ static json_t *item_number(uint64_t value, bool known)
     return known ? json_integer((json_int_t)value) : json_null();
 }
 
-// An open place fails all calls once it has noticed that it comes from a backup, although its ledgers may be intact.
-static bool item_place_went_back(const struct loss_item *i)
-{
-    struct ox_place *place = ox_router_place(i->search->st->p.router, i->search->place);
-    struct ox_capacity capacity = {0};
-    if (place)
-        ox_place_capacity(place, &capacity);
-    return capacity.went_back;
-}
-
 static bool item_is_mismatched(const struct loss_item *i)
 {
-    return i->search->mismatched || item_place_went_back(i);
+    return i->search->mismatched || loss_place_went_back(i->search);
 }
 
 // True if the location in the place would count as unreadable only because it and the broker refuse each other.
@@ -91,7 +81,7 @@ static bool item_is_refused(const struct loss_item *i)
 {
     const struct loss_exam *e = &i->exams[i->subject];
     bool kept_closed = i->search->mismatched || loss_is_refusal(i->search->opening.op.err);
-    return e->refused || (e->proof.op.err == OX_E_PLACE_CLOSED && kept_closed) || item_place_went_back(i);
+    return e->refused || (e->proof.op.err == OX_E_PLACE_CLOSED && kept_closed) || loss_place_went_back(i->search);
 }
 
 static json_t *item_cause(const struct loss_item *i)
@@ -162,6 +152,8 @@ void loss_item_conclude(struct loss_item *i, enum ox_err outcome)
         return;
     if (outcome == OX_E_LIMIT)
         item_leave(i, "it was not given up", "its topic has too many gaps; give up whole ledgers instead");
+    else if (outcome == OX_E_EXISTS)
+        item_leave(i, "it was not given up", "its storage answers again; run the command again");
     else if (outcome == OX_E_NOT_ALLOWED)
         item_leave(i, "it was not given up",
                    "it is open and its recovery failed; run the command again, or give up whole ledgers");
@@ -193,6 +185,7 @@ static ox_step item_change(struct loss_item *i, enum loss_change_kind what, ox_s
                                      .kind = i->loss.kind,
                                      .primary = i->locations[0],
                                      .copy = i->locations[copy],
+                                     .recheck = &i->recheck,
                                      .digest = i->digest ? i->digest : i->exams[copy].proof.scan.digest};
     ox_seq_bind(&i->seq, &i->change.op, "storage.loss.change");
     loss_change_start(&i->change);
@@ -290,8 +283,7 @@ static ox_step item_act(struct ox_seq *s)
                    i->exams[i->verdict.at].proof.why);
         return OX_FINISH(s, OX_OK);
     }
-    bool asked = search->how.whole_ledgers && !search->release; // a release sets it by itself
-    if (action != LOSS_PROMOTE && item_is_refused(i) && !asked) {
+    if (action != LOSS_PROMOTE && item_is_refused(i) && !loss_search_takes_refused(search)) {
         item_leave(i,
                    item_is_mismatched(i)
                        ? "it may be intact, because its storage answers but is refused; remove the cause, or run "
@@ -505,6 +497,7 @@ void loss_item_start(struct loss_item *i)
     i->due = false;
     i->examined = 0;
     i->exams = ox_calloc(i->count, sizeof *i->exams);
+    i->recheck = (struct loss_recheck){.search = i->search, .exam = &i->exams[i->subject]};
     for (size_t k = 0; k < i->count; k++)
         i->exams[k].proof.verdict = DATA_INTERRUPTED; // until it is read
     ox_seq_start_op(&i->seq, i->search->st->p.loop, &i->op, "storage.loss.item", item_examine, item_done);

@@ -42,6 +42,27 @@ void loss_search_fini(struct loss_search *s);
 bool loss_search_goes_on(void *search);
 // Lists something that could not be decided or changed.
 void loss_search_leave(struct loss_search *s, const char *log, int64_t ledger, const char *reason);
+// True if the operator also gives up the ledgers of a place that answers, but refuses the broker or is refused by it.
+static inline bool loss_search_takes_refused(const struct loss_search *s)
+{
+    return s->how.whole_ledgers && !s->release; // a release sets whole_ledgers by itself
+}
+
+// ---- recheck.c: whether a location in the place still fails as it did in its exam
+
+struct loss_recheck {
+    struct ox_op op;                  // OK if it does. Errors: EXISTS (the storage answers again), and those of an exam
+    const struct loss_search *search; // in
+    const struct loss_exam *exam;     // in, borrowed until done
+    // Private.
+    struct ox_seq seq;
+    struct ox_ledger_open open;
+    struct ox_read read;
+};
+// Starts it; op must be initialised.
+void loss_recheck_start(struct loss_recheck *r);
+// True if the place has noticed that it comes from a backup. It then fails all calls, although its ledgers may be intact.
+bool loss_place_went_back(const struct loss_search *s);
 
 // ---- change.c: changes of one ledger's metadata, by the log's owner or in a schema's locator
 
@@ -54,6 +75,7 @@ struct loss_change {
     enum ox_ml_kind kind;             // in
     struct ox_location primary, copy; // in
     const char *digest;               // in, borrowed until done: to promote
+    struct loss_recheck *recheck;     // in: must pass before each further try, unless that only promotes
     // Private.
     struct ox_seq seq;
     struct ox_storage_call call;
@@ -68,11 +90,12 @@ void loss_change_start(struct loss_change *c);
 // ---- item.c: one location in the place, from its examination to the change that it needs
 
 struct loss_item {
-    struct ox_op op;            // Errors: SHUTDOWN and those of the metadata store
-    struct loss_search *search; // read-only
-    const char *log;            // read-only
-    struct ox_ml_loss loss;     // result if `due`: what the log's owner is to give up
-    bool due;                   // result
+    struct ox_op op;             // Errors: SHUTDOWN and those of the metadata store
+    struct loss_search *search;  // read-only
+    const char *log;             // read-only
+    struct ox_ml_loss loss;      // result if `due`: what the log's owner is to give up
+    struct loss_recheck recheck; // result if `due`: ready to be started
+    bool due;                    // result
     bool promotes_next; // result if `due`: a short copy becomes primary in another round, once its end is given up
     bool wanted;        // for the batch, true at first: it is to be examined in this round
     // Private.

@@ -6,6 +6,13 @@
 
 // ---- exam.c: which entries of one location can be read
 
+// The last request of an exam that the storage could not serve.
+struct loss_failure {
+    enum { LOSS_FAILED_NOTHING, LOSS_FAILED_OPEN, LOSS_FAILED_READ } kind;
+    enum ox_open_mode mode; // in which the ledger was opened
+    int64_t entry;          // of the read
+};
+
 struct loss_exam {
     struct ox_op op;         // OK, or an error that says nothing about the ledger, such as SHUTDOWN or ACCESS
     struct data_proof proof; // in: from data_proof_of. Result: the verdict and its cause
@@ -16,6 +23,8 @@ struct loss_exam {
     bool complete;           // result: it is closed and counts all entries on record
     bool refused;            // result: a bucket has refused the broker, which says nothing about the entries
     struct ox_gaps holes;    // result unless `whole`: the entries that cannot be read; the caller frees it
+
+    struct loss_failure failure; // result
     // Private.
     struct ox_seq seq;
     struct ox_ledger_open open;
