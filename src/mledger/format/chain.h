@@ -14,6 +14,7 @@
 //   oxbow/amended        1: the link has been updated, so earlier ledgers may lack some of its facts
 //   oxbow/index          a message index that the log has reached
 //   oxbow/transactions   the log has Pulsar's transactions from this ledger id on; 1: from its start
+//   oxbow/lost-until     the time of the log's latest loss (loss_time.h)
 //   oxbow/incarnation    see below; -1: this ledger's id. A compacted ledger has this key too
 //
 // Each key is optional, and a further fact gets a further key. Release 0.3.0 writes only oxbow/follows and
@@ -35,6 +36,7 @@
 #define OX_PROPERTY_INCARNATION "oxbow.incarnation"   // in the log's record
 #define OX_PROPERTY_TRUNCATED "oxbow.truncated"       // likewise; the value of oxbow/truncated
 #define OX_PROPERTY_TRANSACTIONS "oxbow.transactions" // likewise, of oxbow/transactions
+#define OX_PROPERTY_LOST_UNTIL "oxbow.lost-until"     // likewise, of oxbow/lost-until
 // Likewise, set by a restore: "id:offset" from oxbow/start and oxbow/start-offset. The Kafka snapshot in the backup may
 // end before this offset.
 #define OX_PROPERTY_START "oxbow.start"
@@ -48,13 +50,13 @@ struct ox_chain_end {
     int64_t entries, bytes; // entries is negative if the ledger still took appends
 };
 
-// A number that is not known is OX_CHAIN_UNKNOWN, except for the last three, which are then 0.
+// A number that is not known is OX_CHAIN_UNKNOWN, except for the last four, which are then 0.
 struct ox_chain_link {
     struct ox_chain_end after;
     int64_t start, start_offset;
     int64_t compacted, truncated;
     int64_t index;
-    int64_t incarnation, load_id, transactions;
+    int64_t incarnation, load_id, transactions, lost_until_ms;
     bool after_gap, loaded, amended;
 };
 

@@ -3,11 +3,9 @@
 
 #include "mledger/format/chain.h"
 
-#define PROPERTY_LOST_UNTIL "oxbow.lost-until"
-
 int64_t ox_record_loss_ms(const struct ox_record *record)
 {
-    return OX_MAX(ox_record_get_number(record, PROPERTY_LOST_UNTIL), 0);
+    return OX_MAX(ox_record_get_number(record, OX_PROPERTY_LOST_UNTIL), 0);
 }
 
 void ox_record_date_loss(struct ox_record *record, struct ox_gap gap, uint64_t now_ms)
@@ -16,5 +14,5 @@ void ox_record_date_loss(struct ox_record *record, struct ox_gap gap, uint64_t n
     bool is_counted = at < ox_record_count(record) && gap.last != OX_GAP_UNCOUNTED;
     uint64_t closed_ms = is_counted ? ox_record_get(record, at).closed_ms : 0;
     int64_t until_ms = (int64_t)(closed_ms ? closed_ms : now_ms);
-    ox_record_set_number(record, PROPERTY_LOST_UNTIL, OX_MAX(until_ms, ox_record_loss_ms(record)));
+    ox_record_set_number(record, OX_PROPERTY_LOST_UNTIL, OX_MAX(until_ms, ox_record_loss_ms(record)));
 }

@@ -1,6 +1,7 @@
 // chain.c - links each data ledger to the ones before it (mledger/format/chain.h).
 #include "mledger/format/compacted_record.h"
 #include "mledger/format/hosted_name.h"
+#include "mledger/format/loss_time.h"
 #include "mledger/gc/discard.h"
 #include "mledger/log/txns_int.h"
 #include "mledger/observer.h"
@@ -45,6 +46,7 @@ static struct ox_chain_link chain_link_at(const struct ox_mledger *ml, size_t at
         .start_offset = o && o->first_offset ? o->first_offset(o) : OX_MAX(impl->start_offset, -1),
         .compacted = chain_compacted(impl->record),
         .truncated = ox_record_get_number(impl->record, OX_PROPERTY_TRUNCATED),
+        .lost_until_ms = ox_record_loss_ms(impl->record),
         .index = ml->factory->settings.broker_entry_metadata ? impl->acked_index : OX_CHAIN_UNKNOWN,
         .incarnation = ox_record_is_new(impl->record) ? OX_CHAIN_NONE : ox_ml_incarnation(ml)};
 }

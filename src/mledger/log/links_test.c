@@ -200,6 +200,14 @@ static void test_links_say_that_the_last_entry_was_given_up(void **state)
     assert_true(rig_expect(r, r->ids[1], r->ids[0]).after_gap);
 }
 
+// No later ledger follows a gap, so only this time tells the loss from a trim.
+static void test_links_date_the_loss_of_the_first_ledger(void **state)
+{
+    struct links_rig *r = *state;
+    rig_give_up(r, (struct ox_ml_loss){.kind = OX_ML_KIND_DATA, .where = r->ml->ledgers[0]->where, .entries = ENTRIES});
+    assert_true(rig_expect(r, r->ids[1], r->ids[1]).lost_until_ms > 0);
+}
+
 static void test_links_recreated_log_has_a_higher_incarnation(void **state)
 {
     struct links_rig *r = *state;
@@ -226,6 +234,7 @@ int main(void)
         LINKS_TEST(test_give_up_waits_until_the_loss_is_signalled),
         LINKS_TEST(test_links_say_that_a_ledger_was_given_up),
         LINKS_TEST(test_links_say_that_the_last_entry_was_given_up),
+        LINKS_TEST(test_links_date_the_loss_of_the_first_ledger),
         LINKS_TEST(test_links_recreated_log_has_a_higher_incarnation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -125,7 +125,7 @@ static bool held_is_replaced(const struct holder *h, const struct held *l)
     for (size_t i = holder_seek(h, l->where.id); i < h->count && h->ledgers[i].where.id == l->where.id; i++) {
         const struct held *other = &h->ledgers[i];
         bool is_intact = other->ours && other->closed && other->state == HELD_ANSWERS && other->holes.count == 0;
-        if (is_intact && !other->has_intent && other->kind == l->kind && other->entries >= l->entries)
+        if (is_intact && !other->awaits_consent && !other->has_intent && other->kind == l->kind && other->entries >= l->entries)
             return true;
     }
     return false;

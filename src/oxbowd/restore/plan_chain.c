@@ -105,6 +105,8 @@ static void chain_note_link(struct chain *c, const struct ox_chain_link *link)
     chain_raise(d->record, OX_PROPERTY_TRUNCATED, link->truncated);
     if (link->transactions)
         chain_raise(d->record, OX_PROPERTY_TRANSACTIONS, link->transactions);
+    if (link->lost_until_ms)
+        chain_raise(d->record, OX_PROPERTY_LOST_UNTIL, link->lost_until_ms);
     if (link->after.id >= 0)
         chain_get(c, link->after.id)->was_recorded |= link->after.entries != 0;
 }

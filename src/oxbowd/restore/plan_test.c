@@ -521,6 +521,10 @@ static void test_plan_excuses_damage_only_if_a_copy_is_intact(void **state)
             ox_ranges_fini(&replaced);
         }
         assert_true(condition != INTACT || b.plan.loss_count == 0);
+        struct ox_ranges unread = {0};
+        b.holder->ledgers[1].awaits_consent = true;
+        evidence_find_replaced(&b.evidence, 0, &unread);
+        assert_false(ox_ranges_has(&unread, 10));
         bench_fini(&b);
     }
 }
@@ -557,6 +561,17 @@ static void test_plan_dates_the_gap_of_a_link(void **state)
     bench_hold(&b, 20, loaded_after_10)->link.after_gap = true;
     assert_true(bench_plan(&b));
     assert_true(ox_record_loss_ms(b.record) > 0);
+    bench_fini(&b);
+}
+
+static void test_plan_takes_the_time_of_a_loss_from_a_link(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    bench_hold(&b, 20, loaded_after_10)->link.lost_until_ms = 77;
+    assert_true(bench_plan(&b));
+    assert_int_equal(ox_record_loss_ms(b.record), 77);
     bench_fini(&b);
 }
 
@@ -632,6 +647,7 @@ int main(void)
         cmocka_unit_test(test_plan_adopts_what_pulsar_has_written_in_between),
         cmocka_unit_test(test_plan_passes_over_only_empty_ledgers_after_a_gap),
         cmocka_unit_test(test_plan_dates_the_gap_of_a_link),
+        cmocka_unit_test(test_plan_takes_the_time_of_a_loss_from_a_link),
         cmocka_unit_test(test_plan_marks_a_trim_in_every_log_but_that_of_policies),
         cmocka_unit_test(test_plan_replaces_a_schema_version_only_if_its_ledger_is_gone),
         cmocka_unit_test(test_plan_of_every_small_log),

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "disaster_int.h"
+#include "ledger/bucket/rebuild.h"
 #include "mledger/format/loss_time.h"
 
 #define TOPICS "persistent/" RIG_NS "/"
@@ -471,6 +472,35 @@ static void test_a_start_on_a_backup_of_the_last_moments_deletes_nothing(void **
     finish(run, 0);
 }
 
+// The first and the last entry of the copy are intact, so only a restore that reads it whole finds the damage.
+static void test_a_copy_replaces_a_lost_chunk_only_if_it_is_intact(void **state)
+{
+    for (int is_damaged = 0; is_damaged < 2; is_damaged++) {
+        struct run *run = start(state);
+        int64_t ledger = 0;
+        for (int chunks = 0; chunks < 3; chunks++) {
+            ledger = write_items(run, ITEM_MESSAGE, 1)->homes->ledger;
+            rig_run(run->rig, 30 * OX_SEC);
+        }
+        ask(run, "POST", "bookie-clusters/two", "{\"metadataServiceUri\":\"" RIG_URI("two") "\"}");
+        ask(run, "POST", "bookie-clusters/switch", "{\"target\":\"two\"}");
+        rig_run(run->rig, 12 * OX_SEC);
+        ask(run, "POST", "bookie-clusters/move-data", "{\"target\":\"two\"}");
+        rig_run(run->rig, 30 * OX_SEC);
+        stop(run);
+
+        OX_CLEANUP(ox_free_ptr)
+        char *chunks = ox_asprintf("c/%" PRId64 "-", ledger);
+        assert_int_equal(ox_sim_bucket_count(run->rig->bucket, chunks), 3);
+        assert_true(ox_sim_bucket_lose(run->rig->bucket, ox_sim_bucket_key(run->rig->bucket, chunks, 1)));
+        if (is_damaged)
+            site_remove_entry(&run->sites[1], ledger, 1);
+        note_strike(run);
+        assert_int_equal(strstr(restore(run), OX_REBUILD_ENTRIES_MISSING) != NULL, is_damaged);
+        finish(run, (size_t)is_damaged);
+    }
+}
+
 #define ON(site, test)                                \
     {                                                 \
 #test " on " #site, test, NULL, NULL, &(site) \
@@ -486,6 +516,7 @@ int main(int argc, char **argv)
         ON(bookies, test_a_transaction_cannot_commit_after_an_interrupted_give_up),
         ON(bookies, test_expected_failure_a_salvage_hides_a_key_before_a_lost_ledger),
         ON(bucket, test_damaged_footers_lose_no_entry_of_a_closed_ledger),
+        ON(bucket, test_a_copy_replaces_a_lost_chunk_only_if_it_is_intact),
         ON_EACH_SITE(test_an_empty_last_ledger_needs_no_consent),
         ON(bookies_and_bucket, test_an_empty_ledger_that_a_load_moves_to_a_bucket_needs_no_consent),
         ON_EACH_SITE(test_retention_after_the_backup_needs_no_consent),
