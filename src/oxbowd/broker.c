@@ -830,6 +830,7 @@ static ox_step stop_storage(struct ox_seq *s)
         ox_pulsar_unlisten(&b->pulsar);
     if (b->kafka_address)
         ox_kafka_stop(&b->kafka);
+    b->mledgers.stop_waiting = true; // a move may be waiting for a rollover
     storage_peers_stop(&b->storage_peers);
     if (!b->storage_started)
         return OX_GOTO(s, stop_shard);

@@ -119,7 +119,8 @@ bool ml_roll_survives(const struct ox_ml_ledger *l, enum ox_err err)
 {
     const struct mledger_impl *impl = ml_impl(l->ml);
     bool permanent = err == OX_E_SHUTDOWN || err == OX_E_TOO_BIG || err == OX_E_INVALID || err == OX_E_ACCESS;
-    return l->handle->place->caps.remote && !permanent && ml_is_open(l->ml) && !impl->roll.stop_waiting;
+    bool may_wait = !impl->roll.stop_waiting && !l->ml->factory->stop_waiting;
+    return l->handle->place->caps.remote && !permanent && ml_is_open(l->ml) && may_wait;
 }
 
 void ml_roll_repair(struct ox_mledger *ml, enum ox_err err)

@@ -16,6 +16,7 @@ struct scan {
         uint64_t id;
         struct bp_journal_node node;
         uint32_t committed; // its highest head in any metadata. Objects replace the rows up to it, also in a backup
+        long long trimmed;  // as the bucket's note says. An object up to it is no copy, even if its delete has failed
     } * journals;
     size_t journal_count, journal_cap;
     struct ox_buf *rows; // borrowed
@@ -80,7 +81,8 @@ static void scan_journal(const struct scan *scan, const struct bp_node *node, st
     for (size_t i = 0; (key = ox_sim_bucket_key(scan->bucket, prefix, i)); i++) {
         uint32_t sequence = (uint32_t)strtoul(key + strlen(prefix), NULL, 10);
         last += has_rows && scan->replaced && sequence == last + 1;
-        if (sequence > node->after && sequence <= last && !bp_journal_node_is_skipped(journal, sequence))
+        if (sequence > node->after && sequence > scanned->trimmed && sequence <= last &&
+            !bp_journal_node_is_skipped(journal, sequence))
             ledger_take_sections(ledger, node, ox_sim_bucket_find(scan->bucket, key), 0);
     }
     size_t in_objects = ledger->count;
@@ -136,19 +138,23 @@ static const char *node_name(const char *path, struct ox_buf value, const char *
     return at ? at + strlen(folder) : NULL;
 }
 
+// The highest sequence number among a journal's notes of one kind, or -1.
+static long long bucket_find_note(const struct ox_sim_bucket *bucket, const char *journal, const char *kind)
+{
+    long long highest = -1;
+    char prefix[BP_KEY_BYTES];
+    snprintf(prefix, sizeof prefix, "n/%s/%s-", journal, kind);
+    const char *key;
+    for (size_t i = 0; (key = ox_sim_bucket_key(bucket, prefix, i)); i++)
+        highest = OX_MAX(highest, strtoll(key + strlen(prefix), NULL, 10));
+    return highest;
+}
+
 // A broker can die after it has ended a phase in the metadata, and before the bucket has the note.
 static bool bucket_shows_open_phase(const struct ox_sim_bucket *bucket, const char *journal)
 {
-    static const char *const notes[] = {"fast", "whole", "sealed"};
-    long long highest[OX_COUNT(notes)] = {-1, -1, -1};
-    for (size_t n = 0; n < OX_COUNT(notes); n++) {
-        char prefix[BP_KEY_BYTES];
-        snprintf(prefix, sizeof prefix, "n/%s/%s-", journal, notes[n]);
-        const char *key;
-        for (size_t i = 0; (key = ox_sim_bucket_key(bucket, prefix, i)); i++)
-            highest[n] = OX_MAX(highest[n], strtoll(key + strlen(prefix), NULL, 10));
-    }
-    return highest[0] > highest[1] && highest[2] < 0;
+    return bucket_find_note(bucket, journal, "fast") > bucket_find_note(bucket, journal, "whole") &&
+           bucket_find_note(bucket, journal, "sealed") < 0;
 }
 
 static void scan_journal_node(void *ctx, const char *path, struct ox_buf value)
@@ -161,6 +167,7 @@ static void scan_journal_node(void *ctx, const char *path, struct ox_buf value)
     *journal = (struct scanned_journal){.id = strtoull(name, NULL, 16)};
     OX_ASSERT(bp_journal_node_decode(value, &journal->node) == OX_OK);
     journal->committed = journal->node.head;
+    journal->trimmed = bucket_find_note(scan->bucket, name, "trimmed");
     if (!scan->replaced && !scan->found->needs_rows)
         scan->found->needs_rows = bp_journal_node_needs_rows(&journal->node) || bucket_shows_open_phase(scan->bucket, name);
 }
