@@ -876,6 +876,23 @@ static void test_a_skipped_entry_excuses_no_other_damage_of_its_ledger(void **st
     assert_false(is_safe(r, "b"));
 }
 
+static void test_damage_after_the_recorded_end_of_a_ledger_blocks_no_release(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ml_property cut = {0};
+    assert_err(broker_register(r->t.leader, "b", "sim:b"), OX_OK);
+    roll(r);
+    broker_prepare(r->t.owner, &cut.op);
+    ox_mledger_truncate(r->ml, &cut, (struct ox_pos){r->ledgers[2], 0}, "key", "value");
+    assert_err(await(r, &cut.op), OX_OK);
+    crash_all(r);
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[2], 1);
+    give_up(r, "default", false, 0, 0, 0);
+    assert_true(is_safe(r, "b"));
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[2], 0);
+    assert_false(is_safe(r, "b"));
+}
+
 static void test_a_skipped_ledger_leaves_its_cluster_when_it_is_given_up(void **state)
 {
     struct rig *r = *state;
@@ -921,6 +938,7 @@ int main(void)
         TEST(test_unregister_keeps_a_copy_that_completes_a_damaged_primary),
         TEST(test_unregister_says_so_if_it_refuses_after_a_loss),
         TEST(test_a_skipped_entry_excuses_no_other_damage_of_its_ledger),
+        TEST(test_damage_after_the_recorded_end_of_a_ledger_blocks_no_release),
         TEST(test_a_skipped_ledger_leaves_its_cluster_when_it_is_given_up),
         TEST(test_a_ledger_that_returns_while_the_next_is_read_is_kept),
         TEST(test_a_ledger_that_returns_while_its_log_is_busy_is_kept),

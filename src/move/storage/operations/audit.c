@@ -94,6 +94,9 @@ static void item_start(struct audit *a, const char *log, const struct ox_ml_foun
     for (size_t i = 0; a->place == AUDIT_PRIMARIES && i < f->gaps.count; i++)
         ox_gaps_add(&item->exam.proof.gaps, f->gaps.items[i]);
     item->digest = f->digest && item->exam.proof.gaps.count == 0 ? ox_strdup(f->digest) : NULL;
+    // No reader sees the entries after the count on record, and give-up does not list their damage.
+    if (a->place == AUDIT_PRIMARIES && f->kind == OX_ML_KIND_DATA && f->entries > 0 && !item->digest)
+        ox_gaps_add(&item->exam.proof.gaps, (struct ox_gap){f->where.id, f->entries, OX_GAP_UNCOUNTED});
     item->exam.proof.cursor = item->cursor;
     item->exam.proof.digest = item->digest;
     item->exam.verdict_only = true;
