@@ -376,6 +376,18 @@ def test_one_transaction_at_a_time_acknowledges_cumulatively(client, topic, batc
 
 
 @only_oxbow
+@pytest.mark.parametrize("batch", [1, 4])
+def test_an_unload_does_not_repeat_what_a_transaction_has_acknowledged_cumulatively(server, client, topic, batch):
+    consumer = client.consumer(topic, kind="Exclusive", batchIndexAckEnabled=True)
+    client.producer(topic, batch=batch).send(*"abcd")
+    consumer.ack(consumer.take(4)[1], transaction := client.begin(), cumulative=True)
+    rest(server, "PUT", topic, "/unload")
+    assert consumer.poll(1) is None
+    transaction.commit()
+    assert consumer.values(2) == ["c", "d"]
+
+
+@only_oxbow
 def test_committed_acknowledgements_survive_a_kill_and_do_not_undo_a_seek(server, client, topic):
     client.consumer(topic, "retains").close()
     client.producer(topic, batch=1).send(*"abc")

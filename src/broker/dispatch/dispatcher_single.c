@@ -3,6 +3,7 @@
 #include "broker/dispatch/pump.h"
 #include "broker/subscription/limits.h"
 #include "broker/subscription/replicated.h"
+#include "broker/subscription/txn_acks_int.h"
 
 struct single {
     struct ox_dispatcher base;
@@ -35,10 +36,12 @@ static struct ox_shard *single_shard(const struct single *d)
 
 // ---- delivering
 
+// An entry waits if it is oversized, or until the transaction that has acknowledged it cumulatively ends.
 // Later entries wait too: they would be out of order, and a cumulative acknowledgement would include this one.
 static bool single_stops_at(const struct single *d, struct ox_pos pos)
 {
-    return ox_pos_equal(pos, d->oversized) && !ox_cursor_is_deleted(single_sub(d)->cursor, pos);
+    const struct ox_subscription *s = single_sub(d);
+    return txn_acks_cover(s, pos) || (ox_pos_equal(pos, d->oversized) && !ox_cursor_is_deleted(s->cursor, pos));
 }
 
 // False if the entry has to wait for the converter, or is oversized.

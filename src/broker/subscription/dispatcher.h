@@ -29,7 +29,7 @@ struct ox_dispatcher_body {
     void (*skipped)(struct ox_dispatcher *d);
     // The cursor has been moved: forget what was read.
     void (*restart)(struct ox_dispatcher *d);
-    // Policies or rates changed: look whether to go on.
+    // Policies or rates changed, or a transaction ended: look whether to go on.
     void (*kick)(struct ox_dispatcher *d);
     // Adds the entries that ox_deliveries_save describes, in any order. NULL if it tracks none.
     void (*save)(struct ox_dispatcher *d, struct ox_deliveries *to);

@@ -99,6 +99,9 @@ static void holder_end(struct txn_acks *a, struct ox_op *op, const struct txn_ho
         record_append(a, NULL, event, &(struct ox_txn_ack){.txn = holder->id});
     record_append(a, op, event, &(struct ox_txn_ack){.txn = holder->id, .cumulative = cumulative});
     txn_holds_end(&a->holds, holder->id, commit ? release_committed : release_aborted, a);
+    struct ox_dispatcher *d = a->sub->dispatcher;
+    if (cumulative && d)
+        d->body->kick(d);
 }
 
 // What a transaction still holds after its end came too late to be part of it.

@@ -35,6 +35,12 @@ static inline bool txn_acks_rest(const struct ox_subscription *s, struct ox_pos 
 {
     return s->txn_acks && txn_holds_rest(&s->txn_acks->holds, pos, ox_cursor_part(s->cursor, pos), ret_set, ret_words);
 }
+// True if an open transaction has acknowledged the entry, or a part of it, cumulatively.
+static inline bool txn_acks_cover(const struct ox_subscription *s, struct ox_pos pos)
+{
+    const struct txn_hold *held = s->txn_acks ? s->txn_acks->holds.cumulative : NULL;
+    return held && ox_pos_cmp(pos, held->id.pos) <= 0;
+}
 
 // ---- txn_acks_store.c
 

@@ -255,7 +255,7 @@ static void test_a_cumulative_ack_into_a_batch_survives_crashes(void **state)
     assert_int_equal(ack_upto(w, 2, 1, 4), OX_OK);
     assert_int_equal(ack(w, 2, 3, 0), OX_OK);
     restart(w, rig_crash);
-    assert_string_equal(reconnect(w), "012");
+    assert_string_equal(reconnect(w), "");
     assert_int_equal(ack_upto(w, 3, 2, 0), OX_E_TXN_CONFLICT);
     end(w, 2, true);
     restart(w, rig_crash);
@@ -263,6 +263,22 @@ static void test_a_cumulative_ack_into_a_batch_survives_crashes(void **state)
     assert_int_equal(w->consumer.got[0].ack_set, 4);
     assert_int_equal(ack_upto(w, 3, 1, 4), OX_E_TXN_CONFLICT);
     assert_int_equal(open_count(w), 0);
+}
+
+static void test_a_new_consumer_waits_for_the_outcome_of_a_cumulative_ack(void **state)
+{
+    struct world *w = *state;
+    w->type = OX_SUB_FAILOVER;
+    reconnect(w);
+    for (int commit = 0; commit < 2; commit++) {
+        assert_int_equal(ack_upto(w, 1 + commit, 1, 0), OX_OK);
+        assert_string_equal(reconnect(w), "");
+        end(w, 1 + commit, commit);
+        assert_string_equal(received(w), commit ? "23" : "0123");
+    }
+    assert_int_equal(ack_upto(w, 3, 3, 0), OX_OK); // a consumer that stays connected does not wait
+    publish(w, 4, (Oxpb__MessageMetadata)OXPB__MESSAGE_METADATA__INIT);
+    assert_string_equal(received(w), "4");
 }
 
 static void test_a_key_drains_once_a_transaction_holds_its_entries(void **state)
@@ -591,6 +607,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_conflict_holds_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_transactions_and_plain_acks_share_a_batch, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_cumulative_ack_into_a_batch_survives_crashes, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_new_consumer_waits_for_the_outcome_of_a_cumulative_ack, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_key_drains_once_a_transaction_holds_its_entries, setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_abort_redelivers_all_chunks_of_a_message, setup, teardown),
         cmocka_unit_test_setup_teardown(test_late_acks_are_refused_or_aborted_by_the_low_water_mark, setup, teardown),
