@@ -34,6 +34,15 @@ struct origin origin_of(const struct sync *y, const struct ox_entry *entry)
     return o;
 }
 
+void coverage_forget_undone(const struct sync *y, struct ox_subscription *s)
+{
+    for (size_t i = 0; s->cursor && i < y->remote_count; i++) {
+        struct ox_pos examined = sync_bookmark(s, "examined", y->remotes[i]);
+        if (examined.ledger >= 0 && !ox_cursor_is_deleted(s->cursor, examined))
+            sync_set_bookmark(s, "examined", y->remotes[i], OX_POS_EARLIEST);
+    }
+}
+
 void coverage_init(struct coverage *c, const struct sync *y, const struct ox_marker *update,
                    const struct ox_subscription *s, int64_t request_load_id)
 {

@@ -288,6 +288,7 @@ void ox_sync_set_remotes(struct ox_topic *t, const char *const *clusters, size_t
     }
     sync_watch(y);
     OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, s) {
+        coverage_forget_undone(y, s);
         s->sync.is_announced = false;
         if (s->consumers.count)
             subscription_used(s);

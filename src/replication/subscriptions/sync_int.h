@@ -205,6 +205,9 @@ struct coverage {
     struct coverage_run *runs;
     size_t count, cap;
 };
+// Has the next updates examine everything again, if the cursor has lost what earlier ones acknowledged, as in a restore.
+// Call it before consumers attach: delivery acknowledges markers, which would hide that loss.
+void coverage_forget_undone(const struct sync *y, struct ox_subscription *s);
 // Prepares to examine the entries after the mark-delete position. It skips those that an earlier update from the same
 // sender has examined and left unacknowledged, unless a seek has gone back over them since. Borrows `update`.
 void coverage_init(struct coverage *c, const struct sync *y, const struct ox_marker *update,
