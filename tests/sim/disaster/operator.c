@@ -286,10 +286,10 @@ static bool loss_is_of_rows(const struct model *m, const char *line)
 }
 
 // A site whose generation has not passed the backup looks the same as one that was restored with it.
-static bool loss_is_of_unchanged_site(const struct model *m, const char *line)
+static bool loss_is_of_unchanged_site(const struct run *run, const char *line)
 {
     static const char doubt[] = " is no newer than the metadata";
-    return m->partly_outdated &&
+    return run->model.partly_outdated && strstr(ox_str_get(&run->listed), doubt) &&
            (memmem(line, strcspn(line, "\n"), doubt, strlen(doubt)) || ox_starts_with(line, "lost: any topic"));
 }
 
@@ -307,7 +307,7 @@ static void restore_check_list(struct run *run)
 {
     for (const char *line = ox_str_get(&run->listed); *line; line = strchr(line, '\n') + 1)
         if (!exempt(EXEMPT_LISTED, run->model.may_lose || loss_is_of_deleted_topic(&run->model, line) ||
-                                       loss_is_of_rows(&run->model, line) || loss_is_of_unchanged_site(&run->model, line)))
+                                       loss_is_of_rows(&run->model, line) || loss_is_of_unchanged_site(run, line)))
             rig_violation(run->rig, "nothing was lost, but the restore says: %s", line);
 }
 
@@ -336,6 +336,7 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
         fprintf(stderr, "=== %s\n", ox_str_get(&b->trouble));
     ox_kv_fini(&request.older);
     restore_check_list(run);
+    run->model.partly_outdated &= b->trouble.len > 0;
     if (accept_loss)
         model_give_up(&run->model, lost, false);
     if (accept_loss && strstr(ox_str_get(&run->listed), "open transactions are aborted"))

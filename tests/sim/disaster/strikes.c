@@ -236,7 +236,7 @@ void strike_metadata(struct run *run)
     run_stop_brokers(run);
     struct ox_meta_memory_tree *current = ox_meta_memory_tree_new();
     ox_meta_memory_tree_copy(current, r->tree);
-    run->model.partly_outdated |=
+    run->model.partly_outdated =
         !backup_is_outdated(run) && generations_of(current).current > generations_of(run->saved_metadata).current;
     strike_rewind_metadata(run);
     run_start_brokers(run);
@@ -252,6 +252,7 @@ void strike_metadata(struct run *run)
         for (struct site *site = run->sites; site < run->sites + SITES; site++)
             site_forget_metadata(site, site->bucket ? site->replaced_count - 1 : 0);
         metadata_replace(run, current);
+        run->model.partly_outdated = false;
     } else {
         model_doubt_cursor(&run->model, NULL);
         run->must_restore = true;

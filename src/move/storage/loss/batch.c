@@ -3,14 +3,15 @@
 
 #include "move/storage/loss/loss_int.h"
 
-#define BATCH_ROUNDS 3 // an open ledger is read again once it is sealed, and once it is recovered
+#define BATCH_ROUNDS 3         // an open ledger is read again once it is sealed, and once it is recovered
+#define BATCH_RECHECKS_MAX 32U // at once
 
 struct batch {
     struct ox_seq seq;
     struct loss_search *search;
     char *log;
     struct loss_item *items;
-    size_t count, cap, at;
+    size_t count, cap, at, rechecked;
     struct ox_storage_call call;
     int tries, rounds;
 };
@@ -75,25 +76,31 @@ static ox_step batch_ask(struct ox_seq *s)
     return OX_WAIT(s, batch_answered);
 }
 
-// An earlier try may have taken effect, so its outcome stays BUSY.
+// If one ledger answers again, the others may be about to, so all of them stay. An earlier try may have taken effect,
+// so its outcome remains BUSY.
 static ox_step batch_rechecked(struct ox_seq *s)
 {
     struct batch *b = batch_of(s);
-    for (struct loss_item *item = b->items; item < b->items + b->count; item++)
-        if (item->due && item->recheck.op.err != OX_OK)
-            loss_item_conclude(item, b->tries > 0 ? OX_E_BUSY : item->recheck.op.err);
+    enum ox_err err = loss_search_goes_on(b->search) ? s->err : OX_E_CANCELED;
+    if (err == OX_OK && b->rechecked < b->count)
+        return OX_GOTO(s, batch_recheck);
+    b->rechecked = 0;
+    for (size_t i = 0; err != OX_OK && i < b->count; i++)
+        if (b->items[i].due)
+            loss_item_conclude(&b->items[i], b->tries > 0 ? OX_E_BUSY : err);
     return OX_GOTO(s, batch_ask);
 }
 
-// All at once, so that no result has to wait for more than one timeout.
 static ox_step batch_recheck(struct ox_seq *s)
 {
     struct batch *b = batch_of(s);
-    for (struct loss_item *item = b->items; item < b->items + b->count; item++) {
+    for (size_t running = 0; b->rechecked < b->count && running < BATCH_RECHECKS_MAX; b->rechecked++) {
+        struct loss_item *item = &b->items[b->rechecked];
         if (!item->due)
             continue;
         ox_seq_fork(s, &item->recheck.op, "storage.loss.recheck");
         loss_recheck_start(&item->recheck);
+        running++;
     }
     return OX_JOIN(s, batch_rechecked);
 }

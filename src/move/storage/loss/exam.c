@@ -47,8 +47,16 @@ static bool exam_recovery_was_refused(const struct loss_exam *e)
     return e->proof.recover && (loss_is_refusal(err) || (err == OX_E_BUCKET_UNAVAILABLE && !e->whole));
 }
 
+static bool exam_is_denial(enum ox_err err)
+{
+    return err == OX_E_CORRUPT || err == OX_E_NO_ENTRY;
+}
+
+// A read without an answer takes precedence, because it is the one that may succeed later.
 static void exam_note_failed_read(struct loss_exam *e)
 {
+    if (e->failure.kind == LOSS_FAILED_READ && exam_is_denial(e->seq.err))
+        return;
     e->failure.kind = LOSS_FAILED_READ;
     e->failure.entry = e->read.first;
 }
@@ -86,10 +94,9 @@ static ox_step exam_probed(struct ox_seq *s)
         ox_read_fini(&e->read);
         return OX_GOTO(s, exam_probe);
     }
-    bool denied = s->err == OX_E_CORRUPT || s->err == OX_E_NO_ENTRY;
     exam_note_failed_read(e);
     e->bad = e->read.first;
-    if (!denied && ++e->misses >= EXAM_MISSES_SILENT)
+    if (!exam_is_denial(s->err) && ++e->misses >= EXAM_MISSES_SILENT)
         e->span = OX_MIN(e->span, e->count) * 2;
     return OX_GOTO(s, exam_probe);
 }

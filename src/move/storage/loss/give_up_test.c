@@ -504,6 +504,18 @@ static void test_a_ledger_that_returns_while_the_next_is_read_is_kept(void **sta
     give_up(r, "default", true, 0, 0, 0);
 }
 
+// The other ledger may be failing only because its storage is still starting, or is overloaded.
+static void test_a_ledger_that_returns_keeps_the_others_of_its_log(void **state)
+{
+    struct rig *r = *state;
+    r->dead[0] = r->ledgers[0];
+    r->revives = r->ledgers[1];
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[1], 0);
+    give_up(r, "default", true, 2, 0, 2);
+    give_up(r, "default", true, 1, 0, 0);
+    assert_entries(r, "a b c d e g h i");
+}
+
 static void revive_with_owner(struct ox_timer *timer)
 {
     struct rig *r = CONTAINER_OF(timer, struct rig, timer);
@@ -941,6 +953,7 @@ int main(void)
         TEST(test_damage_after_the_recorded_end_of_a_ledger_blocks_no_release),
         TEST(test_a_skipped_ledger_leaves_its_cluster_when_it_is_given_up),
         TEST(test_a_ledger_that_returns_while_the_next_is_read_is_kept),
+        TEST(test_a_ledger_that_returns_keeps_the_others_of_its_log),
         TEST(test_a_ledger_that_returns_while_its_log_is_busy_is_kept),
         TEST(test_a_version_that_returns_while_its_schema_is_busy_is_kept),
         TEST(test_many_holes_take_no_readable_entry_with_them),

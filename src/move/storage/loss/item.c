@@ -220,13 +220,22 @@ static bool item_may_lose(struct loss_item *i)
     return false;
 }
 
+static ox_step item_lose_rechecked(struct ox_seq *s)
+{
+    struct loss_item *i = item_of(s);
+    if (s->err != OX_OK)
+        return item_lost(s);
+    return item_change(i, i->verdict.action == LOSS_COPY ? LOSS_CHANGE_DROP : LOSS_CHANGE_LOSE_SCHEMA, item_lost);
+}
+
 static ox_step item_lose(struct ox_seq *s)
 {
     struct loss_item *i = item_of(s);
-    if (i->verdict.action == LOSS_COPY)
-        return item_change(i, LOSS_CHANGE_DROP, item_lost);
-    if (i->loss.kind == OX_ML_KIND_SCHEMA)
-        return item_change(i, LOSS_CHANGE_LOSE_SCHEMA, item_lost);
+    if (i->verdict.action == LOSS_COPY || i->loss.kind == OX_ML_KIND_SCHEMA) {
+        ox_seq_bind(s, &i->recheck.op, "storage.loss.recheck");
+        loss_recheck_start(&i->recheck);
+        return OX_WAIT(s, item_lose_rechecked);
+    }
     i->due = true;
     i->loss.where = i->locations[0];
     i->loss.entries = i->exams[0].entries;

@@ -6,7 +6,7 @@
 
 // ---- exam.c: which entries of one location can be read
 
-// The last request of an exam that the storage could not serve.
+// A request of an exam that the storage could not serve.
 struct loss_failure {
     enum { LOSS_FAILED_NOTHING, LOSS_FAILED_OPEN, LOSS_FAILED_READ } kind;
     enum ox_open_mode mode; // in which the ledger was opened
