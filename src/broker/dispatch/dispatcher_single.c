@@ -36,12 +36,19 @@ static struct ox_shard *single_shard(const struct single *d)
 
 // ---- delivering
 
-// An entry waits if it is oversized, or until the transaction that has acknowledged it cumulatively ends.
+// True if the consumer would get the entry again, although a transaction may still commit its acknowledgement. A guest
+// does not wait, because there only the consumer's next transaction ends an acknowledgement that came too late.
+static bool single_awaits_txn(const struct single *d, struct ox_pos pos)
+{
+    return txn_acks_cover(single_sub(d), pos) && !single_shard(d)->owners.guest &&
+           (!d->active || ox_pos_cmp(pos, d->active->last_sent) > 0);
+}
+
 // Later entries wait too: they would be out of order, and a cumulative acknowledgement would include this one.
 static bool single_stops_at(const struct single *d, struct ox_pos pos)
 {
     const struct ox_subscription *s = single_sub(d);
-    return txn_acks_cover(s, pos) || (ox_pos_equal(pos, d->oversized) && !ox_cursor_is_deleted(s->cursor, pos));
+    return single_awaits_txn(d, pos) || (ox_pos_equal(pos, d->oversized) && !ox_cursor_is_deleted(s->cursor, pos));
 }
 
 // False if the entry has to wait for the converter, or is oversized.

@@ -281,6 +281,29 @@ static void test_a_new_consumer_waits_for_the_outcome_of_a_cumulative_ack(void *
     assert_string_equal(received(w), "4");
 }
 
+static void test_a_guest_does_not_wait_for_a_cumulative_ack(void **state)
+{
+    struct world *w = *state;
+    w->type = OX_SUB_EXCLUSIVE;
+    reconnect(w);
+    assert_int_equal(ack_upto(w, 1, 1, 0), OX_OK);
+    w->rig.shard.owners.guest = true;
+    assert_string_equal(reconnect(w), "0123");
+    w->rig.shard.owners.guest = false;
+}
+
+// After a transfer that was rolled back, the consumer still has its messages, but the cursor starts again.
+static void test_a_consumer_does_not_wait_at_entries_that_it_has(void **state)
+{
+    struct world *w = *state;
+    w->type = OX_SUB_EXCLUSIVE;
+    reconnect(w);
+    assert_int_equal(ack_upto(w, 1, 1, 0), OX_OK);
+    attach(w, &w->consumer, "c");
+    w->consumer.consumer->last_sent = w->at[2];
+    assert_string_equal(received(w), "3");
+}
+
 static void test_a_key_drains_once_a_transaction_holds_its_entries(void **state)
 {
     struct world *w = *state;
@@ -608,6 +631,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_transactions_and_plain_acks_share_a_batch, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_cumulative_ack_into_a_batch_survives_crashes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_new_consumer_waits_for_the_outcome_of_a_cumulative_ack, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_guest_does_not_wait_for_a_cumulative_ack, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_consumer_does_not_wait_at_entries_that_it_has, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_key_drains_once_a_transaction_holds_its_entries, setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_abort_redelivers_all_chunks_of_a_message, setup, teardown),
         cmocka_unit_test_setup_teardown(test_late_acks_are_refused_or_aborted_by_the_low_water_mark, setup, teardown),
