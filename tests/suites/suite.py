@@ -284,6 +284,7 @@ class Python(Suite):
     def __init__(self, plan, args):
         self.plan, self.work, self.source = plan, args.work / "python", args.source
         self.python = args.python
+        os.environ.pop("PYTEST_ADDOPTS", None)  # the soak's options would hide the tests' names
 
     def prepare(self):
         self.work.mkdir(parents=True, exist_ok=True)
@@ -437,6 +438,9 @@ def run(suite, plan, args):
         print(f"left out {number}: {why}")
     for name in wrong:
         print(f"unexpected: {name}")
+    if not count["PASS"] + count["FAIL"]:
+        print("unexpected: no test has run")
+        return 1
     return bool(wrong) or any(broker.unclean for broker in used)
 
 
