@@ -11,7 +11,8 @@
 struct scan {
     const struct ox_sim_bucket *bucket;
     struct stored_ledgers *found;
-    bool replaced; // the tree is no longer the metadata, so its rows are lost
+    bool replaced;  // the tree is no longer the metadata, so its rows are lost
+    bool went_back; // the tree is a backup that has not been restored yet
     struct scanned_journal {
         uint64_t id;
         struct bp_journal_node node;
@@ -166,7 +167,8 @@ static void scan_journal_node(void *ctx, const char *path, struct ox_buf value)
     struct scanned_journal *journal = OX_APPEND(scan->journals, scan->journal_count, scan->journal_cap);
     *journal = (struct scanned_journal){.id = strtoull(name, NULL, 16)};
     OX_ASSERT(bp_journal_node_decode(value, &journal->node) == OX_OK);
-    journal->committed = journal->node.head;
+    long long sealed = scan->went_back ? bucket_find_note(scan->bucket, name, "sealed") : -1; // outlives the node
+    journal->committed = (uint32_t)OX_MAX(sealed, (long long)journal->node.head);
     journal->trimmed = bucket_find_note(scan->bucket, name, "trimmed");
     if (!scan->replaced && !scan->found->needs_rows)
         scan->found->needs_rows = bp_journal_node_needs_rows(&journal->node) || bucket_shows_open_phase(scan->bucket, name);
@@ -205,6 +207,7 @@ static void scan_ledger_node(void *ctx, const char *path, struct ox_buf value)
 static void scan_tree(const struct site *s, const struct ox_meta_memory_tree *tree, struct stored_ledgers *ret)
 {
     struct scan scan = {.bucket = s->bucket, .found = ret, .replaced = tree != s->rig->tree};
+    scan.went_back = !scan.replaced && s->replaced_count > 0;
     if (!scan.replaced)
         ox_meta_memory_tree_visit_rows(tree, scan_row, &scan);
     ox_meta_memory_tree_visit(tree, scan_journal_node, &scan);
