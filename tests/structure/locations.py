@@ -17,6 +17,7 @@ EXEMPT = {
     "move/storage/switch/precheck.c": "it has created the test ledger itself",
     "move/storage/loss/deletes.c": "it asks a place whether it answers",
     "move/storage/loss/exam.c": "it reads a location that the read mode may block",
+    "move/storage/loss/recheck.c": "it repeats a request of exam.c",
     "move/storage/copy/proof.c": "it reads a location that the read mode may block",
 }
 
