@@ -22,6 +22,7 @@ import sys
 import tempfile
 import threading
 import time
+import zlib
 
 import kafka_brokers  # first: it extends the module path
 import golang
@@ -35,7 +36,7 @@ ROOT = HERE.parents[1]
 TRIES = 6
 SKIPPED = 77  # CTest's SKIP_RETURN_CODE
 PORTS = (6650, 8080)
-REFUSING_PORT = 29090
+REFUSING_PORT = 29090  # an edit in franz_go.json sends tests here
 
 
 class CannotRun(Exception):
@@ -130,9 +131,13 @@ class Go(Suite):
     def prepare(self):
         need("go")
         self.work.mkdir(parents=True, exist_ok=True)
-        self.binary = self.work / f"{self.folder.name}-{self.plan['version']}.test"
+        edits = self.plan.get("edits", [])
+        checksum = zlib.crc32(json.dumps(edits).encode())
+        self.binary = self.work / f"{self.folder.name}-{self.plan['version']}-{checksum:08x}.test"
         if not self.binary.exists():
-            self.download(f"{self.module}@{self.plan['version']}", self.source)
+            golang.download(f"{self.module}@{self.plan['version']}", self.source)
+            for edit in edits:
+                self.apply(edit)
             golang.go("test", "-c", "-vet=off", *golang.QUICK, *self.build_flags, "-o", self.binary, folder=self.folder)
         return self.names()
 
@@ -144,8 +149,13 @@ class Go(Suite):
         files = self.source / "integration-tests"
         return secured_broker.settings(files / "certs", files / "conf/.htpasswd", files / "tokens/secret.key")
 
-    def download(self, module, folder):
-        golang.download(module, folder)
+    def apply(self, edit):
+        """Replaces text in the package's test files. An edit that matches nothing fails the suite."""
+        paths = [path for path in self.folder.glob("*_test.go") if edit["old"] in path.read_text()]
+        if not paths:
+            sys.exit(f"no test file in {self.folder} contains the text to edit: {edit['old']}")
+        for path in paths:
+            path.write_text(path.read_text().replace(edit["old"], edit["new"]))
 
     def run(self, tests):
         """A test that takes the process down is a failure; the rest goes on in a new process."""
@@ -196,12 +206,6 @@ class FranzGo(Go):
     def __init__(self, plan, args):
         super().__init__(plan, args)
         self.records = plan["soak_records" if args.soak else "records"]
-
-    def download(self, module, folder):
-        """Some tests assume that nothing listens on port 1. They get a port that is reserved for them instead."""
-        super().download(module, folder)
-        for path in folder.glob("pkg/kgo/*_test.go"):
-            path.write_text(path.read_text().replace('"127.0.0.1:1"', f'"127.0.0.1:{REFUSING_PORT}"'))
 
     def broker(self, build):
         need_ports([REFUSING_PORT])
@@ -343,11 +347,15 @@ def outcomes(suite, tests, plan):
         if one[1] != "FAIL" or final or (known and not known.startswith("sometimes")):
             yield one
         else:
-            print(f"{one[0]} failed and will be tried again:\n{one[2][-1500:]}", flush=True)
+            print(f"{one[0]} failed and will be tried again:\n{one[2][-3000:]}", flush=True)
             (again if known else doubtful).append(one)
-    for name, how, output, seconds in doubtful:
-        if all(list(suite.run([name]))[-1][1] == "PASS" for _ in range(2)):
-            how = "PASS"
+    for name, *_ in doubtful:
+        for _ in range(2):
+            _, how, output, seconds = list(suite.run([name]))[-1]
+            if how != "PASS":
+                how = "FAIL"
+                break
+        else:
             print(f"{name} failed once and passed twice when tried again", flush=True)
         yield name, how, output, seconds
     for name, *_ in again:
