@@ -21,16 +21,16 @@ static void change_done(struct ox_seq *s)
     ox_schema_txn_fini(&c->txn);
 }
 
-// The last try may have taken effect, so the result stays BUSY.
+// An earlier try may have taken effect, so after one the result stays BUSY.
 static ox_step change_rechecked(struct ox_seq *s)
 {
-    return s->err == OX_OK ? OX_GOTO(s, change_try) : OX_FINISH(s, OX_E_BUSY);
+    return s->err == OX_OK ? OX_GOTO(s, change_try) : OX_FINISH(s, change_of(s)->tries > 0 ? OX_E_BUSY : s->err);
 }
 
 static ox_step change_recheck(struct ox_seq *s)
 {
     struct loss_change *c = change_of(s);
-    if (c->what == LOSS_CHANGE_PROMOTE)
+    if (!c->recheck)
         return OX_GOTO(s, change_try);
     ox_seq_bind(s, &c->recheck->op, "storage.loss.recheck");
     loss_recheck_start(c->recheck);
@@ -104,5 +104,5 @@ static ox_step change_try(struct ox_seq *s)
 void loss_change_start(struct loss_change *c)
 {
     c->store = storage_schema_store(c->st->factory);
-    ox_seq_start_op(&c->seq, c->st->p.loop, &c->op, "storage.loss.change", change_try, change_done);
+    ox_seq_start_op(&c->seq, c->st->p.loop, &c->op, "storage.loss.change", change_recheck, change_done);
 }

@@ -11,6 +11,7 @@
 
 #define LOG "public/default/persistent/t"
 #define SCHEMA "public/default/t"
+#define EXAM_OPENS 2 // of a ledger that does not open: for the proof, and to search for holes
 
 struct rig {
     struct team t;
@@ -23,6 +24,7 @@ struct rig {
     int64_t cut_short;         // a ledger whose reads fail once it has been opened twice
     int opens;                 // of that ledger
     int64_t revives;           // the dead bookies return when this ledger is opened
+    int failures_left;         // if set, they return after this many failed calls
     struct ox_timer timer;
     json_t *answer;
 };
@@ -39,6 +41,8 @@ static void on_place(struct cluster *c, enum ox_sim_place_call call, int64_t led
     for (size_t i = 0; i < OX_COUNT(r->dead) && call != OX_SIM_CALL_ID && (!r->only || r->only == c->calling); i++)
         if (ledger > 0 && ledger == r->dead[i])
             fault->err = r->failure ? r->failure : OX_E_BOOKIES_UNAVAILABLE;
+    if (fault->err != OX_OK && r->failures_left > 0 && --r->failures_left == 0)
+        memset(r->dead, 0, sizeof r->dead);
 }
 
 static void on_meta(struct cluster *c, bool write, const char *path, struct ox_meta_fault *fault)
@@ -516,6 +520,25 @@ static void test_a_ledger_that_returns_keeps_the_others_of_its_log(void **state)
     assert_entries(r, "a b c d e g h i");
 }
 
+// More ledgers are lost than are read again at once, and the last of them returns.
+static void test_every_ledger_of_a_long_list_is_read_again(void **state)
+{
+    struct rig *r = *state;
+    for (int i = 0; i < 40; i++) {
+        int64_t ledger = r->ml->last.ledger;
+        roll(r);
+        append_all(r, "x");
+        assert_true(ox_sim_store_lose(r->t.c.stores[0], ledger));
+    }
+    int64_t last = r->ml->last.ledger;
+    roll(r);
+    r->dead[0] = last;
+    r->failures_left = EXAM_OPENS;
+    give_up(r, "default", true, 41, 0, 41);
+    give_up(r, "default", true, 40, 0, 0);
+    assert_entries(r, "a b c d e f g x");
+}
+
 static void revive_with_owner(struct ox_timer *timer)
 {
     struct rig *r = CONTAINER_OF(timer, struct rig, timer);
@@ -552,6 +575,16 @@ static void test_a_version_that_returns_while_its_schema_is_busy_is_kept(void **
     give_up(r, "default", true, 1, 0, 1);
     r->dead[0] = ledger;
     give_up(r, "default", false, 1, 0, 0); // a version that was given up would not be listed again
+}
+
+static void test_a_version_that_returns_after_its_exam_is_kept(void **state)
+{
+    struct rig *r = *state;
+    int64_t ledger = r->dead[0] = add_schema(r);
+    r->failures_left = EXAM_OPENS;
+    give_up(r, "default", true, 1, 0, 1);
+    r->dead[0] = ledger;
+    give_up(r, "default", false, 1, 0, 0);
 }
 
 static void test_many_holes_take_no_readable_entry_with_them(void **state)
@@ -824,6 +857,48 @@ static void test_unregister_keeps_the_primary_of_a_loss_that_was_not_listed(void
     assert_entries(r, "a b c d e f g h i");
 }
 
+static void test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_is_read(void **state)
+{
+    struct rig *r = *state;
+    move_to_b(r);
+    broker_switch_done(r->t.leader, "default");
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 2);
+    r->dead[0] = r->ledgers[0];
+    r->failures_left = EXAM_OPENS;
+    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_E_CONFLICT);
+    assert_entries(r, "a b c d e f g h i");
+    assert_int_equal(number(r->answer, "promotedCount"), 0);
+    assert_true(json_is_false(json_object_get(lost_row(r, r->ledgers[0], "data"), "givenUp")));
+}
+
+// Puts the first ledger back into "b" when its log's metadata changes.
+static void return_at_promotion(struct cluster *c, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    struct rig *r = CONTAINER_OF(c, struct rig, t.c);
+    (void)fault;
+    if (!write || strcmp(path, "/managed-ledgers/" LOG) != 0)
+        return;
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv custom = {0};
+    ox_ml_owner(&r->t.owner->factory, LOG, NULL, &custom);
+    ox_sim_store_make(c->stores[1], r->ledgers[0], &custom, 5);
+    c->on_meta = on_meta;
+}
+
+static void test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_is_promoted(void **state)
+{
+    struct rig *r = *state;
+    move_to_b(r);
+    broker_switch_done(r->t.leader, "default");
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 2);
+    assert_true(ox_sim_store_lose(r->t.c.stores[1], r->ledgers[0]));
+    r->t.c.on_meta = return_at_promotion;
+    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_E_CONFLICT);
+    assert_int_equal(number(r->answer, "promotedCount"), 1);
+    assert_true(ox_sim_store_has(r->t.c.stores[1], r->ledgers[0]));
+    assert_true(json_is_false(json_object_get(lost_row(r, r->ledgers[0], "data"), "givenUp")));
+}
+
 static void test_unregister_keeps_a_copy_that_completes_a_damaged_primary(void **state)
 {
     struct rig *r = *state;
@@ -956,6 +1031,10 @@ int main(void)
         TEST(test_a_ledger_that_returns_keeps_the_others_of_its_log),
         TEST(test_a_ledger_that_returns_while_its_log_is_busy_is_kept),
         TEST(test_a_version_that_returns_while_its_schema_is_busy_is_kept),
+        TEST(test_a_version_that_returns_after_its_exam_is_kept),
+        TEST(test_every_ledger_of_a_long_list_is_read_again),
+        TEST(test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_is_read),
+        TEST(test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_is_promoted),
         TEST(test_many_holes_take_no_readable_entry_with_them),
         TEST(test_a_short_copy_keeps_its_entries),
         TEST(test_the_owner_copies_a_compacted_ledger_from_all_its_locations),

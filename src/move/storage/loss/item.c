@@ -179,13 +179,14 @@ void loss_item_conclude(struct loss_item *i, enum ox_err outcome)
 static ox_step item_change(struct loss_item *i, enum loss_change_kind what, ox_step_fn then)
 {
     size_t copy = i->verdict.at;
+    bool loses_nothing = i->verdict.action == LOSS_PROMOTE || i->verdict.action == LOSS_SPARE;
     i->change = (struct loss_change){.st = i->search->st,
                                      .what = what,
                                      .log = i->log,
                                      .kind = i->loss.kind,
                                      .primary = i->locations[0],
                                      .copy = i->locations[copy],
-                                     .recheck = &i->recheck,
+                                     .recheck = loses_nothing ? NULL : &i->recheck,
                                      .digest = i->digest ? i->digest : i->exams[copy].proof.scan.digest};
     ox_seq_bind(&i->seq, &i->change.op, "storage.loss.change");
     loss_change_start(&i->change);
@@ -220,22 +221,11 @@ static bool item_may_lose(struct loss_item *i)
     return false;
 }
 
-static ox_step item_lose_rechecked(struct ox_seq *s)
-{
-    struct loss_item *i = item_of(s);
-    if (s->err != OX_OK)
-        return item_lost(s);
-    return item_change(i, i->verdict.action == LOSS_COPY ? LOSS_CHANGE_DROP : LOSS_CHANGE_LOSE_SCHEMA, item_lost);
-}
-
 static ox_step item_lose(struct ox_seq *s)
 {
     struct loss_item *i = item_of(s);
-    if (i->verdict.action == LOSS_COPY || i->loss.kind == OX_ML_KIND_SCHEMA) {
-        ox_seq_bind(s, &i->recheck.op, "storage.loss.recheck");
-        loss_recheck_start(&i->recheck);
-        return OX_WAIT(s, item_lose_rechecked);
-    }
+    if (i->verdict.action == LOSS_COPY || i->loss.kind == OX_ML_KIND_SCHEMA)
+        return item_change(i, i->verdict.action == LOSS_COPY ? LOSS_CHANGE_DROP : LOSS_CHANGE_LOSE_SCHEMA, item_lost);
     i->due = true;
     i->loss.where = i->locations[0];
     i->loss.entries = i->exams[0].entries;
@@ -248,6 +238,8 @@ static ox_step item_lose(struct ox_seq *s)
 static ox_step item_dropped(struct ox_seq *s)
 {
     struct loss_item *i = item_of(s);
+    if (s->err == OX_E_EXISTS && i->change.recheck)
+        return item_lost(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         item_leave(i, "its copy could not be removed from the metadata", ox_err_text(s->err));
     return i->verdict.action == LOSS_LEDGER ? OX_GOTO(s, item_lose) : OX_FINISH(s, OX_OK);
@@ -257,6 +249,8 @@ static ox_step item_dropped(struct ox_seq *s)
 static ox_step item_promoted(struct ox_seq *s)
 {
     struct loss_item *i = item_of(s);
+    if (s->err == OX_E_EXISTS && i->change.recheck)
+        return item_lost(s);
     if (s->err != OX_OK) {
         item_leave(i, "its copy could not be made primary, so run the command again", ox_err_text(s->err));
         return OX_FINISH(s, OX_OK);
