@@ -104,6 +104,10 @@ def test_java_finds_ledgers_with_long_ids(java, ours, cluster_a):
     assert ledger in cluster_a.ledgers()
 
 
+def test_a_bookie_unpacks_its_libraries_in_its_own_directory(cluster_a):
+    assert len(list(cluster_a.bookies[0].directory.glob("tmp/librocksdbjni*"))) == 1
+
+
 def test_place_conforms(cluster_a):
     subprocess.run([PROGRAM, cluster_a.uri, "conformance"], timeout=600, check=True)
 

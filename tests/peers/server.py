@@ -2,6 +2,7 @@
 
 import functools
 import re
+import shutil
 import signal
 import subprocess
 import time
@@ -78,7 +79,12 @@ class Server(ABC):
 
     def java(self, *parts: str, in_tests: Sequence[str]) -> list[str]:
         """The start of the command line. Tests use the flags `in_tests` instead of the shipped ones."""
-        return jvm.command(*parts, shipped=self.shipped_jvm) if self.benchmark else [*jvm.command(*parts), *in_tests]
+        java = jvm.command(*parts, shipped=self.shipped_jvm) if self.benchmark else [*jvm.command(*parts), *in_tests]
+        # A JVM that is killed leaves the libraries that it has unpacked, about 12 MB for a bookie.
+        temporary = self.directory / "tmp"
+        shutil.rmtree(temporary, ignore_errors=True)
+        temporary.mkdir()
+        return [*java, f"-Djava.io.tmpdir={temporary}"]
 
     def launch(self) -> Self:
         """Starts the process without waiting. The kernel kills it if the calling thread ends first."""
