@@ -63,7 +63,8 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
         break;
     case LOSS_ENDS_UNKNOWN:
         ox_str_adds(
-            line, "any topic may therefore lack messages; Kafka offsets jump ahead, and open transactions are aborted");
+            line,
+            "any topic may therefore lack messages; Kafka offsets jump ahead, and open transactions cannot commit");
         break;
     case LOSS_IN_BUCKET: ox_str_addf(line, "%s in storage %s: %s", l->finding->key, cluster, l->finding->value); break;
     case LOSS_RECORD_UNUSABLE:

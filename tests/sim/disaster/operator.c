@@ -339,7 +339,7 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
     run->model.partly_outdated &= b->trouble.len > 0;
     if (accept_loss)
         model_give_up(&run->model, lost, false);
-    if (accept_loss && strstr(ox_str_get(&run->listed), "open transactions are aborted"))
+    if (accept_loss && strstr(ox_str_get(&run->listed), "open transactions cannot commit"))
         model_doubt_transactions(&run->model);
     for (size_t i = 0; i < SITES; i++)
         if (b->trouble.len == 0 && run->sites[i].state == SITE_UP && run->model.holdings.registered[i])
