@@ -3,7 +3,6 @@
 from pathlib import Path
 from typing import TypeVar
 
-import jvm
 import shipped
 from kafka_server import Kafka, tool
 from peers import Peers
@@ -49,7 +48,7 @@ class OldKafka(Kafka):
         self.settings |= {"broker.id": 0, "listeners": f"PLAINTEXT://{self.address}", "zookeeper.connect": zookeeper}
 
     def command(self, settings_file: str) -> list[str]:
-        return [*jvm.command(self.part), "-Xmx384m", "kafka.Kafka", settings_file]
+        return [*self.java(self.part, in_tests=["-Xmx384m"]), "kafka.Kafka", settings_file]
 
 
 class NewKafka(Kafka):
@@ -61,7 +60,7 @@ class NewKafka(Kafka):
         if not (self.directory / "data").exists():
             cluster_id = f"kafka{self.port:016}A"
             tool("storage", "format", "--cluster-id", cluster_id, "--config", settings_file, part=self.part)
-        return [*jvm.command(self.part), "-Xmx384m", "kafka.Kafka", settings_file]
+        return [*self.java(self.part, in_tests=["-Xmx384m"]), "kafka.Kafka", settings_file]
 
 
 class MirrorMaker(Server):
