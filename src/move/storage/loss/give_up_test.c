@@ -891,12 +891,57 @@ static void test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_
     move_to_b(r);
     broker_switch_done(r->t.leader, "default");
     ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 2);
-    assert_true(ox_sim_store_lose(r->t.c.stores[1], r->ledgers[0]));
+    for (size_t i = 0; i < OX_COUNT(r->ledgers); i++)
+        assert_true(ox_sim_store_lose(r->t.c.stores[1], r->ledgers[i]));
     r->t.c.on_meta = return_at_promotion;
     assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_E_CONFLICT);
-    assert_int_equal(number(r->answer, "promotedCount"), 1);
+    assert_int_equal(number(r->answer, "promotedCount"), 3);
     assert_true(ox_sim_store_has(r->t.c.stores[1], r->ledgers[0]));
     assert_true(json_is_false(json_object_get(lost_row(r, r->ledgers[0], "data"), "givenUp")));
+}
+
+// The ledger after it can still be read in "b", so the command ends before it has given up anything.
+static void test_unregister_forgets_no_primary_before_its_loss_is_recorded(void **state)
+{
+    struct rig *r = *state;
+    move_to_b(r);
+    broker_switch_done(r->t.leader, "default");
+    ox_sim_store_damage(r->t.c.stores[1], r->ledgers[0], 0);
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 2);
+    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_E_CONFLICT);
+    assert_entries(r, "a b c d e f g h i");
+}
+
+static void kill_primary_of_damaged_copy(struct rig *r)
+{
+    move_to_b(r);
+    broker_switch_done(r->t.leader, "default");
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 2);
+    kill_store(r, 1);
+}
+
+static void test_unregister_replaces_a_dead_primary_with_its_damaged_copy(void **state)
+{
+    struct rig *r = *state;
+    kill_primary_of_damaged_copy(r);
+    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_OK);
+    assert_true(json_is_true(json_object_get(lost_row(r, r->ledgers[0], "data"), "givenUp")));
+    crash_all(r);
+    assert_entries(r, "a b d e f g h i");
+}
+
+// An unregistration that ends right after it has recorded the loss leaves the same state as this give-up.
+static void test_unregister_says_how_to_forget_the_former_primary_of_a_damaged_copy(void **state)
+{
+    struct rig *r = *state;
+    kill_primary_of_damaged_copy(r);
+    give_up(r, "b", true, 1, 3, 0);
+    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_E_CONFLICT);
+    const json_t *left = json_array_get(json_object_get(r->answer, "left"), 0);
+    assert_non_null(strstr(json_string_value(json_object_get(left, "reason")), "`give-up b --whole-ledgers`"));
+    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true, .whole_ledgers = true}, ox_storage_give_up), OX_OK);
+    assert_err(broker_unregister(r->t.leader, "b"), OX_OK);
+    assert_entries(r, "a b d e f g h i");
 }
 
 static void test_unregister_keeps_a_copy_that_completes_a_damaged_primary(void **state)
@@ -1035,6 +1080,9 @@ int main(void)
         TEST(test_every_ledger_of_a_long_list_is_read_again),
         TEST(test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_is_read),
         TEST(test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_is_promoted),
+        TEST(test_unregister_forgets_no_primary_before_its_loss_is_recorded),
+        TEST(test_unregister_replaces_a_dead_primary_with_its_damaged_copy),
+        TEST(test_unregister_says_how_to_forget_the_former_primary_of_a_damaged_copy),
         TEST(test_many_holes_take_no_readable_entry_with_them),
         TEST(test_a_short_copy_keeps_its_entries),
         TEST(test_the_owner_copies_a_compacted_ledger_from_all_its_locations),

@@ -172,6 +172,11 @@ void loss_item_conclude(struct loss_item *i, enum ox_err outcome)
         item_list_loss(i, outcome == OX_OK);
     else if (outcome == OX_OK)
         item_list_promotion(i);
+    bool was_replaced = i->verdict.action == LOSS_LEDGER && i->verdict.at > 0 && !i->promotes_next;
+    if (outcome == OX_OK && was_replaced) {
+        i->verdict.action = LOSS_SPARE;
+        i->wanted = true;
+    }
 }
 
 // ---- acting
@@ -238,14 +243,19 @@ static ox_step item_lose(struct ox_seq *s)
 static ox_step item_dropped(struct ox_seq *s)
 {
     struct loss_item *i = item_of(s);
-    if (s->err == OX_E_EXISTS && i->change.recheck)
-        return item_lost(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         item_leave(i, "its copy could not be removed from the metadata", ox_err_text(s->err));
-    return i->verdict.action == LOSS_LEDGER ? OX_GOTO(s, item_lose) : OX_FINISH(s, OX_OK);
+    return OX_FINISH(s, OX_OK);
 }
 
-// The former primary is a copy now. It is kept in case its cluster returns, unless that is being released.
+// The copy has no entry that the log still needs. It is kept in case its cluster returns, unless that is being released.
+static ox_step item_drop_spare(struct ox_seq *s)
+{
+    struct loss_item *i = item_of(s);
+    return i->search->drop_spares ? item_change(i, LOSS_CHANGE_DROP, item_dropped) : OX_FINISH(s, OX_OK);
+}
+
+// The former primary is a copy now. It may have what a damaged primary lacks, so it stays until that loss is recorded.
 static ox_step item_promoted(struct ox_seq *s)
 {
     struct loss_item *i = item_of(s);
@@ -259,7 +269,7 @@ static ox_step item_promoted(struct ox_seq *s)
     struct ox_location former = i->locations[0];
     i->locations[0] = i->locations[i->verdict.at];
     i->locations[i->verdict.at] = former;
-    return i->search->drop_spares ? item_change(i, LOSS_CHANGE_DROP, item_dropped) : OX_GOTO(s, item_dropped);
+    return i->verdict.action == LOSS_LEDGER ? OX_GOTO(s, item_lose) : OX_GOTO(s, item_drop_spare);
 }
 
 // A release needs every primary elsewhere to be readable, so dropping this copy would lose entries and release nothing.
@@ -280,7 +290,7 @@ static ox_step item_act(struct ox_seq *s)
     enum loss_action action = i->verdict.action;
     search->spares += action == LOSS_SPARE;
     if (action == LOSS_SPARE)
-        return search->drop_spares ? item_change(i, LOSS_CHANGE_DROP, item_dropped) : OX_FINISH(s, OX_OK);
+        return OX_GOTO(s, item_drop_spare);
     if (action == LOSS_UNDECIDED) {
         item_leave(i, "it has a copy that may be intact; bring that cluster back, or give it up first",
                    i->exams[i->verdict.at].proof.why);
@@ -496,6 +506,10 @@ static void item_done(struct ox_seq *s)
 
 void loss_item_start(struct loss_item *i)
 {
+    if (i->verdict.action == LOSS_SPARE) { // the round before has recorded the loss of a former primary
+        ox_seq_start_op(&i->seq, i->search->st->p.loop, &i->op, "storage.loss.item", item_drop_spare, item_done);
+        return;
+    }
     item_forget(i);
     i->due = false;
     i->examined = 0;

@@ -97,7 +97,7 @@ struct loss_item {
     struct loss_recheck recheck; // result if `due`: ready to be started
     bool due;                    // result
     bool promotes_next; // result if `due`: a short copy becomes primary in another round, once its end is given up
-    bool wanted;        // for the batch, true at first: it is to be examined in this round
+    bool wanted;        // for the batch, true at first: it is to be started in this round
     // Private.
     struct ox_seq seq;
     char *cursor, *digest;
@@ -117,7 +117,8 @@ struct loss_item {
 void loss_item_init(struct loss_item *i, struct loss_search *s, const char *log, const struct ox_ml_found *f, size_t subject);
 // Examines it, and lists or changes what is needed, except for a loss that is `due`. op must be initialised.
 void loss_item_start(struct loss_item *i);
-// Lists a loss that was due, with the outcome of giving it up.
+// Lists a loss that was due, with the outcome of giving it up. If that makes a former primary a spare, the item is
+// `wanted` again, and its next start only drops that.
 void loss_item_conclude(struct loss_item *i, enum ox_err outcome);
 // Prepares another loss_item_start for a ledger that its owner has sealed or recovered since.
 void loss_item_reopen(struct loss_item *i);
