@@ -421,6 +421,27 @@ static void test_a_refused_restore_keeps_other_metadata_off_the_bucket(void **st
     scenario_end(s);
 }
 
+// The broker fails reads without asking the bucket until its next probe succeeds.
+static void test_give_up_notices_a_bucket_that_has_just_returned(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(false);
+    start(s);
+    switch_to_bucket(s);
+    struct traffic *traffic = traffic_start(s->rig, 1, 20 * OX_MS, NULL);
+    rig_run(s->rig, 2 * OX_SEC);
+    traffic_finish(traffic);
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"default\"}", ""));
+    await_answer(s, "bookie-clusters/status", "\"DONE\"");
+    for (uint64_t delay_ns = 0; delay_ns < 4 * OX_SEC; delay_ns += 400 * OX_MS) { // between two probes, and during one
+        ox_sim_bucket_faults(s->rig->bucket)->silent = true;
+        assert_true(scenario_ask(s, "POST", "bookie-clusters/give-up/cloud", "{}", "\"givenUp\":false"));
+        rig_run(s->rig, delay_ns);
+        ox_sim_bucket_heal(s->rig->bucket);
+        assert_true(scenario_ask(s, "POST", "bookie-clusters/give-up/cloud?acceptLoss=true", "{}", "\"lostCount\":0"));
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -433,6 +454,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_restore_lists_a_lost_object),
         cmocka_unit_test(test_entries_that_were_written_again_elsewhere_are_restored_once),
         cmocka_unit_test(test_give_up_leaves_a_bucket_alone_that_is_only_refused),
+        cmocka_unit_test(test_give_up_notices_a_bucket_that_has_just_returned),
         cmocka_unit_test(test_give_up_takes_a_refusal_for_no_loss),
         cmocka_unit_test(test_a_restore_recovers_a_bucket_that_the_backup_lacks),
         cmocka_unit_test(test_a_restore_follows_ledgers_that_have_been_in_the_bucket),

@@ -53,6 +53,8 @@ static ox_step batch_answered(struct ox_seq *s)
             loss_item_reopen(item);
         else
             loss_item_conclude(item, outcome == OX_E_NOT_FOUND && b->tries > 0 ? OX_OK : outcome);
+        if (outcome == OX_E_NOT_FOUND) // a probable success is enough to list a loss, but not to drop a former primary
+            item->wanted = false;
     }
     b->at = 0;
     b->tries = 0;

@@ -926,6 +926,8 @@ static void test_unregister_replaces_a_dead_primary_with_its_damaged_copy(void *
     kill_primary_of_damaged_copy(r);
     assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_OK);
     assert_true(json_is_true(json_object_get(lost_row(r, r->ledgers[0], "data"), "givenUp")));
+    const char *cause = json_string_value(json_object_get(lost_row(r, r->ledgers[0], "data"), "cause"));
+    assert_non_null(strstr(cause, "in storage default cannot be read at entry 2"));
     crash_all(r);
     assert_entries(r, "a b d e f g h i");
 }

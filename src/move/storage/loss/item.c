@@ -90,7 +90,9 @@ static json_t *item_cause(const struct loss_item *i)
     bool snapshots = slash && ox_ml_is_snapshots(slash + 1) && i->loss.kind != OX_ML_KIND_SCHEMA && i->subject == 0;
     const char *doubt = item_is_mismatched(i) ? "it may be intact, but its storage does not match the metadata: "
                                               : "it may be intact, but the bucket refuses this broker: ";
-    return json_sprintf("%s%s%s", item_is_refused(i) ? doubt : "", why, snapshots ? "; " OX_SNAPSHOTS_LOSS : "");
+    const char *of_copy = i->verdict.at != i->subject ? i->exams[i->verdict.at].proof.why : "";
+    return json_sprintf("%s%s%s%s%s", item_is_refused(i) ? doubt : "", why, *of_copy ? "; its copy is damaged: " : "",
+                        of_copy, snapshots ? "; " OX_SNAPSHOTS_LOSS : "");
 }
 
 static json_t *item_ranges_json(const struct ox_gaps *ranges)

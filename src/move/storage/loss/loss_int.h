@@ -29,8 +29,9 @@ struct loss_search {
     struct ox_op close;
     struct ox_place_give_up objects;
     struct data_walk walk;
-    json_t *listed;    // the index of how.ledgers
-    uint64_t reserved; // rows of `lost` that are taken or promised
+    json_t *listed;     // the index of how.ledgers
+    uint64_t waited_ns; // for the place to notice that its storage has returned
+    uint64_t reserved;  // rows of `lost` that are taken or promised
 };
 // Starts it; op must be initialised.
 void loss_search_start(struct loss_search *s);

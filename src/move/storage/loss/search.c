@@ -1,6 +1,9 @@
 // search.c - one pass over the ledgers of a place: opens the place if it can, walks the metadata, and runs the batches.
 #include "move/storage/loss/loss_int.h"
 
+#define RETURN_NS (5 * OX_SEC) // longer than a bucket's failed probe and the pause after it
+#define RETURN_POLL_NS (250 * OX_MS)
+
 static struct loss_search *search_of(struct ox_seq *q)
 {
     return CONTAINER_OF(q, struct loss_search, seq);
@@ -192,13 +195,30 @@ static ox_step search_opened(struct ox_seq *q)
     return OX_WAIT(q, search_objects);
 }
 
+// A bucket that is down fails reads without sending them, until a probe succeeds. Such a failure is evidence only once
+// a probe has been sent after the start of the pass.
+static ox_step search_await_return(struct ox_seq *q)
+{
+    struct loss_search *s = search_of(q);
+    struct ox_place *place = ox_router_place(s->st->p.router, s->place);
+    struct ox_capacity capacity = {0};
+    if (s->st->stopping)
+        return OX_FINISH(q, OX_E_SHUTDOWN);
+    if (place)
+        ox_place_capacity(place, &capacity);
+    if (!capacity.unreachable || s->waited_ns >= RETURN_NS)
+        return OX_GOTO(q, search_objects);
+    s->waited_ns += RETURN_POLL_NS;
+    return OX_SLEEP(q, RETURN_POLL_NS, search_await_return);
+}
+
 // That the place was closed some time ago is no evidence: it may be back, or an operator may have closed it.
 static ox_step search_open(struct ox_seq *q)
 {
     struct loss_search *s = search_of(q);
     const struct storage_place *p = storage_place_find(s->st, search_name(s));
     if (!p || ox_router_place(s->st->p.router, s->place))
-        return OX_GOTO(q, search_objects);
+        return s->how.accept_loss ? OX_GOTO(q, search_await_return) : OX_GOTO(q, search_objects);
     ox_seq_bind(q, &s->opening.op, "storage.loss.open");
     storage_opening_start(&s->st->p, &s->opening, p->name, p->uri, p->identity);
     return OX_WAIT(q, search_opened);

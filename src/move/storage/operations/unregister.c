@@ -242,7 +242,7 @@ static ox_step leave_deletes(struct ox_seq *s)
                             "data away (move-data) and let cleanup delete the copies; %s",
                             l->name, (unsigned long long)l->ledgers, (unsigned long long)l->cursors,
                             (unsigned long long)l->copies, l->example,
-                            l->search.how.accept_loss ? "what can still be read is never given up"
+                            l->search.how.accept_loss ? "a ledger that can be read whole is never given up"
                                                       : "if it is gone for good, use --accept-loss");
     if (l->poll.op.err != OX_OK)
         return leave_refuse(s, OX_E_CONFLICT, "%s", l->poll.why);
