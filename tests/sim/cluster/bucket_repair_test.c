@@ -440,6 +440,7 @@ static void test_give_up_notices_a_bucket_that_has_just_returned(void **state)
         ox_sim_bucket_heal(s->rig->bucket);
         assert_true(scenario_ask(s, "POST", "bookie-clusters/give-up/cloud?acceptLoss=true", "{}", "\"lostCount\":0"));
     }
+    scenario_end(s);
 }
 
 int main(int argc, char **argv)
