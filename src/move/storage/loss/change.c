@@ -30,7 +30,7 @@ static ox_step change_rechecked(struct ox_seq *s)
 static ox_step change_recheck(struct ox_seq *s)
 {
     struct loss_change *c = change_of(s);
-    if (!c->recheck)
+    if (!c->loses && (c->tries == 0 || c->what == LOSS_CHANGE_PROMOTE))
         return OX_GOTO(s, change_try);
     ox_seq_bind(s, &c->recheck->op, "storage.loss.recheck");
     loss_recheck_start(c->recheck);

@@ -912,6 +912,29 @@ static void test_unregister_forgets_no_primary_before_its_loss_is_recorded(void 
     assert_entries(r, "a b c d e f g h i");
 }
 
+static void refuse_locator_once(struct cluster *c, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    if (write && strcmp(path, "/schemas/" SCHEMA) == 0) {
+        fault->outcome = OX_META_FAIL_UNKNOWN;
+        c->on_meta = on_meta;
+    }
+}
+
+static void test_unregister_reads_a_spare_again_before_it_retries_the_drop(void **state)
+{
+    struct rig *r = *state;
+    int64_t ledger = add_schema(r);
+    move_to_b(r);
+    for (size_t i = 0; i < OX_COUNT(r->ledgers); i++)
+        assert_true(ox_sim_store_lose(r->t.c.stores[0], r->ledgers[i]));
+    r->dead[0] = ledger;
+    r->failures_left = EXAM_OPENS;
+    r->t.c.on_meta = refuse_locator_once;
+    assert_err(broker_unregister(r->t.leader, "default"), OX_E_CONFLICT);
+    assert_non_null(strstr(ox_str_get(&r->t.leader->trouble), "its copy could not be removed"));
+    assert_true(ox_sim_store_has(r->t.c.stores[0], ledger));
+}
+
 static void kill_primary_of_damaged_copy(struct rig *r)
 {
     move_to_b(r);
@@ -1085,6 +1108,7 @@ int main(void)
         TEST(test_unregister_forgets_no_primary_before_its_loss_is_recorded),
         TEST(test_unregister_replaces_a_dead_primary_with_its_damaged_copy),
         TEST(test_unregister_says_how_to_forget_the_former_primary_of_a_damaged_copy),
+        TEST(test_unregister_reads_a_spare_again_before_it_retries_the_drop),
         TEST(test_many_holes_take_no_readable_entry_with_them),
         TEST(test_a_short_copy_keeps_its_entries),
         TEST(test_the_owner_copies_a_compacted_ledger_from_all_its_locations),

@@ -186,14 +186,14 @@ void loss_item_conclude(struct loss_item *i, enum ox_err outcome)
 static ox_step item_change(struct loss_item *i, enum loss_change_kind what, ox_step_fn then)
 {
     size_t copy = i->verdict.at;
-    bool loses_nothing = i->verdict.action == LOSS_PROMOTE || i->verdict.action == LOSS_SPARE;
     i->change = (struct loss_change){.st = i->search->st,
                                      .what = what,
                                      .log = i->log,
                                      .kind = i->loss.kind,
                                      .primary = i->locations[0],
                                      .copy = i->locations[copy],
-                                     .recheck = loses_nothing ? NULL : &i->recheck,
+                                     .loses = i->verdict.action != LOSS_PROMOTE && i->verdict.action != LOSS_SPARE,
+                                     .recheck = &i->recheck,
                                      .digest = i->digest ? i->digest : i->exams[copy].proof.scan.digest};
     ox_seq_bind(&i->seq, &i->change.op, "storage.loss.change");
     loss_change_start(&i->change);
@@ -261,7 +261,7 @@ static ox_step item_drop_spare(struct ox_seq *s)
 static ox_step item_promoted(struct ox_seq *s)
 {
     struct loss_item *i = item_of(s);
-    if (s->err == OX_E_EXISTS && i->change.recheck)
+    if (s->err == OX_E_EXISTS && i->change.loses)
         return item_lost(s);
     if (s->err != OX_OK) {
         item_leave(i, "its copy could not be made primary, so run the command again", ox_err_text(s->err));

@@ -76,7 +76,8 @@ struct loss_change {
     enum ox_ml_kind kind;             // in
     struct ox_location primary, copy; // in
     const char *digest;               // in, borrowed until done: to promote
-    struct loss_recheck *recheck; // in: must pass before each try, or its error is returned; NULL if nothing is lost
+    bool loses;                       // in: it belongs to an accepted loss
+    struct loss_recheck *recheck;     // in: must pass before each try of a loss, and each retry of a drop
     // Private.
     struct ox_seq seq;
     struct ox_storage_call call;
