@@ -16,7 +16,7 @@ endif()
 
 add_library(ox_strict INTERFACE)
 target_compile_options(ox_strict INTERFACE
-    -Wall -Wextra -Wshadow -Wconversion -Wswitch-enum -Wmissing-prototypes -Wvla -Werror)
+    -Wall -Wextra -Wshadow -Wconversion -Wswitch-enum -Wmissing-prototypes -Wvla $<$<BOOL:${OX_WERROR}>:-Werror>)
 
 if(OX_UNIT_TESTS AND NOT OX_FUZZ) # mold links the several hundred test programs much faster
     include(CheckLinkerFlag)
