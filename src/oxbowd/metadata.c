@@ -3,10 +3,10 @@
 
 #include <string.h>
 
+#include "metastore/url/metadata_url.h"
 #include "oxbowd/cluster.h"
 #include "oxbowd/cluster/connect.h"
 #include "oxbowd/cluster/metadata_copy.h"
-#include "oxbowd/config/metadata_url.h"
 
 static void metadata_set_url(struct oxbowd *b, const char *url)
 {

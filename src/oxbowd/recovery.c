@@ -1,8 +1,8 @@
 // recovery.c - runs attempts until one succeeds or refuses, and tells the operator where that stands.
 #include "oxbowd/recovery.h"
 
+#include "metastore/url/metadata_url.h"
 #include "oxbowd/broker.h"
-#include "oxbowd/config/metadata_url.h"
 
 #define RECOVERY_PAUSE_FIRST_NS (250 * OX_MS)
 #define RECOVERY_PAUSE_MAX_NS (5 * OX_SEC)

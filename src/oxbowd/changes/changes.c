@@ -2,9 +2,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "metastore/url/metadata_url.h"
 #include "move/storage/storage.h"
 #include "oxbowd/changes/changes_int.h"
-#include "oxbowd/config/metadata_url.h"
 
 // ---- for the jobs
 

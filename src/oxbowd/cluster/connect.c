@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "metastore/postgres/postgres.h"
+#include "metastore/url/metadata_url.h"
 #include "metastore/zookeeper/zookeeper.h"
-#include "oxbowd/config/metadata_url.h"
 
 static void connect_zookeeper(struct ox_op *op, const struct metadata_connect *c, struct ox_meta **ret)
 {

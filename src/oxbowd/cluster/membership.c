@@ -6,8 +6,8 @@
 #include "base/encoding/json.h"
 #include "base/mem.h"
 #include "base/sets/search.h"
+#include "metastore/url/metadata_url.h"
 #include "move/ownership/guest.h"
-#include "oxbowd/config/metadata_url.h"
 #include "oxbowd/network/network.h"
 
 #define CLUSTERS_PATH "/admin/clusters"

@@ -15,10 +15,10 @@
 #include "io/posix/posix.h"
 #include "metastore/copy.h"
 #include "metastore/settle.h"
+#include "metastore/url/metadata_url.h"
 #include "move/storage/storage.h"
 #include "oxbowd/cluster/connect.h"
 #include "oxbowd/cluster/staging.h"
-#include "oxbowd/config/metadata_url.h"
 #include "oxbowd/storage/fast_writes.h"
 #include "oxbowd/storage/store_settings.h"
 

@@ -7,7 +7,7 @@
 #include "base/encoding/properties.h"
 #include "base/text.h"
 #include "io/posix/secret.h"
-#include "oxbowd/config/metadata_url.h"
+#include "metastore/url/metadata_url.h"
 #include "oxbowd/config/openid.h"
 
 #define PROVIDER_CLASS "org.apache.pulsar.broker.authentication.AuthenticationProvider"

@@ -13,8 +13,8 @@
 #include "base/encoding/properties.h"
 #include "base/log/redact.h"
 #include "base/mem.h"
+#include "metastore/url/metadata_url.h"
 #include "oxbowd/config/kafka_keys.h"
-#include "oxbowd/config/metadata_url.h"
 
 #define TYPO_DISTANCE 3U // a name within this many edits of a key is taken for a typo
 #define NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ._-"

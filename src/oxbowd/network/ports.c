@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "oxbowd/config/metadata_url.h"
+#include "metastore/url/metadata_url.h"
 #include "oxbowd/network/network.h"
 
 static const struct {

@@ -6,8 +6,8 @@
 
 #include "base/encoding/crc32c.h"
 #include "base/mem.h"
+#include "metastore/url/metadata_url.h"
 #include "move/metadata/record.h"
-#include "oxbowd/config/metadata_url.h"
 #include "oxbowd/safety/generation.h"
 
 #define HOME_FILE "cluster"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "oxbowd/config/metadata_url.h"
+#include "metastore/url/metadata_url.h"
 #include "oxbowd/safety/storage_names.h"
 
 #define OWNER_TICK_NS OX_SEC // all storages follow a change of ledgers or storages this soon

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "oxbowd/config/metadata_url.h"
+#include "metastore/url/metadata_url.h"
 #include "oxbowd/settings/kafka.h"
 #include "oxbowd/storage/opener.h"
 #include "oxbowd/storage/store_settings.h"

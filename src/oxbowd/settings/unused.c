@@ -5,8 +5,8 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "metastore/url/metadata_url.h"
 #include "move/storage/storage.h"
-#include "oxbowd/config/metadata_url.h"
 #include "oxbowd/network/network.h"
 
 struct dependency {

@@ -3,7 +3,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "oxbowd/config/metadata_url.h"
+#include "metastore/url/metadata_url.h"
 
 #define MIB (UINT64_C(1024) * 1024)
 

@@ -2,8 +2,8 @@
 //
 // The registry decides which storages a broker uses. A copy of production's metadata therefore leads to production's
 // bucket, whatever the copy's storageUrl says, and that setting is the only sign that the operator meant another one.
-#ifndef OXBOWD_SAFETY_STORAGE_URL_H
-#define OXBOWD_SAFETY_STORAGE_URL_H
+#ifndef OXBOWD_STORAGE_STORAGE_URL_H
+#define OXBOWD_STORAGE_STORAGE_URL_H
 
 #include "oxbowd/storage/opener.h"
 

@@ -1,5 +1,5 @@
 // storage_url.c - reads the registry and, if the addresses differ, the identity of the configured bucket.
-#include "oxbowd/safety/storage_url.h"
+#include "oxbowd/storage/storage_url.h"
 
 #include <string.h>
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "oxbowd/config/metadata_url.h"
+#include "metastore/url/metadata_url.h"
 
 static void test_metadata_url_names_its_kind(void **state)
 {

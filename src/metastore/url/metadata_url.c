@@ -1,5 +1,5 @@
 // metadata_url.c - tells the kinds of metadata store apart.
-#include "oxbowd/config/metadata_url.h"
+#include "metastore/url/metadata_url.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 // metadata_url.h - what the URL of a metadata store says, without any I/O.
-#ifndef OXBOWD_CONFIG_METADATA_URL_H
-#define OXBOWD_CONFIG_METADATA_URL_H
+#ifndef OX_METASTORE_URL_METADATA_URL_H
+#define OX_METASTORE_URL_METADATA_URL_H
 
 #include "base/str.h"
 

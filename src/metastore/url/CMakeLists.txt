@@ -1,0 +1,3 @@
+ox_module(NAME metastore/url LEVEL 3
+    USES base metastore/postgres metastore/zookeeper
+    FOLDERS .)
