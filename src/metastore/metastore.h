@@ -23,7 +23,7 @@ struct ox_rows_call;
 enum ox_meta_flags {
     OX_META_EPHEMERAL = 1,  // lives as long as the session; has no children
     OX_META_SEQUENTIAL = 2, // ten decimal digits, rising per parent, are appended to the path
-    // The stores ignore these two. They are for a put whose path does not show if its loss matters (oxbowd/changes).
+    // The stores ignore these two. They are for a put whose path does not show if its loss matters (recovery/changes).
     OX_META_ADMINISTRATIVE = 4, // a user has asked for this change
     OX_META_ROUTINE = 8,        // the broker would work it out again
 };

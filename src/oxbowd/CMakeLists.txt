@@ -1,13 +1,12 @@
 ox_module(NAME oxbowd LEVEL 9
-    USES base io io/posix io/tls client metastore metastore/postgres metastore/url metastore/zookeeper client/http auth bucket bucket/s3 ledger ledger/bookkeeper ledger/bucket ledger/store wire wire/kafka wire/records mledger schema broker move/metadata move/ownership move/ownership/balance move/storage replication transactions pulsar kafka/log kafka kafka/registry admin
-    FOLDERS config network storage settings changes safety restore cluster .
+    USES base io io/posix io/tls client metastore metastore/postgres metastore/url metastore/zookeeper client/http auth bucket bucket/s3 ledger ledger/bookkeeper ledger/bucket ledger/store wire wire/kafka wire/records mledger schema broker move/metadata move/ownership move/ownership/balance move/storage replication transactions pulsar kafka/log kafka kafka/registry recovery admin
+    FOLDERS config network storage settings cluster .
     TEST_USES sim sim/place
     TEST_SOURCES ../mledger/fixture.c ../ledger/store/table_memory.c
     PACKAGES jansson
     MAIN main.c OUTPUT oxbowd)
 ox_generate(ox_oxbowd SCRIPT tools/confgen.py INPUT spec/config.json OUTPUTS config_keys.h config_keys.c DEPENDS spec/pulsar_keys.json)
 ox_fuzz(NAME config SOURCE config/config_fuzz.c USES oxbowd)
-ox_fuzz(NAME home SOURCE safety/home_fuzz.c USES oxbowd)
 set_target_properties(oxbowd PROPERTIES ENABLE_EXPORTS ON) # a crash report names functions, also of a stripped program
 
 # The settings as files for people: an annotated oxbowd.conf, oxbowd.conf(5).

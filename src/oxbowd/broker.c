@@ -16,13 +16,13 @@
 #include "oxbowd/config/auth.h"
 #include "oxbowd/follow.h"
 #include "oxbowd/presence.h"
-#include "oxbowd/safety/first_start.h"
 #include "oxbowd/settings/settings.h"
 #include "oxbowd/settings/unused.h"
 #include "oxbowd/storage/address.h"
 #include "oxbowd/storage/storage_url.h"
 #include "oxbowd/storage/store_settings.h"
 #include "oxbowd/web.h"
+#include "recovery/safety/first_start.h"
 #include "transactions/transactions.h"
 
 #define SWEEP_AGAIN_NS (30 * OX_SEC)  // after a sweep that a store has cut short

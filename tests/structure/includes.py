@@ -10,7 +10,7 @@ LIBRARIES = {
     "zookeeper/": {"metastore/zookeeper"},
     "libpq-fe.h": {"metastore/postgres"},
     "curl/": {"oxbowctl", "io/posix"},
-    "jansson.h": {"base", "auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "kafka/log", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
+    "jansson.h": {"base", "auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "kafka/log", "kafka", "recovery", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
     "expat.h": {"bucket/s3"},
     "apr_": {"auth"},  # the hashes of htpasswd
     "pcre2.h": {"auth", "broker", "schema/formats"},  # rules for certificate subjects; patterns of topic and property names

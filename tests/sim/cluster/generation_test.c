@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "oxbowd/restore/restore.h"
+#include "recovery/restore/restore.h"
 #include "scenario.h"
 
 #define TOPIC "persistent/" RIG_NS "/kept"

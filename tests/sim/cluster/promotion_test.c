@@ -10,8 +10,8 @@
 
 #include "base/text.h"
 #include "client/http/call.h"
-#include "oxbowd/restore/restore.h"
 #include "records.h"
+#include "recovery/restore/restore.h"
 #include "scenario.h"
 
 #define PROMOTIONS 5U

@@ -1,0 +1,302 @@
+// record.c - classifies writes, and builds, reads and expires records.
+#include "recovery/changes/record.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/encoding/base64.h"
+#include "base/mem.h"
+#include "broker/format/partitions_node.h"
+
+#define LOGS_PATH "/managed-ledgers"
+#define LOG_DEPTH 5u // /managed-ledgers/TENANT/NAMESPACE/persistent/TOPIC
+#define PARTITIONS_PATH "/admin/partitioned-topics"
+#define RECORD_SHARED_BYTES_MAX (256u << 10)
+#define RECORDS_KEPT_MAX 1000 // of one series
+#define RECORD_KEPT_MS (UINT64_C(7) * 24 * 3600 * 1000)
+
+// ---- which writes count
+
+enum change_kind {
+    CHANGE_ROUTINE,     // brokers or a restore work it out again
+    CHANGE_EMPTY_TOPIC, // can be repeated, and need not wait: a restore finds the topic once it has a message
+    CHANGE_CREATION,    // can be repeated
+    CHANGE_DECISION,    // its loss needs a person
+};
+
+// Every path outside these trees is administrative, unless edit_classify says otherwise.
+static const char *const routine_trees[] = {
+    CHANGES_PATH,
+    "/counters",
+    "/loadbalance/brokers",
+    "/loadbalance/bundle-data",
+    "/loadbalance/extension",
+    "/namespace",
+    "/oxbow/buckets",
+    "/oxbow/clocks",
+    "/oxbow/copies",
+    "/oxbow/deletes",
+    "/oxbow/generation",
+    "/oxbow/kafka/snapshots",
+    "/oxbow/load",
+    "/oxbow/moves",
+    "/oxbow/node-ids",
+    "/oxbow/places",
+    "/oxbow/restored",
+    "/oxbow/restoring",
+    "/oxbow/schema-registry",
+    "/oxbow/schemas",
+    "/oxbow/storage-urls",
+    "/oxbow/stores",
+    "/oxbow/topic-policies", // only a signal: the policies are messages, which the bucket has
+};
+
+static bool path_is_in(const char *path, const char *tree)
+{
+    size_t len = strlen(tree);
+    return strncmp(path, tree, len) == 0 && (path[len] == '/' || !path[len]);
+}
+
+static bool path_is_routine(const char *path, const char *storage_root)
+{
+    for (size_t i = 0; i < OX_COUNT(routine_trees); i++)
+        if (path_is_in(path, routine_trees[i]))
+            return true;
+    const char *rest = path_is_in(path, storage_root) ? path + strlen(storage_root) : "";
+    return path_is_in(rest, "/acks") || path_is_in(rest, "/orchestrator") || path_is_in(rest, "/status");
+}
+
+static enum change_kind edit_classify_log(const struct ox_meta_edit *e)
+{
+    unsigned depth = 0;
+    for (const char *at = e->path; *at; at++)
+        depth += *at == '/';
+    const char *cursor = depth > LOG_DEPTH ? strrchr(e->path, '/') + 1 : "";
+    if (depth < LOG_DEPTH || strcmp(cursor, "__compaction") == 0 || strcmp(cursor, "pulsar.dedup") == 0)
+        return CHANGE_ROUTINE;
+    if (e->kind == OX_META_DELETE || e->purpose == OX_META_ADMINISTRATIVE)
+        return CHANGE_DECISION;
+    if (e->expected != OX_META_ABSENT)
+        return CHANGE_ROUTINE;
+    return e->value.len > 0 ? CHANGE_CREATION : CHANGE_EMPTY_TOPIC;
+}
+
+static enum change_kind edit_classify(const struct ox_meta_edit *e, const char *storage_root)
+{
+    if (e->kind == OX_META_CHECK || (e->flags & OX_META_EPHEMERAL) || e->purpose == OX_META_ROUTINE)
+        return CHANGE_ROUTINE;
+    if (path_is_in(e->path, LOGS_PATH))
+        return edit_classify_log(e);
+    if (path_is_in(e->path, PARTITIONS_PATH) && e->expected == OX_META_ABSENT)
+        return CHANGE_CREATION;
+    if (path_is_in(e->path, "/schemas") && e->kind == OX_META_PUT) // a restore finds the versions in their ledgers
+        return CHANGE_ROUTINE;
+    return path_is_routine(e->path, storage_root) ? CHANGE_ROUTINE : CHANGE_DECISION;
+}
+
+static json_t *change_new(const struct ox_meta_edit *e, enum change_kind kind)
+{
+    const char *verb = e->kind == OX_META_DELETE ? "deleted" : e->expected == OX_META_ABSENT ? "created" : "changed";
+    json_t *change = json_pack("{s:s, s:o}", "verb", verb, "path", ox_json_string(e->path));
+    if (kind != CHANGE_DECISION) {
+        struct ox_str value = {0};
+        ox_base64_encode(&value, e->value.data, e->value.len);
+        json_object_set_new(change, "value", json_string(ox_str_get(&value)));
+        ox_str_fini(&value);
+    }
+    return change;
+}
+
+bool record_add_changes(json_t *changes, const struct ox_meta_request *write, const char *storage_root)
+{
+    // Ownership is routine, also where the split of a bundle rewrites the namespace's policies with it.
+    for (size_t i = 0; i < write->edit_count; i++)
+        if (write->edits[i].kind != OX_META_CHECK && path_is_in(write->edits[i].path, "/service_unit_state"))
+            return false;
+    bool waits = false;
+    for (size_t i = 0; i < write->edit_count; i++) {
+        enum change_kind kind = edit_classify(&write->edits[i], storage_root);
+        if (kind != CHANGE_ROUTINE)
+            json_array_append_new(changes, change_new(&write->edits[i], kind));
+        waits |= kind == CHANGE_CREATION || kind == CHANGE_DECISION;
+    }
+    return waits;
+}
+
+// ---- records
+
+json_t *record_new(const json_t *previous, json_int_t number, json_t *changes)
+{
+    json_t *all = json_array();
+    OX_JSON_EACH(changes, change)
+        json_object_set_new(change, "number", json_integer(number));
+    json_array_extend(all, json_object_get(previous, "changes"));
+    json_array_extend(all, changes);
+    return json_pack("{s:I, s:o}", "last", number, "changes", all);
+}
+
+json_t *record_dup_bounded(json_t *record)
+{
+    if (!record || json_dumpb(record, NULL, 0, JSON_COMPACT) <= RECORD_SHARED_BYTES_MAX)
+        return json_incref(record);
+    return json_pack("{s:I}", "last", record_last(record));
+}
+
+json_int_t record_last(const json_t *record)
+{
+    return ox_json_int(record, "last");
+}
+
+bool record_only_creates_topics(const json_t *record)
+{
+    const json_t *changes = json_object_get(record, "changes");
+    OX_JSON_EACH(changes, change) {
+        const char *value = ox_json_text(change, "value");
+        if (!value || (*value && !path_is_in(ox_json_text_or(change, "path", ""), PARTITIONS_PATH)))
+            return false;
+    }
+    return changes != NULL;
+}
+
+static const char *name_after(const char *name, const char *prefix)
+{
+    return strncmp(name, prefix, strlen(prefix)) == 0 ? name + strlen(prefix) : NULL;
+}
+
+json_int_t record_parse_name(const char *name, char ret_series[SERIES_BYTES])
+{
+    const char *series = name_after(name, "record-");
+    int64_t last = 0;
+    if (!series || strspn(series, "0123456789abcdef") != SERIES_BYTES - 1 || series[SERIES_BYTES - 1] != '-' ||
+        ox_parse_i64(series + SERIES_BYTES, 1, INT64_MAX, &last) != OX_OK)
+        return 0;
+    memcpy(ret_series, series, SERIES_BYTES - 1);
+    ret_series[SERIES_BYTES - 1] = '\0';
+    return last;
+}
+
+void series_raise(json_t *numbers, const char *series, json_int_t number)
+{
+    if (number > ox_json_int(numbers, series))
+        json_object_set_new(numbers, series, json_integer(number));
+}
+
+// ---- after a loss
+
+void records_list_lost(const json_t *records, json_int_t receipt, json_int_t last, json_t *changes)
+{
+    json_auto_t *named = json_object();
+    OX_JSON_EACH(records, record) {
+        OX_JSON_EACH(json_object_get(record, "changes"), change) {
+            json_int_t number = ox_json_int(change, "number");
+            if (number <= receipt || number > last)
+                continue;
+            OX_CLEANUP(ox_free_ptr)
+            char *key = ox_asprintf("%lld", number);
+            json_object_set_new(named, key, json_null());
+            json_array_append(changes, change);
+        }
+    }
+    if ((json_int_t)json_object_size(named) < last - receipt)
+        json_array_append_new(changes, json_object());
+}
+
+void records_describe(const json_t *changes, struct ox_str *lines)
+{
+    json_auto_t *seen = json_object();
+    OX_JSON_EACH(changes, change) {
+        if (records_allow_repeat(changes, change))
+            continue;
+        const char *path = ox_json_text(change, "path");
+        OX_CLEANUP(ox_free_ptr)
+        char *line = path ? ox_asprintf("%s was %s\n", path, ox_json_text_or(change, "verb", "changed"))
+                          : ox_strdup("there were changes whose names the bucket does not have\n");
+        if (!json_object_get(seen, line))
+            ox_str_adds(lines, line);
+        json_object_set_new(seen, line, json_null());
+    }
+}
+
+bool records_allow_repeat(const json_t *changes, const json_t *change)
+{
+    const char *path = ox_json_text(change, "path");
+    if (!path || !ox_json_text(change, "value"))
+        return false;
+    OX_JSON_EACH(changes, other) {
+        const char *node = ox_json_text(other, "path");
+        if (!node || (path_is_in(path, node) && ox_json_text_is(other, "verb", "deleted")))
+            return false;
+    }
+    return true;
+}
+
+// A restore creates a partitioned topic's node from the ledgers, without its configs and its empty partitions.
+static bool record_merge_partitions(struct ox_buf created, struct ox_buf present, struct ox_buf *ret)
+{
+    json_auto_t *from = ox_json_parse(created), *node = ox_json_parse(present);
+    const char *id = ox_json_text(json_object_get(node, "properties"), OX_PARTITION_ID_PROPERTY);
+    bool is_another = id && !ox_json_text_is(json_object_get(from, "properties"), OX_PARTITION_ID_PROPERTY, id);
+    if (!json_is_object(from) || !json_is_object(node) || is_another)
+        return false;
+    json_int_t count = OX_MAX(ox_json_int(from, "partitions"), ox_json_int(node, "partitions"));
+    json_object_update_missing(json_object_get(node, "properties"), json_object_get(from, "properties"));
+    json_object_update_missing(node, from);
+    json_object_set_new(node, "partitions", json_integer(count));
+    *ret = ox_json_encode(node, 0);
+    return true;
+}
+
+bool record_repeat(const json_t *change, const struct ox_buf *present, struct ox_buf *ret)
+{
+    const char *path = ox_json_text_or(change, "path", ""), *text = ox_json_text(change, "value");
+    bool partitioned = path_is_in(path, PARTITIONS_PATH);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str value = {0};
+    if (!text || !(partitioned || path_is_in(path, LOGS_PATH)) || !ox_base64_decode(&value, text, strlen(text)))
+        return false;
+    if (present)
+        return partitioned && record_merge_partitions(ox_buf_static(ox_str_get(&value), value.len), *present, ret);
+    *ret = ox_buf_copy(ox_str_get(&value), value.len);
+    return true;
+}
+
+// ---- listings
+
+void records_list_expired(const struct ox_kv *listing, uint64_t now_ms, struct ox_kv *expired)
+{
+    json_auto_t *newest = json_object();
+    char series[SERIES_BYTES] = "";
+    for (size_t i = 0; i < listing->count; i++)
+        series_raise(newest, series, record_parse_name(listing->pairs[i].key, series));
+    for (size_t i = 0; i < listing->count; i++) {
+        const char *name = listing->pairs[i].key;
+        json_int_t last = record_parse_name(name, series), later = last ? ox_json_int(newest, series) - last : 0;
+        bool old = strtoull(listing->pairs[i].value, NULL, 10) + RECORD_KEPT_MS < now_ms;
+        bool marker = name_after(name, MARKER_CLEARED) || name_after(name, MARKER_PRESENT);
+        if (later >= RECORDS_KEPT_MAX || (old && (later > 0 || marker)))
+            ox_kv_add(expired, name, "");
+    }
+}
+
+static bool process_is_cleared(const struct ox_kv *listing, const struct ox_kv *heard_ms, const char *process)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *marker = ox_asprintf(MARKER_CLEARED "%s", process);
+    return !ox_kv_find(heard_ms, process) || ox_kv_find(listing, marker);
+}
+
+// A witness has learnt of every deferred change until it lost the metadata. If it reached the bucket after that and the
+// process did not, then the process was dead, and has made no further change.
+bool records_are_complete(const struct ox_kv *listing, const struct ox_kv *heard_ms, const char *process)
+{
+    if (process_is_cleared(listing, heard_ms, process))
+        return true;
+    uint64_t last_heard_ms = strtoull(ox_kv_find(heard_ms, process), NULL, 10);
+    for (size_t i = 0; i < listing->count; i++) {
+        const char *witness = name_after(listing->pairs[i].key, MARKER_PRESENT);
+        if (witness && strtoull(listing->pairs[i].value, NULL, 10) >= last_heard_ms &&
+            process_is_cleared(listing, heard_ms, witness))
+            return true;
+    }
+    return false;
+}

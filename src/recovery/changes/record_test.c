@@ -1,0 +1,142 @@
+// record_test.c - what counts as a change, what is reported after a loss, what is pruned, and who can be ruled out.
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/mem.h"
+#include "recovery/changes/record.h"
+
+#define LOG "/managed-ledgers/a/b/persistent/t"
+#define SERIES_A "record-000000000000000a-"
+#define SERIES_B "record-000000000000000b-"
+
+static json_t *changes_of_put(const char *path, int64_t expected, int purpose)
+{
+    struct ox_meta_edit edit = {
+        .kind = OX_META_PUT, .path = ox_strdup(path), .value = ox_buf_static("x", 1), .expected = expected, .purpose = purpose};
+    json_t *changes = json_array();
+    bool waits = record_add_changes(changes, &(struct ox_meta_request){.edits = &edit, .edit_count = 1}, "/storage");
+    assert_int_equal(waits, json_array_size(changes));
+    ox_free(edit.path);
+    return changes;
+}
+
+static void test_record_counts_unknown_paths_and_keeps_no_secret(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *path;
+        int64_t expected;
+        int purpose;
+        bool counts, has_value;
+    } cases[] = {
+        {"/oxbow/load/broker", 1, 0, false, false},
+        {"/oxbow/load-limits", 1, 0, true, false},
+        {"/oxbow/kafka-access/user", OX_META_ABSENT, 0, true, false},
+        {"/oxbow/mirrors/m", 1, 0, true, false},
+        {"/oxbow/mirrors/m", 1, OX_META_ROUTINE, false, false},
+        {"/storage/switch-target", 1, 0, true, false},
+        {"/storage/orchestrator/1/header", 1, 0, false, false},
+        {LOG, 1, 0, false, false},
+        {LOG, 1, OX_META_ADMINISTRATIVE, true, false},
+        {LOG "/sub", OX_META_ABSENT, 0, true, true},
+        {LOG "/__compaction", OX_META_ABSENT, 0, false, false},
+    };
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        json_auto_t *changes = changes_of_put(cases[i].path, cases[i].expected, cases[i].purpose);
+        assert_int_equal(json_array_size(changes), cases[i].counts);
+        assert_int_equal(ox_json_text(json_array_get(changes, 0), "value") != NULL, cases[i].has_value);
+    }
+}
+
+static void assert_lost(const json_t *records, json_int_t receipt, const char *expected)
+{
+    json_auto_t *lost = json_array();
+    struct ox_str lines = {0};
+    records_list_lost(records, receipt, 3, lost);
+    records_describe(lost, &lines);
+    assert_string_equal(ox_str_get(&lines), expected);
+    ox_str_fini(&lines);
+}
+
+static void test_record_names_what_follows_the_receipt_and_notices_pruned_batches(void **state)
+{
+    (void)state;
+    json_auto_t *setting = changes_of_put("/admin/x", 1, 0), *creation = changes_of_put(LOG "/s", OX_META_ABSENT, 0);
+    json_auto_t *second = record_new(NULL, 2, setting);
+    json_auto_t *merged = json_pack("[O, o]", second, record_new(second, 3, creation));
+    json_auto_t *pruned = json_pack("[o]", record_new(NULL, 3, creation));
+    assert_lost(merged, 2, "");
+    assert_lost(merged, 1, "/admin/x was changed\n");
+    assert_lost(pruned, 1, LOG "/s was created\nthere were changes whose names the bucket does not have\n");
+}
+
+static void test_record_repeats_no_subscription_over_an_existing_one(void **state)
+{
+    (void)state;
+    json_auto_t *changes = changes_of_put(LOG "/s", OX_META_ABSENT, 0);
+    struct ox_buf value = {0};
+    assert_true(record_repeat(json_array_get(changes, 0), NULL, &value));
+    assert_true(ox_buf_equal(value, ox_buf_static("x", 1)));
+    assert_false(record_repeat(json_array_get(changes, 0), &value, &value));
+    ox_buf_unref(&value);
+}
+
+static void test_record_repeats_a_creation_unless_it_may_have_been_deleted(void **state)
+{
+    (void)state;
+    json_auto_t *lost = changes_of_put(LOG "/s", OX_META_ABSENT, 0);
+    const json_t *creation = json_array_get(lost, 0);
+    json_array_append_new(lost, json_pack("{s:s, s:s}", "verb", "deleted", "path", LOG "2"));
+    assert_true(records_allow_repeat(lost, creation));
+    json_array_set_new(lost, 1, json_pack("{s:s, s:s}", "verb", "deleted", "path", LOG));
+    assert_false(records_allow_repeat(lost, creation));
+    json_array_set_new(lost, 1, json_object());
+    assert_false(records_allow_repeat(lost, creation));
+}
+
+static void test_record_newest_of_each_series_never_expires(void **state)
+{
+    (void)state;
+    static const char *const names[] = {SERIES_A "1", SERIES_A "1001", SERIES_A "2", SERIES_B "1", "unknown"};
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv listing = {0}, soon = {0}, later = {0};
+    for (size_t i = 0; i < OX_COUNT(names); i++)
+        ox_kv_add(&listing, names[i], "1000");
+    records_list_expired(&listing, 2000, &soon);
+    records_list_expired(&listing, UINT64_MAX, &later);
+    assert_true(soon.count == 1 && ox_kv_find(&soon, SERIES_A "1"));
+    assert_true(later.count == 2 && ox_kv_find(&later, SERIES_A "1") && ox_kv_find(&later, SERIES_A "2"));
+}
+
+static void test_record_witness_must_be_cleared_and_outlive_the_process(void **state)
+{
+    (void)state;
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv listing = {0}, heard = {0};
+    ox_kv_set(&heard, "dead", "100");
+    ox_kv_set(&heard, "witness", "100");
+    ox_kv_set(&listing, MARKER_PRESENT "witness", "105");
+    assert_false(records_are_complete(&listing, &heard, "dead"));
+    ox_kv_set(&listing, MARKER_CLEARED "witness", "200");
+    assert_true(records_are_complete(&listing, &heard, "dead"));
+    ox_kv_set(&heard, "dead", "110");
+    assert_false(records_are_complete(&listing, &heard, "dead"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_record_counts_unknown_paths_and_keeps_no_secret),
+        cmocka_unit_test(test_record_names_what_follows_the_receipt_and_notices_pruned_batches),
+        cmocka_unit_test(test_record_repeats_no_subscription_over_an_existing_one),
+        cmocka_unit_test(test_record_repeats_a_creation_unless_it_may_have_been_deleted),
+        cmocka_unit_test(test_record_newest_of_each_series_never_expires),
+        cmocka_unit_test(test_record_witness_must_be_cleared_and_outlive_the_process),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

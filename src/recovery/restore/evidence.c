@@ -1,0 +1,154 @@
+// evidence.c - the containers of the evidence.
+#include "recovery/restore/evidence.h"
+
+#include <string.h>
+
+#include "base/sets/search.h"
+#include "broker/model/internal_topic.h"
+#include "schema/store/locator.h"
+
+static struct node *nodes_find_item(const struct nodes *all, const char *cursor)
+{
+    for (size_t i = 0; i < all->count; i++)
+        if (cursor && all->items[i].cursor ? strcmp(cursor, all->items[i].cursor) == 0 : cursor == all->items[i].cursor)
+            return &all->items[i];
+    return NULL;
+}
+
+void nodes_set(struct nodes *all, const char *cursor, struct ox_buf give_value)
+{
+    struct node *n = nodes_find_item(all, cursor);
+    if (!n) {
+        n = OX_APPEND(all->items, all->count, all->cap);
+        *n = (struct node){.cursor = cursor ? ox_strdup(cursor) : NULL};
+    }
+    ox_buf_unref(&n->value);
+    n->value = give_value;
+}
+
+const struct ox_buf *nodes_find(const struct nodes *all, const char *cursor)
+{
+    const struct node *n = nodes_find_item(all, cursor);
+    return n ? &n->value : NULL;
+}
+
+void nodes_fini(struct nodes *all)
+{
+    for (size_t i = 0; i < all->count; i++) {
+        ox_free(all->items[i].cursor);
+        ox_buf_unref(&all->items[i].value);
+    }
+    ox_free(all->items);
+    *all = (struct nodes){0};
+}
+
+size_t holder_seek(const struct holder *h, int64_t id)
+{
+    return OX_LOWER_BOUND(i, h->count, h->ledgers[i].where.id < id);
+}
+
+const char *holder_log(const struct holder *h)
+{
+    OX_ASSERT(!h->schema);
+    return h->path + strlen(LOGS_ROOT);
+}
+
+static bool holder_name_is(const struct holder *h, bool (*test)(const struct ox_topic_name *name))
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name = {0};
+    return ox_topic_name_from_storage(&name, holder_log(h)) == OX_OK && test(&name);
+}
+
+bool holder_is_internal(const struct holder *h)
+{
+    return holder_name_is(h, ox_topic_name_is_internal) || ox_ml_is_hosted(holder_log(h));
+}
+
+bool holder_is_state_log(const struct holder *h)
+{
+    return holder_name_is(h, ox_topic_name_is_state_log);
+}
+
+static void holder_free(struct holder *h)
+{
+    for (size_t i = 0; i < h->count; i++) {
+        ox_free(h->ledgers[i].label);
+        ox_gaps_fini(&h->ledgers[i].holes);
+        ox_buf_unref(&h->ledgers[i].last_entry);
+    }
+    nodes_fini(&h->stored);
+    ox_free(h->ledgers);
+    ox_free(h->path);
+    ox_free(h);
+}
+
+struct holder *evidence_get(struct evidence *e, const char *name, bool schema)
+{
+    char *path = ox_asprintf("%s%s", schema ? OX_SCHEMAS_ROOT "/" : LOGS_ROOT, name);
+    struct ox_map_node *found = ox_map_find_str(&e->holders, path);
+    if (found) {
+        ox_free(path);
+        return CONTAINER_OF(found, struct holder, by_path);
+    }
+    struct holder *h = ox_malloc(sizeof *h);
+    h->path = path;
+    h->schema = schema;
+    ox_map_put_str(&e->holders, &h->by_path, h->path);
+    return h;
+}
+
+bool evidence_look_up(const struct evidence *e, const struct holder *h, const char *place, int64_t physical,
+                      const struct held **ret)
+{
+    uint32_t index = 0;
+    *ret = NULL;
+    if ((place && ox_router_find(e->factory->router, place, &index) != OX_OK) || !e->storages[index].listed)
+        return false;
+    size_t low = holder_seek(h, physical); // nearly always, the logical id is the physical one
+    for (size_t i = 0; i < h->count; i++) {
+        const struct held *l = &h->ledgers[(low + i) % h->count];
+        if (l->where.place == index && l->where.physical == physical) {
+            *ret = l->state == HELD_GONE ? NULL : l;
+            return true;
+        }
+    }
+    return !ox_ranges_has(&e->storages[index].unclear, physical);
+}
+
+// True if a location lacks entries, and another one has them all. For example, a ledger has moved to the cold tier after
+// the backup, and its delete has left the chunk of an interrupted repack behind.
+static bool held_is_replaced(const struct holder *h, const struct held *l)
+{
+    if (h->schema || l->kind == OX_ML_KIND_CURSOR || !l->closed || l->holes.count == 0)
+        return false;
+    for (size_t i = holder_seek(h, l->where.id); i < h->count && h->ledgers[i].where.id == l->where.id; i++) {
+        const struct held *other = &h->ledgers[i];
+        bool is_intact = other->ours && other->closed && other->state == HELD_ANSWERS && other->holes.count == 0;
+        if (is_intact && !other->awaits_consent && !other->has_intent && other->kind == l->kind && other->entries >= l->entries)
+            return true;
+    }
+    return false;
+}
+
+void evidence_find_replaced(const struct evidence *e, uint32_t place, struct ox_ranges *ids)
+{
+    OX_MAP_EACH_OF(&e->holders, const struct holder, by_path, h)
+        for (size_t i = 0; i < h->count; i++)
+            if (h->ledgers[i].where.place == place && held_is_replaced(h, &h->ledgers[i]))
+                ox_ranges_add(ids, h->ledgers[i].where.physical, h->ledgers[i].where.physical);
+}
+
+void evidence_clear(struct evidence *e)
+{
+    OX_MAP_EACH_OF(&e->holders, struct holder, by_path, h) {
+        ox_map_remove(&e->holders, &h->by_path);
+        holder_free(h);
+    }
+    for (uint32_t i = 0; e->storages && i < e->factory->router->count; i++) {
+        ox_ranges_fini(&e->storages[i].unclear);
+        ox_place_rebuild_fini(&e->storages[i].rebuild);
+        ox_free(e->storages[i].rows.ledgers);
+    }
+    ox_free_ptr(&e->storages);
+}

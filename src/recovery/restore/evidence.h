@@ -1,0 +1,114 @@
+// evidence.h - everything that a restore has read before it decides: the storages' ledgers, and the backup's nodes.
+#ifndef OX_RECOVERY_RESTORE_EVIDENCE_H
+#define OX_RECOVERY_RESTORE_EVIDENCE_H
+
+#include "ledger/bucket/rebuild.h"
+#include "mledger/format/chain.h"
+#include "mledger/format/hosted_name.h"
+#include "mledger/places.h"
+
+#define LOGS_ROOT "/managed-ledgers/"
+
+enum held_state {
+    HELD_ANSWERS, // it is closed, and every read has succeeded, except in its `holes`
+    HELD_SILENT,  // it could not be read or recovered, which does not show that anything is lost
+    HELD_GONE,    // none of its entries is left, or it is an unfinished copy
+};
+
+// One location of a ledger, as its storage holds it.
+struct held {
+    struct ox_location where; // for a copy, `id` is that of its source
+    enum ox_ml_kind kind;
+    enum held_state state;
+    struct ox_gaps holes; // the entries that are known to be missing or damaged
+    int64_t entries;      // final once it is closed
+    uint64_t bytes;
+    struct ox_chain_link link;
+    int64_t first_offset;     // Kafka's, of its first entry; -1: unknown
+    int64_t end_offset;       // likewise, the offset after its last entry, or after a compacted ledger's horizon
+    struct ox_pos horizon;    // of a compacted ledger
+    char *label;              // a cursor's encoded name, OX_SCHEMA_VERSION_KEY, OX_TOPIC_ID_KEY, OX_HOST_KEY or NULL
+    struct ox_buf last_entry; // of a cursor ledger; empty if it could not be read
+    bool ours;                // it carries this instance's id
+    bool copy, closed;
+    bool finished;       // of a compacted ledger: its compaction is known to have written all of it
+    bool has_intent;     // the metadata plans to delete it
+    bool is_short;       // its last entries may have been in rows that are lost
+    bool awaits_consent; // it counts as closed, but its storage keeps it open until that loss is accepted
+    bool may_be_new;     // it may have got entries after the backup
+};
+
+// The node of a topic, a schema or a cursor.
+struct node {
+    char *cursor; // the encoded name; NULL for a topic or schema
+    struct ox_buf value;
+};
+// Zeroed memory is an empty list.
+struct nodes {
+    struct node *items;
+    size_t count, cap;
+};
+// Sets a node's value. The name is copied, and a new one goes to the end.
+void nodes_set(struct nodes *all, const char *cursor, struct ox_buf give_value);
+// A node's value, borrowed until the next change, or NULL.
+const struct ox_buf *nodes_find(const struct nodes *all, const char *cursor);
+// Frees the items; the list is then empty.
+void nodes_fini(struct nodes *all);
+
+// A topic's log or a schema, with the ledgers that name it.
+struct holder {
+    struct ox_map_node by_path;
+    char *path; // of its node
+    bool schema;
+    struct nodes stored;  // as in the backup
+    struct held *ledgers; // by logical id, originals before copies
+    size_t count, cap;
+};
+// The index of the first ledger with this logical id or a higher one.
+size_t holder_seek(const struct holder *h, int64_t id);
+// True for a state log, a record log and the log of topic policies. A user's topic may begin with "__" too.
+bool holder_is_internal(const struct holder *h);
+// True for a partition of an internal topic that holds the state of groups, transactions or mirrors.
+bool holder_is_state_log(const struct holder *h);
+// The log's name, borrowed from the holder of a log.
+const char *holder_log(const struct holder *h);
+
+// What is known about a storage as a whole.
+struct searched {
+    bool listed;
+    bool went_back;           // it comes from a backup
+    bool is_ahead;            // of the metadata
+    uint64_t generation_ms;   // a wall time before the backup was taken, or 0
+    struct ox_ranges unclear; // ids of ledgers whose metadata says nothing, or cannot be decoded
+    struct ox_place_rebuild rebuild;
+    struct ox_rebuild_rows rows;
+};
+
+// Whether the backup's retention, subscriptions and other settings are the latest ones.
+enum evidence_settings {
+    SETTINGS_UNKNOWN,
+    SETTINGS_CURRENT,
+    SETTINGS_OUTDATED,
+};
+
+struct evidence {
+    struct ox_ml_factory *factory; // a plan uses only its settings and the names of its storages
+    struct searched *storages;     // by the router's index
+    struct ox_map holders;
+    bool ends_unknown; // any topic may have gone on in ledgers that could not be listed
+    enum evidence_settings settings;
+    uint64_t now_ms;
+    int64_t highest_id; // of all ledgers, also of other instances
+};
+// The holder of a log or schema, which is added if it is new.
+struct holder *evidence_get(struct evidence *e, const char *name, bool schema);
+// False if the evidence cannot say whether a location exists. Otherwise *ret is the ledger, or NULL if it is missing or
+// gone. A `place` of NULL is the bootstrap storage.
+bool evidence_look_up(const struct evidence *e, const struct holder *h, const char *place, int64_t physical,
+                      const struct held **ret);
+// Adds the physical ids of a storage's damaged ledgers that are intact in another location.
+void evidence_find_replaced(const struct evidence *e, uint32_t place, struct ox_ranges *ids);
+// Frees the holders, and what has been found in each storage.
+void evidence_clear(struct evidence *e);
+
+#endif

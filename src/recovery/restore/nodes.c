@@ -1,0 +1,174 @@
+// nodes.c - reads the nodes of topics, cursors and schemas, and writes those of a plan.
+#include "recovery/restore/restore_int.h"
+
+#define NODES_WORKERS 64u
+
+// Takes one holder or change after another from its pass.
+struct worker {
+    struct ox_seq seq;
+    struct ox_op op;
+    struct pass *pass;
+    struct holder *holder;       // that is being read
+    const struct change *change; // that is being written
+    size_t at;                   // the next of its cursors or writes
+    struct ox_meta_children cursors;
+    struct ox_meta_get get;
+    struct ox_meta_put put;
+};
+
+struct pass {
+    struct ox_seq seq;
+    struct ox_meta *meta;
+    struct ox_map_node *holder; // that is read next
+    bool with_cursors;
+    bool failed;
+    const struct restore_plan *plan;
+    size_t change; // that is written next
+    struct ox_op step;
+    struct worker workers[NODES_WORKERS];
+};
+
+static struct worker *worker_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct worker, seq);
+}
+
+static void worker_done(struct ox_seq *s)
+{
+    worker_of(s)->pass->failed |= s->err != OX_OK;
+    ox_meta_children_fini(&worker_of(s)->cursors);
+}
+
+static struct pass *pass_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct pass, seq);
+}
+
+static ox_step pass_run_workers(struct pass *p, ox_step_fn first)
+{
+    for (struct worker *w = p->workers; w < p->workers + NODES_WORKERS; w++) {
+        w->pass = p;
+        ox_seq_fork(&p->seq, &w->op, "restore.nodes");
+        ox_seq_start_op(&w->seq, p->seq.loop, &w->op, "restore.worker", first, worker_done);
+    }
+    return OX_JOIN(&p->seq, ox_seq_end);
+}
+
+static void pass_done(struct ox_seq *s)
+{
+    ox_free(pass_of(s));
+}
+
+// ---- reading
+
+static ox_step read_holder(struct ox_seq *s);
+
+// Takes the holder's own node, and then that of each cursor.
+static ox_step read_answered(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    if (s->err == OX_OK)
+        nodes_set(&w->holder->stored, w->at ? w->cursors.names[w->at - 1] : NULL, w->get.value);
+    else if (s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    if (w->at == w->cursors.count)
+        return OX_GOTO(s, read_holder);
+    ox_seq_bind(s, &w->get.op, "restore.cursor");
+    ox_meta_getf(w->pass->meta, &w->get, "%s/%s", w->holder->path, w->cursors.names[w->at++]);
+    return OX_WAIT(s, read_answered);
+}
+
+static ox_step read_own_node(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    ox_seq_bind(s, &w->get.op, "restore.get");
+    ox_meta_get(w->pass->meta, &w->get, w->holder->path);
+    return OX_WAIT(s, read_answered);
+}
+
+static ox_step read_holder(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    struct pass *p = w->pass;
+    if (!p->holder || p->failed)
+        return OX_FINISH(s, OX_OK);
+    ox_meta_children_fini(&w->cursors);
+    w->at = 0;
+    w->holder = CONTAINER_OF(p->holder, struct holder, by_path);
+    p->holder = ox_map_next(p->holder);
+    if (!p->with_cursors || w->holder->schema)
+        return OX_GOTO(s, read_own_node);
+    ox_seq_bind(s, &w->cursors.op, "restore.cursors");
+    ox_meta_children(p->meta, &w->cursors, w->holder->path);
+    return OX_WAIT(s, read_own_node);
+}
+
+static ox_step read_all(struct ox_seq *s)
+{
+    return pass_run_workers(pass_of(s), read_holder);
+}
+
+void nodes_read(struct evidence *e, struct ox_op *op, bool with_cursors)
+{
+    struct pass *p = ox_malloc(sizeof *p);
+    p->meta = e->factory->meta;
+    p->holder = ox_map_first(&e->holders);
+    p->with_cursors = with_cursors;
+    ox_seq_start_op(&p->seq, e->factory->loop, op, "restore.read", read_all, pass_done);
+}
+
+// ---- writing
+
+static ox_step write_change(struct ox_seq *s);
+
+// No broker is running, so no version needs to be checked.
+static ox_step write_node(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    const struct change *c = w->change;
+    if (w->at == c->writes.count)
+        return OX_GOTO(s, write_change);
+    const struct node *n = &c->writes.items[w->at++];
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("%s%s%s", c->holder->path, n->cursor ? "/" : "", n->cursor ? n->cursor : "");
+    ox_seq_bind(s, &w->put.op, "restore.put");
+    ox_meta_put(w->pass->meta, &w->put, path, n->value, OX_META_ANY, 0);
+    return OX_THEN(s, write_node);
+}
+
+static ox_step write_change(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    struct pass *p = w->pass;
+    if (p->change == p->plan->change_count || p->failed)
+        return OX_FINISH(s, OX_OK);
+    w->at = 0;
+    w->change = &p->plan->changes[p->change++];
+    return OX_GOTO(s, write_node);
+}
+
+// The partitions of a topic share the node with their count, so these updates run one at a time.
+static ox_step write_counts(struct ox_seq *s)
+{
+    struct pass *p = pass_of(s);
+    while (p->change < p->plan->change_count) {
+        const struct change *c = &p->plan->changes[p->change++];
+        if (!c->created)
+            continue;
+        ox_seq_bind(s, &p->step, "restore.partitions");
+        partitions_include(p->meta, &p->step, c);
+        return OX_THEN(s, write_counts);
+    }
+    p->change = 0;
+    return pass_run_workers(p, write_change);
+}
+
+void nodes_write(struct evidence *e, struct ox_op *op, const struct restore_plan *plan)
+{
+    struct pass *p = ox_malloc(sizeof *p);
+    p->meta = e->factory->meta;
+    p->plan = plan;
+    ox_seq_start_op(&p->seq, e->factory->loop, op, "restore.write", write_counts, pass_done);
+}

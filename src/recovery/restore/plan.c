@@ -1,0 +1,154 @@
+// plan.c - the order of the steps that plan a topic.
+#include "mledger/format/compacted_record.h"
+#include "recovery/restore/plan_int.h"
+
+#define DRAFT_EDITS_MAX 64u
+
+void restore_plan_lose(struct restore_plan *p, struct loss loss)
+{
+    *OX_APPEND(p->losses, p->loss_count, p->loss_cap) = loss;
+}
+
+void restore_plan_add(struct restore_plan *p, struct change give_change)
+{
+    struct change kept = give_change;
+    kept.writes = (struct nodes){0};
+    for (size_t i = 0; i < give_change.writes.count; i++) {
+        const struct node *n = &give_change.writes.items[i];
+        const struct ox_buf *stored = nodes_find(&kept.holder->stored, n->cursor);
+        if (!stored || !ox_buf_equal(*stored, n->value))
+            nodes_set(&kept.writes, n->cursor, ox_buf_ref(n->value));
+    }
+    nodes_fini(&give_change.writes);
+    if (kept.writes.count > 0)
+        *OX_APPEND(p->changes, p->change_count, p->change_cap) = kept;
+}
+
+void restore_plan_fini(struct restore_plan *p)
+{
+    for (size_t i = 0; i < p->change_count; i++)
+        nodes_fini(&p->changes[i].writes);
+    for (size_t i = 0; i < p->loss_count; i++)
+        ox_free(p->losses[i].clusters);
+    ox_free(p->changes);
+    ox_free(p->losses);
+    ox_ranges_fini(&p->needless);
+    *p = (struct restore_plan){0};
+}
+
+void draft_lose(struct draft *d, struct loss loss)
+{
+    loss.holder = d->holder;
+    restore_plan_lose(d->plan, loss);
+}
+
+struct ox_gaps draft_gaps(const struct draft *d)
+{
+    struct ox_gaps gaps = {0};
+    enum ox_err err = ox_gaps_parse(&gaps, ox_record_find_property(d->record, OX_PROPERTY_LOST));
+    OX_ASSERT(err == OX_OK); // draft_decode has checked the backup's
+    return gaps;
+}
+
+// A record keeps the memory of every list and text that an edit has replaced, until it is decoded again.
+void draft_count_edit(struct draft *d)
+{
+    if (++d->edits % DRAFT_EDITS_MAX == 0)
+        ox_record_copy(d->record, d->record);
+}
+
+void draft_check(struct draft *d, enum ox_err err)
+{
+    if (d->err == OX_OK)
+        d->err = err;
+}
+
+static void draft_decode(struct draft *d, struct ox_buf stored)
+{
+    OX_CLEANUP(ox_gaps_fini)
+    struct ox_gaps gaps = {0};
+    OX_CLEANUP(ox_compacted_list_fini)
+    struct ox_compacted_list compacted = {0};
+    d->err = ox_record_decode(d->record, stored);
+    if (d->err != OX_OK)
+        return;
+    draft_check(d, ox_gaps_parse(&gaps, ox_record_find_property(d->record, OX_PROPERTY_LOST)));
+    draft_check(d, ox_record_compacted(d->record, &compacted));
+}
+
+// Collects the ledgers that are trimmed or not in the new record, so that a bucket's findings about them are not printed.
+// One that has left the record because it is lost has a line of its own.
+static void draft_note_needless(const struct draft *d)
+{
+    for (size_t i = 0; i < d->holder->count; i++) {
+        const struct held *l = &d->holder->ledgers[i];
+        int64_t id = l->where.id;
+        bool in_log = id >= d->start && ox_record_at(d->record, id) < ox_record_count(d->record);
+        if (l->kind == OX_ML_KIND_CURSOR ? id < d->incarnation : !in_log && id != d->in_use)
+            ox_ranges_add(&d->plan->needless, l->where.physical, l->where.physical);
+    }
+}
+
+// A storage that comes from a backup may have brought back the ledgers of a former topic.
+static const char *draft_find_label(const struct draft *d)
+{
+    for (size_t i = d->holder->count; i-- > 0;) {
+        const struct held *l = &d->holder->ledgers[i];
+        bool is_current = l->may_be_new || !d->evidence->storages[l->where.place].went_back;
+        if (l->kind == OX_ML_KIND_DATA && l->label && l->link.incarnation == d->incarnation && is_current)
+            return l->label;
+    }
+    return NULL;
+}
+
+// The record comes last, so that an interrupted restore plans the same cursors again.
+static void draft_plan(struct draft *d)
+{
+    const struct ox_ml_factory *f = d->evidence->factory;
+    chain_follow(d);
+    log_locate(d);
+    compacted_locate(d);
+    log_guard_end(d);
+    if (d->err != OX_OK)
+        return;
+    for (size_t i = 0; i + 1 < ox_record_count(d->record); i++)
+        OX_ASSERT(ox_record_get(d->record, i).entries > 0); // only the last ledger may be open
+    cursors_plan(d);
+    d->change.created = d->recreated || !nodes_find(&d->holder->stored, NULL);
+    const char *label = draft_find_label(d);
+    if (label && ox_ml_is_hosted(holder_log(d->holder)))
+        ox_record_set_property(d->record, OX_PROPERTY_HOST, label);
+    else if (d->change.created)
+        d->change.topic_id = label;
+    nodes_set(&d->change.writes, NULL,
+              ox_record_encode(d->record, f->settings.guarded_records, ox_router_name(f->router, f->pulsar_place)));
+    restore_plan_add(d->plan, d->change);
+    draft_note_needless(d);
+}
+
+// True if the topic has a data ledger or compacted ledger of this instance that is not about to be deleted.
+static bool topic_is_alive(const struct holder *h)
+{
+    for (size_t i = 0; i < h->count; i++) {
+        const struct held *l = &h->ledgers[i];
+        if (l->ours && l->kind != OX_ML_KIND_CURSOR && !l->has_intent && !(l->state == HELD_GONE && l->copy))
+            return true;
+    }
+    return false;
+}
+
+void restore_plan_topic(struct restore_plan *p, const struct evidence *e, const struct holder *h)
+{
+    OX_ASSERT(!h->schema);
+    const struct ox_buf *stored = nodes_find(&h->stored, NULL);
+    if (!stored && !topic_is_alive(h))
+        return;
+    struct draft d = {.plan = p, .evidence = e, .holder = h, .record = ox_record_new(), .change.holder = h};
+    draft_decode(&d, stored ? *stored : ox_buf_empty());
+    if (d.err == OX_OK && !ox_record_is_offloaded(d.record))
+        draft_plan(&d);
+    if (d.err != OX_OK)
+        draft_lose(&d, (struct loss){.kind = LOSS_RECORD_UNUSABLE});
+    ox_gaps_fini(&d.silent);
+    ox_record_free(d.record);
+}

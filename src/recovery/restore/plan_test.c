@@ -1,0 +1,657 @@
+// plan_test.c - plans every small log, and compares the result with what the evidence shows.
+//
+// A log's history is a part of "data, compacted, data, compacted, data", and the backup knows the start of it. Each
+// ledger has four entries, and a compacted ledger covers the data ledgers before it.
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "broker/core/restore_hold.h"
+#include "mledger/format/compacted_record.h"
+#include "mledger/format/loss_time.h"
+#include "mledger/format/replication.h"
+#include "recovery/restore/plan.h"
+#include "schema/store/locator.h"
+
+#define ENTRIES 4
+#define ALL 0xFU // a set of entries has one bit for each
+#define LEDGERS_MAX 5
+#ifdef __SANITIZE_ADDRESS__
+#define STRIDE 47 // a sample, because all worlds would take minutes
+#else
+#define STRIDE 1
+#endif
+
+enum condition { INTACT, DAMAGED, SHORT, MISSING, UNREACHABLE, CONDITIONS };
+
+struct world {
+    const char *history; // a letter for each ledger
+    int count, in_backup;
+    enum condition conditions[LEDGERS_MAX];
+    int copied;        // the ledger that has a copy, or -1
+    bool copy_damaged; // in entry 2
+    bool ends_stated;  // loads have created the ledgers, not rollovers
+    bool trimmed;      // the first ledger was, at the very end. What is left of it has the condition of any other
+};
+
+struct bench {
+    struct ox_router router;
+    struct ox_router_slot slots[2];
+    struct ox_ml_factory factory;
+    struct evidence evidence;
+    struct holder *holder;
+    struct ox_record *record; // the backup's, and after bench_plan the result
+    struct restore_plan plan;
+};
+
+static void bench_init(struct bench *b)
+{
+    static char one[] = "default", two[] = "two";
+    *b = (struct bench){.slots = {{.name = one}, {.name = two}}, .record = ox_record_new()};
+    b->router = (struct ox_router){.slots = b->slots, .count = 2};
+    b->factory.router = &b->router;
+    b->factory.settings.stamps = true;
+    b->evidence = (struct evidence){.factory = &b->factory, .storages = ox_calloc(2, sizeof(struct searched)), .now_ms = 1};
+    b->evidence.storages[0].listed = b->evidence.storages[1].listed = true;
+    b->holder = evidence_get(&b->evidence, "public/default/persistent/t", false);
+}
+
+static void bench_fini(struct bench *b)
+{
+    restore_plan_fini(&b->plan);
+    evidence_clear(&b->evidence);
+    ox_record_free(b->record);
+}
+
+// Adds an intact data ledger. Ids must rise.
+static struct held *bench_hold(struct bench *b, int64_t id, struct ox_chain_end after)
+{
+    struct held *l = OX_APPEND(b->holder->ledgers, b->holder->count, b->holder->cap);
+    *l = (struct held){
+        .where = {0, id, id}, .entries = ENTRIES, .first_offset = -1, .end_offset = -1, .ours = true, .closed = true};
+    l->link = ox_chain_decode(&(struct ox_kv){0}, id);
+    l->link.after = after;
+    l->link.start = l->link.incarnation = 10;
+    l->link.loaded = after.entries >= 0;
+    return l;
+}
+
+// Appends a ledger to the backup, and seals the one before it.
+static void bench_back_up(struct bench *b, int64_t id)
+{
+    size_t count = ox_record_count(b->record);
+    if (count > 0)
+        ox_record_seal(b->record, ox_record_get(b->record, count - 1).id, ENTRIES, 0, 1);
+    ox_record_append_open(b->record, id);
+    ox_record_set_number(b->record, OX_PROPERTY_INCARNATION, 10);
+}
+
+// Plans, and stores the result. False if a second plan would change it.
+static bool bench_plan(struct bench *b)
+{
+    struct nodes *stored = &b->holder->stored;
+    if (!ox_record_is_new(b->record))
+        nodes_set(stored, NULL, ox_record_encode(b->record, false, NULL));
+    restore_plan_topic(&b->plan, &b->evidence, b->holder);
+    for (size_t i = 0; b->plan.change_count > 0 && i < b->plan.changes->writes.count; i++)
+        nodes_set(stored, b->plan.changes->writes.items[i].cursor, ox_buf_ref(b->plan.changes->writes.items[i].value));
+    assert_true(!nodes_find(stored, NULL) || ox_record_decode(b->record, *nodes_find(stored, NULL)) == OX_OK);
+    struct restore_plan again = {0};
+    b->evidence.now_ms++;
+    restore_plan_topic(&again, &b->evidence, b->holder);
+    bool is_stable = again.change_count == 0;
+    restore_plan_fini(&again);
+    return is_stable;
+}
+
+// ---- the world
+
+static int64_t id_of(int i)
+{
+    return i < 0 ? -1 : 10 * ((int64_t)i + 1);
+}
+
+// The nearest ledger of a kind before (-1) or after (1) ledger i, or -1.
+static int neighbour(const struct world *w, int i, int step, char kind)
+{
+    for (i += step; i >= 0 && i < w->count; i += step)
+        if (w->history[i] == kind)
+            return i;
+    return -1;
+}
+
+static bool is_visible(const struct world *w, int i)
+{
+    return i >= 0 && (w->conditions[i] != MISSING || w->copied == i);
+}
+
+static bool shows_trim(const struct world *w)
+{
+    return w->trimmed && is_visible(w, neighbour(w, w->count, -1, 'd'));
+}
+
+static unsigned readable_in_original(const struct world *w, int i)
+{
+    static const unsigned sets[CONDITIONS] = {[INTACT] = ALL, [DAMAGED] = 0xD, [SHORT] = 0x3};
+    return sets[w->conditions[i]];
+}
+
+static unsigned readable_in_copy(const struct world *w, int i)
+{
+    return w->copied != i ? 0 : w->copy_damaged ? 0xB : ALL;
+}
+
+static unsigned readable(const struct world *w, int i)
+{
+    return readable_in_original(w, i) | readable_in_copy(w, i);
+}
+
+static void world_hold(const struct world *w, struct bench *b, int i, bool is_copy)
+{
+    int before = neighbour(w, i, -1, 'd');
+    struct held *l = bench_hold(b, id_of(i), (struct ox_chain_end){id_of(before), w->ends_stated ? ENTRIES : -1, 0});
+    enum condition condition = !is_copy ? w->conditions[i] : w->copy_damaged ? DAMAGED : INTACT;
+    l->where.place = l->copy = is_copy;
+    l->entries = condition == SHORT ? 2 : ENTRIES;
+    l->bytes = (uint64_t)l->entries;
+    l->state = condition == UNREACHABLE ? HELD_SILENT : HELD_ANSWERS;
+    if (condition == DAMAGED)
+        ox_gaps_add(&l->holes, (struct ox_gap){id_of(i), 1 + is_copy, 1 + is_copy});
+    l->link.compacted = id_of(neighbour(w, i, -1, 'c'));
+    if (w->trimmed && neighbour(w, i, 1, 'd') < 0)
+        l->link.start = id_of(neighbour(w, 0, 1, 'd'));
+    if (w->history[i] == 'c') {
+        l->kind = OX_ML_KIND_COMPACTED;
+        l->horizon = (struct ox_pos){id_of(before), ENTRIES - 1};
+        l->finished = true;
+    }
+}
+
+static void world_build(const struct world *w, struct bench *b)
+{
+    char place[] = "default";
+    for (int i = 0; i < w->count; i++) {
+        struct ox_compacted compacted = {
+            .id = id_of(i), .physical = id_of(i), .place = place, .entries = ENTRIES, .bytes = ENTRIES};
+        if (i < w->in_backup && w->history[i] == 'd')
+            bench_back_up(b, id_of(i));
+        else if (i < w->in_backup)
+            ox_record_put_compacted(b->record, &compacted);
+        if (w->conditions[i] != MISSING)
+            world_hold(w, b, i, false);
+        if (w->copied == i)
+            world_hold(w, b, i, true);
+    }
+}
+
+// The entries of a ledger of which some evidence speaks: the backup, a location, a link, or a compacted ledger's horizon.
+static unsigned shown(const struct world *w, int i)
+{
+    int next = neighbour(w, i, 1, 'd');
+    bool is_data = w->history[i] == 'd', named = i < w->in_backup, counted = named;
+    if (is_data) {
+        counted = (next >= 0 && next < w->in_backup) || (is_visible(w, next) && w->ends_stated);
+        named |= is_visible(w, next) || (shows_trim(w) && i <= neighbour(w, 0, 1, 'd'));
+        for (int k = next; k >= 0; k = neighbour(w, k, 1, 'd'))
+            named |= i == 0 && is_visible(w, k);
+    }
+    if (!is_visible(w, i))
+        return named ? ALL : 0;
+    return w->conditions[i] == SHORT && w->copied != i && !counted ? 0x3 : ALL;
+}
+
+static unsigned unreadable(const struct world *w, int i)
+{
+    return w->conditions[i] == UNREACHABLE ? 0 : ALL & ~readable(w, i);
+}
+
+// ---- the result
+
+#define REQUIRE(w, condition) require(w, condition, #condition)
+
+static void require(const struct world *w, bool holds, const char *what)
+{
+    const enum condition *c = w->conditions;
+    if (!holds)
+        fail_msg("%s: %s, %d in the backup, conditions %d%d%d%d%d, copy of %d (damaged %d), ends %d, trimmed %d", what,
+                 w->history, w->in_backup, c[0], c[1], c[2], c[3], c[4], w->copied, w->copy_damaged, w->ends_stated,
+                 w->trimmed);
+}
+
+static unsigned listed(const struct bench *b, int i)
+{
+    unsigned set = 0;
+    for (size_t k = 0; k < b->plan.loss_count; k++) {
+        const struct loss *l = &b->plan.losses[k];
+        bool has_range = l->kind == LOSS_ENTRIES || l->kind == LOSS_COMPACTED_ENTRIES;
+        if (l->ledger == id_of(i))
+            set |= has_range ? (2U << l->last) - (1U << l->first) : ALL;
+    }
+    return set;
+}
+
+static bool is_named(const struct bench *b, const char *place, int i)
+{
+    bool named = false;
+    assert_int_equal(ox_record_names(b->record, "default", place, id_of(i), &named), OX_OK);
+    return named;
+}
+
+static unsigned referenced(const struct world *w, const struct bench *b, int i)
+{
+    return (is_named(b, "default", i) ? readable_in_original(w, i) : 0) |
+           (is_named(b, "two", i) ? readable_in_copy(w, i) : 0);
+}
+
+// A partition skips offsets wherever a gap precedes the next entry that it reads. So no offset is used twice if each
+// entry that is known to have existed is either in the log, or has a gap before the next one that is.
+static void check_data(const struct world *w, const struct bench *b, const struct ox_gaps *gaps, int i, bool is_horizon)
+{
+    size_t at = 0, count = ox_record_count(b->record);
+    while (at < count && ox_record_get(b->record, at).id < id_of(i))
+        at++;
+    struct ox_record_ledger l = at < count ? ox_record_get(b->record, at) : (struct ox_record_ledger){.id = INT64_MAX};
+    unsigned in_log = 0, skipped = 0;
+    for (int e = 0; e < ENTRIES; e++) {
+        struct ox_pos pos = {id_of(i), e};
+        const struct ox_gap *gap = l.id == pos.ledger ? ox_gaps_find(gaps, pos) : ox_gaps_from(gaps, pos);
+        in_log |= (unsigned)(l.id == pos.ledger && e < l.entries && !gap) << e;
+        skipped |= (unsigned)(gap && (l.id == pos.ledger || gap->ledger < l.id)) << e;
+    }
+    bool superseded = i == 0 && shows_trim(w);
+    unsigned lost = superseded ? 0 : unreadable(w, i);
+    REQUIRE(w, superseded || (in_log & referenced(w, b, i)) == readable(w, i));
+    REQUIRE(w, superseded || w->conditions[i] != UNREACHABLE || (in_log == ALL && is_named(b, "default", i)));
+    REQUIRE(w, (listed(b, i) & shown(w, i)) == (lost & shown(w, i)));
+    REQUIRE(w, (listed(b, i) & ~(is_horizon ? lost : shown(w, i))) == 0);
+    REQUIRE(w, (shown(w, i) & ~(in_log | skipped)) == 0 && (in_log & unreadable(w, i)) == 0);
+}
+
+// True if compacted ledger `base` (-1: none) and the data ledgers between it and `end` are whole, as far as they show.
+static bool inputs_are_whole(const struct world *w, int base, int end)
+{
+    bool whole = true;
+    for (int i = base < 0 ? 0 : base; i < end; i++)
+        whole &= (w->history[i] == 'c' && i != base) || (shown(w, i) & ~readable(w, i)) == 0;
+    return whole;
+}
+
+// The newest compacted ledger is used, unless it is damaged and can be written again. Only what then lacks is listed.
+static void check_compacted(const struct world *w, const struct bench *b, int i, int used)
+{
+    unsigned lost = unreadable(w, i) & shown(w, i);
+    int next = neighbour(w, i, 1, 'c');
+    REQUIRE(w, referenced(w, b, i) == readable(w, i));
+    if (i <= used) {
+        REQUIRE(w, listed(b, i) == (i == used ? lost : 0));
+    } else if (is_visible(w, i)) {
+        REQUIRE(w, lost != 0 && inputs_are_whole(w, used, i) && listed(b, i) == 0);
+    } else if (next < 0 || listed(b, next) == 0) {
+        bool relied_on = shows_trim(w) && i < w->count - 1 && used < 0 && (shown(w, 0) & ~readable(w, 0));
+        REQUIRE(w, listed(b, i) || !(lost || relied_on) || inputs_are_whole(w, used, i));
+        REQUIRE(w, !listed(b, i) || w->trimmed || (lost && (!inputs_are_whole(w, used, w->count) || !is_visible(w, 0))));
+    }
+}
+
+static void check_world(const struct world *w)
+{
+    struct bench b;
+    struct ox_gaps gaps = {0};
+    struct ox_compacted_list list = {0};
+    bench_init(&b);
+    world_build(w, &b);
+    REQUIRE(w, bench_plan(&b));
+    assert_int_equal(ox_gaps_parse(&gaps, ox_record_find_property(b.record, OX_PROPERTY_LOST)), OX_OK);
+    assert_int_equal(ox_record_compacted(b.record, &list), OX_OK);
+    const struct ox_compacted *in_use = ox_compacted_in_use(&list, -1);
+    int used = in_use ? (int)(in_use->id / 10) - 1 : -1;
+    for (size_t k = 0; k < b.plan.loss_count; k++)
+        REQUIRE(w, b.plan.losses[k].ledger > 0 && b.plan.losses[k].ledger % 10 == 0);
+    for (int i = 0; i < w->count; i++) {
+        if (w->history[i] == 'd')
+            check_data(w, &b, &gaps, i, w->history[i + 1] == 'c' && is_visible(w, i + 1));
+        else
+            check_compacted(w, &b, i, used);
+    }
+    ox_compacted_list_fini(&list);
+    ox_gaps_fini(&gaps);
+    bench_fini(&b);
+}
+
+// The three flags take all their values for short histories, and change from one world to the next for the longest.
+static void check_conditions(struct world *w, unsigned *flags)
+{
+    for (w->in_backup = 0; w->in_backup <= w->count; w->in_backup++) {
+        for (w->copied = -1; w->copied < w->count; w->copied++) {
+            for (int round = 0; round < (w->count < LEDGERS_MAX - 1 ? 8 : 1); round++, ++*flags) {
+                w->copy_damaged = *flags & 1U;
+                w->ends_stated = *flags & 2U;
+                w->trimmed = (*flags & 4U) && neighbour(w, 0, 1, 'd') >= 0;
+                check_world(w);
+            }
+        }
+    }
+}
+
+static void test_plan_of_every_small_log(void **state)
+{
+    static const char *const histories[] = {"d", "dd", "ddd", "dc", "dcd", "ddc", "dcdd", "ddcd", "dcdc", "dcdcd"};
+    (void)state;
+    for (size_t h = 0; h < OX_COUNT(histories); h++) {
+        struct world w = {.history = histories[h]};
+        unsigned worlds = 1;
+        for (; w.history[w.count]; w.count++)
+            worlds *= CONDITIONS;
+        for (unsigned n = 0; n < worlds; n += STRIDE) {
+            unsigned digits = n, flags = n;
+            for (int i = 0; i < w.count; i++, digits /= CONDITIONS)
+                w.conditions[i] = (enum condition)(digits % CONDITIONS);
+            check_conditions(&w, &flags);
+        }
+    }
+}
+
+static void test_plan_takes_the_mark_of_transactions_from_a_link(void **state)
+{
+    struct bench b;
+    (void)state;
+    bench_init(&b);
+    bench_back_up(&b, 10);
+    bench_hold(&b, 10, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0})->link.transactions = 10;
+    assert_true(bench_plan(&b));
+    assert_int_equal(ox_record_get_number(b.record, OX_PROPERTY_TRANSACTIONS), 10);
+    bench_fini(&b);
+}
+
+// ---- links that pass over a ledger
+
+// The backup has the open ledger 10.
+static void bench_begin(struct bench *b)
+{
+    bench_init(b);
+    bench_back_up(b, 10);
+    bench_hold(b, 10, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
+}
+
+// Requires a plan without losses, whose log is "id:entries" for each ledger.
+static void bench_expect(struct bench *b, const char *log, bool is_held)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    assert_true(bench_plan(b));
+    for (size_t i = 0; i < ox_record_count(b->record); i++) {
+        struct ox_record_ledger l = ox_record_get(b->record, i);
+        ox_str_addf(&text, "%s%lld:%lld", i ? " " : "", (long long)l.id, (long long)l.entries);
+    }
+    assert_string_equal(ox_str_get(&text), log);
+    assert_int_equal(b->plan.loss_count, 0);
+    assert_int_equal(nodes_find(&b->holder->stored, RESTORE_SUBSCRIPTION) != NULL, is_held);
+    bench_fini(b);
+}
+
+static const struct ox_chain_end loaded_after_10 = {10, ENTRIES, 0}, rolled_after_10 = {10, -1, 0};
+
+static void test_plan_passes_over_the_ledger_of_an_interrupted_rollover(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    bench_hold(&b, 20, rolled_after_10);
+    bench_hold(&b, 30, loaded_after_10);
+    bench_expect(&b, "10:4 30:4", true);
+}
+
+static void test_plan_does_not_let_a_former_owner_pass_over_its_successor(void **state)
+{
+    (void)state;
+    for (int64_t entries = 0; entries < 2; entries++) {
+        struct bench b;
+        bench_begin(&b);
+        bench_hold(&b, 20, loaded_after_10);
+        bench_hold(&b, 30, (struct ox_chain_end){10, 2, 0})->entries = entries;
+        bench_expect(&b, entries ? "10:4 20:4 30:1" : "10:4 20:4", true);
+    }
+}
+
+static void test_plan_keeps_the_load_id_of_a_newer_ledger(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_init(&b);
+    bench_hold(&b, 10, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0})->link.load_id = 77;
+    assert_true(bench_plan(&b));
+    assert_int_equal(ox_record_load_id(b.record, 10), 77);
+    bench_fini(&b);
+}
+
+static void test_plan_repeats_a_truncation(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    bench_back_up(&b, 20);
+    bench_hold(&b, 20, loaded_after_10);
+    struct held *l = bench_hold(&b, 40, (struct ox_chain_end){10, 2, 0});
+    l->link.truncated = 30;
+    l->entries = 0;
+    bench_expect(&b, "10:2 40:0", false);
+}
+
+static void test_plan_takes_only_a_used_incarnation_for_a_new_topic(void **state)
+{
+    (void)state;
+    for (int64_t entries = 0; entries < 2; entries++) {
+        struct bench b;
+        bench_begin(&b);
+        struct held *l = bench_hold(&b, 20, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
+        l->link.start = l->link.incarnation = 20;
+        l->entries = entries;
+        bench_expect(&b, entries ? "20:1" : "10:4 20:0", entries > 0);
+    }
+}
+
+static void test_plan_holds_only_a_topic_that_may_have_grown(void **state)
+{
+    (void)state;
+    for (int may_be_new = 0; may_be_new < 2; may_be_new++) {
+        struct bench b;
+        bench_begin(&b);
+        b.holder->ledgers->may_be_new = may_be_new;
+        bench_expect(&b, "10:4", may_be_new);
+    }
+}
+
+// Ledger 10 has failed after two entries, and 20 was abandoned. Both were trimmed, but their deletes have failed.
+static void test_plan_leaves_void_entries_out_of_trimmed_ledgers(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    bench_hold(&b, 20, rolled_after_10);
+    bench_hold(&b, 30, (struct ox_chain_end){10, 2, 0})->link.start = 30;
+    bench_expect(&b, "10:2 30:4", true);
+}
+
+static void test_plan_ignores_the_empty_ledger_of_an_interrupted_load(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_init(&b);
+    bench_back_up(&b, 30);
+    bench_hold(&b, 20, loaded_after_10)->entries = 0;
+    bench_hold(&b, 30, loaded_after_10)->link.start = 30;
+    bench_expect(&b, "30:4", false);
+}
+
+static void test_plan_ignores_the_rest_of_a_ledger_that_the_backup_has_trimmed(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_init(&b);
+    bench_back_up(&b, 20);
+    bench_hold(&b, 10, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
+    bench_hold(&b, 20, rolled_after_10)->link.start = 20;
+    bench_expect(&b, "20:4", false);
+}
+
+static void test_plan_excuses_damage_only_if_a_copy_is_intact(void **state)
+{
+    (void)state;
+    for (enum condition condition = INTACT; condition < CONDITIONS; condition++) {
+        struct bench b;
+        bench_begin(&b);
+        bench_back_up(&b, 20);
+        ox_gaps_add(&b.holder->ledgers[0].holes, (struct ox_gap){10, 3, 3});
+        struct held *copy = bench_hold(&b, 10, b.holder->ledgers[0].link.after);
+        copy->where.place = copy->copy = true;
+        copy->entries = condition == SHORT ? 3 : ENTRIES;
+        copy->state = condition == MISSING ? HELD_GONE : condition == UNREACHABLE ? HELD_SILENT : HELD_ANSWERS;
+        if (condition == DAMAGED)
+            ox_gaps_add(&copy->holes, (struct ox_gap){10, 3, 3});
+        bench_hold(&b, 20, rolled_after_10);
+        assert_true(bench_plan(&b));
+        assert_false(ox_ranges_has(&b.plan.needless, 10));
+        for (uint32_t place = 0; place < 2; place++) {
+            struct ox_ranges replaced = {0};
+            evidence_find_replaced(&b.evidence, place, &replaced);
+            assert_int_equal(ox_ranges_has(&replaced, 10), condition == INTACT && place == 0);
+            ox_ranges_fini(&replaced);
+        }
+        assert_true(condition != INTACT || b.plan.loss_count == 0);
+        struct ox_ranges unread = {0};
+        b.holder->ledgers[1].awaits_consent = true;
+        evidence_find_replaced(&b.evidence, 0, &unread);
+        assert_false(ox_ranges_has(&unread, 10));
+        bench_fini(&b);
+    }
+}
+
+static void test_plan_adopts_what_pulsar_has_written_in_between(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    bench_hold(&b, 20, (struct ox_chain_end){OX_CHAIN_UNKNOWN, -1, 0})->ours = false;
+    bench_hold(&b, 30, (struct ox_chain_end){OX_CHAIN_UNKNOWN, -1, 0})->ours = false;
+    bench_hold(&b, 40, (struct ox_chain_end){30, ENTRIES, 0});
+    bench_expect(&b, "10:4 20:4 30:4 40:4", true);
+}
+
+// The empty ledger 20 is gone, and 30 was given up while its storage was away.
+static void test_plan_passes_over_only_empty_ledgers_after_a_gap(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    bench_back_up(&b, 20);
+    bench_hold(&b, 30, rolled_after_10);
+    bench_hold(&b, 40, loaded_after_10)->link.after_gap = true;
+    bench_expect(&b, "10:4 30:4 40:4", true);
+}
+
+// Without the date, a transaction that is open across the gap could commit, although its records count as aborted.
+static void test_plan_dates_the_gap_of_a_link(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    bench_hold(&b, 20, loaded_after_10)->link.after_gap = true;
+    assert_true(bench_plan(&b));
+    assert_true(ox_record_loss_ms(b.record) > 0);
+    bench_fini(&b);
+}
+
+static void test_plan_takes_the_time_of_a_loss_from_a_link(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    bench_hold(&b, 20, loaded_after_10)->link.lost_until_ms = 77;
+    assert_true(bench_plan(&b));
+    assert_int_equal(ox_record_loss_ms(b.record), 77);
+    bench_fini(&b);
+}
+
+static void test_plan_marks_a_trim_in_every_log_but_that_of_policies(void **state)
+{
+    static const char *const logs[] = {"public/default/persistent/__change_events",
+                                       "public/default/persistent/__mirror_state-partition-0",
+                                       "public/default/persistent/__heartbeat-partition-0"};
+    (void)state;
+    for (size_t i = 0; i < OX_COUNT(logs); i++) {
+        struct bench b;
+        bench_init(&b);
+        b.holder = evidence_get(&b.evidence, logs[i], false);
+        bench_back_up(&b, 10);
+        bench_hold(&b, 20, loaded_after_10)->link.start = 20;
+        assert_true(bench_plan(&b));
+        assert_int_equal(ox_record_find_property(b.record, OX_PROPERTY_LOST) != NULL, i > 0);
+        assert_int_equal(b.plan.changes->needs_hold, i == 2);
+        bench_fini(&b);
+    }
+}
+
+// The second ledger is from a broker that lost the race for version 0, or replaces one that was deleted.
+static void test_plan_replaces_a_schema_version_only_if_its_ledger_is_gone(void **state)
+{
+    (void)state;
+    for (int is_gone = 0; is_gone < 2; is_gone++) {
+        struct bench b;
+        struct ox_locator_item item = {.ledger = 10, .physical = 10};
+        bench_init(&b);
+        b.holder = evidence_get(&b.evidence, "public/default/t", true);
+        nodes_set(&b.holder->stored, NULL, ox_locator_encode(&(struct ox_locator){.items = &item, .count = 1}, false));
+        for (int64_t id = is_gone ? 20 : 10; id <= 20; id += 10) {
+            struct held *l = bench_hold(&b, id, rolled_after_10);
+            l->kind = OX_ML_KIND_SCHEMA;
+            l->label = ox_malloc(OX_SCHEMA_LABEL_BYTES);
+            item.hash[0] = id == 20;
+            ox_locator_item_label(&item, l->label);
+        }
+        restore_plan_schema(&b.plan, &b.evidence, b.holder);
+        assert_int_equal(b.plan.change_count, is_gone);
+        assert_int_equal(b.plan.loss_count, !is_gone);
+        bench_fini(&b);
+    }
+}
+
+static void test_plan_adopts_ten_thousand_ledgers(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    for (int64_t id = 11; id <= 10010; id++)
+        bench_hold(&b, id, (struct ox_chain_end){id - 1, -1, 0});
+    assert_true(bench_plan(&b));
+    assert_int_equal(b.plan.adopted, 10000);
+    bench_fini(&b);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_plan_passes_over_the_ledger_of_an_interrupted_rollover),
+        cmocka_unit_test(test_plan_does_not_let_a_former_owner_pass_over_its_successor),
+        cmocka_unit_test(test_plan_repeats_a_truncation),
+        cmocka_unit_test(test_plan_keeps_the_load_id_of_a_newer_ledger),
+        cmocka_unit_test(test_plan_takes_only_a_used_incarnation_for_a_new_topic),
+        cmocka_unit_test(test_plan_holds_only_a_topic_that_may_have_grown),
+        cmocka_unit_test(test_plan_adopts_ten_thousand_ledgers),
+        cmocka_unit_test(test_plan_leaves_void_entries_out_of_trimmed_ledgers),
+        cmocka_unit_test(test_plan_ignores_the_empty_ledger_of_an_interrupted_load),
+        cmocka_unit_test(test_plan_ignores_the_rest_of_a_ledger_that_the_backup_has_trimmed),
+        cmocka_unit_test(test_plan_excuses_damage_only_if_a_copy_is_intact),
+        cmocka_unit_test(test_plan_adopts_what_pulsar_has_written_in_between),
+        cmocka_unit_test(test_plan_passes_over_only_empty_ledgers_after_a_gap),
+        cmocka_unit_test(test_plan_dates_the_gap_of_a_link),
+        cmocka_unit_test(test_plan_takes_the_time_of_a_loss_from_a_link),
+        cmocka_unit_test(test_plan_marks_a_trim_in_every_log_but_that_of_policies),
+        cmocka_unit_test(test_plan_replaces_a_schema_version_only_if_its_ledger_is_gone),
+        cmocka_unit_test(test_plan_of_every_small_log),
+        cmocka_unit_test(test_plan_takes_the_mark_of_transactions_from_a_link),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

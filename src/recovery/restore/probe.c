@@ -1,0 +1,219 @@
+// probe.c - asks the storage itself for each ledger. BookKeeper's metadata may come from a backup too, and then lists
+// ledgers whose entries the bookies have deleted since.
+#include "broker/format/compaction_entry.h"
+#include "move/storage/loss/verdict.h"
+#include "recovery/restore/restore_int.h"
+#include "wire/records/entry.h"
+
+#define PROBE_WORKERS 64u
+#define PROBE_CLOCK_SKEW_MS 1000u // between the brokers of a cluster
+
+struct probing {
+    struct evidence *evidence;
+    struct ox_storage *storage;
+    struct ox_op *op;
+    struct ox_map_node *holder;
+    size_t next; // in that holder
+    size_t running;
+};
+
+// The reads of one ledger.
+struct probe {
+    struct ox_seq seq;
+    struct probing *all;
+    const struct holder *holder;
+    struct held *ledger;
+    bool suspect; // it is to be read whole
+    struct ox_ledger_open open;
+    struct ox_read read;
+    struct loss_exam exam;
+};
+
+static void probing_fill(struct probing *g);
+
+static struct probe *probe_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct probe, seq);
+}
+
+// A broker sets the time of a record batch. That of a Pulsar message is its producer's, and that of a geo-replicated
+// batch its source's, so neither shows when the entry was stored here.
+static void probe_note_data(const struct probe *p, struct ox_buf entry)
+{
+    struct held *l = p->ledger;
+    struct ox_kentry e;
+    ox_kentry_parse(entry, &e);
+    if (e.is_batch && p->read.first == 0)
+        l->first_offset = e.batch.base_offset;
+    if (!e.is_batch || p->read.first < l->entries - 1)
+        return;
+    uint64_t skew_ms = p->open.ledger->place->caps.multi_broker ? PROBE_CLOCK_SKEW_MS : 0;
+    l->end_offset = ox_kbatch_end(&e.batch);
+    if (e.view.broker_entry.origin.len == 0)
+        l->may_be_new &= e.published_ms + skew_ms >= p->all->evidence->storages[l->where.place].generation_ms;
+}
+
+// A compaction writes in the order of the log, and usually keeps the entry at its horizon.
+static void probe_note(const struct probe *p, struct ox_buf entry)
+{
+    struct held *l = p->ledger;
+    struct ox_pos original;
+    struct ox_buf rest;
+    if (l->kind == OX_ML_KIND_DATA)
+        probe_note_data(p, entry);
+    else if (l->kind == OX_ML_KIND_CURSOR)
+        l->last_entry = ox_buf_copy(entry.data, entry.len); // the entry may be a slice of a much larger read
+    else if (l->kind == OX_ML_KIND_COMPACTED && compaction_stored_parse(entry, &original, &rest) == OX_OK)
+        l->finished |= ox_pos_equal(original, l->horizon);
+}
+
+static ox_step probe_examined(struct ox_seq *s)
+{
+    struct probe *p = probe_of(s);
+    struct held *l = p->ledger;
+    l->holes = p->exam.holes;
+    if (s->err != OX_OK || p->exam.refused || p->exam.proof.verdict == DATA_UNREACHABLE)
+        l->state = HELD_SILENT;
+    else
+        l->state = p->exam.whole ? HELD_GONE : HELD_ANSWERS;
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step probe_examine(struct ox_seq *s)
+{
+    struct probe *p = probe_of(s);
+    const struct held *l = p->ledger;
+    const char *log = p->holder->schema ? p->holder->path : holder_log(p->holder);
+    p->exam.proof =
+        (struct data_proof){.st = p->all->storage, .log = log, .kind = l->kind, .where = l->where, .entries = l->entries};
+    ox_seq_bind(s, &p->exam.op, "restore.probe.exam");
+    loss_exam_start(&p->exam);
+    return OX_WAIT(s, probe_examined);
+}
+
+static ox_step probe_answered(struct ox_seq *s);
+
+static ox_step probe_read(struct probe *p, int64_t entry)
+{
+    p->read = (struct ox_read){.first = entry, .last = entry, .bytes_max = 1};
+    ox_seq_bind(&p->seq, &p->read.op, "restore.probe.read");
+    ox_ledger_read(p->open.ledger, &p->read);
+    return OX_WAIT(&p->seq, probe_answered);
+}
+
+// Only the last position of a cursor counts.
+static ox_step probe_answered(struct ox_seq *s)
+{
+    struct probe *p = probe_of(s);
+    if (s->err == OX_OK)
+        probe_note(p, p->read.entries[0]);
+    ox_read_fini(&p->read);
+    bool denied = s->err == OX_E_NO_LEDGER || s->err == OX_E_NO_ENTRY || s->err == OX_E_CORRUPT;
+    if ((s->err != OX_OK && !denied) || p->ledger->kind == OX_ML_KIND_CURSOR)
+        return OX_FINISH(s, s->err);
+    p->suspect |= denied;
+    if (p->read.first > 0)
+        return probe_read(p, 0);
+    return p->suspect ? OX_GOTO(s, probe_examine) : OX_FINISH(s, OX_OK);
+}
+
+static ox_step probe_opened(struct ox_seq *s)
+{
+    struct probe *p = probe_of(s);
+    struct held *l = p->ledger;
+    const struct ox_ledger_info *info = &p->open.ledger->info;
+    l->state = HELD_ANSWERS;
+    l->closed = true;
+    l->finished = !ox_place_has_bookies(p->open.ledger->place); // their auto-recovery closes ledgers too
+    l->entries = info->last_entry + 1;
+    l->bytes = info->length;
+    return l->entries > 0 ? probe_read(p, info->last_entry) : OX_FINISH(s, OX_OK);
+}
+
+// The inventory has checked the owner, and no broker is running.
+static ox_step probe_open(struct ox_seq *s)
+{
+    struct probe *p = probe_of(s);
+    enum ox_open_mode mode = p->ledger->closed ? OX_OPEN_READ_ONLY : OX_OPEN_RECOVER;
+    ox_seq_bind(s, &p->open.op, "restore.probe.open");
+    ox_router_open(p->all->evidence->factory->router, &p->open, p->ledger->where, mode, NULL);
+    return OX_THEN(s, probe_opened);
+}
+
+static void probe_done(struct ox_seq *s, enum ox_err err)
+{
+    struct probe *p = probe_of(s);
+    struct probing *g = p->all;
+    if (err != OX_OK)
+        p->ledger->state = err == OX_E_NO_LEDGER ? HELD_GONE : HELD_SILENT;
+    if (p->open.ledger)
+        ox_ledger_release(p->open.ledger);
+    ox_free(p);
+    g->running--;
+    probing_fill(g);
+}
+
+// ---- all ledgers
+
+// A compacted ledger that is not closed is unfinished, and must not come to look finished.
+static bool probing_wants(const struct held *l)
+{
+    if (l->state == HELD_GONE || l->awaits_consent)
+        return false;
+    return l->kind == OX_ML_KIND_SCHEMA ? l->closed : l->ours && (l->closed || l->kind != OX_ML_KIND_COMPACTED);
+}
+
+// A topic keeps only one of its compacted ledgers, so the plan has to know which of them are intact.
+static bool probing_has_rival(const struct holder *h, const struct held *l)
+{
+    for (size_t i = 0; l->kind == OX_ML_KIND_COMPACTED && i < h->count; i++)
+        if (h->ledgers[i].kind == OX_ML_KIND_COMPACTED && h->ledgers[i].closed && &h->ledgers[i] != l)
+            return true;
+    return false;
+}
+
+// If a bucket lacks entries of a ledger, its other locations are read whole too, because one of them may replace it.
+static bool probing_has_damage(const struct probing *g, const struct holder *h, int64_t id)
+{
+    for (size_t i = holder_seek(h, id); i < h->count && h->ledgers[i].where.id == id; i++) {
+        struct ox_location where = h->ledgers[i].where;
+        if (ox_ranges_has(&g->evidence->storages[where.place].rebuild.damaged, where.physical))
+            return true;
+    }
+    return false;
+}
+
+static void probing_start(struct probing *g, const struct holder *h, struct held *l)
+{
+    struct probe *p = ox_malloc(sizeof *p);
+    *p = (struct probe){.all = g, .holder = h, .ledger = l};
+    p->suspect = probing_has_rival(h, l) || probing_has_damage(g, h, l->where.id);
+    g->running++;
+    ox_seq_start(&p->seq, g->op->loop, "restore.probe", probe_open, probe_done);
+}
+
+static void probing_fill(struct probing *g)
+{
+    while (g->holder && g->running < PROBE_WORKERS) {
+        struct holder *h = CONTAINER_OF(g->holder, struct holder, by_path);
+        struct held *l = g->next < h->count ? &h->ledgers[g->next++] : NULL;
+        if (!l) {
+            g->holder = ox_map_next(g->holder);
+            g->next = 0;
+        } else if (probing_wants(l)) {
+            probing_start(g, h, l);
+        }
+    }
+    if (g->running > 0)
+        return;
+    ox_op_finish(g->op, g->op->loop->dead ? OX_E_SHUTDOWN : OX_OK);
+    ox_free(g);
+}
+
+void probe_all(struct evidence *e, struct ox_storage *st, struct ox_op *op)
+{
+    struct probing *g = ox_malloc(sizeof *g);
+    ox_op_begin(op);
+    *g = (struct probing){.evidence = e, .storage = st, .op = op, .holder = ox_map_first(&e->holders)};
+    probing_fill(g);
+}

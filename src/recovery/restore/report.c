@@ -1,0 +1,254 @@
+// report.c - puts a plan into words, and remembers which losses the operator has seen.
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/encoding/digest.h"
+#include "base/encoding/json.h"
+#include "broker/core/restore_hold.h"
+#include "mledger/pulsar.h"
+#include "recovery/restore/restore_int.h"
+
+static void line_add_holder(struct ox_str *line, const struct holder *h)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *topic = h->schema ? NULL : ox_ml_topic_dup(holder_log(h));
+    ox_str_addf(line, "%s: ", topic ? topic : h->path);
+}
+
+static void line_add_dropped(struct ox_str *line, const struct loss *l, const char *cause)
+{
+    if (l->count > 0)
+        ox_str_addf(line, "ledger %" PRId64 " (%" PRId64 " entries) %s", l->ledger, l->count, cause);
+    else
+        ox_str_addf(line, "ledger %" PRId64 " (open at the backup) %s", l->ledger, cause);
+}
+
+static void line_add_entries(struct ox_str *line, const struct loss *l)
+{
+    ox_str_addf(line, "ledger %" PRId64 " has lost %" PRId64 " of its %" PRId64 " entries, from entry %" PRId64 " on",
+                l->ledger, l->last - l->first + 1, l->count, l->first);
+}
+
+// The part of a place that holds its generation.
+static const char *report_part(const struct ox_place *place)
+{
+    if (ox_place_has_bookies(place))
+        return "its ZooKeeper";
+    return place->caps.remote ? "its bucket" : "its directory";
+}
+
+static void line_add_loss(struct ox_str *line, const struct loss *l, const struct ox_router *router)
+{
+    const char *cluster = ox_router_name(router, l->place);
+    switch (l->kind) {
+    case LOSS_CLUSTERS_CLOSED:
+        ox_str_addf(line, "%s, so the ledgers written there after the backup stay unknown", l->clusters);
+        break;
+    case LOSS_CLUSTER_UNKNOWN:
+        ox_str_addf(line,
+                    "storage %s is not in the backup, so the ledgers written there stay unknown; if it is a bucket, "
+                    "add --register-bucket",
+                    l->clusters);
+        break;
+    case LOSS_CLUSTER_UNMOVED:
+        ox_str_addf(line,
+                    "storage %s is no newer than the metadata; if %s was restored too, what was written there "
+                    "after the backup is lost",
+                    cluster, report_part(ox_router_place(router, l->place)));
+        break;
+    case LOSS_BUCKET_MISSED:
+        ox_str_adds(line,
+                    "if a broker has run on this backup, the messages that it took can collide with the bucket's");
+        break;
+    case LOSS_ENDS_UNKNOWN:
+        ox_str_adds(
+            line,
+            "any topic may therefore lack messages; Kafka offsets jump ahead, and open transactions cannot commit");
+        break;
+    case LOSS_IN_BUCKET: ox_str_addf(line, "%s in storage %s: %s", l->finding->key, cluster, l->finding->value); break;
+    case LOSS_RECORD_UNUSABLE:
+        ox_str_adds(line, "its metadata cannot be decoded or has too many gaps, and is left as it is");
+        break;
+    case LOSS_LEDGER_MISSING:
+        line_add_dropped(line, l, "is not in its storage: it was deleted after the backup, or is lost");
+        break;
+    case LOSS_LEDGER_UNRECOVERED: line_add_dropped(line, l, "cannot be recovered, and newer ledgers follow it"); break;
+    case LOSS_ENTRIES: line_add_entries(line, l); break;
+    case LOSS_LEDGER_WENT_BACK:
+        ox_str_addf(line,
+                    "ledger %" PRId64 " has %" PRId64 " entries in storage %s, which comes from a backup; any "
+                    "later ones are lost",
+                    l->ledger, l->count, cluster);
+        break;
+    case LOSS_LEDGER_SHORT:
+        ox_str_addf(line, "ledger %" PRId64 " was open, and may have lost its last entries with the rows of fast writes",
+                    l->ledger);
+        break;
+    case LOSS_LEDGER_BYPASSED:
+        ox_str_addf(line,
+                    "ledger %" PRId64 " (%" PRId64 " entries) is in storage %s, but the topic has continued "
+                    "without it; brokers may delete it",
+                    l->ledger, l->count, cluster);
+        break;
+    case LOSS_NEWER_MISSING:
+    case LOSS_NEWER_UNRECOVERED:
+        ox_str_addf(line, "ledger %" PRId64 ", written after the backup, %s", l->ledger,
+                    l->kind == LOSS_NEWER_MISSING ? "is not in its storage" : "cannot be recovered");
+        break;
+    case LOSS_NEWER_OVERLAPS:
+        ox_str_addf(line,
+                    "ledger %" PRId64 " begins at Kafka offset %" PRId64 ", but the offsets below %" PRId64 " are in "
+                    "use; Kafka clients miss some of the records that share an offset",
+                    l->ledger, l->first, l->last + 1);
+        break;
+    case LOSS_HORIZON:
+        ox_str_addf(line, "ledger %" PRId64 " is in no known storage; only its compacted messages are left", l->ledger);
+        break;
+    case LOSS_COMPACTED: ox_str_adds(line, "its compacted ledger is not in its storage"); break;
+    case LOSS_COMPACTED_ENTRIES:
+        ox_str_adds(line, "compacted ");
+        line_add_entries(line, l);
+        ox_str_adds(line, "; after the start, run `oxbowctl storage give-up`, which keeps the others");
+        break;
+    case LOSS_COMPACTION_USED:
+    case LOSS_COMPACTION_UNUSED:
+        ox_str_addf(line, "compacted ledger %" PRId64 " may be unfinished, so keys may be lost; %s", l->ledger,
+                    l->kind == LOSS_COMPACTION_USED ? "it replaces the older one" : "the older one is used instead");
+        break;
+    case LOSS_SCHEMA_UNDECODABLE:
+        ox_str_adds(line, "its list of versions cannot be decoded, and is left as it is");
+        break;
+    case LOSS_SCHEMA_MISSING:
+        ox_str_addf(line,
+                    "version %" PRId64 " (ledger %" PRId64 ") is not in its storage: it was deleted after the "
+                    "backup, or is lost",
+                    l->version, l->ledger);
+        break;
+    case LOSS_SCHEMA_NEWER:
+        ox_str_addf(line, "%" PRId64 " schema versions were registered after the backup; upload them again, in order",
+                    l->count);
+        break;
+    }
+}
+
+// Hands a line to the caller, and empties it.
+static void report_say(const struct report *r, struct ox_str *line)
+{
+    if (r->request->say)
+        r->request->say(r->request->ctx, ox_str_get(line));
+    ox_str_fini(line);
+}
+
+// A line about a whole ledger includes any later line about some of its entries.
+static bool report_is_new(struct report *r, const struct loss *l, const char *line, json_t *earlier)
+{
+    char ledger[32];
+    snprintf(ledger, sizeof ledger, "%" PRId64, l->ledger);
+    if (json_object_get(earlier, line) || json_object_get(earlier, ledger) ||
+        (l->finding && json_object_get(earlier, l->finding->key)))
+        return false;
+    json_object_set_nocheck(r->shown, line, json_true());
+    if (l->finding)
+        json_object_set_nocheck(r->shown, l->finding->key, json_true());
+    if (l->ledger > 0 && l->kind != LOSS_ENTRIES && l->kind != LOSS_COMPACTED_ENTRIES && l->kind != LOSS_NEWER_OVERLAPS)
+        json_object_set_nocheck(r->shown, ledger, json_true());
+    return true;
+}
+
+static void report_name_list(struct report *r)
+{
+    char text[OX_DIGEST_TEXT_BYTES];
+    struct ox_digest digest;
+    ox_digest_init(&digest);
+    OX_JSON_MEMBERS(r->shown, key, value)
+        ox_digest_add(&digest, key, strlen(key) + 1);
+    ox_digest_text(&digest, text);
+    ox_digest_fini(&digest);
+    memcpy(r->list_id, text + sizeof text - sizeof r->list_id, sizeof r->list_id);
+}
+
+size_t report_losses(struct report *r, const struct evidence *e, const struct restore_plan *p)
+{
+    json_auto_t *earlier = r->shown;
+    size_t count = 0;
+    r->shown = earlier ? json_copy(earlier) : json_object();
+    for (size_t i = 0; i < p->loss_count; i++) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str line = {0};
+        ox_str_adds(&line, "lost: ");
+        if (p->losses[i].holder)
+            line_add_holder(&line, p->losses[i].holder);
+        line_add_loss(&line, &p->losses[i], e->factory->router);
+        if (!report_is_new(r, &p->losses[i], ox_str_get(&line), earlier))
+            continue;
+        report_say(r, &line);
+        count++;
+    }
+    r->count += count;
+    report_name_list(r);
+    return count;
+}
+
+void report_fini(struct report *r)
+{
+    json_decref(r->shown);
+}
+
+void report_plan(const struct report *r, const struct restore_plan *p)
+{
+    struct ox_str line = {0};
+    for (size_t i = 0; i < p->change_count; i++) {
+        const struct change *c = &p->changes[i];
+        if (!c->needs_hold || !c->gained || r->request->automatic)
+            continue;
+        ox_str_adds(&line, "recover: ");
+        line_add_holder(&line, c->holder);
+        ox_str_adds(&line, c->created ? "created after the backup; its messages come back, but not its settings"
+                                      : "the messages that were written after the backup");
+        report_say(r, &line);
+    }
+    const struct ox_str *lost = &r->request->changes->lost;
+    for (size_t at = 0, len; at < lost->len; at += len + 1) {
+        len = strcspn(lost->data + at, "\n");
+        ox_str_addf(&line, "lost change: %.*s", (int)len, lost->data + at);
+        report_say(r, &line);
+    }
+    const char *lossless = lost->len ? "loses no message. Repeat the lost changes afterwards." : "loses nothing.";
+    ox_str_addf(&line, "The plan updates %zu topics and schemas, and %s", p->change_count,
+                p->loss_count ? "has these losses:" : lossless);
+    report_say(r, &line);
+}
+
+void report_outcome(const struct report *r, const struct evidence *e, const struct restore_plan *p)
+{
+    struct ox_str line = {0};
+    size_t held = 0;
+    for (size_t i = 0; i < p->change_count; i++)
+        held += p->changes[i].needs_hold;
+    ox_str_addf(&line, "Restored the metadata, with %zu ledgers that were written after the backup.", p->adopted);
+    report_say(r, &line);
+    if (r->request->automatic)
+        return;
+    if (held > 0) {
+        ox_str_addf(&line,
+                    "Up to %zu topics have %s. The subscription " RESTORE_SUBSCRIPTION " holds them: check "
+                    "their retention and subscriptions, then delete it.",
+                    held, e->settings == SETTINGS_OUTDATED ? "gained messages or lost settings" : "gained messages");
+        report_say(r, &line);
+    }
+    ox_str_adds(&line, "Settings that were changed after the backup are not restored. Neither are ledgers in "
+                       "storages other than these:");
+    for (uint32_t i = 0; i < e->factory->router->count; i++)
+        if (e->storages[i].listed)
+            ox_str_addf(&line, " %s", ox_router_name(e->factory->router, i));
+    report_say(r, &line);
+    OX_CLEANUP(ox_free_ptr)
+    char *closed = ox_router_closed_dup(e->factory->router);
+    if (closed) {
+        ox_str_adds(&line,
+                    "A storage that did not open may still be ahead of the metadata, which stops brokers. Run this "
+                    "command again when it opens. To start without a damaged embedded store, rename its directory.");
+        report_say(r, &line);
+    }
+}

@@ -1,0 +1,501 @@
+// restore.c - the order of a restore: gather the evidence, make the plan, print it, and with consent write it.
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "move/ownership/guest.h"
+#include "recovery/restore/restore_int.h"
+#include "recovery/restore/triage.h"
+#include "recovery/safety/storage_names.h"
+
+#define RESTORE_ID_BLOCK (INT64_C(1) << 32) // BookKeeper's generator can skip so many ids at once
+#define RESTORE_ID_BLOCKS_MAX 65536u
+
+struct run {
+    struct ox_seq seq;
+    struct ox_storage *storage;
+    struct ox_ml_factory *factory;
+    struct restore_request *request;
+    struct ox_str *trouble;
+    struct evidence evidence;
+    struct restore_plan plan;
+    struct report report;
+    struct ox_str names;   // of the storages that the data directory and the buckets know; one may occur twice
+    bool consented;        // the buckets may give up what they have listed
+    bool may_lack_commits; // the metadata, as it was before the restore
+    size_t bucket;         // of the request, that is registered next
+    uint32_t place;
+    struct ox_op step;
+    struct ox_meta_children brokers, guests;
+    struct ox_meta_get get;
+    struct ox_meta_put put;
+    struct ox_storage_call call;
+    struct ox_pg_recovery server;
+};
+
+static ox_step run_register(struct ox_seq *s);
+static ox_step run_gather(struct ox_seq *s);
+static ox_step run_rebuild(struct ox_seq *s);
+
+static struct run *run_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct run, seq);
+}
+
+static struct ox_op *run_step(struct run *u, const char *name)
+{
+    ox_seq_bind(&u->seq, &u->step, name);
+    return &u->step;
+}
+
+static void run_call_server(struct run *u, enum ox_pg_action action)
+{
+    u->server = (struct ox_pg_recovery){.action = action};
+    ox_seq_bind(&u->seq, &u->server.op, "restore.server");
+    ox_meta_pg_recover(u->request->postgres, &u->server);
+}
+
+// Until a restore has ended, no broker starts on flagged tables, and each restore lists the loss again.
+static ox_step run_flag_tables(struct run *u, ox_step_fn then)
+{
+    if (!u->request->postgres || u->server.op.err == OX_E_UNSUPPORTED)
+        return OX_GOTO(&u->seq, then);
+    run_call_server(u, OX_PG_EXCLUDE);
+    return OX_THEN(&u->seq, then);
+}
+
+// ---- writing
+
+static ox_step run_report(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    report_outcome(&u->report, &u->evidence, &u->plan);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step run_note_time(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    struct ox_buf value = generation_range_encode((struct generation_range){0, ox_wall_ms(s->loop)});
+    ox_seq_bind(s, &u->put.op, "restore.time");
+    ox_meta_put(u->factory->meta, &u->put, GENERATION_RESTORED_PATH, value, OX_META_ANY, 0);
+    ox_buf_unref(&value);
+    return OX_THEN(s, run_report);
+}
+
+static ox_step run_settle_changes(struct ox_seq *s)
+{
+    changes_settle(run_of(s)->request->changes, run_step(run_of(s), "restore.settle"));
+    return OX_THEN(s, run_note_time);
+}
+
+static ox_step run_push_epochs(struct ox_seq *s)
+{
+    epochs_advance(run_of(s)->factory->meta, run_step(run_of(s), "restore.bundles"));
+    return OX_THEN(s, run_settle_changes);
+}
+
+// Embedded metadata has no epochs, and beside bookies the records may be Pulsar's.
+static ox_step run_add_bundles(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    if (u->factory->router->inherited || u->factory->meta->session_timeout_ms == 0)
+        return OX_GOTO(s, run_push_epochs);
+    epochs_add_records(u->factory->meta, run_step(u, "restore.bundles.add"));
+    return OX_THEN(s, run_push_epochs);
+}
+
+// A generator that went back with the backup would give out ids under which bookies still hold entries. The leap is
+// random, because an earlier restore of the same backup has leapt too. Ledgers that could not be listed have ids as well.
+static ox_step run_push_ids(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    struct evidence *e = &u->evidence;
+    while (u->place < u->factory->router->count && !e->storages[u->place].listed)
+        u->place++;
+    if (u->place == u->factory->router->count)
+        return OX_GOTO(s, run_add_bundles);
+    struct ox_place *place = ox_router_place(u->factory->router, u->place++);
+    bool went_back = generation_verdicts_have(&u->request->mismatched, GENERATION_BEHIND) || u->request->older.count > 0;
+    e->highest_id = OX_MAX(e->highest_id, u->plan.highest_id);
+    if ((place->caps.multi_broker || e->ends_unknown || went_back) && e->highest_id < INT64_MAX / 4)
+        e->highest_id += RESTORE_ID_BLOCK * (int64_t)(2 + ox_loop_random(s->loop) % RESTORE_ID_BLOCKS_MAX);
+    ox_place_push_id(place, run_step(u, "restore.ids"), e->highest_id);
+    return OX_THEN(s, run_push_ids);
+}
+
+// ---- the plan
+
+// All generations advance together. A storage that is not ahead of outdated metadata may come from a backup as well.
+// The short lag of a failover can end between two storages, so then only the data directory's evidence counts.
+static void run_list_unmoved(struct run *u)
+{
+    const struct ox_router *router = u->factory->router;
+    bool one_is_ahead = !u->request->automatic && generation_verdicts_have(&u->request->mismatched, GENERATION_AHEAD);
+    size_t known = u->plan.loss_count;
+    for (uint32_t i = 0; i < router->count; i++) {
+        const struct ox_place *place = ox_router_place(router, i);
+        if (!place || u->evidence.storages[i].is_ahead)
+            continue;
+        if (one_is_ahead || (place->caps.multi_broker && u->request->went_back))
+            restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_CLUSTER_UNMOVED, .place = i});
+    }
+    if (u->request->buckets.count > 0 && u->plan.loss_count > known)
+        restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_BUCKET_MISSED});
+}
+
+// Lists the storages and objects in which any topic may have gone on unseen.
+static void run_list_blind_spots(struct run *u)
+{
+    const struct ox_router *router = u->factory->router;
+    char *closed = ox_router_closed_dup(router);
+    if (closed)
+        restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_CLUSTERS_CLOSED, .clusters = closed});
+    const char *names = ox_str_get(&u->names);
+    for (size_t len; *names; names += len + (names[len] == ' ')) {
+        uint32_t place = 0;
+        len = strcspn(names, " ");
+        OX_CLEANUP(ox_free_ptr)
+        char *name = ox_strndup(names, len);
+        if (len > 0 && ox_router_find(router, name, &place) != OX_OK && !ox_words_have(names + len, " ", name, len))
+            restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_CLUSTER_UNKNOWN, .clusters = ox_strdup(name)});
+    }
+    run_list_unmoved(u);
+    for (uint32_t place = 0; place < router->count; place++) {
+        const struct ox_kv *hidden = &u->evidence.storages[place].rebuild.hidden;
+        for (size_t i = 0; i < hidden->count; i++)
+            restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_IN_BUCKET, .place = place, .finding = &hidden->pairs[i]});
+    }
+    u->evidence.ends_unknown |= u->plan.loss_count > 0;
+    if (u->evidence.ends_unknown)
+        restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_ENDS_UNKNOWN});
+}
+
+static void run_list_bucket_losses(struct run *u, uint32_t place)
+{
+    static const char prefix[] = "ledger ";
+    const struct ox_kv *lost = &u->evidence.storages[place].rebuild.lost;
+    OX_CLEANUP(ox_ranges_fini)
+    struct ox_ranges replaced = {0};
+    evidence_find_replaced(&u->evidence, place, &replaced);
+    for (size_t i = 0; i < lost->count; i++) {
+        const char *what = lost->pairs[i].key;
+        int64_t id = strncmp(what, prefix, strlen(prefix)) == 0 ? strtoll(what + strlen(prefix), NULL, 10) : 0;
+        if (ox_ranges_has(&replaced, id) && strcmp(lost->pairs[i].value, OX_REBUILD_ENTRIES_MISSING) == 0)
+            continue;
+        if (id == 0 || !ox_ranges_has(&u->plan.needless, id))
+            restore_plan_lose(
+                &u->plan, (struct loss){.kind = LOSS_IN_BUCKET, .ledger = id, .place = place, .finding = &lost->pairs[i]});
+    }
+}
+
+static bool run_has_bucket_losses(const struct run *u)
+{
+    for (size_t i = 0; i < u->plan.loss_count; i++)
+        if (u->plan.losses[i].kind == LOSS_IN_BUCKET)
+            return true;
+    return false;
+}
+
+static ox_step run_refuse(struct run *u)
+{
+    const char *id = u->report.list_id;
+    if (u->consented)
+        ox_str_adds(u->trouble, "no topic was changed, because a bucket has lost more than was accepted; run the "
+                                "command again for a new list");
+    else if (u->request->accept_loss)
+        ox_str_addf(u->trouble,
+                    "the metadata was not changed, because the %zu losses listed above are not the list %s; "
+                    "to accept them instead, use --accept-loss=%s",
+                    u->report.count, u->request->list_id, id);
+    else
+        ox_str_addf(u->trouble,
+                    "the metadata was not changed, because of the %zu losses listed above; add --accept-loss=%s to "
+                    "restore it without them",
+                    u->report.count, id);
+    return OX_FINISH(&u->seq, OX_E_CONFLICT);
+}
+
+static ox_step run_leave_to_operator(struct run *u)
+{
+    if (u->report.count > 0)
+        ox_str_addf(u->trouble, "the plan lists %zu losses", u->report.count);
+    else if (u->evidence.settings == SETTINGS_OUTDATED)
+        ox_str_adds(u->trouble, "the plan lists administrative changes that are lost");
+    else
+        ox_str_adds(u->trouble, "an earlier plan has listed losses; see the logs of all brokers");
+    triage_refuse(u->request->automatic, run_step(u, "restore.refuse"), TRIAGE_LOSSY);
+    return OX_WAIT(&u->seq, ox_seq_end);
+}
+
+// Sealing a journal without its rows may remove the only sign of that loss, and the restore may be interrupted.
+static ox_step run_consent(struct run *u)
+{
+    bool loses_rows = false;
+    for (uint32_t i = 0; i < u->factory->router->count; i++)
+        loses_rows |= u->evidence.storages[i].rows.is_new_loss;
+    u->consented = true;
+    return loses_rows ? run_flag_tables(u, run_gather) : OX_GOTO(&u->seq, run_gather);
+}
+
+// A bucket closes a ledger whose end is lost only with consent, and the rest of that ledger can be read only then. So
+// the evidence is gathered once more, and the new plan must stay within the list.
+static ox_step run_decide(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct restore_request *q = u->request;
+    if (!u->consented)
+        report_plan(&u->report, &u->plan);
+    size_t listed = report_losses(&u->report, &u->evidence, &u->plan);
+    bool accepted = q->accept_loss && (!q->list_id || strcmp(q->list_id, u->report.list_id) == 0);
+    if (q->automatic && (listed > 0 || u->evidence.settings != SETTINGS_CURRENT || q->automatic->refusal == TRIAGE_LOSSY))
+        return run_leave_to_operator(u);
+    if (listed > 0 && !accepted)
+        return run_refuse(u);
+    if (!u->consented && run_has_bucket_losses(u))
+        return run_consent(u);
+    u->place = 0;
+    nodes_write(&u->evidence, run_step(u, "restore.write"), &u->plan);
+    return OX_THEN(s, run_push_ids);
+}
+
+static ox_step run_plan(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    u->evidence.now_ms = ox_wall_ms(s->loop);
+    if (u->request->changes->lost.len > 0)
+        u->evidence.settings = SETTINGS_OUTDATED;
+    else if (u->request->automatic)
+        u->evidence.settings = SETTINGS_CURRENT;
+    run_list_blind_spots(u);
+    OX_MAP_EACH_OF(&u->evidence.holders, const struct holder, by_path, h)
+        (h->schema ? restore_plan_schema : restore_plan_topic)(&u->plan, &u->evidence, h);
+    for (uint32_t place = 0; place < u->factory->router->count; place++)
+        run_list_bucket_losses(u, place);
+    return OX_GOTO(s, run_decide);
+}
+
+// ---- the evidence
+
+// It follows the takeover of the buckets, so no broker records a change later.
+static ox_step run_review_changes(struct ox_seq *s)
+{
+    changes_review(run_of(s)->request->changes, run_step(run_of(s), "restore.changes"));
+    return OX_THEN(s, run_plan);
+}
+
+static ox_step run_read_nodes(struct ox_seq *s)
+{
+    nodes_read(&run_of(s)->evidence, run_step(run_of(s), "restore.read"), true);
+    return OX_THEN(s, run_review_changes);
+}
+
+static ox_step run_probe(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    probe_all(&u->evidence, u->storage, run_step(u, "restore.probe"));
+    return OX_THEN(s, run_read_nodes);
+}
+
+// A bucket from a backup may name a storage that has been unregistered since.
+static ox_step run_read_names(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    uint32_t place = u->place++;
+    if (u->evidence.storages[place].went_back)
+        return OX_GOTO(s, run_rebuild);
+    storage_names_read(u->factory->router, run_step(u, "restore.names"), place, &u->names);
+    return OX_THEN(s, run_rebuild);
+}
+
+// A generation only rises, so it stays in the future after a clock has been wrong.
+static ox_step run_generation_read(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    uint64_t generation = s->err == OX_OK ? generation_range_take(&u->get.value).current : 0;
+    u->evidence.storages[u->place].generation_ms = generation <= ox_wall_ms(s->loop) ? generation : 0;
+    return OX_GOTO(s, run_read_names);
+}
+
+static ox_step run_fail_rebuild(struct run *u, const struct ox_place_rebuild *rebuild)
+{
+    ox_str_addf(u->trouble, "cannot find the ledgers of storage %s: %s; then run the command again",
+                ox_router_name(u->factory->router, u->place), rebuild->why ? rebuild->why : ox_err_text(rebuild->op.err));
+    return OX_FINISH(&u->seq, rebuild->op.err);
+}
+
+static ox_step run_rebuilt(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct ox_place *place = ox_router_place(u->factory->router, u->place);
+    if (s->err != OX_OK)
+        return run_fail_rebuild(u, &u->evidence.storages[u->place].rebuild);
+    ox_seq_bind(s, &u->get.op, "restore.generation");
+    ox_meta_getf(u->factory->meta, &u->get, GENERATION_NODE_PREFIX "%s", place->identity);
+    return OX_WAIT(s, run_generation_read);
+}
+
+// A bucket's list of ledgers is in the metadata, so it has gone back with the backup.
+static ox_step run_rebuild(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct ox_router *router = u->factory->router;
+    while (u->place < router->count && !ox_router_place(router, u->place))
+        u->place++;
+    if (u->place == router->count) {
+        inventory_take(&u->evidence, run_step(u, "restore.inventory"), INVENTORY_RESTORE, u->trouble);
+        return OX_THEN(s, run_probe);
+    }
+    struct ox_place *place = ox_router_place(router, u->place);
+    struct searched *storage = &u->evidence.storages[u->place];
+    if (storage->went_back)
+        storage->rows.age = OX_REBUILD_OLD_BUCKET;
+    else
+        storage->rows.age = u->may_lack_commits ? OX_REBUILD_OLD_METADATA : OX_REBUILD_CURRENT;
+    storage->rebuild.accept_loss = u->consented;
+    ox_seq_bind(s, &storage->rebuild.op, "restore.rebuild");
+    if (ox_storage_uri_is_bucket(place->uri))
+        ox_bucket_place_rebuild(place, &storage->rebuild, &storage->rows);
+    else
+        ox_place_rebuild(place, &storage->rebuild);
+    return OX_WAIT(s, run_rebuilt);
+}
+
+static ox_step run_gather(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct ox_router *router = u->factory->router;
+    restore_plan_fini(&u->plan);
+    evidence_clear(&u->evidence);
+    struct searched *all = u->evidence.storages = ox_calloc(router->count, sizeof *all);
+    for (uint32_t i = 0; i < router->count; i++) {
+        enum generation_verdict verdict = generation_verdicts_get(&u->request->mismatched, ox_router_name(router, i));
+        all[i].is_ahead = verdict == GENERATION_AHEAD;
+        all[i].went_back = verdict == GENERATION_BEHIND || ox_kv_find(&u->request->older, ox_router_name(router, i));
+    }
+    u->place = 0;
+    return OX_GOTO(s, run_rebuild);
+}
+
+// ---- before it begins
+
+static ox_step run_inspected(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    u->may_lack_commits |= u->server.doubt != OX_PG_TRUSTED;
+    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, run_gather) : OX_FINISH(s, s->err);
+}
+
+// A takeover by another copy's restore that has refused is no sign of lost commits.
+static ox_step run_inspect(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct restore_request *q = u->request;
+    u->may_lack_commits = q->went_back || generation_verdicts_have(&q->mismatched, GENERATION_AHEAD);
+    if (!q->postgres)
+        return OX_GOTO(s, run_gather);
+    run_call_server(u, OX_PG_INSPECT);
+    return OX_WAIT(s, run_inspected);
+}
+
+static ox_step run_check_names(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct ox_router *router = u->factory->router;
+    for (size_t i = 0; i < u->request->older.count; i++) {
+        const char *name = u->request->older.pairs[i].key;
+        if (ox_router_find(router, name, &u->place) == OX_OK)
+            continue;
+        ox_str_addf(u->trouble, "--restored-storage names \"%s\", but the metadata has only these storages:", name);
+        for (uint32_t k = 0; k < router->count; k++)
+            ox_str_addf(u->trouble, " %s", ox_router_name(router, k));
+        return OX_FINISH(s, OX_E_NO_PLACE);
+    }
+    return OX_GOTO(s, run_inspect);
+}
+
+static ox_step run_registered(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    if (s->err != OX_OK)
+        ox_str_adds(u->trouble, ox_str_get(&u->call.why));
+    ox_storage_call_fini(&u->call);
+    return s->err == OX_OK ? OX_GOTO(s, run_register) : OX_FINISH(s, s->err);
+}
+
+// Such a bucket is ahead of the metadata, so no broker uses it before a restore has ended.
+static ox_step run_register(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    if (u->bucket == u->request->buckets.count)
+        return OX_GOTO(s, run_check_names);
+    const struct ox_kv_pair *bucket = &u->request->buckets.pairs[u->bucket++];
+    ox_seq_bind(s, &u->call.op, "restore.register");
+    ox_storage_register(u->storage, &u->call, bucket->key, bucket->value, NULL);
+    return OX_WAIT(s, run_registered);
+}
+
+static ox_step run_brokers_listed(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct ox_meta_children *lists[] = {&u->guests, &u->brokers};
+    for (size_t i = 0; i < OX_COUNT(lists); i++) {
+        if (lists[i]->op.err != OX_OK && lists[i]->op.err != OX_E_NOT_FOUND)
+            return OX_FINISH(s, lists[i]->op.err);
+        if (lists[i]->count == 0)
+            continue;
+        ox_str_addf(u->trouble,
+                    "the broker %s is registered; stop all brokers, wait until their metadata sessions have expired, "
+                    "and run the command again",
+                    lists[i]->names[0]);
+        return OX_FINISH(s, OX_E_CONFLICT);
+    }
+    return OX_GOTO(s, run_register);
+}
+
+static ox_step run_list_brokers(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    ox_seq_fork(s, &u->guests.op, "restore.guests");
+    ox_meta_children(u->factory->meta, &u->guests, OX_GUESTS_PATH);
+    ox_seq_fork(s, &u->brokers.op, "restore.brokers");
+    ox_meta_children(u->factory->meta, &u->brokers, OX_BROKERS_PATH);
+    return OX_JOIN(s, run_brokers_listed);
+}
+
+static ox_step run_triaged(struct ox_seq *s)
+{
+    return run_of(s)->request->automatic->verdict == TRIAGE_RESTORE ? OX_GOTO(s, run_list_brokers) : OX_FINISH(s, OX_OK);
+}
+
+static ox_step run_triage(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    triage_buckets(u->request->automatic, run_step(u, "restore.triage"), u->factory->router, u->request);
+    return OX_THEN(s, run_triaged);
+}
+
+static void run_done(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    if (s->err != OX_OK && u->trouble->len == 0)
+        ox_str_addf(u->trouble, "cannot restore the metadata: %s; try again", ox_err_text(s->err));
+    restore_plan_fini(&u->plan);
+    evidence_clear(&u->evidence);
+    report_fini(&u->report);
+    ox_str_fini(&u->names);
+    ox_meta_children_fini(&u->brokers);
+    ox_meta_children_fini(&u->guests);
+    ox_free(u);
+}
+
+void restore_run(struct ox_storage *st, struct ox_ml_factory *f, struct ox_op *op, struct restore_request *request,
+                 struct ox_str *trouble)
+{
+    struct run *u = ox_malloc(sizeof *u);
+    *u = (struct run){
+        .storage = st, .factory = f, .request = request, .trouble = trouble, .evidence.factory = f, .report.request = request};
+    ox_str_adds(&u->names, request->clusters ? request->clusters : "");
+    ox_storage_start_idle(st, f);
+    ox_seq_start_op(&u->seq, f->loop, op, "oxbowd.restore", request->automatic ? run_triage : run_list_brokers, run_done);
+}

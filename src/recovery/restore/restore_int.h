@@ -1,0 +1,62 @@
+// restore_int.h - the passes that gather the evidence, print the plan and write it. Each finishes its op with the errors
+// of the metadata store and the storages.
+#ifndef OX_RECOVERY_RESTORE_RESTORE_INT_H
+#define OX_RECOVERY_RESTORE_RESTORE_INT_H
+
+#include "io/seq.h"
+#include "recovery/restore/plan.h"
+#include "recovery/restore/restore.h"
+
+// ---- inventory.c
+
+enum inventory_purpose {
+    INVENTORY_RESTORE, // it also has the topics and schemas without ledgers, and fails if a storage cannot be listed
+    INVENTORY_CHECK,   // brokers are running, so a ledger that is being created counts as one with an intent
+};
+// Lists the ledgers of all open storages into e->holders; e->storages must exist. On an error, `trouble` may get a sentence.
+void inventory_take(struct evidence *e, struct ox_op *op, enum inventory_purpose purpose, struct ox_str *trouble);
+
+// ---- probe.c
+
+// Reads the first and last entry of every ledger of this instance and of every closed schema ledger, and recovers open
+// ones. It examines a ledger whole if that fails, and if a topic has several compacted ledgers or copies of one.
+void probe_all(struct evidence *e, struct ox_storage *st, struct ox_op *op);
+
+// ---- nodes.c
+
+// Reads the node of each holder, and if asked those of its cursors.
+void nodes_read(struct evidence *e, struct ox_op *op, bool with_cursors);
+// Stores the plan's nodes.
+void nodes_write(struct evidence *e, struct ox_op *op, const struct restore_plan *plan);
+
+// ---- partitions.c
+
+// If a created topic is a partition, gives its partitioned topic a count that includes it, and its Kafka id.
+void partitions_include(struct ox_meta *meta, struct ox_op *op, const struct change *change);
+
+// ---- epochs.c
+
+// Gives a record with an epoch to every bundle that has never had an owner.
+void epochs_add_records(struct ox_meta *meta, struct ox_op *op);
+// Raises the ownership epoch of every bundle that has a record.
+void epochs_advance(struct ox_meta *meta, struct ox_op *op);
+
+// ---- report.c
+
+// What the operator has been told. Zero it and set `request`.
+struct report {
+    const struct restore_request *request;
+    json_t *shown;                         // private: its keys are the lines, and the ledgers that were listed whole
+    size_t count;                          // read-only: lines
+    char list_id[RESTORE_LIST_ID_LEN + 1]; // read-only: a digest of them
+};
+// Prints the losses of a plan that the lines so far do not include, and returns their number.
+size_t report_losses(struct report *r, const struct evidence *e, const struct restore_plan *p);
+// Prints what the plan would write.
+void report_plan(const struct report *r, const struct restore_plan *p);
+// Prints what has been restored.
+void report_outcome(const struct report *r, const struct evidence *e, const struct restore_plan *p);
+// Frees it.
+void report_fini(struct report *r);
+
+#endif

@@ -1,0 +1,38 @@
+// guard.h - refuses bookie clusters and directories that do not belong with this broker's metadata.
+#ifndef OX_RECOVERY_SAFETY_GUARD_H
+#define OX_RECOVERY_SAFETY_GUARD_H
+
+#include "io/file.h"
+#include "move/storage/storage.h"
+#include "recovery/safety/generation.h"
+
+// An opener that checks a cluster before anything in it is fenced or deleted. Its own errors, each explained in `why`:
+// INVALID (the directory holds other files), NOT_FOUND (a store that was in use is gone), CONFLICT (the cluster belongs
+// to other metadata or is newer than this metadata, or an embedded store is older: see generation.h) and CORRUPT (a
+// BookKeeper cluster is older). After start-up, a registered cluster that is newer makes it declare the metadata stale.
+// LOCKED means that a live broker uses the bucket, and not through this metadata. That also refuses a restore.
+struct guard {
+    struct ox_place_opener opener;          // read-only
+    struct ox_place_opener *inner;          // public
+    struct ox_fs *fs;                       // public
+    struct ox_meta *meta;                   // public
+    const char *instance;                   // public: the id in the metadata; NULL while there is none
+    bool restoring;                         // public: a generation that does not match refuses nothing
+    bool newcomer;                          // public: the data directory has not run in this cluster
+    struct generation_verdicts *mismatched; // public, or NULL: gets the verdict on each cluster that does not match
+    bool outdated;                          // read-only: a storage has shown that the metadata is not the latest
+    bool unmarked;                          // read-only: a BookKeeper cluster had no generation to compare
+    bool started; // public: start-up is over, so a store without an identity is being registered
+};
+// Fills in `opener`; set the public members first.
+void guard_init(struct guard *g);
+
+// True if data_dir once held the embedded metadata store and no longer does; `why` then gets a sentence. It blocks.
+bool guard_metadata_missing(const char *data_dir, struct ox_str *why);
+// Records, for guard_metadata_missing, that data_dir holds the embedded metadata store. It blocks.
+void guard_metadata_opened(const char *data_dir);
+// A number that differs in each copy of the embedded metadata store at `url`, or 0 for another kind of store.
+// *ret_born_ms is when its file was created, or 0. It blocks.
+uint32_t guard_metadata_file_id(const char *url, uint64_t *ret_born_ms);
+
+#endif
