@@ -19,6 +19,7 @@
 #include "oxbowd/settings/settings.h"
 #include "oxbowd/settings/unused.h"
 #include "oxbowd/storage/address.h"
+#include "oxbowd/storage/metadata_file.h"
 #include "oxbowd/storage/storage_url.h"
 #include "oxbowd/storage/store_settings.h"
 #include "oxbowd/web.h"
@@ -244,7 +245,7 @@ static ox_step start_places(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     if (!*b->config->metadataStoreUrl && !b->take_meta && !b->stores)
-        guard_metadata_opened(b->data_dir);
+        metadata_file_opened(b->data_dir);
     if (b->restore && !b->home.instance)
         return start_failed(s, OX_E_NOT_FOUND, b->metadata_url, "restore the metadata backup to that location first");
     b->opener.restoring = b->restore && !b->host; // only an operator lets the metadata adopt a bucket
@@ -610,7 +611,7 @@ static ox_step start_shard(struct ox_seq *s)
         return OX_FINISH(s, err);
     b->registry = ox_registry_new(&b->kafka, network_has_registry(b->config));
     struct ox_registry_file file = {0};
-    file.id = guard_metadata_file_id(b->home.url, &file.born_ms);
+    file.id = metadata_file_id(b->home.url, &file.born_ms);
     ox_registry_set_file(b->registry, file);
     start_addresses(b);
     b->shard.config.service_url = b->service_url;

@@ -7,6 +7,7 @@
 #include "oxbowd/cluster.h"
 #include "oxbowd/cluster/connect.h"
 #include "oxbowd/cluster/metadata_copy.h"
+#include "oxbowd/storage/metadata_file.h"
 
 static void metadata_set_url(struct oxbowd *b, const char *url)
 {
@@ -242,7 +243,7 @@ static ox_step open_store(struct ox_seq *s)
         membership_connect(&b->membership, &o->step, b->metadata_url);
     else if (b->home.shared) // with its password
         membership_connect(&b->membership, &o->step, b->config->metadataStoreUrl);
-    else if (!*b->config->metadataStoreUrl && guard_metadata_missing(b->data_dir, &b->trouble))
+    else if (!*b->config->metadataStoreUrl && metadata_file_missing(b->data_dir, &b->trouble))
         return OX_FINISH(s, OX_E_NOT_FOUND);
     else
         ox_meta_open(b->loop, &o->step, b->metadata_url, &b->meta);

@@ -1,19 +1,12 @@
 // guard.c - the checks of a bookie cluster: its generation and, for an embedded store, its files and its owner.
 #include "recovery/safety/guard.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
-#include "base/encoding/crc32c.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "ledger/bucket/bucket_place.h"
 #include "recovery/safety/owner.h"
-
-#define GUARD_INITIALIZED "initialized" // an empty file in the data directory
 
 // One open.
 struct check {
@@ -381,48 +374,4 @@ static void guard_check(struct ox_place_opener *opener, struct ox_op *op, const 
 void guard_init(struct guard *g)
 {
     g->opener = (struct ox_place_opener){.open = guard_open, .canonical = guard_canonical, .check = guard_check};
-}
-
-bool guard_metadata_missing(const char *data_dir, struct ox_str *why)
-{
-    OX_CLEANUP(ox_free_ptr)
-    char *marker = ox_asprintf("%s/" GUARD_INITIALIZED, data_dir);
-    OX_CLEANUP(ox_free_ptr)
-    char *file = ox_asprintf("%s/metadata/data.mdb", data_dir);
-    struct stat status;
-    if (access(marker, F_OK) != 0 || (stat(file, &status) == 0 ? status.st_size > 0 : errno != ENOENT))
-        return false;
-    ox_str_addf(why,
-                "the metadata is missing: %s is absent or empty, but %s has been in use; put it back, restore a "
-                "backup, or use an empty data directory to start empty",
-                file, data_dir);
-    return true;
-}
-
-// A failure is harmless: the owner files of the stores reveal missing metadata too, and the next start tries again.
-void guard_metadata_opened(const char *data_dir)
-{
-    OX_CLEANUP(ox_free_ptr)
-    char *marker = ox_asprintf("%s/" GUARD_INITIALIZED, data_dir);
-    int fd = open(marker, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    if (fd >= 0)
-        (void)close(fd);
-}
-
-// The device and the host are left out, because they change whenever a container is created again.
-uint32_t guard_metadata_file_id(const char *url, uint64_t *ret_born_ms)
-{
-    *ret_born_ms = 0;
-    if (!ox_starts_with(url, "lmdb:"))
-        return 0;
-    OX_CLEANUP(ox_free_ptr)
-    char *file = ox_asprintf("%s/data.mdb", url + strlen("lmdb:"));
-    struct stat status;
-    struct statx birth = {0}; // stays 0 where the file system does not know it
-    if (stat(file, &status) != 0)
-        return 0;
-    (void)statx(AT_FDCWD, file, 0, STATX_BTIME, &birth);
-    *ret_born_ms = (uint64_t)birth.stx_btime.tv_sec * 1000 + birth.stx_btime.tv_nsec / OX_MS;
-    const uint64_t identity[] = {status.st_ino, *ret_born_ms};
-    return ox_crc32c(0, identity, sizeof identity) | 1;
 }

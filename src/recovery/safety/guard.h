@@ -27,12 +27,4 @@ struct guard {
 // Fills in `opener`; set the public members first.
 void guard_init(struct guard *g);
 
-// True if data_dir once held the embedded metadata store and no longer does; `why` then gets a sentence. It blocks.
-bool guard_metadata_missing(const char *data_dir, struct ox_str *why);
-// Records, for guard_metadata_missing, that data_dir holds the embedded metadata store. It blocks.
-void guard_metadata_opened(const char *data_dir);
-// A number that differs in each copy of the embedded metadata store at `url`, or 0 for another kind of store.
-// *ret_born_ms is when its file was created, or 0. It blocks.
-uint32_t guard_metadata_file_id(const char *url, uint64_t *ret_born_ms);
-
 #endif
