@@ -50,6 +50,13 @@ struct ox_bucket_object {
     uint64_t modified_ms; // since 1970, by the server's clock
 };
 
+// What the server has said about the objects that it deletes.
+enum ox_bucket_deletion {
+    OX_DELETION_UNKNOWN,
+    OX_DELETION_PERMANENT,
+    OX_DELETION_SOFT, // it keeps them for some days, and bills them
+};
+
 // What the server says about the life of objects. False means only that it has not said so.
 struct ox_bucket_signs {
     bool expires;                    // a rule will delete the object; of the rules: some objects that were asked about
@@ -58,6 +65,7 @@ struct ox_bucket_signs {
     bool prunes_versions;            // of the rules: one deletes all old versions under the prefix
     char rule[OX_BUCKET_RULE_BYTES]; // of the rules: the ID of one that expires objects, cut to fit, or ""
     uint64_t token_end_ms;           // when the SAS token of the request expires; 0: it has none, or does not say
+    enum ox_bucket_deletion deletion;
 };
 
 // What a call asks for, apart from its key. The functions below fill it in.
@@ -70,7 +78,11 @@ struct ox_bucket_request {
     size_t length;              // get: the most bytes to return; put: the sum of the parts
     bool suffix;                // get: the range ends with the object
     const char *token;          // list
-    const char *rules;          // get: not NULL for ox_bucket_get_rules
+    const char *rules;          // get: not NULL for ox_bucket_get_rules and ox_bucket_get_soft_delete
+    bool soft_delete;           // get: it is the latter
+    // With `keys`, NULL or a flag for each, which all attempts at a call share. An implementation may set the flags of
+    // the keys that it has deleted, and leave out those keys the next time.
+    bool *deleted;
 };
 
 // One call. Zero it, set the inputs and initialize `op`. All that the inputs and arguments point to is borrowed until
@@ -86,7 +98,7 @@ struct ox_bucket_call {
     struct ox_bucket_object *objects; // result of a listing, in no particular order
     size_t object_count;              // result of a listing; a page may be empty although more follow
     char *next;                       // result of a listing: the token of the next page, or NULL after the last
-    struct ox_bucket_signs signs;     // result of a put or get
+    struct ox_bucket_signs signs;     // result of a put, get or delete
     char why[OX_BUCKET_WHY_BYTES];    // result of a failure: a sentence with the cause, and without secrets
 
     struct ox_bucket_request request; // read-only
@@ -115,6 +127,7 @@ struct ox_bucket {
     bool is_external;                  // read-only: a real server, on which others can delete objects
     bool shows_expiry;                 // read-only: puts and gets can set signs.expires
     bool has_rules;                    // read-only: ox_bucket_get_rules may be called
+    bool shows_soft_delete;            // read-only: ox_bucket_get_soft_delete may be called
     const char *warning;               // read-only: a sentence about the connection's settings, or NULL
 };
 
@@ -129,6 +142,8 @@ void ox_bucket_get_suffix(struct ox_bucket *bucket, struct ox_bucket_call *call,
 // Reads the lifecycle rules into call->signs. `beginnings` says how the keys of interest begin, as in "c/ identity".
 // It also succeeds if the server refuses to show the rules. call->key must be valid, but has no meaning.
 void ox_bucket_get_rules(struct ox_bucket *bucket, struct ox_bucket_call *call, const char *beginnings);
+// Like ox_bucket_get_rules for the setting that gives signs.deletion.
+void ox_bucket_get_soft_delete(struct ox_bucket *bucket, struct ox_bucket_call *call);
 // Deletes call->key. A missing key is a success.
 void ox_bucket_delete(struct ox_bucket *bucket, struct ox_bucket_call *call);
 // Deletes 1 to OX_BUCKET_KEYS_MAX keys in one request, and ignores call->key. After a failure, any of them may be gone.

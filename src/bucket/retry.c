@@ -79,6 +79,7 @@ struct task {
     struct ox_backoff backoff;
     unsigned timeouts; // attempts that ran out of time
     struct ox_link link;
+    bool deleted[]; // for each key of a delete
 };
 
 static void retry_answered(struct retry *r);
@@ -218,8 +219,10 @@ static void task_end(struct task *t, enum ox_err err, const char *why)
 
 static void retry_note_signs(struct retry *r, const struct ox_bucket_call *call)
 {
-    if (call->signs.expires && !call->request.rules)
+    if (call->signs.expires && !call->request.rules && call->request.verb != OX_BUCKET_DELETE)
         snprintf(r->seen.expiring, sizeof r->seen.expiring, "%s", call->key);
+    if (call->signs.deletion != OX_DELETION_UNKNOWN)
+        r->seen.deletion = call->signs.deletion;
     if (call->request.verb == OX_BUCKET_PUT) {
         r->seen.versioned = call->signs.versioned;
         r->seen.token_end_ms = call->signs.token_end_ms;
@@ -280,7 +283,9 @@ static void task_attempt(struct task *t)
     a->call.key = t->call->key;
     a->call.fresh = t->hedging || t->timeouts > 0;
     uint64_t limit_ns = (ATTEMPT_NS + (t->call->request.length >> 20) * OX_SEC) << OX_MIN(t->timeouts, 3u);
-    attempt_start(r, a, t->call->request, task_attempt_done, limit_ns);
+    struct ox_bucket_request request = t->call->request;
+    request.deleted = request.keys ? t->deleted : NULL;
+    attempt_start(r, a, request, task_attempt_done, limit_ns);
     if (!ox_timer_started(&r->silence))
         ox_timer_start(&r->silence, SILENCE_NS);
     t->hedging = task_is_hedged(t) && task_find_idle_attempt(t);
@@ -431,7 +436,7 @@ static void retry_start(struct ox_bucket *bucket, struct ox_bucket_call *call)
         r->answered = false;
         ox_timer_start(&r->silence, SILENCE_NS);
     }
-    struct task *t = ox_malloc(sizeof *t);
+    struct task *t = ox_malloc(sizeof *t + (call->request.keys ? call->request.count : 0) * sizeof *t->deleted);
     t->retry = r;
     t->call = call;
     call->state = t;

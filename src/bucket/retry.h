@@ -9,6 +9,7 @@
 // Calls beyond the limit wait in order, and the timeout includes that wait. It may be OX_FOREVER. BUCKET_UNAVAILABLE
 // is always retried, with back-off. The refusals are BUCKET_DENIED, BUCKET_MISCONFIGURED and NO_BUCKET. A call that
 // runs out of time fails with the error and cause of its last attempt, or else with BUCKET_UNAVAILABLE.
+// A delete of several keys is repeated only for those that are not known to be gone.
 // A timeout starts again after a wait for credentials or for the first look-up of the server's name.
 //
 // Hedging repeats a put or get on a new connection once it has taken three times as long as is usual for its size.
@@ -41,6 +42,7 @@ struct ox_bucket_counts ox_bucket_retry_counts(const struct ox_bucket *bucket);
 struct ox_bucket_seen {
     char expiring[OX_BUCKET_KEY_BYTES_MAX + 1]; // the last key that a rule will delete, or ""; the owner may clear it
     bool versioned;                             // the last put has created a version
+    enum ox_bucket_deletion deletion;           // by the last answer that has said so
     uint64_t token_end_ms;                      // as in the signs of the last put
     char refusals[OX_BUCKET_VERBS][OX_BUCKET_WHY_BYTES]; // by verb: the cause, until a request succeeds; otherwise ""
     enum ox_bucket_verb last_refused;

@@ -67,6 +67,16 @@ def test_rules_that_no_header_announces_are_found(google, bucket, new_broker):
     assert "expires objects" in storage(broker, "precheck", "cloud")
 
 
+def test_soft_delete_gets_a_warning_until_it_is_off(google, bucket, new_broker):
+    google.rules, google.soft_delete_seconds = "", 604800
+    broker = new_broker.start(*SETTINGS)
+    assert "soft delete on" in storage(broker, "register", "cloud", "--uri", bucket.uri())
+    google.soft_delete_seconds = None
+    assert "soft delete on" in storage(broker, "precheck", "cloud")
+    google.soft_delete_seconds = 0
+    assert "soft delete on" not in storage(broker, "precheck", "cloud")
+
+
 def timeless(path, fields):
     """An hour is the default lifetime. The stand-in has compared an assertion's signature."""
     fields = {"lifetime": "3600s"} | {name: value for name, value in fields.items() if value}

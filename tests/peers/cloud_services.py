@@ -19,6 +19,7 @@ from ports import HOST, free_port
 EMAIL, SUBJECT = "oxbow@shop.invalid", "the+token/of=the-pod"
 IMPERSONATION = f"/v1/projects/-/serviceAccounts/{EMAIL}:generateAccessToken"
 METADATA = "/computeMetadata/v1/instance/service-accounts/default/token"
+JSON_API = "/storage/v1/b/"
 ENTRA_FORM = {
     "grant_type": "client_credentials",
     "client_id": "client",
@@ -36,6 +37,7 @@ class CloudServices(contextlib.AbstractContextManager):
         self.asked: list[tuple[str, dict]] = []  # the path and the fields of each request for a token
         self.issued: list[str] = []
         self.rules: str | None = None  # the lifecycle rules in XML; None refuses to show them
+        self.soft_delete_seconds: int | None = None  # likewise
         self.key = rsa.generate_private_key(65537, 2048)
         self.subject_file = directory / "subject"
         self.subject_file.write_text(SUBJECT)
@@ -97,6 +99,17 @@ class CloudServices(contextlib.AbstractContextManager):
     def is_authorized(self, headers: Mapping[str, str]) -> bool:
         return headers.get("authorization") in [f"Bearer {token}" for token in self.issued]
 
+    def settings(self, path: str) -> tuple[int, dict[str, str], bytes]:
+        """The bucket's lifecycle rules, or in the JSON API its soft delete policy."""
+        if not path.startswith(JSON_API):
+            if self.rules is None:
+                return 403, {}, b"<Error><Code>AccessDenied</Code></Error>"
+            return 200, {}, f"<LifecycleConfiguration>{self.rules}</LifecycleConfiguration>".encode()
+        if self.soft_delete_seconds is None:
+            return 403, {}, b'{"error": {"code": 403}}'
+        policy = {"retentionDurationSeconds": str(self.soft_delete_seconds)}
+        return 200, {}, json.dumps({"name": path.removeprefix(JSON_API), "softDeletePolicy": policy}).encode()
+
     def token(self, path: str, headers: Mapping[str, str], body: bytes) -> tuple[int, dict]:
         is_json = headers.get("Content-Type") == "application/json"
         fields = json.loads(body) if is_json else dict(urllib.parse.parse_qsl(body.decode()))
@@ -123,17 +136,15 @@ class Listener(http.server.ThreadingHTTPServer):
 class Handler(http.server.BaseHTTPRequestHandler):
     def answer(self, body: bytes) -> tuple[int, dict[str, str], bytes]:
         services, (path, _, query) = self.server.services, self.path.partition("?")
-        if not path.startswith("/bucket-"):
+        if not path.startswith(("/bucket-", JSON_API)):
             status, members = services.token(path, self.headers, body)
             return status, {}, json.dumps(members).encode()
         if not services.is_authorized(self.headers):
             return 401, {}, b"<Error><Code>AuthenticationRequired</Code></Error>"
         if self.command == "POST" or any(name.startswith("x-amz-") for name in self.headers):
             return 400, {}, b"<Error><Code>NotImplemented</Code></Error>"
-        if query == "lifecycle=":
-            if services.rules is None:
-                return 403, {}, b"<Error><Code>AccessDenied</Code></Error>"
-            return 200, {}, f"<LifecycleConfiguration>{services.rules}</LifecycleConfiguration>".encode()
+        if query == "lifecycle=" or path.startswith(JSON_API):
+            return services.settings(path)
         if self.command == "DELETE" and services.store.call("HEAD", path).status == 404:  # S3 would say 204
             return 404, {}, b"<Error><Code>NoSuchKey</Code></Error>"
         more = {name: self.headers[name] for name in ("Range", "Content-MD5") if name in self.headers}

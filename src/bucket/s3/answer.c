@@ -5,7 +5,9 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/encoding/json.h"
 #include "base/log/printable.h"
+#include "base/sets/search.h"
 #include "base/text.h"
 #include "bucket/s3/azure.h"
 #include "bucket/s3/document.h"
@@ -422,14 +424,30 @@ static enum ox_err answer_read_listing(const struct s3_answer *a, struct ox_buck
 // ---- deletes of several keys, which answer 200 with an error for each key that remains
 
 struct deletion {
+    const struct ox_bucket_request *request;
+    const char *prefix;
     struct refusal refusal; // the first, once `failed` is set
     bool failed, complete;
+    size_t errors, named; // all errors, and those that name one of the request's keys
+    bool remains[OX_BUCKET_KEYS_MAX];
 };
+
+static void deletion_note_key(struct deletion *d, const char *key)
+{
+    int index = ox_strings_index((const void *)d->request->keys, d->request->count, ox_skip_prefix(key, d->prefix));
+    if (index < 0)
+        return;
+    d->remains[index] = true;
+    d->named++;
+}
 
 static void deletion_visit(void *ctx, const char *path, const char *text)
 {
     struct deletion *d = ctx;
     d->complete = strcmp(path, "/DeleteResult") == 0;
+    d->errors += ox_ends_with(path, "/Error");
+    if (ox_ends_with(path, "/Error/Key"))
+        deletion_note_key(d, text);
     if (d->failed)
         return;
     if (ox_ends_with(path, "/Error/Code"))
@@ -444,9 +462,12 @@ static void deletion_visit(void *ctx, const char *path, const char *text)
 
 static enum ox_err answer_read_deletion(const struct s3_answer *a, struct ox_bucket_call *call)
 {
-    struct deletion d = {0};
+    struct deletion d = {.request = &call->request, .prefix = a->uri->prefix};
     bool valid = s3_xml_walk(a->exchange->body, deletion_visit, &d) && d.complete;
     enum ox_err err = d.failed ? answer_refuse(a, &d.refusal, call) : valid ? OX_OK : answer_malformed(a, call);
+    if (valid && d.failed && d.named == d.errors && call->request.deleted)
+        for (size_t i = 0; i < call->request.count; i++)
+            call->request.deleted[i] = !d.remains[i];
     refusal_fini(&d.refusal);
     return err;
 }
@@ -468,6 +489,17 @@ static enum ox_err answer_read_rules(const struct s3_answer *a, struct ox_bucket
     return OX_OK;
 }
 
+// Only Google's JSON API shows this setting. Its refusal, which has no name, leaves it unknown.
+static enum ox_err answer_read_soft_delete(const struct s3_answer *a, struct ox_bucket_call *call)
+{
+    json_t *json = ox_json_parse(a->exchange->body);
+    const char *seconds = ox_json_text_or(json_object_get(json, "softDeletePolicy"), "retentionDurationSeconds", "0");
+    if (ox_json_text_is(json, "name", a->uri->bucket))
+        call->signs.deletion = strcmp(seconds, "0") == 0 ? OX_DELETION_PERMANENT : OX_DELETION_SOFT;
+    json_decref(json);
+    return OX_OK;
+}
+
 // The version is "null" while versioning is suspended.
 static void answer_read_signs(const struct s3_answer *a, struct ox_bucket_signs *signs)
 {
@@ -477,6 +509,8 @@ static void answer_read_signs(const struct s3_answer *a, struct ox_bucket_signs 
                      answer_header(a, "x-goog-expiration", value);
     signs->versioned = (answer_header(a, "x-amz-version-id", value) || answer_header(a, "x-ms-version-id", value)) &&
                        *value && strcmp(value, "null") != 0;
+    if (answer_header(a, "x-ms-delete-type-permanent", value))
+        signs->deletion = strcasecmp(value, "false") == 0 ? OX_DELETION_SOFT : OX_DELETION_PERMANENT;
 }
 
 enum ox_err s3_answer_read(const struct s3_answer *answer, struct ox_bucket_call *call)
@@ -486,10 +520,11 @@ enum ox_err s3_answer_read(const struct s3_answer *answer, struct ox_bucket_call
     char etag[HEADER_BYTES];
     if (x->op.err != OX_OK)
         return answer_read_failure(answer, call);
+    if (call->request.soft_delete)
+        return answer_read_soft_delete(answer, call);
     if (call->request.rules)
         return answer_read_rules(answer, call);
-    if (call->request.verb == OX_BUCKET_PUT || call->request.verb == OX_BUCKET_GET)
-        answer_read_signs(answer, &call->signs);
+    answer_read_signs(answer, &call->signs);
     if (x->status == 416 && call->request.verb == OX_BUCKET_GET)
         return answer_past_the_end(call);
     if (x->status / 100 != 2)

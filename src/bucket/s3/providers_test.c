@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "base/text.h"
+#include "bucket/retry.h"
 #include "bucket/s3/azure.h"
 #include "sim/sim.h"
 
@@ -295,6 +296,66 @@ static void test_a_delete_of_many_keys_succeeds_only_if_each_does(void **state)
     }
 }
 
+static size_t rig_count(const struct rig *r, const char *key)
+{
+    size_t count = 0;
+    for (const char *at = r->asked.data; (at = strstr(at, key)); at++)
+        count++;
+    return count;
+}
+
+// Every tenth key is throttled or gets no answer for a second. Without an answer, the whole attempt times out.
+static void test_a_retry_repeats_only_the_keys_that_failed(void **state)
+{
+    static const struct reply failures[] = {{503, "", ERROR("ServerBusy")}, {0}};
+    struct rig *r = *state;
+    r->bucket = ox_bucket_retry_new(r->bucket, "cloud", NULL);
+    r->reply = (struct reply){202, "", ""};
+    for (size_t f = 0; f < OX_COUNT(failures); f++) {
+        r->other = failures[f];
+        r->other_for = "5-z";
+        ox_bucket_delete_many(r->bucket, &r->call, r->keys, KEYS);
+        ox_sim_run_for(r->sim, OX_SEC);
+        assert_int_equal(rig_count(r, r->keys[KEYS - 1]), failures[f].status != 0);
+        r->other_for = NULL;
+        assert_int_equal(rig_wait(r), OX_OK);
+        assert_true(rig_count(r, r->keys[5]) > 1);
+        for (size_t i = 0; i < KEYS; i++)
+            assert_in_range(rig_count(r, r->keys[i]), 1, i % 10 == 5 ? 10 : 1);
+        ox_str_fini(&r->asked);
+    }
+}
+
+static void test_a_server_that_throttles_all_deletes_gets_one_batch(void **state)
+{
+    struct rig *r = *state;
+    r->reply = (struct reply){503, "", ERROR("ServerBusy")};
+    ox_bucket_delete_many(r->bucket, &r->call, r->keys, KEYS);
+    assert_int_equal(rig_wait(r), OX_E_BUCKET_UNAVAILABLE);
+    assert_int_equal(r->requests, 32);
+}
+
+static void test_soft_delete_is_known_until_a_deletion_is_permanent(void **state)
+{
+    static const struct {
+        struct reply reply;
+        enum ox_bucket_deletion seen;
+    } cases[] = {
+        {{202, "", ""}, OX_DELETION_UNKNOWN},
+        {{202, "x-ms-delete-type-permanent: false\n", ""}, OX_DELETION_SOFT},
+        {{404, "", ERROR("BlobNotFound")}, OX_DELETION_SOFT},
+        {{202, "x-ms-delete-type-permanent: true\n", ""}, OX_DELETION_PERMANENT},
+    };
+    struct rig *r = *state;
+    r->bucket = ox_bucket_retry_new(r->bucket, "cloud", NULL);
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        r->reply = cases[i].reply;
+        ox_bucket_delete_many(r->bucket, &r->call, r->keys, KEYS);
+        assert_int_equal(rig_wait(r), OX_OK);
+        assert_int_equal(ox_bucket_retry_seen(r->bucket)->deletion, cases[i].seen);
+    }
+}
+
 static void test_a_canceled_delete_sends_no_more_requests(void **state)
 {
     struct rig *r = *state;
@@ -320,6 +381,9 @@ int main(void)
         RIG_TEST(test_a_listing_leaves_out_directories_and_foreign_names),
         RIG_TEST(test_a_suffix_is_read_after_the_size),
         RIG_TEST(test_a_delete_of_many_keys_succeeds_only_if_each_does),
+        RIG_TEST(test_a_retry_repeats_only_the_keys_that_failed),
+        RIG_TEST(test_a_server_that_throttles_all_deletes_gets_one_batch),
+        RIG_TEST(test_soft_delete_is_known_until_a_deletion_is_permanent),
         RIG_TEST(test_a_canceled_delete_sends_no_more_requests),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

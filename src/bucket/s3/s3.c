@@ -86,7 +86,8 @@ static void request_describe_deletion(struct request *r)
     struct ox_str xml = {0};
     ox_str_adds(&xml, "<Delete xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"><Quiet>true</Quiet>");
     for (size_t i = 0; i < r->call->request.count; i++)
-        ox_str_addf(&xml, "<Object><Key>%s%s</Key></Object>", r->s3->uri.prefix, r->call->request.keys[i]);
+        if (!r->call->request.deleted || !r->call->request.deleted[i])
+            ox_str_addf(&xml, "<Object><Key>%s%s</Key></Object>", r->s3->uri.prefix, r->call->request.keys[i]);
     ox_str_adds(&xml, "</Delete>");
     ox_str_adds(&r->query, "delete=");
     r->xml = ox_buf_copy(xml.data, xml.len);
@@ -104,11 +105,13 @@ static void request_describe(struct request *r)
     x->trust = r->s3->trust.data;
     x->fresh = r->call->fresh;
     x->bytes_max = asked->verb == OX_BUCKET_GET && !asked->rules ? OX_MAX(asked->length, ERROR_BYTES_MAX) : XML_BYTES_MAX;
-    ox_str_addf(&r->path, "%s/%s", uri->root, uri->host_style ? "" : uri->bucket);
+    ox_str_addf(&r->path, "%s/%s", asked->soft_delete ? "/storage/v1/b" : uri->root, uri->host_style ? "" : uri->bucket);
     if (asked->verb == OX_BUCKET_LIST && uri->scheme == OX_BUCKET_AZBLOB)
         request_describe_azure_listing(r);
     else if (asked->verb == OX_BUCKET_LIST)
         request_describe_listing(r);
+    else if (asked->soft_delete)
+        ox_str_adds(&r->query, "fields=name,softDeletePolicy");
     else if (asked->rules)
         ox_str_adds(&r->query, "lifecycle=");
     else if (asked->keys)
@@ -373,6 +376,7 @@ enum ox_err ox_s3_open(struct ox_loop *loop, const char *uri, const struct ox_s3
                                     .is_external = true,
                                     .shows_expiry = s3->uri.scheme != OX_BUCKET_AZBLOB,
                                     .has_rules = s3->uri.scheme != OX_BUCKET_AZBLOB,
+                                    .shows_soft_delete = s3->uri.scheme == OX_BUCKET_GS,
                                     .warning = s3->warning.data};
     s3->http = options->http_new(loop);
     s3_uri_origin(&s3->uri, &s3->origin);

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/text.h"
+#include "bucket/retry.h"
 #include "bucket/s3/s3.h"
 #include "sim/sim.h"
 
@@ -330,6 +331,35 @@ static void test_s3_delete_reads_the_errors_in_a_200(void **state)
     assert_contains(r->asked.data, "<Key>oxbow/a</Key></Object><Object><Key>oxbow/b</Key>");
 }
 
+#define BUSY(key) ERROR("SlowDown", "<Key>" key "</Key>")
+
+static void test_s3_retry_leaves_out_only_the_keys_that_are_known_to_be_gone(void **state)
+{
+    static const char *const keys[] = {"a", "b"};
+    static const struct {
+        const char *answer;
+        bool repeats_a;
+    } cases[] = {
+        {DELETED(BUSY("oxbow/b")), false},
+        {DELETED(BUSY("oxbow/b") BUSY("oxbow/a")), true},
+        {DELETED(BUSY("oxbow/b") BUSY("oxbow%2Fa")), true},
+        {DELETED(BUSY("oxbow/b") ERROR("SlowDown", "")), true},
+        {"<DeleteResult>" BUSY("oxbow/b"), true},
+    };
+    struct rig *r = *state;
+    rig_open_static(r);
+    r->bucket = ox_bucket_retry_new(r->bucket, "cloud", NULL);
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        r->reply = (struct reply){200, "", cases[i].answer};
+        ox_bucket_delete_many(r->bucket, &r->call, keys, OX_COUNT(keys));
+        ox_sim_run_for(r->sim, 200 * OX_MS);
+        r->reply.body = DELETED("");
+        assert_int_equal(rig_wait(r), OX_OK);
+        assert_contains(r->asked.data, "<Key>oxbow/b</Key>");
+        assert_int_equal(strstr(r->asked.data, "<Key>oxbow/a</Key>") != NULL, cases[i].repeats_a);
+    }
+}
+
 static void test_s3_delete_succeeds_on_a_404_only_for_a_missing_key(void **state)
 {
     static const struct answer_case cases[] = {
@@ -467,6 +497,7 @@ int main(void)
         RIG_TEST(test_s3_denial_has_the_whole_reason),
         RIG_TEST(test_s3_only_a_complete_listing_counts),
         RIG_TEST(test_s3_delete_reads_the_errors_in_a_200),
+        RIG_TEST(test_s3_retry_leaves_out_only_the_keys_that_are_known_to_be_gone),
         RIG_TEST(test_s3_delete_succeeds_on_a_404_only_for_a_missing_key),
         RIG_TEST(test_credentials_rotate_before_they_expire),
         RIG_TEST(test_credentials_outlast_their_service),

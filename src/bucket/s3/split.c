@@ -1,4 +1,4 @@
-// split.c - the first part that fails ends the call, once the parts beside it are done.
+// split.c - the parts of a call run in batches, and the call succeeds only if all of them do.
 #include "bucket/s3/split.h"
 
 #include "io/seq.h"
@@ -10,7 +10,10 @@ struct split {
     struct ox_seq seq;
     struct ox_bucket *bucket;
     struct ox_bucket_call *call;
-    size_t started; // parts, in all batches
+    size_t started;                     // parts of the current batch, or gets
+    size_t next_key, key_of[PARTS_MAX]; // indexes among a delete's keys
+    enum ox_err err;                    // of a part that has failed; the call has its cause
+    bool fresh;                         // the batch must use new connections
     bool canceled;
     struct ox_bucket_call parts[PARTS_MAX];
 };
@@ -22,9 +25,8 @@ static struct split *split_of(struct ox_seq *s)
 
 static struct ox_bucket_call *split_fork(struct split *p, const char *key)
 {
-    struct ox_bucket_call *part = &p->parts[p->started % PARTS_MAX];
-    *part = (struct ox_bucket_call){.traffic = p->call->traffic, .key = key, .fresh = p->call->fresh && p->started < PARTS_MAX};
-    p->started++;
+    struct ox_bucket_call *part = &p->parts[p->started++];
+    *part = (struct ox_bucket_call){.traffic = p->call->traffic, .key = key, .fresh = p->fresh};
     ox_seq_fork(&p->seq, &part->op, "a part of a bucket's call");
     return part;
 }
@@ -37,16 +39,38 @@ static ox_step split_fail(struct split *p)
     return OX_FINISH(&p->seq, ox_bucket_explain(p->call, OX_E_CANCELED, "%s", ox_err_text(OX_E_CANCELED)));
 }
 
+// Notes what the last batch has deleted. Returns false after a refusal, and if the server has failed most of it.
+static bool split_note_deletes(struct split *p)
+{
+    size_t failures = 0;
+    for (size_t i = 0; i < p->started; i++) {
+        const struct ox_bucket_call *part = &p->parts[i];
+        failures += part->op.err != OX_OK;
+        if (part->op.err != OX_OK && (p->err == OX_OK || p->err == OX_E_BUCKET_UNAVAILABLE))
+            p->err = ox_bucket_explain(p->call, part->op.err, "%s", part->why);
+        if (p->call->request.deleted)
+            p->call->request.deleted[p->key_of[i]] = part->op.err == OX_OK;
+        if (part->signs.deletion != OX_DELETION_UNKNOWN)
+            p->call->signs.deletion = part->signs.deletion;
+    }
+    return p->err == OX_OK || (p->err == OX_E_BUCKET_UNAVAILABLE && failures <= p->started / 2);
+}
+
 static ox_step split_delete(struct ox_seq *s)
 {
     struct split *p = split_of(s);
     const struct ox_bucket_request *asked = &p->call->request;
-    if (s->err != OX_OK || p->canceled)
+    bool continues = split_note_deletes(p);
+    if (p->canceled)
         return split_fail(p);
-    if (p->started == asked->count)
-        return OX_FINISH(s, OX_OK);
-    for (size_t i = 0; i < PARTS_MAX && p->started < asked->count; i++)
-        ox_bucket_delete(p->bucket, split_fork(p, asked->keys[p->started]));
+    if (!continues || p->next_key == asked->count)
+        return OX_FINISH(s, p->err);
+    for (p->started = 0; p->started < PARTS_MAX && p->next_key < asked->count; p->next_key++) {
+        p->key_of[p->started] = p->next_key;
+        if (!asked->deleted || !asked->deleted[p->next_key])
+            ox_bucket_delete(p->bucket, split_fork(p, asked->keys[p->next_key]));
+    }
+    p->fresh = false;
     return OX_JOIN(s, split_delete);
 }
 
@@ -103,6 +127,7 @@ void s3_split_start(struct ox_bucket *bucket, struct ox_bucket_call *call)
     struct split *p = ox_malloc(sizeof *p);
     p->bucket = bucket;
     p->call = call;
+    p->fresh = call->fresh;
     call->state = p;
     call->op.cancel = split_cancel;
     ox_seq_start(&p->seq, bucket->loop, "split a call", call->request.keys ? split_delete : split_get_start, split_done);

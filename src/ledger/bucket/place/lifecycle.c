@@ -1,4 +1,4 @@
-// lifecycle.c - finds rules that expire the place's objects, versions that are never deleted, and a lost identity.
+// lifecycle.c - finds rules that expire the place's objects, deleted objects that are kept, and a lost identity.
 //
 // The bucket's rules give the whole answer, but the credentials need not allow reading them. The server also says of
 // each object that is put or read whether it expires. So an empty prefix then gets a test object of each kind, and in a
@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "bucket/check.h"
 #include "bucket/retry.h"
 #include "ledger/bucket/format/key.h"
 #include "ledger/bucket/place/parts.h"
@@ -16,6 +17,7 @@
 #define BEGINNINGS BP_IDENTITY_KEY " claim/ a/ c/ d/ h/ j/ m/ n/"
 #define DAY_MS (UINT64_C(24) * 3600 * 1000)
 #define TOKEN_WARNING_DAYS 7
+#define SOFT_DELETE_WHY "the bucket has soft delete on, so deleted objects stay on the bill; turn it off"
 
 // Any key directly in m/ would count as another cluster's mark.
 static const struct probe_kind {
@@ -40,6 +42,7 @@ struct survey {
     size_t next; // index of a kind of probe, or of a sample
     char probe[BP_KEY_BYTES];
     struct ox_buf zeros;
+    struct ox_str check_why;
     char samples[3][OX_BUCKET_KEY_BYTES_MAX + 1]; // the identity, the key that was known to expire, and a chunk
 };
 
@@ -161,15 +164,37 @@ static ox_step survey_rules_read(struct ox_seq *s)
     return OX_THEN(s, sample_choose);
 }
 
-static ox_step survey_begin(struct ox_seq *s)
+static ox_step survey_read_rules(struct ox_seq *s)
 {
     struct survey *v = bp_job_of(s);
-    v->call = (struct ox_bucket_call){.traffic = OX_BUCKET_READ, .key = BP_IDENTITY_KEY};
     if (!v->job.place->bucket->has_rules)
         return OX_GOTO(s, survey_rules_read);
     ox_seq_bind(s, &v->call.op, "bucket.lifecycle.rules");
     ox_bucket_get_rules(v->job.place->bucket, &v->call, BEGINNINGS);
     return OX_THEN(s, survey_rules_read);
+}
+
+static ox_step survey_begin(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    v->call = (struct ox_bucket_call){.traffic = OX_BUCKET_READ, .key = BP_IDENTITY_KEY};
+    if (!v->job.place->bucket->shows_soft_delete)
+        return OX_GOTO(s, survey_read_rules);
+    ox_seq_bind(s, &v->call.op, "bucket.lifecycle.soft_delete");
+    ox_bucket_get_soft_delete(v->job.place->bucket, &v->call);
+    return OX_WAIT(s, survey_read_rules);
+}
+
+// Where the bucket's settings cannot be read, only the answers to a put and a delete show what it keeps.
+static ox_step survey_try_deletion(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    struct ox_bucket *bucket = v->job.place->bucket;
+    if (bucket->has_rules || !bucket->is_external)
+        return OX_GOTO(s, survey_begin);
+    ox_seq_bind(s, &v->call.op, "bucket.lifecycle.check");
+    ox_bucket_check(bucket, &v->call.op, &v->check_why);
+    return OX_THEN(s, survey_begin);
 }
 
 static void survey_fini(struct bp_job *job)
@@ -178,23 +203,24 @@ static void survey_fini(struct bp_job *job)
     if (v->why)
         snprintf(v->why, OX_BUCKET_PLACE_WHY_BYTES, "%s", v->call.why);
     ox_bucket_call_fini(&v->call);
+    ox_str_fini(&v->check_why);
     ox_buf_unref(&v->zeros);
 }
 
-static struct survey *survey_start(struct bp_place *p, struct ox_op *op)
+static struct survey *survey_start(struct bp_place *p, struct ox_op *op, ox_step_fn first)
 {
-    return bp_job_start(p, sizeof(struct survey), op, "bucket.lifecycle", survey_begin, survey_fini);
+    return bp_job_start(p, sizeof(struct survey), op, "bucket.lifecycle", first, survey_fini);
 }
 
 void bp_lifecycle_admit(struct bp_place *p, struct ox_op *op, char why[OX_BUCKET_PLACE_WHY_BYTES])
 {
-    survey_start(p, op)->why = why;
+    survey_start(p, op, survey_begin)->why = why;
 }
 
 void ox_bucket_place_check_lifecycle(struct ox_place *place, struct ox_op *op)
 {
     OX_ASSERT(ox_bucket_place_has_lifecycle(place));
-    (void)survey_start(bp_place_of(place), op);
+    (void)survey_start(bp_place_of(place), op, survey_try_deletion);
 }
 
 // ---- warnings
@@ -247,6 +273,7 @@ char *ox_bucket_place_warning_dup(struct ox_place *place)
         token,
         p->lacks_identity ? OX_BUCKET_PLACE_NO_IDENTITY_WHY : NULL,
         seen->versioned && !p->rules.prunes_versions ? versions : NULL,
+        seen->deletion == OX_DELETION_SOFT ? SOFT_DELETE_WHY : NULL,
         p->bucket->warning,
         p->trouble == OX_E_BUCKET_DENIED ? p->trouble_why : NULL, // ox_capacity.why has only its beginning
         seen->refusals[OX_BUCKET_PUT],
@@ -286,7 +313,7 @@ static ox_step watch_survey(struct ox_seq *s)
     if (bp_stopping(w->job.place))
         return OX_FINISH(s, OX_E_SHUTDOWN);
     ox_seq_bind(s, &w->survey, "bucket.lifecycle.survey");
-    (void)survey_start(w->job.place, &w->survey);
+    (void)survey_start(w->job.place, &w->survey, survey_begin);
     return OX_WAIT(s, watch_report);
 }
 
