@@ -26,9 +26,10 @@
 #include "recovery/safety/first_start.h"
 #include "transactions/transactions.h"
 
-#define SWEEP_AGAIN_NS (30 * OX_SEC)  // after a sweep that a store has cut short
-#define STOP_ABANDON_NS (200 * OX_MS) // how often a stop looks for storage that is down
-#define STOP_STALLED_NS (10 * OX_SEC) // it waits no longer for an upload that is refused or throttled
+#define SWEEP_AGAIN_NS (30 * OX_SEC)    // after a sweep that a store has cut short
+#define START_PATIENCE_NS (60 * OX_SEC) // how long a start waits for a bucket that it needs
+#define STOP_ABANDON_NS (200 * OX_MS)   // how often a stop looks for storage that is down
+#define STOP_STALLED_NS (10 * OX_SEC)   // it waits no longer for an upload that is refused or throttled
 
 static struct oxbowd *oxbowd_of(struct ox_seq *s)
 {
@@ -214,6 +215,29 @@ static ox_step start_address(struct ox_seq *s)
     return OX_THEN(s, start_storage_url);
 }
 
+static ox_step start_pause(struct ox_seq *s)
+{
+    return OX_SLEEP(s, OX_SEC, start_storage_url);
+}
+
+// A pod's network or token service may come up after the broker. A recovery and a rejoin have their own retries.
+static ox_step start_storage_failed(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (s->err != OX_E_BUCKET_UNAVAILABLE || b->host || b->rejoin.active || b->stop_wanted ||
+        ox_now_ns(s->loop) - b->started_ns >= START_PATIENCE_NS)
+        return start_failed(s, s->err, b->store_uri, start_advice(b, s->err));
+    ox_warn(b->log, "oxbowd.storage.awaited", "hint=" OX_LOG_Q " reason=" OX_LOG_Q,
+            "the broker keeps trying for a minute", ox_str_get(&b->trouble));
+    ox_str_fini(&b->trouble);
+    if (!b->router_made)
+        return OX_GOTO(s, start_pause);
+    b->router_made = false;
+    ox_seq_bind(s, &b->op, "oxbowd.places.retry");
+    ox_router_close(&b->router, &b->op);
+    return OX_THEN(s, start_pause);
+}
+
 static ox_step start_storage_url(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
@@ -223,7 +247,7 @@ static ox_step start_storage_url(struct ox_seq *s)
         return OX_GOTO(s, start_places);
     ox_seq_bind(s, &b->op, "oxbowd.storage_url");
     storage_url_check(&b->opener, &b->op, b->store_uri, taking_over, &b->trouble);
-    return b->host ? OX_THEN(s, start_triage) : OX_THEN(s, start_places);
+    return b->host ? OX_THEN(s, start_triage) : OX_WAIT(s, start_places);
 }
 
 static ox_step start_triaged(struct ox_seq *s)
@@ -244,6 +268,8 @@ static ox_step start_triage(struct ox_seq *s)
 static ox_step start_places(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
+    if (s->err != OX_OK)
+        return start_storage_failed(s);
     if (!*b->config->metadataStoreUrl && !b->take_meta && !b->stores)
         metadata_file_opened(b->data_dir);
     if (b->restore && !b->home.instance)
@@ -286,7 +312,7 @@ static ox_step start_check(struct ox_seq *s)
         return OX_WAIT(s, ox_seq_end);
     }
     if (s->err != OX_OK)
-        return start_failed(s, s->err, b->store_uri, start_advice(b, s->err));
+        return start_storage_failed(s);
     if (b->restore)
         return OX_GOTO(s, start_address_record);
     const struct ox_place *active = ox_router_place(&b->router, b->router.active);

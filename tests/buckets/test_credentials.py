@@ -67,6 +67,18 @@ def test_scenario_17_appends_wait_while_no_credentials_can_be_had(services, new_
         wait_for_new_key(proxy)
 
 
+def test_a_start_waits_for_a_token_service_that_starts_late(services, new_broker, uri):
+    """The first start checks the bucket, and the second reads its identity."""
+    for source in ("container", "web-identity"):
+        services.down = True
+        broker = new_broker.launch(*SETTINGS, f"storageUrl={uri}", env=services.environment(source))
+        wait_for(lambda: new_broker.events("oxbowd.storage.awaited") or not new_broker.alive(), "an attempt", DEADLINE)
+        services.down = False
+        assert broker.wait_ready(), broker.log()
+        broker.ctl("produce", "sources", stdin=f"{source}\n")
+        assert broker.stop() == 0
+
+
 def test_scenario_17_a_key_in_a_file_is_replaced_under_load(minio, new_broker, bucket, uri, proxy):
     file, first, second = new_broker.folder / "credentials", minio.temporary(), minio.temporary()
     file.write_text(first.profile())

@@ -64,6 +64,10 @@ static bool check_found_foreign(const struct check *c, enum ox_err err)
 static ox_step check_opened(struct ox_seq *s)
 {
     struct check *c = check_of(s);
+    if (s->err == OX_E_BUCKET_UNAVAILABLE && c->taking_over) {
+        ox_str_addf(c->trouble, "storageUrl %s cannot be opened: %s", c->uri, ox_str_get(&c->why));
+        return OX_FINISH(s, s->err);
+    }
     if (s->err != OX_OK)
         return c->taking_over || check_found_foreign(c, s->err) ? OX_GOTO(s, check_refuse) : OX_FINISH(s, OX_OK);
     bool passes = !c->taking_over || ox_json_text_is(c->entry, "identity", c->place->identity);

@@ -14,7 +14,7 @@
 // storage is a bucket, `uri` must then lead to it.
 //
 // It writes nothing. The arguments are borrowed until op finishes.
-// Errors: CONFLICT (`trouble` gets a sentence), those of the metadata store.
+// Errors: CONFLICT, BUCKET_UNAVAILABLE (`trouble` gets a sentence), those of the metadata store.
 void storage_url_check(const struct opener *opener, struct ox_op *op, const char *uri, bool taking_over,
                        struct ox_str *trouble);
 
