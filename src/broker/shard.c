@@ -31,7 +31,7 @@
 #include "metastore/settle.h"
 #include "mledger/pulsar.h"
 
-// The built-in features, in the order in which they load. They close in reverse.
+// The built-in features that need no context.
 static const struct ox_topic_hooks *const features[] = {
     &topic_room_hooks,   &txn_buffer_hooks, &txn_snapshot_hooks,      &schema_hooks,
     &policing_hooks,     &policy_hooks,     &compaction_repair_hooks, &compaction_hooks,

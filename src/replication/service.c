@@ -208,6 +208,7 @@ static void topic_detach(struct ox_topic *t)
 }
 
 static const struct ox_topic_hooks replication_hooks = {
+    .rank = OX_RANK_REPLICATION,
     .policies_changed = topic_follow,
     .load = topic_load_replicators,
     .opened = topic_follow,

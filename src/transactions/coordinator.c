@@ -291,6 +291,7 @@ static void coordinator_close(struct ox_topic *t, struct ox_op *op)
 }
 
 const struct ox_topic_hooks txn_coordinator_hooks = {
+    .rank = OX_RANK_TXN_COORDINATOR,
     .load = coordinator_load,
     .opened = coordinator_opened,
     .in_use = coordinator_in_use,

@@ -200,4 +200,4 @@ static void admission_start(struct ox_topic *t, struct ox_op *op)
     ox_meta_get(t->shard->meta, &a->node, path);
 }
 
-const struct ox_topic_hooks topic_room_hooks = {.admit = admission_start};
+const struct ox_topic_hooks topic_room_hooks = {.rank = OX_RANK_ROOM, .admit = admission_start};

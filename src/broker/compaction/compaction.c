@@ -324,7 +324,7 @@ static void compaction_unload(struct ox_topic *t, struct ox_op *op)
 }
 
 const struct ox_topic_hooks compaction_hooks = {
-    .load = compaction_load, .closing = compaction_closing, .close = compaction_unload};
+    .rank = OX_RANK_COMPACTION, .load = compaction_load, .closing = compaction_closing, .close = compaction_unload};
 
 // ---- thresholds ------------------------------------------------------------------------------------------------------
 

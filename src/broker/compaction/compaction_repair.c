@@ -139,4 +139,4 @@ static void repair_load(struct ox_topic *t, struct ox_op *op)
     ox_seq_start_op(&r->seq, t->shard->loop, op, "compaction.repair", repair_open, repair_done);
 }
 
-const struct ox_topic_hooks compaction_repair_hooks = {.load = repair_load};
+const struct ox_topic_hooks compaction_repair_hooks = {.rank = OX_RANK_COMPACTION_REPAIR, .load = repair_load};

@@ -2,7 +2,7 @@
 #include "broker/core/checkpoint.h"
 
 #include "base/mem.h"
-#include "broker/core/topic_int.h"
+#include "broker/core/lifecycle_int.h"
 #include "mledger/checkpoint.h"
 
 struct checkpoints {
@@ -18,11 +18,9 @@ struct checkpoint_job {
     bool only_due;
 };
 
-static const struct ox_topic_hooks hooks;
-
 static bool feature_is_due(const struct ox_topic *t, size_t i)
 {
-    const struct ox_topic_hooks *feature = t->shard->features[i].hooks;
+    const struct ox_topic_hooks *feature = hooks_get(t->shard, i);
     return feature->checkpoint_due && feature->checkpoint_due(t);
 }
 
@@ -35,9 +33,9 @@ static ox_step job_next(struct ox_seq *s)
     if (s->err || t->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, s->err ? s->err : OX_E_TOPIC_FENCED);
     ox_seq_bind(s, &job->step, "topic.checkpoint.hook");
-    while (job->feature < t->shard->feature_count) {
+    while (job->feature < OX_RANK_COUNT) {
         size_t i = job->feature++;
-        ox_topic_step_fn write = t->shard->features[i].hooks->checkpoint;
+        ox_topic_step_fn write = hooks_get(t->shard, i)->checkpoint;
         if (write && (!job->only_due || feature_is_due(t, i)))
             write(t, &job->step);
         if (ox_op_pending(&job->step))
@@ -85,7 +83,7 @@ static struct ox_topic *checkpoints_find_topic(struct ox_ml_checkpoints *c, cons
 static bool checkpoints_is_due(struct ox_ml_checkpoints *c, const struct ox_mledger *ml)
 {
     const struct ox_topic *t = checkpoints_find_topic(c, ml->name);
-    for (size_t i = 0; t && t->ml == ml && t->state == OX_TOPIC_OPEN && i < t->shard->feature_count; i++)
+    for (size_t i = 0; t && t->ml == ml && t->state == OX_TOPIC_OPEN && i < OX_RANK_COUNT; i++)
         if (feature_is_due(t, i))
             return true;
     return false;
@@ -117,7 +115,7 @@ static void checkpoints_topic_opened(struct ox_topic *t)
         ox_ml_checkpoint_check(t->ml);
 }
 
-static const struct ox_topic_hooks hooks = {.opened = checkpoints_topic_opened};
+static const struct ox_topic_hooks hooks = {.rank = OX_RANK_CHECKPOINTS, .opened = checkpoints_topic_opened};
 
 static struct checkpoints *checkpoints_of(const struct ox_shard *sh)
 {

@@ -5,39 +5,34 @@
 
 #include "broker/core/lifecycle_int.h"
 
-static size_t feature_index(const struct ox_shard *sh, const struct ox_topic_hooks *hooks)
-{
-    size_t i = 0;
-    while (i < sh->feature_count && sh->features[i].hooks != hooks)
-        i++;
-    return i;
-}
-
 void ox_topic_hooks_add(struct ox_shard *sh, const struct ox_topic_hooks *hooks, void *ctx)
 {
-    OX_ASSERT(sh->feature_count < OX_TOPIC_FEATURES_MAX && feature_index(sh, hooks) == sh->feature_count);
-    sh->features[sh->feature_count++] = (struct shard_feature){hooks, ctx};
+    OX_ASSERT(hooks->rank < OX_RANK_COUNT && !sh->features[hooks->rank].hooks);
+    sh->features[hooks->rank] = (struct shard_feature){hooks, ctx};
 }
 
 void *ox_topic_hooks_ctx(const struct ox_shard *sh, const struct ox_topic_hooks *hooks)
 {
-    size_t i = feature_index(sh, hooks);
-    return i < sh->feature_count ? sh->features[i].ctx : NULL;
+    return sh->features[hooks->rank].ctx;
 }
 
 void ox_topic_attach(struct ox_topic *t, const struct ox_topic_hooks *hooks, void *state)
 {
-    size_t i = feature_index(t->shard, hooks);
-    OX_ASSERT(i < t->shard->feature_count);
+    OX_ASSERT(t->shard->features[hooks->rank].hooks == hooks);
     if (!t->attachments)
-        t->attachments = ox_calloc(OX_TOPIC_FEATURES_MAX, sizeof *t->attachments);
-    t->attachments[i] = state;
+        t->attachments = ox_calloc(OX_RANK_COUNT, sizeof *t->attachments);
+    t->attachments[hooks->rank] = state;
 }
 
 void *ox_topic_attachment(const struct ox_topic *t, const struct ox_topic_hooks *hooks)
 {
-    size_t i = feature_index(t->shard, hooks);
-    return t->attachments && i < t->shard->feature_count ? t->attachments[i] : NULL;
+    return t->attachments ? t->attachments[hooks->rank] : NULL;
+}
+
+const struct ox_topic_hooks *hooks_get(const struct ox_shard *sh, size_t rank)
+{
+    static const struct ox_topic_hooks none = {0};
+    return sh->features[rank].hooks ? sh->features[rank].hooks : &none;
 }
 
 void ox_topic_load_explain(struct ox_topic *t, const char *why)
@@ -47,8 +42,8 @@ void ox_topic_load_explain(struct ox_topic *t, const char *why)
 
 bool ox_topic_is_used(const struct ox_topic *t)
 {
-    for (size_t i = 0; i < t->shard->feature_count; i++) {
-        const struct ox_topic_hooks *hooks = t->shard->features[i].hooks;
+    for (size_t i = 0; i < OX_RANK_COUNT; i++) {
+        const struct ox_topic_hooks *hooks = hooks_get(t->shard, i);
         if (hooks->in_use && hooks->in_use(t))
             return true;
     }
@@ -57,9 +52,9 @@ bool ox_topic_is_used(const struct ox_topic *t)
 
 void hooks_notify(struct ox_topic *t, size_t hook)
 {
-    for (size_t i = 0; i < t->shard->feature_count; i++) {
+    for (size_t i = 0; i < OX_RANK_COUNT; i++) {
         ox_topic_event_fn event;
-        memcpy(&event, (const char *)t->shard->features[i].hooks + hook, sizeof event);
+        memcpy(&event, (const char *)hooks_get(t->shard, i) + hook, sizeof event);
         if (event)
             event(t);
     }
@@ -70,10 +65,10 @@ bool hooks_wait(struct topic_impl *impl, size_t hook)
     const struct ox_shard *sh = impl->topic->shard;
     bool reverse = hook == HOOK(close) || hook == HOOK(delete);
     ox_seq_bind(&impl->seq, &impl->op, "topic.hook");
-    while (impl->hooks_run < sh->feature_count) {
-        size_t i = reverse ? sh->feature_count - 1 - impl->hooks_run : impl->hooks_run;
+    while (impl->hooks_run < OX_RANK_COUNT) {
+        size_t i = reverse ? OX_RANK_COUNT - 1 - impl->hooks_run : impl->hooks_run;
         ox_topic_step_fn step;
-        memcpy(&step, (const char *)sh->features[i].hooks + hook, sizeof step);
+        memcpy(&step, (const char *)hooks_get(sh, i) + hook, sizeof step);
         impl->hooks_run++;
         if (step)
             step(impl->topic, &impl->op);

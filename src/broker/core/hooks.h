@@ -5,8 +5,8 @@
 //
 // In a deletion, `close` is followed by: delete > (the messages are deleted) > purge > (the log's node is deleted)
 //
-// Hooks run in order of registration, except for `close` and `delete`, which run in reverse. Any hook may be NULL. They
-// also run for system topics and for non-persistent topics, whose `ml` is NULL.
+// Hooks run in the order of their ranks, except for `close` and `delete`, which run in reverse. Any hook may be
+// NULL. They also run for system topics and for non-persistent topics, whose `ml` is NULL.
 //
 // A forced deletion of a topic that cannot be loaded runs `load_unread` instead of `load`, and skips `opened`.
 //
@@ -23,6 +23,7 @@ typedef void (*ox_topic_step_fn)(struct ox_topic *t, struct ox_op *op);
 typedef void (*ox_topic_event_fn)(struct ox_topic *t);
 
 struct ox_topic_hooks {
+    enum ox_topic_rank rank;                  // no two features share one
     ox_topic_event_fn created;                // the struct exists; only its name and shard are valid
     ox_topic_step_fn admit;                   // the load is allowed to create a missing log; an error fails the load
     ox_topic_event_fn policies_changed;       // t->policies was computed again, in any state
@@ -42,7 +43,7 @@ struct ox_topic_hooks {
     ox_topic_step_fn checkpoint; // stores the state so that the next load reads no ledger that is sealed now
 };
 
-// Registers a feature for the life of the shard, after ox_shard_init. `hooks` is static and identifies the feature.
+// Registers a feature for the life of the shard, after ox_shard_init. `hooks` is static.
 void ox_topic_hooks_add(struct ox_shard *sh, const struct ox_topic_hooks *hooks, void *ctx);
 // The `ctx` of a feature, or NULL if it is not registered.
 void *ox_topic_hooks_ctx(const struct ox_shard *sh, const struct ox_topic_hooks *hooks);

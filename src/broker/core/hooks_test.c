@@ -66,6 +66,7 @@ static void on_freed(struct ox_topic *t)
 }
 
 static const struct ox_topic_hooks hooks = {
+    .rank = OX_RANK_REGISTRY,
     .created = on_created,
     .load = on_load,
     .opened = on_opened,
@@ -147,12 +148,27 @@ static void test_a_failed_delete_hook_keeps_the_log(void **state)
     assert_int_equal(rig_topic_err(&w->rig, TOPIC, false), OX_OK);
 }
 
+static void on_earlier_step(struct ox_topic *t, struct ox_op *op)
+{
+    note(t, "earlier", op);
+}
+
+static void test_hooks_run_by_rank_and_not_by_registration(void **state)
+{
+    static const struct ox_topic_hooks earlier = {.rank = OX_RANK_MIRRORS, .load = on_earlier_step, .close = on_earlier_step};
+    struct world *w = *state;
+    ox_topic_hooks_add(&w->rig.shard, &earlier, NULL);
+    assert_int_equal(topic_remove(w, rig_topic(&w->rig, TOPIC)), OX_OK);
+    assert_string_equal(ox_str_get(&w->trace), "earlier load opened closing close earlier delete freed ");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_hooks_run_in_order_and_the_close_waits_for_an_append),
+        TEST(test_hooks_run_by_rank_and_not_by_registration),
         TEST(test_a_failed_load_hook_closes_the_log),
         TEST(test_a_failed_delete_hook_keeps_the_log),
     };

@@ -47,6 +47,8 @@ void topic_gone(struct ox_topic *t, enum ox_err err);
 // Completes a request.
 void topic_get_finish(struct ox_topic_get *g, struct ox_topic *t, enum ox_err err, const char *why);
 
+// The hooks of a rank. They are all NULL if no feature has registered for it.
+const struct ox_topic_hooks *hooks_get(const struct ox_shard *sh, size_t rank);
 // Calls a synchronous hook of every feature.
 void hooks_notify(struct ox_topic *t, size_t hook);
 // Calls an asynchronous hook of the remaining features. True if one of them began the operation: wait, then call again.

@@ -5,7 +5,6 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "broker/core/hooks.h"
 #include "mledger/loss.h"
 
 #define FAILURES_MAX 32U // of each kind
@@ -19,21 +18,19 @@ struct load_failure {
     uint64_t until_ns; // 0 in a free slot
 };
 
-static const struct ox_topic_hooks hooks = {0};
-
 void load_failures_init(struct ox_shard *sh)
 {
-    ox_topic_hooks_add(sh, &hooks, ox_calloc(FAILURE_KINDS, FAILURES_MAX * sizeof(struct load_failure)));
+    sh->load_failures = ox_calloc(FAILURE_KINDS, FAILURES_MAX * sizeof(struct load_failure));
 }
 
 static struct load_failure *failures_of(const struct ox_shard *sh, enum failure_kind kind)
 {
-    return (struct load_failure *)ox_topic_hooks_ctx(sh, &hooks) + (size_t)kind * FAILURES_MAX;
+    return sh->load_failures + (size_t)kind * FAILURES_MAX;
 }
 
 void load_failures_fini(struct ox_shard *sh)
 {
-    struct load_failure *all = ox_topic_hooks_ctx(sh, &hooks);
+    struct load_failure *all = sh->load_failures;
     for (size_t i = 0; i < (size_t)FAILURE_KINDS * FAILURES_MAX; i++)
         ox_free(all[i].name);
     ox_free(all);
@@ -130,7 +127,7 @@ static void failure_describe(const struct ox_shard *sh, enum failure_kind kind, 
 char *ox_load_failures_dup(const struct ox_shard *sh)
 {
     struct ox_str text = {0};
-    for (enum failure_kind kind = 0; ox_topic_hooks_ctx(sh, &hooks) && kind < FAILURE_KINDS; kind++)
+    for (enum failure_kind kind = 0; sh->load_failures && kind < FAILURE_KINDS; kind++)
         failure_describe(sh, kind, &text);
     return text.len ? ox_str_take(&text) : NULL;
 }

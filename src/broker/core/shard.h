@@ -28,7 +28,33 @@ enum ox_shard_state {
 #undef OX_X
 };
 
-#define OX_TOPIC_FEATURES_MAX 25u
+// The order of the features that attach to a topic (hooks.h). A feature comes after those whose state it uses.
+enum ox_topic_rank {
+    OX_RANK_ROOM,
+    OX_RANK_TXN_BUFFER,
+    OX_RANK_TXN_SNAPSHOT,
+    OX_RANK_SCHEMAS,
+    OX_RANK_POLICING,
+    OX_RANK_POLICIES,
+    OX_RANK_COMPACTION_REPAIR,
+    OX_RANK_COMPACTION, // loads what the repair has left
+    OX_RANK_SUBSCRIPTIONS,
+    OX_RANK_TXN_ACKS, // belongs to a subscription
+    OX_RANK_PRODUCERS,
+    OX_RANK_STATS,
+    OX_RANK_TIER,
+    OX_RANK_TXN_LOGS,
+    OX_RANK_EXTENSION, // the second kind of log (extension.h)
+    OX_RANK_CHECKPOINTS,
+    OX_RANK_REPLICATION, // keeps its cursors in subscriptions
+    OX_RANK_REPLICATED_SUBSCRIPTIONS,
+    OX_RANK_TXN_COORDINATOR,
+    OX_RANK_SHARE_QUEUES, // this one and all later ones use the extension's log
+    OX_RANK_STATE_LOGS,
+    OX_RANK_MIRRORS,
+    OX_RANK_REGISTRY,
+    OX_RANK_COUNT,
+};
 
 // Put it on ox_shard.listeners to learn that the shard runs or has begun to stop, or that owners or live brokers may have changed.
 struct ox_shard_listener {
@@ -72,10 +98,11 @@ struct ox_shard {
 
     // Private to core/ and shard.c.
     struct shard_feature {
-        const struct ox_topic_hooks *hooks;
+        const struct ox_topic_hooks *hooks; // NULL: it is not registered
         void *ctx;
-    } features[OX_TOPIC_FEATURES_MAX];
-    size_t feature_count;
+    } features[OX_RANK_COUNT];
+    const struct ox_topic_guard *guard;      // guard.h; may be NULL
+    struct load_failure *load_failures;      // load_failures.h
     uint64_t producer_seq;                   // n of generated names
     struct ox_map scopes;                    // of struct policy_scope, by_ns
     const struct scope_source *scope_source; // reads the topic policies of a scope

@@ -55,7 +55,7 @@ struct ox_topic {
     uint32_t pins;           // operations that use the log; closing waits for them
     struct ox_list waiters;  // ox_topic_get waiting for OPEN or GONE
     struct topic_impl *impl; // only while loading, closing or deleting
-    void **attachments;      // by index in shard->features; NULL until the first is used
+    void **attachments;      // by enum ox_topic_rank; NULL until the first is used
 
     // One member for each of the other sub-folders (parts.h).
     struct ox_compaction *compaction; // NULL if the topic was never compacted

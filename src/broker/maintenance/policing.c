@@ -89,6 +89,7 @@ static void policing_opened(struct ox_topic *t)
 }
 
 const struct ox_topic_hooks policing_hooks = {
+    .rank = OX_RANK_POLICING,
     .policies_changed = policing_retention,
     .opened = policing_opened,
 };

@@ -17,4 +17,4 @@ static void tier_purge(struct ox_topic *t, struct ox_op *op)
         topic_tier_forget(t->shard, op, &t->name);
 }
 
-const struct ox_topic_hooks tier_hooks = {.purge = tier_purge};
+const struct ox_topic_hooks tier_hooks = {.rank = OX_RANK_TIER, .purge = tier_purge};

@@ -366,6 +366,7 @@ static void hook_closing(struct ox_topic *t)
 const struct scope_source topic_logs_source = {logs_load, logs_resume, logs_free, logs_targets_changed, logs_knows_end};
 
 const struct ox_topic_hooks policy_hooks = {
+    .rank = OX_RANK_POLICIES,
     .load = hook_load,
     .opened = hook_opened,
     .policies_changed = hook_policies_changed,

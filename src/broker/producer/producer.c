@@ -297,6 +297,7 @@ static void producers_freed(struct ox_topic *t)
 }
 
 const struct ox_topic_hooks producer_hooks = {
+    .rank = OX_RANK_PRODUCERS,
     .created = producers_created,
     .policies_changed = producers_policies_changed,
     .load = producers_load,

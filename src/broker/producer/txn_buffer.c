@@ -261,7 +261,8 @@ static void buffer_free(struct ox_topic *t)
     ox_free(b);
 }
 
-const struct ox_topic_hooks txn_buffer_hooks = {.load = buffer_load,
+const struct ox_topic_hooks txn_buffer_hooks = {.rank = OX_RANK_TXN_BUFFER,
+                                                .load = buffer_load,
                                                 .opened = buffer_opened,
                                                 .close = buffer_close,
                                                 .freed = buffer_free,

@@ -140,8 +140,11 @@ static void snapshots_free(struct ox_topic *t)
     ox_free(ox_topic_attachment(t, &txn_snapshot_hooks));
 }
 
-const struct ox_topic_hooks txn_snapshot_hooks = {
-    .load = keeper_open, .opened = snapshots_opened, .closing = snapshots_closing, .freed = snapshots_free};
+const struct ox_topic_hooks txn_snapshot_hooks = {.rank = OX_RANK_TXN_SNAPSHOT,
+                                                  .load = keeper_open,
+                                                  .opened = snapshots_opened,
+                                                  .closing = snapshots_closing,
+                                                  .freed = snapshots_free};
 
 // ---- a hand-back
 

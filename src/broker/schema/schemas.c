@@ -124,4 +124,5 @@ static void schemas_topic_deleted(struct ox_topic *t, struct ox_op *op)
         schemas_delete_topic(t->shard, op, &t->name);
 }
 
-const struct ox_topic_hooks schema_hooks = {.opened = schemas_topic_opened, .purge = schemas_topic_deleted};
+const struct ox_topic_hooks schema_hooks = {
+    .rank = OX_RANK_SCHEMAS, .opened = schemas_topic_opened, .purge = schemas_topic_deleted};

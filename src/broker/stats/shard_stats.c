@@ -135,4 +135,4 @@ static void stats_topic_freed(struct ox_topic *t)
     ox_free(t->stats.hist);
 }
 
-const struct ox_topic_hooks stats_hooks = {.freed = stats_topic_freed};
+const struct ox_topic_hooks stats_hooks = {.rank = OX_RANK_STATS, .freed = stats_topic_freed};

@@ -67,6 +67,7 @@ static void subscriptions_close(struct ox_topic *t, struct ox_op *op)
 }
 
 const struct ox_topic_hooks subscription_hooks = {
+    .rank = OX_RANK_SUBSCRIPTIONS,
     .policies_changed = subscriptions_follow,
     .load = subscriptions_load,
     .in_use = subscriptions_in_use,

@@ -321,4 +321,5 @@ static void hook_close(struct ox_topic *t, struct ox_op *op)
         topic_job_start(t, op, topic_job_close);
 }
 
-const struct ox_topic_hooks txn_acks_hooks = {.load = hook_load, .opened = hook_opened, .close = hook_close};
+const struct ox_topic_hooks txn_acks_hooks = {
+    .rank = OX_RANK_TXN_ACKS, .load = hook_load, .opened = hook_opened, .close = hook_close};

@@ -70,7 +70,7 @@ static void host_freed(struct ox_topic *t)
 }
 
 const struct ox_topic_hooks txn_log_hooks = {
-    .opened = host_opened, .closing = host_closing, .delete = txn_logs_delete, .freed = host_freed};
+    .rank = OX_RANK_TXN_LOGS, .opened = host_opened, .closing = host_closing, .delete = txn_logs_delete, .freed = host_freed};
 
 struct ox_txn_log *txn_log_new(struct ox_topic *host, struct ox_mledger *give_ml)
 {

@@ -39,7 +39,7 @@ static void host_close(struct ox_topic *t, struct ox_op *op)
     w->log = NULL;
 }
 
-static const struct ox_topic_hooks hooks = {.close = host_close};
+static const struct ox_topic_hooks hooks = {.rank = OX_RANK_TXN_COORDINATOR, .close = host_close};
 
 static void replayed(struct ox_txn_log_open *open, const ProtobufCMessage *record)
 {

@@ -354,7 +354,8 @@ static void hook_checkpoint(struct ox_topic *t, struct ox_op *op)
         checkpoint_save(p, op);
 }
 
-static const struct ox_topic_hooks hooks = {.policies_changed = hook_policies_changed,
+static const struct ox_topic_hooks hooks = {.rank = OX_RANK_EXTENSION,
+                                            .policies_changed = hook_policies_changed,
                                             .load = hook_load,
                                             .load_unread = hook_load,
                                             .in_use = hook_in_use,

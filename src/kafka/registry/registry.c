@@ -134,7 +134,8 @@ static void hook_freed(struct ox_topic *t)
     ox_free(v);
 }
 
-static const struct ox_topic_hooks hooks = {.opened = hook_opened, .closing = hook_closing, .freed = hook_freed};
+static const struct ox_topic_hooks hooks = {
+    .rank = OX_RANK_REGISTRY, .opened = hook_opened, .closing = hook_closing, .freed = hook_freed};
 
 // ---- the guard
 

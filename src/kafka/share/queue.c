@@ -386,7 +386,7 @@ static void hook_closing(struct ox_topic *t)
     ox_free(all);
 }
 
-const struct ox_topic_hooks share_topic_hooks = {.load = hook_load, .closing = hook_closing};
+const struct ox_topic_hooks share_topic_hooks = {.rank = OX_RANK_SHARE_QUEUES, .load = hook_load, .closing = hook_closing};
 
 void ox_share_visit(const struct ox_topic *t, void (*visit)(void *context, const struct ox_share_statistics *s), void *context)
 {

@@ -123,6 +123,7 @@ static void hook_checkpoint(struct ox_topic *t, struct ox_op *op)
 }
 
 static const struct ox_topic_hooks hooks = {
+    .rank = OX_RANK_STATE_LOGS,
     .load = hook_load,
     .opened = hook_opened,
     .in_use = hook_in_use,

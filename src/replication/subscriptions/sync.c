@@ -232,7 +232,8 @@ static void sync_freed(struct ox_topic *t)
     ox_free(y);
 }
 
-static const struct ox_topic_hooks sync_hooks = {.closing = sync_closing, .freed = sync_freed};
+static const struct ox_topic_hooks sync_hooks = {
+    .rank = OX_RANK_REPLICATED_SUBSCRIPTIONS, .closing = sync_closing, .freed = sync_freed};
 static const struct ox_subscription_sync sync_ops = {
     .used = sync_used, .flagged = sync_flagged, .dropped = sync_dropped, .received = sync_received, .receive = receive_marker};
 

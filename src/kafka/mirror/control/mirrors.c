@@ -60,7 +60,7 @@ static void mirrors_topic_closing(struct ox_topic *t)
     mirrors_wake(ox_topic_hooks_ctx(t->shard, &hooks));
 }
 
-static const struct ox_topic_hooks hooks = {.closing = mirrors_topic_closing};
+static const struct ox_topic_hooks hooks = {.rank = OX_RANK_MIRRORS, .closing = mirrors_topic_closing};
 
 // An excluded config belongs to the copy, also while it is read-only.
 static bool mirrors_override(const struct ox_kafka *k, const char *topic, const struct ox_kafka_config *config)
