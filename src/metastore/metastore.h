@@ -23,9 +23,17 @@ struct ox_rows_call;
 enum ox_meta_flags {
     OX_META_EPHEMERAL = 1,  // lives as long as the session; has no children
     OX_META_SEQUENTIAL = 2, // ten decimal digits, rising per parent, are appended to the path
-    // The stores ignore these two. They are for a put whose path does not show if its loss matters (recovery/changes).
+    // The purposes, which the stores ignore. They tell recovery/changes what the loss of a write means, where that
+    // differs from what spec/trees.json says about its tree.
     OX_META_ADMINISTRATIVE = 4, // a user has asked for this change
     OX_META_ROUTINE = 8,        // the broker would work it out again
+    OX_META_HOUSEKEEPING = 16,  // the broker deletes something by its own rules, and would do so again
+};
+
+// The ids of the ledgers that a write takes out of a node, so that they can be deleted. For a log, `first` is its
+// incarnation, or 0 if it has none.
+struct ox_meta_dropped {
+    int64_t first, last;
 };
 
 struct ox_meta_stat {
@@ -70,12 +78,13 @@ struct ox_meta_step {
     const char *path;    // borrowed until done
     struct ox_buf value; // put: borrowed until done
     int64_t expected;    // version, OX_META_ANY or OX_META_ABSENT
-    int flags;           // put
+    int flags;           // put; a delete takes only a purpose
     int64_t ret_version; // result: version after a put
     // For a put that is not sequential, or NULL: the node is a copy from another store, and gets this version and
     // creation time, and this modification time if the store can set it. Later puts count on from that version.
     // Other sessions that are already open must call ox_meta_load_imports before they use the node.
     const struct ox_meta_stat *import;
+    struct ox_meta_dropped dropped; // with OX_META_HOUSEKEEPING, or zero
 };
 struct ox_meta_multi {
     struct ox_op op;

@@ -116,6 +116,7 @@ void ox_meta_request_multi(struct ox_meta *meta, struct ox_meta_multi *op)
             .kind = step->kind, .path = ox_strdup(step->path), .expected = step->expected, .flags = step->flags};
         if (step->kind == OX_META_PUT)
             edits[i].value = ox_buf_ref(step->value);
+        edits[i].dropped = step->dropped;
         edits[i].imports = step->import != NULL;
         if (step->import)
             edits[i].import = *step->import;

@@ -4,7 +4,7 @@
 
 #include "metastore/metastore.h"
 
-#define OX_META_PURPOSES (OX_META_ADMINISTRATIVE | OX_META_ROUTINE)
+#define OX_META_PURPOSES (OX_META_ADMINISTRATIVE | OX_META_ROUTINE | OX_META_HOUSEKEEPING)
 
 enum ox_meta_request_kind { OX_META_REQ_GET, OX_META_REQ_CHILDREN, OX_META_REQ_WRITE, OX_META_REQ_CLOSE };
 
@@ -15,7 +15,8 @@ struct ox_meta_edit {
     struct ox_buf value; // owned reference
     int64_t expected;
     int flags;
-    int purpose;  // the caller's flags among OX_META_PURPOSES, which `flags` lacks
+    int purpose; // the caller's flags among OX_META_PURPOSES, which `flags` lacks
+    struct ox_meta_dropped dropped;
     bool imports; // the put gives the node the version and times of `import`
     struct ox_meta_stat import;
     struct ox_meta_stat stat; // result of a put

@@ -135,7 +135,12 @@ void ox_meta_put_settled(struct ox_meta *meta, struct ox_meta_put *op, const cha
 
 void ox_meta_del_settled(struct ox_meta *meta, struct ox_meta_del *op, const char *path, int64_t expected)
 {
-    struct ox_meta_step step = {.kind = OX_META_DELETE, .path = path, .expected = expected};
+    ox_meta_del_settled_for(meta, op, path, expected, 0);
+}
+
+void ox_meta_del_settled_for(struct ox_meta *meta, struct ox_meta_del *op, const char *path, int64_t expected, int purpose)
+{
+    struct ox_meta_step step = {.kind = OX_META_DELETE, .path = path, .expected = expected, .flags = purpose};
     settle_send_single(settle_new(meta, &op->op), step);
 }
 

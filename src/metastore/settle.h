@@ -16,6 +16,8 @@ void ox_meta_put_settled(struct ox_meta *meta, struct ox_meta_put *op, const cha
                          int64_t expected, int flags);
 // Like ox_meta_del.
 void ox_meta_del_settled(struct ox_meta *meta, struct ox_meta_del *op, const char *path, int64_t expected);
+// The same with a purpose from enum ox_meta_flags, or 0.
+void ox_meta_del_settled_for(struct ox_meta *meta, struct ox_meta_del *op, const char *path, int64_t expected, int purpose);
 // Like ox_meta_multi. No two steps may write the same node.
 void ox_meta_multi_settled(struct ox_meta *meta, struct ox_meta_multi *op);
 

@@ -47,6 +47,7 @@ struct ox_cursor {
     // Public, may be NULL: trimming has moved mark_delete. It runs inside the log's own step, and must not call the log.
     void (*trimmed)(struct ox_cursor *c);
     void *owner;         // public: for `trimmed`
+    int delete_purpose;  // public: as in struct ox_mledger, for ox_cursor_remove
     struct ox_link link; // private: in ml->cursors
     void *impl;          // private: struct cursor_impl
 };

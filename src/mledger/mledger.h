@@ -139,6 +139,7 @@ struct ox_mledger {
     struct ox_list waiters;
     uint64_t next_index;              // broker entry metadata: index of the next message
     uint64_t mark_delete_interval_ns; // public: replaces the setting of that name, unless it is 0
+    int delete_purpose;               // public: 0, or OX_META_HOUSEKEEPING if no user has asked for its deletion
     struct ox_ml_observer *observer;  // public: see observer.h; NULL: none
     struct ox_ml_txns *txns;          // see txns.h; NULL unless the log has used Pulsar's transactions
     uint64_t unacked_messages;        // of the appends in flight

@@ -235,8 +235,12 @@ static ox_step subject_written(struct ox_seq *s)
 
 static ox_step subject_purge(struct ox_seq *s)
 {
-    struct ox_locator *l = &subject_of(s)->history.txn.locator;
-    ox_locator_remove(l, 0, OX_MIN(l->count, OX_SCHEMA_TXN_LEDGERS));
+    struct ox_schema_txn *t = &subject_of(s)->history.txn;
+    size_t count = OX_MIN(t->locator.count, OX_SCHEMA_TXN_LEDGERS);
+    t->purpose = subject_request(subject_of(s))->purpose;
+    if (count > 0)
+        t->dropped = (struct ox_meta_dropped){t->locator.items[0].ledger, t->locator.items[count - 1].ledger};
+    ox_locator_remove(&t->locator, 0, count);
     return OX_GOTO(s, subject_commit);
 }
 

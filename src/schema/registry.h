@@ -56,6 +56,7 @@ struct ox_schema_request {
     uint32_t unchecked;                  // in: as for ox_schema_compatible
     bool existing_only;                  // in: REGISTER must not add a version
     bool by_hash;                        // in: REGISTER accepts an unreachable version that has the definition's hash
+    int purpose;                         // in: for PURGE, as in struct ox_schema_txn
     int64_t number;                      // in for GET, which takes OX_SCHEMA_LATEST too; otherwise a result
     struct ox_schema_version **versions; // result, oldest first
     size_t count;                        // result

@@ -471,11 +471,18 @@ static ox_step delete_unmarked(struct ox_seq *s)
     return OX_FINISH(s, p->err);
 }
 
+// Only the deletion of inactive topics sets `only_empty`.
+static int delete_purpose(const struct ox_partitions_delete *p)
+{
+    return p->only_empty ? OX_META_HOUSEKEEPING : 0;
+}
+
+// Removing the mark is no housekeeping: if that write is lost, a topic that is in use stays marked.
 static ox_step delete_mark(struct ox_partitions_delete *p, bool deleted, ox_step_fn next, const char *step)
 {
     struct ox_buf value = ox_partitions_encode(p->get.value, p->count, deleted);
     ox_seq_bind(&p->seq, &p->put.op, "partitions.mark");
-    ox_meta_put_settled(p->shard->meta, &p->put, p->path, value, p->version, 0);
+    ox_meta_put_settled(p->shard->meta, &p->put, p->path, value, p->version, deleted ? delete_purpose(p) : 0);
     ox_buf_unref(&value);
     return ox_seq_goto(&p->seq, next, step, OX_STEP_WAIT);
 }
@@ -555,7 +562,7 @@ static ox_step delete_node(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
     ox_seq_bind(s, &p->del.op, "partitions.remove");
-    ox_meta_del_settled(p->shard->meta, &p->del, p->path, p->version);
+    ox_meta_del_settled_for(p->shard->meta, &p->del, p->path, p->version, delete_purpose(p));
     return OX_WAIT(s, delete_node_gone);
 }
 
@@ -574,7 +581,7 @@ static ox_step delete_schema(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
     ox_seq_bind(s, &p->del.op, "partitions.schema");
-    schemas_delete_topic(p->shard, &p->del.op, &p->name);
+    schemas_delete_topic(p->shard, &p->del.op, &p->name, delete_purpose(p));
     return OX_THEN(s, delete_grants);
 }
 

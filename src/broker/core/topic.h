@@ -43,6 +43,7 @@ struct ox_topic {
     bool failed;                 // an append failed: it is being closed, so that it is loaded anew
     bool handed_over;            // it was loaded for its previous owner, in a transfer
     bool offload_failed;         // public: an offload was requested while the topic had no cold storage
+    int delete_purpose;          // public: as in struct ox_mledger; set it as the deletion begins
     uint64_t loaded_ms;          // wall time
     uint64_t loaded_ns;          // likewise by the loop's clock
     struct ox_rate in, out;      // messages published, delivered

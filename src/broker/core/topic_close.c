@@ -44,6 +44,7 @@ static ox_step close_delete(struct ox_seq *s)
     if (s->err || !impl->topic->ml)
         return OX_GOTO(s, close_purge);
     impl->emptied = impl->topic->ml;
+    impl->emptied->delete_purpose = impl->topic->delete_purpose;
     impl->topic->ml = NULL;
     ox_seq_bind(s, &impl->op, "mledger.empty");
     ox_mledger_empty(impl->emptied, &impl->op);

@@ -63,8 +63,11 @@ void ox_feed_free(struct ox_feed *feed)
 
 void ox_feed_remove(struct ox_feed *feed, struct ox_op *op)
 {
+    struct ox_subscription *s = feed->dispatcher.subscription;
     ox_op_begin(op);
-    subscription_remove(feed->dispatcher.subscription, op, "drained");
+    if (s->cursor)
+        s->cursor->delete_purpose = OX_META_HOUSEKEEPING;
+    subscription_remove(s, op, "drained");
 }
 
 static void feed_trimmed_done(struct ox_op *op)

@@ -110,6 +110,7 @@ static ox_step removal_start(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     ox_info(r->topic->shard->log, "topic.inactive", "topic=%s next=delete", r->topic->name.full);
     ox_seq_bind(s, &r->step, "topic.delete");
+    r->topic->delete_purpose = OX_META_HOUSEKEEPING;
     topic_delete(r->topic, &r->step);
     return OX_WAIT(s, removal_deleted);
 }
@@ -211,6 +212,8 @@ static void subscription_look(struct topic_round *round, struct ox_subscription 
     topic_round_busy(round);
     ox_op_init(&p->unsubscribe.op, t->shard->loop, parting_done, "subscription.inactive");
     ox_subscription_unsubscribe(s, &p->unsubscribe, NULL);
+    if (s->state == OX_SUBSCRIPTION_REMOVING) // after a refusal, a user may still delete it
+        s->cursor->delete_purpose = OX_META_HOUSEKEEPING;
 }
 
 void subscriptions_look(struct topic_round *round, struct ox_topic *t)

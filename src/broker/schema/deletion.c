@@ -30,10 +30,10 @@ static void deletion_done(struct ox_seq *s)
     ox_free(d);
 }
 
-static void deletion_start(struct ox_shard *sh, struct ox_op *op, char *give_name, ox_step_fn first)
+static void deletion_start(struct ox_shard *sh, struct ox_op *op, char *give_name, int purpose, ox_step_fn first)
 {
     struct deletion *d = ox_malloc(sizeof *d);
-    *d = (struct deletion){.shard = sh, .purge.action = OX_SCHEMA_PURGE};
+    *d = (struct deletion){.shard = sh, .purge = {.action = OX_SCHEMA_PURGE, .purpose = purpose}};
     d->name = give_name;
     ox_seq_start_op(&d->seq, sh->loop, op, "schema.delete", first, deletion_done);
 }
@@ -69,10 +69,10 @@ static ox_step deletion_find_namesake(struct ox_seq *s)
     return OX_WAIT(s, deletion_find_namesake);
 }
 
-void schemas_delete_topic(struct ox_shard *sh, struct ox_op *op, const struct ox_topic_name *name)
+void schemas_delete_topic(struct ox_shard *sh, struct ox_op *op, const struct ox_topic_name *name, int purpose)
 {
     bool borrows_id = name->domain != OX_DOMAIN_PERSISTENT || name->cluster;
-    deletion_start(sh, op, ox_schema_id(name), borrows_id ? deletion_find_namesake : deletion_purge);
+    deletion_start(sh, op, ox_schema_id(name), purpose, borrows_id ? deletion_find_namesake : deletion_purge);
 }
 
 // ---- of a namespace
@@ -107,5 +107,5 @@ static ox_step deletion_list(struct ox_seq *s)
 // The three parts of a v1 namespace would name the locator of an unrelated topic.
 void schemas_delete_namespace(struct ox_shard *sh, struct ox_op *op, const char *ns)
 {
-    deletion_start(sh, op, ox_strdup(ns), strchr(ns, '/') == strrchr(ns, '/') ? deletion_list : deletion_finish);
+    deletion_start(sh, op, ox_strdup(ns), 0, strchr(ns, '/') == strrchr(ns, '/') ? deletion_list : deletion_finish);
 }

@@ -121,7 +121,7 @@ static void schemas_topic_opened(struct ox_topic *t)
 static void schemas_topic_deleted(struct ox_topic *t, struct ox_op *op)
 {
     if (t->name.partition < 0)
-        schemas_delete_topic(t->shard, op, &t->name);
+        schemas_delete_topic(t->shard, op, &t->name, t->delete_purpose);
 }
 
 const struct ox_topic_hooks schema_hooks = {

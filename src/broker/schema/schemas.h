@@ -21,8 +21,8 @@ enum ox_schema_strategy ox_topic_schema_strategy(const struct ox_shard *sh, cons
                                                  const struct ox_policies *policies);
 
 // Purges the schema of a topic that is being deleted, unless a persistent topic with the same schema id still needs it.
-// Errors: those of the metadata store.
-void schemas_delete_topic(struct ox_shard *sh, struct ox_op *op, const struct ox_topic_name *name);
+// `purpose` is that of the topic's deletion. Errors: those of the metadata store.
+void schemas_delete_topic(struct ox_shard *sh, struct ox_op *op, const struct ox_topic_name *name, int purpose);
 // Purges all schemas of a namespace. Errors: those of the metadata store.
 void schemas_delete_namespace(struct ox_shard *sh, struct ox_op *op, const char *ns);
 // The schema with which Oxbow writes topic policy events. The caller releases it with ox_schema_fini.

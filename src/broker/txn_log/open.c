@@ -193,6 +193,7 @@ static ox_step opening_opened(struct ox_seq *s)
         return OX_FINISH(s, s->err == OX_E_NOT_FOUND && !o->request ? OX_OK : s->err);
     if (!o->request) {
         ox_seq_bind(s, &o->step, "txn_log.delete");
+        o->open.ml->delete_purpose = OX_META_HOUSEKEEPING; // its subscription's deletion follows, with its own purpose
         ox_mledger_delete(o->open.ml, &o->step);
         return OX_WAIT(s, ox_seq_end);
     }

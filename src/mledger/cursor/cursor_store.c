@@ -164,8 +164,8 @@ static ox_step cursor_node_written(struct ox_seq *s);
 
 static struct ml_node cursor_stored_node(const struct cursor_impl *impl)
 {
-    return (struct ml_node){impl->path, true, impl->node_value, impl->node_version,
-                            impl->rewind_version > impl->stored_version};
+    int purpose = impl->rewind_version > impl->stored_version ? OX_META_ADMINISTRATIVE : 0;
+    return (struct ml_node){impl->path, true, impl->node_value, impl->node_version, purpose, {0}};
 }
 
 // Writes impl->node_value; goes on in cursor_node_written, then by what the job is.
@@ -571,7 +571,9 @@ static ox_step cursor_remove_start(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     cursor_drop_handles(impl);
     ox_seq_bind(s, &impl->io->del.op, "cursor.node.delete");
-    ml_node_del(cursor_factory(impl), &impl->io->del, cursor_stored_node(impl));
+    struct ml_node node = cursor_stored_node(impl);
+    node.purpose = impl->cursor->delete_purpose | impl->cursor->ml->delete_purpose;
+    ml_node_del(cursor_factory(impl), &impl->io->del, node);
     return OX_WAIT(s, cursor_removed_node);
 }
 

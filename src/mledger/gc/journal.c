@@ -122,15 +122,13 @@ struct journal_change {
     struct ox_meta_put *result; // the caller's; NULL: the node is deleted
     char *path;
     bool cursor;
-    struct ox_buf value;
-    int64_t version;
-    int flags;
+    struct ox_meta_step step; // it owns its value
     struct ml_refs before, after;
     struct journal_hold **holds;
     size_t hold_count, pending;
     enum ox_err err; // of an intent that could not be written
     struct ox_meta_put put;
-    struct ox_meta_del del;
+    struct ox_meta_multi multi;
 };
 
 static void change_finish(struct journal_change *c, enum ox_err err)
@@ -143,7 +141,7 @@ static void change_finish(struct journal_change *c, enum ox_err err)
     for (size_t i = 0; i < c->hold_count; i++)
         journal_release(c->factory, c->holds[i]);
     ox_op_finish(c->op, err);
-    ox_buf_unref(&c->value);
+    ox_buf_unref(&c->step.value);
     ox_free(c->before.items);
     ox_free(c->after.items);
     ox_free(c->holds);
@@ -158,9 +156,12 @@ static void change_put_done(struct ox_op *op)
     change_finish(c, op->err);
 }
 
-static void change_del_done(struct ox_op *op)
+static void change_multi_done(struct ox_op *op)
 {
-    change_finish(CONTAINER_OF(op, struct journal_change, del.op), op->err);
+    struct journal_change *c = CONTAINER_OF(op, struct journal_change, multi.op);
+    if (c->result)
+        c->result->stat.version = c->step.ret_version;
+    change_finish(c, op->err);
 }
 
 static void change_write(struct journal_change *c)
@@ -168,12 +169,13 @@ static void change_write(struct journal_change *c)
     struct ox_ml_factory *f = c->factory;
     if (c->err != OX_OK) {
         change_finish(c, c->err);
-    } else if (c->result) {
+    } else if (c->result && c->step.flags != OX_META_HOUSEKEEPING) {
         ox_op_init(&c->put.op, f->loop, change_put_done, "mledger.journal.put");
-        ox_meta_put(f->meta, &c->put, c->path, c->value, c->version, c->flags);
+        ox_meta_put(f->meta, &c->put, c->path, c->step.value, c->step.expected, c->step.flags);
     } else {
-        ox_op_init(&c->del.op, f->loop, change_del_done, "mledger.journal.del");
-        ox_meta_del(f->meta, &c->del, c->path, c->version);
+        c->multi = (struct ox_meta_multi){.steps = &c->step, .count = 1};
+        ox_op_init(&c->multi.op, f->loop, change_multi_done, "mledger.journal.multi");
+        ox_meta_multi(f->meta, &c->multi);
     }
 }
 
@@ -224,12 +226,16 @@ static void change_start(struct ox_ml_factory *f, struct ox_op *op, struct ox_me
                                  .result = result,
                                  .path = ox_strdup(node.path),
                                  .cursor = node.cursor,
-                                 .value = ox_buf_ref(value),
-                                 .version = node.version,
                                  .before = ml_node_refs(f, node.value, node.cursor),
                                  .after = ml_node_refs(f, value, node.cursor)};
-    if (node.administrative || (!node.cursor && !ox_record_change_is_routine(node.value, value)))
-        c->flags = OX_META_ADMINISTRATIVE;
+    c->step = (struct ox_meta_step){.kind = result ? OX_META_PUT : OX_META_DELETE,
+                                    .path = c->path,
+                                    .value = ox_buf_ref(value),
+                                    .expected = node.version,
+                                    .flags = node.purpose,
+                                    .dropped = node.dropped};
+    if (!node.cursor && !ox_record_change_is_routine(node.value, value))
+        c->step.flags = OX_META_ADMINISTRATIVE;
     c->holds = ox_calloc(c->before.count, sizeof *c->holds);
     for (size_t i = 0; i < c->before.count; i++) {
         const struct ml_ref *ref = &c->before.items[i];

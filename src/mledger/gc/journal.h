@@ -26,7 +26,8 @@ struct ml_node {
     bool cursor;
     struct ox_buf value;
     int64_t version;
-    bool administrative; // the put is a user's change, even if the two values do not show it
+    int purpose;                    // of the write, or 0; a change of a log's settings is administrative in any case
+    struct ox_meta_dropped dropped; // as in struct ox_meta_step
 };
 // ox_meta_put for such a node, with the intents that the change needs. If one cannot be written, the node is unchanged.
 void ml_node_put(struct ox_ml_factory *f, struct ox_meta_put *put, struct ml_node node, struct ox_buf value);

@@ -152,7 +152,7 @@ static ox_step edit_write(struct ox_seq *s, struct ox_buf present)
         return OX_FINISH(s, err);
     e->version = e->get.stat.version;
     ox_seq_bind(s, &e->put.op, "mledger.node_edit.put");
-    ml_node_put(e->factory, &e->put, (struct ml_node){e->path, e->cursor, present, e->version, false}, e->value);
+    ml_node_put(e->factory, &e->put, (struct ml_node){e->path, e->cursor, present, e->version, 0, {0}}, e->value);
     return OX_WAIT(s, edit_written);
 }
 

@@ -2,6 +2,7 @@
 #include "metastore/settle.h"
 #include "mledger/compacted.h"
 #include "mledger/cursor/cursor_int.h"
+#include "mledger/format/chain.h"
 #include "mledger/gc/journal.h"
 #include "mledger/loss.h"
 
@@ -219,7 +220,10 @@ static void removal_keep(struct ml_ending *e, struct removal_target t, const str
 
 static void removal_apply(struct ml_edit *e, struct ox_record *draft)
 {
-    (void)e;
+    const struct ox_mledger *ml = e->ml;
+    e->purpose = ml->delete_purpose;
+    if (ml->ledger_count > 0)
+        e->dropped = (struct ox_meta_dropped){ox_record_incarnation(draft), ml->ledgers[ml->ledger_count - 1]->where.id};
     ox_record_drop_all(draft);
 }
 
@@ -354,7 +358,8 @@ static ox_step removal_node(struct ox_seq *s)
     if (impl->ending->first != OX_OK || impl->ending->keep_node)
         return OX_GOTO(s, ending_last);
     ox_seq_bind(s, &impl->ending->del_node.op, "mledger.remove.node");
-    ox_meta_del_settled(impl->ml->factory->meta, &impl->ending->del_node, impl->ml->path, impl->ml->node_version);
+    ox_meta_del_settled_for(impl->ml->factory->meta, &impl->ending->del_node, impl->ml->path, impl->ml->node_version,
+                            impl->ml->delete_purpose);
     return OX_WAIT(s, removal_node_deleted);
 }
 

@@ -39,9 +39,10 @@ enum ml_stage {
 struct ml_edit {
     struct ox_op op; // OK: the node holds it. FENCED: somebody else wrote, the log is fenced. Others: certainly no effect
     void (*apply)(struct ml_edit *e, struct ox_record *draft); // NULL: the record stays as it is
-    bool advances;         // the generation is advanced before the edit ends; see advance_is_due
-    bool administrative;   // it is written with OX_META_ADMINISTRATIVE, whatever it changes
-    struct ox_mledger *ml; // private
+    bool advances;                  // the generation is advanced before the edit ends; see advance_is_due
+    int purpose;                    // as in struct ml_node
+    struct ox_meta_dropped dropped; // likewise
+    struct ox_mledger *ml;          // private
 };
 
 // Writes edits one after another.

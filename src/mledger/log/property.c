@@ -46,7 +46,7 @@ static void property_set(struct ox_mledger *ml, struct ox_ml_property *p, const 
     e->key = ox_strdup(key);
     e->value = value ? ox_strdup(value) : NULL;
     e->edit.apply = property_apply;
-    e->edit.administrative = administrative;
+    e->edit.purpose = administrative ? OX_META_ADMINISTRATIVE : 0;
     impl->moves++;
     ox_op_init(&e->edit.op, ml->factory->loop, property_written, "mledger.property");
     ml_edit_start(ml, &e->edit);

@@ -171,8 +171,9 @@ static ox_step writer_put(struct ox_seq *s)
     struct mledger_impl *impl = writer_impl(s);
     struct ml_writer *w = &impl->writer;
     ox_seq_bind(s, &w->put.op, "mledger.node.put");
-    struct ml_node node = {impl->ml->path, false, ox_record_encode(impl->record, false, NULL), impl->ml->node_version,
-                           w->edit->administrative};
+    struct ml_node node = {
+        impl->ml->path,   false,           ox_record_encode(impl->record, false, NULL), impl->ml->node_version,
+        w->edit->purpose, w->edit->dropped};
     ml_node_put(impl->ml->factory, &w->put, node, w->value);
     ox_buf_unref(&node.value);
     return OX_WAIT(s, writer_answered);

@@ -44,6 +44,8 @@ struct ox_schema_txn {
     struct ox_locator locator;           // public: empty if the schema does not exist
     struct ox_copies abandoned;          // public: more ledgers for the commit to drop, which were never referenced
     char label[OX_SCHEMA_LABEL_BYTES];   // public: OX_SCHEMA_VERSION_KEY of the ledger that is written next, or empty
+    int purpose;                         // public: 0, or OX_META_HOUSEKEEPING if no user has asked for the deletion
+    struct ox_meta_dropped dropped;      // public: as in struct ox_meta_step
     struct ox_buf stored;                // read-only: the node's value when it was read
     char *id;                            // read-only
     const struct ox_schema_store *store; // read-only

@@ -190,6 +190,10 @@ static ox_step commit_store(struct ox_seq *s)
 {
     struct commit *c = commit_of(s);
     commit_plan_locator(c);
+    if (c->multi.count > 0) { // the first step is the locator's
+        c->multi.steps[0].flags = c->txn->purpose;
+        c->multi.steps[0].dropped = c->txn->dropped;
+    }
     commit_plan_adoptions(c);
     commit_plan_drops(c);
     if (c->multi.count == 0)

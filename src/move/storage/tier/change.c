@@ -116,6 +116,8 @@ static ox_step change_write(struct change *c, int64_t version)
     }
     c->put.guard = c->poll.alone;
     storage_put(c->st, &c->seq, &c->put, ox_strdup(TIER_RULES_PATH), text, version);
+    if (c->kind == CHANGE_FORGET) // the deletion of the topic or namespace follows, with its own purpose
+        c->put.steps[0].flags = OX_META_ROUTINE;
     return OX_WAIT(&c->seq, change_written);
 }
 
