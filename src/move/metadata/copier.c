@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "io/seq.h"
+#include "metastore/layout.h"
 #include "move/metadata/record.h"
 
 #define BATCH_NODES 128U // the broker's own calls wait behind a batch's reads
@@ -32,18 +33,10 @@ static struct batch *batch_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct batch, seq);
 }
 
-static size_t path_depth(const char *path)
-{
-    size_t depth = 0;
-    for (; *path; path++)
-        depth += *path == '/';
-    return depth;
-}
-
 static int path_compare_depths(const void *a, const void *b)
 {
     const char *first = *(char *const *)a, *second = *(char *const *)b;
-    int order = (int)path_depth(first) - (int)path_depth(second);
+    int order = (int)ox_path_depth(first) - (int)ox_path_depth(second);
     return order ? order : strcmp(first, second);
 }
 
@@ -248,7 +241,7 @@ void copier_step(struct copier *c, struct ox_op *op)
     struct batch *b = ox_malloc(sizeof *b);
     b->copier = c;
     while (b->count < BATCH_NODES && from->count > 0) {
-        if (deletes && b->count > 0 && path_depth(from->items[from->count - 1]) != path_depth(b->nodes[0].path))
+        if (deletes && b->count > 0 && ox_path_depth(from->items[from->count - 1]) != ox_path_depth(b->nodes[0].path))
             break;
         b->nodes[b->count++].path = from->items[--from->count];
     }

@@ -4,27 +4,9 @@
 #include <string.h>
 
 #include "io/seq.h"
+#include "metastore/layout.h"
 
 #define RETIRE_BATCH 64U
-
-enum retirement { RETIRE_NEVER, RETIRE_LATER, RETIRE_FIRST };
-
-// Retiring a tree makes it read-only. That begins at the end of this list, with the trees that a Pulsar broker writes
-// when it starts.
-static const struct {
-    const char *path;
-    enum retirement retirement;
-} known_trees[] = {
-    {"/oxbow", RETIRE_NEVER},   // its writers check the fence, and it may also be the root of another cluster
-    {"/bookies", RETIRE_NEVER}, // the bookies' racks, which BookKeeper's AutoRecovery uses too
-    {"/managed-ledgers", RETIRE_LATER},
-    {"/schemas", RETIRE_LATER},
-    {"/admin", RETIRE_LATER},
-    {"/namespace", RETIRE_LATER},
-    {"/service_unit_state", RETIRE_LATER},
-    {"/loadbalance", RETIRE_FIRST},
-    {"/counters", RETIRE_FIRST},
-};
 
 void move_paths_push(struct move_paths *paths, char *give_path)
 {
@@ -54,8 +36,8 @@ bool move_trees_contain(const struct move_paths *trees, const char *path)
 struct move_paths move_trees_list(const char *extra_path)
 {
     struct move_paths trees = {0};
-    for (size_t i = 0; i < OX_COUNT(known_trees); i++)
-        move_paths_push(&trees, ox_strdup(known_trees[i].path));
+    for (const struct ox_layout_root *root = ox_layout_roots; root->path; root++)
+        move_paths_push(&trees, ox_strdup(root->path));
     if (ox_meta_path_valid(extra_path) && extra_path[1] && !move_trees_contain(&trees, extra_path))
         move_paths_push(&trees, ox_strndup(extra_path, trees_top_len(extra_path)));
     return trees;
@@ -119,8 +101,8 @@ void move_trees_retire(struct ox_meta *store, struct ox_op *op, bool all, const 
     struct retire *r = ox_malloc(sizeof *r);
     r->store = store;
     r->canceled = canceled;
-    for (size_t i = 0; i < OX_COUNT(known_trees) && store->body->make_read_only; i++)
-        if (known_trees[i].retirement >= (all ? RETIRE_LATER : RETIRE_FIRST))
-            move_paths_push(&r->pending, ox_strdup(known_trees[i].path));
+    for (const struct ox_layout_root *root = ox_layout_roots; root->path && store->body->make_read_only; root++)
+        if (root->retirement >= (all ? OX_RETIRE_LATER : OX_RETIRE_FIRST))
+            move_paths_push(&r->pending, ox_strdup(root->path));
     ox_seq_start_op(&r->seq, store->loop, op, "metadata_move.retire", retire_lock, retire_free);
 }

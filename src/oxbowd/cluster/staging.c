@@ -1,4 +1,4 @@
-// staging.c - the list of nodes that a staging copy gets, and what is removed from each.
+// staging.c - selects the nodes of a staging copy, and removes what refers to the original.
 #include "oxbowd/cluster/staging.h"
 
 #include <fnmatch.h>
@@ -9,8 +9,8 @@
 #include "broker/format/partitions_node.h"
 #include "broker/model/internal_topic.h"
 #include "kafka/log/rules/stored.h"
+#include "metastore/layout.h"
 #include "mledger/format/record.h"
-#include "oxbowd/storage/fast_writes.h"
 #include "wire/kafka/uuid.h"
 
 // Patterns are those of fnmatch, separated by spaces.
@@ -49,9 +49,8 @@ static enum ox_err take_cluster(struct staging *s, const char *name, struct ox_b
     return strcmp(name, s->cluster) == 0 ? value_set(value, without_addresses) : OX_E_NOT_FOUND;
 }
 
-static enum ox_err take_policies(struct staging *s, const char *name, struct ox_buf *value)
+static enum ox_err take_policies(struct staging *s, struct ox_buf *value)
 {
-    (void)name;
     json_auto_t *policies = ox_json_parse(*value);
     OX_JSON_MEMBERS(policies, member, list) {
         if (json_array_size(list) > 0 &&
@@ -138,50 +137,31 @@ static enum ox_err take_log(struct staging *s, const char *name, struct ox_buf *
     return err;
 }
 
-// ---- the list
+// ---- the trees
 
-// The nodes above the leaves are copied without their values, and those below them are left out.
-static const struct tree {
-    const char *root;
-    unsigned first, last; // the depths of the leaves below the root
-    enum ox_err (*take)(struct staging *s, const char *name, struct ox_buf *value); // NULL: they stay as they are
-} trees[] = {
-    {"/admin/clusters", 1, 1, take_cluster},
-    {"/admin/configuration", 0, 0, NULL},
-    {"/admin/partitioned-topics", 4, 4, take_partitioned},
-    {"/admin/policies", 1, 2, take_policies},
-    {"/admin/resourcegroups", 1, 1, NULL},
-    {"/managed-ledgers", 4, 4, take_log},
-    {FAST_WRITES_PATH, 0, 0, NULL},
-    {"/oxbow/kafka-access", 1, 1, NULL},
-    {"/oxbow/kafka-group-configs", 0, 0, NULL},
-    {"/oxbow/kafka-quotas", 0, 0, NULL},
-    {"/oxbow/schema-registry", 0, 0, NULL}, // it names the original, so the copy's schema ids leap ahead
-};
-
-// True if `path` is `root` or lies below it.
-static bool path_is_within(const char *path, const char *root)
+static enum ox_err take_node(struct staging *s, enum ox_staging kind, const char *name, struct ox_buf *value)
 {
-    return ox_starts_with(path, root) && (path[strlen(root)] == '/' || !path[strlen(root)]);
+    switch (kind) {
+    case OX_STAGING_NONE: break;
+    case OX_STAGING_UNCHANGED: return OX_OK;
+    case OX_STAGING_CLUSTER: return take_cluster(s, name, value);
+    case OX_STAGING_POLICIES: return take_policies(s, value);
+    case OX_STAGING_PARTITIONS: return take_partitioned(s, name, value);
+    case OX_STAGING_LOG: return take_log(s, name, value);
+    }
+    return OX_E_NOT_FOUND;
 }
 
-static unsigned path_depth(const char *path)
-{
-    unsigned depth = 0;
-    for (; *path; path++)
-        depth += *path == '/';
-    return depth;
-}
-
+// The nodes above a tree's depths are copied without their values, and those below them are left out.
 enum ox_err staging_select(void *staging, const char *path, struct ox_buf *value)
 {
-    for (const struct tree *t = trees; t < trees + OX_COUNT(trees); t++) {
-        if (!path_is_within(path, t->root) && !path_is_within(t->root, path))
+    for (const struct ox_layout_tree *t = ox_layout_trees; t->path; t++) {
+        if (t->staging == OX_STAGING_NONE || (!ox_path_is_in(path, t->path) && !ox_path_is_in(t->path, path)))
             continue;
-        if (path_depth(path) > path_depth(t->root) + t->last)
+        if (ox_path_depth(path) > ox_path_depth(t->path) + t->last)
             return OX_E_NOT_FOUND;
-        if (path_depth(path) >= path_depth(t->root) + t->first)
-            return t->take ? t->take(staging, path + strlen(t->root) + 1, value) : OX_OK;
+        if (ox_path_depth(path) >= ox_path_depth(t->path) + t->first)
+            return take_node(staging, t->staging, path + strlen(t->path) + 1, value);
         ox_buf_unref(value);
         *value = ox_buf_empty();
         return OX_OK;

@@ -1,7 +1,7 @@
 // staging.h - what `oxbowd --copy-settings-to` takes from a cluster's metadata.
 //
-// Only listed nodes are taken. None of them references a ledger, a storage, a mirror or another cluster's address, so
-// brokers on the copy cannot find any of those. Their first start creates an instance id.
+// spec/trees.json says which nodes are taken. None references a ledger, a storage, a mirror or another cluster's
+// address, so brokers on the copy cannot find any of those. Their first start creates an instance id.
 #ifndef OXBOWD_CLUSTER_STAGING_H
 #define OXBOWD_CLUSTER_STAGING_H
 

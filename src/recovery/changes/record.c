@@ -7,10 +7,9 @@
 #include "base/encoding/base64.h"
 #include "base/mem.h"
 #include "broker/format/partitions_node.h"
+#include "metastore/layout.h"
 
-#define LOGS_PATH "/managed-ledgers"
 #define LOG_DEPTH 5u // /managed-ledgers/TENANT/NAMESPACE/persistent/TOPIC
-#define PARTITIONS_PATH "/admin/partitioned-topics"
 #define RECORD_SHARED_BYTES_MAX (256u << 10)
 #define RECORDS_KEPT_MAX 1000 // of one series
 #define RECORD_KEPT_MS (UINT64_C(7) * 24 * 3600 * 1000)
@@ -24,53 +23,20 @@ enum change_kind {
     CHANGE_DECISION,    // its loss needs a person
 };
 
-// Every path outside these trees is administrative, unless edit_classify says otherwise.
-static const char *const routine_trees[] = {
-    CHANGES_PATH,
-    "/counters",
-    "/loadbalance/brokers",
-    "/loadbalance/bundle-data",
-    "/loadbalance/extension",
-    "/namespace",
-    "/oxbow/buckets",
-    "/oxbow/clocks",
-    "/oxbow/copies",
-    "/oxbow/deletes",
-    "/oxbow/generation",
-    "/oxbow/kafka/snapshots",
-    "/oxbow/load",
-    "/oxbow/moves",
-    "/oxbow/node-ids",
-    "/oxbow/places",
-    "/oxbow/restored",
-    "/oxbow/restoring",
-    "/oxbow/schema-registry",
-    "/oxbow/schemas",
-    "/oxbow/storage-urls",
-    "/oxbow/stores",
-    "/oxbow/topic-policies", // only a signal: the policies are messages, which the bucket has
-};
-
-static bool path_is_in(const char *path, const char *tree)
+// The table has the storage registry under its default path.
+static enum ox_tree_loss path_loss(const char *path, const char *storage_root)
 {
-    size_t len = strlen(tree);
-    return strncmp(path, tree, len) == 0 && (path[len] == '/' || !path[len]);
-}
-
-static bool path_is_routine(const char *path, const char *storage_root)
-{
-    for (size_t i = 0; i < OX_COUNT(routine_trees); i++)
-        if (path_is_in(path, routine_trees[i]))
-            return true;
-    const char *rest = path_is_in(path, storage_root) ? path + strlen(storage_root) : "";
-    return path_is_in(rest, "/acks") || path_is_in(rest, "/orchestrator") || path_is_in(rest, "/status");
+    enum ox_tree_loss loss = ox_layout_loss(path);
+    if (loss != OX_TREE_DECISION || !ox_path_is_in(path, storage_root))
+        return loss;
+    OX_CLEANUP(ox_free_ptr)
+    char *declared = ox_asprintf("/admin/bookie-clusters%s", path + strlen(storage_root));
+    return ox_layout_loss(declared);
 }
 
 static enum change_kind edit_classify_log(const struct ox_meta_edit *e)
 {
-    unsigned depth = 0;
-    for (const char *at = e->path; *at; at++)
-        depth += *at == '/';
+    unsigned depth = ox_path_depth(e->path);
     const char *cursor = depth > LOG_DEPTH ? strrchr(e->path, '/') + 1 : "";
     if (depth < LOG_DEPTH || strcmp(cursor, "__compaction") == 0 || strcmp(cursor, "pulsar.dedup") == 0)
         return CHANGE_ROUTINE;
@@ -85,13 +51,15 @@ static enum change_kind edit_classify(const struct ox_meta_edit *e, const char *
 {
     if (e->kind == OX_META_CHECK || (e->flags & OX_META_EPHEMERAL) || e->purpose == OX_META_ROUTINE)
         return CHANGE_ROUTINE;
-    if (path_is_in(e->path, LOGS_PATH))
-        return edit_classify_log(e);
-    if (path_is_in(e->path, PARTITIONS_PATH) && e->expected == OX_META_ABSENT)
-        return CHANGE_CREATION;
-    if (path_is_in(e->path, "/schemas") && e->kind == OX_META_PUT) // a restore finds the versions in their ledgers
-        return CHANGE_ROUTINE;
-    return path_is_routine(e->path, storage_root) ? CHANGE_ROUTINE : CHANGE_DECISION;
+    switch (path_loss(e->path, storage_root)) {
+    case OX_TREE_DECISION: break;
+    case OX_TREE_ROUTINE:
+    case OX_TREE_OWNERSHIP: return CHANGE_ROUTINE;
+    case OX_TREE_LOG: return edit_classify_log(e);
+    case OX_TREE_PARTITIONS: return e->expected == OX_META_ABSENT ? CHANGE_CREATION : CHANGE_DECISION;
+    case OX_TREE_SCHEMA: return e->kind == OX_META_PUT ? CHANGE_ROUTINE : CHANGE_DECISION;
+    }
+    return CHANGE_DECISION;
 }
 
 static json_t *change_new(const struct ox_meta_edit *e, enum change_kind kind)
@@ -109,9 +77,8 @@ static json_t *change_new(const struct ox_meta_edit *e, enum change_kind kind)
 
 bool record_add_changes(json_t *changes, const struct ox_meta_request *write, const char *storage_root)
 {
-    // Ownership is routine, also where the split of a bundle rewrites the namespace's policies with it.
     for (size_t i = 0; i < write->edit_count; i++)
-        if (write->edits[i].kind != OX_META_CHECK && path_is_in(write->edits[i].path, "/service_unit_state"))
+        if (write->edits[i].kind != OX_META_CHECK && ox_layout_loss(write->edits[i].path) == OX_TREE_OWNERSHIP)
             return false;
     bool waits = false;
     for (size_t i = 0; i < write->edit_count; i++) {
@@ -152,7 +119,7 @@ bool record_only_creates_topics(const json_t *record)
     const json_t *changes = json_object_get(record, "changes");
     OX_JSON_EACH(changes, change) {
         const char *value = ox_json_text(change, "value");
-        if (!value || (*value && !path_is_in(ox_json_text_or(change, "path", ""), PARTITIONS_PATH)))
+        if (!value || (*value && ox_layout_loss(ox_json_text_or(change, "path", "")) != OX_TREE_PARTITIONS))
             return false;
     }
     return changes != NULL;
@@ -224,7 +191,7 @@ bool records_allow_repeat(const json_t *changes, const json_t *change)
         return false;
     OX_JSON_EACH(changes, other) {
         const char *node = ox_json_text(other, "path");
-        if (!node || (path_is_in(path, node) && ox_json_text_is(other, "verb", "deleted")))
+        if (!node || (ox_path_is_in(path, node) && ox_json_text_is(other, "verb", "deleted")))
             return false;
     }
     return true;
@@ -249,10 +216,10 @@ static bool record_merge_partitions(struct ox_buf created, struct ox_buf present
 bool record_repeat(const json_t *change, const struct ox_buf *present, struct ox_buf *ret)
 {
     const char *path = ox_json_text_or(change, "path", ""), *text = ox_json_text(change, "value");
-    bool partitioned = path_is_in(path, PARTITIONS_PATH);
+    bool partitioned = ox_layout_loss(path) == OX_TREE_PARTITIONS;
     OX_CLEANUP(ox_str_fini)
     struct ox_str value = {0};
-    if (!text || !(partitioned || path_is_in(path, LOGS_PATH)) || !ox_base64_decode(&value, text, strlen(text)))
+    if (!text || !(partitioned || ox_layout_loss(path) == OX_TREE_LOG) || !ox_base64_decode(&value, text, strlen(text)))
         return false;
     if (present)
         return partitioned && record_merge_partitions(ox_buf_static(ox_str_get(&value), value.len), *present, ret);
