@@ -13,6 +13,7 @@
 struct ox_broker_config;
 struct ox_credentials;
 struct ox_http_call;
+struct ox_http_pool;
 struct ox_net;
 struct ox_owners;
 
@@ -88,6 +89,7 @@ struct ox_owners {
     const struct ox_owners_ops *ops;       // public: replaced before the broker serves
     void *ctx;                             // public: for the implementation
     struct ox_net *net;                    // public: for calls to other brokers (client/http/call.h)
+    struct ox_http_pool *pool;             // read-only: for those calls that are safe to repeat
     const char *kafka_address;             // public: of this broker, borrowed; NULL without a Kafka listener
     int32_t kafka_node_id;                 // public: of this broker
     struct ox_tls_addresses tls;           // public: of this broker, borrowed
@@ -118,7 +120,7 @@ bool ox_owners_know_origins(const struct ox_owners *o);
 // The leader. False while there is none.
 bool ox_owners_leader(const struct ox_owners *o, struct ox_broker_info *ret) OX_CHECKED;
 // Sends a request to a broker's HTTP or HTTPS port with this broker's credentials, like ox_http_call. `target` is the
-// percent-encoded path and query.
+// percent-encoded path and query. A GET uses the pool.
 void ox_owners_http_call(const struct ox_owners *o, const struct ox_broker_info *to, struct ox_http_call *call,
                          const char *method, const char *target, const char *json);
 

@@ -1,4 +1,4 @@
-// peer.h - requests from this broker to the others. catalog/peer_requests.c lists and serves them.
+// peer.h - requests from this broker to the others. spec/rest/peers.json lists the services that answer them.
 #ifndef BROKER_CORE_PEER_H
 #define BROKER_CORE_PEER_H
 
@@ -45,6 +45,9 @@ void ox_peer_call_owner(struct ox_shard *sh, struct ox_peer_call *call, const st
 // After NOT_OWNER or TOPIC_FENCED it looks for the owner again, a few times.
 void ox_peer_call_service(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
                           const struct ox_peer_service *service, void *context, struct json_t *take_args);
+// Likewise, but until the deadline, and also after a lookup that has failed in a way that may pass.
+void ox_peer_call_patiently(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
+                            const struct ox_peer_service *service, void *context, struct json_t *take_args);
 // Asks all other live brokers at once. A broker that leaves the cluster meanwhile is not waited for.
 // The result is the concatenation of the arrays that they return, or NULL if none returned an array.
 void ox_peer_call_all(struct ox_shard *sh, struct ox_peer_call *call, const char *name, struct json_t *take_args);

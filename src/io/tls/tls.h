@@ -43,6 +43,8 @@ void ox_tls_free(struct ox_tls *tls);
 // Reads the files again in the background. New connections use the result, and open ones are not affected. If the files
 // are unusable, the previous ones stay in use and a warning is logged. tls may be NULL.
 void ox_tls_reload(struct ox_tls *tls);
+// How often changed files have been put to use.
+unsigned ox_tls_reloads(const struct ox_tls *tls);
 
 // The endpoint as a network port, valid until ox_tls_free. A listener accepts a stream, and a connect finishes, only
 // after the handshake. A connect can also fail with TLS. So can an open stream: in TLS 1.3, a client learns that its
