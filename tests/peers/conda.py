@@ -1,5 +1,6 @@
 """Programs that Debian 12 lacks, from conda-forge. Each package is downloaded once, into the cache of tests/peers."""
 
+import fcntl
 import shutil
 
 import jvm
@@ -13,23 +14,27 @@ ETCD = "etcd=3.4.16"
 COMPOSE = "docker-compose=5.5.1"
 MINIO = "minio-server=2025.01.20.14.49.07"
 GARAGE = "garage=2.2.0"
+POSTGRESQL = {int(version[:2]): f"postgresql={version}" for version in ("14.23", "15.18", "16.14", "17.10", "18.6")}
 
 
-def _home(package):
-    return jvm.CACHE / package.replace("=", "-")
+def _home(package, cache):
+    return cache / package.replace("=", "-")
 
 
-def available(package):
+def available(package, cache=jvm.CACHE):
     """Whether the package is in the cache or can be downloaded."""
-    return (_home(package) / "complete").exists() or bool(shutil.which("micromamba"))
+    return (_home(package, cache) / "complete").exists() or bool(shutil.which("micromamba"))
 
 
-def program(package, name):
-    home = _home(package)
-    if not (home / "complete").exists():
-        if not available(package):
-            missing(f"micromamba is not installed, so {package} cannot be downloaded")
-        shutil.rmtree(home, ignore_errors=True)
-        jvm.run(["micromamba", "create", "-y", "-p", str(home), "-c", "conda-forge", package], "micromamba", 3600)
-        (home / "complete").touch()
+def program(package, name, cache=jvm.CACHE):
+    if not available(package, cache):
+        missing(f"micromamba is not installed, so {package} cannot be downloaded")
+    home = _home(package, cache)
+    cache.mkdir(parents=True, exist_ok=True)
+    with (cache / f"{home.name}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # suites that run at the same time share the download
+        if not (home / "complete").exists():
+            shutil.rmtree(home, ignore_errors=True)
+            jvm.run(["micromamba", "create", "-y", "-p", str(home), "-c", "conda-forge", package], "micromamba", 3600)
+            (home / "complete").touch()
     return str(home / "bin" / name)

@@ -16,6 +16,7 @@ import conda  # noqa: E402
 import golang  # noqa: E402
 import jvm  # noqa: E402
 import peers  # noqa: E402
+import postgres  # noqa: E402
 import promtool  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from pulsar_admin import fetch_jars  # noqa: E402
@@ -41,6 +42,7 @@ FOR_TEST_ALL = [
     ("micromamba", "Helm", partial(conda.program, conda.HELM, "helm")),
     ("micromamba", "MinIO", partial(conda.program, conda.MINIO, "minio")),
     ("micromamba", "Garage", partial(conda.program, conda.GARAGE, "garage")),
+    ("micromamba", "the newest PostgreSQL", partial(postgres.program, "postgres", postgres.NEWEST)),
     ("apt-get", "promtool", promtool.program),
 ]
 

@@ -275,6 +275,7 @@ class Peers:
     def __init__(self, directory: Path, benchmark: bool = False) -> None:
         self.directory, self.benchmark = directory, benchmark
         self.servers: list[Server] = []
+        self.postgres_version: int | None = None  # of the primaries that start from now on
 
     def __enter__(self) -> Self:
         return self
@@ -296,7 +297,8 @@ class Peers:
 
     def postgres(self, **settings: object) -> Postgres:
         """A primary with an empty database. postgres.py has an example."""
-        return self._add(Postgres(self._directory("postgres"), self.benchmark), settings).create()
+        primary = Postgres(self._directory("postgres"), self.benchmark, self.postgres_version)
+        return self._add(primary, settings).create()
 
     def postgres_standby(self, primary: Postgres, synchronous: bool = True, **settings: object) -> Postgres:
         standby = Postgres(self._directory("postgres-standby"), self.benchmark)

@@ -6,6 +6,8 @@ url = primary.url(standby, schema="a")       # both hosts; the ordinary role "ox
 standby.pause_shipping()                     # later commits do not reach it
 primary.kill()
 standby.promote()
+
+The servers are the installed ones, unless `peers.postgres_version` names a major version from conda-forge.
 """
 
 import contextlib
@@ -25,11 +27,12 @@ from typing import Self
 from urllib.parse import quote, urlencode
 
 from certificates import Identity
-from jvm import PeerError
+from jvm import CACHE, PeerError
 from server import READY_SECONDS, STOP_SECONDS, Server
 
 ROLE = DATABASE = "oxbow"
 SUPERUSER = "postgres"
+NEWEST = 18
 # Only ROLE logs in without a password.
 ACCESS_RULES = f"""
 host all {ROLE} samenet trust
@@ -44,7 +47,12 @@ def find_program(name: str) -> str | None:
     return shutil.which(name, path=os.pathsep.join([*map(str, folders), *os.get_exec_path(), "/usr/sbin"]))
 
 
-def program(name: str) -> str:
+def program(name: str, version: int | None = None) -> str:
+    if version:
+        import conda  # it needs pytest, which `make cluster` does without
+
+        # Root runs the servers as nobody, who cannot enter root's home.
+        return conda.program(conda.POSTGRESQL[version], name, CACHE if os.geteuid() else Path("/var/cache/oxbow-tests"))
     if path := find_program(name):
         return path
     raise PeerError(f"{name} is missing: install the Debian packages postgresql and pgbouncer")
@@ -94,8 +102,9 @@ class Postgres(_Unprivileged):
 
     title = "PostgreSQL"
 
-    def __init__(self, directory: Path, benchmark: bool) -> None:
+    def __init__(self, directory: Path, benchmark: bool, version: int | None = None) -> None:
         super().__init__(directory, benchmark)
+        self.version = version
         self.data = self.home / "data"
         self.name = f"server_{self.port}"  # in synchronous_standby_names
         self.password = secrets.token_hex(12)  # of SUPERUSER
@@ -119,7 +128,7 @@ class Postgres(_Unprivileged):
 
     def tool(self, name: str, *arguments: object, user: str = SUPERUSER, database: str = DATABASE) -> str:
         """Runs a client such as pg_dump against this server, and returns its output."""
-        return self._run(program(name), "-w", "-d", self.url(user=user, database=database), *arguments)
+        return self._run(program(name, self.version), "-w", "-d", self.url(user=user, database=database), *arguments)
 
     def sql(self, *statements: str, user: str = SUPERUSER, database: str = DATABASE) -> str:
         """Runs each statement in its own transaction. Returns a line for each row, with "|" between the columns."""
@@ -131,10 +140,26 @@ class Postgres(_Unprivileged):
         _wait(query, lambda: self.sql(query) == "t")
         return self
 
+    def _run_as_owner(self, name: str, *arguments: object) -> None:
+        self._run(*self._as_owner, "env", f"--chdir={self.home}", program(name, self.version), *arguments)
+
+    def _initialize(self, *more: str) -> None:
+        options = ["--no-sync", "--no-locale", "--encoding=UTF8", f"--pwfile={self.write('password', self.password)}"]
+        self._run_as_owner("initdb", "-U", SUPERUSER, *options, *more, self.data)
+
+    def upgrade(self) -> Self:
+        """Stops this primary, converts its data to the newest version with pg_upgrade, and starts it again."""
+        old_programs = Path(program("postgres", self.version)).parent
+        self.stop().write("data/pg_hba.conf", "local all all trust\n")
+        old_data, self.version = self.data.rename(self.home / "old"), NEWEST
+        self._initialize("--no-data-checksums")  # as in the older versions
+        self._run_as_owner("pg_upgrade", "-NU", SUPERUSER, "-b", old_programs, "-d", old_data, "-D", self.data)
+        self.write("data/pg_hba.conf", ACCESS_RULES)
+        return self.start()
+
     def create(self) -> Self:
         """Starts as a new primary."""
-        options = ["--no-sync", "--no-locale", "--encoding=UTF8", f"--pwfile={self.write('password', self.password)}"]
-        self._run(*self._as_owner, program("initdb"), "-U", SUPERUSER, *options, self.data)
+        self._initialize()
         self.write("data/pg_hba.conf", ACCESS_RULES)
         self.start().sql(f"CREATE ROLE {ROLE} LOGIN", f"CREATE DATABASE {DATABASE} OWNER {ROLE}", database="postgres")
         return self
@@ -143,9 +168,9 @@ class Postgres(_Unprivileged):
         """Discards this server's data and starts it as a standby. This also brings back a former primary."""
         self.kill()
         shutil.rmtree(self.data, ignore_errors=True)
-        self.password = primary.password
+        self.password, self.version = primary.password, primary.version
         source = primary.url(user=SUPERUSER)
-        self._run(*self._as_owner, program("pg_basebackup"), "-wN", "-cfast", "-Xfetch", "-d", source, "-D", self.data)
+        self._run_as_owner("pg_basebackup", "-wN", "-cfast", "-Xfetch", "-d", source, "-D", self.data)
         self.write("data/standby.signal", "")
         self._choose_upstream(primary)
         self.settings |= {"primary_conninfo": self._upstream, "synchronous_standby_names": ""}
@@ -231,7 +256,8 @@ class Postgres(_Unprivileged):
 
     def command(self, settings_file: str) -> list[str]:
         self._write_settings()
-        return [*self._as_owner, "env", "--chdir=/", "LC_ALL=C", program("postgres"), "-D", str(self.data)]
+        server = program("postgres", self.version)
+        return [*self._as_owner, "env", "--chdir=/", "LC_ALL=C", server, "-D", str(self.data)]
 
     def ready(self) -> bool:
         words = (self.data / "postmaster.pid").read_text().split()

@@ -1,18 +1,27 @@
 """A PostgreSQL, a MinIO and a ZooKeeper that all tests share. Each test has a schema and a bucket of its own."""
 
+import functools
 import itertools
 import os
 
+import conda
 import pytest
 from brokers import Brokers
 from kafka_variants import start
 from object_stores import MinIO, use_dummy_credentials
 from oxbowd import checked_broker
 from peers import Peers
+from postgres import NEWEST
 from stores import SETTINGS
 from toolchain import need
 
 numbers = itertools.count(1)
+
+
+def pytest_generate_tests(metafunc):
+    if metafunc.definition.get_closest_marker("every_version"):
+        versions = [pytest.param(each, marks=[pytest.mark.soak] * (each != NEWEST)) for each in conda.POSTGRESQL]
+        metafunc.parametrize("version", versions, indirect=True, ids="pg{}".format)
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -25,9 +34,19 @@ def peers(tmp_path_factory):
         yield started
 
 
+@pytest.fixture(autouse=True)
+def version(request, peers):
+    """The major version of this test's servers, or None for the installed one."""
+    peers.postgres_version = getattr(request, "param", None)
+    yield peers.postgres_version
+    peers.postgres_version = None
+
+
 @pytest.fixture(scope="session")
 def shared_postgres(peers):
-    return peers.postgres()
+    """Returns the shared server of the running test's version."""
+    of_version = functools.cache(lambda _: peers.postgres())
+    return lambda: of_version(peers.postgres_version)
 
 
 @pytest.fixture(scope="session")
@@ -44,7 +63,7 @@ def zookeeper(peers):
 @pytest.fixture
 def postgres(shared_postgres):
     """A server without a standby. It is restarted if a test left it down."""
-    return shared_postgres.start()
+    return shared_postgres().start()
 
 
 @pytest.fixture

@@ -154,6 +154,7 @@ class Dump:
         self.postgres.tool("pg_restore", "--clean", "--single-transaction", self.file, user="oxbow")
 
 
+@pytest.mark.every_version
 @pytest.mark.parametrize("count", [1, pytest.param(2, marks=pytest.mark.soak)])
 def test_a_synchronous_standby_has_the_rows_of_a_killed_writer(fast, new_pair, count):
     fast.start_on(new_pair(synchronous=True), count)

@@ -11,11 +11,11 @@ import pytest
 import test_store
 from postgres import program
 from records import Load, create, read, write
-from test_rows import before_insert, call, connections, expect_advice, open_writer, transaction
+from test_rows import before_insert, break_guard, call, connections, expect_advice, open_writer, transaction
 from test_store import PATIENCE
 from waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.every_version
 stores, link, role = test_store.stores, test_store.link, test_store.role  # fixtures
 WAL_LIMIT = "-coxbow.max_wal_lag=64MB"
 ROWS = "oxbow_fast_writes_rows_total"
@@ -97,7 +97,7 @@ def server(peers):
     started.kill()
 
 
-@pytest.fixture(params=["store", "broker"])
+@pytest.fixture(params=["store", pytest.param("broker", marks=pytest.mark.soak)])
 def writer(request, stores):
     if request.param == "store":
         yield StoreWriter(stores)
@@ -108,6 +108,15 @@ def writer(request, stores):
 
 def fill_wal(server, segments):
     server.sql(*["SELECT txid_current()", "SELECT pg_switch_wal()"] * segments)
+
+
+@contextlib.contextmanager
+def receiver(server, name, replication="true"):
+    """A connection that pg_stat_replication shows under this name."""
+    url = server.url(user=f"postgres:{server.password}", replication=replication, application_name=name)
+    with subprocess.Popen([program("psql"), "-X", url], stdin=subprocess.PIPE):
+        server.wait_for(f"SELECT count(*) = 1 FROM pg_stat_replication WHERE application_name = '{name}'")
+        yield
 
 
 def let_ten_minutes_pass(server):
@@ -159,7 +168,7 @@ def test_wal_piles_up_behind_the_archive(server, writer, command, segments, caus
 
 
 def test_publication_covers_all_tables(server, writer):
-    server.sql("CREATE TABLE orders (id integer)", "CREATE PUBLICATION harmless FOR TABLE orders")
+    server.sql("CREATE TABLE public.oxbow_rows (id integer)", "CREATE PUBLICATION harmless FOR TABLE public.oxbow_rows")
     writer.start(server.url())
     server.sql("CREATE PUBLICATION capture FOR ALL TABLES")
     writer.expect_fallback("publication", "'capture'")
@@ -189,6 +198,7 @@ def test_metadata_commits_become_slow(postgres, url, schema, writer):
     writer.expect_rows()
 
 
+@pytest.mark.soak
 def test_server_that_answers_everything_late_keeps_the_whole_budget(stores, postgres, link, schema):
     store = open_writer(stores, link.url)
     link.delay = 0.6
@@ -218,6 +228,21 @@ def test_check_that_the_role_may_not_make_is_an_obstacle(server, stores):
     expect_advice(store)
 
 
+def test_faulty_query_is_not_blamed_on_the_database(stores, postgres, url, schema):
+    store = open_writer(stores, url)
+    break_guard(postgres, schema)
+    expect_advice(store, "check_failed", "a fault in Oxbow")
+    assert "'nowhere' does not exist" in store.ok("advice") and call(store, "append", 1, 1, "a") == "DISCONNECTED"
+    postgres.sql(f"DROP TABLE {schema}.oxbow_standbys")
+    expect_advice(store, "database_error", "oxbow_standbys")
+
+
+def test_limit_that_is_no_size_is_named(stores, url):
+    store = open_writer(stores, f"{url}&options=-coxbow.max_wal_lag%3Dmuch", "database_error")
+    assert "oxbow.max_wal_lag is 'much'" in store.ok("advice")
+
+
+@pytest.mark.soak
 def test_no_session_expires_under_full_load(new_pair, brokers):
     primary, _ = new_pair(synchronous=True)
     settings = "metadataStoreSessionTimeoutMillis=10000", "fastWritesMaxMBPerSecond=1000", "bucketFlushIntervalMs=250"
@@ -299,18 +324,72 @@ def test_promoted_standby_has_the_rows_and_is_a_single_server(stores, new_pair):
     assert call(store, "read") == "OK before after"
 
 
-def test_logical_replication_is_no_standby(server, stores):
-    server.sql("ALTER ROLE oxbow REPLICATION", "SELECT pg_create_logical_replication_slot('idle', 'pgoutput')")
-    with subprocess.Popen([program("psql"), "-X", server.url(replication="database")], stdin=subprocess.PIPE):
-        server.wait_for("SELECT count(*) = 1 FROM pg_stat_replication")
+def test_logical_replication_is_no_standby_even_before_it_uses_its_slot(server, stores):
+    server.sql("SELECT pg_create_logical_replication_slot('idle', 'pgoutput')")
+    with receiver(server, "Debezium Streaming", replication="database"):
+        assert stores.open(server.url()).ok("warning") == ""
         assert call(open_writer(stores, server.url()), "append", 1, 1, "a") == "OK"
 
 
 @pytest.mark.parametrize("name", ["barman_receive_wal", "vault"])
 def test_wal_archiver_is_no_standby(server, stores, name):
     server.sql("SELECT pg_create_physical_replication_slot('tape')")
-    url = server.url(user=f"postgres:{server.password}", replication="true", application_name=name)
-    with subprocess.Popen([program("psql"), "-X", url], stdin=subprocess.PIPE):
-        server.wait_for("SELECT count(*) = 1 FROM pg_stat_replication")
-        open_writer(stores, server.url(options="-coxbow.wal_archivers=vault,tape"))
+    with receiver(server, name):
+        assert open_writer(stores, server.url(options="-coxbow.wal_archivers=vault,tape")).ok("warning") == ""
         open_writer(stores, server.url(), "async_standby")
+
+
+def test_read_replica_for_which_the_operator_vouches_does_not_count(stores, new_pair):
+    primary, replica = new_pair(synchronous=False)
+    primary.sql("SELECT pg_create_physical_replication_slot('rds_reports')")
+    replica.configure(primary_slot_name="rds_reports")
+    primary.wait_for("SELECT active FROM pg_replication_slots")
+    by_name = open_writer(stores, primary.url(schema="name", options=f"-coxbow.read_replicas={replica.name.upper()}"))
+    by_slot = open_writer(stores, primary.url(options="-coxbow.read_replicas=other,rds_reports"))
+    assert by_name.ok("warning") == by_slot.ok("warning") == ""
+    unaware = open_writer(stores, primary.url(schema="unaware"), "async_standby")
+    assert "oxbow.read_replicas" in unaware.ok("advice") and "rds_reports" in unaware.ok("advice")
+    with receiver(primary, "standby"):
+        expect_advice(by_name, "async_standby")
+        primary.configure(synchronous_standby_names="*")  # the replica now confirms in place of the standby
+        expect_advice(by_name, "untrusted_failover")
+        primary.configure(synchronous_standby_names="")
+    replica.kill()
+    assert (
+        open_writer(stores, primary.url(schema="new", options="-coxbow.read_replicas=rds_reports")).ok("warning") == ""
+    )
+
+
+def test_promotion_of_a_vouched_replica_is_still_noticed(stores, peers, new_pair, request):
+    primary, _ = new_pair(synchronous=True)
+    replica = peers.postgres_standby(primary, synchronous=False)
+    request.addfinalizer(replica.kill)
+    url = primary.url(replica, options=f"-coxbow.read_replicas={replica.name}")
+    store = open_writer(stores, url)
+    assert store.ok("warning") == ""
+    store.close()
+    replica.catch_up(primary)
+    primary.kill()
+    replica.promote()
+    stores.expect_refusal(url, "", "promoted while no broker was connected")
+
+
+def test_only_the_primarys_own_name_is_left_out(stores, new_pair):
+    """CloudNativePG gives all servers the same cluster_name, lists the primary last, and keeps a slot for the others."""
+
+    def expect(names, advice):
+        primary.configure(synchronous_standby_names=f"ANY 1 ({names})")
+        open_writer(stores, primary.url(), advice).close()
+
+    primary, standby = new_pair(synchronous=False)
+    primary.configure(cluster_name="my-db").stop().start()
+    standby.configure(primary_conninfo=standby.settings["primary_conninfo"].replace(standby.name, "my-db-2"))
+    expect('"my-db-2","my-db"', "100")
+    expect('"my-db-2","my-db-1"', "untrusted_failover")  # without slots, it could be a standby that is away
+    primary.sql("SELECT pg_create_physical_replication_slot('_cnpg_my_db_2')")
+    standby.configure(primary_slot_name="_cnpg_my_db_2")
+    expect('"my-db-2","my-db-1"', "100")
+    for names in ('"my-db-2","my-db-3","my-db-1"', '"my-db-2","elsewhere-1"', '"my-db-3","my-db-2"'):
+        expect(names, "untrusted_failover")
+    primary.sql("SELECT pg_create_physical_replication_slot('_cnpg_my_db_3')")
+    expect('"my-db-2","my-db-3"', "untrusted_failover")

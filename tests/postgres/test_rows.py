@@ -65,6 +65,13 @@ def before_insert(server, schema, statement):
     )
 
 
+def break_guard(server, schema):
+    server.sql(
+        f"CREATE OR REPLACE FUNCTION {schema}.oxbow_guard_publications() RETURNS text LANGUAGE plpgsql AS "
+        "'BEGIN RETURN (SELECT nowhere FROM pg_publication); END'"
+    )
+
+
 def wait_for_lock_or_answer(server, store):
     blocked = "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'transactionid'"
     wait_for(lambda: not store.answers.empty() or server.sql(blocked) == "t", "a lock", PATIENCE, 0.01)

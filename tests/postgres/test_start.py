@@ -21,7 +21,7 @@ def on(url, broker):
 
 @pytest.fixture(scope="module")
 def role(shared_postgres):
-    shared_postgres.start().add_role("ann", PASSWORD)
+    shared_postgres().start().add_role("ann", PASSWORD)
     return "ann"
 
 

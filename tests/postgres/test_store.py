@@ -161,6 +161,7 @@ def wait_for_renewals(server, schema, store, count):
 # ---- Calls
 
 
+@pytest.mark.every_version
 def test_scenario_1_conformance(url):
     run_conformance(url)
 
@@ -418,6 +419,7 @@ def test_scenario_20_canceled_commit_is_settled_on_the_standby_and_survives_a_si
     stores.open(standby.url(schema="idle")).ok("get", "/a")
 
 
+@pytest.mark.every_version
 def test_promotion_of_a_lagging_standby_is_noticed(stores, new_pair):
     """Each schema is a cluster in another situation."""
     primary, standby = new_pair(synchronous=False)
@@ -711,7 +713,7 @@ def test_only_the_owner_replaces_older_routines(stores, postgres, url, schema, r
     stores.open(url).close()
     survey = postgres.sql(f"SELECT pg_get_functiondef('{schema}.oxbow_survey'::regproc)")
     postgres.sql(
-        survey.replace("warning, 3)", "warning)"),
+        survey.replace("warning, 4)", "warning)"),
         f"COMMENT ON PROCEDURE {schema}.oxbow_run IS NULL",
         f"GRANT USAGE ON SCHEMA {schema} TO {role}; GRANT ALL ON ALL TABLES IN SCHEMA {schema} TO {role}",
     )

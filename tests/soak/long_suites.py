@@ -55,6 +55,7 @@ PARTS = {
     "interop.verify": 2,
     "interop.verify_types": 2,
     "postgres.fast_crashes": 2,
+    "postgres.row_guards": 4,
     "replication.with_pulsar": 2,
 }
 BACKGROUND_PREFIXES = ("mutants.", "sim.")  # of the CTest tests that mostly compute

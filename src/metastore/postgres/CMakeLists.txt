@@ -9,7 +9,7 @@ ox_fuzz(NAME postgres SOURCE postgres_fuzz.c USES metastore/postgres)
 
 # Embeds NAME.sql as the string pg_NAME_sql.
 set(strings "")
-foreach(name prepare schema routines rows)
+foreach(name prepare schema routines rows guards)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${name}.sql)
     file(READ ${name}.sql bytes HEX)
     string(REGEX REPLACE "(..)" "0x\\1," bytes ${bytes})

@@ -235,13 +235,13 @@ static void attempt_prepared(void *owner)
     const char *state = pg_connection_text(c, 0);
     bool recovering = host->pg->config.recovering;
     host->rows_schema = pg_connection_number(c, 1);
-    c->is_outdated = strcmp(state, "outdated") == 0;
+    c->edition = strcmp(state, "outdated") == 0 ? pg_connection_number(c, 2) : PG_EDITION;
     if (strcmp(state, "missing") == 0 && host->pg->state == PG_OPENING && !recovering)
         pg_connection_query(c, attempt_attach, "%s%s", pg_schema_sql, pg_routines_sql);
     else if (strcmp(state, "replaceable") == 0)
-        pg_connection_query(c, attempt_attach, "%s", pg_routines_sql);
-    else if (c->is_outdated && recovering)
-        attempt_refuse(host, OX_E_CONFLICT, PG_OUTDATED_TEXT);
+        pg_connection_query(c, attempt_attach, "%s%s", pg_routines_sql, pg_guards_sql);
+    else if (c->edition == PG_EDITION_FIRST && recovering)
+        attempt_refuse(host, OX_E_CONFLICT, PG_FIRST_EDITION_TEXT);
     else
         attempt_attach(host);
 }

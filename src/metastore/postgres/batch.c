@@ -82,7 +82,9 @@ void pg_batch_add_call(struct pg_batch *batch, const struct ox_meta_request *req
     static const char *const kinds[] = {[OX_META_CHECK] = "check", [OX_META_PUT] = "put", [OX_META_DELETE] = "delete"};
     OX_ASSERT(request->kind != OX_META_REQ_CLOSE);
     if (pg_call_is_recovery(request) && strcmp(request->path, PG_INSTALL) == 0) {
-        pg_batch_add(batch, (struct pg_step){.kind = PG_INSTALL, .value = ox_buf_static(pg_rows_sql, strlen(pg_rows_sql))});
+        OX_CLEANUP(ox_free_ptr)
+        char *sql = ox_asprintf("%s%s", pg_rows_sql, pg_guards_sql);
+        pg_batch_add(batch, (struct pg_step){.kind = PG_INSTALL, .value = ox_buf_static(sql, strlen(sql))});
         return;
     }
     if (request->kind != OX_META_REQ_WRITE) {

@@ -169,7 +169,7 @@ void pg_calls_send(struct pg_store *pg)
     else
         pg_sessions_add_steps(pg, &batch);
     OX_LIST_EACH_OF(&calls->waiting, struct ox_meta_request, link, request) {
-        if (pg->connection->is_outdated && pg_call_is_recovery(request))
+        if (pg->connection->edition == PG_EDITION_FIRST && pg_call_is_recovery(request))
             request->err = OX_E_UNSUPPORTED;
         if (request->err != OX_OK || pg_batch_is_full(&batch))
             break;

@@ -36,9 +36,9 @@ static void channel_set_up(void *owner)
     pg_password_fini(&channel->password);
     pg_connection_query(channel->connection, channel_identified,
                         "SET statement_timeout = 0; SET search_path = \"%s\", pg_temp; SET oxbow.schema = '%s';"
-                        "SET oxbow.may_create = 0; SET oxbow.allow_fsync_off = %d; DEALLOCATE ALL;\n%s"
+                        "SET oxbow.may_create = 0; SET oxbow.allow_fsync_off = %d; DEALLOCATE ALL;\n%s%s"
                         "SELECT extract(epoch FROM pg_postmaster_start_time())",
-                        url->schema.data, url->schema.data, url->allows_fsync_off, pg_prepare_sql);
+                        url->schema.data, url->schema.data, url->allows_fsync_off, pg_prepare_sql, pg_guards_sql);
 }
 
 static void channel_connect(struct pg_channel *channel)

@@ -18,9 +18,9 @@ struct pg_connection {
     void (*notified)(void *owner, const char *payload);            // public, or NULL: must not free it
     uint64_t silence_max_ns;                                       // public: a longer silence is a failure
     uint64_t number;                                               // public: rises with each attempt to attach
-    bool is_outdated;     // public: the server has the routines of release 0.3.0
-    bool trusts_failover; // public: its setting oxbow.trusts_failover
-    char server[48];      // public: identifies the server's process, or ""
+    int64_t edition;                                               // public: of the server's routines
+    bool trusts_failover;                                          // public: its setting oxbow.trusts_failover
+    char server[48];                                               // public: identifies the server's process, or ""
 
     uint64_t silence_ns; // read-only: how long this process has been running and waiting for the server
     pg_step_fn then;     // read-only: NULL unless the connection is waiting for the server

@@ -1,4 +1,4 @@
-// guards.c - decides whether the server should get rows. oxbow_check_rows (rows.sql) examines the server itself.
+// guards.c - decides whether the server should get rows. oxbow_check_rows (guards.sql) examines the server itself.
 #include <string.h>
 
 #include "metastore/postgres/postgres_int.h"
@@ -24,6 +24,7 @@ static const struct {
     [PG_ARCHIVE] = {"archive", 5},
     [PG_CONNECTIONS] = {"connections", 10},
     [PG_DISK_FULL] = {"disk_full", 30},
+    [PG_CHECK_FAILED] = {"check_failed", 2},
     [PG_DATABASE_ERROR] = {"database_error", 2},
 };
 

@@ -10,10 +10,13 @@
 #include "metastore/postgres/rows_int.h"
 #include "metastore/postgres/url.h"
 
-#define PG_OUTDATED_TEXT                                                                                            \
-    "the PostgreSQL schema has the routines of release 0.3.0, which cannot recover from a failover automatically, " \
-    "and "                                                                                                          \
-    "this role may not replace them; start one broker as their owner, with CREATE on the schema"
+enum { PG_EDITION_FIRST = 0, PG_EDITION = 4 }; // of routines.sql
+#define PG_REPLACE_TEXT \
+    ", and this role may not replace them; start one broker as their owner, with CREATE on the schema"
+#define PG_FIRST_EDITION_TEXT                                                                        \
+    "the PostgreSQL schema has the routines of release 0.3.0, which cannot recover from a failover " \
+    "automatically" PG_REPLACE_TEXT
+#define PG_OLD_EDITION_TEXT "the PostgreSQL schema has the routines of an earlier release" PG_REPLACE_TEXT
 
 // One host of the URL, and the attempt to use it.
 struct pg_host {

@@ -63,10 +63,11 @@ END $$;
 
 SELECT CASE
     WHEN to_regclass('oxbow_format') IS NULL THEN 'missing'
-    WHEN substring(obj_description(to_regproc('oxbow_run'), 'pg_proc') FROM '^edition ([0-9]+)')::int >= 3 THEN 'current'
+    WHEN edition >= 4 THEN 'current'
     WHEN (SELECT bool_and(pg_has_role(proowner, 'USAGE') AND has_schema_privilege(pronamespace, 'CREATE')) FROM pg_proc
           WHERE proname ~ '^oxbow_' AND pronamespace = to_regnamespace(quote_ident(current_schema)))
         THEN 'replaceable'
     ELSE 'outdated'
 END, (to_regclass('oxbow_rows') IS NOT NULL)::integer -- PG_ROWS_*
-    + CASE current_setting('oxbow.format', true) WHEN '2' THEN 2 ELSE 0 END;
+    + CASE current_setting('oxbow.format', true) WHEN '2' THEN 2 ELSE 0 END, coalesce(edition, 0)
+FROM CAST(substring(obj_description(to_regproc('oxbow_run'), 'pg_proc') FROM '^edition ([0-9]+)') AS integer) AS edition;

@@ -1,6 +1,6 @@
 -- routines.sql - the routines for the nodes. A broker that finds an older edition of them runs this file.
 --
--- Brokers of release 0.3.0 call them too, and a call that is running may mix two editions. An edition keeps all
+-- Brokers of earlier releases call them too, and a call that is running may mix two editions. An edition keeps all
 -- signatures and adds no object, because pg_restore --clean of an older dump could not drop the schema otherwise.
 -- New arguments are therefore settings of the connection (see prepare.sql), which are NULL for release 0.3.0.
 --
@@ -17,7 +17,9 @@ DO $$
 BEGIN
     PERFORM FROM oxbow_head WHERE id = 1 FOR UPDATE;
     -- The first edition kept no ended sessions. This row stands for them.
-    INSERT INTO oxbow_sessions SELECT -1, 0, 0, 0, 0 WHERE to_regproc('oxbow_run') IS NOT NULL ON CONFLICT DO NOTHING;
+    INSERT INTO oxbow_sessions SELECT -1, 0, 0, 0, 0
+    WHERE to_regproc('oxbow_run') IS NOT NULL AND obj_description(to_regproc('oxbow_run'), 'pg_proc') IS NULL
+    ON CONFLICT DO NOTHING;
 END $$;
 
 -- ---- The tree. An edit that fails raises the name of its error.
@@ -255,7 +257,9 @@ BEGIN
         END IF;
         UPDATE oxbow_sessions SET must_vouch = true WHERE id > 0 AND connection >> 48 <> 3;
     END IF;
-    UPDATE oxbow_head SET timeline = oxbow_timeline() WHERE id = 1;
+    -- After pg_upgrade, the timelines start again from 1, and an earlier restore must not seem to have repaired them.
+    UPDATE oxbow_head SET timeline = oxbow_timeline(), restored_timeline = least(restored_timeline, oxbow_timeline())
+    WHERE id = 1;
     DELETE FROM oxbow_sessions WHERE id < 0 AND NOT EXISTS (SELECT FROM oxbow_sessions WHERE id > 0 AND must_vouch);
     RETURN NULL;
 END $$;
@@ -289,22 +293,30 @@ DECLARE
     setting text := lower(current_setting('synchronous_standby_names'));
     listed text[] := ARRAY(SELECT btrim(word[1], '"') FROM regexp_matches(setting, '"[^"]*"|[^[:space:],()]+', 'g') word);
     required bigint := coalesce(substring(setting FROM '^(?:any|first)? *([0-9]+) *[(]'), '1');
+    -- As in oxbow_guard_standbys, which exists only with fast writes.
+    exempt text[] := array_remove(regexp_split_to_array(lower(concat_ws(',',
+        'pg_receivewal,barman_receive_wal,barman,walproposer,wal_proposer_slot',
+        current_setting('oxbow.wal_archivers', true), current_setting('oxbow.read_replicas', true), '')), ' *, *'), '');
+    logical integer[] := '{}';
     standbys bigint;
     standby text;
 BEGIN
+    -- Logical replication is connected to a database, also before it uses a slot. Some services hide this view.
+    IF has_table_privilege('pg_stat_activity', 'SELECT') THEN
+        logical := ARRAY(SELECT pid FROM pg_stat_activity WHERE datid IS NOT NULL);
+    END IF;
     SELECT count(*), min(name) FILTER (WHERE NOT listed && ARRAY['*', lower(name)]) INTO standbys, standby FROM (
-        SELECT application_name FROM pg_stat_replication
-        WHERE application_name NOT IN ('pg_basebackup', 'pg_receivewal')
-          AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')
+        SELECT application_name, slot_name::text FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid
+        WHERE application_name NOT IN ('pg_basebackup', 'barman_streaming_backup')
+          AND pid <> ALL (logical) AND slot_type IS DISTINCT FROM 'logical'
         UNION ALL
-        SELECT slot_name::text FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active AND setting = ''
-    ) AS known (name)
-    -- Neon's storage service cannot be promoted. It counts only if it can confirm a commit in place of a standby.
-    WHERE name NOT IN ('walproposer', 'wal_proposer_slot') OR listed && ARRAY['*', name];
+        SELECT slot_name::text, NULL FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active AND setting = ''
+    ) AS known (name, slot)
+    WHERE NOT exempt && ARRAY[lower(name), slot] OR listed && ARRAY['*', lower(name)];
     RETURN CASE
         WHEN standby IS NOT NULL THEN
             format('the PostgreSQL standby %L is not synchronous, so promoting it can lose confirmed commits; '
-                   'if it may be promoted, list it in synchronous_standby_names', standby)
+                   'list it in synchronous_standby_names, or in oxbow.read_replicas if no failover promotes it', standby)
         WHEN standbys > required THEN
             format('PostgreSQL waits for %s of its %s standbys, so the others are not synchronous; promote only the '
                    'most advanced one', required, standbys)
@@ -312,9 +324,11 @@ BEGIN
 END $$;
 
 -- A promoted server does not know which of the standbys it was, so it is trusted only if all were synchronous.
+-- That includes the read replicas, because a person can still promote one.
 CREATE OR REPLACE FUNCTION oxbow_note_standbys() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    waits_for_all boolean := oxbow_is_synchronous() AND oxbow_find_lagging_standby() IS NULL;
+    waits_for_all boolean := oxbow_is_synchronous() AND oxbow_find_lagging_standby() IS NULL
+                             AND coalesce(current_setting('oxbow.read_replicas', true), '') = '';
     head oxbow_head;
 BEGIN
     IF current_setting('oxbow.recovering', true) = '1' THEN
@@ -411,7 +425,7 @@ DECLARE
     warning bytea := convert_to(oxbow_warning(), 'UTF8');
     caller bigint := current_setting('oxbow.session', true);
     watches boolean := current_setting('oxbow.has_lock', true) = '1'; -- only ordinary sessions have one
-    items bytea := oxbow_item('w', warning, 3);
+    items bytea := oxbow_item('w', warning, 4);
     other record;
     address text[];
     is_free boolean;
@@ -628,5 +642,5 @@ BEGIN
     PERFORM set_config('synchronous_commit', 'off', true);
 END $$;
 
-COMMENT ON PROCEDURE oxbow_run IS 'edition 3';
+COMMENT ON PROCEDURE oxbow_run IS 'edition 4';
 SELECT oxbow_check_server();

@@ -33,6 +33,7 @@ enum pg_obstacle {
     PG_ARCHIVE,
     PG_CONNECTIONS,
     PG_DISK_FULL,
+    PG_CHECK_FAILED,
     PG_DATABASE_ERROR,
 };
 

@@ -115,7 +115,7 @@ void pg_sessions_observe(struct pg_store *pg, struct ox_buf reply)
     struct pg_item item;
     if (!pg_reply_take(&reply, PG_WARNING, &item))
         return;
-    pg->connection->is_outdated = item.numbers[0] == 0;
+    pg->connection->edition = item.numbers[0];
     pg_store_warn(pg, (const char *)item.payload.data, item.payload.len);
     struct ox_map observed = {0};
     uint64_t now_ns = ox_now_ns(pg_loop(pg));

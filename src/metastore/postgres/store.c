@@ -33,8 +33,9 @@ static void store_choose_spare_id(struct pg_store *pg)
 void pg_store_warn(struct pg_store *pg, const char *text, size_t len)
 {
     char *warning = NULL;
-    if (pg->connection && pg->connection->is_outdated)
-        warning = ox_asprintf("%.*s%s" PG_OUTDATED_TEXT, (int)len, text, len > 0 ? ". Also, " : "");
+    if (pg->connection && pg->connection->edition < PG_EDITION)
+        warning = ox_asprintf("%.*s%s%s", (int)len, text, len > 0 ? ". Also, " : "",
+                              pg->connection->edition == PG_EDITION_FIRST ? PG_FIRST_EDITION_TEXT : PG_OLD_EDITION_TEXT);
     else if (len > 0)
         warning = ox_strndup(text, len);
     if (warning && pg->connection && (!pg->warning || strcmp(warning, pg->warning) != 0))
