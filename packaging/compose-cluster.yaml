@@ -1,6 +1,7 @@
 # Three brokers, PostgreSQL and an S3 server for a local trial, without authentication of clients. From the project's
-# top folder, write the stores' secrets into a file once, and then start:
+# top folder, write the stores' secrets and PostgreSQL's version into a file once, and then start:
 #   (umask 077; for name in DB_PASSWORD S3_SECRET RPC_SECRET; do echo $name=$(openssl rand -hex 32); done >packaging/.env)
+#   echo POSTGRES_VERSION=18 >>packaging/.env
 #   docker compose -f packaging/compose-cluster.yaml up --build
 # Clients use pulsar://localhost:6650,localhost:6651,localhost:6652 and localhost:9092,localhost:9093,localhost:9094.
 # The schema registry is at http://localhost:18081,http://localhost:18082,http://localhost:18083.
@@ -83,8 +84,10 @@ services:
       OXBOWCTL_URL: http://localhost:8082
     volumes: ["broker-3:/var/lib/oxbow"]
   postgres:
-    image: docker.io/library/postgres:15
+    # Only the major version that has created the volume can open it. If .env names none, that was 15.
+    image: docker.io/library/postgres:${POSTGRES_VERSION:-15}
     environment:
+      PGDATA: /var/lib/postgresql/data # from 18 on, the image's default is outside this volume
       POSTGRES_USER: oxbow
       POSTGRES_PASSWORD: *password
     healthcheck:

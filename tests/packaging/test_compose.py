@@ -14,6 +14,7 @@ from confluent_kafka.admin import AdminClient
 from containerfile import TOP
 from network import SUBNET
 from peers import Peers
+from postgres import NEWEST
 from rest import request
 from waiting import wait_for
 
@@ -23,13 +24,16 @@ DEADLINE = 120  # seconds
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory):
-    """The file as Compose reads it, after the command in its first lines has written the secrets."""
+    """The file as Compose reads it, after the commands in its first lines have written .env."""
     folder = tmp_path_factory.mktemp("compose")
     (folder / "packaging").mkdir()
     shutil.copy(TOP / FILE, folder / FILE)
     config = [conda.program(conda.COMPOSE, "docker-compose"), "-f", folder / FILE, "config", "--format=json"]
     assert "see the first lines" in subprocess.run(config, capture_output=True, text=True).stderr
-    subprocess.run(re.search(r"\(umask .*", (TOP / FILE).read_text())[0], shell=True, cwd=folder, check=True)
+    write_secrets, write_version = re.findall(r"^#   (.*packaging/\.env.*)", (TOP / FILE).read_text(), re.M)
+    subprocess.run(write_secrets, shell=True, cwd=folder, check=True)
+    assert b"postgres:15" in subprocess.check_output(config), "an installation of 0.4.0 keeps its version"
+    subprocess.run(write_version, shell=True, cwd=folder, check=True)
     return json.loads(subprocess.check_output(config))
 
 
@@ -73,8 +77,11 @@ def stores(project, garage, network, start, tmp_path):
         " ".join(s3["healthcheck"]["test"][2:]),
     ):
         subprocess.run([garage, *command.split()], env=env, check=True)
-    login = project["services"]["postgres"]["environment"]
+    service = project["services"]["postgres"]
+    login = service["environment"]
+    assert login["PGDATA"] == service["volumes"][0]["target"] and service["image"].endswith(f":{NEWEST}")
     with Peers(tmp_path) as peers:
+        peers.postgres_version = NEWEST
         database = peers.postgres().add_role("broker", login["POSTGRES_PASSWORD"])
         yield {f"{login['POSTGRES_USER']}@postgres:5432": f"broker@{database.address}", "//s3:": "//127.0.0.1:"}
 
