@@ -4,6 +4,7 @@ Sides:
   oxbow      PostgreSQL with a synchronous standby, and a bucket that takes 100 ms for a PUT and 30 ms for a GET
   kafka      three copies, and min.insync.replicas=2
   off        like oxbow, without fast writes
+  upgraded   only on request: like oxbow, but on the newest PostgreSQL, and upgraded from release 0.4.0 under load
 Parts:
   compare    the sides take turns at the cases below
   sustained  four producers with batches of 1 MB send 50 MB/s to the side oxbow; this needs 10 GB of memory
@@ -22,6 +23,7 @@ One JVM runs all clients. A second table shows what each case costs. For a quick
 
 import argparse
 import contextlib
+import functools
 import json
 import statistics
 import subprocess
@@ -38,7 +40,8 @@ import jvm  # noqa: E402
 import shipped  # noqa: E402
 from beside_kafka import KafkaSide, write_to_each  # noqa: E402
 from beside_pulsar import SCRATCH, TICK, Bench, Medians, Results, cpu_seconds, resident_mb  # noqa: E402
-from brokers import Brokers  # noqa: E402
+from binaries import BUILD  # noqa: E402
+from brokers import Brokers, Member  # noqa: E402
 from buckets import CACHE, DELAYS  # noqa: E402
 from confluent_kafka.admin import NewTopic  # noqa: E402
 from kafka_as_shipped import start_kafka_cluster  # noqa: E402
@@ -46,7 +49,8 @@ from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
 from perf_tools import PAYLOAD  # noqa: E402
-from postgres import Postgres  # noqa: E402
+from postgres import NEWEST, Postgres  # noqa: E402
+from release_build import release_build  # noqa: E402
 from server import announce  # noqa: E402
 from transfers import print_warnings, progress  # noqa: E402
 
@@ -222,7 +226,11 @@ def clusters(names: list[str], *settings: str) -> Iterator[list[Cluster]]:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="oxbow-fast-writes-", dir=SCRATCH)))
         folder.chmod(0o711)  # otherwise root's PostgreSQL has its data in /tmp, which may be another disk
         peers = stack.enter_context(Peers(folder, benchmark=True))
-        pair = [primary := peers.postgres(), peers.postgres_standby(primary)]
+
+        @functools.cache
+        def start_pair(version: int | None) -> list[Postgres]:
+            peers.postgres_version = version
+            return [primary := peers.postgres(), peers.postgres_standby(primary)]
 
         def start(name: str) -> Cluster:
             if name == "kafka":
@@ -231,13 +239,29 @@ def clusters(names: list[str], *settings: str) -> Iterator[list[Cluster]]:
             changed = [*settings, *(["fastWritesInNewCluster=false"] if name == "off" else [])]
             announce(f"Oxbow, side {name}", dict(setting.split("=", 1) for setting in changed))
             bucket = stack.enter_context(MemoryBucket(DELAYS))
-            stores = f"metadataStoreUrl={primary.url(pair[1], schema=name)}", f"storageUrl={bucket.uri}"
+            pair = start_pair(NEWEST if name == "upgraded" else None)
+            stores = f"metadataStoreUrl={pair[0].url(pair[1], schema=name)}", f"storageUrl={bucket.uri}"
             brokers = stack.enter_context(Brokers(folder / name, *stores, *changed))
             stack.callback(print_warnings, brokers)
+            if name == "upgraded":
+                brokers.new_member = type("Released", (Member,), {"build": release_build("22623385")})
             brokers.start(3)
             return OxbowCluster(name, brokers, bucket, pair)
 
         yield [start(name) for name in names]
+
+
+def upgrade(clients: Clients, side: OxbowCluster) -> None:
+    """Replaces one broker after another, each while a producer sends 100 records a second."""
+    progress(f"before the upgrade: {clients.measure(side, CASES['16'], 5)['rate']:,.0f} records/s to 16 partitions")
+    for member in side.members:
+        print(side.bootstrap, "wide", 10, "stream 100 1", file=clients.stdin, flush=True)
+        clients.next_line()
+        member.build = BUILD
+        member.restart()
+        progress(f"the slowest send during a restart: {json.loads(clients.next_line())['max']:,.0f} ms")
+        clients.next_line()
+    side.pids = [member.process.pid for member in side.members]
 
 
 def warm_up(clients: Clients, side: Cluster, cases: list[Case], seconds: float) -> None:
@@ -294,6 +318,8 @@ def compare(bench: Bench, clients: Clients) -> None:
     with clusters(args.sides, *args.set) as sides:
         for side in sides:
             side.create_topics({})
+            if side.name == "upgraded":
+                upgrade(clients, side)
             if seconds := {"oxbow": args.client_warmup, "kafka": args.warmup}.get(side.name):
                 progress(f"warming up with {side.name}")
                 warm_up(clients, side, list(cases.values()), seconds)
@@ -334,7 +360,7 @@ def main() -> None:
     parts, sides = {"compare": compare, "sustained": sustained}, ["oxbow", "kafka", "off"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
-    parser.add_argument("--sides", nargs="+", choices=sides, default=sides)
+    parser.add_argument("--sides", nargs="+", choices=[*sides, "upgraded"], default=sides)
     parser.add_argument("--cases", nargs="+", choices=CASES, default=list(CASES))
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=2, help="length of one measurement")
