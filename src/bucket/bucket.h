@@ -6,7 +6,7 @@
 //     ...                                                                         // done: call.data, or call.why
 //     ox_bucket_call_fini(&call);
 //
-// An implementation (s3/s3.h, sim/bucket) makes one attempt at each call. retry.h wraps it in the same interface.
+// An implementation (cloud.h, sim/bucket) makes one attempt at each call. retry.h wraps it in the same interface.
 //
 // Every call can be canceled, and then ends promptly. A put or delete that fails or is canceled may still take effect,
 // at any later time. So may a repetition of one that has succeeded. Never give a key other bytes, and never use a key

@@ -3,7 +3,7 @@
 #define OXBOWD_BROKER_H
 
 #include "admin/admin.h"
-#include "bucket/s3/s3.h"
+#include "bucket/cloud.h"
 #include "io/file.h"
 #include "io/seq.h"
 #include "io/stream.h"

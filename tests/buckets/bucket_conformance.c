@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "base/text.h"
+#include "bucket/cloud.h"
 #include "bucket/retry.h"
-#include "bucket/s3/s3.h"
 #include "io/posix/posix.h"
 #include "ledger/bucket/bucket_place.h"
 #include "ledger/conformance.h"

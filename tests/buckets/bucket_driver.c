@@ -17,8 +17,8 @@
 #include <unistd.h>
 
 #include "bucket/check.h"
+#include "bucket/cloud.h"
 #include "bucket/retry.h"
-#include "bucket/s3/s3.h"
 #include "io/posix/posix.h"
 #include "io/whole_file.h"
 

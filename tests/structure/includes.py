@@ -5,13 +5,13 @@ import tree
 # Third-party header (prefix) -> the folders that may include it. Test frameworks are for tests only.
 LIBRARIES = {
     "uv.h": {"io/posix"},
-    "openssl/": {"auth", "bucket/s3", "io/tls", "kafka/registry", "schema", "schema/compat", "metastore", "metastore/postgres", "metastore/zookeeper", "wire/bookkeeper", "wire/sasl"},  # digests of long names; ledger keys and HMAC digests
+    "openssl/": {"auth", "bucket", "io/tls", "kafka/registry", "schema", "schema/compat", "metastore", "metastore/postgres", "metastore/zookeeper", "wire/bookkeeper", "wire/sasl"},  # digests of long names; ledger keys and HMAC digests
     "lmdb.h": {"metastore", "ledger/store", "io/lmdb"},  # a table each; both run it as jobs of the metadata lane
     "zookeeper/": {"metastore/zookeeper"},
     "libpq-fe.h": {"metastore/postgres"},
     "curl/": {"oxbowctl", "io/posix"},
     "jansson.h": {"base", "auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "kafka/log", "kafka", "recovery", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
-    "expat.h": {"bucket/s3"},
+    "expat.h": {"bucket"},
     "apr_": {"auth"},  # the hashes of htpasswd
     "pcre2.h": {"auth", "broker", "schema/formats"},  # rules for certificate subjects; patterns of topic and property names
     "protobuf-c/": {"wire"},

@@ -13,7 +13,7 @@ FREE = ("io/posix/", "oxbowd/", "oxbowctl/", "bench/")
 LMDB = {"metastore/lmdb.c": {"mkdir", "open", "fsync"}, "ledger/store/table.c": {"mkdir", "open", "fsync"},
         "io/lmdb/verify.c": {"open", "pread", "pwrite", "fsync"},
         "io/tls/confined.c": {"open"},  # a job reads a mirror's secrets; it needs real paths, which the file port lacks
-        "bucket/s3/credentials.c": {"ox_whole_file_read"}, "bucket/s3/s3.c": {"ox_whole_file_read"},  # keys, authorities
+        "bucket/cloud/credentials.c": {"ox_whole_file_read"},  # keys, authorities
         "metastore/postgres/password.c": {"ox_whole_file_read"},  # the store runs only on the real loop
         "io/whole_file.c": {"fopen", "ox_whole_file_read"}, "io/whole_file.h": {"ox_whole_file_read"},
         "io/tls/material.c": {"ox_whole_file_read"}}  # keys and tokens are read before a loop runs; simulations give them in memory

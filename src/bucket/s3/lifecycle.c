@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "base/text.h"
-#include "bucket/s3/document.h"
+#include "bucket/cloud/document.h"
 
 // Google's lists of prefixes and suffixes, of which one entry must match.
 struct alternatives {

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/encoding/json.h"
-#include "bucket/s3/s3.h"
+#include "bucket/cloud.h"
 #include "bucket/scheme.h"
 #include "metastore/subtree.h"
 #include "metastore/update.h"

@@ -2,7 +2,7 @@
 #ifndef OXBOWD_STORAGE_STORE_SETTINGS_H
 #define OXBOWD_STORAGE_STORE_SETTINGS_H
 
-#include "bucket/s3/s3.h"
+#include "bucket/cloud.h"
 #include "ledger/bookkeeper/bookkeeper.h"
 #include "ledger/bucket/bucket_place.h"
 #include "ledger/store/store.h"

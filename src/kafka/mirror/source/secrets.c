@@ -1,9 +1,9 @@
 // secrets.c - reads the files again when the source is used, and replaces the credentials if they have changed.
 #include "kafka/mirror/source/secrets.h"
 
-#include "bucket/s3/msk.h"
 #include "client/kafka/references.h"
 #include "io/tls/confined.h"
+#include "kafka/mirror/source/msk.h"
 
 #define FRESH_NS (2 * OX_SEC)
 

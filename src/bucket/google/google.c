@@ -1,5 +1,5 @@
 // google.c - follows Google's AIP-4112 (service account keys), AIP-4115 (metadata server) and AIP-4117 (external accounts).
-#include "bucket/s3/google.h"
+#include "bucket/google/google.h"
 
 #include <string.h>
 
@@ -7,7 +7,7 @@
 #include <openssl/pem.h>
 
 #include "base/encoding/base64.h"
-#include "bucket/s3/document.h"
+#include "bucket/cloud/document.h"
 
 #define TOKEN_URL "https://oauth2.googleapis.com/token"
 #define ASSERTION_SECONDS 3600

@@ -1,5 +1,5 @@
 // document.c - XML with expat.
-#include "bucket/s3/document.h"
+#include "bucket/cloud/document.h"
 
 #include <limits.h>
 #include <string.h>

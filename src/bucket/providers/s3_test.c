@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "base/text.h"
+#include "bucket/cloud.h"
 #include "bucket/retry.h"
-#include "bucket/s3/s3.h"
 #include "sim/sim.h"
 
 #define URI "s3://streams/oxbow?endpoint=http://127.0.0.1:1&region=eu-west-1"

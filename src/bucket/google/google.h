@@ -1,9 +1,9 @@
 // google.h - Google Cloud's credentials, and the requests that exchange them for a bearer token. It does no I/O.
-#ifndef BUCKET_S3_GOOGLE_H
-#define BUCKET_S3_GOOGLE_H
+#ifndef BUCKET_GOOGLE_GOOGLE_H
+#define BUCKET_GOOGLE_GOOGLE_H
 
 #include "base/encoding/json.h"
-#include "bucket/s3/source.h"
+#include "bucket/cloud/source.h"
 
 #define GOOGLE_STORAGE_SCOPE "https://www.googleapis.com/auth/devstorage.read_write"
 

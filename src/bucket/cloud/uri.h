@@ -1,6 +1,6 @@
 // uri.h - the parts of a bucket's URI, whose syntax is in s3.h.
-#ifndef BUCKET_S3_URI_H
-#define BUCKET_S3_URI_H
+#ifndef BUCKET_CLOUD_URI_H
+#define BUCKET_CLOUD_URI_H
 
 #include "base/str.h"
 #include "bucket/scheme.h"

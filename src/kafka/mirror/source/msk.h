@@ -1,8 +1,8 @@
 // msk.h - tokens for Amazon MSK's IAM access control, signed with the credentials that the broker has for S3.
-#ifndef BUCKET_S3_MSK_H
-#define BUCKET_S3_MSK_H
+#ifndef KAFKA_MIRROR_SOURCE_MSK_H
+#define KAFKA_MIRROR_SOURCE_MSK_H
 
-#include "bucket/s3/s3.h"
+#include "bucket/cloud.h"
 #include "io/fetch.h"
 
 // Acts as a token endpoint: it reads or requests the current keys, and completes `fetch`, whose inputs it ignores, with

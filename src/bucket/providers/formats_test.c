@@ -8,8 +8,8 @@
 #include <cmocka.h>
 #include <openssl/evp.h>
 
-#include "bucket/s3/document.h"
-#include "bucket/s3/source.h"
+#include "bucket/cloud/document.h"
+#include "bucket/cloud/source.h"
 
 static void assert_contains(const char *text, const char *part)
 {

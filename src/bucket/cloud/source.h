@@ -1,10 +1,10 @@
 // source.h - where credentials come from, and the formats in which they come. It does no I/O.
-#ifndef BUCKET_S3_SOURCE_H
-#define BUCKET_S3_SOURCE_H
+#ifndef BUCKET_CLOUD_SOURCE_H
+#define BUCKET_CLOUD_SOURCE_H
 
-#include "bucket/s3/s3.h"
+#include "bucket/cloud.h"
+#include "bucket/cloud/uri.h"
 #include "bucket/s3/sign.h"
-#include "bucket/s3/uri.h"
 
 enum s3_source_kind {
     S3_SOURCE_ENVIRONMENT,

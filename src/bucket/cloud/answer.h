@@ -1,10 +1,10 @@
 // answer.h - turns a server's answer into the outcome of a call. It does no I/O.
-#ifndef BUCKET_S3_ANSWER_H
-#define BUCKET_S3_ANSWER_H
+#ifndef BUCKET_CLOUD_ANSWER_H
+#define BUCKET_CLOUD_ANSWER_H
 
 #include "bucket/bucket.h"
+#include "bucket/cloud/uri.h"
 #include "bucket/s3/sign.h"
-#include "bucket/s3/uri.h"
 #include "io/http.h"
 
 // A finished exchange, and what it was sent with. All is borrowed.

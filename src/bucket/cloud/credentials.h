@@ -1,8 +1,8 @@
 // credentials.h - keeps a bucket's credentials current. Requests drive the renewals, so an idle broker asks for none.
-#ifndef BUCKET_S3_CREDENTIALS_H
-#define BUCKET_S3_CREDENTIALS_H
+#ifndef BUCKET_CLOUD_CREDENTIALS_H
+#define BUCKET_CLOUD_CREDENTIALS_H
 
-#include "bucket/s3/source.h"
+#include "bucket/cloud/source.h"
 #include "io/seq.h"
 
 struct s3_renewal;

@@ -1,5 +1,5 @@
 // answer.c - checks successes against their requests, and names the cause of each refusal.
-#include "bucket/s3/answer.h"
+#include "bucket/cloud/answer.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -9,8 +9,8 @@
 #include "base/log/printable.h"
 #include "base/sets/search.h"
 #include "base/text.h"
-#include "bucket/s3/azure.h"
-#include "bucket/s3/document.h"
+#include "bucket/azure/azure.h"
+#include "bucket/cloud/document.h"
 #include "bucket/s3/lifecycle.h"
 
 #define HEADER_BYTES 80

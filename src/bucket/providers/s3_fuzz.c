@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bucket/s3/answer.h"
-#include "bucket/s3/azure.h"
-#include "bucket/s3/google.h"
+#include "bucket/azure/azure.h"
+#include "bucket/cloud/answer.h"
+#include "bucket/google/google.h"
 #include "fuzz.h"
 
 // A canonical URI is its own canonical form.

@@ -1,12 +1,12 @@
 // credentials.c - one renewal at a time: read the source's file, ask its service, and adopt the keys.
-#include "bucket/s3/credentials.h"
+#include "bucket/cloud/credentials.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "base/encoding/properties.h"
 #include "base/text.h"
-#include "bucket/s3/google.h"
+#include "bucket/google/google.h"
 #include "io/whole_file.h"
 
 #define TRUST_BYTES_MAX ((size_t)4 * 1024 * 1024)

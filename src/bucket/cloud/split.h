@@ -1,6 +1,6 @@
 // split.h - runs a call for which the server has no single request as several calls on the same bucket.
-#ifndef BUCKET_S3_SPLIT_H
-#define BUCKET_S3_SPLIT_H
+#ifndef BUCKET_CLOUD_SPLIT_H
+#define BUCKET_CLOUD_SPLIT_H
 
 #include "bucket/bucket.h"
 

@@ -1,5 +1,5 @@
 // split.c - the parts of a call run in batches, and the call succeeds only if all of them do.
-#include "bucket/s3/split.h"
+#include "bucket/cloud/split.h"
 
 #include "io/seq.h"
 

@@ -1,6 +1,6 @@
 // document.h - reads what servers send: XML, and the times in it.
-#ifndef BUCKET_S3_DOCUMENT_H
-#define BUCKET_S3_DOCUMENT_H
+#ifndef BUCKET_CLOUD_DOCUMENT_H
+#define BUCKET_CLOUD_DOCUMENT_H
 
 #include "base/buf.h"
 #include "base/str.h"

@@ -1,4 +1,4 @@
-// s3.h - the bucket port on the S3 API, and on the similar APIs of Google Cloud Storage and Azure Blob Storage.
+// cloud.h - the bucket port on the S3 API, and on the similar APIs of Google Cloud Storage and Azure Blob Storage.
 //
 //     s3://BUCKET[/PREFIX][?NAME=VALUE&...]
 //
@@ -15,8 +15,8 @@
 // The endpoint of an emulator of Azure ends with /ACCOUNT.
 //
 // A URI is stored in the metadata and shown to users, so one with a user, a password or any other parameter is refused.
-#ifndef BUCKET_S3_S3_H
-#define BUCKET_S3_S3_H
+#ifndef BUCKET_CLOUD_H
+#define BUCKET_CLOUD_H
 
 #include "base/str.h"
 #include "bucket/bucket.h"

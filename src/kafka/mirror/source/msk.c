@@ -1,12 +1,12 @@
 // msk.c - a token is a presigned URL for the action kafka-cluster:Connect, in base64url. The URL is never requested.
-#include "bucket/s3/msk.h"
+#include "kafka/mirror/source/msk.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "base/encoding/base64.h"
 #include "base/version.h"
-#include "bucket/s3/credentials.h"
+#include "bucket/cloud/credentials.h"
 
 #define LIFETIME_S 900U
 #define REGION_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-"

@@ -4,10 +4,10 @@
 //   shared key                       the key in base64
 //   SAS token      the whole query   its `sig`           its `sig`, decoded; no error quotes either form
 //   bearer token   the token
-#ifndef BUCKET_S3_AZURE_H
-#define BUCKET_S3_AZURE_H
+#ifndef BUCKET_AZURE_AZURE_H
+#define BUCKET_AZURE_AZURE_H
 
-#include "bucket/s3/source.h"
+#include "bucket/cloud/source.h"
 
 // What a user can give, in the order of precedence.
 enum azure_secret { AZURE_CONNECTION_STRING, AZURE_KEY, AZURE_SAS_TOKEN, AZURE_SECRETS };

@@ -1,5 +1,5 @@
 // source.c - the variables and formats are those of AWS's SDKs. Unlike them, it never tries one source after another.
-#include "bucket/s3/source.h"
+#include "bucket/cloud/source.h"
 
 #include <string.h>
 #include <strings.h>
@@ -8,9 +8,9 @@
 #include "base/encoding/properties.h"
 #include "base/sets/search.h"
 #include "base/text.h"
-#include "bucket/s3/azure.h"
-#include "bucket/s3/document.h"
-#include "bucket/s3/google.h"
+#include "bucket/azure/azure.h"
+#include "bucket/cloud/document.h"
+#include "bucket/google/google.h"
 
 #define CONTAINER_HOST "169.254.170.2"
 #define INSTANCE_URL "http://169.254.169.254"

@@ -1,5 +1,5 @@
 // uri.c - a strict parser. Its errors quote no value, because a misplaced secret could be in any of them.
-#include "bucket/s3/uri.h"
+#include "bucket/cloud/uri.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/sets/search.h"
 #include "base/text.h"
-#include "bucket/s3/source.h"
+#include "bucket/cloud/source.h"
 
 #define DIGITS "0123456789"
 #define LOWER "abcdefghijklmnopqrstuvwxyz"

@@ -1,6 +1,6 @@
 // azure.c - the variables are those of Azure's CLI and of its workload identity webhook. The signature follows
 // "Authorize with Shared Key" in the reference of the Storage REST API.
-#include "bucket/s3/azure.h"
+#include "bucket/azure/azure.h"
 
 #include <string.h>
 #include <strings.h>
@@ -10,7 +10,7 @@
 #include "base/encoding/base64.h"
 #include "base/encoding/properties.h"
 #include "base/text.h"
-#include "bucket/s3/document.h"
+#include "bucket/cloud/document.h"
 
 #define API_VERSION "2021-08-06" // its listings mark the directories of a hierarchical namespace
 

@@ -1,16 +1,16 @@
-// s3.c - a call is one request: hash its body, get credentials, sign, send, and read the answer.
-#include "bucket/s3/s3.h"
+// request.c - a call is one request: hash its body, get credentials, sign, send, and read the answer.
+#include "bucket/cloud.h"
 
 #include <stdatomic.h>
 #include <string.h>
 
 #include "base/encoding/base64.h"
 #include "base/text.h"
-#include "bucket/s3/answer.h"
-#include "bucket/s3/azure.h"
-#include "bucket/s3/credentials.h"
-#include "bucket/s3/google.h"
-#include "bucket/s3/split.h"
+#include "bucket/azure/azure.h"
+#include "bucket/cloud/answer.h"
+#include "bucket/cloud/credentials.h"
+#include "bucket/cloud/split.h"
+#include "bucket/google/google.h"
 
 #define ERROR_BYTES_MAX ((size_t)64 * 1024)
 #define XML_BYTES_MAX ((size_t)8 * 1024 * 1024) // 1,000 of the longest keys, percent-encoded

@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "base/text.h"
+#include "bucket/azure/azure.h"
 #include "bucket/retry.h"
-#include "bucket/s3/azure.h"
 #include "sim/sim.h"
 
 #define AZURE "azblob://streams/oxbow?account=shop"
