@@ -44,18 +44,16 @@ struct ox_s3_options {
 
 // Checks a URI, and appends its canonical form to `out`. Two URIs with the same meaning have the same canonical form.
 // Errors: INVALID; then it appends the cause to `why` instead, without quoting any value that might be a secret.
-enum ox_err ox_s3_uri_check(const char *uri, struct ox_str *out, struct ox_str *why) OX_CHECKED;
-// Like ox_s3_uri_check for a storage that is being registered. The environment, which may be NULL, supplies what the
-// URI leaves out, and the result then names it:
+// The environment, which may be NULL, supplies what the URI leaves out, and the result then names it:
 //   region     AWS_REGION, AWS_DEFAULT_REGION
 //   endpoint   AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL; else AWS_USE_FIPS_ENDPOINT and AWS_USE_DUALSTACK_ENDPOINT
-enum ox_err ox_s3_uri_resolve(const char *uri, const char *const *environment, struct ox_str *out,
-                              struct ox_str *why) OX_CHECKED;
+enum ox_err ox_cloud_uri_resolve(const char *uri, const char *const *environment, struct ox_str *out,
+                                 struct ox_str *why) OX_CHECKED;
 
 // Opens the bucket that a URI names. It sends no request, so wrong credentials show in the first call. Wrap the result
 // with ox_bucket_retry_new. Errors, with the cause appended to `why`: INVALID (the URI), BUCKET_MISCONFIGURED (no
 // source of credentials is configured, or the file of authorities cannot be read).
-enum ox_err ox_s3_open(struct ox_loop *loop, const char *uri, const struct ox_s3_options *options, struct ox_str *why,
-                       struct ox_bucket **ret_bucket) OX_CHECKED;
+enum ox_err ox_cloud_open(struct ox_loop *loop, const char *uri, const struct ox_s3_options *options,
+                          struct ox_str *why, struct ox_bucket **ret_bucket) OX_CHECKED;
 
 #endif

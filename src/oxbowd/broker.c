@@ -571,7 +571,7 @@ static enum ox_err start_kafka(struct oxbowd *b)
 {
     const struct ox_config *c = b->config;
     b->kafka = (struct ox_kafka){.shard = &b->shard, .net = b->net};
-    b->aws = settings_s3(c);
+    b->aws = settings_cloud(c);
     b->aws.http_new = b->buckets.http_new;
     b->aws.environment = b->buckets.environment;
     b->kafka.aws = b->aws.http_new ? &b->aws : NULL;

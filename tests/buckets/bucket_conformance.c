@@ -61,7 +61,7 @@ static void suite_open(struct suite *s)
     struct ox_bucket_place_open open;
     struct ox_bucket *bucket;
     struct ox_str why = {0};
-    if (ox_s3_open(s->loop, s->params.uri, &options, &why, &bucket) != OX_OK)
+    if (ox_cloud_open(s->loop, s->params.uri, &options, &why, &bucket) != OX_OK)
         fail_msg("%s", why.data);
     s->params.give_bucket = ox_bucket_retry_new(bucket, s->params.name, NULL);
     ox_op_init(&open.op, s->loop, op_done, "open");

@@ -154,7 +154,7 @@ int main(int argc, char **argv)
     struct ox_s3_options options = {.http_new = ox_posix_http_new,
                                     .environment = (const char *const *)environ,
                                     .credentials = getenv("DRIVER_CREDENTIALS")};
-    if (ox_s3_open(loop, argv[1], &options, &d.out, &d.bucket) != OX_OK) {
+    if (ox_cloud_open(loop, argv[1], &options, &d.out, &d.bucket) != OX_OK) {
         fprintf(stderr, "%s\n", d.out.data);
         return 1;
     }

@@ -15,7 +15,7 @@
 struct walk {
     XML_Parser parser;
     struct ox_str path, text;
-    s3_xml_fn visit;
+    cloud_xml_fn visit;
     void *ctx;
 };
 
@@ -51,7 +51,7 @@ static void walk_refuse_doctype(void *ctx, const char *name, const char *system,
     XML_StopParser(w->parser, XML_FALSE);
 }
 
-bool s3_xml_walk(struct ox_buf document, s3_xml_fn visit, void *ctx)
+bool cloud_xml_walk(struct ox_buf document, cloud_xml_fn visit, void *ctx)
 {
     if (document.len == 0 || document.len > INT_MAX)
         return false;
@@ -82,14 +82,14 @@ static void search_visit(void *ctx, const char *path, const char *text)
     ox_str_adds(search->out, text);
 }
 
-void s3_xml_find(struct ox_buf document, const char *suffix, struct ox_str *out)
+void cloud_xml_find(struct ox_buf document, const char *suffix, struct ox_str *out)
 {
     ox_str_fini(out);
-    if (!s3_xml_walk(document, search_visit, &(struct search){suffix, out}))
+    if (!cloud_xml_walk(document, search_visit, &(struct search){suffix, out}))
         ox_str_fini(out);
 }
 
-bool s3_time_parse(const char *text, uint64_t *ret_ms)
+bool cloud_time_parse(const char *text, uint64_t *ret_ms)
 {
     struct tm tm = {0};
     const char *rest = strptime(text, "%Y-%m-%dT%H:%M:%S", &tm);
@@ -105,7 +105,7 @@ bool s3_time_parse(const char *text, uint64_t *ret_ms)
     return true;
 }
 
-bool s3_date_parse(const char *text, uint64_t *ret_ms)
+bool cloud_date_parse(const char *text, uint64_t *ret_ms)
 {
     struct tm tm = {0};
     const char *rest = strptime(text, HTTP_DATE, &tm);
@@ -115,7 +115,7 @@ bool s3_date_parse(const char *text, uint64_t *ret_ms)
     return seconds > 0;
 }
 
-void s3_date_add(struct ox_str *out, const char *name, uint64_t ms)
+void cloud_date_add(struct ox_str *out, const char *name, uint64_t ms)
 {
     char date[OX_TIME_TEXT_BYTES];
     struct tm tm;

@@ -6,18 +6,18 @@
 #include "base/str.h"
 
 // Called at the end of each element. `path` is like "/Error/Code". `text` is its content if it has no children.
-typedef void (*s3_xml_fn)(void *ctx, const char *path, const char *text);
+typedef void (*cloud_xml_fn)(void *ctx, const char *path, const char *text);
 
 // Walks a document. False if it is not well-formed, is incomplete, or has a document type declaration.
-bool s3_xml_walk(struct ox_buf document, s3_xml_fn visit, void *ctx) OX_CHECKED;
+bool cloud_xml_walk(struct ox_buf document, cloud_xml_fn visit, void *ctx) OX_CHECKED;
 // Sets `out` to the text of the last element whose path ends with `suffix`. It is empty if there is none, or if
-// s3_xml_walk refuses the document.
-void s3_xml_find(struct ox_buf document, const char *suffix, struct ox_str *out);
+// cloud_xml_walk refuses the document.
+void cloud_xml_find(struct ox_buf document, const char *suffix, struct ox_str *out);
 // Parses a time after 1970 such as "2024-05-01T12:00:00.250Z", to the second. The zone may also be an offset.
-bool s3_time_parse(const char *text, uint64_t *ret_ms) OX_CHECKED;
+bool cloud_time_parse(const char *text, uint64_t *ret_ms) OX_CHECKED;
 // Parses a time after 1970 in HTTP's form, "Wed, 01 May 2024 12:00:00 GMT".
-bool s3_date_parse(const char *text, uint64_t *ret_ms) OX_CHECKED;
+bool cloud_date_parse(const char *text, uint64_t *ret_ms) OX_CHECKED;
 // Appends a header line with a time in that form.
-void s3_date_add(struct ox_str *out, const char *name, uint64_t ms);
+void cloud_date_add(struct ox_str *out, const char *name, uint64_t ms);
 
 #endif

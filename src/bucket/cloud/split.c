@@ -1,7 +1,5 @@
 // split.c - the parts of a call run in batches, and the call succeeds only if all of them do.
-#include "bucket/cloud/split.h"
-
-#include "io/seq.h"
+#include "bucket/cloud/provider.h"
 
 #define PARTS_MAX 32u
 #define FIRST_GET_BYTES ((size_t)64 * 1024)
@@ -31,14 +29,6 @@ static struct ox_bucket_call *split_fork(struct split *p, const char *key)
     return part;
 }
 
-static ox_step split_fail(struct split *p)
-{
-    for (const struct ox_bucket_call *part = p->parts; !p->canceled && part < p->parts + PARTS_MAX; part++)
-        if (part->op.err != OX_OK)
-            return OX_FINISH(&p->seq, ox_bucket_explain(p->call, part->op.err, "%s", part->why));
-    return OX_FINISH(&p->seq, ox_bucket_explain(p->call, OX_E_CANCELED, "%s", ox_err_text(OX_E_CANCELED)));
-}
-
 // Notes what the last batch has deleted. Returns false after a refusal, and if the server has failed most of it.
 static bool split_note_deletes(struct split *p)
 {
@@ -62,7 +52,7 @@ static ox_step split_delete(struct ox_seq *s)
     const struct ox_bucket_request *asked = &p->call->request;
     bool continues = split_note_deletes(p);
     if (p->canceled)
-        return split_fail(p);
+        return OX_FINISH(s, OX_E_CANCELED);
     if (!continues || p->next_key == asked->count)
         return OX_FINISH(s, p->err);
     for (p->started = 0; p->started < PARTS_MAX && p->next_key < asked->count; p->next_key++) {
@@ -80,7 +70,7 @@ static ox_step split_get_end(struct ox_seq *s)
     struct split *p = split_of(s);
     const struct ox_bucket_call *last = &p->parts[p->started - 1];
     if (s->err != OX_OK || p->canceled)
-        return split_fail(p);
+        return OX_FINISH(s, p->canceled ? OX_E_CANCELED : ox_bucket_explain(p->call, s->err, "%s", last->why));
     if (last->object_bytes != p->parts[0].object_bytes)
         return OX_FINISH(s, ox_bucket_explain(p->call, OX_E_BUCKET_UNAVAILABLE,
                                               "the size of the object %s changed between two requests", last->key));
@@ -99,7 +89,7 @@ static ox_step split_get_start(struct ox_seq *s)
 {
     struct split *p = split_of(s);
     if (p->canceled)
-        return split_fail(p);
+        return OX_FINISH(s, OX_E_CANCELED);
     ox_bucket_get(p->bucket, split_fork(p, p->call->key), 0, OX_MIN(p->call->request.length, FIRST_GET_BYTES));
     return OX_JOIN(s, split_get_end);
 }
@@ -107,7 +97,7 @@ static ox_step split_get_start(struct ox_seq *s)
 static void split_done(struct ox_seq *s, enum ox_err err)
 {
     struct split *p = split_of(s);
-    ox_op_finish(&p->call->op, err);
+    ox_op_finish(&p->call->op, err == OX_E_CANCELED ? ox_bucket_explain(p->call, err, "%s", ox_err_text(err)) : err);
     for (size_t i = 0; i < PARTS_MAX; i++)
         ox_bucket_call_fini(&p->parts[i]);
     ox_free(p);
@@ -121,7 +111,7 @@ static void split_cancel(struct ox_op *op)
         ox_op_cancel(&p->parts[i].op);
 }
 
-void s3_split_start(struct ox_bucket *bucket, struct ox_bucket_call *call)
+void cloud_split_start(struct ox_bucket *bucket, struct ox_bucket_call *call)
 {
     OX_ASSERT(call->request.keys || call->request.suffix);
     struct split *p = ox_malloc(sizeof *p);

@@ -8,8 +8,12 @@
 #include <cmocka.h>
 #include <openssl/evp.h>
 
-#include "bucket/cloud/document.h"
-#include "bucket/cloud/source.h"
+#include "bucket/azure/azure.h"
+#include "bucket/google/google.h"
+#include "bucket/s3/s3.h"
+#include "bucket/scheme.h"
+
+static const struct cloud_provider *const providers[] = {&s3_provider, &google_provider, &azure_provider};
 
 static void assert_contains(const char *text, const char *part)
 {
@@ -34,15 +38,13 @@ static void test_uri_has_one_canonical_form(void **state)
     };
     (void)state;
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
-        struct ox_str canonical = {0}, origin = {0};
-        struct s3_uri uri;
-        assert_int_equal(ox_s3_uri_check(cases[i][0], &canonical, NULL), OX_OK);
+        struct ox_str canonical = {0};
+        struct cloud_uri uri;
+        assert_int_equal(ox_cloud_uri_resolve(cases[i][0], NULL, &canonical, NULL), OX_OK);
         assert_string_equal(canonical.data, cases[i][1]);
-        assert_int_equal(s3_uri_parse(cases[i][0], &uri, NULL), OX_OK);
-        s3_uri_origin(&uri, &origin);
-        assert_string_equal(origin.data, cases[i][2]);
+        assert_int_equal(cloud_uri_parse(&s3_provider, cases[i][0], NULL, &uri, NULL), OX_OK);
+        assert_string_equal(uri.origin, cases[i][2]);
         ox_str_fini(&canonical);
-        ox_str_fini(&origin);
     }
 }
 
@@ -78,7 +80,7 @@ static void test_uri_refusals_name_the_cause_and_no_secret(void **state)
     (void)state;
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
         struct ox_str why = {0};
-        assert_int_equal(ox_s3_uri_check(cases[i][0], NULL, &why), OX_E_INVALID);
+        assert_int_equal(ox_cloud_uri_resolve(cases[i][0], NULL, NULL, &why), OX_E_INVALID);
         assert_contains(why.data, cases[i][1]);
         assert_null(strcasestr(why.data, "hidden"));
         ox_str_fini(&why);
@@ -105,10 +107,10 @@ static void test_variables_supply_only_what_the_uri_lacks(void **state)
     (void)state;
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
         struct ox_str resolved = {0}, warning = {0};
-        struct s3_uri uri;
-        assert_int_equal(ox_s3_uri_resolve(cases[i].uri, cases[i].environment, &resolved, NULL), OX_OK);
+        struct cloud_uri uri;
+        assert_int_equal(ox_cloud_uri_resolve(cases[i].uri, cases[i].environment, &resolved, NULL), OX_OK);
         assert_string_equal(strchr(resolved.data, '?') + 1, cases[i].query);
-        assert_int_equal(s3_uri_parse(resolved.data, &uri, NULL), OX_OK);
+        assert_int_equal(cloud_uri_parse(&s3_provider, resolved.data, NULL, &uri, NULL), OX_OK);
         s3_uri_compare(&uri, cases[i].environment, &warning);
         assert_int_equal(warning.len > 0, cases[i].warns);
         ox_str_fini(&resolved);
@@ -129,33 +131,33 @@ static void test_sign_matches_the_published_examples(void **state)
          "Signature=34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7\n"},
     };
     (void)state;
-    struct s3_keys keys = {0};
+    struct cloud_keys keys = {0};
     ox_str_adds(&keys.id, "AKIAIOSFODNN7EXAMPLE");
     ox_str_adds(&keys.secret, "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY");
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
-        struct s3_signed request = {.method = "GET",
-                                    .path = cases[i][0],
-                                    .query = cases[i][1],
-                                    .headers = cases[i][2],
-                                    .payload = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
-                                    .region = "us-east-1"};
-        assert_true(s3_time_parse("2013-05-24T02:00:00.5+02:00", &request.now_ms));
+        struct cloud_signed request = {.method = "GET",
+                                       .path = cases[i][0],
+                                       .query = cases[i][1],
+                                       .headers = cases[i][2],
+                                       .payload = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
+                                       .uri = &(struct cloud_uri){.region = "us-east-1"}};
+        assert_true(cloud_time_parse("2013-05-24T02:00:00.5+02:00", &request.now_ms));
         struct ox_str headers = {0};
-        s3_sign(&request, &keys, &headers);
+        s3_sign(&request, &keys, NULL, &headers);
         assert_contains(headers.data, cases[i][3]);
         ox_str_fini(&headers);
     }
-    s3_keys_fini(&keys);
+    cloud_keys_fini(&keys);
 }
 
 // The example is from RFC 1321.
 static void test_md5_works_where_openssl_allows_only_fips_algorithms(void **state)
 {
     const struct ox_buf parts[] = {ox_buf_static("a", 1), ox_buf_empty(), ox_buf_static("bc", 2)};
-    uint8_t md5[S3_MD5_BYTES];
+    uint8_t md5[CLOUD_MD5_BYTES];
     (void)state;
     assert_true(EVP_default_properties_enable_fips(NULL, 1));
-    s3_md5(parts, OX_COUNT(parts), md5);
+    cloud_md5(parts, OX_COUNT(parts), md5);
     assert_true(EVP_default_properties_enable_fips(NULL, 0));
     assert_memory_equal(md5, "\x90\x01\x50\x98\x3c\xd2\x4f\xb0\xd6\x96\x3f\x7d\x28\xe1\x7f\x72", sizeof md5);
 }
@@ -167,37 +169,37 @@ static void test_source_is_the_one_that_is_configured(void **state)
 {
     static const struct {
         const char *setting, *environment[4];
-        int kind;         // -1: refused
+        const char *kind; // -1: refused
         const char *text; // in its URL, or in the refusal
     } cases[] = {
-        {"auto", {STATIC, "AWS_WEB_IDENTITY_TOKEN_FILE=t"}, S3_SOURCE_ENVIRONMENT, ""},
-        {"file", {STATIC, "AWS_SHARED_CREDENTIALS_FILE=f"}, S3_SOURCE_FILE, ""},
-        {NULL, {"AWS_WEB_IDENTITY_TOKEN_FILE=t", "AWS_ROLE_ARN=r"}, S3_SOURCE_WEB_IDENTITY, "https://sts.eu-west-1."},
-        {"", {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/v2/x"}, S3_SOURCE_CONTAINER, "/v2/x"},
-        {"", {FULL_URI "http://[::1]:1/x"}, S3_SOURCE_CONTAINER, "http://[::1]:1/x"},
-        {"instance", {"AWS_EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:1/"}, S3_SOURCE_INSTANCE, "127.0.0.1:1"},
-        {"auto", {"AWS_EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:1"}, -1, "set AWS_ACCESS_KEY_ID"},
-        {"instance", {"AWS_EC2_METADATA_DISABLED=TRUE"}, -1, "conflicts"},
-        {"auto", {"AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY="}, -1, "set both"},
-        {"auto", {STATIC, "AWS_SESSION_TOKEN=t\n"}, -1, "line break"},
-        {"auto", {"AWS_WEB_IDENTITY_TOKEN_FILE=t"}, -1, "AWS_ROLE_ARN"},
-        {"auto", {FULL_URI "http://127.0.0.1.invalid/x"}, -1, "loopback"},
-        {"auto", {FULL_URI "http://localhost:1@host.invalid/x"}, -1, "loopback"},
-        {"auto", {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=.invalid/x"}, -1, "to a path"},
-        {"imds", {STATIC}, -1, "must be auto"},
+        {"auto", {STATIC, "AWS_WEB_IDENTITY_TOKEN_FILE=t"}, "", ""},
+        {"file", {STATIC, "AWS_SHARED_CREDENTIALS_FILE=f"}, "the credentials file", ""},
+        {NULL, {"AWS_WEB_IDENTITY_TOKEN_FILE=t", "AWS_ROLE_ARN=r"}, "the token service (STS)", "https://sts.eu-west-1."},
+        {"", {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/v2/x"}, "the container endpoint", "/v2/x"},
+        {"", {FULL_URI "http://[::1]:1/x"}, "the container endpoint", "http://[::1]:1/x"},
+        {"instance", {"AWS_EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:1/"}, "the instance metadata service", "127.0.0.1:1"},
+        {"auto", {"AWS_EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:1"}, "refused", "set AWS_ACCESS_KEY_ID"},
+        {"instance", {"AWS_EC2_METADATA_DISABLED=TRUE"}, "refused", "conflicts"},
+        {"auto", {"AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY="}, "refused", "set both"},
+        {"auto", {STATIC, "AWS_SESSION_TOKEN=t\n"}, "refused", "line break"},
+        {"auto", {"AWS_WEB_IDENTITY_TOKEN_FILE=t"}, "refused", "AWS_ROLE_ARN"},
+        {"auto", {FULL_URI "http://127.0.0.1.invalid/x"}, "refused", "loopback"},
+        {"auto", {FULL_URI "http://localhost:1@host.invalid/x"}, "refused", "loopback"},
+        {"auto", {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=.invalid/x"}, "refused", "to a path"},
+        {"imds", {STATIC}, "refused", "must be auto"},
     };
     (void)state;
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
         struct ox_s3_options options = {.credentials = cases[i].setting, .environment = cases[i].environment};
-        struct s3_uri uri = {.bucket = "streams", .region = "eu-west-1"};
-        struct s3_source source = {0};
-        struct s3_keys keys = {0};
+        struct cloud_uri uri = {.provider = &s3_provider, .bucket = "streams", .region = "eu-west-1"};
+        struct cloud_source source = {0};
+        struct cloud_keys keys = {0};
         struct ox_str why = {0};
-        bool selected = s3_source_select(&options, &uri, &source, &keys, &why) == OX_OK;
-        assert_int_equal(selected ? (int)source.kind : -1, cases[i].kind);
+        bool selected = cloud_source_select(&options, &uri, &source, &keys, &why) == OX_OK;
+        assert_string_equal(selected ? cloud_text_or(source.kind.name, "") : "refused", cases[i].kind);
         assert_contains(ox_str_get(selected ? &source.url : &why), cases[i].text);
-        s3_source_fini(&source);
-        s3_keys_fini(&keys);
+        cloud_source_fini(&source);
+        cloud_keys_fini(&keys);
         ox_str_fini(&why);
     }
 }
@@ -205,15 +207,15 @@ static void test_source_is_the_one_that_is_configured(void **state)
 // The URL of the service for credentials, or else the refusal, contains `text`.
 static void assert_source(const char *address, const char *const *environment, const char *text)
 {
-    struct s3_uri uri = {.region = "us-east-2"}; // without an address, as for MSK
-    struct s3_source source = {0};
-    struct s3_keys keys = {0};
+    struct cloud_uri uri = {.provider = &s3_provider, .region = "us-east-2"}; // without an address, as for MSK
+    struct cloud_source source = {0};
+    struct cloud_keys keys = {0};
     struct ox_str why = {0};
-    assert_true(!address || s3_uri_parse(address, &uri, &why) == OX_OK);
-    enum ox_err err = s3_source_select(&(struct ox_s3_options){.environment = environment}, &uri, &source, &keys, &why);
+    assert_true(!address || cloud_uri_parse(providers[ox_bucket_scheme_of(address)], address, NULL, &uri, &why) == OX_OK);
+    enum ox_err err = cloud_source_select(&(struct ox_s3_options){.environment = environment}, &uri, &source, &keys, &why);
     assert_int_equal(err, why.len ? OX_E_BUCKET_MISCONFIGURED : OX_OK);
     assert_contains(why.len ? why.data : source.url.len ? source.url.data : "no URL", text);
-    s3_source_fini(&source);
+    cloud_source_fini(&source);
     ox_str_fini(&why);
 }
 

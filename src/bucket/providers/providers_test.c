@@ -10,7 +10,10 @@
 
 #include "base/text.h"
 #include "bucket/azure/azure.h"
+#include "bucket/google/google.h"
 #include "bucket/retry.h"
+#include "bucket/s3/s3.h"
+#include "bucket/scheme.h"
 #include "sim/sim.h"
 
 #define AZURE "azblob://streams/oxbow?account=shop"
@@ -23,6 +26,8 @@
 #define PAGE(blobs, end) "<EnumerationResults><Blobs>" blobs "</Blobs>" end "</EnumerationResults>"
 #define MAY_MS UINT64_C(1714564800000)
 #define KEYS 70
+
+static const struct cloud_provider *const providers[] = {&s3_provider, &google_provider, &azure_provider};
 
 static void assert_says(const char *text, const char *part)
 {
@@ -41,14 +46,13 @@ static void test_a_uri_has_a_canonical_form_and_an_origin(void **state)
     };
     (void)state;
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
-        struct s3_uri uri;
+        struct cloud_uri uri;
         struct ox_str out = {0};
-        assert_int_equal(ox_s3_uri_check(cases[i][0], &out, &out), OX_OK);
+        assert_int_equal(ox_cloud_uri_resolve(cases[i][0], NULL, &out, &out), OX_OK);
         assert_string_equal(out.data, cases[i][1]);
         ox_str_fini(&out);
-        assert_int_equal(s3_uri_parse(cases[i][0], &uri, &out), OX_OK);
-        s3_uri_origin(&uri, &out);
-        assert_string_equal(out.data, cases[i][2]);
+        assert_int_equal(cloud_uri_parse(providers[ox_bucket_scheme_of(cases[i][0])], cases[i][0], NULL, &uri, &out), OX_OK);
+        assert_string_equal(uri.origin, cases[i][2]);
         ox_str_fini(&out);
     }
 }
@@ -82,15 +86,16 @@ static void test_a_source_is_selected_or_the_mistake_is_named(void **state)
     (void)state;
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
         struct ox_s3_options options = {.credentials = cases[i].setting, .environment = cases[i].environment};
-        struct s3_uri uri;
-        struct s3_source source = {0};
-        struct s3_keys keys = {0};
+        struct cloud_uri uri;
+        struct cloud_source source = {0};
+        struct cloud_keys keys = {0};
         struct ox_str out = {0};
-        if (s3_uri_parse(cases[i].uri, &uri, &out) == OX_OK && s3_source_select(&options, &uri, &source, &keys, &out) == OX_OK)
+        if (cloud_uri_parse(providers[ox_bucket_scheme_of(cases[i].uri)], cases[i].uri, NULL, &uri, &out) == OX_OK &&
+            cloud_source_select(&options, &uri, &source, &keys, &out) == OX_OK)
             ox_str_addf(&out, "selected %s", ox_str_get(&source.url));
         assert_says(out.data, cases[i].expected);
-        s3_source_fini(&source);
-        s3_keys_fini(&keys);
+        cloud_source_fini(&source);
+        cloud_keys_fini(&keys);
         ox_str_fini(&out);
     }
 }
@@ -107,17 +112,22 @@ static void test_a_shared_key_signs_as_azures_library_does(void **state)
          "shop:a9S8E+gbYWHoKjrWLRUGtbjC/36h08O/H2DyMg/grgA=\n"},
     };
     (void)state;
-    struct s3_keys keys = {0};
+    struct cloud_keys keys = {0};
     ox_str_adds(&keys.secret, "SGlkZGVu");
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
-        struct s3_signed request = {
-            .method = cases[i][0], .path = cases[i][1], .query = cases[i][2], .headers = cases[i][3], .now_ms = MAY_MS};
+        struct cloud_signed request = {.method = cases[i][0],
+                                       .path = cases[i][1],
+                                       .query = cases[i][2],
+                                       .headers = cases[i][3],
+                                       .uri = &(struct cloud_uri){.account = "shop"},
+                                       .body_bytes = i == 0 ? 3 : 0,
+                                       .now_ms = MAY_MS};
         struct ox_str url = {0}, headers = {0};
-        azure_sign(&request, "shop", i == 0 ? 3 : 0, &keys, &url, &headers);
+        azure_provider.sign(&request, &keys, &url, &headers);
         assert_says(headers.data, cases[i][4]);
         ox_str_fini(&headers);
     }
-    s3_keys_fini(&keys);
+    cloud_keys_fini(&keys);
 }
 
 // ---- a scripted Azure
@@ -189,7 +199,7 @@ static int rig_setup(void **state)
     }
     struct ox_s3_options options = {.http_new = rig_new_http,
                                     .environment = (const char *[]){"AZURE_STORAGE_SAS_TOKEN=sv=1&sig=Hidden%2B", NULL}};
-    return ox_s3_open(loop, AZURE "&endpoint=http://127.0.0.1:1", &options, NULL, &r->bucket) != OX_OK;
+    return ox_cloud_open(loop, AZURE "&endpoint=http://127.0.0.1:1", &options, NULL, &r->bucket) != OX_OK;
 }
 
 static enum ox_err rig_wait(struct rig *r)

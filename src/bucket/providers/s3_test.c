@@ -150,7 +150,7 @@ static int rig_teardown(void **state)
 static void rig_open(struct rig *r, const char *uri, const char *source, const char *const *environment)
 {
     struct ox_s3_options options = {.http_new = rig_new_http, .credentials = source, .environment = environment};
-    assert_int_equal(ox_s3_open(r->loop, uri, &options, NULL, &r->bucket), OX_OK);
+    assert_int_equal(ox_cloud_open(r->loop, uri, &options, NULL, &r->bucket), OX_OK);
 }
 
 static void rig_open_static(struct rig *r)

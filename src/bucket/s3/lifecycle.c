@@ -1,11 +1,9 @@
 // lifecycle.c - our objects have no tags, and any size. So a filter on tags excludes them, and one on sizes does not.
-#include "bucket/s3/lifecycle.h"
-
 #include <string.h>
 #include <strings.h>
 
 #include "base/text.h"
-#include "bucket/cloud/document.h"
+#include "bucket/s3/s3.h"
 
 // Google's lists of prefixes and suffixes, of which one entry must match.
 struct alternatives {
@@ -96,5 +94,5 @@ static void lifecycle_visit(void *ctx, const char *path, const char *text)
 struct ox_bucket_signs s3_lifecycle_read(struct ox_buf document, const char *prefix, const char *beginnings)
 {
     struct lifecycle l = {.prefix = prefix, .beginnings = beginnings};
-    return s3_xml_walk(document, lifecycle_visit, &l) && l.signs.rules_known ? l.signs : (struct ox_bucket_signs){0};
+    return cloud_xml_walk(document, lifecycle_visit, &l) && l.signs.rules_known ? l.signs : (struct ox_bucket_signs){0};
 }

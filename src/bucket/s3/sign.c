@@ -1,29 +1,17 @@
 // sign.c - signs with libcrypto. libcurl could sign too, but only with the system's clock and out of the tests' sight.
-#include "bucket/s3/sign.h"
-
 #include <string.h>
 #include <time.h>
 
-#define OPENSSL_SUPPRESS_DEPRECATED // for s3_md5
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
-#include <openssl/md5.h>
 
-#include "base/mem.h"
 #include "base/text.h"
+#include "bucket/s3/s3.h"
 
 #define SHA256_BYTES 32
 #define EMPTY_SHA256 "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 #define DATE_BYTES 24
 #define DAY_LEN 8 // of "20130524T000000Z"
-
-void s3_keys_fini(struct s3_keys *keys)
-{
-    ox_str_fini(&keys->id);
-    ox_str_fini(&keys->secret);
-    ox_str_fini(&keys->token);
-    keys->expires_ms = 0;
-}
 
 static void sign_add_hex(struct ox_str *out, const uint8_t digest[SHA256_BYTES])
 {
@@ -40,7 +28,7 @@ static void sign_hmac(const void *key, size_t key_len, const char *text, size_t 
 }
 
 // The signing key is the secret, hashed with each part of the scope in turn.
-static void sign_text(const struct s3_keys *keys, const char *scope, const struct ox_str *text, uint8_t ret[SHA256_BYTES])
+static void sign_text(const struct cloud_keys *keys, const char *scope, const struct ox_str *text, uint8_t ret[SHA256_BYTES])
 {
     OX_CLEANUP(ox_free_ptr)
     char *secret = ox_asprintf("AWS4%s", ox_str_get(&keys->secret));
@@ -57,7 +45,7 @@ static void sign_format_date(uint64_t now_ms, char ret[DATE_BYTES])
     OX_ASSERT(strftime(ret, DATE_BYTES, "%Y%m%dT%H%M%SZ", gmtime_r(&seconds, &tm)) > DAY_LEN);
 }
 
-static void sign_add_signature(const struct s3_keys *keys, const char *date, const char *scope,
+static void sign_add_signature(const struct cloud_keys *keys, const char *date, const char *scope,
                                const struct ox_str *canonical, struct ox_str *out)
 {
     OX_CLEANUP(ox_str_fini)
@@ -70,7 +58,7 @@ static void sign_add_signature(const struct s3_keys *keys, const char *date, con
     sign_add_hex(out, digest);
 }
 
-void s3_presign(const struct s3_presigned *request, const struct s3_keys *keys, struct ox_str *out)
+void s3_presign(const struct s3_presigned *request, const struct cloud_keys *keys, struct ox_str *out)
 {
     char date[DATE_BYTES];
     sign_format_date(request->now_ms, date);
@@ -96,40 +84,35 @@ void s3_presign(const struct s3_presigned *request, const struct s3_keys *keys, 
     ox_str_fini(&text);
 }
 
-void s3_sign(const struct s3_signed *request, const struct s3_keys *keys, struct ox_str *out)
+void s3_sign(const struct cloud_signed *request, const struct cloud_keys *keys, struct ox_str *url, struct ox_str *headers)
 {
+    (void)url;
+    const char *payload = cloud_text_or(request->payload, "UNSIGNED-PAYLOAD");
     char date[DATE_BYTES];
     sign_format_date(request->now_ms, date);
 
-    size_t start = out->len;
-    ox_str_addf(out, "%sx-amz-content-sha256:%s\nx-amz-date:%s\n", request->headers, request->payload, date);
+    size_t start = headers->len;
+    ox_str_addf(headers, "%sx-amz-content-sha256:%s\nx-amz-date:%s\n", request->headers, payload, date);
     if (keys->token.len > 0)
-        ox_str_addf(out, "x-amz-security-token:%s\n", keys->token.data);
-    if (request->late_headers)
-        ox_str_adds(out, request->late_headers);
+        ox_str_addf(headers, "x-amz-security-token:%s\n", keys->token.data);
+    if (strcmp(request->method, "PUT") == 0 && *request->uri->encryption)
+        ox_str_addf(headers, "x-amz-server-side-encryption:%s\n", request->uri->encryption);
+    if (strcmp(request->method, "PUT") == 0 && *request->uri->kms_key)
+        ox_str_addf(headers, "x-amz-server-side-encryption-aws-kms-key-id:%s\n", request->uri->kms_key);
     struct ox_str names = {0}, text = {0};
-    for (struct ox_word line = {.at = out->data + start}; ox_word_next(&line, "\n");)
+    for (struct ox_word line = {.at = headers->data + start}; ox_word_next(&line, "\n");)
         ox_str_addf(&names, "%s%.*s", names.len ? ";" : "", (int)strcspn(line.at, ":"), line.at);
 
-    ox_str_addf(&text, "%s\n%s\n%s\n%s\n%s\n%s", request->method, request->path, request->query, out->data + start,
-                ox_str_get(&names), request->payload);
+    ox_str_addf(&text, "%s\n%s\n%s\n%s\n%s\n%s", request->method, request->path, request->query, headers->data + start,
+                ox_str_get(&names), payload);
 
     OX_CLEANUP(ox_free_ptr)
-    char *scope = ox_asprintf("%.*s/%s/s3/aws4_request", DAY_LEN, date, request->region);
-    ox_str_addf(out, "authorization:AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=", ox_str_get(&keys->id),
+    char *scope = ox_asprintf("%.*s/%s/s3/aws4_request", DAY_LEN, date, request->uri->region);
+    ox_str_addf(headers,
+                "authorization:AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=", ox_str_get(&keys->id),
                 scope, ox_str_get(&names));
-    sign_add_signature(keys, date, scope, &text, out);
-    ox_str_adds(out, "\n");
+    sign_add_signature(keys, date, scope, &text, headers);
+    ox_str_adds(headers, "\n");
     ox_str_fini(&names);
     ox_str_fini(&text);
-}
-
-// This is a checksum against damage in transit. EVP has no MD5 where OpenSSL allows only FIPS algorithms.
-void s3_md5(const struct ox_buf *parts, size_t count, uint8_t ret[S3_MD5_BYTES])
-{
-    MD5_CTX md5;
-    MD5_Init(&md5);
-    for (size_t i = 0; i < count; i++)
-        MD5_Update(&md5, parts[i].data, parts[i].len);
-    MD5_Final(ret, &md5);
 }

@@ -127,9 +127,9 @@ static struct address *address_new(const struct opener *opener, const char *sett
 {
     struct address *a = ox_malloc(sizeof *a);
     *a = (struct address){.opener = opener, .setting = ox_strdup(setting), .uri = uri, .trouble = trouble};
-    if (ox_s3_uri_check(setting, &a->literal, &a->why) != OX_OK)
+    if (ox_cloud_uri_resolve(setting, NULL, &a->literal, &a->why) != OX_OK)
         ox_str_fini(&a->why);
-    if (ox_s3_uri_resolve(setting, opener->buckets.environment, &a->completed, &a->why) != OX_OK)
+    if (ox_cloud_uri_resolve(setting, opener->buckets.environment, &a->completed, &a->why) != OX_OK)
         OX_ASSERT(a->why.len > 0);
     return a;
 }

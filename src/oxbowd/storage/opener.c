@@ -67,7 +67,7 @@ static char *opener_canonical_bucket(struct opener *o, const char *uri, const ch
     struct ox_str canonical = {0};
     OX_CLEANUP(ox_str_fini)
     struct ox_str cause = {0};
-    if (ox_s3_uri_resolve(uri, o->buckets.environment, &canonical, &cause) == OX_OK)
+    if (ox_cloud_uri_resolve(uri, o->buckets.environment, &canonical, &cause) == OX_OK)
         return ox_str_take(&canonical);
     (void)snprintf(o->why, sizeof o->why, "%s", ox_str_get(&cause));
     *why = o->why;

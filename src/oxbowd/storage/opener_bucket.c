@@ -32,10 +32,10 @@ static struct bucket_opening *opening_of(struct ox_seq *s)
 static enum ox_err opening_connect(const struct opener *o, const char *uri, struct ox_str *why, struct ox_bucket **ret)
 {
     if (o->buckets.http_new) {
-        struct ox_s3_options options = settings_s3(o->config);
+        struct ox_s3_options options = settings_cloud(o->config);
         options.http_new = o->buckets.http_new;
         options.environment = o->buckets.environment;
-        return ox_s3_open(o->loop, uri, &options, why, ret);
+        return ox_cloud_open(o->loop, uri, &options, why, ret);
     }
     *ret = o->buckets.connect ? o->buckets.connect(o->buckets.ctx, o->loop, uri) : NULL;
     if (!*ret)

@@ -58,7 +58,7 @@ struct ox_bucket_place_config settings_bucket(const struct ox_config *c)
     return place;
 }
 
-struct ox_s3_options settings_s3(const struct ox_config *c)
+struct ox_s3_options settings_cloud(const struct ox_config *c)
 {
     static const char *const sources[] = {
         [OX_CONFIG_BUCKET_CREDENTIALS_SOURCE_AUTO] = "auto",

@@ -15,7 +15,7 @@ struct ox_bk_config settings_bookkeeper(const struct ox_config *c);
 // The settings of a place in a bucket.
 struct ox_bucket_place_config settings_bucket(const struct ox_config *c);
 // Where the S3 client finds its credentials and authorities. The texts are borrowed from `c`.
-struct ox_s3_options settings_s3(const struct ox_config *c);
+struct ox_s3_options settings_cloud(const struct ox_config *c);
 // The URL of the metadata store without its password, to be freed. The default is an embedded store in the data directory.
 char *settings_metadata_url(const struct ox_config *c, const char *data_dir);
 // The URI of the first storage, to be freed. Without a configured one it is /ledgers of a ZooKeeper metadata

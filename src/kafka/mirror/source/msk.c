@@ -6,19 +6,17 @@
 
 #include "base/encoding/base64.h"
 #include "base/version.h"
-#include "bucket/cloud/credentials.h"
+#include "bucket/s3/s3.h"
 
 #define LIFETIME_S 900U
-#define REGION_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-"
 
 struct signing {
     struct ox_seq seq;
     struct ox_fetch *fetch;
-    struct s3_uri uri; // only its scheme, region and profile are set
-    struct s3_credentials credentials;
-    struct ox_http *http; // NULL if the signing could not be set up
-    struct ox_str trust, why;
-    bool canceled;
+    struct cloud_uri uri; // only its provider, region and profile are set
+    struct cloud_credentials credentials;
+    struct ox_str why;
+    bool is_set_up, canceled;
 };
 
 static struct signing *signing_of(struct ox_seq *s)
@@ -26,7 +24,7 @@ static struct signing *signing_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct signing, seq);
 }
 
-static void token_write(const struct s3_keys *keys, const char *region, uint64_t now_ms, struct ox_str *out)
+static void token_write(const struct cloud_keys *keys, const char *region, uint64_t now_ms, struct ox_str *out)
 {
     OX_CLEANUP(ox_free_ptr)
     char *host = ox_asprintf("kafka.%s.amazonaws.com", region); // as in AWS's signers, also for China
@@ -42,7 +40,7 @@ static void token_write(const struct s3_keys *keys, const char *region, uint64_t
 static ox_step signing_answer(struct ox_seq *s)
 {
     struct signing *g = signing_of(s);
-    const struct s3_keys *keys = &g->credentials.keys;
+    const struct cloud_keys *keys = &g->credentials.keys;
     if (s->err) {
         ox_str_adds(&g->why, g->credentials.why);
         return OX_FINISH(s, g->canceled ? OX_E_CANCELED : OX_E_IO);
@@ -58,9 +56,9 @@ static ox_step signing_answer(struct ox_seq *s)
 static ox_step signing_get_keys(struct ox_seq *s)
 {
     struct signing *g = signing_of(s);
-    if (g->canceled || !g->http)
+    if (g->canceled || !g->is_set_up)
         return OX_FINISH(s, g->canceled ? OX_E_CANCELED : OX_E_IO);
-    enum ox_err err = s3_credentials_prepare(&g->credentials);
+    enum ox_err err = cloud_credentials_prepare(&g->credentials);
     OX_ASSERT(err == OX_OK || err == OX_E_BUSY); // no renewal has failed yet
     return err ? OX_PARK(s, &g->credentials.waiters, OX_FOREVER, signing_answer) : OX_GOTO(s, signing_answer);
 }
@@ -69,10 +67,7 @@ static void signing_done(struct ox_seq *s)
 {
     struct signing *g = signing_of(s);
     snprintf(g->fetch->why, sizeof g->fetch->why, "%s", ox_str_get(&g->why));
-    s3_credentials_fini(&g->credentials);
-    if (g->http)
-        g->http->free(g->http);
-    ox_str_fini(&g->trust);
+    cloud_credentials_fini(&g->credentials);
     ox_str_fini(&g->why);
     ox_free(g);
 }
@@ -81,13 +76,13 @@ static void signing_cancel(struct ox_op *op)
 {
     struct signing *g = CONTAINER_OF(op, struct ox_fetch, op)->body_state;
     g->canceled = true;
-    s3_credentials_cancel(&g->credentials);
+    cloud_credentials_cancel(&g->credentials);
 }
 
 // The region becomes part of the host name of STS.
 static bool signing_set_names(struct signing *g, const char *region, const char *profile)
 {
-    if (!region || region[strspn(region, REGION_CHARACTERS)] ||
+    if (!region || region[strspn(region, LOWER DIGITS "-")] ||
         (size_t)snprintf(g->uri.region, sizeof g->uri.region, "%s", region) >= sizeof g->uri.region)
         ox_str_addf(&g->why, "the region is %s. Set sasl.aws.region to a name such as eu-west-1",
                     region ? "not valid" : "neither in the name of a bootstrap server nor in AWS_REGION");
@@ -99,17 +94,13 @@ static bool signing_set_names(struct signing *g, const char *region, const char 
 void ox_msk_fetch_token(const struct ox_s3_options *options, const char *region, const char *profile, struct ox_fetch *fetch)
 {
     struct signing *g = ox_malloc(sizeof *g);
-    struct s3_credentials *c = &g->credentials;
+    struct cloud_credentials *c = &g->credentials;
     g->fetch = fetch;
-    g->uri.scheme = OX_BUCKET_S3;
+    g->uri.provider = &s3_provider;
     c->quiet = true;
-    region = region ? region : s3_variable(options, "AWS_REGION");
-    region = region ? region : s3_variable(options, "AWS_DEFAULT_REGION");
-    if (signing_set_names(g, region, profile) && s3_source_select(options, &g->uri, &c->source, &c->keys, &g->why) == OX_OK &&
-        s3_trust_read(options, &g->uri, &g->trust, &g->why) == OX_OK) {
-        g->http = options->http_new(fetch->op.loop);
-        s3_credentials_init(c, fetch->op.loop, g->http, g->trust.data);
-    }
+    region = region ? region : cloud_variable(options->environment, "AWS_REGION AWS_DEFAULT_REGION");
+    g->is_set_up = signing_set_names(g, region, profile) &&
+                   cloud_credentials_init(c, fetch->op.loop, &g->uri, options, &g->why) == OX_OK;
     ox_seq_start_op(&g->seq, fetch->op.loop, &fetch->op, "sign a token for MSK", signing_get_keys, signing_done);
     fetch->body_state = g;
     fetch->op.cancel = signing_cancel;
