@@ -16,7 +16,6 @@
 #include "mledger/pulsar.h"
 
 #define READ_ENTRIES 100u
-#define READ_BYTES (UINT64_C(1024) * 1024)
 
 static struct topic_events *events_of(struct ox_seq *s)
 {
@@ -203,7 +202,7 @@ static struct ox_cursor_view *events_view(struct topic_events *e)
 static bool events_read_again(struct topic_events *e)
 {
     bool complete = !ox_pos_equal(e->checkpoint, OX_POS_EARLIEST) || !ox_ml_may_inherit(e->topic->ml->factory);
-    if (!e->read_view || !complete)
+    if (!e->scan.view || !complete)
         return false;
     ox_warn(e->scope->shard->log, "topic.policies.compacted.failed", "namespace=%s error=%s", e->scope->ns,
             ox_err_name(e->seq.err));
@@ -221,39 +220,20 @@ static bool events_skip_to_checkpoint(struct topic_events *e)
     return true;
 }
 
-static ox_step events_apply_read(struct ox_seq *s)
+static enum ox_err events_apply_entry(struct ox_ml_scan *scan, const struct ox_entry *entry)
 {
-    struct topic_events *e = events_of(s);
-    if (s->err) {
-        ox_ml_read_fini(&e->read);
-        return OX_FINISH(s, s->err);
-    }
-    for (; e->read_applied < e->read.count; e->read_applied++) {
-        const struct ox_entry *entry = &e->read.entries[e->read_applied];
-        int64_t version = policy_event_schema_version(entry);
-        if (!e->schema.loaded || e->schema.version != version) {
-            ox_seq_bind(s, &e->schema_load, "topic.policies.writer");
-            event_schema_load(&e->schema, &e->schema_load, e->topic, version);
-            return OX_WAIT(s, events_apply_read);
-        }
+    struct topic_events *e = CONTAINER_OF(scan, struct topic_events, scan);
+    int64_t version = policy_event_schema_version(entry);
+    if (e->seq.err) // of the schema's load
+        return e->seq.err;
+    scan->is_paused = !e->schema.loaded || e->schema.version != version;
+    if (scan->is_paused) {
+        ox_seq_bind(&e->seq, &e->schema_load, "topic.policies.writer");
+        event_schema_load(&e->schema, &e->schema_load, e->topic, version);
+    } else {
         policy_event_parse(entry, e->schema.type, events_apply, &(struct events_source){e, entry->pos});
     }
-    e->next = e->read.next;
-    ox_ml_read_fini(&e->read);
-    return OX_GOTO(s, events_read);
-}
-
-static ox_step events_read_done(struct ox_seq *s)
-{
-    struct topic_events *e = events_of(s);
-    if (s->err && (events_read_again(e) || events_skip_to_checkpoint(e)))
-        return OX_GOTO(s, events_read);
-    if (s->err)
-        return OX_FINISH(s, s->err == OX_E_NO_ENTRY ? OX_OK : s->err);
-    if (e->read.count == 0) // it has passed a gap, which may be new
-        events_check_gaps(e);
-    e->read_applied = 0;
-    return OX_GOTO(s, events_apply_read);
+    return OX_OK;
 }
 
 // Tells the other brokers about events that a client wrote. If the running update has signalled, their fetches are
@@ -269,20 +249,41 @@ static void events_announce(struct topic_events *e)
     e->signalled = e->topic->ml->last;
 }
 
+static enum ox_err events_prepare(struct ox_ml_scan *scan)
+{
+    struct topic_events *e = CONTAINER_OF(scan, struct topic_events, scan);
+    if (scan->passed_gap) // it may be new
+        events_check_gaps(e);
+    e->next = scan->next;
+    events_announce(e);
+    scan->view = ox_pos_cmp(e->next, scan->ml->last) <= 0 ? events_view(e) : NULL;
+    scan->next = e->next; // events_view may have started over
+    return OX_OK;
+}
+
+static ox_step events_scan(struct ox_seq *s)
+{
+    struct topic_events *e = events_of(s);
+    if (ox_ml_scan_advance(&e->scan))
+        return OX_WAIT(s, events_scan);
+    bool stopped_short = e->scan.err ? e->scan.read.op.err != OX_OK : ox_pos_cmp(e->next, e->topic->ml->last) <= 0;
+    if (stopped_short && (events_read_again(e) || events_skip_to_checkpoint(e)))
+        return OX_GOTO(s, events_read);
+    return OX_FINISH(s, e->scan.err);
+}
+
 static ox_step events_read(struct ox_seq *s)
 {
     struct topic_events *e = events_of(s);
-    events_announce(e);
-    if (ox_pos_cmp(e->next, e->topic->ml->last) > 0)
-        return OX_FINISH(s, OX_OK);
-    e->read_view = events_view(e);
-    e->read = (struct ox_ml_read){.from = e->next, .entries_max = READ_ENTRIES, .bytes_max = READ_BYTES, .cached = true};
-    ox_seq_bind(s, &e->read.op, "topic.policies.read");
-    if (e->read_view)
-        e->read_view->read(e->read_view, &e->read);
-    else
-        ox_mledger_read(e->topic->ml, &e->read);
-    return OX_WAIT(s, events_read_done);
+    e->scan = (struct ox_ml_scan){.ml = e->topic->ml,
+                                  .next = e->next,
+                                  .upto = OX_POS_LATEST,
+                                  .entries_max = READ_ENTRIES,
+                                  .cached = true,
+                                  .apply = events_apply_entry,
+                                  .prepare = events_prepare};
+    ox_seq_bind(s, &e->scan.read.op, "topic.policies.read");
+    return OX_GOTO(s, events_scan);
 }
 
 static void events_release(struct topic_events *e)

@@ -6,6 +6,7 @@
 #include "broker/core/peer.h"
 #include "broker/core/policy_scope.h"
 #include "broker/policy/event_schema.h"
+#include "mledger/scan.h"
 
 struct topic_events {
     struct policy_scope *scope;
@@ -20,16 +21,14 @@ struct topic_events {
     bool doubts_all;        // an event was lost or belongs to an unknown topic, so any topic's policies may be wrong
     json_t *unconfirmed;    // the keys, as member names, that a reading from the start has not met yet
     struct ox_topic_get get;
-    struct ox_ml_read read;
-    size_t read_applied;        // how many of its entries
+    struct ox_ml_scan scan;
     struct event_schema schema; // of the last entry, while the log is followed
     struct ox_op schema_load;
-    struct ox_cursor_view *read_view; // of the read: NULL: the log itself
-    struct ox_seq seq;                // reading up to the log's end
-    bool plain;                       // its compacted ledger could not be read
-    bool from_checkpoint;             // the events before its checkpoint could not be read
-    struct ox_pos horizon;            // up to it a reading from the start takes what compaction left
-    struct ox_pos checkpoint;         // from where the log repeats all policies (rewrite.h), or OX_POS_EARLIEST
+    struct ox_seq seq;        // reading up to the log's end
+    bool plain;               // its compacted ledger could not be read
+    bool from_checkpoint;     // the events before its checkpoint could not be read
+    struct ox_pos horizon;    // up to it a reading from the start takes what compaction left
+    struct ox_pos checkpoint; // from where the log repeats all policies (rewrite.h), or OX_POS_EARLIEST
     struct ox_ml_waiter waiter;
     struct ox_list applied;     // of struct events_wait
     struct ox_list checkpoints; // `checkpoint` hooks that wait for their update

@@ -5,6 +5,7 @@
 #include "broker/producer/dedup.h"
 #include "mledger/cursor.h"
 #include "mledger/replay.h"
+#include "mledger/scan.h"
 
 #define DEDUP_NONE INT64_MIN // no sequence id yet
 
@@ -34,10 +35,7 @@ struct ox_dedup {
     struct ox_timer snapshot_timer;
     struct ox_cursor_ack snapshot; // pending while one is being stored
     struct ox_cursor_open open;
-    struct ox_ml_read read;
-    struct ox_pos at, end; // READING: the next entry, the last one
-    uint32_t step;         // READING: entries of one read
-    uint64_t damaged;      // READING: entries that could not be read
+    struct ox_ml_scan scan;
     struct ox_op remove;
     struct ox_list waiters; // of struct ox_op: those who wait for ON
 };

@@ -9,11 +9,7 @@
 #include "mledger/checkpoint.h"
 #include "mledger/format/txn_state.h"
 
-#define READ_ENTRIES 100u
-#define READ_BYTES (1024u * 1024)
 #define AGAIN_NS OX_SEC // after a failure
-
-static void dedup_read(struct ox_dedup *d);
 
 // A step is over: the topic may close, or the policy has changed meanwhile.
 static void dedup_rest(struct ox_dedup *d, enum ox_err err)
@@ -38,91 +34,55 @@ static void dedup_failed(struct ox_dedup *d, enum ox_err err)
 
 // ---- reading the log behind the cursor
 
-static void read_note(struct ox_dedup *d, const struct ox_entry *entry)
+static enum ox_err read_note(struct ox_ml_scan *scan, const struct ox_entry *entry)
 {
+    struct ox_dedup *d = CONTAINER_OF(scan, struct ox_dedup, scan);
     struct ox_entry_view view;
     const struct ox_message_meta *meta = &view.meta;
     if (!ox_entry_parse(entry->data, &view))
-        return;
+        return OX_OK;
     if (!ox_entry_is_native(&view) && !meta->replicated_from.data && d->topic->shard->entry_format->is_reserved(entry->data))
-        return;
+        return OX_OK;
     struct dedup_origin origin;
     bool has_origin = dedup_origin_of(&view, &origin);
     if (has_origin)
         dedup_source_replay(d->topic, &origin);
     bool is_masked = meta->marker_type == OX_TXN_MARKER_ABORT && !meta->has_txn && meta->producer_name.len > 0;
     if ((meta->has_marker && !is_masked) || (meta->is_chunk && meta->chunk_id < meta->num_chunks - 1))
-        return;
+        return OX_OK;
     struct dedup_name *n = has_origin ? dedup_origin_name(d->topic, &origin)
                                       : ox_dedup_name(d->topic, meta->producer_name.data, meta->producer_name.len);
     dedup_note(n, (int64_t)ox_message_meta_last_sequence(meta));
     ox_dedup_unref(d->topic, n);
+    return OX_OK;
 }
 
-static void read_over(struct ox_dedup *d)
+static enum ox_err read_check_topic(struct ox_ml_scan *scan)
 {
+    const struct ox_topic *t = CONTAINER_OF(scan, struct ox_dedup, scan)->topic;
+    return t->state == OX_TOPIC_OPEN || t->state == OX_TOPIC_LOADING ? OX_OK : OX_E_TOPIC_FENCED;
+}
+
+static void dedup_read(struct ox_op *op)
+{
+    struct ox_dedup *d = CONTAINER_OF(op, struct ox_dedup, scan.read.op);
     struct ox_topic *t = d->topic;
-    if (d->damaged)
-        ox_warn(t->shard->log, "dedup.load.damaged", "topic=%s entries=%llu", t->name.full, (unsigned long long)d->damaged);
-    if (ox_pos_cmp(d->stored, d->end) < 0)
-        d->stored = d->end;
+    if (ox_ml_scan_advance(&d->scan))
+        return;
+    if (d->scan.err) {
+        dedup_failed(d, d->scan.err);
+        return;
+    }
+    if (d->scan.skipped)
+        ox_warn(t->shard->log, "dedup.load.damaged", "topic=%s entries=%llu", t->name.full,
+                (unsigned long long)d->scan.skipped);
+    if (ox_pos_cmp(d->stored, d->scan.upto) < 0)
+        d->stored = d->scan.upto;
     d->noted = ox_ml_count(t->ml, d->cursor->mark_delete, d->stored);
     dedup_set_state(d, DEDUP_ON, "read");
     dedup_schedule(d);
     ox_ml_checkpoint_check(t->ml);
     dedup_rest(d, OX_OK);
-}
-
-// What cannot be read is tried entry by entry and then passed: nobody will see that message, so its like may be stored.
-static void read_failed(struct ox_dedup *d, enum ox_err err)
-{
-    if (err == OX_E_NO_ENTRY) {
-        read_over(d);
-        return;
-    }
-    if (err != OX_E_CORRUPT && err != OX_E_NO_LEDGER) {
-        dedup_failed(d, err);
-        return;
-    }
-    if (err == OX_E_NO_LEDGER)
-        d->at = (struct ox_pos){d->at.ledger + 1, 0};
-    else if (d->step == 1)
-        d->at.entry++;
-    d->damaged += err == OX_E_NO_LEDGER || d->step == 1;
-    d->step = 1;
-    dedup_read(d);
-}
-
-static void read_done(struct ox_op *op)
-{
-    struct ox_dedup *d = CONTAINER_OF(op, struct ox_dedup, read.op);
-    if (op->err) {
-        read_failed(d, op->err);
-        return;
-    }
-    for (size_t i = 0; i < d->read.count; i++)
-        if (ox_pos_cmp(d->read.entries[i].pos, d->end) <= 0)
-            read_note(d, &d->read.entries[i]);
-    d->at = d->read.next;
-    ox_ml_read_fini(&d->read);
-    d->step = READ_ENTRIES;
-    dedup_read(d);
-}
-
-static void dedup_read(struct ox_dedup *d)
-{
-    struct ox_topic *t = d->topic;
-    if (t->state != OX_TOPIC_OPEN && t->state != OX_TOPIC_LOADING) {
-        dedup_failed(d, OX_E_TOPIC_FENCED);
-        return;
-    }
-    if (ox_pos_cmp(d->at, d->end) > 0) {
-        read_over(d);
-        return;
-    }
-    d->read = (struct ox_ml_read){.from = d->at, .entries_max = d->step, .bytes_max = READ_BYTES};
-    ox_op_init(&d->read.op, t->shard->loop, read_done, "dedup.read");
-    ox_mledger_read(t->ml, &d->read);
 }
 
 static void read_start(struct ox_dedup *d)
@@ -138,12 +98,13 @@ static void read_start(struct ox_dedup *d)
         ox_dedup_unref(d->topic, n);
     }
     dedup_sources_loaded(d->topic);
-    d->at = ox_ml_next(d->topic->ml, d->cursor->mark_delete);
-    d->end = d->topic->ml->last;
-    d->step = READ_ENTRIES;
-    d->damaged = 0;
+    struct ox_mledger *ml = d->topic->ml;
+    d->scan = (struct ox_ml_scan){.ml = ml, .upto = ml->last, .apply = read_note, .prepare = read_check_topic};
+    d->scan.next = ox_ml_next(ml, d->cursor->mark_delete);
+    d->scan.damage = OX_DAMAGE_IS_SKIPPED; // nobody can read such a message, so its resend must be stored
+    ox_op_init(&d->scan.read.op, d->topic->shard->loop, dedup_read, "dedup.read");
     dedup_set_state(d, DEDUP_READING, "opened");
-    dedup_read(d);
+    dedup_read(&d->scan.read.op);
 }
 
 // ---- the cursor

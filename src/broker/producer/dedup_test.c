@@ -203,6 +203,31 @@ static void test_ids_are_learned_from_the_log_after_a_crash(void **state)
     rig_fini(&r);
 }
 
+static void test_damage_at_the_start_of_a_later_ledger_is_passed(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct rig_producer p;
+    struct ox_op roll;
+    dedup_rig(&r);
+    r.shard.config.resend_ns = r.config.resend_ns = 0;
+    struct ox_topic *t = rig_topic(&r, "t");
+    assert_int_equal(rig_produce(&r, &p, t, "p", true), OX_OK);
+    assert_true(stored(send_range(&p, 0, 0)));
+    ox_op_init(&roll, r.shard.loop, ox_sim_done, "roll");
+    ox_mledger_roll(t->ml, &roll);
+    assert_int_equal(ox_sim_wait(r.sim, &roll), OX_OK);
+    ox_sim_store_damage(r.store, send_range(&p, 1, 1).pos.ledger, 0);
+    assert_true(stored(send_range(&p, 2, 2)));
+    ox_topic_put(t);
+    rig_crash(&r);
+    t = rig_topic(&r, "t");
+    assert_int_equal(rig_produce(&r, &p, t, "p", true), OX_OK);
+    assert_int_equal(ox_producer_last_sequence(p.producer), 2);
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
 static void test_snapshots_advance_by_count_and_by_time(void **state)
 {
     (void)state;
@@ -469,6 +494,7 @@ int main(void)
         cmocka_unit_test(test_duplicate_of_a_pending_send_waits_for_it),
         cmocka_unit_test(test_failed_send_is_not_a_duplicate_later),
         cmocka_unit_test(test_ids_are_learned_from_the_log_after_a_crash),
+        cmocka_unit_test(test_damage_at_the_start_of_a_later_ledger_is_passed),
         cmocka_unit_test(test_snapshots_advance_by_count_and_by_time),
         cmocka_unit_test(test_snapshots_bound_the_objects_that_a_replay_reads),
         cmocka_unit_test(test_snapshots_let_consumed_ledgers_go),

@@ -6,6 +6,7 @@
 #define BROKER_PRODUCER_RESEND_H
 
 #include "broker/core/topic.h"
+#include "mledger/scan.h"
 
 #define OX_RESEND_ENTRIES_MIN 4096u  // entries read back whatever their publish times say: producers' clocks differ
 #define OX_RESEND_ENTRIES_MAX 65536u // entries read back from a log's end
@@ -49,19 +50,18 @@ uint64_t ox_resend_bytes(const struct ox_resend *r);
 // found after a second crash too. Finishes with OK also where entries are damaged (they are passed, with a warning). Errors: TOPIC_FENCED, SHUTDOWN, those of the log.
 struct ox_resend_scan {
     struct ox_op op;
-    const char *producer;             // in: the one that may resend, or NULL for any
-    bool returning;                   // in: it has reconnected, so its sequence ids and its clock go on
-    struct ox_topic *topic;           // private
-    struct ox_ml_read read;           // private
-    struct ox_pos end, stop;          // private: the newest entry to look at; the newest one not to look at
-    int64_t ledger, first, low, high; // private: the chunk first..high of it is being read, at low
-    uint32_t step;                    // private: entries of one read
-    uint64_t newest_ms, chunk_ms;     // private: publish times, of all and of the entries being read
-    uint64_t entries, bytes;          // private: read so far
-    uint64_t damaged;                 // private
-    uint64_t oldest_ms;               // private: publish time
-    bool brief, inherited;            // private: only the last seconds; now reading from before the load
-    struct ox_list followers;         // private: scans that wait for this one
+    const char *producer;         // in: the one that may resend, or NULL for any
+    bool returning;               // in: it has reconnected, so its sequence ids and its clock go on
+    struct ox_topic *topic;       // private
+    struct ox_ml_scan chunk;      // private
+    struct ox_pos end, stop;      // private: the newest entry to look at; the newest one not to look at
+    int64_t ledger, first;        // private: where the chunk begins
+    uint64_t newest_ms, chunk_ms; // private: publish times, of all and of the entries being read
+    uint64_t entries, bytes;      // private: read so far
+    uint64_t damaged;             // private
+    uint64_t oldest_ms;           // private: publish time
+    bool brief, inherited;        // private: only the last seconds; now reading from before the load
+    struct ox_list followers;     // private: scans that wait for this one
 };
 void ox_resend_scan(struct ox_topic *t, struct ox_resend_scan *op);
 // Replaces the scan at the load of a topic that was handed over. The previous owner's entries are read only if a

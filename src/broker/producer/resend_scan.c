@@ -14,7 +14,6 @@
 
 static void scan_start(struct ox_resend_scan *scan);
 static void scan_chunk(struct ox_resend_scan *scan);
-static void scan_read(struct ox_resend_scan *scan);
 
 static struct resend_name *name_find(const struct ox_resend *r, const void *name, size_t len)
 {
@@ -48,9 +47,10 @@ static void name_note(struct ox_resend *r, const struct ox_resend_key *key, stru
     }
 }
 
-static bool scan_topic_serves(const struct ox_topic *t)
+static enum ox_err scan_check_topic(struct ox_ml_scan *chunk)
 {
-    return t->state == OX_TOPIC_LOADING || t->state == OX_TOPIC_OPEN;
+    const struct ox_topic *t = CONTAINER_OF(chunk, struct ox_resend_scan, chunk)->topic;
+    return t->state == OX_TOPIC_LOADING || t->state == OX_TOPIC_OPEN ? OX_OK : OX_E_TOPIC_FENCED;
 }
 
 static void scan_finish(struct ox_resend_scan *scan, enum ox_err err)
@@ -101,18 +101,20 @@ bool ox_resend_key_of(struct ox_buf entry, struct ox_resend_key *ret)
     return true;
 }
 
-static void scan_note(struct ox_resend_scan *scan, const struct ox_entry *entry)
+static enum ox_err scan_note(struct ox_ml_scan *chunk, const struct ox_entry *entry)
 {
+    struct ox_resend_scan *scan = CONTAINER_OF(chunk, struct ox_resend_scan, chunk);
     struct ox_resend_key key;
     scan->entries++;
     scan->bytes += entry->data.len;
-    if (!ox_resend_key_of(entry->data, &key))
-        return;
+    if (!scan->topic->producer.resend || !ox_resend_key_of(entry->data, &key))
+        return OX_OK;
     ox_resend_add(scan->topic->producer.resend, &key, entry->pos);
     scan->chunk_ms = OX_MAX(scan->chunk_ms, key.publish_ms);
     scan->oldest_ms = OX_MIN(scan->oldest_ms, key.publish_ms);
     if (scan->brief)
         name_note(scan->topic->producer.resend, &key, entry->pos);
+    return OX_OK;
 }
 
 // A bookie cluster that the topic has left may be gone for good. Producers wait for it as long as trimming waits for them.
@@ -129,65 +131,23 @@ static bool scan_gives_up(const struct ox_resend_scan *scan, enum ox_err err)
            ox_now_ns(f->loop) - OX_MAX(l->sealed_ns, t->loaded_ns) >= f->settings.trim_delay_ns;
 }
 
-// A read that failed at a damaged or lost entry is tried again entry by entry; one that fails alone is passed.
-static void scan_failed(struct ox_resend_scan *scan, enum ox_err err)
+// Reads on within the chunk, then goes to the one before it.
+static void scan_read(struct ox_op *op)
 {
-    if (scan_gives_up(scan, err)) {
+    struct ox_resend_scan *scan = CONTAINER_OF(op, struct ox_resend_scan, chunk.read.op);
+    if (ox_ml_scan_advance(&scan->chunk))
+        return;
+    scan->damaged += scan->chunk.skipped;
+    if (scan_gives_up(scan, scan->chunk.err)) {
         ox_warn(scan->topic->shard->log, "topic.resend.unreachable", "topic=%s ledger=%lld hint=" OX_LOG_Q,
                 scan->topic->name.full, (long long)scan->ledger,
                 "if a producer resends a message of this ledger, it is stored twice");
-        err = OX_OK;
-    }
-    if (err != OX_E_CORRUPT && err != OX_E_NO_LEDGER && err != OX_E_NO_ENTRY) {
-        scan_finish(scan, err);
-        return;
-    }
-    if (scan->step == 1) {
-        scan->damaged++;
-        scan->low++;
-    }
-    scan->step = 1;
-    scan_read(scan);
-}
-
-static void scan_read_done(struct ox_op *op)
-{
-    struct ox_resend_scan *scan = CONTAINER_OF(op, struct ox_resend_scan, read.op);
-    if (op->err) {
-        scan_failed(scan, op->err);
-        return;
-    }
-    scan->low = scan->high + 1; // unless less came
-    for (size_t i = 0; scan->topic->producer.resend && i < scan->read.count; i++) {
-        const struct ox_entry *entry = &scan->read.entries[i];
-        if (entry->pos.ledger == scan->ledger && entry->pos.entry <= scan->high)
-            scan_note(scan, entry);
-    }
-    if (scan->read.next.ledger == scan->ledger)
-        scan->low = scan->read.next.entry;
-    ox_ml_read_fini(&scan->read);
-    scan->step = CHUNK_ENTRIES;
-    scan_read(scan);
-}
-
-// Reads on within the chunk low..high, then goes to the one before it.
-static void scan_read(struct ox_resend_scan *scan)
-{
-    struct ox_topic *t = scan->topic;
-    if (!scan_topic_serves(t) || !t->producer.resend) {
-        scan_finish(scan, scan_topic_serves(t) ? OX_OK : OX_E_TOPIC_FENCED);
-        return;
-    }
-    if (scan->low > scan->high) {
+        scan_finish(scan, OX_OK);
+    } else if (scan->chunk.err || !scan->topic->producer.resend) {
+        scan_finish(scan, scan->chunk.err);
+    } else {
         scan_chunk(scan);
-        return;
     }
-    uint64_t most = OX_MIN((uint64_t)(scan->high - scan->low + 1), (uint64_t)scan->step);
-    scan->read =
-        (struct ox_ml_read){.from = {scan->ledger, scan->low}, .entries_max = (uint32_t)most, .bytes_max = CHUNK_BYTES};
-    scan->read.cached = true;
-    ox_op_init(&scan->read.op, t->shard->loop, scan_read_done, "resend.read");
-    ox_mledger_read(t->ml, &scan->read);
 }
 
 // The newest ledger that has entries and an id below `below`, or NULL.
@@ -261,11 +221,17 @@ static void scan_chunk(struct ox_resend_scan *scan)
     uint64_t mean = l->entries ? l->bytes / (uint64_t)l->entries + 1 : 1;
     uint64_t fits = OX_MIN((uint64_t)CHUNK_ENTRIES, CHUNK_BYTES / mean + 1);
     scan->ledger = l->where.id;
-    scan->high = end - 1;
-    scan->low = scan->first = OX_MAX(stop, end - (int64_t)fits);
+    scan->first = OX_MAX(stop, end - (int64_t)fits);
     scan->chunk_ms = 0;
-    scan->step = CHUNK_ENTRIES;
-    scan_read(scan);
+    scan->chunk = (struct ox_ml_scan){.ml = scan->topic->ml,
+                                      .next = {scan->ledger, scan->first},
+                                      .upto = {scan->ledger, end - 1},
+                                      .cached = true,
+                                      .damage = OX_DAMAGE_IS_SKIPPED,
+                                      .apply = scan_note,
+                                      .prepare = scan_check_topic};
+    ox_op_init(&scan->chunk.read.op, scan->topic->shard->loop, scan_read, "resend.read");
+    scan_read(&scan->chunk.read.op);
 }
 
 static void resend_begin(struct ox_topic *t)

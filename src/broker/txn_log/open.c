@@ -3,11 +3,10 @@
 
 #include "broker/txn_log/txn_log_int.h"
 #include "mledger/hosted.h"
+#include "mledger/scan.h"
 
 #define COORDINATOR_CURSOR "transaction.subscription"
 #define PENDING_ACK_CURSOR "__pending_ack_state"
-#define REPLAY_ENTRIES 1000
-#define REPLAY_BYTES (1u << 20)
 
 struct opening {
     struct ox_seq seq;
@@ -19,7 +18,7 @@ struct opening {
     struct ox_op step;
     struct ox_ml_open open;
     struct ox_cursor_open cursor;
-    struct ox_ml_read read;
+    struct ox_ml_scan scan;
     struct ox_txn_log *log;
     enum ox_err err; // why the log is closed again
 };
@@ -58,8 +57,6 @@ char *ox_txn_log_name_dup(const struct ox_topic_name *host, const char *subscrip
 
 // ---- the replay
 
-static ox_step replay_read(struct ox_seq *s);
-
 static ox_step replay_undone(struct ox_seq *s)
 {
     return OX_FINISH(s, opening_of(s)->err);
@@ -69,7 +66,7 @@ static ox_step replay_undone(struct ox_seq *s)
 static ox_step replay_fail(struct opening *o, enum ox_err err)
 {
     ox_warn(o->host->shard->log, "txn_log.replay.failed", "log=%s position=%lld:%lld error=%s", o->name,
-            (long long)o->read.from.ledger, (long long)o->read.from.entry, ox_err_name(err));
+            (long long)o->scan.next.ledger, (long long)o->scan.next.entry, ox_err_name(err));
     o->log->err = o->err = err == OX_E_NOT_FOUND ? OX_E_NO_LEDGER : err;
     ox_seq_bind(&o->seq, &o->step, "txn_log.undo");
     ox_txn_log_close(o->log, &o->step);
@@ -91,9 +88,13 @@ static ox_step replay_finish(struct ox_seq *s)
 }
 
 // Pulsar stores its counter only with a change of ledgers, so the records may be the only trace of it.
-static ox_step replay_keep_counter(struct ox_seq *s)
+static ox_step replay_read(struct ox_seq *s)
 {
     struct opening *o = opening_of(s);
+    if (ox_ml_scan_advance(&o->scan))
+        return OX_WAIT(s, replay_read);
+    if (o->scan.err)
+        return replay_fail(o, o->scan.err);
     if (o->request->highest <= o->reserved)
         return OX_GOTO(s, replay_finish);
     ox_seq_bind(s, &o->step, "txn_log.counter");
@@ -123,11 +124,11 @@ static void replay_record(struct opening *o, const ProtobufCMessage *record, str
     o->request->replay(o->request, record);
 }
 
-static enum ox_err replay_entry(struct opening *o, const struct ox_entry *entry)
+static enum ox_err replay_entry(struct ox_ml_scan *scan, const struct ox_entry *entry)
 {
+    struct opening *o = CONTAINER_OF(scan, struct opening, scan);
     OX_CLEANUP(ox_txn_records_fini)
     struct ox_txn_records r = {0};
-    o->read.from = entry->pos;
     enum ox_err err = ox_txn_records_decode(
         &r, o->is_coordinator ? &txnpb__coordinator__descriptor : &txnpb__pending_ack__descriptor, entry->data);
     for (uint32_t i = 0; !err && i < r.count; i++)
@@ -135,35 +136,20 @@ static enum ox_err replay_entry(struct opening *o, const struct ox_entry *entry)
     return err;
 }
 
-static ox_step replay_from(struct opening *o, struct ox_pos pos)
+static enum ox_err replay_skip_forgotten(struct ox_ml_scan *scan)
 {
-    struct ox_mledger *ml = o->log->ml;
-    while (ox_pos_cmp(pos, ml->last) < 0 && ox_cursor_is_deleted(o->log->cursor, pos))
-        pos = ox_ml_next(ml, pos);
-    if (ml->last.entry < 0 || ox_pos_cmp(pos, ml->last) > 0)
-        return OX_GOTO(&o->seq, replay_keep_counter);
-    o->read = (struct ox_ml_read){.from = pos, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
-    ox_seq_bind(&o->seq, &o->read.op, "txn_log.replay");
-    ox_mledger_read(ml, &o->read);
-    return OX_WAIT(&o->seq, replay_read);
-}
-
-static ox_step replay_read(struct ox_seq *s)
-{
-    struct opening *o = opening_of(s);
-    struct ox_pos next = o->read.next;
-    enum ox_err err = s->err;
-    for (size_t i = 0; !err && i < o->read.count; i++)
-        err = replay_entry(o, &o->read.entries[i]);
-    ox_ml_read_fini(&o->read);
-    return err ? replay_fail(o, err) : replay_from(o, ox_ml_next(o->log->ml, (struct ox_pos){next.ledger, next.entry - 1}));
+    const struct ox_cursor *cursor = CONTAINER_OF(scan, struct opening, scan)->log->cursor;
+    scan->next = ox_ml_next(scan->ml, (struct ox_pos){scan->next.ledger, scan->next.entry - 1});
+    while (ox_pos_cmp(scan->next, scan->ml->last) < 0 && ox_cursor_is_deleted(cursor, scan->next))
+        scan->next = ox_ml_next(scan->ml, scan->next);
+    return OX_OK;
 }
 
 // A coordinator's last entry is read for its counter, even if it is forgotten.
 static ox_step replay_start(struct ox_seq *s)
 {
     struct opening *o = opening_of(s);
-    const struct ox_mledger *ml = o->log->ml;
+    struct ox_mledger *ml = o->log->ml;
     const char *reserved = ox_kv_find(&ml->properties, OX_PROPERTY_HIGHEST_TXN);
     if (s->err || (reserved && ox_parse_i64(reserved, -1, INT64_MAX, &o->reserved) != OX_OK))
         return replay_fail(o, s->err ? s->err : OX_E_CORRUPT);
@@ -172,7 +158,10 @@ static ox_step replay_start(struct ox_seq *s)
     struct ox_pos after = o->log->cursor->mark_delete;
     if (o->is_coordinator && ox_pos_cmp(after, ml->last) >= 0)
         after = (struct ox_pos){ml->last.ledger, ml->last.entry - 1};
-    return replay_from(o, ox_ml_next(ml, after));
+    o->scan = (struct ox_ml_scan){
+        .ml = ml, .next = ox_ml_next(ml, after), .upto = OX_POS_LATEST, .apply = replay_entry, .prepare = replay_skip_forgotten};
+    ox_seq_bind(s, &o->scan.read.op, "txn_log.replay");
+    return OX_GOTO(s, replay_read);
 }
 
 // ---- the managed ledger

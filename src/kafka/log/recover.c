@@ -3,9 +3,7 @@
 #include "kafka/log/partition_int.h"
 #include "mledger/format/chain.h"
 #include "mledger/format/txn_open.h"
-
-#define REPLAY_ENTRIES 1024
-#define REPLAY_BYTES (1u << 20)
+#include "mledger/scan.h"
 
 // The search for the first offset of an open Pulsar transaction.
 struct locating {
@@ -20,6 +18,7 @@ struct recovery {
     struct partition *partition;
     struct ox_op step;
     struct ox_ml_read read;
+    struct ox_ml_scan scan;
     bool damaged; // the snapshot or entries after it are missing, so the state needs a new one
     // The newest spans, if their offsets were counted from an end that no record batch has confirmed yet.
     struct guess {
@@ -42,13 +41,13 @@ static ox_step recovery_probe(struct ox_seq *s);
 static ox_step recovery_realign(struct ox_seq *s);
 static ox_step recovery_realigned(struct ox_seq *s);
 static ox_step recovery_read(struct ox_seq *s);
-static ox_step recovery_apply(struct ox_seq *s);
 static ox_step recovery_count(struct ox_seq *s);
 static ox_step recovery_attach(struct ox_seq *s);
 static ox_step recovery_locate(struct ox_seq *s);
 static ox_step recovery_save(struct ox_seq *s);
 
 static void recovery_pass_compacted(struct recovery *r);
+static enum ox_err recovery_apply(struct ox_ml_scan *scan, const struct ox_entry *entry);
 
 static void recovery_reset(struct partition *p)
 {
@@ -226,6 +225,12 @@ static ox_step recovery_realign(struct ox_seq *s)
     return OX_THEN(s, recovery_realigned);
 }
 
+static enum ox_err recovery_check_topic(struct ox_ml_scan *scan)
+{
+    const struct ox_topic *t = CONTAINER_OF(scan, struct recovery, scan)->partition->pub.topic;
+    return t->state == OX_TOPIC_LOADING || t->state == OX_TOPIC_OPEN ? OX_OK : OX_E_TOPIC_FENCED;
+}
+
 static ox_step recovery_realigned(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
@@ -236,23 +241,19 @@ static ox_step recovery_realigned(struct ox_seq *s)
     int64_t end = 0;
     if (recovery_is_detached(p) && !cleaner_find_horizon(p, &horizon, &end))
         r->guess = (struct guess){.pending = true, .detached = true, .after = p->state.last, .end = p->state.end};
-    r->read.next = (struct ox_pos){p->state.last.ledger, p->state.last.entry + 1};
+    r->scan = (struct ox_ml_scan){.ml = p->pub.topic->ml, .apply = recovery_apply, .prepare = recovery_check_topic};
+    r->scan.next = (struct ox_pos){p->state.last.ledger, p->state.last.entry + 1};
+    r->scan.upto = r->scan.ml->unread ? OX_POS_EARLIEST : OX_POS_LATEST;
+    ox_seq_bind(s, &r->scan.read.op, "partition.replay");
     return OX_GOTO(s, recovery_read);
 }
 
 static ox_step recovery_read(struct ox_seq *s)
 {
-    struct recovery *r = recovery_of(s);
-    struct ox_topic *t = r->partition->pub.topic;
-    struct ox_pos from = r->read.next;
-    if (t->state != OX_TOPIC_LOADING && t->state != OX_TOPIC_OPEN)
-        return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    if (t->ml->unread || ox_ml_count(t->ml, (struct ox_pos){from.ledger, from.entry - 1}, t->ml->last) == 0)
-        return OX_GOTO(s, recovery_count);
-    r->read = (struct ox_ml_read){.from = from, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
-    ox_seq_bind(s, &r->read.op, "partition.replay");
-    ox_mledger_read(t->ml, &r->read);
-    return OX_THEN(s, recovery_apply);
+    struct ox_ml_scan *scan = &recovery_of(s)->scan;
+    if (ox_ml_scan_advance(scan))
+        return OX_WAIT(s, recovery_read);
+    return scan->err ? OX_FINISH(s, scan->err) : OX_GOTO(s, recovery_count);
 }
 
 static void recovery_end_transaction(struct partition *p, const struct kproducer *open, struct ox_pos pos, bool commit)
@@ -412,22 +413,18 @@ static void recovery_pass_end(struct recovery *r)
     }
 }
 
-static ox_step recovery_apply(struct ox_seq *s)
+static enum ox_err recovery_apply(struct ox_ml_scan *scan, const struct ox_entry *entry)
 {
-    struct recovery *r = recovery_of(s);
-    for (size_t i = 0; i < r->read.count; i++) {
-        const struct ox_entry *entry = &r->read.entries[i];
-        struct ox_kentry e;
-        ox_kentry_parse(entry->data, &e);
-        recovery_pass_gap(r, entry->pos, e.is_batch);
-        if (e.is_batch)
-            recovery_check_guess(r, e.batch.base_offset);
-        if (r->guess.pending && ox_pos_equal(r->partition->state.last, r->guess.after))
-            r->partition->state.last = OX_POS_EARLIEST; // so that a span begins after the jump
-        partition_apply(r->partition, &e, entry->pos, entry->data.len);
-    }
-    ox_ml_read_fini(&r->read);
-    return OX_GOTO(s, recovery_read);
+    struct recovery *r = CONTAINER_OF(scan, struct recovery, scan);
+    struct ox_kentry e;
+    ox_kentry_parse(entry->data, &e);
+    recovery_pass_gap(r, entry->pos, e.is_batch);
+    if (e.is_batch)
+        recovery_check_guess(r, e.batch.base_offset);
+    if (r->guess.pending && ox_pos_equal(r->partition->state.last, r->guess.after))
+        r->partition->state.last = OX_POS_EARLIEST; // so that a span begins after the jump
+    partition_apply(r->partition, &e, entry->pos, entry->data.len);
+    return OX_OK;
 }
 
 static ox_step recovery_counted(struct ox_seq *s)

@@ -2,23 +2,19 @@
 #include "broker/core/hooks.h"
 #include "kafka/state/state_log_int.h"
 #include "mledger/format/observed.h"
-
-#define READ_ENTRIES_MAX 1000
-#define READ_BYTES_MAX (1u << 20)
+#include "mledger/scan.h"
 
 struct replay {
     struct ox_seq seq;
     struct state_log *log;
     struct ox_mledger *ml;
-    struct ox_ml_read read;
-    struct ox_pos next;
+    struct ox_ml_scan scan;
     struct ox_str batch;
     struct ox_pos batch_pos;
     bool needs_snapshot;
     struct ox_pos previous; // the last entry that was read
     bool incomplete;        // entries were given up, and no snapshot has followed
     bool torn;              // a batch lacks a part, and no gap explains that
-    uint64_t gaps_added;    // of the log, at the start
 };
 
 static struct replay *replay_of(struct ox_seq *s)
@@ -38,8 +34,9 @@ static void replay_reset_state(struct state_log *log)
     log->pub.logs->machine->init(&log->pub);
 }
 
-static enum ox_err replay_entry(struct replay *r, const struct ox_entry *entry)
+static enum ox_err replay_entry(struct ox_ml_scan *scan, const struct ox_entry *entry)
 {
+    struct replay *r = CONTAINER_OF(scan, struct replay, scan);
     struct state_log *log = r->log;
     struct state_part part;
     enum ox_err err = state_part_decode(entry->data, &part);
@@ -54,6 +51,7 @@ static enum ox_err replay_entry(struct replay *r, const struct ox_entry *entry)
     }
     if (part.offset != r->batch.len) {
         r->torn = !replay_has_gap(r);
+        scan->upto = r->torn ? entry->pos : scan->upto;
         return OX_OK;
     }
     ox_str_add(&r->batch, part.bytes.data, part.bytes.len);
@@ -74,7 +72,6 @@ static enum ox_err replay_entry(struct replay *r, const struct ox_entry *entry)
 }
 
 static ox_step replay_locate(struct ox_seq *s);
-static ox_step replay_read(struct ox_seq *s);
 
 // A new gap can change where the replay begins, and every later load must arrive at the same state as this one.
 static ox_step replay_again(struct ox_seq *s)
@@ -87,38 +84,20 @@ static ox_step replay_again(struct ox_seq *s)
     return OX_GOTO(s, replay_locate);
 }
 
-static ox_step replay_end(struct ox_seq *s)
-{
-    struct replay *r = replay_of(s);
-    if (r->gaps_added != r->ml->gaps_added)
-        return OX_GOTO(s, replay_again);
-    if (!(r->torn || r->needs_snapshot) || replay_has_gap(r))
-        return OX_FINISH(s, OX_OK);
-    ox_seq_bind(s, &r->read.op, "state.skip");
-    ox_mledger_skip_missing(r->ml, &r->read.op, r->log->snapshot.first.ledger);
-    return OX_THEN(s, replay_again);
-}
-
-static ox_step replay_apply(struct ox_seq *s)
-{
-    struct replay *r = replay_of(s);
-    enum ox_err err = s->err;
-    for (size_t i = 0; !err && !r->torn && i < r->read.count; i++)
-        err = replay_entry(r, &r->read.entries[i]);
-    r->next = r->read.next;
-    ox_ml_read_fini(&r->read);
-    return err ? OX_FINISH(s, err) : OX_GOTO(s, replay_read);
-}
-
 static ox_step replay_read(struct ox_seq *s)
 {
     struct replay *r = replay_of(s);
-    if (r->torn || ox_ml_count(r->ml, (struct ox_pos){r->next.ledger, r->next.entry - 1}, r->ml->last) == 0)
-        return OX_GOTO(s, replay_end);
-    r->read = (struct ox_ml_read){.from = r->next, .entries_max = READ_ENTRIES_MAX, .bytes_max = READ_BYTES_MAX};
-    ox_seq_bind(s, &r->read.op, "state.read");
-    ox_mledger_read(r->ml, &r->read);
-    return OX_WAIT(s, replay_apply);
+    if (ox_ml_scan_advance(&r->scan))
+        return OX_WAIT(s, replay_read);
+    if (r->scan.err)
+        return OX_FINISH(s, r->scan.err);
+    if (r->scan.is_outdated)
+        return OX_GOTO(s, replay_again);
+    if (!(r->torn || r->needs_snapshot) || replay_has_gap(r))
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &r->scan.read.op, "state.skip");
+    ox_mledger_skip_missing(r->ml, &r->scan.read.op, r->log->snapshot.first.ledger);
+    return OX_THEN(s, replay_again);
 }
 
 static ox_step replay_locate(struct ox_seq *s)
@@ -128,7 +107,6 @@ static ox_step replay_locate(struct ox_seq *s)
     const char *property = ox_kv_find(&r->ml->properties, OX_PROPERTY_STATE_LOG);
     if (!ox_snapshot_position_parse(property ? property : STATE_NO_SNAPSHOT, &log->snapshot.first))
         return OX_FINISH(s, OX_E_CORRUPT);
-    r->gaps_added = r->ml->gaps_added;
     r->needs_snapshot = log->snapshot.first.ledger >= 0;
     // If the snapshot was given up, the ledgers that were kept for a rollback have an earlier state.
     // Of adjacent lost ledgers only the newest has a gap.
@@ -137,9 +115,11 @@ static ox_step replay_locate(struct ox_seq *s)
     r->incomplete = r->needs_snapshot && (unlisted ? ox_gaps_from : ox_gaps_find)(&r->ml->lost, at);
     if (r->incomplete && ox_pos_cmp(ox_ml_first(r->ml), log->snapshot.first) < 0)
         log->snapshot.first = ox_ml_first(r->ml);
-    r->next = r->needs_snapshot ? log->snapshot.first : ox_ml_first(r->ml);
+    r->scan = (struct ox_ml_scan){.ml = r->ml, .upto = OX_POS_LATEST, .gap = OX_NEW_GAP_OUTDATES, .apply = replay_entry};
+    ox_seq_bind(s, &r->scan.read.op, "state.read");
+    r->scan.next = r->needs_snapshot ? log->snapshot.first : ox_ml_first(r->ml);
     r->previous = (struct ox_pos){log->snapshot.first.ledger, log->snapshot.first.entry - 1};
-    log->snapshot.last_ledger = r->next.ledger;
+    log->snapshot.last_ledger = r->scan.next.ledger;
     if (property)
         return OX_GOTO(s, replay_read);
     ox_seq_bind(s, &log->snapshot.publish.op, "state.mark");

@@ -146,7 +146,7 @@ void ml_txns_trimmed(struct ox_mledger *ml)
 void ml_txns_read(struct ox_ml_read *r)
 {
     struct ml_txns *x = ml_txns_get(r->ml);
-    for (size_t i = 0; r != &x->read && i < r->count; i++)
+    for (size_t i = 0; r != &x->scan.read && i < r->count; i++)
         ml_txn_state_mask(&x->state, &r->entries[i].data, r->entries[i].pos);
     if (x->must_forget)
         ml_txns_trimmed(r->ml);

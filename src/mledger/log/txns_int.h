@@ -5,6 +5,7 @@
 #include "mledger/format/txn_state.h"
 #include "mledger/log/mledger_int.h"
 #include "mledger/replay.h"
+#include "mledger/scan.h"
 #include "mledger/txns.h"
 
 struct ml_txns {
@@ -20,7 +21,7 @@ struct ml_txns {
     uint64_t replay_bytes; // what a replay from there would cost
     struct ox_ml_replay replay;
     struct ox_seq seq; // recovers the state, and later marks the log
-    struct ox_ml_read read;
+    struct ox_ml_scan scan;
     struct ml_edit edit;
     struct ox_list marking; // operations, by op.link
 };

@@ -2,8 +2,6 @@
 #include "mledger/log/txns_int.h"
 #include "mledger/pulsar.h"
 
-#define READ_BYTES (1U << 20)
-
 static struct ml_txns *txns_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct ml_txns, seq);
@@ -37,9 +35,21 @@ void ml_txns_open(struct ox_mledger *ml, const struct ox_ml_admit *admit, int64_
     ox_mledger_hold_trim(ml);
 }
 
-// A checkpoint beyond the log's end must be replaced before an append can take one of its positions.
-static ox_step recovery_end(struct ml_txns *x)
+static enum ox_err recovery_apply(struct ox_ml_scan *scan, const struct ox_entry *entry)
 {
+    ml_txn_state_apply(&ml_txns_get(scan->ml)->state, entry->data, entry->pos);
+    return OX_OK;
+}
+
+// A checkpoint beyond the log's end must be replaced before an append can take one of its positions.
+static ox_step recovery_read(struct ox_seq *s)
+{
+    struct ml_txns *x = txns_of(s);
+    if (ox_ml_scan_advance(&x->scan))
+        return OX_WAIT(s, recovery_read);
+    if (x->scan.err)
+        return OX_FINISH(s, x->scan.err);
+    x->state.through = x->ml->total_entries ? x->ml->last : OX_POS_EARLIEST;
     x->is_recovered = true;
     ml_txns_trimmed(x->ml);
     ml_trim_soon(x->ml); // those who load after this may hold the trim first
@@ -48,25 +58,6 @@ static ox_step recovery_end(struct ml_txns *x)
     ox_seq_bind(&x->seq, &x->edit.op, "mledger.txns.checkpoint");
     ox_ml_txns_checkpoint(x->ml, waits ? &x->edit.op : NULL);
     return waits ? OX_WAIT(&x->seq, ox_seq_end) : OX_FINISH(&x->seq, OX_OK);
-}
-
-static ox_step recovery_read(struct ox_seq *s)
-{
-    struct ml_txns *x = txns_of(s);
-    for (size_t i = 0; i < x->read.count; i++)
-        ml_txn_state_apply(&x->state, x->read.entries[i].data, x->read.entries[i].pos);
-    ox_ml_read_fini(&x->read);
-    if (ox_pos_cmp(x->read.next, x->ml->last) > 0 || s->err == OX_E_NO_ENTRY) {
-        x->state.through = x->ml->total_entries ? x->ml->last : OX_POS_EARLIEST;
-        return recovery_end(x);
-    }
-    if (s->err || x->ml->factory->sweep_stop) // a long log must not hold up the broker's stop
-        return OX_FINISH(s, s->err ? s->err : OX_E_SHUTDOWN);
-    x->read = (struct ox_ml_read){
-        .from = x->read.next, .entries_max = ML_READ_ENTRIES_MAX, .bytes_max = READ_BYTES, .cached = true};
-    ox_seq_bind(s, &x->read.op, "mledger.txns.read");
-    ox_mledger_read(x->ml, &x->read);
-    return OX_WAIT(s, recovery_read);
 }
 
 // If a transaction's messages have been trimmed since the checkpoint, its marker may be gone too. Likewise after a
@@ -81,8 +72,11 @@ void ox_ml_txns_recover(struct ox_mledger *ml, struct ox_op *op)
         bool remains = ox_pos_cmp(txn->first, txn->last) <= 0 && ox_pos_cmp(txn->first, ml->last) <= 0;
         ml_txn_state_note(&x->state, txn->id, remains ? OX_TXN_MESSAGE : OX_TXN_MARKER_COMMIT, txn->last);
     }
-    x->read.next = (struct ox_pos){x->state.through.ledger, x->state.through.entry + 1};
+    x->scan = (struct ox_ml_scan){
+        .ml = ml, .upto = OX_POS_LATEST, .cached = true, .stop = OX_STOP_ABORTS, .apply = recovery_apply};
+    x->scan.next = (struct ox_pos){x->state.through.ledger, x->state.through.entry + 1};
     ox_seq_start_op(&x->seq, ml->factory->loop, op, "mledger.txns.recover", recovery_read, NULL);
+    ox_seq_bind(&x->seq, &x->scan.read.op, "mledger.txns.read");
 }
 
 // ---- the mark
