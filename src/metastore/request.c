@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "metastore/doubt.h"
 
 static struct ox_meta_request *request_new(struct ox_op *op, enum ox_meta_request_kind kind,
                                            void (*deliver)(struct ox_meta_request *r))
@@ -122,6 +123,42 @@ void ox_meta_request_multi(struct ox_meta *meta, struct ox_meta_multi *op)
             edits[i].import = *step->import;
     }
     request_submit(meta, r);
+}
+
+void ox_meta_request_command(struct ox_meta *meta, struct ox_op *op, const char *word,
+                             void (*deliver)(struct ox_meta_request *r))
+{
+    if (meta->stale) {
+        ox_op_complete(op, OX_E_DISCONNECTED);
+        return;
+    }
+    struct ox_meta_request *r = request_new(op, OX_META_REQ_GET, deliver);
+    r->path = ox_strdup(word);
+    ox_op_begin(op);
+    request_submit(meta, r);
+}
+
+static void recover_deliver(struct ox_meta_request *r)
+{
+    struct ox_meta_recovery *recovery = CONTAINER_OF(r->op, struct ox_meta_recovery, op);
+    recovery->doubt = r->err == OX_OK ? (enum ox_doubt)r->stat.version : OX_DOUBT_LOST;
+    recovery->upgraded = r->stat.created_ms != 0;
+}
+
+void ox_meta_recover(struct ox_meta *meta, struct ox_meta_recovery *recovery)
+{
+    static const char *const words[] = {
+        [OX_RECOVER_INSPECT] = "inspect", [OX_RECOVER_TRUST] = "trust", [OX_RECOVER_EXCLUDE] = "exclude"};
+    const struct ox_meta_store *store = CONTAINER_OF(meta, struct ox_meta_store, base);
+    OX_ASSERT(recovery->action < OX_COUNT(words));
+    recovery->doubt = meta->stale ? OX_DOUBT_LOST : OX_DOUBT_NONE;
+    recovery->upgraded = true;
+    if (store->keeps_doubt || meta->stale)
+        ox_meta_request_command(meta, &recovery->op, words[recovery->action], recover_deliver);
+    else if (store->behind)
+        ox_meta_recover(store->behind, recovery);
+    else
+        ox_op_complete(&recovery->op, OX_OK);
 }
 
 void ox_meta_request_close(struct ox_meta *meta, struct ox_op *op)

@@ -64,6 +64,7 @@ struct ox_meta_store {
     struct ox_meta base;
     void (*submit)(struct ox_meta_store *store, struct ox_meta_request *give_r);
     struct ox_meta *behind; // the store to which it passes its requests, or NULL
+    bool keeps_doubt;       // it takes the commands of doubt.h, and answers in stat.version and stat.created_ms
 };
 
 // The calls of struct ox_meta_body as requests (metastore rule 1).
@@ -81,6 +82,9 @@ void ox_meta_request_children(struct ox_meta *meta, struct ox_meta_children *op,
 void ox_meta_request_multi(struct ox_meta *meta, struct ox_meta_multi *op);
 // As above: the last request of a store.
 void ox_meta_request_close(struct ox_meta *meta, struct ox_op *op);
+// Begins `op` as a command to the server. That is a get whose path is a word, without a slash. `deliver` may be NULL.
+void ox_meta_request_command(struct ox_meta *meta, struct ox_op *op, const char *word,
+                             void (*deliver)(struct ox_meta_request *r));
 // For stores that see all changes themselves: nothing to do for one more watch.
 void ox_meta_request_watch(struct ox_meta *meta, struct ox_meta_watch *w);
 

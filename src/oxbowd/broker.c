@@ -483,9 +483,6 @@ static ox_step start_compare(struct ox_seq *s)
         b->restore->went_back = b->home.went_back;
         b->restore->clusters = home_clusters(&b->home);
         b->restore->outdated = b->guard.outdated;
-        b->restore->postgres = metadata_url_kind(b->metadata_url) == METADATA_POSTGRES && !b->stores && !b->take_meta
-                                   ? b->metadata.store
-                                   : NULL;
         b->restore->changes = &b->changes;
         b->opener.used_only = true;
         restore_run(b->storage, &b->mledgers, &b->op, b->restore, &b->trouble);

@@ -81,7 +81,7 @@ static bool recovery_may_retry(struct recovery *r, enum ox_err err)
     uint64_t now_ns = ox_now_ns(r->broker->loop);
     if (!r->patience_end_ns)
         r->patience_end_ns = now_ns + RECOVERY_PATIENCE_NS;
-    if (!r->triage.has_served || err == OX_E_CONFLICT)
+    if (!r->triage.facts.has_served || err == OX_E_CONFLICT)
         return err == OX_E_BUSY && now_ns < r->patience_end_ns;
     if (now_ns >= r->patience_end_ns)
         recovery_call_operator(r,
@@ -126,9 +126,9 @@ static ox_step recovery_attempt(struct ox_seq *s)
     ox_str_fini(&r->plan);
     ox_str_fini(&r->attempt.trouble);
     ox_config_copy(&r->config, b->config);
-    r->triage = (struct triage){.has_served = r->was_serving || b->rejoin.active,
-                                .has_connected = b->meta != NULL,
-                                .was_stale = r->was_stale,
+    r->triage = (struct triage){.facts = {.has_served = r->was_serving || b->rejoin.active,
+                                          .has_connected = b->meta != NULL,
+                                          .was_stale = r->was_stale},
                                 .known_restore_ms = b->home.restored_ms,
                                 .trouble = &r->attempt.trouble};
     r->request = (struct restore_request){.automatic = &r->triage, .say = recovery_say, .ctx = r};

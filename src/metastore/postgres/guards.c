@@ -157,6 +157,11 @@ void ox_meta_pg_configure_rows(struct ox_meta *meta, bool wanted, bool trusts_fa
     pg_wake(pg);
 }
 
+void ox_meta_pg_install_rows(struct ox_meta *meta, struct ox_op *op)
+{
+    ox_meta_request_command(meta, op, PG_INSTALL, NULL);
+}
+
 bool ox_meta_pg_has_rows(struct ox_meta *meta)
 {
     OX_ASSERT(meta->body->rows == pg_rows_submit);

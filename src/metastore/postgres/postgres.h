@@ -22,7 +22,7 @@
 #define METASTORE_POSTGRES_POSTGRES_H
 
 #include "base/str.h"
-#include "metastore/metastore.h"
+#include "metastore/doubt.h"
 
 struct ox_meta_pg_config {
     const char *url;
@@ -34,7 +34,7 @@ struct ox_meta_pg_config {
     // expired. Once this store has written the node /oxbow/restored, other opens accept the server again.
     bool restoring;
     // Overrides `restoring`. The open accepts any doubt, waits for no other session, and never creates tables. Only
-    // ox_meta_pg_recover and a write of /oxbow/restored set or clear a doubt. The open fails with CONFLICT if the
+    // ox_meta_recover and a write of /oxbow/restored set or clear a doubt. The open fails with CONFLICT if the
     // tables are missing, or if this role may not replace the routines of release 0.3.0.
     bool recovering;
     // NULL, or called at each reconnection. It returns true if the caller would notice by other means that another
@@ -64,33 +64,8 @@ char *ox_meta_pg_url_dup_address(const char *url);
 // Errors that may pass: CONNECTION_REFUSED (also if every server is read-only), TIMEOUT (after 10 s, unless `patient`),
 // INVALID (URL, unknown host). Errors that need the operator: ACCESS (login, certificate, missing database or
 // privilege), UNSUPPORTED (transaction pooler, unsafe server setting, newer tables, no libpq), CONFLICT (see enum
-// ox_pg_doubt). Also CANCELED.
+// ox_doubt). Also CANCELED.
 void ox_meta_pg_open(struct ox_loop *loop, struct ox_op *op, const struct ox_meta_pg_config *config, struct ox_meta **ret);
-
-// Why the tables may lack commits. If several apply, the last one is reported.
-enum ox_pg_doubt {
-    OX_PG_TRUSTED,
-    OX_PG_PROMOTED, // the server was promoted, and neither synchronous replication nor the sessions vouch for it
-    OX_PG_LOST,     // a broker has flagged the tables
-    OX_PG_DUMP,     // the tables were loaded from a dump
-};
-
-enum ox_pg_action {
-    OX_PG_INSPECT, // changes nothing
-    OX_PG_TRUST,   // clears PROMOTED only; a store that misses a commit from before the promotion then goes STALE alone
-    OX_PG_EXCLUDE, // flags the tables, and ends every session that is neither recovering nor restoring
-};
-
-struct ox_pg_recovery {
-    struct ox_op op;
-    enum ox_pg_action action;
-    enum ox_pg_doubt doubt; // result: after the action
-    bool upgraded;          // result: no session of release 0.3.0 exists, or has existed since the doubt arose
-};
-
-// Takes the action in call order, whatever `upgraded` is. `meta` must come from ox_meta_pg_open. After a lost
-// connection the action is repeated. Errors: those of a get, and UNSUPPORTED (the routines of release 0.3.0).
-void ox_meta_pg_recover(struct ox_meta *meta, struct ox_pg_recovery *recovery);
 
 // The following calls are about rows (metastore/rows.h). `meta` must come from ox_meta_pg_open.
 

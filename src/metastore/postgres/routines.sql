@@ -591,7 +591,7 @@ BEGIN
                 events := events || ARRAY(
                     SELECT oxbow_end_session(id, -1) FROM oxbow_sessions WHERE id > 0 AND connection >> 48 < 2);
             END IF;
-            SELECT CASE -- enum ox_pg_doubt
+            SELECT CASE -- enum ox_doubt
                 WHEN table_id <> tableoid THEN 3
                 WHEN has_lost THEN 2
                 WHEN oxbow_timeline() > timeline AND NOT synchronous THEN 1

@@ -66,7 +66,7 @@ static void shell_write(struct shell *s, const char *verb, const char *path, con
 
 static void shell_recovered(struct ox_op *op)
 {
-    struct ox_pg_recovery *recovery = CONTAINER_OF(op, struct ox_pg_recovery, op);
+    struct ox_meta_recovery *recovery = CONTAINER_OF(op, struct ox_meta_recovery, op);
     printf("%s %s%s\n", ox_err_name(op->err), (const char *[]){"TRUSTED", "PROMOTED", "LOST", "DUMP"}[recovery->doubt],
            recovery->upgraded ? "" : " mixed");
     ox_free(recovery);
@@ -75,10 +75,10 @@ static void shell_recovered(struct ox_op *op)
 // The actions are inspect, trust and exclude.
 static void shell_recover(struct shell *s, const char *action)
 {
-    struct ox_pg_recovery *recovery = ox_malloc(sizeof *recovery);
-    recovery->action = *action == 't' ? OX_PG_TRUST : *action == 'e' ? OX_PG_EXCLUDE : OX_PG_INSPECT;
+    struct ox_meta_recovery *recovery = ox_malloc(sizeof *recovery);
+    recovery->action = *action == 't' ? OX_RECOVER_TRUST : *action == 'e' ? OX_RECOVER_EXCLUDE : OX_RECOVER_INSPECT;
     ox_op_init(&recovery->op, s->meta->loop, shell_recovered, "shell.recover");
-    ox_meta_pg_recover(s->meta, recovery);
+    ox_meta_recover(s->meta, recovery);
 }
 
 static void shell_rows_done(struct ox_op *op)

@@ -306,6 +306,7 @@ static struct pg_store *store_new(struct ox_loop *loop, const struct ox_meta_pg_
 {
     struct pg_store *pg = ox_malloc(sizeof *pg);
     ox_meta_init(&pg->store.base, &store_body, loop);
+    pg->store.keeps_doubt = true;
     pg->store.submit = store_submit;
     pg->config = *config;
     pg->config.url = NULL;

@@ -30,7 +30,7 @@ struct run {
     struct ox_meta_get get;
     struct ox_meta_put put;
     struct ox_storage_call call;
-    struct ox_pg_recovery server;
+    struct ox_meta_recovery server;
 };
 
 static ox_step run_register(struct ox_seq *s);
@@ -48,19 +48,19 @@ static struct ox_op *run_step(struct run *u, const char *name)
     return &u->step;
 }
 
-static void run_call_server(struct run *u, enum ox_pg_action action)
+static void run_call_server(struct run *u, enum ox_recover_action action)
 {
-    u->server = (struct ox_pg_recovery){.action = action};
+    u->server = (struct ox_meta_recovery){.action = action};
     ox_seq_bind(&u->seq, &u->server.op, "restore.server");
-    ox_meta_pg_recover(u->request->postgres, &u->server);
+    ox_meta_recover(u->factory->meta, &u->server);
 }
 
 // Until a restore has ended, no broker starts on flagged tables, and each restore lists the loss again.
 static ox_step run_flag_tables(struct run *u, ox_step_fn then)
 {
-    if (!u->request->postgres || u->server.op.err == OX_E_UNSUPPORTED)
+    if (u->server.op.err == OX_E_UNSUPPORTED)
         return OX_GOTO(&u->seq, then);
-    run_call_server(u, OX_PG_EXCLUDE);
+    run_call_server(u, OX_RECOVER_EXCLUDE);
     return OX_THEN(&u->seq, then);
 }
 
@@ -382,7 +382,7 @@ static ox_step run_gather(struct ox_seq *s)
 static ox_step run_inspected(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    u->may_lack_commits |= u->server.doubt != OX_PG_TRUSTED;
+    u->may_lack_commits |= u->server.doubt != OX_DOUBT_NONE;
     return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, run_gather) : OX_FINISH(s, s->err);
 }
 
@@ -392,9 +392,7 @@ static ox_step run_inspect(struct ox_seq *s)
     struct run *u = run_of(s);
     const struct restore_request *q = u->request;
     u->may_lack_commits = q->went_back || generation_verdicts_have(&q->mismatched, GENERATION_AHEAD);
-    if (!q->postgres)
-        return OX_GOTO(s, run_gather);
-    run_call_server(u, OX_PG_INSPECT);
+    run_call_server(u, OX_RECOVER_INSPECT);
     return OX_WAIT(s, run_inspected);
 }
 

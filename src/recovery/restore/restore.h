@@ -17,12 +17,11 @@ struct restore_request {
     void (*say)(void *ctx, const char *line); // in: gets the report, line by line; NULL: nobody does
     void *ctx;                                // in
     struct generation_verdicts mismatched;    // in: the clusters that do not match; the caller frees it
-    const char *clusters;     // in, or NULL: the names registered before the restore, separated by spaces
-    struct ox_kv buckets;     // in: the names and URIs of buckets that the backup lacks; the caller frees it
-    bool went_back;           // in: the data directory has seen newer metadata
-    bool outdated;            // in: a storage is ahead of the metadata, or was taken over
-    struct changes *changes;  // in
-    struct ox_meta *postgres; // in: the store from ox_meta_pg_open, or NULL
+    const char *clusters;    // in, or NULL: the names registered before the restore, separated by spaces
+    struct ox_kv buckets;    // in: the names and URIs of buckets that the backup lacks; the caller frees it
+    bool went_back;          // in: the data directory has seen newer metadata
+    bool outdated;           // in: a storage is ahead of the metadata, or was taken over
+    struct changes *changes; // in
     // In, or NULL: no operator has asked for it. It runs only if this triage, whose first half is done, finds that
     // necessary, and only if no record and no administrative change is lost. It then holds no topic.
     struct triage *automatic;

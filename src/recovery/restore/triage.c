@@ -1,15 +1,28 @@
-// triage.c - the conditions of an automatic restore, in the order in which they are checked.
+// triage.c - reads the facts for triage_judge, and carries out its verdict.
 #include "recovery/restore/triage.h"
 
 #define TRIAGE_REFUSED_PATH "/oxbow/refused"
-#define TRIAGE_OLD_RELEASE "a broker of release 0.3.0, which leaves no evidence in the bucket, may have been running"
 
+static ox_step triage_read_refusal(struct ox_seq *s);
+static ox_step triage_judge_server(struct ox_seq *s);
 static ox_step triage_next_bucket(struct ox_seq *s);
-static ox_step triage_decide(struct ox_seq *s);
+static ox_step triage_judge_bucket(struct ox_seq *s);
+static ox_step triage_judge_changes(struct ox_seq *s);
+static ox_step triage_act(struct ox_seq *s);
+static ox_step triage_acted(struct ox_seq *s);
 
 static struct triage *triage_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct triage, seq);
+}
+
+static enum triage_verdict triage_reach(struct triage *t, enum triage_stage stage)
+{
+    t->facts.stage = stage;
+    t->facts.doubt = t->server.doubt;
+    t->facts.old_session = !t->server.upgraded;
+    t->verdict = triage_judge(&t->facts);
+    return t->verdict;
 }
 
 static ox_step triage_fail(struct triage *t, enum ox_err err, const char *format, ...)
@@ -23,17 +36,50 @@ static ox_step triage_fail(struct triage *t, enum ox_err err, const char *format
     return OX_FINISH(&t->seq, err);
 }
 
-static void triage_call_server(struct triage *t, enum ox_pg_action action)
+static ox_step triage_finish(struct triage *t)
 {
-    t->server = (struct ox_pg_recovery){.action = action};
+    switch (t->verdict) {
+    case TRIAGE_AWAIT_STORAGE: return triage_fail(t, OX_E_PLACE_CLOSED, "%s", t->closed);
+    case TRIAGE_AWAIT_BROKER:
+        return triage_fail(t, OX_E_BUSY,
+                           "a setting or a right may have been changed while the bucket was down, which only these "
+                           "brokers can know: %s; start them with their data directories",
+                           t->request->changes->missing.data);
+    case TRIAGE_DUMP: return triage_fail(t, OX_E_CONFLICT, "the database was loaded from a dump");
+    case TRIAGE_OLD_RELEASE:
+        return triage_fail(t, OX_E_CONFLICT,
+                           "a broker of release 0.3.0, which leaves no evidence in the bucket, may have been running");
+    case TRIAGE_UNRECORDED: return triage_fail(t, OX_E_CONFLICT, "not every registered storage is a bucket");
+    case TRIAGE_FOREIGN:
+        return triage_fail(t, OX_E_CONFLICT,
+                           "this database is a copy: storage %s belongs to %s at %s. For a second cluster, see "
+                           "docs/staging.md. Only if the copy replaces the original, run oxbowd --restore-metadata, "
+                           "which takes the storage over",
+                           ox_router_name(t->router, t->place),
+                           t->users.same_address ? "the cluster that an earlier start found alive" : "the database",
+                           t->users.address);
+    case TRIAGE_OLD_BUCKET:
+        return triage_fail(t, OX_E_CONFLICT, "storage %s comes from a backup", ox_router_name(t->router, t->place));
+    case TRIAGE_UNDECIDED:
+    case TRIAGE_SETTLED:
+    case TRIAGE_COMPLETE:
+    case TRIAGE_RESTORE: break;
+    }
+    return OX_FINISH(&t->seq, OX_OK);
+}
+
+static void triage_call_server(struct triage *t, enum ox_recover_action action)
+{
+    t->server = (struct ox_meta_recovery){.action = action};
     ox_seq_bind(&t->seq, &t->server.op, "triage.server");
-    ox_meta_pg_recover(t->store, &t->server);
+    ox_meta_recover(t->store, &t->server);
 }
 
 static void triage_done(struct ox_seq *s)
 {
     struct triage *t = triage_of(s);
     ox_place_users_fini(&t->users);
+    ox_free_ptr(&t->closed);
     if (s->err != OX_OK && t->trouble->len == 0)
         ox_str_addf(t->trouble, "the metadata cannot be compared with the storage: %s", ox_err_text(s->err));
 }
@@ -78,31 +124,27 @@ void triage_refuse(struct triage *t, struct ox_op *op, enum triage_refusal refus
 
 // ---- the server
 
-static bool triage_finds_new_restore(const struct triage *t)
-{
-    return t->home->restored_ms != t->known_restore_ms;
-}
-
-static ox_step triage_inspected(struct ox_seq *s)
-{
-    struct triage *t = triage_of(s);
-    if (t->server.doubt == OX_PG_DUMP)
-        return triage_fail(t, OX_E_CONFLICT, "the database was loaded from a dump");
-    if (t->server.doubt == OX_PG_TRUSTED && (!t->has_connected || triage_finds_new_restore(t)))
-        t->verdict = TRIAGE_SETTLED;
-    else if (!t->server.upgraded)
-        return triage_fail(t, OX_E_CONFLICT, TRIAGE_OLD_RELEASE);
-    triage_update_refusal(t);
-    return OX_WAIT(s, ox_seq_end);
-}
-
 static ox_step triage_inspect(struct ox_seq *s)
 {
-    triage_call_server(triage_of(s), OX_PG_INSPECT);
-    return OX_THEN(s, triage_inspected);
+    triage_call_server(triage_of(s), OX_RECOVER_INSPECT);
+    return OX_THEN(s, triage_read_refusal);
 }
 
-// A wrong SETTLED is harmless, because the next start makes all checks again.
+static ox_step triage_read_refusal(struct ox_seq *s)
+{
+    triage_update_refusal(triage_of(s));
+    return OX_THEN(s, triage_judge_server);
+}
+
+static ox_step triage_judge_server(struct ox_seq *s)
+{
+    struct triage *t = triage_of(s);
+    t->facts.restored_since = t->home->restored_ms != t->known_restore_ms;
+    t->facts.refused_as_copy = t->refusal == TRIAGE_COPY;
+    triage_reach(t, TRIAGE_AT_SERVER);
+    return triage_finish(t);
+}
+
 void triage_server(struct triage *t, struct ox_op *op, struct ox_meta *store, const struct home *home)
 {
     t->store = store;
@@ -112,67 +154,14 @@ void triage_server(struct triage *t, struct ox_op *op, struct ox_meta *store, co
 
 // ---- the buckets
 
-// A broker that has seen a lost commit may have reconnected meanwhile.
-static ox_step triage_trusted(struct ox_seq *s)
+static ox_step triage_judge_registry(struct ox_seq *s)
 {
     struct triage *t = triage_of(s);
-    if (t->server.doubt != OX_PG_TRUSTED)
-        return OX_GOTO(s, triage_decide);
-    t->verdict = TRIAGE_COMPLETE;
-    return OX_FINISH(s, OX_OK);
-}
-
-static ox_step triage_trust(struct ox_seq *s)
-{
-    triage_call_server(triage_of(s), OX_PG_TRUST);
-    return OX_THEN(s, triage_trusted);
-}
-
-static ox_step triage_excluded(struct ox_seq *s)
-{
-    struct triage *t = triage_of(s);
-    t->verdict = TRIAGE_RESTORE;
-    return t->server.upgraded ? OX_FINISH(s, OX_OK) : triage_fail(t, OX_E_CONFLICT, TRIAGE_OLD_RELEASE);
-}
-
-// A lost change leads to a restore too, which shows its plan and refuses.
-static ox_step triage_decide(struct ox_seq *s)
-{
-    struct triage *t = triage_of(s);
-    const struct restore_request *q = t->request;
-    if (q->changes->lost.len == 0 && q->changes->missing.len > 0)
-        return triage_fail(t, OX_E_BUSY,
-                           "a setting or a right may have been changed while the bucket was down, which only these "
-                           "brokers can know: %s; start them with their data directories",
-                           q->changes->missing.data);
-    bool has_seen_loss = t->was_stale && !triage_finds_new_restore(t);
-    if (has_seen_loss || t->server.doubt > OX_PG_PROMOTED || q->went_back || q->outdated || q->changes->lost.len > 0) {
-        triage_call_server(t, OX_PG_EXCLUDE);
-        return OX_THEN(s, triage_excluded);
-    }
-    ox_seq_bind(s, &t->step, "triage.settle");
-    changes_settle(q->changes, &t->step);
-    return OX_THEN(s, triage_trust);
-}
-
-static ox_step triage_users_read(struct ox_seq *s)
-{
-    struct triage *t = triage_of(s);
-    const char *name = ox_router_name(t->router, t->place++);
-    if (t->users.incomplete || !t->users.address)
-        return triage_fail(t, OX_E_CONFLICT, TRIAGE_OLD_RELEASE);
-    if (!t->users.same_address || (t->refusal == TRIAGE_COPY && !t->has_served)) {
-        t->verdict = TRIAGE_FOREIGN;
-        return triage_fail(t, OX_E_CONFLICT,
-                           "this database is a copy: storage %s belongs to %s at %s. For a second cluster, see "
-                           "docs/staging.md. Only if the copy replaces the original, run oxbowd --restore-metadata, "
-                           "which takes the storage over",
-                           name, t->users.same_address ? "the cluster that an earlier start found alive" : "the database",
-                           t->users.address);
-    }
-    if (generation_verdicts_get(&t->request->mismatched, name) == GENERATION_BEHIND)
-        return triage_fail(t, OX_E_CONFLICT, "storage %s comes from a backup", name);
-    return OX_GOTO(s, triage_next_bucket);
+    t->closed = ox_router_closed_dup(t->router);
+    t->facts.storage_closed = t->closed != NULL;
+    t->facts.unrecorded = !changes_are_recorded(t->request->changes);
+    t->facts.metadata_behind = t->request->went_back || t->request->outdated;
+    return triage_reach(t, TRIAGE_AT_REGISTRY) == TRIAGE_UNDECIDED ? OX_GOTO(s, triage_next_bucket) : triage_finish(t);
 }
 
 static ox_step triage_next_bucket(struct ox_seq *s)
@@ -183,24 +172,54 @@ static ox_step triage_next_bucket(struct ox_seq *s)
     if (t->place == t->router->count) {
         ox_seq_bind(s, &t->step, "triage.changes");
         changes_review(t->request->changes, &t->step);
-        return OX_THEN(s, triage_decide);
+        return OX_THEN(s, triage_judge_changes);
     }
     ox_place_users_fini(&t->users);
     ox_seq_bind(s, &t->users.op, "triage.users");
     ox_place_users(ox_router_place(t->router, t->place), &t->users);
-    return OX_THEN(s, triage_users_read);
+    return OX_THEN(s, triage_judge_bucket);
 }
 
-static ox_step triage_storages(struct ox_seq *s)
+static ox_step triage_judge_bucket(struct ox_seq *s)
 {
     struct triage *t = triage_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *closed = ox_router_closed_dup(t->router);
-    if (closed)
-        return triage_fail(t, OX_E_PLACE_CLOSED, "%s", closed);
-    if (!changes_are_recorded(t->request->changes))
-        return triage_fail(t, OX_E_CONFLICT, "not every registered storage is a bucket");
+    const char *name = ox_router_name(t->router, t->place);
+    t->facts.old_writer = t->users.incomplete || !t->users.address;
+    t->facts.other_address = !t->users.same_address;
+    t->facts.bucket_behind = generation_verdicts_get(&t->request->mismatched, name) == GENERATION_BEHIND;
+    if (triage_reach(t, TRIAGE_AT_BUCKETS) != TRIAGE_UNDECIDED)
+        return triage_finish(t);
+    t->place++;
     return OX_GOTO(s, triage_next_bucket);
+}
+
+static ox_step triage_judge_changes(struct ox_seq *s)
+{
+    struct triage *t = triage_of(s);
+    t->facts.change_lost = t->request->changes->lost.len > 0;
+    t->facts.broker_missing = t->request->changes->missing.len > 0;
+    if (triage_reach(t, TRIAGE_AT_CHANGES) != TRIAGE_COMPLETE)
+        return OX_GOTO(s, triage_act);
+    ox_seq_bind(s, &t->step, "triage.settle");
+    changes_settle(t->request->changes, &t->step);
+    return OX_THEN(s, triage_act);
+}
+
+static ox_step triage_act(struct ox_seq *s)
+{
+    struct triage *t = triage_of(s);
+    if (t->verdict != TRIAGE_COMPLETE && t->verdict != TRIAGE_RESTORE)
+        return triage_finish(t);
+    triage_call_server(t, t->verdict == TRIAGE_COMPLETE ? OX_RECOVER_TRUST : OX_RECOVER_EXCLUDE);
+    return OX_THEN(s, triage_acted);
+}
+
+// The server's answer is a newer fact. For example, a broker that has seen a lost commit may have reconnected meanwhile.
+static ox_step triage_acted(struct ox_seq *s)
+{
+    struct triage *t = triage_of(s);
+    enum triage_verdict done = t->verdict;
+    return triage_reach(t, TRIAGE_AT_CHANGES) == done ? triage_finish(t) : OX_GOTO(s, triage_act);
 }
 
 void triage_buckets(struct triage *t, struct ox_op *op, struct ox_router *router, const struct restore_request *request)
@@ -208,5 +227,5 @@ void triage_buckets(struct triage *t, struct ox_op *op, struct ox_router *router
     OX_ASSERT(t->store && t->verdict == TRIAGE_UNDECIDED);
     t->router = router;
     t->request = request;
-    ox_seq_start_op(&t->seq, t->store->loop, op, "oxbowd.triage.buckets", triage_storages, triage_done);
+    ox_seq_start_op(&t->seq, t->store->loop, op, "oxbowd.triage.buckets", triage_judge_registry, triage_done);
 }

@@ -5,17 +5,9 @@
 #ifndef OX_RECOVERY_RESTORE_TRIAGE_H
 #define OX_RECOVERY_RESTORE_TRIAGE_H
 
-#include "metastore/postgres/postgres.h"
 #include "recovery/restore/restore.h"
+#include "recovery/restore/verdict.h"
 #include "recovery/safety/home.h"
-
-enum triage_verdict {
-    TRIAGE_UNDECIDED,
-    TRIAGE_SETTLED,  // another process has removed the doubt
-    TRIAGE_COMPLETE, // the buckets show that nothing is lost, and the server is now trusted
-    TRIAGE_FOREIGN,  // with an error: the buckets belong to another database
-    TRIAGE_RESTORE,  // all brokers are locked out until a restore has ended
-};
 
 // Why an earlier attempt on this metadata has refused. The node /oxbow/refused holds "NUMBER GENERATION", and counts
 // only while the metadata has that generation (home.h). A restore or a serving broker therefore ends it.
@@ -27,9 +19,7 @@ enum triage_refusal {
 
 // Zero it and set the inputs, which describe the broker that is in doubt.
 struct triage {
-    bool has_served;             // in: so its metadata is no copy
-    bool has_connected;          // in: the doubt did not come from the server
-    bool was_stale;              // in: it has seen a loss that a new session may not see
+    struct triage_facts facts;   // in: those about the broker
     uint64_t known_restore_ms;   // in: the time of the last restore before it started, or 0
     struct ox_str *trouble;      // in
     enum triage_verdict verdict; // result
@@ -42,14 +32,15 @@ struct triage {
     const struct home *home;
     struct ox_meta_update node;
     enum ox_err err;
-    struct ox_pg_recovery server;
+    struct ox_meta_recovery server;
     struct ox_router *router;
     const struct restore_request *request;
+    char *closed; // why storages cannot be opened, or NULL
     uint32_t place;
     struct ox_place_users users;
 };
 
-// The first half, before any storage is opened; it writes nothing. `store` comes from ox_meta_pg_open with
+// The first half, before any storage is opened; it writes nothing. `store` was opened with
 // `recovering`, and `home` has checked it. The verdict is then SETTLED or UNDECIDED.
 void triage_server(struct triage *t, struct ox_op *op, struct ox_meta *store, const struct home *home);
 // The second half, once `request` has the storages' generations. The verdict is then COMPLETE or RESTORE.
