@@ -10,9 +10,8 @@
 #include "kafka/security/security.h"
 #include "move/ownership/balance/balance.h"
 #include "move/storage/storage.h"
-#include "oxbowd/cluster/membership.h"
+#include "oxbowd/backend.h"
 #include "oxbowd/config/config.h"
-#include "oxbowd/metadata.h"
 #include "oxbowd/network/network.h"
 #include "oxbowd/recovery.h"
 #include "oxbowd/rejoin.h"
@@ -20,17 +19,9 @@
 #include "oxbowd/settings/kafka.h"
 #include "oxbowd/settings/live.h"
 #include "oxbowd/settings/token_key.h"
-#include "oxbowd/storage/fast_writes.h"
-#include "oxbowd/storage/opener.h"
 #include "oxbowd/storage/storage_peers.h"
-#include "oxbowd/storage/tier_topics.h"
 #include "oxbowd/storage/waiting.h"
 #include "pulsar/pulsar.h"
-#include "recovery/changes/changes.h"
-#include "recovery/restore/lock.h"
-#include "recovery/restore/triage.h"
-#include "recovery/safety/guard.h"
-#include "recovery/safety/owner.h"
 
 #define OX_BROKER_ID_BYTES 300u
 #define OXBOWD_STALE_REMEDY                                                                           \
@@ -45,11 +36,12 @@ struct oxbowd {
     bool rest;            // public: REST is served
     bool is_service;      // public: of systemd, whose unit says where it may write
     struct ox_meta *take_meta; // public: an open metadata store to be taken over instead of the configured one (simulator), or NULL
-    bool shares_meta;              // public: other brokers use that store too
-    struct ox_meta_opener *stores; // public: opens all metadata stores (simulator); NULL: real ones
-    struct zookeeper_source zk;    // public: of bookie clusters; zeroed: real servers
-    struct bucket_source buckets;  // public
-    struct ox_table_source table;  // public: of the stores' ledger tables; zeroed: LMDB
+    bool shares_meta;               // public: other brokers use that store too
+    struct ox_meta_opener *stores;  // public: opens all metadata stores (simulator); NULL: real ones
+    struct metadata_source *server; // public: stands in for the shared metadata store (simulator), or NULL
+    struct zookeeper_source zk;     // public: of bookie clusters; zeroed: real servers
+    struct bucket_source buckets;   // public
+    struct ox_table_source table;   // public: of the stores' ledger tables; zeroed: LMDB
     uint64_t segment_bytes; // public: of the stores' files, instead of the configured size (simulator); 0: as configured
     struct ox_log *log;     // public
     struct ox_config *config; // public: live keys of it change while it runs
@@ -61,7 +53,6 @@ struct oxbowd {
     void (*lost)(struct oxbowd *b);  // public: its registration in ZooKeeper has ended; the call must not return
     void *owner;                     // public
     struct restore_request *restore; // public, borrowed: it restores the metadata and stops, instead of serving; or NULL
-    struct oxbowd *host; // public: for an automatic restore, the halted broker whose data directory it shares
 
     struct ox_str trouble; // read-only: what to tell the user when it did not work
     bool running;          // read-only: ready and not stopping
@@ -71,36 +62,21 @@ struct oxbowd {
     uint64_t started_ns;
     bool stop_wanted, starting;
     enum ox_err outcome;
-    char *data_path, *metadata_url, *store_uri, *web_url, *instance;
+    char *web_url;
     const char *service_url;
     struct network network;
     char broker_id[OX_BROKER_ID_BYTES]; // "host:port" of REST, as this broker is known to others
     struct ox_metrics metrics;
-    struct ox_meta *meta;
-    struct ox_mover *mover; // NULL if the metadata cannot move
-    struct oxbowd_metadata metadata;
-    struct membership membership; // its `meta` is NULL unless the metadata is in ZooKeeper
+    struct backend backend;
     struct rejoin rejoin;
-    struct recovery *recovery; // NULL unless one is running
-    struct restore_lock lock;
+    struct recovery *recovery;      // NULL unless one is running
     struct ox_ownership *ownership; // NULL on embedded metadata, until oxbowd_cluster_enrol
     struct ox_balancer *balancer;   // likewise
     struct ox_ownership_settings ownership_settings;
     struct ox_balance_settings balance_settings;
-    struct ox_bucket_user presence;
-    struct fast_writes fast_writes;
-    struct opener opener;
-    struct guard guard;
-    struct home home;
     struct ox_meta_listener listener; // its function is set once it listens
-    struct owner generations;         // its meta is set once it has started
-    struct changes changes;           // likewise
-    struct ox_router router;
-    struct ox_storage *storage;
     struct storage_peers storage_peers;
-    struct tier_topics tier_topics;
     struct ox_storage_call sharing; // while joining: whether the storage allows several brokers
-    struct ox_ml_factory mledgers;
     struct ox_shard shard;
     struct ox_replication *replication;
     struct ox_transactions *transactions;
@@ -112,7 +88,7 @@ struct oxbowd {
     const char *kafka_address; // NULL without a Kafka listener
     struct ox_admin *admin;
     struct ox_registry *registry;
-    bool router_made, storage_started, mledgers_made, shard_made, pulsar_made;
+    bool storage_started, shard_made, pulsar_made;
     size_t path_done; // of data_dir, while its folders are made
     char *folder;
     struct ox_seq seq;
@@ -123,12 +99,16 @@ struct oxbowd {
     struct live live;             // from oxbowd_start on: give it new settings
     struct dynamic dynamic;       // what was set over REST
     struct ox_meta_update update; // of the nodes that a new cluster gets
-    struct ox_timer deadline, abandon;
+    struct ox_timer deadline;
 };
 
 // Starts; `ended` follows if that fails. Logs "oxbowd.ready" with the ports and the time it took.
 void oxbowd_start(struct oxbowd *b);
 // Stops cleanly: clients are told, topics closed, stores closed; `ended` follows, at the latest after brokerShutdownTimeoutMs. May be called while starting.
 void oxbowd_stop(struct oxbowd *b);
+// For broker.c: begins a stop that keeps the HTTP port open. A restart would gain nothing, and could hide the cause.
+void oxbowd_halt(struct oxbowd *b);
+// For broker.c: goes on with a stop or a halt that has been waiting for the sweep.
+void oxbowd_stop_when_idle(struct oxbowd *b);
 
 #endif

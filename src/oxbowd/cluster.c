@@ -12,7 +12,7 @@
 
 static const char *cluster_storage(const struct oxbowd *b)
 {
-    const struct ox_place *place = ox_router_place(&b->router, b->router.active);
+    const struct ox_place *place = ox_router_place(&b->backend.router, b->backend.router.active);
     return place ? place->identity : "";
 }
 
@@ -25,12 +25,12 @@ static bool cluster_may_share(void *ctx, const struct ox_broker_view *other)
                     b->sharing.why.len > 0 ? ox_str_get(&b->sharing.why) : ox_err_text(b->sharing.op.err));
         return false;
     }
-    if (!b->storage || ox_storage_activated(b->storage) || strcmp(other->storage, cluster_storage(b)) == 0)
+    if (!b->backend.storage || ox_storage_activated(b->backend.storage) || strcmp(other->storage, cluster_storage(b)) == 0)
         return true;
     ox_str_addf(&b->trouble,
                 "the broker %s is live and does not keep its ledgers in %s; all brokers need the same "
                 "storageUrl, and it cannot be an embedded store",
-                other->info.id, b->store_uri);
+                other->info.id, b->backend.store_uri);
     return false;
 }
 
@@ -38,8 +38,8 @@ static bool cluster_may_share(void *ctx, const struct ox_broker_view *other)
 static bool cluster_may_be_guest(void *ctx)
 {
     struct oxbowd *b = ctx;
-    const struct ox_place *place = b->storage ? ox_router_place(&b->router, b->router.active) : NULL;
-    if (b->storage && ox_storage_activated(b->storage))
+    const struct ox_place *place = b->backend.storage ? ox_router_place(&b->backend.router, b->backend.router.active) : NULL;
+    if (b->backend.storage && ox_storage_activated(b->backend.storage))
         ox_str_adds(&b->trouble,
                     "this cluster has registered a second storage, so Oxbow cannot run beside Pulsar; stop Pulsar");
     else if (place && !place->caps.pulsar)
@@ -64,15 +64,15 @@ static void cluster_lost(void *ctx, const char *reason)
         return;
     ox_error(b->log, "oxbowd.registration.lost", "reason=" OX_LOG_Q " hint=" OX_LOG_Q, reason,
              "the broker stops serving until it has registered again");
-    if (b->membership.meta)
-        membership_lost(&b->membership);
+    if (b->backend.membership.meta)
+        membership_lost(&b->backend.membership);
     b->lost(b);
 }
 
 static struct ox_ownership *cluster_new(struct oxbowd *b, uint64_t session_ns, struct ox_str *trouble)
 {
     b->ownership_settings = settings_ownership(b->config);
-    return ox_ownership_new(&(struct ox_ownership_config){.meta = b->meta,
+    return ox_ownership_new(&(struct ox_ownership_config){.meta = b->backend.meta,
                                                           .log = b->log,
                                                           .handover = &ox_pulsar_handover,
                                                           .session_ns = session_ns,
@@ -103,7 +103,7 @@ void oxbowd_cluster_join(struct oxbowd *b, struct ox_op *op)
 void oxbowd_cluster_balance(struct oxbowd *b, struct ox_op *op)
 {
     settings_balance(b->config, &b->balance_settings);
-    bool simulated = b->take_meta || b->stores;
+    bool simulated = b->take_meta || b->stores || b->server;
     struct ox_balancer_config config = {&b->shard, b->balance_settings, simulated ? NULL : ox_posix_thread_cpu_ns};
     ox_balancer_open(&config, op, &b->balancer);
 }
@@ -174,7 +174,7 @@ static ox_step enrol_joined(struct ox_seq *s)
     }
     b->ownership = e->ownership;
     ox_pulsar_transfers_enable(&b->pulsar);
-    storage_peers_start(&b->storage_peers, b->storage, &b->shard);
+    storage_peers_start(&b->storage_peers, b->backend.storage, &b->shard);
     return OX_GOTO(s, enrol_open_balancer);
 }
 

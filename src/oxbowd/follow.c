@@ -11,8 +11,8 @@ static void follow_places(struct oxbowd *b)
     struct ox_store_config config;
     ox_store_config_init(&config, b->data_dir);
     settings_store(b->config, &config);
-    for (uint32_t i = 0; i < b->router.count; i++) {
-        struct ox_place *place = ox_router_place(&b->router, i);
+    for (uint32_t i = 0; i < b->backend.router.count; i++) {
+        struct ox_place *place = ox_router_place(&b->backend.router, i);
         if (place)
             ox_store_settings_changed(place, &config);
     }
@@ -22,16 +22,16 @@ static void follow_storage(struct oxbowd *b)
 {
     struct ox_storage_config config;
     settings_storage(b->config, &config);
-    ox_storage_settings_changed(b->storage, &config);
+    ox_storage_settings_changed(b->backend.storage, &config);
 }
 
 static void follow_mledgers(struct oxbowd *b)
 {
-    struct ox_ml_settings *s = &b->mledgers.settings, before = *s;
+    struct ox_ml_settings *s = &b->backend.mledgers.settings, before = *s;
     settings_mledger(b->config, s);
     s->stamps = before.stamps;
     s->unstamped_max = before.unstamped_max;
-    ox_cache_limit(&b->mledgers.cache, settings_cache_bytes(b->config));
+    ox_cache_limit(&b->backend.mledgers.cache, settings_cache_bytes(b->config));
 }
 
 static void follow_shard(struct oxbowd *b)
@@ -52,10 +52,10 @@ static void follow_pulsar(struct oxbowd *b)
     ox_pulsar_message_size_changed(&b->pulsar);
 }
 
-void follow_fast_writes(struct oxbowd *b)
+void follow_fast_writes(struct backend *be)
 {
-    b->fast_writes.shared.bytes_per_s = (uint64_t)b->config->fastWritesMaxMBPerSecond << 20;
-    b->fast_writes.trusts_failover = b->config->fastWritesTrustFailover;
+    be->fast_writes.shared.bytes_per_s = (uint64_t)be->config->fastWritesMaxMBPerSecond << 20;
+    be->fast_writes.trusts_failover = be->config->fastWritesTrustFailover;
 }
 
 void follow_settings(struct oxbowd *b, const struct ox_config *before)
@@ -64,16 +64,16 @@ void follow_settings(struct oxbowd *b, const struct ox_config *before)
         b->log->level = (enum ox_log_level)b->config->logLevel;
     b->ownership_settings = settings_ownership(b->config);
     settings_balance(b->config, &b->balance_settings);
-    follow_fast_writes(b);
+    follow_fast_writes(&b->backend);
     if (b->balancer)
         ox_balancer_configure(b->balancer, &b->balance_settings);
     if (b->shard.auth)
         ox_auth_set_roles(b->shard.auth, b->config->superUserRoles, b->config->proxyRoles);
-    if (b->router_made)
+    if (b->backend.router_made)
         follow_places(b);
-    if (b->storage)
+    if (b->backend.storage)
         follow_storage(b);
-    if (b->mledgers_made)
+    if (b->backend.mledgers_made)
         follow_mledgers(b);
     if (b->shard_made) // after the logs: retention is theirs
         follow_shard(b);

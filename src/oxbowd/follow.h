@@ -7,6 +7,6 @@
 // Fills the settings of each part that is there anew from b->config and tells the parts that keep something derived from them. `before`: how it was.
 void follow_settings(struct oxbowd *b, const struct ox_config *before);
 // Applies only the settings of fast writes, which the start needs before it opens a bucket.
-void follow_fast_writes(struct oxbowd *b);
+void follow_fast_writes(struct backend *be);
 
 #endif

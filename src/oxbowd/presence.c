@@ -21,24 +21,24 @@ static bool presence_all_beat(const struct ox_ownership *ownership)
 }
 
 // A snapshot of the volume in another Kubernetes namespace may differ only in the advertised address.
-static uint64_t presence_directory(const struct oxbowd *b)
+static uint64_t presence_directory(const struct backend *be)
 {
-    const char *host = network_host(b->config);
-    const struct session_file *file = &(b->host ? b->host : b)->membership.file;
+    const char *host = network_host(be->config);
+    const struct session_file *file = &(be->host ? be->host : be)->membership.file;
     return file->locked ? (uint64_t)ox_crc32c(0, host, strlen(host)) << 32 | file->fingerprint : 0;
 }
 
 void presence_describe(struct ox_bucket_user *user, struct ox_bucket_user_info *info)
 {
-    const struct oxbowd *b = CONTAINER_OF(user, struct oxbowd, presence);
-    info->broker = b->broker_id;
-    info->restoring = b->restore != NULL;
-    info->serving = b->running;
-    if (!ox_meta_pg_is_url(b->metadata_url))
+    const struct backend *be = CONTAINER_OF(user, struct backend, presence);
+    info->broker = be->broker->broker_id;
+    info->restoring = be->restore != NULL;
+    info->serving = be->broker->running;
+    if (!ox_meta_pg_is_url(be->metadata_url))
         return;
     OX_CLEANUP(ox_free_ptr)
-    char *address = ox_meta_pg_url_dup_address(b->metadata_url);
+    char *address = ox_meta_pg_url_dup_address(be->metadata_url);
     snprintf(info->address, sizeof info->address, "%s", address);
-    info->directory = presence_directory(b);
-    info->all_beat = b->running && b->ownership && presence_all_beat(b->ownership);
+    info->directory = presence_directory(be);
+    info->all_beat = be->broker->running && be->broker->ownership && presence_all_beat(be->broker->ownership);
 }

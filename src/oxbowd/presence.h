@@ -4,7 +4,7 @@
 
 #include "ledger/bucket/bucket_place.h"
 
-// Describes the struct oxbowd that embeds `user`; see ox_bucket_user.
+// Describes the struct backend that embeds `user`; see ox_bucket_user.
 void presence_describe(struct ox_bucket_user *user, struct ox_bucket_user_info *info);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "metastore/url/metadata_url.h"
 #include "oxbowd/broker.h"
+#include "recovery/restore/triage.h"
 
 #define RECOVERY_PAUSE_FIRST_NS (250 * OX_MS)
 #define RECOVERY_PAUSE_MAX_NS (5 * OX_SEC)
@@ -20,15 +21,21 @@ struct recovery {
     struct ox_backoff backoff;
 
     // Of one attempt.
-    struct oxbowd attempt;
-    struct ox_op attempting;
-    struct ox_config config;
+    struct backend backend;
+    struct ox_metrics metrics;
+    struct ox_op step;
+    enum ox_err outcome;
+    struct ox_str trouble;
     struct triage triage;
     struct restore_request request;
     struct ox_str plan; // each line follows a line break
 };
 
-static ox_step recovery_attempt(struct ox_seq *s);
+static ox_step recovery_restore(struct ox_seq *s);
+static ox_step recovery_stop_backend(struct ox_seq *s);
+static ox_step recovery_close_storages(struct ox_seq *s);
+static ox_step recovery_close_metadata(struct ox_seq *s);
+static ox_step recovery_judge(struct ox_seq *s);
 
 static struct recovery *recovery_of(struct ox_seq *s)
 {
@@ -61,8 +68,7 @@ static void recovery_say(void *ctx, const char *line)
 static void recovery_show(struct recovery *r, const char *remedy)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *text = ox_asprintf("%s%s%s%s", remedy, r->attempt.trouble.len ? "\n" : "", ox_str_get(&r->attempt.trouble),
-                             ox_str_get(&r->plan));
+    char *text = ox_asprintf("%s%s%s%s", remedy, r->trouble.len ? "\n" : "", ox_str_get(&r->trouble), ox_str_get(&r->plan));
     ox_admin_set_remedy(r->broker->admin, text);
 }
 
@@ -70,7 +76,7 @@ static void recovery_call_operator(struct recovery *r, const char *remedy)
 {
     recovery_show(r, remedy);
     if (!r->has_called)
-        recovery_log_halt(r->broker, ox_str_get(&r->attempt.trouble), remedy);
+        recovery_log_halt(r->broker, ox_str_get(&r->trouble), remedy);
     r->has_called = true;
 }
 
@@ -90,31 +96,10 @@ static bool recovery_may_retry(struct recovery *r, enum ox_err err)
     return true;
 }
 
-static ox_step recovery_judge(struct ox_seq *s)
+static struct ox_op *recovery_step(struct recovery *r)
 {
-    struct recovery *r = recovery_of(s);
-    struct oxbowd *b = r->broker;
-    if (b->stop_wanted)
-        return OX_FINISH(s, OX_E_CANCELED);
-    if (s->err == OX_OK) {
-        ox_warn(b->log, "oxbowd.recovery.done", "restored=%d hint=" OX_LOG_Q, r->triage.verdict == TRIAGE_RESTORE,
-                "the metadata is complete, and the broker starts again");
-        membership_lost(&b->membership);
-        b->lost(b);
-    }
-    if (!recovery_may_retry(r, s->err))
-        return OX_FINISH(s, s->err);
-    if (!r->has_called)
-        recovery_show(r, "it is recovering by itself, and tries again in a few seconds");
-    ox_warn(b->log, "oxbowd.recovery.waiting", "reason=" OX_LOG_Q, ox_str_get(&r->attempt.trouble));
-    bool was_costly = r->triage.verdict == TRIAGE_RESTORE; // it may have read the whole bucket
-    uint64_t pause_max_ns = was_costly ? RECOVERY_PATIENCE_NS : RECOVERY_PAUSE_MAX_NS;
-    return OX_SLEEP(s, ox_backoff_next(&r->backoff, s->loop, RECOVERY_PAUSE_FIRST_NS, pause_max_ns), recovery_attempt);
-}
-
-static void recovery_attempt_ended(struct oxbowd *attempt, enum ox_err err)
-{
-    ox_op_finish(&CONTAINER_OF(attempt, struct recovery, attempt)->attempting, err);
+    ox_seq_bind(&r->seq, &r->step, r->seq.step);
+    return &r->step;
 }
 
 static ox_step recovery_attempt(struct ox_seq *s)
@@ -124,31 +109,80 @@ static ox_step recovery_attempt(struct ox_seq *s)
     if (b->stop_wanted)
         return OX_FINISH(s, OX_E_CANCELED);
     ox_str_fini(&r->plan);
-    ox_str_fini(&r->attempt.trouble);
-    ox_config_copy(&r->config, b->config);
+    ox_str_fini(&r->trouble);
     r->triage = (struct triage){.facts = {.has_served = r->was_serving || b->rejoin.active,
-                                          .has_connected = b->meta != NULL,
+                                          .has_connected = b->backend.meta != NULL,
                                           .was_stale = r->was_stale},
-                                .known_restore_ms = b->home.restored_ms,
-                                .trouble = &r->attempt.trouble};
+                                .known_restore_ms = b->backend.home.restored_ms,
+                                .trouble = &r->trouble};
     r->request = (struct restore_request){.automatic = &r->triage, .say = recovery_say, .ctx = r};
-    r->attempt = (struct oxbowd){.loop = b->loop,
-                                 .fs = b->fs,
-                                 .net = b->net,
-                                 .buckets = b->buckets,
-                                 .log = b->log,
-                                 .config = &r->config,
-                                 .data_dir = b->data_dir,
-                                 .cwd = b->cwd,
-                                 .ended = recovery_attempt_ended,
-                                 .lost = b->lost,
-                                 .owner = b->owner,
-                                 .restore = &r->request,
-                                 .host = b};
-    ox_seq_bind(s, &r->attempting, "recovery.attempt");
-    ox_op_begin(&r->attempting);
-    oxbowd_start(&r->attempt);
+    ox_metrics_init(&r->metrics);
+    r->backend = (struct backend){
+        .broker = b, .metrics = &r->metrics, .trouble = &r->trouble, .restore = &r->request, .host = &b->backend};
+    backend_init(&r->backend);
+    backend_open_metadata(&r->backend, recovery_step(r));
+    return OX_WAIT(s, recovery_restore);
+}
+
+static ox_step recovery_restore(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    if (s->err != OX_OK)
+        return recovery_stop_backend(s);
+    backend_restore(&r->backend, recovery_step(r));
+    return OX_WAIT(s, recovery_stop_backend);
+}
+
+static ox_step recovery_stop_backend(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    r->outcome = s->err;
+    backend_cancel(&r->backend);
+    backend_stop(&r->backend, recovery_step(r));
+    return OX_WAIT(s, recovery_close_storages);
+}
+
+static ox_step recovery_close_storages(struct ox_seq *s)
+{
+    backend_close_storages(&recovery_of(s)->backend, recovery_step(recovery_of(s)));
+    return OX_WAIT(s, recovery_close_metadata);
+}
+
+static ox_step recovery_close_metadata(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    if (r->backend.meta && r->backend.meta->stale) {
+        ox_str_fini(&r->trouble);
+        ox_str_adds(&r->trouble, r->backend.meta->stale);
+        r->outcome = OX_E_SESSION_EXPIRED; // the next attempt has a new session
+    }
+    backend_close_metadata(&r->backend, recovery_step(r));
     return OX_WAIT(s, recovery_judge);
+}
+
+// An attempt that could not close cleanly has succeeded all the same: the next start recovers as after a crash.
+static ox_step recovery_judge(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct oxbowd *b = r->broker;
+    backend_fini(&r->backend);
+    if (b->stop_wanted)
+        return OX_FINISH(s, OX_E_CANCELED);
+    if (r->outcome == OX_OK) {
+        ox_warn(b->log, "oxbowd.recovery.done", "restored=%d hint=" OX_LOG_Q, r->triage.verdict == TRIAGE_RESTORE,
+                "the metadata is complete, and the broker starts again");
+        membership_lost(&b->backend.membership);
+        b->lost(b);
+        return OX_SLEEP(s, OX_FOREVER, recovery_attempt); // a simulated process is freed by a stop
+    }
+    if (!recovery_may_retry(r, r->outcome))
+        return OX_FINISH(s, r->outcome);
+    if (!r->has_called)
+        recovery_show(r, "it is recovering by itself, and tries again in a few seconds");
+    ox_warn(b->log, "oxbowd.recovery.waiting", "reason=" OX_LOG_Q, ox_str_get(&r->trouble));
+    bool was_costly = r->triage.verdict == TRIAGE_RESTORE; // it may have read the whole bucket
+    uint64_t pause_max_ns = was_costly ? RECOVERY_PATIENCE_NS : RECOVERY_PAUSE_MAX_NS;
+    return OX_SLEEP(s, ox_backoff_next(&r->backoff, s->loop, RECOVERY_PAUSE_FIRST_NS, pause_max_ns), recovery_attempt);
 }
 
 static void recovery_over(struct ox_seq *s, enum ox_err err)
@@ -163,15 +197,14 @@ static void recovery_over(struct ox_seq *s, enum ox_err err)
         ox_str_adds(&b->trouble, "stopped while recovering the metadata; the next start continues with that");
     } else if (err == OX_E_LOCKED || r->triage.verdict == TRIAGE_FOREIGN) { // the first refusal advises a restore
         ox_str_fini(&b->trouble);
-        ox_str_adds(&b->trouble, ox_str_get(&r->attempt.trouble));
-    } else if (r->attempt.trouble.len > 0) {
-        ox_str_addf(&b->trouble, ". The broker cannot recover by itself: %s", r->attempt.trouble.data);
+        ox_str_adds(&b->trouble, ox_str_get(&r->trouble));
+    } else if (r->trouble.len > 0) {
+        ox_str_addf(&b->trouble, ". The broker cannot recover by itself: %s", r->trouble.data);
     }
     b->recovery = NULL;
     rejoin_end(b);
     ox_str_fini(&r->plan);
-    ox_str_fini(&r->attempt.trouble);
-    ox_config_fini(&r->config);
+    ox_str_fini(&r->trouble);
     ox_free(r);
     if (!stays)
         oxbowd_stop(b);
@@ -183,10 +216,9 @@ static void recovery_begin(struct oxbowd *b, bool was_serving)
     struct recovery *r = b->recovery = ox_malloc(sizeof *r);
     r->broker = b;
     r->was_serving = was_serving;
-    r->was_stale = b->meta && b->meta->stale;
-    ox_config_init(&r->config);
+    r->was_stale = b->backend.meta && b->backend.meta->stale;
     ox_warn(b->log, "oxbowd.recovery.started", "reason=" OX_LOG_Q " hint=" OX_LOG_Q,
-            was_serving ? b->meta->stale : "the metadata may lack commits",
+            was_serving ? b->backend.meta->stale : "the metadata may lack commits",
             "the broker serves nothing until it has compared the metadata with the storage");
     recovery_show(r, "it is recovering by itself, and nothing needs to be done");
     ox_seq_start(&r->seq, b->loop, "oxbowd.recovery", recovery_attempt, recovery_over);
@@ -194,12 +226,12 @@ static void recovery_begin(struct oxbowd *b, bool was_serving)
 
 static bool recovery_is_on_postgres(const struct oxbowd *b)
 {
-    return !b->stores && !b->take_meta && metadata_url_kind(b->metadata_url) == METADATA_POSTGRES;
+    return b->backend.membership.url && metadata_url_kind(b->backend.metadata_url) == METADATA_POSTGRES;
 }
 
 bool recovery_has_evidence(const struct oxbowd *b)
 {
-    return recovery_is_on_postgres(b) && changes_are_recorded(&b->changes);
+    return recovery_is_on_postgres(b) && changes_are_recorded(&b->backend.changes);
 }
 
 void recovery_after_halt(struct oxbowd *b)
@@ -207,12 +239,13 @@ void recovery_after_halt(struct oxbowd *b)
     if (recovery_has_evidence(b) && !b->stop_wanted)
         recovery_begin(b, true);
     else
-        recovery_log_halt(b, b->meta->stale, OXBOWD_STALE_REMEDY);
+        recovery_log_halt(b, b->backend.meta->stale, OXBOWD_STALE_REMEDY);
 }
 
 bool recovery_after_start(struct oxbowd *b)
 {
-    bool in_doubt = b->membership.distrusted || b->home.went_back || b->guard.outdated || (b->meta && b->meta->stale);
+    bool in_doubt = b->backend.membership.distrusted || b->backend.home.went_back || b->backend.guard.outdated ||
+                    (b->backend.meta && b->backend.meta->stale);
     if (!in_doubt || b->restore || b->stop_wanted || !recovery_is_on_postgres(b))
         return false;
     recovery_begin(b, false);
@@ -222,8 +255,8 @@ bool recovery_after_start(struct oxbowd *b)
 void recovery_stop(struct oxbowd *b)
 {
     struct recovery *r = b->recovery;
-    if (r && ox_op_pending(&r->attempting) && !r->attempt.stop_wanted)
-        oxbowd_stop(&r->attempt);
+    if (r && ox_op_pending(&r->step))
+        backend_cancel(&r->backend);
     else if (r)
         ox_seq_wake(&r->seq, OX_OK);
 }

@@ -1,7 +1,7 @@
 // recovery.h - lets a broker that doubts its metadata in PostgreSQL get back to work without an operator.
 //
-// The broker stops serving. Beside it, an *attempt* runs what `oxbowd --restore-metadata` would, as a second struct
-// oxbowd with its own session, but only as far as restore/triage.h finds that needed and safe. If the attempt succeeds,
+// The broker stops serving. Beside it, an *attempt* runs what `oxbowd --restore-metadata` would, on a backend
+// with a session of its own, but only as far as restore/triage.h finds that needed and safe. If the attempt succeeds,
 // the process starts again. If it refuses, a broker that was serving stays halted, and one that was starting exits.
 #ifndef OXBOWD_RECOVERY_H
 #define OXBOWD_RECOVERY_H

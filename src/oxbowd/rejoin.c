@@ -23,7 +23,7 @@ static void rejoin_hold_port(struct oxbowd *b)
 static void rejoin_restart(struct ox_timer *timer)
 {
     struct oxbowd *b = CONTAINER_OF(timer, struct oxbowd, rejoin.restart);
-    membership_lost(&b->membership);
+    membership_lost(&b->backend.membership);
     b->lost(b);
 }
 
@@ -45,12 +45,12 @@ void rejoin_release_port(struct oxbowd *b)
 static bool rejoin_is_outage(const struct oxbowd *b, enum ox_err err)
 {
     return ox_err_class(err) == OX_CLASS_RETRY || err == OX_E_SESSION_EXPIRED || err == OX_E_UNKNOWN_OUTCOME ||
-           (!b->storage && (err == OX_E_INVALID || (err == OX_E_LOCKED && b->meta)));
+           (!b->backend.storage && (err == OX_E_INVALID || (err == OX_E_LOCKED && b->backend.meta)));
 }
 
 bool rejoin_retry(struct oxbowd *b, enum ox_err err)
 {
-    if (!b->rejoin.active || !rejoin_is_outage(b, err) || (b->meta && b->meta->stale))
+    if (!b->rejoin.active || !rejoin_is_outage(b, err) || (b->backend.meta && b->backend.meta->stale))
         return false;
     if (!b->stop_wanted) {
         ox_warn(b->log, "oxbowd.rejoin.failed", "reason=" OX_LOG_Q " hint=" OX_LOG_Q, ox_str_get(&b->trouble),

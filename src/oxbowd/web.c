@@ -40,12 +40,12 @@ enum ox_err web_open(struct oxbowd *b)
     if (!b->rest)
         return OX_OK;
     struct ox_admin_config admin = {.shard = &b->shard,
-                                    .storage = b->storage,
+                                    .storage = b->backend.storage,
                                     .kafka = &b->kafka,
-                                    .mover = b->mover,
+                                    .mover = b->backend.mover,
                                     .fs = b->fs,
                                     .settings = dynamic_port(&b->dynamic),
-                                    .fast_writes = fast_writes_port(&b->fast_writes),
+                                    .fast_writes = fast_writes_port(&b->backend.fast_writes),
                                     .process = process_usage};
     settings_admin(c, &admin.limits);
     rejoin_release_port(b);

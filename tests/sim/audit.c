@@ -210,9 +210,9 @@ bool audit_read(struct world *w, struct audit *ret)
     *ret = (struct audit){0};
     if (!w->now || !w->now->broker.running || !reading_nodes(&r))
         return false;
-    for (uint32_t i = 0; w->now && w->now->broker.running && i < w->now->broker.router.count; i++) {
-        struct ox_place *place = ox_router_place(&w->now->broker.router, i);
-        if (place && !reading_place(&r, place, ox_router_name(&w->now->broker.router, i)))
+    for (uint32_t i = 0; w->now && w->now->broker.running && i < w->now->broker.backend.router.count; i++) {
+        struct ox_place *place = ox_router_place(&w->now->broker.backend.router, i);
+        if (place && !reading_place(&r, place, ox_router_name(&w->now->broker.backend.router, i)))
             return false;
     }
     return w->now && w->now->broker.running;

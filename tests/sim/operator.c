@@ -173,7 +173,7 @@ static void order_over(struct ox_op *op)
 
 static struct ox_storage *operator_storage(const struct world_operator *o)
 {
-    return o->world->now->broker.storage;
+    return o->world->now->broker.backend.storage;
 }
 
 static void order_register(struct world_operator *o, struct order_call *c)

@@ -444,9 +444,9 @@ static bool world_needs_operator(const struct world *w)
     struct ox_capacity capacity;
     if (!b->running)
         return false;
-    for (uint32_t i = 0, at; i < b->router.count; i++) {
-        struct ox_place *place = ox_router_place(&b->router, i);
-        bool known = ox_router_find(&b->router, ox_router_name(&b->router, i), &at) == OX_OK && at == i;
+    for (uint32_t i = 0, at; i < b->backend.router.count; i++) {
+        struct ox_place *place = ox_router_place(&b->backend.router, i);
+        bool known = ox_router_find(&b->backend.router, ox_router_name(&b->backend.router, i), &at) == OX_OK && at == i;
         if (!place && known && w->healed)
             return true; // it could not be opened when the broker started, or was closed
         if (!place || place->caps.remote)

@@ -75,7 +75,9 @@ static void membership_set_url(struct membership *m, const char *url)
 static enum ox_err membership_select_record(struct membership *m)
 {
     enum ox_err err = OX_OK;
-    if (!m->file.locked) {
+    if (!m->file.locked && m->source) {
+        m->file = m->source->file;
+    } else if (!m->file.locked) {
         session_file_close(&m->file);
         err = session_file_open(&m->file, m->data_dir);
     }
@@ -111,7 +113,10 @@ static ox_step open_connect(struct ox_seq *s)
                                        .evidence = m->evidence,
                                        .resume = membership_file(m)->record.session};
     ox_seq_bind(s, &m->step, "membership.connect");
-    metadata_connect(&m->step, &connect, &m->meta);
+    if (m->source)
+        m->source->connect(m->source, &m->step, &connect, &m->meta);
+    else
+        metadata_connect(&m->step, &connect, &m->meta);
     return OX_WAIT(s, open_connected);
 }
 

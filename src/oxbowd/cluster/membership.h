@@ -10,10 +10,17 @@
 #include "oxbowd/cluster/session_file.h"
 #include "oxbowd/config/config.h"
 
+// Stands in for the servers and for the session's file, in the simulator. It outlasts the broker's processes.
+struct metadata_source {
+    void (*connect)(struct metadata_source *source, struct ox_op *op, const struct metadata_connect *c, struct ox_meta **ret);
+    struct session_file file; // `locked`, with its `memory` set
+};
+
 // Zero it and set the public members, which are all borrowed.
 struct membership {
     struct ox_net *net;                // public
     const struct ox_config *config;    // public
+    struct metadata_source *source;    // public: NULL for real servers
     const char *data_dir;              // public
     const char *broker_id;             // public: "host:port"; the port may be 0 until membership_registered
     struct ox_str *trouble;            // public

@@ -47,7 +47,9 @@ void session_file_select(struct session_file *file, const char *url)
 
 void session_file_save(const struct session_file *file, struct ox_log *log)
 {
-    if (file->locked && pwrite(file->fd, &file->record, sizeof file->record, 0) != (ssize_t)sizeof file->record)
+    if (file->memory)
+        *file->memory = file->record;
+    else if (file->locked && pwrite(file->fd, &file->record, sizeof file->record, 0) != (ssize_t)sizeof file->record)
         ox_warn(log, "oxbowd.session.unsaved", "file=%s error=" OX_LOG_Q " hint=" OX_LOG_Q, file->path, strerror(errno),
                 "after a crash, the next start waits for the metadata session to time out");
 }

@@ -16,10 +16,11 @@ struct session_record {
 };
 
 struct session_file {
-    char *path;                   // read-only; NULL until opened
-    bool locked;                  // read-only: the open has succeeded
-    uint32_t fingerprint;         // read-only: of the host, the inode and its creation time
-    struct session_record record; // public: what session_file_save writes
+    char *path;                    // read-only; NULL until opened
+    bool locked;                   // read-only: the open has succeeded
+    uint32_t fingerprint;          // read-only: of the host, the inode and its creation time
+    struct session_record record;  // public: what session_file_save writes
+    struct session_record *memory; // public, or NULL: is written instead of a file (simulator)
 
     // private
     int fd;

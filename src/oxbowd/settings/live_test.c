@@ -152,16 +152,16 @@ static void snapshot_take(struct rig *r, struct snapshot *s)
     struct oxbowd *b = &r->broker;
     memset(s, 0, sizeof *s);
     memcpy(&s->broker, &b->shard.config, sizeof s->broker);
-    memcpy(&s->logs, &b->mledgers.settings, sizeof s->logs);
-    memcpy(&s->storage, &b->storage->p.config, sizeof s->storage);
-    memcpy(&s->store, &store_of(ox_router_place(&b->router, 0))->cfg, sizeof s->store);
+    memcpy(&s->logs, &b->backend.mledgers.settings, sizeof s->logs);
+    memcpy(&s->storage, &b->backend.storage->p.config, sizeof s->storage);
+    memcpy(&s->store, &store_of(ox_router_place(&b->backend.router, 0))->cfg, sizeof s->store);
     memcpy(&s->pulsar, &b->pulsar.config, sizeof s->pulsar);
     memcpy(&s->kafka, &b->kafka.settings, sizeof s->kafka);
     s->ownership = b->ownership_settings;
     memcpy(&s->balance, &b->balance_settings, sizeof s->balance);
-    s->cache_bytes = b->mledgers.cache.setting;
-    s->row_bytes_per_s = b->opener.fast->bytes_per_s;
-    s->trusts_failover = b->fast_writes.trusts_failover;
+    s->cache_bytes = b->backend.mledgers.cache.setting;
+    s->row_bytes_per_s = b->backend.opener.fast->bytes_per_s;
+    s->trusts_failover = b->backend.fast_writes.trusts_failover;
     s->shutdown_ms = b->config->brokerShutdownTimeoutMs;
     s->level = (int)b->log->level;
     char role[] = "Shared";
@@ -345,7 +345,7 @@ static void node_write(struct rig *r, const char *text)
     struct ox_meta_put put = {0};
     struct ox_buf value = ox_buf_copy(text, strlen(text));
     ox_op_init(&put.op, r->broker.loop, ox_sim_done, "test");
-    ox_meta_put(r->broker.meta, &put, DYNAMIC_PATH, value, OX_META_ANY, 0);
+    ox_meta_put(r->broker.backend.meta, &put, DYNAMIC_PATH, value, OX_META_ANY, 0);
     ox_buf_unref(&value);
     assert_int_equal(ox_sim_wait(r->sim, &put.op), OX_OK);
     ox_free(put.path);
@@ -356,7 +356,7 @@ static char *node_text(struct rig *r)
 {
     struct ox_meta_get get = {0};
     ox_op_init(&get.op, r->broker.loop, ox_sim_done, "test");
-    ox_meta_get(r->broker.meta, &get, DYNAMIC_PATH);
+    ox_meta_get(r->broker.backend.meta, &get, DYNAMIC_PATH);
     assert_int_equal(ox_sim_wait(r->sim, &get.op), OX_OK);
     char *text = ox_strndup((const char *)get.value.data, get.value.len);
     ox_buf_unref(&get.value);
@@ -398,7 +398,7 @@ static void test_dynamic_set_holds_at_once_and_after_a_restart(void **state)
     ox_config_init(&r.config);
     rig_start(&r);
     assert_int_equal(r.broker.shard.config.policies.max_consumers, 5);
-    assert_int_equal(r.broker.storage->p.config.concurrency, 3); // made before the record was read
+    assert_int_equal(r.broker.backend.storage->p.config.concurrency, 3); // made before the record was read
     assert_int_equal(node_set(&r, "maxConsumersPerTopic", NULL), OX_OK);
     assert_int_equal(r.broker.shard.config.policies.max_consumers, 0);
     rig_fini(&r);

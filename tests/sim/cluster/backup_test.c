@@ -189,7 +189,7 @@ static void test_running_brokers_halt_when_the_metadata_goes_back(void **state)
     rig_stop(&t->rig->brokers[1]);
     AWAIT(t->s, !t->rig->brokers[1].process);
     change(t);
-    ox_meta_declare_stale(b->process->oxbowd.meta, "it went back");
+    ox_meta_declare_stale(b->process->oxbowd.backend.meta, "it went back");
     rig_run(t->rig, 10 * RIG_SESSION_NS);
     assert_int_equal(b->starts, 1);
     assert_true(b->process->oxbowd.halted);
@@ -219,7 +219,7 @@ static void test_halt_does_not_wait_for_the_outcome_of_a_write(void **state)
     ask(t, "GET", TOPIC "/stats", NULL);
     t->rig->meta_hook = lose_answers_about_the_topic;
     assert_false(scenario_ask(t->s, "PUT", TOPIC "/properties", "{\"a\":\"b\"}", ""));
-    ox_meta_declare_stale(b->process->oxbowd.meta, "it went back");
+    ox_meta_declare_stale(b->process->oxbowd.backend.meta, "it went back");
     rig_run(t->rig, 10 * RIG_SESSION_NS);
     assert_int_equal(ox_map_count(&b->process->oxbowd.shard.topics), 0);
     stop_all(t);
@@ -234,7 +234,7 @@ static void test_crashes_never_cause_a_refusal(void **state)
         struct rig_broker *victim = &t->rig->brokers[i % 2];
         rig_stop(&t->rig->brokers[1 - i % 2]);
         rig_stop(victim);
-        AWAIT(t->s, !victim->process || victim->process->oxbowd.generations.stopped);
+        AWAIT(t->s, !victim->process || victim->process->oxbowd.backend.generations.stopped);
         rig_run(t->rig, rig_roll(t->rig, 16) * OX_MS);
         rig_kill(victim);
         stop_all(t);

@@ -127,7 +127,7 @@ static void refuse(void *ctx, const struct ox_bucket_call *call, struct ox_sim_b
 static bool takes_writes(const struct rig_broker *b)
 {
     struct ox_capacity capacity;
-    ox_place_capacity(ox_router_place(&rig_serving(b)->router, 0), &capacity);
+    ox_place_capacity(ox_router_place(&rig_serving(b)->backend.router, 0), &capacity);
     return capacity.writable;
 }
 
@@ -233,7 +233,7 @@ static void expect_home(struct scenario *s, const char *log, const char *name)
 {
     for (size_t i = 0; i < s->rig->count; i++) {
         const struct oxbowd *b = rig_serving(&s->rig->brokers[i]);
-        assert_string_equal(ox_router_name(&b->router, ox_ml_target(&b->mledgers, log)), name);
+        assert_string_equal(ox_router_name(&b->backend.router, ox_ml_target(&b->backend.mledgers, log)), name);
     }
 }
 

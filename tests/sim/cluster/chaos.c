@@ -152,7 +152,7 @@ static void act_switch(struct chaos *c, struct rig_broker *b)
     const char *target = rig_roll(c->rig, 3) ? "two" : "default";
     if (!rig_serving(via) || ox_op_pending(&c->storage.op))
         return;
-    struct ox_storage *storage = rig_serving(via)->storage;
+    struct ox_storage *storage = rig_serving(via)->backend.storage;
     ox_storage_call_fini(&c->storage);
     rig_op(via, &c->storage.op);
     switch (ox_storage_activated(storage) ? rig_roll(c->rig, 6) : 0) {

@@ -132,7 +132,7 @@ static void enrol(struct world *w)
 
 static void store_becomes_shared(struct world *w)
 {
-    first(w)->take_meta->session_timeout_ms = first(w)->meta->session_timeout_ms = RIG_SESSION_NS / OX_MS;
+    first(w)->take_meta->session_timeout_ms = first(w)->backend.meta->session_timeout_ms = RIG_SESSION_NS / OX_MS;
 }
 
 static void second_joins(struct world *w, struct rig_broker *second)
@@ -178,7 +178,7 @@ static void test_clients_from_before_the_enrolment_are_transferred(void **state)
     assert_int_equal(ox_json_int(move, "producers"), TOPICS);
     assert_true(ox_json_int(move, "relayed") > 0);
     assert_int_equal(rig_record(w.s->rig, 0, NULL)->epoch, 1);
-    assert_false(ox_ml_owns(&first(&w)->mledgers, RIG_NS "/persistent/t0"));
+    assert_false(ox_ml_owns(&first(&w)->backend.mledgers, RIG_NS "/persistent/t0"));
     transfer(&w, 0, w.s->entry);
     assert_int_equal(rig_record(w.s->rig, 0, NULL)->epoch, 2);
     world_end(&w);
@@ -224,7 +224,7 @@ static void test_the_clock_is_published_and_an_earlier_jump_still_does_not_count
     rig_run(w.s->rig, 30 * OX_SEC);
     struct ox_meta_get clock = {0};
     rig_op(w.s->entry, &clock.op);
-    ox_meta_get(first(&w)->meta, &clock, "/oxbow/clocks/b3:8080");
+    ox_meta_get(first(&w)->backend.meta, &clock, "/oxbow/clocks/b3:8080");
     assert_int_equal(rig_wait(w.s->rig, &clock.op), OX_OK);
     ox_buf_unref(&clock.value);
     assert_in_range(ox_age_now_ms(first(&w)->loop), before_ms, before_ms + DAY_MS);

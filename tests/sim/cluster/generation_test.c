@@ -87,8 +87,8 @@ static void site_open(struct site *t, enum kind kind)
 static void site_open_without_passes(struct site *t, enum kind kind)
 {
     site_open(t, kind);
-    assert_true(ox_timer_started(&daemon_of(t)->generations.timer));
-    ox_timer_stop(&daemon_of(t)->generations.timer);
+    assert_true(ox_timer_started(&daemon_of(t)->backend.generations.timer));
+    ox_timer_stop(&daemon_of(t)->backend.generations.timer);
 }
 
 static void site_close(struct site *t)
@@ -438,10 +438,10 @@ static void test_an_advance_does_not_hide_a_lost_one(void **state)
     struct rig *r = t.s->rig;
     struct oxbowd *d = daemon_of(&t);
     ox_sim_bucket_faults(r->bucket)->choose = answer_slowly;
-    d->router.generations->advance(d->router.generations, rig_op(t.s->entry, &t.roll), 0);
+    d->backend.router.generations->advance(d->backend.router.generations, rig_op(t.s->entry, &t.roll), 0);
     rig_run(r, OX_SEC);
     ox_sim_bucket_faults(r->bucket)->choose = NULL;
-    char *mark = ox_asprintf("m/%s/%020llu", d->instance, (unsigned long long)ox_wall_ms(d->loop));
+    char *mark = ox_asprintf("m/%s/%020llu", d->backend.instance, (unsigned long long)ox_wall_ms(d->loop));
     ox_sim_bucket_store(r->bucket, mark, ox_buf_empty());
     ox_free(mark);
     rig_cut(t.s->entry, true);
@@ -466,7 +466,7 @@ static void test_a_request_during_an_advance_waits_for_six_requests_at_most(void
     struct site t;
     site_open_without_passes(&t, BUCKET);
     struct rig *r = t.s->rig;
-    struct ox_generations *g = daemon_of(&t)->router.generations;
+    struct ox_generations *g = daemon_of(&t)->backend.router.generations;
     r->meta_hook = take_10_ms;
     ox_sim_bucket_faults(r->bucket)->put_ns = ox_sim_bucket_faults(r->bucket)->other_ns = 10 * OX_MS;
     for (uint64_t delay_ms = 1; delay_ms < 30; delay_ms += 4) {

@@ -121,7 +121,7 @@ static void test_an_owner_that_freezes_in_its_rollover_is_replaced(void **state)
     (void)state;
     struct scenario *s = begin();
     order(s, "bookie-clusters/switch");
-    AWAIT(s, rig_serving(s->source)->router.active == 1);
+    AWAIT(s, rig_serving(s->source)->backend.router.active == 1);
     rig_freeze(s->source, true);
     order(s, "bookie-clusters/move-data");
     await_done(s);
@@ -154,7 +154,7 @@ static void test_a_topic_that_no_broker_can_own_moves_too(void **state)
     struct ox_ml_open open = {0};
     struct ox_op close;
     rig_op(s->source, &open.op);
-    ox_mledger_open(&rig_serving(s->source)->mledgers, &open, "pulsar/old:8080/persistent/healthcheck", true);
+    ox_mledger_open(&rig_serving(s->source)->backend.mledgers, &open, "pulsar/old:8080/persistent/healthcheck", true);
     assert_int_equal(rig_wait(s->rig, &open.op), OX_OK);
     ox_mledger_close(open.ml, rig_op(s->source, &close));
     assert_int_equal(rig_wait(s->rig, &close), OX_OK);
@@ -314,7 +314,7 @@ static void test_a_switch_to_an_embedded_store_fails_if_a_broker_joins_after_its
     struct ox_storage_call call = {0};
     s->rig->meta_hook = delay_directive;
     rig_op(s->entry, &call.op);
-    ox_storage_switch(rig_serving(s->entry)->storage, &call, "two", false);
+    ox_storage_switch(rig_serving(s->entry)->backend.storage, &call, "two", false);
     AWAIT(s, !s->rig->meta_hook);
     rig_start(s->source);
     assert_int_equal(rig_wait(s->rig, &call.op), OX_E_CONFLICT);

@@ -120,7 +120,7 @@ static void act_switch(struct cutover *run)
     struct rig_broker *via = &r->brokers[rig_roll(r, r->count)];
     if (!rig_serving(via) || ox_op_pending(&run->storage.op))
         return;
-    struct ox_storage *storage = rig_serving(via)->storage;
+    struct ox_storage *storage = rig_serving(via)->backend.storage;
     ox_storage_call_fini(&run->storage);
     rig_op(via, &run->storage.op);
     if (ox_storage_activated(storage))

@@ -11,7 +11,7 @@
 
 static struct ox_fast_writes *broker_fast_writes(const struct rig_broker *b)
 {
-    return &b->process->oxbowd.fast_writes.shared;
+    return &b->process->oxbowd.backend.fast_writes.shared;
 }
 
 // ---- after every step of the simulation

@@ -248,9 +248,10 @@ bool site_is_repacking(const struct site *s, const struct rig_broker *b)
 {
     struct oxbowd *oxbowd = s->bucket && s->state == SITE_UP ? rig_serving(b) : NULL;
     uint32_t index;
-    if (!oxbowd || ox_router_find(&oxbowd->router, s->name, &index) != OX_OK || !ox_router_place(&oxbowd->router, index))
+    if (!oxbowd || ox_router_find(&oxbowd->backend.router, s->name, &index) != OX_OK ||
+        !ox_router_place(&oxbowd->backend.router, index))
         return false;
-    return bp_place_of(ox_router_place(&oxbowd->router, index))->repacking;
+    return bp_place_of(ox_router_place(&oxbowd->backend.router, index))->repacking;
 }
 
 static void bucket_set_down(struct site *s, bool down)

@@ -33,7 +33,7 @@ static void churn_scribble(struct rig *r, struct rig_broker *via, struct scribbl
     w->step.value = ox_buf_static(via->id, strlen(via->id));
     w->multi = (struct ox_meta_multi){.steps = &w->step, .count = 1};
     rig_op(via, &w->multi.op);
-    ox_meta_multi(rig_serving(via)->meta, &w->multi);
+    ox_meta_multi(rig_serving(via)->backend.meta, &w->multi);
 }
 
 void site_churn_tick(struct site *s)

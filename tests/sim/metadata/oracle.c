@@ -134,7 +134,7 @@ void oracle_tick(struct site *s)
     for (size_t i = 0; i < s->rig->count; i++) {
         const struct rig_broker *b = &s->rig->brokers[i];
         if (b->process && b->process->oxbowd.halted)
-            rig_violation(s->rig, "%s takes the metadata for stale: %s", b->id, b->process->oxbowd.meta->stale);
+            rig_violation(s->rig, "%s takes the metadata for stale: %s", b->id, b->process->oxbowd.backend.meta->stale);
         if (strstr(ox_str_get(&b->trouble), "backup"))
             rig_violation(s->rig, "%s takes the metadata for a backup: %s", b->id, ox_str_get(&b->trouble));
         if (!rig_serving(b) || s->served[i] == b->starts)

@@ -49,7 +49,7 @@ static void scenario_move_until(struct site *s, size_t target, struct rig_broker
 static void scenario_put(struct rig_broker *via, struct ox_meta_put *put, int64_t expected)
 {
     rig_op(via, &put->op);
-    ox_meta_put(rig_serving(via)->meta, put, "/oxbow/scratch", ox_buf_static("x", 1), expected, 0);
+    ox_meta_put(rig_serving(via)->backend.meta, put, "/oxbow/scratch", ox_buf_static("x", 1), expected, 0);
 }
 
 static void test_broker_with_embedded_storage_moves_twice(void **state)

@@ -110,7 +110,7 @@ struct ox_mover_request *site_begin(struct site *s, struct rig_broker *via, stru
     struct ox_mover_request *q = site_request(s, via);
     s->target = target;
     if (q)
-        ox_mover_begin(rig_serving(via)->mover, q, target->url, (struct ox_mover_options){.hold_ms = hold_ms});
+        ox_mover_begin(rig_serving(via)->backend.mover, q, target->url, (struct ox_mover_options){.hold_ms = hold_ms});
     return q;
 }
 
@@ -118,7 +118,7 @@ struct ox_mover_request *site_abort(struct site *s, struct rig_broker *via)
 {
     struct ox_mover_request *q = site_request(s, via);
     if (q)
-        ox_mover_abort(rig_serving(via)->mover, q);
+        ox_mover_abort(rig_serving(via)->backend.mover, q);
     return q;
 }
 
@@ -163,7 +163,7 @@ static void site_check_status(struct site *s, struct rig_broker *via)
 {
     struct ox_mover_request *q = site_request(s, via);
     if (q)
-        ox_mover_status(rig_serving(via)->mover, q);
+        ox_mover_status(rig_serving(via)->backend.mover, q);
     if (!q || rig_wait(s->rig, &q->op) != OX_OK || !ox_json_text_is(q->status, "url", s->home->store->url) ||
         move_state_of(json_object_get(q->status, "move")) != move_state_of(s->home->record))
         rig_violation(s->rig, "%s does not report the state of %s", via->id, s->home->store->url);

@@ -107,7 +107,7 @@ static void run_drain(struct run *run)
     oracle_check_finished(run);
     if (r->violation[0])
         return;
-    run->events.storage_switches = rig_serving(r->brokers) && rig_serving(r->brokers)->router.active != 0;
+    run->events.storage_switches = rig_serving(r->brokers) && rig_serving(r->brokers)->backend.router.active != 0;
     for (struct rig_broker *b = r->brokers; b < r->brokers + BROKERS; b++) {
         run->events.restarts += b->starts - 1;
         rig_kill(b);

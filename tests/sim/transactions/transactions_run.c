@@ -112,7 +112,7 @@ static void run_read_again(struct run *run)
     struct rig *r = run->rig;
     if (r->violation[0])
         return;
-    run->events.storage_switches = rig_serving(r->brokers) && rig_serving(r->brokers)->router.active != 0;
+    run->events.storage_switches = rig_serving(r->brokers) && rig_serving(r->brokers)->backend.router.active != 0;
     for (size_t i = 0; i < BROKERS; i++)
         rig_kill(&r->brokers[i]);
     rig_run(r, RIG_TICK_NS);

@@ -1,0 +1,344 @@
+// backend.c - opens and closes the storages. metadata.c does that for the metadata store.
+#include <string.h>
+
+#include "broker/model/internal_topic.h"
+#include "metastore/url/metadata_url.h"
+#include "oxbowd/follow.h"
+#include "oxbowd/presence.h"
+#include "oxbowd/settings/settings.h"
+#include "oxbowd/storage/address.h"
+#include "oxbowd/storage/metadata_file.h"
+#include "oxbowd/storage/storage_url.h"
+#include "oxbowd/storage/store_settings.h"
+
+#define START_PATIENCE_NS (60 * OX_SEC) // how long a start waits for a bucket that it needs
+#define STOP_ABANDON_NS (200 * OX_MS)   // how often a stop looks for storage that is down
+#define STOP_STALLED_NS (10 * OX_SEC)   // it waits no longer for an upload that is refused or throttled
+
+static ox_step open_address(struct ox_seq *s);
+static ox_step open_storage_url(struct ox_seq *s);
+static ox_step open_places(struct ox_seq *s);
+static ox_step open_judge(struct ox_seq *s);
+static ox_step open_pause(struct ox_seq *s);
+static ox_step stop_generations(struct ox_seq *s);
+static void stop_abandon(struct ox_timer *t);
+
+static struct backend *backend_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct backend, seq);
+}
+
+static const char *backend_advice(const struct oxbowd *b, enum ox_err err)
+{
+    if (err == OX_E_LOCKED)
+        return "another oxbowd runs on this directory: stop it, or choose another one with --data DIR";
+    if (err == OX_E_NO_SPACE)
+        return "free space on its file system, then start again";
+    if (err == OX_E_ACCESS)
+        return b->is_service ? "give this user write access to it, and add it to the systemd unit's ReadWritePaths= "
+                               "(systemctl edit)"
+                             : "give this user write access to it";
+    return "see the log above";
+}
+
+enum ox_err backend_explain(struct backend *be, enum ox_err err, const char *what, const char *advice)
+{
+    if (err != OX_OK && be->trouble->len == 0)
+        ox_str_addf(be->trouble, "%s: %s; %s", what, ox_err_text(err), advice ? advice : backend_advice(be->broker, err));
+    return err;
+}
+
+// Metadata in memory starts empty every time, so no store can be tied to it.
+static bool backend_metadata_lasts(const struct backend *be)
+{
+    return strcmp(be->metadata_url, "memory:") != 0;
+}
+
+bool backend_address_may_vary(const struct backend *be)
+{
+    return be->broker->buckets.environment && ox_storage_uri_is_bucket(be->store_uri);
+}
+
+// ---- opening
+
+static void backend_init_opener(struct backend *be)
+{
+    be->opener = (struct opener){.loop = be->broker->loop,
+                                 .fs = be->broker->fs,
+                                 .net = be->broker->net,
+                                 .config = be->config,
+                                 .metrics = be->metrics,
+                                 .cwd = be->broker->cwd,
+                                 .zk = be->broker->zk,
+                                 .buckets = be->broker->buckets,
+                                 .table = be->broker->table,
+                                 .segment_bytes = be->broker->segment_bytes};
+    be->presence.describe = presence_describe;
+    be->opener.user = &be->presence;
+    be->opener.fast = &be->fast_writes.shared;
+    follow_fast_writes(be);
+    opener_init(&be->opener);
+}
+
+void backend_init(struct backend *be)
+{
+    const struct ox_config *c = be->config = be->broker->config;
+    const char *why;
+    be->metadata_url = settings_metadata_url(c, be->broker->data_dir);
+    be->configured_url = ox_strdup(be->metadata_url);
+    ox_timer_init(&be->abandon, be->broker->loop, stop_abandon);
+    OX_CLEANUP(ox_free_ptr)
+    char *uri = settings_storage_uri(c, be->broker->data_dir);
+    backend_init_opener(be);
+    be->store_uri = be->opener.opener.canonical(&be->opener.opener, uri, &why);
+    if (!be->store_uri) // settings_check has seen it, so it is a bucket's, which open_address completes
+        be->store_uri = ox_strdup(uri);
+    be->opener.data = be->data_path =
+        opener_absolute(be->broker->cwd, be->broker->data_dir); // from now on nothing is made around it
+}
+
+void backend_check_home(struct backend *be, struct ox_op *op)
+{
+    if (backend_metadata_lasts(be))
+        home_check(&be->home, op, be->meta, be->restore != NULL);
+    else
+        ox_op_complete(op, OX_OK);
+}
+
+static ox_step open_address(struct ox_seq *s)
+{
+    struct backend *be = backend_of(s);
+    be->opener.tls = be->broker->network.bookies;
+    be->opener.meta = be->meta;
+    be->opener.instance = be->home.instance;
+    if (!backend_address_may_vary(be))
+        return open_storage_url(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *setting = settings_storage_uri(be->config, be->broker->data_dir);
+    ox_seq_bind(s, &be->op, "oxbowd.address");
+    address_resolve(&be->opener, &be->op, setting, &be->store_uri, be->trouble);
+    return OX_THEN(s, open_storage_url);
+}
+
+static ox_step open_storage_url(struct ox_seq *s)
+{
+    struct backend *be = backend_of(s);
+    bool has_run_here = be->home.record.instance && home_is_current(&be->home);
+    bool taking_over = be->restore && !be->host && metadata_url_is_shared(be->metadata_url) && !has_run_here;
+    if (!backend_metadata_lasts(be))
+        return OX_GOTO(s, open_places);
+    ox_seq_bind(s, &be->op, "oxbowd.storage_url");
+    storage_url_check(&be->opener, &be->op, be->store_uri, taking_over, be->trouble);
+    return OX_WAIT(s, open_places);
+}
+
+// Which places there are and which of them is active: read from the metadata, or the configured one alone.
+static ox_step open_places(struct ox_seq *s)
+{
+    struct backend *be = backend_of(s);
+    if (s->err != OX_OK)
+        return open_judge(s);
+    if (!*be->config->metadataStoreUrl && !be->broker->take_meta && !be->broker->stores)
+        metadata_file_opened(be->broker->data_dir);
+    if (be->restore && !be->home.instance)
+        return OX_FINISH(s, backend_explain(be, OX_E_NOT_FOUND, be->metadata_url,
+                                            "restore the metadata backup to that location first"));
+    be->opener.restoring = be->restore && !be->host; // only an operator lets the metadata adopt a bucket
+    be->guard = (struct guard){.inner = &be->opener.opener,
+                               .fs = be->broker->fs,
+                               .meta = be->meta,
+                               .instance = be->home.instance,
+                               .restoring = be->restore != NULL,
+                               .newcomer = !be->home.record.instance,
+                               .mismatched = be->restore ? &be->restore->mismatched : NULL};
+    guard_init(&be->guard);
+    ox_router_init(&be->router, be->broker->loop);
+    be->router_made = true;
+    struct ox_storage_ports ports = {.loop = be->broker->loop,
+                                     .log = be->broker->log,
+                                     .meta = be->meta,
+                                     .router = &be->router,
+                                     .metrics = be->metrics,
+                                     .opener = backend_metadata_lasts(be) ? &be->guard.opener : &be->opener.opener,
+                                     .is_state_log = ox_log_name_is_state_log,
+                                     .is_service = be->broker->is_service};
+    tier_topics_init(&be->tier_topics, be->meta);
+    ports.topics = &be->tier_topics.topics;
+    settings_storage(be->config, &ports.config);
+    ports.config.broker = be->broker->broker_id;
+    ports.config.default_uri = be->store_uri;
+    ox_seq_bind(s, &be->op, "oxbowd.places.open");
+    ox_storage_resolve(&ports, &be->op, be->trouble, &be->storage);
+    return OX_WAIT(s, open_judge);
+}
+
+// A pod's network or token service may come up after the broker. A recovery and a rejoin have their own retries.
+static ox_step open_judge(struct ox_seq *s)
+{
+    struct backend *be = backend_of(s);
+    if (s->err != OX_E_BUCKET_UNAVAILABLE || be->host || be->broker->rejoin.active || be->stopping ||
+        ox_now_ns(s->loop) - be->broker->started_ns >= START_PATIENCE_NS)
+        return OX_FINISH(s, backend_explain(be, s->err, be->store_uri, NULL));
+    ox_warn(be->broker->log, "oxbowd.storage.awaited", "hint=" OX_LOG_Q " reason=" OX_LOG_Q,
+            "the broker keeps trying for a minute", ox_str_get(be->trouble));
+    ox_str_fini(be->trouble);
+    if (!be->router_made)
+        return OX_GOTO(s, open_pause);
+    be->router_made = false;
+    ox_seq_bind(s, &be->op, "oxbowd.places.retry");
+    ox_router_close(&be->router, &be->op);
+    return OX_THEN(s, open_pause);
+}
+
+static ox_step open_pause(struct ox_seq *s)
+{
+    return OX_SLEEP(s, OX_SEC, open_storage_url);
+}
+
+void backend_open_storages(struct backend *be, struct ox_op *op)
+{
+    ox_seq_start_op(&be->seq, op->loop, op, "oxbowd.storages", open_address, NULL);
+}
+
+void backend_open_changes(struct backend *be, struct ox_op *op)
+{
+    be->changes = (struct changes){.fs = be->broker->fs,
+                                   .meta = be->meta,
+                                   .mover = be->mover,
+                                   .router = &be->router,
+                                   .dir = be->broker->data_dir,
+                                   .instance = be->instance,
+                                   .storage_root = be->config->bookieClusterSwitch_configPath,
+                                   .url = &be->metadata_url,
+                                   .stopping = &be->stopping,
+                                   .restoring = be->restore != NULL};
+    changes_open(&be->changes, op);
+}
+
+void backend_open_logs(struct backend *be)
+{
+    be->mledgers.loop = be->broker->loop;
+    be->mledgers.log = be->broker->log;
+    be->mledgers.meta = be->meta;
+    be->mledgers.router = &be->router;
+    be->mledgers.metrics = be->metrics;
+    be->mledgers.instance = be->instance;
+    settings_mledger(be->config, &be->mledgers.settings);
+    be->mledgers.settings.stamps = ox_storage_activated(be->storage);
+    ox_ml_factory_init(&be->mledgers, settings_cache_bytes(be->config));
+    be->mledgers_made = true;
+}
+
+static bool backend_leads(struct owner *o)
+{
+    const struct oxbowd *b = CONTAINER_OF(o, struct backend, generations)->broker;
+    return b->running && (!b->ownership || ox_ownership_leads(b->ownership));
+}
+
+static size_t backend_count_brokers(struct owner *o)
+{
+    const struct oxbowd *b = CONTAINER_OF(o, struct backend, generations)->broker;
+    struct ox_broker_info broker;
+    size_t count = 0;
+    while (b->running && b->ownership && ox_owners_broker_at(&b->shard.owners, count, &broker))
+        count++;
+    return count;
+}
+
+void backend_start_generations(struct backend *be, struct ox_op *op)
+{
+    be->guard.started = true;
+    be->guard.instance = be->opener.instance = be->instance;
+    if (!backend_metadata_lasts(be)) {
+        ox_op_complete(op, OX_OK);
+        return;
+    }
+    be->generations = (struct owner){
+        .fs = be->broker->fs, .meta = be->meta, .router = &be->router, .home = &be->home, .instance = be->instance};
+    be->generations.leads = backend_leads;
+    be->generations.count_brokers = backend_count_brokers;
+    be->generations.restoring = be->restore != NULL;
+    owner_start(&be->generations, op);
+}
+
+// ---- closing
+
+// An entry that waits for a bucket that is down is either unacknowledged or in a row. The next owner recovers its ledger.
+static void stop_abandon(struct ox_timer *t)
+{
+    struct backend *be = CONTAINER_OF(t, struct backend, abandon);
+    for (uint32_t i = 0; i < be->router.count; i++) {
+        struct ox_place *place = ox_router_place(&be->router, i);
+        struct ox_capacity capacity;
+        if (!place || !place->body->abandon)
+            continue;
+        ox_place_capacity(place, &capacity);
+        if (!capacity.writable || capacity.stalled_ns >= STOP_STALLED_NS)
+            ox_place_abandon(place);
+        ox_timer_start(t, STOP_ABANDON_NS);
+    }
+}
+
+void backend_cancel(struct backend *be)
+{
+    if (be->stopping)
+        return;
+    be->stopping = be->mledgers.sweep_stop = true;
+    membership_cancel(&be->membership);
+    restore_lock_cancel(&be->lock);
+    stop_abandon(&be->abandon);
+    ox_seq_wake(&be->seq, OX_OK);
+}
+
+static ox_step stop_changes(struct ox_seq *s)
+{
+    struct backend *be = backend_of(s);
+    if (!be->changes.meta)
+        return OX_GOTO(s, stop_generations);
+    ox_seq_bind(s, &be->op, "oxbowd.changes.close");
+    changes_close(&be->changes, &be->op);
+    return OX_WAIT(s, stop_generations);
+}
+
+static ox_step stop_generations(struct ox_seq *s)
+{
+    struct backend *be = backend_of(s);
+    if (!be->generations.meta)
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &be->op, "oxbowd.generations.stop");
+    owner_stop(&be->generations, &be->op);
+    return OX_WAIT(s, ox_seq_end);
+}
+
+void backend_stop(struct backend *be, struct ox_op *op)
+{
+    if (be->mledgers_made)
+        ox_ml_factory_fini(&be->mledgers);
+    be->mledgers_made = false;
+    if (be->storage)
+        ox_storage_free(be->storage);
+    be->storage = NULL;
+    ox_seq_start_op(&be->seq, op->loop, op, "oxbowd.backend.stop", stop_changes, NULL);
+}
+
+void backend_close_storages(struct backend *be, struct ox_op *op)
+{
+    ox_timer_stop(&be->abandon);
+    if (be->router_made)
+        ox_router_close(&be->router, op);
+    else
+        ox_op_complete(op, OX_OK);
+}
+
+void backend_fini(struct backend *be)
+{
+    ox_free(be->metadata_url);
+    ox_free(be->configured_url);
+    ox_free(be->data_path);
+    ox_free(be->store_uri);
+    ox_free(be->instance);
+    membership_fini(&be->membership);
+    home_fini(&be->home);
+    if (be->restore)
+        generation_verdicts_fini(&be->restore->mismatched);
+}

@@ -1,0 +1,84 @@
+// backend.h - one session in the metadata store, and the storages that it names.
+//
+// A broker serves from its backend, and --restore-metadata repairs it. An automatic restore opens a second one beside
+// that of the halted broker. The calls below are in the order of their use, and one runs at a time. An open that fails
+// leaves a sentence in `trouble`. The closing calls also take a backend that is partly open.
+#ifndef OXBOWD_BACKEND_H
+#define OXBOWD_BACKEND_H
+
+#include "oxbowd/cluster/membership.h"
+#include "oxbowd/storage/fast_writes.h"
+#include "oxbowd/storage/opener.h"
+#include "oxbowd/storage/tier_topics.h"
+#include "recovery/restore/lock.h"
+#include "recovery/restore/restore.h"
+#include "recovery/safety/guard.h"
+#include "recovery/safety/owner.h"
+
+// Zero it and set the public members, which are borrowed. The others are for src/oxbowd.
+struct backend {
+    struct oxbowd *broker;           // public: the process, with its ports and its data directory
+    struct ox_metrics *metrics;      // public
+    struct ox_str *trouble;          // public
+    struct restore_request *restore; // public: NULL if the broker is to serve
+    struct backend *host;            // public: for an automatic restore, the halted broker's; otherwise NULL
+
+    const struct ox_config *config;
+    char *configured_url, *metadata_url; // without a password; they differ once the metadata has moved
+    char *data_path, *store_uri, *instance;
+    struct ox_meta *meta;
+    struct ox_mover *mover;        // NULL if the metadata cannot move
+    struct ox_meta_opener targets; // opens real servers for it
+    struct membership membership;  // its `meta` is NULL unless the metadata is shared
+    struct restore_lock lock;
+    struct home home;
+    struct ox_bucket_user presence;
+    struct fast_writes fast_writes;
+    struct opener opener;
+    struct guard guard;
+    struct ox_router router;
+    struct ox_storage *storage;
+    struct tier_topics tier_topics;
+    struct ox_ml_factory mledgers;
+    struct changes changes;   // its meta is set once it has started
+    struct owner generations; // likewise
+    bool router_made, mledgers_made, stopping;
+    struct ox_timer abandon;
+    struct ox_seq seq;
+    struct ox_op op;
+};
+
+// Works out the addresses from the settings.
+void backend_init(struct backend *be);
+// Reads the data directory's record, and opens the store, wherever it has moved. `meta` may be set after an error too.
+void backend_open_metadata(struct backend *be, struct ox_op *op);
+// Checks that the data directory belongs with the metadata. Errors: those of home_check.
+void backend_check_home(struct backend *be, struct ox_op *op);
+// Opens and checks the storages. Errors: those of storage_url_check, ox_storage_resolve and guard.h.
+void backend_open_storages(struct backend *be, struct ox_op *op);
+// Opens the records of changes, once `instance` is set. Errors: those of changes_open, without a sentence.
+void backend_open_changes(struct backend *be, struct ox_op *op);
+// Prepares `mledgers`.
+void backend_open_logs(struct backend *be);
+// From here on, an older copy of the metadata cannot start with these storages. op ends with OK.
+void backend_start_generations(struct backend *be, struct ox_op *op);
+// Instead of the last five calls: runs `restore` on the open metadata. Errors: theirs, and those of restore_run.
+void backend_restore(struct backend *be, struct ox_op *op);
+
+// Ends the waits for a store or a storage. It may be called at any time, and more than once.
+void backend_cancel(struct backend *be);
+// Frees the logs, which nobody may use any more, and advances the generations a last time. op ends with OK.
+void backend_stop(struct backend *be, struct ox_op *op);
+// Errors: those of ox_router_close.
+void backend_close_storages(struct backend *be, struct ox_op *op);
+// Errors: those of ox_meta_close.
+void backend_close_metadata(struct backend *be, struct ox_op *op);
+// Frees the rest.
+void backend_fini(struct backend *be);
+
+// Says in `trouble` what has failed, unless that has a sentence already. NULL chooses the advice by `err`. Returns `err`.
+enum ox_err backend_explain(struct backend *be, enum ox_err err, const char *what, const char *advice);
+// True if the environment can change the bucket that storageUrl leads to.
+bool backend_address_may_vary(const struct backend *be);
+
+#endif
