@@ -35,6 +35,7 @@ struct ox_meta_memory_tree {
     struct ox_meta_nodes nodes; // first: is cast from the interface
     struct ox_map by_key, by_id;
     uint64_t last_id, last_session;
+    uint64_t revision; // counts the commits
     struct memory_undo *undo;
     size_t undo_count, undo_cap;
     struct ox_list stores; // struct memory
@@ -57,7 +58,8 @@ struct memory {
     struct ox_meta_store store;
     struct ox_meta_memory_tree *tree;
     struct ox_meta_memory_faults *faults;
-    bool owns_tree;
+    bool owns_tree, misses_commits;
+    uint64_t seen;            // the revision of its latest answer
     struct ox_link link;      // in tree->stores
     struct ox_list waiting;   // requests that are not applied yet, by due time
     struct ox_list answering; // requests that are applied, by due time
@@ -269,23 +271,34 @@ void ox_meta_memory_tree_free(struct ox_meta_memory_tree *t)
     ox_free(t);
 }
 
-static void memory_copy_node(struct ox_meta_memory_tree *to, struct memory_node *from)
+static void memory_copy_node(struct ox_meta_memory_tree *to, struct memory_node *from, bool with_ephemerals)
 {
-    if (from->node.stat.ephemeral_session)
+    if (from->node.stat.ephemeral_session && !with_ephemerals)
         return;
     struct memory_node *node = memory_add(to, from->key, from->key_len, from->node.id);
     memory_set(node, &from->node);
     node->sequence = from->sequence;
     OX_LIST_EACH(&from->children, link)
-        memory_copy_node(to, CONTAINER_OF(link, struct memory_node, sibling));
+        memory_copy_node(to, CONTAINER_OF(link, struct memory_node, sibling), with_ephemerals);
+}
+
+static void memory_copy(struct ox_meta_memory_tree *to, const struct ox_meta_memory_tree *from, bool with_ephemerals)
+{
+    memory_clear(to);
+    memory_copy_node(to, memory_find_id(from, OX_META_ROOT), with_ephemerals);
+    to->revision = from->revision;
+    to->last_id = OX_MAX(to->last_id, from->last_id);
+    memory_table_copy(&to->table, &from->table);
 }
 
 void ox_meta_memory_tree_copy(struct ox_meta_memory_tree *to, const struct ox_meta_memory_tree *from)
 {
-    memory_clear(to);
-    memory_copy_node(to, memory_find_id(from, OX_META_ROOT));
-    to->last_id = OX_MAX(to->last_id, from->last_id);
-    memory_table_copy(&to->table, &from->table);
+    memory_copy(to, from, false);
+}
+
+void ox_meta_memory_tree_replicate(struct ox_meta_memory_tree *standby, const struct ox_meta_memory_tree *primary)
+{
+    memory_copy(standby, primary, true);
 }
 
 void ox_meta_memory_tree_set_rows(struct ox_meta_memory_tree *tree, struct ox_rows_advice advice)
@@ -299,8 +312,8 @@ size_t ox_meta_memory_tree_count_rows(const struct ox_meta_memory_tree *tree)
     return tree->table.count;
 }
 
-void ox_meta_memory_tree_visit_rows(const struct ox_meta_memory_tree *tree, void (*visit)(void *ctx, struct ox_buf value),
-                                    void *ctx)
+void ox_meta_memory_tree_visit_rows(const struct ox_meta_memory_tree *tree,
+                                    void (*visit)(void *ctx, struct ox_buf value), void *ctx)
 {
     for (size_t i = 0; i < tree->table.count; i++)
         visit(ctx, tree->table.rows[i].value);
@@ -371,6 +384,7 @@ static void memory_push_event(struct memory *m, const char *path, enum ox_meta_e
 
 static void memory_publish(struct ox_meta_memory_tree *t, const struct ox_meta_request *r, uint64_t writer, uint64_t delay_ns)
 {
+    t->revision += r->note_count > 0;
     for (size_t i = 0; i < r->note_count; i++) {
         memory_tell_observer(t, &r->notes[i], writer);
         OX_LIST_EACH_OF(&t->stores, struct memory, link, memory)
@@ -457,6 +471,8 @@ static void memory_apply(struct memory *m, struct ox_meta_request *r)
         r->err = OX_E_UNKNOWN_OUTCOME;
     } else if (r->kind == OX_META_REQ_CLOSE) {
         memory_remove_ephemerals(t, m->store.base.session_id);
+    } else if (r->kind == OX_META_REQ_GET && *r->path != '/') {
+        r->stat = (struct ox_meta_stat){.version = m->faults->recover(m->faults, r->path), .created_ms = 1};
     } else {
         enum ox_err err = ox_meta_apply(&t->nodes, r);
         memory_settle(t, err == OX_OK);
@@ -464,6 +480,8 @@ static void memory_apply(struct memory *m, struct ox_meta_request *r)
             memory_publish(t, r, m->store.base.session_id, r->reply_ns);
         if (r->outcome == OX_META_FAIL_AFTER)
             r->err = OX_E_UNKNOWN_OUTCOME;
+        else
+            r->revision = t->revision;
     }
     memory_reply(m, r);
 }
@@ -542,6 +560,7 @@ static void memory_on_answer(struct ox_timer *timer)
             memory_finish_close(m, r);
             return;
         }
+        m->seen = OX_MAX(m->seen, r->revision);
         ox_meta_request_finish(r);
     }
     if (link)
@@ -615,6 +634,7 @@ struct ox_meta *ox_meta_memory_new(struct ox_loop *loop, struct ox_meta_memory_t
     m->store.base.session_id = ++tree->last_session;
     m->store.base.write_bytes_max = OX_META_PORTABLE_BYTES_MAX; // it stands in for ZooKeeper
     m->store.submit = memory_submit;
+    m->store.keeps_doubt = faults && faults->recover;
     m->tree = tree;
     m->faults = faults;
     ox_list_init(&m->waiting);
@@ -677,6 +697,22 @@ void ox_meta_memory_tree_set_down(struct ox_meta_memory_tree *tree, bool down)
         if (!meta->loop->dead)
             (down ? ox_meta_memory_disconnect : ox_meta_memory_reconnect)(meta);
     }
+}
+
+void ox_meta_memory_tree_promote(struct ox_meta_memory_tree *tree, const struct ox_meta_memory_tree *standby)
+{
+    OX_ASSERT(standby->revision <= tree->revision);
+    OX_LIST_EACH_OF(&tree->stores, struct memory, link, m) {
+        m->misses_commits |= m->seen > standby->revision;
+        if (!m->store.base.loop->dead)
+            ox_meta_memory_disconnect(&m->store.base);
+    }
+    memory_copy(tree, standby, true);
+}
+
+bool ox_meta_memory_misses_commits(struct ox_meta *meta)
+{
+    return memory_of(meta)->misses_commits;
 }
 
 void ox_meta_memory_tree_went_back(struct ox_meta_memory_tree *tree, const struct ox_meta *except)

@@ -2,7 +2,7 @@
 #ifndef METASTORE_MEMORY_H
 #define METASTORE_MEMORY_H
 
-#include "metastore/metastore.h"
+#include "metastore/doubt.h"
 #include "metastore/rows.h"
 
 // What is kept. It may outlive the processes (stores) that use it and be shared by several: it stands for a metadata service.
@@ -17,6 +17,12 @@ void ox_meta_memory_tree_set_down(struct ox_meta_memory_tree *tree, bool down);
 // Replaces all nodes of `to` by the persistent nodes of `from`, with their versions: a backup, or its restoration.
 // The rows are replaced too. No watch fires.
 void ox_meta_memory_tree_copy(struct ox_meta_memory_tree *to, const struct ox_meta_memory_tree *from);
+// Makes `standby` equal to `primary`, with the ephemeral nodes too.
+void ox_meta_memory_tree_replicate(struct ox_meta_memory_tree *standby, const struct ox_meta_memory_tree *primary);
+// A failover: disconnects every store, and loses all commits since `standby` was last replicated from this tree.
+void ox_meta_memory_tree_promote(struct ox_meta_memory_tree *tree, const struct ox_meta_memory_tree *standby);
+// True if a promotion has lost a commit that preceded one of this store's answers.
+bool ox_meta_memory_misses_commits(struct ox_meta *meta);
 // Declares the stores on a restored tree stale, except one, as a ZooKeeper client does when it reconnects.
 void ox_meta_memory_tree_went_back(struct ox_meta_memory_tree *tree, const struct ox_meta *except);
 // Calls `visit` for every node, parents first. The path and the value are borrowed for the call.
@@ -35,8 +41,8 @@ void ox_meta_memory_tree_set_rows(struct ox_meta_memory_tree *tree, struct ox_ro
 // Returns the number of rows of all journals.
 size_t ox_meta_memory_tree_count_rows(const struct ox_meta_memory_tree *tree);
 // Calls `visit` for every row. The value is borrowed for the call.
-void ox_meta_memory_tree_visit_rows(const struct ox_meta_memory_tree *tree, void (*visit)(void *ctx, struct ox_buf value),
-                                    void *ctx);
+void ox_meta_memory_tree_visit_rows(const struct ox_meta_memory_tree *tree,
+                                    void (*visit)(void *ctx, struct ox_buf value), void *ctx);
 // Flips a byte of a row; a second call repairs it. Rows are ordered by journal, object and number.
 void ox_meta_memory_tree_damage_row(struct ox_meta_memory_tree *tree, size_t index);
 
@@ -57,6 +63,8 @@ struct ox_meta_fault {
 struct ox_meta_memory_faults {
     // path: of the call, of a multi its first. *fault is zeroed (at once, OX_META_DO) before. Closing is never asked for.
     void (*choose)(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault);
+    // NULL, or does the server's part of ox_meta_recover when that takes effect: "inspect", "trust" or "exclude".
+    enum ox_doubt (*recover)(struct ox_meta_memory_faults *f, const char *action);
 };
 
 // A store with a new session on a tree (borrowed); faults NULL: none. Never fails. Closed by ox_meta_close.

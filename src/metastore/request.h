@@ -48,6 +48,7 @@ struct ox_meta_request {
     size_t note_count, note_cap;
     uint64_t due_ns;   // memory: when it is applied
     uint64_t reply_ns; // memory: how long the answer takes
+    uint64_t revision; // memory: the tree's, once it is applied
     int outcome;       // memory: what the fault hook chose
     // Set by a store that has passed the request on to another one: ox_meta_request_finish gives it back through this.
     struct ox_meta_relay *relay;

@@ -161,6 +161,10 @@ static void broker_log(void *ctx, const char *line, unsigned len)
     struct rig_broker *b = ctx;
     if (b->rig->verbose)
         fprintf(stderr, "%s %.*s", ox_sim_node_name(b->node), (int)len, line);
+    OX_CLEANUP(ox_free_ptr)
+    char *text = b->rig->logged ? ox_strndup(line, len) : NULL;
+    if (text)
+        b->rig->logged(b->rig->tick_ctx, b, text);
     for (size_t i = 0; i < OX_COUNT(losses); i++)
         if (memmem(line, len, losses[i], strlen(losses[i])) && !exempt(EXEMPT_LOSS_LOGGED, b->rig->expects_losses))
             rig_violation(b->rig, "%s logs: %.*s", b->id, (int)len - 1, line);
@@ -214,6 +218,11 @@ static bool broker_is_standalone(const struct rig_broker *b)
     return b->tree != b->rig->tree;
 }
 
+static bool broker_opens_store(const struct rig_broker *b)
+{
+    return b->stores || b->server;
+}
+
 static void process_ended(struct oxbowd *oxbowd, enum ox_err err)
 {
     (void)err;
@@ -243,7 +252,7 @@ static void process_configure(struct rig_process *p)
     struct rig *r = p->broker->rig;
     struct ox_str error = {0};
     rig_set(r, "advertisedAddress", ox_sim_node_name(p->broker->node));
-    if (p->broker->stores)
+    if (broker_opens_store(p->broker))
         rig_set(r, "metadataStoreUrl", p->broker->metadata_url);
     ox_config_init(&p->config);
     for (void *at = json_object_iter(r->settings); at; at = json_object_iter_next(r->settings, at))
@@ -262,7 +271,7 @@ void rig_start(struct rig_broker *b)
     broker_note(b, "start");
     OX_LIST_EACH(&r->processes, link) {
         const struct rig_process *old = CONTAINER_OF(link, struct rig_process, link);
-        if (old->broker == b && !b->stores)
+        if (old->broker == b && !broker_opens_store(b))
             ox_meta_memory_expire(b->tree, old->session);
     }
     ox_sim_node_restart(b->node);
@@ -275,6 +284,7 @@ void rig_start(struct rig_broker *b)
                                 .table = r->tables.open ? r->tables : ox_memory_table_source(b->table),
                                 .segment_bytes = r->segment_bytes,
                                 .stores = b->stores,
+                                .server = b->server,
                                 .zk = {broker_connect_bookies, b},
                                 .buckets = {.connect = broker_connect_bucket, .ctx = r},
                                 .log = &b->log,
@@ -285,7 +295,7 @@ void rig_start(struct rig_broker *b)
                                 .lost = process_lost,
                                 .owner = p};
     p->oxbowd.loop->log = &b->log;
-    if (!b->stores) {
+    if (!broker_opens_store(b)) {
         p->oxbowd.take_meta = ox_meta_memory_new(p->oxbowd.loop, b->tree, &b->faults);
         p->oxbowd.shares_meta = !broker_is_standalone(b);
         p->session = p->oxbowd.take_meta->session_id;
@@ -411,9 +421,9 @@ static void process_tick(struct rig_process *p)
         if (p->lost)
             rig_start(b);
     }
-    if (!b->stores)
+    if (!broker_opens_store(b))
         process_keep_session(p);
-    if (!p->ended || !(p->expired || b->stores))
+    if (!p->ended || !(p->expired || broker_opens_store(b)))
         return;
     ox_list_remove(&b->rig->processes, &p->link);
     ox_config_fini(&p->config);

@@ -43,7 +43,8 @@ struct rig_broker {
     // Public, or NULL: the broker opens `metadata_url` through this, instead of getting a session on `tree`. The
     // opener then keeps the sessions, and sets the process's `expired`.
     struct ox_meta_opener *stores;
-    const char *metadata_url; // public, with `stores`: its setting at the next start
+    struct metadata_source *server; // public, or NULL: like `stores`, but the broker runs its code for sessions too
+    const char *metadata_url;       // public, with either: its setting at the next start
     struct ox_log log;
     struct ox_meta_memory_faults faults;
     struct ox_str trouble;         // the last words of its last process
@@ -64,8 +65,9 @@ struct rig {
     bool pulsar_writes;            // public: Pulsar writes records too. They have no epoch, and can depose a live owner
     void (*check)(void *ctx);      // public, or NULL: is called after every step, with tick_ctx
     void (*tick)(void *ctx);       // public, or NULL: is called every RIG_TICK_NS, between two steps
-    void *tick_ctx;                // public
-    char violation[512];           // the first broken guarantee, or ""
+    void (*logged)(void *ctx, const struct rig_broker *b, const char *line); // public, or NULL: gets the logs
+    void *tick_ctx;                                                          // public
+    char violation[512];                                                     // the first broken guarantee, or ""
 
     struct ox_sim *sim;
     struct ox_random random;
