@@ -1,16 +1,18 @@
 """azblob:// on Azurite."""
 
 import base64
+import threading
 import time
 import urllib.parse
 
 import pytest
+import rest
 import test_conformance
 import test_s3_port
 from aftermath import restart_without
 from azure_blob import ACCOUNT, KEY, Azurite, sas_token
 from certificates import Authority
-from cloud_services import SUBJECT, CloudServices
+from cloud_services import SUBJECT, CloudServices, Handler, Listener
 from kafka_variants import start
 from oxbowd import checked_broker
 from ports import HOST, free_port
@@ -99,6 +101,33 @@ def test_a_token_that_expires_soon_and_a_lost_identity_are_named(azurite, new_br
     assert "SAS token expires within 3 day(s)" in broker.ctl("status", status=None).output
     assert drive(container.uri(), "delete identity", AZURE_STORAGE_SAS_TOKEN=token) == ["OK"]
     assert "`identity` is missing" in storage(broker, "precheck", "default", status=1)
+
+
+class SoftDeleting(Handler):
+    """Azurite has no soft delete, so this passes requests on to it, and sets the header."""
+
+    def answer(self, body):
+        got = rest.request(self.command, self.server.origin + self.path, body, dict(self.headers))
+        headers = {name: got.headers[name] for name in ("ETag", "Content-Range") if name in got.headers}
+        if self.command == "DELETE":
+            headers["x-ms-delete-type-permanent"] = self.server.permanent
+        return got.status, headers, got.body
+
+
+def test_soft_delete_gets_a_warning_until_it_is_off(azurite, new_broker, request):
+    server = Listener((HOST, free_port()), SoftDeleting)
+    server.origin, server.permanent = f"http://{azurite.address}", "false"
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    request.addfinalizer(server.server_close)
+    request.addfinalizer(server.shutdown)
+    uri = azurite.new_bucket().uri().replace(azurite.address, f"{HOST}:{server.server_port}")
+    environment = {"AZURE_STORAGE_SAS_TOKEN": sas_token()}
+    broker = new_broker.start(*SETTINGS, env=environment)
+    assert "soft delete on" in storage(broker, "register", "cloud", "--uri", uri)
+    assert "soft delete on" in storage(broker.restart(env=environment), "precheck", "cloud")
+    server.permanent = "true"
+    assert "soft delete on" not in storage(broker, "precheck", "cloud")
+    assert broker.stop() == 0
 
 
 def test_a_prefix_within_another_storage_is_refused(container, new_broker, tmp_path):
