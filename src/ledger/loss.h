@@ -28,6 +28,7 @@ enum loss_kind {
     LOSS_ENTRIES,          // of a data ledger
     LOSS_LEDGER_WENT_BACK, // it was open, and its storage comes from a backup
     LOSS_LEDGER_SHORT,     // it was open, and rows of its journal may be lost
+    LOSS_LEDGER_TAIL,      // it is open, and its last entry is damaged
     LOSS_LEDGER_BYPASSED,  // it fits nowhere in the record
     LOSS_NEWER_MISSING,    // a ledger that was written after the backup
     LOSS_NEWER_UNRECOVERED,

@@ -149,6 +149,7 @@ static ox_step open_places(struct ox_seq *s)
                                .meta = be->meta,
                                .instance = be->home.instance,
                                .restoring = be->restore != NULL,
+                               .read_only = be->opener.restoring,
                                .newcomer = !be->home.record.instance,
                                .mismatched = be->restore ? &be->restore->mismatched : NULL};
     guard_init(&be->guard);

@@ -26,7 +26,7 @@ struct options {
     struct sources sources;
     const char *data_dir;
     const char **sets; // of sources
-    bool check_only, restore, accept_loss;
+    bool check_only, restore, accept_loss, dry_run;
     struct ox_kv buckets; // to register in a restore
     struct ox_kv older;   // storages that come from a backup
     const char *list_id;  // of the losses that are accepted, or NULL
@@ -37,7 +37,7 @@ struct options {
 static const char usage[] =
     "usage: oxbowd [--config FILE] [--data DIR] [--set KEY=VALUE]... [--lenient] [--check-config]\n"
     "       oxbowd [--config FILE] [--data DIR] --copy-metadata-to URL | --copy-settings-to URL\n"
-    "       oxbowd [--config FILE] [--data DIR] --restore-metadata [--accept-loss[=LIST]]\n"
+    "       oxbowd [--config FILE] [--data DIR] --restore-metadata [--dry-run] [--accept-loss[=LIST]]\n"
     "              [--register-bucket NAME=URI]... [--restored-storage NAME]...\n"
     "       oxbowd --help-config | --version | --help\n"
     "\n"
@@ -59,6 +59,7 @@ static const char usage[] =
     "                    a second cluster, such as staging, and exit\n"
     "  --restore-metadata\n"
     "                    with all brokers stopped, bring metadata from a backup up to date with the ledgers and exit\n"
+    "  --dry-run         let --restore-metadata print its plan and change nothing; exit with 1 if it would refuse\n"
     "  --accept-loss     let --restore-metadata proceed without the data that it lists as lost\n"
     "  --accept-loss=LIST\n"
     "                    likewise, but only if the losses are those for which an earlier run has printed this id\n"
@@ -163,6 +164,8 @@ static int parse_one(struct options *o, int argc, char **argv, int *i)
         return o->check_only = true, -1;
     else if (strcmp(name, "--restore-metadata") == 0)
         return o->restore = true, -1;
+    else if (strcmp(name, "--dry-run") == 0)
+        return o->dry_run = true, -1;
     else if (strcmp(name, "--accept-loss") == 0)
         return o->accept_loss = true, -1;
     else if (take_value(argc, argv, i, "--accept-loss", &o->list_id))
@@ -351,6 +354,7 @@ static int run(struct ox_config *c, const struct options *o)
             .config = c, .data_dir = o->data_dir, .cwd = cwd, .log = &log, .ended = on_ended, .ready = on_ready, .late = on_late}};
     struct restore_request restore = {
         .accept_loss = o->accept_loss, .list_id = o->list_id, .older = o->older, .buckets = o->buckets, .say = print_report};
+    restore.dry_run = o->dry_run;
     p.broker.restore = o->restore ? &restore : NULL;
     ox_posix_log_init(&log, o->restore ? OX_LOG_WARN : (enum ox_log_level)c->logLevel);
     ox_posix_log_guard(&log, &log_guard);
@@ -420,6 +424,8 @@ int main(int argc, char **argv)
     o.sources.environment = environ;
     for (int i = 1; i < argc && status < 0; i++)
         status = parse_one(&o, argc, argv, &i);
+    if (status < 0 && o.dry_run && !o.restore)
+        status = usage_error("--dry-run needs", "--restore-metadata");
     if (status < 0 && o.accept_loss && !o.restore)
         status = usage_error("--accept-loss needs", "--restore-metadata");
     if (status < 0 && o.buckets.count > 0 && !o.restore)

@@ -65,7 +65,7 @@ struct ox_bucket_place_params {
     bool create;                   // an empty prefix gets a new identity
     const char *instance;          // the cluster's id, by which its marks are known; NULL if it has none yet
     bool adopt; // for a restore: an identity that the metadata does not know is accepted, if the instance has a mark;
-                // and a missing one is stored again, if the other objects prove it
+                // and so is a missing one that the other objects prove, which a rebuild then stores
     struct ox_bucket_place_config config;
 };
 

@@ -1,7 +1,8 @@
-// rebuild.h - a rebuild of a bucket whose entries may have been acknowledged by rows (ledger/fast_writes.h).
+// rebuild.h - brings a bucket's nodes in the metadata store up to date after a restore: first a plan, then its writes.
 #ifndef LEDGER_BUCKET_REBUILD_H
 #define LEDGER_BUCKET_REBUILD_H
 
+#include "ledger/loss.h"
 #include "ledger/place.h"
 
 // How the metadata store compares with the bucket.
@@ -11,26 +12,31 @@ enum ox_rebuild_age {
     OX_REBUILD_OLD_BUCKET,   // the bucket comes from a backup
 };
 
-// A ledger of a journal that may have lost rows. Unless something else states its end, it may have had more entries.
-// A rebuild without consent leaves it open. It must then not be recovered, because that would seal the journal.
-struct ox_short_ledger {
-    int64_t id;
-    int64_t entries; // that the bucket has
+// Zero it and set the inputs. The ranges hold the ids of ledgers.
+struct ox_rebuild {
+    struct ox_op op;
+    enum ox_rebuild_age age; // in
+    // In: brokers on any other copy of the metadata are locked out of the bucket first, so that the plan stays true.
+    bool takes_over;
+    struct losses losses;        // result, in a fixed order: what the plan gives up
+    bool loses_rows;             // result: one of them is LOSS_JOURNAL_ROWS
+    struct ox_ranges gone;       // result: they are listed, but no entry of them is left
+    struct ox_ranges damaged;    // result: they lack some entries
+    struct ox_ranges grown;      // result: they have entries that were written after the backup
+    struct ox_ranges short_ends; // result: their journal may have lost rows, so they may have had more entries
+    const char *why;             // result of a failure: a sentence that is valid while the place is open, or NULL
+    struct bp_findings *found;   // private
 };
 
-// Zero it and set the inputs.
-struct ox_rebuild_rows {
-    enum ox_rebuild_age age;         // in
-    bool is_new_loss;                // result: `hidden` names such a journal, because its loss is not yet accepted
-    struct ox_short_ledger *ledgers; // result, by id; the caller frees it
-    size_t count, cap;
-};
-
-// The cause in `lost` for a ledger that is in `damaged`.
-#define OX_REBUILD_ENTRIES_MISSING \
-    "some of its entries are missing; it was deleted after the backup, or objects are lost"
-
-// Like ox_place_rebuild, for a place from ox_bucket_place_open. `rows` is borrowed until `op` is done.
-void ox_bucket_place_rebuild(struct ox_place *place, struct ox_place_rebuild *op, struct ox_rebuild_rows *rows);
+// Makes the plan for a place from ox_bucket_place_open. It writes nothing but the takeover. Until the plan is applied or
+// freed, listings and read-only opens show the ledgers as it would leave them, and nothing may change one (asserted).
+// No other broker may be running on this metadata. Errors: LOCKED (a live broker uses the place), CONFLICT,
+// PLACE_CHANGED, and those of the bucket and the metadata store.
+void ox_rebuild_plan(struct ox_place *place, struct ox_rebuild *r);
+// Stores a plan that was made with `takes_over`, and so accepts its losses. With `loses_rows`, it rescues the rows that
+// are left, and updates the results. Errors: CONFLICT and BAD_VERSION (a node has changed), and those of a plan.
+void ox_rebuild_apply(struct ox_rebuild *r);
+// Frees the plan and the results, before the place is closed. Has no effect on a zeroed struct.
+void ox_rebuild_fini(struct ox_rebuild *r);
 
 #endif

@@ -309,3 +309,37 @@ size_t rig_count_nodes(struct rig *r, const char *text)
     ox_meta_memory_tree_visit(r->tree, census_visit, &census);
     return census.count;
 }
+
+void rig_start_rebuild(struct rig *r, size_t client, struct ox_rebuild *op)
+{
+    ox_op_init(&op->op, rig_place(r, client)->loop, ox_sim_done, "rebuild");
+    ox_rebuild_plan(r->places[client], op);
+}
+
+enum ox_err rig_await_rebuild(struct rig *r, struct ox_rebuild *op)
+{
+    if (ox_sim_wait(r->sim, &op->op) != OX_OK || !op->takes_over)
+        return op->op.err;
+    ox_rebuild_apply(op);
+    return ox_sim_wait(r->sim, &op->op);
+}
+
+static void rig_count_write(void *ctx, const char *path, const struct ox_meta_get *node, uint64_t writer)
+{
+    (void)path;
+    (void)node;
+    (void)writer;
+    ++*(uint64_t *)ctx;
+}
+
+enum ox_err rig_rebuild(struct rig *r, size_t client, struct ox_rebuild *op)
+{
+    rig_start_rebuild(r, client, op);
+    const uint64_t *requests = r->counts->requests;
+    uint64_t nodes = 0, objects = requests[OX_BUCKET_PUT] + requests[OX_BUCKET_DELETE];
+    ox_meta_memory_tree_observe(r->tree, rig_count_write, &nodes);
+    enum ox_err err = rig_await_rebuild(r, op);
+    ox_meta_memory_tree_observe(r->tree, NULL, NULL);
+    assert_true(op->takes_over || (nodes == 0 && objects == requests[OX_BUCKET_PUT] + requests[OX_BUCKET_DELETE]));
+    return err;
+}

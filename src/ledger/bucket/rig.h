@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "ledger/bucket/bucket_place.h"
+#include "ledger/bucket/rebuild.h"
 #include "metastore/memory.h"
 #include "sim/bucket/sim_bucket.h"
 
@@ -87,6 +88,12 @@ const char *rig_key(struct rig *r, const char *prefix, size_t index);
 void rig_mark(struct rig *r, size_t client, uint64_t value);
 // Lets a day pass, and then lets the client lead until it has swept the bucket.
 void rig_sweep(struct rig *r, size_t client);
+// Starts the plan of a rebuild. The caller has set its inputs.
+void rig_start_rebuild(struct rig *r, size_t client, struct ox_rebuild *op);
+// Waits for that plan, and applies it if it has taken the bucket over.
+enum ox_err rig_await_rebuild(struct rig *r, struct ox_rebuild *op);
+// Both of these. Without a takeover, it asserts that no node and no object is written.
+enum ox_err rig_rebuild(struct rig *r, size_t client, struct ox_rebuild *op);
 // How many metadata nodes have this text in their path.
 size_t rig_count_nodes(struct rig *r, const char *text);
 

@@ -243,7 +243,7 @@ static ox_step opening_recorded(struct ox_seq *s)
     // A bucket has no trace of an empty ledger until it is amended, and the dropped one takes its amendment with it.
     // Nor does anything else show that a ledger which is dropped from another storage was empty.
     bool has_moved = impl->current && o->delete_dropped && o->dropped.place != impl->current->where.place;
-    if ((o->amended || has_moved) && impl->current && impl->current->handle->place->body->rebuild)
+    if ((o->amended || has_moved) && impl->current && impl->current->handle->place->body->side)
         ml_chain_amend(o->ml);
     if (impl->current && o->factory->router->generations)
         ml_append_await_generation(o->ml, o->delete_dropped ? o->dropped : OX_NOWHERE);

@@ -159,7 +159,7 @@ static bool chain_holds_discard(const struct ox_mledger *ml, struct ox_location 
 {
     const struct mledger_impl *impl = ml_impl(ml);
     const struct ox_place *place = ox_router_place(ml->factory->router, where.place);
-    return place && place->body->rebuild && (impl->roll.seq.active || chain_can_amend(impl->current));
+    return place && place->body->side && (impl->roll.seq.active || chain_can_amend(impl->current));
 }
 
 void ml_chain_discard(struct ox_mledger *ml, struct ox_location where)

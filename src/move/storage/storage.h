@@ -117,6 +117,9 @@ void ox_storage_get(struct ox_storage *st, struct ox_storage_call *c, const char
 // record, and stamps before it. Again with the same content: OK (a place that is closed is opened). INVALID: bad or reserved name, bad URI, the same place as another; CONFLICT: other content.
 void ox_storage_register(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *uri,
                          const char *status);
+// For a restore's preview: checks and opens a storage like ox_storage_register, but records nothing and has no answer.
+// An unknown one gets a new slot in the router, which the caller must detach before it registers that storage.
+void ox_storage_preview(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *uri);
 // Refused (CONFLICT, saying what) while it is active, or any ledger, copy or waiting delete is in it.
 void ox_storage_unregister(struct ox_storage *st, struct ox_storage_call *c, const char *name);
 

@@ -38,6 +38,8 @@ bool changes_are_recorded(const struct changes *c);
 // For a restore: uploads what this data directory knows, and sets `lost` and `missing`. It writes no metadata, and may
 // be repeated. Errors: those of the buckets and the store.
 void changes_review(struct changes *c, struct ox_op *op);
+// Like changes_review, but it uploads nothing, and only `lost` is complete.
+void changes_preview(struct changes *c, struct ox_op *op);
 // Ends a restore: repeats the lost creations, and keeps all lost changes from being reported again.
 // Errors: BUSY (a loss has appeared since a review that found none), and those of a review.
 void changes_settle(struct changes *c, struct ox_op *op);

@@ -10,7 +10,7 @@
 #define AUDIT_INTERVAL_NS (3600 * OX_SEC)
 #define AUDIT_RETRY_NS (10 * OX_SEC)
 
-enum survey_goal { SURVEY_AUDIT, SURVEY_REVIEW, SURVEY_SETTLE };
+enum survey_goal { SURVEY_AUDIT, SURVEY_PREVIEW, SURVEY_REVIEW, SURVEY_SETTLE };
 
 struct survey {
     struct changes_job job;
@@ -236,7 +236,7 @@ static ox_step bucket_begin(struct ox_seq *s)
         v->slot++;
     if (v->slot == router->count)
         return v->goal == SURVEY_AUDIT ? OX_FINISH(s, OX_OK) : OX_GOTO(s, survey_conclude);
-    if (v->goal == SURVEY_AUDIT || !changes_on_postgres(c) || !ox_router_place(router, v->slot))
+    if (v->goal == SURVEY_AUDIT || v->goal == SURVEY_PREVIEW || !changes_on_postgres(c) || !ox_router_place(router, v->slot))
         return OX_GOTO(s, bucket_clear_processes);
     ox_seq_bind(s, &v->users.op, "changes.users");
     ox_place_users(ox_router_place(router, v->slot), &v->users);
@@ -276,6 +276,11 @@ static void survey_start(struct changes_state *c, struct ox_op *op, enum survey_
 void survey_audit(struct changes_state *c, struct ox_op *op)
 {
     survey_start(c, op, SURVEY_AUDIT);
+}
+
+void changes_preview(struct changes *c, struct ox_op *op)
+{
+    survey_start(c->state, op, SURVEY_PREVIEW);
 }
 
 void changes_review(struct changes *c, struct ox_op *op)

@@ -125,7 +125,7 @@ static bool held_is_replaced(const struct holder *h, const struct held *l)
     for (size_t i = holder_seek(h, l->where.id); i < h->count && h->ledgers[i].where.id == l->where.id; i++) {
         const struct held *other = &h->ledgers[i];
         bool is_intact = other->ours && other->closed && other->state == HELD_ANSWERS && other->holes.count == 0;
-        if (is_intact && !other->awaits_consent && !other->has_intent && other->kind == l->kind && other->entries >= l->entries)
+        if (is_intact && !other->has_intent && other->kind == l->kind && other->entries >= l->entries)
             return true;
     }
     return false;
@@ -139,16 +139,20 @@ void evidence_find_replaced(const struct evidence *e, uint32_t place, struct ox_
                 ox_ranges_add(ids, h->ledgers[i].where.physical, h->ledgers[i].where.physical);
 }
 
-void evidence_clear(struct evidence *e)
+void evidence_clear_holders(struct evidence *e)
 {
     OX_MAP_EACH_OF(&e->holders, struct holder, by_path, h) {
         ox_map_remove(&e->holders, &h->by_path);
         holder_free(h);
     }
+}
+
+void evidence_clear(struct evidence *e)
+{
+    evidence_clear_holders(e);
     for (uint32_t i = 0; e->storages && i < e->factory->router->count; i++) {
         ox_ranges_fini(&e->storages[i].unclear);
-        ox_place_rebuild_fini(&e->storages[i].rebuild);
-        ox_free(e->storages[i].rows.ledgers);
+        ox_rebuild_fini(&e->storages[i].rebuild);
     }
     ox_free_ptr(&e->storages);
 }

@@ -10,7 +10,7 @@
 #define LOGS_ROOT "/managed-ledgers/"
 
 enum held_state {
-    HELD_ANSWERS, // it is closed, and every read has succeeded, except in its `holes`
+    HELD_ANSWERS, // it is closed or about to be, and every read has succeeded, except in its `holes`
     HELD_SILENT,  // it could not be read or recovered, which does not show that anything is lost
     HELD_GONE,    // none of its entries is left, or it is an unfinished copy
 };
@@ -31,11 +31,11 @@ struct held {
     struct ox_buf last_entry; // of a cursor ledger; empty if it could not be read
     bool ours;                // it carries this instance's id
     bool copy, closed;
-    bool finished;       // of a compacted ledger: its compaction is known to have written all of it
-    bool has_intent;     // the metadata plans to delete it
-    bool is_short;       // its last entries may have been in rows that are lost
-    bool awaits_consent; // it counts as closed, but its storage keeps it open until that loss is accepted
-    bool may_be_new;     // it may have got entries after the backup
+    bool finished;     // of a compacted ledger: its compaction is known to have written all of it
+    bool has_intent;   // the metadata plans to delete it
+    bool is_short;     // its last entries may have been in rows that are lost
+    bool has_bad_tail; // its last entry is damaged, so only a recovery can find its end
+    bool may_be_new;   // it may have got entries after the backup
 };
 
 // The node of a topic, a schema or a cursor.
@@ -76,12 +76,11 @@ const char *holder_log(const struct holder *h);
 // What is known about a storage as a whole.
 struct searched {
     bool listed;
-    bool went_back;           // it comes from a backup
-    bool is_ahead;            // of the metadata
-    uint64_t generation_ms;   // a wall time before the backup was taken, or 0
-    struct ox_ranges unclear; // ids of ledgers whose metadata says nothing, or cannot be decoded
-    struct ox_place_rebuild rebuild;
-    struct ox_rebuild_rows rows;
+    bool went_back;            // it comes from a backup
+    bool is_ahead;             // of the metadata
+    uint64_t generation_ms;    // a wall time before the backup was taken, or 0
+    struct ox_ranges unclear;  // ids of ledgers whose metadata says nothing, or cannot be decoded
+    struct ox_rebuild rebuild; // zeroed unless it is a bucket
 };
 
 // Whether the backup's retention, subscriptions and other settings are the latest ones.
@@ -108,6 +107,8 @@ bool evidence_look_up(const struct evidence *e, const struct holder *h, const ch
                       const struct held **ret);
 // Adds the physical ids of a storage's damaged ledgers that are intact in another location.
 void evidence_find_replaced(const struct evidence *e, uint32_t place, struct ox_ranges *ids);
+// Frees the holders.
+void evidence_clear_holders(struct evidence *e);
 // Frees the holders, and what has been found in each storage.
 void evidence_clear(struct evidence *e);
 

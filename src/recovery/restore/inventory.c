@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/sets/search.h"
 #include "broker/compaction/cleaner.h"
 #include "mledger/loss.h"
 #include "move/storage/core/references.h"
@@ -77,17 +76,6 @@ static bool held_may_be_new(const struct evidence *e, const struct held *l)
     return storage->is_ahead || (!l->closed && !storage->went_back);
 }
 
-static void held_note_short(struct held *l, const struct ox_rebuild_rows *rows)
-{
-    size_t at = OX_LOWER_BOUND(i, rows->count, rows->ledgers[i].id < l->where.physical);
-    l->is_short = at < rows->count && rows->ledgers[at].id == l->where.physical;
-    if (!l->is_short || !rows->is_new_loss || l->state != HELD_SILENT || l->kind == OX_ML_KIND_COMPACTED)
-        return;
-    l->awaits_consent = l->closed = true;
-    l->state = HELD_ANSWERS;
-    l->entries = rows->ledgers[at].entries;
-}
-
 static void inventory_add(struct evidence *e, uint32_t place, const struct ox_ledger_info *info)
 {
     const char *log = ox_kv_find(&info->custom, "pulsar/managed-ledger");
@@ -104,7 +92,7 @@ static void inventory_add(struct evidence *e, uint32_t place, const struct ox_le
     struct held l = held_describe(place, info);
     if (ox_ranges_has(&e->storages[place].rebuild.gone, info->id))
         l.state = HELD_GONE;
-    held_note_short(&l, &e->storages[place].rows);
+    l.is_short = ox_ranges_has(&e->storages[place].rebuild.short_ends, info->id);
     l.may_be_new = held_may_be_new(e, &l);
     *OX_APPEND(h->ledgers, h->count, h->cap) = l;
 }

@@ -1,13 +1,8 @@
-// plan.c - the order of the steps that plan a topic.
+// plan.c - the order of the steps that plan a topic, and a whole restore.
 #include "mledger/format/compacted_record.h"
 #include "recovery/restore/plan_int.h"
 
 #define DRAFT_EDITS_MAX 64u
-
-void restore_plan_lose(struct restore_plan *p, struct loss loss)
-{
-    *OX_APPEND(p->losses, p->loss_count, p->loss_cap) = loss;
-}
 
 void restore_plan_add(struct restore_plan *p, struct change give_change)
 {
@@ -28,18 +23,16 @@ void restore_plan_fini(struct restore_plan *p)
 {
     for (size_t i = 0; i < p->change_count; i++)
         nodes_fini(&p->changes[i].writes);
-    for (size_t i = 0; i < p->loss_count; i++)
-        ox_free(p->losses[i].clusters);
     ox_free(p->changes);
-    ox_free(p->losses);
+    ox_free(p->losses.items);
     ox_ranges_fini(&p->needless);
     *p = (struct restore_plan){0};
 }
 
 void draft_lose(struct draft *d, struct loss loss)
 {
-    loss.holder = d->holder;
-    restore_plan_lose(d->plan, loss);
+    loss.holder = d->holder->path;
+    losses_add(&d->plan->losses, loss);
 }
 
 struct ox_gaps draft_gaps(const struct draft *d)
@@ -151,4 +144,36 @@ void restore_plan_topic(struct restore_plan *p, const struct evidence *e, const 
         draft_lose(&d, (struct loss){.kind = LOSS_RECORD_UNUSABLE});
     ox_gaps_fini(&d.silent);
     ox_record_free(d.record);
+}
+
+// Lists either the losses of a bucket that may have held entries of any topic, or those others that matter to a reader.
+static void plan_list_bucket(struct restore_plan *p, const struct evidence *e, uint32_t place, bool of_any_topic)
+{
+    const struct losses *all = &e->storages[place].rebuild.losses;
+    OX_CLEANUP(ox_ranges_fini)
+    struct ox_ranges replaced = {0};
+    evidence_find_replaced(e, place, &replaced);
+    for (size_t i = 0; i < all->count; i++) {
+        struct loss loss = all->items[i];
+        bool is_needless = loss.journal == 0 && ox_ranges_has(&p->needless, loss.ledger);
+        bool is_replaced = loss.kind == LOSS_NODE_INCOMPLETE && ox_ranges_has(&replaced, loss.ledger);
+        loss.place = place;
+        if (of_any_topic == (loss.kind == LOSS_JOURNAL_OBJECT || loss.kind == LOSS_JOURNAL_ROWS) && !is_needless && !is_replaced)
+            losses_add(&p->losses, loss);
+    }
+}
+
+void restore_plan_all(struct restore_plan *p, struct evidence *e)
+{
+    OX_ASSERT(p->change_count == 0);
+    for (uint32_t place = 0; place < e->factory->router->count; place++)
+        plan_list_bucket(p, e, place, true);
+    e->ends_unknown = p->losses.count > 0;
+    if (e->ends_unknown)
+        losses_add(&p->losses, (struct loss){.kind = LOSS_ENDS_UNKNOWN});
+    OX_MAP_EACH_OF(&e->holders, const struct holder, by_path, h)
+        (h->schema ? restore_plan_schema : restore_plan_topic)(p, e, h);
+    for (uint32_t place = 0; place < e->factory->router->count; place++)
+        plan_list_bucket(p, e, place, false);
+    OX_ASSERT(p->change_count <= ox_map_count(&e->holders));
 }

@@ -62,7 +62,7 @@ static void log_drop(struct draft *d, const struct ox_record_ledger *l, bool is_
 // gap again, but no second consent.
 static void log_end_short_ledger(struct draft *d, const struct held *l, bool is_last)
 {
-    bool is_new = d->evidence->storages[l->where.place].rows.is_new_loss;
+    bool is_new = d->evidence->storages[l->where.place].rebuild.loses_rows;
     if ((is_new || is_last) && log_give_up(d, (struct ox_gap){l->where.id, l->entries, OX_GAP_UNCOUNTED}, true) && is_new)
         draft_lose(d, (struct loss){.kind = LOSS_LEDGER_SHORT, .ledger = l->where.id});
 }
@@ -110,6 +110,8 @@ static void log_keep(struct draft *d, size_t at, const struct located *found)
         log_stamp(d, l.id, found->primary);
     if (found->state == HELD_SILENT)
         ox_gaps_add(&d->silent, (struct ox_gap){l.id, 0, found->entries > 0 ? found->entries - 1 : OX_GAP_UNCOUNTED});
+    if (found->state == HELD_SILENT && found->primary && found->primary->has_bad_tail)
+        draft_lose(d, (struct loss){.kind = LOSS_LEDGER_TAIL, .ledger = l.id});
     for (size_t i = 0; i < found->lost.count; i++) {
         struct ox_gap gap = found->lost.items[i];
         if (log_give_up(d, gap, l.entries == 0 && gap.last == found->entries - 1))

@@ -127,18 +127,20 @@ void restore_plan_schema(struct restore_plan *p, const struct evidence *e, const
     struct versions v = {.evidence = e, .holder = h, .topic = versions_find_topic(e, h)};
     const struct ox_buf *stored = nodes_find(&h->stored, NULL);
     if (stored && ox_locator_decode(&v.locator, *stored) != OX_OK) {
-        restore_plan_lose(p, (struct loss){.kind = LOSS_SCHEMA_UNDECODABLE, .holder = h});
+        losses_add(&p->losses, (struct loss){.kind = LOSS_SCHEMA_UNDECODABLE, .holder = h->path});
         return;
     }
     versions_add_newer(&v);
     for (size_t i = 0; i < v.locator.count; i++) {
         struct ox_locator_item *item = &v.locator.items[i];
         if (!item->lost && !versions_locate(&v, item))
-            restore_plan_lose(
-                p, (struct loss){.kind = LOSS_SCHEMA_MISSING, .holder = h, .ledger = item->ledger, .version = item->version});
+            losses_add(&p->losses, (struct loss){.kind = LOSS_SCHEMA_MISSING,
+                                                 .holder = h->path,
+                                                 .ledger = item->ledger,
+                                                 .version = item->version});
     }
     if (v.unknown > 0)
-        restore_plan_lose(p, (struct loss){.kind = LOSS_SCHEMA_NEWER, .holder = h, .count = v.unknown});
+        losses_add(&p->losses, (struct loss){.kind = LOSS_SCHEMA_NEWER, .holder = h->path, .count = v.unknown});
     struct change change = {.holder = h};
     if (v.changed)
         nodes_set(&change.writes, NULL, ox_locator_encode(&v.locator, versions_need_guard(&v)));

@@ -12,6 +12,7 @@ struct probing {
     struct evidence *evidence;
     struct ox_storage *storage;
     struct ox_op *op;
+    enum ox_open_mode mode; // for a ledger that is not closed
     struct ox_map_node *holder;
     size_t next; // in that holder
     size_t running;
@@ -67,6 +68,12 @@ static void probe_note(const struct probe *p, struct ox_buf entry)
         l->finished |= ox_pos_equal(original, l->horizon);
 }
 
+// True if the ledger is still open on bookies, so that its last entries may never have been confirmed.
+static bool probe_is_unconfirmed(const struct probe *p)
+{
+    return p->open.ledger->info.state != OX_LEDGER_CLOSED && ox_place_has_bookies(p->open.ledger->place);
+}
+
 static ox_step probe_examined(struct ox_seq *s)
 {
     struct probe *p = probe_of(s);
@@ -86,6 +93,8 @@ static ox_step probe_examine(struct ox_seq *s)
     const char *log = p->holder->schema ? p->holder->path : holder_log(p->holder);
     p->exam.proof =
         (struct data_proof){.st = p->all->storage, .log = log, .kind = l->kind, .where = l->where, .entries = l->entries};
+    if (probe_is_unconfirmed(p))
+        p->exam.proof.entries = 0;
     ox_seq_bind(s, &p->exam.op, "restore.probe.exam");
     loss_exam_start(&p->exam);
     return OX_WAIT(s, probe_examined);
@@ -130,11 +139,12 @@ static ox_step probe_opened(struct ox_seq *s)
     return l->entries > 0 ? probe_read(p, info->last_entry) : OX_FINISH(s, OX_OK);
 }
 
-// The inventory has checked the owner, and no broker is running.
+// The inventory has checked the owner, and no broker is running. Only its rebuild closes a ledger in a bucket.
 static ox_step probe_open(struct ox_seq *s)
 {
     struct probe *p = probe_of(s);
-    enum ox_open_mode mode = p->ledger->closed ? OX_OPEN_READ_ONLY : OX_OPEN_RECOVER;
+    bool is_planned = p->all->evidence->storages[p->ledger->where.place].rebuild.found != NULL;
+    enum ox_open_mode mode = p->ledger->closed || is_planned ? OX_OPEN_READ_ONLY : p->all->mode;
     ox_seq_bind(s, &p->open.op, "restore.probe.open");
     ox_router_open(p->all->evidence->factory->router, &p->open, p->ledger->where, mode, NULL);
     return OX_THEN(s, probe_opened);
@@ -146,6 +156,7 @@ static void probe_done(struct ox_seq *s, enum ox_err err)
     struct probing *g = p->all;
     if (err != OX_OK)
         p->ledger->state = err == OX_E_NO_LEDGER ? HELD_GONE : HELD_SILENT;
+    p->ledger->has_bad_tail = err == OX_E_LEDGER_END_DAMAGED && g->mode == OX_OPEN_PEEK;
     if (p->open.ledger)
         ox_ledger_release(p->open.ledger);
     ox_free(p);
@@ -158,7 +169,7 @@ static void probe_done(struct ox_seq *s, enum ox_err err)
 // A compacted ledger that is not closed is unfinished, and must not come to look finished.
 static bool probing_wants(const struct held *l)
 {
-    if (l->state == HELD_GONE || l->awaits_consent)
+    if (l->state == HELD_GONE)
         return false;
     return l->kind == OX_ML_KIND_SCHEMA ? l->closed : l->ours && (l->closed || l->kind != OX_ML_KIND_COMPACTED);
 }
@@ -210,10 +221,10 @@ static void probing_fill(struct probing *g)
     ox_free(g);
 }
 
-void probe_all(struct evidence *e, struct ox_storage *st, struct ox_op *op)
+void probe_all(struct evidence *e, struct ox_storage *st, struct ox_op *op, enum ox_open_mode mode)
 {
     struct probing *g = ox_malloc(sizeof *g);
     ox_op_begin(op);
-    *g = (struct probing){.evidence = e, .storage = st, .op = op, .holder = ox_map_first(&e->holders)};
+    *g = (struct probing){.evidence = e, .storage = st, .op = op, .mode = mode, .holder = ox_map_first(&e->holders)};
     probing_fill(g);
 }

@@ -5,15 +5,16 @@
 
 #include "base/encoding/digest.h"
 #include "base/encoding/json.h"
+#include "base/text.h"
 #include "broker/core/restore_hold.h"
 #include "mledger/pulsar.h"
 #include "recovery/restore/restore_int.h"
 
-static void line_add_holder(struct ox_str *line, const struct holder *h)
+static void line_add_holder(struct ox_str *line, const char *path)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *topic = h->schema ? NULL : ox_ml_topic_dup(holder_log(h));
-    ox_str_addf(line, "%s: ", topic ? topic : h->path);
+    char *topic = ox_starts_with(path, LOGS_ROOT) ? ox_ml_topic_dup(path + strlen(LOGS_ROOT)) : NULL;
+    ox_str_addf(line, "%s: ", topic ? topic : path);
 }
 
 static void line_add_dropped(struct ox_str *line, const struct loss *l, const char *cause)
@@ -30,6 +31,35 @@ static void line_add_entries(struct ox_str *line, const struct loss *l)
                 l->ledger, l->last - l->first + 1, l->count, l->first);
 }
 
+static const char *const bucket_causes[] = {
+    [LOSS_JOURNAL_OBJECT] = "this journal object is missing, or its footer is damaged",
+    [LOSS_JOURNAL_ROWS] =
+        "its broker ended during fast writes, and the database may lack their last rows or has a damaged "
+        "one; the last seconds of acknowledged messages may be lost, also in topics that neither the "
+        "database nor the bucket knows. If the database that it wrote to is intact, first start a broker on that, "
+        "which saves them",
+    [LOSS_JOURNAL_FORKED] = "its writer went on after a broker with other metadata had taken over; messages of one of "
+                            "them may be missing, or hidden behind the same Kafka offsets",
+    [LOSS_JOURNAL_OLDER] = "the bucket is older than the metadata; --accept-loss takes the entries of missing chunks "
+                           "from this journal",
+    [LOSS_NODE_UNDECODABLE] = "its node cannot be decoded, and is left as it is",
+    [LOSS_NODE_CONTESTED] = "two ledgers have had this id, and only one is restored",
+    [LOSS_NODE_UNNAMED] = "its topic is unknown, because it was deleted after the backup or its beginning is lost",
+    [LOSS_NODE_INCOMPLETE] = "some of its entries are missing; it was deleted after the backup, or objects are lost",
+};
+
+static void line_add_bucket_loss(struct ox_str *line, const struct loss *l, const char *storage)
+{
+    OX_ASSERT((size_t)l->kind < OX_COUNT(bucket_causes) && bucket_causes[l->kind]);
+    if (l->kind == LOSS_JOURNAL_OBJECT)
+        ox_str_addf(line, "j/%016" PRIx64 "/%010" PRIu32, l->journal, l->object);
+    else if (l->journal != 0)
+        ox_str_addf(line, "journal %016" PRIx64, l->journal);
+    else
+        ox_str_addf(line, "ledger %" PRId64, l->ledger);
+    ox_str_addf(line, " in storage %s: %s", storage, bucket_causes[l->kind]);
+}
+
 // The part of a place that holds its generation.
 static const char *report_part(const struct ox_place *place)
 {
@@ -41,7 +71,7 @@ static const char *report_part(const struct ox_place *place)
 static void line_add_loss(struct ox_str *line, const struct loss *l, const struct ox_router *router)
 {
     const char *cluster = ox_router_name(router, l->place);
-    switch (l->kind) {
+    switch ((int)l->kind) {
     case LOSS_CLUSTERS_CLOSED:
         ox_str_addf(line, "%s, so the ledgers written there after the backup stay unknown", l->clusters);
         break;
@@ -66,7 +96,6 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
             line,
             "any topic may therefore lack messages; Kafka offsets jump ahead, and open transactions cannot commit");
         break;
-    case LOSS_IN_BUCKET: ox_str_addf(line, "%s in storage %s: %s", l->finding->key, cluster, l->finding->value); break;
     case LOSS_RECORD_UNUSABLE:
         ox_str_adds(line, "its metadata cannot be decoded or has too many gaps, and is left as it is");
         break;
@@ -84,6 +113,9 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
     case LOSS_LEDGER_SHORT:
         ox_str_addf(line, "ledger %" PRId64 " was open, and may have lost its last entries with the rows of fast writes",
                     l->ledger);
+        break;
+    case LOSS_LEDGER_TAIL:
+        ox_str_addf(line, "ledger %" PRId64 " is open and its last entry is damaged; its damaged entries are lost", l->ledger);
         break;
     case LOSS_LEDGER_BYPASSED:
         ox_str_addf(line,
@@ -129,6 +161,7 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
         ox_str_addf(line, "%" PRId64 " schema versions were registered after the backup; upload them again, in order",
                     l->count);
         break;
+    default: line_add_bucket_loss(line, l, cluster); break;
     }
 }
 
@@ -145,12 +178,9 @@ static bool report_is_new(struct report *r, const struct loss *l, const char *li
 {
     char ledger[32];
     snprintf(ledger, sizeof ledger, "%" PRId64, l->ledger);
-    if (json_object_get(earlier, line) || json_object_get(earlier, ledger) ||
-        (l->finding && json_object_get(earlier, l->finding->key)))
+    if (json_object_get(earlier, line) || json_object_get(earlier, ledger))
         return false;
     json_object_set_nocheck(r->shown, line, json_true());
-    if (l->finding)
-        json_object_set_nocheck(r->shown, l->finding->key, json_true());
     if (l->ledger > 0 && l->kind != LOSS_ENTRIES && l->kind != LOSS_COMPACTED_ENTRIES && l->kind != LOSS_NEWER_OVERLAPS)
         json_object_set_nocheck(r->shown, ledger, json_true());
     return true;
@@ -173,14 +203,14 @@ size_t report_losses(struct report *r, const struct evidence *e, const struct re
     json_auto_t *earlier = r->shown;
     size_t count = 0;
     r->shown = earlier ? json_copy(earlier) : json_object();
-    for (size_t i = 0; i < p->loss_count; i++) {
+    for (size_t i = 0; i < p->losses.count; i++) {
         OX_CLEANUP(ox_str_fini)
         struct ox_str line = {0};
         ox_str_adds(&line, "lost: ");
-        if (p->losses[i].holder)
-            line_add_holder(&line, p->losses[i].holder);
-        line_add_loss(&line, &p->losses[i], e->factory->router);
-        if (!report_is_new(r, &p->losses[i], ox_str_get(&line), earlier))
+        if (p->losses.items[i].holder)
+            line_add_holder(&line, p->losses.items[i].holder);
+        line_add_loss(&line, &p->losses.items[i], e->factory->router);
+        if (!report_is_new(r, &p->losses.items[i], ox_str_get(&line), earlier))
             continue;
         report_say(r, &line);
         count++;
@@ -203,7 +233,7 @@ void report_plan(const struct report *r, const struct restore_plan *p)
         if (!c->needs_hold || !c->gained || r->request->automatic)
             continue;
         ox_str_adds(&line, "recover: ");
-        line_add_holder(&line, c->holder);
+        line_add_holder(&line, c->holder->path);
         ox_str_adds(&line, c->created ? "created after the backup; its messages come back, but not its settings"
                                       : "the messages that were written after the backup");
         report_say(r, &line);
@@ -216,13 +246,18 @@ void report_plan(const struct report *r, const struct restore_plan *p)
     }
     const char *lossless = lost->len ? "loses no message. Repeat the lost changes afterwards." : "loses nothing.";
     ox_str_addf(&line, "The plan updates %zu topics and schemas, and %s", p->change_count,
-                p->loss_count ? "has these losses:" : lossless);
+                p->losses.count ? "has these losses:" : lossless);
     report_say(r, &line);
 }
 
 void report_outcome(const struct report *r, const struct evidence *e, const struct restore_plan *p)
 {
     struct ox_str line = {0};
+    if (r->request->dry_run) {
+        ox_str_adds(&line, "This was a dry run, so nothing was changed.");
+        report_say(r, &line);
+        return;
+    }
     size_t held = 0;
     for (size_t i = 0; i < p->change_count; i++)
         held += p->changes[i].needs_hold;

@@ -1,8 +1,6 @@
 // restore.c - the order of a restore: gather the evidence, make the plan, print it, and with consent write it.
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/text.h"
 #include "move/ownership/guest.h"
 #include "recovery/restore/restore_int.h"
 #include "recovery/restore/triage.h"
@@ -10,6 +8,13 @@
 
 #define RESTORE_ID_BLOCK (INT64_C(1) << 32) // BookKeeper's generator can skip so many ids at once
 #define RESTORE_ID_BLOCKS_MAX 65536u
+
+// Each of these passes gathers the evidence and makes a plan. A later plan must stay within the accepted losses.
+enum run_pass {
+    RUN_PREVIEW, // nothing has been written
+    RUN_FENCED,  // the buckets are taken over and the other storages' ledgers closed, so the evidence is final
+    RUN_RESCUED, // only if rows may be lost: the buckets have stored the others, whose entries can now be read
+};
 
 struct run {
     struct ox_seq seq;
@@ -20,8 +25,12 @@ struct run {
     struct evidence evidence;
     struct restore_plan plan;
     struct report report;
-    struct ox_str names;   // of the storages that the data directory and the buckets know; one may occur twice
-    bool consented;        // the buckets may give up what they have listed
+    enum run_pass pass;
+    struct ox_kv names;    // its keys name the storages that the data directory and the buckets know
+    struct ox_str words;   // such names as they were read, separated by spaces
+    char *closed;          // the storages that are not open, as the router describes them
+    size_t shown_changes;  // the length of the list of lost changes that has been printed
+    uint32_t registered;   // the router's slots from this one on were opened only for the preview
     bool may_lack_commits; // the metadata, as it was before the restore
     size_t bucket;         // of the request, that is registered next
     uint32_t place;
@@ -33,9 +42,35 @@ struct run {
     struct ox_meta_recovery server;
 };
 
+static ox_step run_triaged(struct ox_seq *s);
+static ox_step run_list_brokers(struct ox_seq *s);
+static ox_step run_brokers_listed(struct ox_seq *s);
 static ox_step run_register(struct ox_seq *s);
+static ox_step run_registered(struct ox_seq *s);
+static ox_step run_check_names(struct ox_seq *s);
+static ox_step run_inspect(struct ox_seq *s);
+static ox_step run_inspected(struct ox_seq *s);
 static ox_step run_gather(struct ox_seq *s);
-static ox_step run_rebuild(struct ox_seq *s);
+static ox_step run_plan_bucket(struct ox_seq *s);
+static ox_step run_read_generation(struct ox_seq *s);
+static ox_step run_generation_read(struct ox_seq *s);
+static ox_step run_read_names(struct ox_seq *s);
+static ox_step run_take_inventory(struct ox_seq *s);
+static ox_step run_probe(struct ox_seq *s);
+static ox_step run_read_nodes(struct ox_seq *s);
+static ox_step run_review_changes(struct ox_seq *s);
+static ox_step run_plan(struct ox_seq *s);
+static ox_step run_decide(struct ox_seq *s);
+static ox_step run_end_preview(struct ox_seq *s);
+static ox_step run_flag_tables(struct ox_seq *s);
+static ox_step run_write_buckets(struct ox_seq *s);
+static ox_step run_write_nodes(struct ox_seq *s);
+static ox_step run_push_ids(struct ox_seq *s);
+static ox_step run_add_bundles(struct ox_seq *s);
+static ox_step run_push_epochs(struct ox_seq *s);
+static ox_step run_settle_changes(struct ox_seq *s);
+static ox_step run_note_time(struct ox_seq *s);
+static ox_step run_report(struct ox_seq *s);
 
 static struct run *run_of(struct ox_seq *s)
 {
@@ -55,73 +90,207 @@ static void run_call_server(struct run *u, enum ox_recover_action action)
     ox_meta_recover(u->factory->meta, &u->server);
 }
 
-// Until a restore has ended, no broker starts on flagged tables, and each restore lists the loss again.
-static ox_step run_flag_tables(struct run *u, ox_step_fn then)
-{
-    if (u->server.op.err == OX_E_UNSUPPORTED)
-        return OX_GOTO(&u->seq, then);
-    run_call_server(u, OX_RECOVER_EXCLUDE);
-    return OX_THEN(&u->seq, then);
-}
+// ---- before it begins
 
-// ---- writing
-
-static ox_step run_report(struct ox_seq *s)
+static ox_step run_triage(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    report_outcome(&u->report, &u->evidence, &u->plan);
-    return OX_FINISH(s, OX_OK);
+    triage_buckets(u->request->automatic, run_step(u, "restore.triage"), u->factory->router, u->request);
+    return OX_THEN(s, run_triaged);
 }
 
-static ox_step run_note_time(struct ox_seq *s)
+static ox_step run_triaged(struct ox_seq *s)
+{
+    return run_of(s)->request->automatic->verdict == TRIAGE_RESTORE ? OX_GOTO(s, run_list_brokers) : OX_FINISH(s, OX_OK);
+}
+
+static ox_step run_list_brokers(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    struct ox_buf value = generation_range_encode((struct generation_range){0, ox_wall_ms(s->loop)});
-    ox_seq_bind(s, &u->put.op, "restore.time");
-    ox_meta_put(u->factory->meta, &u->put, GENERATION_RESTORED_PATH, value, OX_META_ANY, 0);
-    ox_buf_unref(&value);
-    return OX_THEN(s, run_report);
+    ox_seq_fork(s, &u->guests.op, "restore.guests");
+    ox_meta_children(u->factory->meta, &u->guests, OX_GUESTS_PATH);
+    ox_seq_fork(s, &u->brokers.op, "restore.brokers");
+    ox_meta_children(u->factory->meta, &u->brokers, OX_BROKERS_PATH);
+    return OX_JOIN(s, run_brokers_listed);
 }
 
-static ox_step run_settle_changes(struct ox_seq *s)
-{
-    changes_settle(run_of(s)->request->changes, run_step(run_of(s), "restore.settle"));
-    return OX_THEN(s, run_note_time);
-}
-
-static ox_step run_push_epochs(struct ox_seq *s)
-{
-    epochs_advance(run_of(s)->factory->meta, run_step(run_of(s), "restore.bundles"));
-    return OX_THEN(s, run_settle_changes);
-}
-
-// Embedded metadata has no epochs, and beside bookies the records may be Pulsar's.
-static ox_step run_add_bundles(struct ox_seq *s)
+static ox_step run_brokers_listed(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    if (u->factory->router->inherited || u->factory->meta->session_timeout_ms == 0)
-        return OX_GOTO(s, run_push_epochs);
-    epochs_add_records(u->factory->meta, run_step(u, "restore.bundles.add"));
-    return OX_THEN(s, run_push_epochs);
+    const struct ox_meta_children *lists[] = {&u->guests, &u->brokers};
+    for (size_t i = 0; i < OX_COUNT(lists); i++) {
+        if (lists[i]->op.err != OX_OK && lists[i]->op.err != OX_E_NOT_FOUND)
+            return OX_FINISH(s, lists[i]->op.err);
+        if (lists[i]->count == 0)
+            continue;
+        ox_str_addf(u->trouble,
+                    "the broker %s is registered; stop all brokers, wait until their metadata sessions have expired, "
+                    "and run the command again",
+                    lists[i]->names[0]);
+        return OX_FINISH(s, OX_E_CONFLICT);
+    }
+    return OX_GOTO(s, run_register);
 }
 
-// A generator that went back with the backup would give out ids under which bookies still hold entries. The leap is
-// random, because an earlier restore of the same backup has leapt too. Ledgers that could not be listed have ids as well.
-static ox_step run_push_ids(struct ox_seq *s)
+// Such a bucket is ahead of the metadata, so no broker uses it before a restore has ended.
+static ox_step run_register(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    struct evidence *e = &u->evidence;
-    while (u->place < u->factory->router->count && !e->storages[u->place].listed)
+    if (u->bucket == u->request->buckets.count)
+        return OX_GOTO(s, run_check_names);
+    const struct ox_kv_pair *bucket = &u->request->buckets.pairs[u->bucket++];
+    ox_seq_bind(s, &u->call.op, "restore.register");
+    if (u->pass == RUN_PREVIEW)
+        ox_storage_preview(u->storage, &u->call, bucket->key, bucket->value);
+    else
+        ox_storage_register(u->storage, &u->call, bucket->key, bucket->value, NULL);
+    return OX_WAIT(s, run_registered);
+}
+
+static ox_step run_registered(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    if (s->err != OX_OK)
+        ox_str_adds(u->trouble, ox_str_get(&u->call.why));
+    ox_storage_call_fini(&u->call);
+    return s->err == OX_OK ? OX_GOTO(s, run_register) : OX_FINISH(s, s->err);
+}
+
+static ox_step run_check_names(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct ox_router *router = u->factory->router;
+    for (size_t i = 0; i < u->request->older.count; i++) {
+        const char *name = u->request->older.pairs[i].key;
+        if (ox_router_find(router, name, &u->place) == OX_OK)
+            continue;
+        ox_str_addf(u->trouble, "--restored-storage names \"%s\", but the metadata has only these storages:", name);
+        for (uint32_t k = 0; k < router->count; k++)
+            ox_str_addf(u->trouble, " %s", ox_router_name(router, k));
+        return OX_FINISH(s, OX_E_NO_PLACE);
+    }
+    return OX_GOTO(s, run_inspect);
+}
+
+// A takeover by another copy's restore that has not finished is no sign of lost commits.
+static ox_step run_inspect(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct restore_request *q = u->request;
+    u->may_lack_commits = q->went_back || generation_verdicts_have(&q->mismatched, GENERATION_AHEAD);
+    run_call_server(u, OX_RECOVER_INSPECT);
+    return OX_WAIT(s, run_inspected);
+}
+
+static ox_step run_inspected(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    u->may_lack_commits |= u->server.doubt != OX_DOUBT_NONE;
+    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, run_gather) : OX_FINISH(s, s->err);
+}
+
+// ---- the evidence
+
+static ox_step run_gather(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct ox_router *router = u->factory->router;
+    struct searched *all = u->evidence.storages = ox_calloc(router->count, sizeof *all);
+    for (uint32_t i = 0; i < router->count; i++) {
+        enum generation_verdict verdict = generation_verdicts_get(&u->request->mismatched, ox_router_name(router, i));
+        all[i].is_ahead = verdict == GENERATION_AHEAD;
+        all[i].went_back = verdict == GENERATION_BEHIND || ox_kv_find(&u->request->older, ox_router_name(router, i));
+    }
+    u->place = 0;
+    return OX_GOTO(s, run_plan_bucket);
+}
+
+// A bucket's list of ledgers is in the metadata, so it has gone back with the backup.
+static ox_step run_plan_bucket(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct ox_router *router = u->factory->router;
+    while (u->place < router->count && !ox_router_place(router, u->place))
         u->place++;
-    if (u->place == u->factory->router->count)
-        return OX_GOTO(s, run_add_bundles);
-    struct ox_place *place = ox_router_place(u->factory->router, u->place++);
-    bool went_back = generation_verdicts_have(&u->request->mismatched, GENERATION_BEHIND) || u->request->older.count > 0;
-    e->highest_id = OX_MAX(e->highest_id, u->plan.highest_id);
-    if ((place->caps.multi_broker || e->ends_unknown || went_back) && e->highest_id < INT64_MAX / 4)
-        e->highest_id += RESTORE_ID_BLOCK * (int64_t)(2 + ox_loop_random(s->loop) % RESTORE_ID_BLOCKS_MAX);
-    ox_place_push_id(place, run_step(u, "restore.ids"), e->highest_id);
-    return OX_THEN(s, run_push_ids);
+    if (u->place == router->count)
+        return OX_GOTO(s, run_take_inventory);
+    struct ox_place *place = ox_router_place(router, u->place);
+    struct searched *storage = &u->evidence.storages[u->place];
+    if (!ox_storage_uri_is_bucket(place->uri))
+        return OX_GOTO(s, run_read_generation);
+    if (storage->went_back)
+        storage->rebuild.age = OX_REBUILD_OLD_BUCKET;
+    else
+        storage->rebuild.age = u->may_lack_commits ? OX_REBUILD_OLD_METADATA : OX_REBUILD_CURRENT;
+    storage->rebuild.takes_over = u->pass == RUN_FENCED;
+    ox_seq_bind(s, &storage->rebuild.op, "restore.rebuild");
+    ox_rebuild_plan(place, &storage->rebuild);
+    return OX_WAIT(s, run_read_generation);
+}
+
+static ox_step run_read_generation(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    const struct ox_place *place = ox_router_place(u->factory->router, u->place);
+    const struct ox_rebuild *rebuild = &u->evidence.storages[u->place].rebuild;
+    if (rebuild->op.err != OX_OK) {
+        ox_str_addf(u->trouble, "cannot find the ledgers of storage %s: %s; then run the command again", place->name,
+                    rebuild->why ? rebuild->why : ox_err_text(rebuild->op.err));
+        return OX_FINISH(s, rebuild->op.err);
+    }
+    ox_seq_bind(s, &u->get.op, "restore.generation");
+    ox_meta_getf(u->factory->meta, &u->get, GENERATION_NODE_PREFIX "%s", place->identity);
+    return OX_WAIT(s, run_generation_read);
+}
+
+// A generation only rises, so it stays in the future after a clock has been wrong.
+static ox_step run_generation_read(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    uint64_t generation = s->err == OX_OK ? generation_range_take(&u->get.value).current : 0;
+    u->evidence.storages[u->place].generation_ms = generation <= ox_wall_ms(s->loop) ? generation : 0;
+    return OX_GOTO(s, run_read_names);
+}
+
+// A bucket from a backup may name a storage that has been unregistered since.
+static ox_step run_read_names(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    uint32_t place = u->place++;
+    if (u->evidence.storages[place].went_back)
+        return OX_GOTO(s, run_plan_bucket);
+    storage_names_read(u->factory->router, run_step(u, "restore.names"), place, &u->words);
+    return OX_THEN(s, run_plan_bucket);
+}
+
+static ox_step run_take_inventory(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    restore_plan_fini(&u->plan);
+    evidence_clear_holders(&u->evidence);
+    inventory_take(&u->evidence, run_step(u, "restore.inventory"), INVENTORY_RESTORE, u->trouble);
+    return OX_THEN(s, run_probe);
+}
+
+static ox_step run_probe(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    probe_all(&u->evidence, u->storage, run_step(u, "restore.probe"), u->pass == RUN_PREVIEW ? OX_OPEN_PEEK : OX_OPEN_RECOVER);
+    return OX_THEN(s, run_read_nodes);
+}
+
+static ox_step run_read_nodes(struct ox_seq *s)
+{
+    nodes_read(&run_of(s)->evidence, run_step(run_of(s), "restore.read"), true);
+    return OX_THEN(s, run_review_changes);
+}
+
+// The review follows the takeover of the buckets, so no broker records a change later.
+static ox_step run_review_changes(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    (u->pass == RUN_PREVIEW ? changes_preview : changes_review)(u->request->changes, run_step(u, "restore.changes"));
+    return OX_THEN(s, run_plan);
 }
 
 // ---- the plan
@@ -132,77 +301,57 @@ static void run_list_unmoved(struct run *u)
 {
     const struct ox_router *router = u->factory->router;
     bool one_is_ahead = !u->request->automatic && generation_verdicts_have(&u->request->mismatched, GENERATION_AHEAD);
-    size_t known = u->plan.loss_count;
+    size_t known = u->plan.losses.count;
     for (uint32_t i = 0; i < router->count; i++) {
         const struct ox_place *place = ox_router_place(router, i);
         if (!place || u->evidence.storages[i].is_ahead)
             continue;
         if (one_is_ahead || (place->caps.multi_broker && u->request->went_back))
-            restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_CLUSTER_UNMOVED, .place = i});
+            losses_add(&u->plan.losses, (struct loss){.kind = LOSS_CLUSTER_UNMOVED, .place = i});
     }
-    if (u->request->buckets.count > 0 && u->plan.loss_count > known)
-        restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_BUCKET_MISSED});
+    if (u->request->buckets.count > 0 && u->plan.losses.count > known)
+        losses_add(&u->plan.losses, (struct loss){.kind = LOSS_BUCKET_MISSED});
 }
 
-// Lists the storages and objects in which any topic may have gone on unseen.
-static void run_list_blind_spots(struct run *u)
+static void run_list_unsearched(struct run *u)
 {
     const struct ox_router *router = u->factory->router;
-    char *closed = ox_router_closed_dup(router);
-    if (closed)
-        restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_CLUSTERS_CLOSED, .clusters = closed});
-    const char *names = ox_str_get(&u->names);
-    for (size_t len; *names; names += len + (names[len] == ' ')) {
-        uint32_t place = 0;
-        len = strcspn(names, " ");
-        OX_CLEANUP(ox_free_ptr)
-        char *name = ox_strndup(names, len);
-        if (len > 0 && ox_router_find(router, name, &place) != OX_OK && !ox_words_have(names + len, " ", name, len))
-            restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_CLUSTER_UNKNOWN, .clusters = ox_strdup(name)});
+    ox_free(u->closed);
+    u->closed = ox_router_closed_dup(router);
+    if (u->closed)
+        losses_add(&u->plan.losses, (struct loss){.kind = LOSS_CLUSTERS_CLOSED, .clusters = u->closed});
+    for (char *rest = u->words.data; rest;)
+        ox_kv_set(&u->names, strsep(&rest, " "), "");
+    ox_str_fini(&u->words);
+    for (size_t i = 0; i < u->names.count; i++) {
+        const char *name = u->names.pairs[i].key;
+        if (*name && ox_router_find(router, name, &(uint32_t){0}) != OX_OK)
+            losses_add(&u->plan.losses, (struct loss){.kind = LOSS_CLUSTER_UNKNOWN, .clusters = name});
     }
+}
+
+static ox_step run_plan(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    u->evidence.now_ms = ox_wall_ms(s->loop);
+    if (u->request->changes->lost.len > 0)
+        u->evidence.settings = SETTINGS_OUTDATED;
+    else if (u->request->automatic)
+        u->evidence.settings = SETTINGS_CURRENT;
+    run_list_unsearched(u);
     run_list_unmoved(u);
-    for (uint32_t place = 0; place < router->count; place++) {
-        const struct ox_kv *hidden = &u->evidence.storages[place].rebuild.hidden;
-        for (size_t i = 0; i < hidden->count; i++)
-            restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_IN_BUCKET, .place = place, .finding = &hidden->pairs[i]});
-    }
-    u->evidence.ends_unknown |= u->plan.loss_count > 0;
-    if (u->evidence.ends_unknown)
-        restore_plan_lose(&u->plan, (struct loss){.kind = LOSS_ENDS_UNKNOWN});
+    restore_plan_all(&u->plan, &u->evidence);
+    return OX_GOTO(s, run_decide);
 }
 
-static void run_list_bucket_losses(struct run *u, uint32_t place)
-{
-    static const char prefix[] = "ledger ";
-    const struct ox_kv *lost = &u->evidence.storages[place].rebuild.lost;
-    OX_CLEANUP(ox_ranges_fini)
-    struct ox_ranges replaced = {0};
-    evidence_find_replaced(&u->evidence, place, &replaced);
-    for (size_t i = 0; i < lost->count; i++) {
-        const char *what = lost->pairs[i].key;
-        int64_t id = strncmp(what, prefix, strlen(prefix)) == 0 ? strtoll(what + strlen(prefix), NULL, 10) : 0;
-        if (ox_ranges_has(&replaced, id) && strcmp(lost->pairs[i].value, OX_REBUILD_ENTRIES_MISSING) == 0)
-            continue;
-        if (id == 0 || !ox_ranges_has(&u->plan.needless, id))
-            restore_plan_lose(
-                &u->plan, (struct loss){.kind = LOSS_IN_BUCKET, .ledger = id, .place = place, .finding = &lost->pairs[i]});
-    }
-}
-
-static bool run_has_bucket_losses(const struct run *u)
-{
-    for (size_t i = 0; i < u->plan.loss_count; i++)
-        if (u->plan.losses[i].kind == LOSS_IN_BUCKET)
-            return true;
-    return false;
-}
+// ---- the consent
 
 static ox_step run_refuse(struct run *u)
 {
     const char *id = u->report.list_id;
-    if (u->consented)
-        ox_str_adds(u->trouble, "no topic was changed, because a bucket has lost more than was accepted; run the "
-                                "command again for a new list");
+    if (u->pass != RUN_PREVIEW)
+        ox_str_adds(u->trouble, "no topic was changed, because fencing the storages has shown more losses than were "
+                                "accepted; run the command again for a new list, or with --accept-loss for any");
     else if (u->request->accept_loss)
         ox_str_addf(u->trouble,
                     "the metadata was not changed, because the %zu losses listed above are not the list %s; "
@@ -228,249 +377,147 @@ static ox_step run_leave_to_operator(struct run *u)
     return OX_WAIT(&u->seq, ox_seq_end);
 }
 
-// Sealing a journal without its rows may remove the only sign of that loss, and the restore may be interrupted.
-static ox_step run_consent(struct run *u)
-{
-    bool loses_rows = false;
-    for (uint32_t i = 0; i < u->factory->router->count; i++)
-        loses_rows |= u->evidence.storages[i].rows.is_new_loss;
-    u->consented = true;
-    return loses_rows ? run_flag_tables(u, run_gather) : OX_GOTO(&u->seq, run_gather);
-}
-
-// A bucket closes a ledger whose end is lost only with consent, and the rest of that ledger can be read only then. So
-// the evidence is gathered once more, and the new plan must stay within the list.
 static ox_step run_decide(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     const struct restore_request *q = u->request;
-    if (!u->consented)
+    if (!*u->report.list_id || q->changes->lost.len != u->shown_changes)
         report_plan(&u->report, &u->plan);
+    u->shown_changes = q->changes->lost.len;
     size_t listed = report_losses(&u->report, &u->evidence, &u->plan);
     bool accepted = q->accept_loss && (!q->list_id || strcmp(q->list_id, u->report.list_id) == 0);
     if (q->automatic && (listed > 0 || u->evidence.settings != SETTINGS_CURRENT || q->automatic->refusal == TRIAGE_LOSSY))
         return run_leave_to_operator(u);
     if (listed > 0 && !accepted)
         return run_refuse(u);
-    if (!u->consented && run_has_bucket_losses(u))
-        return run_consent(u);
+    if (q->dry_run)
+        return OX_GOTO(s, run_report);
+    if (u->pass == RUN_PREVIEW)
+        return OX_GOTO(s, run_end_preview);
+    return u->pass == RUN_FENCED ? OX_GOTO(s, run_flag_tables) : OX_GOTO(s, run_write_nodes);
+}
+
+// Nothing has kept brokers away during the preview, so the next pass begins with all checks again.
+static ox_step run_end_preview(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    evidence_clear(&u->evidence);
+    if (u->registered < u->factory->router->count) {
+        ox_router_detach(u->factory->router, run_step(u, "restore.detach"), u->registered++, OX_E_NO_PLACE);
+        return OX_THEN(s, run_end_preview);
+    }
+    ox_meta_children_fini(&u->brokers);
+    ox_meta_children_fini(&u->guests);
+    u->bucket = 0;
+    u->pass = RUN_FENCED;
+    return OX_GOTO(s, run_list_brokers);
+}
+
+// ---- writing
+
+static bool run_loses_rows(const struct run *u)
+{
+    for (uint32_t i = 0; i < u->factory->router->count; i++)
+        if (u->evidence.storages[i].rebuild.loses_rows)
+            return true;
+    return false;
+}
+
+// Sealing a journal without its rows may remove the only sign of that loss, and the restore may be interrupted.
+// Until a restore has ended, no broker starts on flagged tables, and each restore lists the loss again.
+static ox_step run_flag_tables(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    OX_ASSERT(u->pass == RUN_FENCED && !u->request->dry_run);
+    u->place = 0;
+    if (!run_loses_rows(u) || u->server.op.err == OX_E_UNSUPPORTED)
+        return OX_GOTO(s, run_write_buckets);
+    run_call_server(u, OX_RECOVER_EXCLUDE);
+    return OX_THEN(s, run_write_buckets);
+}
+
+static ox_step run_write_buckets(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    while (u->place < u->factory->router->count) {
+        struct ox_rebuild *rebuild = &u->evidence.storages[u->place++].rebuild;
+        if (!rebuild->takes_over)
+            continue;
+        ox_seq_bind(s, &rebuild->op, "restore.apply");
+        ox_rebuild_apply(rebuild);
+        return OX_THEN(s, run_write_buckets);
+    }
+    if (!run_loses_rows(u))
+        return OX_GOTO(s, run_write_nodes);
+    u->pass = RUN_RESCUED;
+    return OX_GOTO(s, run_take_inventory);
+}
+
+static ox_step run_write_nodes(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    OX_ASSERT(u->pass != RUN_PREVIEW);
     u->place = 0;
     nodes_write(&u->evidence, run_step(u, "restore.write"), &u->plan);
     return OX_THEN(s, run_push_ids);
 }
 
-static ox_step run_plan(struct ox_seq *s)
+// A generator that went back with the backup would give out ids under which bookies still hold entries. The leap is
+// random, because an earlier restore of the same backup has leapt too. Ledgers that could not be listed have ids as well.
+static ox_step run_push_ids(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    u->evidence.now_ms = ox_wall_ms(s->loop);
-    if (u->request->changes->lost.len > 0)
-        u->evidence.settings = SETTINGS_OUTDATED;
-    else if (u->request->automatic)
-        u->evidence.settings = SETTINGS_CURRENT;
-    run_list_blind_spots(u);
-    OX_MAP_EACH_OF(&u->evidence.holders, const struct holder, by_path, h)
-        (h->schema ? restore_plan_schema : restore_plan_topic)(&u->plan, &u->evidence, h);
-    for (uint32_t place = 0; place < u->factory->router->count; place++)
-        run_list_bucket_losses(u, place);
-    return OX_GOTO(s, run_decide);
-}
-
-// ---- the evidence
-
-// It follows the takeover of the buckets, so no broker records a change later.
-static ox_step run_review_changes(struct ox_seq *s)
-{
-    changes_review(run_of(s)->request->changes, run_step(run_of(s), "restore.changes"));
-    return OX_THEN(s, run_plan);
-}
-
-static ox_step run_read_nodes(struct ox_seq *s)
-{
-    nodes_read(&run_of(s)->evidence, run_step(run_of(s), "restore.read"), true);
-    return OX_THEN(s, run_review_changes);
-}
-
-static ox_step run_probe(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    probe_all(&u->evidence, u->storage, run_step(u, "restore.probe"));
-    return OX_THEN(s, run_read_nodes);
-}
-
-// A bucket from a backup may name a storage that has been unregistered since.
-static ox_step run_read_names(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    uint32_t place = u->place++;
-    if (u->evidence.storages[place].went_back)
-        return OX_GOTO(s, run_rebuild);
-    storage_names_read(u->factory->router, run_step(u, "restore.names"), place, &u->names);
-    return OX_THEN(s, run_rebuild);
-}
-
-// A generation only rises, so it stays in the future after a clock has been wrong.
-static ox_step run_generation_read(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    uint64_t generation = s->err == OX_OK ? generation_range_take(&u->get.value).current : 0;
-    u->evidence.storages[u->place].generation_ms = generation <= ox_wall_ms(s->loop) ? generation : 0;
-    return OX_GOTO(s, run_read_names);
-}
-
-static ox_step run_fail_rebuild(struct run *u, const struct ox_place_rebuild *rebuild)
-{
-    ox_str_addf(u->trouble, "cannot find the ledgers of storage %s: %s; then run the command again",
-                ox_router_name(u->factory->router, u->place), rebuild->why ? rebuild->why : ox_err_text(rebuild->op.err));
-    return OX_FINISH(&u->seq, rebuild->op.err);
-}
-
-static ox_step run_rebuilt(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    const struct ox_place *place = ox_router_place(u->factory->router, u->place);
-    if (s->err != OX_OK)
-        return run_fail_rebuild(u, &u->evidence.storages[u->place].rebuild);
-    ox_seq_bind(s, &u->get.op, "restore.generation");
-    ox_meta_getf(u->factory->meta, &u->get, GENERATION_NODE_PREFIX "%s", place->identity);
-    return OX_WAIT(s, run_generation_read);
-}
-
-// A bucket's list of ledgers is in the metadata, so it has gone back with the backup.
-static ox_step run_rebuild(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    const struct ox_router *router = u->factory->router;
-    while (u->place < router->count && !ox_router_place(router, u->place))
+    struct evidence *e = &u->evidence;
+    while (u->place < u->factory->router->count && !e->storages[u->place].listed)
         u->place++;
-    if (u->place == router->count) {
-        inventory_take(&u->evidence, run_step(u, "restore.inventory"), INVENTORY_RESTORE, u->trouble);
-        return OX_THEN(s, run_probe);
-    }
-    struct ox_place *place = ox_router_place(router, u->place);
-    struct searched *storage = &u->evidence.storages[u->place];
-    if (storage->went_back)
-        storage->rows.age = OX_REBUILD_OLD_BUCKET;
-    else
-        storage->rows.age = u->may_lack_commits ? OX_REBUILD_OLD_METADATA : OX_REBUILD_CURRENT;
-    storage->rebuild.accept_loss = u->consented;
-    ox_seq_bind(s, &storage->rebuild.op, "restore.rebuild");
-    if (ox_storage_uri_is_bucket(place->uri))
-        ox_bucket_place_rebuild(place, &storage->rebuild, &storage->rows);
-    else
-        ox_place_rebuild(place, &storage->rebuild);
-    return OX_WAIT(s, run_rebuilt);
+    if (u->place == u->factory->router->count)
+        return OX_GOTO(s, run_add_bundles);
+    struct ox_place *place = ox_router_place(u->factory->router, u->place++);
+    bool went_back = generation_verdicts_have(&u->request->mismatched, GENERATION_BEHIND) || u->request->older.count > 0;
+    e->highest_id = OX_MAX(e->highest_id, u->plan.highest_id);
+    if ((place->caps.multi_broker || e->ends_unknown || went_back) && e->highest_id < INT64_MAX / 4)
+        e->highest_id += RESTORE_ID_BLOCK * (int64_t)(2 + ox_loop_random(s->loop) % RESTORE_ID_BLOCKS_MAX);
+    ox_place_push_id(place, run_step(u, "restore.ids"), e->highest_id);
+    return OX_THEN(s, run_push_ids);
 }
 
-static ox_step run_gather(struct ox_seq *s)
+// Embedded metadata has no epochs, and beside bookies the records may be Pulsar's.
+static ox_step run_add_bundles(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    const struct ox_router *router = u->factory->router;
-    restore_plan_fini(&u->plan);
-    evidence_clear(&u->evidence);
-    struct searched *all = u->evidence.storages = ox_calloc(router->count, sizeof *all);
-    for (uint32_t i = 0; i < router->count; i++) {
-        enum generation_verdict verdict = generation_verdicts_get(&u->request->mismatched, ox_router_name(router, i));
-        all[i].is_ahead = verdict == GENERATION_AHEAD;
-        all[i].went_back = verdict == GENERATION_BEHIND || ox_kv_find(&u->request->older, ox_router_name(router, i));
-    }
-    u->place = 0;
-    return OX_GOTO(s, run_rebuild);
+    if (u->factory->router->inherited || u->factory->meta->session_timeout_ms == 0)
+        return OX_GOTO(s, run_push_epochs);
+    epochs_add_records(u->factory->meta, run_step(u, "restore.bundles.add"));
+    return OX_THEN(s, run_push_epochs);
 }
 
-// ---- before it begins
+static ox_step run_push_epochs(struct ox_seq *s)
+{
+    epochs_advance(run_of(s)->factory->meta, run_step(run_of(s), "restore.bundles"));
+    return OX_THEN(s, run_settle_changes);
+}
 
-static ox_step run_inspected(struct ox_seq *s)
+static ox_step run_settle_changes(struct ox_seq *s)
+{
+    changes_settle(run_of(s)->request->changes, run_step(run_of(s), "restore.settle"));
+    return OX_THEN(s, run_note_time);
+}
+
+static ox_step run_note_time(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    u->may_lack_commits |= u->server.doubt != OX_DOUBT_NONE;
-    return s->err == OX_OK || s->err == OX_E_UNSUPPORTED ? OX_GOTO(s, run_gather) : OX_FINISH(s, s->err);
+    struct ox_buf value = generation_range_encode((struct generation_range){0, ox_wall_ms(s->loop)});
+    ox_seq_bind(s, &u->put.op, "restore.time");
+    ox_meta_put(u->factory->meta, &u->put, GENERATION_RESTORED_PATH, value, OX_META_ANY, 0);
+    ox_buf_unref(&value);
+    return OX_THEN(s, run_report);
 }
 
-// A takeover by another copy's restore that has refused is no sign of lost commits.
-static ox_step run_inspect(struct ox_seq *s)
+static ox_step run_report(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    const struct restore_request *q = u->request;
-    u->may_lack_commits = q->went_back || generation_verdicts_have(&q->mismatched, GENERATION_AHEAD);
-    run_call_server(u, OX_RECOVER_INSPECT);
-    return OX_WAIT(s, run_inspected);
-}
-
-static ox_step run_check_names(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    const struct ox_router *router = u->factory->router;
-    for (size_t i = 0; i < u->request->older.count; i++) {
-        const char *name = u->request->older.pairs[i].key;
-        if (ox_router_find(router, name, &u->place) == OX_OK)
-            continue;
-        ox_str_addf(u->trouble, "--restored-storage names \"%s\", but the metadata has only these storages:", name);
-        for (uint32_t k = 0; k < router->count; k++)
-            ox_str_addf(u->trouble, " %s", ox_router_name(router, k));
-        return OX_FINISH(s, OX_E_NO_PLACE);
-    }
-    return OX_GOTO(s, run_inspect);
-}
-
-static ox_step run_registered(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    if (s->err != OX_OK)
-        ox_str_adds(u->trouble, ox_str_get(&u->call.why));
-    ox_storage_call_fini(&u->call);
-    return s->err == OX_OK ? OX_GOTO(s, run_register) : OX_FINISH(s, s->err);
-}
-
-// Such a bucket is ahead of the metadata, so no broker uses it before a restore has ended.
-static ox_step run_register(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    if (u->bucket == u->request->buckets.count)
-        return OX_GOTO(s, run_check_names);
-    const struct ox_kv_pair *bucket = &u->request->buckets.pairs[u->bucket++];
-    ox_seq_bind(s, &u->call.op, "restore.register");
-    ox_storage_register(u->storage, &u->call, bucket->key, bucket->value, NULL);
-    return OX_WAIT(s, run_registered);
-}
-
-static ox_step run_brokers_listed(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    const struct ox_meta_children *lists[] = {&u->guests, &u->brokers};
-    for (size_t i = 0; i < OX_COUNT(lists); i++) {
-        if (lists[i]->op.err != OX_OK && lists[i]->op.err != OX_E_NOT_FOUND)
-            return OX_FINISH(s, lists[i]->op.err);
-        if (lists[i]->count == 0)
-            continue;
-        ox_str_addf(u->trouble,
-                    "the broker %s is registered; stop all brokers, wait until their metadata sessions have expired, "
-                    "and run the command again",
-                    lists[i]->names[0]);
-        return OX_FINISH(s, OX_E_CONFLICT);
-    }
-    return OX_GOTO(s, run_register);
-}
-
-static ox_step run_list_brokers(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    ox_seq_fork(s, &u->guests.op, "restore.guests");
-    ox_meta_children(u->factory->meta, &u->guests, OX_GUESTS_PATH);
-    ox_seq_fork(s, &u->brokers.op, "restore.brokers");
-    ox_meta_children(u->factory->meta, &u->brokers, OX_BROKERS_PATH);
-    return OX_JOIN(s, run_brokers_listed);
-}
-
-static ox_step run_triaged(struct ox_seq *s)
-{
-    return run_of(s)->request->automatic->verdict == TRIAGE_RESTORE ? OX_GOTO(s, run_list_brokers) : OX_FINISH(s, OX_OK);
-}
-
-static ox_step run_triage(struct ox_seq *s)
-{
-    struct run *u = run_of(s);
-    triage_buckets(u->request->automatic, run_step(u, "restore.triage"), u->factory->router, u->request);
-    return OX_THEN(s, run_triaged);
+    report_outcome(&u->report, &u->evidence, &u->plan);
+    return OX_FINISH(s, OX_OK);
 }
 
 static void run_done(struct ox_seq *s)
@@ -481,7 +528,9 @@ static void run_done(struct ox_seq *s)
     restore_plan_fini(&u->plan);
     evidence_clear(&u->evidence);
     report_fini(&u->report);
-    ox_str_fini(&u->names);
+    ox_kv_fini(&u->names);
+    ox_str_fini(&u->words);
+    ox_free(u->closed);
     ox_meta_children_fini(&u->brokers);
     ox_meta_children_fini(&u->guests);
     ox_free(u);
@@ -493,7 +542,9 @@ void restore_run(struct ox_storage *st, struct ox_ml_factory *f, struct ox_op *o
     struct run *u = ox_malloc(sizeof *u);
     *u = (struct run){
         .storage = st, .factory = f, .request = request, .trouble = trouble, .evidence.factory = f, .report.request = request};
-    ox_str_adds(&u->names, request->clusters ? request->clusters : "");
+    u->pass = request->automatic ? RUN_FENCED : RUN_PREVIEW; // a triage locks the brokers out before any plan
+    u->registered = f->router->count;
+    ox_str_adds(&u->words, request->clusters ? request->clusters : "");
     ox_storage_start_idle(st, f);
     ox_seq_start_op(&u->seq, f->loop, op, "oxbowd.restore", request->automatic ? run_triage : run_list_brokers, run_done);
 }

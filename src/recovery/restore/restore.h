@@ -11,6 +11,7 @@
 
 // Zero it and set the inputs.
 struct restore_request {
+    bool dry_run;        // in: it ends after printing the plan; the caller must then write nothing either
     bool accept_loss;    // in
     const char *list_id; // in, or NULL: accept_loss holds only for the list that a refusal has named so
     struct ox_kv older;  // in: its keys name storages that come from a backup; the caller frees it
@@ -27,8 +28,8 @@ struct restore_request {
     struct triage *automatic;
 };
 // Repairs the nodes of all topics, and moves the id generators past every id that may have been used. No broker may be
-// running. Losses are reported before any node is written. On an error, `trouble` gets a sentence.
-// The request's buckets are registered first, in `st`, which must not have been started.
+// running. Unless it is automatic, it writes nothing before its plan is accepted. On an error, `trouble` gets a sentence.
+// The request's buckets are registered in `st`, which must not have been started.
 // Errors: CONFLICT (live brokers, or a loss that was not accepted), those of a registration, and
 // those of the metadata store and the clusters.
 void restore_run(struct ox_storage *st, struct ox_ml_factory *f, struct ox_op *op, struct restore_request *request,

@@ -18,9 +18,10 @@ void inventory_take(struct evidence *e, struct ox_op *op, enum inventory_purpose
 
 // ---- probe.c
 
-// Reads the first and last entry of every ledger of this instance and of every closed schema ledger, and recovers open
-// ones. It examines a ledger whole if that fails, and if a topic has several compacted ledgers or copies of one.
-void probe_all(struct evidence *e, struct ox_storage *st, struct ox_op *op);
+// Reads the first and last entry of every ledger of this instance and of every closed schema ledger. It examines a ledger
+// whole if that fails, and if a topic has several compacted ledgers or copies of one. `mode` is for the ledgers that are
+// not closed: RECOVER, or PEEK, which changes nothing.
+void probe_all(struct evidence *e, struct ox_storage *st, struct ox_op *op, enum ox_open_mode mode);
 
 // ---- nodes.c
 
@@ -54,7 +55,7 @@ struct report {
 size_t report_losses(struct report *r, const struct evidence *e, const struct restore_plan *p);
 // Prints what the plan would write.
 void report_plan(const struct report *r, const struct restore_plan *p);
-// Prints what has been restored.
+// Prints what has been restored, or that a dry run has ended.
 void report_outcome(const struct report *r, const struct evidence *e, const struct restore_plan *p);
 // Frees it.
 void report_fini(struct report *r);

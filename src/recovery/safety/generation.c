@@ -333,7 +333,7 @@ void generation_job_start(struct generation_job *job)
     OX_ASSERT(!dir || job->goal == GENERATION_RESET); // the guard compares a store before it is opened and locked
     job->dir = dir ? ox_strdup(dir) : NULL;
     job->path = ox_asprintf(GENERATION_NODE_PREFIX "%s", job_place(job)->identity);
-    job->is_bucket = job_place(job)->body->rebuild != NULL;
+    job->is_bucket = job_place(job)->body->side != NULL;
     job->began_ns = ox_now_ns(job->meta->loop);
     job->announced = job->proposed = job_count_commits(job);
     job->listener.session = job_session_changed;

@@ -200,7 +200,7 @@ static ox_step check_restored_read(struct ox_seq *s)
     return check_refuse(c, OX_E_CONFLICT);
 }
 
-// A restore that has refused, or is still running, has not advanced the generation.
+// A restore that was interrupted, or is still running, has not advanced the generation.
 static ox_step check_overtaken(struct check *c)
 {
     ox_str_adds(c->why, OX_PLACE_OVERTAKEN ". Use that copy, or stop all brokers and run oxbowd --restore-metadata "
@@ -237,7 +237,7 @@ static ox_step check_roll_called(struct ox_seq *s)
 static ox_step check_roll_call(struct ox_seq *s)
 {
     struct check *c = check_of(s);
-    if (!c->place->body->users || c->job.goal != GENERATION_CHECK)
+    if (!c->place->body->users || c->job.goal != GENERATION_CHECK || c->guard->read_only)
         return OX_FINISH(s, OX_OK);
     c->users.roll_call = true;
     ox_seq_bind(s, &c->users.op, "guard.users");

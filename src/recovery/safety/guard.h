@@ -10,13 +10,14 @@
 // INVALID (the directory holds other files), NOT_FOUND (a store that was in use is gone), CONFLICT (the cluster belongs
 // to other metadata or is newer than this metadata, or an embedded store is older: see generation.h) and CORRUPT (a
 // BookKeeper cluster is older). After start-up, a registered cluster that is newer makes it declare the metadata stale.
-// LOCKED means that a live broker uses the bucket, and not through this metadata. That also refuses a restore.
+// LOCKED means that a live broker uses the bucket, and not through this metadata.
 struct guard {
     struct ox_place_opener opener;          // read-only
     struct ox_place_opener *inner;          // public
     struct ox_fs *fs;                       // public
     struct ox_meta *meta;                   // public
     const char *instance;                   // public: the id in the metadata; NULL while there is none
+    bool read_only;                         // public: no roll call is made; the caller looks for live brokers
     bool restoring;                         // public: a generation that does not match refuses nothing
     bool newcomer;                          // public: the data directory has not run in this cluster
     struct generation_verdicts *mismatched; // public, or NULL: gets the verdict on each cluster that does not match

@@ -5,6 +5,7 @@
 #include "broker/core/restore_hold.h"
 #include "mledger/format/compacted_record.h"
 #include "scenario.h"
+#include "snapshot.h"
 
 #define TOPIC "persistent/" RIG_NS "/kept"
 
@@ -255,9 +256,13 @@ static void restore(struct site *t, bool accept_loss, bool succeeds, const char 
 {
     struct ox_str report = {0};
     struct restore_request request = {.accept_loss = accept_loss, .say = add_line, .ctx = &report};
+    json_auto_t *before = snapshot_take(t->rig);
     rig_start(t->fresh);
     t->fresh->process->oxbowd.restore = &request;
     AWAIT(t->s, !t->fresh->process);
+    if (!succeeds && !t->rig->brokers[0].process)
+        snapshot_expect(t->rig, before, "a refused restore");
+    scenario_check(t->s);
     if ((t->fresh->trouble.len == 0) != succeeds || !strstr(ox_str_get(&report), words))
         fail_msg("%s%s", ox_str_get(&report), ox_str_get(&t->fresh->trouble));
     ox_str_fini(&report);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "scenario.h"
+#include "snapshot.h"
 
 #define GIVE_UP "bookie-clusters/give-up/default"
 #define TOPIC(name) "persistent/" RIG_NS "/" name
@@ -82,9 +83,13 @@ static void restore_with(struct scenario *s, struct restore_request request, boo
     struct ox_str report = {0};
     request.say = add_line;
     request.ctx = &report;
+    json_auto_t *before = snapshot_take(s->rig);
     rig_start(s->entry);
     s->entry->process->oxbowd.restore = &request;
     AWAIT(s, !s->entry->process);
+    if (!succeeds || request.dry_run)
+        snapshot_expect(s->rig, before, "a refused restore or a dry run");
+    scenario_check(s);
     ox_str_adds(&report, ox_str_get(&s->entry->trouble));
     if ((s->entry->trouble.len == 0) != succeeds || !strstr(ox_str_get(&report), words))
         fail_msg("%s", ox_str_get(&report));
@@ -110,6 +115,7 @@ static void test_a_restore_finds_what_was_written_to_the_bucket(void **state)
     traffic_await_progress(s->traffic);
     rig_run(s->rig, 5 * OX_SEC);
     go_back(s, backup);
+    restore_with(s, (struct restore_request){.accept_loss = true, .dry_run = true}, true, "recover: ");
     restore(s, true, true, "2 topics have gained messages");
     start(s);
     scenario_end(s);
@@ -133,6 +139,7 @@ static void test_a_restore_follows_ledgers_that_were_moved_to_the_bucket(void **
     assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"cloud\"}", ""));
     move_data(s, "{\"target\":\"cloud\"}");
     go_back(s, backup);
+    restore_with(s, (struct restore_request){.accept_loss = true, .dry_run = true}, true, "recover: ");
     restore(s, true, true, "2 topics have gained messages");
     start(s);
     scenario_end(s);
@@ -266,6 +273,7 @@ static void test_entries_that_were_written_again_elsewhere_are_restored_once(voi
     } while (!scenario_ask(s, "GET", TOPIC("t0/internalStats"), NULL, entries));
     go_back(s, backup);
     ox_sim_bucket_faults(s->rig->bucket)->choose = NULL;
+    restore_with(s, (struct restore_request){.accept_loss = true, .dry_run = true}, true, "recover: ");
     restore(s, true, true, "2 topics have gained messages");
     start(s);
     await_answer(s, TOPIC("t0/internalStats"), entries);
@@ -333,6 +341,9 @@ static void test_a_restore_recovers_a_bucket_that_the_backup_lacks(void **state)
     move_data(s, "{\"target\":\"cloud\"}");
     go_back(s, backup);
     restore(s, false, false, "add --register-bucket");
+    request.dry_run = true;
+    restore_with(s, request, true, "recover: ");
+    request.dry_run = false;
     restore_with(s, request, true, "2 topics have gained messages");
     restore_with(s, request, true, "with 0 ledgers");
     start(s);
@@ -353,6 +364,7 @@ static void test_a_restore_follows_ledgers_that_have_been_in_the_bucket(void **s
     await_answer(s, "bookie-clusters/status", "\"DONE\"");
     move_data(s, "{\"target\":\"default\"}");
     go_back(s, backup);
+    restore_with(s, (struct restore_request){.accept_loss = true, .dry_run = true}, true, "recover: ");
     restore(s, true, true, "2 topics have gained messages");
     start(s);
     rig_run(s->rig, 3 * OX_SEC);
@@ -403,8 +415,8 @@ static void test_health_is_degraded_while_journal_objects_are_missing(void **sta
     scenario_end(s);
 }
 
-// The backup is of the same generation, so only the takeover tells the two copies apart.
-static void test_a_refused_restore_keeps_other_metadata_off_the_bucket(void **state)
+// The backup is of the same generation, so only a takeover would tell the two copies apart.
+static void test_a_refused_restore_leaves_the_bucket_to_other_metadata(void **state)
 {
     (void)state;
     struct scenario *s = site_new(true);
@@ -413,9 +425,8 @@ static void test_a_refused_restore_keeps_other_metadata_off_the_bucket(void **st
     ox_meta_memory_tree_copy(other, s->rig->tree);
     restore(s, false, false, "this journal object is missing");
     go_back(s, other);
-    rig_start(s->entry);
-    AWAIT(s, rig_serving(s->entry) || !s->entry->process);
-    assert_non_null(strstr(ox_str_get(&s->entry->trouble), "has taken a bucket over"));
+    start(s);
+    crash(s);
     restore(s, true, true, "Restored the metadata");
     start(s);
     scenario_end(s);
@@ -461,7 +472,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_restore_follows_ledgers_that_have_been_in_the_bucket),
         cmocka_unit_test(test_a_bucket_that_was_used_after_the_backup_is_not_just_registered),
         cmocka_unit_test(test_health_is_degraded_while_journal_objects_are_missing),
-        cmocka_unit_test(test_a_refused_restore_keeps_other_metadata_off_the_bucket),
+        cmocka_unit_test(test_a_refused_restore_leaves_the_bucket_to_other_metadata),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../cluster/snapshot.h"
 #include "base/text.h"
 #include "disaster_int.h"
 
@@ -326,6 +327,7 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
     for (size_t i = 0; i < SITES; i++)
         if (run->sites[i].outdated && run->model.holdings.registered[i])
             ox_kv_set(&request.older, run->sites[i].name, "");
+    json_auto_t *before = snapshot_take(run->rig);
     rig_start(b);
     b->process->oxbowd.restore = &request;
     RIG_UNTIL(run->rig, !b->process)
@@ -334,6 +336,8 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
     run_note(run, "--restore-metadata%s: %s", accept_loss ? " --accept-loss" : "", b->trouble.len ? "refused" : "done");
     if (run->rig->verbose)
         fprintf(stderr, "=== %s\n", ox_str_get(&b->trouble));
+    if (strstr(ox_str_get(&b->trouble), "losses"))
+        snapshot_expect(run->rig, before, "a refused restore");
     ox_kv_fini(&request.older);
     restore_check_list(run);
     run->model.partly_outdated &= b->trouble.len > 0;

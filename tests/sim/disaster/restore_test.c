@@ -496,7 +496,7 @@ static void test_a_copy_replaces_a_lost_chunk_only_if_it_is_intact(void **state)
         if (is_damaged)
             site_remove_entry(&run->sites[1], ledger, 1);
         note_strike(run);
-        assert_int_equal(strstr(restore(run), OX_REBUILD_ENTRIES_MISSING) != NULL, is_damaged);
+        assert_int_equal(strstr(restore(run), "entries are missing") != NULL, is_damaged);
         finish(run, (size_t)is_damaged);
     }
 }

@@ -11,7 +11,7 @@
 struct editor {
     struct bp_job job;
     struct bp_edit *edit;
-    uint64_t nonce;
+    struct bp_ref ledger;
     bp_change_fn change;
     char *path, *nonce_path;
     unsigned attempts;
@@ -86,7 +86,7 @@ static enum ox_err editor_decide(struct editor *e, enum ox_err read_err)
     ox_buf_unref(&e->get.value);
     if (err == OX_E_NOT_FOUND)
         err = edit->may_create ? OX_OK : OX_E_NO_LEDGER;
-    else if (err == OX_OK && e->nonce != 0 && edit->node.nonce != e->nonce)
+    else if (err == OX_OK && e->ledger.nonce != 0 && edit->node.nonce != e->ledger.nonce)
         err = OX_E_NO_LEDGER;
     return err == OX_OK && e->change ? e->change(edit) : err;
 }
@@ -97,6 +97,10 @@ static ox_step editor_write(struct ox_seq *s)
     enum ox_err err = editor_decide(e, s->err);
     if (err != OX_OK || e->edit->action == BP_KEEP)
         return OX_FINISH(s, err);
+    if (e->job.place->planned_ledgers.count > 0) {
+        OX_ASSERT(e->edit->action == BP_CONFIRM);
+        return OX_FINISH(s, OX_OK);
+    }
     editor_plan(e);
     ox_seq_bind(s, &e->multi.op, "bucket.edit.write");
     if (e->edit->action == BP_CONFIRM) // settling would take a check that has failed for one that has passed
@@ -114,7 +118,7 @@ static ox_step editor_read(struct ox_seq *s)
         return editor_write(s);
     }
     ox_seq_bind(s, &e->get.op, "bucket.edit.read");
-    ox_meta_get(e->job.place->meta, &e->get, e->path);
+    bp_node_get(e->job.place, &e->job.place->planned_ledgers, (uint64_t)e->ledger.id, &e->get, e->path);
     return OX_WAIT(s, editor_write);
 }
 
@@ -129,7 +133,7 @@ void bp_edit(struct bp_place *p, struct bp_edit *edit, struct bp_ref ledger, bp_
 {
     struct editor *e = bp_job_start(p, sizeof *e, &edit->op, "bucket.edit", editor_read, editor_fini);
     e->edit = edit;
-    e->nonce = ledger.nonce;
+    e->ledger = ledger;
     e->change = change;
     e->path =
         ox_asprintf("%s/ledgers/%015" PRId64 "/%04" PRId64, p->root, ledger.id / BP_GROUP_IDS, ledger.id % BP_GROUP_IDS);

@@ -34,6 +34,7 @@ static ox_step check_compare(struct ox_seq *s)
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_END_OF_FILE)
         return OX_FINISH(s, s->err);
     bool same = bp_identity_decode(c->call.data, found) == OX_OK && strcmp(found, c->job.place->place.identity) == 0;
+    same |= s->err == OX_E_NOT_FOUND && c->job.place->owes_identity;
     ox_bucket_call_fini(&c->call);
     if (!same && !c->repeated) {
         c->repeated = true;

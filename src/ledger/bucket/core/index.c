@@ -171,17 +171,12 @@ void bp_index_trim(struct bp_index *index, uint32_t trimmed)
     index->hole_count = kept;
 }
 
-void bp_index_reset(struct bp_index *index, struct bp_journal_node *give_state)
+void bp_index_reset(struct bp_index *index)
 {
     OX_ASSERT(!index->loading);
     bp_index_trim(index, UINT32_MAX);
     bp_journal_node_fini(&index->state);
-    index->rehearsing = give_state != NULL;
-    if (give_state) {
-        index->state = *give_state;
-        *give_state = (struct bp_journal_node){0};
-    }
-    index->trimmed = index->loaded = index->state.trimmed;
+    index->trimmed = index->loaded = 0;
 }
 
 uint32_t bp_index_hole(const struct bp_index *index, uint32_t after)
@@ -357,10 +352,8 @@ static ox_step load_node(struct ox_seq *s)
     l->new_holes = false;
     l->known = l->index->loaded;
     l->index->reads++;
-    if (l->index->rehearsing)
-        return OX_GOTO(s, load_batch);
     ox_seq_bind(s, &l->get.op, "bucket.index.node");
-    ox_meta_get(l->job.place->meta, &l->get, path);
+    bp_node_get(l->job.place, &l->job.place->planned_journals, l->index->journal, &l->get, path);
     return OX_WAIT(s, load_node_read);
 }
 

@@ -37,7 +37,6 @@ struct bp_index {
     bool sealing;           // for write/seal.c: a seal is under way
     struct ox_list sealers; // for write/seal.c: struct ox_op, waiting for its outcome
 
-    bool rehearsing; // loads keep `state` instead of taking the stored node
     uint32_t refs;
     bool loading;
     uint64_t reads, reads_completed; // of the journal's node: all that loads have begun, and up to the last success
@@ -66,9 +65,8 @@ void bp_indexes_preload(struct bp_place *p, struct ox_op *op);
 void bp_index_add(struct bp_index *index, const struct bp_footer *footer);
 // Forgets the objects up to `trimmed`, which the journal's node must already have.
 void bp_index_trim(struct bp_index *index, uint32_t trimmed);
-// Forgets all objects, for a rebuild that takes a trim back. If `give_state` is not NULL, it is left zeroed, and loads
-// use it in place of the journal's node until the next reset. No load may be under way (asserted).
-void bp_index_reset(struct bp_index *index, struct bp_journal_node *give_state);
+// Forgets all objects, for a rebuild that takes the head or a trim back. No load may be under way (asserted).
+void bp_index_reset(struct bp_index *index);
 
 // For the journal's writer: the summary that belongs into this object, or no bytes. The caller owns the result.
 struct ox_buf bp_index_summarize(const struct bp_index *index, uint32_t carrier);

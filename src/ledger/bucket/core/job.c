@@ -1,6 +1,7 @@
 // job.c - the jobs of a place, and what they all need.
 #include <inttypes.h>
 
+#include "base/sets/search.h"
 #include "ledger/bucket/core/place_int.h"
 
 uint64_t bp_random(struct bp_place *p)
@@ -11,6 +12,18 @@ uint64_t bp_random(struct bp_place *p)
 char *bp_journal_path(const struct bp_place *p, const char *folder, uint64_t journal)
 {
     return ox_asprintf("%s/%s/%016" PRIx64, p->root, folder, journal);
+}
+
+void bp_node_get(const struct bp_place *p, const struct bp_overlay *planned, uint64_t id, struct ox_meta_get *get,
+                 const char *path)
+{
+    size_t at = OX_LOWER_BOUND(i, planned->count, planned->items[i].id < id);
+    if (at == planned->count || planned->items[at].id != id || planned->items[at].value.len == 0) {
+        ox_meta_get(p->meta, get, path);
+        return;
+    }
+    get->value = ox_buf_ref(planned->items[at].value);
+    ox_op_complete(&get->op, OX_OK);
 }
 
 void bp_journal_update(struct bp_job *job, struct ox_meta_update *u, uint64_t journal, ox_meta_change_fn change)

@@ -58,6 +58,18 @@ struct bp_roster {
     char *why; // of the last refusal because of a live process
 };
 
+// A node that a rebuild plans to store.
+struct bp_planned {
+    uint64_t id;           // of its journal or ledger
+    struct ox_buf value;   // empty: the stored node stays, if there is one
+    uint64_t stored_nonce; // of the ledger's node that the plan has read, or 0
+};
+// Such nodes, sorted by id. Zeroed memory is an empty list.
+struct bp_overlay {
+    struct bp_planned *items;
+    size_t count, cap;
+};
+
 struct bp_place {
     struct ox_place place;
     struct ox_bucket *bucket;
@@ -105,6 +117,10 @@ struct bp_place {
         uint64_t id;
     } claim;
 
+    struct bp_overlay planned_journals, planned_ledgers; // all of them, while a rebuild's plan is not applied
+    uint64_t listed_digest;                              // of the journal objects in a rebuild's last listing
+    bool owes_identity; // that object is missing but proven, and a rebuild stores it with its takeover
+
     bool repacking;                 // a group has the memory for repacking
     struct ox_list repackers;       // struct ox_op, waiting for that memory
     struct ox_metric backlog_bytes; // of the current journal
@@ -131,6 +147,9 @@ static inline bool bp_stopping(const struct bp_place *p)
 uint64_t bp_random(struct bp_place *p);
 // The path of a journal's node in `folder`: "journals", "pending" or "writers". The caller frees it.
 char *bp_journal_path(const struct bp_place *p, const char *folder, uint64_t journal);
+// Reads the node of a journal or ledger like ox_meta_get, but prefers the value that is planned for it.
+void bp_node_get(const struct bp_place *p, const struct bp_overlay *planned, uint64_t id, struct ox_meta_get *get,
+                 const char *path);
 
 // ---- jobs: sequences on the heap, for which the place's close waits
 

@@ -1,6 +1,8 @@
 // scan.c - lists the ids of the ledgers that have a node.
 #include "ledger/bucket/core/scan.h"
 
+#include "base/sets/search.h"
+
 struct scanner {
     struct bp_job job;
     struct bp_scan *scan;
@@ -49,6 +51,12 @@ static ox_step scanner_next(struct ox_seq *s)
 static ox_step scanner_begin(struct ox_seq *s)
 {
     struct scanner *c = bp_job_of(s);
+    const struct bp_overlay *planned = &c->job.place->planned_ledgers;
+    size_t at = OX_LOWER_BOUND(i, planned->count, (int64_t)planned->items[i].id <= c->after);
+    for (; at < planned->count && c->scan->count < c->max; at++)
+        *OX_APPEND(c->scan->ids, c->scan->count, c->scan->cap) = (int64_t)planned->items[at].id;
+    if (planned->count > 0)
+        return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &c->groups.op, "bucket.scan.groups");
     ox_meta_childrenf(c->job.place->meta, &c->groups, "%s/ledgers", c->job.place->root);
     return OX_WAIT(s, scanner_next);

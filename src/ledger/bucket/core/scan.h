@@ -11,7 +11,7 @@ struct bp_scan {
     size_t count; // result: fewer than were asked for only at the end
     size_t cap;   // private
 };
-// Lists at most `max` ids above `after`, including those of ledgers that are being deleted.
+// Lists at most `max` ids above `after`, including those of ledgers that are being deleted, or that a rebuild plans.
 void bp_scan(struct bp_place *p, struct bp_scan *scan, int64_t after, size_t max);
 
 #endif

@@ -88,20 +88,19 @@ static void serve(struct world *w, size_t client, const char *address)
     advance(w, client);
 }
 
-static void start_rebuild(struct world *w, struct ox_place_rebuild *op)
+static void start_rebuild(struct world *w, struct ox_rebuild *op)
 {
-    *op = (struct ox_place_rebuild){0};
-    ox_op_init(&op->op, w->rig.places[THIRD]->loop, ox_sim_done, "rebuild");
-    ox_place_rebuild(w->rig.places[THIRD], op);
+    *op = (struct ox_rebuild){.takes_over = true};
+    rig_start_rebuild(&w->rig, THIRD, op);
 }
 
 static void expect_takeover(struct world *w, uint64_t least_ms, uint64_t most_ms)
 {
-    struct ox_place_rebuild op;
+    struct ox_rebuild op;
     start_rebuild(w, &op);
     assert_int_equal(timed(w, &op.op), OX_OK);
     assert_in_range(w->took_ms, least_ms, most_ms);
-    ox_place_rebuild_fini(&op);
+    ox_rebuild_fini(&op);
 }
 
 static struct world *world_new(uint64_t seed)
@@ -147,12 +146,13 @@ static void test_a_copy_is_refused_even_while_the_original_is_down(void **state)
     w->rig.faults->choose = forbid_writes;
     w->rig.faults->ctx = w->rig.places[THIRD]->loop;
     for (int down = 1; down >= 0; down--) {
-        struct ox_place_rebuild op;
+        struct ox_rebuild op;
         ox_meta_memory_tree_set_down(w->rig.tree, down);
         assert_int_equal(look(w, THIRD, true).op.err, OX_E_LOCKED);
         start_rebuild(w, &op);
         assert_int_equal(timed(w, &op.op), OX_E_LOCKED);
         assert_non_null(strstr(op.why, "first:80, whose metadata is at " HOME));
+        ox_rebuild_fini(&op);
     }
     rig_disconnect(&w->rig, THIRD);
     (void)rig_write(&w->rig, FIRST, 1, 1);
@@ -190,7 +190,7 @@ static void test_a_broker_that_was_taken_for_dead_protects_the_bucket_again(void
 static void test_a_takeover_follows_the_last_end_and_records_its_address(void **state)
 {
     struct world *w = *state;
-    struct ox_place_rebuild op;
+    struct ox_rebuild op;
     serve(w, SECOND, HOME);
     rig_disconnect(&w->rig, FIRST);
     open_copy(w, ELSEWHERE);
@@ -201,6 +201,7 @@ static void test_a_takeover_follows_the_last_end_and_records_its_address(void **
     assert_true(ox_op_pending(&op.op) && bp_lease_lasts(bp_place_of(w->rig.places[SECOND]), 0));
     ox_meta_declare_stale(w->rig.metas[SECOND], "a test");
     assert_int_equal(timed(w, &op.op), OX_OK);
+    ox_rebuild_fini(&op);
     assert_true(w->took_ms < 400 && !bp_lease_lasts(bp_place_of(w->rig.places[SECOND]), 0));
     assert_true(look(w, THIRD, false).same_address);
     open_on(w, FIRST, w->rig.tree, HOME);
@@ -350,7 +351,7 @@ static void race_run(struct race c)
     struct ox_ledger *l = rig_write(r, FIRST, 1, 1);
     struct ox_append append = {0};
     struct ox_place_mark mark = {0};
-    struct ox_place_rebuild op = {0};
+    struct ox_rebuild op = {.takes_over = true};
     open_copy(w, HOME);
     r->faults->choose = race_choose;
     r->faults->ctx = &c;
@@ -369,9 +370,9 @@ static void race_run(struct race c)
     r->faults->choose = NULL;
     ox_sim_run_for(r->sim, 40 * OX_SEC);
     assert_false(ox_op_pending(&op.op));
-    assert_int_equal(op.op.err, c.kind == BEATS_UNANSWERED ? OX_E_LOCKED : OX_OK);
+    assert_int_equal(rig_await_rebuild(r, &op), c.kind == BEATS_UNANSWERED ? OX_E_LOCKED : OX_OK);
     assert_true(op.op.err != OX_OK || rig_verify(r, THIRD, 1) > l->info.last_entry);
-    ox_place_rebuild_fini(&op);
+    ox_rebuild_fini(&op);
     ox_buf_unref(&append.parts[0]);
     world_free(w);
 }

@@ -60,12 +60,6 @@ static enum ox_err identify_take(struct identify *y, struct ox_buf object)
     return err;
 }
 
-static void identify_put_root(struct identify *y)
-{
-    ox_seq_bind(&y->job.seq, &y->put.op, "bucket.identify.root");
-    ox_meta_put_settled(y->job.place->meta, &y->put, y->job.place->root, ox_buf_empty(), OX_META_ANY, 0);
-}
-
 // ---- the identity exists
 
 static ox_step identify_unclaimed(struct ox_seq *s)
@@ -84,7 +78,8 @@ static ox_step identify_unclaim(struct ox_seq *s)
     return OX_WAIT(s, identify_unclaimed);
 }
 
-// Once the root exists, the sweep deletes what the metadata does not reference.
+// Once the root exists, the sweep deletes what the metadata does not reference. An adopted bucket gets its root
+// with the first node that the restore stores below it.
 static ox_step identify_marks_read(struct ox_seq *s)
 {
     struct identify *y = bp_job_of(s);
@@ -94,10 +89,7 @@ static ox_step identify_marks_read(struct ox_seq *s)
         return identify_fail(y, OX_E_CONFLICT,
                              "the prefix belongs to another cluster, or to metadata that has been lost; use an empty "
                              "prefix, or the metadata that it was used with");
-    if (!y->adopt)
-        return identify_fail(y, OX_E_CONFLICT, OX_BUCKET_PLACE_USED_WHY);
-    identify_put_root(y);
-    return OX_THEN(s, identify_unclaim);
+    return y->adopt ? OX_FINISH(s, OX_OK) : identify_fail(y, OX_E_CONFLICT, OX_BUCKET_PLACE_USED_WHY);
 }
 
 static ox_step identify_confirmed(struct ox_seq *s)
@@ -214,7 +206,8 @@ static ox_step identify_found_empty(struct ox_seq *s)
         return identify_fail(y, OX_E_CONFLICT,
                              "another cluster has begun to use the prefix too, as its folder " CLAIM_PREFIX
                              " shows; give each cluster an empty prefix of its own");
-    identify_put_root(y);
+    ox_seq_bind(s, &y->put.op, "bucket.identify.root");
+    ox_meta_put_settled(y->job.place->meta, &y->put, y->job.place->root, ox_buf_empty(), OX_META_ANY, 0);
     return OX_THEN(s, identify_write);
 }
 
@@ -246,16 +239,13 @@ static ox_step identify_list(struct ox_seq *s)
     return OX_WAIT(s, identify_listed);
 }
 
-// The object gets the same bytes as before.
 static ox_step identify_proven(struct ox_seq *s)
 {
     struct identify *y = bp_job_of(s);
-    const struct ox_place *place = &y->job.place->place;
-    ox_warn(s->loop->log, "bucket.identity.proven", "place=%s identity=%s hint=" OX_LOG_Q, place->name, place->identity,
-            "the object `identity` is stored again; remove what has deleted it, and run `oxbowctl storage verify`");
+    y->job.place->owes_identity = true;
     ox_buf_unref(&y->object);
-    y->object = bp_identity_encode(place->identity);
-    return OX_GOTO(s, identify_write);
+    y->object = bp_identity_encode(y->job.place->place.identity);
+    return OX_FINISH(s, identify_take(y, y->object));
 }
 
 static ox_step identify_missing(struct ox_seq *s)

@@ -115,7 +115,7 @@ static ox_step sample_get(struct ox_seq *s)
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_END_OF_FILE)
         return OX_FINISH(s, s->err);
     if (v->next == 1) {
-        v->job.place->lacks_identity = s->err == OX_E_NOT_FOUND;
+        v->job.place->lacks_identity = s->err == OX_E_NOT_FOUND && !v->job.place->owes_identity;
         if (s->err == OX_E_NOT_FOUND)
             return OX_FINISH(s, OX_E_PLACE_CHANGED);
     }

@@ -199,7 +199,6 @@ static const struct ox_place_body place_body = {
     .upkeep = bp_upkeep,
     .abandon = place_abandon,
     .stats = place_stats,
-    .rebuild = bp_rebuild,
     .users = bp_users,
     .give_up = place_give_up,
     .amend = bp_amend,

@@ -107,6 +107,10 @@ static void test_prefix_of_other_metadata_is_refused(void **state)
     r->params.instance = "ours";
     assert_int_equal(rig_connect(r, 0), OX_OK);
     r->params.adopt = false;
+    assert_int_equal(rig_connect(r, 1), OX_E_CONFLICT);
+    struct ox_rebuild rebuild = {.takes_over = true};
+    assert_int_equal(rig_rebuild(r, 0, &rebuild), OX_OK);
+    ox_rebuild_fini(&rebuild);
     assert_int_equal(rig_connect(r, 1), OX_OK);
 }
 
@@ -284,6 +288,12 @@ static void test_restore_stores_a_lost_identity_only_on_evidence(void **state)
         ox_sim_bucket_lose(r->bucket, foreign[i]);
     }
     assert_int_equal(rig_verify(r, 0, 2), 10);
+    for (int takes_over = 0; takes_over < 2; takes_over++) {
+        struct ox_rebuild rebuild = {.takes_over = takes_over};
+        assert_null(ox_sim_bucket_find(r->bucket, "identity"));
+        assert_int_equal(rig_rebuild(r, 0, &rebuild), OX_OK);
+        ox_rebuild_fini(&rebuild);
+    }
     assert_true(ox_buf_equal(identity, *ox_sim_bucket_find(r->bucket, "identity")));
     ox_buf_unref(&identity);
     assert_true(ox_sim_bucket_lose(r->bucket, "identity") && ox_sim_bucket_lose(r->bucket, rig_key(r, "c/", 0)));

@@ -63,23 +63,26 @@ static void go_back(struct rig *r, struct ox_meta_memory_tree *give_backup)
 // `findings` has "rows;" or "object;" for each hidden loss, "lost;" for each other, and "ID:ENTRIES;" for each short ledger.
 static void rebuild_once(struct rig *r, enum ox_rebuild_age age, bool accept_loss, const char *findings)
 {
-    struct ox_place_rebuild op = {.accept_loss = accept_loss};
-    struct ox_rebuild_rows rows = {.age = age};
+    struct ox_rebuild op = {.age = age, .takes_over = accept_loss || !*findings};
     struct ox_str text = {0};
-    ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
-    ox_bucket_place_rebuild(r->places[0], &op, &rows);
-    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
-    for (size_t i = 0; i < op.hidden.count; i++)
-        ox_str_adds(&text, strchr(op.hidden.pairs[i].key, '/') ? "object;" : "rows;");
-    for (size_t i = 0; i < op.lost.count + op.gone.count; i++)
-        ox_str_adds(&text, "lost;");
-    for (size_t i = 0; i < rows.count; i++)
-        ox_str_addf(&text, "%d:%d;", (int)rows.ledgers[i].id, (int)rows.ledgers[i].entries);
+    assert_int_equal(rig_rebuild(r, 0, &op), OX_OK);
+    for (size_t i = 0; i < op.losses.count; i++) {
+        enum loss_kind kind = op.losses.items[i].kind;
+        ox_str_adds(&text, kind == LOSS_JOURNAL_OBJECT ? "object;" : kind == LOSS_JOURNAL_ROWS ? "rows;" : "lost;");
+    }
+    assert_int_equal(op.gone.count, 0);
+    for (int id = 1; id <= 2; id++) {
+        struct ox_ledger *l;
+        if (!ox_ranges_has(&op.short_ends, id))
+            continue;
+        assert_int_equal(rig_open(r, 0, id, OX_OPEN_READ_ONLY, &l), OX_OK);
+        ox_str_addf(&text, "%d:%d;", id, (int)l->info.last_entry + 1);
+        ox_ledger_release(l);
+    }
     assert_string_equal(ox_str_get(&text), findings);
-    assert_int_equal(rows.is_new_loss, strstr(findings, "rows;") != NULL);
+    assert_int_equal(op.loses_rows, strstr(findings, "rows;") != NULL);
     ox_str_fini(&text);
-    ox_free(rows.ledgers);
-    ox_place_rebuild_fini(&op);
+    ox_rebuild_fini(&op);
 }
 
 static void rebuild(struct rig *r, enum ox_rebuild_age age, bool accept_loss, const char *findings)
@@ -140,11 +143,11 @@ static void test_the_rows_of_a_backup_are_used_but_prove_no_end(void **state)
     rebuild_once(r, OLD, true, "rows;1:11;2:0;");
     rebuild(r, OLD, false, "rows;1:11;2:0;"); // the restore was interrupted
     go_back(r, backups[1]);
-    rebuild(r, OLD, false, "rows;1:11;2:0;");
-    rebuild(r, CURRENT, false, "1:11;2:0;"); // it has finished
+    rebuild(r, OLD, true, "rows;1:11;2:0;");
+    rebuild(r, CURRENT, true, "1:11;2:0;"); // it has finished
     expect_entries(r, 11);
     go_back(r, backups[2]);
-    rebuild(r, OLD, false, "1:11;2:0;");
+    rebuild(r, OLD, true, "1:11;2:0;");
     expect_entries(r, 11);
 }
 
@@ -337,9 +340,9 @@ static void test_an_old_bucket_gets_the_rows_only_with_consent(void **state)
     assert_true(ox_sim_bucket_lose(r->bucket, rig_key(r, "c/", 0)));
     ox_sim_bucket_store(r->bucket, key, object);
     ox_buf_unref(&object);
-    rebuild(r, OX_REBUILD_OLD_BUCKET, false, "rows;lost;lost;lost;");
+    rebuild(r, OX_REBUILD_OLD_BUCKET, false, "rows;lost;lost;1:20;");
     assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 1);
-    rebuild_once(r, OX_REBUILD_OLD_BUCKET, true, "rows;lost;1:21;");
+    rebuild_once(r, OX_REBUILD_OLD_BUCKET, true, "rows;lost;lost;1:21;");
     retire(r);
     for (int64_t entry = 0; entry < 21; entry++)
         assert_int_equal(read_entry(r, entry), entry / 10 == 1 ? OX_E_CORRUPT : OX_OK);

@@ -1,4 +1,4 @@
-// rebuild_int.h - what a rebuild has found in the bucket, for ending each journal and mending each ledger's node.
+// rebuild_int.h - the facts that a rebuild gathers, and the functions that make its plan from them.
 #ifndef LEDGER_BUCKET_REPAIR_REBUILD_INT_H
 #define LEDGER_BUCKET_REPAIR_REBUILD_INT_H
 
@@ -32,7 +32,6 @@ struct bp_found_journal {
     int64_t fast_phase, whole_phase; // the highest with such a note, or 0
     uint32_t whole;                  // the highest object that a whole note names
     bool short_noted;
-    struct bp_ending ending;     // zeroed if its node was sealed
     uint32_t last_cut;           // the highest cut note, or 0
     uint32_t first;              // the lowest object after `trimmed`, or 0
     const struct bp_key *sealed; // its highest sealed note, or NULL
@@ -40,38 +39,78 @@ struct bp_found_journal {
     uint32_t backup_head;        // its head in the backup
     uint32_t backup_trimmed;     // likewise; 0 if that is not known
     struct ox_ranges written;    // includes the ledgers with entries in the objects that were trimmed after the backup
-    struct bp_index *index;      // loaded, after it has been sealed
+    struct bp_index *index;      // loaded as the plan has it
+    int64_t version;             // of its stored node, or OX_META_ABSENT
+
+    struct bp_journal_node node; // as stored; then as planned, without the rows that a rescue may add
+    struct bp_ending ending;     // planned; zeroed if its node was sealed
+    bool is_finished;            // planned: it is wholly repacked, and its nodes stay as they are
 };
 
 // All members are read-only while ledgers are being mended, except the results of the request.
 struct bp_findings {
-    struct ox_place_rebuild *request;
-    struct ox_rebuild_rows *rows;
-    bool accept_loss;
-    bool rehearsal;      // the pass only adds what a rebuild with consent would report, and writes nothing
-    struct bp_key *keys; // sorted by journal, ledger, kind and entry
+    struct bp_place *place;
+    struct ox_rebuild *request;
+    size_t journal_losses; // so many of its losses come from bp_plan_journal
+    struct bp_key *keys;   // sorted by journal, ledger, kind and entry
     size_t key_count, key_cap;
     struct bp_found_journal *journals; // sorted by id
     size_t journal_count, journal_cap;
 };
 
-// What has been read for bp_ending_decide.
+// ---- plan_journal.c: no I/O
+
+// What has been read about a journal whose node is not sealed; zeroed for any other.
 struct bp_ending_facts {
-    enum ox_rebuild_age age;
     struct bp_footer footer; // of the object that bp_ending_witness names; empty if it is missing or damaged
     uint32_t last_row;       // the highest object of the journal's rows; 0 unless its node needs rows
 };
 // The object whose footer must be read to end a journal that is not sealed, or 0.
 uint32_t bp_ending_witness(const struct bp_found_journal *j, const struct bp_journal_node *node);
-// Decides how such a journal ends.
-struct bp_ending bp_ending_decide(const struct bp_found_journal *j, const struct bp_journal_node *node,
-                                  const struct bp_ending_facts *facts);
+// Plans the journal's node, which is then sealed, and adds its losses to the request.
+void bp_plan_journal(struct ox_rebuild *request, struct bp_found_journal *j, const struct bp_ending_facts *facts);
 
-// Adds a finding to `hidden` or `lost` of the request. A rehearsal does not repeat a name.
-void bp_findings_add(const struct bp_findings *found, struct ox_kv *list, const char *name, const char *cause);
-// Brings the node of one ledger id up to date with its traces, which are borrowed, and adds what is lost to the request.
-// Errors: UNSUPPORTED, PLACE_CHANGED, and those of the bucket and the metadata store.
-void bp_mend(struct bp_place *p, struct ox_op *op, const struct bp_findings *found, const struct bp_trace *traces,
-             size_t count);
+// ---- plan_ledger.c: no I/O
+
+// A chunk after those that the backup lists. It may be left over from an attempt that failed.
+struct bp_candidate {
+    const struct bp_key *key;
+    struct bp_node blocks; // only its nonce and `packed`; empty if the chunk is damaged
+    int64_t end;           // the entry after its last one, as far as that is known
+    int64_t reach;         // the farthest end of a run of chunks that begins with it
+};
+
+// One ledger id. Zero it and set the first three members.
+struct bp_draft {
+    const struct bp_findings *found;
+    const struct bp_trace *traces; // of all ledgers that have had this id
+    size_t trace_count;
+    struct bp_trace trace; // of the one that keeps the id
+    struct bp_node node;   // what its node is to be
+    bool stored;           // the metadata has its node
+    bool named;            // its custom metadata is known
+    int64_t unpacked_end;  // the end of its recorded chunks, if some of them are replaced; otherwise 0
+    struct bp_candidate *chunks;
+    size_t count;
+};
+// Chooses the ledger that keeps the id, and lists the chunks that must be read. `stored` is zeroed if the id has no
+// node, and its lists may be taken. False if no ledger is left.
+bool bp_draft_begin(struct bp_draft *d, struct bp_node *stored);
+// The ledger's first extent in the journal that ends after `entry`, or NULL.
+const struct bp_extent *bp_draft_find_extent(const struct bp_draft *d, int64_t entry);
+// Once the chunks and the name have been read: plans the node, and adds to the request's results. False if the id is to
+// stay as it is.
+bool bp_plan_ledger(struct bp_draft *d);
+// Frees the node and the chunks.
+void bp_draft_fini(struct bp_draft *d);
+
+// ---- the passes that gather facts. Their errors are those of ox_rebuild_plan.
+
+#define BP_LEDGERS_AT_ONCE 32u
+
+// listing.c: fills in the keys, and what they say about each journal. It first takes the bucket over, if that is asked.
+void bp_findings_list(struct bp_findings *found, struct ox_op *op);
+// mend.c: loads the indexes of the planned journals, and plans all ledgers into place->planned_ledgers.
+void bp_findings_mend(struct bp_findings *found, struct ox_op *op);
 
 #endif

@@ -29,53 +29,54 @@ static void add_ids(struct ox_str *text, const char *name, const struct ox_range
             ox_str_addf(text, "%s %d;", name, (int)id);
 }
 
-static enum ox_err run_rebuild(struct rig *r, struct ox_place_rebuild *op)
-{
-    ox_op_init(&op->op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
-    ox_place_rebuild(r->places[0], op);
-    return ox_sim_wait(r->sim, &op->op);
-}
-
-static void expect_losses(struct ox_place_rebuild *give_op, const char *losses)
+static void expect_losses(struct ox_rebuild *give_op, const char *losses)
 {
     struct ox_str text = {0};
-    const struct ox_kv *hidden = &give_op->hidden, *lost = &give_op->lost;
-    for (size_t i = 0; i < hidden->count; i++)
-        ox_str_addf(&text, "object %c;", hidden->pairs[i].key[strlen(hidden->pairs[i].key) - 1]);
-    for (size_t i = 0; i < lost->count; i++)
-        ox_str_addf(&text, "%s;", strstr(lost->pairs[i].key, "journal") ? "a journal" : lost->pairs[i].key);
+    for (size_t i = 0; i < give_op->losses.count; i++) {
+        const struct loss *l = &give_op->losses.items[i];
+        if (l->kind == LOSS_JOURNAL_OBJECT)
+            ox_str_addf(&text, "object %d;", (int)l->object);
+        else if (l->journal != 0)
+            ox_str_adds(&text, "a journal;");
+        else
+            ox_str_addf(&text, "ledger %d;", (int)l->ledger);
+    }
     add_ids(&text, "gone", &give_op->gone);
     add_ids(&text, "damaged", &give_op->damaged);
     assert_string_equal(ox_str_get(&text), losses);
     ox_str_fini(&text);
-    ox_place_rebuild_fini(give_op);
+    ox_rebuild_fini(give_op);
 }
 
-// Rebuilds twice, each time in a new process, and requires the same outcome and losses both times.
-static void rebuild(struct rig *r, bool accept_loss, enum ox_err err, const char *losses)
+// Makes a plan, and applies it if asked. The takeover is the only object that may be written.
+static void rebuild_once(struct rig *r, bool applies, const char *losses)
 {
-    for (int run = 0; run < 2; run++) {
-        struct ox_place_rebuild op = {.accept_loss = accept_loss};
-        uint64_t writes = r->counts->requests[OX_BUCKET_PUT] + r->counts->requests[OX_BUCKET_DELETE];
-        writes += err == OX_OK; // the takeover
-        assert_int_equal(run_rebuild(r, &op), err);
-        assert_int_equal(r->counts->requests[OX_BUCKET_PUT] + r->counts->requests[OX_BUCKET_DELETE], writes);
-        expect_losses(&op, losses);
-        rig_disconnect(r, 0);
-    }
+    struct ox_rebuild op = {.takes_over = applies};
+    uint64_t writes = r->counts->requests[OX_BUCKET_PUT] + r->counts->requests[OX_BUCKET_DELETE] + applies;
+    assert_int_equal(rig_rebuild(r, 0, &op), OX_OK);
+    assert_int_equal(r->counts->requests[OX_BUCKET_PUT] + r->counts->requests[OX_BUCKET_DELETE], writes);
+    expect_losses(&op, losses);
 }
 
-// Rebuilds without consent and then with it, in one process, as a restore does.
-static void rebuild_and_consent(struct rig *r, const char *shown, const char *accepted)
+static void preview(struct rig *r, const char *losses)
 {
-    struct ox_place_rebuild first = {0}, second = {.accept_loss = true};
-    assert_int_equal(run_rebuild(r, &first), OX_OK);
-    expect_losses(&first, shown);
-    uint64_t began_ns = ox_now_ns(r->places[0]->loop);
-    assert_int_equal(run_rebuild(r, &second), OX_OK);
-    assert_true(ox_now_ns(r->places[0]->loop) - began_ns < 2 * OX_SEC);
-    expect_losses(&second, accepted);
+    rebuild_once(r, false, losses);
     rig_disconnect(r, 0);
+}
+
+// Previews and applies in one process, as a restore does.
+static void preview_and_apply(struct rig *r, const char *losses)
+{
+    rebuild_once(r, false, losses);
+    rebuild_once(r, true, losses);
+    rig_disconnect(r, 0);
+}
+
+// A second run must find the same losses.
+static void rebuild(struct rig *r, const char *losses)
+{
+    preview_and_apply(r, losses);
+    preview_and_apply(r, losses);
 }
 
 // Also after the leader has repacked and deleted the journals.
@@ -114,7 +115,7 @@ static void test_every_acknowledged_entry_is_found(void **state)
     assert_int_equal(rig_append(r, open, 10), OX_OK);
     (void)rig_write(r, 2, 5, 2);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     static const int64_t entries[] = {40, 30, 40, 100, 20};
     for (size_t i = 0; i < OX_COUNT(entries); i++)
         expect_entries(r, (int64_t)i + 1, entries[i]);
@@ -140,7 +141,7 @@ static void test_void_entries_stay_void(void **state)
     ox_sim_run_for(r->sim, 10 * OX_SEC);
     assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 6);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     expect_entries(r, 1, 10);
     expect_entries(r, 2, 10);
     expect_entries(r, 3, 20);
@@ -169,7 +170,7 @@ static void test_no_ledger_is_created_before_the_note_of_a_cut(void **state)
     (void)rig_write(r, 2, 2, 1);
     assert_int_equal(rig_count_nodes(r, "/owed/"), 0);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     expect_entries(r, 1, 10);
 }
 
@@ -193,7 +194,7 @@ static void test_entries_that_their_writer_has_failed_stay_void(void **state)
     r->faults->choose = NULL;
     (void)rig_write(r, 1, 2, 1);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     expect_entries(r, 1, 10);
 }
 
@@ -214,7 +215,7 @@ static void test_a_writer_that_outlives_its_metadata_does_not_mislead_the_rebuil
         ox_sim_run_for(r->sim, idle ? WINDOW_NS : OX_SEC);
         bool stale = r->metas[0]->stale != NULL;
         rig_crash(r, 0);
-        rebuild(r, false, OX_OK, "");
+        rebuild(r, "");
         expect_entries(r, 2, 20);
         assert_true(stale);
         rig_fini(r);
@@ -232,12 +233,12 @@ static void test_a_lost_journal_object_is_a_loss_until_it_is_back(void **state)
     const char *key = rig_key(r, "j/", 1);
     struct ox_buf object = ox_buf_ref(*ox_sim_bucket_find(r->bucket, key));
     assert_true(ox_sim_bucket_lose(r->bucket, key));
-    rebuild(r, false, OX_OK, "object 2;ledger 1;damaged 1;");
-    assert_int_equal(rig_open(r, 2, 1, OX_OPEN_RECOVER, &l), OX_E_LEDGER_END_DAMAGED);
+    preview(r, "object 2;ledger 1;damaged 1;");
+    assert_int_equal(rig_open(r, 2, 1, OX_OPEN_RECOVER, &l), OX_E_NO_LEDGER);
     rig_disconnect(r, 2);
     ox_sim_bucket_store(r->bucket, key, object);
     ox_buf_unref(&object);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     expect_entries(r, 1, 20);
 }
 
@@ -250,8 +251,7 @@ static void test_an_accepted_loss_ends_the_ledger_with_an_unreadable_entry(void 
     (void)rig_write(r, 0, 2, 1);
     go_back(r, backup);
     assert_true(ox_sim_bucket_lose(r->bucket, rig_key(r, "j/", 1)));
-    rebuild_and_consent(r, "object 2;ledger 1;damaged 1;", "object 2;ledger 1;damaged 1;");
-    rebuild(r, true, OX_OK, "object 2;ledger 1;damaged 1;");
+    rebuild(r, "object 2;ledger 1;damaged 1;");
     assert_int_equal(rig_open(r, 1, 1, OX_OPEN_RECOVER, &l), OX_OK);
     assert_int_equal(l->info.last_entry, 10);
 }
@@ -266,13 +266,13 @@ static void test_a_lost_chunk_is_a_loss_until_it_is_back(void **state)
     const char *key = rig_key(r, "c/", 1);
     struct ox_buf object = ox_buf_ref(*ox_sim_bucket_find(r->bucket, key));
     assert_true(ox_sim_bucket_lose(r->bucket, key));
-    rebuild(r, false, OX_OK, "ledger 1;damaged 1;");
+    rebuild(r, "ledger 1;damaged 1;");
     ox_sim_bucket_store(r->bucket, key, object);
     ox_sim_bucket_damage(r->bucket, key, object.len - 1);
-    rebuild(r, false, OX_OK, "ledger 1;damaged 1;");
+    rebuild(r, "ledger 1;damaged 1;");
     ox_sim_bucket_damage(r->bucket, key, object.len - 1);
     ox_buf_unref(&object);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     expect_entries(r, 1, 100);
 }
 
@@ -294,9 +294,9 @@ static void test_deleted_ledgers_are_told_apart(void **state)
     ox_ledger_release(beheaded);
     assert_true(rig_delete(r, 0, 1) == OX_OK && rig_delete(r, 0, 2) == OX_OK && rig_delete(r, 0, 4) == OX_OK);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "gone 1;gone 2;");
+    rebuild(r, "gone 1;gone 2;");
     assert_true(ox_sim_bucket_lose(r->bucket, rig_key(r, "d/4-", 0)));
-    rebuild(r, false, OX_OK, "ledger 4;gone 1;gone 2;");
+    rebuild(r, "ledger 4;gone 1;gone 2;");
     assert_int_equal(state_of(r, 3, &found), OX_E_NO_LEDGER);
 }
 
@@ -317,7 +317,7 @@ static void test_an_empty_ledger_is_told_from_one_whose_chunks_are_lost(void **s
     assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
     assert_true(ox_sim_bucket_lose(r->bucket, rig_key(r, "c/3-", 0)));
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "gone 3;");
+    rebuild(r, "gone 3;");
     expect_entries(r, 1, 0);
 }
 
@@ -335,9 +335,9 @@ static void test_an_empty_note_of_a_trim_vouches_for_no_ledger(void **state)
     (void)rig_write(r, 0, 3, 1);
     ox_sim_run_for(r->sim, WINDOW_NS);
     go_back(r, back_up(r));
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "gone 1;");
+    rebuild(r, "gone 1;");
 }
 
 static void test_the_rest_of_a_deleted_ledger_is_no_finding(void **state)
@@ -350,7 +350,7 @@ static void test_the_rest_of_a_deleted_ledger_is_no_finding(void **state)
     assert_int_equal(rig_close(r, l), OX_OK);
     assert_int_equal(rig_delete(r, 0, 1), OX_OK);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "damaged 1;");
+    rebuild(r, "damaged 1;");
 }
 
 static void start_amend(struct ox_ledger *l, struct ox_op *op, const char *value)
@@ -385,7 +385,7 @@ static void test_amendments_are_found_and_deleted_with_their_ledger(void **state
         amend_twice(r, l[i]);
     assert_int_equal(ox_sim_bucket_count(r->bucket, "c/"), 5);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "gone 4;");
+    rebuild(r, "gone 4;");
     for (int64_t id = 1; id <= 4; id++) {
         assert_int_equal(rig_open(r, 1, id, OX_OPEN_READ_ONLY, l), OX_OK);
         assert_string_equal(ox_kv_find(&l[0]->info.custom, "start"), "new");
@@ -424,8 +424,8 @@ static void test_only_ledgers_with_newer_entries_have_grown(void **state)
     assert_int_equal(rig_append(r, in_journal, 1), OX_OK);
     go_back(r, backup);
     for (int run = 0; run < 2; run++) {
-        struct ox_place_rebuild op = {0};
-        assert_int_equal(run_rebuild(r, &op), OX_OK);
+        struct ox_rebuild op = {.takes_over = true};
+        assert_int_equal(rig_rebuild(r, 0, &op), OX_OK);
         assert_true(op.grown.count == 1 && op.grown.items[0].first == 4 && op.grown.items[0].last == 6);
         expect_losses(&op, "");
         rig_disconnect(r, 0);
@@ -485,8 +485,38 @@ static void test_an_id_that_was_used_again_gets_the_newer_ledger(void **state)
     assert_int_equal(rig_delete(r, 0, 1), OX_OK);
     rig_write_bulk(r, 0, 1, 30);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     expect_entries(r, 1, 30);
+}
+
+static void test_a_node_that_the_plan_has_not_seen_is_not_removed(void **state)
+{
+    struct rig *r = *state;
+    struct ox_rebuild op = {.takes_over = true};
+    struct ox_meta_memory_tree *backup = back_up(r);
+    rig_write_bulk(r, 0, 1, 10);
+    go_back(r, backup);
+    rig_start_rebuild(r, 0, &op);
+    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
+    rig_write_bulk(r, 1, 1, 30);
+    assert_int_equal(rig_await_rebuild(r, &op), OX_E_CONFLICT);
+    ox_rebuild_fini(&op);
+    assert_int_equal(rig_verify(r, 2, 1), 30);
+}
+
+static void test_only_its_own_process_sees_a_plan(void **state)
+{
+    struct rig *r = *state;
+    struct ox_rebuild op = {0};
+    struct ox_ledger *l;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    (void)rig_write(r, 0, 1, 2);
+    go_back(r, backup);
+    assert_int_equal(rig_rebuild(r, 0, &op), OX_OK);
+    assert_int_equal(rig_verify(r, 0, 1), 20);
+    assert_int_equal(rig_open(r, 1, 1, OX_OPEN_READ_ONLY, &l), OX_E_NO_LEDGER);
+    ox_rebuild_fini(&op);
+    assert_int_equal(rig_open(r, 0, 1, OX_OPEN_READ_ONLY, &l), OX_E_NO_LEDGER);
 }
 
 static void test_a_ledger_of_the_backup_keeps_its_id(void **state)
@@ -496,12 +526,11 @@ static void test_a_ledger_of_the_backup_keeps_its_id(void **state)
     ox_sim_bucket_store(r->bucket, "c/1-0000000000000001/0-00000001", ox_buf_empty());
     ox_sim_bucket_store(r->bucket, "c/1-0000000000000001/5-00000001", ox_buf_empty());
     go_back(r, back_up(r));
-    struct ox_place_rebuild op = {0};
-    ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
-    ox_place_rebuild(r->places[0], &op);
-    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
-    assert_true(op.lost.count == 1 && strstr(op.lost.pairs[0].value, "two ledgers"));
-    ox_place_rebuild_fini(&op);
+    struct ox_rebuild op = {.takes_over = true};
+    rig_start_rebuild(r, 0, &op);
+    assert_int_equal(rig_await_rebuild(r, &op), OX_OK);
+    assert_true(op.losses.count == 1 && op.losses.items[0].kind == LOSS_NODE_CONTESTED);
+    ox_rebuild_fini(&op);
     expect_entries(r, 1, 10);
 }
 
@@ -516,7 +545,7 @@ static void test_only_a_finished_compacted_ledger_is_closed(void **state)
     assert_int_equal(rig_close(r, rig_write(r, 0, 3, 1)), OX_OK);
     assert_int_equal(rig_delete(r, 0, 3), OX_OK);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     for (int i = 0; i < 3; i++)
         assert_int_equal(state_of(r, i + 1, &found[i]), OX_OK);
     assert_true(found[0] == OX_LEDGER_CLOSED && found[1] == OX_LEDGER_OPEN && found[2] == OX_LEDGER_OPEN);
@@ -539,7 +568,7 @@ static void test_overlapping_attempts_do_not_hide_later_chunks(void **state)
     rig_lead(r, 1, OX_SEC);
     assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     expect_entries(r, 1, 30);
 }
 
@@ -554,8 +583,17 @@ static void test_a_damaged_chunk_does_not_replace_the_journal(void **state)
     rig_lead(r, 1, OX_SEC);
     ox_sim_bucket_damage(r->bucket, rig_key(r, "c/", 1), 10);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     expect_entries(r, 1, 30);
+}
+
+static void expect_refusal(struct rig *r, enum ox_err err)
+{
+    struct ox_rebuild op = {.takes_over = true};
+    uint64_t puts = r->counts->requests[OX_BUCKET_PUT];
+    assert_int_equal(rig_rebuild(r, 0, &op), err);
+    assert_int_equal(r->counts->requests[OX_BUCKET_PUT], puts);
+    expect_losses(&op, "");
 }
 
 static void test_a_rebuild_needs_the_whole_bucket_to_itself(void **state)
@@ -565,16 +603,12 @@ static void test_a_rebuild_needs_the_whole_bucket_to_itself(void **state)
     (void)rig_write(r, 0, 1, 1);
     go_back(r, backup);
     ox_sim_bucket_store(r->bucket, "m/other/00000000000000000001", ox_buf_empty());
-    rebuild(r, true, OX_E_CONFLICT, "");
-    struct ox_place_rebuild op = {0};
-    ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
+    expect_refusal(r, OX_E_CONFLICT);
     r->faults->refusal = OX_E_BUCKET_DENIED;
-    ox_place_rebuild(r->places[0], &op);
-    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_E_BUCKET_DENIED);
+    expect_refusal(r, OX_E_BUCKET_DENIED);
     ox_sim_bucket_heal(r->bucket);
     ox_sim_bucket_empty(r->bucket);
-    ox_place_rebuild(r->places[0], &op);
-    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_E_PLACE_CHANGED);
+    expect_refusal(r, OX_E_PLACE_CHANGED);
     assert_int_equal(rig_count_nodes(r, "journals/"), 0);
 }
 
@@ -623,7 +657,8 @@ static void test_an_older_bucket_gives_its_entries_from_the_journal(void **state
     struct bucket_copy copy = copy_bucket(r);
     assert_int_equal(rig_delete(r, 0, 3), OX_OK);
     repack_and_put_back(r, &copy);
-    rebuild(r, true, OX_OK, "");
+    preview_and_apply(r, "a journal;");
+    rebuild(r, "");
     expect_entries(r, 1, 30);
     expect_entries(r, 2, 20);
     assert_int_equal(state_of(r, 3, &(enum ox_ledger_state){0}), OX_E_NO_LEDGER);
@@ -638,11 +673,12 @@ static void test_a_missing_chunk_is_replaced_by_a_later_one_with_its_entries(voi
     repack_and_put_back(r, &copy);
     struct ox_meta_memory_tree *backup = ox_meta_memory_tree_new();
     ox_meta_memory_tree_copy(backup, r->tree);
-    rebuild(r, true, OX_OK, "");
+    preview_and_apply(r, "a journal;");
+    rebuild(r, "");
     expect_entries(r, 1, 20);
     assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     expect_entries(r, 1, 20);
 }
 
@@ -653,10 +689,10 @@ static void test_an_older_bucket_does_not_shorten_a_ledger(void **state)
     struct bucket_copy copy = copy_bucket(r);
     assert_int_equal(rig_append(r, l, 10), OX_OK);
     repack_and_put_back(r, &copy);
-    rebuild(r, false, OX_OK, "a journal;ledger 1;gone 1;damaged 1;");
+    preview(r, "a journal;ledger 1;damaged 1;");
     assert_int_equal(rig_count_nodes(r, "pending/"), 0);
-    rebuild_and_consent(r, "a journal;ledger 1;gone 1;damaged 1;", "ledger 1;damaged 1;");
-    rebuild(r, true, OX_OK, "ledger 1;damaged 1;");
+    preview_and_apply(r, "a journal;ledger 1;damaged 1;");
+    rebuild(r, "ledger 1;damaged 1;");
     rig_lead(r, 1, 15 * OX_SEC);
     assert_int_equal(rig_open(r, 1, 1, OX_OPEN_RECOVER, &l), OX_OK);
     assert_int_equal(l->info.last_entry, 29);
@@ -678,35 +714,33 @@ static void test_a_journal_with_two_histories_is_reported(void **state)
     bp_key_format(note, (struct bp_key){BP_KEY_SEALED, 1, .journal = bp_key_parse(rig_key(r, "j/", 0)).journal});
     ox_sim_bucket_store(r->bucket, note, ox_buf_empty());
     go_back(r, back_up(r));
-    rebuild(r, false, OX_OK, "a journal;");
+    rebuild(r, "a journal;");
     go_back(r, backup);
-    rebuild(r, false, OX_OK, "a journal;");
+    rebuild(r, "a journal;");
 }
 
 static void test_a_rebuild_refuses_beside_a_writer(void **state)
 {
     struct rig *r = *state;
     struct ox_ledger *l = rig_write(r, 1, 1, 1);
-    struct ox_place_rebuild op = {.accept_loss = true};
-    ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
-    ox_place_rebuild(r->places[0], &op);
+    struct ox_rebuild op = {.takes_over = true};
+    rig_start_rebuild(r, 0, &op);
     while (ox_op_pending(&op.op))
         assert_int_equal(rig_append(r, l, 1), OX_OK);
     assert_int_equal(op.op.err, OX_E_CONFLICT);
     assert_non_null(strstr(op.why, "a broker is writing"));
-    ox_place_rebuild_fini(&op);
+    ox_rebuild_fini(&op);
 }
 
 // Client 1 stays on the current metadata, with an open ledger. Client 0 starts a rebuild on a backup of it.
 // Returns the current metadata.
-static struct ox_meta_memory_tree *rebuild_beside(struct rig *r, struct ox_place_rebuild *op, struct ox_ledger **ret)
+static struct ox_meta_memory_tree *rebuild_beside(struct rig *r, struct ox_rebuild *op, struct ox_ledger **ret)
 {
     struct ox_meta_memory_tree *current = r->tree, *backup = back_up(r);
     rig_disconnect(r, 0);
     *ret = rig_write(r, 1, 1, 1);
     r->tree = backup;
-    ox_op_init(&op->op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
-    ox_place_rebuild(r->places[0], op);
+    rig_start_rebuild(r, 0, op);
     return current;
 }
 
@@ -716,17 +750,17 @@ static void test_a_rebuild_fences_an_idle_writer_on_other_metadata(void **state)
     (void)state;
     for (uint64_t idle_s = 3; idle_s < 30; idle_s += 4) {
         struct rig rig, *r = &rig;
-        struct ox_place_rebuild op = {0};
+        struct ox_rebuild op = {.takes_over = true};
         struct ox_ledger *l;
         rig_init(r, idle_s);
         struct ox_meta_memory_tree *current = rebuild_beside(r, &op, &l);
         ox_sim_run_for(r->sim, idle_s * OX_SEC);
         for (int i = 0; i < 200 && rig_append(r, l, 1) == OX_OK; i++) {}
-        assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
+        assert_int_equal(rig_await_rebuild(r, &op), OX_OK);
         assert_true(rig_verify(r, 2, 1) > l->info.last_entry);
         assert_non_null(r->metas[1]->stale);
         (void)rig_write(r, 2, 2, 1);
-        ox_place_rebuild_fini(&op);
+        ox_rebuild_fini(&op);
         rig_disconnect(r, 1);
         ox_meta_memory_tree_free(current);
         rig_fini(r);
@@ -737,11 +771,11 @@ static void test_a_rebuild_fences_an_idle_writer_on_other_metadata(void **state)
 static void test_an_idle_writer_on_other_metadata_deletes_nothing(void **state)
 {
     struct rig *r = *state;
-    struct ox_place_rebuild op = {0};
+    struct ox_rebuild op = {.takes_over = true};
     struct ox_ledger *l;
     struct ox_meta_memory_tree *current = rebuild_beside(r, &op, &l), *restored = r->tree;
-    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
-    ox_place_rebuild_fini(&op);
+    assert_int_equal(rig_await_rebuild(r, &op), OX_OK);
+    ox_rebuild_fini(&op);
     ox_sim_run_for(r->sim, WINDOW_NS);
     assert_int_equal(rig_verify(r, 2, 1), 10);
     assert_int_equal(ox_sim_bucket_count(r->bucket, "n/"), 0);
@@ -757,12 +791,12 @@ static void test_an_idle_writer_on_other_metadata_deletes_nothing(void **state)
 static void test_a_writer_on_other_metadata_deletes_no_chunk(void **state)
 {
     struct rig *r = *state;
-    struct ox_place_rebuild op = {0};
+    struct ox_rebuild op = {.takes_over = true};
     struct ox_ledger *l;
     rig_write_bulk(r, 1, 7, 10);
     struct ox_meta_memory_tree *current = rebuild_beside(r, &op, &l);
-    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
-    ox_place_rebuild_fini(&op);
+    assert_int_equal(rig_await_rebuild(r, &op), OX_OK);
+    ox_rebuild_fini(&op);
     (void)rig_delete(r, 1, 7);
     assert_int_equal(rig_verify(r, 2, 7), 10);
     rig_disconnect(r, 1);
@@ -804,7 +838,7 @@ static void run_seed(uint64_t seed)
     }
     go_back(r, backup);
     ox_sim_bucket_heal(r->bucket);
-    rebuild(r, false, OX_OK, "");
+    rebuild(r, "");
     for (int64_t id = 1; id <= ids; id++)
         expect_entries(r, id, acknowledged[id]);
     rig_fini(r);
@@ -821,14 +855,14 @@ static void test_random_histories_are_rebuilt(void **state)
 static void test_footers_are_read_while_a_lease_runs_out(void **state)
 {
     struct rig *r = *state;
-    struct ox_place_rebuild op = {0};
+    struct ox_rebuild op = {.takes_over = true};
     for (size_t client = 0; client < RIG_CLIENTS; client++)
         (void)rig_write(r, client, (int64_t)client + 1, 640);
     go_back(r, back_up(r));
     (void)rig_place(r, 0);
     r->faults->other_ns = 100 * OX_MS;
     uint64_t began_ns = ox_sim_now(r->sim), gets = r->counts->requests[OX_BUCKET_GET];
-    assert_int_equal(run_rebuild(r, &op), OX_OK);
+    assert_int_equal(rig_rebuild(r, 0, &op), OX_OK);
     assert_in_range(ox_sim_now(r->sim) - began_ns, 0, 21 * OX_SEC);
     assert_in_range(r->counts->requests[OX_BUCKET_GET] - gets, RIG_CLIENTS * 640, RIG_CLIENTS * 660);
     expect_losses(&op, "");
@@ -856,6 +890,8 @@ int main(void)
         RIG_TEST(test_the_note_of_a_trim_is_bounded_and_keeps_idle_ledgers_out),
         RIG_TEST(test_a_delete_works_without_its_note),
         RIG_TEST(test_an_id_that_was_used_again_gets_the_newer_ledger),
+        RIG_TEST(test_a_node_that_the_plan_has_not_seen_is_not_removed),
+        RIG_TEST(test_only_its_own_process_sees_a_plan),
         RIG_TEST(test_a_ledger_of_the_backup_keeps_its_id),
         RIG_TEST(test_only_a_finished_compacted_ledger_is_closed),
         RIG_TEST(test_overlapping_attempts_do_not_hide_later_chunks),

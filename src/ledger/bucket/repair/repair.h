@@ -1,4 +1,4 @@
-// repair.h - the calls that reconcile the bucket with the metadata store: the sweep, the rebuild and give-up.
+// repair.h - the calls that reconcile the bucket with the metadata store: the sweep and give-up.
 #ifndef LEDGER_BUCKET_REPAIR_REPAIR_H
 #define LEDGER_BUCKET_REPAIR_REPAIR_H
 
@@ -13,8 +13,6 @@ void bp_sweep(struct bp_place *p, struct ox_op *op);
 // For the leader's upkeep: starts a sweep ten minutes after the first call, and then once a day.
 void bp_sweep_if_due(struct bp_place *p);
 
-// Implements ox_place_rebuild.
-void bp_rebuild(struct ox_place *place, struct ox_place_rebuild *op);
 // Implements ox_place_give_up. It fails with LEDGER_END_DAMAGED if a row is damaged, which only a rebuild can pass.
 void bp_give_up(struct ox_place *place, struct ox_place_give_up *op);
 

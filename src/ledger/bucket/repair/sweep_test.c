@@ -254,16 +254,15 @@ static void write_beyond_a_cut(struct rig *r)
 // Returns how many losses a rebuild from the backup reports.
 static size_t restore(struct rig *r, const struct ox_meta_memory_tree *backup)
 {
-    struct ox_place_rebuild op = {0};
+    struct ox_rebuild op = {.takes_over = true};
     for (size_t i = 0; i < RIG_CLIENTS; i++)
         rig_crash(r, i);
     ox_meta_memory_tree_copy(r->tree, backup);
     rig_mark(r, 0, 0);
-    ox_op_init(&op.op, r->places[0]->loop, ox_sim_done, "rebuild");
-    ox_place_rebuild(r->places[0], &op);
-    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
-    size_t losses = op.hidden.count + op.lost.count;
-    ox_place_rebuild_fini(&op);
+    rig_start_rebuild(r, 0, &op);
+    assert_int_equal(rig_await_rebuild(r, &op), OX_OK);
+    size_t losses = op.losses.count;
+    ox_rebuild_fini(&op);
     return losses;
 }
 

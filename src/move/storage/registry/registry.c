@@ -87,6 +87,7 @@ struct registering {
     struct storage_place draft; // what its node will say; not in the map
     char *name, *uri;
     bool known;             // it is registered already: only the activation is to be finished
+    bool previews;          // it ends once the place is open
     bool unrecorded;        // it is known here, but its entry is gone: it is written anew
     struct ox_place *place; // opened here, not in the router yet
     struct storage_opening opening;
@@ -139,7 +140,7 @@ static void reg_done(struct ox_seq *s, enum ox_err err)
     struct ox_storage *st = r->st;
     storage_turn_give(st);
     if (err == OX_OK)
-        storage_call_answer(st, r->call, storage_place_json(st, storage_place_find(st, r->name)));
+        storage_call_answer(st, r->call, r->previews ? NULL : storage_place_json(st, storage_place_find(st, r->name)));
     else
         storage_call_fail(st, r->call, err, "%s", "");
     reg_free(r);
@@ -251,8 +252,8 @@ static bool reg_check(struct ox_storage *st, struct ox_storage_call *c, const ch
 
 static ox_step reg_begin(struct ox_seq *s);
 
-void ox_storage_register(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *uri,
-                         const char *status)
+static void reg_start(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *uri,
+                      const char *status, bool previews)
 {
     if (!storage_call_begin(st, c))
         return;
@@ -282,8 +283,20 @@ void ox_storage_register(struct ox_storage *st, struct ox_storage_call *c, const
     r->call = c;
     r->name = ox_strdup(name);
     r->uri = canonical;
+    r->previews = previews;
     r->draft = (struct storage_place){.name = r->name, .uri = r->uri, .status = ox_strdup(status), .version = -1};
     ox_seq_start(&r->seq, st->p.loop, "storage.register", reg_begin, reg_done);
+}
+
+void ox_storage_register(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *uri,
+                         const char *status)
+{
+    reg_start(st, c, name, uri, status, false);
+}
+
+void ox_storage_preview(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *uri)
+{
+    reg_start(st, c, name, uri, NULL, true);
 }
 
 // Again: it counts only if it is on record. Another broker may have unregistered it, or this one without learning that the entry went.
@@ -353,7 +366,7 @@ static ox_step reg_begin(struct ox_seq *s)
     struct ox_storage *st = r->st;
     const struct storage_place *p = storage_place_find(st, r->name);
     r->known = p != NULL;
-    if (r->known && storage_place_may_move(p, r->uri)) {
+    if (r->known && !r->previews && storage_place_may_move(p, r->uri)) {
         ox_seq_bind(s, &r->opening.op, "storage.register.move");
         storage_opening_start(&st->p, &r->opening, r->name, r->uri, p->identity);
         return OX_WAIT(s, reg_move);
@@ -363,6 +376,8 @@ static ox_step reg_begin(struct ox_seq *s)
         storage_opening_start(&st->p, &r->opening, r->name, r->uri, p->identity);
         return OX_WAIT(s, reg_reopened);
     }
+    if (r->known && r->previews)
+        return OX_FINISH(s, OX_OK);
     if (r->known && st->activated)
         return reg_look(s);
     if (r->known && !p->raw) // the only place there is
@@ -412,6 +427,8 @@ static ox_step reg_reopened(struct ox_seq *s)
         return reg_fail(s, s->err, "%s", ox_str_get(&r->opening.why));
     if (!ox_router_place(r->st->p.router, p->index)) {
         storage_place_attach(r->st, p, r->opening.place);
+        if (r->previews)
+            return OX_FINISH(s, OX_OK);
         return p->uri ? reg_look(s) : reg_repair(s, p);
     }
     ox_seq_bind(s, &r->close, "storage.register.reclose"); // opened by the watch meanwhile
@@ -476,6 +493,10 @@ static ox_step reg_opened(struct ox_seq *s)
     ox_place_capacity(r->place, &capacity);
     if (r->place->caps.remote && !capacity.writable)
         return reg_fail(s, OX_E_CONFLICT, "%s rejects writes: %s", r->uri, capacity.why);
+    if (r->previews) {
+        (void)ox_router_add(st->p.router, r->place);
+        return OX_FINISH(s, OX_OK);
+    }
     memcpy(r->draft.identity, r->place->identity, sizeof r->draft.identity);
     OX_CRASHPOINT(s->loop, "register.after_open");
     return OX_GOTO(s, reg_ids);
