@@ -3,9 +3,11 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/version.h"
 #include "io/posix/http_names.h"
 #include "io/posix/libcurl.h"
 #include "io/posix/posix_int.h"
@@ -14,10 +16,13 @@
 #define IDLE_CONNECTIONS_MAX 128L
 #define TRANSFER_BUFFER_BYTES (128L * 1024)
 #define HEADER_BYTES_MAX (64u * 1024)
-#define POLL_MS 60000 // libcurl shortens it while it has timers
+#define POLL_MS 60000      // libcurl shortens it while it has timers
+#define SINGLE_POLL_MS 100 // how precise the limit for an answer is
 
 struct pool {
     struct ox_http http;
+    long connect_ms;
+    uint64_t answer_ns; // 0 unless the pool is for a single exchange
     size_t pending;
     struct posix_name *names;
     int wake_fd; // an eventfd that interrupts the thread's poll; -1 until the thread runs
@@ -40,6 +45,7 @@ struct transfer {
     atomic_bool canceled;
     enum ox_err err;
     CURL *easy;
+    uint64_t due_ns; // of the whole answer, or 0
     struct posix_name_advice advice;
     struct curl_slist addresses; // points into the advice
     char *header_text;
@@ -52,12 +58,23 @@ struct transfer {
 // ---- on the thread
 
 // Keeps the first failure.
-static void transfer_fail(struct transfer *t, enum ox_err err, const char *why)
+static __attribute__((format(printf, 3, 4))) void transfer_fail(struct transfer *t, enum ox_err err, const char *format, ...)
 {
     if (t->err != OX_OK)
         return;
     t->err = err;
-    snprintf(t->exchange->why, sizeof t->exchange->why, "%s", why);
+    va_list args;
+    va_start(args, format);
+    vsnprintf(t->exchange->why, sizeof t->exchange->why, format, args);
+    va_end(args);
+}
+
+static int transfer_connected(void *ctx, const char *remote, const char *local, int remote_port, int local_port)
+{
+    struct transfer *t = ctx;
+    (void)remote, (void)local, (void)remote_port, (void)local_port;
+    t->due_ns = t->pool->answer_ns ? uv_hrtime() + t->pool->answer_ns : 0;
+    return CURL_PREREQFUNC_OK;
 }
 
 static size_t transfer_give(char *data, size_t size, size_t count, void *ctx)
@@ -116,7 +133,7 @@ static size_t transfer_take_body(const char *data, size_t size, size_t count, vo
     struct ox_buf *body = &t->exchange->body;
     size_t len = size * count, bytes_max = t->exchange->bytes_max;
     if (len > bytes_max - body->len) {
-        transfer_fail(t, OX_E_TOO_BIG, "the answer is longer than was asked for");
+        transfer_fail(t, OX_E_TOO_BIG, "the answer is longer than %zu bytes", bytes_max);
         return 0;
     }
     if (!body->slab || body->len + len > body->slab->size) {
@@ -163,23 +180,43 @@ static void transfer_set_body(struct transfer *t)
     curl->easy_setopt(t->easy, CURLOPT_SEEKDATA, t);
 }
 
+// Sets the options on which the security rests. False if one was refused.
+static bool exchange_secure(const struct ox_http_exchange *x, const struct posix_curl *curl, CURL *easy)
+{
+    if (x->direct || strncasecmp(x->url, "https:", strlen("https:")) != 0) // a proxy could change the answer
+        curl->easy_setopt(easy, CURLOPT_PROXY, "");
+    if (curl->easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https") || curl->easy_setopt(easy, CURLOPT_URL, x->url))
+        return false;
+    if (!x->trust)
+        return true;
+    OX_CLEANUP(ox_free_ptr)
+    char *pem = ox_strdup(x->trust);
+    struct curl_blob blob = {.data = pem, .len = strlen(pem), .flags = CURL_BLOB_COPY};
+    return !curl->easy_setopt(easy, CURLOPT_CAPATH, NULL) && !curl->easy_setopt(easy, CURLOPT_CAINFO, NULL) &&
+           !curl->easy_setopt(easy, CURLOPT_CAINFO_BLOB, &blob);
+}
+
 static bool transfer_configure(struct transfer *t)
 {
     const struct posix_curl *curl = &t->pool->curl;
     const struct ox_http_exchange *x = t->exchange;
     curl->easy_setopt(t->easy, CURLOPT_PRIVATE, t);
+    curl->easy_setopt(t->easy, CURLOPT_ERRORBUFFER, t->detail);
+    curl->easy_setopt(t->easy, CURLOPT_USERAGENT, "Oxbow/" OX_VERSION);
+    curl->easy_setopt(t->easy, CURLOPT_NOSIGNAL, 1L);
+    curl->easy_setopt(t->easy, CURLOPT_QUICK_EXIT, 1L); // does not wait for a name lookup that has timed out
     curl->easy_setopt(t->easy, CURLOPT_CUSTOMREQUEST, x->method);
     curl->easy_setopt(t->easy, CURLOPT_PATH_AS_IS, 1L);
     curl->easy_setopt(t->easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1); // one request for each connection
-    curl->easy_setopt(t->easy, CURLOPT_CONNECTTIMEOUT_MS, CONNECT_MS);
+    curl->easy_setopt(t->easy, CURLOPT_CONNECTTIMEOUT_MS, t->pool->connect_ms);
+    curl->easy_setopt(t->easy, CURLOPT_PREREQFUNCTION, transfer_connected);
+    curl->easy_setopt(t->easy, CURLOPT_PREREQDATA, t);
     curl->easy_setopt(t->easy, CURLOPT_TCP_KEEPALIVE, 1L);
     curl->easy_setopt(t->easy, CURLOPT_BUFFERSIZE, TRANSFER_BUFFER_BYTES);
     curl->easy_setopt(t->easy, CURLOPT_HEADERFUNCTION, transfer_take_header);
     curl->easy_setopt(t->easy, CURLOPT_HEADERDATA, t);
     curl->easy_setopt(t->easy, CURLOPT_WRITEFUNCTION, transfer_take_body);
     curl->easy_setopt(t->easy, CURLOPT_WRITEDATA, t);
-    if (x->direct)
-        curl->easy_setopt(t->easy, CURLOPT_PROXY, "");
     if (x->fresh)
         curl->easy_setopt(t->easy, CURLOPT_FRESH_CONNECT, 1L);
     if (x->fresh && t->advice.is_quick)
@@ -188,12 +225,12 @@ static bool transfer_configure(struct transfer *t)
     if (t->addresses.data)
         curl->easy_setopt(t->easy, CURLOPT_RESOLVE, &t->addresses);
     const char *bundle = NULL;
-    if (curl->easy_getinfo(t->easy, CURLINFO_CAINFO, &bundle) == CURLE_OK && bundle)
+    if (!t->pool->answer_ns && curl->easy_getinfo(t->easy, CURLINFO_CAINFO, &bundle) == CURLE_OK && bundle)
         curl->easy_setopt(t->easy, CURLOPT_CAPATH, NULL); // with a directory, each connection parses the bundle again
     if (strcmp(x->method, "PUT") == 0 || strcmp(x->method, "POST") == 0)
         transfer_set_body(t);
     transfer_set_headers(t);
-    return posix_curl_configure(curl, t->easy, x->url, x->trust, t->detail);
+    return exchange_secure(x, curl, t->easy);
 }
 
 static void transfer_end(struct transfer *t)
@@ -217,7 +254,7 @@ static void transfer_begin(struct transfer *t)
 {
     struct pool *p = t->pool;
     if (!p->multi) {
-        transfer_fail(t, OX_E_UNSUPPORTED, p->why);
+        transfer_fail(t, OX_E_UNSUPPORTED, "%s", p->why);
         return;
     }
     t->easy = p->curl.easy_init();
@@ -231,14 +268,15 @@ static void transfer_complete(struct transfer *t, CURLcode code)
     long status = 0;
     curl->easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
     t->exchange->status = (int)status;
-    if (code != CURLE_OK) {
-        struct posix_curl_failure failure = posix_curl_explain(curl, code, t->detail);
-        transfer_fail(t, failure.err, failure.why);
-    }
+    bool untrusted = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
+    if (code != CURLE_OK && strstr(t->detail, "Unsupported proxy")) // the rest quotes the proxy's URL, with its password
+        transfer_fail(t, OX_E_UNSUPPORTED, "https_proxy or all_proxy is not a valid URL of a proxy");
+    else if (code != CURLE_OK)
+        transfer_fail(t, untrusted ? OX_E_TLS : OX_E_IO, "%s", *t->detail ? t->detail : curl->easy_strerror(code));
     transfer_end(t);
 }
 
-// Begins the new transfers, and ends those that are canceled or cannot begin.
+// Begins the new transfers, and ends those that are canceled, are late or cannot begin.
 static void pool_follow_loop(struct pool *p)
 {
     eventfd_t wakes;
@@ -248,7 +286,10 @@ static void pool_follow_loop(struct pool *p)
     uv_mutex_unlock(&p->mutex);
     OX_LIST_EACH_OF(&p->active, struct transfer, link, t) {
         if (atomic_load(&t->canceled))
-            transfer_fail(t, OX_E_CANCELED, ox_err_text(OX_E_CANCELED));
+            transfer_fail(t, OX_E_CANCELED, "%s", ox_err_text(OX_E_CANCELED));
+        else if (t->due_ns && uv_hrtime() >= t->due_ns)
+            transfer_fail(t, OX_E_IO, "the answer was not complete after %llu ms",
+                          (unsigned long long)(p->answer_ns / OX_MS));
         else if (!t->easy)
             transfer_begin(t);
         if (t->err != OX_OK)
@@ -266,7 +307,7 @@ static void pool_transfer(struct pool *p)
         transfer_complete((struct transfer *)(void *)t, message->data.result);
     }
     struct curl_waitfd wake = {.fd = p->wake_fd, .events = CURL_WAIT_POLLIN};
-    p->curl.multi_poll(p->multi, &wake, 1, POLL_MS, NULL);
+    p->curl.multi_poll(p->multi, &wake, 1, p->answer_ns ? SINGLE_POLL_MS : POLL_MS, NULL);
 }
 
 static void pool_thread(void *arg)
@@ -343,7 +384,8 @@ static void pool_send(struct ox_http *http, struct ox_http_exchange *exchange)
     struct transfer *t = ox_malloc(sizeof *t);
     t->pool = p;
     t->exchange = exchange;
-    t->advice = posix_names_advise(&p->names, exchange);
+    if (!p->answer_ns)
+        t->advice = posix_names_advise(&p->names, exchange);
     exchange->state = t;
     exchange->op.cancel = transfer_cancel;
     p->pending++;
@@ -377,11 +419,21 @@ struct ox_http *ox_posix_http_new(struct ox_loop *loop)
 {
     struct pool *p = ox_malloc(sizeof *p);
     p->http = (struct ox_http){.send = pool_send, .free = pool_free};
+    p->connect_ms = CONNECT_MS;
     p->wake_fd = -1;
     ox_list_init(&p->submitted);
     ox_list_init(&p->finished);
     ox_list_init(&p->active);
     OX_ASSERT(uv_mutex_init(&p->mutex) == 0 && uv_async_init(&posix_of(loop)->uv, &p->ended, pool_collect) == 0);
     p->ended.data = p;
+    return &p->http;
+}
+
+struct ox_http *posix_http_new_single(struct ox_loop *loop, uint64_t connect_ns, uint64_t answer_ns)
+{
+    struct pool *p = CONTAINER_OF(ox_posix_http_new(loop), struct pool, http);
+    OX_ASSERT(answer_ns > 0);
+    p->connect_ms = (long)(connect_ns / OX_MS);
+    p->answer_ns = answer_ns;
     return &p->http;
 }

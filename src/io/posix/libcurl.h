@@ -7,11 +7,9 @@
 
 #include <curl/curl.h>
 
-#include "base/err.h"
-
 // clang-format off
 #define POSIX_CURL_FUNCTIONS(X) \
-    X(global_init) X(easy_init) X(easy_setopt) X(easy_perform) X(easy_getinfo) X(easy_strerror) X(easy_cleanup) \
+    X(global_init) X(easy_init) X(easy_setopt) X(easy_getinfo) X(easy_strerror) X(easy_cleanup) \
     X(multi_init) X(multi_setopt) X(multi_add_handle) X(multi_remove_handle) X(multi_perform) X(multi_poll) \
     X(multi_info_read) X(multi_cleanup)
 // clang-format on
@@ -23,18 +21,7 @@ struct posix_curl {
 #undef OX_X
 };
 
-struct posix_curl_failure {
-    enum ox_err err; // TLS, UNSUPPORTED or IO, as in io/http.h
-    const char *why; // without secrets; static text, or the transfer's `detail`
-};
-
 // Loads and initializes the library, which blocks. False if that fails, with the cause in `why`.
 bool posix_curl_load(struct posix_curl *curl, char *why, size_t why_bytes);
-// Sets the options that all requests share. `trust` is PEM, or NULL for the system's authorities. `detail` receives
-// the cause of a failure. False if an option on which the security rests was refused.
-bool posix_curl_configure(const struct posix_curl *curl, CURL *easy, const char *url, const char *trust,
-                          char detail[CURL_ERROR_SIZE]);
-// Why a transfer has failed with this code.
-struct posix_curl_failure posix_curl_explain(const struct posix_curl *curl, CURLcode code, const char *detail);
 
 #endif
