@@ -230,8 +230,8 @@ static void server_work(struct http_server *server)
     uint64_t begin = ox_now_ns(server->loop), now = begin;
     if (ox_timer_started(&server->rest))
         return;
-    if (begin - server->worked_at_ns > SERVER_REST_NS)
-        server->worked_ns = 0;
+    uint64_t rested_ns = begin - server->worked_at_ns; // short pauses count too, so a steady light load never waits
+    server->worked_ns -= rested_ns > SERVER_REST_NS ? server->worked_ns : OX_MIN(rested_ns, server->worked_ns);
     while (now - begin + server->worked_ns < SERVER_WORK_NS && server_work_one(server))
         now = ox_now_ns(server->loop);
     server->worked_ns += now - begin;
