@@ -4,8 +4,9 @@
 
 #include "base/str.h"
 #include "client/credentials.h"
+#include "client/http/message.h"
+#include "client/http/pool.h"
 #include "io/deadline.h"
-#include "io/stream.h"
 
 #define OX_HTTP_RESPONSE_BYTES_MAX (64U << 20)
 
@@ -13,10 +14,12 @@
 // whatever its status.
 // Errors after which the request has not run: INVALID (the URL), CONNECTION_REFUSED (any failure to connect),
 // NOT_OWNER (too many redirects). Errors after which it may have: TIMEOUT, CANCELED, DISCONNECTED, MALFORMED, TOO_BIG.
+// With a pool, the request may run twice, and may have run after any error.
 struct ox_http_call {
     struct ox_op op;
     uint64_t timeout_ns;                // in: for the whole call; 0 means 30 seconds
     struct ox_credentials *credentials; // in: borrowed, or NULL. With TLS every URL must be https://, without it none
+    struct ox_http_pool *pool;          // in: borrowed; NULL unless the request is safe to repeat
     unsigned status;                    // result
     struct ox_str body;                 // result: lives until ox_http_call_fini or the next call
 
@@ -27,7 +30,10 @@ struct ox_http_call {
     unsigned redirects;
     enum ox_err given_up;
     struct ox_op connect;
-    struct ox_stream *stream;
+    struct http_channel channel;
+    bool is_reused; // the channel has come from the pool
+    struct ox_str received;
+    struct http_response response;
     struct ox_deadline deadline;
 };
 

@@ -5,8 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "client/http/chunks.h"
-
+#define HEAD_BYTES_MAX 65536U
 #define DIGITS "0123456789"
 
 // The rest of `text` after a prefix in any letter case, or NULL.
@@ -44,66 +43,55 @@ static const char *header_value(const char *line, const char *name)
     return value ? value + strspn(value, " \t") : NULL;
 }
 
-struct framing {
-    int64_t length; // -1 without Content-Length
-    bool chunked;
-};
-
-// Parses the status line and headers that begin at ret->body_at, and moves that behind them.
-static enum ox_err head_parse(char *text, struct http_response *ret, struct framing *framing)
+// Parses the next status line and its headers.
+static enum ox_err head_parse(struct http_response *r, struct ox_str *text)
 {
-    char *head = text + ret->body_at, *end = strstr(head, "\r\n\r\n");
+    char *end = strstr(ox_str_get(text) + r->parsed, "\r\n\r\n");
     if (!end)
-        return OX_E_DISCONNECTED;
+        return text->len > HEAD_BYTES_MAX ? OX_E_MALFORMED : OX_E_DISCONNECTED;
     *end = 0;
+    char *head = text->data + r->parsed, *rest = NULL;
     const char *minor = text_after(head, "HTTP/1.");
     if (!minor || !minor[0] || minor[1] != ' ' || strspn(minor + 2, DIGITS) != 3)
         return OX_E_MALFORMED;
-    *ret = (struct http_response){.status = (unsigned)strtoul(minor + 2, NULL, 10), .body_at = (size_t)(end - text) + 4};
-    *framing = (struct framing){.length = -1};
-    char *rest = NULL;
+    *r = (struct http_response){.closes = *minor == '0', .parsed = (size_t)(end - text->data) + 4, .length = -1};
+    r->status = (unsigned)strtoul(minor + 2, NULL, 10);
     for (char *line = strtok_r(head, "\r\n", &rest); line; line = strtok_r(NULL, "\r\n", &rest)) {
         const char *length = header_value(line, "Content-Length:"), *coding = header_value(line, "Transfer-Encoding:");
-        if (length && ox_parse_i64(length, 0, INT64_MAX, &framing->length) != OX_OK)
+        const char *location = header_value(line, "Location:");
+        if (length && ox_parse_i64(length, 0, INT64_MAX, &r->length) != OX_OK)
             return OX_E_MALFORMED;
         if (coding && strcasecmp(coding, "chunked") != 0)
             return OX_E_MALFORMED;
-        framing->chunked |= coding != NULL;
-        if (!ret->location)
-            ret->location = header_value(line, "Location:");
+        r->chunked |= coding && r->status != 204;
+        r->closes |= header_value(line, "Connection:") && strcasestr(line, "close");
+        if (location && !r->location_at)
+            r->location_at = (size_t)(location - text->data);
     }
-    if (ret->status == 204)
-        *framing = (struct framing){0};
+    if (r->status == 204)
+        r->length = 0;
+    r->unsized = r->length < 0 && !r->chunked;
     return OX_OK;
 }
 
-// Replaces the *len bytes of a chunked body with what they carry.
-static enum ox_err body_join_chunks(char *body, size_t *len)
+enum ox_err http_response_parse(struct http_response *r, struct ox_str *text, struct ox_str *body)
 {
-    struct ox_str joined = {0};
-    size_t used = 0;
-    enum http_part part = http_chunks_take(&(struct http_chunks){0}, body, *len, &used, &joined, UINT32_MAX);
-    bool whole = part == HTTP_PART_DONE && used == *len;
-    memcpy(body, ox_str_get(&joined), joined.len);
-    *len = joined.len;
-    ox_str_fini(&joined);
-    return whole ? OX_OK : part == HTTP_PART_MORE ? OX_E_DISCONNECTED : OX_E_MALFORMED;
-}
-
-enum ox_err http_response_parse(char *text, size_t len, struct http_response *ret)
-{
-    struct framing framing;
-    *ret = (struct http_response){0};
-    do {
-        enum ox_err err = head_parse(text, ret, &framing);
+    while (r->status < 200) { // none yet, or an interim response
+        enum ox_err err = head_parse(r, text);
         if (err)
             return err;
-    } while (ret->status / 100 == 1); // an interim response
-    ret->body_len = len - ret->body_at;
-    if (framing.chunked)
-        return body_join_chunks(text + ret->body_at, &ret->body_len);
-    ret->unsized = framing.length < 0;
-    if (ret->unsized || ret->body_len == (uint64_t)framing.length)
+    }
+    const char *data = text->data + r->parsed;
+    size_t len = text->len - r->parsed, used = 0;
+    r->parsed = text->len;
+    if (r->chunked) {
+        enum http_part part = http_chunks_take(&r->chunks, data, len, &used, body, UINT32_MAX);
+        return part == HTTP_PART_DONE && used == len ? OX_OK
+               : part == HTTP_PART_MORE              ? OX_E_DISCONNECTED
+                                                     : OX_E_MALFORMED;
+    }
+    ox_str_add(body, data, len);
+    if (r->unsized || body->len == (uint64_t)r->length)
         return OX_OK;
-    return ret->body_len > (uint64_t)framing.length ? OX_E_MALFORMED : OX_E_DISCONNECTED;
+    return body->len > (uint64_t)r->length ? OX_E_MALFORMED : OX_E_DISCONNECTED;
 }

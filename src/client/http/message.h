@@ -1,8 +1,8 @@
-// message.h - parses URLs and complete HTTP/1.1 responses (RFC 9112).
+// message.h - parses URLs and HTTP/1.1 responses (RFC 9112).
 #ifndef CLIENT_HTTP_MESSAGE_H
 #define CLIENT_HTTP_MESSAGE_H
 
-#include "base/str.h"
+#include "client/http/chunks.h"
 
 struct http_url {
     char host[256]; // without the brackets of an IPv6 address
@@ -13,14 +13,21 @@ struct http_url {
 // Parses "http[s]://HOST:PORT/TARGET". False for any other form, and for spaces and control characters.
 bool http_url_parse(const char *text, struct http_url *ret) OX_CHECKED;
 
+// A response that is being received. Zero it first.
 struct http_response {
     unsigned status;
-    const char *location;     // in the parsed text, or NULL
-    size_t body_at, body_len; // in the parsed text, where chunks have been joined
-    bool unsized;             // only the end of the connection marks the end of the body
+    size_t location_at; // of that header's value in the text, or 0
+    bool unsized;       // only the end of the connection marks the end of the body
+    bool closes;        // the server takes no further request on this connection
+
+    // Private.
+    size_t parsed;  // bytes of the text
+    int64_t length; // -1 without Content-Length
+    bool chunked;
+    struct http_chunks chunks;
 };
-// Parses all that a server sent before it closed the connection. It changes the text, which a zero byte must follow.
+// Continues to parse `text`, which is all that the server has sent so far, and appends to `body`. It changes the text.
 // Errors: DISCONNECTED (the response is incomplete), MALFORMED.
-enum ox_err http_response_parse(char *text, size_t len, struct http_response *ret) OX_CHECKED;
+enum ox_err http_response_parse(struct http_response *r, struct ox_str *text, struct ox_str *body) OX_CHECKED;
 
 #endif

@@ -8,16 +8,18 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct http_response response;
+    struct http_response response = {0};
     struct http_url url;
-    char *text = ox_malloc(size + 1);
-    if (size)
-        memcpy(text, data, size);
-    if (http_response_parse(text, size, &response) == OX_OK) {
-        OX_ASSERT(response.body_at <= size && response.body_len <= size - response.body_at);
-        if (response.location && http_url_parse(response.location, &url))
-            OX_ASSERT(*url.host && !strpbrk(url.authority, " \r\n"));
+    struct ox_str text = {0}, body = {0};
+    enum ox_err err = OX_E_DISCONNECTED;
+    while (err == OX_E_DISCONNECTED && text.len < size) {
+        ox_str_add(&text, data + text.len, OX_MIN(size - text.len, 1 + size % 64));
+        err = http_response_parse(&response, &text, &body);
     }
-    ox_free(text);
+    OX_ASSERT(body.len <= size);
+    if (!err && response.location_at && http_url_parse(text.data + response.location_at, &url))
+        OX_ASSERT(*url.host && !strpbrk(url.authority, " \r\n"));
+    ox_str_fini(&text);
+    ox_str_fini(&body);
     return 0;
 }

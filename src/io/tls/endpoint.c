@@ -80,6 +80,7 @@ static void reload_done(struct ox_op *op)
     struct ox_tls *tls = CONTAINER_OF(op, struct ox_tls, reload.op);
     if (tls->reloaded) {
         endpoint_use(tls, tls->reloaded);
+        tls->reloads++;
         ox_info(op->loop->log, "tls.reloaded", "side=%s expires=%lld", tls->recipe.server ? "server" : "client",
                 (long long)tls->expiry.value);
     } else if (tls->reload_error.len) {
@@ -101,6 +102,11 @@ void ox_tls_reload(struct ox_tls *tls)
         return;
     tls->refs++;
     ox_job_submit(tls->net.loop, &tls->reload);
+}
+
+unsigned ox_tls_reloads(const struct ox_tls *tls)
+{
+    return tls->reloads;
 }
 
 static void reload_due(struct ox_timer *timer)

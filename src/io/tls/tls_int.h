@@ -48,6 +48,7 @@ const char *tls_error_take(void);
 struct ox_tls {
     struct ox_net net;
     struct ox_net *inner;
+    unsigned reloads;
     size_t refs; // the creator, listeners, streams and a running reload
     struct tls_recipe recipe;
     SSL_CTX *context;
