@@ -555,7 +555,7 @@ def test_a_key_on_which_kafka_clients_differ_gets_a_warning(alone, console):
 
 def test_large_binary_null_and_avro_messages(alone, console):
     kinds = {
-        "id": ("long", -(2**40)),
+        "id": ("long", -(2**62) - 1),
         "price": ("double", 2.5),
         "state": ({"type": "enum", "name": "State", "symbols": ["NEW", "PAID"]}, "PAID"),
         "history": ({"type": "array", "items": ["null", "State"]}, ["NEW", None]),
@@ -575,7 +575,11 @@ def test_large_binary_null_and_avro_messages(alone, console):
     _, binary, avro, big = console.page.locator("details").all()
     console.shows(re.compile("0xff00.*00 01 fe"), binary)
     avro.click()
-    assert json.loads(avro.locator("pre").inner_text()) == record
+    assert json.loads(avro.locator("pre").inner_text()) == record | {"history": [{"shop.State": "NEW"}, None]}
+    binary.click()
+    console.shows("Not shown as Avro: the record does not fit its schema", binary)
+    for version, body, status in ((0, {}, 400), (1, {"records": []}, 404), (0, {"records": [1, "?"]}, 200)):
+        assert Caller(alone).call("POST", f"schemas/public/default/mixed/decode/{version}", body).status == status
     big.click()
     console.shows("Showing the first 16 KiB of 4.8 MiB", big)
     console.snapshot("topic-messages")

@@ -1,5 +1,6 @@
 // The schema registry, which has Confluent's API. Pulsar's schemas are in topics.ts.
 import { get, hasStatus, ifMissing, path, type Query } from "./client";
+import type { DecodedRecord } from "./topics";
 
 export const SCHEMA_TYPES = { AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf" };
 export type SchemaType = keyof typeof SCHEMA_TYPES;
@@ -69,4 +70,4 @@ export async function checkSchema(
 
 /** The records are in base64. The answer may cover only the first ones. */
 export const decodeRecords = (id: number, records: string[]) =>
-  read<{ schemaType: SchemaType; records: { json?: string; error?: string }[] }>(`oxbow/decode/${id}`, {}, { records });
+  read<{ schemaType: SchemaType; records: DecodedRecord[] }>(`oxbow/decode/${id}`, {}, { records });

@@ -196,6 +196,13 @@ export function getSchema(topic: Topic, version?: number): Promise<Schema | unde
   return get<Schema>(`schemas/${namePath(topic)}/schema/${version ?? ""}`).catch(ifMissing);
 }
 
+/** It has one of the two. The JSON stays text, so that no number is rounded. */
+export type DecodedRecord = { json?: string; error?: string };
+
+/** The records are in base64. The answer may cover only the first ones. */
+export const decodeAvro = (topic: Topic, version: number, records: string[]) =>
+  get<{ records: DecodedRecord[] }>(`schemas/${namePath(topic)}/decode/${version}`, {}, { records });
+
 export async function getMessages(topic: Topic, partition: number, query: Query): Promise<MessagePage> {
   const page = await get<MessagePage>(`${topicPath(partitionOf(topic, partition))}/messages`, query);
   return { ...page, messages: page.messages.map((message) => ({ ...message, partition })) };

@@ -1,6 +1,5 @@
 // Turns the bytes of a message into text.
-import type { Field, Schema } from "../api/topics";
-import { decodeAvro, hex } from "./avro";
+import type { DecodedRecord, Field } from "../api/topics";
 
 export const FORMATS = ["Auto", "Text", "JSON", "Avro", "Hex"];
 
@@ -44,6 +43,10 @@ export function indentIfJson(text: string): string {
   }
 }
 
+function hex(bytes: Uint8Array, separator = ""): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(separator);
+}
+
 function hexDump(bytes: Uint8Array): string {
   const lines = [];
   for (let at = 0; at < bytes.length; at += 16) {
@@ -54,24 +57,26 @@ function hexDump(bytes: Uint8Array): string {
   return lines.join("\n");
 }
 
-function renderAs(format: string, bytes: Uint8Array, size: number, schema?: Schema): string {
+function renderAs(format: string, bytes: Uint8Array, size: number, avro?: DecodedRecord): string {
   if (format === "Hex") return hexDump(bytes);
   if (format === "Text") return new TextDecoder().decode(bytes);
   if (bytes.length < size) throw new Error("only its start was read");
   if (format === "JSON") return indentJson(new TextDecoder().decode(bytes));
-  if (schema?.type !== "AVRO") throw new Error("it has no Avro schema");
-  return JSON.stringify(decodeAvro(schema.data, bytes), null, 2);
+  if (!avro?.json) throw new Error(avro?.error ?? "it has no Avro schema");
+  return indentJson(avro.json);
 }
 
-export function renderValue(value: Field | null, format: string, schema?: Schema): Rendered {
+/** `avro` is given if the topic's schema is Avro. It is empty until the broker has answered. */
+export function renderValue(value: Field | null, format: string, avro?: DecodedRecord): Rendered {
   if (!value?.size) return { kind: value ? "Empty" : "Null", text: "" };
   const bytes = bytesOf(value);
   const text = asText(bytes, value.size);
   const plain = () => (text === undefined ? { kind: "Binary", text: hexDump(bytes) } : { kind: "Text", text });
-  const guess = schema?.type === "AVRO" ? "Avro" : /^\s*[{[]/.test(text ?? "") && "JSON";
+  const guess = avro ? "Avro" : /^\s*[{[]/.test(text ?? "") && "JSON";
   const kind = format === "Auto" ? guess : format;
+  if (kind === "Avro" && avro && !avro.json && !avro.error) return { kind: "…", text: "" };
   try {
-    return kind ? { kind, text: renderAs(kind, bytes, value.size, schema) } : plain();
+    return kind ? { kind, text: renderAs(kind, bytes, value.size, avro) } : plain();
   } catch (error) {
     return { ...plain(), problem: `Not shown as ${kind}: ${(error as Error).message}.` };
   }

@@ -262,7 +262,7 @@ bool admin_may_read_configs(const struct admin_request *r)
 void admin_audit(struct admin_request *r)
 {
     if (!auth_of(r) || !r->route || strcmp(r->route->method, "GET") == 0 || strstr(r->route->path, "/internal/") ||
-        r->status == HTTP_TEMPORARY_REDIRECT)
+        strstr(r->route->path, "/decode/") || r->status == HTTP_TEMPORARY_REDIRECT)
         return;
     char status[16];
     snprintf(status, sizeof status, "%u", r->status);

@@ -1,9 +1,11 @@
 // schemas.c - /admin/v2/schemas. Each route is one request to the registry, which any broker can serve.
 #include "broker/schema/schemas.h"
 
+#include "admin/rest/op.h"
 #include "admin/topic/schema_json.h"
 #include "broker/policy/topic_policies.h"
 #include "gen/rest_routes.h"
+#include "schema/formats/records.h"
 
 #define VERSION_SEGMENT 7
 
@@ -70,6 +72,61 @@ static void answer_compatible(struct admin_request *r, const struct ox_schema_re
                          "compatibility", 1));
 }
 
+struct decoding {
+    struct ox_job job;
+    struct ox_buf definition;
+    const json_t *records; // in the request's body
+    enum ox_err err;
+    struct ox_str out, why;
+};
+
+static void decoding_run(struct ox_job *job)
+{
+    struct decoding *d = CONTAINER_OF(job, struct decoding, job);
+    struct ox_format_source source = {.format = OX_FORMAT_AVRO, .is_stored = true};
+    struct ox_format_schema *schema = NULL;
+    source.root = (struct ox_format_text){.text = (const char *)d->definition.data, .len = d->definition.len};
+    d->err = ox_format_schema_new(&source, &d->why, &schema);
+    if (!d->err)
+        ox_format_decode_records(schema, OX_FORMAT_NO_ID, d->records, &d->out);
+    ox_format_schema_free(schema);
+}
+
+static void decoding_done(struct admin_request *r, struct ox_op *op)
+{
+    struct decoding *d = CONTAINER_OF(op, struct decoding, job.op);
+    OX_CLEANUP(ox_free_ptr)
+    char *answer = ox_asprintf("{\"records\":[%s]}", ox_str_get(&d->out));
+    if (op->err)
+        admin_error(r, op->err, "the records cannot be decoded", NULL);
+    else if (d->err)
+        admin_fail(r, HTTP_UNPROCESSABLE_CONTENT, "the schema cannot be used: %s", ox_str_get(&d->why));
+    else
+        admin_text(r, HTTP_OK, "application/json", answer);
+    ox_buf_unref(&d->definition);
+    ox_str_fini(&d->out);
+    ox_str_fini(&d->why);
+}
+
+static void answer_decoded(struct admin_request *r, const struct ox_schema_request *q)
+{
+    const struct ox_schema *schema = &q->versions[0]->schema;
+    json_t *body = NULL;
+    if (schema->type != OX_SCHEMA_AVRO)
+        admin_fail(r, HTTP_UNPROCESSABLE_CONTENT, "only a schema of the type AVRO can decode records");
+    else if (admin_body(r, &body) && !json_is_array(json_object_get(body, "records")))
+        admin_fail(r, HTTP_BAD_REQUEST, "the body needs \"records\", a list of values in base64");
+    if (r->answered)
+        return;
+    struct decoding *d = admin_op_new(r, sizeof *d, offsetof(struct decoding, job.op), decoding_done, "admin.decode");
+    d->definition = ox_buf_ref(schema->data);
+    d->records = json_object_get(body, "records");
+    d->job.run = decoding_run;
+    d->job.lane = OX_LANE_DECODE;
+    ox_job_submit(r->admin->shard->loop, &d->job);
+}
+
+static const struct schema_route schema_decode = {.action = OX_SCHEMA_GET, .answer = answer_decoded};
 static const struct schema_route schema_get = {.action = OX_SCHEMA_GET, .answer = answer_one};
 static const struct schema_route schema_list = {.action = OX_SCHEMA_LIST, .answer = answer_all};
 static const struct schema_route schema_ledgers = {.action = OX_SCHEMA_LEDGERS, .answer = answer_ledgers};

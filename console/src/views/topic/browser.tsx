@@ -1,13 +1,13 @@
 // The message browser.
 import { useMemo, useRef, useState } from "preact/hooks";
-import { getSchema, getWholeValue, type Message, partitionNumbers, type Schema, type Topic } from "../../api/topics";
+import { getSchema, getWholeValue, type Message, partitionNumbers, type Topic } from "../../api/topics";
 import { bytes, count, dateTime, inputTime, plural } from "../../lib/format";
 import { bytesOf, FORMATS, fieldText, firstLine, indentIfJson, type Rendered, renderValue } from "../../lib/payload";
 import { FAST, ON_REFRESH, ONCE, refresh, usePoll, useSettled, useTask } from "../../lib/poll";
 import { link, type Params, setParams } from "../../lib/route";
 import { Empty, Failure, Input, Loaded, Notice, Select } from "../../ui/parts";
 import { Table } from "../../ui/table";
-import { DECODED_BYTES_MAX, type Decoded, isCut, useDecoded } from "./decoding";
+import { DECODED_BYTES_MAX, type Decoded, isCut, useAvro, useDecoded } from "./decoding";
 import { type Feed, jumpTime, readFirst, readMore, type Source, visible } from "./feed";
 
 /** Each partition costs a request, so larger topics are browsed one partition at a time. */
@@ -113,14 +113,14 @@ function useWholeDecoded({ topic, message }: MessageProps, open: boolean, decode
   return useDecoded([whole.data])(whole.data) ?? decoded;
 }
 
-function MessageRow(props: MessageProps & Look & Decodings & { schema?: Schema }) {
-  const { topic, message, format, forwards, schema, decodedKey } = props;
+function MessageRow(props: MessageProps & Look & Decodings & { avro?: Decoded }) {
+  const { topic, message, format, forwards, avro, decodedKey } = props;
   const [open, setOpen] = useState(false);
   const decoded = useWholeDecoded(props, open, props.decodedValue);
   const value = useMemo<Rendered>(() => {
     if (decoded?.type && decoded.json) return { kind: decoded.type, text: indentIfJson(decoded.json) };
-    return renderValue(message.value, format, schema);
-  }, [message, format, schema, decoded]);
+    return renderValue(message.value, format, avro);
+  }, [message, format, avro, decoded]);
   // If Pulsar's schema fits the value, its zero byte was no sign of an id.
   const decodedValue = decoded?.error && value.kind === "Avro" ? undefined : decoded;
   return (
@@ -147,6 +147,11 @@ function Messages({ topic, messages, ...look }: { topic: Topic; messages: Messag
   const isRaw = look.format === "Text" || look.format === "Hex";
   const candidates = isRaw ? [] : messages.filter((message) => message.schemaVersion === undefined);
   const decoded = useDecoded([...candidates.map(({ value }) => value), ...candidates.map(({ key }) => key)]);
+  const avroValues = messages.flatMap(({ value, schemaVersion }) => {
+    const schema = schemas.data?.[versions.indexOf(schemaVersion)];
+    return !isRaw && value && schema?.type === "AVRO" ? [{ field: value, id: schema.version }] : [];
+  });
+  const avro = useAvro(topic, avroValues);
   const longest = (text: (message: Message) => string) => `${Math.max(7, ...messages.map((m) => text(m).length))}`;
   const lengths = {
     "--position": longest((message) => positionText({ topic, message })),
@@ -169,7 +174,7 @@ function Messages({ topic, messages, ...look }: { topic: Topic; messages: Messag
           {...look}
           decodedKey={decoded(message.key)}
           decodedValue={decoded(message.value)}
-          schema={schemas.data?.[versions.indexOf(message.schemaVersion)]}
+          avro={avro(message.value)}
         />
       ))}
     </div>

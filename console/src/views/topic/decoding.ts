@@ -1,17 +1,20 @@
-// Has the broker decode the keys and values that begin with an id of the schema registry.
+// Has the broker decode keys and values, by the id of the schema registry that they begin with or by the topic's schema.
 import { useEffect, useState } from "preact/hooks";
-import { decodeRecords, isRegistryOff, typeName } from "../../api/registry";
-import type { Field } from "../../api/topics";
+import { decodeRecords, isRegistryOff, type SchemaType, typeName } from "../../api/registry";
+import { type DecodedRecord, decodeAvro, type Field, type Topic } from "../../api/topics";
 import { bytes } from "../../lib/format";
 import { bytesOf } from "../../lib/payload";
 import { ON_REFRESH, usePoll } from "../../lib/poll";
 
-/** In base64, this fits into one request. So do 50 values that the broker has shortened to 16 KiB. */
+/** In base64, this fits into one request to the registry. */
 export const DECODED_BYTES_MAX = 1 << 20;
-const FIELDS_A_REQUEST = 50;
+/** So many values that the broker has shortened to 16 KiB fit into any request. */
+const FIELDS_A_REQUEST = 40;
 
-/** It has `json` or `error`, and `type` if the schema was found. The JSON stays text, so that no number is rounded. */
-export type Decoded = { id: number; type?: string; json?: string; error?: string };
+/** `id` is the registry's id or the topic's version. It has `type` if the schema was found. */
+export type Decoded = DecodedRecord & { id: number; type?: string };
+type Decoder = (id: number, records: string[]) => Promise<{ schemaType?: SchemaType; records: DecodedRecord[] }>;
+type Wanted = { field: Field; id: number };
 
 /** The id follows a zero byte. The result is 0 if there is none. */
 function schemaId(field: Field): number {
@@ -22,37 +25,43 @@ function schemaId(field: Field): number {
 export const isCut = (field: Field) => atob(field.base64).length < field.size;
 
 /** Decodes the first field, and some of the others that have its schema. */
-async function decodeSome(first: Field, fields: Field[]): Promise<[Field, Decoded][]> {
-  const id = schemaId(first);
+async function decodeSome(decode: Decoder, { field: first, id }: Wanted, all: Wanted[]): Promise<[Field, Decoded][]> {
   if (isCut(first)) return [[first, { id, error: `only the first ${bytes(bytesOf(first).length)} were read` }]];
-  const batch = fields.filter((field) => schemaId(field) === id && !isCut(field)).slice(0, FIELDS_A_REQUEST);
+  const batch = all.filter((each) => each.id === id && !isCut(each.field)).slice(0, FIELDS_A_REQUEST);
   try {
-    const answer = await decodeRecords(
-      id,
-      batch.map((field) => field.base64),
-    );
+    const records = batch.map(({ field }) => field.base64);
+    const answer = await decode(id, records);
     const answered = batch.slice(0, answer.records.length);
-    return answered.map((field, index) => [field, { id, type: typeName(answer), ...answer.records[index] }]);
+    return answered.map(({ field }, index) => [field, { id, type: typeName(answer), ...answer.records[index] }]);
   } catch (error) {
-    const failed = isRegistryOff(error) ? fields : batch;
-    return failed.map((field) => [field, { id: schemaId(field), error: (error as Error).message }]);
+    const failed = isRegistryOff(error) ? all : batch;
+    return failed.map((each) => [each.field, { id: each.id, error: (error as Error).message }]);
   }
 }
 
 /** Sends one request at a time, for the fields that are shown then. A refresh tries the failed ones again. */
-export function useDecoded(fields: (Field | null | undefined)[]) {
+function useDecoder(decode: Decoder, wanted: Wanted[], pending?: Decoded) {
   const [results] = useState(new WeakMap<Field, Decoded>());
   const [state, setState] = useState({ busy: false });
-  const framed = fields.flatMap((field) => (field && schemaId(field) ? [field] : []));
-  usePoll(async () => framed.map((field) => results.get(field)?.error && results.delete(field)), ON_REFRESH);
+  usePoll(async () => wanted.map(({ field }) => results.get(field)?.error && results.delete(field)), ON_REFRESH);
   useEffect(() => {
-    const waiting = framed.filter((field) => !results.has(field));
+    const waiting = wanted.filter(({ field }) => !results.has(field));
     if (state.busy || !waiting[0]) return;
     setState({ busy: true });
-    void decodeSome(waiting[0], waiting).then((pairs) => {
+    void decodeSome(decode, waiting[0], waiting).then((pairs) => {
       for (const pair of pairs) results.set(...pair);
       setState({ busy: false });
     });
   });
-  return (field?: Field | null) => (field && framed.includes(field) ? results.get(field) : undefined);
+  const fields = new Set(wanted.map(({ field }) => field));
+  return (field?: Field | null) => (field && fields.has(field) ? (results.get(field) ?? pending) : undefined);
 }
+
+export function useDecoded(fields: (Field | null | undefined)[]) {
+  const framed = fields.flatMap((field) => (field && schemaId(field) ? [{ field, id: schemaId(field) }] : []));
+  return useDecoder(decodeRecords, framed);
+}
+
+/** A result has neither `json` nor `error` until the broker has answered. */
+export const useAvro = (topic: Topic, values: Wanted[]) =>
+  useDecoder((version, records) => decodeAvro(topic, version, records), values, { id: 0 });

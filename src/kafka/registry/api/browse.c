@@ -1,15 +1,10 @@
 // browse.c - Oxbow's own routes for the console and oxbowctl: the search for subjects, and records as JSON.
 #include <string.h>
 
-#include "base/encoding/base64.h"
 #include "kafka/registry/api/decision.h"
+#include "schema/formats/records.h"
 
-enum {
-    SEARCH_LIMIT_MAX = 1000,
-    // An answer ends with the record that reaches one of these. A failure is short, but may have taken much work.
-    DECODE_BYTES_MAX = 1 << 20,
-    DECODE_FAILURES_MAX = 16,
-};
+enum { SEARCH_LIMIT_MAX = 1000 };
 
 static json_t *search_describe(const struct ox_catalog *catalog, const struct catalog_subject *s, size_t versions)
 {
@@ -44,42 +39,10 @@ void decide_search(struct ox_registry_decision *d)
     decision_answer(d, json_pack("{sI sI so}", "total", total, "offset", offset, "subjects", page));
 }
 
-static bool decode_record(const struct ox_format_schema *schema, int32_t id, const json_t *base64, struct ox_str *json,
-                          struct ox_str *why)
-{
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str bytes = {0};
-    if (!json_is_string(base64) || !ox_base64_decode(&bytes, json_string_value(base64), json_string_length(base64))) {
-        ox_str_adds(why, "the record is not a string in base64");
-        return false;
-    }
-    int32_t named = 0;
-    if (!ox_format_find_id(bytes.data, bytes.len, &named) || named != id) {
-        ox_str_addf(why, "the record does not begin with a zero byte and the id %d", id);
-        return false;
-    }
-    return ox_format_decode(schema, bytes.data + OX_FORMAT_PREFIX_BYTES, bytes.len - OX_FORMAT_PREFIX_BYTES, json, why) ==
-           OX_OK;
-}
-
-// Each record's JSON is sent as a string, because most parsers would round its 64-bit numbers.
 static void decode_records(struct task *t, const struct ox_format_schema *schema, const struct ox_format_schema *other)
 {
     (void)other;
-    size_t failures = 0;
-    OX_JSON_EACH(json_object_get(t->body, "records"), record) {
-        if (t->out.len >= DECODE_BYTES_MAX || failures == DECODE_FAILURES_MAX)
-            return;
-        struct ox_str json = {0}, why = {0};
-        bool is_decoded = decode_record(schema, t->option, record, &json, &why);
-        json_auto_t *result =
-            json_pack("{so}", is_decoded ? "json" : "error", ox_json_string(ox_str_get(is_decoded ? &json : &why)));
-        failures += !is_decoded;
-        ox_str_adds(&t->out, record_index ? "," : "");
-        ox_json_append(&t->out, result, 0);
-        ox_str_fini(&json);
-        ox_str_fini(&why);
-    }
+    ox_format_decode_records(schema, t->option, json_object_get(t->body, "records"), &t->out);
 }
 
 void decide_decode(struct ox_registry_decision *d)
