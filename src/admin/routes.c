@@ -4,13 +4,13 @@
 #include "gen/rest_routes.h"
 
 const struct admin_route_table *const admin_route_tables[] = {
+    &admin_peers,
     &admin_console,
     &admin_kafka_groups,
     &admin_kafka_access,
     &admin_auth,
     &admin_mirrors,
     &admin_transactions,
-    &admin_peers,
     &admin_ownership,
     &admin_balance,
     &admin_guest,

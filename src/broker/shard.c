@@ -28,6 +28,7 @@
 #include "broker/stats/stats_int.h"
 #include "broker/subscription/txn_acks_int.h"
 #include "broker/txn_log/txn_log_int.h"
+#include "client/http/pool.h"
 #include "metastore/settle.h"
 #include "mledger/pulsar.h"
 
@@ -74,6 +75,7 @@ void ox_shard_init(struct ox_shard *sh)
 {
     sh->state = OX_SHARD_NEW;
     ox_owners_init(&sh->owners, &sh->config);
+    sh->owners.pool = ox_http_pool_new();
     sh->entry_format = sh->extension ? sh->extension->format : &ox_entry_format_opaque;
     sh->scope_source = &topic_logs_source;
     sh->subscription.dispatcher_new = ox_dispatcher_new;
@@ -321,6 +323,7 @@ void ox_shard_fini(struct ox_shard *sh)
     topic_room_fini(sh);
     placer_free(sh->placer);
     publish_pool_free(sh);
+    ox_http_pool_free(sh->owners.pool);
     shard_stats_fini(sh);
     ox_turn_end_cancel(sh->loop, &sh->turn_over);
 }

@@ -27,7 +27,7 @@ void txn_forward(struct ox_shard *sh, struct ox_peer_call *call, const struct ox
         json_array_append_new(participants, item);
     }
     if (is_whole)
-        ox_peer_call_service(sh, call, host, &txn_peer_service, sh, json_incref(args));
+        ox_peer_call_service(sh, call, host, &ox_txn_peer_service, sh, json_incref(args));
     else
         ox_op_complete(&call->op, OX_E_INVALID);
 }
@@ -75,4 +75,4 @@ static void forward_serve(void *context, struct ox_peer_request *peer, const jso
     ox_txn_request(sh, &s->request);
 }
 
-const struct ox_peer_service txn_peer_service = {"transaction", forward_serve};
+const struct ox_peer_service ox_txn_peer_service = {"transaction", forward_serve};

@@ -182,7 +182,6 @@ struct ox_transactions *ox_transactions_new(struct ox_shard *sh)
     ox_list_init(&service->retries);
     ox_list_push_back(&sh->listeners, &service->listener.link);
     ox_topic_hooks_add(sh, &txn_coordinator_hooks, service);
-    sh->txn_service = &txn_peer_service;
     service_review(&service->listener);
     return service;
 }

@@ -64,4 +64,7 @@ struct ox_txn_outcome {
 void ox_txn_apply(struct ox_shard *sh, struct ox_op *op, const struct ox_txn_participant *participant,
                   const struct ox_txn_outcome *outcome);
 
+// Serves the requests that other brokers pass on (broker/core/peer.h). Its context is the shard.
+extern const struct ox_peer_service ox_txn_peer_service;
+
 #endif

@@ -81,7 +81,6 @@ void txn_deliver(struct txn_coordinator *c, struct ox_op *op, const struct ox_tx
 
 // ---- forward.c
 
-extern const struct ox_peer_service txn_peer_service;
 // Passes a request to the owner of `host`. The result of the call is the transaction's counter.
 void txn_forward(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *host,
                  const struct ox_txn_request *request);

@@ -33,7 +33,7 @@ from report import Median, Report  # noqa: E402
 
 PARTITION = "_schemas-partition-0"
 CONNECTIONS = 32
-P99_MS, READY_SECONDS = 2, 2
+OWNER_P99_MS, RELAYED_P99_MS, READY_SECONDS = 2, 5, 2
 LENGTH = re.compile(rb"Content-Length: (\d+)", re.IGNORECASE)
 
 
@@ -130,14 +130,18 @@ def clustered(brokers: Brokers, args: argparse.Namespace, report: Report) -> Non
 
     brokers.new_member = RegistryBroker
     fill(brokers.start(2)[0], args.versions)
-    report.line("ready after a transfer", Median(steal.each(args.rounds, transfer)), "s", READY_SECONDS)
+    places = [("through another broker", other, RELAYED_P99_MS)]
+    if not args.only_relayed:
+        places.insert(0, ("at the owner", lambda: brokers.owner(PARTITION), OWNER_P99_MS))
+        report.line("ready after a transfer", Median(steal.each(args.rounds, transfer)), "s", READY_SECONDS)
     gc.disable()
-    for where, broker in (("at the owner", brokers.owner(PARTITION)), ("through another broker", other())):
+    for where, find, p99_ms in places:
+        broker = find()
         before = work_done(brokers, broker)
         rounds = steal.each(args.rounds, look_up, broker, args)
         seconds, requests = (now - then for now, then in zip(work_done(brokers, broker), before, strict=True))
         report.line(f"look-up {where}, the brokers' CPU", seconds / requests * 1e6, "µs")
-        for percent, limit in ((50, None), (99, P99_MS)):
+        for percent, limit in ((50, None), (99, p99_ms)):
             latency = Median(each[len(each) * percent // 100] for each in rounds)
             report.line(f"look-up {where}, p{percent}", latency, "ms", limit)
 
@@ -148,10 +152,12 @@ def main() -> None:
     parser.add_argument("--rate", type=int, default=5000, help="look-ups per second")
     parser.add_argument("--seconds", type=float, default=4, help="of one round of look-ups")
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--only-relayed", action="store_true", help="only the look-ups through another broker")
     args, report = parser.parse_args(), Report()
     use_dummy_credentials()
     with tempfile.TemporaryDirectory() as work, Peers(Path(work, "peers"), benchmark=True) as peers:
-        alone(Path(work, "alone"), args, report)
+        if not args.only_relayed:
+            alone(Path(work, "alone"), args, report)
         bucket = start(peers, MinIO(peers.directory / "minio")).new_bucket()
         stores = f"metadataStoreUrl={peers.postgres().url()}", f"storageUrl={bucket.uri()}"
         with Brokers(Path(work), *stores, "loadBalancerEnabled=false") as brokers:

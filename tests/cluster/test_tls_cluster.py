@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import signal
 
 import pytest
 import records
@@ -106,6 +107,23 @@ def test_the_close_and_redirects_name_the_tls_port(pair, brokers, authority):
         close = raw.expect("close_producer")
     assert (close.get("assigned_broker_service_url"), close["assigned_broker_service_url_tls"]) == (None, second.url)
     assert json.loads(first.ctl("-o", "json", "topics", "stats", "t").stdout)["ownerBroker"] == second.id
+
+
+def test_calls_share_a_connection_until_the_certificate_is_renewed(pair, authority):
+    caller = pair[1]
+
+    def handshakes_after(calls):
+        for _ in range(calls):
+            caller.must("GET", "non-persistent/public/default")
+        return caller.metrics()['oxbow_tls_handshakes_total{endpoint="brokers"}']
+
+    first = handshakes_after(1)
+    before = handshakes_after(20)
+    assert before - first < 10
+    authority.broker_settings(caller.folder.name)
+    caller.process.send_signal(signal.SIGHUP)
+    wait_for(lambda: any("side=client" in line for line in caller.events("tls.reloaded")), "the reload")
+    assert handshakes_after(1) > before
 
 
 def test_with_both_ports_the_close_names_both(brokers, authority):

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from binaries import run
 from registry import RegistryBroker, avro_record, checked_registry
+from release_build import release_build
 from stores import DEADLINE
 from test_failover import SESSION
 from test_recovery import NO_REPACK, Site, await_restart
@@ -41,6 +42,24 @@ def test_fifty_registrations_through_two_brokers_during_a_transfer(brokers):
     assert sorted(ids) == list(range(1, 101))
     for member in members:
         assert member.registry("GET", "/subjects/orders/versions").json() == sorted(ids)
+
+
+@pytest.mark.soak
+def test_calls_to_and_from_release_0_4(brokers):
+    class Released(RegistryBroker):
+        build = release_build("22623385")
+
+    (new,) = brokers.start(1)
+    brokers.new_member = Released
+    (old,) = brokers.start(1)
+    for number, (owner, other) in enumerate([(old, new), (new, old)]):
+        brokers.move(PARTITION, owner)
+        paths = [f"/schemas/ids/{add(other, number)}"] * 200
+        with ThreadPoolExecutor(16) as pool:
+            found = {answer.ok().json()["schema"] for answer in pool.map(other.registry, ["GET"] * len(paths), paths)}
+        assert found == {avro_record("Order", f"field{number}")}
+        for path in ("non-persistent/public/default", "transactions", "kafka/groups", "kafka/group-search"):
+            other.must("GET", path)
 
 
 @pytest.mark.soak

@@ -28,7 +28,6 @@ struct search {
     json_t *ends;  // of all topics, as in `args`; NULL in the first pass
     struct ox_op read;
     struct ox_peer_call call;
-    struct ox_peer_request served;
     struct admin_bounds bounds;
 };
 
@@ -60,16 +59,6 @@ static void search_done(struct ox_seq *s, enum ox_err err)
     admin_bounds_fini(&q->bounds);
     ox_kafka_release(q->server);
     ox_free(q);
-}
-
-static void search_start(struct admin_request *r, json_t *take_args, ox_step_fn first)
-{
-    struct search *q = ox_malloc_raw(sizeof *q);
-    *q = (struct search){.r = r, .server = r->admin->kafka, .args = take_args, .group_id = ox_json_text(take_args, "group")};
-    q->needs = json_array();
-    admin_bounds_init(&q->bounds);
-    ox_kafka_hold(q->server);
-    ox_seq_start(&q->seq, r->admin->shard->loop, "admin.group_search", first, search_done);
 }
 
 static ox_step search_answer(struct ox_seq *s)
@@ -245,41 +234,19 @@ static bool query_add_viewer(struct admin_request *r, json_t *args)
     return !r->answered;
 }
 
+static void search_start(struct admin_request *r, json_t *take_args)
+{
+    struct search *q = ox_malloc_raw(sizeof *q);
+    *q = (struct search){.r = r, .server = r->admin->kafka, .args = take_args, .group_id = ox_json_text(take_args, "group")};
+    q->needs = json_array();
+    admin_bounds_init(&q->bounds);
+    ox_kafka_hold(q->server);
+    ox_seq_start(&q->seq, r->admin->shard->loop, "admin.group_search", search_find_log, search_done);
+}
+
 void admin_search_groups(struct admin_request *r)
 {
     json_auto_t *args = json_object();
     if (admin_kafka_require(r) && query_read_texts(r, args) && query_read_paging(r, args) && query_add_viewer(r, args))
-        search_start(r, json_incref(args), search_find_log);
-}
-
-// ---- for other brokers (broker/core/peer.h)
-
-static ox_step peer_answer(struct ox_seq *s)
-{
-    struct search *q = search_of(s);
-    admin_json(q->r, HTTP_OK, json_pack("{s:s, s:o*}", "error", ox_err_name(s->err), "result", q->served.result));
-    return OX_FINISH(s, OX_OK);
-}
-
-static ox_step peer_serve(struct ox_seq *s)
-{
-    struct search *q = search_of(s);
-    if (!admin_kafka_awaited(q->r, s))
-        return OX_FINISH(s, OX_OK);
-    ox_seq_bind(s, &q->served.op, ox_kafka_groups_search.name);
-    ox_op_begin(&q->served.op);
-    ox_kafka_groups_search.serve(q->server, &q->served, q->args);
-    return OX_WAIT(s, peer_answer);
-}
-
-static ox_step peer_await_catalog(struct ox_seq *s)
-{
-    return admin_kafka_await(search_of(s)->server, s, peer_serve);
-}
-
-void admin_search_groups_for_peer(struct admin_request *r)
-{
-    json_t *args;
-    if (admin_kafka_require(r) && admin_body(r, &args))
-        search_start(r, json_incref(args), peer_await_catalog);
+        search_start(r, json_incref(args));
 }

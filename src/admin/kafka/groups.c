@@ -475,7 +475,7 @@ static ox_step peer_start(struct ox_seq *s)
     return OX_WAIT(s, peer_answer);
 }
 
-static void groups_serve_peer(struct admin_request *r)
+void admin_groups_for_peer(struct admin_request *r)
 {
     if (r->admin->kafka && r->admin->kafka->port)
         job_start(r, peer_start);

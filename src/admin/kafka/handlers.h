@@ -15,8 +15,8 @@ void admin_search_groups(struct admin_request *r);
 // For a reader that is no member of its group. The body is {topic, commits?: [{partition, offset, previous}]}. Answers
 // with {offsets} by partition, as they were before the commits; -1 stands for none.
 void admin_commit_offsets(struct admin_request *r);
-// Serves another broker's search of one partition of __consumer_offsets.
-void admin_search_groups_for_peer(struct admin_request *r);
+// Answers another broker with the groups that this one coordinates, or the offsets of partitions that it leads.
+void admin_groups_for_peer(struct admin_request *r);
 // Answers with a topic as Kafka clients see it, and with its configs and ACLs if the caller may read them.
 void admin_describe_kafka_topic(struct admin_request *r);
 // Creates a topic as CreateTopics would.

@@ -22,7 +22,6 @@ struct mirror_job {
     struct ox_mirror_clients clients;
     struct ox_mirror_describe describe; // of one mirror if the job has a name
     struct source_offsets source;
-    struct ox_peer_request served;
     struct ox_mirror_verification *verifications;
     size_t n_verifications, verifications_cap, at;
     struct ox_mirror_verify verify;

@@ -1,14 +1,7 @@
-// mirrors.c - /admin/v2/mirrors, and the requests that other brokers send for it.
+// mirrors.c - /admin/v2/mirrors.
 #include "admin/kafka/job.h"
 #include "gen/rest_routes.h"
 #include "kafka/mirror/api/description.h"
-#include "kafka/mirror/relay/relay.h"
-#include "kafka/mirror/sync/group_import.h"
-#include "kafka/mirror/sync/group_rewind.h"
-#include "kafka/mirror/sync/share_import.h"
-#include "kafka/mirror/sync/share_orphans.h"
-#include "kafka/share/share.h"
-#include "kafka/txn/txn.h"
 
 #define PROPERTIES_MAX 1000u
 #define PATTERNS_MAX 100u
@@ -124,29 +117,6 @@ static ox_step change_start(struct ox_seq *s)
 static void mirrors_change(struct admin_request *r)
 {
     mirror_job_start(r, change_start);
-}
-
-// ---- for other brokers (broker/core/peer.h)
-
-static ox_step peer_answer(struct ox_seq *s)
-{
-    struct mirror_job *job = mirror_job_of(s);
-    return mirror_job_answer(job, json_pack("{s:s, s:o*}", "error", ox_err_name(s->err), "result", job->served.result));
-}
-
-static ox_step peer_start(struct ox_seq *s)
-{
-    struct mirror_job *job = mirror_job_of(s);
-    const struct ox_peer_service *service = job->r->route->arg;
-    ox_seq_bind(s, &job->served.op, service->name);
-    ox_op_begin(&job->served.op);
-    service->serve(job->server, &job->served, job->body);
-    return OX_WAIT(s, peer_answer);
-}
-
-static void mirrors_serve_peer(struct admin_request *r)
-{
-    mirror_job_start(r, peer_start);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_MIRRORS};

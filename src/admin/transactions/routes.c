@@ -4,7 +4,6 @@
 #include "admin/transactions/job.h"
 #include "broker/subscription/txn_acks.h"
 #include "gen/rest_routes.h"
-#include "kafka/txn/manage.h"
 #include "mledger/format/txn_state.h"
 #include "mledger/observer.h"
 
@@ -64,23 +63,6 @@ static void serve_with_id(struct admin_request *r)
     e->flag = true;
     e->pos = (struct ox_pos){id.most, id.least};
     each_start(e);
-}
-
-static void peer_served(struct admin_request *r, struct ox_op *op)
-{
-    struct ox_peer_request *served = CONTAINER_OF(op, struct ox_peer_request, op);
-    admin_json(r, HTTP_OK, json_pack("{s:s, s:o*}", "error", ox_err_name(op->err), "result", served->result));
-}
-
-static void serve_peer(struct admin_request *r)
-{
-    const struct ox_peer_service *service = r->route->arg;
-    json_t *args;
-    if (!admin_body(r, &args))
-        return;
-    struct ox_peer_request *served = ADMIN_OP_NEW(r, struct ox_peer_request, peer_served, service->name);
-    ox_op_begin(&served->op);
-    service->serve(service == &ox_kafka_txn_manage_service ? (void *)r->admin->kafka : r->admin, served, args);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_TRANSACTIONS};

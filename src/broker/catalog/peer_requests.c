@@ -1,4 +1,4 @@
-// peer_requests.c - the requests that brokers send to each other. The table at the end lists them.
+// peer_requests.c - the requests between brokers about topics, namespaces and policies. The table at the end lists them.
 #include "broker/catalog/peer_requests.h"
 
 #include <string.h>
@@ -6,7 +6,6 @@
 #include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/catalog/namespace_admin.h"
-#include "broker/core/extension.h"
 #include "broker/policy/replica.h"
 #include "broker/policy/rewrite.h"
 #include "broker/policy/topic_logs.h"
@@ -225,27 +224,9 @@ static enum ox_err serve_prepare(struct serve *v, const char *name)
 
 void ox_peer_serve(struct ox_shard *sh, struct ox_peer_request *request, const char *name, const json_t *args)
 {
-    request->result = NULL;
-    ox_op_begin(&request->op);
-    if (sh->mirror_service && strcmp(name, sh->mirror_service->name) == 0) {
-        sh->mirror_service->serve(sh->mirror_context, request, args);
-        return;
-    }
-    if (sh->txn_service && strcmp(name, sh->txn_service->name) == 0) {
-        sh->txn_service->serve(sh, request, args);
-        return;
-    }
-    if (sh->extension && strcmp(name, sh->extension->service->name) == 0) {
-        sh->extension->service->serve(sh, request, args);
-        return;
-    }
-    if (sh->state == OX_SHARD_RUNNING && strcmp(name, ox_unreplicated_service.name) == 0) {
-        ox_unreplicated_service.serve(sh, request, args);
-        return;
-    }
     struct serve *v = ox_malloc(sizeof *v);
     *v = (struct serve){.shard = sh, .request = request, .args = args};
-    enum ox_err err = sh->state == OX_SHARD_RUNNING ? serve_prepare(v, name) : OX_E_SHUTDOWN;
+    enum ox_err err = serve_prepare(v, name);
     if (err)
         serve_done(&v->seq, err);
     else

@@ -4,8 +4,8 @@
 
 #include "broker/core/peer.h"
 
-// Starts to serve a request. `args` is borrowed until the operation finishes.
-// Errors: UNSUPPORTED (no such request), INVALID (its arguments), SHUTDOWN, those of the request.
+// Serves a request on a running shard, like `serve` of struct ox_peer_service.
+// Errors: UNSUPPORTED (no such request), INVALID (its arguments), those of the request.
 void ox_peer_serve(struct ox_shard *sh, struct ox_peer_request *request, const char *name, const struct json_t *args);
 
 #endif

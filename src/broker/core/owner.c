@@ -104,6 +104,8 @@ void ox_owners_http_call(const struct ox_owners *o, const struct ox_broker_info 
     bool secure = ox_credentials_secure(o->credentials) && to->tls.web_url;
     char *url = ox_asprintf("%s%s", secure ? to->tls.web_url : to->web_url, target);
     call->credentials = o->credentials;
+    if (strcmp(method, "GET") == 0)
+        call->pool = o->pool;
     ox_http_call(o->net, call, method, url, json);
     ox_free(url);
 }

@@ -9,7 +9,8 @@
 #include "base/text.h"
 #include "client/http/call.h"
 
-#define PEER_RETRY_NS (50 * OX_MS)
+#define PEER_RETRY_FIRST_NS (20 * OX_MS)
+#define PEER_RETRY_MAX_NS (400 * OX_MS)
 #define PEER_GRACE_NS (50 * OX_MS)  // for the response of a broker that no longer matters
 #define PEER_OWNER_NS (30 * OX_SEC) // the owner may have to load the topic
 #define PEER_ALL_NS (10 * OX_SEC)
@@ -27,6 +28,8 @@ struct peer {
     struct ox_topic_name topic;   // whose owner is asked; zeroed if `broker` is fixed
     struct ox_broker_info broker; // a copy
     uint64_t deadline_ns;
+    struct ox_backoff backoff;
+    bool is_patient; // see ox_peer_call_patiently
     bool canceled;
     struct ox_owner_lookup lookup;
     struct ox_http_call http;
@@ -58,7 +61,7 @@ static bool peer_matters(const struct peer *p)
 
 static bool peer_is_pointless(const struct peer *p)
 {
-    return p->name && ox_op_pending(&p->http.op) && (p->shard->state != OX_SHARD_RUNNING || !peer_matters(p));
+    return p->name && (p->shard->state != OX_SHARD_RUNNING || (p->broker.id && !peer_matters(p)));
 }
 
 static void peer_grace_over(struct ox_timer *timer)
@@ -71,8 +74,44 @@ static void peer_grace_over(struct ox_timer *timer)
 static void peer_review(struct ox_shard_listener *listener)
 {
     struct peer *p = CONTAINER_OF(listener, struct peer, listener);
-    if (!ox_timer_started(&p->grace) && peer_is_pointless(p))
+    if (!peer_is_pointless(p))
+        return;
+    p->backoff = (struct ox_backoff){0}; // the next broker has not failed yet
+    ox_seq_wake(&p->seq, OX_OK);
+    if (ox_op_pending(&p->http.op) && !ox_timer_started(&p->grace))
         ox_timer_start(&p->grace, PEER_GRACE_NS);
+}
+
+// Where an attempt has ended.
+enum peer_stage { PEER_LOOKUP, PEER_LOCAL_SERVICE, PEER_TRANSPORT, PEER_REMOTE_SERVICE };
+
+// Decides for every outcome whether the request is repeated, and when. For another broker, peer_send checks the
+// deadline, because that broker may no longer matter by then.
+static ox_step peer_conclude(struct peer *p, enum peer_stage stage, enum ox_err err)
+{
+    uint64_t left_ns = p->deadline_ns - OX_MIN(ox_now_ns(p->seq.loop), p->deadline_ns);
+    bool has_moved = err == OX_E_NOT_OWNER || err == OX_E_TOPIC_FENCED, repeats = false;
+    bool waits = p->is_patient && left_ns > 0 && p->shard->state == OX_SHARD_RUNNING;
+    if (stage == PEER_LOCAL_SERVICE && has_moved && ++p->local_attempts < PEER_LOCAL_ATTEMPTS_MAX)
+        return OX_GOTO(&p->seq, peer_attempt);
+    switch (stage) {
+    case PEER_LOOKUP: repeats = waits && (has_moved || err == OX_E_TIMEOUT || err == OX_E_DISCONNECTED); break;
+    case PEER_LOCAL_SERVICE: repeats = waits && has_moved; break;
+    case PEER_TRANSPORT: repeats = p->name && err != OX_E_TOO_BIG; break;
+    case PEER_REMOTE_SERVICE: repeats = has_moved || err == OX_E_SHUTDOWN; break;
+    }
+    if (!repeats)
+        return OX_FINISH(&p->seq, err);
+    uint64_t pause_ns = ox_backoff_next(&p->backoff, p->seq.loop, PEER_RETRY_FIRST_NS, PEER_RETRY_MAX_NS);
+    return OX_SLEEP(&p->seq, OX_MIN(pause_ns, left_ns), peer_attempt);
+}
+
+static void call_add_result(struct ox_peer_call *call, json_t *result)
+{
+    if (call->result)
+        json_array_extend(call->result, result);
+    else
+        call->result = json_incref(result);
 }
 
 static enum ox_err error_named(const char *name)
@@ -85,6 +124,11 @@ static enum ox_err error_named(const char *name)
 
 static enum ox_err peer_take_response(struct peer *p)
 {
+    if (p->http.status == 200 && *ox_str_get(&p->http.body) == '=' && ox_json_true(p->args, "bare")) {
+        json_auto_t *text = json_stringn_nocheck(p->http.body.data + 1, p->http.body.len - 1);
+        call_add_result(p->call, text);
+        return OX_OK;
+    }
     json_auto_t *response = json_loadb(ox_str_get(&p->http.body), p->http.body.len, JSON_ALLOW_NUL, NULL);
     if (!p->name) {
         p->call->status = p->http.status;
@@ -98,23 +142,18 @@ static enum ox_err peer_take_response(struct peer *p)
                 "brokerClientAuthenticationParameters must log in as one of superUserRoles");
         return OX_E_ACCESS;
     }
-    json_t *result = json_object_get(response, "result");
     enum ox_err err = error_named(ox_json_text(response, "error"));
-    if (!err && !p->call->result)
-        p->call->result = json_incref(result);
-    else if (!err)
-        json_array_extend(p->call->result, result);
+    if (!err)
+        call_add_result(p->call, json_object_get(response, "result"));
     return err;
 }
 
 static ox_step peer_answered(struct ox_seq *s)
 {
     struct peer *p = peer_of(s);
-    enum ox_err err = s->err ? s->err : peer_take_response(p);
-    bool passing = s->err || err == OX_E_SHUTDOWN || err == OX_E_NOT_OWNER || err == OX_E_TOPIC_FENCED;
-    if (!passing || err == OX_E_TOO_BIG || !p->name)
-        return OX_FINISH(s, err);
-    return OX_SLEEP(s, PEER_RETRY_NS, peer_attempt);
+    if (s->err)
+        return peer_conclude(p, PEER_TRANSPORT, s->err);
+    return peer_conclude(p, PEER_REMOTE_SERVICE, peer_take_response(p));
 }
 
 static ox_step peer_send(struct ox_seq *s)
@@ -129,6 +168,7 @@ static ox_step peer_send(struct ox_seq *s)
         return OX_FINISH(s, OX_E_TIMEOUT);
     }
     p->http.timeout_ns = p->name ? p->deadline_ns - now : PEER_OWNER_NS;
+    p->http.pool = p->name ? p->shard->owners.pool : NULL;
     ox_seq_bind(s, &p->http.op, "peer.http");
     const char *method = p->pulsar_method ? p->pulsar_method : "POST";
     ox_owners_http_call(&p->shard->owners, &p->broker, &p->http, method, p->path, ox_str_get(&p->body));
@@ -139,16 +179,10 @@ static ox_step peer_send(struct ox_seq *s)
 static ox_step peer_served_here(struct ox_seq *s)
 {
     struct peer *p = peer_of(s);
-    if ((s->err == OX_E_NOT_OWNER || s->err == OX_E_TOPIC_FENCED) && ++p->local_attempts < PEER_LOCAL_ATTEMPTS_MAX) {
-        json_decref(p->local.result);
-        return OX_GOTO(s, peer_attempt);
-    }
     json_auto_t *result = p->local.result;
-    if (p->call->result)
-        json_array_extend(p->call->result, result);
-    else
-        p->call->result = json_incref(result);
-    return OX_FINISH(s, s->err);
+    if (!s->err)
+        call_add_result(p->call, result);
+    return peer_conclude(p, PEER_LOCAL_SERVICE, s->err);
 }
 
 static ox_step peer_serve_here(struct ox_seq *s)
@@ -166,6 +200,8 @@ static ox_step peer_serve_here(struct ox_seq *s)
 static ox_step peer_owner_found(struct ox_seq *s)
 {
     struct peer *p = peer_of(s);
+    if (s->err)
+        return peer_conclude(p, PEER_LOOKUP, s->err);
     if (p->lookup.owner.state == OX_OWNER_LOCAL)
         return OX_GOTO(s, peer_serve_here);
     if (p->lookup.owner.pulsar != (p->pulsar_method != NULL))
@@ -187,7 +223,7 @@ static ox_step peer_attempt(struct ox_seq *s)
         return !p->name || peer_matters(p) ? OX_GOTO(s, peer_send) : OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &p->lookup.op, "peer.owner");
     ox_owner_lookup(&p->shard->owners, &p->lookup, &p->topic);
-    return OX_THEN(s, peer_owner_found);
+    return OX_WAIT(s, peer_owner_found);
 }
 
 static void call_begin(struct ox_peer_call *call)
@@ -274,6 +310,13 @@ void ox_peer_call_service(struct ox_shard *sh, struct ox_peer_call *call, const 
     struct peer *p = call_one(sh, call, topic, service->name, take_args);
     p->service = service;
     p->context = context;
+}
+
+void ox_peer_call_patiently(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
+                            const struct ox_peer_service *service, void *context, json_t *take_args)
+{
+    ox_peer_call_service(sh, call, topic, service, context, take_args);
+    call->only->is_patient = true;
 }
 
 static void call_cancel(struct ox_op *op)

@@ -120,7 +120,6 @@ const struct ox_log_extension ox_kafka_log_extension = {
     .init = partition_feature_init,
     .fini = partition_feature_fini,
     .load_later = partition_load_later,
-    .service = &log_config_service,
     .expect_batches = batches_expect,
     .adopt_batch = batch_adopt,
 };

@@ -1,13 +1,10 @@
-// lookup.c - look-ups by id that need no waiting. They are most of the requests, so other brokers send them in batches.
-//
-// A batch is {"lookUps": [call, ...]}. Its result has one result for each, or null for a call that must be sent alone.
+// lookup.c - look-ups by id that need no waiting. They are most of the requests.
 #include <string.h>
 
 #include "kafka/registry/registry_int.h"
 
-#define BATCH_BYTES_MAX (1U << 20) // of its answers; the last one may exceed it
-
-int32_t lookup_find_id(const struct ox_registry_request *request)
+// The N of GET /schemas/ids/N, or -1 for any other request.
+static int32_t lookup_find_id(const struct ox_registry_request *request)
 {
     int64_t id = -1;
     bool is_lookup = request->segment_count == 3 && strcmp(request->method, "GET") == 0 && request->body_len == 0 &&
@@ -35,21 +32,4 @@ bool lookup_serve(const struct ox_registry *registry, const struct ox_registry_r
     }
     ox_registry_decision_free(decision);
     return is_found;
-}
-
-json_t *lookup_serve_batch(const struct ox_registry *registry, const json_t *calls)
-{
-    json_t *results = json_array();
-    size_t bytes = 0;
-    OX_JSON_EACH(calls, args) {
-        struct message m = {0};
-        struct ox_str body = {0};
-        bool is_found = bytes < BATCH_BYTES_MAX && message_decode(&m, args) && lookup_serve(registry, &m.request, &body);
-        json_t *result = is_found ? message_answer(200, body.data, body.len) : NULL;
-        json_array_append_new(results, result ? result : json_null());
-        bytes += body.len;
-        ox_str_fini(&body);
-        message_fini(&m);
-    }
-    return results;
 }

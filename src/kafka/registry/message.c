@@ -41,7 +41,7 @@ json_t *message_encode(const struct ox_registry_request *request, uint64_t call)
         texts_add(query, request->query->pairs[i].key);
         texts_add(query, request->query->pairs[i].value);
     }
-    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "call", json_sprintf("%" PRIx64, call), "method",
+    return json_pack("{s:b, s:o, s:o, s:o, s:o, s:o}", "bare", 1, "call", json_sprintf("%" PRIx64, call), "method",
                      ox_json_string(request->method), "segments", segments, "query", query, "body",
                      bytes_encode(request->body, request->body_len));
 }
@@ -58,6 +58,7 @@ bool message_decode(struct message *m, const json_t *args)
         ox_free(key);
         ox_free(value);
     }
+    m->is_bare = ox_json_true(args, "bare");
     m->call = ox_json_text(args, "call");
     m->request = (struct ox_registry_request){.method = ox_json_text(args, "method"),
                                               .segments = (const char *const *)m->segments,
@@ -112,9 +113,10 @@ json_t *message_answer(int status, const char *body, size_t len)
 
 bool message_read_answer(const json_t *result, struct ox_registry_call *call)
 {
-    json_int_t status = ox_json_int(result, "status");
+    const json_t *body = json_is_string(result) ? result : json_object_get(result, "body");
+    json_int_t status = json_is_string(result) ? 200 : ox_json_int(result, "status");
     call->status = (int)status;
     ox_str_fini(&call->body);
-    ox_str_add(&call->body, ox_json_text_or(result, "body", ""), json_string_length(json_object_get(result, "body")));
+    ox_str_add(&call->body, json_is_string(body) ? json_string_value(body) : "", json_string_length(body));
     return status >= 200 && status < 600;
 }

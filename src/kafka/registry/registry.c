@@ -208,8 +208,6 @@ struct ox_registry *ox_registry_new(struct ox_kafka *k, bool port_is_on)
     enum ox_err err = ox_topic_name_parse(&registry->name, PARTITION_FULL_NAME);
     OX_ASSERT(err == OX_OK);
     ox_list_init(&registry->queue);
-    ox_list_init(&registry->lookups.sent);
-    ox_list_init(&registry->lookups.waiting);
     ox_topic_hooks_add(k->shard, &hooks, registry);
     if (port_is_on)
         ox_guard_install(k->shard, &registry->guard);

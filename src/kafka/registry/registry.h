@@ -40,7 +40,7 @@ struct ox_registry_call {
 // copied. The caller has checked the permission.
 void ox_registry_call(struct ox_registry *registry, struct ox_registry_call *call, const struct ox_registry_request *request);
 
-// Serves the calls of other brokers. Its context is the struct ox_registry.
+// Serves the calls of other brokers. Its context is the shard.
 extern const struct ox_peer_service ox_registry_service;
 
 #endif

@@ -26,11 +26,6 @@ struct ox_registry {
     struct history history;         // read at the start
     size_t calls, requests;         // in progress
     struct ox_list queue;           // of the requests that need the worker; the first one has it
-
-    struct {
-        struct ox_peer_call call; // one batch at a time
-        struct ox_list sent, waiting;
-    } lookups;
 };
 
 // Each of our batches ends with the state record. Other registries read its key as their own NOOP and ignore its
@@ -120,15 +115,11 @@ const char *view_find_deletion(const struct view *v, const char *call);
 enum ox_err view_append(struct view *v, const struct ox_registry_outcome *outcome, const char *deletion) OX_CHECKED;
 
 // lookup.c
-// The N of GET /schemas/ids/N, or -1 for any other request.
-int32_t lookup_find_id(const struct ox_registry_request *request);
 // True for a look-up of a durable id. Its schema never changes, so it need not wait for the storage or the metadata
 // store. `v` may be NULL.
 bool lookup_is_durable(const struct view *v, const struct ox_registry_request *request);
 // Answers such a look-up at once with the status 200, if this broker can. The caller frees the body.
 bool lookup_serve(const struct ox_registry *registry, const struct ox_registry_request *request, struct ox_str *ret_body);
-// The result of another broker's batch. The caller owns it.
-json_t *lookup_serve_batch(const struct ox_registry *registry, const json_t *calls);
 
 // status.c
 // Why the registry takes no writes in this role, as a static text, or NULL.
@@ -142,6 +133,7 @@ json_t *status_answer(const struct ox_registry *registry, const struct view *v, 
 struct message {
     struct ox_registry_request request;
     const char *call; // random, and the same when the call is repeated
+    bool is_bare;     // the body alone may be the result for the status 200; release 0.4.0 does not allow that
     char *segments[MESSAGE_SEGMENTS_MAX];
     struct ox_kv query;
     struct ox_str body;

@@ -363,6 +363,10 @@ static enum route request_find_route(const struct request *r)
 static ox_step request_begin(struct ox_seq *s)
 {
     struct request *r = request_of(s);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str found = {0};
+    if (r->message.is_bare && lookup_serve(r->registry, &r->message.request, &found))
+        return request_end(r, json_stringn_nocheck(found.data, found.len));
     if (!r->registry->server->port)
         return request_end(r, message_error(REGISTRY_UNAVAILABLE,
                                             "the broker %s owns the topic " REGISTRY_TOPIC
@@ -404,14 +408,18 @@ static void request_done(struct ox_seq *s, enum ox_err err)
 
 static void request_serve(void *context, struct ox_peer_request *caller, const json_t *args)
 {
-    struct ox_registry *registry = context;
-    struct ox_shard *sh = registry->shard;
-    if (sh->state != OX_SHARD_RUNNING) {
+    struct ox_shard *sh = context;
+    struct ox_registry *registry = ox_registry_find(sh);
+    if (!registry || sh->state != OX_SHARD_RUNNING) {
         ox_op_finish(&caller->op, OX_E_SHUTDOWN);
         return;
     }
-    if (json_object_get(args, "lookUps")) {
-        caller->result = lookup_serve_batch(registry, json_object_get(args, "lookUps"));
+    // Release 0.4.0 sends look-ups in batches. It repeats each one alone whose result is null.
+    size_t batched = json_array_size(json_object_get(args, "lookUps"));
+    if (batched) {
+        caller->result = json_array();
+        while (batched--)
+            json_array_append_new(caller->result, json_null());
         ox_op_finish(&caller->op, OX_OK);
         return;
     }

@@ -86,8 +86,6 @@ void ox_mirrors_init(struct ox_kafka *k)
                              .find_row = worker_row,
                              .owners.changed = mirrors_owners_changed};
     k->mirror_overrides = mirrors_override;
-    m->shard->mirror_service = &mirror_request_service;
-    m->shard->mirror_context = m;
     ox_list_init(&m->changes);
     ox_list_init(&m->audits);
     ox_list_init(&m->plan_waiters);
@@ -133,7 +131,6 @@ void ox_mirrors_fini(struct ox_kafka *k)
     struct ox_mirrors *m = k->mirrors;
     mirrors_advance(m);
     OX_ASSERT(ox_map_count(&m->mirrors) == 0);
-    m->shard->mirror_service = NULL;
     relays_fini(m);
     ox_state_logs_fini(&m->logs);
     ox_free_ptr(&k->mirrors);
