@@ -23,8 +23,8 @@ struct ox_give_up {
 // `left` has what could not be decided or changed. Errors: NO_PLACE, LOCKED, and those of the metadata store; c->answer
 // then still lists what was given up before the error, if anything.
 void ox_storage_give_up(struct ox_storage *st, struct ox_storage_call *c, const char *name, const struct ox_give_up *how);
-// ox_storage_unregister, which with accept_loss first gives up, whole, the unreadable ledgers that exist only there. The
-// answer, also after a refusal, is then as above.
+// ox_storage_unregister, which with accept_loss first gives up the entries of its ledgers that no location can read.
+// The answer, also after a refusal, is then as above. A refusal has changed nothing, unless its reason says otherwise.
 void ox_storage_unregister_with(struct ox_storage *st, struct ox_storage_call *c, const char *name,
                                 const struct ox_give_up *how);
 

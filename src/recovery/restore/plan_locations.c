@@ -106,7 +106,7 @@ static struct loss_verdict locations_ask_judge(const struct locations *all, int6
     struct loss_exam *exams = ox_calloc(all->count, sizeof *exams);
     for (size_t i = 0; i < all->count; i++)
         location_examine(&all->items[i], id, entries, &exams[i]);
-    struct loss_verdict verdict = loss_judge(exams, all->count, 0, false);
+    struct loss_verdict verdict = loss_judge(&(struct loss_facts){.exams = exams, .count = all->count});
     OX_ASSERT(verdict.action == LOSS_NEEDED || verdict.action == LOSS_PROMOTE || verdict.action == LOSS_LEDGER);
     for (size_t i = 0; i < all->count; i++)
         ox_gaps_fini(&exams[i].holes);

@@ -432,6 +432,16 @@ static void test_a_refused_restore_leaves_the_bucket_to_other_metadata(void **st
     scenario_end(s);
 }
 
+struct healing {
+    struct ox_timer timer;
+    struct ox_sim_bucket *bucket;
+};
+
+static void heal(struct ox_timer *timer)
+{
+    ox_sim_bucket_heal(CONTAINER_OF(timer, struct healing, timer)->bucket);
+}
+
 // The broker fails reads without asking the bucket until its next probe succeeds.
 static void test_give_up_notices_a_bucket_that_has_just_returned(void **state)
 {
@@ -451,6 +461,12 @@ static void test_give_up_notices_a_bucket_that_has_just_returned(void **state)
         ox_sim_bucket_heal(s->rig->bucket);
         assert_true(scenario_ask(s, "POST", "bookie-clusters/give-up/cloud?acceptLoss=true", "{}", "\"lostCount\":0"));
     }
+    struct healing healing = {.bucket = s->rig->bucket};
+    ox_timer_init(&healing.timer, ox_sim_loop(s->rig->outside), heal);
+    ox_sim_bucket_faults(s->rig->bucket)->silent = true;
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/give-up/cloud", "{}", "\"givenUp\":false"));
+    ox_timer_start(&healing.timer, 4990 * OX_MS); // too late for a probe before the first read
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/give-up/cloud?acceptLoss=true", "{}", "answers again"));
     scenario_end(s);
 }
 

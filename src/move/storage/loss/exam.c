@@ -11,6 +11,7 @@
 
 #define EXAM_MISSES_SILENT 8U // entries that are tried one by one in a hole, if the bookies do not answer
 
+static ox_step exam_prove(struct ox_seq *s);
 static ox_step exam_read(struct ox_seq *s);
 static ox_step exam_probe(struct ox_seq *s);
 
@@ -47,18 +48,14 @@ static bool exam_recovery_was_refused(const struct loss_exam *e)
     return e->proof.recover && (loss_is_refusal(err) || (err == OX_E_BUCKET_UNAVAILABLE && !e->whole));
 }
 
-static bool exam_is_denial(enum ox_err err)
-{
-    return err == OX_E_CORRUPT || err == OX_E_NO_ENTRY;
-}
-
 // A read without an answer takes precedence, because it is the one that may succeed later.
 static void exam_note_failed_read(struct loss_exam *e)
 {
-    if (e->failure.kind == LOSS_FAILED_READ && exam_is_denial(e->seq.err))
+    if (e->failure.kind == LOSS_FAILED_READ && loss_is_denial(e->seq.err))
         return;
     e->failure.kind = LOSS_FAILED_READ;
     e->failure.entry = e->read.first;
+    e->failure.silent = !loss_is_denial(e->seq.err);
 }
 
 static void exam_done(struct ox_seq *s)
@@ -96,7 +93,7 @@ static ox_step exam_probed(struct ox_seq *s)
     }
     exam_note_failed_read(e);
     e->bad = e->read.first;
-    if (!exam_is_denial(s->err) && ++e->misses >= EXAM_MISSES_SILENT)
+    if (!loss_is_denial(s->err) && ++e->misses >= EXAM_MISSES_SILENT)
         e->span = OX_MIN(e->span, e->count) * 2;
     return OX_GOTO(s, exam_probe);
 }
@@ -172,7 +169,8 @@ static ox_step exam_opened(struct ox_seq *s)
         return OX_FINISH(s, exam_note(e, s->err) ? OX_OK : s->err);
     }
     const struct ox_ledger_info *info = &e->open.ledger->info;
-    e->complete = info->state == OX_LEDGER_CLOSED && info->last_entry + 1 >= e->entries;
+    e->closed = info->state == OX_LEDGER_CLOSED;
+    e->complete = e->closed && info->last_entry + 1 >= e->entries;
     if (e->complete) {
         e->entries = e->entries > 0 ? e->entries : info->last_entry + 1;
         e->bytes = info->length;
@@ -189,6 +187,11 @@ static ox_step exam_proved(struct ox_seq *s)
     const struct data_proof *p = &e->proof;
     const struct ox_router *router = p->st->p.router;
     struct ox_place *place = p->where.place < router->count ? ox_router_place(router, p->where.place) : NULL;
+    e->longer = p->kind == OX_ML_KIND_DATA && p->entries > 0 && p->scan.count > p->entries;
+    if (e->served_only && e->longer && p->digest && ox_ml_is_unreadable(s->err)) { // the digest covers those entries too
+        e->proof.digest = NULL;
+        return OX_GOTO(s, exam_prove);
+    }
     bool is_recovered = p->kind == OX_ML_KIND_DATA || p->kind == OX_ML_KIND_CURSOR;
     e->tail = s->err == OX_OK && is_recovered && e->entries < 0 && place && place->caps.remote;
     if (!e->tail && e->verdict_only)
@@ -211,6 +214,11 @@ static ox_step exam_proved(struct ox_seq *s)
 static ox_step exam_prove(struct ox_seq *s)
 {
     struct loss_exam *e = exam_of(s);
+    struct data_proof *p = &e->proof;
+    if (p->gaps.count > 0)
+        p->digest = NULL;
+    if (e->served_only && p->kind == OX_ML_KIND_DATA && p->entries > 0 && !p->digest)
+        ox_gaps_add(&p->gaps, (struct ox_gap){p->where.id, p->entries, OX_GAP_UNCOUNTED});
     ox_seq_bind(s, &e->proof.op, "storage.exam.proof");
     data_proof_start(&e->proof);
     return OX_WAIT(s, exam_proved);

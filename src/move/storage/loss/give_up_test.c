@@ -24,7 +24,9 @@ struct rig {
     int64_t cut_short;         // a ledger whose reads fail once it has been opened twice
     int opens;                 // of that ledger
     int64_t revives;           // the dead bookies return when this ledger is opened
+    int revives_after;         // but not the first so many times
     int failures_left;         // if set, they return after this many failed calls
+    int writes;                // to the metadata
     struct ox_timer timer;
     json_t *answer;
 };
@@ -32,7 +34,7 @@ struct rig {
 static void on_place(struct cluster *c, enum ox_sim_place_call call, int64_t ledger, struct ox_sim_place_fault *fault)
 {
     struct rig *r = CONTAINER_OF(c, struct rig, t.c);
-    if (ledger > 0 && ledger == r->revives && call == OX_SIM_CALL_OPEN)
+    if (ledger > 0 && ledger == r->revives && call == OX_SIM_CALL_OPEN && r->revives_after-- <= 0)
         memset(r->dead, 0, sizeof r->dead);
     if (ledger > 0 && ledger == r->cut_short) {
         r->opens += call == OX_SIM_CALL_OPEN;
@@ -48,6 +50,7 @@ static void on_place(struct cluster *c, enum ox_sim_place_call call, int64_t led
 static void on_meta(struct cluster *c, bool write, const char *path, struct ox_meta_fault *fault)
 {
     (void)fault;
+    CONTAINER_OF(c, struct rig, t.c)->writes += write;
     if (write && strstr(path, "/managed-ledgers/" LOG))
         assert_ptr_equal(c->calling, CONTAINER_OF(c, struct rig, t.c)->t.owner);
 }
@@ -520,16 +523,60 @@ static void test_a_ledger_that_returns_keeps_the_others_of_its_log(void **state)
     assert_entries(r, "a b c d e g h i");
 }
 
-// More ledgers are lost than are read again at once, and the last of them returns.
-static void test_every_ledger_of_a_long_list_is_read_again(void **state)
+// Loses more ledgers than are examined again at once, and returns the last.
+static int64_t lose_many_ledgers(struct rig *r)
 {
-    struct rig *r = *state;
+    int64_t ledger = 0;
     for (int i = 0; i < 40; i++) {
-        int64_t ledger = r->ml->last.ledger;
+        ledger = r->ml->last.ledger;
         roll(r);
         append_all(r, "x");
         assert_true(ox_sim_store_lose(r->t.c.stores[0], ledger));
     }
+    return ledger;
+}
+
+static void test_the_first_ledger_of_a_long_list_returns_while_the_last_is_read_again(void **state)
+{
+    struct rig *r = *state;
+    r->revives = lose_many_ledgers(r);
+    r->revives_after = EXAM_OPENS;
+    r->dead[0] = r->ledgers[0];
+    give_up(r, "default", true, 41, 0, 41);
+}
+
+// Dead ledgers open, as closed ones do on bookies, and only their reads fail.
+static void silence_reads(struct cluster *c, enum ox_sim_place_call call, int64_t ledger, struct ox_sim_place_fault *fault)
+{
+    on_place(c, call, ledger, fault);
+    if (call != OX_SIM_CALL_READ)
+        fault->err = OX_OK;
+}
+
+static void test_a_ledger_that_returns_with_damage_keeps_its_other_entries(void **state)
+{
+    struct rig *r = *state;
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 0);
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 4);
+    r->dead[0] = r->ledgers[0];
+    r->revives = r->ledgers[1];
+    r->t.c.on_place = silence_reads;
+    give_up(r, "default", true, 1, 0, 1);
+    give_up(r, "default", true, 1, 0, 0);
+    assert_entries(r, "b c d f g h i");
+}
+
+// Here the repeat of a single read cannot tell, because that fails in the same way as before.
+static void test_a_ledger_that_is_partly_repaired_meanwhile_keeps_those_entries(void **state)
+{
+    ((struct rig *)*state)->failure = OX_E_CORRUPT;
+    test_a_ledger_that_returns_with_damage_keeps_its_other_entries(state);
+}
+
+static void test_every_ledger_of_a_long_list_is_read_again(void **state)
+{
+    struct rig *r = *state;
+    lose_many_ledgers(r);
     int64_t last = r->ml->last.ledger;
     roll(r);
     r->dead[0] = last;
@@ -745,6 +792,28 @@ static void test_an_older_owner_cannot_take_a_salvage_for_the_loss_of_a_whole_le
 
 // ---- unregister
 
+// The command is refused with these words, and no node of the metadata changes.
+static void assert_refused(struct rig *r, const char *name, bool accept_loss, const char *words)
+{
+    struct ox_storage_call call = {0};
+    cluster_sleep(&r->t.c, OX_SEC);
+    r->writes = 0;
+    broker_prepare(r->t.leader, &call.op);
+    ox_storage_unregister_with(r->t.leader->st, &call, name, &(struct ox_give_up){.accept_loss = accept_loss});
+    assert_err(await(r, &call.op), OX_E_CONFLICT);
+    assert_int_equal(r->writes, 0);
+    assert_non_null(strstr(ox_str_get(&call.why), words));
+    assert_null(strstr(ox_str_get(&call.why), "given up already"));
+    ox_storage_call_fini(&call);
+}
+
+// Only the first ledger remains in a store.
+static void lose_later_ledgers(struct rig *r, int store)
+{
+    for (size_t i = 1; i < OX_COUNT(r->ledgers); i++)
+        assert_true(ox_sim_store_lose(r->t.c.stores[store], r->ledgers[i]));
+}
+
 // fault: D12
 static void test_a_cluster_that_dies_after_the_move_is_unregistered(void **state)
 {
@@ -885,7 +954,7 @@ static void return_at_promotion(struct cluster *c, bool write, const char *path,
     c->on_meta = on_meta;
 }
 
-static void test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_is_promoted(void **state)
+static void test_unregister_keeps_a_primary_that_returns_while_other_copies_are_promoted(void **state)
 {
     struct rig *r = *state;
     move_to_b(r);
@@ -895,21 +964,21 @@ static void test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_
         assert_true(ox_sim_store_lose(r->t.c.stores[1], r->ledgers[i]));
     r->t.c.on_meta = return_at_promotion;
     assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_E_CONFLICT);
-    assert_int_equal(number(r->answer, "promotedCount"), 3);
+    assert_int_equal(number(r->answer, "promotedCount"), 2);
     assert_true(ox_sim_store_has(r->t.c.stores[1], r->ledgers[0]));
     assert_true(json_is_false(json_object_get(lost_row(r, r->ledgers[0], "data"), "givenUp")));
 }
 
 // The ledger after it can still be read in "b", so the command ends before it has given up anything.
-static void test_unregister_forgets_no_primary_before_its_loss_is_recorded(void **state)
+static void test_unregister_promotes_no_damaged_copy_if_it_refuses(void **state)
 {
     struct rig *r = *state;
     move_to_b(r);
     broker_switch_done(r->t.leader, "default");
     ox_sim_store_damage(r->t.c.stores[1], r->ledgers[0], 0);
     ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 2);
-    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_E_CONFLICT);
-    assert_entries(r, "a b c d e f g h i");
+    ox_sim_store_damage(r->t.c.stores[1], r->ledgers[0], 2);
+    assert_refused(r, "b", true, "can be read whole");
 }
 
 static void refuse_locator_once(struct cluster *c, bool write, const char *path, struct ox_meta_fault *fault)
@@ -920,16 +989,19 @@ static void refuse_locator_once(struct cluster *c, bool write, const char *path,
     }
 }
 
+static void refuse_and_return(struct cluster *c, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    refuse_locator_once(c, write, path, fault);
+    c->away[0] = c->on_meta != on_meta;
+}
+
 static void test_unregister_reads_a_spare_again_before_it_retries_the_drop(void **state)
 {
     struct rig *r = *state;
     int64_t ledger = add_schema(r);
     move_to_b(r);
-    for (size_t i = 0; i < OX_COUNT(r->ledgers); i++)
-        assert_true(ox_sim_store_lose(r->t.c.stores[0], r->ledgers[i]));
-    r->dead[0] = ledger;
-    r->failures_left = EXAM_OPENS;
-    r->t.c.on_meta = refuse_locator_once;
+    kill_store(r, 0);
+    r->t.c.on_meta = refuse_and_return;
     assert_err(broker_unregister(r->t.leader, "default"), OX_E_CONFLICT);
     assert_non_null(strstr(ox_str_get(&r->t.leader->trouble), "its copy could not be removed"));
     assert_true(ox_sim_store_has(r->t.c.stores[0], ledger));
@@ -955,16 +1027,13 @@ static void test_unregister_replaces_a_dead_primary_with_its_damaged_copy(void *
     assert_entries(r, "a b d e f g h i");
 }
 
-// An unregistration that ends right after it has recorded the loss leaves the same state as this give-up.
-static void test_unregister_says_how_to_forget_the_former_primary_of_a_damaged_copy(void **state)
+// An unregistration that ends right before its drop leaves the same state as this give-up.
+static void test_unregister_forgets_the_former_primary_of_a_damaged_copy(void **state)
 {
     struct rig *r = *state;
     kill_primary_of_damaged_copy(r);
     give_up(r, "b", true, 1, 3, 0);
-    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_E_CONFLICT);
-    const json_t *left = json_array_get(json_object_get(r->answer, "left"), 0);
-    assert_non_null(strstr(json_string_value(json_object_get(left, "reason")), "`give-up b --whole-ledgers`"));
-    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true, .whole_ledgers = true}, ox_storage_give_up), OX_OK);
+    give_up(r, "b", false, 0, 0, 0);
     assert_err(broker_unregister(r->t.leader, "b"), OX_OK);
     assert_entries(r, "a b d e f g h i");
 }
@@ -976,8 +1045,8 @@ static void test_unregister_keeps_a_copy_that_completes_a_damaged_primary(void *
     move_to_b(r);
     ox_sim_store_damage(r->t.c.stores[1], r->ledgers[0], 1);
     ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 3);
-    for (size_t i = 1; i < OX_COUNT(r->ledgers); i++)
-        assert_true(ox_sim_store_lose(r->t.c.stores[0], r->ledgers[i]));
+    lose_later_ledgers(r, 0);
+    assert_refused(r, "default", true, "`give-up default --whole-ledgers` and then `give-up b`");
     assert_err(ask(r, "default", accept, ox_storage_unregister_with), OX_E_CONFLICT);
     assert_int_equal(number(r->answer, "lostCount"), 0);
     assert_entries(r, "a b c d e f g h i");
@@ -988,21 +1057,143 @@ static void test_unregister_keeps_a_copy_that_completes_a_damaged_primary(void *
     assert_err(broker_unregister(r->t.leader, "default"), OX_OK);
 }
 
-static void test_unregister_says_so_if_it_refuses_after_a_loss(void **state)
+static void test_unregister_reads_the_other_storage_before_it_gives_anything_up(void **state)
 {
     struct rig *r = *state;
-    struct ox_storage_call call = {0};
     assert_err(broker_register(r->t.leader, "b", "sim:b"), OX_OK);
     broker_switch_done(r->t.leader, "b");
     append_all(r, "j");
     ox_sim_store_damage(r->t.c.stores[1], r->ml->last.ledger, 0);
     roll(r);
     kill_store(r, 0);
-    broker_prepare(r->t.leader, &call.op);
-    ox_storage_unregister_with(r->t.leader->st, &call, "default", &(struct ox_give_up){.accept_loss = true});
-    assert_err(await(r, &call.op), OX_E_CONFLICT);
-    assert_non_null(strstr(ox_str_get(&call.why), "given up already"));
-    ox_storage_call_fini(&call);
+    assert_refused(r, "default", true, "cannot be read in the other storage");
+}
+
+static void test_a_refused_unregister_keeps_the_spares(void **state)
+{
+    struct rig *r = *state;
+    move_to_b(r);
+    assert_true(ox_sim_store_lose(r->t.c.stores[0], r->ledgers[0]));
+    assert_refused(r, "default", false, "let cleanup delete the copies");
+}
+
+static void test_unregister_asks_the_brokers_before_it_gives_anything_up(void **state)
+{
+    struct rig *r = *state;
+    kill_primary_of_damaged_copy(r);
+    r->t.peers[2].silent = true;
+    assert_refused(r, "b", true, "broker");
+}
+
+static void test_unregister_keeps_two_locations_with_different_holes(void **state)
+{
+    struct rig *r = *state;
+    move_to_b(r);
+    broker_switch_done(r->t.leader, "default");
+    lose_later_ledgers(r, 1);
+    ox_sim_store_damage(r->t.c.stores[1], r->ledgers[0], 0);
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 2);
+    assert_refused(r, "b", true, "entries that b can still read");
+    ox_sim_store_damage(r->t.c.stores[1], r->ledgers[0], 2);
+    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_OK);
+    assert_entries(r, "a b d e f g h i");
+}
+
+static void test_unregister_keeps_a_ledger_that_is_partly_readable(void **state)
+{
+    struct rig *r = *state;
+    assert_err(broker_register(r->t.leader, "b", "sim:b"), OX_OK);
+    broker_switch_done(r->t.leader, "b");
+    lose_later_ledgers(r, 0);
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 2);
+    assert_refused(r, "default", true, "`give-up default --whole-ledgers`");
+    assert_err(ask(r, "default", (struct ox_give_up){.accept_loss = true, .whole_ledgers = true}, ox_storage_give_up), OX_OK);
+    cluster_sleep(&r->t.c, OX_SEC);
+    assert_err(broker_unregister(r->t.leader, "default"), OX_OK);
+}
+
+// Every store can be opened again once a ledger is read.
+static void return_at_open(struct cluster *c, enum ox_sim_place_call call, int64_t ledger, struct ox_sim_place_fault *fault)
+{
+    (void)ledger, (void)fault;
+    if (call == OX_SIM_CALL_OPEN)
+        memset(c->away, 0, sizeof c->away);
+}
+
+static void test_give_up_notices_the_return_of_a_storage_that_was_closed(void **state)
+{
+    struct rig *r = *state;
+    kill_primary_of_damaged_copy(r);
+    r->t.c.on_place = return_at_open;
+    give_up(r, "b", true, 1, 2, 1);
+    crash_all(r);
+    assert_entries(r, "a b c d e f g h i");
+}
+
+static void test_unregister_notices_the_return_of_a_storage_that_was_closed(void **state)
+{
+    struct rig *r = *state;
+    kill_primary_of_damaged_copy(r);
+    r->t.c.on_place = return_at_open;
+    assert_refused(r, "b", true, "answers again");
+}
+
+// The first drop of the schema's copy is lost, and its primary fails before the next.
+static void refuse_and_damage(struct cluster *c, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    refuse_locator_once(c, write, path, fault);
+    if (c->on_meta == on_meta)
+        ox_sim_store_damage(c->stores[1], c->hook_count, 0);
+}
+
+static void test_unregister_reads_the_primary_again_before_it_retries_a_drop(void **state)
+{
+    struct rig *r = *state;
+    r->t.c.hook_count = (int)add_schema(r);
+    move_to_b(r);
+    kill_store(r, 0);
+    r->t.c.on_meta = refuse_and_damage;
+    assert_err(broker_unregister(r->t.leader, "default"), OX_E_CONFLICT);
+    bool says_so = broker_says(r->t.leader, "primary can no longer be read") && broker_says(r->t.leader, "had begun");
+    r->t.c.away[0] = false;
+    crash_all(r);
+    give_up(r, "b", true, 0, 1, 0);
+    assert_true(says_so);
+}
+
+static void test_a_copy_with_a_wrong_digest_fills_no_hole(void **state)
+{
+    struct rig *r = *state;
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv custom = {0};
+    move_to_b(r);
+    assert_err(broker_register(r->t.leader, "c", "sim:c"), OX_OK);
+    broker_switch_done(r->t.leader, "c");
+    assert_err(broker_call_on(r->t.leader, ox_storage_move_data, "c"), OX_OK);
+    assert_int_equal(broker_wait_over(r->t.leader), STORAGE_DONE);
+    assert_true(ox_sim_store_lose(r->t.c.stores[2], r->ledgers[0]) && ox_sim_store_lose(r->t.c.stores[1], r->ledgers[0]));
+    ox_ml_owner(&r->t.owner->factory, LOG, NULL, &custom);
+    ox_sim_store_make(r->t.c.stores[1], r->ledgers[0], &custom, 5);
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 2);
+    give_up(r, "c", true, 1, 1, 0);
+    assert_entries(r, "a b d e f g h i");
+}
+
+static void test_damage_after_the_recorded_end_of_a_moved_ledger_blocks_no_release(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ml_property cut = {0};
+    roll(r);
+    broker_prepare(r->t.owner, &cut.op);
+    ox_mledger_truncate(r->ml, &cut, (struct ox_pos){r->ledgers[2], 0}, "key", "value");
+    assert_err(await(r, &cut.op), OX_OK);
+    crash_all(r);
+    move_to_b(r);
+    ox_sim_store_damage(r->t.c.stores[1], r->ledgers[2], 1);
+    kill_store(r, 0);
+    assert_true(is_safe(r, "default"));
+    assert_err(broker_unregister(r->t.leader, "default"), OX_OK);
+    assert_entries(r, "a b c d e f g h");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, rig_setup, rig_teardown)
@@ -1093,7 +1284,7 @@ int main(void)
         TEST(test_unregister_refuses_while_a_broker_does_not_say_where_it_writes),
         TEST(test_unregister_keeps_the_primary_of_a_loss_that_was_not_listed),
         TEST(test_unregister_keeps_a_copy_that_completes_a_damaged_primary),
-        TEST(test_unregister_says_so_if_it_refuses_after_a_loss),
+        TEST(test_unregister_reads_the_other_storage_before_it_gives_anything_up),
         TEST(test_a_skipped_entry_excuses_no_other_damage_of_its_ledger),
         TEST(test_damage_after_the_recorded_end_of_a_ledger_blocks_no_release),
         TEST(test_a_skipped_ledger_leaves_its_cluster_when_it_is_given_up),
@@ -1104,10 +1295,10 @@ int main(void)
         TEST(test_a_version_that_returns_after_its_exam_is_kept),
         TEST(test_every_ledger_of_a_long_list_is_read_again),
         TEST(test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_is_read),
-        TEST(test_unregister_keeps_a_primary_that_returns_while_its_damaged_copy_is_promoted),
-        TEST(test_unregister_forgets_no_primary_before_its_loss_is_recorded),
+        TEST(test_unregister_keeps_a_primary_that_returns_while_other_copies_are_promoted),
+        TEST(test_unregister_promotes_no_damaged_copy_if_it_refuses),
         TEST(test_unregister_replaces_a_dead_primary_with_its_damaged_copy),
-        TEST(test_unregister_says_how_to_forget_the_former_primary_of_a_damaged_copy),
+        TEST(test_unregister_forgets_the_former_primary_of_a_damaged_copy),
         TEST(test_unregister_reads_a_spare_again_before_it_retries_the_drop),
         TEST(test_many_holes_take_no_readable_entry_with_them),
         TEST(test_a_short_copy_keeps_its_entries),
@@ -1115,6 +1306,18 @@ int main(void)
         TEST(test_a_compacted_ledger_of_pulsars_keeps_its_readable_entries),
         TEST(test_a_superseded_compacted_ledger_is_no_loss),
         TEST(test_an_older_owner_cannot_take_a_salvage_for_the_loss_of_a_whole_ledger),
+        TEST(test_the_first_ledger_of_a_long_list_returns_while_the_last_is_read_again),
+        TEST(test_a_ledger_that_returns_with_damage_keeps_its_other_entries),
+        TEST(test_a_ledger_that_is_partly_repaired_meanwhile_keeps_those_entries),
+        TEST(test_a_refused_unregister_keeps_the_spares),
+        TEST(test_unregister_asks_the_brokers_before_it_gives_anything_up),
+        TEST(test_unregister_keeps_two_locations_with_different_holes),
+        TEST(test_unregister_keeps_a_ledger_that_is_partly_readable),
+        TEST(test_give_up_notices_the_return_of_a_storage_that_was_closed),
+        TEST(test_unregister_notices_the_return_of_a_storage_that_was_closed),
+        TEST(test_unregister_reads_the_primary_again_before_it_retries_a_drop),
+        TEST(test_a_copy_with_a_wrong_digest_fills_no_hole),
+        TEST(test_damage_after_the_recorded_end_of_a_moved_ledger_blocks_no_release),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,47 @@
 // verdict.c - decides about one ledger from what could be read at each of its locations.
-#include "move/storage/loss/loss_int.h"
+#include "move/storage/loss/verdict.h"
+
+void loss_add_ranges(struct ox_gaps *to, const struct ox_gaps *ranges)
+{
+    for (size_t i = 0; i < ranges->count; i++)
+        ox_gaps_add(to, ranges->items[i]);
+}
+
+bool loss_is_within(const struct ox_gaps *ranges, const struct ox_gaps *a, const struct ox_gaps *b)
+{
+    OX_CLEANUP(ox_gaps_fini)
+    struct ox_gaps both = {0};
+    loss_add_ranges(&both, a);
+    loss_add_ranges(&both, b);
+    for (size_t i = 0; i < ranges->count; i++) {
+        const struct ox_gap *gap = ox_gaps_find(&both, (struct ox_pos){ranges->items[i].ledger, ranges->items[i].first});
+        if (!gap || gap->last < ranges->items[i].last)
+            return false;
+    }
+    return true;
+}
+
+// Keeps the entries that `other` lacks too.
+static void verdict_intersect(struct ox_gaps *ranges, const struct ox_gaps *other)
+{
+    struct ox_gaps both = {0};
+    for (size_t i = 0, k = 0; i < ranges->count && k < other->count;) {
+        struct ox_gap a = ranges->items[i], b = other->items[k];
+        if (OX_MAX(a.first, b.first) <= OX_MIN(a.last, b.last))
+            ox_gaps_add(&both, (struct ox_gap){a.ledger, OX_MAX(a.first, b.first), OX_MIN(a.last, b.last)});
+        i += a.last <= b.last;
+        k += a.last >= b.last;
+    }
+    ox_gaps_fini(ranges);
+    *ranges = both;
+}
+
+// ---- one location
+
+static bool verdict_is_here(const struct loss_facts *f, size_t at)
+{
+    return f->exams[at].proof.where.place == f->place;
+}
 
 static bool verdict_is_intact(const struct loss_exam *e)
 {
@@ -18,76 +60,160 @@ static bool verdict_cursor_is_lost(const struct loss_exam *e)
     return e->whole || (last_fails && e->proof.op.err != OX_E_CORRUPT);
 }
 
-// Keeps the entries that `other` lacks too.
-static void verdict_intersect(struct ox_gaps *ranges, const struct ox_gaps *other)
+// Readers get nothing from a copy that does not match the digest, so it fills no hole.
+static bool verdict_serves(const struct loss_exam *e)
 {
-    struct ox_gaps both = {0};
-    for (size_t i = 0, k = 0; i < ranges->count && k < other->count;) {
-        struct ox_gap a = ranges->items[i], b = other->items[k];
-        if (OX_MAX(a.first, b.first) <= OX_MIN(a.last, b.last))
-            ox_gaps_add(&both, (struct ox_gap){a.ledger, OX_MAX(a.first, b.first), OX_MIN(a.last, b.last)});
-        i += a.last <= b.last;
-        k += a.last >= b.last;
-    }
-    ox_gaps_fini(ranges);
-    *ranges = both;
+    return !e->whole && e->proof.op.err != OX_E_CHECKSUM;
 }
 
-// The first partly readable copy that counts all entries, or else the first that is short. `count` if there is none.
-static size_t verdict_best_copy(const struct loss_exam *exams, size_t count)
+// True if a location has every entry that readers need once `lost` is given up.
+static bool verdict_suffices(const struct loss_facts *f, size_t at, struct ox_gaps lost)
 {
-    size_t best = count;
-    for (size_t i = 1; i < count; i++)
-        if (!exams[i].whole && (best == count || (exams[i].complete && !exams[best].complete)))
+    const struct loss_exam *e = &f->exams[at];
+    bool is_explained = verdict_is_intact(e) || e->holes.count > 0 || e->longer; // otherwise its storage is failing
+    return verdict_serves(e) && is_explained && loss_is_within(&e->holes, &f->known, &lost);
+}
+
+// ---- the ledger
+
+// The first location that can read an entry of `lost` (none: the whole ledger), or f->count.
+static size_t verdict_find_reader(const struct loss_facts *f, const struct ox_gaps *lost)
+{
+    for (size_t i = 0; i < f->count; i++) {
+        const struct loss_exam *e = &f->exams[i];
+        bool is_blank =
+            e->whole || (e->entries < 0 && ox_gaps_cover(&e->holes, e->proof.where.id, OX_MAX(e->count, INT64_C(1))));
+        if (lost->count == 0 ? !is_blank : verdict_serves(e) && !loss_is_within(lost, &e->holes, &f->known))
+            return i;
+    }
+    return f->count;
+}
+
+// True if readers keep a location's entries. A salvage copies those of a compacted ledger out of a released storage.
+static bool verdict_stays(const struct loss_facts *f, size_t at)
+{
+    bool is_salvaged = f->rule == LOSS_RULE_RELEASE && f->exams[0].proof.kind == OX_ML_KIND_COMPACTED;
+    return verdict_serves(&f->exams[at]) && (f->rule == LOSS_RULE_KEEP || is_salvaged || !verdict_is_here(f, at));
+}
+
+// The first closed copy that needs no other, or else that counts all entries, or else any. f->count if there is none.
+static size_t verdict_best_copy(const struct loss_facts *f, struct ox_gaps lost)
+{
+    size_t best = f->count;
+    for (size_t i = 1, best_rank = 0; i < f->count; i++) {
+        size_t rank = verdict_suffices(f, i, lost) ? 3 : 1U + f->exams[i].complete;
+        if (verdict_stays(f, i) && (f->exams[i].closed || f->exams[i].complete) && rank > best_rank) {
             best = i;
+            best_rank = rank;
+        }
+    }
     return best;
 }
 
 // No location is intact. Reads fall back to copies, so an entry is lost only if no location that stays has it.
-static struct loss_verdict verdict_salvage(const struct loss_exam *exams, size_t count, bool whole_ledgers)
+static struct loss_verdict verdict_of_damage(const struct loss_facts *f)
 {
+    const struct data_proof *primary = &f->exams[0].proof;
     struct loss_verdict v = {.action = LOSS_LEDGER};
-    size_t first = exams[0].whole || whole_ledgers;
-    enum ox_ml_kind kind = exams[0].proof.kind;
-    v.at = first > 0 ? verdict_best_copy(exams, count) : 0;
-    if (v.at == count || (whole_ledgers && !exams[v.at].complete) || (kind != OX_ML_KIND_DATA && kind != OX_ML_KIND_COMPACTED))
-        return (struct loss_verdict){.action = LOSS_LEDGER};
-    ox_gaps_add(&v.ranges, (struct ox_gap){exams[0].proof.where.id, 0, OX_GAP_UNCOUNTED});
-    for (size_t i = first; i < count; i++)
-        if (!exams[i].whole)
-            verdict_intersect(&v.ranges, &exams[i].holes);
-    if (v.ranges.count == 0)
-        v.action = v.at > 0 ? LOSS_PROMOTE : LOSS_NEEDED;
+    ox_gaps_add(&v.ranges, (struct ox_gap){primary->where.id, 0, OX_GAP_UNCOUNTED});
+    for (size_t i = 0; i < f->count; i++)
+        if (verdict_stays(f, i))
+            verdict_intersect(&v.ranges, &f->exams[i].holes);
+    v.at = verdict_stays(f, 0) ? 0 : verdict_best_copy(f, v.ranges);
+    if (v.at == f->count || primary->kind == OX_ML_KIND_SCHEMA) {
+        ox_gaps_fini(&v.ranges);
+        v.at = 0;
+    } else if (loss_is_within(&v.ranges, &f->known, &(struct ox_gaps){0})) {
+        ox_gaps_fini(&v.ranges);
+        return (struct loss_verdict){.action = v.at > 0 ? LOSS_PROMOTE : LOSS_NEEDED, .at = v.at};
+    } else if (primary->kind == OX_ML_KIND_COMPACTED) { // a salvage reads from every location
+        v.at = 0;
+    }
+    size_t reader = verdict_find_reader(f, &v.ranges);
+    if (reader < f->count && f->rule != LOSS_RULE_WHOLE) {
+        v.action = LOSS_LEFT_READABLE;
+        v.at = reader;
+    }
     return v;
 }
 
-static struct loss_verdict verdict_of_copy(const struct loss_exam *exams, size_t subject, bool whole_ledgers)
+static struct loss_verdict verdict_of_primary(const struct loss_facts *f)
 {
-    const struct loss_exam *copy = &exams[subject];
-    enum loss_action action = LOSS_NEEDED;
-    if (!verdict_is_intact(copy) && verdict_is_intact(&exams[0]))
-        action = LOSS_SPARE;
-    else if (copy->whole || (whole_ledgers && !verdict_is_readable(copy)))
-        action = LOSS_COPY;
-    return (struct loss_verdict){.action = action, .at = subject};
-}
-
-struct loss_verdict loss_judge(const struct loss_exam *exams, size_t count, size_t subject, bool whole_ledgers)
-{
-    const struct loss_exam *primary = &exams[0];
-    if (subject > 0)
-        return verdict_of_copy(exams, subject, whole_ledgers);
+    const struct loss_exam *primary = &f->exams[0];
     if (verdict_is_intact(primary))
         return (struct loss_verdict){.action = LOSS_NEEDED};
     if (primary->proof.kind == OX_ML_KIND_CURSOR)
         return (struct loss_verdict){.action = verdict_cursor_is_lost(primary) ? LOSS_LEDGER : LOSS_NEEDED};
-    for (size_t i = count; i-- > 1;)
-        if (verdict_is_intact(&exams[i]))
+    for (size_t i = f->count; i-- > 1;)
+        if (verdict_is_intact(&f->exams[i]))
             return (struct loss_verdict){.action = LOSS_PROMOTE, .at = i};
-    if (verdict_is_readable(primary))
+    if (verdict_is_readable(primary) || (f->rule == LOSS_RULE_KEEP && verdict_suffices(f, 0, f->known)))
         return (struct loss_verdict){.action = LOSS_NEEDED};
-    for (size_t i = 1; i < count; i++)
-        if (exams[i].proof.verdict == DATA_UNREACHABLE && exams[i].proof.where.place != primary->proof.where.place)
-            return (struct loss_verdict){.action = LOSS_UNDECIDED, .at = i};
-    return verdict_salvage(exams, count, whole_ledgers);
+    for (size_t i = 1; i < f->count; i++) {
+        OX_ASSERT(f->exams[i].proof.verdict != DATA_INTERRUPTED);
+        bool is_silent = f->exams[i].proof.verdict == DATA_UNREACHABLE || f->exams[i].failure.silent;
+        if (is_silent && !verdict_is_here(f, i) && !verdict_suffices(f, i, f->known))
+            return (struct loss_verdict){.action = LOSS_LEFT_SILENT, .at = i};
+    }
+    return verdict_of_damage(f);
+}
+
+static enum loss_action verdict_of_copies(const struct loss_facts *f)
+{
+    bool is_needed = false;
+    for (size_t i = 1; i < f->count; i++) {
+        const struct loss_exam *copy = &f->exams[i];
+        if (verdict_is_here(f, i) && verdict_is_intact(copy))
+            return LOSS_NEEDED;
+        is_needed |= verdict_is_here(f, i) && (f->rule == LOSS_RULE_KEEP ? !copy->whole : verdict_is_readable(copy));
+    }
+    OX_ASSERT(f->exams[0].proof.verdict != DATA_INTERRUPTED);
+    if (verdict_suffices(f, 0, f->known))
+        return LOSS_SPARE;
+    return is_needed ? LOSS_NEEDED : LOSS_COPY;
+}
+
+// The action, unless something forbids it. A release must leave a primary elsewhere that needs no copy.
+static enum loss_action verdict_allow(const struct loss_facts *f, const struct loss_verdict *v)
+{
+    bool loses = v->action == LOSS_LEDGER || v->action == LOSS_COPY;
+    bool has_heir = v->action == LOSS_PROMOTE || v->action == LOSS_COPY || (v->action == LOSS_LEDGER && v->at > 0);
+    if ((loses || v->action == LOSS_LEFT_READABLE) && f->refused && f->rule != LOSS_RULE_WHOLE)
+        return LOSS_LEFT_REFUSED;
+    if (f->rule != LOSS_RULE_RELEASE || !has_heir)
+        return v->action;
+    if (verdict_is_here(f, v->at))
+        return LOSS_NEEDED;
+    return verdict_suffices(f, v->at, v->ranges) ? v->action : LOSS_LEFT_DAMAGED;
+}
+
+static unsigned verdict_steps(const struct loss_facts *f, const struct loss_verdict *v)
+{
+    unsigned confirm = f->rule == LOSS_RULE_RELEASE ? LOSS_STEP_CONFIRM : 0, drop = confirm ? LOSS_STEP_DROP : 0;
+    if (v->action == LOSS_SPARE || v->action == LOSS_PROMOTE)
+        return confirm | (v->at > 0 ? LOSS_STEP_PROMOTE : 0) | drop;
+    if (v->action != LOSS_COPY && v->action != LOSS_LEDGER)
+        return 0;
+    if (v->action == LOSS_COPY || f->exams[0].proof.kind == OX_ML_KIND_SCHEMA)
+        return confirm | LOSS_STEP_FORGET;
+    return confirm | LOSS_STEP_GIVE_UP | (v->at > 0 ? LOSS_STEP_REPLACE | drop : 0);
+}
+
+struct loss_verdict loss_judge(const struct loss_facts *f)
+{
+    OX_ASSERT(f->count > 0 && (f->count > 1 || verdict_is_here(f, 0)));
+    for (size_t i = 0; i < f->count; i++)
+        OX_ASSERT(!verdict_is_intact(&f->exams[i]) || verdict_is_readable(&f->exams[i]));
+
+    struct loss_verdict v =
+        verdict_is_here(f, 0) ? verdict_of_primary(f) : (struct loss_verdict){.action = verdict_of_copies(f)};
+    v.action = verdict_allow(f, &v);
+    v.steps = verdict_steps(f, &v);
+
+    OX_ASSERT(v.at < f->count);
+    if (v.action == LOSS_LEDGER && f->rule != LOSS_RULE_WHOLE && f->exams[0].proof.kind != OX_ML_KIND_CURSOR)
+        OX_ASSERT(!f->refused && verdict_find_reader(f, &v.ranges) == f->count);
+    if (v.steps & LOSS_STEP_DROP)
+        OX_ASSERT(!verdict_is_here(f, v.at) && verdict_suffices(f, v.at, v.ranges));
+    return v;
 }

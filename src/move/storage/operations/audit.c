@@ -91,12 +91,10 @@ static void item_start(struct audit *a, const char *log, const struct ox_ml_foun
     item->cursor = f->cursor ? ox_strdup(f->cursor) : NULL;
     item->exam.proof = data_proof_of(a->st, item->log, f);
     // A gap excuses only its own entries: the cluster that is to be released may have the last copy of the others.
-    for (size_t i = 0; a->place == AUDIT_PRIMARIES && i < f->gaps.count; i++)
-        ox_gaps_add(&item->exam.proof.gaps, f->gaps.items[i]);
+    item->exam.served_only = a->place == AUDIT_PRIMARIES;
+    if (item->exam.served_only)
+        loss_add_ranges(&item->exam.proof.gaps, &f->gaps);
     item->digest = f->digest && item->exam.proof.gaps.count == 0 ? ox_strdup(f->digest) : NULL;
-    // No reader sees the entries after the count on record, and give-up does not list their damage.
-    if (a->place == AUDIT_PRIMARIES && f->kind == OX_ML_KIND_DATA && f->entries > 0 && !item->digest)
-        ox_gaps_add(&item->exam.proof.gaps, (struct ox_gap){f->where.id, f->entries, OX_GAP_UNCOUNTED});
     item->exam.proof.cursor = item->cursor;
     item->exam.proof.digest = item->digest;
     item->exam.verdict_only = true;
@@ -114,7 +112,7 @@ static void item_start(struct audit *a, const char *log, const struct ox_ml_foun
 // The output of an unfinished compaction holds nothing that is not in the ledgers that it is made from.
 static bool audit_wants(const struct audit *a, const struct ox_ml_found *f, const struct ox_ml_copy *copy)
 {
-    if (f->kind == OX_ML_KIND_COMPACTED && f->open)
+    if ((f->kind == OX_ML_KIND_COMPACTED && f->open) || (a->except && loss_count_locations(f, a->except) > 0))
         return false;
     if (a->place == AUDIT_PRIMARIES)
         return !copy && !ox_gaps_cover(&f->gaps, f->where.id, f->entries);

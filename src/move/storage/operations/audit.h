@@ -12,6 +12,7 @@ struct audit {
     struct ox_op op;       // OK whatever was found. Errors: those of the metadata store, SHUTDOWN
     struct ox_storage *st; // in
     uint32_t place;        // in: the primaries and copies in this place, or AUDIT_PRIMARIES: the primaries everywhere
+    const char *except;    // in, or NULL: but no ledger that has a location in the place of this name
     uint64_t ledgers, schema_ledgers, entries, bytes; // result: of the ledgers that have a digest on record
     uint64_t others;                                  // result: ledgers without one, whose entries were only read
     uint64_t gone;                                    // result: trimmed or cleaned up since the walk saw them

@@ -383,6 +383,18 @@ static void test_unregister_does_not_advise_the_flag_that_it_was_given(void **st
     assert_true(broker_says(r->b, "move-data") && !broker_says(r->b, "--accept-loss"));
 }
 
+static void test_a_refused_unregister_does_not_mark_the_topics_as_inherited(void **state)
+{
+    struct rig *r = *state;
+    assert_int_equal(move(r), STORAGE_DONE);
+    assert_err(broker_call(r->b, verb_cleanup), OX_OK);
+    broker_collect(r->b);
+    ox_sim_store_damage(r->c.stores[1], r->plain, 0);
+    assert_err(broker_unregister(r->b, "default"), OX_E_CONFLICT);
+    assert_true(broker_says(r->b, "cannot be read in the other storage"));
+    assert_false(cluster_node_has(&r->c, 0, ROOT "/bootstrap", "inherited"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, rig_setup, rig_teardown)
 
 int main(void)
@@ -402,6 +414,7 @@ int main(void)
         TEST(test_an_offloaded_log_moves_if_a_tiered_ledger_was_last_in_an_unregistered_cluster),
         TEST(test_giving_up_a_shadow_topic_leaves_its_source_whole),
         TEST(test_unregister_does_not_advise_the_flag_that_it_was_given),
+        TEST(test_a_refused_unregister_does_not_mark_the_topics_as_inherited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -250,7 +250,7 @@ static json_t *survey_release(const struct survey *s)
                        (unsigned long long)p->schemas, s->schema);
     if (p->copies > 0 && s->search.why.len > 0 && s->search.needed == 0)
         release_reason(reasons, "%s", ox_str_get(&s->search.why));
-    else if (p->copies > s->search.spares || s->search.needed > 0)
+    else if (p->copies > s->search.released || s->search.needed > 0)
         release_reason(reasons, "%llu copies are kept in it for switching back%s%s: run cleanup first",
                        (unsigned long long)p->copies, p->data + p->cursors == 0 && s->example ? ", e.g. " : "",
                        p->data + p->cursors == 0 && s->example ? s->example : "");
@@ -325,7 +325,7 @@ static ox_step survey_audit(struct ox_seq *q)
 static ox_step survey_search(struct ox_seq *q)
 {
     struct survey *s = survey_of(q);
-    s->search = (struct loss_search){.st = s->st, .place = s->only, .release = true};
+    s->search = (struct loss_search){.st = s->st, .place = s->only, .rule = LOSS_RULE_RELEASE};
     ox_seq_bind(q, &s->search.op, "storage.survey.search");
     loss_search_start(&s->search);
     return OX_WAIT(q, survey_answer);

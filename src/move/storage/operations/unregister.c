@@ -1,18 +1,25 @@
 // unregister.c - takes a place that nothing references out of the registry. Metadata that cannot be read counts as a
 // reference. A place that is dead is first cleared of its copies, as far as their primaries can be read whole.
+//
+// Every check passes before the first change. Reading and changing take long, so the checks are repeated after each.
 #include <string.h>
 
 #include "ledger/bucket/bucket_rows.h"
 #include "move/storage/loss/loss_int.h"
 #include "move/storage/operations/audit.h"
 
-#define LEAVE_BUSY_TRIES 480 // pauses of DATA_BUSY_NS for the calls to a dead place to time out
+#define LEAVE_BUSY_TRIES 480  // pauses of DATA_BUSY_NS for the calls to a dead place to time out
+#define LEAVE_SETTLE_TRIES 60 // pauses of a second for the reads and deletes that the plan has ended or begun
+
+// What follows when the checks have passed.
+enum leave_phase { LEAVE_AUDIT, LEAVE_CHANGE, LEAVE_CLOSE };
 
 struct leaving {
     struct ox_seq seq;
     struct ox_storage *st;
     struct ox_storage_call *call;
     char *name;
+    enum leave_phase phase;
     uint64_t ledgers, cursors, copies;
     char *example; // a log that names it
     struct storage_poll poll;
@@ -23,14 +30,18 @@ struct leaving {
     struct storage_put mark; // of the bootstrap record
     struct loss_search search;
     bool searched;
-    struct audit audit; // `bad` is NULL until it has begun
+    struct audit audit;
     int tries;
 };
 
 static ox_step leave_walk(struct ox_seq *s);
 static ox_step leave_walked(struct ox_seq *s);
-static ox_step leave_deletes(struct ox_seq *s);
-static ox_step leave_close(struct ox_seq *s);
+static ox_step leave_check_references(struct ox_seq *s);
+static ox_step leave_check_idle(struct ox_seq *s);
+static ox_step leave_audited(struct ox_seq *s);
+static ox_step leave_change(struct ox_seq *s);
+static ox_step leave_mark(struct ox_seq *s);
+static ox_step leave_marked(struct ox_seq *s);
 static ox_step leave_detach(struct ox_seq *s);
 static ox_step leave_detached(struct ox_seq *s);
 static ox_step leave_rows(struct ox_seq *s);
@@ -43,27 +54,19 @@ static struct leaving *leave_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct leaving, seq);
 }
 
-// An obstacle can show only after some ledgers have been given up, and that cannot be undone.
-static const char *leave_aftermath(const struct leaving *l)
-{
-    OX_JSON_EACH(l->search.lost, row)
-        if (ox_json_true(row, "givenUp"))
-            return ". The cluster stays registered, but some of the listed ledgers have been given up already";
-    return "";
-}
-
 static void leave_done(struct ox_seq *s, enum ox_err err)
 {
     struct leaving *l = leave_of(s);
     struct ox_storage *st = l->st;
     storage_turn_give(st);
-    if (l->search.how.accept_loss && l->searched)
-        l->call->answer = loss_search_answer(&l->search);
+    if (l->search.accept_loss && l->searched)
+        l->call->answer = loss_plan_answer(&l->search);
     if (err == OX_OK)
         storage_call_answer(st, l->call, l->call->answer);
     else
-        storage_call_fail(st, l->call, err, "%s", leave_aftermath(l));
-    json_decref(l->search.how.ledgers);
+        storage_call_fail(
+            st, l->call, err,
+            "%s", l->search.changed ? ". The storage stays registered, but the command had begun its changes, and ledgers may have been given up already" : "");
     loss_search_fini(&l->search);
     json_decref(l->audit.bad);
     ox_free(l->name);
@@ -81,10 +84,19 @@ static ox_step leave_refuse(struct ox_seq *s, enum ox_err err, const char *forma
     return OX_FINISH(s, err);
 }
 
+// The plan itself closes the ledgers that it gives up or replaces.
+static bool leave_allows_readers(const struct leaving *l)
+{
+    return l->search.accept_loss && l->phase != LEAVE_CLOSE && (!l->searched || l->search.released > 0);
+}
+
 static ox_step leave_poll(struct ox_seq *s)
 {
     struct leaving *l = leave_of(s);
-    l->poll = (struct storage_poll){.reread = true, .unused = l->name};
+    l->ledgers = l->cursors = l->copies = 0;
+    ox_free(l->example);
+    l->example = NULL;
+    l->poll = (struct storage_poll){.reread = true, .unused = l->name, .allows_readers = leave_allows_readers(l)};
     ox_seq_bind(s, &l->poll.op, "storage.unregister.poll");
     storage_poll(l->st, &l->poll);
     return OX_WAIT(s, leave_walk);
@@ -129,8 +141,9 @@ void ox_storage_unregister_with(struct ox_storage *st, struct ox_storage_call *c
         l->st = st;
         l->call = c;
         l->name = ox_strdup(name);
-        l->search = (struct loss_search){.st = st, .place = p->index, .release = true, .drop_spares = true};
-        l->search.how = (struct ox_give_up){how->accept_loss, how->accept_loss, json_incref(how->ledgers)};
+        l->search = (struct loss_search){.st = st, .place = p->index, .rule = LOSS_RULE_RELEASE};
+        l->search.accept_loss = how->accept_loss;
+        l->search.listed = loss_listed_index(how->ledgers);
         ox_seq_start(&l->seq, st->p.loop, "storage.unregister", leave_poll, leave_done);
     }
 }
@@ -139,14 +152,11 @@ void ox_storage_unregister_with(struct ox_storage *st, struct ox_storage_call *c
 
 static void leave_count(struct leaving *l, const char *log, const struct ox_ml_found *f)
 {
-    bool primary = !strcmp(f->place, l->name), named = primary;
+    bool primary = !strcmp(f->place, l->name);
+    size_t named = loss_count_locations(f, l->name);
     l->cursors += primary && f->kind == OX_ML_KIND_CURSOR;
     l->ledgers += primary && f->kind != OX_ML_KIND_CURSOR;
-    for (size_t i = 0; i < f->copy_count; i++)
-        if (!strcmp(f->copies[i].place, l->name)) {
-            l->copies++;
-            named = true;
-        }
+    l->copies += named - primary;
     if (named && !l->example)
         l->example = ox_strdup(log);
 }
@@ -187,17 +197,81 @@ static ox_step leave_walked(struct ox_seq *s)
     if (s->err != OX_OK)
         return leave_refuse(s, s->err, "cannot determine which ledgers are in %s: %s; try again", l->name,
                             ox_err_text(s->err));
-    return OX_GOTO(s, leave_deletes);
+    bool only_copies = l->copies > 0 && l->ledgers + l->cursors == 0 && l->poll.op.err == OX_OK;
+    if (l->phase != LEAVE_AUDIT || !(only_copies || l->search.accept_loss))
+        return OX_GOTO(s, leave_check_references);
+    l->searched = true;
+    ox_seq_bind(s, &l->search.op, "storage.unregister.search");
+    loss_search_start(&l->search);
+    return OX_WAIT(s, leave_check_references);
 }
 
-// Reading takes long, so the decision rests on a fresh poll and walk.
-static ox_step leave_again(struct ox_seq *s)
+static ox_step leave_refuse_plan(struct ox_seq *s)
 {
     struct leaving *l = leave_of(s);
-    l->ledgers = l->cursors = l->copies = 0;
-    ox_free(l->example);
-    l->example = NULL;
-    return OX_GOTO(s, leave_poll);
+    return leave_refuse(s, s->err != OX_OK ? s->err : OX_E_CONFLICT, "%s cannot be unregistered: %s", l->name,
+                        ox_str_get(&l->search.why));
+}
+
+static ox_step leave_check_references(struct ox_seq *s)
+{
+    struct leaving *l = leave_of(s);
+    if (s->err != OX_OK || (l->search.why.len > 0 && l->search.needed == 0))
+        return leave_refuse_plan(s);
+    bool is_outdated = l->searched && l->phase == LEAVE_AUDIT; // the search has walked the metadata since
+    uint64_t planned = l->phase == LEAVE_CLOSE ? 0 : l->search.released;
+    if (l->search.needed > 0 || (!is_outdated && l->ledgers + l->cursors + l->copies > planned))
+        return leave_refuse(s, OX_E_CONFLICT,
+                            "%s holds %llu ledgers, %llu cursor ledgers and %llu copies, for example of %s: move the "
+                            "data away (move-data) and let cleanup delete the copies; %s",
+                            l->name, (unsigned long long)l->ledgers, (unsigned long long)l->cursors,
+                            (unsigned long long)l->copies, l->example ? l->example : "-",
+                            l->search.accept_loss ? "a ledger that can be read whole is never given up"
+                                                  : "if it is gone for good, use --accept-loss");
+    l->count = (struct ox_ml_deletes_count){.place = l->name};
+    if (l->search.changed && !ox_router_place(l->st->p.router, l->search.place)) // the plan's own deletes cannot complete
+        return OX_GOTO(s, leave_check_idle);
+    ox_seq_bind(s, &l->count.op, "storage.unregister.deletes");
+    loss_deletes_count(l->st, &l->count);
+    return OX_WAIT(s, leave_check_idle);
+}
+
+static void leave_holder(void *ctx, const struct ox_ledger *ledger)
+{
+    struct ox_str *out = ctx;
+    const char *owner = ox_kv_find(&ledger->info.custom, "pulsar/managed-ledger");
+    if (out->len < 200)
+        ox_str_addf(out, "%sledger %lld of %s", out->len ? ", " : "", (long long)ledger->info.id, owner ? owner : "?");
+}
+
+static ox_step leave_check_idle(struct ox_seq *s)
+{
+    struct leaving *l = leave_of(s);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str readers = {0};
+    if (s->err != OX_OK)
+        return leave_refuse(s, s->err, "the pending ledger deletions in %s cannot be listed: %s; try again", l->name,
+                            ox_err_text(s->err));
+    if (!leave_allows_readers(l))
+        ox_router_holders(l->st->p.router, l->search.place, leave_holder, &readers);
+    bool is_idle = l->poll.op.err == OX_OK && l->count.count == 0 && readers.len == 0;
+    if (!is_idle && l->search.changed && l->tries++ < LEAVE_SETTLE_TRIES)
+        return OX_SLEEP(s, OX_SEC, leave_poll);
+    if (l->poll.op.err != OX_OK)
+        return leave_refuse(s, OX_E_CONFLICT, "%s", l->poll.why);
+    if (l->count.count > 0)
+        return leave_refuse(s, OX_E_CONFLICT, "%zu ledger deletions are pending in %s: they complete once it is reachable",
+                            l->count.count, l->name);
+    if (readers.len > 0)
+        return leave_refuse(s, OX_E_CONFLICT, "%s is being read: %s; try again when the reads have finished", l->name,
+                            ox_str_get(&readers));
+    if (l->phase != LEAVE_AUDIT)
+        return l->phase == LEAVE_CHANGE ? OX_GOTO(s, leave_change) : OX_GOTO(s, leave_detach);
+    l->phase = LEAVE_CHANGE;
+    l->audit = (struct audit){.st = l->st, .place = AUDIT_PRIMARIES, .except = l->name}; // the search has read those
+    ox_seq_bind(s, &l->audit.op, "storage.unregister.audit");
+    audit_start(&l->audit);
+    return OX_WAIT(s, leave_audited);
 }
 
 // As in safe-to-release: that nothing references a place does not show that the data is anywhere else.
@@ -208,7 +282,7 @@ static ox_step leave_audited(struct ox_seq *s)
     if (s->err != OX_OK)
         return leave_refuse(s, s->err, "the other storage could not be read: %s; try again", ox_err_text(s->err));
     if (!first)
-        return OX_GOTO(s, leave_again);
+        return OX_GOTO(s, leave_poll);
     return leave_refuse(
         s, OX_E_CONFLICT,
         "%llu ledgers cannot be read in the other storage, for example of %s, where %s; restore them, or run "
@@ -216,76 +290,19 @@ static ox_step leave_audited(struct ox_seq *s)
         (unsigned long long)l->audit.bad_count, ox_json_text(first, "topic"), ox_json_text(first, "reason"), l->name);
 }
 
-static ox_step leave_searched(struct ox_seq *s)
-{
-    struct leaving *l = leave_of(s);
-    l->searched = true;
-    if (s->err != OX_OK)
-        return leave_refuse(s, s->err, "%s", ox_str_get(&l->search.why));
-    if (l->search.why.len > 0 && l->search.needed == 0)
-        return leave_refuse(s, OX_E_CONFLICT, "%s cannot be unregistered: %s", l->name, ox_str_get(&l->search.why));
-    return OX_GOTO(s, leave_again);
-}
-
-static ox_step leave_deletes(struct ox_seq *s)
-{
-    struct leaving *l = leave_of(s);
-    bool only_copies = l->copies > 0 && l->ledgers + l->cursors == 0 && l->poll.op.err == OX_OK;
-    if (!l->searched && (only_copies || l->search.how.accept_loss)) {
-        ox_seq_bind(s, &l->search.op, "storage.unregister.search");
-        loss_search_start(&l->search);
-        return OX_WAIT(s, leave_searched);
-    }
-    if (l->ledgers + l->cursors + l->copies > 0)
-        return leave_refuse(s, OX_E_CONFLICT,
-                            "%s holds %llu ledgers, %llu cursor ledgers and %llu copies, for example of %s: move the "
-                            "data away (move-data) and let cleanup delete the copies; %s",
-                            l->name, (unsigned long long)l->ledgers, (unsigned long long)l->cursors,
-                            (unsigned long long)l->copies, l->example,
-                            l->search.how.accept_loss ? "a ledger that can be read whole is never given up"
-                                                      : "if it is gone for good, use --accept-loss");
-    if (l->poll.op.err != OX_OK)
-        return leave_refuse(s, OX_E_CONFLICT, "%s", l->poll.why);
-    l->count = (struct ox_ml_deletes_count){.place = l->name};
-    ox_seq_bind(s, &l->count.op, "storage.unregister.deletes");
-    loss_deletes_count(l->st, &l->count);
-    return OX_WAIT(s, leave_close);
-}
-
 // ---- it goes ---------------------------------------------------------------------------------------------------------
 
-static void leave_holder(void *ctx, const struct ox_ledger *ledger)
-{
-    struct ox_str *out = ctx;
-    const char *owner = ox_kv_find(&ledger->info.custom, "pulsar/managed-ledger");
-    if (out->len < 200)
-        ox_str_addf(out, "%sledger %lld of %s", out->len ? ", " : "", (long long)ledger->info.id, owner ? owner : "?");
-}
-
-static ox_step leave_held(struct ox_seq *s, const struct storage_place *p)
+static ox_step leave_change(struct ox_seq *s)
 {
     struct leaving *l = leave_of(s);
-    struct ox_str names = {0};
-    ox_router_holders(l->st->p.router, p->index, leave_holder, &names);
-    ox_step step = leave_refuse(s, OX_E_CONFLICT, "%s is being read: %s; try again when the reads have finished",
-                                l->name, ox_str_get(&names));
-    ox_str_fini(&names);
-    return step;
-}
-
-static ox_step leave_audit(struct ox_seq *s)
-{
-    struct leaving *l = leave_of(s);
-    if (s->err != OX_OK)
-        return leave_refuse(s, s->err, "the bootstrap record could not be updated: %s; try again", ox_err_text(s->err));
-    l->audit = (struct audit){.st = l->st, .place = AUDIT_PRIMARIES};
-    ox_seq_bind(s, &l->audit.op, "storage.unregister.audit");
-    audit_start(&l->audit);
-    return OX_WAIT(s, leave_audited);
+    l->phase = LEAVE_CLOSE;
+    ox_seq_bind(s, &l->search.op, "storage.unregister.execute");
+    loss_execute(&l->search);
+    return OX_WAIT(s, leave_mark);
 }
 
 // Once the place is gone, only this mark tells that Pulsar may have served the topics, and so keeps some of them
-// refused. Other brokers read it during the poll that follows the audit.
+// refused. Other brokers read it during the poll that follows.
 static enum ox_err leave_mark_inherited(struct ox_meta_update *u)
 {
     json_auto_t *record = ox_json_parse(u->value);
@@ -301,24 +318,23 @@ static bool leave_is_bootstrap(const struct ox_storage *st, const struct storage
     return st->activated && (p->index == 0 || !strcmp(p->name, st->bootstrap_record.name));
 }
 
-static ox_step leave_close(struct ox_seq *s)
+static ox_step leave_mark(struct ox_seq *s)
 {
     struct leaving *l = leave_of(s);
     struct storage_place *p = storage_place_find(l->st, l->name);
-    if (s->err != OX_OK)
-        return leave_refuse(s, s->err, "the pending ledger deletions in %s cannot be listed: %s; try again", l->name,
-                            ox_err_text(s->err));
-    if (l->count.count > 0)
-        return leave_refuse(s, OX_E_CONFLICT, "%zu ledger deletions are pending in %s: they complete once it is reachable",
-                            l->count.count, l->name);
-    if (ox_router_place(l->st->p.router, p->index) && ox_router_holders(l->st->p.router, p->index, NULL, NULL) > 0)
-        return leave_held(s, p);
-    if (l->audit.bad)
-        return OX_GOTO(s, leave_detach);
+    if (l->search.why.len > 0)
+        return leave_refuse_plan(s);
     if (!leave_is_bootstrap(l->st, p) || !storage_caps(l->st, p).pulsar)
-        return OX_GOTO(s, leave_audit);
+        return l->search.released > 0 ? OX_GOTO(s, leave_poll) : OX_GOTO(s, leave_detach);
     storage_update(l->st, s, &l->mark, storage_path(l->st, "bootstrap"), leave_mark_inherited);
-    return OX_WAIT(s, leave_audit);
+    return OX_WAIT(s, leave_marked);
+}
+
+static ox_step leave_marked(struct ox_seq *s)
+{
+    if (s->err != OX_OK)
+        return leave_refuse(s, s->err, "the bootstrap record could not be updated: %s; try again", ox_err_text(s->err));
+    return OX_GOTO(s, leave_poll);
 }
 
 static ox_step leave_detach(struct ox_seq *s)

@@ -37,6 +37,7 @@ struct storage_poll {
     bool buckets;           // in: each broker must know buckets, whatever its epoch
     const char *writable;   // in, or NULL: each broker must be able to write to this place, whatever its epoch
     const char *unused;     // in, or NULL: no broker may have a ledger of this place open
+    bool allows_readers;    // in: open ledgers do not count as a use of `unused`
     size_t brokers;         // result: how many others are alive
     struct ox_ml_left left; // result: their logs and cursors that still write elsewhere
     char why[512];          // result

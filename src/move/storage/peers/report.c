@@ -108,7 +108,7 @@ static void poll_take(struct storage_poll *p, const char *broker, const json_t *
     if (p->unused && !active && ox_json_int(report, "epoch") == 0) // its own currentClusterName decides
         poll_fail(p, "broker %s runs an earlier release and may create its ledgers in %s: upgrade it first", broker,
                   p->unused);
-    if (p->unused && ox_json_int(json_object_get(clusters, p->unused), "openLedgers") > 0)
+    if (p->unused && !p->allows_readers && ox_json_int(json_object_get(clusters, p->unused), "openLedgers") > 0)
         poll_fail(p, "broker %s has ledgers of %s open", broker, p->unused);
     if (p->tiering && !ox_json_true(report, "tiers"))
         poll_fail(p, "broker %s runs an earlier release, which has no cold tier: upgrade it first", broker);
