@@ -303,26 +303,6 @@ void run_free(struct run *run)
     ox_free(run);
 }
 
-// Seeds that reach a fault of the product which is not fixed yet. Each must end with exactly this violation.
-static const struct known_fault {
-    uint64_t seed;
-    const char *violation, *cause;
-} known_faults[] = {
-    {1997, "after the recovery, mkr012x of table cannot be read",
-     "entries that were given up stay so, although an older copy of the bucket brings them back"},
-    {0, NULL, NULL}, // ends the list
-};
-
-static bool known_fault_is_reached(const struct known_fault *fault, const char *violation)
-{
-    bool is_reached = strcmp(violation, fault->violation) == 0;
-    if (is_reached)
-        printf("seed %" PRIu64 ": expected failure: %s\n", fault->seed, fault->cause);
-    else
-        printf("seed %" PRIu64 ": %s; update known_faults\n", fault->seed, *violation ? violation : "it no longer fails");
-    return is_reached;
-}
-
 bool disaster_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_hash)
 {
     struct run *run = run_new(seed);
@@ -346,9 +326,6 @@ bool disaster_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_has
     if (!r->violation[0])
         run_finish(run);
     *ret_hash = ox_sim_hash(r->sim);
-    for (size_t i = 0; known_faults[i].violation; i++)
-        if (known_faults[i].seed == seed)
-            return known_fault_is_reached(&known_faults[i], r->violation);
     if (r->violation[0] || !rig_stop_all(r)) {
         printf("seed %" PRIu64 ": %s\n", seed, r->violation);
         return false;

@@ -65,6 +65,8 @@ static void reading_match_log(const struct reading *r, const struct ox_record *r
         for (size_t k = 0; k < copies.count; k++)
             is_copy |= ledger_is(r, l, copies.items[k].place, copies.items[k].physical);
         ox_copies_fini(&copies);
+        if (is_primary || is_copy)
+            OX_ASSERT(ox_gaps_parse(&l->given_up, ox_record_find_property(record, OX_PROPERTY_LOST)) == OX_OK);
         l->verified |= is_primary && listed.digest;
         l->whole &= (!is_primary && !is_copy) || (int64_t)l->stored->count >= listed.entries;
     }
@@ -213,6 +215,8 @@ void holdings_fini(struct holdings *s)
 {
     for (size_t i = 0; i < SITES; i++)
         stored_fini(&s->stored[i]);
+    for (size_t i = 0; i < s->count; i++)
+        ox_gaps_fini(&s->ledgers[i].given_up);
     ox_free(s->ledgers);
     *s = (struct holdings){0};
 }

@@ -2,6 +2,7 @@
 #ifndef TESTS_SIM_DISASTER_HOLDINGS_H
 #define TESTS_SIM_DISASTER_HOLDINGS_H
 
+#include "mledger/format/gaps.h"
 #include "site.h"
 
 enum ledger_kind {
@@ -18,12 +19,13 @@ struct holding {
     const struct site *site;
     const struct stored_ledger *stored;
     enum ledger_kind kind;
-    const char *owner; // the name of its log or schema, or ""; borrowed from `stored`
-    int64_t logical;   // the id under which its owner knows it
-    bool named;        // the metadata references it, as a primary or as a retained copy
-    bool verified;     // it is a primary whose digest is on record
-    bool whole;        // it has every entry, undamaged
-    bool copy;         // a move has written it
+    const char *owner;       // the name of its log or schema, or ""; borrowed from `stored`
+    int64_t logical;         // the id under which its owner knows it
+    bool named;              // the metadata references it, as a primary or as a retained copy
+    bool verified;           // it is a primary whose digest is on record
+    bool whole;              // it has every entry, undamaged
+    bool copy;               // a move has written it
+    struct ox_gaps given_up; // the entries of its log that readers pass over, if the record lists it as data
     // Of a compacted ledger that the record lists:
     int64_t compacted_id;  // its logical id; otherwise -1
     int64_t newest_in_use; // the newest such id in the intact positions of the topic's compaction cursor, or -1

@@ -118,24 +118,25 @@ static void item_add_home(struct item *item, const struct holding *l)
     snprintf(item->homes[i].topic, sizeof item->homes[i].topic, "%s", local_name(l->owner));
 }
 
-// Adds the number of each item's intact copies in a ledger to `counts`.
-static void model_count(struct model *m, const struct stored_ledger *ledger, unsigned counts[ITEMS_MAX])
+// Adds the number of each item's copies in an entry to `counts`.
+static void model_count(struct model *m, struct ox_buf entry, unsigned counts[ITEMS_MAX])
 {
-    for (size_t i = 0; i < ledger->count; i++) {
-        const uint8_t *at = ledger->entries[i].data, *end = at ? at + ledger->entries[i].len : NULL;
-        while (at != end && (at = memmem(at, (size_t)(end - at), MARKER_START, strlen(MARKER_START)))) {
-            struct item *item = model_find(m, at, (size_t)(end - at));
-            if (item)
-                counts[item - m->items]++;
-            at++;
-        }
+    const uint8_t *at = entry.data, *end = at ? at + entry.len : NULL;
+    while (at != end && (at = memmem(at, (size_t)(end - at), MARKER_START, strlen(MARKER_START)))) {
+        struct item *item = model_find(m, at, (size_t)(end - at));
+        if (item)
+            counts[item - m->items]++;
+        at++;
     }
 }
 
+// An entry that was given up is no copy. So giving up a readable one is a violation at once.
 static void model_search(struct model *m, const struct holding *l, struct copies *found)
 {
     unsigned counts[ITEMS_MAX] = {0};
-    model_count(m, l->stored, counts);
+    for (size_t i = 0; i < l->stored->count; i++)
+        if (!ox_gaps_find(&l->given_up, (struct ox_pos){l->logical, (int64_t)i}))
+            model_count(m, l->stored->entries[i], counts);
     for (size_t i = 0; i < m->count; i++) {
         if (counts[i] == 0)
             continue;
@@ -206,7 +207,8 @@ void model_audit(struct model *m, enum cause cause, const char *what)
 static void model_count_site(struct model *m, const struct stored_ledgers *stored, unsigned counts[ITEMS_MAX])
 {
     for (size_t i = 0; i < stored->count; i++)
-        model_count(m, &stored->items[i], counts);
+        for (size_t k = 0; k < stored->items[i].count; k++)
+            model_count(m, stored->items[i].entries[k], counts);
 }
 
 void model_strike(struct model *m, const struct site *site, bool total)

@@ -111,7 +111,7 @@ static char *expand(const char *prefix, const char *text, const struct site *sit
 
 static void verb_give_up(struct run *run, const struct verb *verb, const json_t *answer)
 {
-    model_give_up(&run->model, json_object_get(answer, "lost"), verb == &whole_ledgers || verb->check == check_unregister);
+    model_give_up(&run->model, json_object_get(answer, "lost"), verb == &whole_ledgers);
 }
 
 // The answer of a call can be lost in a crash, so the operator reads the list before accepting it.

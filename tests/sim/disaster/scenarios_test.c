@@ -620,10 +620,35 @@ static void test_a_disaster_excuses_only_the_items_that_it_struck(void **state)
     run_free(run);
 }
 
+// Readers may have passed the gap, and transactions may have been aborted for it, so it never closes.
+static void test_an_entry_stays_given_up_when_a_backup_brings_it_back(void **state)
+{
+    (void)state;
+    struct run *run = run_new(SEED_BOOKIES);
+    struct site *site = run->sites;
+    rig_start_all(run->rig);
+    clients_prepare(run);
+    assert_true(clients_write(run, ITEM_MESSAGE) && clients_write(run, ITEM_MESSAGE));
+    assert_true(rig_stop_all(run->rig) && run_start_brokers(run));
+    site->ops->save(site);
+    damage_item(run, &run->model.items[0]);
+    model_strike(&run->model, site, false);
+    assert_int_equal(count_given_up(run, "POST", "bookie-clusters/give-up/default?acceptLoss=true", NULL), 1);
+    assert_true(rig_stop_all(run->rig));
+    site->ops->set_down(site, true);
+    site->ops->restore(site);
+    site->ops->set_down(site, false);
+    model_strike(&run->model, site, true);
+    assert_false(item_is_due(&run->model.items[0]));
+    assert_true(item_is_due(&run->model.items[1]));
+    run_free(run);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_disaster_excuses_only_the_items_that_it_struck),
+        cmocka_unit_test(test_an_entry_stays_given_up_when_a_backup_brings_it_back),
         cmocka_unit_test(test_a_loss_excuses_only_the_unreadable_items_of_its_ledger),
         cmocka_unit_test(test_restore_of_the_metadata_lists_a_lost_snapshot),
         cmocka_unit_test(test_give_up_lists_a_lost_snapshot),
