@@ -3,12 +3,18 @@
 
 #include <string.h>
 
-enum ox_tree_loss ox_layout_loss(const char *path)
+const struct ox_layout_tree *ox_layout_find(const char *path)
 {
     for (const struct ox_layout_tree *t = ox_layout_trees; t->path; t++)
         if (ox_path_is_in(path, t->path))
-            return t->loss;
-    return OX_TREE_DECISION;
+            return t;
+    return NULL;
+}
+
+enum ox_tree_loss ox_layout_loss(const char *path)
+{
+    const struct ox_layout_tree *t = ox_layout_find(path);
+    return t ? t->loss : OX_TREE_DECISION;
 }
 
 bool ox_path_is_in(const char *path, const char *root)

@@ -44,6 +44,8 @@ struct ox_layout_tree {
 extern const struct ox_layout_root ox_layout_roots[];
 extern const struct ox_layout_tree ox_layout_trees[];
 
+// The innermost tree that contains a path, or NULL.
+const struct ox_layout_tree *ox_layout_find(const char *path);
 // What the loss of a write to this path means. Outside the declared trees it is a decision.
 enum ox_tree_loss ox_layout_loss(const char *path);
 // True if `path` is `root` or lies below it.

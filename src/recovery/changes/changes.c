@@ -184,6 +184,8 @@ static void close_free(struct ox_seq *s)
         json_decref(all[i]);
     ox_str_fini(&c->owner->lost);
     ox_str_fini(&c->owner->missing);
+    json_decref(c->owner->all_lost);
+    c->owner->all_lost = NULL;
     c->owner->state = NULL;
     ox_free(c);
 }

@@ -22,8 +22,9 @@ struct changes {
     const bool *stopping;     // public: once it is true, no answer waits for the metadata store or for other brokers
     bool restoring;           // public: nothing is recorded, and the data directory is only read
 
-    struct ox_str lost;    // result of a review: a line for each lost change that cannot be repeated
-    struct ox_str missing; // result of a review: the brokers and storages that may know of further changes, or empty
+    struct ox_str lost;      // result of a review: a line for each lost change that needs an operator
+    struct ox_str missing;   // result of a review: the brokers and storages that may know of further changes, or empty
+    struct json_t *all_lost; // result of a review: an array of all lost changes (record.h)
 
     struct changes_state *state; // private
 };

@@ -17,10 +17,11 @@
 // ---- which writes count
 
 enum change_kind {
-    CHANGE_ROUTINE,     // brokers or a restore work it out again
-    CHANGE_EMPTY_TOPIC, // can be repeated, and need not wait: a restore finds the topic once it has a message
-    CHANGE_CREATION,    // can be repeated
-    CHANGE_DECISION,    // its loss needs a person
+    CHANGE_ROUTINE,      // brokers or a restore work it out again
+    CHANGE_EMPTY_TOPIC,  // can be repeated, and need not wait: a restore finds the topic once it has a message
+    CHANGE_CREATION,     // can be repeated
+    CHANGE_HOUSEKEEPING, // the broker would delete it again, and a restore must know which ledgers are gone
+    CHANGE_DECISION,     // its loss needs a person
 };
 
 // The table has the storage registry under its default path.
@@ -40,7 +41,7 @@ static enum change_kind edit_classify_log(const struct ox_meta_edit *e)
     const char *cursor = depth > LOG_DEPTH ? strrchr(e->path, '/') + 1 : "";
     if (depth < LOG_DEPTH || strcmp(cursor, "__compaction") == 0 || strcmp(cursor, "pulsar.dedup") == 0)
         return CHANGE_ROUTINE;
-    if (e->kind == OX_META_DELETE || e->purpose == OX_META_ADMINISTRATIVE)
+    if (e->kind == OX_META_DELETE || e->purpose != 0)
         return CHANGE_DECISION;
     if (e->expected != OX_META_ABSENT)
         return CHANGE_ROUTINE;
@@ -57,16 +58,27 @@ static enum change_kind edit_classify(const struct ox_meta_edit *e, const char *
     case OX_TREE_OWNERSHIP: return CHANGE_ROUTINE;
     case OX_TREE_LOG: return edit_classify_log(e);
     case OX_TREE_PARTITIONS: return e->expected == OX_META_ABSENT ? CHANGE_CREATION : CHANGE_DECISION;
-    case OX_TREE_SCHEMA: return e->kind == OX_META_PUT ? CHANGE_ROUTINE : CHANGE_DECISION;
+    case OX_TREE_SCHEMA: return e->kind == OX_META_PUT && e->purpose == 0 ? CHANGE_ROUTINE : CHANGE_DECISION;
     }
     return CHANGE_DECISION;
+}
+
+// A restore deletes the ledgers that such a record names. So the write must have taken effect for certain, and a log
+// must have an incarnation.
+static bool edit_is_housekeeping(const struct ox_meta_edit *e, enum ox_err outcome)
+{
+    return e->purpose == OX_META_HOUSEKEEPING && (e->dropped.last == 0 || (e->dropped.first > 0 && outcome == OX_OK));
 }
 
 static json_t *change_new(const struct ox_meta_edit *e, enum change_kind kind)
 {
     const char *verb = e->kind == OX_META_DELETE ? "deleted" : e->expected == OX_META_ABSENT ? "created" : "changed";
     json_t *change = json_pack("{s:s, s:o}", "verb", verb, "path", ox_json_string(e->path));
-    if (kind != CHANGE_DECISION) {
+    if (kind == CHANGE_HOUSEKEEPING) {
+        json_object_set_new(
+            change, "housekeeping",
+            json_pack("{s:I, s:I}", "first", (json_int_t)e->dropped.first, "last", (json_int_t)e->dropped.last));
+    } else if (kind != CHANGE_DECISION) {
         struct ox_str value = {0};
         ox_base64_encode(&value, e->value.data, e->value.len);
         json_object_set_new(change, "value", json_string(ox_str_get(&value)));
@@ -83,9 +95,11 @@ bool record_add_changes(json_t *changes, const struct ox_meta_request *write, co
     bool waits = false;
     for (size_t i = 0; i < write->edit_count; i++) {
         enum change_kind kind = edit_classify(&write->edits[i], storage_root);
+        if (kind == CHANGE_DECISION && edit_is_housekeeping(&write->edits[i], write->err))
+            kind = CHANGE_HOUSEKEEPING;
         if (kind != CHANGE_ROUTINE)
             json_array_append_new(changes, change_new(&write->edits[i], kind));
-        waits |= kind == CHANGE_CREATION || kind == CHANGE_DECISION;
+        waits |= kind != CHANGE_ROUTINE && kind != CHANGE_EMPTY_TOPIC;
     }
     return waits;
 }
@@ -172,7 +186,7 @@ void records_describe(const json_t *changes, struct ox_str *lines)
 {
     json_auto_t *seen = json_object();
     OX_JSON_EACH(changes, change) {
-        if (records_allow_repeat(changes, change))
+        if (json_object_get(change, "housekeeping") || records_allow_repeat(changes, change))
             continue;
         const char *path = ox_json_text(change, "path");
         OX_CLEANUP(ox_free_ptr)
@@ -184,6 +198,30 @@ void records_describe(const json_t *changes, struct ox_str *lines)
     }
 }
 
+struct ox_meta_dropped record_dropped(const json_t *change)
+{
+    const json_t *ledgers = json_object_get(change, "housekeeping");
+    return (struct ox_meta_dropped){ox_json_int(ledgers, "first"), ox_json_int(ledgers, "last")};
+}
+
+// The same for the log and the partition count of one topic, and different for each subscription.
+static const char *path_name(const char *path)
+{
+    const struct ox_layout_tree *tree = ox_layout_find(path);
+    return tree ? path + strlen(tree->path) : path;
+}
+
+// A node that housekeeping has deleted comes back, and would stand in the way of a new one of its name. For example, a
+// new subscription would continue at the old one's position. Only a log does not, because it comes back as a new one.
+static bool deletion_blocks(const json_t *deletion, const char *created)
+{
+    const char *node = ox_json_text(deletion, "path");
+    if (!json_object_get(deletion, "housekeeping"))
+        return ox_path_is_in(created, node);
+    bool is_same_log = strcmp(node, created) == 0 && ox_layout_loss(node) == OX_TREE_LOG && ox_path_depth(node) == LOG_DEPTH;
+    return !is_same_log && strcmp(path_name(node), path_name(created)) == 0;
+}
+
 bool records_allow_repeat(const json_t *changes, const json_t *change)
 {
     const char *path = ox_json_text(change, "path");
@@ -191,7 +229,7 @@ bool records_allow_repeat(const json_t *changes, const json_t *change)
         return false;
     OX_JSON_EACH(changes, other) {
         const char *node = ox_json_text(other, "path");
-        if (!node || (ox_path_is_in(path, node) && ox_json_text_is(other, "verb", "deleted")))
+        if (!node || (ox_json_text_is(other, "verb", "deleted") && deletion_blocks(other, path)))
             return false;
     }
     return true;

@@ -5,7 +5,8 @@
 //     {"last": 8, "changes": [{"number": 7, "verb": "changed", "path": "/admin/policies/a/b"}, ...]}
 //
 // It ends with batch `last`, and names each batch whole or not at all. Only the creation of a topic or subscription also has a
-// "value", the new node in base64. Readers ignore unknown members.
+// "value", the new node in base64. A change with OX_META_HOUSEKEEPING has "housekeeping": {"first": 12, "last": 40},
+// as in struct ox_meta_dropped. Readers ignore unknown members, so release 0.4.0 takes such a change for an operator's.
 #ifndef OX_RECOVERY_CHANGES_RECORD_H
 #define OX_RECOVERY_CHANGES_RECORD_H
 
@@ -40,8 +41,10 @@ void series_raise(json_t *numbers, const char *series, json_int_t number);
 // Appends the changes of the batches after `receipt`, up to `last`, to an array. `records` is an array of records of
 // one series, in any order. Batches that none of them names give one change without a path.
 void records_list_lost(const json_t *records, json_int_t receipt, json_int_t last, json_t *changes);
-// Appends a line for each distinct change that cannot be repeated.
+// Appends a line for each distinct change that needs an operator.
 void records_describe(const json_t *changes, struct ox_str *lines);
+// The ledgers that a change of the broker's housekeeping has dropped. Both ids are 0 for any other change.
+struct ox_meta_dropped record_dropped(const json_t *change);
 // True if `change`, one of the lost `changes`, creates a node that none of them may have deleted.
 bool records_allow_repeat(const json_t *changes, const json_t *change);
 // Decides whether a change with a value must be written again, over `present` (NULL: no node). The caller owns *ret.

@@ -11,6 +11,7 @@
 #include "recovery/changes/record.h"
 
 #define LOG "/managed-ledgers/a/b/persistent/t"
+#define PARTITIONS "/admin/partitioned-topics/a/b/persistent/t"
 #define SERIES_A "record-000000000000000a-"
 #define SERIES_B "record-000000000000000b-"
 
@@ -99,6 +100,57 @@ static void test_record_repeats_a_creation_unless_it_may_have_been_deleted(void 
     assert_false(records_allow_repeat(lost, creation));
 }
 
+static void test_record_housekeeping_needs_an_incarnation_and_a_known_outcome(void **state)
+{
+    (void)state;
+    static const struct {
+        int purpose;
+        enum ox_err outcome;
+        int64_t incarnation;
+        bool is_housekeeping;
+    } cases[] = {
+        {OX_META_HOUSEKEEPING, OX_OK, 5, true},
+        {OX_META_HOUSEKEEPING, OX_OK, 0, false},
+        {OX_META_HOUSEKEEPING, OX_E_UNKNOWN_OUTCOME, 5, false},
+        {OX_META_ADMINISTRATIVE, OX_OK, 5, false},
+    };
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        char path[] = LOG;
+        struct ox_meta_edit edit = {
+            .kind = OX_META_PUT, .path = path, .purpose = cases[i].purpose, .dropped = {cases[i].incarnation, 9}};
+        struct ox_meta_request write = {.edits = &edit, .edit_count = 1, .err = cases[i].outcome};
+        json_auto_t *changes = json_array();
+        assert_true(record_add_changes(changes, &write, "/storage")); // no ledger is deleted before the record is safe
+        assert_int_equal(record_dropped(json_array_get(changes, 0)).first, cases[i].is_housekeeping ? 5 : 0);
+        assert_null(ox_json_text(json_array_get(changes, 0), "value")); // release 0.4.0 would repeat it
+        json_auto_t *records = json_pack("[o]", record_new(NULL, 3, changes));
+        assert_lost(records, 2, cases[i].is_housekeeping ? "" : LOG " was changed\n");
+    }
+}
+
+static void test_record_repeats_no_creation_whose_name_housekeeping_has_freed(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *deleted, *created;
+        bool repeats;
+    } cases[] = {
+        {LOG, LOG, true},
+        {LOG, LOG "/s", true},
+        {LOG "/r", LOG "/s", true},
+        {LOG "/s", LOG "/s", false},
+        {LOG, PARTITIONS, false},
+        {PARTITIONS, LOG, false},
+        {PARTITIONS, PARTITIONS, false},
+    };
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        json_auto_t *lost = changes_of_put(cases[i].created, OX_META_ABSENT, 0);
+        json_array_append_new(lost,
+                              json_pack("{s:s, s:s, s:{}}", "verb", "deleted", "path", cases[i].deleted, "housekeeping"));
+        assert_int_equal(records_allow_repeat(lost, json_array_get(lost, 0)), cases[i].repeats);
+    }
+}
+
 static void test_record_newest_of_each_series_never_expires(void **state)
 {
     (void)state;
@@ -135,6 +187,8 @@ int main(void)
         cmocka_unit_test(test_record_names_what_follows_the_receipt_and_notices_pruned_batches),
         cmocka_unit_test(test_record_repeats_no_subscription_over_an_existing_one),
         cmocka_unit_test(test_record_repeats_a_creation_unless_it_may_have_been_deleted),
+        cmocka_unit_test(test_record_housekeeping_needs_an_incarnation_and_a_known_outcome),
+        cmocka_unit_test(test_record_repeats_no_creation_whose_name_housekeeping_has_freed),
         cmocka_unit_test(test_record_newest_of_each_series_never_expires),
         cmocka_unit_test(test_record_witness_must_be_cleared_and_outlive_the_process),
     };

@@ -85,6 +85,8 @@ static ox_step survey_conclude(struct ox_seq *s)
     for (v->walk = ox_json_walk_start(v->newest); survey_next_behind(v);)
         records_list_lost(json_object_get(v->records, v->series), ox_json_int(v->receipts, v->series),
                           ox_json_int(v->newest, v->series), v->lost);
+    json_decref(c->all_lost);
+    c->all_lost = json_incref(v->lost);
     ox_str_fini(&c->lost);
     records_describe(v->lost, &c->lost);
     if (v->goal == SURVEY_SETTLE)

@@ -78,6 +78,7 @@ static void holder_free(struct holder *h)
         ox_buf_unref(&h->ledgers[i].last_entry);
     }
     nodes_fini(&h->stored);
+    ox_ranges_fini(&h->dropped);
     ox_free(h->ledgers);
     ox_free(h->path);
     ox_free(h);

@@ -33,6 +33,7 @@ struct held {
     bool copy, closed;
     bool finished;     // of a compacted ledger: its compaction is known to have written all of it
     bool has_intent;   // the metadata plans to delete it
+    bool is_dropped;   // a lost commit had planned that (dropped.h), so the restore stores the intent
     bool is_short;     // its last entries may have been in rows that are lost
     bool has_bad_tail; // its last entry is damaged, so only a recovery can find its end
     bool may_be_new;   // it may have got entries after the backup
@@ -60,8 +61,9 @@ struct holder {
     struct ox_map_node by_path;
     char *path; // of its node
     bool schema;
-    struct nodes stored;  // as in the backup
-    struct held *ledgers; // by logical id, originals before copies
+    struct nodes stored;      // as in the backup
+    struct ox_ranges dropped; // the logical ids that lost housekeeping has dropped (dropped.h)
+    struct held *ledgers;     // by logical id, originals before copies
     size_t count, cap;
 };
 // The index of the first ledger with this logical id or a higher one.

@@ -1,4 +1,5 @@
 // nodes.c - reads the nodes of topics, cursors and schemas, and writes those of a plan.
+#include "recovery/restore/dropped.h"
 #include "recovery/restore/restore_int.h"
 
 #define NODES_WORKERS 64u
@@ -22,6 +23,7 @@ struct pass {
     struct ox_map_node *holder; // that is read next
     bool with_cursors;
     bool failed;
+    const struct evidence *evidence;
     const struct restore_plan *plan;
     size_t change; // that is written next
     struct ox_op step;
@@ -165,10 +167,18 @@ static ox_step write_counts(struct ox_seq *s)
     return pass_run_workers(p, write_change);
 }
 
+static ox_step write_intents(struct ox_seq *s)
+{
+    ox_seq_bind(s, &pass_of(s)->step, "restore.dropped");
+    dropped_store_intents(pass_of(s)->evidence, &pass_of(s)->step);
+    return OX_THEN(s, write_counts);
+}
+
 void nodes_write(struct evidence *e, struct ox_op *op, const struct restore_plan *plan)
 {
     struct pass *p = ox_malloc(sizeof *p);
     p->meta = e->factory->meta;
+    p->evidence = e;
     p->plan = plan;
-    ox_seq_start_op(&p->seq, e->factory->loop, op, "restore.write", write_counts, pass_done);
+    ox_seq_start_op(&p->seq, e->factory->loop, op, "restore.write", write_intents, pass_done);
 }

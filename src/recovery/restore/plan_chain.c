@@ -76,13 +76,17 @@ static void chain_choose_topic(struct draft *d)
     d->known_until = OX_MAX(ox_gaps_newest(&gaps), count ? ox_record_get(d->record, count - 1).id : -1);
     d->plan->highest_id = OX_MAX(d->plan->highest_id, d->known_until);
     d->incarnation = ox_record_incarnation(d->record);
-    if (found <= OX_MAX(d->incarnation, d->known_until))
+    const struct ox_ranges *dropped = &d->holder->dropped;
+    bool was_deleted =
+        ox_ranges_has(dropped, d->incarnation) && (d->known_until < 0 || ox_ranges_has(dropped, d->known_until));
+    if (!was_deleted && found <= OX_MAX(d->incarnation, d->known_until))
         return;
     d->recreated = !ox_record_is_new(d->record);
     d->incarnation = found;
     d->known_until = -1;
     draft_check(d, ox_record_decode(d->record, ox_buf_empty()));
-    ox_record_set_number(d->record, OX_PROPERTY_INCARNATION, found);
+    if (found > 0)
+        ox_record_set_number(d->record, OX_PROPERTY_INCARNATION, found);
 }
 
 // ---- the members

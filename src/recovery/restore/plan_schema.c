@@ -97,7 +97,7 @@ static void versions_add_newer(struct versions *v)
     for (size_t i = 0; i < v->holder->count; i++) {
         const struct held *l = &v->holder->ledgers[i];
         struct ox_locator_item item = {0};
-        if (l->where.id <= newest || !l->closed || l->entries == 0 ||
+        if (l->where.id <= newest || l->is_dropped || !l->closed || l->entries == 0 ||
             ox_locator_references(&v->locator, bootstrap, locations_refer(v->evidence, l).place, l->where.physical))
             continue;
         newest = l->where.id;
@@ -105,6 +105,16 @@ static void versions_add_newer(struct versions *v)
             versions_adopt(v, l, item, known_until);
         else
             v->unknown += l->state != HELD_GONE && (known_until >= 0 || v->topic);
+    }
+}
+
+static void versions_remove_dropped(struct versions *v)
+{
+    for (size_t i = v->locator.count; i-- > 0;) {
+        if (ox_ranges_has(&v->holder->dropped, v->locator.items[i].ledger)) {
+            ox_locator_remove(&v->locator, i, 1);
+            v->changed = true;
+        }
     }
 }
 
@@ -130,6 +140,7 @@ void restore_plan_schema(struct restore_plan *p, const struct evidence *e, const
         losses_add(&p->losses, (struct loss){.kind = LOSS_SCHEMA_UNDECODABLE, .holder = h->path});
         return;
     }
+    versions_remove_dropped(&v);
     versions_add_newer(&v);
     for (size_t i = 0; i < v.locator.count; i++) {
         struct ox_locator_item *item = &v.locator.items[i];
@@ -143,7 +154,8 @@ void restore_plan_schema(struct restore_plan *p, const struct evidence *e, const
         losses_add(&p->losses, (struct loss){.kind = LOSS_SCHEMA_NEWER, .holder = h->path, .count = v.unknown});
     struct change change = {.holder = h};
     if (v.changed)
-        nodes_set(&change.writes, NULL, ox_locator_encode(&v.locator, versions_need_guard(&v)));
+        nodes_set(&change.writes, NULL,
+                  v.locator.count > 0 ? ox_locator_encode(&v.locator, versions_need_guard(&v)) : ox_buf_empty());
     restore_plan_add(p, change);
     ox_locator_fini(&v.locator);
 }

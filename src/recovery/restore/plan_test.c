@@ -13,6 +13,7 @@
 #include "mledger/format/compacted_record.h"
 #include "mledger/format/loss_time.h"
 #include "mledger/format/replication.h"
+#include "recovery/restore/dropped.h"
 #include "recovery/restore/plan.h"
 #include "schema/store/locator.h"
 
@@ -614,6 +615,68 @@ static void test_plan_replaces_a_schema_version_only_if_its_ledger_is_gone(void 
     }
 }
 
+static json_t *housekeeping_of(const struct holder *h, int first, int last)
+{
+    return json_pack("{s:s, s:{s:i, s:i}}", "path", h->path, "housekeeping", "first", first, "last", last);
+}
+
+// The backup has the ledgers 10 and 20 of incarnation 10. Both are missing.
+static void test_plan_excuses_missing_ledgers_only_if_housekeeping_names_them_all(void **state)
+{
+    static const struct {
+        int first, last;
+        size_t losses;
+    } cases[] = {{10, 20, 0}, {10, 30, 0}, {10, 10, 2}, {20, 20, 2}, {3, 7, 2}, {0, 20, 2}, {20, 10, 2}};
+    (void)state;
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        struct bench b;
+        bench_init(&b);
+        bench_back_up(&b, 10);
+        bench_back_up(&b, 20);
+        json_auto_t *changes = json_pack("[o]", housekeeping_of(b.holder, cases[i].first, cases[i].last));
+        dropped_mark(&b.evidence, changes);
+        assert_true(bench_plan(&b));
+        assert_int_equal(b.plan.losses.count, cases[i].losses);
+        assert_int_equal(ox_record_is_new(b.record), cases[i].losses == 0);
+        bench_fini(&b);
+    }
+}
+
+// Housekeeping has dropped ledger 10, and the schema's ledger 11. Ledger 20 is of the same topic, or of a new one.
+static void test_plan_repeats_housekeeping_unless_the_topic_went_on(void **state)
+{
+    (void)state;
+    for (int went_on = 0; went_on < 2; went_on++) {
+        struct bench b;
+        struct ox_locator_item item = {.ledger = 11, .physical = 11};
+        bench_begin(&b);
+        b.evidence.settings = SETTINGS_CURRENT;
+        struct held *next = bench_hold(&b, 20, went_on ? loaded_after_10 : (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
+        next->link.start = next->link.incarnation = went_on ? 10 : 20;
+        struct holder *schema = evidence_get(&b.evidence, "public/default/t", true);
+        nodes_set(&schema->stored, NULL, ox_locator_encode(&(struct ox_locator){.items = &item, .count = 1}, false));
+        json_auto_t *changes = json_pack("[o, o]", housekeeping_of(schema, 11, 11), housekeeping_of(b.holder, 10, 10));
+        dropped_mark(&b.evidence, changes);
+        assert_int_equal(b.holder->ledgers[0].is_dropped, !went_on);
+        assert_false(next->is_dropped);
+        restore_plan_schema(&b.plan, &b.evidence, schema);
+        assert_int_equal(b.plan.change_count, !went_on);
+        assert_int_equal(b.plan.losses.count, went_on);
+        restore_plan_fini(&b.plan);
+        bench_expect(&b, went_on ? "10:4 20:4" : "20:4", false);
+    }
+}
+
+static void test_plan_of_an_operator_keeps_a_dropped_ledger_that_is_back(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    json_auto_t *changes = json_pack("[o]", housekeeping_of(b.holder, 10, 10));
+    dropped_mark(&b.evidence, changes);
+    bench_expect(&b, "10:4", false);
+}
+
 static void test_plan_adopts_ten_thousand_ledgers(void **state)
 {
     (void)state;
@@ -635,6 +698,9 @@ int main(void)
         cmocka_unit_test(test_plan_keeps_the_load_id_of_a_newer_ledger),
         cmocka_unit_test(test_plan_takes_only_a_used_incarnation_for_a_new_topic),
         cmocka_unit_test(test_plan_holds_only_a_topic_that_may_have_grown),
+        cmocka_unit_test(test_plan_excuses_missing_ledgers_only_if_housekeeping_names_them_all),
+        cmocka_unit_test(test_plan_repeats_housekeeping_unless_the_topic_went_on),
+        cmocka_unit_test(test_plan_of_an_operator_keeps_a_dropped_ledger_that_is_back),
         cmocka_unit_test(test_plan_adopts_ten_thousand_ledgers),
         cmocka_unit_test(test_plan_leaves_void_entries_out_of_trimmed_ledgers),
         cmocka_unit_test(test_plan_ignores_the_empty_ledger_of_an_interrupted_load),

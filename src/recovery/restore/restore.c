@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "move/ownership/guest.h"
+#include "recovery/restore/dropped.h"
 #include "recovery/restore/restore_int.h"
 #include "recovery/restore/triage.h"
 #include "recovery/safety/storage_names.h"
@@ -338,6 +339,7 @@ static ox_step run_plan(struct ox_seq *s)
         u->evidence.settings = SETTINGS_OUTDATED;
     else if (u->request->automatic)
         u->evidence.settings = SETTINGS_CURRENT;
+    dropped_mark(&u->evidence, u->request->changes->all_lost);
     run_list_unsearched(u);
     run_list_unmoved(u);
     restore_plan_all(&u->plan, &u->evidence);

@@ -1,0 +1,117 @@
+// dropped.c - applies the records of lost housekeeping to the evidence, and stores the intents that follow from them.
+#include "recovery/restore/dropped.h"
+
+#include "mledger/compacted.h"
+#include "mledger/gc/deletes.h"
+#include "schema/store/intent.h"
+
+// True if the log has got a newer ledger without a new incarnation, because its deletion was interrupted or undone.
+// An operator may also be undoing it now, so only an automatic restore drops ledgers that still have entries.
+static bool holder_goes_on(const struct evidence *e, const struct holder *h, struct ox_meta_dropped ids)
+{
+    for (size_t i = 0; i < h->count; i++) {
+        const struct held *l = &h->ledgers[i];
+        if (l->kind == OX_ML_KIND_DATA && l->where.id > ids.last && l->link.incarnation <= ids.last)
+            return true;
+        bool has_entries = l->kind != OX_ML_KIND_CURSOR && l->state != HELD_GONE && (l->entries > 0 || !l->closed);
+        if (has_entries && l->where.id <= ids.last && e->settings != SETTINGS_CURRENT)
+            return true;
+    }
+    return false;
+}
+
+// A compacted ledger can be newer than all data ledgers, so its horizon counts.
+static void holder_mark(struct holder *h, struct ox_meta_dropped ids)
+{
+    OX_ASSERT(ids.first > 0 && ids.first <= ids.last);
+    ox_ranges_add(&h->dropped, ids.first, ids.last);
+    for (size_t i = 0; i < h->count; i++) {
+        struct held *l = &h->ledgers[i];
+        int64_t id = l->kind == OX_ML_KIND_COMPACTED ? l->horizon.ledger : l->where.id;
+        if (l->ours && l->kind != OX_ML_KIND_CURSOR && ox_ranges_has(&h->dropped, id))
+            l->is_dropped = l->has_intent = true;
+    }
+}
+
+// Marks either the logs or the schemas. False if a log goes on. Only its own links then say which ledgers it needs.
+static bool holders_mark(struct evidence *e, const json_t *changes, bool schemas)
+{
+    bool all_ended = true;
+    OX_JSON_EACH(changes, change) {
+        struct ox_meta_dropped ids = record_dropped(change);
+        struct ox_map_node *node = ox_map_find_str(&e->holders, ox_json_text_or(change, "path", ""));
+        struct holder *h = CONTAINER_OR_NULL(node, struct holder, by_path);
+        if (!h || h->schema != schemas || ids.first <= 0 || ids.first > ids.last)
+            continue;
+        if (holder_goes_on(e, h, ids))
+            all_ended = false;
+        else
+            holder_mark(h, ids);
+    }
+    return all_ended;
+}
+
+// A log that goes on may still use its schema.
+void dropped_mark(struct evidence *e, const json_t *changes)
+{
+    if (holders_mark(e, changes, false))
+        (void)holders_mark(e, changes, true);
+}
+
+// ---- the intents
+
+struct intending {
+    struct ox_seq seq;
+    struct ox_ml_factory *factory;
+    struct ox_map_node *holder;
+    size_t at; // the next of its ledgers
+    struct ml_intent of_log;
+    struct ox_meta_put of_schema;
+};
+
+static void intending_put(struct intending *n, const struct holder *h, const struct held *l)
+{
+    const char *place = ox_router_name(n->factory->router, l->where.place);
+    if (h->schema) {
+        struct intent *i = intent_new(h->path + sizeof OX_SCHEMAS_ROOT, place, l->where.physical, NULL);
+        ox_seq_bind(&n->seq, &n->of_schema.op, "restore.dropped.schema");
+        ox_meta_put(n->factory->meta, &n->of_schema, i->path, i->value, OX_META_ANY, 0);
+        intent_free(i);
+        return;
+    }
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv owner = {0};
+    if (l->kind == OX_ML_KIND_COMPACTED)
+        ox_ml_compacted_owner(n->factory, holder_log(h), &owner);
+    else
+        ox_ml_owner(n->factory, holder_log(h), NULL, &owner);
+    ox_seq_bind(&n->seq, &n->of_log.op, "restore.dropped.log");
+    ml_intent_write(n->factory, &n->of_log, place, l->where.id, l->where.physical, &owner);
+}
+
+static ox_step intending_next(struct ox_seq *s)
+{
+    struct intending *n = CONTAINER_OF(s, struct intending, seq);
+    for (; n->holder; n->holder = ox_map_next(n->holder), n->at = 0) {
+        const struct holder *h = CONTAINER_OF(n->holder, struct holder, by_path);
+        while (n->at < h->count && !h->ledgers[n->at].is_dropped)
+            n->at++;
+        if (n->at < h->count) {
+            intending_put(n, h, &h->ledgers[n->at++]);
+            return OX_THEN(s, intending_next);
+        }
+    }
+    return OX_FINISH(s, OX_OK);
+}
+
+static void intending_done(struct ox_seq *s)
+{
+    ox_free(CONTAINER_OF(s, struct intending, seq));
+}
+
+void dropped_store_intents(const struct evidence *e, struct ox_op *op)
+{
+    struct intending *n = ox_malloc(sizeof *n);
+    *n = (struct intending){.factory = e->factory, .holder = ox_map_first(&e->holders)};
+    ox_seq_start_op(&n->seq, e->factory->loop, op, "restore.dropped", intending_next, intending_done);
+}

@@ -1,0 +1,16 @@
+// dropped.h - the ledgers of inactive topics and their schemas that a broker has dropped in commits that are now lost.
+//
+// The record of such a commit reaches the bucket before any of these ledgers is deleted. The plan drops them again
+// without listing a loss, and intents make the brokers delete what is left of them.
+#ifndef OX_RECOVERY_RESTORE_DROPPED_H
+#define OX_RECOVERY_RESTORE_DROPPED_H
+
+#include "recovery/changes/record.h"
+#include "recovery/restore/evidence.h"
+
+// Marks the ledgers that an array of lost changes (may be NULL) names, and their holders. Set e->settings first.
+void dropped_mark(struct evidence *e, const json_t *changes);
+// Stores an intent to delete each marked ledger. Errors: those of the metadata store.
+void dropped_store_intents(const struct evidence *e, struct ox_op *op);
+
+#endif

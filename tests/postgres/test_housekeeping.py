@@ -1,0 +1,202 @@
+"""A lost commit in which a broker has deleted something by its own rules needs no operator, if the bucket names it."""
+
+import contextlib
+import json
+from pathlib import Path
+
+import pulsar
+import pytest
+from release_build import release_build
+from stores import DEADLINE, data_objects, wait_until_repacked
+from test_backup import refusal
+from test_changes import halt, record_keys
+from test_recovery import NO_REPACK, Site, await_restart
+from waiting import wait_for
+
+NAMESPACE = "public/idle"
+TOPICS = f"persistent/{NAMESPACE}"
+LOGS = f"/managed-ledgers/{NAMESPACE}/persistent"
+PARTITIONED = f"/admin/partitioned-topics/{NAMESPACE}/persistent"
+SETTINGS = (
+    "brokerDeleteInactiveTopicsEnabled=true",
+    "brokerDeleteInactiveTopicsFrequencySeconds=1",
+    "brokerDeleteInactivePartitionedTopicMetadataEnabled=true",
+    "subscriptionExpiryCheckIntervalInMinutes=1",
+)
+POLICY = {
+    "inactiveTopicDeleteMode": "delete_when_subscriptions_caught_up",
+    "maxInactiveDurationSeconds": 1,
+    "deleteWhileInactive": True,
+}
+
+
+class IdleSite(Site):
+    """One broker, with a namespace whose topics it deletes as soon as their clients have left."""
+
+    def __init__(self, brokers, new_pair, bucket, *settings):
+        super().__init__(brokers, new_pair(synchronous=False), 1, *SETTINGS, *settings)
+        self.bucket = bucket
+        self.first.ctl("namespaces", "create", NAMESPACE)
+        self.first.ctl("namespaces", "set-retention", NAMESPACE, "--time", "0", "--size", "0")
+
+    def enable_deletion(self):
+        self.first.must("POST", f"namespaces/{NAMESPACE}/inactiveTopicPolicies", json.dumps(POLICY))
+
+    @contextlib.contextmanager
+    def using(self, *topics):
+        """Each topic has a schema and a message, and is in use until the block ends."""
+        with contextlib.closing(pulsar.Client(self.first.url)) as client:
+            producers = [
+                client.create_producer(f"{NAMESPACE}/{t}", schema=pulsar.schema.StringSchema()) for t in topics
+            ]
+            for producer in producers:
+                producer.send("old", partition_key="key")
+            yield
+
+    def await_deletion(self, *paths, since=frozenset(), seconds=DEADLINE):
+        def are_recorded():
+            records = [json.loads(self.bucket.get(key)) for key in record_keys(self.bucket) - since]
+            return set(paths) <= {c["path"] for record in records for c in record["changes"] if c["verb"] == "deleted"}
+
+        wait_for(are_recorded, f"the deletion of {paths}", seconds, 0.5)
+
+    def lose_deletion_of(self, topic, node):
+        with self.using(topic):
+            self.enable_deletion()
+            wait_until_repacked(self.bucket)
+            self.fall_behind()
+        self.await_deletion(node)
+
+    def nodes(self):
+        """The paths without children in the present primary."""
+        [schema] = self.primary.sql("SELECT schemaname FROM pg_tables WHERE tablename = 'oxbow_nodes'").split()
+        paths = set(self.primary.sql(f"SELECT path FROM {schema}.oxbow_nodes").split())
+        return paths - {path.rpartition("/")[0] for path in paths}
+
+    def halts_after_failover(self):
+        self.fail_over()
+        log = halt(self.first)
+        assert self.first.stop() == 1
+        return log
+
+
+def assert_declared(paths):
+    trees = json.loads((Path(__file__).parents[2] / "spec/trees.json").read_text())["trees"]
+    assert paths
+    assert [path for path in paths if not any(f"{path}/".startswith(f"{tree['path']}/") for tree in trees)] == []
+
+
+@pytest.mark.parametrize("entries", ["in chunks", pytest.param("in the journal", marks=pytest.mark.soak)])
+def test_the_lost_deletion_of_inactive_topics_needs_no_operator(brokers, new_pair, bucket, entries):
+    site = IdleSite(brokers, new_pair, bucket, *([] if entries == "in chunks" else [NO_REPACK]))
+    broker = site.first
+    broker.must("PUT", f"{TOPICS}/parts/partitions", "2")
+    with site.using("plain", "parts", "reborn", "compacted"):
+        broker.must("PUT", f"{TOPICS}/plain/subscription/done")
+        broker.must("PUT", f"{TOPICS}/compacted/compaction")
+        wait_for(lambda: "SUCCESS" in broker.must("GET", f"{TOPICS}/compacted/compaction").text, "compaction", DEADLINE)
+        site.enable_deletion()
+        if entries == "in chunks":
+            wait_until_repacked(bucket)
+        assert_declared(site.nodes())
+        site.fall_behind()
+    with site.using("brief"):
+        site.written.add("old")
+    site.await_deletion(*(f"{LOGS}/{t}" for t in ("plain", "reborn", "compacted", "brief")), f"{PARTITIONED}/parts")
+    with contextlib.closing(pulsar.Client(broker.url)) as client:
+        producer = client.create_producer(f"{NAMESPACE}/reborn")
+        broker.must("PUT", f"{TOPICS}/reborn/subscription/waiting")
+        producer.send(b"new")
+    site.fail_over()
+    await_restart(broker)
+    site.check()
+    assert site.restores() == 1
+    assert broker.ctl("consume", f"{NAMESPACE}/reborn").stdout == "new\n"
+    for topic in ("plain", "parts", "compacted", "brief"):
+        assert broker.rest("GET", f"schemas/{NAMESPACE}/{topic}/schema").status == 404
+        assert broker.ctl("consume", f"{NAMESPACE}/{topic}").stdout == ""
+
+
+@pytest.mark.soak
+def test_a_recovery_leaves_no_dropped_ledger_for_the_next_one(brokers, new_pair, bucket):
+    site = IdleSite(brokers, new_pair, bucket)
+    site.lose_deletion_of("plain", f"{LOGS}/plain")
+    site.fail_over()
+    await_restart(site.first)
+    site.primary, site.standby = site.standby, site.primary.follow(site.standby, synchronous=False)
+    earlier = record_keys(bucket)
+    site.first.must("GET", f"{TOPICS}/plain/stats")
+    site.await_deletion(f"{LOGS}/plain", since=earlier)
+    wait_for(
+        lambda: not any("/schemas/intents/default/" in p for p in site.nodes()), "the schema's intent", DEADLINE, 1
+    )
+    site.fall_behind()
+    site.written.add("new")
+    site.fail_over()
+    await_restart(site.first, count=2)
+    site.check()
+    assert site.restores() == 2
+
+
+@pytest.mark.soak
+def test_the_lost_expiry_of_a_subscription_needs_no_operator(brokers, new_pair, bucket):
+    site = IdleSite(brokers, new_pair, bucket)
+    site.first.must("PUT", "persistent/public/default/pulsar-old/subscription/unused")
+    site.first.must("POST", "namespaces/public/default/subscriptionExpirationTime", "1")
+    site.fall_behind()
+    site.await_deletion("/managed-ledgers/public/default/persistent/pulsar-old/unused", seconds=120 + DEADLINE)
+    site.fail_over()
+    await_restart(site.first)
+    site.check()
+
+
+@pytest.mark.parametrize("records", ["missing", pytest.param("of another incarnation", marks=pytest.mark.soak)])
+def test_missing_ledgers_alone_prove_no_deletion(brokers, new_pair, bucket, records):
+    site = IdleSite(brokers, new_pair, bucket)
+    site.lose_deletion_of("plain", f"{LOGS}/plain")
+    for key in record_keys(bucket):
+        record = json.loads(bucket.get(key))
+        named = [change["housekeeping"] for change in record["changes"] if "housekeeping" in change]
+        for ledgers in named:
+            ledgers["first"] = ledgers["last"] = ledgers["last"] + 1000
+        if named and records == "missing":
+            bucket.delete(key)
+        else:
+            bucket.put(key, json.dumps(record).encode())
+    log = site.halts_after_failover()
+    assert any("lost: " in line and "plain" in line for line in log.splitlines()) and "lost change" not in log
+
+
+@pytest.mark.soak
+def test_an_operators_deletion_still_needs_the_operator(brokers, new_pair, bucket):
+    site = IdleSite(brokers, new_pair, bucket)
+    site.lose_deletion_of("plain", f"{LOGS}/plain")
+    site.first.must("DELETE", "persistent/public/default/pulsar-old")
+    log = site.halts_after_failover()
+    assert "pulsar-old was deleted" in log and "plain was" not in log
+
+
+@pytest.mark.soak
+def test_a_new_topic_of_another_shape_needs_the_operator(brokers, new_pair, bucket):
+    site = IdleSite(brokers, new_pair, bucket)
+    site.lose_deletion_of("plain", f"{LOGS}/plain")
+    site.first.must("PUT", f"{TOPICS}/plain/partitions", "2")
+    assert f"{PARTITIONED}/plain was created" in site.halts_after_failover()
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("release_040", ["deletes", "recovers"])
+def test_release_040_takes_housekeeping_for_a_decision(brokers, new_pair, bucket, release_040):
+    site = IdleSite(brokers, new_pair, bucket)
+    builds = [release_build("22623385"), site.first.build]
+    site.first.stop()
+    site.first.build = builds[release_040 != "deletes"]
+    site.first.start()
+    site.lose_deletion_of("plain", f"{LOGS}/plain")
+    site.first.stop()
+    objects = data_objects(bucket)
+    site.fail_over()
+    site.first.build = builds[release_040 != "recovers"]
+    assert "cannot recover by itself" in refusal(site.first)
+    assert f"{LOGS}/plain was deleted" in site.first.log()
+    assert objects == data_objects(bucket)
