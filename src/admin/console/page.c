@@ -3,6 +3,7 @@
 
 #include "admin/console/handlers.h"
 #include "admin/kafka/handlers.h"
+#include "admin/topic/schema_json.h"
 #include "gen/console_files.h"
 #include "gen/rest_routes.h"
 #include "kafka/acl/acl.h"

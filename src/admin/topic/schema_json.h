@@ -10,5 +10,7 @@
 bool admin_schema_read(struct admin_request *r, struct ox_schema *schema) OX_CHECKED;
 // A loaded version as a JSON object. The caller owns the reference.
 json_t *admin_schema_json(const struct ox_schema_version *v);
+// Answers with the records in the body as JSON, decoded with the version of the schema that the path names.
+void admin_schema_decode(struct admin_request *r);
 
 #endif

@@ -19,6 +19,7 @@ struct schema_route {
 
 struct schema_call {
     struct admin_request *request;
+    const struct schema_route *route;
     struct ox_topic_policies_get policies;
     struct ox_schema schema;
     struct ox_schema_request q;
@@ -148,12 +149,11 @@ static void call_free(struct schema_call *c)
 static void call_answered(struct ox_op *op)
 {
     struct schema_call *c = CONTAINER_OF(op, struct schema_call, q.op);
-    const struct schema_route *route = c->request->route->arg;
     bool invalid = op->err == OX_E_INVALID || op->err == OX_E_TOO_BIG;
     if (op->err)
         admin_fail(c->request, invalid ? HTTP_UNPROCESSABLE_CONTENT : admin_status(op->err), "%s", c->q.why.data);
     else
-        route->answer(c->request, &c->q);
+        c->route->answer(c->request, &c->q);
     call_free(c);
 }
 
@@ -177,11 +177,11 @@ static void call_got_policies(struct ox_op *op)
     call_submit(c);
 }
 
-static void schema_serve(struct admin_request *r)
+static void call_start(struct admin_request *r, const struct schema_route *route)
 {
-    const struct schema_route *route = r->route->arg;
     struct schema_call *c = ox_malloc(sizeof *c);
     c->request = r;
+    c->route = route;
     c->q = (struct ox_schema_request){.action = route->action, .schema = &c->schema, .number = OX_SCHEMA_LATEST};
     if (route->action == OX_SCHEMA_DELETE && admin_query_true(r, "force"))
         c->q.action = OX_SCHEMA_PURGE;
@@ -194,6 +194,16 @@ static void schema_serve(struct admin_request *r)
     } else {
         call_submit(c);
     }
+}
+
+static void schema_serve(struct admin_request *r)
+{
+    call_start(r, r->route->arg);
+}
+
+void admin_schema_decode(struct admin_request *r)
+{
+    call_start(r, &schema_decode);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_SCHEMAS};
