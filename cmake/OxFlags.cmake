@@ -4,7 +4,7 @@ add_compile_options(${OX_DEBUG_INFO} -fno-omit-frame-pointer -fno-strict-aliasin
 # Assertions stay on in release builds: no NDEBUG.
 set(CMAKE_C_FLAGS_RELEASE "-O2")
 set(CMAKE_C_FLAGS_DEBUG "${OX_DEBUG_OPTIMIZATION}")
-# C++ compiles slowly, and its one file spends most of its time in a library.
+# C++ compiles slowly, and the one plugin spends most of its time in a library.
 set(CMAKE_CXX_FLAGS_RELEASE "-O1")
 set(CMAKE_CXX_FLAGS_DEBUG "-O0")
 

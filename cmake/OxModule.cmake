@@ -17,7 +17,7 @@
 #   ox_proto(ox_wire spec/proto/x.proto)     # #include "proto/x.pb-c.h"
 #   ox_generate(ox_base SCRIPT tools/gen.py INPUT spec/config.json OUTPUTS config_keys.h config_keys.c)
 #                                            # runs: python3 SCRIPT INPUT OUT-FOLDER; #include "gen/config_keys.h"
-#   ox_plugin(ox_x NAME y SOURCE y.cc PACKAGE z)  # lib/oxbow/y.so, which ox_x loads with dlopen
+#   ox_plugin(ox_x NAME y PACKAGE z)         # y/*.cc as lib/oxbow/y.so, which ox_x loads with dlopen
 #   ox_test(NAME sim.seeds COMMAND oxsim --seeds 10 LABELS release TIMEOUT 200)
 #   ox_pytest(NAME kafka PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES extended TIMEOUT 1800)
 #   ox_fuzz(NAME frames SOURCE frames_fuzz.c USES wire)
@@ -109,11 +109,15 @@ endfunction()
 
 # A shared object in C++. It is built with `target`, but no program links it or its package.
 function(ox_plugin target)
-    cmake_parse_arguments(P "" "NAME;SOURCE;PACKAGE" "" ${ARGN})
+    cmake_parse_arguments(P "" "NAME;PACKAGE" "" ${ARGN})
     set(plugin ox_plugin_${P_NAME})
-    add_library(${plugin} MODULE ${P_SOURCE})
+    file(GLOB sources CONFIGURE_DEPENDS ${P_NAME}/*.cc)
+    add_library(${plugin} MODULE ${sources})
+    if(OX_PLAIN_RELEASE OR OX_FUZZ) # reads the library's headers once; the lint needs the dev build's single files
+        set_target_properties(${plugin} PROPERTIES UNITY_BUILD ON)
+    endif()
     set_target_properties(${plugin} PROPERTIES PREFIX "" OUTPUT_NAME ${P_NAME} VISIBILITY_INLINES_HIDDEN ON
-        LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/oxbow)
+        CXX_VISIBILITY_PRESET hidden LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/oxbow)
     target_include_directories(${plugin} PRIVATE ${CMAKE_SOURCE_DIR}/src)
     target_compile_options(${plugin} PRIVATE -g1 -Wall -Wextra -Wshadow -Wconversion -Wno-sign-conversion -Wvla
         $<$<BOOL:${OX_WERROR}>:-Werror>)

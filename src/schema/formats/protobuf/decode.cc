@@ -1,0 +1,145 @@
+// decode.cc - turns a record into JSON.
+#include "schema/formats/protobuf/plugin_int.h"
+
+namespace oxbow {
+struct Decoder {
+    string out;
+    Splitter splitter;
+
+    void add(string_view text)
+    {
+        limit(out.size() + text.size(), OX_FORMAT_DECODED_BYTES_MAX, "bytes as JSON");
+        out += text;
+    }
+
+    void separate()
+    {
+        add(out.back() == '{' || out.back() == '[' ? "" : ",");
+    }
+
+    void text(string_view text)
+    {
+        if (!is_utf8(text))
+            refuse("a string is not valid UTF-8");
+        add("\"");
+        for (char c : text)
+            add(c == '"' || c == '\\' ? string{'\\', c}
+                : c == '\n'           ? "\\n"
+                : uint8_t(c) < ' '    ? StrCat("\\u", strings::Hex(c, strings::ZERO_PAD_4))
+                                      : string{c});
+        add("\"");
+    }
+
+    void value(const Field *field, Value value, int depth)
+    {
+        if (field->message_type())
+            return message(field->message_type(), value.bytes, depth + 1);
+        if (field->cpp_type() == Field::CPPTYPE_STRING)
+            return field->type() == Field::TYPE_BYTES ? text(base64(string(value.bytes))) : text(value.bytes);
+        string word = value_text(field, value);
+        if (field->enum_type() && field->enum_type()->FindValueByName(word))
+            return field->enum_type()->full_name() == "google.protobuf.NullValue" ? add("null") : text(word);
+        if (word == "nan" || word == "inf" || word == "-inf")
+            return text(word == "nan" ? "NaN" : word == "inf" ? "Infinity" : "-Infinity");
+        field->cpp_type() == Field::CPPTYPE_INT64 || field->cpp_type() == Field::CPPTYPE_UINT64 ? text(word) : add(word);
+    }
+
+    static Value only(const Member &member)
+    {
+        return member.values.empty() ? Value{} : member.values[0];
+    }
+
+    void entry(const Descriptor *type, string_view data, int depth)
+    {
+        Members members = splitter.split(type, data, depth);
+        Value key = only(members[1]);
+        text(type->field(0)->type() == Field::TYPE_STRING ? string(key.bytes) : value_text(type->field(0), key));
+        add(":");
+        value(type->field(1), only(members[2]), depth);
+    }
+
+    void values(const Field *field, const Member &member, int depth)
+    {
+        if (!field->is_repeated())
+            return value(field, only(member), depth);
+        add(field->is_map() ? "{" : "[");
+        for (Value each : member.values) {
+            separate();
+            field->is_map() ? entry(field->message_type(), each.bytes, depth) : value(field, each, depth);
+        }
+        add(field->is_map() ? "}" : "]");
+    }
+
+    // Returns false if the message has no notation of its own, or a value that the notation cannot express.
+    bool well_known(const Descriptor *type, Members &members, int depth)
+    {
+        using Time = util::TimeUtil;
+        const string &file = type->file()->name();
+        if (file == "google/protobuf/wrappers.proto" || file == "google/protobuf/struct.proto") {
+            const Field *field =
+                members.empty() || !members.rbegin()->second.field ? type->field(0) : members.rbegin()->second.field;
+            values(field, members[field->number()], depth);
+            return true;
+        }
+        bool is_time = file == "google/protobuf/timestamp.proto";
+        if (!is_time && file != "google/protobuf/duration.proto")
+            return false;
+        auto seconds = int64_t(only(members[1]).bits), nanos = int64_t(only(members[2]).bits);
+        if (seconds < Time::kTimestampMinSeconds || seconds > Time::kTimestampMaxSeconds || nanos <= -std::nano::den ||
+            nanos >= std::nano::den)
+            return false;
+        Duration span = Time::SecondsToDuration(seconds) + Time::NanosecondsToDuration(nanos);
+        text(is_time ? Time::ToString(Time::GetEpoch() + span) : Time::ToString(span));
+        return true;
+    }
+
+    void message(const Descriptor *type, string_view data, int depth)
+    {
+        Members members = splitter.split(type, data, depth);
+        if (well_known(type, members, depth))
+            return;
+        add("{");
+        for (auto &[number, member] : members) {
+            if (member.values.empty())
+                continue;
+            separate();
+            text(member.field->is_extension() ? "[" + member.field->full_name() + "]" : member.field->json_name());
+            add(":");
+            values(member.field, member, depth);
+        }
+        add("}");
+    }
+};
+
+// Takes the message indexes off a record: a count and that many indexes, as zigzag varints. A count of 0 means [0].
+const Descriptor *record_take_type(const FileDescriptor *file, string_view &data)
+{
+    auto in = stream_open(data);
+    auto next = [&] {
+        uint64_t bits = 0;
+        if (!in.ReadVarint64(&bits) || bits % 2)
+            refuse("the record does not begin with message indexes");
+        return bits / 2;
+    };
+    const Descriptor *type = nullptr;
+    for (uint64_t count = next(), i = 0; i < count || !type; i++) {
+        uint64_t index = count ? next() : 0;
+        auto types = type ? ALL(type, nested_type) : ALL(file, message_type);
+        if (index < types.size() && is_entry(types[index])) // Node's client does not count the entries of maps
+            types.erase(std::remove_if(types.begin(), types.end(), is_entry), types.end());
+        if (index >= types.size())
+            refuse(StrCat(type ? type->full_name() : "the schema", " has no message with the index ", index));
+        type = types[index];
+    }
+    data.remove_prefix(in.CurrentPosition());
+    return type;
+}
+
+string schema_decode(const Schema &schema, string_view record)
+{
+    const Descriptor *type = record_take_type(schema.file, record);
+    Decoder decoder;
+    decoder.message(type, record, 0);
+    return decoder.out;
+}
+} // namespace oxbow

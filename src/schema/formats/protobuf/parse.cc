@@ -1,0 +1,327 @@
+// parse.cc - reads a schema and its imports, and checks their limits before libprotobuf sees them.
+#include "schema/formats/protobuf/plugin_int.h"
+
+namespace oxbow {
+constexpr struct {
+    const char *name, *text;
+} IMPORTS[] = {
+#include "schema/formats/protobuf/imports.def"
+};
+constexpr char DESCRIPTOR_FILE[] = "google/protobuf/descriptor.proto", META_FILE[] = "confluent/meta.proto";
+// The standard options of a field that are newer than libprotobuf 3.21.
+constexpr char NEWER_OPTIONS[] = R"(message FieldOptions {
+    optional bool debug_redact = 16; optional OptionRetention retention = 17; repeated OptionTargetType targets = 19;
+    enum OptionRetention { RETENTION_UNKNOWN = 0; RETENTION_RUNTIME = 1; RETENTION_SOURCE = 2; }
+    enum OptionTargetType { TARGET_TYPE_UNKNOWN = 0; TARGET_TYPE_FILE = 1; TARGET_TYPE_EXTENSION_RANGE = 2;
+        TARGET_TYPE_MESSAGE = 3; TARGET_TYPE_FIELD = 4; TARGET_TYPE_ONEOF = 5; TARGET_TYPE_ENUM = 6;
+        TARGET_TYPE_ENUM_ENTRY = 7; TARGET_TYPE_SERVICE = 8; TARGET_TYPE_METHOD = 9; } })";
+
+// Stops at the first error, because the parser's recovery can nest deeper than the text does.
+struct SyntaxErrors : io::ErrorCollector {
+    void AddError(int line, int column, const string &message) override
+    {
+        refuse(StrCat("line ", line + 1, ", column ", column + 1, ": ", message));
+    }
+};
+
+struct Tokens {
+    SyntaxErrors errors;
+    io::ArrayInputStream input;
+    io::Tokenizer tokenizer{&input, &errors};
+    explicit Tokens(string_view text) : input(text.data(), int(text.size()))
+    {
+    }
+};
+
+const FileDescriptor *pool_build(Pool &pool, const FileDescriptorProto &proto)
+{
+    struct : DescriptorPool::ErrorCollector {
+        string first;
+        void AddError(const string &, const string &element, const Message *, ErrorLocation, const string &message) override
+        {
+            if (first.empty())
+                first = element + ": " + message;
+        }
+    } errors;
+    // If one of the library's checks throws, the pool must leak, because its destructor would abort the process.
+    DescriptorPool *busy = pool.release();
+    const FileDescriptor *file = busy->BuildFileCollectingErrors(proto, &errors);
+    pool.reset(busy);
+    if (!file)
+        refuse(errors.first);
+    return file;
+}
+
+// Calls `visit` with a part of a descriptor and its full name, and then with each part inside it.
+template <class Visit> void parts_visit(Message &part, string name, const Visit &visit)
+{
+    const Reflection *reflection = part.GetReflection();
+    const Field *own =
+        part.GetDescriptor()->FindFieldByName(dynamic_cast<FileDescriptorProto *>(&part) ? "package" : "name");
+    if (own && !own->is_repeated())
+        name += (name.empty() ? "" : ".") + reflection->GetString(part, own);
+    limit(name.size(), NAME_BYTES_MAX, "bytes in a full name");
+    visit(part, name);
+    vector<const Field *> fields;
+    reflection->ListFields(part, &fields);
+    for (const Field *field : fields) {
+        if (field->message_type() && !field->is_repeated())
+            parts_visit(*reflection->MutableMessage(&part, field), name, visit);
+        for (int i = 0; field->message_type() && field->is_repeated() && i < reflection->FieldSize(part, field); i++)
+            parts_visit(*reflection->MutableRepeatedMessage(&part, field, i), name, visit);
+    }
+}
+
+// The field for options that are still text, if `part` is a list of options.
+const Field *options_find_pending(const Message &part)
+{
+    return part.GetDescriptor()->FindFieldByName("uninterpreted_option");
+}
+
+void options_remove_custom(Message &part, const string &)
+{
+    const Field *pending = options_find_pending(part);
+    const Reflection *reflection = part.GetReflection();
+    for (int count = pending ? reflection->FieldSize(part, pending) : 0, i = count - 1; i >= 0; i--) {
+        auto &name = static_cast<const UninterpretedOption &>(reflection->GetRepeatedMessage(part, pending, i)).name(0);
+        if (name.is_extension() || !part.GetDescriptor()->FindFieldByName(name.name_part())) {
+            reflection->SwapElements(&part, pending, i, --count);
+            reflection->RemoveLast(&part, pending);
+        }
+    }
+}
+
+// Refuses what the library accepts in a schema, but crashes on or garbles in the value of an option.
+void part_check(const DescriptorPool &pool, Message &part, const string &name)
+{
+    if (auto field = dynamic_cast<FieldDescriptorProto *>(&part);
+        field && (field->has_extendee() || field->type() == field->TYPE_GROUP))
+        if (auto type = pool.FindMessageTypeByName(StripPrefixString(field->type_name(), "."));
+            type && type->options().map_entry())
+            refuse(name + ": an extension or a group cannot be a map");
+    if (auto field = dynamic_cast<FieldOptions *>(&part); field && field->weak())
+        refuse(name + ": the option weak is not supported", PROTOBUF_UNSUPPORTED);
+    if (auto type = dynamic_cast<MessageOptions *>(&part); type && type->message_set_wire_format())
+        refuse(name + ": the option message_set_wire_format is not supported", PROTOBUF_UNSUPPORTED);
+}
+
+struct Loader {
+    const ox_format_source &source;
+    Schema &schema;
+    Pool strict = std::make_unique<DescriptorPool>();
+    std::set<string> begun{};
+    int64_t tokens = 0, messages = 0, imports = 0, steps = 0, fields = 0;
+    int64_t widest = 21, most_required = 2; // fields in one message; descriptor.proto has so many
+
+    struct Block {
+        char closer;
+        std::map<string, int64_t> optionals{}; // how many optional fields have each name
+    };
+
+    // Checks the limits of a text, and returns its tokens with a space between them.
+    string scan(string_view text)
+    {
+        string joined;
+        vector<Block> open{{0}};
+        size_t name_bytes = 0, ranges = 0;
+        bool is_optional = false;
+        for (Tokens in(text); in.tokenizer.Next();) {
+            const string &token = in.tokenizer.current().text, &previous = in.tokenizer.previous().text;
+            if (token == "{" || token == "<")
+                open.push_back({token == "{" ? '}' : '>'});
+            else if (open.size() > 1 && token[0] == open.back().closer)
+                open.pop_back();
+            name_bytes = token == "." || previous == "." ? name_bytes : 0;
+            name_bytes += token[0] == '"' || token[0] == '\'' ? 0 : token.size();
+            // The parser copies the options of `extensions 1, 2, 3 [...]`, which may be most of the text, to each range.
+            tokens += token == "[" && ranges ? (ranges - 1) * text.size() / 2 : 0;
+            bool is_range = token == "," || token == "to" || token == "max" || ascii_isdigit(token[0]);
+            ranges = ranges && is_range ? ranges + (token == ",") : token == "extensions";
+            // It needs cubic time to name the hidden oneofs of optional fields that have the same name.
+            if (token == "=" && is_optional)
+                steps += NAME_BYTES_MAX * open.back().optionals[previous]++;
+            is_optional = token == "optional" || (is_optional && token != "=");
+            limit(tokens += 1 + open.size() / 8, TOKENS_MAX, "tokens");
+            limit(open.size() - 1, DEPTH_MAX, "levels of nesting");
+            limit(name_bytes, NAME_BYTES_MAX, "bytes in a full name");
+            limit(steps, STEPS_MAX, "combinations of ranges, options and fields to check");
+            joined.append(joined.empty() ? "" : " ").append(token);
+        }
+        return joined;
+    }
+
+    // Checks the limits of an encoded descriptor, in which two bytes can become an object of some hundred.
+    void scan(Splitter &splitter, const Descriptor *type, string_view data, int depth)
+    {
+        limit(depth, DEPTH_MAX + 4, "levels of nesting"); // a field, its options, one of them and its name
+        for (auto &[number, member] : splitter.split(type, data, depth)) {
+            limit(tokens += member.values.size(), TOKENS_MAX, "tokens");
+            for (Value value : member.values)
+                if (member.field->message_type())
+                    scan(splitter, member.field->message_type(), value.bytes, depth + 1);
+        }
+    }
+
+    FileDescriptorProto read(string_view text)
+    {
+        FileDescriptorProto proto;
+        string bytes;
+        if (text.find_first_of(" ;{") == text.npos && Base64Unescape(string(text), &bytes)) {
+            Splitter splitter;
+            limit(bytes.size(), VALUES_MAX, "bytes in a descriptor");
+            scan(splitter, proto.GetDescriptor(), bytes, 0);
+            if (bytes.empty() || !proto.ParseFromString(bytes))
+                refuse("it is neither the text of a .proto file nor a descriptor in base64");
+        } else if (HasPrefixString(scan(text), "edition =")) {
+            proto.set_syntax("editions");
+        } else {
+            Tokens in(text);
+            compiler::Parser parser;
+            parser.RecordErrorsTo(&in.errors);
+            if (!parser.Parse(&in.tokenizer, &proto))
+                refuse("it is not the text of a .proto file");
+        }
+        if (proto.syntax() == "editions")
+            refuse("Protobuf editions are not supported; use the syntax proto2 or proto3", PROTOBUF_UNSUPPORTED);
+        delete proto.release_source_code_info();
+        return proto;
+    }
+
+    // The library's own files need no checks.
+    void load_standard(const FileDescriptor *file)
+    {
+        FileDescriptorProto proto;
+        file->CopyTo(&proto);
+        for (auto &type : *proto.mutable_message_type())
+            if (type.name() == "FieldOptions" && !FieldOptions::descriptor()->FindFieldByName("debug_redact"))
+                type.MergeFrom(read(NEWER_OPTIONS).message_type(0));
+        for (const string &dependency : proto.dependency())
+            load_import(dependency);
+        pool_build(strict, proto);
+        pool_build(schema.pool, proto);
+    }
+
+    FileDescriptorProto read_import(const string &name)
+    {
+        for (size_t i = source.count; i-- > 0;)
+            if (source.references[i].name && name == source.references[i].name)
+                return read({source.references[i].text, source.references[i].len});
+        for (auto &known : IMPORTS)
+            if (name == known.name)
+                return read(string("syntax = 'proto3';") + known.text);
+        refuse("no reference has this name; register the file, and add it to the schema's references");
+    }
+
+    void load_import(const string &name)
+    {
+        limit(++imports, IMPORTS_MAX, "imports");
+        limit(name.size(), NAME_BYTES_MAX, "bytes in the name of an import");
+        if (schema.pool->FindFileByName(name))
+            return;
+        try {
+            if (!begun.insert(name).second)
+                refuse("the imports form a cycle");
+            if (auto standard = DescriptorPool::generated_pool()->FindFileByName(name))
+                return load_standard(standard);
+            load(name, read_import(name));
+        } catch (Refusal &refusal) {
+            if (!HasPrefixString(refusal.why, "import "))
+                refusal.why = "import " + quote(name) + ": " + refusal.why;
+            throw;
+        }
+    }
+
+    struct Needs {
+        bool options, meta;
+        int64_t objects;                     // at least the number of messages in the values of options
+        int64_t path_bytes, most_path_bytes; // of the paths to those messages: in all options, and in one
+    };
+
+    void weigh_option(UninterpretedOption &option, const string &owner, Needs &needs)
+    {
+        if (option.name().empty())
+            refuse(owner + " has an option without a name");
+        limit(option.name_size(), DEPTH_MAX, "levels of nesting");
+        for (auto &part : option.name())
+            limit(part.name_part().size(), NAME_BYTES_MAX, "bytes in a full name");
+        string name = StripPrefixString(option.name(0).name_part(), ".");
+        needs.meta |= HasPrefixString(name, "confluent.") && HasSuffixString(name, "_meta");
+        // `(google.protobuf.FieldOptions.weak)` would set a standard option that the strict pool has not seen.
+        if (name.find("Options.") != name.npos &&
+            DescriptorPool::generated_pool()->FindFieldByName(
+                "google.protobuf." + StripPrefixString(StripPrefixString(name, "google."), "protobuf.")))
+            refuse(owner + ": write the standard option " + name + " without its type and parentheses");
+        if (name == "map_entry")
+            schema.spelled_entries.insert(owner);
+        if (option.has_aggregate_value()) {
+            option.set_aggregate_value(scan(option.aggregate_value()));
+            const string &text = option.aggregate_value();
+            int64_t objects = 1 + std::count_if(text.begin(), text.end(), [](char c) { return c == '{' || c == '<'; });
+            int64_t bytes = objects * std::min<int64_t>(NAME_BYTES_MAX + text.size(), NAME_BYTES_MAX * DEPTH_MAX);
+            needs.objects += objects;
+            needs.path_bytes += bytes;
+            needs.most_path_bytes = std::max(needs.most_path_bytes, bytes);
+        }
+    }
+
+    // Counts the work that grows faster than the input: the library compares ranges and options in pairs.
+    void weigh(Message &part, const string &name, Needs &needs)
+    {
+        if (auto type = dynamic_cast<DescriptorProto *>(&part)) {
+            int64_t ranges = type->reserved_range_size() + type->extension_range_size();
+            steps += ranges * (ranges + type->field_size());
+            fields += type->field_size();
+            widest = std::max<int64_t>(widest, type->field_size());
+            auto is_required = [](auto &f) { return f.label() == FieldDescriptorProto::LABEL_REQUIRED; };
+            most_required =
+                std::max<int64_t>(most_required, std::count_if(type->field().begin(), type->field().end(), is_required));
+            limit(++messages, MESSAGES_MAX, "messages");
+        } else if (auto values = dynamic_cast<EnumDescriptorProto *>(&part)) {
+            steps += int64_t(values->reserved_range_size()) * (values->reserved_range_size() + values->value_size());
+        } else if (auto field = dynamic_cast<FieldDescriptorProto *>(&part)) {
+            limit(std::max(field->type_name().size(), field->extendee().size()), NAME_BYTES_MAX, "bytes in a full name");
+        } else if (auto option = dynamic_cast<UninterpretedOption *>(&part)) {
+            weigh_option(*option, name, needs);
+        } else if (const Field *pending = options_find_pending(part)) {
+            int64_t count = part.GetReflection()->FieldSize(part, pending);
+            steps += count * count;
+            needs.options = true;
+        }
+    }
+
+    // Confluent's registry accepts options that no import defines. A pool that does so accepts unknown types too, so
+    // a strict pool first checks the file without its custom options.
+    const FileDescriptor *load(const string &name, FileDescriptorProto proto)
+    {
+        Needs needs{};
+        proto.set_name(name);
+        parts_visit(proto, "", [&](Message &part, const string &full_name) { weigh(part, full_name, needs); });
+        for (const string &dependency : proto.dependency())
+            load_import(dependency);
+        // Some clients register descriptor.proto itself. No other file may redefine the standard options.
+        bool is_standard = !begun.count(name) && proto.package() == "google.protobuf" && !needs.objects;
+        if (needs.options && !is_standard)
+            load_import(DESCRIPTOR_FILE);
+        if (needs.meta && !std::count(proto.dependency().begin(), proto.dependency().end(), META_FILE) &&
+            (begun.count(META_FILE) || !strict->FindMessageTypeByName("confluent.Meta")))
+            load_import(*proto.add_dependency() = META_FILE);
+        steps += needs.objects ? needs.objects * widest + fields : 0;
+        // An error lists the path of each required field that an option lacks. Allow 16 MB at once, and 500 MB in all.
+        steps += most_required * std::max(needs.most_path_bytes / 8, needs.path_bytes / 256);
+        limit(steps, STEPS_MAX, "combinations of ranges, options and fields to check");
+        FileDescriptorProto plain = proto;
+        parts_visit(plain, "", options_remove_custom);
+        FileDescriptorProto checked;
+        pool_build(strict, plain)->CopyTo(&checked);
+        parts_visit(checked, "", [&](Message &part, const string &full_name) { part_check(*strict, part, full_name); });
+        return pool_build(schema.pool, proto);
+    }
+};
+
+void schema_parse(Schema &schema, const ox_format_source &source, string_view text)
+{
+    schema.pool->AllowUnknownDependencies();
+    Loader loader{source, schema};
+    schema.file = loader.load("default", loader.read(text));
+}
+} // namespace oxbow

@@ -1,0 +1,113 @@
+// plugin_int.h - what the plugin's C++ files share.
+// A function that refuses its input throws a Refusal, which the entry points in plugin.cc turn into a result.
+#ifndef SCHEMA_FORMATS_PROTOBUF_PLUGIN_INT_H
+#define SCHEMA_FORMATS_PROTOBUF_PLUGIN_INT_H
+
+#include <algorithm>
+#include <map>
+#include <ratio>
+#include <set>
+#include <string_view>
+
+#include <google/protobuf/compiler/parser.h>
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
+#include <google/protobuf/stubs/strutil.h>
+#include <google/protobuf/util/time_util.h>
+#include <google/protobuf/wire_format_lite.h>
+
+#include "schema/formats/protobuf/plugin.h"
+
+namespace oxbow {
+using namespace google::protobuf;
+using std::string, std::string_view, std::to_string, std::vector;
+using Field = FieldDescriptor;
+using Wire = internal::WireFormatLite;
+
+// The counts apply to a schema and its imports together. README.md has the reason for each limit.
+constexpr int TOKENS_MAX = 100000, MESSAGES_MAX = 5000, IMPORTS_MAX = 5000, STEPS_MAX = 2000000;
+constexpr int DEPTH_MAX = 32, NAME_BYTES_MAX = 512;
+constexpr int VALUES_MAX = 1000000, VALUE_DEPTH_MAX = 100, REASONS_MAX = 20, REASON_BYTES_MAX = 1000;
+
+struct Refusal {
+    protobuf_result result;
+    string why;
+};
+
+[[noreturn]] inline void refuse(const string &why, protobuf_result result = PROTOBUF_INVALID)
+{
+    throw Refusal{result, why};
+}
+
+inline void limit(int64_t count, int max, const char *what)
+{
+    if (count > max)
+        refuse(StrCat("it has more than ", max, " ", what), PROTOBUF_TOO_BIG);
+}
+
+// The list that a descriptor offers as `name(i)` and `name_count()`.
+#define ALL(owner, name) collect((owner)->name##_count(), [&](int at) { return (owner)->name(at); })
+template <class Get> auto collect(int count, Get get)
+{
+    vector<decltype(get(0))> items(count);
+    for (int i = 0; i < count; i++)
+        items[i] = get(i);
+    return items;
+}
+
+using Pool = std::unique_ptr<DescriptorPool>;
+
+struct Schema {
+    Pool pool = std::make_unique<DescriptorPool>();
+    const FileDescriptor *file = nullptr;
+    std::set<string> spelled_entries; // the messages whose text has `option map_entry`
+    string canonical, normalized;
+};
+
+inline bool is_entry(const Descriptor *type)
+{
+    return type->options().map_entry();
+}
+
+struct Value {
+    uint64_t bits;     // of a number
+    string_view bytes; // of anything else
+};
+
+struct Member {
+    const Field *field; // null if the type has no field with this number and wire type
+    vector<Value> values;
+    string merged; // the parts of a message that occurs twice
+};
+
+using Members = std::map<int, Member>;
+
+// Splits encoded messages into fields. Unlike DynamicMessage, it needs no memory for the fields that are absent.
+struct Splitter {
+    int64_t count = 0;
+
+    void add(Member &member, Value value);
+    // The fields by number. An unknown one appears under its negative number, and only the first does.
+    Members split(const Descriptor *type, string_view data, int depth);
+};
+
+io::CodedInputStream stream_open(string_view data);
+bool is_utf8(string_view text);
+string base64(const string &bytes);
+
+// As a .proto file spells them: a string, a value that is no message, and a field's type and label.
+string quote(const string &text);
+string value_text(const Field *field, Value value);
+string field_type(const Field *field);
+string field_label(const Field *field);
+
+// Reads `text`, with the imports that `source` has, into an empty schema.
+void schema_parse(Schema &schema, const ox_format_source &source, string_view text);
+// The canonical text, or with `is_sorted` the normalized one.
+string schema_print(const Schema &schema, bool is_sorted);
+// The reasons why the reader cannot read the writer's records.
+vector<string> schema_compare(const Schema &reader, const Schema &writer);
+// The JSON of a record, which begins with its message indexes.
+string schema_decode(const Schema &schema, string_view record);
+} // namespace oxbow
+
+#endif
