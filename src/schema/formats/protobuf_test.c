@@ -78,6 +78,7 @@ static void test_text_and_descriptor_print_alike(void **state)
          "group G = 1 {\n    optional bytes b = 1 [default = \"\\377\"]"},
         {M2("reserved 1,3 to 4; extensions 9 to max;") "extend M{optional bool e=9;}",
          "reserved 3 to 4;\n  extensions 9 to max;"},
+        {M3("string s=1 [ctype=CORD];"), "string s = 1 [ctype = CORD];"},
         {M3("") "service S{rpc R(stream M) returns(M);}", "rpc R(stream .M) returns (.M)"},
     };
     for (size_t i = 0; i < OX_COUNT(cases); i++) {

@@ -21,7 +21,7 @@ Field::Type field_class(const Field *field)
 
 string local_name(const Descriptor *type)
 {
-    return StripPrefixString(type->full_name(), type->file()->package() + ".");
+    return StripPrefixString(type->full_name(), StrCat(type->file()->package(), "."));
 }
 
 // In each function, `r` belongs to the reader's schema and `w` to the writer's. A reason ends in Confluent's name for it.
@@ -30,13 +30,13 @@ struct Comparison {
     std::set<std::pair<const Descriptor *, const Descriptor *>> seen;
     vector<std::pair<const Descriptor *, const Descriptor *>> queue;
 
-    void object(const string &what, const string &why, const char *code)
+    void object(string_view what, const string &why, const char *code)
     {
         if (reasons.size() < REASONS_MAX)
-            reasons.push_back(StrCat(what, ": ", why, " (", code, ")"));
+            reasons.push_back(StrCat(string(what), ": ", why, " (", code, ")"));
     }
 
-    void differ(const string &what, const string &r, const string &w, const char *code)
+    void differ(string_view what, const string &r, const string &w, const char *code)
     {
         object(what, StrCat("the reader has ", r, ", but the writer has ", w), code);
     }
@@ -49,7 +49,7 @@ struct Comparison {
             queue.emplace_back(r, w);
     }
 
-    void fields(const string &name, const Field *r, const Field *w)
+    void fields(string_view name, const Field *r, const Field *w)
     {
         const Descriptor *r_type = r->message_type(), *w_type = w->message_type();
         const char *code = nullptr;
@@ -64,7 +64,7 @@ struct Comparison {
             code = "FIELD_NAMED_TYPE_CHANGED";
         else if (r_type)
             enqueue(r_type, w_type);
-        else if (field_class(r) != Field::TYPE_STRING && r->label() != w->label() && !field_label(r).empty() &&
+        else if (field_class(r) != Field::TYPE_STRING && field_label(r) != field_label(w) && !field_label(r).empty() &&
                  !field_label(w).empty())
             differ(name, field_label(r) + field_type(r), field_label(w) + field_type(w), "FIELD_NUMERIC_LABEL_CHANGED");
         if (code)

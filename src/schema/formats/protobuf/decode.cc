@@ -25,7 +25,7 @@ struct Decoder {
         for (char c : text)
             add(c == '"' || c == '\\' ? string{'\\', c}
                 : c == '\n'           ? "\\n"
-                : uint8_t(c) < ' '    ? StrCat("\\u", strings::Hex(c, strings::ZERO_PAD_4))
+                : uint8_t(c) < ' '    ? StrCat("\\u00", c / 16) + "0123456789abcdef"[c % 16]
                                       : string{c});
         add("\"");
     }
@@ -35,7 +35,7 @@ struct Decoder {
         if (field->message_type())
             return message(field->message_type(), value.bytes, depth + 1);
         if (field->cpp_type() == Field::CPPTYPE_STRING)
-            return field->type() == Field::TYPE_BYTES ? text(base64(string(value.bytes))) : text(value.bytes);
+            return field->type() == Field::TYPE_BYTES ? text(base64(value.bytes)) : text(value.bytes);
         string word = value_text(field, value);
         if (field->enum_type() && field->enum_type()->FindValueByName(word))
             return field->enum_type()->full_name() == "google.protobuf.NullValue" ? add("null") : text(word);
@@ -74,7 +74,7 @@ struct Decoder {
     bool well_known(const Descriptor *type, Members &members, int depth)
     {
         using Time = util::TimeUtil;
-        const string &file = type->file()->name();
+        string_view file = type->file()->name();
         if (file == "google/protobuf/wrappers.proto" || file == "google/protobuf/struct.proto") {
             const Field *field =
                 members.empty() || !members.rbegin()->second.field ? type->field(0) : members.rbegin()->second.field;
@@ -103,7 +103,7 @@ struct Decoder {
             if (member.values.empty())
                 continue;
             separate();
-            text(member.field->is_extension() ? "[" + member.field->full_name() + "]" : member.field->json_name());
+            text(member.field->is_extension() ? StrCat("[", member.field->full_name(), "]") : member.field->json_name());
             add(":");
             values(member.field, member, depth);
         }

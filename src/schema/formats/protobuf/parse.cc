@@ -18,7 +18,7 @@ constexpr char NEWER_OPTIONS[] = R"(message FieldOptions {
 
 // Stops at the first error, because the parser's recovery can nest deeper than the text does.
 struct SyntaxErrors : io::ErrorCollector {
-    void AddError(int line, int column, const string &message) override
+    void RecordError(int line, int column, ErrorText message) override
     {
         refuse(StrCat("line ", line + 1, ", column ", column + 1, ": ", message));
     }
@@ -28,19 +28,31 @@ struct Tokens {
     SyntaxErrors errors;
     io::ArrayInputStream input;
     io::Tokenizer tokenizer{&input, &errors};
-    explicit Tokens(string_view text) : input(text.data(), int(text.size()))
+    explicit Tokens(string_view text, int block_bytes = -1) : input(text.data(), int(text.size()), block_bytes)
     {
     }
 };
+
+// Current parsers refuse `option map_entry`, which Java's client writes. It has this name until weigh_option sees it.
+constexpr string_view MAP_ENTRY_ALIAS = "m4p_3ntry";
+
+string text_rename_map_entry(string_view text)
+{
+    string renamed(text);
+    for (Tokens in(text, 1); !IS_PROTOBUF_3 && in.tokenizer.Next();) // it reads one byte beyond the token
+        if (in.tokenizer.previous().text == "option" && in.tokenizer.current().text == "map_entry")
+            renamed.replace(in.input.ByteCount() - 1 - MAP_ENTRY_ALIAS.size(), MAP_ENTRY_ALIAS.size(), MAP_ENTRY_ALIAS);
+    return renamed;
+}
 
 const FileDescriptor *pool_build(Pool &pool, const FileDescriptorProto &proto)
 {
     struct : DescriptorPool::ErrorCollector {
         string first;
-        void AddError(const string &, const string &element, const Message *, ErrorLocation, const string &message) override
+        void RecordError(ErrorText, ErrorText element, const Message *, ErrorLocation, ErrorText message) override
         {
             if (first.empty())
-                first = element + ": " + message;
+                first = StrCat(element, ": ", message);
         }
     } errors;
     // If one of the library's checks throws, the pool must leak, because its destructor would abort the process.
@@ -91,6 +103,36 @@ void options_remove_custom(Message &part, const string &)
     }
 }
 
+// Current releases drop an undefined option unless its name is in parentheses, so `other` is marked as `( other)`.
+// They also decide which fields are maps before they interpret options, so map_entry is set here.
+void options_adapt(Message &part, const string &)
+{
+    const Field *pending = options_find_pending(part);
+    auto type = dynamic_cast<MessageOptions *>(&part);
+    for (int i = pending ? part.GetReflection()->FieldSize(part, pending) : 0; i-- > 0;) {
+        auto option = static_cast<UninterpretedOption *>(part.GetReflection()->MutableRepeatedMessage(&part, pending, i));
+        auto name = option->mutable_name(0);
+        if (!name->is_extension() && !part.GetDescriptor()->FindFieldByName(name->name_part())) {
+            name->set_name_part(" " + name->name_part());
+            name->set_is_extension(true);
+        } else if (type && !name->is_extension() && name->name_part() == "map_entry" &&
+                   (option->identifier_value() == "true" || option->identifier_value() == "false")) {
+            type->set_map_entry(option->identifier_value() == "true");
+            type->mutable_uninterpreted_option()->DeleteSubrange(i, 1);
+        }
+    }
+}
+
+void options_unmark(Message &copy)
+{
+    parts_visit(copy, "", [](Message &part, const string &) {
+        if (auto name = dynamic_cast<UninterpretedOption::NamePart *>(&part); name && name->name_part()[0] == ' ') {
+            name->set_name_part(name->name_part().substr(1));
+            name->set_is_extension(false);
+        }
+    });
+}
+
 // Refuses what the library accepts in a schema, but crashes on or garbles in the value of an option.
 void part_check(const DescriptorPool &pool, Message &part, const string &name)
 {
@@ -99,7 +141,7 @@ void part_check(const DescriptorPool &pool, Message &part, const string &name)
         if (auto type = pool.FindMessageTypeByName(StripPrefixString(field->type_name(), "."));
             type && type->options().map_entry())
             refuse(name + ": an extension or a group cannot be a map");
-    if (auto field = dynamic_cast<FieldOptions *>(&part); field && field->weak())
+    if (auto weak = part.GetDescriptor()->FindFieldByName("weak"); weak && part.GetReflection()->GetBool(part, weak))
         refuse(name + ": the option weak is not supported", PROTOBUF_UNSUPPORTED);
     if (auto type = dynamic_cast<MessageOptions *>(&part); type && type->message_set_wire_format())
         refuse(name + ": the option message_set_wire_format is not supported", PROTOBUF_UNSUPPORTED);
@@ -175,7 +217,8 @@ struct Loader {
         } else if (HasPrefixString(scan(text), "edition =")) {
             proto.set_syntax("editions");
         } else {
-            Tokens in(text);
+            string renamed = text_rename_map_entry(text);
+            Tokens in(renamed);
             compiler::Parser parser;
             parser.RecordErrorsTo(&in.errors);
             if (!parser.Parse(&in.tokenizer, &proto))
@@ -244,6 +287,8 @@ struct Loader {
         limit(option.name_size(), DEPTH_MAX, "levels of nesting");
         for (auto &part : option.name())
             limit(part.name_part().size(), NAME_BYTES_MAX, "bytes in a full name");
+        if (option.name(0).name_part() == MAP_ENTRY_ALIAS)
+            option.mutable_name(0)->set_name_part("map_entry");
         string name = StripPrefixString(option.name(0).name_part(), ".");
         needs.meta |= HasPrefixString(name, "confluent.") && HasSuffixString(name, "_meta");
         // `(google.protobuf.FieldOptions.weak)` would set a standard option that the strict pool has not seen.
@@ -309,6 +354,8 @@ struct Loader {
         // An error lists the path of each required field that an option lacks. Allow 16 MB at once, and 500 MB in all.
         steps += most_required * std::max(needs.most_path_bytes / 8, needs.path_bytes / 256);
         limit(steps, STEPS_MAX, "combinations of ranges, options and fields to check");
+        if (!IS_PROTOBUF_3)
+            parts_visit(proto, "", options_adapt);
         FileDescriptorProto plain = proto;
         parts_visit(plain, "", options_remove_custom);
         FileDescriptorProto checked;

@@ -16,7 +16,7 @@ template <class Call> protobuf_result guard(protobuf_sink why, Call call)
         sink_add(why, refusal.why.substr(0, REASON_BYTES_MAX));
         return refusal.result;
     } catch (const FatalException &failure) {
-        sink_add(why, "libprotobuf refuses it: " + failure.message().substr(0, REASON_BYTES_MAX));
+        sink_add(why, "libprotobuf refuses it: " + string(failure.what()).substr(0, REASON_BYTES_MAX));
         return PROTOBUF_INVALID;
     }
 }
@@ -35,7 +35,7 @@ void schema_check_indexes(const Schema &schema, const vector<const Descriptor *>
     for (auto type : originals) {
         const Descriptor *same = schema.pool->FindMessageTypeByName(type->full_name());
         if (!is_entry(type) && (!same || same->index() != type->index()))
-            refuse("the message " + type->full_name() + " cannot keep its index; declare groups as messages",
+            refuse(StrCat("the message ", type->full_name(), " cannot keep its index; declare groups as messages"),
                    PROTOBUF_UNSUPPORTED);
         schema_check_indexes(schema, ALL(type, nested_type));
     }
@@ -67,6 +67,7 @@ void plugin_print(const void *parsed, ox_format_style style, protobuf_sink out)
     FileDescriptorProto proto;
     schema->file->CopyTo(&proto);
     schema->file->CopyJsonNameTo(&proto);
+    options_unmark(proto);
     sink_add(out, base64(proto.SerializePartialAsString()));
 }
 
@@ -87,7 +88,7 @@ protobuf_result plugin_decode(const void *schema, const void *data, size_t len, 
 
 __attribute__((constructor)) void plugin_silence_library()
 {
-    SetLogHandler(nullptr);
+    library_silence();
 }
 
 __attribute__((visibility("default"))) extern const protobuf_plugin plugin __asm__(PROTOBUF_PLUGIN_SYMBOL);

@@ -7,18 +7,17 @@
 #include <map>
 #include <ratio>
 #include <set>
-#include <string_view>
+#include <utility>
 
 #include <google/protobuf/compiler/parser.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
-#include <google/protobuf/stubs/strutil.h>
 #include <google/protobuf/util/time_util.h>
 #include <google/protobuf/wire_format_lite.h>
 
+#include "schema/formats/protobuf/compat.h"
 #include "schema/formats/protobuf/plugin.h"
 
 namespace oxbow {
-using namespace google::protobuf;
 using std::string, std::string_view, std::to_string, std::vector;
 using Field = FieldDescriptor;
 using Wire = internal::WireFormatLite;
@@ -59,7 +58,7 @@ using Pool = std::unique_ptr<DescriptorPool>;
 struct Schema {
     Pool pool = std::make_unique<DescriptorPool>();
     const FileDescriptor *file = nullptr;
-    std::set<string> spelled_entries; // the messages whose text has `option map_entry`
+    std::set<string, std::less<>> spelled_entries; // the messages whose text has `option map_entry`
     string canonical, normalized;
 };
 
@@ -91,17 +90,17 @@ struct Splitter {
 };
 
 io::CodedInputStream stream_open(string_view data);
-bool is_utf8(string_view text);
-string base64(const string &bytes);
 
 // As a .proto file spells them: a string, a value that is no message, and a field's type and label.
-string quote(const string &text);
+string quote(string_view view);
 string value_text(const Field *field, Value value);
 string field_type(const Field *field);
 string field_label(const Field *field);
 
 // Reads `text`, with the imports that `source` has, into an empty schema.
 void schema_parse(Schema &schema, const ox_format_source &source, string_view text);
+// Restores the names of undefined options in something that was copied from a schema's pool.
+void options_unmark(Message &copy);
 // The canonical text, or with `is_sorted` the normalized one.
 string schema_print(const Schema &schema, bool is_sorted);
 // The reasons why the reader cannot read the writer's records.

@@ -12,16 +12,19 @@ string field_type(const Field *field)
     if (field->is_map())
         return "map<" + field_type(field->message_type()->field(0)) + ", " + field_type(field->message_type()->field(1)) + ">";
     if (field->message_type())
-        return "." + field->message_type()->full_name();
-    return field->enum_type() ? "." + field->enum_type()->full_name() : field->type_name();
+        return StrCat(".", field->message_type()->full_name());
+    return field->enum_type() ? StrCat(".", field->enum_type()->full_name()) : string(field->type_name());
 }
 
 string field_label(const Field *field)
 {
-    return field->is_repeated()            ? "repeated "
-           : field->is_required()          ? "required "
-           : field->has_optional_keyword() ? "optional "
-                                           : "";
+    if (field->is_repeated() || field->is_required())
+        return field->is_repeated() ? "repeated " : "required ";
+    FieldDescriptorProto proto;
+    if (field->is_extension()) // elsewhere, a hidden oneof stands for proto3's keyword
+        field->CopyTo(&proto);
+    bool has_keyword = !is_proto3(field->file()) || field->containing_oneof() || proto.proto3_optional();
+    return has_keyword && !field->real_containing_oneof() ? "optional " : "";
 }
 
 string field_default_json_name(const Field *field)
@@ -36,8 +39,9 @@ string field_default_json_name(const Field *field)
     return name;
 }
 
-string option_undefined_text(const UninterpretedOption &option)
+string option_undefined_text(UninterpretedOption &option)
 {
+    options_unmark(option);
     vector<string> parts;
     for (auto &part : option.name())
         parts.push_back(part.is_extension() ? "(" + part.name_part() + ")" : part.name_part());
@@ -87,9 +91,9 @@ struct Printer {
                 refuse(StrCat("no import defines option number ", -number, " of ", type->full_name(),
                               "; register the schema as text"),
                        PROTOBUF_UNSUPPORTED);
-            string name = depth && is_group(field) ? field->message_type()->name() : field->name();
+            string name(depth && is_group(field) ? field->message_type()->name() : field->name());
             if (field->is_extension())
-                name = depth ? "[" + field->full_name() + "]" : "(" + field->full_name() + ")";
+                name = depth ? StrCat("[", field->full_name(), "]") : StrCat("(", field->full_name(), ")");
             vector<string> texts;
             for (Value value : member.values) {
                 const Descriptor *inner = field->message_type();
@@ -150,14 +154,14 @@ struct Printer {
         vector<std::pair<int64_t, string>> items;
         for (auto numbers : ALL(type, reserved_range))
             items.emplace_back(numbers->start, "reserved " + range(numbers->start, numbers->end + end_offset, max));
-        for (const string &name : ALL(type, reserved_name))
+        for (string_view name : ALL(type, reserved_name))
             items.emplace_back(INT64_MAX, "reserved " + quote(name));
         lines(items);
     }
 
     void enumeration(const EnumDescriptor *type)
     {
-        enter("enum " + type->name(), type->options());
+        enter(StrCat("enum ", type->name()), type->options());
         reserved(type, 0, INT32_MAX);
         vector<std::pair<int64_t, string>> items;
         for (auto value : ALL(type, value)) // the first value is the default, and the first alias is a number's name
@@ -179,7 +183,7 @@ struct Printer {
     {
         while (scope.declared < scope.types.size() && !scope.inlined.count(scope.types[scope.declared])) {
             const Descriptor *type = scope.types[scope.declared++];
-            message("message " + type->name(), type);
+            message(StrCat("message ", type->name()), type);
         }
     }
 
@@ -194,16 +198,16 @@ struct Printer {
                                                   : proto.default_value()));
         if (field->json_name() != field_default_json_name(field))
             options.push_back("json_name = " + quote(field->json_name()));
-        string tail = StrCat(" = ", field->number(), brackets(field->options(), options));
+        string tail = StrCat(" = ", field->number(), brackets(proto.options(), options)); // only the copy is sure to have ctype
         const Descriptor *type = field->message_type();
         bool declares = (is_group(field) || field->is_map()) && scope.inlined.count(type);
         scope.declared += declares;
         if (is_group(field))
-            message(field_label(field) + "group " + type->name() + tail, type);
+            message(StrCat(field_label(field), "group ", type->name(), tail), type);
         else if (field->is_map() && !declares)
-            line("repeated ." + type->full_name() + " " + field->name() + tail + ";");
+            line(StrCat("repeated .", type->full_name(), " ", field->name(), tail, ";"));
         else
-            line((declares ? "" : field_label(field)) + field_type(field) + " " + field->name() + tail + ";");
+            line(StrCat(declares ? "" : field_label(field), field_type(field), " ", field->name(), tail, ";"));
     }
 
     // Oneofs follow the plain fields, as in the text that Confluent's Java client sends. Groups must keep their order.
@@ -244,9 +248,9 @@ struct Printer {
             if (std::any_of(next, end, [&](auto f) { return scope.inlined.count(f->message_type()); }))
                 messages(scope);
             if (oneof)
-                enter("oneof " + oneof->name(), oneof->options());
+                enter(StrCat("oneof ", oneof->name()), oneof->options());
             else if (first->is_extension())
-                enter("extend ." + first->containing_type()->full_name(), OneofOptions());
+                enter(StrCat("extend .", first->containing_type()->full_name()), OneofOptions());
             while (next != end)
                 field(*next++, scope);
             if (oneof || first->is_extension())
@@ -261,19 +265,21 @@ struct Printer {
     {
         limit(indent.size() / 2, DEPTH_MAX, "levels of nesting");
         if (!printed.insert(type).second)
-            refuse("the group " + type->full_name() + " is declared twice");
+            refuse(StrCat("the group ", type->full_name(), " is declared twice"));
         enter(head, type->options());
         reserved(type, -1, Field::kMaxNumber);
-        for (auto numbers : ALL(type, extension_range))
-            line("extensions " + range(numbers->start, int64_t(numbers->end) - 1, Field::kMaxNumber) +
-                 (numbers->options_ ? brackets(*numbers->options_) : "") + ";");
+        for (auto numbers : ALL(type, extension_range)) {
+            auto [start, end, options] = extension_range_parts(numbers);
+            line("extensions " + range(start, int64_t(end) - 1, Field::kMaxNumber) +
+                 (options ? brackets(*options) : "") + ";");
+        }
         members(type, ALL(type, field), {ALL(type, nested_type)});
         leave();
     }
 
     void service(const ServiceDescriptor *service)
     {
-        enter("service " + service->name(), service->options());
+        enter(StrCat("service ", service->name()), service->options());
         for (auto rpc : ALL(service, method)) {
             enter(StrCat("rpc ", rpc->name(), rpc->client_streaming() ? "(stream ." : "(.", rpc->input_type()->full_name(),
                          ") returns ", rpc->server_streaming() ? "(stream ." : "(.", rpc->output_type()->full_name(), ")"),
@@ -286,9 +292,9 @@ struct Printer {
     string print()
     {
         const FileDescriptor *file = schema.file;
-        line("syntax = " + quote(FileDescriptor::SyntaxName(file->syntax())) + ";");
+        line("syntax = " + quote(is_proto3(file) ? "proto3" : "proto2") + ";");
         if (!file->package().empty())
-            line("package " + file->package() + ";");
+            line(StrCat("package ", file->package(), ";"));
         std::map<const FileDescriptor *, string> kinds;
         for (auto imported : ALL(file, weak_dependency))
             kinds[imported] = "weak ";

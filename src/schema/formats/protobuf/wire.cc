@@ -50,7 +50,7 @@ Members Splitter::split(const Descriptor *type, string_view data, int depth)
         uint32_t tag = in.ReadTag();
         int number = Wire::GetTagFieldNumber(tag);
         if (!number)
-            refuse("a field of " + type->full_name() + " has no number");
+            refuse(StrCat("a field of ", type->full_name(), " has no number"));
         Value value = value_read(in, data, tag);
         const Field *field = type->FindFieldByNumber(number);
         field = field ? field : type->file()->pool()->FindExtensionByNumber(type, number);
@@ -73,21 +73,10 @@ Members Splitter::split(const Descriptor *type, string_view data, int depth)
     return members;
 }
 
-bool is_utf8(string_view text)
+string quote(string_view view)
 {
-    return internal::IsStructurallyValidUTF8(text.data(), int(text.size()));
-}
-
-string base64(const string &bytes)
-{
-    string text;
-    Base64Escape(bytes, &text);
-    return text;
-}
-
-string quote(const string &text)
-{
-    return '"' + (is_utf8(text) ? strings::Utf8SafeCEscape(text) : CEscape(text)) + '"';
+    string text(view);
+    return '"' + (is_utf8(text) ? Utf8SafeCEscape(text) : CEscape(text)) + '"';
 }
 
 string value_text(const Field *field, Value value)
@@ -105,9 +94,9 @@ string value_text(const Field *field, Value value)
     case Field::CPPTYPE_BOOL: return bits ? "true" : "false";
     case Field::CPPTYPE_ENUM: {
         auto named = field->enum_type()->FindValueByNumber(int32_t(bits));
-        return named ? named->name() : to_string(int32_t(bits));
+        return named ? string(named->name()) : to_string(int32_t(bits));
     }
-    default: return quote(string(value.bytes));
+    default: return quote(value.bytes);
     }
 }
 } // namespace oxbow

@@ -1,0 +1,76 @@
+"""The ends of the ranges of tools and libraries that Debian 12 and 13 do not have."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import conda
+import pytest
+from binaries import BUILD
+from oxbowd import checked_broker
+from peers import Peers
+from roots import TOP
+
+CMAKE, PROTOBUF, LIBPQ = "cmake=4.4.4", "libprotobuf=7.35.1", "libpq=14.23"
+PLUGIN = "lib/oxbow/protobuf.so"
+# What only a current libprotobuf refuses, as its protoc does.
+STRICTER = re.compile("edition|JSON name|json_name|unverified_lazy|Extension declaration|Reserved range end")
+
+
+def libraries(package):
+    return Path(conda.program(package, "any")).parents[1] / "lib"
+
+
+@pytest.fixture(scope="module")
+def current():
+    """The plugin and its tests, built with a current CMake and a current libprotobuf."""
+    build, cmake = Path.cwd() / "build", conda.program(CMAKE, "cmake")
+    environment = os.environ | {"PKG_CONFIG_PATH": str(libraries(PROTOBUF) / "pkgconfig")}
+    targets = ["test_schema_formats_protobuf", "fuzz_schema_formats"]
+    for words in (["--preset=release-tests", "-B", build, "-DOX_WERROR=ON"], ["--build", build, "--target", *targets]):
+        subprocess.run([cmake, *words], cwd=TOP, env=environment, check=True)
+    assert f"{libraries(PROTOBUF)}/libprotobuf" in subprocess.check_output(["ldd", build / PLUGIN], text=True)
+    return build
+
+
+def test_the_plugin_passes_its_tests_with_a_current_protobuf(current):
+    subprocess.run([current / "tests/test_schema_formats_protobuf"], check=True)
+    subprocess.run([current / "tests/fuzz_schema_formats", TOP / "tests/fuzz/corpus/schema_formats"], check=True)
+
+
+def test_both_releases_of_protobuf_print_the_same_texts(current):
+    """The text identifies a stored schema, so brokers with different libraries must agree on it."""
+
+    def outcomes(build):
+        command = [sys.executable, "-B", Path(__file__).with_name("schema_variants.py"), build / PLUGIN, "20000"]
+        return map(json.loads, subprocess.check_output(command).splitlines())
+
+    accepted = [(old, new) for old, new in zip(outcomes(BUILD), outcomes(current), strict=True) if "texts" in old]
+    assert len(accepted) > 2000
+    assert not [(old, new) for old, new in accepted if old != new and not STRICTER.search(new.get("refused", ""))]
+
+
+@pytest.mark.parametrize("node", ["nodejs=18.9.0", "nodejs=26.10.0"])
+def test_node_builds_the_same_console(tmp_path, node):
+    for folder in ("console", "tools"):
+        shutil.copytree(TOP / folder, tmp_path / folder)
+    path = f"{Path(conda.program(node, 'node')).parent}:{os.environ['PATH']}"
+    command = [sys.executable, tmp_path / "tools/consolegen.py", "--embed", tmp_path]
+    subprocess.run(command, env=os.environ | {"PATH": path, "CI": "true"}, check=True)
+    bundle = "build/console/bundle/static/console.js"
+    assert (tmp_path / bundle).read_bytes() == (TOP / bundle).read_bytes()
+
+
+def test_the_oldest_libpq_that_the_package_allows(tmp_path):
+    (tmp_path / "libpq.so.5").symlink_to(libraries(LIBPQ) / "libpq.so.5")
+    with Peers(tmp_path / "peers") as peers, checked_broker(tmp_path / "broker") as broker:
+        server = peers.postgres()
+        settings = f"metadataStoreUrl={server.url()}", f"storageUrl=embedded:{tmp_path}/store"
+        broker.start(*broker.settings, *settings, env={"LD_LIBRARY_PATH": str(tmp_path)})
+        assert "libpq.so.5.14" in Path(f"/proc/{broker.process.pid}/maps").read_text()
+        broker.ctl("produce", "t", "-m", "stored")
+        assert broker.ctl("consume", "t").stdout.split() == ["stored"]
