@@ -254,9 +254,9 @@ static void test_lmdb_full_batch_does_what_it_can(void **state)
     assert_int_equal(fixture_close(f, l->c.meta), OX_OK);
     l->map_bytes = 4u << 20;
     l->c.meta = case_open(&l->c);
-    char value[3000], wide[1u << 20];
+    char value[24000], wide[1u << 20];
     memset(value, 'v', sizeof value);
-    value[sizeof value - 1] = '\0';
+    value[OX_MIN(sysconf(_SC_PAGESIZE) / 4096, 8L) * 3000 - 1] = '\0'; // one LMDB page each, which is at most 32 KiB
     int count = fill(l, value);
     for (int i = 0; i < count; i += 2) {
         OX_CLEANUP(ox_free_ptr)

@@ -260,8 +260,10 @@ static void test_crash_fault_tells_the_address(void **state)
         assert_true(WIFSIGNALED(status));
         assert_int_equal(WTERMSIG(status), SIGSEGV);
         expect(&report, "signal SIGSEGV\naddress 0x");
-        expect(&report, ways[i] == die_by_recursion || ways[i] == die_by_recursion_in_a_job ? "address 0x7"
-                                                                                            : "address 0x12340 code 1");
+        if (ways[i] == die_by_recursion || ways[i] == die_by_recursion_in_a_job) // stacks have high addresses
+            assert_true(strtoull(strstr(report.data, "address 0x") + strlen("address "), NULL, 16) > UINT32_MAX);
+        else
+            expect(&report, "address 0x12340 code 1");
         expect(&report, "DEBUG test.event i=200\n");
         expect(&report, "---- end of the crash report\n");
         ox_str_fini(&report);

@@ -76,9 +76,17 @@ static void test_memory_without_a_limit_is_that_of_the_machine(void **state)
     assert_int_equal(posix_memory_bytes("/nonexistent"), machine);
 }
 
+// qemu-user ignores limits on memory and most advice. Unlike a kernel, it even accepts advice that does not exist.
+static void skip_if_emulated(void)
+{
+    if (madvise(NULL, 0, -1) == 0)
+        skip();
+}
+
 static void test_budget_is_small_where_offered_pages_count_against_a_limit(void **state)
 {
     (void)state;
+    skip_if_emulated();
     struct ox_loop *loop = ox_posix_loop_new(NULL);
     const int resources[] = {RLIMIT_AS, RLIMIT_DATA};
     for (size_t i = 0; i < OX_COUNT(resources); i++) {
@@ -96,6 +104,7 @@ static void test_budget_is_small_where_offered_pages_count_against_a_limit(void 
 static void test_kernel_takes_offered_pages_and_no_others(void **state)
 {
     (void)state;
+    skip_if_emulated();
     const size_t bytes = OX_PAGES_BYTES_MAX;
     struct ox_loop *loop = ox_posix_loop_new(NULL);
     uint8_t *offered = posix_pages_body.map(loop, bytes, true), *again = posix_pages_body.map(loop, bytes, true);
