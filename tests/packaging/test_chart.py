@@ -58,7 +58,18 @@ def test_the_schema_and_the_version_are_current():
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert chart["version"] == chart["appVersion"] == version
     oldest = re.search(r"=(\d+\.\d+)", conda.KUBERNETES_OLDEST)[1]
-    assert f"Kubernetes {oldest} or later" in (TOP / "docs/kubernetes.md").read_text()
+    helm = re.search(r"=(\d+\.\d+)", conda.HELM_3)[1]
+    assert f"Kubernetes {oldest} or later, and Helm {helm} or later" in (TOP / "docs/kubernetes.md").read_text()
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", SETUPS)
+def test_the_oldest_helm_renders_the_same_objects(helm, name):
+    words = ["template", "oxbow", "--kube-version=1.29.0"]
+    command = [conda.program(conda.HELM_3, "helm"), *words, CHART, "--values=-", "--kubeconfig=/dev/null"]
+    done = subprocess.run(command, input=json.dumps(SETUPS[name]), capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    assert objects(done) == objects(helm(*words, values=SETUPS[name]))
 
 
 @pytest.mark.parametrize("name", ["single", "secure"])

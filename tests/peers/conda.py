@@ -7,7 +7,7 @@ import jvm
 from toolchain import missing
 
 HELM = "kubernetes-helm=4.2.0"
-HELM_3 = "kubernetes-helm=3.15.1"
+HELM_3 = "kubernetes-helm=3.14.4"  # the oldest that docs/kubernetes.md claims; conda-forge lacks 3.10 to 3.13
 KUBERNETES = "kubernetes-server=1.34.3"
 KUBERNETES_OLDEST = "kubernetes-server=1.29.4"  # the oldest that docs/kubernetes.md claims; conda-forge lacks 1.27
 ETCD = "etcd=3.4.16"
