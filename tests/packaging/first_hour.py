@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """What docs/getting-started.md says under "Install" and "The first hour" is typed on a fresh machine, command by command; then an upgrade, and a purge.
 
-usage: first_hour.py FOLDER      where the package is
+usage: first_hour.py FOLDER [RELEASE]      where the package is, and the Debian release that built it (default: this machine's)
 """
+import platform
 import re
 import subprocess
 import sys
@@ -165,7 +166,7 @@ def main():
     machine.alone()
     fresh = machine.Machine(".")
     debs = list(Path(sys.argv[1]).glob("oxbow_*.deb"))
-    fresh.install(debs, ["./oxbow_*.deb", "kcat", "curl"])
+    fresh.install(debs, ["./oxbow_*.deb", "kcat", "curl"], sys.argv[2] if sys.argv[2:] else platform.freedesktop_os_release()["VERSION_CODENAME"])
     fresh.boot()
     hour = Hour(fresh)
     try:

@@ -62,11 +62,11 @@ class Machine:
         subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", self.root], check=True)
         self.first = None
 
-    def install(self, files, packages):
-        """Debian 12 as small as it gets, with systemd; `files` in /root, and what `packages` need already downloaded."""
+    def install(self, files, packages, release):
+        """Debian as small as it gets, with systemd; `files` in /root, and what `packages` need already downloaded."""
         done = subprocess.run(["mmdebstrap", "--mode=root", "--variant=minbase", "--include=systemd-sysv", "--skip=cleanup/apt", "--aptopt=DPkg::Post-Invoke \"\"",
                                *(f"--customize-hook=copy-in {shlex.quote(str(file))} /root" for file in files),
-                               f'--customize-hook=chroot "$1" sh -c "cd /root && apt-get -q -y --download-only install {" ".join(packages)}"', "bookworm", self.root],
+                               f'--customize-hook=chroot "$1" sh -c "cd /root && apt-get -q -y --download-only install {" ".join(packages)}"', release, self.root],
                               capture_output=True, text=True)
         if re.search("Could not resolve|Could not connect|Failed to fetch|Temporary failure|Cannot initiate", done.stderr):
             skip("the package archive cannot be reached:\n" + done.stderr[-2000:])

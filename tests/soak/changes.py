@@ -19,8 +19,11 @@ SECURITY = (
 )
 # The suites that are meant to find a fault in each folder. The longest key with which a file's path begins counts.
 SUITES_BY_FOLDER = {
+    "cmake": "packaging.arm64 packaging.debian13 packaging.toolchains",
     "console": "*.console*",
     "packaging": "packaging.*",
+    "scripts/packages.txt": "packaging.debian13",
+    "scripts/setup": "packaging.debian13",
     "spec": BROKER,
     "spec/kafka": KAFKA,
     "spec/proto": PULSAR,
@@ -65,7 +68,7 @@ SUITES_BY_FOLDER = {
     "src/recovery/safety": f"{RECOVERY} postgres.failover.* postgres.patroni.*",
     "src/replication": "sim.replication.* replication.* guest.replication.*",
     "src/schema": "cluster.schema_*",
-    "src/schema/formats": REGISTRY,
+    "src/schema/formats": f"{REGISTRY} packaging.toolchains",
     "src/sim": "sim.*",
     "src/transactions": "*transactions* cluster.tls_cluster.*",
     "src/wire": f"{BROKER} cluster.handover* kafka.records.* kafka.refused_batches.* kafka.mirror_old_formats.*",
