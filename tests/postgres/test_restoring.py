@@ -149,7 +149,12 @@ def test_trimmed_ledgers_need_no_consent_even_after_reloads(brokers, new_pair, b
 
 
 @pytest.mark.soak
-def test_consent_loses_no_more_than_a_refused_run_has_listed(brokers, new_pair, bucket):
+def test_a_refusal_changes_nothing_and_consent_loses_no_more_than_it_has_listed(brokers, new_pair, bucket):
+    def stored():
+        nodes = "SELECT path, version, value FROM oxbow.oxbow_nodes WHERE session = 0"
+        doubts = "SELECT has_lost, timeline, synchronous FROM oxbow.oxbow_head"
+        return {*site.standby.sql(nodes, doubts).splitlines(), *bucket.keys()}
+
     site = Lagging(brokers, new_pair, bucket, "bucketRepackIntervalSeconds=600")
     broker = site.broker
     write(broker.bootstrap, "k", [{"value": b"kept"}])
@@ -161,9 +166,13 @@ def test_consent_loses_no_more_than_a_refused_run_has_listed(brokers, new_pair, 
     site.promote()
     for key in lost:
         bucket.delete(key)
+    before = stored()
+    refused = restore(broker, status=1)
+    assert restore(broker, "--accept-loss", "--dry-run").startswith(refused)
+    assert not stored() ^ before
     shown, accepted = (
         {line for line in report.splitlines() if line.startswith("lost:")}
-        for report in (restore(broker, status=1), restore(broker, "--accept-loss"))
+        for report in (refused, restore(broker, "--accept-loss"))
     )
     assert accepted and accepted <= shown
     assert values(broker.start(), "k") == [b"kept"] and values(broker, "busy") == [b"late"]

@@ -161,7 +161,7 @@ BEGIN
         SELECT ctid INTO place FROM oxbow_head WHERE id BETWEEN 1 AND 1 ORDER BY id DESC LIMIT 1 FOR UPDATE;
         UPDATE oxbow_head
         SET revision = revision + 1, token = next_token,
-            synchronous = synchronous AND (oxbow_is_synchronous() OR recovering)
+            synchronous = synchronous AND (oxbow_is_synchronous() OR oxbow_is_restoring())
         WHERE ctid = place RETURNING revision INTO STRICT created;
         INSERT INTO oxbow_changes VALUES (created % 4096, created, new_events)
         ON CONFLICT (slot) DO UPDATE SET revision = excluded.revision, events = excluded.events;
@@ -236,10 +236,7 @@ BEGIN
         END IF;
         RETURN format('the server is at revision %s, and lacks the revision %s that this broker has seen',
                       head.revision, seen);
-    ELSIF recovering THEN
-        RETURN NULL;
-    ELSIF oxbow_is_restoring() THEN -- a restore that does not finish must leave the doubt behind
-        UPDATE oxbow_head SET has_lost = true WHERE id = 1 AND promoted AND NOT head.synchronous;
+    ELSIF oxbow_is_restoring() THEN -- the timeline stays, so a restore that does not finish leaves the doubt behind
         RETURN NULL;
     ELSIF head.table_id <> to_regclass('oxbow_head') THEN
         RETURN 'the tables were loaded from a dump, which lacks any later commits';
@@ -331,7 +328,7 @@ DECLARE
                              AND coalesce(current_setting('oxbow.read_replicas', true), '') = '';
     head oxbow_head;
 BEGIN
-    IF current_setting('oxbow.recovering', true) = '1' THEN
+    IF oxbow_is_restoring() THEN
         RETURN;
     END IF;
     SELECT * INTO head FROM oxbow_head WHERE id BETWEEN 1 AND 1 ORDER BY id DESC LIMIT 1;

@@ -427,12 +427,14 @@ static bool run_loses_rows(const struct run *u)
 
 // Sealing a journal without its rows may remove the only sign of that loss, and the restore may be interrupted.
 // Until a restore has ended, no broker starts on flagged tables, and each restore lists the loss again.
+// Without the flag, a broker could also come to trust a promoted server that is half restored.
 static ox_step run_flag_tables(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     OX_ASSERT(u->pass == RUN_FENCED && !u->request->dry_run);
     u->place = 0;
-    if (!run_loses_rows(u) || u->server.op.err == OX_E_UNSUPPORTED)
+    bool needs_flag = run_loses_rows(u) || u->server.doubt == OX_DOUBT_PROMOTED;
+    if (!needs_flag || u->server.op.err == OX_E_UNSUPPORTED)
         return OX_GOTO(s, run_write_buckets);
     run_call_server(u, OX_RECOVER_EXCLUDE);
     return OX_THEN(s, run_write_buckets);
