@@ -10,6 +10,7 @@
 #include "cutover/cutover.h"
 #include "disaster/disaster.h"
 #include "exemption.h"
+#include "failover/failover_run.h"
 #include "guest/guest_run.h"
 #include "metadata/metadata_run.h"
 #include "mirror/mirror_run.h"
@@ -25,12 +26,12 @@ struct options {
     uint64_t first, last;
     unsigned jobs;
     bool twice, verbose, keep_going;
-    bool bookies, cluster, disasters, mirror, cutover, guest, metadata, replication, shares, transactions;
+    bool bookies, cluster, disasters, mirror, cutover, guest, metadata, replication, shares, transactions, failover;
 };
 
 static const char usage[] = "usage: oxsim [--seeds FIRST-LAST] [--jobs N] [--once] [--verbose] [--keep-going]\n"
                             "             [--bookies | --cluster | --disasters | --mirror | --cutover | --guest |\n"
-                            "              --metadata | --replication | --shares | --transactions]\n"
+                            "              --metadata | --replication | --shares | --transactions | --failover]\n"
                             "  Runs each seed twice (unless --once is given) and requires the same event hash.\n"
                             "  If an invariant is violated, prints the seed and exits with status 1.\n";
 
@@ -111,6 +112,8 @@ static bool run_seed(uint64_t seed, const struct options *o, bool verbose, json_
         return shares_run(seed, verbose, counts, ret_hash);
     if (o->transactions)
         return transactions_run(seed, verbose, counts, ret_hash);
+    if (o->failover)
+        return failover_run(seed, verbose, counts, ret_hash);
     struct ox_sim *sim_for_log = NULL;
     struct ox_log log = {.level = OX_LOG_DEBUG, .write = log_stderr, .wall_ms = log_virtual_ms, .ctx = &sim_for_log};
     struct world *w = world_new(seed, o->bookies, verbose ? &log : NULL);
@@ -205,6 +208,8 @@ static int run_share(const struct options *o, unsigned offset)
         return 1;
     if (o->transactions && !transactions_report(counts))
         return 1;
+    if (o->failover && !failover_report(counts))
+        return 1;
     if (o->metadata && !metadata_report(counts, o->jobs == 1))
         return 1;
     return failed;
@@ -231,7 +236,7 @@ static int run_all(const struct options *o)
 
 static unsigned oracles_of(const struct options *o)
 {
-    if (o->cluster || o->transactions)
+    if (o->cluster || o->transactions || o->failover)
         return ORACLE_RIG;
     if (o->disasters)
         return ORACLE_RIG | ORACLE_DISASTER;
@@ -284,6 +289,8 @@ static bool parse(int argc, char **argv, struct options *o)
             o->shares = true;
         else if (strcmp(argv[i], "--transactions") == 0)
             o->transactions = true;
+        else if (strcmp(argv[i], "--failover") == 0)
+            o->failover = true;
         else if (strcmp(argv[i], "--once") == 0)
             o->twice = false;
         else if (strcmp(argv[i], "--verbose") == 0)

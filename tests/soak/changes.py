@@ -12,7 +12,7 @@ KAFKA = "cluster.kafka_* suites.franz_go_long suites.sarama clients.*"
 PULSAR = "suites.go_long suites.python suites.rust cluster.differential.soak interop.verify*"
 MIRROR = "sim.mirror.* sim.cutover.* kafka.mirror* kafka.cutover* kafka.secured_sources.* cluster.kafka_mirroring.*"
 BUCKETS = "buckets.* sim.disasters.buckets.* *.promotion.long fault_run.postgresql rolling_upgrade.*.postgresql"
-RECOVERY = "sim.disasters.* cluster.backup.* cluster.give_up.* cluster.dead_cluster.*"
+RECOVERY = "sim.disasters.* sim.failover.* cluster.backup.* cluster.give_up.* cluster.dead_cluster.*"
 REGISTRY = "registry.* postgres.schema_registry.*"
 SECURITY = (
     "*.auth* *.tls* *.token_* *.openid* *.secured* kafka.sasl.* kafka.acls.* kafka.permissions.* *.kafka_logins.*"
@@ -45,7 +45,7 @@ SUITES_BY_FOLDER = {
     "src/kafka/registry": REGISTRY,
     "src/ledger": f"{BROKER} sim.bookies.* sim.disasters.*",
     "src/ledger/bookkeeper": "sim.bookies.* cluster.book* cluster.faults.* fault_run.zookeeper",
-    "src/ledger/bucket": BUCKETS,
+    "src/ledger/bucket": f"{BUCKETS} sim.failover.*",
     "src/ledger/store": f"{BROKER} interop.crashpoints.* interop.damage_sweep.*",
     "src/metastore": f"{BROKER} sim.metadata.*",
     "src/metastore/postgres": "postgres.* fault_run.postgresql rolling_upgrade.*.postgresql",
@@ -61,7 +61,7 @@ SUITES_BY_FOLDER = {
     "src/move/storage": f"{BROKER} {RECOVERY} cluster.switch.* buckets.moves.* buckets.cold_tier.* fault_run.*",
     "src/oxbowctl": "demo.all guest.commands.* replication.guide.*",
     "src/oxbowctl/registry": REGISTRY,
-    "src/oxbowd": f"{BROKER} sim.cluster.* cluster.released.*",
+    "src/oxbowd": f"{BROKER} sim.cluster.* sim.failover.* cluster.released.*",
     "src/pulsar": f"{PULSAR} cluster.pulsar* cluster.transfers.* sim.cluster.* sim.transactions.*",
     "src/recovery": f"{RECOVERY} postgres.changes.* postgres.recovery.*",
     "src/recovery/restore": f"{RECOVERY} postgres.patroni.* fault_run.postgresql",

@@ -35,6 +35,7 @@ SIMULATOR_MODES = {
     "guest": (["--guest"], 50),
     "metadata": (["--metadata"], 50),
     "replication": (["--replication"], 50),
+    "failover": (["--failover"], 100),
     "shares": (["--shares"], 100),
     "transactions": (["--transactions"], 100),
 }

@@ -43,7 +43,7 @@ struct records {
     int64_t offsets[TOPICS][RECORDS_MAX];
     int64_t deleted; // the start of TRIMMED that has been asked for
     uint64_t pause_ns;
-    bool stopping;
+    bool stopping, keeps_all;
 };
 
 static void connection_call(struct connection *c, enum ox_kafka_api_key key, int16_t version, const void *request)
@@ -204,7 +204,7 @@ static enum request producer_advance(struct producer *p)
     p->number += p->request == METADATA;
     if (p->request == INIT || p->request == METADATA)
         return p->topic == LEFT ? ADD : PRODUCE;
-    if (p->request == PRODUCE && p->topic == TRIMMED && p->number % 8 == 7) {
+    if (p->request == PRODUCE && p->topic == TRIMMED && p->number % 8 == 7 && !p->all->keeps_all) {
         p->all->deleted = p->number + 1 - (int64_t)rig_roll(p->connection.rig, 3);
         return DELETE;
     }
@@ -335,6 +335,11 @@ struct records *records_start(struct rig *r, uint64_t pause_ns)
         ox_timer_start(&p->pause, 0);
     }
     return all;
+}
+
+void records_keep_all(struct records *all)
+{
+    all->keeps_all = true;
 }
 
 void records_free(struct records *all)

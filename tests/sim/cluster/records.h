@@ -12,6 +12,8 @@ struct records;
 
 // Creates the topics, and starts the producers. Each pauses for up to `pause_ns` between two requests.
 struct records *records_start(struct rig *r, uint64_t pause_ns);
+// Ends the deletions of records. Each is an administrative change, whose loss from PostgreSQL halts the brokers.
+void records_keep_all(struct records *all);
 // Waits until every producer has made progress, and then compares the topics with the acknowledgements. No leader
 // epoch may be lower than one that a producer has seen after a write.
 void records_check(struct records *all);
