@@ -181,7 +181,7 @@ static ox_step start_node(struct ox_seq *s)
         return OX_GOTO(s, start_counter);
     struct setup_node *node = &setup->nodes[setup->at];
     ox_seq_bind(s, &sh->put.op, "setup.put");
-    ox_meta_put_settled(sh->meta, &sh->put, node->path, node->value, OX_META_ABSENT, 0);
+    ox_meta_put_settled(sh->meta, &sh->put, node->path, node->value, OX_META_ABSENT, OX_META_ROUTINE);
     return OX_WAIT(s, start_node_put);
 }
 

@@ -385,6 +385,7 @@ static ox_step start_shard(struct ox_seq *s)
     b->shard.owners.net = b->net;
     b->shard.owners.credentials = &b->network.credentials;
     b->shard_made = true;
+    changes_serve(&b->backend.changes); // REST accepts changes as soon as its port is open
     struct ox_replication_config replication = network_replication(&b->network);
     replication.describe = ox_kafka_replicated_describe;
     b->replication = ox_replication_new(&b->shard, &replication);
@@ -492,7 +493,6 @@ static ox_step start_ready(struct ox_seq *s)
     if (s->err != OX_OK || b->backend.meta->stale)
         return start_failed(s, b->backend.meta->stale ? OX_E_CONFLICT : s->err, "broker", "see the log above");
     b->running = true;
-    changes_serve(&b->backend.changes);
     if (metadata_url_kind(b->backend.metadata_url) == METADATA_POSTGRES) // a failover can take the counter back
         b->shard.producer_epoch = ox_loop_random(b->loop) >> 1;
     b->listener.session = session_changed;

@@ -96,7 +96,7 @@ static void move_switched(void *ctx, const char *url, struct ox_meta *store)
     metadata_set_url(be, url);
     metadata_set_store(be, store);
     metadata_warn_of_settings(be);
-    if (be->broker->running)
+    if (be->broker->shard_made && !be->host)
         changes_serve(&be->changes);
     if (be->broker->stores)
         return;

@@ -32,7 +32,7 @@ struct changes {
 // Call it once the storages are open, and before any generation advances. Unless `restoring` is set, it declares the
 // metadata stale if that lacks a change. Errors: CONFLICT (it has done so), and those of the store and the disk.
 void changes_open(struct changes *c, struct ox_op *op);
-// Begins to record, if the metadata is in PostgreSQL. Call it when the broker is ready, and again after each move.
+// Begins to record, if the metadata is in PostgreSQL. Call it before any port opens, and again after each move.
 void changes_serve(struct changes *c);
 // True if the metadata is in PostgreSQL and every registered storage is a bucket. False before changes_open.
 bool changes_are_recorded(const struct changes *c);
