@@ -110,6 +110,7 @@ static ox_step recovery_attempt(struct ox_seq *s)
         return OX_FINISH(s, OX_E_CANCELED);
     ox_str_fini(&r->plan);
     ox_str_fini(&r->trouble);
+    bool awaits_broker = r->triage.verdict == TRIAGE_AWAIT_BROKER; // which needs the lock to add what it knows
     r->triage = (struct triage){.facts = {.has_served = r->was_serving || b->rejoin.active,
                                           .has_connected = b->backend.meta != NULL,
                                           .was_stale = r->was_stale},
@@ -117,8 +118,12 @@ static ox_step recovery_attempt(struct ox_seq *s)
                                 .trouble = &r->trouble};
     r->request = (struct restore_request){.automatic = &r->triage, .say = recovery_say, .ctx = r};
     ox_metrics_init(&r->metrics);
-    r->backend = (struct backend){
-        .broker = b, .metrics = &r->metrics, .trouble = &r->trouble, .restore = &r->request, .host = &b->backend};
+    r->backend = (struct backend){.broker = b,
+                                  .metrics = &r->metrics,
+                                  .trouble = &r->trouble,
+                                  .restore = &r->request,
+                                  .host = &b->backend,
+                                  .lock.yields = awaits_broker};
     backend_init(&r->backend);
     backend_open_metadata(&r->backend, recovery_step(r));
     return OX_WAIT(s, recovery_restore);

@@ -2,6 +2,7 @@
 #include "recovery/restore/lock.h"
 
 #define LOCK_PATH "/oxbow/restoring"
+#define LOCK_YIELD_NS OX_SEC
 
 static ox_step lock_try(struct ox_seq *s);
 
@@ -34,13 +35,19 @@ static enum ox_err lock_create(struct ox_meta_update *u)
     return ox_meta_update_put(u, ox_buf_copy(&meta->session_id, sizeof meta->session_id));
 }
 
+static ox_step lock_yield(struct ox_seq *s)
+{
+    const struct restore_lock *l = CONTAINER_OF(s, struct restore_lock, seq);
+    return l->yields && !l->canceled ? OX_SLEEP(s, LOCK_YIELD_NS, lock_try) : OX_GOTO(s, lock_try);
+}
+
 static ox_step lock_tried(struct ox_seq *s)
 {
     const struct restore_lock *l = CONTAINER_OF(s, struct restore_lock, seq);
     if (s->err != OX_E_LOCKED)
         return OX_FINISH(s, s->err);
     ox_warn(s->loop->log, "oxbowd.restore.waiting", "hint=" OX_LOG_Q, "another process is checking or restoring the metadata");
-    return OX_SLEEP(s, l->changed ? 0 : OX_FOREVER, lock_try);
+    return OX_SLEEP(s, l->changed ? 0 : OX_FOREVER, lock_yield);
 }
 
 static ox_step lock_try(struct ox_seq *s)

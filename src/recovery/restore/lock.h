@@ -5,8 +5,11 @@
 #include "io/seq.h"
 #include "metastore/update.h"
 
-// Zeroed before use. All members are private.
+// Zeroed before use.
 struct restore_lock {
+    bool yields; // public: when the lock becomes free, processes that do not yield get it first
+
+    // private
     struct ox_meta *meta;
     struct ox_seq seq;
     struct ox_meta_update update;
