@@ -16,8 +16,8 @@
 #define STOP_STALLED_NS (10 * OX_SEC)   // it waits no longer for an upload that is refused or throttled
 
 static ox_step open_address(struct ox_seq *s);
+static ox_step open_address(struct ox_seq *s);
 static ox_step open_storage_url(struct ox_seq *s);
-static ox_step open_places(struct ox_seq *s);
 static ox_step open_judge(struct ox_seq *s);
 static ox_step open_pause(struct ox_seq *s);
 static ox_step stop_generations(struct ox_seq *s);
@@ -97,12 +97,14 @@ void backend_init(struct backend *be)
         opener_absolute(be->broker->cwd, be->broker->data_dir); // from now on nothing is made around it
 }
 
-void backend_check_home(struct backend *be, struct ox_op *op)
+static ox_step open_home(struct ox_seq *s)
 {
-    if (backend_metadata_lasts(be))
-        home_check(&be->home, op, be->meta, be->restore != NULL);
-    else
-        ox_op_complete(op, OX_OK);
+    struct backend *be = backend_of(s);
+    if (!backend_metadata_lasts(be))
+        return OX_GOTO(s, open_address);
+    ox_seq_bind(s, &be->op, "oxbowd.home");
+    home_check(&be->home, &be->op, be->meta, be->restore != NULL);
+    return OX_THEN(s, open_address);
 }
 
 static ox_step open_address(struct ox_seq *s)
@@ -126,18 +128,21 @@ static ox_step open_storage_url(struct ox_seq *s)
     bool has_run_here = be->home.record.instance && home_is_current(&be->home);
     bool taking_over = be->restore && !be->host && metadata_url_is_shared(be->metadata_url) && !has_run_here;
     if (!backend_metadata_lasts(be))
-        return OX_GOTO(s, open_places);
+        return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &be->op, "oxbowd.storage_url");
     storage_url_check(&be->opener, &be->op, be->store_uri, taking_over, be->trouble);
-    return OX_WAIT(s, open_places);
+    return OX_WAIT(s, open_judge);
+}
+
+void backend_check(struct backend *be, struct ox_op *op)
+{
+    ox_seq_start_op(&be->seq, op->loop, op, "oxbowd.backend.check", open_home, NULL);
 }
 
 // Which places there are and which of them is active: read from the metadata, or the configured one alone.
 static ox_step open_places(struct ox_seq *s)
 {
     struct backend *be = backend_of(s);
-    if (s->err != OX_OK)
-        return open_judge(s);
     if (!*be->config->metadataStoreUrl && !be->broker->take_meta && !be->broker->stores)
         metadata_file_opened(be->broker->data_dir);
     if (be->restore && !be->home.instance)
@@ -184,7 +189,7 @@ static ox_step open_judge(struct ox_seq *s)
             "the broker keeps trying for a minute", ox_str_get(be->trouble));
     ox_str_fini(be->trouble);
     if (!be->router_made)
-        return OX_GOTO(s, open_pause);
+        return OX_SLEEP(s, OX_SEC, open_storage_url);
     be->router_made = false;
     ox_seq_bind(s, &be->op, "oxbowd.places.retry");
     ox_router_close(&be->router, &be->op);
@@ -193,12 +198,12 @@ static ox_step open_judge(struct ox_seq *s)
 
 static ox_step open_pause(struct ox_seq *s)
 {
-    return OX_SLEEP(s, OX_SEC, open_storage_url);
+    return OX_SLEEP(s, OX_SEC, open_places);
 }
 
 void backend_open_storages(struct backend *be, struct ox_op *op)
 {
-    ox_seq_start_op(&be->seq, op->loop, op, "oxbowd.storages", open_address, NULL);
+    ox_seq_start_op(&be->seq, op->loop, op, "oxbowd.storages", open_places, NULL);
 }
 
 void backend_open_changes(struct backend *be, struct ox_op *op)

@@ -52,9 +52,9 @@ struct backend {
 void backend_init(struct backend *be);
 // Reads the data directory's record, and opens the store, wherever it has moved. `meta` may be set after an error too.
 void backend_open_metadata(struct backend *be, struct ox_op *op);
-// Checks that the data directory belongs with the metadata. Errors: those of home_check.
-void backend_check_home(struct backend *be, struct ox_op *op);
-// Opens and checks the storages. Errors: those of storage_url_check, ox_storage_resolve and guard.h.
+// Checks that the data directory and storageUrl fit the metadata. Errors: those of home_check and storage_url_check.
+void backend_check(struct backend *be, struct ox_op *op);
+// Opens and checks the storages. Errors: those of ox_storage_resolve and guard.h.
 void backend_open_storages(struct backend *be, struct ox_op *op);
 // Opens the records of changes, once `instance` is set. Errors: those of changes_open, without a sentence.
 void backend_open_changes(struct backend *be, struct ox_op *op);

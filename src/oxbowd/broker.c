@@ -126,7 +126,7 @@ static ox_step start_home_check(struct ox_seq *s)
     if (b->restore)
         return OX_GOTO(s, start_settings);
     ox_seq_bind(s, &b->op, "oxbowd.home.check");
-    backend_check_home(&b->backend, &b->op);
+    backend_check(&b->backend, &b->op);
     return OX_THEN(s, start_places);
 }
 

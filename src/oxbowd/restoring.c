@@ -27,10 +27,10 @@ static struct ox_op *restoring_step(struct ox_seq *s)
     return op;
 }
 
-static ox_step restoring_check_home(struct ox_seq *s)
+static ox_step restoring_check(struct ox_seq *s)
 {
     struct backend *be = backend_of(s);
-    backend_check_home(be, restoring_step(s));
+    backend_check(be, restoring_step(s));
     return be->restore->automatic ? OX_THEN(s, restoring_triage) : OX_THEN(s, restoring_open_storages);
 }
 
@@ -103,5 +103,5 @@ void backend_restore(struct backend *be, struct ox_op *op)
 {
     struct restoring *r = ox_malloc(sizeof *r);
     r->backend = be;
-    ox_seq_start_op(&r->seq, op->loop, op, "oxbowd.restoring", restoring_check_home, restoring_free);
+    ox_seq_start_op(&r->seq, op->loop, op, "oxbowd.restoring", restoring_check, restoring_free);
 }
