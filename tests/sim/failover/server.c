@@ -152,10 +152,8 @@ static bool client_is_admitted(struct client *c)
         s->tables.has_lost |= !c->options.recovering && c->seen_timeline >= s->tables.restored_timeline;
         return false;
     }
-    if (c->options.restoring) {
-        s->tables.has_lost |= !c->options.recovering && server_may_have_lagged(s);
+    if (c->options.restoring)
         return true;
-    }
     if (s->tables.has_lost || (!c->meta && server_may_have_lagged(s)))
         return false;
     if (c->meta && c->options.evidence.exists(c->options.evidence.ctx))
