@@ -8,7 +8,10 @@
 
 #include "mledger/factory.h"
 #include "mledger/format/hosted_name.h"
+#include "mledger/format/record.h"
 
+// For a log with the name of a record log: true if it is a topic, which a user could create up to release 0.3.0.
+bool ox_ml_record_is_topic(const struct ox_record *record);
 // The log of the topic whose owner owns `log`, to be freed. That is `log` itself for a topic, and for a pending-ack log
 // without a known host.
 char *ox_ml_host_dup(const struct ox_ml_factory *f, const char *log);

@@ -1,9 +1,9 @@
 // salvage.h - what takes the place of a compacted ledger that cannot be read whole.
 //
 // Another listed ledger is preferred, if it is intact and nothing is lost by it. Otherwise the readable entries are
-// copied into a new ledger. A hole is never filled with single entries of the log or of an older ledger, because those
-// may hold values that were superseded or deleted. Instead, the new ledger ends before the hole if the log is readable
-// from there up to the horizon. Readers then get the originals in their order, and the next run compacts them again.
+// copied into a new ledger. It ends before a hole if the log is readable from there up to the horizon. Readers then get
+// the originals in their order, and the next run compacts them again. Any other hole is filled from the log only if
+// compaction has provably kept those very messages, because the log also has values that were superseded or deleted.
 //
 // For example, the ledger has the offsets 0 to 999, with holes at 100 and 700, and the log begins at 500. The new ledger
 // has 0 to 699 without 100, which is the only loss. If the log begins at 1,000, the horizon stays and both are lost.

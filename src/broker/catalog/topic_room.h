@@ -14,6 +14,7 @@ struct ox_topic_room {
     struct ox_op op;
     uint32_t partitions;        // in: 0 for a topic without partitions
     bool by_broker;             // in: the broker needs them for an internal topic
+    bool grows;                 // in: the topic exists, and may have a name that a new one cannot get
     const char *why;            // result: a static sentence, or NULL
     uint32_t max, reserved;     // private
     struct ox_shard *shard;     // private

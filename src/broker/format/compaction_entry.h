@@ -18,7 +18,6 @@
 #include "mledger/format/compacted_ledger.h"
 #include "wire/message_meta.h"
 
-#define COMPACTION_HEAD_BYTES_MAX 48u
 #define COMPACTION_PLAIN_BYTES_MAX (16u << 20) // a larger batch is not decompressed
 
 enum compaction_kind {
@@ -68,8 +67,5 @@ struct ox_str compaction_entry_thin(const struct compaction_entry *e,
 // The entry with another payload (compressed as before), whose plain length is plain_len; the caller owns one reference. Errors: MALFORMED (the metadata are not what they should be).
 enum ox_err compaction_entry_rebuild(const struct compaction_entry *e, struct ox_buf payload, size_t plain_len,
                                      struct ox_buf *ret) OX_CHECKED;
-
-// What stands before an entry of `len` bytes in a compacted ledger; returns its length.
-size_t compaction_head_put(uint8_t out[COMPACTION_HEAD_BYTES_MAX], struct ox_pos pos, int32_t partition, size_t len);
 
 #endif

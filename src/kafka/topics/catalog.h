@@ -28,6 +28,7 @@ struct ox_kafka_topic {
     struct ox_kv defaults;      // of a copy: the defaults at its source, which replace this broker's (defaults.h)
     struct ox_kv clusters;      // its members with OX_CONFIG_CLUSTER_PREFIX (rules/stored.h), by their whole names
     struct ox_mirror_mark mirror;
+    uint64_t created_ms;          // wall time, by the metadata store; 0 unless it is partitioned
     uint64_t writable_ns;         // unless it is read-only: since when this broker has known it as writable
     unsigned archives;            // of its last mirror, as in struct plan_filters; current only for an edit (change.h)
     struct ox_rule_configs rules; // for ox_rules_of; `used` is only assumed, unless it is managed

@@ -19,6 +19,8 @@
 
 // NULL if Kafka clients may use this topic name, else a static sentence that says why not.
 const char *ox_kafka_name_check(const char *name);
+// The same for a topic that does not exist yet. Reserve further names only here, because users may have such topics.
+const char *ox_kafka_name_check_new(const char *name);
 // True for the names of the coordinators' state logs.
 bool ox_kafka_name_is_internal(const char *name);
 // The broker's name for a valid Kafka name. Free it with ox_topic_name_fini.

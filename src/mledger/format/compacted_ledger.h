@@ -30,6 +30,9 @@ void ox_compacted_label_inputs(struct ox_kv *custom, int64_t former, int64_t fir
 // The position after which a ledger's run has read the log, given the id and horizon of an earlier compacted ledger.
 struct ox_pos ox_compacted_input_start(const struct ox_kv *custom, int64_t former, struct ox_pos former_horizon);
 
+#define COMPACTION_HEAD_BYTES_MAX 48u
+// What stands before an entry of `len` bytes in a compacted ledger; returns its length.
+size_t compaction_head_put(uint8_t out[COMPACTION_HEAD_BYTES_MAX], struct ox_pos pos, int32_t partition, size_t len);
 // Takes an entry of a compacted ledger apart; *ret_entry is borrowed. Errors: CORRUPT.
 enum ox_err compaction_stored_parse(struct ox_buf stored, struct ox_pos *ret_pos, struct ox_buf *ret_entry) OX_CHECKED;
 

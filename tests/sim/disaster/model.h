@@ -46,6 +46,7 @@ struct item {
     bool given_up;        // the operator has accepted its loss, or has deleted its topic
     bool struck;          // the present disaster has taken one of its copies, or a site that has one
     bool lost_row;        // only a row had it when the metadata was replaced
+    bool in_empty_topic;  // of ITEM_OFFSET: the group commits offset 0 instead of 1
     struct item *partner; // NULL, or the other record of its transaction. Only the commit acknowledges them
     bool may_commit;      // their producer has asked for the commit
     struct copies copies;

@@ -19,6 +19,8 @@
 
 // NULL if a topic of this name can be mirrored, else a sentence that says why not.
 const char *mirror_name_check(const char *topic);
+// The same for a topic that is not mirrored yet, and may have to be created here.
+const char *mirror_name_check_added(const struct ox_kafka *k, const char *topic);
 // True if the cleanup.policy among a topic's configs includes "compact".
 bool mirror_configs_compact(const struct ox_kv *configs);
 // Appends the names of a source's overrides that no copy takes over, except those that are excluded or ask for nothing.
