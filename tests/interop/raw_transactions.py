@@ -1,19 +1,19 @@
-"""Pulsar's transactions on one copy of a topic. They use raw commands, because the Python client has none."""
+"""Pulsar's transactions on one topic. They use raw commands, because the Python client has none."""
 
 import itertools
 
 from rawpulsar import Connection
-from sites import SECONDS
 
 COMMIT, ABORT = 0, 1
+SECONDS = 90
 
 
 class TransactionalClient(Connection):
     """A transaction is the two fields of its id."""
 
-    def __init__(self, copy):
-        super().__init__("127.0.0.1", copy.cluster.port, SECONDS)
-        self.topic, self.numbers = f"persistent://public/default/{copy.log}", itertools.count(1)
+    def __init__(self, broker, topic):
+        super().__init__("127.0.0.1", broker.port, SECONDS)
+        self.topic, self.numbers = topic, itertools.count(1)
         self.connect()
         self.must("tc_connect", tc_id=0)
 
@@ -22,15 +22,15 @@ class TransactionalClient(Connection):
         assert not answer.error(), answer
         return answer
 
-    def begin_with(self, record):
-        """Starts a transaction, and sends the record in it."""
+    def begin_with(self, key, value, timeout_ms=600_000):
+        """Starts a transaction, and sends a message in it."""
         number = next(self.numbers)
         name = self.must("producer", topic=self.topic, producer_id=number)["producer_name"]
-        answer = self.must("new_txn", tc_id=0, txn_ttl_seconds=600_000)
+        answer = self.must("new_txn", tc_id=0, txn_ttl_seconds=timeout_ms)
         transaction = {half: answer[half] for half in ("txnid_most_bits", "txnid_least_bits")}
         self.must("add_partition_to_txn", partitions=[self.topic], **transaction)
-        metadata = {"producer_name": name, "partition_key": record.key, "uncompressed_size": len(record.value)}
-        self.send_message(number, 0, record.value, metadata=metadata | transaction, **transaction)
+        metadata = {"producer_name": name, "partition_key": key, "uncompressed_size": len(value)}
+        self.send_message(number, 0, value, metadata=metadata | transaction, **transaction)
         self.expect("send_receipt")
         return transaction
 

@@ -8,11 +8,11 @@ CHECKOUT is a built checkout of the release. The output folder gets:
 - data.tar.xz, a data directory whose broker was killed half-way through a storage switch;
 - embedded.tar.xz and cluster.tar.xz, the installations of release_sites.py, unless they are there already;
 - guest.tar.xz, the Pulsar cluster of release_guest.py, unless it is there already;
-- buckets.tar.xz, the installation of release_bucket.py, unless it is there already;
+- buckets.tar.xz and rows.tar.xz, those of release_bucket.py and release_rows.py, unless they are there already;
 - interface.txt, one line for each name that programs may depend on;
-- guest-interface.txt and buckets-interface.txt, the same for the answers that only those installations give.
+- guest-interface.txt, buckets-interface.txt and rows-interface.txt, the same for the answers of those installations.
 
-VERSION is what the release's programs print. This script needs 0.3.0 or later.
+VERSION is what the release's programs print. This script needs 0.4.0 or later.
 """
 
 import contextlib
@@ -28,8 +28,11 @@ import release_sites  # first: it extends the module path
 # isort: split
 import ctlgen
 import release_forwarding
+import release_registry
 import release_replication
 import release_rescue
+import release_shares
+import release_transactions
 import restgen
 from binaries import BUILD
 from mirroring import Log
@@ -39,6 +42,7 @@ from protocol import MESSAGES, Connection
 from release_bucket import Buckets
 from release_guest import WHOLE, Guest
 from release_pulsar import ORDERS, PARTS, PRICES, SETTINGS, call, connect, fill, publish_orders
+from release_rows import Rows
 from release_sites import HERE
 from rest import topic_path
 
@@ -82,6 +86,10 @@ BUCKET_ANSWERS = [
     *("metadata/move", "clusters/west", "mirrors/old"),
 ]
 BUCKET_POSTS = {"mirrors/old/rescue": {}}
+ROWS_ANSWERS = [
+    *("fast-writes", "transactions", "metadata/restore-holds", "kafka/groups"),
+    *(f"kafka/groups/{release_shares.NAME}{path}" for path in ("", "/configs")),
+]
 BROKER_ID = re.compile(r"127\.0\.0\.1:\d+")
 PROGRAMS = ("oxbowd", "oxbowctl", "oxbow-bench", "oxbow-inspect")
 
@@ -202,6 +210,18 @@ def offered_on_buckets(site):
     return merged(answers("bucket-answer", site.east, BUCKET_ANSWERS, BUCKET_POSTS))
 
 
+def offered_with_rows(site):
+    """Like `offered`, for the installation of release_rows.py while its transaction is open."""
+    site.await_rows()
+    broker = site.broker
+    rows = list(answers("rows-answer", broker, ROWS_ANSWERS, {}))
+    for path in release_transactions.ANSWERS:
+        rows += answer("transactions-answer", path, broker.http("GET", f"/admin/v3/transactions/{path}").ok().json())
+    for path in release_registry.ANSWERS:
+        rows += answer("registry-answer", path, broker.registry("GET", path).json())
+    return merged(rows)
+
+
 def write_interface(file, found):
     lines = [f"{kind}\t{name}\t{' '.join(sorted(details))}".strip() for (kind, name), details in sorted(found.items())]
     file.write_text("\n".join(lines) + "\n")
@@ -226,7 +246,7 @@ def scratch():
 
 def main(checkout, out):
     out.mkdir(parents=True, exist_ok=True)
-    for kind in (release_sites.Embedded, release_sites.Cluster, Guest, Buckets):
+    for kind in (release_sites.Embedded, release_sites.Cluster, Guest, Buckets, Rows):
         if not (out / kind.archive).exists():
             with scratch() as folder, kind(folder) as site:
                 site.record(out)
@@ -240,6 +260,8 @@ def main(checkout, out):
     with scratch() as folder, Buckets(folder) as site:
         site.open(out).resume()
         write_interface(out / "buckets-interface.txt", offered_on_buckets(site))
+    with scratch() as folder, Rows(folder) as site:
+        write_interface(out / "rows-interface.txt", offered_with_rows(site.open(out)))
 
 
 if __name__ == "__main__":

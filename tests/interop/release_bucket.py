@@ -44,6 +44,7 @@ SETTINGS = (
 )
 REPACK = "bucketRepackIntervalSeconds=1"
 SHORT_SESSION = "metadataStoreSessionTimeoutMillis=4000"  # each test waits for the recorded session to expire
+NO_ROWS = "fastWritesInNewCluster=false"  # release_rows.py has those
 SCHEMA = "oxbow"
 MOVE = "/oxbow-move"
 TIERED = {"archive": "0s", "retained": "36500d"}  # how long each topic keeps the source copies of its cold ledgers
@@ -58,11 +59,11 @@ def assert_values(broker, topic, *labels):
     assert [value.decode() for value in values(broker, topic)] == [each for name in labels for each in records(name)]
 
 
-class Buckets(contextlib.ExitStack):
-    """MinIO, PostgreSQL and two brokers. Leaving the context kills them."""
+class Servers(contextlib.ExitStack):
+    """MinIO, PostgreSQL and the brokers of a subclass. Leaving the context kills them.
 
-    archive = "buckets.tar.xz"
-    stored = ("east/data", "west/data", "objects", "tables.sql")
+    A subclass has `archive`, `stored`, `fill`, `assert_stored` and `start_brokers`.
+    """
 
     def __init__(self, folder):
         super().__init__()
@@ -75,10 +76,9 @@ class Buckets(contextlib.ExitStack):
             self.callback(server.kill)
         self.minio.url = f"http://{self.minio.address}"
         self.bucket = Bucket(self.minio, "recorded")
-        self.east, self.west = map(self.new_broker, ("east", "west"))
 
-    def new_broker(self, name):
-        broker = self.enter_context(Broker(self.folder / name, HERE / "data"))
+    def new_broker(self, name, kind=Broker):
+        broker = self.enter_context(kind(self.folder / name, HERE / "data"))
         broker.port, broker.web_port, broker.kafka_port = (PORTS[f"{name} {to}"] for to in ("pulsar", "web", "kafka"))
         broker.ready_seconds = broker.http_seconds = 120
         return broker
@@ -114,6 +114,43 @@ class Buckets(contextlib.ExitStack):
     def await_repacking(self, label):
         until(lambda: self.folders_with(label) == {"cloud/c"}, f"the repacking of the {label} records")
 
+    def dump(self, name):
+        self.postgres.tool("pg_dump", "--no-owner", f"--file={self.folder / name}", user=ROLE)
+
+    def record(self, out):
+        self.start_stores()
+        self.fill()
+        self.assert_stored()
+        self.dump("tables.sql")
+        for key in self.bucket.keys():
+            (file := self.folder / "objects" / key).parent.mkdir(parents=True, exist_ok=True)
+            file.write_bytes(self.bucket.get(key))
+        write_archive(out / self.archive, self.folder, self.stored)
+
+    def unpack(self, recorded, dump):
+        subprocess.run(["tar", "-xf", recorded / self.archive, "--no-same-owner", "-C", self.folder], check=True)
+        self.start_stores()
+        for file in filter(lambda path: path.is_file(), (self.folder / "objects").rglob("*")):
+            self.bucket.put(str(file.relative_to(self.folder / "objects")), file.read_bytes())
+        self.postgres.tool("psql", "-Xq1", "-vON_ERROR_STOP=1", f"--file={self.folder / dump}", user=ROLE)
+
+    def open(self, recorded):
+        self.unpack(recorded, "tables.sql")
+        # A dump is small, and any version of PostgreSQL loads it. This makes its tables pass for the original ones.
+        self.sql("UPDATE oxbow_head SET table_id = tableoid; UPDATE oxbow_sessions SET table_id = tableoid")
+        self.assert_stored()
+        self.start_brokers()
+        return self
+
+
+class Buckets(Servers):
+    archive = "buckets.tar.xz"
+    stored = ("east/data", "west/data", "objects", "tables.sql")
+
+    def __init__(self, folder):
+        super().__init__(folder)
+        self.east, self.west = map(self.new_broker, ("east", "west"))
+
     def write_ledger(self, topic, label):
         Log(self.east, topic).write(records(label))
         call(self.east, "PUT", f"{topic_path(topic)}-partition-0/unload")  # closes the ledger
@@ -142,7 +179,7 @@ class Buckets(contextlib.ExitStack):
         self.await_cold_tier()
 
     def fill(self):
-        east, west = self.start(self.east, REPACK), self.start(self.west)
+        east, west = self.start(self.east, REPACK, NO_ROWS), self.start(self.west)
         for name in ("cloud", "cold"):
             east.ctl("storage", "register", name, "--uri", self.bucket.uri(name))
         self.fill_cold_tier()
@@ -160,28 +197,6 @@ class Buckets(contextlib.ExitStack):
         release_replication.fill(east, west)
         Log(east, "events").write(records("journal"))
         east.kill()
-
-    def record(self, out):
-        self.start_stores()
-        self.fill()
-        self.assert_stored()
-        self.postgres.tool("pg_dump", "--no-owner", f"--file={self.folder / 'tables.sql'}", user=ROLE)
-        for key in self.bucket.keys():
-            (file := self.folder / "objects" / key).parent.mkdir(parents=True, exist_ok=True)
-            file.write_bytes(self.bucket.get(key))
-        write_archive(out / self.archive, self.folder, self.stored)
-
-    def open(self, recorded):
-        subprocess.run(["tar", "-xf", recorded / self.archive, "--no-same-owner", "-C", self.folder], check=True)
-        self.start_stores()
-        for file in filter(lambda path: path.is_file(), (self.folder / "objects").rglob("*")):
-            self.bucket.put(str(file.relative_to(self.folder / "objects")), file.read_bytes())
-        self.postgres.tool("psql", "-Xq1", "-vON_ERROR_STOP=1", f"--file={self.folder / 'tables.sql'}", user=ROLE)
-        # A dump is small, and any version of PostgreSQL loads it. This makes its tables pass for the original ones.
-        self.sql("UPDATE oxbow_head SET table_id = tableoid; UPDATE oxbow_sessions SET table_id = tableoid")
-        self.assert_stored()
-        self.start_brokers()
-        return self
 
     def assert_stored(self):
         """The data has each format that 0.3.0 introduced. No broker runs."""

@@ -46,6 +46,23 @@ class Queue(contextlib.ExitStack):
         return Member(self, self.enter_context(Connection((server or self.server).bootstrap)), version)
 
 
+class ExistingQueue(Queue):
+    """The topic exists already, with one partition."""
+
+    def __init__(self, server, name):
+        contextlib.ExitStack.__init__(self)
+        self.server, self.name, self.partitions = server, name, 1
+        self.admin = self.enter_context(Connection(server.bootstrap))
+        self.topic_id = self.admin.metadata(name).topic_id
+
+    def progress(self):
+        """The start offset and the lag, in a list that is empty if the group has no state."""
+        self.admin.call("FindCoordinator", 3, key=self.name)
+        response = self.admin.call("DescribeShareGroupOffsets", 1, groups=[{"group_id": self.name, "topics": None}])
+        partitions = (partition for topic in response.groups[0].topics for partition in topic.partitions)
+        return [(partition.start_offset, partition.lag) for partition in partitions if not partition.error_code]
+
+
 class Member:
     """An acknowledgement is (first, last, type, ...), and is for partition 0."""
 

@@ -2,7 +2,9 @@
 
 import pytest
 import release
+from oxbowd import end
 from release_bucket import Buckets
+from release_rows import POLICY_NODE, Rows
 from release_sites import releases
 
 
@@ -12,3 +14,18 @@ def test_installation_opens_whole_and_goes_on(recorded, tmp_path):
         site.open(recorded).resume()
         release.assert_still_offered(recorded / "buckets-interface.txt", release.offered_on_buckets(site))
         site.stop()
+
+
+@pytest.mark.parametrize("recorded", releases(Rows.archive), ids=lambda path: path.name)
+def test_rows_schemas_share_groups_and_transactions_go_on(recorded, tmp_path):
+    with Rows(tmp_path) as site:
+        release.assert_still_offered(recorded / "rows-interface.txt", release.offered_with_rows(site.open(recorded)))
+        site.resume()
+        end(site.broker)
+
+
+@pytest.mark.parametrize("recorded", releases(Rows.archive), ids=lambda path: path.name)
+def test_a_restore_names_the_change_that_the_backup_lacks(recorded, tmp_path):
+    with Rows(tmp_path) as site:
+        done = site.restore_backup(recorded)
+    assert done.returncode == 1 and POLICY_NODE in done.stdout, done.stdout + done.stderr
