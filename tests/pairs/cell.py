@@ -2,7 +2,7 @@
 
 import dataclasses
 
-from clusters import COLD, HOT
+from clusters import COLD, HOT, LEDGER_ENTRIES
 from topics import Copy, Record, until
 
 
@@ -89,6 +89,13 @@ class Cell:
         for feature in self.features:
             feature.take_over()
         self.play()
+
+    def outdate_backup(self):
+        """Writes into ledgers that the backup lacks. The features rest, because a restore undoes their commands."""
+        for feature in self.features:
+            feature.prepare_restore()
+        self.write([self.record(f"late-{n}") for n in range(LEDGER_ENTRIES + 1)])
+        self.check_reads()
 
     def play(self):
         """One round. It ends with ordinary records, so that they follow whatever the features write."""

@@ -38,13 +38,15 @@ class Cluster(Site):
 
     def __init__(self, folder, name):
         super().__init__(folder, name)
+        self.settings = SETTINGS
+        self.owner = self  # the broker of all topics, for the clients that make no lookup
         self.cold = self.folder / COLD
         self.producer = None
         self.tier_change = threading.Lock()  # a broker refuses a second one at the same time
         self.stored = {}  # by storage, the labels that `inspect` has found
 
     def open(self):
-        self.start(*SETTINGS)
+        self.start()
         logger = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
         self.client = pulsar.Client(self.url, operation_timeout_seconds=SECONDS, logger=logger)
         self.producer = Producer(client_config(self.bootstrap, enable_idempotence=True, linger_ms=0))

@@ -2,4 +2,4 @@
 
 import pytest
 
-pytest.register_assert_rewrite("cell", "features", "queues", "registry_cell", "topics")
+pytest.register_assert_rewrite("bucket_cluster", "cell", "features", "queues", "registry_cell", "topics")

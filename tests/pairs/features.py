@@ -8,7 +8,7 @@ from cell import Refused
 from clusters import COLD, LEDGER_ENTRIES
 from confluent_kafka import KafkaException, Producer
 from cutover import Cutover
-from queues import ExistingQueue
+from queues import CopyQueue
 from raw_transactions import ABORT, COMMIT, TransactionalClient
 from records import client_config
 from rest import topic_path
@@ -37,6 +37,9 @@ class Feature:
 
     def take_over(self):
         """After all brokers were killed, makes the cluster "home" independent of "source"."""
+
+    def prepare_restore(self):
+        """After the backup of "home", does what the other clusters need for its restore."""
 
     def await_storage(self):
         """After the last round, waits until the brokers have dropped the ledgers that it makes them drop."""
@@ -144,8 +147,7 @@ class Deduplication(Feature):
 
     def write(self):
         for copy in self.cell.copies:
-            copy.set_policy("deduplicationEnabled", True)
-            until(lambda copy=copy: "pulsar.dedup" in copy.internals()["cursors"], f"deduplication on {copy}")
+            copy.deduplicate()
         record = self.cell.record("repeated")
         sent = self.sent.setdefault(self.cell.origin, [])
         sent.append((self.cell.round, record))
@@ -206,8 +208,8 @@ class PulsarTransactions(Aborting, Feature):
             assert aborted.label not in (got := cell.kind.read(copy, False)), f"{copy} has {got}"
             return committed.label in got
 
-        with TransactionalClient(cell.origin) as client:
-            first, second = client.begin_with(committed), client.begin_with(aborted)
+        with TransactionalClient(cell.origin.cluster.owner, f"persistent://public/default/{cell.origin.log}") as client:
+            first, second = (client.begin_with(record.key, record.value) for record in (committed, aborted))
             client.end(first, COMMIT)
             for copy in cell.downstream(cell.origin):
                 until(lambda copy=copy: has_caught_up(copy), f"the committed record of {copy}")
@@ -290,7 +292,7 @@ class Forwarding(Feature):
             raise Refused
         self.mirrored = cell.find(Mirror) or Mirror(cell)
         super().__init__(cell)
-        self.mirror, self.forwarded = self.mirrored.mirror, 0
+        self.mirror, self.forwarded = self.mirrored.mirror, {}  # the last count of each broker
         self.mirror.forward(self.copy, transactionalIds=[f"{cell.name}\\..*"])
         self.mirror.wait_for_topic(self.copy, forwarding=True)
         cell.write_plain = self.copy.produce
@@ -300,12 +302,13 @@ class Forwarding(Feature):
     def await_effect(self):
         if self.copy.upstream:
             name = f'oxbow_mirror_forwarded_records_total{{mirror="{self.cell.name}"}}'
+            owner = self.copy.cluster.owner
 
             def risen_count():  # among many scrapes at once, one may get an earlier page
-                count = self.copy.cluster.metrics().get(name, 0)
-                return count >= self.forwarded + 3 and count
+                count = owner.metrics().get(name, 0)
+                return count >= self.forwarded.get(owner, 0) + 3 and count
 
-            self.forwarded = until(risen_count, f"the forwarding of the round by {self.copy}")
+            self.forwarded[owner] = until(risen_count, f"the forwarding of the round by {self.copy}")
 
     def take_over(self):
         self.mirrored.await_effect()
@@ -333,6 +336,10 @@ class Replication(Feature):
         for one, other in ((self.copy, self.remote), (self.remote, self.copy)):
             until(lambda a=one, b=other: a.has_passed_all(f"pulsar.repl.{b.cluster.name}"), f"the replicator of {one}")
 
+    def prepare_restore(self):
+        """The replicator's cursor goes back, and only a target with deduplication recognizes what it sends again."""
+        self.remote.deduplicate()
+
 
 class ShareGroup(Feature):
     """A member takes all records after each round. It always releases every third offset, so the state has holes."""
@@ -340,12 +347,12 @@ class ShareGroup(Feature):
     def __init__(self, cell):
         super().__init__(cell)
         self.finished, self.released = set(), {}  # offsets; the latter with their delivery counts
-        with ExistingQueue(self.copy) as queue:
+        with CopyQueue(self.copy) as queue:
             queue.configure()
 
     def await_effect(self):
         has_moved = self.cell.origin.cluster.name == "home"
-        with ExistingQueue(self.cell.origin if has_moved else self.copy) as queue:
+        with CopyQueue(self.cell.origin if has_moved else self.copy) as queue:
             queue.join(None)
             counts, batches = queue.take_all(member := queue.member(), self.finished)
             verdicts = {offset: (RELEASE, ACCEPT, REJECT)[offset % 3] for offset in sorted(counts)}
@@ -359,7 +366,7 @@ class ShareGroup(Feature):
     def take_over(self):
         """A failover continues from the last state that was copied. A promotion must copy that by itself."""
         if self.copy is not self.cell.subject and not self.cell.find(Forwarding):
-            with ExistingQueue(self.copy) as source, ExistingQueue(self.cell.subject) as home:
+            with CopyQueue(self.copy) as source, CopyQueue(self.cell.subject) as home:
                 progress = until(source.progress, f"the share group of {self.copy}")
                 until(lambda: home.progress() == progress, f"the share group of {self.cell.subject}")
 

@@ -6,6 +6,7 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from bucket_cluster import BucketCluster, bucket_cluster
 from cell import Cell, cell_name
 from clusters import Cluster
 from features import FEATURES, Replication
@@ -15,6 +16,15 @@ from topics import KINDS
 
 NAMES = ("source", "home", "remote")
 TABLE = {cell_name(kind, *pair): (kind, *pair) for kind in KINDS for pair in itertools.permutations(FEATURES, 2)}
+# These cells have each feature once. On a bucket, the others run only in the soak.
+SAMPLE = {
+    "kafka-mirror-compaction",
+    "kafka-forwarding-transactions",
+    "kafka-retention-sharegroup",
+    "pulsar-pulsartransactions-replication",
+    "pulsar-deduplication-coldtier",
+}
+CELLS_PER_BUCKET = 30
 
 
 def run_phase(cells, phase):
@@ -41,14 +51,23 @@ def prepare(clusters):
 
 
 def play(clusters, cells):
-    for phase in (Cell.start_first, Cell.start_second, Cell.age):
-        run_phase(cells, phase)
+    on_bucket = [cluster for cluster in clusters if isinstance(cluster, BucketCluster)]
+    run_phase(cells, Cell.start_first)
+    run_phase(cells, Cell.start_second)
+    for cluster in on_bucket:
+        cluster.transfer()
+    run_phase(cells, Cell.age)
     for cluster in clusters:
         cluster.close(kill=True)
     for cluster in clusters:
         cluster.open()
-    for phase in (Cell.take_over, Cell.await_storage):
-        run_phase(cells, phase)
+    run_phase(cells, Cell.take_over)
+    for cluster in on_bucket:
+        cluster.back_up()
+        run_phase(cells, Cell.outdate_backup)
+        cluster.restore()
+        run_phase(cells, Cell.play)
+    run_phase(cells, Cell.await_storage)
     for cluster in clusters:
         cluster.wait_for_deletes()
     for cluster in clusters:
@@ -62,22 +81,44 @@ def selection(request, parameter):
     return [parameters[parameter] for parameters in chosen if parameter in parameters]
 
 
-@pytest.fixture(scope="module")
-def cells(request, tmp_path_factory):
-    """The cells that pytest has selected, after their last phase."""
-    selected = selection(request, "name")
+def play_table(selected, new_home, folders):
+    """Returns the cells after their last phase."""
     with contextlib.ExitStack() as stack:
-        clusters = {name: stack.enter_context(Cluster(tmp_path_factory.mktemp(name), name)) for name in NAMES}
+        kinds = dict.fromkeys(NAMES, Cluster) | {"home": new_home}
+        clusters = {name: stack.enter_context(kind(folders[name], name)) for name, kind in kinds.items()}
         prepare(list(clusters.values()))
         played = {name: Cell(clusters, *TABLE[name]) for name in selected}
         play(clusters.values(), played.values())
     return played
 
 
+@pytest.fixture(scope="module")
+def tables(request, tmp_path_factory):
+    """By the kind of "home" and a selected cell's name, the future of the cells that have run with it."""
+    on_bucket = selection(request, "bucket_name")
+    runs = [(Cluster, selection(request, "name"))]
+    runs += [(bucket_cluster, on_bucket[n : n + CELLS_PER_BUCKET]) for n in range(0, len(on_bucket), CELLS_PER_BUCKET)]
+    futures = {}
+    with ThreadPoolExecutor(2) as pool:
+        for new_home, names in filter(lambda run: run[1], runs):
+            future = pool.submit(play_table, names, new_home, {name: tmp_path_factory.mktemp(name) for name in NAMES})
+            futures |= {(new_home, name): future for name in names}
+    return futures
+
+
 @pytest.mark.parametrize("name", TABLE)
-def test_pair(cells, name):
-    if cells[name].error:
-        raise cells[name].error
+def test_pair(tables, name):
+    if error := tables[Cluster, name].result()[name].error:
+        raise error
+
+
+@pytest.mark.parametrize(
+    "bucket_name",
+    [*sorted(SAMPLE), *(pytest.param(name, marks=pytest.mark.soak) for name in TABLE if name not in SAMPLE)],
+)
+def test_pair_on_a_bucket(tables, bucket_name):
+    if error := tables[bucket_cluster, bucket_name].result()[bucket_name].error:
+        raise error
 
 
 def needed(feature):

@@ -67,6 +67,10 @@ class Copy:
     def set_policy(self, name, value):
         self.cluster.must("POST", f"{topic_path(self.name)}/{name}", json.dumps(value))
 
+    def deduplicate(self):
+        self.set_policy("deduplicationEnabled", True)
+        until(lambda: "pulsar.dedup" in self.internals()["cursors"], f"deduplication on {self}")
+
     def set_configs(self, configs):
         admin = AdminClient(records.client_config(self.cluster.bootstrap))
         entries = [ConfigEntry(k, str(v), incremental_operation=AlterConfigOpType.SET) for k, v in configs.items()]

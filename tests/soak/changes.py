@@ -12,7 +12,7 @@ KAFKA = "cluster.kafka_* suites.franz_go_long suites.sarama clients.*"
 PULSAR = "suites.go_long suites.python suites.rust cluster.differential.soak interop.verify*"
 MIRROR = "sim.mirror.* sim.cutover.* kafka.mirror* kafka.cutover* kafka.secured_sources.* cluster.kafka_mirroring.*"
 BUCKETS = "buckets.* sim.disasters.buckets.* *.promotion.long fault_run.postgresql rolling_upgrade.*.postgresql"
-RECOVERY = "sim.disasters.* sim.failover.* cluster.backup.* cluster.give_up.* cluster.dead_cluster.*"
+RECOVERY = "sim.disasters.* sim.failover.* cluster.backup.* cluster.give_up.* cluster.dead_cluster.* pairs.*"
 REGISTRY = "registry.* postgres.schema_registry.*"
 SECURITY = (
     "*.auth* *.tls* *.token_* *.openid* *.secured* kafka.sasl.* kafka.acls.* kafka.permissions.* *.kafka_logins.*"
