@@ -4,7 +4,7 @@
 While the versions are mixed, bundles move both ways, and the storage is switched under a leader of each version.
 From 0.2.0 on, the cluster also has quotas and forwarded topics, and the mirror's source has packs.
 The layout "guests" upgrades the guests of a Pulsar cluster instead. With "postgresql", the cluster runs on PostgreSQL
-and buckets, and one broker of the release is killed.
+and buckets, and one broker of the release is killed. From 0.4.0 on, that cluster has fast writes throughout.
 $OX_RELEASE_BUILD names a build folder of the release. Without it, the release is built from the git history.
 """
 
@@ -31,9 +31,11 @@ from row_counts import RowCounts
 from runner import SKIP_STATUS
 from testbed import NotYet, require
 
-VERSIONS = {"fe65db3": "0.1.0", "64116136": "0.2.0", "aa7580b1": "0.3.0"}  # what each release's programs print
+# What each release's programs print.
+VERSIONS = {"fe65db3": "0.1.0", "64116136": "0.2.0", "aa7580b1": "0.3.0", "22623385": "0.4.0"}
 LIMIT_SECONDS = 3600
 KILLED = "old brokers killed"
+BY_ROWS, RESCUES = "entries acknowledged by rows", "rescues of rows"
 
 
 class Upgrade(Run):
@@ -161,6 +163,8 @@ class UpgradeFrom020(Upgrade):
 class BucketUpgrade(UpgradeFrom020):
     """On PostgreSQL and buckets. The old leader is killed, so others must recover its ledgers and its journal."""
 
+    evidence = (KILLED,)
+
     def new_bed(self, folder):
         return PostgresBed(folder, Host)
 
@@ -176,6 +180,11 @@ class BucketUpgrade(UpgradeFrom020):
             self.say(f"{leader.directory.name} restarts with {BUILD}")
         self.attend(self.recover)
 
+    def summarize(self):
+        super().summarize([*self.moves.EVIDENCE, *self.evidence])
+
+
+class BucketUpgradeFrom030(BucketUpgrade):
     def use_new_features(self):
         self.step("fast writes are switched on", self.switch_fast_writes_on)
 
@@ -188,15 +197,38 @@ class BucketUpgrade(UpgradeFrom020):
         rows.start()
         bed.insist(lambda: require(rows.entries("row"), "no row has acknowledged an entry"))
 
+
+class FastUpgrade(BucketUpgrade):
+    """The release has fast writes. No command switches them on again, and the killed leader leaves rows."""
+
+    evidence = (KILLED, BY_ROWS, RESCUES)
+
+    def __init__(self, folder, release):
+        super().__init__(folder, release)
+        self.bed.configure(fastWritesTrustFailover="true")
+        self.rows = RowCounts(self.bed)
+
+    def start_clients(self):
+        self.rows.start()
+        super().start_clients()
+
+    def recover(self):
+        """After every step, the brokers of both versions must have fast writes."""
+        super().recover()
+        self.bed.insist(self.bed.require_fast_writes, state="active")
+        self.bed.insist(lambda: require(self.rows.are_rising(), "no row acknowledges an entry"))
+
     def summarize(self):
-        super().summarize([*self.moves.EVIDENCE, KILLED])
+        self.moves.done.update({BY_ROWS: self.rows.entries("row"), RESCUES: self.rows.rescues()})
+        super().summarize()
 
 
 # By the release's version, and then by the layout.
 RUNS = {
     "0.1.0": {"zookeeper": UpgradeFrom010},
     "0.2.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade},
-    "0.3.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": BucketUpgrade},
+    "0.3.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": BucketUpgradeFrom030},
+    "0.4.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": FastUpgrade},
 }
 # The arguments of each suite, by the end of its name.
 UPGRADES = {
