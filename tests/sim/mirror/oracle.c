@@ -91,12 +91,28 @@ static void site_look(struct site *s)
     }
 }
 
+// A copy can do without any value that compaction removes. It needs each tombstone and marker until it has had it.
+static void pair_note_overtaking(struct pair *p, int32_t index)
+{
+    const struct view *source = &p->sites[0].views[index], *copy = &p->sites[1].views[index];
+    bool *dispensable = p->dispensable[index];
+    OX_ASSERT(source->end <= PAIR_OFFSETS_MAX);
+    for (const struct seen_record *r = source->records; r < source->records + source->count; r++)
+        dispensable[r->offset] |= !p->sent[r->serial].tombstone || r->outcome == ABORTED;
+    for (int64_t offset = source->start; offset < source->end; offset++) {
+        dispensable[offset] |= copy->has[offset];
+        p->overtaken[index] |= !source->has[offset] && !dispensable[offset];
+    }
+}
+
 // No producer writes to a damaged cluster, so its last view stays true unless it becomes a copy.
 void oracle_look(struct pair *p)
 {
     for (struct site *s = p->sites; s < p->sites + 2; s++)
         if (!s->damaged)
             site_look(s);
+    for (int32_t i = 0; i < p->partitions && p->compacted && !p->restored && !p->failed_over; i++)
+        pair_note_overtaking(p, i);
 }
 
 // ---- answers agree with the logs
@@ -175,9 +191,16 @@ void oracle_complete(struct site *copy, const char *claim, bool allows_undecided
     }
 }
 
-static bool pair_excuses_divergence(const struct pair *p)
+// `row` is about one partition. While a compacted source cannot be read, the verdict is left to a later answer.
+static bool pair_excuses_divergence(struct pair *p, const json_t *row)
 {
-    return exempt(EXEMPT_DIVERGED, p->restored || p->compacted || p->failed_over || p->sites[0].damaged);
+    int64_t index = ox_json_int_or(row, "partition", -1);
+    OX_ASSERT(index >= 0 && index < p->partitions);
+    if (exempt(EXEMPT_DIVERGED, p->restored || p->failed_over || p->sites[0].damaged))
+        return true;
+    if (!p->overtaken[index])
+        oracle_look(p);
+    return exempt(EXEMPT_OVERTAKEN, p->overtaken[index]) || (p->compacted && !p->sites[0].views_current);
 }
 
 void oracle_verified(struct site *copy, const json_t *answer)
@@ -188,7 +211,7 @@ void oracle_verified(struct site *copy, const json_t *answer)
     for (size_t i = 0; (row = json_array_get(json_object_get(answer, "partitions"), i)); i++) {
         if (current && json_is_true(json_object_get(answer, "equal")))
             views_check_equal(copy, (int32_t)ox_json_int_or(row, "partition", -1), ox_json_int_or(row, "to", -1), "equal");
-        if (ox_json_text(row, "difference") && !pair_excuses_divergence(p))
+        if (ox_json_text(row, "difference") && !pair_excuses_divergence(p, row))
             pair_violation(p, "%s finds a difference without a cause: %s", copy->name, ox_json_text(row, "difference"));
     }
 }
@@ -199,6 +222,6 @@ void oracle_described(struct site *copy, const json_t *mirror)
     for (size_t i = 0;
          (row = json_array_get(json_object_get(json_array_get(json_object_get(mirror, "topics"), 0), "partitions"), i)); i++)
         if (ox_json_text_is(row, "state", "FAILED") && !json_is_true(json_object_get(row, "retrying")) &&
-            !pair_excuses_divergence(copy->pair))
+            !pair_excuses_divergence(copy->pair, row))
             pair_violation(copy->pair, "%s has failed without a cause: %s", copy->name, ox_json_text(row, "error"));
 }

@@ -14,6 +14,7 @@
 
 #define PAIR_PARTITIONS_MAX 2
 #define PAIR_RECORDS_MAX 1024
+#define PAIR_OFFSETS_MAX 2048 // with a marker for each record
 #define PAIR_KEYS 6
 #define PAIR_PRODUCERS 3 // of each partition: one is idempotent, and the others are transactional
 #define PAIR_SERIAL_FORMAT "serial-%06d"
@@ -30,6 +31,7 @@ enum outcome { COMMITTED, ABORTED, UNDECIDED };
 
 struct view {
     int64_t start, end;
+    bool has[PAIR_OFFSETS_MAX]; // a record or a marker at this offset
     size_t count;
     struct seen_record {
         int64_t offset, producer_id;
@@ -76,6 +78,9 @@ struct pair {
     bool compacted, deletes; // the topic's cleanup.policy
     bool restored;           // a cluster has gone back in time
     bool failed_over;
+    // Until a restore or a failover: the offsets that the source may compact away without harm to the copy.
+    bool dispensable[PAIR_PARTITIONS_MAX][PAIR_OFFSETS_MAX];
+    bool overtaken[PAIR_PARTITIONS_MAX]; // it has compacted another one away
     uint64_t cut_until_ns;
     struct sent_record sent[PAIR_RECORDS_MAX];
     int32_t n_sent;

@@ -33,10 +33,13 @@ static void view_add(struct view *v, struct ox_partition_read *read, int64_t sta
         OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(read->batches[i]), &b) == OX_OK);
         enum outcome outcome = batch_outcome(&b, read, stable);
         struct ox_span plain = b.records;
-        for (struct ox_krecord r; !(b.attributes & OX_KBATCH_CONTROL) && ox_krecord_next(&b, &plain, &r);)
-            if (b.base_offset + r.offset_delta >= v->start)
-                v->records[v->count++] =
-                    (struct seen_record){b.base_offset + r.offset_delta, b.producer_id, record_serial(&r), outcome};
+        for (struct ox_krecord r; ox_krecord_next(&b, &plain, &r);) {
+            int64_t offset = b.base_offset + r.offset_delta;
+            if (offset < PAIR_OFFSETS_MAX)
+                v->has[offset] = true;
+            if (offset >= v->start && !(b.attributes & OX_KBATCH_CONTROL))
+                v->records[v->count++] = (struct seen_record){offset, b.producer_id, record_serial(&r), outcome};
+        }
     }
 }
 
@@ -50,6 +53,7 @@ bool view_read(struct view *ret, struct site *s, const char *topic, int32_t inde
     ret->start = partition->start;
     ret->end = partition->end;
     ret->count = 0;
+    memset(ret->has, 0, sizeof ret->has);
     for (int64_t next = ret->start; !err && next < ret->end;) {
         struct ox_partition_read read = {.offset = next, .limit = ret->end, .bytes_max = INT32_MAX};
         ox_op_init(&read.op, partition->topic->shard->loop, ox_sim_done, "pair.read");
