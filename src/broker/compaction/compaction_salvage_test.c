@@ -117,6 +117,31 @@ static void test_a_damaged_log_brings_no_older_value_back(void **state)
     assert_reads(&w, "a=1 b=1 c=1 d=2 f=1 ");
 }
 
+// The log cannot be read up to the horizon. If it has x=1 beside the hole's messages, nothing says which were kept.
+static void test_a_hole_is_filled_only_with_what_compaction_has_kept(void **state)
+{
+    static const struct {
+        const char *log, *left;
+        int64_t unreadable; // besides that of x=2
+    } cases[] = {{"a=1 b=1 c=1 d=1 x=1 x=2", "a=1 b=1 c=1 d=1 x=2 ", 4},
+                 {"a=1 x=1 b=1 c=1 d=1 x=2", "a=1 d=1 x=2 ", 0},
+                 {"a=1 b=1 x=1 c=1 d=1 x=2", "a=1 d=1 x=2 ", 1}};
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        WORLD;
+        put_each(&w, cases[i].log);
+        assert_int_equal(compact(&w), OX_OK);
+        int64_t originals = w.t->ml->last.ledger;
+        put(&w, "y=1"); // so that the recovery of the ledger reads no damaged entry
+        ox_sim_store_damage(w.r.store, originals, cases[i].unreadable);
+        ox_sim_store_damage(w.r.store, originals, 5);
+        salvage(&w, 1U << 1 | 1U << 2);
+        OX_CLEANUP(ox_free_ptr)
+        char *all = ox_asprintf("%sy=1 ", cases[i].left);
+        assert_reads(&w, all);
+        assert_int_equal(ox_compaction_is_incomplete(w.t), i > 0);
+    }
+}
+
 // Reads of the ledgers from ctx[0] to ctx[1] get no answer.
 static void fail_reads(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
                        struct ox_sim_place_fault *fault)
@@ -260,6 +285,7 @@ int main(void)
         cmocka_unit_test(test_only_the_damaged_entries_are_lost),
         cmocka_unit_test(test_what_the_log_holds_is_not_lost),
         cmocka_unit_test(test_a_damaged_log_brings_no_older_value_back),
+        cmocka_unit_test(test_a_hole_is_filled_only_with_what_compaction_has_kept),
         cmocka_unit_test(test_nothing_is_given_up_while_the_originals_or_the_copy_do_not_answer),
         cmocka_unit_test(test_damage_that_was_not_accepted_stops_the_copy),
         cmocka_unit_test(test_a_salvage_is_repeated_after_a_crash),

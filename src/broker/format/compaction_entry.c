@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "base/bytes.h"
 #include "base/encoding/varint.h"
 #include "broker/format/entry.h"
 #include "wire/budget.h"
@@ -145,28 +144,4 @@ enum ox_err compaction_entry_rebuild(const struct compaction_entry *e, struct ox
         *ret = ox_entry_join(metadata.data, metadata.len, payload.data, payload.len);
     ox_str_fini(&metadata);
     return more == 0 ? OX_OK : OX_E_MALFORMED;
-}
-
-// ---- stored ----------------------------------------------------------------------------------------------------------
-
-static size_t id_put(uint8_t out[32], struct ox_pos pos, int32_t partition)
-{
-    uint8_t *p = out;
-    *p++ = 0x08;
-    p += ox_varint_put(p, (uint64_t)pos.ledger);
-    *p++ = 0x10;
-    p += ox_varint_put(p, (uint64_t)pos.entry);
-    *p++ = 0x18;
-    p += ox_varint_put(p, (uint64_t)(int64_t)partition);
-    return (size_t)(p - out);
-}
-
-size_t compaction_head_put(uint8_t out[COMPACTION_HEAD_BYTES_MAX], struct ox_pos pos, int32_t partition, size_t len)
-{
-    uint8_t id[32];
-    size_t n = id_put(id, pos, partition);
-    ox_put_be32(out, (uint32_t)n);
-    memcpy(out + 4, id, n);
-    ox_put_be32(out + 4 + n, (uint32_t)len);
-    return n + 8;
 }

@@ -94,3 +94,25 @@ enum ox_err compaction_stored_parse(struct ox_buf stored, struct ox_pos *ret_pos
     *ret_entry = (struct ox_buf){stored.slab, stored.data + 8 + n, len};
     return OX_OK;
 }
+
+static size_t id_put(uint8_t out[32], struct ox_pos pos, int32_t partition)
+{
+    uint8_t *p = out;
+    *p++ = 0x08;
+    p += ox_varint_put(p, (uint64_t)pos.ledger);
+    *p++ = 0x10;
+    p += ox_varint_put(p, (uint64_t)pos.entry);
+    *p++ = 0x18;
+    p += ox_varint_put(p, (uint64_t)(int64_t)partition);
+    return (size_t)(p - out);
+}
+
+size_t compaction_head_put(uint8_t out[COMPACTION_HEAD_BYTES_MAX], struct ox_pos pos, int32_t partition, size_t len)
+{
+    uint8_t id[32];
+    size_t n = id_put(id, pos, partition);
+    ox_put_be32(out, (uint32_t)n);
+    memcpy(out + 4, id, n);
+    ox_put_be32(out + 4 + n, (uint32_t)len);
+    return n + 8;
+}

@@ -212,12 +212,12 @@ static void apply_appended(struct ox_op *op)
         ox_seq_resume(&v->seq, v->append_err);
 }
 
-static ox_step apply_append(struct ox_seq *s)
+static ox_step apply_append(struct ox_seq *s, const struct ox_buf *entries, size_t count)
 {
     struct salvage *v = apply_of(s);
-    OX_ASSERT(v->read.count > 0 && v->read.count <= SALVAGE_ENTRIES);
-    for (size_t i = 0; i < v->read.count; i++, v->next++) {
-        struct ox_buf stored = v->read.entries[i], entry;
+    OX_ASSERT(count > 0 && count <= SALVAGE_ENTRIES);
+    for (size_t i = 0; i < count; i++, v->next++) {
+        struct ox_buf stored = entries[i], entry;
         struct ox_pos pos;
         if (compaction_stored_parse(stored, &pos, &entry) == OX_OK && ox_pos_cmp(pos, v->target.pos) > 0) {
             v->next = v->entries;
@@ -232,17 +232,25 @@ static ox_step apply_append(struct ox_seq *s)
     return v->appending > 0 ? OX_THEN(s, apply_copy) : OX_GOTO(s, apply_copy);
 }
 
+static ox_step apply_read(struct ox_seq *s)
+{
+    return apply_append(s, apply_of(s)->read.entries, apply_of(s)->read.count);
+}
+
 static ox_step apply_copy(struct ox_seq *s)
 {
     struct salvage *v = apply_of(s);
     const struct ox_gap *hole = ox_gaps_from(v->request->holes, (struct ox_pos){v->damaged->id, v->next});
     if (hole && hole->first <= v->next) {
+        const struct salvage_hole *planned = &v->holes[hole - v->request->holes->items];
+        if (planned->is_filled)
+            return apply_append(s, &planned->rebuilt[v->next - hole->first], 1);
         v->next = hole->last + 1;
         return OX_GOTO(s, apply_copy);
     }
     int64_t end = hole ? OX_MIN(hole->first, v->entries) : v->entries;
     if (v->next < end)
-        return salvage_read(v, v->next, OX_MIN(v->next + SALVAGE_ENTRIES, end) - 1, apply_append);
+        return salvage_read(v, v->next, OX_MIN(v->next + SALVAGE_ENTRIES, end) - 1, apply_read);
     ox_seq_bind(s, &v->close.op, "mledger.salvage.close");
     ox_ledger_close(v->create.ledger, &v->close);
     return OX_THEN(s, apply_check);

@@ -15,15 +15,20 @@
 struct salvage_hole {
     struct ox_pos after, before;
     int64_t first_offset, end_offset; // of the Kafka offsets between them; end_offset is exclusive, or -1
+    size_t entries;                   // that the hole has
+    size_t log_entries;               // that were read from the log between `after` and `before`
+    struct ox_buf *rebuilt;           // from those, as a compacted ledger stores them
+    size_t rebuilt_count, rebuilt_cap;
+    bool is_filled; // `rebuilt` is exactly what the hole held
 };
 
 // salvage_originals.c: finds the earliest horizon before a hole from which the log can be read up to the present horizon.
 struct salvage_originals {
-    struct ox_op op;                  // Errors: CANCELED, CORRUPT, and those that say nothing about a ledger
-    struct salvage *salvage;          // in
-    const struct salvage_hole *holes; // in, in order
-    size_t count;                     // in
-    struct ox_horizon found;          // result: the present horizon if the log covers no hole
+    struct ox_op op;            // Errors: CANCELED, CORRUPT, and those that say nothing about a ledger
+    struct salvage *salvage;    // in
+    struct salvage_hole *holes; // in, in order; those that the log can fill are filled
+    size_t count;               // in
+    struct ox_horizon found;    // result: the present horizon if the log covers no hole
 };
 // Starts it; op must be initialised.
 void salvage_originals_start(struct salvage_originals *request);

@@ -3,6 +3,10 @@
 #include "base/sets/search.h"
 #include "ledger/sealed.h"
 #include "mledger/lifecycle/salvage_int.h"
+#include "wire/message_meta.h"
+#include "wire/pulsar_frame.h"
+
+#define REBUILT_BYTES_MAX (16u << 20) // for all holes
 
 struct originals {
     struct ox_seq seq;
@@ -14,6 +18,8 @@ struct originals {
     bool broken;      // an entry since request->found could not be read
     int64_t offsets;  // of the entries since request->found
     int64_t span;     // entries to read at once
+    size_t filling;   // the first hole that the reads have not passed
+    size_t rebuilt_bytes;
     struct ox_ledger *handle;
     int64_t handle_id;
     struct ox_ledger_open open;
@@ -56,6 +62,34 @@ static ox_step originals_pass(struct originals *o, int64_t last_entry)
     return OX_GOTO(&o->seq, originals_next);
 }
 
+// Pulsar's compaction stores a single message unchanged. Of a batch, it may have kept only a part.
+static void originals_rebuild(struct originals *o, struct salvage_hole *hole, struct ox_pos pos, struct ox_buf entry)
+{
+    struct ox_message_view view;
+    struct ox_message_meta meta;
+    bool is_single = ox_message_parse(entry, false, &view) == OX_OK &&
+                     ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta) == OX_OK && !meta.has_num_messages;
+    if (o->salvage->horizon.end >= 0 || !is_single || o->rebuilt_bytes > REBUILT_BYTES_MAX)
+        return;
+    uint8_t head[COMPACTION_HEAD_BYTES_MAX]; // readers ignore the partition in it
+    struct ox_buf parts[] = {ox_buf_static(head, compaction_head_put(head, pos, -1, view.entry.len)), view.entry};
+    *OX_APPEND(hole->rebuilt, hole->rebuilt_count, hole->rebuilt_cap) = ox_buf_join(parts, OX_COUNT(parts));
+    o->rebuilt_bytes += entry.len;
+}
+
+// If the log has no more entries between a hole's neighbours than the hole has, then compaction has kept them all.
+static void originals_fill(struct originals *o, struct ox_pos pos, struct ox_buf entry)
+{
+    struct salvage_originals *r = o->request;
+    struct salvage_hole *hole = &r->holes[o->filling];
+    for (; o->filling < r->count && ox_pos_cmp(pos, hole->before) >= 0; o->filling++, hole++) {
+        bool has_read_all = ox_pos_cmp(r->found.pos, hole->after) <= 0;
+        hole->is_filled = has_read_all && hole->log_entries == hole->entries && hole->rebuilt_count == hole->entries;
+    }
+    if (o->filling < r->count && ox_pos_cmp(pos, hole->after) > 0 && hole->log_entries++ < hole->entries)
+        originals_rebuild(o, hole, pos, entry);
+}
+
 // A record batch carries its offsets, and a Pulsar entry takes those before the next entry's.
 static ox_step originals_answered(struct ox_seq *s)
 {
@@ -74,6 +108,7 @@ static ox_step originals_answered(struct ox_seq *s)
         if (first >= 0 && o->request->found.end < 0)
             o->request->found.end = first - o->offsets;
         o->offsets += count;
+        originals_fill(o, (struct ox_pos){o->at.ledger, o->at.entry + 1}, o->read.entries[i]);
     }
     ox_read_fini(&o->read);
     return OX_GOTO(s, originals_next);

@@ -68,7 +68,7 @@ ox_step salvage_read(struct salvage *v, int64_t first, int64_t last, ox_step_fn 
     return OX_WAIT(&v->seq, plan_read_answered);
 }
 
-static void plan_read_originals(struct salvage *v, const struct salvage_hole *holes, size_t count)
+static void plan_read_originals(struct salvage *v, struct salvage_hole *holes, size_t count)
 {
     v->originals = (struct salvage_originals){.salvage = v, .holes = holes, .count = count};
     ox_seq_bind(&v->seq, &v->originals.op, "mledger.salvage.originals");
@@ -87,7 +87,7 @@ static ox_step plan_count_losses(struct ox_seq *s)
         struct ox_gap offsets = {0, v->holes[i].first_offset, OX_MIN(v->holes[i].end_offset, v->target.end) - 1};
         if (offsets.first <= offsets.last)
             ox_gaps_add(&request->offsets, offsets);
-        v->loses = true;
+        v->loses |= !v->holes[i].is_filled;
     }
     return plan_conclude(v, OX_SALVAGE_COPY);
 }
@@ -128,6 +128,7 @@ static ox_step plan_edge(struct ox_seq *s)
 static ox_step plan_copy(struct ox_seq *s)
 {
     struct salvage *v = plan_of(s);
+    const struct ox_gap *gaps = v->request->holes->items;
     size_t count = v->request->holes->count;
     v->substitute = NULL;
     if (count == 0 || v->damaged != ox_compacted_in_use(&v->listed, v->named))
@@ -136,7 +137,8 @@ static ox_step plan_copy(struct ox_seq *s)
         return OX_FINISH(s, v->source_count == 0 ? OX_E_CONFLICT : OX_E_CORRUPT);
     v->holes = ox_calloc(count, sizeof *v->holes);
     for (size_t i = 0; i < count; i++)
-        v->holes[i] = (struct salvage_hole){OX_POS_EARLIEST, OX_POS_LATEST, 0, v->horizon.end};
+        v->holes[i] = (struct salvage_hole){OX_POS_EARLIEST, OX_POS_LATEST, 0, v->horizon.end,
+                                            .entries = (size_t)(gaps[i].last - gaps[i].first) + 1};
     return OX_GOTO(s, plan_edge);
 }
 
@@ -292,6 +294,11 @@ static void plan_done(struct ox_seq *s)
     ox_copies_fini(&v->dropped);
     ox_kv_fini(&v->custom);
     ox_record_free(v->record);
+    for (size_t i = 0; v->holes && i < v->request->holes->count; i++) {
+        while (v->holes[i].rebuilt_count > 0)
+            ox_buf_unref(&v->holes[i].rebuilt[--v->holes[i].rebuilt_count]);
+        ox_free(v->holes[i].rebuilt);
+    }
     ox_free(v->holes);
     ox_free(v->cursor_path);
     ox_free(v->path);
