@@ -604,8 +604,13 @@ static bool resolve_any_open(const struct ox_router *router)
 static ox_step resolve_targets(struct ox_seq *s)
 {
     struct resolve *r = resolve_of(s);
-    if (r->active_err != OX_OK && !resolve_any_open(r->st->p.router))
+    if (r->active_err != OX_OK && !resolve_any_open(r->st->p.router)) {
+        OX_MAP_EACH_OF(&r->st->places, struct storage_place, by_name, p)
+            if (strcmp(p->name, r->active) != 0 && p->closed_why.len > 0)
+                ox_str_addf(&r->active_why, ". The broker could start with %s instead, but %s", p->name,
+                            ox_str_get(&p->closed_why));
         return resolve_fail(s, r->active_err, "%s", ox_str_get(&r->active_why));
+    }
     if (r->active_err != OX_OK)
         ox_error(r->st->p.log, "storage.active.closed", "place=%s hint=" OX_LOG_Q, r->active,
                  "nothing can be written while the active storage is not open: " OX_REMEDY_ROLL_BACK);
