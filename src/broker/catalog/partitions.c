@@ -380,6 +380,7 @@ static ox_step update_roomed(struct ox_seq *s)
 static ox_step update_room(struct ox_partitions_update *p)
 {
     p->room.partitions = p->partitions - p->had;
+    p->room.grows = true;
     ox_seq_bind(&p->seq, &p->room.op, "topic.room");
     ox_topic_room(p->shard, &p->room, &p->name);
     return OX_WAIT(&p->seq, update_roomed);

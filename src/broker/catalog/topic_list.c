@@ -39,7 +39,8 @@ static void list_add_node(struct ox_topics_list *l, const char *node)
     ox_str_adds(&l->full, l->ns);
     ox_str_add(&l->full, "/", 1);
     if (ox_name_decode(&l->full, node) == OX_OK && ox_topic_name_parse(&name, ox_str_get(&l->full)) == OX_OK &&
-        (l->with_system || !ox_topic_name_is_system(&name)) && (l->marked || !ox_topic_name_is_record_log(&name)))
+        (l->with_system || !ox_topic_name_is_system(&name)) &&
+        (l->marked || l->partitioned || !ox_topic_name_is_record_log(&name)))
         list_add(l, name.full);
     ox_topic_name_fini(&name);
 }

@@ -108,7 +108,7 @@ static ox_step room_start(struct ox_seq *s)
     struct ox_topic_room *o = room_of(s);
     if (o->by_broker)
         return OX_FINISH(s, OX_OK);
-    if (o->partitions && (ox_topic_name_is_internal(&o->name) || ox_topic_name_is_record_log(&o->name)))
+    if (o->partitions && (ox_topic_name_is_internal(&o->name) || (!o->grows && ox_topic_name_is_record_log(&o->name))))
         return room_refuse(o, OX_INTERNAL_TEXT("create or grow"));
     const char *why = ox_request_partitions_refusal(o->shard, o->partitions);
     if (why)

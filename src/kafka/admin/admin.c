@@ -34,7 +34,7 @@ struct verdict kafka_admin_verdict(struct ox_kafka_request *r, const char *topic
     if (!err)
         return (struct verdict){OX_KAFKA_NONE, NULL};
     if (err == OX_E_INVALID_TOPIC_NAME)
-        return (struct verdict){OX_KAFKA_INVALID_TOPIC_EXCEPTION, ox_kafka_name_check(topic)};
+        return (struct verdict){OX_KAFKA_INVALID_TOPIC_EXCEPTION, ox_kafka_name_check_new(topic)};
     if (err == OX_E_TOPIC_NOT_FOUND || err == OX_E_TOPIC_FENCED)
         return (struct verdict){OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION, ox_kafka_printf(r, "Topic '%s' does not exist.", topic)};
     if (err == OX_E_EXISTS)

@@ -7,6 +7,8 @@
 #include "kafka/log/partition.h"
 #include "kafka/topics/properties.h"
 #include "metastore/subtree.h"
+#include "mledger/hosted.h"
+#include "mledger/pulsar.h"
 
 #define READS_MAX 64u // in the background, at once
 #define RETRY_NS OX_SEC
@@ -163,6 +165,17 @@ struct reading {
     struct ox_meta_get node, log;
 };
 
+// Where Pulsar may have written, no release has served a log with the name of a record log as a topic.
+static bool reading_has_plain_topic(const struct reading *g)
+{
+    if (g->log.op.err || !ox_ml_is_hosted(g->name))
+        return !g->log.op.err;
+    struct ox_record *record = ox_record_new();
+    bool is_topic = ox_record_decode(record, g->log.value) == OX_OK && ox_ml_record_is_topic(record);
+    ox_record_free(record);
+    return is_topic && !ox_ml_may_inherit(g->catalog->server->shard->mledgers);
+}
+
 static ox_step reading_apply(struct ox_seq *s)
 {
     struct reading *g = CONTAINER_OF(s, struct reading, seq);
@@ -170,7 +183,7 @@ static ox_step reading_apply(struct ox_seq *s)
     if (failure && failure != OX_E_NOT_FOUND)
         return OX_FINISH(s, failure);
     struct entry *e = entry_get(g->catalog, g->name);
-    if (g->node.op.err && g->log.op.err) {
+    if (g->node.op.err && !reading_has_plain_topic(g)) {
         (ox_kafka_name_is_internal(g->name) ? entry_hide : entry_free)(e);
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     }
@@ -179,6 +192,7 @@ static ox_step reading_apply(struct ox_seq *s)
     entry_watch(e);
     struct ox_kafka_topic now = {.name = e->topic.name};
     enum ox_err err = kafka_properties_decode(g->node.value, &now);
+    now.created_ms = g->node.stat.created_ms;
     if (err)
         entry_hide(e);
     return OX_FINISH(s, err ? err : entry_show(e, now));
@@ -239,14 +253,16 @@ static void reading_start(struct ox_kafka_catalog *c, struct ox_op *op, const ch
 
 static void listing_note(struct listing *l, const char *node)
 {
-    char *name = ox_kafka_name_from_node(node);
+    // Only its record tells a topic from a record log. No new topic gets such a name, so the first listing has them all.
+    bool may_be_record_log = !l->partitioned && ox_ml_is_hosted(node);
+    char *name = may_be_record_log && l->known ? NULL : ox_kafka_name_from_node(node);
     if (!name)
         return;
     struct entry *e = entry_get(l->catalog, name);
     e->listed = true;
     if (l->partitioned)
         entry_watch(e);
-    else if (!e->visible && (l->known || e->node.meta || entry_show_plain(e, ox_buf_empty()) != OX_OK))
+    else if (!e->visible && (l->known || may_be_record_log || e->node.meta || entry_show_plain(e, ox_buf_empty()) != OX_OK))
         entry_mark_stale(e); // only the first listing is trusted, which spares a read for each plain topic
     ox_free(name);
 }

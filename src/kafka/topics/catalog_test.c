@@ -1,6 +1,9 @@
 // catalog_test.c - the catalog when the metadata store fails, is damaged or is changed by others.
 #include "kafka/fixture.h"
 #include "kafka/topics/catalog.h"
+#include "mledger/format/hosted_name.h"
+#include "mledger/format/record.h"
+#include "wire/records/batch.h"
 
 #define NODES "/admin/partitioned-topics/public/default/persistent/"
 
@@ -16,14 +19,19 @@ static const struct oxk_metadata_response_topic *answer_to(struct kafka_world *w
     return ((const struct oxk_metadata_response *)kafka_wait(w, call))->topics;
 }
 
-static void put_node(struct kafka_world *w, const char *path, const char *value)
+static void put_bytes(struct kafka_world *w, const char *path, struct ox_buf value)
 {
     struct ox_meta_put put;
     rig_op(&w->rig, &put.op);
-    ox_meta_put(w->rig.meta, &put, path, ox_buf_static(value, strlen(value)), OX_META_ANY, 0);
+    ox_meta_put(w->rig.meta, &put, path, value, OX_META_ANY, 0);
     assert_int_equal(rig_wait(&w->rig, &put.op), OX_OK);
     ox_free(put.path);
     rig_settle(&w->rig);
+}
+
+static void put_node(struct kafka_world *w, const char *path, const char *value)
+{
+    put_bytes(w, path, ox_buf_static(value, strlen(value)));
 }
 
 static bool is_topic_node(const char *path)
@@ -111,6 +119,92 @@ static void test_a_config_that_an_owner_cannot_enforce_is_not_stored(void **stat
     assert_true(ox_kafka_topic_find(&w->kafka, "t")->rules.managed);
 }
 
+// ---- names that were reserved after a release
+
+#define RESERVED(name) name OX_PENDING_ACK_SUFFIX
+#define LOGS "/managed-ledgers/public/default/persistent/"
+
+static void put_log(struct kafka_world *w, const char *path, const char *property, const char *value)
+{
+    struct ox_record *record = ox_record_new();
+    ox_record_set_property(record, property, value);
+    struct ox_buf bytes = ox_record_encode(record, false, "default");
+    put_bytes(w, path, bytes);
+    ox_buf_unref(&bytes);
+    ox_record_free(record);
+}
+
+static size_t count_listed(struct kafka_world *w)
+{
+    const struct oxk_metadata_response *all = kafka_ask(w, OX_KAFKA_API_METADATA, 12, &(struct oxk_metadata_request){0});
+    return all->n_topics;
+}
+
+static void expect_round_trip(struct kafka_world *w, const char *name, int32_t index)
+{
+    struct ox_kbatch header = ox_kbatch_blank(0);
+    struct ox_str plain = {0};
+    ox_krecord_add(&header, &plain, &(struct ox_krecord){.value = {(const uint8_t *)"v", 1}});
+    struct ox_buf batch = ox_kbatch_build(&header, ox_span_of_str(&plain));
+    struct oxk_produce_request_partition sent = {index, {&batch, 1}};
+    struct oxk_produce_request_topic to = {.name = name, .partition_data = &sent, .n_partition_data = 1};
+    const struct oxk_produce_response *produced =
+        kafka_ask(w, OX_KAFKA_API_PRODUCE, 11, &(struct oxk_produce_request){NULL, -1, 30000, &to, 1});
+    assert_int_equal(produced->responses->partition_responses->error_code, OX_KAFKA_NONE);
+
+    struct oxk_fetch_request_partition wanted = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
+    wanted.partition = index;
+    wanted.partition_max_bytes = 1024;
+    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
+    request.topics = &(struct oxk_fetch_request_topic){.topic = name, .partitions = &wanted, .n_partitions = 1};
+    request.n_topics = 1;
+    const struct oxk_fetch_response *fetched = kafka_ask(w, OX_KAFKA_API_FETCH, 7, &request);
+    assert_int_equal(fetched->responses->partitions->error_code, OX_KAFKA_NONE);
+    assert_int_equal(fetched->responses->partitions->records.parts[0].len, batch.len);
+    ox_buf_unref(&batch);
+    ox_str_fini(&plain);
+}
+
+static int16_t delete_topic(struct kafka_world *w, const char *name)
+{
+    const struct oxk_delete_topics_response *response =
+        kafka_ask(w, OX_KAFKA_API_DELETE_TOPICS, 5, &(struct oxk_delete_topics_request){NULL, 0, &name, 1, 30000});
+    return response->responses->error_code;
+}
+
+static void test_a_topic_from_before_its_name_was_reserved_is_served(void **state)
+{
+    struct kafka_world *w = *state;
+    const char *names[] = {RESERVED("partitioned"), RESERVED("plain")};
+    put_node(w, NODES RESERVED("partitioned"),
+             "{\"partitions\":1,\"properties\":{\"kafka.topic.id\":\"q1Sh9TISTia0zwGINzRvyQ\"}}");
+    put_log(w, LOGS RESERVED("plain"), "owner", "a user");
+    assert_int_equal(count_listed(w), 2);
+
+    struct oxk_create_partitions_request_topic grown = {.name = names[0], .count = 2};
+    struct oxk_create_partitions_request request = {.topics = &grown, .n_topics = 1, .timeout_ms = 30000};
+    const struct oxk_create_partitions_response *response = kafka_ask(w, OX_KAFKA_API_CREATE_PARTITIONS, 2, &request);
+    assert_int_equal(response->results->error_code, OX_KAFKA_NONE);
+    expect_round_trip(w, names[0], 1);
+    for (size_t i = 0; i < OX_COUNT(names); i++) {
+        expect_round_trip(w, names[i], 0);
+        assert_int_equal(delete_topic(w, names[i]), OX_KAFKA_NONE);
+        assert_int_equal(answer_to(w, ask_for(w, 0, names[i], true))->error_code, OX_KAFKA_INVALID_TOPIC_EXCEPTION);
+    }
+    assert_int_equal(count_listed(w), 0);
+}
+
+static void test_a_record_log_is_no_topic(void **state)
+{
+    struct kafka_world *w = *state;
+    put_log(w, LOGS RESERVED("t-early"), OX_PROPERTY_HOST, "public/default/persistent/t");
+    assert_int_equal(count_listed(w), 0);
+    put_log(w, LOGS RESERVED("t-late"), OX_PROPERTY_HOST, "public/default/persistent/t");
+    assert_int_equal(answer_to(w, ask_for(w, 0, RESERVED("t-late"), true))->error_code, OX_KAFKA_INVALID_TOPIC_EXCEPTION);
+    assert_int_equal(delete_topic(w, RESERVED("t-late")), OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
+    assert_int_equal(count_listed(w), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +213,8 @@ int main(void)
         KAFKA_TEST(test_a_bad_node_hides_only_its_topic),
         KAFKA_TEST(test_topics_are_listed_only_once_kafka_is_in_use),
         KAFKA_TEST(test_a_config_that_an_owner_cannot_enforce_is_not_stored),
+        KAFKA_TEST(test_a_topic_from_before_its_name_was_reserved_is_served),
+        KAFKA_TEST(test_a_record_log_is_no_topic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -144,7 +144,7 @@ static ox_step create_apply_policy(struct ox_seq *s)
 static ox_step create_read_policy(struct ox_seq *s)
 {
     struct ox_kafka_topic_create *c = create_of(s);
-    if (ox_kafka_name_check(c->name))
+    if (ox_kafka_name_check_new(c->name))
         return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
     ox_seq_bind(s, &c->ns.op, "kafka.topic.namespace");
     ox_namespace_get(c->server->shard, &c->ns, OX_KAFKA_NAMESPACE);

@@ -13,6 +13,7 @@
 #define NAME_BYTES_MAX 249
 #define ESCAPE "="
 #define ESCAPE_IN_NODE "%3D"
+#define RESERVED_TEXT "This name is reserved for a Pulsar system topic."
 
 const char *ox_kafka_name_check(const char *name)
 {
@@ -22,9 +23,14 @@ const char *ox_kafka_name_check(const char *name)
         return "A topic name may contain only ASCII letters, digits, '.', '_' and '-'.";
     if (strlen(name) > NAME_BYTES_MAX)
         return "A topic name may be at most 249 characters long.";
-    if (strcmp(name, "__change_events") == 0 || strstr(name, "__transaction_buffer_snapshot") == name || ox_ml_is_hosted(name))
-        return "This name is reserved for a Pulsar system topic.";
+    if (strcmp(name, "__change_events") == 0 || strstr(name, "__transaction_buffer_snapshot") == name)
+        return RESERVED_TEXT;
     return NULL;
+}
+
+const char *ox_kafka_name_check_new(const char *name)
+{
+    return ox_ml_is_hosted(name) ? RESERVED_TEXT : ox_kafka_name_check(name);
 }
 
 bool ox_kafka_name_is_internal(const char *name)

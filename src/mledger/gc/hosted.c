@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "mledger/format/record.h"
+#include "mledger/format/chain.h"
 #include "mledger/pulsar.h"
 
 #define COORDINATOR_HOST_PREFIX "pulsar/system/persistent/transaction_coordinator_assign-partition-"
@@ -75,6 +75,11 @@ char *ox_ml_host_dup(const struct ox_ml_factory *f, const char *log)
         return ox_asprintf(COORDINATOR_HOST_PREFIX "%s", log + strlen(OX_COORDINATOR_LOG_PREFIX));
     const struct hosted *h = hosted_find(f, log);
     return ox_strdup(h ? h->host : log);
+}
+
+bool ox_ml_record_is_topic(const struct ox_record *record)
+{
+    return !ox_record_is_new(record) && !ox_record_find_property(record, OX_PROPERTY_HOST);
 }
 
 bool ox_ml_host_needs_finding(const char *log)

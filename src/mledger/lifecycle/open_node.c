@@ -230,7 +230,7 @@ static ox_step opening_node_read(struct ox_seq *s)
     enum ox_err err = opening_take_node(o);
     ox_buf_unref(&o->get.value);
     if (err == OX_OK && must_be_topic) {
-        if (ox_record_is_new(ml_impl(o->ml)->record) || ox_kv_find(&o->ml->properties, OX_PROPERTY_HOST))
+        if (!ox_ml_record_is_topic(ml_impl(o->ml)->record))
             return opening_refuse_name(o);
         o->ml->hosted = false;
     }

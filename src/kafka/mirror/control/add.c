@@ -57,7 +57,7 @@ static ox_step add_refuse(struct ox_seq *s, const char *what)
 // False if the item is refused, or is being mirrored already. `plan` is the newest one of the mirror `name`.
 static bool item_is_new(const struct ox_mirrors *m, const char *name, const struct plan *plan, struct ox_mirror_item *item)
 {
-    const char *wrong = mirror_name_check(item->name);
+    const char *wrong = mirror_name_check_added(m->server, item->name);
     if (wrong || ox_patterns_match(&plan->filters.topics_exclude, item->name)) {
         REFUSE(item, OX_E_INVALID_TOPIC_NAME, "%s", wrong ? wrong : "the topic matches " OX_MIRROR_TOPICS_EXCLUDE);
         return false;

@@ -54,7 +54,8 @@ static bool registry_is_taken(const struct ox_mirrors *m, const char *topic)
 bool mirror_claims(const struct mirror *mirror, const char *topic)
 {
     return plan_claims(&mirror->plan, topic) &&
-           (plan_find(&mirror->plan, topic) || !(mirror_name_check(topic) || registry_is_taken(mirror->all, topic)));
+           (plan_find(&mirror->plan, topic) ||
+            !(mirror_name_check_added(mirror->all->server, topic) || registry_is_taken(mirror->all, topic)));
 }
 
 static struct mirror *mirror_get(struct ox_mirrors *m, const char *name)

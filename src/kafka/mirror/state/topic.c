@@ -29,6 +29,12 @@ const char *mirror_name_check(const char *topic)
     return ox_kafka_name_is_internal(topic) ? "An internal topic cannot be mirrored." : ox_kafka_name_check(topic);
 }
 
+const char *mirror_name_check_added(const struct ox_kafka *k, const char *topic)
+{
+    const char *wrong = mirror_name_check(topic);
+    return wrong || ox_kafka_topic_find(k, topic) ? wrong : ox_kafka_name_check_new(topic);
+}
+
 bool mirror_configs_compact(const struct ox_kv *configs)
 {
     const char *policy = ox_kv_find(configs, "cleanup.policy");

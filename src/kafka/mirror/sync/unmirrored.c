@@ -17,7 +17,7 @@ struct names {
 static void names_add_unmirrored(struct names *names, const struct group_read *read, const char *topic)
 {
     const struct ox_kafka_topic *local = ox_kafka_topic_find(read->server, topic);
-    if (mirror_name_check(topic) || (local && local->mirror.run) ||
+    if (mirror_name_check_added(read->server, topic) || (local && local->mirror.run) ||
         ox_patterns_match(&read->sync->filters->topics_exclude, topic))
         return;
     if (names->count++ < NAMED_MAX)
