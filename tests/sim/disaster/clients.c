@@ -57,7 +57,7 @@ static bool clients_write_items(struct run *run, enum item_kind kind)
     return items[count - 1].acknowledged;
 }
 
-// Offsets in a new topic without records are an expected failure in restore_test.c.
+// A new topic gets a record first, because an empty one that the backup lacks leaves no trace for a restore.
 bool clients_write(struct run *run, enum item_kind kind)
 {
     bool needs_record = kind == ITEM_OFFSET && run->model.was_deleted[ITEM_RECORD] && !clients_have_record(run);

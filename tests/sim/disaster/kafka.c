@@ -5,7 +5,6 @@
 #include "caller.h"
 #include "wire/records/batch.h"
 
-#define OFFSET 1 // that every group commits
 #define READ_COMMITTED 1
 
 void caller_disconnect(struct caller *c)
@@ -140,11 +139,16 @@ static bool caller_find_coordinator(struct caller *c, const char *group)
     return caller_ask(c, OX_KAFKA_API_FIND_COORDINATOR, 3, &(struct oxk_find_coordinator_request){group, 0, NULL, 0});
 }
 
+static int64_t item_offset(const struct item *item)
+{
+    return item->in_empty_topic ? 0 : 1;
+}
+
 // The group is named after the marker.
 static bool attempt_commit(struct caller *c, void *ctx)
 {
     const struct item *item = ctx;
-    struct oxk_offset_commit_request_partition partition = {0, OFFSET, -1, ""};
+    struct oxk_offset_commit_request_partition partition = {0, item_offset(item), -1, ""};
     struct oxk_offset_commit_request_topic topic = {
         .name = item_topic(ITEM_RECORD), .partitions = &partition, .n_partitions = 1};
     struct oxk_offset_commit_request request = {item->marker, -1, "", NULL, -1, &topic, 1};
@@ -170,7 +174,7 @@ static bool attempt_fetch_offset(struct caller *c, void *ctx)
     struct oxk_offset_fetch_request request = {item->marker, &topic, 1, .require_stable = false};
     const struct oxk_offset_fetch_response *response =
         caller_find_coordinator(c, item->marker) ? caller_ask(c, OX_KAFKA_API_OFFSET_FETCH, 7, &request) : NULL;
-    return response && !response->error_code && response->topics->partitions->committed_offset == OFFSET;
+    return response && !response->error_code && response->topics->partitions->committed_offset == item_offset(item);
 }
 
 struct reader {

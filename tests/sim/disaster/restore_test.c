@@ -18,7 +18,7 @@
 #define LEDGER_ENTRIES 5
 
 // Each seed has one broker, which starts on that kind of site.
-static uint64_t bookies = 6, store = 3, bucket = 1008, bookies_and_bucket = 1002;
+static uint64_t bookies = 6, store = 3, bucket = 1008, bookies_and_store = 4, bookies_and_bucket = 1002;
 static uint64_t cluster = 7; // two brokers on bookies
 static bool verbose;
 
@@ -246,9 +246,7 @@ static void test_a_transaction_cannot_commit_after_an_interrupted_give_up(void *
     finish(run, LEDGER_ENTRIES + 1);
 }
 
-// A salvage fills a hole only from a log that is whole from there on (mledger/salvage.h). It lists the key as lost, although
-// its message can still be read.
-static void test_expected_failure_a_salvage_hides_a_key_before_a_lost_ledger(void **state)
+static void test_a_salvage_keeps_a_key_before_a_lost_ledger(void **state)
 {
     struct run *run = start(state);
     ask(run, "PUT", TOPICS "keyed/subscription/keeper", NULL);
@@ -262,8 +260,37 @@ static void test_expected_failure_a_salvage_hides_a_key_before_a_lost_ledger(voi
     remove_ledger_of(run, &items[LEDGER_ENTRIES]);
     assert_true(run_start_brokers(run));
     ask(run, "POST", "bookie-clusters/give-up/default?acceptLoss=true", NULL);
-    assert_ptr_equal(clients_read(run, ITEM_KEYED_MESSAGE), &items[1]);
-    assert_true(run->seen[2]);
+    assert_null(clients_read(run, ITEM_KEYED_MESSAGE));
+    assert_true(run->seen[1] && run->seen[2]);
+    stop(run);
+    run_free(run);
+}
+
+// The active storage is gone, and the other one comes from a backup.
+static void test_a_start_without_any_storage_advises_the_restore_of_the_other(void **state)
+{
+    struct run *run = start(state);
+    struct site *other = run->sites;
+    write_items(run, ITEM_MESSAGE, 2);
+    ask(run, "POST", "bookie-clusters/two", "{\"metadataServiceUri\":\"embedded:/two\"}");
+    unload(run);
+    other->ops->save(other);
+    ask(run, "POST", "bookie-clusters/switch", "{\"target\":\"two\"}");
+    rig_run(run->rig, 12 * OX_SEC);
+    stop(run);
+    other->ops->set_down(other, true);
+    other->ops->restore(other);
+    other->ops->set_down(other, false);
+    other->outdated = true;
+    note_strike(run);
+    strike_switch_off(run, &run->sites[1]);
+
+    assert_false(run_start_brokers(run));
+    const char *refusal = ox_str_get(&run->rig->brokers->trouble);
+    if (!strstr(refusal, "embedded:/two") || !strstr(refusal, "--restore-metadata"))
+        fail_msg("the refusal lacks one of the two causes: %s", refusal);
+    restore(run);
+    assert_true(run_start_brokers(run));
     stop(run);
     run_free(run);
 }
@@ -356,18 +383,40 @@ static void test_groups_keep_their_offsets_in_a_newer_topic(void **state)
     }
 }
 
-// Offsets belong to a topic's id, which a restore finds only in a ledger. The right result is that nothing is missing.
-static void test_expected_failure_groups_lose_their_offsets_in_a_newer_empty_topic(void **state)
+static struct item *commit_offset(struct run *run, bool in_empty_topic)
+{
+    struct item *offset = model_add(&run->model, ITEM_OFFSET);
+    offset->in_empty_topic = in_empty_topic;
+    rig_run(run->rig, OX_SEC);
+    kafka_write(run, offset, 1);
+    assert_true(offset->acknowledged);
+    model_audit(&run->model, CAUSE_BROKER, "a commit");
+    return offset;
+}
+
+// No ledger has the new topic's id, so the former one returns. An offset beyond the end would skip the next record.
+static void test_groups_keep_their_offsets_in_a_newer_empty_topic(void **state)
 {
     struct run *run = start(state);
     strike_save_metadata(run);
     assert_true(kafka_delete_topic(run, ITEM_RECORD));
-    struct item *offset = write_items(run, ITEM_OFFSET, 1);
+    commit_offset(run, true);
+    commit_offset(run, false)->given_up = true;
     restore_backup(run);
-    assert_true(run_start_brokers(run));
+    finish(run, 1);
+}
+
+// The coordinator is not loaded in between, so it sees only that the id has changed.
+static void test_a_new_topic_gets_no_offset_of_a_deleted_empty_one(void **state)
+{
+    struct run *run = start(state);
+    struct item *offset = commit_offset(run, true);
+    unload(run);
+    assert_true(kafka_delete_topic(run, ITEM_RECORD) && kafka_settle_topics(run));
+    offset->given_up = false;
     assert_ptr_equal(clients_read(run, ITEM_OFFSET), offset);
-    stop(run);
-    run_free(run);
+    offset->given_up = true;
+    finish(run, 1);
 }
 
 // Each unload raises the coordinator's epoch, and a partition refuses a marker with a lower one than it has seen.
@@ -514,7 +563,8 @@ int main(int argc, char **argv)
         ON(bookies, test_a_missing_ledger_between_newer_ones_is_listed),
         ON(bookies, test_offsets_are_skipped_if_only_the_disks_of_bookies_went_back),
         ON(bookies, test_a_transaction_cannot_commit_after_an_interrupted_give_up),
-        ON(bookies, test_expected_failure_a_salvage_hides_a_key_before_a_lost_ledger),
+        ON(bookies, test_a_salvage_keeps_a_key_before_a_lost_ledger),
+        ON(bookies_and_store, test_a_start_without_any_storage_advises_the_restore_of_the_other),
         ON(bucket, test_damaged_footers_lose_no_entry_of_a_closed_ledger),
         ON(bucket, test_a_copy_replaces_a_lost_chunk_only_if_it_is_intact),
         ON_EACH_SITE(test_an_empty_last_ledger_needs_no_consent),
@@ -522,7 +572,8 @@ int main(int argc, char **argv)
         ON_EACH_SITE(test_retention_after_the_backup_needs_no_consent),
         ON_EACH_SITE(test_a_topic_that_was_created_again_comes_back_whole),
         ON_EACH_SITE(test_groups_keep_their_offsets_in_a_newer_topic),
-        ON_EACH_SITE(test_expected_failure_groups_lose_their_offsets_in_a_newer_empty_topic),
+        ON_EACH_SITE(test_groups_keep_their_offsets_in_a_newer_empty_topic),
+        ON(store, test_a_new_topic_gets_no_offset_of_a_deleted_empty_one),
         ON(cluster, test_transactions_go_on_after_their_coordinator_has_moved),
         ON_EACH_SITE(test_newer_schema_versions_come_back),
         ON_EACH_SITE(test_a_backup_from_the_end_of_a_compaction_keeps_the_keys),

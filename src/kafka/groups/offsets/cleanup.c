@@ -1,6 +1,8 @@
 // cleanup.c - expiry, and the offsets of deleted topics.
 #include "kafka/groups/offsets/cleanup.h"
 
+#include <string.h>
+
 #include "io/age.h"
 #include "kafka/groups/membership/membership.h"
 #include "kafka/groups/model/waiting.h"
@@ -102,14 +104,42 @@ static void prune_to_name(struct group *g, const char *name)
     ox_state_change(g->table->log, RECORD_OFFSETS, &record);
 }
 
+// A restore finds a topic's id only in its ledgers. If a topic was created again after the backup and was still empty, the
+// former id therefore returns. A commit that is newer than the present topic belongs to no deleted predecessor, so it is
+// carried over. Clocks can differ, so that is limited to offset 0, with which a consumer cannot skip a record.
+static void prune_offsets(struct offset_topic *topic, const struct ox_kafka_topic *present)
+{
+    struct group *g = topic->group;
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    ox_arena_init(&arena, SIZE_MAX);
+    struct oxk_offsets_record kept = {g->r.group_id, present->name, .topic_id = present->id};
+    OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, partition) {
+        const struct oxk_offsets_record_commit *commit = offset_committed(partition);
+        if (!commit || commit->offset != 0 || commit->time_ms <= (int64_t)present->created_ms)
+            continue;
+        struct oxk_offsets_record_commit *copy = OX_KAFKA_APPEND(&arena, &kept, commits);
+        *copy = *commit;
+        copy->metadata = ox_arena_strndup(&arena, commit->metadata, strlen(commit->metadata));
+        copy->leader_epoch = -1;
+    }
+    if (kept.n_commits > 0)
+        offsets_store(g->table, &kept); // which replaces all offsets of the other id
+    else
+        offsets_delete(topic, OFFSET_ALL_PARTITIONS);
+}
+
 static void prune_topic(struct group_table *table, const struct suspect *suspect)
 {
+    const struct ox_kafka_topic *present = ox_kafka_topic_find(table->server, suspect->name);
     OX_MAP_EACH_OF(&table->groups, struct group, by_id, group) {
         struct offset_topic *topic = offset_topic_find(group, suspect->name);
         if (!topic || !ox_kafka_uuid_equal(topic->id, suspect->id))
             continue;
         if (group->ops->shares)
             prune_to_name(group, suspect->name);
+        else if (present && present->partitioned)
+            prune_offsets(topic, present);
         else
             offsets_delete(topic, OFFSET_ALL_PARTITIONS);
     }
