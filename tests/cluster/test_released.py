@@ -3,15 +3,8 @@
 import pytest
 import release
 from release_guest import Guest
-from release_sites import Cluster, releases, version_of
+from release_sites import Cluster, recordings
 from toolchain import need
-
-
-def recordings(archive):
-    """Each needs its own Java servers. Only the newest and that of 0.1.0 therefore run outside `make soak`."""
-    found = releases(archive)
-    long = [each for each in found[:-1] if version_of(each) > (0, 1, 0)]
-    return [pytest.param(each, id=each.name, marks=pytest.mark.soak if each in long else ()) for each in found]
 
 
 @pytest.mark.parametrize("retired", ["default", pytest.param("second", marks=pytest.mark.soak)])

@@ -19,6 +19,7 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 sys.path += [str(TESTS / folder) for folder in ("lib", "kafka", "cluster", "guest", "peers", "../tools")]
 
+import pytest  # noqa: E402
 import release_forwarding  # noqa: E402
 import release_kafka  # noqa: E402
 import release_packs  # noqa: E402
@@ -65,6 +66,13 @@ def releases(archive):
 def version_of(recorded):
     """The name decides what a recording must hold, so that one which lacks something fails."""
     return tuple(map(int, recorded.name.partition("-")[0].split(".")))
+
+
+def recordings(archive):
+    """The releases as parameters of a slow test. Only the newest and 0.1.0 run outside `make soak`."""
+    found = releases(archive)
+    long = [each for each in found[:-1] if version_of(each) > (0, 1, 0)]
+    return [pytest.param(each, id=each.name, marks=pytest.mark.soak if each in long else ()) for each in found]
 
 
 def node_of(broker, path):

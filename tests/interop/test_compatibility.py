@@ -9,7 +9,7 @@ import release
 from moving import Operator
 from oxbowd import Broker, end
 from release_pulsar import assert_whole, connect, publish_orders
-from release_sites import Embedded, releases
+from release_sites import Embedded, recordings, releases
 from test_slips import PRELOAD
 
 HERE = Path(__file__).resolve().parent
@@ -57,7 +57,7 @@ def test_stored_data_opens_whole_and_the_switch_finishes(upgraded):
 
 
 @pytest.mark.parametrize("retired", ["default", "second"])
-@pytest.mark.parametrize("recorded", releases(Embedded.archive), ids=lambda path: path.name)
+@pytest.mark.parametrize("recorded", recordings(Embedded.archive))
 def test_installation_opens_whole_and_either_store_can_be_retired(site, retired):
     site.resume()
     site.retire(retired)

@@ -5,10 +5,10 @@ import release
 from oxbowd import end
 from release_bucket import Buckets
 from release_rows import POLICY_NODE, Rows
-from release_sites import releases
+from release_sites import recordings
 
 
-@pytest.mark.parametrize("recorded", releases(Buckets.archive), ids=lambda path: path.name)
+@pytest.mark.parametrize("recorded", recordings(Buckets.archive))
 def test_installation_opens_whole_and_goes_on(recorded, tmp_path):
     with Buckets(tmp_path) as site:
         site.open(recorded).resume()
@@ -16,7 +16,7 @@ def test_installation_opens_whole_and_goes_on(recorded, tmp_path):
         site.stop()
 
 
-@pytest.mark.parametrize("recorded", releases(Rows.archive), ids=lambda path: path.name)
+@pytest.mark.parametrize("recorded", recordings(Rows.archive))
 def test_rows_schemas_share_groups_and_transactions_go_on(recorded, tmp_path):
     with Rows(tmp_path) as site:
         release.assert_still_offered(recorded / "rows-interface.txt", release.offered_with_rows(site.open(recorded)))
@@ -24,7 +24,7 @@ def test_rows_schemas_share_groups_and_transactions_go_on(recorded, tmp_path):
         end(site.broker)
 
 
-@pytest.mark.parametrize("recorded", releases(Rows.archive), ids=lambda path: path.name)
+@pytest.mark.parametrize("recorded", recordings(Rows.archive))
 def test_a_restore_names_the_change_that_the_backup_lacks(recorded, tmp_path):
     with Rows(tmp_path) as site:
         done = site.restore_backup(recorded)
