@@ -1,4 +1,4 @@
-"""The schema registry as stored from 0.4.0 on: each format, a reference, a config, a mode and both kinds of deletion."""
+"""The schema registry as stored from 0.4.0 on: each format, a reference, a config, a mode and deletions."""
 
 from registry import avro_record
 
