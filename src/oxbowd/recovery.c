@@ -223,7 +223,7 @@ static void recovery_begin(struct oxbowd *b, bool was_serving)
     r->was_serving = was_serving;
     r->was_stale = b->backend.meta && b->backend.meta->stale;
     ox_warn(b->log, "oxbowd.recovery.started", "reason=" OX_LOG_Q " hint=" OX_LOG_Q,
-            was_serving ? b->backend.meta->stale : "the metadata may lack commits",
+            r->was_stale ? b->backend.meta->stale : "the metadata may lack commits",
             "the broker serves nothing until it has compared the metadata with the storage");
     recovery_show(r, "it is recovering by itself, and nothing needs to be done");
     ox_seq_start(&r->seq, b->loop, "oxbowd.recovery", recovery_attempt, recovery_over);
