@@ -155,6 +155,21 @@ static void test_a_missing_last_entry_loses_only_that_entry(void **state)
     }
 }
 
+// Only a recovery can find the end of such a ledger, and the refused run must not make one.
+static void test_a_damaged_tail_is_listed_before_any_fence(void **state)
+{
+    struct run *run = start(state);
+    const struct item *lost = &write_items(run, ITEM_MESSAGE, 3)[2];
+    crash(run);
+    const struct stored_ledger *ledger = run->model.holdings.stored[0].items;
+    while (ledger->id != lost->homes->ledger)
+        ledger++;
+    run->sites->ops->damage(run->sites, ledger, 2);
+    note_strike(run);
+    assert_non_null(strstr(restore(run), "its last entry is damaged"));
+    finish(run, 1);
+}
+
 static void remove_ledger_of(struct run *run, const struct item *item)
 {
     const struct stored_ledger *ledger = run->model.holdings.stored[0].items;
@@ -559,6 +574,7 @@ static void test_a_copy_replaces_a_lost_chunk_only_if_it_is_intact(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        ON(bookies, test_a_damaged_tail_is_listed_before_any_fence),
         ON(bookies, test_a_missing_last_entry_loses_only_that_entry),
         ON(bookies, test_a_missing_ledger_between_newer_ones_is_listed),
         ON(bookies, test_offsets_are_skipped_if_only_the_disks_of_bookies_went_back),
