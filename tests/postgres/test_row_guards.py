@@ -375,7 +375,7 @@ def test_promotion_of_a_vouched_replica_is_still_noticed(stores, peers, new_pair
 
 
 def test_only_the_primarys_own_name_is_left_out(stores, new_pair):
-    """CloudNativePG gives all servers the same cluster_name, lists the primary last, and keeps a slot for the others."""
+    """CloudNativePG gives all servers one cluster_name, lists the primary last, and keeps a slot for the others."""
 
     def expect(names, advice):
         primary.configure(synchronous_standby_names=f"ANY 1 ({names})")

@@ -8,8 +8,9 @@ from mirroring import Log
 from postgres import NEWEST
 from producers import PARTITIONS, stream
 from release_build import release_build
-from stores import Loads
+from stores import Loads, ReconnectingLoad
 from test_fast_writes import CALM, assert_fast, wait_status
+from test_row_guards import let_ten_minutes_pass
 from test_rows import break_guard, call, expect_advice, open_writer
 
 stores, role = test_store.stores, test_store.role  # fixtures
@@ -64,7 +65,7 @@ def test_fast_writes_start_during_the_upgrade_of_release_0_4_0(brokers, new_pair
     brokers.new_member = type("Released", (brokers.new_member,), {"build": release_build("22623385")})
     members = brokers.start(3, *CALM, f"metadataStoreUrl={primary.url(standby)}")
     wait_status(members[0], state="fallback", cause="database_error")
-    with stream(Log(members[0], "java").create(PARTITIONS), "java"), Loads(members[0]) as loads:
+    with stream(Log(members[0], "java").create(PARTITIONS), "java"), Loads(members[0], ReconnectingLoad) as loads:
         for member in members:
             member.build = BUILD
             member.restart()
@@ -84,6 +85,7 @@ def test_pg_upgrade_keeps_the_rows_of_a_killed_writer(fast, new_pair, count):
     fast.start_on(new_pair(synchronous=True), count)
     fast.fail_over()
     fast.send_row()
+    let_ten_minutes_pass(fast.standby)
     fast.standby.stop()
     fast.kill_writer()
     assert fast.standby.upgrade().sql("SHOW server_version").startswith(str(NEWEST))
