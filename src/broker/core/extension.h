@@ -9,7 +9,6 @@
 #include "broker/model/topic_name.h"
 
 struct ox_op;
-struct ox_peer_service;
 struct ox_shard;
 struct ox_topic;
 
@@ -20,7 +19,6 @@ struct ox_log_extension {
     void (*fini)(struct ox_shard *sh);    // from ox_shard_fini
     // The preload has found a topic that is not loaded and whose log has an observer. The name is borrowed.
     void (*load_later)(struct ox_shard *sh, const struct ox_topic_name *name);
-    const struct ox_peer_service *service; // for other brokers (peer.h); its context is the shard
     // Prepares an open topic, which the caller pins, for `adopt_batch`. Errors: TOPIC_FENCED, those of reading its log.
     void (*expect_batches)(struct ox_topic *t, struct ox_op *op);
     // Turns a replicator's message that carries a record batch into the body of the topic's next append, which starts

@@ -10,6 +10,7 @@ struct peer;
 // A request is POST OX_PEER_PATH/NAME with a JSON object. The response is {"error": "OK", "result": ...}, where the
 // error is a name from errors.def. Every request must be safe to repeat: it is sent again, for a limited time, while
 // the other broker is unreachable, starting or stopping.
+// If the request has "bare": true and the result is a string, the response is "=" and that string, without escapes.
 #define OX_PEER_PATH "/admin/v2/brokers/internal"
 
 // Errors: those of the request, TIMEOUT (a broker did not answer), SHUTDOWN.

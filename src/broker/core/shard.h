@@ -76,10 +76,6 @@ struct ox_shard {
     void *handover_ctx;             // public: for the implementation of handover.h
     struct ox_list listeners;       // public after ox_shard_init: of struct ox_shard_listener
 
-    const struct ox_peer_service *mirror_service; // public: serves the request "mirror" of other brokers, or NULL
-    void *mirror_context;                         // public: for that service
-    const struct ox_peer_service *txn_service;    // public: likewise for "transaction"; its context is the shard
-
     const struct ox_log_extension *extension;   // public: NULL only in tests that store no foreign entries
     const struct ox_entry_format *entry_format; // read-only: the extension's, or ox_entry_format_opaque
 

@@ -114,7 +114,7 @@ struct ox_posix_resolve {
 // if the resolver shuffles them. The host is copied. Errors: INVALID.
 void ox_posix_resolve(struct ox_posix_resolve *resolve, const char *host);
 
-// The ox_fetch_fn of a real loop. It honours https_proxy and no_proxy. A cancellation takes up to a second.
+// The ox_fetch_fn of a real loop. It honours https_proxy and no_proxy.
 void ox_posix_fetch(struct ox_fetch *fetch);
 // A pool of HTTP connections on libcurl, with a thread of its own from its first request on. It honours https_proxy and
 // no_proxy. It must be freed before the loop.
