@@ -216,24 +216,6 @@ bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret)
     return p->body->stats != NULL;
 }
 
-void ox_place_rebuild(struct ox_place *p, struct ox_place_rebuild *op)
-{
-    ox_op_begin(&op->op);
-    if (p->body->rebuild)
-        p->body->rebuild(p, op);
-    else
-        ox_op_finish(&op->op, OX_OK);
-}
-
-void ox_place_rebuild_fini(struct ox_place_rebuild *op)
-{
-    ox_kv_fini(&op->hidden);
-    ox_kv_fini(&op->lost);
-    ox_ranges_fini(&op->gone);
-    ox_ranges_fini(&op->damaged);
-    ox_ranges_fini(&op->grown);
-}
-
 void ox_place_users(struct ox_place *p, struct ox_place_users *op)
 {
     ox_op_begin(&op->op);

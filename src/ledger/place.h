@@ -207,22 +207,6 @@ struct ox_place_users {
 // Frees the results.
 void ox_place_users_fini(struct ox_place_users *op);
 
-// For a place that describes its ledgers in the broker's metadata store: brings that description up to date after a
-// restore. Zero it and set the input. Errors: LOCKED (a live broker uses the place, in which nothing was stored),
-// CONFLICT and PLACE_CHANGED, and those of the place and the store.
-struct ox_place_rebuild {
-    struct ox_op op;
-    bool accept_loss;         // in: ledgers whose end is lost are closed too, with a last entry that cannot be read
-    struct ox_kv hidden;      // result: lost objects that may have held entries of any ledger, each with the cause
-    struct ox_kv lost;        // result: other losses, each with the cause; names can repeat
-    struct ox_ranges gone;    // result: the ids of ledgers that are listed, but of which no entry is left
-    struct ox_ranges damaged; // result: the ids of those in `lost` that lack some entries
-    struct ox_ranges grown;   // result: the ids of ledgers with entries that were written after the backup
-    const char *why;          // result of a failure: a sentence that is valid while the place is open, or NULL
-};
-// Frees the results.
-void ox_place_rebuild_fini(struct ox_place_rebuild *op);
-
 // Lists lost objects that held entries of unknown ledgers, which cannot be recovered until the object is given up. They
 // are then closed with a last entry that cannot be read. It also lists objects that are kept because of a damaged
 // entry. Zero it and set the input. After an error, the results are incomplete.
@@ -293,7 +277,6 @@ struct ox_place_body {
     void (*upkeep)(struct ox_place *p);                                 // NULL: it needs none
     void (*abandon)(struct ox_place *p);                                // NULL: its calls fail soon by themselves
     void (*stats)(struct ox_place *p, struct ox_place_stats *ret);      // NULL: it counts no requests
-    void (*rebuild)(struct ox_place *p, struct ox_place_rebuild *op);   // NULL: it describes its ledgers itself
     void (*users)(struct ox_place *p, struct ox_place_users *op);       // NULL: it keeps no heartbeats
     void (*give_up)(struct ox_place *p, struct ox_place_give_up *op);   // NULL: each loss is in one known ledger
     void (*side)(struct ox_place *p, struct ox_side_call *call);        // NULL: it is not a bucket; see side.h
@@ -387,9 +370,6 @@ void ox_place_upkeep(struct ox_place *p);
 void ox_place_abandon(struct ox_place *p);
 // Fills ret and returns true, or returns false if the place counts no requests.
 bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret);
-// Starts a rebuild, which does nothing in a place that needs none. No other broker may be running on this metadata.
-// Brokers on any other copy of it can no longer write to the place afterwards.
-void ox_place_rebuild(struct ox_place *p, struct ox_place_rebuild *op);
 // Reads the heartbeats. In a place that keeps none, the result is `incomplete`.
 void ox_place_users(struct ox_place *p, struct ox_place_users *op);
 // Lists lost objects and gives up the accepted ones. It finds none in a place without such objects.
