@@ -65,6 +65,9 @@ def play(clusters, cells):
     for cluster in on_bucket:
         cluster.back_up()
         run_phase(cells, Cell.outdate_backup)
+        # A restore deletes no ledger, so that of an interrupted compaction or deletion would stay until a sweep.
+        run_phase(cells, Cell.await_storage)
+        cluster.wait_for_deletes()
         cluster.restore()
         run_phase(cells, Cell.play)
     run_phase(cells, Cell.await_storage)
