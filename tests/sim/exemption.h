@@ -58,7 +58,7 @@ enum oracle {
     X(METADATA, COUNTER, "a store lacks an ephemeral sequential node at a commit without faults")             \
     X(MIRROR, OVERLAID, "a record gave way to an older one of its key after a restore")                       \
     X(MIRROR, DIVERGED, "a copy differs or has failed after a restore, damage or a failover")                 \
-    X(MIRROR, OVERTAKEN, "a copy differs or has failed after it missed a tombstone or marker")                \
+    X(MIRROR, OVERTAKEN, "a copy differs or has failed after compaction has overtaken it")                    \
     X(REPLICATION, ERASED, "a cluster lacks a message that a restore erased there or in its source")          \
     X(REPLICATION, ERASED_ORDER, "a message that a restore erased has returned after a later one")            \
     X(REPLICATION, RESTORED_TWICE, "a message that a restore erased in its source is stored twice")           \

@@ -103,6 +103,10 @@ static void pair_note_overtaking(struct pair *p, int32_t index)
         dispensable[offset] |= copy->has[offset];
         p->overtaken[index] |= !source->has[offset] && !dispensable[offset];
     }
+    // Without the records of a transaction, the source cannot show which of its markers is the one that the copy awaits.
+    for (const struct seen_record *r = copy->records; r < copy->records + copy->count; r++)
+        if (r->outcome == UNDECIDED && r->offset >= source->start && r->offset < source->end)
+            p->overtaken[index] |= !source->has[r->offset];
 }
 
 // No producer writes to a damaged cluster, so its last view stays true unless it becomes a copy.
