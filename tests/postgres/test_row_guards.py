@@ -331,6 +331,23 @@ def test_logical_replication_is_no_standby_even_before_it_uses_its_slot(server, 
         assert call(open_writer(stores, server.url()), "append", 1, 1, "a") == "OK"
 
 
+def test_logical_replication_counts_if_it_can_confirm_in_place_of_the_standby(stores, new_pair):
+    primary, _ = new_pair(synchronous=True)
+    store = open_writer(stores, primary.configure(synchronous_standby_names="*").url())
+    with receiver(primary, "Debezium Streaming", replication="database"):
+        expect_advice(store, "untrusted_failover")
+        store.expect_warning("waits for 1 of its 2")
+
+
+def test_default_name_may_be_any_standby(stores, new_pair):
+    primary, standby = new_pair(synchronous=False)
+    primary.configure(cluster_name="15/main").stop().start()
+    with receiver(primary, "15/main"):
+        assert "15/main" not in open_writer(stores, primary.url(schema="other"), "async_standby").ok("advice")
+    primary.configure(synchronous_standby_names=f'ANY 1 ("15/main", {standby.name})')
+    open_writer(stores, primary.url(), "untrusted_failover")
+
+
 @pytest.mark.parametrize("name", ["barman_receive_wal", "vault"])
 def test_wal_archiver_is_no_standby(server, stores, name):
     server.sql("SELECT pg_create_physical_replication_slot('tape')")
@@ -360,11 +377,12 @@ def test_read_replica_for_which_the_operator_vouches_does_not_count(stores, new_
     )
 
 
-def test_promotion_of_a_vouched_replica_is_still_noticed(stores, peers, new_pair, request):
+@pytest.mark.parametrize("setting", ["read_replicas", pytest.param("wal_archivers", marks=pytest.mark.soak)])
+def test_promotion_of_a_vouched_replica_is_still_noticed(stores, peers, new_pair, request, setting):
     primary, _ = new_pair(synchronous=True)
     replica = peers.postgres_standby(primary, synchronous=False)
     request.addfinalizer(replica.kill)
-    url = primary.url(replica, options=f"-coxbow.read_replicas={replica.name}")
+    url = primary.url(replica, options=f"-coxbow.{setting}={replica.name}")
     store = open_writer(stores, url)
     assert store.ok("warning") == ""
     store.close()

@@ -47,6 +47,18 @@ def test_owner_replaces_the_routines_of_release_0_4_0_beside_another_role(stores
     assert call(other, "append", 1, 1, "a") == "OK"
 
 
+def test_restore_of_release_0_4_0_still_flags_a_promoted_server_when_it_connects(stores, postgres, url, schema):
+    stores.open(url).close()
+    postgres.sql(f"UPDATE {schema}.oxbow_head SET timeline = 0")
+    stores.open(url, mode="restoring").close()
+    assert postgres.sql(f"SELECT has_lost FROM {schema}.oxbow_head") == "f"
+    postgres.sql(
+        f"SET search_path = {schema}; SET oxbow.restoring = 1; SET oxbow.recovering = 0; SET oxbow.has_evidence = 0",
+        f"CALL oxbow_attach(0, -1, 0, 0, NULL, 77, 0, {2 << 48}, 600000)",
+    )
+    assert postgres.sql(f"SELECT has_lost FROM {schema}.oxbow_head") == "t"
+
+
 def test_guards_that_an_older_broker_installs_later_are_replaced(stores, postgres, url, schema):
     racers = [stores.open(url) for _ in range(3)]
     racers[0].ok("install")

@@ -55,13 +55,15 @@ DECLARE
     example text;
     absent text := '';
 BEGIN
-    -- Logical replication is connected to a database. An exempt receiver counts if it can confirm in place of a standby.
-    SELECT count(*), count(*) FILTER (WHERE NOT listed && ARRAY['*', name]), min(coalesce(slot_name::text, name))
+    -- Logical replication is connected to a database. It counts, like an exempt receiver, if it can confirm in place of
+    -- a standby. The advice never suggests a default name, which other standbys may have too.
+    SELECT count(*), count(*) FILTER (WHERE NOT listed && ARRAY['*', name]),
+           min(coalesce(slot_name::text, nullif(nullif(name, 'walreceiver'), own_name)))
     INTO connected, unlisted, example
     FROM pg_stat_replication AS sender JOIN pg_stat_activity USING (pid)
          LEFT JOIN pg_replication_slots ON active_pid = pid AND NOT temporary, lower(sender.application_name) AS name
-    WHERE datid IS NULL AND name NOT IN ('pg_basebackup', 'barman_streaming_backup')
-      AND (NOT exempt && ARRAY[name, slot_name::text] OR listed && ARRAY['*', name]);
+    WHERE name NOT IN ('pg_basebackup', 'barman_streaming_backup')
+      AND ((datid IS NULL AND NOT exempt && ARRAY[name, slot_name::text]) OR listed && ARRAY['*', name]);
     -- CloudNativePG's servers share their cluster_name. It lists the primary last, and keeps a slot for each of the
     -- others. With the list (db-2, db-3, db-1) and the slots _cnpg_db_2 and _cnpg_db_3, this server is db-1.
     own_name := coalesce((
@@ -70,7 +72,8 @@ BEGIN
              LEFT JOIN pg_replication_slots ON slot_name = '_cnpg_' || translate(name, '-.', '__')
         WHERE substring(name FROM '^(.+)-[0-9]+$') = own_name
         HAVING count(slot_name) > 0 AND min(place) FILTER (WHERE slot_name IS NULL) = max(place)), own_name);
-    IF NOT EXISTS (SELECT FROM pg_stat_replication WHERE lower(application_name) = own_name) THEN
+    -- Debian gives every server the same cluster_name, such as 15/main.
+    IF own_name !~ '^[0-9]+/' AND own_name NOT IN (SELECT lower(application_name) FROM pg_stat_replication) THEN
         listed := array_remove(listed, own_name);
     END IF;
     known := greatest(oxbow_recall_standbys(connected), connected + cardinality(slots));
@@ -82,8 +85,8 @@ BEGIN
     IF (setting = '' AND known > 0) OR (connected > 0 AND unlisted = connected) THEN
         why := concat('no standby of PostgreSQL is synchronous, so a failover could lose acknowledged records; list one '
                       'in synchronous_standby_names',
-                      ', or ' || quote_literal(coalesce(example, slots[1])) || ' in oxbow.read_replicas if no failover '
-                      'promotes it', absent);
+                      ', or ' || coalesce(quote_literal(coalesce(example, slots[1])), 'a replica''s slot'),
+                      ' in oxbow.read_replicas if no failover promotes it', absent);
     ELSIF unlisted > 0 OR greatest(known, (SELECT count(DISTINCT name) FROM unnest(listed) AS name)) > required THEN
         doubt := format('PostgreSQL waits for only %s of its standbys', required) || absent;
     ELSIF setting <> '' AND current_setting('synchronous_commit') = 'remote_write' THEN

@@ -28,6 +28,8 @@ FROM (VALUES
 ) AS wanted (name, value)
 WHERE current_setting(name, true) IS NOT NULL;
 
+SET oxbow.previews = 1; -- see oxbow_find_loss
+
 DO $$
 DECLARE
     home text := current_setting('oxbow.schema');

@@ -237,6 +237,9 @@ BEGIN
         RETURN format('the server is at revision %s, and lacks the revision %s that this broker has seen',
                       head.revision, seen);
     ELSIF oxbow_is_restoring() THEN -- the timeline stays, so a restore that does not finish leaves the doubt behind
+        -- Releases before 0.5.0 rely on this flag. Later ones set it themselves, once their plan is accepted.
+        UPDATE oxbow_head SET has_lost = true WHERE id = 1 AND promoted AND NOT head.synchronous AND NOT recovering
+            AND current_setting('oxbow.previews', true) IS DISTINCT FROM '1';
         RETURN NULL;
     ELSIF head.table_id <> to_regclass('oxbow_head') THEN
         RETURN 'the tables were loaded from a dump, which lacks any later commits';
@@ -305,7 +308,8 @@ BEGIN
     SELECT count(*), min(name) FILTER (WHERE NOT listed && ARRAY['*', lower(name)]) INTO standbys, standby FROM (
         SELECT application_name, slot_name::text FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid
         WHERE application_name NOT IN ('pg_basebackup', 'barman_streaming_backup')
-          AND pid <> ALL (logical) AND slot_type IS DISTINCT FROM 'logical'
+          AND ((pid <> ALL (logical) AND slot_type IS DISTINCT FROM 'logical')
+               OR listed && ARRAY['*', lower(application_name)])
         UNION ALL
         SELECT slot_name::text, NULL FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active AND setting = ''
     ) AS known (name, slot)
@@ -321,11 +325,12 @@ BEGIN
 END $$;
 
 -- A promoted server does not know which of the standbys it was, so it is trusted only if all were synchronous.
--- That includes the read replicas, because a person can still promote one.
+-- That includes those that the operator has exempted, because a person can still promote one.
 CREATE OR REPLACE FUNCTION oxbow_note_standbys() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     waits_for_all boolean := oxbow_is_synchronous() AND oxbow_find_lagging_standby() IS NULL
-                             AND coalesce(current_setting('oxbow.read_replicas', true), '') = '';
+                             AND concat(current_setting('oxbow.read_replicas', true),
+                                        current_setting('oxbow.wal_archivers', true)) = '';
     head oxbow_head;
 BEGIN
     IF oxbow_is_restoring() THEN
