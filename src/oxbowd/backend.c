@@ -16,7 +16,6 @@
 #define STOP_STALLED_NS (10 * OX_SEC)   // it waits no longer for an upload that is refused or throttled
 
 static ox_step open_address(struct ox_seq *s);
-static ox_step open_address(struct ox_seq *s);
 static ox_step open_storage_url(struct ox_seq *s);
 static ox_step open_judge(struct ox_seq *s);
 static ox_step open_pause(struct ox_seq *s);
