@@ -102,6 +102,7 @@ struct registering {
 
 static ox_step reg_opened(struct ox_seq *s);
 static ox_step reg_reopened(struct ox_seq *s);
+static ox_step reg_repair(struct ox_seq *s, struct storage_place *p);
 static ox_step reg_repaired(struct ox_seq *s);
 static ox_step reg_looked(struct ox_seq *s);
 static ox_step reg_unwritten(struct ox_seq *s, const char *what);
@@ -364,7 +365,10 @@ static ox_step reg_begin(struct ox_seq *s)
 {
     struct registering *r = reg_of(s);
     struct ox_storage *st = r->st;
-    const struct storage_place *p = storage_place_find(st, r->name);
+    struct storage_place *p = storage_place_find(st, r->name);
+    uint32_t slot = 0;
+    const struct ox_place *open = ox_router_find(st->p.router, r->name, &slot) ? NULL : ox_router_place(st->p.router, slot);
+    bool is_open_there = open && strcmp(open->uri, r->uri) == 0; // without an entry, a preview has opened it
     r->known = p != NULL;
     if (r->known && !r->previews && storage_place_may_move(p, r->uri)) {
         ox_seq_bind(s, &r->opening.op, "storage.register.move");
@@ -376,10 +380,12 @@ static ox_step reg_begin(struct ox_seq *s)
         storage_opening_start(&st->p, &r->opening, r->name, r->uri, p->identity);
         return OX_WAIT(s, reg_reopened);
     }
-    if (r->known && r->previews)
+    if (r->previews && (r->known || is_open_there))
         return OX_FINISH(s, OX_OK);
+    if (r->previews && open)
+        return reg_fail(s, OX_E_CONFLICT, "%s cannot be registered at both %s and %s", r->name, open->uri, r->uri);
     if (r->known && st->activated)
-        return reg_look(s);
+        return !p->uri && is_open_there ? reg_repair(s, p) : reg_look(s);
     if (r->known && !p->raw) // the only place there is
         return OX_FINISH(s, OX_OK);
     if (r->known && !*p->identity)
@@ -402,7 +408,7 @@ static ox_step reg_repair(struct ox_seq *s, struct storage_place *p)
 {
     struct registering *r = reg_of(s);
     p->uri = ox_strdup(r->uri);
-    memcpy(p->identity, r->opening.place->identity, sizeof p->identity);
+    memcpy(p->identity, ox_router_place(r->st->p.router, p->index)->identity, sizeof p->identity);
     ox_free(p->status);
     p->status = ox_strdup(storage_status(r->st, p));
     storage_put(r->st, s, &r->put, storage_path(r->st, "%s", r->name), storage_entry_text(p), p->version);
@@ -481,6 +487,9 @@ static ox_step reg_opened(struct ox_seq *s)
         return reg_fail(s, s->err, "%s%s", ox_str_get(&r->opening.why), r->opening.explained ? "" : reg_advice(st, s->err));
     r->place = r->opening.place;
     const char *other = reg_same_identity(st, r->place->identity);
+    for (uint32_t i = 0; r->previews && i < st->p.router->count; i++) // earlier previews are only in the router
+        if (ox_router_place(st->p.router, i) && !strcmp(ox_router_place(st->p.router, i)->identity, r->place->identity))
+            other = ox_router_name(st->p.router, i);
     if (other)
         return reg_fail(s, OX_E_INVALID, "%s is the same storage as %s (identity %s), under a different URI", r->uri,
                         other, r->place->identity);

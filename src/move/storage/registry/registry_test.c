@@ -492,6 +492,44 @@ static void test_records_that_cannot_be_understood(void **state)
     cluster_fini(&c);
 }
 
+static enum ox_err preview(struct broker *b, const char *name, const char *uri)
+{
+    struct ox_storage_call call = {0};
+    ox_op_init(&call.op, b->loop, ox_sim_done, "test");
+    ox_storage_preview(b->st, &call, name, uri);
+    enum ox_err err = ox_sim_wait(b->cluster->sim, &call.op);
+    ox_storage_call_fini(&call);
+    return err;
+}
+
+static void test_registering_repairs_an_entry_after_a_preview(void **state)
+{
+    (void)state;
+    struct cluster c;
+    cluster_init(&c);
+    assert_ok(one(&c), broker_register(one(&c), "b", "sim:b"));
+    cluster_put(&c, 0, ROOT "/c", "{\"name\":7}");
+    broker_restart(&c, 0);
+    assert_int_equal(preview(one(&c), "c", "sim:c"), OX_OK);
+    assert_false(cluster_node_has(&c, 0, ROOT "/c", "sim:c"));
+    assert_ok(one(&c), broker_register(one(&c), "c", "sim:c"));
+    assert_true(cluster_node_has(&c, 0, ROOT "/c", "sim:c"));
+    cluster_fini(&c);
+}
+
+static void test_a_preview_counts_the_earlier_previews(void **state)
+{
+    (void)state;
+    struct cluster c;
+    cluster_init(&c);
+    assert_int_equal(preview(one(&c), "b", "sim:b"), OX_OK);
+    assert_int_equal(preview(one(&c), "b", "sim:b"), OX_OK);
+    assert_int_equal(preview(one(&c), "b", "sim:c"), OX_E_CONFLICT);
+    assert_int_equal(preview(one(&c), "c", "sim:alias-b"), OX_E_INVALID);
+    assert_int_equal(one(&c)->router.count, 2);
+    cluster_fini(&c);
+}
+
 // ---- leaving ---------------------------------------------------------------------------------------------------------
 
 // fault: F10
@@ -652,6 +690,8 @@ int main(void)
         cmocka_unit_test(test_a_moved_data_folder_is_known_by_its_identity),
         cmocka_unit_test(test_current_cluster_name_is_a_hint),
         cmocka_unit_test(test_records_that_cannot_be_understood),
+        cmocka_unit_test(test_registering_repairs_an_entry_after_a_preview),
+        cmocka_unit_test(test_a_preview_counts_the_earlier_previews),
         cmocka_unit_test(test_unregistering_refuses_what_is_named),
         cmocka_unit_test(test_the_bootstrap_place_may_go_when_it_is_empty),
         cmocka_unit_test(test_a_place_where_a_ledger_is_being_made_stays_open),
