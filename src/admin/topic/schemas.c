@@ -84,7 +84,7 @@ struct decoding {
 static void decoding_run(struct ox_job *job)
 {
     struct decoding *d = CONTAINER_OF(job, struct decoding, job);
-    struct ox_format_source source = {.format = OX_FORMAT_AVRO, .is_stored = true};
+    struct ox_format_source source = {.format = OX_FORMAT_AVRO, .is_stored = true, .is_plain = true};
     struct ox_format_schema *schema = NULL;
     source.root = (struct ox_format_text){.text = (const char *)d->definition.data, .len = d->definition.len};
     d->err = ox_format_schema_new(&source, &d->why, &schema);

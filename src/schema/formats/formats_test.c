@@ -373,6 +373,19 @@ static void test_records_become_json(void **state)
     assert_false(ox_format_find_id(BYTES("\0\0\0\1"), &id) || ox_format_find_id(BYTES("\1\0\0\1\2"), &id));
 }
 
+static void test_plain_avro_bytes_begin_with_their_length(void **state)
+{
+    (void)state;
+    struct ox_format_source source = {.format = OX_FORMAT_AVRO, .is_plain = true};
+    struct ox_format_schema *schema = parse_as(source, "'bytes'", OX_OK, NULL);
+    struct ox_str json = {0}, why = {0};
+    assert_int_equal(ox_format_decode(schema, BYTES("\4xy"), &json, &why), OX_OK);
+    assert_text(&json, "'xy'");
+    assert_int_equal(ox_format_decode(schema, BYTES("\4x"), &json, &why), OX_E_INVALID);
+    assert_says(&why, "ends early", "bytes");
+    ox_format_schema_free(schema);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -385,6 +398,7 @@ int main(void)
         cmocka_unit_test(test_json_faults_refuse_only_new_schemas),
         cmocka_unit_test(test_limits_end_large_work),
         cmocka_unit_test(test_records_become_json),
+        cmocka_unit_test(test_plain_avro_bytes_begin_with_their_length),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -102,6 +102,7 @@ static void avro_free(void *schema)
 static enum ox_err avro_parse(const struct ox_format_source *source, struct ox_str *why, void **ret_schema)
 {
     struct format_avro *avro = ox_malloc(sizeof *avro);
+    avro->is_plain = source->is_plain;
     avro->documents.is_avro = true;
     avro->graph.allows_any_name = source->is_stored;
     avro->graph.canonical_bytes_max = 2 * OX_FORMAT_SOURCE_BYTES_MAX;

@@ -8,6 +8,7 @@
 struct format_avro {
     struct format_documents documents;
     struct avro_schema graph;
+    bool is_plain; // as in its source
 };
 
 // Appends the text that Java's Schema.toString gives. The types of references appear by name.

@@ -176,7 +176,7 @@ enum ox_err format_avro_decode(const void *schema, const void *data, size_t len,
 {
     const struct format_avro *avro = schema;
     struct decoder d = {.at = data, .end = ox_bytes_end(data, len), .out = json, .why = why};
-    if (avro->graph.root->kind == AVRO_BYTES) // Confluent's serializers write no length for this schema
+    if (avro->graph.root->kind == AVRO_BYTES && !avro->is_plain) // Confluent's serializers write no length for this schema
         decode_bytes(&d, (int64_t)len);
     else
         decode_value(&d, avro->graph.root);

@@ -25,6 +25,7 @@ struct ox_format_source {
     const struct ox_format_text *references; // direct and indirect ones, each after those that it needs
     size_t count;
     bool is_stored; // a registry has accepted it already, so only faults that make it unusable are errors
+    bool is_plain;  // Avro: its records follow the specification alone, as Pulsar's do, and not Confluent's serializers
 };
 
 enum ox_format_style {
