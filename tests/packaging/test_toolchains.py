@@ -15,7 +15,7 @@ from oxbowd import checked_broker
 from peers import Peers
 from roots import TOP
 
-CMAKE, PROTOBUF, LIBPQ = "cmake=4.4.4", "libprotobuf=7.35.1", "libpq=14.23"
+CMAKE, PROTOBUF = "cmake=4.4.4", "libprotobuf=7.35.1"
 PLUGIN = "lib/oxbow/protobuf.so"
 # What only a current libprotobuf refuses, as its protoc does.
 STRICTER = re.compile("edition|JSON name|json_name|unverified_lazy|Extension declaration|Reserved range end")
@@ -65,12 +65,13 @@ def test_node_builds_the_same_console(tmp_path, node):
     assert (tmp_path / bundle).read_bytes() == (TOP / bundle).read_bytes()
 
 
-def test_the_oldest_libpq_that_the_package_allows(tmp_path):
-    (tmp_path / "libpq.so.5").symlink_to(libraries(LIBPQ) / "libpq.so.5")
+@pytest.mark.parametrize("major, minor", [(14, 23), (18, 6)])
+def test_the_oldest_and_the_newest_libpq(tmp_path, major, minor):
+    folder = libraries(f"libpq={major}.{minor}")  # also has the libraries that this libpq was linked with
     with Peers(tmp_path / "peers") as peers, checked_broker(tmp_path / "broker") as broker:
         server = peers.postgres()
         settings = f"metadataStoreUrl={server.url()}", f"storageUrl=embedded:{tmp_path}/store"
-        broker.start(*broker.settings, *settings, env={"LD_LIBRARY_PATH": str(tmp_path)})
-        assert "libpq.so.5.14" in Path(f"/proc/{broker.process.pid}/maps").read_text()
+        broker.start(*broker.settings, *settings, env={"LD_LIBRARY_PATH": str(folder)})
+        assert f"libpq.so.5.{major}" in Path(f"/proc/{broker.process.pid}/maps").read_text()
         broker.ctl("produce", "t", "-m", "stored")
         assert broker.ctl("consume", "t").stdout.split() == ["stored"]
