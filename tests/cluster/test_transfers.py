@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import json
 import re
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -22,6 +23,7 @@ PATIENCE = "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis"
 KEEP = ("defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1")
 # Long waits make the outcome independent of the machine's speed.
 PATIENT = (*KEEP, f"{PATIENCE}=60000", "bundleTransferAckWaitMillis=10000")
+OLD_PYTHON = pytest.mark.skipif(sys.version_info >= (3, 13), reason="pulsar-client 3.5 needs Python 3.12 or older")
 
 
 def lookups(*members):
@@ -57,7 +59,9 @@ def running(languages, *members):
     """One workload for each language, which is checked at the end."""
     url = "pulsar://" + ",".join(member.url.removeprefix("pulsar://") for member in members)
     with contextlib.ExitStack() as stack:
-        workloads = [stack.enter_context(contextlib.closing(Workload(name, url, name))) for name in languages]
+        workloads = [
+            stack.enter_context(contextlib.closing(Workload(name, url, name.partition("@")[0]))) for name in languages
+        ]
         advance(workloads)
         yield workloads
         for workload in workloads:
@@ -69,7 +73,7 @@ def running(languages, *members):
 def languages(request):
     """The clients that an indirect parameter names, or all three."""
     names = getattr(request, "param", "go-java-python").split("-")
-    if "go" in names:
+    if any(name.startswith("go") for name in names):
         need("go")
     return names
 
@@ -115,6 +119,10 @@ def stalled_transfer(brokers, cluster_a, zookeeper, chroot):
         pytest.param("java-python", 1, marks=pytest.mark.essential),  # without the minute that Go's client compiles
         ("go", 1),
         pytest.param("go-java-python", 10, marks=pytest.mark.soak),
+        # The oldest releases that docs/cluster.md names.
+        pytest.param("java@3.2.0", 1, marks=pytest.mark.soak),
+        pytest.param("python@3.5.0", 1, marks=[pytest.mark.soak, OLD_PYTHON]),
+        pytest.param("go@0.13.0", 1, marks=pytest.mark.soak),
     ],
     indirect=["languages"],
 )

@@ -7,8 +7,10 @@ Python programs pause for $WORKLOAD_PAUSE_MS (5) after each send.
 """
 
 import collections
+import shutil
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from pathlib import Path
@@ -23,12 +25,33 @@ DEADLINE = 120  # seconds
 STREAMS = ("receipt", "reader", "Exclusive", "Shared", "Key_Shared", "Failover")
 
 
-def command(language: str) -> list[str]:
+def go_program(version: str) -> Path:
+    """Builds the workload with another release of the Go client."""
+    with tempfile.TemporaryDirectory() as module:
+        shutil.copytree(FOLDER / "go", module, dirs_exist_ok=True)
+        golang.go("get", f"github.com/apache/pulsar-client-go@v{version}", "./workload", folder=Path(module))
+        return golang.build(Path(module, "workload"), f"workload-{version}")
+
+
+def python_packages(version: str) -> Path:
+    """A folder with another release of the Python client. The first call installs it."""
+    folder = jvm.CACHE / f"pulsar-client-{version}-{sys.implementation.cache_tag}"
+    if not (folder / "complete").exists():
+        pip = [sys.executable, "-m", "pip", "install", "--no-deps", "--upgrade", "--target", str(folder)]
+        jvm.run([*pip, f"pulsar-client=={version}"], "pip")
+        (folder / "complete").touch()
+    return folder
+
+
+def command(client: str) -> list[str]:
+    """`client` is a language, or LANGUAGE@VERSION for another release than the tests' usual one."""
+    language, _, version = client.partition("@")
     if language == "java":
-        return [*jvm.command("pulsar"), str(FOLDER / "Workload.java")]
+        return [*jvm.command(f"client@{version}" if version else "pulsar"), str(FOLDER / "Workload.java")]
     if language == "go":
-        return [str(golang.build(FOLDER / "go/workload", "workload"))]
-    return [sys.executable, str(FOLDER / "workload.py")]
+        return [str(go_program(version) if version else golang.build(FOLDER / "go/workload", "workload"))]
+    environment = ["env", f"PYTHONPATH={python_packages(version)}"] if version else []
+    return [*environment, sys.executable, str(FOLDER / "workload.py")]
 
 
 class Program:
