@@ -175,7 +175,7 @@ static void lose_replies(struct ox_meta_memory_faults *f, bool write, const char
 
 static void test_lost_metadata_replies_are_resolved(void **state)
 {
-    static struct ox_meta_memory_faults faults = {lose_replies};
+    static struct ox_meta_memory_faults faults = {.choose = lose_replies};
     struct rig *r = *state;
     struct ox_ledger *l;
     rig_init(r, 1, 3, (struct ox_quorums){2, 2, 2});

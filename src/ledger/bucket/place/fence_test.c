@@ -161,7 +161,7 @@ static void test_crash_keeps_what_was_stored(void **state)
 static void test_scenario_07_lost_answers_cause_no_fence(void **state)
 {
     struct rig *r = *state;
-    struct commits commits = {{commits_choose}, .left = 0};
+    struct commits commits = {{.choose = commits_choose}, .left = 0};
     r->meta_faults = &commits.faults;
     struct ox_ledger *l = written(r, 0, 1, 1);
     r->faults->lost = r->faults->late = 250000;
@@ -218,7 +218,7 @@ static void turn_choose_object(void *ctx, const struct ox_bucket_call *call, str
 static bool write_with_a_mishap(enum mishap mishap, int number)
 {
     struct rig rig, *r = &rig;
-    struct turn turn = {{turn_choose_node}, mishap, -1};
+    struct turn turn = {{.choose = turn_choose_node}, mishap, -1};
     rig_init(r, 1);
     r->meta_faults = &turn.faults;
     r->params.config.object_bytes = 300;
@@ -260,7 +260,7 @@ static void test_scenario_07_each_write_in_turn_is_lost_slow_or_late(void **stat
 static void test_commit_in_doubt_leaves_the_end_to_a_recovery(void **state)
 {
     struct rig *r = *state;
-    struct commits commits = {{commits_choose}, .left = 0};
+    struct commits commits = {{.choose = commits_choose}, .left = 0};
     r->meta_faults = &commits.faults;
     struct ox_ledger *l = written(r, 0, 1, 3);
     r->meta_faults = NULL;

@@ -146,7 +146,7 @@ static bool repack_with_a_crash(int number, uint64_t head_start_ns)
 {
     struct rig rig, *r = &rig;
     struct ox_ledger *ledgers[LEDGERS], *stale;
-    struct fuse fuse = {{fuse_count_node}, r, .left = -1};
+    struct fuse fuse = {{.choose = fuse_count_node}, r, .left = -1};
     rig_init(r, 1);
     write_rounds(r, ledgers);
     assert_int_equal(rig_close(r, ledgers[0]), OX_OK);
