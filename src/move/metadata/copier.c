@@ -6,7 +6,7 @@
 
 #include "base/text.h"
 #include "io/seq.h"
-#include "metastore/layout.h"
+#include "metastore/layout/layout.h"
 #include "move/metadata/record.h"
 
 #define BATCH_NODES 128U // the broker's own calls wait behind a batch's reads

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "io/seq.h"
-#include "metastore/layout.h"
+#include "metastore/layout/layout.h"
 
 #define RETIRE_BATCH 64U
 

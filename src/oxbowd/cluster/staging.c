@@ -9,7 +9,7 @@
 #include "broker/format/partitions_node.h"
 #include "broker/model/internal_topic.h"
 #include "kafka/log/rules/stored.h"
-#include "metastore/layout.h"
+#include "metastore/layout/layout.h"
 #include "mledger/format/record.h"
 #include "wire/kafka/uuid.h"
 

@@ -7,7 +7,7 @@
 #include "base/encoding/base64.h"
 #include "base/mem.h"
 #include "broker/format/partitions_node.h"
-#include "metastore/layout.h"
+#include "metastore/layout/layout.h"
 
 #define LOG_DEPTH 5u // /managed-ledgers/TENANT/NAMESPACE/persistent/TOPIC
 #define RECORD_SHARED_BYTES_MAX (256u << 10)

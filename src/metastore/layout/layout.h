@@ -1,6 +1,6 @@
 // layout.h - the trees of the metadata, as spec/trees.json declares them.
-#ifndef METASTORE_LAYOUT_H
-#define METASTORE_LAYOUT_H
+#ifndef METASTORE_LAYOUT_LAYOUT_H
+#define METASTORE_LAYOUT_LAYOUT_H
 
 #include <stdbool.h>
 

@@ -1,5 +1,5 @@
 // layout.c - finds the tree of a path.
-#include "metastore/layout.h"
+#include "metastore/layout/layout.h"
 
 #include <string.h>
 
