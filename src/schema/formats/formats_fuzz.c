@@ -82,10 +82,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct ox_format_text rest = {.text = size ? (const char *)data : "", .len = size};
     struct ox_format_text first = fuzz_take_line(&rest), second = fuzz_take_line(&rest);
     for (enum ox_format format = OX_FORMAT_AVRO; format <= OX_FORMAT_PROTOBUF; format++) {
-        struct ox_format_schema *a = fuzz_schema((struct ox_format_source){format, first, NULL, 0, false}, rest);
-        struct ox_format_schema *b = fuzz_schema((struct ox_format_source){format, second, &first, 1, false}, rest);
+        struct ox_format_schema *a = fuzz_schema((struct ox_format_source){.format = format, first, NULL, 0}, rest);
+        struct ox_format_schema *b = fuzz_schema((struct ox_format_source){.format = format, second, &first, 1}, rest);
         if (!b)
-            b = fuzz_schema((struct ox_format_source){format, second, NULL, 0, false}, rest);
+            b = fuzz_schema((struct ox_format_source){.format = format, second, NULL, 0}, rest);
         fuzz_compare(a, b);
         fuzz_compare(b, a);
         ox_format_schema_free(a);

@@ -29,7 +29,7 @@ static struct ox_format_schema *parse_expecting(const char *text, const char *im
                                                 const char *reason)
 {
     struct ox_format_text reference = {"a.proto", imported, imported ? strlen(imported) : 0};
-    struct ox_format_source source = {OX_FORMAT_PROTOBUF, {NULL, text, strlen(text)}, &reference, imported != NULL, false};
+    struct ox_format_source source = {.format = OX_FORMAT_PROTOBUF, {NULL, text, strlen(text)}, &reference, imported != NULL};
     struct ox_format_schema *schema = NULL;
     struct ox_str why = {0};
     if (ox_format_schema_new(&source, &why, &schema) != expected)
