@@ -6,7 +6,8 @@
 #include "schema/store/intent.h"
 
 // True if the log has got a newer ledger without a new incarnation, because its deletion was interrupted or undone.
-// An operator may also be undoing it now, so only an automatic restore drops ledgers that still have entries.
+// An operator undoes it by restoring the storage from a backup. Elsewhere, remaining entries show nothing: a deleted
+// ledger's stay in the journal for a while.
 static bool holder_goes_on(const struct evidence *e, const struct holder *h, struct ox_meta_dropped ids)
 {
     for (size_t i = 0; i < h->count; i++) {
@@ -14,7 +15,7 @@ static bool holder_goes_on(const struct evidence *e, const struct holder *h, str
         if (l->kind == OX_ML_KIND_DATA && l->where.id > ids.last && l->link.incarnation <= ids.last)
             return true;
         bool has_entries = l->kind != OX_ML_KIND_CURSOR && l->state != HELD_GONE && (l->entries > 0 || !l->closed);
-        if (has_entries && l->where.id <= ids.last && e->settings != SETTINGS_CURRENT)
+        if (has_entries && l->where.id <= ids.last && e->storages[l->where.place].went_back)
             return true;
     }
     return false;

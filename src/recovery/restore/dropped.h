@@ -8,7 +8,7 @@
 #include "recovery/changes/record.h"
 #include "recovery/restore/evidence.h"
 
-// Marks the ledgers that an array of lost changes (may be NULL) names, and their holders. Set e->settings first.
+// Marks the ledgers that an array of lost changes (may be NULL) names, and their holders.
 void dropped_mark(struct evidence *e, const json_t *changes);
 // Stores an intent to delete each marked ledger. Errors: those of the metadata store.
 void dropped_store_intents(const struct evidence *e, struct ox_op *op);

@@ -672,9 +672,30 @@ static void test_plan_of_an_operator_keeps_a_dropped_ledger_that_is_back(void **
     (void)state;
     struct bench b;
     bench_begin(&b);
+    b.evidence.storages[0].went_back = true;
     json_auto_t *changes = json_pack("[o]", housekeeping_of(b.holder, 10, 10));
     dropped_mark(&b.evidence, changes);
-    bench_expect(&b, "10:4", false);
+    assert_true(bench_plan(&b));
+    assert_false(b.holder->ledgers[0].is_dropped);
+    assert_int_equal(ox_record_count(b.record), 1);
+    bench_fini(&b);
+}
+
+static void test_plan_repeats_housekeeping_whoever_runs_it(void **state)
+{
+    static const enum evidence_settings cases[] = {SETTINGS_CURRENT, SETTINGS_UNKNOWN, SETTINGS_OUTDATED};
+    (void)state;
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        struct bench b;
+        bench_begin(&b);
+        b.evidence.settings = cases[i];
+        json_auto_t *changes = json_pack("[o]", housekeeping_of(b.holder, 10, 10));
+        dropped_mark(&b.evidence, changes);
+        assert_true(bench_plan(&b));
+        assert_true(ox_record_is_new(b.record));
+        assert_int_equal(b.plan.losses.count, 0);
+        bench_fini(&b);
+    }
 }
 
 static void test_plan_adopts_ten_thousand_ledgers(void **state)
@@ -701,6 +722,7 @@ int main(void)
         cmocka_unit_test(test_plan_excuses_missing_ledgers_only_if_housekeeping_names_them_all),
         cmocka_unit_test(test_plan_repeats_housekeeping_unless_the_topic_went_on),
         cmocka_unit_test(test_plan_of_an_operator_keeps_a_dropped_ledger_that_is_back),
+        cmocka_unit_test(test_plan_repeats_housekeeping_whoever_runs_it),
         cmocka_unit_test(test_plan_adopts_ten_thousand_ledgers),
         cmocka_unit_test(test_plan_leaves_void_entries_out_of_trimmed_ledgers),
         cmocka_unit_test(test_plan_ignores_the_empty_ledger_of_an_interrupted_load),
