@@ -225,6 +225,30 @@ void report_fini(struct report *r)
     json_decref(r->shown);
 }
 
+// A restore deletes no node, so a deleted partition count returns. Clients then use the partitions, and not the new topic
+// that has taken the name. True if it has printed that.
+static bool report_hidden(const struct report *r, const struct change *c)
+{
+    if (!c->created || !c->gained)
+        return false;
+    OX_CLEANUP(ox_free_ptr)
+    char *count = ox_asprintf("/admin/partitioned-topics/%s", holder_log(c->holder));
+    OX_JSON_EACH(r->request->changes->all_lost, lost) {
+        if (!ox_json_text_is(lost, "path", count) || !ox_json_text_is(lost, "verb", "deleted"))
+            continue;
+        struct ox_str line = {0};
+        ox_str_adds(&line, "hidden: ");
+        line_add_holder(&line, c->holder->path);
+        ox_str_adds(&line,
+                    "a deleted partitioned topic of this name may return and hide its messages; before clients "
+                    "connect, run `oxbowctl topics delete-partitioned-topic` on it. That deletes the partitions' "
+                    "messages and the schema of both topics, so save the schema and upload it again");
+        report_say(r, &line);
+        return true;
+    }
+    return false;
+}
+
 void report_plan(const struct report *r, const struct restore_plan *p)
 {
     struct ox_str line = {0};
@@ -245,6 +269,9 @@ void report_plan(const struct report *r, const struct restore_plan *p)
         report_say(r, &line);
     }
     const char *lossless = lost->len ? "loses no message. Repeat the lost changes afterwards." : "loses nothing.";
+    for (size_t i = 0; i < p->change_count; i++)
+        if (report_hidden(r, &p->changes[i]))
+            lossless = "may leave messages hidden. Follow the advice above, and repeat the lost changes afterwards.";
     ox_str_addf(&line, "The plan updates %zu topics and schemas, and %s", p->change_count,
                 p->losses.count ? "has these losses:" : lossless);
     report_say(r, &line);
