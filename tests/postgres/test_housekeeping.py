@@ -11,6 +11,7 @@ from stores import DEADLINE, data_objects, wait_until_repacked
 from test_backup import refusal
 from test_changes import halt, record_keys
 from test_recovery import NO_REPACK, Site, await_restart
+from test_restoring import restore
 from waiting import wait_for
 
 NAMESPACE = "public/idle"
@@ -182,6 +183,62 @@ def test_a_new_topic_of_another_shape_needs_the_operator(brokers, new_pair, buck
     site.lose_deletion_of("plain", f"{LOGS}/plain")
     site.first.must("PUT", f"{TOPICS}/plain/partitions", "2")
     assert f"{PARTITIONED}/plain was created" in site.halts_after_failover()
+
+
+@contextlib.contextmanager
+def named_producer(broker, topic):
+    with contextlib.closing(pulsar.Client(broker.url)) as client:
+        yield client.create_producer(f"{NAMESPACE}/{topic}", producer_name="app")
+
+
+@pytest.mark.soak
+def test_an_operators_restore_revives_no_sequence_id_of_a_deleted_topic(brokers, new_pair, bucket):
+    site = IdleSite(brokers, new_pair, bucket, NO_REPACK, "brokerDeduplicationEnabled=true")
+    broker = site.first
+    with named_producer(broker, "plain") as producer:
+        producer.send(b"old", sequence_id=6)
+        site.enable_deletion()
+        site.fall_behind()
+    site.await_deletion(f"{LOGS}/plain")
+    broker.ctl("namespaces", "create", "public/lost")
+    site.halts_after_failover()
+    restore(broker)
+    broker.start()
+    with named_producer(broker, "plain") as producer:
+        producer.send(b"new", sequence_id=1)
+        assert broker.ctl("consume", f"{NAMESPACE}/plain").stdout == "new\n"
+
+
+@pytest.mark.soak
+def test_a_recovery_keeps_the_sequence_ids_of_a_new_topic(brokers, new_pair, bucket):
+    site = IdleSite(brokers, new_pair, bucket, "brokerDeduplicationEnabled=true")
+    site.fall_behind()
+    site.first.must("PUT", f"{TOPICS}/plain/subscription/waiting")
+    with named_producer(site.first, "plain") as producer:
+        producer.send(b"once", sequence_id=6)
+    site.fail_over()
+    await_restart(site.first)
+    with named_producer(site.first, "plain") as producer:
+        producer.send(b"once", sequence_id=6)
+        producer.send(b"next", sequence_id=7)
+    assert site.first.ctl("consume", f"{NAMESPACE}/plain").stdout == "once\nnext\n"
+
+
+@pytest.mark.soak
+def test_a_restore_names_a_topic_that_a_deleted_partitioned_one_hides(brokers, new_pair, bucket):
+    site = IdleSite(brokers, new_pair, bucket)
+    broker, topic = site.first, f"persistent://{NAMESPACE}/parts"
+    broker.must("PUT", f"{TOPICS}/parts/partitions", "2")
+    site.lose_deletion_of("parts", f"{PARTITIONED}/parts")
+    broker.must("PUT", f"{TOPICS}/parts/subscription/waiting")
+    broker.ctl("produce", topic, stdin="new\n")
+    site.halts_after_failover()
+    report = restore(broker)
+    [line] = [line for line in report.splitlines() if line.startswith("hidden: ")]
+    assert topic in line and "topics delete-partitioned-topic" in line and "loses no" not in report
+    broker.start()
+    broker.ctl("topics", "delete-partitioned-topic", topic)
+    assert broker.ctl("consume", topic).stdout == "new\n"
 
 
 @pytest.mark.soak

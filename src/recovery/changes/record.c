@@ -39,8 +39,10 @@ static enum change_kind edit_classify_log(const struct ox_meta_edit *e)
 {
     unsigned depth = ox_path_depth(e->path);
     const char *cursor = depth > LOG_DEPTH ? strrchr(e->path, '/') + 1 : "";
-    if (depth < LOG_DEPTH || strcmp(cursor, "__compaction") == 0 || strcmp(cursor, "pulsar.dedup") == 0)
+    if (depth < LOG_DEPTH || strcmp(cursor, "__compaction") == 0)
         return CHANGE_ROUTINE;
+    if (strcmp(cursor, "pulsar.dedup") == 0) // a load would create it at the log's end, and learn no sequence id
+        return e->kind == OX_META_PUT && e->expected == OX_META_ABSENT ? CHANGE_CREATION : CHANGE_ROUTINE;
     if (e->kind == OX_META_DELETE || e->purpose != 0)
         return CHANGE_DECISION;
     if (e->expected != OX_META_ABSENT)

@@ -46,6 +46,8 @@ static void test_record_counts_unknown_paths_and_keeps_no_secret(void **state)
         {LOG, 1, OX_META_ADMINISTRATIVE, true, false},
         {LOG "/sub", OX_META_ABSENT, 0, true, true},
         {LOG "/__compaction", OX_META_ABSENT, 0, false, false},
+        {LOG "/pulsar.dedup", OX_META_ABSENT, 0, true, true},
+        {LOG "/pulsar.dedup", 1, 0, false, false},
     };
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
         json_auto_t *changes = changes_of_put(cases[i].path, cases[i].expected, cases[i].purpose);
