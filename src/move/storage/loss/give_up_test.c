@@ -1046,7 +1046,8 @@ static void test_unregister_keeps_a_copy_that_completes_a_damaged_primary(void *
     ox_sim_store_damage(r->t.c.stores[1], r->ledgers[0], 1);
     ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 3);
     lose_later_ledgers(r, 0);
-    assert_refused(r, "default", true, "`give-up default --whole-ledgers` and then `give-up b`");
+    assert_refused(r, "default", true, "`give-up b` keeps every readable entry");
+    assert_refused(r, "default", true, "even if a copy has them, run `give-up default --whole-ledgers` and then `give-up b`");
     assert_err(ask(r, "default", accept, ox_storage_unregister_with), OX_E_CONFLICT);
     assert_int_equal(number(r->answer, "lostCount"), 0);
     assert_entries(r, "a b c d e f g h i");
@@ -1055,6 +1056,51 @@ static void test_unregister_keeps_a_copy_that_completes_a_damaged_primary(void *
     give_up(r, "b", true, 1, 0, 0);
     assert_entries(r, "a c d e f g h i");
     assert_err(broker_unregister(r->t.leader, "default"), OX_OK);
+}
+
+// The primary is in c. Its two copies lack different entries.
+static void damage_both_copies(struct rig *r)
+{
+    move_to_b(r);
+    assert_err(broker_register(r->t.leader, "c", "sim:c"), OX_OK);
+    broker_switch_done(r->t.leader, "c");
+    assert_err(broker_call_on(r->t.leader, ox_storage_move_data, "c"), OX_OK);
+    assert_int_equal(broker_wait_over(r->t.leader), STORAGE_DONE);
+    broker_switch_done(r->t.leader, "default");
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[0], 1);
+    ox_sim_store_damage(r->t.c.stores[1], r->ledgers[0], 3);
+}
+
+static void follow_advice_to_release_c(struct rig *r, bool whole_ledgers)
+{
+    for (int i = 0; i < 2; i++)
+        assert_err(ask(r, "c", (struct ox_give_up){.accept_loss = true, .whole_ledgers = whole_ledgers}, ox_storage_give_up),
+                   OX_OK);
+    assert_entries(r, "a b c d e f g h i");
+    crash_all(r); // closes the log, which the check has opened
+    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true, .whole_ledgers = true}, ox_storage_give_up), OX_OK);
+    give_up(r, "default", true, 1, 0, 0);
+    assert_err(ask(r, "c", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_OK);
+    assert_entries(r, "a c d e f g h i");
+}
+
+static void test_unregister_says_how_to_release_a_dead_primary_of_damaged_copies(void **state)
+{
+    struct rig *r = *state;
+    damage_both_copies(r);
+    kill_store(r, 2);
+    assert_refused(r, "c", true, "`give-up c` twice, `give-up --whole-ledgers` on each");
+    follow_advice_to_release_c(r, false);
+}
+
+static void test_unregister_says_how_to_release_a_damaged_primary_of_damaged_copies(void **state)
+{
+    struct rig *r = *state;
+    damage_both_copies(r);
+    lose_later_ledgers(r, 2);
+    ox_sim_store_damage(r->t.c.stores[2], r->ledgers[0], 2);
+    assert_refused(r, "c", true, "`give-up c --whole-ledgers` twice, `give-up --whole-ledgers` on each");
+    follow_advice_to_release_c(r, true);
 }
 
 static void test_unregister_reads_the_other_storage_before_it_gives_anything_up(void **state)
@@ -1284,6 +1330,8 @@ int main(void)
         TEST(test_unregister_refuses_while_a_broker_does_not_say_where_it_writes),
         TEST(test_unregister_keeps_the_primary_of_a_loss_that_was_not_listed),
         TEST(test_unregister_keeps_a_copy_that_completes_a_damaged_primary),
+        TEST(test_unregister_says_how_to_release_a_dead_primary_of_damaged_copies),
+        TEST(test_unregister_says_how_to_release_a_damaged_primary_of_damaged_copies),
         TEST(test_unregister_reads_the_other_storage_before_it_gives_anything_up),
         TEST(test_a_skipped_entry_excuses_no_other_damage_of_its_ledger),
         TEST(test_damage_after_the_recorded_end_of_a_ledger_blocks_no_release),

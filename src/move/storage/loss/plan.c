@@ -106,6 +106,24 @@ static void plan_leave(struct loss_search *s, struct loss_item *i, const char *w
     loss_plan_leave(s, i->log, i->locations->where.id, what, cause);
 }
 
+// A release needs the primary in `other` to do without copies, so each damaged copy must be given up first. A primary
+// in the named storage takes two runs, because the first only makes it a copy.
+static void plan_advise_on_damage(struct ox_str *what, struct loss_search *s, const struct loss_facts *f, const char *other)
+{
+    const struct loss_exam *here = plan_subject(f);
+    const char *name = plan_place(s, s->place);
+    ox_str_adds(what, "it is unreadable in the other storage too; restore it, or ");
+    if (!here->whole || f->count > 2)
+        ox_str_addf(what,
+                    "leave %s registered: `give-up %s` keeps every readable entry. To release %s and lose the "
+                    "entries that %s lacks, even if a copy has them, ",
+                    name, plan_place(s, f->exams[0].proof.where.place), name, other);
+    ox_str_addf(what, "run `give-up %s%s`%s", name, here->whole ? "" : " --whole-ledgers", here == f->exams ? " twice" : "");
+    if (f->count > 2)
+        ox_str_adds(what, ", `give-up --whole-ledgers` on each further storage with a damaged copy,");
+    ox_str_addf(what, " and then `give-up %s`", other);
+}
+
 static void plan_explain_verdict(struct loss_search *s, struct loss_item *i, const struct loss_facts *f)
 {
     const struct data_proof *at = &f->exams[i->verdict.at].proof;
@@ -118,8 +136,7 @@ static void plan_explain_verdict(struct loss_search *s, struct loss_item *i, con
         ox_str_addf(&what, "it would lose entries that %s can still read; restore the ledger, or give them up with `give-up %s --whole-ledgers`",
                     plan_place(s, at->where.place), name);
     } else if (i->verdict.action == LOSS_LEFT_DAMAGED) {
-        ox_str_addf(&what, "it is unreadable in the other storage too; restore it, or run `give-up %s --whole-ledgers` and then `give-up %s`",
-                    name, plan_place(s, at->where.place));
+        plan_advise_on_damage(&what, s, f, plan_place(s, at->where.place));
     } else {
         ox_str_adds(&what,
                     loss_place_is_mismatched(s)
