@@ -84,9 +84,25 @@ static struct ox_buf cursors_new_compaction(const struct draft *d)
     return cursors_new_node(d->compacted->horizon, properties, OX_COUNT(keys) - (d->compacted->end_offset < 0));
 }
 
+// True if the backup was taken after the first compaction had recorded its ledger, and before the cursor named it.
+static bool cursors_lack_first_compaction(const struct draft *d)
+{
+    const struct ox_buf *stored = nodes_find(&d->holder->stored, ML_COMPACTION_CURSOR);
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    ox_arena_init(&arena, CURSOR_ARENA_BYTES);
+    Mldata__ManagedCursorInfo *info = NULL;
+    if (!d->compacted || !stored || ox_cursor_decode(&arena, *stored, &info, NULL) != OX_OK)
+        return false;
+    struct ox_pos mark_delete = {info->mark_delete_ledger_id, info->mark_delete_entry_id};
+    return info->cursors_ledger_id < 0 && ml_compacted_id(info->properties, info->n_properties) < 0 &&
+           ox_pos_cmp(mark_delete, d->compacted->horizon) < 0;
+}
+
 static void cursors_plan_compaction(struct draft *d)
 {
     struct nodes *writes = &d->change.writes;
+    d->compaction_changed |= cursors_lack_first_compaction(d);
     if (!d->compaction_changed || nodes_find(writes, ML_COMPACTION_CURSOR))
         return;
     if (d->in_use < 0) // the cursor would bring the reference back

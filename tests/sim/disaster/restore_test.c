@@ -497,6 +497,39 @@ static void test_a_backup_from_the_end_of_a_compaction_keeps_the_keys(void **sta
     finish(run, 0);
 }
 
+static int64_t undeletable_ledger;
+
+static void refuse_delete(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *node = ox_asprintf("/L%04" PRId64, undeletable_ledger);
+    (void)b;
+    if (write && strstr(path, node))
+        fault->outcome = OX_META_FAIL_BEFORE;
+}
+
+// The backup's record lists the only compacted ledger, and its cursor names none. Two ledgers are then trimmed. On
+// bookies the first one's delete fails, so the restored log does not look trimmed.
+static void test_a_backup_from_the_end_of_the_first_compaction_keeps_the_keys(void **state)
+{
+    struct run *run = start(state);
+    undeletable_ledger = write_items(run, ITEM_COMPACTED_RECORD, 2 * LEDGER_ENTRIES)->homes->ledger;
+    unload(run);
+    ask(run, "PUT", TOPICS "table-partition-0/compaction", NULL);
+    RIG_UNTIL(run->rig, has_unused_compaction(run))
+    {
+    }
+    strike_save_metadata(run);
+    run->rig->meta_hook = refuse_delete;
+    rig_run(run->rig, 3 * OX_SEC);
+    unload(run); // which deletes the cursor's ledger
+    rig_run(run->rig, 12 * OX_SEC);
+    stop(run);
+    run->rig->meta_hook = NULL;
+    assert_string_equal(restore_backup(run), "");
+    finish(run, 0);
+}
+
 static void save_at_first_state_log(void *ctx)
 {
     struct run *run = ctx;
@@ -593,6 +626,7 @@ int main(int argc, char **argv)
         ON(cluster, test_transactions_go_on_after_their_coordinator_has_moved),
         ON_EACH_SITE(test_newer_schema_versions_come_back),
         ON_EACH_SITE(test_a_backup_from_the_end_of_a_compaction_keeps_the_keys),
+        ON_EACH_SITE(test_a_backup_from_the_end_of_the_first_compaction_keeps_the_keys),
         ON(bookies, test_a_backup_from_the_creation_of_a_state_log_keeps_the_offsets),
         ON_EACH_SITE(test_a_start_on_a_backup_of_the_last_moments_deletes_nothing),
     };
