@@ -6,6 +6,7 @@
 #include "../cluster/snapshot.h"
 #include "base/text.h"
 #include "disaster_int.h"
+#include "schema/store/store.h"
 
 #define TARGET "{\"target\":\"$\"}"
 
@@ -294,6 +295,29 @@ static bool loss_is_of_unchanged_site(const struct run *run, const char *line)
            (memmem(line, strcspn(line, "\n"), doubt, strlen(doubt)) || ox_starts_with(line, "lost: any topic"));
 }
 
+static const char *schema_label(const struct holding *l)
+{
+    return l->kind == LEDGER_SCHEMA && l->stored->count > 0 ? ox_kv_find(&l->stored->custom, OX_SCHEMA_VERSION_KEY) : NULL;
+}
+
+static bool schemas_are_rivals(const struct holding *a, const struct holding *b)
+{
+    struct ox_locator_item x = {0}, y = {0};
+    return ox_locator_item_parse_label(&x, schema_label(a)) && ox_locator_item_parse_label(&y, schema_label(b)) &&
+           x.version == y.version && memcmp(x.hash, y.hash, sizeof x.hash) != 0;
+}
+
+// A failed upload can leave a ledger with the version of the next one. Only the lost metadata knew which was confirmed.
+static bool loss_is_of_rival_schemas(const struct holdings *all, const char *line)
+{
+    static const char doubt[] = " schema versions were registered after the backup";
+    bool has_rivals = false;
+    for (size_t i = 0; i < all->count; i++)
+        for (size_t k = 0; k < i; k++)
+            has_rivals |= schemas_are_rivals(&all->ledgers[i], &all->ledgers[k]);
+    return has_rivals && memmem(line, strcspn(line, "\n"), doubt, strlen(doubt));
+}
+
 // A restore cannot tell the current metadata from a recent copy, so it doubts the rows of every killed writer.
 static void restore_note_open_phases(struct run *run)
 {
@@ -308,7 +332,8 @@ static void restore_check_list(struct run *run)
 {
     for (const char *line = ox_str_get(&run->listed); *line; line = strchr(line, '\n') + 1)
         if (!exempt(EXEMPT_LISTED, run->model.may_lose || loss_is_of_deleted_topic(&run->model, line) ||
-                                       loss_is_of_rows(&run->model, line) || loss_is_of_unchanged_site(run, line)))
+                                       loss_is_of_rows(&run->model, line) || loss_is_of_unchanged_site(run, line) ||
+                                       loss_is_of_rival_schemas(&run->model.holdings, line)))
             rig_violation(run->rig, "nothing was lost, but the restore says: %s", line);
 }
 
