@@ -231,6 +231,28 @@ static void test_sync_follows_a_slow_consumer_after_reloads(void **state)
 }
 
 // North answers first and then publishes a message, which west has when it answers, and east has not.
+// A restore can keep the note that an update has examined m0 and m1, but lose what that update acknowledged.
+static void test_sync_examines_again_what_a_restore_has_undone(void **state)
+{
+    (void)state;
+    struct world *w = world_new(2);
+    struct rig_consumer east, west;
+    world_consume(w, EAST, &east);
+    for (size_t i = 0; i < 3; i++)
+        world_send(w, EAST);
+    world_consume(w, WEST, &west);
+    w->sites[EAST].is_cut[WEST] = true;
+    sync_set_bookmark(ox_subscription_find(w->sites[WEST].topic, "s"), "examined", "east", west.got[1].pos);
+    site_reload(w, WEST);
+    world_consume(w, WEST, &west);
+    assert_int_equal(rig_ack(&west, false, west.got[1].pos, 0, false), OX_OK); // which would hide the loss
+    ox_consumer_close(west.consumer);
+    w->sites[EAST].is_cut[WEST] = false;
+    world_ack(w, &east, 1);
+    expect_failover(w, WEST, "m2", 1);
+    world_free(w);
+}
+
 static void test_sync_second_round_waits_for_a_third_cluster(void **state)
 {
     (void)state;
@@ -940,6 +962,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_sync_failover_before_any_snapshot),
         cmocka_unit_test(test_sync_follows_a_slow_consumer_after_reloads),
+        cmocka_unit_test(test_sync_examines_again_what_a_restore_has_undone),
         cmocka_unit_test(test_sync_second_round_waits_for_a_third_cluster),
         cmocka_unit_test(test_sync_idle_topic_stops_and_late_answers_count),
         cmocka_unit_test(test_sync_standby_does_not_acknowledge_for_the_consumer),

@@ -1,8 +1,6 @@
 # Three clusters that replicate one topic: `oxsim --replication`. Each is a world of ../world.c.
 target_sources(oxsim PRIVATE auditor.c backup.c failover.c producers.c replication_run.c site.c)
 ox_test(NAME sim.replication LABELS release TIMEOUT 300 COMMAND oxsim --replication --seeds 1-15)
-# A restore of the metadata takes back what an update has acknowledged behind a message that stays in the backlog.
-ox_test(NAME sim.replication.undone LABELS release TIMEOUT 300 COMMAND oxsim --replication --once --seeds 150)
 ox_test(NAME sim.replication.long LABELS release soak TIMEOUT 1800 COMMAND oxsim --replication --once --seeds 16-500)
 if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)
     ox_test(NAME sim.replication.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --replication --once --seeds 1-3)
