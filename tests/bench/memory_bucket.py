@@ -4,6 +4,7 @@ A real bucket takes neither CPU time nor disk bandwidth from the brokers' machin
 both, whereas this server only copies each byte from and to a socket. It checks no signatures or checksums.
 """
 
+import bisect
 import collections
 import contextlib
 import ctypes
@@ -40,12 +41,14 @@ def keep_freed_memory() -> None:
 
 
 class MemoryBucket(contextlib.AbstractContextManager):
-    """`delays` (in seconds) and `requests` are by kind, as in BucketProxy."""
+    """`delays` (in seconds), `requests` and the `bytes` of bodies are by kind, as in BucketProxy."""
 
     def __init__(self, delays: dict[str, float]) -> None:
         keep_freed_memory()
         self.delays, self.requests = delays, collections.Counter[str]()
+        self.bytes, self.keys_listed = collections.Counter[str](), 0
         self._objects: dict[str, Stored] = {}
+        self._keys: list[str] = []  # sorted
         self._lock = threading.Lock()
         self._listener = socket.create_server((HOST, free_port(self)), backlog=1024)
         self.uri = f"s3://bucket/oxbow?endpoint=http://{HOST}:{self._listener.getsockname()[1]}&region={REGION}"
@@ -55,6 +58,11 @@ class MemoryBucket(contextlib.AbstractContextManager):
         with self._listener, self._lock:
             self._listener.shutdown(socket.SHUT_RDWR)
             self._objects.clear()
+            self._keys.clear()
+
+    def keys(self, prefix: str = "") -> list[str]:
+        with self._lock:
+            return [key for key in self._keys if key.startswith(prefix)]
 
     def megabytes(self, prefix: str = "") -> float:
         with self._lock:
@@ -79,6 +87,7 @@ class MemoryBucket(contextlib.AbstractContextManager):
         with self._lock:
             self.requests[kind] += 1
             status, data, headers = self._answer(kind, head, body)
+            self.bytes[kind] += len(body) + len(data)
         time.sleep(self.delays[kind])
         client.socket.sendall(f"HTTP/1.1 {status} \r\nContent-Length: {len(data)}\r\n{headers}\r\n".encode())
         client.socket.sendall(data)
@@ -86,6 +95,8 @@ class MemoryBucket(contextlib.AbstractContextManager):
     def _answer(self, kind: str, head: bytes, body: bytes) -> Answer:
         key, _, query = head.split(b" ", 2)[1].decode().removeprefix("/bucket/").partition("?")
         if kind == "PUT":
+            if key not in self._objects:
+                bisect.insort(self._keys, key)
             self._objects[key] = Stored(body, time.strftime("%FT%T.000Z", time.gmtime()))
             return Answer(200, headers='ETag: "0"\r\n')
         if kind == "GET" and query:  # the bucket's settings, which a broker checks when it starts
@@ -94,9 +105,10 @@ class MemoryBucket(contextlib.AbstractContextManager):
             return self._get(key, *header(head, b"range").removeprefix(b"bytes=").split(b"-"))
         if kind == "LIST":
             words = parse_qs(query)
-            return self._list(words["prefix"][0], words.get("continuation-token", [""])[0])
+            return self._list(words["prefix"][0], words.get("continuation-token", words.get("start-after", [""]))[0])
         for each in re.findall("<Key>(.*?)</Key>", body.decode()) or [key]:
-            self._objects.pop(each, None)
+            if self._objects.pop(each, None):
+                del self._keys[bisect.bisect_left(self._keys, each)]
         return Answer(200, b"<DeleteResult></DeleteResult>") if body else Answer(204)
 
     def _get(self, key: str, first: bytes, last: bytes) -> Answer:
@@ -110,7 +122,9 @@ class MemoryBucket(contextlib.AbstractContextManager):
         return Answer(206, data[span.start : span.stop], position)
 
     def _list(self, prefix: str, after: str) -> Answer:
-        keys = sorted(key for key in self._objects if key.startswith(prefix) and key > after)
+        first = max(bisect.bisect_left(self._keys, prefix), bisect.bisect_right(self._keys, after))
+        keys = [key for key in self._keys[first : first + PAGE_KEYS + 1] if key.startswith(prefix)]
+        self.keys_listed += min(len(keys), PAGE_KEYS)
         items = [f"<IsTruncated>{str(len(keys) > PAGE_KEYS).lower()}</IsTruncated>"]
         if len(keys) > PAGE_KEYS:
             items.append(f"<NextContinuationToken>{keys[PAGE_KEYS - 1]}</NextContinuationToken>")
