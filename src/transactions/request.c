@@ -62,6 +62,11 @@ static ox_step job_begin(struct job *j)
         ox_log_limit(j->shard->log, "maxActiveTransactionsPerCoordinator", max, "coordinator=%d", j->host.partition);
         return job_refuse(j, "the coordinator has reached maxActiveTransactionsPerCoordinator: end some transactions");
     }
+    uint64_t longest_ms = j->shard->config.transaction_timeout_ms_max;
+    if (longest_ms && j->request->timeout_ms > longest_ms) {
+        ox_log_limit(j->shard->log, "transactionMaxTimeoutMs", longest_ms, "coordinator=%d", j->host.partition);
+        return job_refuse(j, "the transaction's timeout is above the broker's transactionMaxTimeoutMs: shorten it");
+    }
     if (!ox_txn_table_has_room(&c->table, j->request->role, NULL, 0))
         return job_refuse_memory(j);
     if (c->table.last_id >= c->reserved) {

@@ -16,6 +16,7 @@ def broker(tmp_path_factory):
     own = settings(
         transactionCoordinatorEnabled=True,
         maxActiveTransactionsPerCoordinator=2,
+        transactionMaxTimeoutMs=600_000,
         proxyRoles="proxy",
         superUserRoles="root,proxy",
     )
@@ -90,6 +91,13 @@ def test_an_end_needs_its_action(broker):
     for action in (None, 7):
         assert ask(broker, "writer", "end_txn", txn_action=action, **txn).error() == "NotAllowedError"
     assert ask(broker, "writer", "end_txn", txn_action=ABORT, **txn).error() is None
+
+
+def test_the_longest_timeout(broker):
+    for timeout_ms in (600_001, 2**63 - 1):
+        refusal = ask(broker, "writer", "new_txn", tc_id=6, txn_ttl_seconds=timeout_ms)
+        assert refusal.error() == "NotAllowedError" and "transactionMaxTimeoutMs" in refusal["message"]
+    assert ask(broker, "writer", "end_txn", txn_action=ABORT, **begin(broker, "writer", 6)).error() is None
 
 
 def test_the_limit_of_active_transactions(broker):

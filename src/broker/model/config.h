@@ -85,8 +85,11 @@ struct ox_broker_config {
 
     struct ox_replication_settings replication;
 
-    bool transactions;         // transactionCoordinatorEnabled false
-    uint64_t transactions_max; // maxActiveTransactionsPerCoordinator 0: no limit
+    bool transactions;                   // transactionCoordinatorEnabled false
+    uint64_t transactions_max;           // maxActiveTransactionsPerCoordinator 0: no limit
+    uint64_t transaction_timeout_ms_max; // transactionMaxTimeoutMs; 0: no limit
+
+    uint64_t registry_bytes_max; // schemaRegistryMaxBytes; 0: no limit
 };
 // Fills in the defaults.
 void ox_broker_config_init(struct ox_broker_config *c);

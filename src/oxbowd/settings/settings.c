@@ -243,6 +243,7 @@ void settings_broker(const struct ox_config *c, struct ox_broker_config *ret)
     ret->replication = settings_replication(c);
     ret->transactions = c->transactionCoordinatorEnabled;
     ret->transactions_max = (uint64_t)c->maxActiveTransactionsPerCoordinator;
+    ret->transaction_timeout_ms_max = (uint64_t)c->transactionMaxTimeoutMs;
 }
 
 void settings_pulsar(const struct ox_config *c, struct ox_pulsar_config *ret)
