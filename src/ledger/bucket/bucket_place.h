@@ -26,6 +26,7 @@ struct ox_bucket;
 struct ox_bucket_place_config {
     uint64_t flush_interval_ns; // the least time between two journal objects that are not full
     uint64_t write_timeout_ns;  // appends fail when the bucket or the metadata store has refused them for so long
+    uint64_t sweep_interval_ns; // between two sweeps for unreferenced objects
     uint64_t window_ns;         // the journal is repacked into chunks when its oldest object has this age ...
     uint64_t window_bytes;      // ... or when it has this size
     uint64_t repack_bytes;      // memory for the entries that are being repacked
@@ -35,7 +36,7 @@ struct ox_bucket_place_config {
     uint32_t chunk_bytes;       // likewise for a chunk
     uint32_t block_bytes;       // the part of a chunk that one request reads
 };
-// 250 ms and 30 s; windows of 10 minutes or 2 GiB; 256 and 64 MiB of memory; 2^31 objects of 8, 16 and 2 MiB.
+// 250 ms, 30 s and a day; windows of 10 minutes or 2 GiB; 256 and 64 MiB of memory; 2^31 objects of 8, 16 and 2 MiB.
 struct ox_bucket_place_config ox_bucket_place_config_default(void);
 
 // What a process's heartbeat says about it.

@@ -51,6 +51,7 @@ struct ox_bucket_place_config settings_bucket(const struct ox_config *c)
     struct ox_bucket_place_config place = ox_bucket_place_config_default();
     place.flush_interval_ns = (uint64_t)c->bucketFlushIntervalMs * OX_MS;
     place.write_timeout_ns = (uint64_t)c->bucketWriteTimeoutSeconds * OX_SEC;
+    place.sweep_interval_ns = (uint64_t)c->bucketSweepIntervalSeconds * OX_SEC;
     place.window_ns = (uint64_t)c->bucketRepackIntervalSeconds * OX_SEC;
     place.window_bytes = (uint64_t)c->bucketRepackWindowSizeMB * MIB;
     place.repack_bytes = (uint64_t)c->bucketRepackBufferSizeMB * MIB;

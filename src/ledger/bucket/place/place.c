@@ -33,6 +33,7 @@ struct ox_bucket_place_config ox_bucket_place_config_default(void)
 {
     return (struct ox_bucket_place_config){.flush_interval_ns = 250 * OX_MS,
                                            .write_timeout_ns = 30 * OX_SEC,
+                                           .sweep_interval_ns = 86400 * OX_SEC,
                                            .window_ns = 600 * OX_SEC,
                                            .window_bytes = UINT64_C(2) << 30,
                                            .repack_bytes = 256u << 20,

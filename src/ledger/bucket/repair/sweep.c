@@ -15,7 +15,6 @@
 #include "ledger/bucket/write/access.h"
 
 #define SWEEP_FIRST_NS (600 * OX_SEC) // also after a sweep that has failed
-#define SWEEP_INTERVAL_NS (BP_SWEEP_AGE_MS * OX_MS)
 #define SWEEP_SCAN_IDS 1000u
 
 struct sweep {
@@ -359,7 +358,7 @@ static void sweep_fini(struct bp_job *job)
     struct bp_place *p = job->place;
     struct ox_loop *loop = p->place.loop;
     enum ox_err err = job->seq.err;
-    p->sweep_due_ns = ox_now_ns(loop) + (err == OX_OK ? SWEEP_INTERVAL_NS : SWEEP_FIRST_NS);
+    p->sweep_due_ns = ox_now_ns(loop) + (err == OX_OK ? p->config.sweep_interval_ns : SWEEP_FIRST_NS);
     if (err == OX_OK)
         ox_info(loop->log, "bucket.sweep.done", "place=%s deleted=%" PRIu64, p->place.name, w->deleted);
     else if (!bp_stopping(p))
@@ -386,7 +385,7 @@ void bp_sweep_if_due(struct bp_place *p)
 {
     uint64_t now_ns = ox_now_ns(p->place.loop);
     if (p->sweep_due_ns == 0)
-        p->sweep_due_ns = now_ns + SWEEP_FIRST_NS;
+        p->sweep_due_ns = now_ns + OX_MIN(SWEEP_FIRST_NS, p->config.sweep_interval_ns);
     if (now_ns >= p->sweep_due_ns)
         bp_sweep(p, NULL);
 }

@@ -76,7 +76,11 @@ static void test_the_leader_sweeps_once_a_day(void **state)
     rig_lead(r, 0, 1000 * OX_SEC);
     assert_int_equal(r->counts->requests[OX_BUCKET_LIST], lists);
     ox_sim_run_for(r->sim, DAY_NS);
-    rig_lead(r, 0, OX_SEC);
+    bp_place_of(r->places[0])->config.sweep_interval_ns = 100 * OX_SEC;
+    rig_lead(r, 0, 50 * OX_SEC);
+    assert_true(r->counts->requests[OX_BUCKET_LIST] > lists);
+    lists = r->counts->requests[OX_BUCKET_LIST];
+    rig_lead(r, 0, 100 * OX_SEC);
     assert_true(r->counts->requests[OX_BUCKET_LIST] > lists);
 }
 
