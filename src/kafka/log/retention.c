@@ -168,7 +168,7 @@ static int64_t retention_wanted_start(const struct partition *p, int64_t ms, int
         return start;
     if (topic_has_restore_hold(p->pub.topic))
         return start;
-    for (size_t i = 0; i < spans->count; i++)
+    for (size_t i = 0; bytes >= 0 && i < spans->count; i++)
         left += spans->items[i].bytes;
     for (size_t i = 0; i < spans->count; i++) {
         const struct span *s = &spans->items[i];

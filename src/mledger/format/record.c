@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "base/sets/search.h"
 #include "base/str.h"
 #include "base/text.h"
 #include "mledger/format/chain.h"
@@ -76,14 +77,6 @@ struct ox_buf ox_record_encode(const struct ox_record *r, bool guard, const char
     return value;
 }
 
-void ox_record_copy(struct ox_record *to, const struct ox_record *from)
-{
-    struct ox_buf bytes = ox_ledgers_encode(from->info, OX_RECORD_PLAIN);
-    enum ox_err err = ox_record_decode(to, bytes);
-    OX_ASSERT(err == OX_OK);
-    ox_buf_unref(&bytes);
-}
-
 // ---- memory of the message -------------------------------------------------------------------------------------------
 
 static void *record_alloc(struct ox_record *r, size_t n)
@@ -144,6 +137,54 @@ static void record_set_pair(struct ox_record *r, Mldata__KeyValue ***pairs, size
     pair->value = record_text(r, value);
 }
 
+// ---- copies ----------------------------------------------------------------------------------------------------------
+
+static void *record_copy_message(struct ox_record *to, const ProtobufCMessage *message)
+{
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf bytes = ox_proto_pack(message);
+    void *copy = NULL;
+    OX_ASSERT(ox_proto_unpack(message->descriptor, &to->arena, bytes.data, bytes.len, &copy) == OX_OK);
+    return copy;
+}
+
+static Mldata__KeyValue *record_copy_pair(struct ox_record *to, const Mldata__KeyValue *pair)
+{
+    if (pair->base.n_unknown_fields > 0)
+        return record_copy_message(to, &pair->base);
+    Mldata__KeyValue *copy = record_alloc(to, sizeof *copy);
+    *copy = (Mldata__KeyValue){pair->base, record_text(to, pair->key), record_text(to, pair->value)};
+    return copy;
+}
+
+// Every edit copies every ledger, and protobuf takes ten times as long for that.
+static record_ledger *record_copy_ledger(struct ox_record *to, const record_ledger *l)
+{
+    if (l->base.n_unknown_fields > 0 || l->offload_context)
+        return record_copy_message(to, &l->base);
+    record_ledger *copy = record_alloc(to, sizeof *copy);
+    *copy = *l;
+    copy->properties = l->n_properties ? record_alloc(to, l->n_properties * sizeof(void *)) : NULL;
+    for (size_t i = 0; i < l->n_properties; i++)
+        copy->properties[i] = record_copy_pair(to, l->properties[i]);
+    return copy;
+}
+
+void ox_record_copy(struct ox_record *to, const struct ox_record *from)
+{
+    const Mldata__ManagedLedgerInfo *source = from->info;
+    Mldata__ManagedLedgerInfo head = *source;
+    struct ox_arena previous = to->arena; // it holds the source if a record is copied to itself
+    ox_arena_init(&to->arena, RECORD_ARENA_BYTES);
+    head.n_ledger_info = 0;
+    to->info = record_copy_message(to, &head.base);
+    to->info->n_ledger_info = source->n_ledger_info;
+    to->info->ledger_info = record_alloc(to, source->n_ledger_info * sizeof(void *));
+    for (size_t i = 0; i < source->n_ledger_info; i++)
+        to->info->ledger_info[i] = record_copy_ledger(to, source->ledger_info[i]);
+    ox_arena_fini(&previous);
+}
+
 // ---- what is in it ---------------------------------------------------------------------------------------------------
 
 size_t ox_record_count(const struct ox_record *r)
@@ -198,10 +239,8 @@ struct ox_record_ledger ox_record_get(const struct ox_record *r, size_t i)
 
 size_t ox_record_at(const struct ox_record *r, int64_t id)
 {
-    size_t i = 0;
-    while (i < r->info->n_ledger_info && r->info->ledger_info[i]->ledger_id != id)
-        i++;
-    return i;
+    size_t count = r->info->n_ledger_info, at = OX_LOWER_BOUND(i, count, r->info->ledger_info[i]->ledger_id < id);
+    return at < count && r->info->ledger_info[at]->ledger_id == id ? at : count;
 }
 
 static enum ox_err record_ledger_names(const struct ox_record_ledger *l, const char *bootstrap, const char *place,
@@ -328,12 +367,16 @@ void ox_record_seal(struct ox_record *r, int64_t id, int64_t entries, uint64_t b
 
 bool ox_record_drop(struct ox_record *r, int64_t id)
 {
-    size_t kept = 0, count = r->info->n_ledger_info;
-    for (size_t i = 0; i < count; i++)
-        if (r->info->ledger_info[i]->ledger_id != id)
-            r->info->ledger_info[kept++] = r->info->ledger_info[i];
-    r->info->n_ledger_info = kept;
-    return kept < count;
+    Mldata__ManagedLedgerInfo *info = r->info;
+    size_t at = ox_record_at(r, id);
+    if (at == info->n_ledger_info)
+        return false;
+    info->n_ledger_info--;
+    if (at == 0)
+        info->ledger_info++;
+    else
+        memmove(info->ledger_info + at, info->ledger_info + at + 1, (info->n_ledger_info - at) * sizeof(void *));
+    return true;
 }
 
 void ox_record_drop_all(struct ox_record *r)

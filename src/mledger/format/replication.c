@@ -43,15 +43,12 @@ void ox_bookmark_set(struct ox_kv *properties, const char *name, struct ox_pos p
     bookmark_set(properties, name, "entry", pos.entry);
 }
 
-// Replicators ask for each entry, and usually for the last ledger.
 int64_t ox_record_load_id(const struct ox_record *r, int64_t id)
 {
-    size_t end = ox_record_count(r);
-    while (end > 0 && r->info->ledger_info[end - 1]->ledger_id > id)
-        end--;
-    const Mldata__ManagedLedgerInfo__LedgerInfo *l = end > 0 ? r->info->ledger_info[end - 1] : NULL;
+    size_t at = ox_record_at(r, id);
+    const Mldata__ManagedLedgerInfo__LedgerInfo *l = at < ox_record_count(r) ? r->info->ledger_info[at] : NULL;
     int64_t load_id;
-    for (size_t i = 0; l && l->ledger_id == id && i < l->n_properties; i++)
+    for (size_t i = 0; l && i < l->n_properties; i++)
         if (strcmp(l->properties[i]->key, LOAD_ID_KEY) == 0)
             return ox_parse_i64(l->properties[i]->value, 1, INT64_MAX, &load_id) == OX_OK ? load_id : 0;
     return 0;

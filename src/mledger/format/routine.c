@@ -3,6 +3,9 @@
 
 #include <string.h>
 
+#include "base/encoding/varint.h"
+#include "base/limits.h"
+#include "base/str.h"
 #include "mledger/format/chain.h"
 #include "mledger/format/hosted_name.h"
 #include "mledger/format/observed.h"
@@ -52,4 +55,76 @@ bool ox_record_change_is_routine(struct ox_buf before, struct ox_buf after)
     ox_record_free(a);
     ox_record_free(b);
     return routine;
+}
+
+// ---- leaving out the unchanged ledgers
+
+#define FIELD_LEDGER 1 // of a record
+
+// One of the two values, read field by field.
+struct side {
+    struct ox_buf plain;
+    const uint8_t *at, *next; // the start and the end of the current field
+    struct ox_pb_field field;
+    int more; // as from ox_pb_next
+    struct ox_str kept;
+};
+
+static void side_advance(struct side *s)
+{
+    s->at = s->next;
+    s->more = ox_pb_step(&s->next, s->plain.data + s->plain.len, &s->field);
+}
+
+static struct side side_open(struct ox_buf value)
+{
+    struct side s = {.more = -1};
+    enum ox_record_form form;
+    if (ox_record_open(value, OX_NODE_VALUE_BYTES_MAX, &s.plain, &form) != OX_OK || s.plain.len == 0)
+        return s;
+    s.next = s.plain.data;
+    side_advance(&s);
+    return s;
+}
+
+static bool side_is_at_ledger(const struct side *s)
+{
+    return s->more > 0 && s->field.number == FIELD_LEDGER && s->field.wire_type == 2;
+}
+
+// A ledger's first field is its id. In any other order, fewer ledgers are found to be equal, which does no harm.
+static uint64_t side_ledger_id(const struct side *s)
+{
+    const uint8_t *at = s->field.data;
+    struct ox_pb_field id = {0};
+    return ox_pb_next(&at, at + s->field.len, &id) > 0 ? id.value : 0;
+}
+
+static void side_close(struct side *s, struct ox_buf *value, bool replaces)
+{
+    if (replaces) {
+        ox_str_add(&s->kept, s->at, (size_t)(s->plain.data + s->plain.len - s->at));
+        ox_buf_unref(value);
+        *value = ox_buf_copy(ox_str_get(&s->kept), s->kept.len);
+    }
+    ox_buf_unref(&s->plain);
+    ox_str_fini(&s->kept);
+}
+
+void ox_record_omit_unchanged(struct ox_buf *before, struct ox_buf *after)
+{
+    struct side a = side_open(*before), b = side_open(*after);
+    while (side_is_at_ledger(&a) && side_is_at_ledger(&b)) {
+        if (a.field.len == b.field.len && memcmp(a.field.data, b.field.data, a.field.len) == 0) {
+            side_advance(&a);
+            side_advance(&b);
+            continue;
+        }
+        struct side *lower = side_ledger_id(&a) < side_ledger_id(&b) ? &a : &b;
+        ox_str_add(&lower->kept, lower->at, (size_t)(lower->next - lower->at));
+        side_advance(lower);
+    }
+    bool are_parsed = a.more >= 0 && b.more >= 0;
+    side_close(&a, before, are_parsed);
+    side_close(&b, after, are_parsed);
 }

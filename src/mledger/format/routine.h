@@ -9,5 +9,8 @@
 // True if two values of a log's node differ only in their ledgers, and in properties that the broker maintains by
 // itself. A termination, a truncation, a given-up ledger and any unknown property are not routine.
 bool ox_record_change_is_routine(struct ox_buf before, struct ox_buf after);
+// Replaces two values of a log's node, which the caller owns, by values without the ledgers that are equal in both.
+// Comparing those takes time only for what has changed. Values that cannot be parsed stay as they are.
+void ox_record_omit_unchanged(struct ox_buf *before, struct ox_buf *after);
 
 #endif

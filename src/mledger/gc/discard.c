@@ -39,12 +39,13 @@ static void discard_free(struct ml_discard *d)
 static void discard_drained(struct ox_ml_factory *f)
 {
     struct ox_op *op = f->drain;
+    if (!op)
+        return;
     OX_LIST_EACH_OF(&f->discards, struct ml_discard, link, discard)
         if (discard_is_pending(discard))
             return;
     f->drain = NULL;
-    if (op)
-        ox_op_finish(op, OX_OK);
+    ox_op_finish(op, OX_OK);
 }
 
 static void discard_try(struct ml_discard *d)

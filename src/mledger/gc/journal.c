@@ -220,21 +220,25 @@ static void change_start(struct ox_ml_factory *f, struct ox_op *op, struct ox_me
                          struct ox_buf value)
 {
     struct journal_change *c = ox_malloc(sizeof *c);
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf before = ox_buf_ref(node.value), after = ox_buf_ref(value);
+    if (!node.cursor)
+        ox_record_omit_unchanged(&before, &after);
     ox_op_begin(op);
     *c = (struct journal_change){.factory = f,
                                  .op = op,
                                  .result = result,
                                  .path = ox_strdup(node.path),
                                  .cursor = node.cursor,
-                                 .before = ml_node_refs(f, node.value, node.cursor),
-                                 .after = ml_node_refs(f, value, node.cursor)};
+                                 .before = ml_node_refs(f, before, node.cursor),
+                                 .after = ml_node_refs(f, after, node.cursor)};
     c->step = (struct ox_meta_step){.kind = result ? OX_META_PUT : OX_META_DELETE,
                                     .path = c->path,
                                     .value = ox_buf_ref(value),
                                     .expected = node.version,
                                     .flags = node.purpose,
                                     .dropped = node.dropped};
-    if (!node.cursor && !ox_record_change_is_routine(node.value, value))
+    if (!node.cursor && !ox_record_change_is_routine(before, after))
         c->step.flags = OX_META_ADMINISTRATIVE;
     c->holds = ox_calloc(c->before.count, sizeof *c->holds);
     for (size_t i = 0; i < c->before.count; i++) {

@@ -29,16 +29,36 @@ int64_t ml_list_max(const struct ox_mledger *ml)
     return ml->ledger_count ? ml->ledgers[ml->ledger_count - 1]->where.id : -1;
 }
 
-void ml_list_count(struct ox_mledger *ml)
+// The running counts start at those of the first ledger, so that they stay valid when it is trimmed.
+static void list_count_from(struct ox_mledger *ml, size_t at)
 {
     ml->total_entries = ml->total_bytes = 0;
-    for (size_t i = 0; i < ml->ledger_count; i++) {
-        struct ox_ml_ledger *l = ml->ledgers[i];
-        l->entries_before = ml->total_entries;
-        l->bytes_before = ml->total_bytes;
-        ml->total_entries += (uint64_t)l->entries;
-        ml->total_bytes += l->bytes;
+    if (ml->ledger_count == 0)
+        return;
+    for (size_t i = at + 1; i < ml->ledger_count; i++) {
+        const struct ox_ml_ledger *before = ml->ledgers[i - 1];
+        ml->ledgers[i]->entries_before = before->entries_before + (uint64_t)before->entries;
+        ml->ledgers[i]->bytes_before = before->bytes_before + before->bytes;
     }
+    const struct ox_ml_ledger *first = ml->ledgers[0], *last = ml->ledgers[ml->ledger_count - 1];
+    ml->total_entries = last->entries_before + (uint64_t)last->entries - first->entries_before;
+    ml->total_bytes = last->bytes_before + last->bytes - first->bytes_before;
+}
+
+void ml_list_count(struct ox_mledger *ml)
+{
+    list_count_from(ml, OX_MAX(ml->ledger_count, 3) - 3);
+}
+
+// Moves the list back to the start of its allocation.
+static void list_unshift(struct ox_mledger *ml)
+{
+    size_t shift = ml_impl(ml)->list_shift;
+    if (shift == 0)
+        return;
+    ml->ledgers = memmove(ml->ledgers - shift, ml->ledgers, ml->ledger_count * sizeof(struct ox_ml_ledger *));
+    ml->ledger_cap += shift;
+    ml_impl(ml)->list_shift = 0;
 }
 
 struct ox_ml_ledger *ml_list_add(struct ox_mledger *ml, struct ox_location where)
@@ -49,6 +69,8 @@ struct ox_ml_ledger *ml_list_add(struct ox_mledger *ml, struct ox_location where
     l->where = where;
     l->cache_id = ox_cache_new_ledger(&ml->factory->cache);
     ox_list_init(&l->fetches);
+    if (ml->ledger_count == ml->ledger_cap)
+        list_unshift(ml);
     *OX_APPEND(ml->ledgers, ml->ledger_count, ml->ledger_cap) = l;
     ml_list_count(ml);
     return l;
@@ -91,25 +113,35 @@ struct ox_ml_ledger *ml_list_relocate(struct ox_mledger *ml, struct ox_ml_ledger
     return moved;
 }
 
+// Removing the first ledger only moves the start of the array. The rest follows once half of the array is unused.
 void ml_list_remove(struct ox_mledger *ml, struct ox_ml_ledger *l)
 {
     size_t i = ml_list_at(ml, l->where.id);
     OX_ASSERT(i < ml->ledger_count && ml->ledgers[i] == l);
     ml->ledger_count--;
-    memmove(ml->ledgers + i, ml->ledgers + i + 1, (ml->ledger_count - i) * sizeof(struct ox_ml_ledger *));
+    if (i == 0) {
+        ml->ledgers++;
+        ml->ledger_cap--;
+        ml_impl(ml)->list_shift++;
+        ml_list_count(ml);
+    } else {
+        memmove(ml->ledgers + i, ml->ledgers + i + 1, (ml->ledger_count - i) * sizeof(struct ox_ml_ledger *));
+        list_count_from(ml, i - 1);
+    }
+    if (ml_impl(ml)->list_shift >= ml->ledger_count)
+        list_unshift(ml);
     list_let_go(l);
-    ml_list_count(ml);
 }
 
 // How many entries of the log lie before an index's ledger, at the end all of them.
 static uint64_t list_entries_before(const struct ox_mledger *ml, size_t i)
 {
-    return i < ml->ledger_count ? ml->ledgers[i]->entries_before : ml->total_entries;
+    return i < ml->ledger_count ? ml->ledgers[i]->entries_before - ml->ledgers[0]->entries_before : ml->total_entries;
 }
 
 static uint64_t list_bytes_before(const struct ox_mledger *ml, size_t i)
 {
-    return i < ml->ledger_count ? ml->ledgers[i]->bytes_before : ml->total_bytes;
+    return i < ml->ledger_count ? ml->ledgers[i]->bytes_before - ml->ledgers[0]->bytes_before : ml->total_bytes;
 }
 
 // Entries at or before a position.
@@ -156,12 +188,12 @@ int64_t ml_number_of(const struct ox_mledger *ml, struct ox_pos p)
 struct ox_pos ml_position_of(const struct ox_mledger *ml, int64_t number)
 {
     int64_t left = OX_MAX(number - ml_impl(ml)->entries_trimmed, 0);
-    size_t after = OX_LOWER_BOUND(i, ml->ledger_count, (int64_t)ml->ledgers[i]->entries_before <= left);
+    size_t after = OX_LOWER_BOUND(i, ml->ledger_count, (int64_t)list_entries_before(ml, i) <= left);
     size_t low = after ? after - 1 : 0; // the last ledger that begins at or before `left` and holds something
     OX_ASSERT(low < ml->ledger_count);
     while (low > 0 && ml->ledgers[low]->entries == 0)
         low--;
-    return (struct ox_pos){ml->ledgers[low]->where.id, left - (int64_t)ml->ledgers[low]->entries_before};
+    return (struct ox_pos){ml->ledgers[low]->where.id, left - (int64_t)list_entries_before(ml, low)};
 }
 
 // ---- positions -------------------------------------------------------------------------------------------------------

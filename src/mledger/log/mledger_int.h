@@ -147,6 +147,7 @@ struct mledger_impl {
     bool own_retention;     // else the settings' is in force
     int64_t retention_ms, retention_bytes;
     int64_t entries_trimmed; // entries of ledgers that left the list, for numbers that last
+    size_t list_shift;       // unused slots of the allocation before ml->ledgers; 0 if the list is empty
     char *topic_id;          // see ox_ml_open
     int64_t start_offset;    // for links while there is no observer to ask; negative: unknown
     struct ox_op wake;       // wakes waiters
@@ -204,7 +205,7 @@ struct ox_ml_ledger *ml_list_relocate(struct ox_mledger *ml, struct ox_ml_ledger
 void ml_list_remove(struct ox_mledger *ml, struct ox_ml_ledger *l);
 // Index of the first ledger with an id at or above `id`; ledger_count if there is none.
 size_t ml_list_at(const struct ox_mledger *ml, int64_t id);
-// Counts before each ledger and totals, after any change of the list or of sealed counts.
+// Updates the running counts and the totals, after a change of the counts of one of the last three ledgers.
 void ml_list_count(struct ox_mledger *ml);
 // The largest id in the list, or -1.
 int64_t ml_list_max(const struct ox_mledger *ml);

@@ -5,6 +5,7 @@
 
 #define TRIM_PRESSURE_NS (500 * OX_MS) // between checks for a full disk
 #define TRIM_PRESSURE_ROLLS 1000       // started by one check
+#define TRIM_LEDGERS_MAX 500U          // dropped at once; each costs the loop an intent, a log line and a delete
 
 static struct mledger_impl *trim_impl(struct ox_seq *s)
 {
@@ -98,6 +99,8 @@ static int64_t trim_upto(const struct ox_mledger *ml)
 {
     struct ox_pos slowest = OX_POS_LATEST; // without cursors everything is consumed
     (void)ml_impl(ml)->cursors->slowest(ml, &slowest);
+    if (ml->ledger_count > TRIM_LEDGERS_MAX && slowest.ledger >= ml->ledgers[TRIM_LEDGERS_MAX]->where.id)
+        slowest = (struct ox_pos){ml->ledgers[TRIM_LEDGERS_MAX]->where.id, -1};
     return ox_mledger_trimmable(ml, slowest).ledger;
 }
 
