@@ -3,6 +3,7 @@
 import contextlib
 import os
 import socket
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,8 +15,10 @@ class Hosts:
         self.path = directory / "hosts"
         self.names: dict[str, tuple[str, ...]] = {}
         self.version = 0
+        library, source = directory / "serial_lookups.so", Path(__file__).with_name("serial_lookups.c")
+        subprocess.run(["cc", "-shared", "-fPIC", "-D_GNU_SOURCE", "-o", library, source], check=True)
         self.env = {
-            "LD_PRELOAD": "libnss_wrapper.so",
+            "LD_PRELOAD": f"{library} libnss_wrapper.so",
             "NSS_WRAPPER_HOSTS": str(self.path),
             "NSS_WRAPPER_DISABLE_DEEPBIND": "1",  # this and the next setting are for sanitized builds
             "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0",
