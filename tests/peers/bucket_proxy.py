@@ -94,7 +94,7 @@ class Peer:
 class BucketProxy(contextlib.AbstractContextManager):
     """Listens at `url` and forwards to a port of 127.0.0.1. Changes of the public members apply at once."""
 
-    def __init__(self, target_port: int) -> None:
+    def __init__(self, target_port: int, host: str = HOST) -> None:
         self.delays: dict[str, float] = {}  # seconds, for "PUT", "GET", "DELETE" and "LIST"
         self.slow_puts = 0.0  # the share of PUTs that take a second instead
         self.is_denied = False  # every request gets a 403
@@ -106,8 +106,8 @@ class BucketProxy(contextlib.AbstractContextManager):
         self._share, self._faults, self._random = 0.0, FAULTS, random.Random(1)
         self._target_port, self._lock, self._audible = target_port, threading.Lock(), threading.Event()
         self._audible.set()
-        self._listener = socket.create_server((HOST, free_port(self)), backlog=1024)
-        self.url = f"http://{HOST}:{self._listener.getsockname()[1]}"
+        self._listener = socket.create_server((host, free_port(self)), backlog=1024)
+        self.url = f"http://{host}:{self._listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
 
     def __exit__(self, *_: object) -> None:

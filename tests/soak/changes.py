@@ -45,10 +45,10 @@ SUITES_BY_FOLDER = {
     "src/kafka/registry": REGISTRY,
     "src/ledger": f"{BROKER} sim.bookies.* sim.disasters.*",
     "src/ledger/bookkeeper": "sim.bookies.* cluster.book* cluster.faults.* fault_run.zookeeper",
-    "src/ledger/bucket": f"{BUCKETS} sim.failover.*",
+    "src/ledger/bucket": f"{BUCKETS} sim.failover.* outages.*",
     "src/ledger/store": f"{BROKER} interop.crashpoints.* interop.damage_sweep.*",
     "src/metastore": f"{BROKER} sim.metadata.*",
-    "src/metastore/postgres": "postgres.* fault_run.postgresql rolling_upgrade.*.postgresql",
+    "src/metastore/postgres": "postgres.* outages.* fault_run.postgresql rolling_upgrade.*.postgresql",
     "src/metastore/zookeeper": "cluster.zookeeper* fault_run.zookeeper",
     "src/mledger": (
         f"{BROKER} {RECOVERY} sim.bookies.* sim.transactions.* interop.crashpoints.* cluster.handover* "
@@ -56,7 +56,9 @@ SUITES_BY_FOLDER = {
     ),
     "src/move": "demo.all",
     "src/move/metadata": "sim.metadata.* postgres.move.* postgres.fast_writes.* guest.leaving_java.*",
-    "src/move/ownership": "sim.cluster.* sim.guest.* cluster.balancing.* cluster.transfers.* rolling_upgrade.*",
+    "src/move/ownership": (
+        "sim.cluster.* sim.guest.* cluster.balancing.* cluster.transfers.* rolling_upgrade.* outages.*"
+    ),
     "src/move/ownership/guest": "sim.guest.* guest.*",
     "src/move/storage": f"{BROKER} {RECOVERY} cluster.switch.* buckets.moves.* buckets.cold_tier.* fault_run.*",
     "src/oxbowctl": "demo.all guest.commands.* replication.guide.*",

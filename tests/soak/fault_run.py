@@ -9,7 +9,6 @@ import collections
 import contextlib
 import dataclasses
 import itertools
-import os
 import sys
 import threading
 import time
@@ -24,7 +23,7 @@ from exemptions import FAULT
 from faults import find_targets, killed, strike
 from layouts import PostgresBed, ZooKeeperBed
 from moves import Moves, create_topics
-from network import Network
+from network import Network, why_no_network
 from row_counts import RowCounts
 from runner import SKIP_STATUS
 from server import Server
@@ -182,17 +181,7 @@ class PostgresFaultRun(FaultRun):
 
 
 def why_not(layout):
-    if os.geteuid() != 0:
-        return "creating network namespaces needs root"
-    if missing := missing_program(layout, "ip"):
-        return missing
-    with Network() as network:
-        try:
-            network.open()
-            network.add("probe")
-        except OSError as error:
-            return f"this machine allows no private network: {error}"
-    return None
+    return missing_program(layout, "ip") or why_no_network()
 
 
 def main():

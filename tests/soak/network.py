@@ -104,3 +104,16 @@ class Network(contextlib.ExitStack):
             self.cuts[sender, receiver] -= 1
             if not self.cuts[sender, receiver]:
                 ip("-n", sender.namespace, "neighbour", "delete", receiver.address, "dev", "eth0")
+
+
+def why_no_network():
+    """Why this machine cannot have a private network, or None."""
+    if os.geteuid() != 0:
+        return "creating network namespaces needs root"
+    with Network() as network:
+        try:
+            network.open()
+            network.add("probe")
+        except OSError as error:
+            return f"this machine allows no private network: {error}"
+    return None

@@ -1,0 +1,2 @@
+ox_pytest(NAME outages PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES extended LABELS cluster TIMEOUT 900 COST 100)
+ox_pytest(NAME outages.soak PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES soak LABELS cluster TIMEOUT 3600)

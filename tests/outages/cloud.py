@@ -1,0 +1,222 @@
+"""Three brokers, PostgreSQL with a synchronous standby, and a bucket, each on a host of a private network."""
+
+import contextlib
+import itertools
+import threading
+import time
+from pathlib import Path
+
+import conda
+import pulsar
+from bucket_proxy import BucketProxy
+from confluent_kafka import KafkaException, Producer
+from confluent_kafka.admin import AdminClient
+from network import Network, inside
+from object_stores import MinIO, use_dummy_credentials
+from oxbowd import Broker
+from postgres import Postgres
+from records import DEADLINE, client_config, create
+from waiting import wait_for
+
+TOPIC, PARTITIONS = "spread", 24
+
+
+class Site(Network):
+    """Servers on hosts of their own. The calling thread, and so each of its clients, is on the host `clients`."""
+
+    def open(self):
+        super().open()
+        self.clients = self.add("clients")
+        self.host_of = {self.clients: self.clients}
+        self.enter_context(inside(self.clients.namespace))
+
+    def place(self, server, name):
+        host = self.host_of[server] = self.add(name)
+        server.host, server.prefix = host.address, host.prefix
+        self.callback(lambda: server.alive() and server.kill())
+        return server
+
+    @contextlib.contextmanager
+    def _dropping(self, pairs):
+        pairs = [(self.host_of[one], self.host_of[other]) for one, other in pairs if one is not other]
+        for pair in pairs:
+            self.cut(*pair)
+        try:
+            yield
+        finally:
+            for pair in pairs:
+                self.mend(*pair)
+
+    def cut_off(self, server, *others):
+        """A context in which all packets between the server and these others are dropped."""
+        return self._dropping((server, other) for other in others)
+
+    def vanished(self, *servers):
+        """A context in which the servers keep running, but reach no other host."""
+        return self._dropping(itertools.product(servers, self.host_of))
+
+
+class Machine(Broker):
+    """A broker on a host of its own. Its REST calls come from that host, so no cut affects them."""
+
+    ready_seconds = 60
+
+    def __init__(self, folder, site):
+        super().__init__(folder)
+        self.namespace = site.host_of[site.place(self, folder.name)].namespace
+
+    @property
+    def id(self):
+        return f"{self.host}:{self.web_port}"
+
+    @property
+    def url(self):
+        return f"pulsar://{self.host}:{self.port}"
+
+    @property
+    def web_url(self):
+        return f"http://{self.id}"
+
+    @property
+    def bootstrap(self):
+        return f"{self.host}:{self.kafka_port}"
+
+    def command(self, *settings):
+        own = f"bindAddress={self.host}", f"advertisedAddress={self.host}"
+        return ["setpriv", "--pdeathsig", "KILL", *self.prefix, *super().command(*own, *settings)]
+
+    def http(self, *arguments):
+        with inside(self.namespace):
+            return super().http(*arguments)
+
+    def health(self):
+        """The health check's answer with its warnings."""
+        answer = self.rest("GET", "brokers/health")
+        return " ".join([answer.text, *answer.headers.get_all("X-Oxbow-Warning", [])])
+
+    def is_ready(self):
+        return self.rest("GET", "brokers/ready").status == 200
+
+
+class Cloud(Site):
+    """`cut_off` and `vanished` take `brokers`, `primary`, `standby`, `bucket` (a BucketProxy) and `clients`."""
+
+    def __init__(self, folder: Path):
+        super().__init__()
+        self.folder = folder
+
+    def open(self):
+        use_dummy_credentials()
+        conda.program(conda.MINIO, "minio")  # the private network allows no download
+        super().open()
+        self.primary, self.standby = (self.place(Postgres(self.folder / n, False), n) for n in ("primary", "standby"))
+        self.standby.follow(self.primary.create())
+        self._open_bucket()
+        self.brokers = [Machine(self.folder / f"broker-{n}", self) for n in (1, 2, 3)]
+        return self
+
+    def _open_bucket(self):
+        host = self.add("bucket")
+        with inside(host.namespace):
+            minio = MinIO(self.folder / "minio")
+            self.callback(minio.kill)
+            self.bucket = self.enter_context(BucketProxy(minio.port, host.address))
+            self.storage_url = minio.start().new_bucket().uri(endpoint=self.bucket.url)
+        self.host_of[self.bucket] = host
+
+    def start(self, *settings, env=None):
+        """Starts the brokers, with defaults but for `settings`. Returns once each partition of TOPIC has a record."""
+        stores = f"metadataStoreUrl={self.primary.url(self.standby)}", f"storageUrl={self.storage_url}"
+        for broker in self.brokers:
+            broker.start(*stores, *settings, env=env)
+        wait_for(lambda: all(len(b.must("GET", "brokers").json()) == 3 for b in self.brokers), "all have joined", 60)
+        create(self.bootstrap, TOPIC, PARTITIONS)
+        await_writes(self.bootstrap)
+        return self
+
+    @property
+    def bootstrap(self):
+        return ",".join(broker.bootstrap for broker in self.brokers)
+
+    @property
+    def url(self):
+        return "pulsar://" + ",".join(f"{broker.host}:{broker.port}" for broker in self.brokers)
+
+    def others(self, broker):
+        return [other for other in self.brokers if other is not broker]
+
+    def leaders(self, topic=TOPIC, asked=None):
+        """The broker of each partition in Kafka's Metadata, or None."""
+        admin = AdminClient(client_config((asked or self).bootstrap))
+        metadata = admin.list_topics(topic, DEADLINE)
+        by_id = {n: b for n, node in metadata.brokers.items() for b in self.brokers if b.host == node.host}
+        return [by_id.get(partition.leader) for _, partition in sorted(metadata.topics[topic].partitions.items())]
+
+    def busiest(self, topic=TOPIC):
+        return max(self.brokers, key=self.leaders(topic).count)
+
+    def promote(self):
+        """As a failover tool does. `primary` and `standby` change places."""
+        self.primary, self.standby = self.standby.promote(), self.primary
+
+
+def can_write(bootstrap, seconds):
+    """Whether a fresh Kafka producer gets a record into every partition of TOPIC within this time."""
+    errors = []
+    producer = Producer(client_config(bootstrap, on_delivery=lambda error, _: errors.append(error)) | {"log_level": 0})
+    with contextlib.suppress(KafkaException):
+        producer.list_topics(TOPIC, seconds)
+        for partition in range(PARTITIONS):
+            producer.produce(TOPIC, b"probe", partition=partition)
+        producer.flush(seconds)
+    return errors == [None] * PARTITIONS
+
+
+def await_writes(bootstrap, seconds=DEADLINE):
+    """Starts two fresh producers a second until one of them `can_write`, and returns that moment of time.monotonic."""
+    successes, end = [], time.monotonic() + seconds
+    while not successes:
+        assert time.monotonic() < end, f"no fresh producer could write to every partition within {seconds} s"
+        threading.Thread(target=lambda: can_write(bootstrap, 5) and successes.append(time.monotonic())).start()
+        time.sleep(0.5)
+    return successes[0]
+
+
+class PulsarLoad(contextlib.ExitStack):
+    """A Pulsar producer and consumer of an unpartitioned topic. The consumer must get each message, in order.
+
+    Repeats are allowed, because a topic does not deduplicate by default.
+    """
+
+    def __init__(self, url, topic):
+        super().__init__()
+        self.client = pulsar.Client(url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))
+        self.callback(self.client.shutdown)
+        self.sent, self.results, self.received, self.stop = 0, [], {}, threading.Event()
+        self.consumer = self.client.subscribe(topic, "load", message_listener=self._receive)
+        self.producer = self.client.create_producer(topic, send_timeout_millis=0, max_pending_messages=0)
+        self.writer = threading.Thread(target=self._send, daemon=True)
+        self.writer.start()
+        self.push(self._finish)
+
+    def _receive(self, consumer, message):
+        self.received.setdefault(int(message.data()))
+        consumer.acknowledge(message)
+
+    def _send(self):
+        while not self.stop.wait(0.05):
+            self.producer.send_async(b"%d" % self.sent, lambda result, _: self.results.append(result))
+            self.sent += 1
+
+    def advance(self):
+        """Waits until the consumer has a message that was sent after this call."""
+        wanted = self.sent + 1
+        wait_for(lambda: wanted in self.received, "progress of Pulsar's clients", DEADLINE, 0.05)
+
+    def _finish(self, failure, *_):
+        self.stop.set()
+        self.writer.join()
+        if not failure:
+            wait_for(lambda: len(self.results) == len(self.received) == self.sent, "all messages", DEADLINE, 0.05)
+            assert set(self.results) == {pulsar.Result.Ok}
+            assert list(self.received) == list(range(self.sent))
