@@ -174,6 +174,18 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Journal objects cannot be repacked, and one may be lost. The log names the cause."}
 
+      - alert: OxbowBrokerYielding
+        expr: oxbow_cluster_yielding == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "A broker has lost the storage or its peers, so others serve its topics. Its health names the link."}
+
+      - alert: OxbowBrokersCannotReachEachOther
+        expr: oxbow_cluster_unreachable_brokers > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "A broker cannot reach another that is alive, so policy changes fail. Its health names the link."}
+
       - alert: OxbowNoLeader
         expr: sum by (job) (oxbow_cluster_leader) == 0
         for: 3m

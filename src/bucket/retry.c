@@ -534,6 +534,15 @@ struct ox_bucket_seen *ox_bucket_retry_seen(struct ox_bucket *bucket)
     return &CONTAINER_OF(bucket, struct retry, bucket)->seen;
 }
 
+void ox_bucket_retry_time_out(struct ox_bucket *bucket)
+{
+    OX_ASSERT(bucket->body == &retry_body);
+    struct retry *r = CONTAINER_OF(bucket, struct retry, bucket);
+    for (size_t i = 0; i < OX_BUCKET_TRAFFICS; i++)
+        traffic_end_all(&r->traffics[i], OX_E_BUCKET_UNAVAILABLE,
+                        *r->outage ? r->outage : "the bucket did not answer in time");
+}
+
 void ox_bucket_retry_stop(struct ox_bucket *bucket)
 {
     OX_ASSERT(bucket->body == &retry_body);

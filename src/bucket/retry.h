@@ -49,6 +49,8 @@ struct ox_bucket_seen {
 };
 // Borrowed for the life of the bucket.
 struct ox_bucket_seen *ox_bucket_retry_seen(struct ox_bucket *bucket);
+// Ends all pending calls with BUCKET_UNAVAILABLE, as if their time had run out.
+void ox_bucket_retry_time_out(struct ox_bucket *bucket);
 // Ends all pending and later calls with SHUTDOWN, so that the owner need not wait for a bucket that is down.
 void ox_bucket_retry_stop(struct ox_bucket *bucket);
 

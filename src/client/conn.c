@@ -123,6 +123,13 @@ void ox_client_conn_break(struct conn *conn, enum ox_err err)
         ox_op_cancel(&conn->connect);
 }
 
+void ox_client_conn_break_to(struct ox_client *client, const char *host, uint16_t port, enum ox_err err)
+{
+    struct conn *conn = conn_lookup(client, host, port);
+    if (conn)
+        ox_client_conn_break(conn, err);
+}
+
 void ox_client_conn_write(struct conn *conn, struct ox_buf give_frame)
 {
     if (!conn->broken)

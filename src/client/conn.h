@@ -71,6 +71,8 @@ void ox_client_conn_add_peer(struct conn *conn, struct conn_peer *peer, uint64_t
 void ox_client_conn_remove_peer(struct conn_peer *peer);
 // Breaks the connection; everything on it learns of it later, from the loop.
 void ox_client_conn_break(struct conn *conn, enum ox_err err);
+// Likewise for the connection to host:port, if there is one, ready or not.
+void ox_client_conn_break_to(struct ox_client *client, const char *host, uint16_t port, enum ox_err err);
 
 // The next id of requests, producers and consumers.
 uint64_t ox_client_next_id(struct ox_client *client);

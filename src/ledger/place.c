@@ -208,6 +208,21 @@ void ox_place_abandon(struct ox_place *p)
         p->body->abandon(p);
 }
 
+enum ox_reach ox_place_reach(struct ox_place *p, uint64_t since_ns)
+{
+    struct ox_capacity capacity;
+    ox_place_capacity(p, &capacity);
+    if (!capacity.writable)
+        return OX_REACH_LOST;
+    return p->body->reach ? p->body->reach(p, since_ns) : OX_REACH_PROVEN;
+}
+
+void ox_place_time_out(struct ox_place *p)
+{
+    if (p->body->time_out)
+        p->body->time_out(p);
+}
+
 bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret)
 {
     *ret = (struct ox_place_stats){0};

@@ -256,6 +256,13 @@ struct ox_place_caps {
     uint64_t append_delay_ns;
 };
 
+// Whether this process can write to a place.
+enum ox_reach {
+    OX_REACH_LOST,
+    OX_REACH_UNPROVEN, // no fault is known, but the evidence is too old
+    OX_REACH_PROVEN,
+};
+
 // What a kind of place supplies. The functions below that users call have begun the operation already (and set ox_append.ledger); a body only finishes it.
 struct ox_place_body {
     void (*create)(struct ox_place *p, struct ox_ledger_create *op, int64_t id, const struct ox_kv *custom);
@@ -281,6 +288,8 @@ struct ox_place_body {
     void (*give_up)(struct ox_place *p, struct ox_place_give_up *op);   // NULL: each loss is in one known ledger
     void (*side)(struct ox_place *p, struct ox_side_call *call);        // NULL: it is not a bucket; see side.h
     void (*amend)(struct ox_ledger *l, struct ox_op *op, const struct ox_kv *pairs); // NULL: NOT_ALLOWED
+    enum ox_reach (*reach)(struct ox_place *p, uint64_t since_ns);                   // NULL: `capacity` knows
+    void (*time_out)(struct ox_place *p);                                            // NULL: no call waits for long
 };
 
 // An open place; bodies embed it first.
@@ -368,6 +377,11 @@ void ox_place_upkeep(struct ox_place *p);
 // For a broker that is stopping while the place is down: pending and later calls fail at once instead of being retried.
 // It may be called repeatedly. The place can then only be closed.
 void ox_place_abandon(struct ox_place *p);
+// Answers at once, from evidence that is no older than `since_ns`, by the loop's clock. With UNPROVEN it has started a
+// test, so ask again later. A `since_ns` of 0 starts none.
+enum ox_reach ox_place_reach(struct ox_place *p, uint64_t since_ns);
+// For a place that is LOST: the pending calls fail as if their time had run out. Later calls are not affected.
+void ox_place_time_out(struct ox_place *p);
 // Fills ret and returns true, or returns false if the place counts no requests.
 bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret);
 // Reads the heartbeats. In a place that keeps none, the result is `incomplete`.

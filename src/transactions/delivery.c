@@ -208,6 +208,22 @@ static ox_step delivery_call(struct delivery *d, const struct ox_owner *owner)
     return err ? delivery_fail(d, err) : OX_GOTO(&d->seq, delivery_connect);
 }
 
+void txn_deliveries_review(struct ox_transactions *service)
+{
+    const struct ox_owners *owners = &service->shard->owners;
+    struct ox_broker_info broker;
+    for (size_t i = 0; service->client && ox_owners_broker_at(owners, i, &broker); i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *url =
+            broker.cut_off ? ox_broker_dup_service_url(&broker, NULL, ox_credentials_secure(owners->credentials)) : NULL;
+        OX_CLEANUP(ox_free_ptr)
+        char *host = NULL;
+        uint16_t port;
+        if (url && ox_client_parse_url(url, &host, &port) == OX_OK)
+            ox_client_conn_break_to(service->client, host, port, OX_E_DISCONNECTED);
+    }
+}
+
 // ---- One attempt
 
 static ox_step delivery_owner_found(struct ox_seq *s)

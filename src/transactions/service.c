@@ -163,6 +163,7 @@ static void service_review(struct ox_shard_listener *listener)
     service->owners_changed = true;
     ox_seq_wake(&service->loader, OX_OK);
     ox_op_finish_all(&service->retries, OX_OK);
+    txn_deliveries_review(service);
     if (sh->config.transactions)
         txn_service_start(service);
     if (!transactions_run(service) && service->client) {

@@ -74,6 +74,8 @@ bool txn_participant_parse(const struct ox_txn_participant *participant, struct 
 
 // ---- delivery.c
 
+// Fails the requests to brokers that are cut off, so that they go to the next owner without a timeout.
+void txn_deliveries_review(struct ox_transactions *service);
 // Repeats a durable decision to a participant, which is borrowed, until it has been applied. It fails only when the
 // coordinator no longer serves. The caller holds the host topic.
 void txn_deliver(struct txn_coordinator *c, struct ox_op *op, const struct ox_txn_participant *participant,

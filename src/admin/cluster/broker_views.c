@@ -92,6 +92,22 @@ static void health_warn_about_buckets(struct admin_request *r)
     ox_free(text);
 }
 
+// A broker that has yielded is no fault of this one, so it is only a warning here.
+static void health_add_links(struct admin_request *r, struct ox_str *findings)
+{
+    const struct ox_ownership *o = ox_ownership_of(r->admin->shard);
+    enum ox_links_state state = ox_ownership_links(o);
+    OX_CLEANUP(ox_free_ptr)
+    char *links = ox_ownership_dup_lost_links(o);
+    const char *text = r->stranger || r->restricted ? "a broker has lost a link; see `oxbowctl status`" : links;
+    if (links && (state == OX_LINKS_CUT || state == OX_LINKS_YIELDED))
+        health_add(findings, ox_strdup(text));
+    else if (links)
+        admin_warn(r, text);
+    if (state == OX_LINKS_RESTING)
+        admin_warn(r, "this broker had lost a link, and takes no topics until that has worked for a while");
+}
+
 // The same check for both versions of the health topic: nothing is published for it.
 static void view_health(struct admin_request *r)
 {
@@ -101,6 +117,7 @@ static void view_health(struct admin_request *r)
     // An inactive bookie cluster that is missing is no 503: a restart by a liveness probe would not bring it back.
     OX_CLEANUP(ox_str_fini)
     struct ox_str findings = {0};
+    health_add_links(r, &findings);
     health_add_storages(&findings, r->admin->shard->router);
     const char *warning = r->admin->shard->meta->warning;
     if (trouble) {

@@ -2,11 +2,13 @@
 
 #include "admin/rest/op.h"
 #include "admin/rest/policy_effect.h"
+#include "admin/rest/process.h"
 #include "admin/rest/scope.h"
 #include "admin/rest/warning.h"
 #include "base/text.h"
 #include "base/version.h"
 #include "gen/rest_routes.h"
+#include "move/ownership/ownership.h"
 
 #define SETTING_AT 4 // /admin/v2/brokers/configuration/{name}
 
@@ -14,7 +16,9 @@ static void broker_ready(struct admin_request *r)
 {
     if (admin_refuse_if_halted(r))
         return;
-    if (r->admin->shard->state == OX_SHARD_RUNNING)
+    if (ox_ownership_links(ox_ownership_of(r->admin->shard)) == OX_LINKS_YIELDED)
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not ready: " ADMIN_YIELDED);
+    else if (r->admin->shard->state == OX_SHARD_RUNNING)
         admin_text(r, HTTP_OK, "text/plain", "ok");
     else
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not ready: %s", ox_shard_state_name(r->admin->shard->state));
@@ -23,7 +27,10 @@ static void broker_ready(struct admin_request *r)
 // For liveness probes: a restart cures no outage of ZooKeeper or of bookies, so this checks only that the loop runs.
 static void broker_alive(struct admin_request *r)
 {
-    admin_text(r, HTTP_OK, "text/plain", "OK");
+    if (admin_query(r, "fromBroker"))
+        admin_json(r, HTTP_OK, ox_ownership_answer_probe(ox_ownership_of(r->admin->shard)));
+    else
+        admin_text(r, HTTP_OK, "text/plain", "OK");
 }
 
 static void broker_version(struct admin_request *r)

@@ -47,9 +47,9 @@ static void ownership_brokers(struct admin_request *r)
     json_t *answer = json_object();
     for (const struct ox_broker_view *b = brokers; b < brokers + count; b++)
         json_object_set_new(answer, b->info.id,
-                            json_pack("{s:s?, s:s?, s:b, s:b, s:i, s:i}", "serviceUrl", b->info.service_url, "version",
-                                      b->version, "leader", b->leader, "draining", b->draining, "bundles",
-                                      (int)b->bundles, "leaving", (int)b->leaving));
+                            json_pack("{s:s?, s:s?, s:b, s:b, s:b, s:i, s:i}", "serviceUrl", b->info.service_url,
+                                      "version", b->version, "leader", b->leader, "draining", b->draining, "yielding",
+                                      b->yielding, "bundles", (int)b->bundles, "leaving", (int)b->leaving));
     ox_free(brokers);
     admin_json(r, HTTP_OK, answer);
 }

@@ -60,12 +60,17 @@ const char *admin_broker_trouble(const struct ox_shard *sh)
         return "the broker serves no topics, because the metadata store has not confirmed its session in time";
     if (ox_meta_lmdb_failed(sh->meta))
         return "the metadata store rejects writes after a failed commit: check its disk, then restart";
+    if (ox_ownership_links(ox_ownership_of(sh)) == OX_LINKS_YIELDED)
+        return ADMIN_YIELDED;
     struct ox_place *active = ox_router_place(sh->router, sh->router->active);
     if (!active)
         return "nothing can be written, because the active storage is not open: " OX_REMEDY_ROLL_BACK;
     ox_place_capacity(active, &capacity);
     if (capacity.writable)
         return NULL;
+    if (ox_ownership_peer_has_storage(ox_ownership_of(sh)))
+        return "the ledger store rejects writes: this broker cannot write to the active storage, but another broker "
+               "reports no such fault; check this one's network and credentials";
     if (ox_place_has_bookies(active))
         return "the ledger store rejects writes: the active BookKeeper cluster is unreachable or has too few "
                "writable bookies; " OX_REMEDY_ROLL_BACK;

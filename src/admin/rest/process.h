@@ -20,5 +20,7 @@ struct admin_load {
 void admin_load_now(struct ox_admin *admin, struct admin_load *ret);
 // Why this broker is not healthy, or NULL. Static.
 const char *admin_broker_trouble(const struct ox_shard *sh);
+#define ADMIN_YIELDED \
+    "this broker has lost a link, and leaves its topics to the others; check its network and credentials"
 
 #endif

@@ -47,6 +47,7 @@ struct ox_broker_info {
     // its cluster is on one machine, and a client is told the address at which it has reached that machine.
     bool any_address;
     bool knows_origins; // it recognises a record batch that came from another cluster; release 0.3.0 does not
+    bool cut_off;       // from ox_owners_broker_at: it cannot be reached, and it or this broker has yielded its bundles
 };
 
 enum ox_owner_state {

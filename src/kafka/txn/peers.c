@@ -11,6 +11,7 @@
 struct peer {
     struct ox_map_node node;
     char *key;
+    int32_t node_id; // of the broker that it was last used for
     struct ox_kafka *server;
     struct ox_kafka_client *client;
     struct ox_op close;
@@ -114,13 +115,35 @@ void txn_peers_call(struct ox_kafka *k, struct ox_map *peers, const struct ox_ka
         return;
     }
     call->timeout_ns = CALL_TIMEOUT_NS;
-    ox_kafka_call(peer_choose(k, peers, &to, (int)call->key)->client, call, request);
+    struct peer *peer = peer_choose(k, peers, &to, (int)call->key);
+    peer->node_id = node->id;
+    ox_kafka_call(peer->client, call, request);
+}
+
+static void peer_close(struct ox_map *peers, struct peer *peer)
+{
+    ox_map_remove(peers, &peer->node);
+    ox_kafka_client_close(peer->client, &peer->close);
+}
+
+static bool peer_may_answer(const struct peer *peer)
+{
+    struct ox_broker_info broker;
+    for (size_t i = 0; ox_owners_broker_at(&peer->server->shard->owners, i, &broker); i++)
+        if (broker.kafka_node_id == peer->node_id)
+            return !broker.cut_off;
+    return false;
+}
+
+void txn_peers_review(struct ox_map *peers)
+{
+    OX_MAP_EACH_OF(peers, struct peer, node, peer)
+        if (!peer_may_answer(peer))
+            peer_close(peers, peer);
 }
 
 void txn_peers_close(struct ox_map *peers)
 {
-    OX_MAP_EACH_OF(peers, struct peer, node, peer) {
-        ox_map_remove(peers, &peer->node);
-        ox_kafka_client_close(peer->client, &peer->close);
-    }
+    OX_MAP_EACH_OF(peers, struct peer, node, peer)
+        peer_close(peers, peer);
 }

@@ -35,6 +35,7 @@ static void service_init(struct ox_kafka *k)
 static void service_changed(struct ox_kafka *k)
 {
     ox_kafka_coordinator_wake(&k->txns->coordinator);
+    txn_peers_review(&k->txns->peers);
 }
 
 static void service_stop(struct ox_kafka *k)

@@ -92,6 +92,17 @@ void bk_bookie_register(struct bk_bookie *b, enum bk_registration registration, 
     bookie_probe_in(b, 0);
 }
 
+enum ox_reach bk_bookie_reach(struct bk_bookie *b, uint64_t since_ns)
+{
+    if (b->suspect && ox_now_ns(b->cluster->place.loop) - b->heard_ns >= BOOKIE_PROBE_NS)
+        return OX_REACH_LOST;
+    if (b->heard_ns >= since_ns)
+        return OX_REACH_PROVEN;
+    if (!b->suspect && ox_list_empty(&b->probe.requests))
+        bookie_probe_in(b, 0);
+    return OX_REACH_UNPROVEN;
+}
+
 void bk_bookie_suspect(struct bk_bookie *b)
 {
     if (!b->suspect)

@@ -80,6 +80,27 @@ static void cluster_capacity(struct ox_place *p, struct ox_capacity *ret)
     cluster_explain(c, answering, read_only, ret);
 }
 
+static enum ox_reach cluster_reach(struct ox_place *p, uint64_t since_ns)
+{
+    const struct ox_quorums *q = &bk_cluster_of(p)->config.quorums;
+    uint32_t needed = q->ensemble - (q->write - q->ack), counts[OX_REACH_PROVEN + 1] = {0};
+    OX_MAP_EACH(&bk_cluster_of(p)->bookies, node)
+        if (bk_bookie_of(node)->registration == BK_WRITABLE)
+            counts[bk_bookie_reach(bk_bookie_of(node), since_ns)]++;
+    if (counts[OX_REACH_PROVEN] >= needed)
+        return OX_REACH_PROVEN;
+    return counts[OX_REACH_PROVEN] + counts[OX_REACH_UNPROVEN] >= needed ? OX_REACH_UNPROVEN : OX_REACH_LOST;
+}
+
+static void cluster_time_out(struct ox_place *p)
+{
+    OX_MAP_EACH(&bk_cluster_of(p)->bookies, node) {
+        struct bk_bookie *b = bk_bookie_of(node);
+        for (size_t use = 0; use < BK_USES && bk_bookie_reach(b, 0) == OX_REACH_LOST; use++)
+            bk_channel_close(b->channels[use]);
+    }
+}
+
 static void cluster_bookies(struct ox_place *p, ox_bookie_fn visit, void *ctx)
 {
     OX_MAP_EACH(&bk_cluster_of(p)->bookies, node) {
@@ -161,6 +182,8 @@ static const struct ox_place_body cluster_body = {
     .next_id = bk_next_id,
     .push_id = bk_push_id,
     .capacity = cluster_capacity,
+    .reach = cluster_reach,
+    .time_out = cluster_time_out,
     .close = cluster_close,
     .bookies = cluster_bookies,
     .under_replicated = cluster_under_replicated,

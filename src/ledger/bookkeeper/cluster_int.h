@@ -208,6 +208,8 @@ void bk_bookie_register(struct bk_bookie *b, enum bk_registration registration, 
                         uint64_t session);
 // The bookie is avoided until it answers a probe.
 void bk_bookie_suspect(struct bk_bookie *b);
+// Like ox_place_reach, for one registered bookie. It is LOST long before its requests time out.
+enum ox_reach bk_bookie_reach(struct bk_bookie *b, uint64_t since_ns);
 // The same, and the failure counts towards a quarantine.
 void bk_bookie_failed(struct bk_bookie *b, enum ox_err err);
 bool bk_bookie_is_quarantined(const struct bk_bookie *b);

@@ -109,6 +109,8 @@ struct ox_broker_view {
     uint64_t started_ms;
     bool self, leader;
     bool draining;  // it gives its bundles away and takes none
+    bool drained;   // a cause of that: an operator has asked for it, or the broker is stopping
+    bool yielding;  // the other cause: it has lost the storage or its peers
     size_t bundles; // those it owns or is about to receive
     size_t leaving; // those it is giving away. A drain is complete when both counts are 0
 };
@@ -120,6 +122,24 @@ struct ox_broker_view *ox_ownership_members(const struct ox_ownership *o, size_t
 bool ox_ownership_suspended(const struct ox_ownership *o);
 // True while this broker is the leader.
 bool ox_ownership_leads(const struct ox_ownership *o);
+
+// ---- links to the storage and to other brokers (docs/design/0065-yielding.md). `o` may be NULL.
+
+enum ox_links_state {
+    OX_LINKS_SUFFICE, // it has a link to each broker that does not yield
+    OX_LINKS_CUT,     // it lacks one of those
+    OX_LINKS_YIELDED, // it cannot serve, and leaves its bundles to others
+    OX_LINKS_RESTING, // it could serve again, and waits to see whether that lasts
+};
+// The state of this broker.
+enum ox_links_state ox_ownership_links(const struct ox_ownership *o);
+// Names this broker's lost links to others, and the brokers that yield for want of the storage, or returns NULL. The
+// caller frees the text.
+char *ox_ownership_dup_lost_links(const struct ox_ownership *o);
+// True if another broker reports no fault of the active storage.
+bool ox_ownership_peer_has_storage(const struct ox_ownership *o);
+// The response to another broker's probe. The caller releases it.
+struct json_t *ox_ownership_answer_probe(const struct ox_ownership *o);
 
 // ---- placement
 

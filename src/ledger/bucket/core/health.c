@@ -122,6 +122,64 @@ void bp_trouble(struct bp_place *p, enum ox_err err, const char *why)
         p->stop_writers(p, why);
 }
 
+// ---- a test of a bucket that seems to work
+
+struct trial {
+    struct bp_job job;
+    struct ox_op op;
+    struct ox_str why;
+    uint64_t began_ns;
+};
+
+static ox_step trial_judge(struct ox_seq *s)
+{
+    struct trial *t = bp_job_of(s);
+    if (s->err != OX_OK && !bp_stopping(t->job.place))
+        return OX_PARK(s, &t->job.place->sleepers, PROBE_PAUSE_MAX_NS, ox_seq_end);
+    if (s->err == OX_OK)
+        t->job.place->proven_ns = t->began_ns;
+    return OX_FINISH(s, s->err);
+}
+
+static ox_step trial_write(struct ox_seq *s)
+{
+    struct trial *t = bp_job_of(s);
+    if (s->err != OX_OK)
+        return OX_GOTO(s, trial_judge);
+    ox_seq_bind(s, &t->op, "bucket.trial.write");
+    ox_bucket_check(t->job.place->bucket, &t->op, &t->why);
+    return OX_WAIT(s, trial_judge);
+}
+
+static ox_step trial_identity(struct ox_seq *s)
+{
+    struct trial *t = bp_job_of(s);
+    t->began_ns = ox_now_ns(s->loop);
+    ox_seq_bind(s, &t->op, "bucket.trial.identity");
+    bp_identity_check(t->job.place, &t->op, OX_BUCKET_CONTROL, PROBE_TIMEOUT_NS);
+    return OX_WAIT(s, trial_write);
+}
+
+static void trial_fini(struct bp_job *job)
+{
+    job->place->proving = false;
+    ox_str_fini(&CONTAINER_OF(job, struct trial, job)->why);
+}
+
+enum ox_reach bp_reach(struct ox_place *place, uint64_t since_ns)
+{
+    struct bp_place *p = bp_place_of(place);
+    if (p->proven_ns >= since_ns)
+        return OX_REACH_PROVEN;
+    if (!p->proving && !bp_stopping(p)) {
+        p->proving = true;
+        (void)bp_job_start(p, sizeof(struct trial), NULL, "bucket.trial", trial_identity, trial_fini);
+    }
+    return OX_REACH_UNPROVEN;
+}
+
+// ---- the state
+
 void bp_explain(char why[BP_WHY_BYTES], const char *format, ...)
 {
     va_list args;

@@ -88,6 +88,9 @@ struct bp_place {
     // Fails the pending and later appends of all open ledgers with PLACE_CHANGED.
     void (*stop_writers)(struct bp_place *p, const char *why);
 
+    uint64_t proven_ns; // when the last successful test of bp_reach began
+    bool proving;       // such a test is running
+
     struct ox_bucket_signs rules; // as they were last read
     bool lacks_identity;          // at the last check of the rules
     size_t delete_keys_max;       // in one request; it adapts to the server's speed
@@ -190,6 +193,8 @@ static inline bool bp_is_wrong_bucket(const struct bp_place *p)
 // Notes that the bucket has failed a write or lost its identity. Creates then fail until a probe succeeds.
 // PLACE_CHANGED also stops all writers, because the bucket may lack what they have stored.
 void bp_trouble(struct bp_place *p, enum ox_err err, const char *why);
+// Implements ox_place_reach for a place that is writable.
+enum ox_reach bp_reach(struct ox_place *place, uint64_t since_ns);
 // Formats a cause. One that is too long ends with "..." after a whole word.
 void bp_explain(char why[BP_WHY_BYTES], const char *format, ...) __attribute__((format(printf, 2, 3)));
 // Notes whether the bucket is older than the metadata. If so, it stops all writers, and creates fail.

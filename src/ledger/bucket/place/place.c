@@ -87,6 +87,18 @@ static void place_abandon(struct ox_place *place)
         ox_bucket_retry_stop(p->bucket);
 }
 
+// The journal ends first, so that it repeats no upload. It then leaves its rows to whoever recovers its ledgers.
+static void place_time_out(struct ox_place *place)
+{
+    struct bp_place *p = bp_place_of(place);
+    const char *why = "";
+    enum ox_err err = bp_writable(p, &why);
+    if (err == OX_OK)
+        return;
+    bp_journal_fail(p, err, why);
+    ox_bucket_retry_time_out(p->bucket);
+}
+
 // ---- closing
 
 static struct life *life_of(struct ox_seq *s)
@@ -194,6 +206,8 @@ static const struct ox_place_body place_body = {
     .next_id = bp_next_id,
     .push_id = bp_push_id,
     .capacity = place_capacity,
+    .reach = bp_reach,
+    .time_out = place_time_out,
     .close = place_close,
     .mark = bp_mark,
     .side = bp_side,

@@ -278,16 +278,20 @@ void bp_journal_attach(struct bp_writer *w, struct ox_op *op)
         ox_op_finish(op, OX_OK);
 }
 
-void bp_journal_stop(struct bp_place *p)
+void bp_journal_fail(struct bp_place *p, enum ox_err err, const char *why)
 {
     if (p->journal)
-        bp_journal_end(p->journal, OX_E_SHUTDOWN, ox_err_text(OX_E_SHUTDOWN));
+        bp_journal_end(p->journal, err, why);
+}
+
+void bp_journal_stop(struct bp_place *p)
+{
+    bp_journal_fail(p, OX_E_SHUTDOWN, ox_err_text(OX_E_SHUTDOWN));
 }
 
 void bp_stop_writers(struct bp_place *p, const char *why)
 {
-    if (p->journal)
-        bp_journal_end(p->journal, OX_E_PLACE_CHANGED, why);
+    bp_journal_fail(p, OX_E_PLACE_CHANGED, why);
     OX_MAP_EACH_OF(&p->writers, struct bp_writer, node, w)
         bp_writer_stop(w, OX_E_PLACE_CHANGED);
 }

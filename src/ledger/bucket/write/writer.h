@@ -83,6 +83,8 @@ void bp_journal_admit(struct bp_writer *w);
 void bp_journal_detach(struct bp_writer *w);
 // Ends p->journal, if there is one, because the place is closing.
 void bp_journal_stop(struct bp_place *p);
+// Likewise with another error for its appends, and a cause for the log.
+void bp_journal_fail(struct bp_place *p, enum ox_err err, const char *why);
 // Implements bp_place.stop_writers.
 void bp_stop_writers(struct bp_place *p, const char *why);
 // True if this process is appending to the journal.

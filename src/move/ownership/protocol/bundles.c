@@ -127,8 +127,8 @@ static void advance_assigning(struct channel_bundle *b)
 bool drain_admits(struct drain *drain, const struct channel_bundle *b)
 {
     bool rests = b->record.error || guest_bundle_comes_from_pulsar(b);
-    bool admitted =
-        drain->moving < DRAIN_TRANSFERS_MAX && (!rests || ownership_due(b->ns->ownership, b->seen_ns + DRAIN_RETRY_NS));
+    bool has_room = drain->moving < DRAIN_TRANSFERS_MAX || members_self_yields(b->ns->ownership);
+    bool admitted = has_room && (!rests || ownership_due(b->ns->ownership, b->seen_ns + DRAIN_RETRY_NS));
     drain->waiting += !admitted;
     return admitted;
 }
@@ -137,6 +137,8 @@ bool drain_transfer(struct drain *drain, struct channel_bundle *b)
 {
     const struct member *to = members_choose(b);
     const char *reason = b->ns->ownership->phase == OWNERSHIP_LEAVING ? "Shutdown" : "Drain";
+    if (members_self_yields(b->ns->ownership))
+        reason = REASON_YIELD;
     if (!to)
         return false;
     drain->moving++;

@@ -19,6 +19,7 @@ struct departure {
     struct channel_bundle *bundle;
     struct ox_handover handover;
     enum departure_step step;
+    bool direct;              // this broker yields, so the transfer does without a connection to the destination
     char *error;              // why the transfer is being rolled back, or NULL
     struct bundle_move *move; // NULL if the ownership was lost
     uint64_t began_ns, lap_ns;
@@ -104,7 +105,7 @@ static void departure_record(struct departure *d)
 {
     uint64_t *times_ns = d->move->times_ns;
     enum move_outcome outcome = d->step == DEPARTURE_RESUME ? MOVE_ROLLED_BACK : MOVE_COMPLETED;
-    if (d->step == DEPARTURE_DROP && d->move->kind == MOVE_TRANSFER)
+    if (d->step == DEPARTURE_DROP && d->move->kind == MOVE_TRANSFER && !(d->direct && d->handover.destination.id))
         outcome = MOVE_INTERRUPTED;
     times_ns[MOVE_TOTAL] = d->lap_ns - d->began_ns;
     times_ns[MOVE_PAUSE] = d->handover.pause_ns ? d->handover.pause_ns : times_ns[MOVE_TOTAL] - times_ns[MOVE_WARM_UP];
@@ -145,7 +146,7 @@ static void transfer_conclude(struct departure *d)
     const struct member *owner = members_find(o, bundle_record_owner(&b->record));
     bool unbroken = d->step < DEPARTURE_RELEASE || bundle_record_since(&b->record, d->handover.version) <= 2;
     if (owner && !owner->view.self)
-        departure_run(d, d->step == DEPARTURE_RELEASE ? DEPARTURE_COMPLETE : DEPARTURE_DROP, owner);
+        departure_run(d, d->step == DEPARTURE_RELEASE && !d->direct ? DEPARTURE_COMPLETE : DEPARTURE_DROP, owner);
     else if (channel_bundle_is_mine(b) && unbroken && o->phase != OWNERSHIP_LEFT)
         departure_run(d, DEPARTURE_RESUME, NULL);
     else
@@ -169,7 +170,8 @@ static void transfer_advance(struct departure *d)
     } else if (!open) {
         transfer_conclude(d);
     } else if (!d->error && d->step < DEPARTURE_RELEASE) {
-        departure_run(d, d->step + 1, members_find(o, b->record.destination));
+        d->direct = members_self_yields(o);
+        departure_run(d, d->direct ? DEPARTURE_RELEASE : d->step + 1, members_find(o, b->record.destination));
     } else if (write_slot_ready(o, &b->slot)) {
         if (d->error)
             bundle_roll_back(b, d->error);

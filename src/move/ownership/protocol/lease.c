@@ -48,7 +48,7 @@ static void lease_renewed(struct ox_op *op)
     struct lease *l = CONTAINER_OF(op, struct lease, renewal.op);
     if (op->err == OX_OK) {
         l->proven_ns = l->committed_ns;
-        l->committed_ns = l->sent_ns;
+        l->committed_ns = l->ownership->confirmed_ns = l->sent_ns;
     } else if (op->err == OX_E_BAD_VERSION) { // the registration has been changed or deleted
         subtree_sync(&l->ownership->registry, NULL, l->ownership->self);
     }

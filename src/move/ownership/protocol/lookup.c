@@ -158,9 +158,12 @@ static bool owners_broker_at(const struct ox_owners *owners, size_t index, struc
     struct ox_map_node *node = ox_map_first(&o->members);
     for (; node && index > 0; index--)
         node = ox_map_next(node);
-    if (node)
-        *ret = MEMBER_OF(node)->view.info;
-    return node != NULL;
+    if (!node)
+        return false;
+    const struct member *m = MEMBER_OF(node);
+    *ret = m->view.info;
+    ret->cut_off = m->link.alive_ticks && (m->view.yielding || members_self_yields(o));
+    return true;
 }
 
 static bool owners_leader(const struct ox_owners *owners, struct ox_broker_info *ret)

@@ -87,6 +87,15 @@ void lease_advance(struct ox_ownership *o);
 // Frees the lease.
 void lease_close(struct ox_ownership *o);
 
+// ---- links.c
+
+// Registers the metrics.
+void links_open(struct ox_ownership *o);
+// Starts to watch the links once there is another broker, and cancels the probes of a broker that has left.
+void links_advance(struct ox_ownership *o);
+// Frees the state, if it was opened.
+void links_close(struct ox_ownership *o);
+
 // ---- history.c
 
 enum move_kind { MOVE_TRANSFER, MOVE_UNLOAD, MOVE_SPLIT, MOVE_TAKEOVER, MOVE_TAKE, MOVE_KINDS };

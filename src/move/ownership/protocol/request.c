@@ -194,6 +194,9 @@ static const struct member *transfer_destination(struct request *q, const struct
         request_succeed(q);
     else if (there)
         request_fail(q, OX_E_EXISTS, "%s already owns %s", to->id, b->key);
+    else if (to->view.yielding)
+        request_fail(q, OX_E_CONFLICT, "the destination %s takes no bundles until its links work again; see its health",
+                     to->id);
     else if (to->view.draining)
         request_fail(q, OX_E_CONFLICT, "the destination %s is draining and takes no bundles", to->id);
     else if (!member_is_checked(q->ownership, to))
@@ -307,7 +310,7 @@ static void drain_request_advance(struct request *q)
 {
     const struct member *m = members_find(q->ownership, q->broker);
     const struct member *spare = members_find_spare(q->ownership, q->broker);
-    if (q->written || (m && m->view.draining == q->draining && (spare || !q->draining))) {
+    if (q->written || (m && m->view.drained == q->draining && (spare || !q->draining))) {
         request_succeed(q);
     } else if (!m) {
         request_fail(q, OX_E_NOT_FOUND, "%s is not a live broker; name one as HOST:WEBPORT", q->broker);

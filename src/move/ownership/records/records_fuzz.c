@@ -1,6 +1,7 @@
 // records_fuzz.c - the stored records: what is accepted can be used, and reads the same when rewritten.
 #include "move/ownership/records/bundle_record.h"
 #include "move/ownership/records/guest_record.h"
+#include "move/ownership/records/link_report.h"
 #include "move/ownership/records/pulsar_record.h"
 #include "move/ownership/records/registration.h"
 
@@ -40,6 +41,14 @@ static void check_registration(const json_t *json, struct ox_broker_view view)
     ox_buf_unref(&value);
 }
 
+static void check_links(const json_t *json)
+{
+    struct link_broker brokers[] = {{.id = "a:8080"}, {.id = "b:8080", .report = link_report_decode(json)}};
+    json_auto_t *report = link_report_encode(&brokers[1].report);
+    link_brokers_judge(brokers, OX_COUNT(brokers));
+    OX_ASSERT(report && !(brokers[0].unfit && brokers[1].unfit));
+}
+
 static void check_guests(struct ox_buf input)
 {
     struct guest_record r = {0};
@@ -75,6 +84,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_registration(json, view);
     check_guests(ox_buf_static(data, size));
     check_pulsar_broker(json);
+    check_links(json);
     bundle_record_fini(&record);
     json_decref(json);
     return 0;

@@ -52,6 +52,7 @@ struct ox_buf registration_encode(const struct ox_broker_info *broker, const cha
                                   1, "protocols", "kafka", broker->kafka_address, "advertisedListeners");
     json_t *own = json_pack("{s:i, s:i, s:b}", "channel", CHANNEL_VERSION, "nodeId", broker->kafka_node_id, "draining", 0);
     json_object_set_new(own, "metadataMove", json_integer(METADATA_MOVE_VERSION));
+    json_object_set_new(own, "links", json_object());
     json_object_set_new(own, "storage", json_string(storage));
     json_object_set_new(own, "advertisedListeners", json_string(broker->listeners.list));
     json_object_set_new(own, "internalListenerName", json_string(broker->listeners.internal));
@@ -75,6 +76,18 @@ struct ox_buf registration_encode(const struct ox_broker_info *broker, const cha
     return ox_json_encode(json, RECORD_JSON_FLAGS);
 }
 
+static bool marks_say_drained(const json_t *own)
+{
+    return ox_json_true(own, ox_json_true(own, "yielding") ? "drained" : "draining");
+}
+
+static void marks_set(json_t *own, bool drained, bool yielding)
+{
+    json_object_set_new(own, "draining", json_boolean(drained || yielding));
+    json_object_set_new(own, "drained", json_boolean(drained));
+    json_object_set_new(own, "yielding", json_boolean(yielding));
+}
+
 bool registration_decode(const char *id, const json_t *json, struct ox_broker_view *ret)
 {
     const json_t *own = json_object_get(json, "oxbow");
@@ -96,7 +109,9 @@ bool registration_decode(const char *id, const json_t *json, struct ox_broker_vi
         .version = record_text(json, "brokerVersionString"),
         .storage = ox_json_text(own, "storage"),
         .started_ms = (uint64_t)ox_json_int_or(own, "startedAt", ox_json_int(json, "startTimestamp")),
-        .draining = ox_json_true(own, "draining"),
+        .draining = ox_json_true(own, "draining") || ox_json_true(own, "yielding"),
+        .drained = marks_say_drained(own),
+        .yielding = ox_json_true(own, "yielding"),
     };
     if (ox_json_int(own, "channel") != CHANNEL_VERSION || !broker_id_valid(id) || !view.info.service_url ||
         !view.info.web_url || !view.version || !view.storage || node_id < 0 || node_id > INT32_MAX)
@@ -108,6 +123,16 @@ bool registration_decode(const char *id, const json_t *json, struct ox_broker_vi
 struct ox_buf registration_with_draining(const json_t *json, bool draining)
 {
     json_auto_t *copy = json_deep_copy(json);
-    json_object_set_new(json_object_get(copy, "oxbow"), "draining", json_boolean(draining));
+    json_t *own = json_object_get(copy, "oxbow");
+    marks_set(own, draining, ox_json_true(own, "yielding"));
+    return ox_json_encode(copy, RECORD_JSON_FLAGS);
+}
+
+struct ox_buf registration_with_links(const json_t *json, json_t *report, bool yielding)
+{
+    json_auto_t *copy = json_deep_copy(json);
+    json_t *own = json_object_get(copy, "oxbow");
+    marks_set(own, marks_say_drained(own), yielding);
+    json_object_set(own, "links", report);
     return ox_json_encode(copy, RECORD_JSON_FLAGS);
 }

@@ -7,6 +7,8 @@
 // "knowsOrigins":true there says that it recognises record batches from other clusters (ox_broker_info).
 // A guest's has "guest" (the digest of its settings) and "startedAt" there. Its "startTimestamp" is 0, because Pulsar sends all lookups to the
 // load manager of its newest broker, and it offers to serve no topics, so that Pulsar places none on it.
+// "links" there is described in link_report.h. With "yielding":true, "draining" is true as well, so that earlier
+// releases give the broker no bundles, and "drained" holds the operator's mark.
 // A version that cannot share a cluster with this one must raise "channel".
 #ifndef MOVE_OWNERSHIP_RECORDS_REGISTRATION_H
 #define MOVE_OWNERSHIP_RECORDS_REGISTRATION_H
@@ -32,5 +34,7 @@ const char *registration_guest(const json_t *json);
 bool registration_decode(const char *id, const json_t *json, struct ox_broker_view *ret) OX_CHECKED;
 // A copy of a valid registration with the draining mark set or cleared. The caller owns the result.
 struct ox_buf registration_with_draining(const json_t *json, bool draining);
+// Likewise with a link report (borrowed) and the yielding mark.
+struct ox_buf registration_with_links(const json_t *json, json_t *report, bool yielding);
 
 #endif

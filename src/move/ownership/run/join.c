@@ -239,6 +239,7 @@ void ox_ownership_join(struct ox_ownership *o, struct ox_shard *sh, const char *
     o->shard = sh;
     o->self = ox_strdup(ox_owners_self(&sh->owners).id);
     history_open(o);
+    links_open(o);
     if (!o->enrolment)
         lookups_install(o);
     join_run(o, op, o->enrolment ? join_read_former : join_read_counter)->storage = storage;

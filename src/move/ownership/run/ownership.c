@@ -36,7 +36,7 @@ static void namespace_advance(struct channel_ns *ns)
 static void leave_advance(struct ox_ownership *o, size_t unsettled, bool storing)
 {
     const struct member *self = members_find(o, o->self);
-    bool unmarked = self && !self->view.draining && (ox_map_count(&o->members) > 1 || o->guest.active);
+    bool unmarked = self && !self->view.drained && (ox_map_count(&o->members) > 1 || o->guest.active);
     bool able = !o->suspended && !o->loop->dead && o->config.meta->session == OX_META_CONNECTED;
     if (able && (unmarked || unsettled || storing) && !ownership_due(o, o->leave_by_ns)) {
         if (unmarked && write_slot_ready(o, &o->leave_mark))
@@ -53,6 +53,7 @@ static void leave_advance(struct ox_ownership *o, size_t unsettled, bool storing
 static void pass_run(struct ox_ownership *o)
 {
     guest_advance(o);
+    links_advance(o);
     size_t unsettled = bundles_advance(o, o->guest.active ? guest_bundle_advance : bundle_advance);
     lookups_advance(o);
     requests_advance(o);
@@ -77,6 +78,7 @@ static void close_finish(struct ox_ownership *o)
     ox_op_finish(o->closing, OX_OK);
     guest_gauges_close(o);
     history_close(o);
+    links_close(o);
     lease_close(o);
     ownership_view_fini(o);
     ox_free(o);
@@ -101,7 +103,7 @@ static void pass_fired(struct ox_timer *timer)
         enrolment_advance(o);
     if (o->phase >= OWNERSHIP_SERVING)
         pass_run(o);
-    if (o->closing && !o->jobs)
+    if (o->closing && !o->jobs && !o->probes)
         close_finish(o);
 }
 

@@ -146,7 +146,8 @@ static void channel_apply(struct channel_bundle *b, const struct ox_meta_get *no
         members_trust(o, r.destination);
     bundle_record_fini(&b->record);
     b->record = r;
-    b->taken_over = o->phase == OWNERSHIP_SERVING && !o->guest.active && r.force && r.source && channel_bundle_is_mine(b);
+    bool abrupt = r.force || (r.reason && strcmp(r.reason, REASON_YIELD) == 0);
+    b->taken_over = o->phase == OWNERSHIP_SERVING && !o->guest.active && abrupt && r.source && channel_bundle_is_mine(b);
     b->seen_ns = ox_now_ns(o->loop);
     b->slot.retry_ns = 0;
     if (o->guest.active)

@@ -18,6 +18,12 @@ struct member *members_find_spare(const struct ox_ownership *o, const char *id)
     return NULL;
 }
 
+bool members_self_yields(const struct ox_ownership *o)
+{
+    const struct member *self = members_find(o, o->self);
+    return self && self->view.yielding;
+}
+
 void members_changed(struct subtree *t, const char *id, const struct ox_meta_get *node)
 {
     struct ox_ownership *o = CONTAINER_OF(t, struct ox_ownership, registry);
@@ -33,7 +39,10 @@ void members_changed(struct subtree *t, const char *id, const struct ox_meta_get
     json_decref(m->json);
     m->json = node ? ox_json_parse(node->value) : NULL;
     if (node && registration_decode(m->id, m->json, &m->view)) {
+        if (m->stat.ephemeral_session != node->stat.ephemeral_session)
+            peer_link_reset(&m->link);
         m->stat = node->stat;
+        m->report = link_report_decode(m->json);
         m->unconfirmed = false;
         o->had_peers |= !ownership_is_self(o, id);
         m->view.self = ownership_is_self(o, id) && node->stat.ephemeral_session == o->config.meta->session_id;
@@ -41,6 +50,7 @@ void members_changed(struct subtree *t, const char *id, const struct ox_meta_get
     }
     if (node && !o->foreign)
         o->foreign = ox_strdup(id);
+    peer_link_reset(&m->link);
     ox_map_remove(&o->members, &m->by_id);
     json_decref(m->json);
     ox_free(m->id);
@@ -158,18 +168,21 @@ void members_trust(struct ox_ownership *o, const char *id)
 }
 
 // Brokers are considered in this order.
-enum tier { TIER_HEALTHY, TIER_SUSPECT, TIER_LAST_RESORT };
+enum tier { TIER_HEALTHY, TIER_SUSPECT, TIER_UNFIT, TIER_LAST_RESORT, TIER_YIELDING };
 
 // A broker that is stopping gives up on a destination that keeps failing.
 static enum tier member_tier(const struct ox_ownership *o, const struct member *m)
 {
+    if (m->view.yielding)
+        return TIER_YIELDING;
     if (m->view.draining || !member_is_checked(o, m))
         return TIER_LAST_RESORT;
     uint64_t now_ns = ox_now_ns(o->loop);
+    enum tier doubtful = m->link.unfit ? TIER_UNFIT : TIER_SUSPECT;
     if (m->suspect_until_ns <= now_ns)
-        return TIER_HEALTHY;
+        return m->link.unfit || m->link.doubted ? doubtful : TIER_HEALTHY;
     bool hopeless = o->phase == OWNERSHIP_LEAVING && now_ns - OX_MAX(m->suspect_since_ns, o->leave_began_ns) >= GIVE_UP_NS;
-    return hopeless ? TIER_LAST_RESORT : TIER_SUSPECT;
+    return hopeless ? TIER_LAST_RESORT : doubtful;
 }
 
 // Ties are broken at random, so that brokers that choose at the same time do not all choose alike.
@@ -209,7 +222,9 @@ const struct member *members_choose(const struct channel_bundle *b)
     if (!o->census)
         o->census = ox_ownership_brokers(o, &count);
     const char *id = NULL;
-    enum tier worst = owner || o->guest.active ? TIER_SUSPECT : TIER_LAST_RESORT;
+    enum tier worst = owner || o->guest.active ? TIER_UNFIT : TIER_YIELDING;
+    if (owner && owner->view.yielding)
+        worst = TIER_SUSPECT;
     for (enum tier tier = TIER_HEALTHY; !id && tier <= worst; tier++)
         id = choose_within(b, tier, owner);
     struct ox_broker_view *chosen = census_find(o->census, count, id);

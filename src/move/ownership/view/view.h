@@ -2,12 +2,15 @@
 #ifndef MOVE_OWNERSHIP_VIEW_VIEW_H
 #define MOVE_OWNERSHIP_VIEW_VIEW_H
 
+#include "move/ownership/records/link_report.h"
 #include "move/ownership/view/guest_view.h"
+#include "move/ownership/view/probe.h"
 
 #define CHANNEL_PATH "/service_unit_state"
 #define LEADER_PATH "/loadbalance/extension/leader"
 #define GUEST_LEADER_PATH OX_GUEST_PATH "/leader"
 #define OWNERSHIP_RETRY_NS (100 * OX_MS)
+#define REASON_YIELD "LinkLost"
 
 // A live broker.
 struct member {
@@ -16,6 +19,8 @@ struct member {
     json_t *json;
     struct ox_broker_view view; // `leader` and the counts are not maintained here
     struct ox_meta_stat stat;
+    struct link_report report;
+    struct peer_link link;
     bool unconfirmed;          // it is known only from the registry that this broker followed before
     uint64_t suspect_until_ns; // it failed to take a bundle, so others are preferred until then
     uint64_t suspect_since_ns; // the first failure of that series
@@ -111,12 +116,17 @@ struct ox_ownership {
     struct ox_bundle_placer *placer;
     struct ox_broker_view *census; // ox_ownership_brokers plus the choices of this pass, or NULL
 
+    size_t probes;              // in flight; closing waits for them too
+    uint64_t confirmed_ns;      // when the last successful renewal of the lease was sent, or 0
+    uint64_t peer_confirmed_ns; // see probes_store_seen_ns
+
     struct guest guest;
 
     // The state of protocol/ and run/.
     struct enrolment *enrolment; // during ox_ownership_enrol
     struct lease *lease;
     struct history *history;
+    struct links *links;
     struct ox_list lookups, requests;
     struct {
         struct ox_list queue; // of topics to load
@@ -162,6 +172,8 @@ void members_sweep(struct ox_ownership *o);
 struct member *members_find(const struct ox_ownership *o, const char *id);
 // A live broker other than `id` that takes bundles, or NULL.
 struct member *members_find_spare(const struct ox_ownership *o, const char *id);
+// True while this broker's registration says that it yields.
+bool members_self_yields(const struct ox_ownership *o);
 // Notes that a broker failed to take a bundle.
 void members_suspect(struct ox_ownership *o, const char *id);
 // Notes that a broker has taken one.
