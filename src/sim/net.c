@@ -78,7 +78,7 @@ struct net_connect {
 };
 
 struct net_cut {
-    struct ox_sim_node *a, *b;
+    struct ox_sim_node *a, *b; // of the connections that `a` opens to `b`
     struct ox_link link;
 };
 
@@ -108,7 +108,7 @@ static struct net_cut *net_find_cut(struct sim_net_world *w, const struct ox_sim
 {
     OX_LIST_EACH(&w->cuts, link) {
         struct net_cut *cut = CONTAINER_OF(link, struct net_cut, link);
-        if ((cut->a == a && cut->b == b) || (cut->a == b && cut->b == a))
+        if (cut->a == a && cut->b == b)
             return cut;
     }
     return NULL;
@@ -629,12 +629,12 @@ static void cut_mend(struct sim_net_world *w, struct net_cut *cut)
     ox_free(cut);
     OX_LIST_EACH(&w->conns, link) {
         struct net_conn *c = CONTAINER_OF(link, struct net_conn, link);
-        if ((c->nodes[0] == a && c->nodes[1] == b) || (c->nodes[0] == b && c->nodes[1] == a))
+        if (c->nodes[0] == a && c->nodes[1] == b)
             conn_go_on(c);
     }
 }
 
-void ox_sim_net_partition(struct ox_sim_node *a, struct ox_sim_node *b, bool cut)
+void ox_sim_net_block(struct ox_sim_node *a, struct ox_sim_node *b, bool cut)
 {
     struct sim_net_world *w = a->sim->net;
     struct net_cut *old = net_find_cut(w, a, b);
@@ -648,6 +648,12 @@ void ox_sim_net_partition(struct ox_sim_node *a, struct ox_sim_node *b, bool cut
     fresh->a = a;
     fresh->b = b;
     ox_list_push_back(&w->cuts, &fresh->link);
+}
+
+void ox_sim_net_partition(struct ox_sim_node *a, struct ox_sim_node *b, bool cut)
+{
+    ox_sim_net_block(a, b, cut);
+    ox_sim_net_block(b, a, cut);
 }
 
 void ox_sim_net_heal(struct ox_sim *sim)

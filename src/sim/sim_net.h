@@ -10,6 +10,8 @@
 
 // Cuts (or mends) the network between two nodes, both directions.
 void ox_sim_net_partition(struct ox_sim_node *a, struct ox_sim_node *b, bool cut);
+// Likewise for only the connections that `a` opens or has opened to `b`, as a firewall rule does.
+void ox_sim_net_block(struct ox_sim_node *a, struct ox_sim_node *b, bool cut);
 // Mends every partition of the world.
 void ox_sim_net_heal(struct ox_sim *sim);
 // Breaks every connection between two nodes (b NULL: all of a's): both ends see DISCONNECTED.

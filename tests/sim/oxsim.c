@@ -8,6 +8,7 @@
 
 #include "cluster/chaos.h"
 #include "cutover/cutover.h"
+#include "cuts/cuts_run.h"
 #include "disaster/disaster.h"
 #include "exemption.h"
 #include "failover/failover_run.h"
@@ -26,14 +27,15 @@ struct options {
     uint64_t first, last;
     unsigned jobs;
     bool twice, verbose, keep_going;
-    bool bookies, cluster, disasters, mirror, cutover, guest, metadata, replication, shares, transactions, failover;
+    bool bookies, cluster, disasters, mirror, cutover, guest, metadata, replication, shares, transactions, failover, cuts;
 };
 
-static const char usage[] = "usage: oxsim [--seeds FIRST-LAST] [--jobs N] [--once] [--verbose] [--keep-going]\n"
-                            "             [--bookies | --cluster | --disasters | --mirror | --cutover | --guest |\n"
-                            "              --metadata | --replication | --shares | --transactions | --failover]\n"
-                            "  Runs each seed twice (unless --once is given) and requires the same event hash.\n"
-                            "  If an invariant is violated, prints the seed and exits with status 1.\n";
+static const char usage[] =
+    "usage: oxsim [--seeds FIRST-LAST] [--jobs N] [--once] [--verbose] [--keep-going]\n"
+    "             [--bookies | --cluster | --disasters | --mirror | --cutover | --guest |\n"
+    "              --metadata | --replication | --shares | --transactions | --failover | --cuts]\n"
+    "  Runs each seed twice (unless --once is given) and requires the same event hash.\n"
+    "  If an invariant is violated, prints the seed and exits with status 1.\n";
 
 static void log_stderr(void *ctx, const char *line, unsigned len)
 {
@@ -112,6 +114,8 @@ static bool run_seed(uint64_t seed, const struct options *o, bool verbose, json_
         return shares_run(seed, verbose, counts, ret_hash);
     if (o->transactions)
         return transactions_run(seed, verbose, counts, ret_hash);
+    if (o->cuts)
+        return cuts_run(seed, verbose, counts, ret_hash);
     if (o->failover)
         return failover_run(seed, verbose, counts, ret_hash);
     struct ox_sim *sim_for_log = NULL;
@@ -204,6 +208,8 @@ static int run_share(const struct options *o, unsigned offset)
         return 1;
     if (o->guest)
         guest_report(counts);
+    if (o->cuts)
+        cuts_report(counts);
     if (o->shares && !shares_report(counts))
         return 1;
     if (o->transactions && !transactions_report(counts))
@@ -236,7 +242,7 @@ static int run_all(const struct options *o)
 
 static unsigned oracles_of(const struct options *o)
 {
-    if (o->cluster || o->transactions || o->failover)
+    if (o->cluster || o->transactions || o->failover || o->cuts)
         return ORACLE_RIG;
     if (o->disasters)
         return ORACLE_RIG | ORACLE_DISASTER;
@@ -285,6 +291,8 @@ static bool parse(int argc, char **argv, struct options *o)
             o->metadata = true;
         else if (strcmp(argv[i], "--replication") == 0)
             o->replication = true;
+        else if (strcmp(argv[i], "--cuts") == 0)
+            o->cuts = true;
         else if (strcmp(argv[i], "--shares") == 0)
             o->shares = true;
         else if (strcmp(argv[i], "--transactions") == 0)

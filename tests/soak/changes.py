@@ -45,7 +45,7 @@ SUITES_BY_FOLDER = {
     "src/kafka/registry": REGISTRY,
     "src/ledger": f"{BROKER} sim.bookies.* sim.disasters.*",
     "src/ledger/bookkeeper": "sim.bookies.* cluster.book* cluster.faults.* fault_run.zookeeper",
-    "src/ledger/bucket": f"{BUCKETS} sim.failover.* outages.*",
+    "src/ledger/bucket": f"{BUCKETS} sim.cuts.* sim.failover.* outages.*",
     "src/ledger/store": f"{BROKER} interop.crashpoints.* interop.damage_sweep.*",
     "src/metastore": f"{BROKER} sim.metadata.*",
     "src/metastore/postgres": "postgres.* outages.* fault_run.postgresql rolling_upgrade.*.postgresql",
@@ -57,7 +57,7 @@ SUITES_BY_FOLDER = {
     "src/move": "demo.all",
     "src/move/metadata": "sim.metadata.* postgres.move.* postgres.fast_writes.* guest.leaving_java.*",
     "src/move/ownership": (
-        "sim.cluster.* sim.guest.* cluster.balancing.* cluster.transfers.* rolling_upgrade.* outages.*"
+        "sim.cluster.* sim.cuts.* sim.guest.* cluster.balancing.* cluster.transfers.* rolling_upgrade.* outages.*"
     ),
     "src/move/ownership/guest": "sim.guest.* guest.*",
     "src/move/storage": f"{BROKER} {RECOVERY} cluster.switch.* buckets.moves.* buckets.cold_tier.* fault_run.*",

@@ -36,6 +36,7 @@ SIMULATOR_MODES = {
     "metadata": (["--metadata"], 50),
     "replication": (["--replication"], 50),
     "failover": (["--failover"], 100),
+    "cuts": (["--cuts"], 50),
     "shares": (["--shares"], 100),
     "transactions": (["--transactions"], 100),
 }

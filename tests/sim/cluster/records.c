@@ -289,7 +289,7 @@ static void records_read(struct records *all, enum topic_id id)
     }
 }
 
-void records_check(struct records *all)
+void records_await_progress(struct records *all)
 {
     struct rig *r = all->reader.rig;
     int32_t goals[OX_COUNT(all->producers)];
@@ -301,6 +301,11 @@ void records_check(struct records *all)
             if (ox_sim_now(r->sim) > deadline_ns)
                 rig_violation(r, "%s: request %d of record %d keeps failing with %d", names[p->topic], (int)p->request,
                               p->number, p->error);
+}
+
+void records_check(struct records *all)
+{
+    records_await_progress(all);
     for (enum topic_id id = 0; id < TOPICS; id++)
         records_read(all, id);
 }

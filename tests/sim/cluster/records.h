@@ -14,6 +14,8 @@ struct records;
 struct records *records_start(struct rig *r, uint64_t pause_ns);
 // Ends the deletions of records. Each is an administrative change, whose loss from PostgreSQL halts the brokers.
 void records_keep_all(struct records *all);
+// Waits until every producer has completed a record or a transaction that it began after this call.
+void records_await_progress(struct records *all);
 // Waits until every producer has made progress, and then compares the topics with the acknowledgements. No leader
 // epoch may be lower than one that a producer has seen after a write.
 void records_check(struct records *all);
