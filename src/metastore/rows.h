@@ -43,9 +43,10 @@ struct ox_rows_call {
 // Whether the store should get rows now. The strings are borrowed until the loop runs again.
 struct ox_rows_advice {
     const char *obstacle;    // NULL if it should; otherwise a static word for a metric's label, such as "async_standby"
-    const char *why;         // with an obstacle: a sentence that gives the cause and the remedy
+    const char *why;         // with an obstacle: the cause and the remedy; without one: NULL, or an accepted risk
     uint32_t budget_percent; // without one: the share of the writer's budget that the store can take, from 1 to 100
     uint32_t table_id;       // without one: as last seen; 0 if the store cannot lose its table
+    bool is_replicated;      // without one: there is a standby, and each commit waits for every standby
 };
 
 // Starts a call. call->op must be initialised.

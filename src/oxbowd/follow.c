@@ -55,7 +55,10 @@ static void follow_pulsar(struct oxbowd *b)
 void follow_fast_writes(struct backend *be)
 {
     be->fast_writes.shared.bytes_per_s = (uint64_t)be->config->fastWritesMaxMBPerSecond << 20;
-    be->fast_writes.trusts_failover = be->config->fastWritesTrustFailover;
+    be->fast_writes.shared.pending_bytes_max = (uint64_t)be->config->fastWritesMaxPendingMB << 20;
+    be->fast_writes.shared.pending_ns_max = (uint64_t)be->config->fastWritesMaxPendingSeconds * OX_SEC;
+    be->fast_writes.policy.trusts_failover = be->config->fastWritesTrustFailover;
+    be->fast_writes.policy.allows_no_standby = be->config->fastWritesWithoutStandby;
 }
 
 void follow_settings(struct oxbowd *b, const struct ox_config *before)

@@ -160,7 +160,7 @@ static void run_rows(struct run *run, size_t bytes)
     ox_op_init(&trim.op, loop, run_trimmed, "bench.trim");
     ox_meta_pg_install_rows(run->meta, &append.op);
     ox_posix_run(loop);
-    ox_meta_pg_configure_rows(run->meta, true, false);
+    ox_meta_pg_configure_rows(run->meta, (struct ox_pg_rows_policy){.wanted = true});
     for (unsigned tries = 0; ox_meta_rows_advice(run->meta).obstacle && tries < 1000; tries++)
         run_pause(loop);
     uint64_t began_ns = ox_now_ns(loop);

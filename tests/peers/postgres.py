@@ -18,10 +18,11 @@ import shutil
 import signal
 import socket
 import stat
+import struct
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Self
 from urllib.parse import quote, urlencode
@@ -237,6 +238,20 @@ class Postgres(_Unprivileged):
         loaded = self.sql("SELECT pg_conf_load_time()")
         self.process.send_signal(signal.SIGHUP)
         return self.wait_for(f"SELECT pg_conf_load_time() <> '{loaded}'")
+
+    @contextlib.contextmanager
+    def crowded(self) -> Iterator[None]:
+        """Another application holds all connections that an ordinary role can get."""
+        login = struct.pack(">i", 3 << 16) + f"user\0{ROLE}\0application_name\0shop\0\0".encode()
+        with contextlib.ExitStack() as held:
+            answer = b""
+            while b"C53300" not in answer:  # too_many_connections
+                connection = held.enter_context(socket.create_connection((self.host, self.port), READY_SECONDS))
+                connection.sendall(struct.pack(">i", 4 + len(login)) + login)
+                answer = b""
+                while not answer.endswith(b"Z\0\0\0\5I") and (more := connection.recv(4096)):
+                    answer += more
+            yield
 
     def serve_tls(self, identity: Identity) -> Self:
         """Offers TLS with this certificate from now on."""

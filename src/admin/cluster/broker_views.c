@@ -72,17 +72,6 @@ static void health_warn_about_replicators(struct admin_request *r)
     ox_str_fini(&text);
 }
 
-static void health_warn_about_fast_writes(struct admin_request *r)
-{
-    const struct ox_admin_fast_writes *fast = &r->admin->fast_writes;
-    const char *reason = fast->refresh ? fast->refresh(fast->ctx) : NULL;
-    if (!reason)
-        return;
-    char *text = ox_asprintf("fast writes have fallen back to the bucket's pace: %s", reason);
-    admin_warn(r, text);
-    ox_free(text);
-}
-
 // The route needs no login, and a provider's denial names accounts and roles.
 static void health_warn_about_buckets(struct admin_request *r)
 {
@@ -120,8 +109,11 @@ static void view_health(struct admin_request *r)
     health_add_links(r, &findings);
     health_add_storages(&findings, r->admin->shard->router);
     const char *warning = r->admin->shard->meta->warning;
+    const struct ox_admin_fast_writes *fast = &r->admin->fast_writes;
+    const char *about_rows = fast->refresh ? fast->refresh(fast->ctx) : NULL;
     if (trouble) {
         health_add(&findings, warning ? ox_strdup(warning) : NULL);
+        health_add(&findings, about_rows ? ox_strdup(about_rows) : NULL);
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not healthy: %s%s%s", trouble, findings.len ? "; " : "",
                    ox_str_get(&findings));
         return;
@@ -129,7 +121,8 @@ static void view_health(struct admin_request *r)
     if (warning) // not in the body, which probes compare with "ok"
         admin_warn(r, warning);
     health_warn_about_buckets(r);
-    health_warn_about_fast_writes(r);
+    if (about_rows)
+        admin_warn(r, about_rows);
     health_warn_about_replicators(r);
     health_add(&findings, ox_load_failures_dup(r->admin->shard));
     OX_CLEANUP(ox_free_ptr)

@@ -37,7 +37,7 @@ struct ox_admin_fast_call {
 // The program's fast writes. If zeroed, there are none.
 struct ox_admin_fast_writes {
     void (*call)(void *ctx, struct ox_admin_fast_call *call);
-    // Updates their metrics. Returns NULL, or why they have fallen back; that is borrowed until the next call.
+    // Updates their metrics. Returns NULL, or a warning about them; that is borrowed until the next call.
     const char *(*refresh)(void *ctx);
     void *ctx;
 };

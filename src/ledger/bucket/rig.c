@@ -52,7 +52,7 @@ int rig_teardown(void **state)
 void rig_use_rows(struct rig *r)
 {
     ox_meta_memory_tree_set_rows(r->tree, (struct ox_rows_advice){.budget_percent = 100});
-    r->fast = (struct ox_fast_writes){.enabled = true, .bytes_per_s = 32u << 20};
+    r->fast = (struct ox_fast_writes){.enabled = true, .bytes_per_s = 32u << 20, .pending_bytes_max = 128u << 20};
     r->params.fast = &r->fast;
 }
 

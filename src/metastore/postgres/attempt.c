@@ -17,8 +17,19 @@
 // It leaves nothing behind in a pooler's server connection.
 #define INSPECT_SQL                                                                                              \
     "SET LOCAL statement_timeout = 0; SELECT pg_backend_pid(), extract(epoch FROM pg_postmaster_start_time()), " \
-    "pg_is_in_recovery()::int, current_setting('transaction_read_only')::boolean::int"
-enum { INSPECT_BACKEND, INSPECT_STARTED, INSPECT_STANDBY, INSPECT_READ_ONLY };
+    "pg_is_in_recovery()::int, current_setting('transaction_read_only')::boolean::int, "                         \
+    "(has_table_privilege('pg_stat_activity', 'SELECT') AND "                                                    \
+    "has_function_privilege('pg_stat_get_activity(int)', 'EXECUTE'))::int"
+enum { INSPECT_BACKEND, INSPECT_STARTED, INSPECT_STANDBY, INSPECT_READ_ONLY, INSPECT_SEES_WAITS };
+
+// Asks a server that answers why it does not commit. A role sees the waits of its own processes.
+#define DIAGNOSE_SQL                                                                                                   \
+    INSPECT_SQL ", count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '1 " \
+                "s'"
+enum { DIAGNOSE_WAITS = INSPECT_SEES_WAITS + 1 };
+static const char standby_text[] =
+    "commits wait for a synchronous standby that does not answer; bring it back, or take "
+    "it out of synchronous_standby_names";
 
 // The high bits of a connection's number. See oxbow_sessions in schema.sql.
 #define SESSION_KIND_SHIFT 48u
@@ -27,6 +38,8 @@ enum { SESSION_ORDINARY = 1, SESSION_RESTORING, SESSION_RECOVERING };
 static void attempt_resolved(struct ox_op *op);
 static void attempt_log_in(struct pg_host *host);
 static void attempt_inspect(void *owner);
+static void attempt_diagnose(void *owner);
+static void attempt_diagnosed(void *owner);
 static void attempt_inspected(void *owner);
 static void attempt_inspect_again(void *owner);
 static void attempt_inspect_twin(void *owner);
@@ -47,7 +60,7 @@ static struct pg_failure attempt_explain(const struct pg_host *host, const struc
 {
     if (host->password.value && strstr(failure->text, "authentication failed"))
         return pg_failure_of(failure->err, "%s; the password is from PGPASSWORD_FILE, where spaces count", failure->text);
-    return *failure;
+    return host->waits_for_standby ? pg_failure_of(failure->err, "%s; %s", failure->text, standby_text) : *failure;
 }
 
 static void attempt_failed(void *owner, const struct pg_failure *failure)
@@ -110,6 +123,7 @@ struct pg_connection *pg_attempt_connect(struct pg_host *host, pg_step_fn then)
 void pg_attempt_start(struct pg_host *host)
 {
     OX_ASSERT(!host->connection && !host->twin);
+    host->waits_for_standby = false;
     host->retry_ns = ox_now_ns(pg_loop(host->pg)) + ATTEMPT_PAUSE_NS;
     ox_op_init(&host->resolve.op, pg_loop(host->pg), attempt_resolved, "postgres.resolve");
     bool is_unix_socket = *host->name == '/' || *host->name == '@';
@@ -145,7 +159,29 @@ static void attempt_inspect(void *owner)
     if (host->pg->pq.serverVersion(host->connection->conn) < ATTEMPT_SERVER_VERSION_MIN)
         attempt_refuse(host, OX_E_UNSUPPORTED, "the server is older than PostgreSQL 14; upgrade it");
     else
-        pg_connection_query(host->connection, attempt_inspected, INSPECT_SQL);
+        pg_connection_query(host->connection, attempt_diagnose, INSPECT_SQL);
+}
+
+static void attempt_diagnose(void *owner)
+{
+    struct pg_host *host = owner;
+    bool has_cause = host->pg->state != PG_OPENING || host->failures > 0;
+    if (has_cause && pg_connection_number(host->connection, INSPECT_SEES_WAITS))
+        pg_connection_query(host->connection, attempt_diagnosed, DIAGNOSE_SQL);
+    else
+        attempt_inspected(host);
+}
+
+// The next reply on the session's connection replaces the warning.
+static void attempt_diagnosed(void *owner)
+{
+    struct pg_host *host = owner;
+    host->waits_for_standby = pg_connection_number(host->connection, DIAGNOSE_WAITS) > 0;
+    if (host->waits_for_standby) {
+        host->failure = pg_failure_of(OX_E_TIMEOUT, "PostgreSQL's %s", standby_text);
+        pg_store_warn(host->pg, host->failure.text, strlen(host->failure.text));
+    }
+    attempt_inspected(host);
 }
 
 // A second connection to one server would only take the session away from the first.

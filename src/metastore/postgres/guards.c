@@ -1,6 +1,7 @@
 // guards.c - decides whether the server should get rows. oxbow_check_rows (guards.sql) examines the server itself.
 #include <string.h>
 
+#include "base/text.h"
 #include "metastore/postgres/postgres_int.h"
 
 #define GUARDS_INTERVAL_NS OX_SEC
@@ -77,7 +78,7 @@ bool pg_guards_are_active(const struct pg_store *pg)
 {
     const struct pg_guards *guards = &pg->rows.guards;
     bool yields = guards->obstacle == PG_CONNECTIONS && ox_now_ns(pg_loop(pg)) < guards->hold_until_ns;
-    return guards->wanted && pg->rows.schema == PG_ROWS_INSTALLED && !yields;
+    return guards->policy.wanted && pg->rows.schema == PG_ROWS_INSTALLED && !yields;
 }
 
 bool pg_guards_are_due(const struct pg_store *pg)
@@ -107,7 +108,10 @@ static void guards_checked(void *owner)
 
 void pg_guards_check(struct pg_store *pg)
 {
-    pg_connection_query(pg->rows.upkeep.connection, guards_checked, "SELECT * FROM oxbow_check_rows('%s')",
+    pg_connection_query(pg->rows.upkeep.connection, guards_checked,
+                        "SET LOCAL oxbow.allows_no_standby = %d; SET LOCAL oxbow.has_connections = %d;"
+                        "SELECT * FROM oxbow_check_rows('%s')",
+                        pg->rows.guards.policy.allows_no_standby, pg_channel_is_open(&pg->rows.appends),
                         obstacles[pg->rows.guards.obstacle].name);
 }
 
@@ -119,18 +123,22 @@ static struct ox_rows_advice guards_refuse(const char *obstacle, const char *why
 struct ox_rows_advice pg_guards_advise(const struct pg_store *pg)
 {
     const struct pg_guards *guards = &pg->rows.guards;
-    if (!guards->wanted || pg->rows.schema != PG_ROWS_INSTALLED)
+    if (!guards->policy.wanted || pg->rows.schema != PG_ROWS_INSTALLED)
         return guards_refuse("not_installed", "fast writes are not set up in PostgreSQL; switch them on");
     if (guards->obstacle != PG_NO_OBSTACLE)
         return guards_refuse(obstacles[guards->obstacle].name, guards->why);
     if (guards->checked_ns == 0 || ox_now_ns(pg_loop(pg)) > guards->checked_ns + GUARDS_CHECK_AGE_MAX_NS)
         return guards_refuse("checking", "the broker is checking whether PostgreSQL can take records");
-    if (*guards->doubt && !guards->trusts_failover)
+    if (*guards->doubt && !guards->policy.trusts_failover)
         return guards_refuse("untrusted_failover", guards->doubt);
     if (guards->is_slow)
         return guards_refuse("slow_commits", "PostgreSQL needs more than 500 ms to commit metadata; check its disk and "
                                              "its synchronous standby, or lower fastWritesMaxMBPerSecond");
-    return (struct ox_rows_advice){.budget_percent = 100u >> (OX_MAX(guards->pressure, PRESSURE_HARMLESS) - PRESSURE_HARMLESS),
+    // The last word of `durability` is synchronous_standby_names.
+    bool is_replicated = !*guards->why && !*guards->doubt && !ox_ends_with(guards->durability, " ");
+    return (struct ox_rows_advice){.why = *guards->why ? guards->why : NULL,
+                                   .is_replicated = is_replicated,
+                                   .budget_percent = 100u >> (OX_MAX(guards->pressure, PRESSURE_HARMLESS) - PRESSURE_HARMLESS),
                                    .table_id = guards->table_id};
 }
 
@@ -146,14 +154,13 @@ struct ox_rows_advice pg_rows_advice(struct ox_meta *meta)
     return guards_refuse("checking", "the broker is opening its connection for records");
 }
 
-void ox_meta_pg_configure_rows(struct ox_meta *meta, bool wanted, bool trusts_failover)
+void ox_meta_pg_configure_rows(struct ox_meta *meta, struct ox_pg_rows_policy policy)
 {
     struct pg_store *pg = CONTAINER_OF(meta, struct pg_store, store.base);
     OX_ASSERT(meta->body->rows == pg_rows_submit);
-    if (!wanted)
+    if (!policy.wanted)
         pg->rows.guards.checked_ns = 0;
-    pg->rows.guards.wanted = wanted;
-    pg->rows.guards.trusts_failover = trusts_failover;
+    pg->rows.guards.policy = policy;
     pg_wake(pg);
 }
 

@@ -156,6 +156,7 @@ BEGIN
 END $$;
 
 -- Sessions and takeovers need free connections more than appends do. The caller may be about to open one more.
+-- One that has all its connections counts only those of brokers, because another application would take what it frees.
 CREATE OR REPLACE FUNCTION oxbow_guard_connections(tripped boolean) RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
     RETURN (
@@ -163,7 +164,10 @@ BEGIN
                       name, allowed)
         FROM (SELECT count(*), count(*) FILTER (WHERE usename = session_user),
                      count(*) FILTER (WHERE datname = current_database())
-              FROM pg_stat_activity WHERE datid IS NOT NULL AND usesysid IS NOT NULL) AS used (server, role, database),
+              FROM pg_stat_activity WHERE datid IS NOT NULL AND usesysid IS NOT NULL
+                  AND (current_setting('oxbow.has_connections', true) IS DISTINCT FROM '1' OR
+                       (usename, application_name) = (session_user, current_setting('application_name')))
+             ) AS used (server, role, database),
         LATERAL (VALUES
             ('max_connections', current_setting('max_connections')::integer,
              used.server + current_setting('superuser_reserved_connections')::integer
@@ -176,6 +180,7 @@ BEGIN
 END $$;
 
 -- Returns the first obstacle, if there is one. `previous` is the caller's current one. guards.c has their names too.
+-- Without an obstacle, `why` is set if commits wait for no standby, and the caller allows that.
 CREATE OR REPLACE FUNCTION oxbow_check_rows(previous text, OUT obstacle text, OUT why text, OUT doubt text,
                                             OUT durability text, OUT table_id bigint)
 LANGUAGE plpgsql AS $$
@@ -191,11 +196,12 @@ BEGIN -- edition 4
     SELECT * INTO why, doubt FROM oxbow_guard_standbys();
     SELECT name, cause INTO obstacle, why FROM (VALUES
         (1, 'connections', oxbow_guard_connections(previous = 'connections')),
-        (2, 'async_standby', why),
+        (2, 'async_standby', CASE WHEN current_setting('oxbow.allows_no_standby', true) IS DISTINCT FROM '1' THEN why END),
         (3, 'publication', oxbow_guard_publications()),
         (4, 'table_size', oxbow_guard_table(previous = 'table_size')),
         (5, 'slot_lag', oxbow_guard_slots(previous = 'slot_lag')),
-        (6, 'archive', oxbow_guard_archive(previous = 'archive'))
+        (6, 'archive', oxbow_guard_archive(previous = 'archive')),
+        (7, NULL, why)
     ) AS guards (rank, name, cause) WHERE cause IS NOT NULL ORDER BY rank LIMIT 1;
     PERFORM set_config('synchronous_commit', 'local', true); -- the standby may just have left
 EXCEPTION WHEN OTHERS THEN -- reads share this connection, and an error would end it

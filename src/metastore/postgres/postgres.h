@@ -75,8 +75,15 @@ void ox_meta_pg_open(struct ox_loop *loop, struct ox_op *op, const struct ox_met
 void ox_meta_pg_install_rows(struct ox_meta *meta, struct ox_op *op);
 // Returns true if that has been done, as of the open or the last answered call. Loading an older dump undoes it.
 bool ox_meta_pg_has_rows(struct ox_meta *meta);
+
+// What the operator has decided about rows. All is false at first.
+struct ox_pg_rows_policy {
+    bool wanted;
+    bool trusts_failover;   // only a standby with every commit is ever promoted
+    bool allows_no_standby; // rows go on while commits wait for no standby
+};
 // Only while rows are `wanted` and installed does the store keep two more connections, check the server and accept
-// appends. `trusts_failover` says that only a standby with every commit is ever promoted. Both are false at first.
-void ox_meta_pg_configure_rows(struct ox_meta *meta, bool wanted, bool trusts_failover);
+// appends.
+void ox_meta_pg_configure_rows(struct ox_meta *meta, struct ox_pg_rows_policy policy);
 
 #endif

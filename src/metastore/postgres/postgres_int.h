@@ -29,6 +29,7 @@ struct pg_host {
     int64_t backend;                  // the server process that answered the attempt's first query
     int64_t rows_schema;              // PG_ROWS_*, from prepare.sql
     unsigned probes;                  // that the proxy has passed
+    bool waits_for_standby;           // this attempt has found the server's commits waiting for one
     uint64_t retry_ns;                // no attempt starts before this time
     size_t failures;                  // in this search
     struct pg_failure failure;        // the last of them, or a more significant one at another of its addresses

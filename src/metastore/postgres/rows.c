@@ -316,7 +316,9 @@ static void append_advance(struct pg_store *pg)
     bool is_allowed = !pg_guards_advise(pg).obstacle;
     if (!is_allowed || !pg_channel_is_open(channel))
         ox_op_finish_all(&channel->waiting, OX_E_DISCONNECTED);
-    if (!is_allowed && ox_list_empty(&channel->sent))
+    // A server that is only slow may be full of other clients, which would take the connection.
+    bool is_kept = is_allowed || (pg_guards_are_active(pg) && pg->rows.guards.is_slow);
+    if (!is_kept && ox_list_empty(&channel->sent))
         pg_channel_close(channel);
     struct ox_rows_call *call = rows_first(&channel->waiting);
     if (is_allowed && pg_channel_acquire(channel) && call)

@@ -4,6 +4,7 @@
 
 #include "metastore/postgres/connection.h"
 #include "metastore/postgres/password.h"
+#include "metastore/postgres/postgres.h"
 #include "metastore/rows.h"
 
 struct pg_store;
@@ -38,7 +39,7 @@ enum pg_obstacle {
 };
 
 struct pg_guards {
-    bool wanted, trusts_failover; // see ox_meta_pg_configure_rows
+    struct ox_pg_rows_policy policy;
     enum pg_obstacle obstacle;
     char *why;
     uint64_t hold_until_ns;   // only a later check ends the obstacle

@@ -150,7 +150,8 @@ static void shell_run(struct shell *s, char *line)
     } else if (strcmp(verb, "installed") == 0) {
         printf("OK %d\n", ox_meta_pg_has_rows(s->meta));
     } else if (strcmp(verb, "configure") == 0) { // off, on or trusting
-        ox_meta_pg_configure_rows(s->meta, strcmp(path, "off") != 0, strcmp(path, "trusting") == 0);
+        ox_meta_pg_configure_rows(s->meta, (struct ox_pg_rows_policy){.wanted = strcmp(path, "off") != 0,
+                                                                      .trusts_failover = strcmp(path, "trusting") == 0});
         puts("OK");
     } else if (strcmp(verb, "advice") == 0) {
         shell_advise(s);

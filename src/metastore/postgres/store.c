@@ -179,7 +179,7 @@ static void store_trust_sent(void *owner)
 static void store_send_trust(struct pg_store *pg)
 {
     struct pg_connection *c = pg->connection;
-    c->trusts_failover = pg->rows.guards.trusts_failover;
+    c->trusts_failover = pg->rows.guards.policy.trusts_failover;
     pg_connection_query(c, store_trust_sent, "SET oxbow.trusts_failover = %d", c->trusts_failover);
 }
 
@@ -188,7 +188,7 @@ static void store_serve(struct pg_store *pg)
 {
     const struct pg_connection *c = pg->connection;
     bool is_stale = pg->store.base.stale != NULL;
-    if (c && !c->then && c->trusts_failover != pg->rows.guards.trusts_failover)
+    if (c && !c->then && c->trusts_failover != pg->rows.guards.policy.trusts_failover)
         store_send_trust(pg);
     else if (c && !c->then)
         pg_calls_send(pg);

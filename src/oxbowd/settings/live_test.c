@@ -141,10 +141,10 @@ struct snapshot {
     struct ox_kafka_settings kafka;
     struct ox_ownership_settings ownership;
     struct ox_balance_settings balance;
-    uint64_t cache_bytes, row_bytes_per_s;
+    uint64_t cache_bytes, row_bytes_per_s, pending_bytes_max, pending_ns_max;
     int64_t shutdown_ms;
     int level;
-    bool superuser, trusts_failover;
+    bool superuser, trusts_failover, allows_no_standby;
 };
 
 static void snapshot_take(struct rig *r, struct snapshot *s)
@@ -161,7 +161,10 @@ static void snapshot_take(struct rig *r, struct snapshot *s)
     memcpy(&s->balance, &b->balance_settings, sizeof s->balance);
     s->cache_bytes = b->backend.mledgers.cache.setting;
     s->row_bytes_per_s = b->backend.opener.fast->bytes_per_s;
-    s->trusts_failover = b->backend.fast_writes.trusts_failover;
+    s->trusts_failover = b->backend.fast_writes.policy.trusts_failover;
+    s->allows_no_standby = b->backend.fast_writes.policy.allows_no_standby;
+    s->pending_bytes_max = b->backend.opener.fast->pending_bytes_max;
+    s->pending_ns_max = b->backend.opener.fast->pending_ns_max;
     s->shutdown_ms = b->config->brokerShutdownTimeoutMs;
     s->level = (int)b->log->level;
     char role[] = "Shared";

@@ -105,7 +105,7 @@ static const char *request_refresh(void *ctx)
 {
     struct fast_writes *f = ctx;
     fast_writes_refresh(f);
-    return f->state == FAST_FALLBACK ? f->reason : NULL;
+    return f->warning.data;
 }
 
 struct ox_admin_fast_writes fast_writes_port(struct fast_writes *f)

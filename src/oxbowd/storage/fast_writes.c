@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "metastore/postgres/postgres.h"
 #include "metastore/rows.h"
 
 struct finding {
@@ -54,10 +53,10 @@ static struct finding fast_examine(const struct fast_writes *f, enum ox_buckets_
         return (struct finding){FAST_CHECKING, "", ""};
     if (*obstacle)
         return (struct finding){FAST_FALLBACK, obstacle, advice.why};
-    if (f->shared.stalled > 0 || use == OX_BUCKETS_FAILING)
+    if (f->shared.stalled > 0 || (use == OX_BUCKETS_FAILING && f->shared.late == 0))
         return (struct finding){FAST_FALLBACK, "bucket_behind",
                                 "the uploads fail or are too far behind; check the bucket and the network to it"};
-    return (struct finding){FAST_ACTIVE, "", ""};
+    return (struct finding){FAST_ACTIVE, "", advice.why ? advice.why : ""};
 }
 
 static void fast_set_state(struct fast_writes *f, struct finding next)
@@ -91,14 +90,27 @@ static void fast_update_metrics(struct fast_writes *f)
     f->by_rows.value = (int64_t)f->shared.entries_by_rows;
     f->by_objects.value = (int64_t)f->shared.entries_by_objects;
     f->throttled.value = (int64_t)(f->shared.throttled_ns / OX_MS);
+    f->pending.value = (int64_t)f->shared.pending_bytes;
+}
+
+static void fast_update_warning(struct fast_writes *f)
+{
+    ox_str_fini(&f->warning);
+    if (f->state == FAST_FALLBACK)
+        ox_str_addf(&f->warning, "fast writes have fallen back to the bucket's pace: %s", f->reason);
+    else if (f->state == FAST_ACTIVE && *f->reason)
+        ox_str_addf(&f->warning, "fast writes go on because of fastWritesWithoutStandby, although %s", f->reason);
+    if (f->shared.late > 0)
+        ox_str_addf(&f->warning, "%sthe uploads are late, so %llu bytes of acknowledged records are only in PostgreSQL",
+                    f->warning.len ? "; " : "", (unsigned long long)f->shared.pending_bytes);
 }
 
 void fast_writes_refresh(struct fast_writes *f)
 {
     enum ox_buckets_use use = ox_storage_buckets_use(f->storage);
-    f->shared.enabled = f->is_on && use != OX_BUCKETS_UNUSED;
+    f->policy.wanted = f->shared.enabled = f->is_on && use != OX_BUCKETS_UNUSED;
     if (f->postgres)
-        ox_meta_pg_configure_rows(f->postgres, f->shared.enabled, f->trusts_failover);
+        ox_meta_pg_configure_rows(f->postgres, f->policy);
     struct finding next = fast_examine(f, use);
     if (!f->is_on)
         next.state = FAST_OFF;
@@ -107,6 +119,7 @@ void fast_writes_refresh(struct fast_writes *f)
     ox_free(f->reason);
     f->reason = ox_strdup(next.reason);
     fast_update_metrics(f);
+    fast_update_warning(f);
 }
 
 // ---- following the switch
@@ -183,19 +196,22 @@ static void fast_register_metrics(struct fast_writes *f)
     ox_metric_init(&f->by_objects, f->metrics, OX_METRIC_COUNTER, "oxbow_fast_writes_entries_total", entries, "by=\"object\"");
     ox_metric_init(&f->throttled, f->metrics, OX_METRIC_COUNTER, "oxbow_fast_writes_throttled_ms_total",
                    "Milliseconds for which entries have waited for the budget of fast writes.", NULL);
+    ox_metric_init(&f->pending, f->metrics, OX_METRIC_GAUGE, "oxbow_fast_writes_pending_bytes",
+                   "Bytes of this broker's rows that wait for their upload to a bucket.", NULL);
 }
 
 static void fast_ended(struct ox_seq *s, enum ox_err err)
 {
     struct fast_writes *f = fast_of(s);
     struct ox_metric *metrics[] = {&f->active,  &f->rows,       &f->row_bytes, &f->failures,
-                                   &f->by_rows, &f->by_objects, &f->throttled};
+                                   &f->by_rows, &f->by_objects, &f->throttled, &f->pending};
     for (size_t i = 0; i < OX_COUNT(metrics); i++)
         ox_metric_fini(metrics[i]);
     if (f->state == FAST_FALLBACK)
         ox_metric_fini(&f->fallback);
     subtree_close(&f->node, NULL);
     ox_free(f->reason);
+    ox_str_fini(&f->warning);
     ox_op_finish(f->closing, err);
 }
 

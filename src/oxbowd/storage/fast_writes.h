@@ -6,6 +6,7 @@
 #include "base/stats/metrics.h"
 #include "io/seq.h"
 #include "ledger/fast_writes.h"
+#include "metastore/postgres/postgres.h"
 #include "metastore/subtree.h"
 #include "move/storage/buckets.h"
 
@@ -22,25 +23,26 @@ enum fast_state {
 
 // Zero it, set the public members, and call fast_writes_open.
 struct fast_writes {
-    struct ox_meta *meta;         // public
-    struct ox_meta *postgres;     // public: the store behind `meta` while that is a real PostgreSQL, otherwise NULL
-    struct ox_storage *storage;   // public
-    struct ox_metrics *metrics;   // public
-    bool trusts_failover;         // public
-    struct ox_fast_writes shared; // public, except `enabled`: for the buckets, which may outlive fast_writes_close
+    struct ox_meta *meta;            // public
+    struct ox_meta *postgres;        // public: the store behind `meta` while that is a real PostgreSQL, otherwise NULL
+    struct ox_storage *storage;      // public
+    struct ox_metrics *metrics;      // public
+    struct ox_pg_rows_policy policy; // public, except `wanted`
+    struct ox_fast_writes shared;    // public, except `enabled`: for the buckets, which may outlive fast_writes_close
 
     // read-only, as of fast_writes_refresh
     bool is_on;
     enum fast_state state;
-    const char *cause; // a static word for what prevents them, or would do so if they were on; otherwise ""
-    char *reason;      // the same as a sentence
+    const char *cause;     // a static word for what prevents them, or would do so if they were on; otherwise ""
+    char *reason;          // the same as a sentence
+    struct ox_str warning; // for the health check; empty if all is well
 
     // private
     struct subtree node;
     struct ox_seq seq;
     struct ox_op step, *opening, *closing;
     enum ox_err install_err;
-    struct ox_metric active, fallback, rows, row_bytes, failures, by_rows, by_objects, throttled;
+    struct ox_metric active, fallback, rows, row_bytes, failures, by_rows, by_objects, throttled, pending;
 };
 
 // The value of the switch, which the caller owns.

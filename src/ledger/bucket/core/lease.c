@@ -76,6 +76,12 @@ bool bp_lease_lasts(const struct bp_place *p, uint64_t ns)
     return p->heartbeat.state != BP_HEARTBEAT_ENDED && bp_expiry_is_after(p, p->lease, ns);
 }
 
+bool bp_lease_was_held(const struct bp_place *p, uint64_t ns)
+{
+    struct bp_expiry later = {p->lease.ns + ns, p->lease.ms + ns / OX_MS};
+    return p->heartbeat.state != BP_HEARTBEAT_ENDED && p->lease.ns != 0 && bp_expiry_is_after(p, later, 0);
+}
+
 // ---- listing the marks
 
 struct reader {

@@ -54,6 +54,8 @@ struct bp_expiry bp_expiry_from_now(const struct bp_place *p);
 bool bp_expiry_is_after(const struct bp_place *p, struct bp_expiry expiry, uint64_t ns);
 // True if the lease lasts for more than `ns` from now.
 bool bp_lease_lasts(const struct bp_place *p, uint64_t ns);
+// True if the lease lasts, or has run out less than `ns` ago. False for one that was taken away or given up.
+bool bp_lease_was_held(const struct bp_place *p, uint64_t ns);
 // Finishes `op` after a renewal, which all callers share. The caller must then check the lease again.
 // Errors: those of bp_lease_renew.
 void bp_lease_await(struct bp_place *p, struct ox_op *op);

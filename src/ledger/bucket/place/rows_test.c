@@ -369,6 +369,104 @@ static void test_budget_bounds_the_rows_and_favours_small_writers(void **state)
     assert_true(r->fast.throttled_ns > OX_SEC);
 }
 
+// ---- outages of the bucket
+
+static struct ox_ledger *started_with_standby(struct rig *r)
+{
+    ox_meta_memory_tree_set_rows(r->tree, (struct ox_rows_advice){.budget_percent = 100, .is_replicated = true});
+    return started(r, 1);
+}
+
+// Appends ten entries a second, each of which a row must acknowledge at once.
+static void keep_pace(struct rig *r, struct ox_ledger *l, unsigned seconds)
+{
+    for (unsigned i = 0; i < 10 * seconds; i++) {
+        append_fast(r, l, 1);
+        ox_sim_run_for(r->sim, 100 * OX_MS);
+    }
+}
+
+static void test_rows_keep_the_pace_of_a_slow_bucket(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = started_with_standby(r);
+    r->faults->put_ns = r->faults->other_ns = 2500 * OX_MS;
+    keep_pace(r, l, 300);
+    assert_int_equal(rig_close(r, l), OX_OK);
+    assert_int_equal(rig_verify(r, 1, 1), 3001);
+}
+
+static void test_rows_outlast_the_lease_and_the_write_timeout(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = started_with_standby(r);
+    r->faults->silent = true;
+    keep_pace(r, l, 100);
+    assert_true(r->fast.late == 1 && r->fast.pending_bytes > 0);
+    r->faults->silent = false;
+    keep_pace(r, l, 40);
+    assert_int_equal(rig_close(r, l), OX_OK);
+    assert_true(r->fast.late == 0 && r->fast.pending_bytes == 0);
+    assert_int_equal(rig_verify(r, 1, 1), 1401);
+}
+
+static void test_rows_stop_after_two_minutes(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = started_with_standby(r);
+    r->faults->silent = true;
+    keep_pace(r, l, 110);
+    ox_sim_run_for(r->sim, 10 * OX_SEC);
+    assert_int_equal(rig_append(r, l, 1), OX_E_BUCKET_UNAVAILABLE);
+    r->faults->silent = false;
+    assert_in_range(rig_verify(r, 1, 1), 1101, 1102);
+}
+
+static void test_operator_chooses_the_time_without_a_standby(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = started(r, 1);
+    r->fast.pending_ns_max = 20 * OX_SEC;
+    hold_uploads(r, true);
+    keep_pace(r, l, 18);
+    ox_sim_run_for(r->sim, 3 * OX_SEC);
+    assert_int_equal(r->fast.stalled, 1);
+}
+
+// The rows make several sections of one ledger, in the writer's last object or in the rescue object.
+static void fill_the_limit_of_bytes(struct rig *r, bool crashes)
+{
+    struct ox_ledger *l = started_with_standby(r);
+    r->fast.pending_bytes_max = 20u << 20;
+    hold_uploads(r, true);
+    keep_pace(r, l, 5);
+    while (r->fast.pending_bytes < r->fast.pending_bytes_max) {
+        append_fast(r, l, 100);
+        ox_sim_run_for(r->sim, 20 * OX_MS);
+    }
+    assert_int_equal(r->fast.stalled, 1);
+    int64_t count = l->info.last_entry + 1;
+    if (crashes)
+        rig_crash(r, 0);
+    hold_uploads(r, false);
+    if (!crashes)
+        assert_int_equal(rig_close(r, l), OX_OK);
+    assert_int_equal(rig_verify(r, 1, 1), count);
+    rig_lead(r, 1, 700 * OX_SEC);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
+    assert_int_equal(rig_verify(r, 2, 1), count);
+}
+
+static void test_rows_up_to_the_limit_of_bytes_are_uploaded(void **state)
+{
+    fill_the_limit_of_bytes(*state, false);
+}
+
+static void test_rows_up_to_the_limit_of_bytes_are_rescued(void **state)
+{
+    fill_the_limit_of_bytes(*state, true);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -392,6 +490,12 @@ int main(void)
         ROWS_TEST(test_writer_on_stale_metadata_uploads_its_rows_before_it_stops),
         ROWS_TEST(test_seal_notices_that_commits_were_lost_with_the_writer),
         ROWS_TEST(test_budget_bounds_the_rows_and_favours_small_writers),
+        ROWS_TEST(test_rows_keep_the_pace_of_a_slow_bucket),
+        ROWS_TEST(test_rows_outlast_the_lease_and_the_write_timeout),
+        ROWS_TEST(test_rows_stop_after_two_minutes),
+        ROWS_TEST(test_operator_chooses_the_time_without_a_standby),
+        ROWS_TEST(test_rows_up_to_the_limit_of_bytes_are_uploaded),
+        ROWS_TEST(test_rows_up_to_the_limit_of_bytes_are_rescued),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

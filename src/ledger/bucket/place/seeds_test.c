@@ -385,6 +385,8 @@ static void world_flap(struct world *w)
     ox_meta_memory_tree_set_rows(w->rig.tree, advice);
     w->rig.fast.enabled = world_random(w, 8) != 0;
     w->rig.fast.bytes_per_s = UINT64_C(1000) << world_random(w, 20);
+    w->rig.fast.pending_ns_max = advice.budget_percent % 2 ? 0 : advice.budget_percent * OX_SEC / 2;
+    w->rig.fast.pending_bytes_max = w->rig.fast.bytes_per_s;
 }
 
 static void world_step(struct world *w)

@@ -1,7 +1,6 @@
 // flush.c - gathers the waiting appends of all ledgers into journal objects, uploads those, and acknowledges them.
 #include "ledger/bucket/write/journal_int.h"
 
-#define RELAXED_MAX_NS (500 * OX_MS)
 #define URGENT_DIVISOR 5u // of the flush interval; many closes in a row still share their uploads
 
 // A journal object that is not yet committed.
@@ -23,11 +22,27 @@ static void object_free(struct object *o)
     ox_free(o);
 }
 
+static void object_uploaded(struct ox_op *op);
+
+static void object_put(struct object *o)
+{
+    struct bp_place *p = o->journal->job.place;
+    o->put = (struct ox_bucket_call){.traffic = OX_BUCKET_APPEND, .key = o->key, .timeout_ns = p->config.write_timeout_ns};
+    ox_op_init(&o->put.op, p->place.loop, object_uploaded, "bucket.journal.put");
+    ox_bucket_put(p->bucket, &o->put, &o->bytes, 1);
+}
+
 // The bucket's retry layer has tried for the whole write timeout, and a sequence number is never skipped.
 static void object_uploaded(struct ox_op *op)
 {
     struct object *o = CONTAINER_OF(op, struct object, put.op);
     struct bp_journal *j = o->journal;
+    if (bp_pending_outlasts(j, op->err)) {
+        bp_trouble(j->job.place, op->err, o->put.why);
+        ox_bucket_call_fini(&o->put);
+        object_put(o);
+        return;
+    }
     ox_buf_unref(&o->bytes);
     ox_seq_wake(&j->job.seq, OX_OK);
     bp_phases_wake(j);
@@ -82,21 +97,29 @@ static void object_upload(struct bp_journal *j)
     j->pace = BP_PACE_RELAXED;
     j->sent_ns = o->sent_ns = ox_now_ns(p->place.loop);
     bp_journal_key(o->key, o->footer.journal, o->footer.object);
-    o->put = (struct ox_bucket_call){.traffic = OX_BUCKET_APPEND, .key = o->key, .timeout_ns = p->config.write_timeout_ns};
-    ox_op_init(&o->put.op, p->place.loop, object_uploaded, "bucket.journal.put");
-    ox_bucket_put(p->bucket, &o->put, &o->bytes, 1);
+    object_put(o);
 }
 
 // The bytes of all records that no object has yet.
-static uint64_t flush_pending_bytes(const struct bp_journal *j)
+static uint64_t flush_unbuilt_bytes(const struct bp_journal *j)
 {
     return j->waiting_bytes + j->staged.bytes;
+}
+
+// A row needs an object that is not built yet. While rows may ride out an outage, the last object that may be
+// uncommitted therefore stays open for them, unless appends that have got no row fill it.
+static bool flush_is_possible(const struct bp_journal *j)
+{
+    if (flush_unbuilt_bytes(j) == 0 || j->objects.count >= BP_UNCOMMITTED_MAX)
+        return false;
+    return j->objects.count < BP_UNCOMMITTED_MAX - 1 || bp_pending_grace_ns(j) == 0 ||
+           j->waiting_bytes >= j->job.place->config.object_bytes;
 }
 
 static void flush_send(struct ox_timer *t)
 {
     struct bp_journal *j = CONTAINER_OF(t, struct bp_journal, flush);
-    if (flush_pending_bytes(j) == 0)
+    if (!flush_is_possible(j))
         return;
     object_upload(j);
     bp_phases_wake(j);
@@ -124,17 +147,17 @@ void bp_flush_init(struct bp_journal *j)
 static uint64_t flush_interval_ns(const struct bp_journal *j)
 {
     uint64_t usual_ns = j->job.place->config.flush_interval_ns;
-    if (flush_pending_bytes(j) >= j->job.place->config.object_bytes)
+    if (flush_unbuilt_bytes(j) >= j->job.place->config.object_bytes)
         return 0;
     if (j->pace == BP_PACE_URGENT)
         return usual_ns / URGENT_DIVISOR;
-    uint64_t relaxed_ns = OX_MIN(2 * usual_ns, RELAXED_MAX_NS);
+    uint64_t relaxed_ns = OX_MIN(2 * usual_ns, BP_RELAXED_MAX_NS);
     return j->writes_rows && j->pace == BP_PACE_RELAXED ? OX_MAX(usual_ns, relaxed_ns) : usual_ns;
 }
 
 void bp_flush_schedule(struct bp_journal *j)
 {
-    if (j->state == BP_JOURNAL_ENDING || flush_pending_bytes(j) == 0 || j->objects.count >= BP_UNCOMMITTED_MAX)
+    if (j->state == BP_JOURNAL_ENDING || !flush_is_possible(j))
         return;
     uint64_t interval_ns = flush_interval_ns(j);
     uint64_t pause_ns = j->staged.count > 0 ? 0 : bp_window_pause_ns(j); // a pause stops further rows
@@ -193,7 +216,7 @@ void bp_flush_acknowledge(struct bp_journal *j, uint32_t head)
     for (; j->head < head; j->head++) {
         struct object *o = CONTAINER_OF(ox_list_first(&j->objects), struct object, link);
         bp_index_add(j->index, &o->footer);
-        j->row_counts[o->footer.object % BP_UNCOMMITTED_MAX] = 0;
+        bp_pending_drop(j, o->footer.object);
         for (size_t i = 0; i < o->footer.count; i++) {
             struct bp_writer *w = bp_writer_find(j->job.place, o->footer.sections[i].ledger.nonce);
             if (w)
@@ -228,6 +251,8 @@ void bp_flush_fini(struct bp_journal *j)
 {
     OX_LIST_EACH_OF(&j->objects, struct object, link, o)
         object_free(o);
+    for (uint32_t i = 0; i < BP_UNCOMMITTED_MAX; i++)
+        bp_pending_drop(j, i);
     bp_shares_fini(&j->staged);
 }
 
@@ -237,7 +262,7 @@ void bp_journal_notify(struct bp_writer *w, uint32_t record_bytes)
 {
     struct bp_journal *j = w->journal;
     uint32_t object_bytes = j->job.place->config.object_bytes;
-    bool fills = flush_pending_bytes(j) < object_bytes && flush_pending_bytes(j) + record_bytes >= object_bytes;
+    bool fills = flush_unbuilt_bytes(j) < object_bytes && flush_unbuilt_bytes(j) + record_bytes >= object_bytes;
     j->waiting_bytes += record_bytes;
     if (!ox_link_linked(&w->dirty))
         ox_list_push_back(&j->dirty, &w->dirty);

@@ -76,7 +76,7 @@ static enum ox_err journal_seal_change(struct ox_meta_update *u)
     bool went_back = bp_journal_node_decode(u->value, &node) == OX_OK && node.head < j->head;
     uint32_t stored = OX_MIN(bp_flush_stored(j), j->last_kept), row_count = 0;
     for (uint32_t object = OX_MAX(node.head, stored) + 1; object <= j->needed && !went_back; object++)
-        row_count += j->row_counts[object % BP_UNCOMMITTED_MAX];
+        row_count += j->pending[object % BP_UNCOMMITTED_MAX].rows;
     return went_back ? bp_journal_went_back(j->job.place) : bp_seal_change(u, stored, j->needed, row_count);
 }
 
@@ -100,6 +100,8 @@ static void journal_renewed(struct ox_op *op)
     ox_seq_wake(&j->job.seq, OX_OK);
     bp_phases_wake(j);
     if (op->err == OX_OK || j->state == BP_JOURNAL_ENDING || ox_list_empty(&j->objects) || bp_lease_lasts(p, 0))
+        return;
+    if (bp_pending_outlasts(j, op->err))
         return;
     enum ox_err err = ox_remote_failed(op->err) || op->err == OX_E_PLACE_CHANGED ? op->err : OX_E_PLACE_FAILED;
     bp_journal_end(j, bp_stopping(p) ? OX_E_SHUTDOWN : err, j->renewal.why);

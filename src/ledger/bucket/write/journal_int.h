@@ -6,6 +6,7 @@
 #include "ledger/bucket/write/share.h"
 
 #define BP_SEALED_WHY "another broker has sealed it, because this one had lost its metadata session or did not commit"
+#define BP_RELAXED_MAX_NS (500 * OX_MS) // between two objects at the relaxed pace, unless the flush interval is longer
 
 enum { BP_PATH_NODE, BP_PATH_PENDING, BP_PATH_WRITER };
 
@@ -60,8 +61,13 @@ struct bp_journal {
     struct ox_list unanswered; // struct bp_writer with pending appends
     struct bp_shares staged;   // the entries of the next object that are in rows
     uint32_t needed;           // the last object of any row that may be stored
-    // The committed rows of each object after the head, by its number modulo the size.
-    uint32_t row_counts[BP_UNCOMMITTED_MAX];
+
+    // pending.c: the committed rows of each object after the head, by its number modulo the size
+    struct bp_pending {
+        uint32_t rows;
+        uint64_t bytes;
+        uint64_t since_ns; // when the first was committed
+    } pending[BP_UNCOMMITTED_MAX];
 
     // audit.c
     uint64_t audit_due_ns;
@@ -133,6 +139,21 @@ bool bp_row_build(struct bp_row *row, struct bp_journal *j, uint64_t room);
 void bp_row_acknowledge(const struct bp_row *row, struct bp_place *p);
 // Frees the row's contents, and keeps its number.
 void bp_row_clear(struct bp_row *row);
+
+// ---- pending.c: a row is *pending* from its own commit until that of its object
+
+// Counts a row that was just committed.
+void bp_pending_add(struct bp_journal *j, const struct bp_row *row);
+// Forgets the rows of an object.
+void bp_pending_drop(struct bp_journal *j, uint32_t object);
+// True if a row has been pending for more than two seconds.
+bool bp_pending_is_late(const struct bp_journal *j);
+// True if the pending rows have reached their limit of bytes or of time, so that no more may be written.
+bool bp_pending_is_full(const struct bp_journal *j);
+// By how much rows may be pending for longer than two seconds. They may outlast the lease by as much.
+uint64_t bp_pending_grace_ns(const struct bp_journal *j);
+// True if the journal should go on after a request to the bucket has timed out with `err`, because rows still may.
+bool bp_pending_outlasts(const struct bp_journal *j, enum ox_err err);
 
 // ---- window.c
 

@@ -149,7 +149,7 @@ static bool opening_has_own_rows(const struct opening *o)
 {
     const struct bp_place *p = o->job.place;
     const struct bp_writer *w = bp_writer_find(p, o->ledger.nonce);
-    return p->fast && p->fast->stalled == 0 && bp_journal_is_current(p, o->index->journal) &&
+    return p->fast && p->fast->stalled == 0 && p->fast->late == 0 && bp_journal_is_current(p, o->index->journal) &&
            (!w || w->ledger.kept_count > 0);
 }
 

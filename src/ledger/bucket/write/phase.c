@@ -8,7 +8,6 @@
 #include "metastore/rows.h"
 
 #define TICK_NS (500 * OX_MS)
-#define STALL_NS (1500 * OX_MS) // of an upload, whose entries have then waited for up to 2 s
 #define ROW_BYTES (1u << 20)
 #define ROWS_PER_S_MIN 32u // a row takes at most this part of a second's budget, so that the next need not wait long
 #define REOPEN_FIRST_NS OX_SEC
@@ -21,6 +20,7 @@ struct bp_phases {
     bool is_recorded;    // the journal's node may say BP_ROWS_OPEN; counted in ox_fast_writes.journals
     bool is_noted;       // that phase still needs its closing note; counted in bp_place.open_phases
     bool is_stalled;     // counted in ox_fast_writes.stalled
+    bool is_late;        // counted in ox_fast_writes.late
     bool is_interrupted; // the session has changed its state during this phase, so a failover may have lost rows
     uint32_t table_id;   // when this phase began
     uint64_t opened_ns, retry_ns, prolong_ns;
@@ -57,6 +57,18 @@ static bool phase_is_wanted(const struct bp_phases *f)
     struct ox_rows_advice advice = ox_meta_rows_advice(p->meta);
     return p->fast->enabled && f->journal->state == BP_JOURNAL_RUNNING && !bp_stopping(p) &&
            f->journal->session_id == p->meta->session_id && !advice.obstacle && advice.table_id == f->table_id;
+}
+
+// The phase's note was stored under the lease. A restore that takes the bucket over after that has found the note, and
+// lists the rows as a possible loss, however many follow.
+static bool phase_may_acknowledge(const struct bp_phases *f)
+{
+    return bp_lease_was_held(f->job.place, bp_pending_grace_ns(f->journal));
+}
+
+static void phase_note_lateness(struct bp_phases *f)
+{
+    flag_set(&f->is_late, (f->is_noted || f->is_recorded) && bp_pending_is_late(f->journal), &f->job.place->fast->late);
 }
 
 // ---- trimming
@@ -168,6 +180,7 @@ static ox_step phase_close(struct ox_seq *s)
         bp_journal_update(&f->job, &f->update, j->index->journal, phase_close_change);
         return OX_WAIT(s, phase_closed);
     }
+    phase_note_lateness(f);
     return f->is_noted || f->is_recorded ? OX_SLEEP(s, TICK_NS, phase_close) : OX_GOTO(s, phase_await);
 }
 
@@ -182,6 +195,7 @@ static ox_step phase_stop(struct ox_seq *s)
     bp_row_clear(&f->row);
     f->journal->writes_rows = false;
     bp_flush_urge(f->journal, f->journal->staged.count > 0 ? BP_PACE_URGENT : BP_PACE_USUAL);
+    bp_flush_schedule(f->journal); // the last object need not stay open any more
     return OX_GOTO(s, phase_close);
 }
 
@@ -195,10 +209,10 @@ static ox_step phase_appended(struct ox_seq *s)
         return OX_GOTO(s, phase_read_fence);
     f->trimmed = OX_MIN(f->trimmed, f->row.object - 1);
     p->fast->failures += s->err != OX_OK;
-    if (s->err != OX_OK || f->is_interrupted || !bp_lease_lasts(p, 0))
+    if (s->err != OX_OK || f->is_interrupted || !phase_may_acknowledge(f))
         return OX_GOTO(s, phase_stop);
     OX_CRASHPOINT(s->loop, "bucket.rows.after_append");
-    f->journal->row_counts[f->row.object % BP_UNCOMMITTED_MAX] += f->row.object > f->journal->head;
+    bp_pending_add(f->journal, &f->row);
     p->fast->rows++;
     p->fast->row_bytes += f->row.value.len;
     bp_row_acknowledge(&f->row, p);
@@ -254,10 +268,11 @@ static ox_step phase_write(struct ox_seq *s)
         bp_journal_prolong(j); // also while it is idle, or the next append would wait for the lease
     }
     trim_start(f);
-    flag_set(&f->is_stalled, bp_journal_stalled_ns(p) > STALL_NS || bp_window_pause_ns(j) > 0, &p->fast->stalled);
+    phase_note_lateness(f);
+    flag_set(&f->is_stalled, bp_pending_is_full(j) || bp_window_pause_ns(j) > 0, &p->fast->stalled);
     if (ox_list_empty(&j->unanswered))
         return OX_SLEEP(s, TICK_NS, phase_write);
-    uint64_t wait_ns = f->is_stalled || !bp_lease_lasts(p, 0) ? TICK_NS : phase_throttle_ns(f);
+    uint64_t wait_ns = f->is_stalled || !phase_may_acknowledge(f) ? TICK_NS : phase_throttle_ns(f);
     if (wait_ns > 0 || !bp_row_build(&f->row, j, OX_MIN(f->budget_per_s / ROWS_PER_S_MIN, (uint64_t)ROW_BYTES))) {
         bp_flush_urge(j, BP_PACE_USUAL);
         return OX_SLEEP(s, wait_ns > 0 ? wait_ns : TICK_NS, phase_write);
@@ -331,7 +346,7 @@ static void phases_session_changed(struct ox_meta_listener *l, enum ox_meta_sess
 static void phases_fini(struct bp_job *job)
 {
     struct bp_phases *f = CONTAINER_OF(job, struct bp_phases, job);
-    OX_ASSERT(!f->is_recorded && !f->is_noted && !f->is_stalled);
+    OX_ASSERT(!f->is_recorded && !f->is_noted && !f->is_stalled && !f->is_late);
     if (bp_flush_stored(f->journal) < f->journal->needed)
         ox_warn(job->seq.loop->log, "bucket.rows.left", "place=%s hint=" OX_LOG_Q,
                 job->place->place.name, "acknowledged records are only in PostgreSQL until a broker reaches the bucket; do not replace the database");

@@ -44,7 +44,9 @@ static int candidate_compare(const void *left, const void *right)
 
 static void candidates_collect(struct candidates *list, struct bp_journal *j)
 {
-    bool has_room = j->objects.count < BP_UNCOMMITTED_MAX && j->staged.bytes < j->job.place->config.object_bytes;
+    bool may_grow = j->objects.count == BP_UNCOMMITTED_MAX - 1 && bp_pending_grace_ns(j) > 0; // see flush_is_possible
+    bool has_room =
+        may_grow || (j->objects.count < BP_UNCOMMITTED_MAX && j->staged.bytes < j->job.place->config.object_bytes);
     OX_LIST_EACH_OF(&j->unanswered, struct bp_writer, unanswered, w) {
         const struct ox_append *sent = appends_first(&w->sent), *first = sent ? sent : appends_first(&w->waiting);
         OX_ASSERT(first);

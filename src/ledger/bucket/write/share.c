@@ -4,6 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define SECTION_BYTES_FULL \
+    (16u << 20) // a read fetches a whole section, and only the rows of an outage make larger ones
+
 void bp_shares_add_append(struct bp_shares *shares, struct bp_writer *w, const struct ox_append *append)
 {
     if (shares->count == 0 || shares->items[shares->count - 1].writer != w)
@@ -50,7 +53,8 @@ bool bp_shares_sort(struct bp_shares *shares)
 static void section_merge(const struct bp_section *section, struct bp_footer *footer)
 {
     struct bp_section *last = footer->count > 0 ? &footer->sections[footer->count - 1] : NULL;
-    if (last && bp_ref_compare(last->ledger, section->ledger) == 0 && bp_extent_end(&last->extent) == section->extent.first) {
+    if (last && last->extent.bytes < SECTION_BYTES_FULL && bp_ref_compare(last->ledger, section->ledger) == 0 &&
+        bp_extent_end(&last->extent) == section->extent.first) {
         last->extent.count += section->extent.count;
         last->extent.bytes += section->extent.bytes;
     } else {

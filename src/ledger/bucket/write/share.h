@@ -26,7 +26,7 @@ void bp_shares_add_append(struct bp_shares *shares, struct bp_writer *w, const s
 void bp_shares_add_records(struct bp_shares *shares, const struct bp_section *section, struct ox_buf records);
 // Sorts the shares, and returns true if those of each ledger follow each other without a gap or an overlap.
 bool bp_shares_sort(struct bp_shares *shares);
-// Adds one section for each ledger to an empty footer, and returns the whole object, which the caller owns. Afterwards
+// Adds the sections of each ledger to an empty footer, and returns the whole object, which the caller owns. Afterwards
 // the shares are records in that object. bp_shares_sort must accept them (asserted). `summary` may be empty.
 struct ox_buf bp_shares_assemble(struct bp_shares *shares, struct ox_buf summary, struct bp_footer *footer);
 // Frees the list, which is then empty.
