@@ -92,6 +92,6 @@ class Kafka(Server):
 
     def ready(self) -> bool:
         """Whether the node lists a broker in its answer to Metadata version 1."""
-        with socket.create_connection((HOST, self.port), timeout=5) as connection:
+        with socket.create_connection((self.host, self.port), timeout=5) as connection:
             connection.sendall(struct.pack(">ihhihi", 14, 3, 1, 0, -1, 0))
             return int.from_bytes(connection.recv(12, socket.MSG_WAITALL)[8:]) > 0

@@ -22,6 +22,7 @@ from clients import StreamsClient, compile_java
 from exemptions import FAULT
 from faults import find_targets, killed, strike
 from layouts import PostgresBed, ZooKeeperBed
+from long_outages import LongOutages
 from moves import Moves, create_topics
 from network import Network, why_no_network
 from row_counts import RowCounts
@@ -135,7 +136,7 @@ class PostgresFaultRun(FaultRun):
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.bed.configure(fastWritesTrustFailover="true")
+        self.bed.configure(fastWritesTrustFailover="true", fastWritesMaxPendingSeconds=120)
         self.rows = RowCounts(self.bed)
 
     def start_clients(self):
@@ -149,6 +150,7 @@ class PostgresFaultRun(FaultRun):
 
     def play(self):
         self.kill_only_owner()
+        LongOutages(self).play()
         super().play()
 
     def kill_only_owner(self):

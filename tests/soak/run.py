@@ -84,6 +84,9 @@ class Run:
             self.bed.starting.pop(server, None)
         for broker in set(self.bed.brokers) - self.bed.struck:
             self.bed.insist(self.bed.ctl, "brokers", "health", broker=broker)
+        self.advance_clients()
+
+    def advance_clients(self):
         for client, mark in [(client, client.mark()) for client in self.steady]:
             client.advance(mark)
 
