@@ -9,8 +9,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /**
  * Sends records of 1 KiB on a fixed schedule to each partition in turn, with the producer's defaults.
  *
- * <p>Arguments: bootstrap servers, topic, records per second. It prints "ready" when the schedule begins, and ends when
- * its input has a line. It then prints, for each record, System.nanoTime of when it was due and was acknowledged.
+ * <p>Arguments: bootstrap servers, topic, records per second, N. It prints "ready" when the schedule begins, and ends
+ * when its input has a line. It then prints, for every Nth record, System.nanoTime of when it was due and acknowledged.
  */
 public class SteadyProducer {
     static final int RECORDS_MAX = 3_000_000;
@@ -20,14 +20,14 @@ public class SteadyProducer {
         long step = 1_000_000_000L / Integer.parseInt(arguments[2]), began;
         long[] acknowledged = new long[RECORDS_MAX];
         byte[] payload = new byte[1024];
-        int sent = 0;
+        int sent = 0, sample = Integer.parseInt(arguments[3]);
         Map<String, Object> settings = Map.of("bootstrap.servers", arguments[0]);
         try (var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
             int partitions = producer.partitionsFor(topic).size();
             producer.send(new ProducerRecord<>(topic, 0, null, payload)).get();
             System.out.println("ready");
             began = System.nanoTime();
-            for (; sent < RECORDS_MAX && (sent % 100 != 0 || System.in.available() == 0); sent++) {
+            for (; sent / sample < RECORDS_MAX && (sent % 100 != 0 || System.in.available() == 0); sent++) {
                 int number = sent;
                 while (System.nanoTime() < began + number * step) {
                     LockSupport.parkNanos(began + number * step - System.nanoTime());
@@ -37,13 +37,15 @@ public class SteadyProducer {
                         error.printStackTrace();
                         Runtime.getRuntime().halt(1);
                     }
-                    acknowledged[number] = System.nanoTime();
+                    if (number % sample == 0) {
+                        acknowledged[number / sample] = System.nanoTime();
+                    }
                 });
             }
         }
         try (var out = new PrintStream(new BufferedOutputStream(System.out))) {
-            for (int number = 0; number < sent; number++) {
-                out.println((began + number * step) + " " + acknowledged[number]);
+            for (int number = 0; number < sent; number += sample) {
+                out.println((began + number * step) + " " + acknowledged[number / sample]);
             }
         }
     }

@@ -13,7 +13,6 @@ take turns. The exit status is 1 if a target is missed.
 import argparse
 import dataclasses
 import itertools
-import subprocess
 import sys
 import tempfile
 import time
@@ -23,8 +22,6 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "demo", "../tools")]
-import jvm  # noqa: E402
-import shipped  # noqa: E402
 from beside_kafka import FREE_DELETED, write_to_each  # noqa: E402
 from beside_pulsar import SCRATCH, Bench, Results, Side, start_oxbow, wait_until_idle  # noqa: E402
 from binaries import BUILD  # noqa: E402
@@ -33,6 +30,7 @@ from kafka_server import Kafka  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
+from receipts import producing  # noqa: E402
 from report import Median  # noqa: E402
 from stream import repeating  # noqa: E402
 
@@ -41,37 +39,6 @@ AFTERMATH_SECONDS = 2  # after the promotion's answer; what happens in them coun
 PAUSE_MS, PAUSE_FACTOR, ADDED_MS, THROUGHPUT_SHARE = 200, 12, 15, 0.7
 SIDES = [Side(name, 0, 0) for name in ("forwarded", "direct", "copied")]
 NUMBERS = itertools.count()
-
-
-@dataclasses.dataclass
-class Receipts:
-    """When each record was due and when it was acknowledged, in the seconds of time.monotonic."""
-
-    times: list[tuple[float, float]] = dataclasses.field(default_factory=list)
-
-    def latencies_ms(self, start: float, end: float) -> list[float]:
-        return sorted((acked - due) * 1e3 for due, acked in self.times if acked > start and due < end)
-
-    def gap_ms(self, start: float, end: float) -> float:
-        acks = sorted(acked for _, acked in self.times)
-        return max(b - a for a, b in itertools.pairwise(acks) if b > start and a < end) * 1e3
-
-
-@contextmanager
-def producing(log: Log) -> Iterator[Receipts]:
-    """The receipts are filled in on exit. The producer writes one more record than they have."""
-    program = Path(__file__).with_name("SteadyProducer.java")
-    java = [*jvm.command("kafka", shipped=shipped.KAFKA_TOOL_JVM), "-Dpeers.log.level=ERROR"]
-    command = [*java, "-Dpeers.log.target=SYSTEM_ERR", str(program), log.bootstrap, log.name, str(RATE)]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as producer:
-        try:
-            assert producer.stdout and producer.stdout.readline() == "ready\n", "the producer did not start"
-            yield (receipts := Receipts())
-            lines = producer.communicate("\n", 300)[0].splitlines()
-        finally:
-            producer.kill()
-    assert producer.returncode == 0, "a record was not acknowledged"
-    receipts.times = [(int(due) / 1e9, int(acked) / 1e9) for due, acked in map(str.split, lines)]
 
 
 @dataclasses.dataclass
@@ -121,7 +88,7 @@ class Cutover:
     def promote(self, partitions: int) -> Results:
         """The same figures of the time before the promotion show what the client sees without one."""
         with self.topic("forwarded", partitions) as log, consuming(log) as group:
-            with producing(log) as receipts:
+            with producing(log.bootstrap, log.name, RATE) as receipts:
                 time.sleep(self.args.seconds)
                 began = time.monotonic()
                 answer = self.mirror.json("promote", "--topics", log.name, "--quiet-time", 0)
@@ -155,7 +122,7 @@ class Cutover:
 
     def percentiles(self, side: Side) -> Results:
         """The first half of the load warms the producer's JIT compiler up."""
-        with self.topic(side.name, PARTITIONS) as log, producing(log) as receipts:
+        with self.topic(side.name, PARTITIONS) as log, producing(log.bootstrap, log.name, RATE) as receipts:
             time.sleep(self.args.seconds)
             began = time.monotonic()
             time.sleep(self.args.seconds)

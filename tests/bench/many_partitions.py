@@ -1,0 +1,262 @@
+"""Three brokers with thousands of active partitions, and a Java producer that writes 1 KiB to each in turn.
+
+The brokers and the producer have their default settings. PostgreSQL is 1 ms away, and the bucket takes 100 ms for a PUT
+and 30 ms for a GET.
+
+Parts:
+  latency  the median at 1,000 records/s, with all partitions and with a tenth of them
+  client   only on request: the same against a null server, which shows the producer's own share
+  kill     the slowest send after kill -9 of the broker with the most partitions
+  restart  the slowest send during a rolling restart, and until the brokers have even shares again
+  long     only on request: p99 at 10 MB/s with repacks and rollovers, and that of three Kafka brokers afterwards.
+           15 minutes need 13 GB of memory for the bucket, and 28 GB of disk for Kafka.
+
+Each step prints what it has cost. The exit status is 1 if a target is missed.
+"""
+
+import argparse
+import collections
+import contextlib
+import resource
+import statistics
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
+import jvm  # noqa: E402
+from beside_kafka import write_to_each  # noqa: E402
+from beside_pulsar import SCRATCH, cpu_seconds, null_server  # noqa: E402
+from brokers import Brokers, Member  # noqa: E402
+from buckets import DELAYS  # noqa: E402
+from confluent_kafka import TopicPartition  # noqa: E402
+from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec  # noqa: E402
+from fast_writes import family_cpu_seconds  # noqa: E402
+from kafka_as_shipped import start_kafka_cluster  # noqa: E402
+from memory_bucket import MemoryBucket  # noqa: E402
+from metadata_link import MetadataLink  # noqa: E402
+from object_stores import use_dummy_credentials  # noqa: E402
+from peers import Peers  # noqa: E402
+from receipts import Receipts, producing  # noqa: E402
+from report import Report  # noqa: E402
+from transfers import print_warnings, progress  # noqa: E402
+
+TOPIC = "wide"
+LONG_SAMPLE = 7  # a prime, so that the sampled records cover all partitions
+Span = tuple[float, float]
+
+
+def admin_of(bootstrap: str) -> AdminClient:
+    return AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
+
+
+def create(bootstrap: str, partitions: int, config: dict[str, str]) -> None:
+    admin = admin_of(bootstrap)
+    admin.create_topics([NewTopic(TOPIC, partitions, config=config)])[TOPIC].result()
+    write_to_each(bootstrap, [TOPIC], partitions)
+
+
+@contextlib.contextmanager
+def new_peers() -> Iterator[Peers]:
+    with tempfile.TemporaryDirectory(prefix="oxbow-many-partitions-", dir=SCRATCH) as folder:
+        Path(folder).chmod(0o711)  # otherwise root's PostgreSQL has its data in /tmp, which may be another disk
+        with Peers(Path(folder), benchmark=True) as peers:
+            yield peers
+
+
+class Cluster(contextlib.ExitStack):
+    def __init__(self, args: argparse.Namespace) -> None:
+        super().__init__()
+        self.args, self.spans = args, dict[str, Span]()
+
+    def start(self, partitions: int, config: dict[str, str] | None = None) -> None:
+        peers = self.enter_context(new_peers())
+        self.partitions, self.postgres = partitions, peers.postgres()
+        self.link = self.enter_context(MetadataLink(self.postgres.port))
+        self.link.delay = 0.001
+        self.bucket = self.enter_context(MemoryBucket(DELAYS))
+        url = self.postgres.url(sslmode="disable", gssencmode="disable").replace(self.postgres.address, self.link.address)
+        settings = f"metadataStoreUrl={url}", f"storageUrl={self.bucket.uri}", *self.args.set
+        self.brokers = self.enter_context(Brokers(peers.directory / "oxbow", *settings))
+        self.callback(print_warnings, self.brokers)
+        self.bootstrap = ",".join(member.bootstrap for member in self.brokers.start(3))
+        create(self.bootstrap, partitions, config or {})
+
+    def shares(self) -> dict[Member, int]:
+        """How many partitions each broker leads."""
+        metadata = admin_of(self.brokers.running()[0].bootstrap).list_topics(TOPIC, 60)
+        leaders = collections.Counter(each.leader for each in metadata.topics[TOPIC].partitions.values())
+        by_port = {broker.port: leaders[node] for node, broker in metadata.brokers.items()}
+        return {member: by_port.get(member.kafka_port, 0) for member in self.brokers.running()}
+
+    def await_even_shares(self) -> None:
+        """Until each broker is within a fifth of the mean, and nothing has moved for two seconds."""
+        deadline, before = time.monotonic() + self.args.share_seconds, None
+        while time.monotonic() < deadline:
+            shares = list(self.shares().values())
+            if shares == before and all(abs(share / statistics.mean(shares) - 1) <= 0.2 for share in shares):
+                return
+            before = shares
+            time.sleep(2)
+
+    def await_each_partition(self) -> None:
+        """Until the producer has come to each partition again, with time for the answer."""
+        time.sleep(self.partitions / self.args.rate + 4)
+
+    def count_records(self) -> int:
+        admin = admin_of(self.bootstrap)
+        ends = {TopicPartition(TOPIC, partition): OffsetSpec.latest() for partition in range(self.partitions)}
+        return sum(end.result().offset for end in admin.list_offsets(ends, request_timeout=120).values())
+
+    def cpu(self, receipts: Receipts) -> dict[str, float]:
+        ended = resource.getrusage(resource.RUSAGE_CHILDREN)
+        running = sum(cpu_seconds(member.process.pid) for member in self.brokers.running())
+        return {
+            "PostgreSQL": family_cpu_seconds(self.postgres.process.pid),
+            "brokers": running + ended.ru_utime + ended.ru_stime,
+            "producer": cpu_seconds(receipts.pid),
+            "bucket and link": time.process_time(),
+        }
+
+    @contextlib.contextmanager
+    def step(self, title: str, receipts: Receipts) -> Iterator[None]:
+        self.link.take_counts()
+        cpu, requests, began = self.cpu(receipts), self.bucket.requests.copy(), time.monotonic()
+        yield
+        self.spans[title] = began, time.monotonic()
+        used = ", ".join(f"{name} {seconds - cpu[name]:.1f}" for name, seconds in self.cpu(receipts).items())
+        progress(f"{title}: {time.monotonic() - began:.1f} s; CPU seconds: {used}")
+        counts = (self.bucket.requests - requests + self.link.take_counts()).most_common()
+        totals = ", ".join(f"{count:,} {kind}" for kind, count in counts if " " not in kind)
+        progress(f"  {totals}; the brokers now lead {list(self.shares().values())}")
+        for kind, count in [each for each in counts if " " in each[0]][: self.args.paths]:
+            progress(f"  {count:9,} {kind}")
+
+
+def kill(cluster: Cluster, receipts: Receipts) -> None:
+    shares = cluster.shares()
+    victim = max(shares, key=shares.__getitem__)
+    with cluster.step("kill -9", receipts):
+        victim.kill()
+        cluster.await_each_partition()
+    with cluster.step("the killed broker returns", receipts):
+        victim.start()
+        cluster.await_even_shares()
+
+
+def restart(cluster: Cluster, receipts: Receipts) -> None:
+    with cluster.step("rolling restart", receipts):
+        for member in cluster.brokers.members:
+            assert member.stop() == 0
+            member.start()
+        cluster.await_each_partition()
+    with cluster.step("the last broker gets its share", receipts):
+        cluster.await_even_shares()
+
+
+def measure(args: argparse.Namespace, partitions: int, parts: list[str]) -> dict[str, list[float]]:
+    """The sorted latencies of each step, in ms."""
+    with Cluster(args) as cluster:
+        cluster.start(partitions)
+        with producing(cluster.bootstrap, TOPIC, args.rate) as receipts:
+            with cluster.step(f"warming up {partitions:,} partitions", receipts):
+                time.sleep(args.warmup)
+                cluster.await_even_shares()
+            cluster.spans.clear()
+            if "latency" in parts:
+                with cluster.step("steady", receipts):
+                    time.sleep(args.seconds)
+            for part in (kill, restart):
+                if part.__name__ in parts:
+                    part(cluster, receipts)
+        assert cluster.count_records() == partitions + 1 + len(receipts.times), "records are missing or repeated"
+        return {title: receipts.latencies_ms(*span) for title, span in cluster.spans.items()}
+
+
+def steady_latencies(bootstrap: str, rate: int, warmup: float, seconds: float, sample: int = 1) -> list[float]:
+    with producing(bootstrap, TOPIC, rate, sample) as receipts:
+        began = time.monotonic() + warmup
+        time.sleep(warmup + seconds)
+    return receipts.latencies_ms(began, began + seconds)
+
+
+def client(report: Report, args: argparse.Namespace) -> None:
+    for partitions in (args.partitions // 10, args.partitions):
+        with null_server("--kafka-partitions", partitions) as null:
+            latencies = steady_latencies(f"127.0.0.1:{null.port}", args.rate, args.warmup, args.seconds)
+        report.line(f"null server, {partitions:,} partitions: p50", statistics.median(latencies), "ms")
+
+
+def report_long(report: Report, side: str, latencies: list[float]) -> float:
+    p50, p99, p999 = (latencies[int(len(latencies) * share)] for share in (0.5, 0.99, 0.999))
+    report.line(f"long run, {side}: p99", p99, "ms", None, f"p50 {p50:.0f}, p99.9 {p999:.0f}, max {latencies[-1]:.0f}")
+    return p99
+
+
+def long(report: Report, args: argparse.Namespace) -> None:
+    rate, config = round(args.megabytes * 1e6 / 1024), {"segment.ms": str(args.segment_seconds * 1000)}
+    p99 = []
+    if args.oxbow_minutes:
+        with Cluster(args) as cluster:
+            cluster.start(args.long_partitions, config)
+            with producing(cluster.bootstrap, TOPIC, rate, LONG_SAMPLE) as receipts:
+                time.sleep(args.long_warmup)
+                with cluster.step("long run", receipts):
+                    time.sleep(args.oxbow_minutes * 60)
+        began, end = cluster.spans["long run"]
+        slices = (receipts.latencies_ms(at, at + 20) for at in range(int(began), int(end), 20))
+        progress("p99 of each 20 s, ms: " + " ".join(f"{each[int(len(each) * 0.99)]:.0f}" for each in slices))
+        p99.append(report_long(report, "Oxbow", receipts.latencies_ms(began, end)))
+    if args.kafka_minutes:
+        with new_peers() as peers:
+            create(bootstrap := start_kafka_cluster(peers)[0].bootstrap, args.long_partitions, config)
+            latencies = steady_latencies(bootstrap, rate, args.long_warmup, args.kafka_minutes * 60, LONG_SAMPLE)
+        p99.append(report_long(report, "Kafka", latencies))
+    if len(p99) == 2:
+        report.line("long run: Oxbow's p99, times Kafka's", p99[0] / p99[1], "", 2)
+
+
+def short(report: Report, args: argparse.Namespace) -> None:
+    steps = measure(args, args.partitions, args.parts)
+    steady = steps.pop("steady", None)
+    for title, latencies in steps.items():
+        report.line(f"{title}: slowest send", max(latencies, default=0) / 1e3, "s", 4 if title == "kill -9" else 3)
+    if steady:
+        many, few = map(statistics.median, (steady, measure(args, args.partitions // 10, ["latency"])["steady"]))
+        what = f"p50 with {args.partitions:,} partitions, times that with a tenth"
+        report.line(what, many / few, "", 2, f"{many:.1f} and {few:.1f} ms")
+
+
+def main() -> None:
+    usual = ["latency", "kill", "restart"]
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--parts", nargs="+", choices=[*usual, "client", "long"], default=usual)
+    parser.add_argument("--partitions", type=int, default=5000)
+    parser.add_argument("--rate", type=int, default=1000, help="records/s")
+    parser.add_argument("--warmup", type=float, default=20, help="seconds, for the producer's JIT compiler")
+    parser.add_argument("--seconds", type=float, default=10, help="of each measurement of a median")
+    parser.add_argument("--share-seconds", type=float, default=120, help="the longest wait for even shares")
+    parser.add_argument("--paths", type=int, default=0, help="list so many of each step's most frequent metadata calls")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of Oxbow's brokers")
+    group = parser.add_argument_group("the part long")
+    group.add_argument("--oxbow-minutes", type=float, default=15, help="0 leaves this side out")
+    group.add_argument("--kafka-minutes", type=float, default=15, help="0 leaves this side out")
+    group.add_argument("--long-warmup", type=float, default=60, help="seconds")
+    group.add_argument("--long-partitions", type=int, default=1000)
+    group.add_argument("--megabytes", type=float, default=10, help="per second")
+    group.add_argument("--segment-seconds", type=int, default=480, help="segment.ms on both sides, in seconds")
+    args, report = parser.parse_args(), Report()
+    jvm.command("kafka")  # its download may need the proxy settings, which the next line removes
+    use_dummy_credentials()
+    if set(usual) & set(args.parts):
+        short(report, args)
+    for part in (client, long):
+        if part.__name__ in args.parts:
+            part(report, args)
+    sys.exit(report.missed > 0)
+
+
+if __name__ == "__main__":
+    main()
