@@ -308,6 +308,36 @@ static void test_multi_does_none(void **state)
     expect_children(&c->f, c->meta, "/", "a,gone");
 }
 
+static void ignore_answer(struct ox_op *op)
+{
+    (void)op;
+}
+
+// PostgreSQL remembers a check of this node for the rest of a batch.
+static void test_checks_in_flight_see_the_writes_between_them(void **state)
+{
+    struct conformance *c = of(state);
+    const char *fence = "/oxbow/instance";
+    const struct ox_meta_step is_0 = {OX_META_CHECK, fence, .expected = 0}, is_1 = {OX_META_CHECK, fence, .expected = 1};
+    const struct ox_meta_step raise = {OX_META_PUT, fence, .expected = 0}, other = {OX_META_CHECK, "/none", .expected = 0};
+    struct {
+        struct ox_meta_step steps[3];
+        size_t count;
+        bool passes;
+    } calls[] = {{{is_0}, 1, true},  {{is_0, other}, 2, false}, {{raise, is_1, other}, 3, false},
+                 {{is_1}, 1, false}, {{is_0}, 1, true},         {{is_0, raise}, 2, true},
+                 {{is_0}, 1, false}, {{is_1}, 1, true},         {{is_0}, 1, false}};
+    struct ox_meta_multi multis[OX_COUNT(calls)];
+    assert_int_equal(put(c, fence, "", OX_META_ABSENT), OX_OK);
+    for (size_t i = 0; i < OX_COUNT(calls); i++) {
+        multis[i] = (struct ox_meta_multi){.steps = calls[i].steps, .count = calls[i].count};
+        ox_op_init(&multis[i].op, c->meta->loop, ignore_answer, "test.multi");
+        ox_meta_multi(c->meta, &multis[i]);
+    }
+    for (size_t i = 0; i < OX_COUNT(calls); i++)
+        assert_int_equal(fixture_wait(&c->f, &multis[i].op), calls[i].passes ? OX_OK : OX_E_BAD_VERSION);
+}
+
 static struct ox_meta_stat stat_of(struct conformance *c, const char *path)
 {
     struct ox_meta_stat stat;
@@ -530,6 +560,7 @@ int conformance_run(const char *name, struct conformance *c, void (*setup)(struc
         CONFORMANCE_TEST(test_ephemeral_and_sequential),
         CONFORMANCE_TEST(test_multi_does_all),
         CONFORMANCE_TEST(test_multi_does_none),
+        CONFORMANCE_TEST(test_checks_in_flight_see_the_writes_between_them),
         CONFORMANCE_TEST(test_imports_keep_versions_and_creation_times),
         CONFORMANCE_TEST(test_watches_fire),
         CONFORMANCE_TEST(test_watch_may_end_in_its_callback),

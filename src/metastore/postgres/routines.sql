@@ -539,6 +539,9 @@ BEGIN
 END $$;
 
 -- Runs steps until their results are too large. The broker sends the remaining calls again.
+--
+-- Nearly every write checks the version of /oxbow/instance (move/metadata/record.h). Under the head lock only this batch
+-- can change that node, so the check runs once. Topics that load together also ask for the same node in a row.
 CREATE OR REPLACE FUNCTION oxbow_execute(caller bigint, steps oxbow_step[], OUT items bytea[], OUT events bytea[])
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -546,29 +549,46 @@ DECLARE
     bytes bigint := 0;
     step oxbow_step;
     item bytea;
+    part oxbow_step;
     edit record;
+    fence_version bigint;
     applied integer;
+    last_part integer;
+    repeats boolean;
     upgraded boolean;
     doubt integer;
 BEGIN
     FOR i IN 1 .. cardinality(steps) LOOP
+        CONTINUE WHEN i <= last_part;
+        repeats := step.kind = 'get' AND step = steps[i];
         step := steps[i];
         IF step.kind IN ('get', 'children') THEN
-            item := CASE step.kind WHEN 'get' THEN oxbow_get(step.path) ELSE oxbow_children(step.path) END;
+            item := CASE WHEN repeats THEN item WHEN step.kind = 'get' THEN oxbow_get(step.path)
+                         ELSE oxbow_children(step.path) END;
             items := array_append(items, coalesce(item || oxbow_item('d', 'OK'), oxbow_item('d', 'NOT_FOUND')));
             bytes := bytes + coalesce(length(item), 0);
             EXIT WHEN bytes > 8000000;
         ELSIF step.kind = 'write' THEN
             applied := 0;
+            last_part := i + step.expected;
             BEGIN
                 WHILE applied < step.expected LOOP
-                    edit := oxbow_edit(steps[i + applied + 1], caller, now_ms);
-                    items := array_append(items, edit.item);
-                    events := array_append(events, edit.events);
+                    part := steps[i + applied + 1];
+                    IF part.expected = fence_version AND part.kind = 'check' AND part.path = '/oxbow/instance' THEN
+                        events := array_append(events, '');
+                    ELSE
+                        edit := oxbow_edit(part, caller, now_ms);
+                        items := array_append(items, edit.item);
+                        events := array_append(events, edit.events);
+                        IF part.path = '/oxbow/instance' THEN
+                            fence_version := CASE WHEN part.kind = 'check' AND part.expected >= 0 THEN part.expected END;
+                        END IF;
+                    END IF;
                     applied := applied + 1;
                 END LOOP;
                 items := array_append(items, oxbow_item('d', 'OK'));
             EXCEPTION WHEN raise_exception THEN
+                fence_version := NULL;
                 events := events[1 : cardinality(events) - applied];
                 items := array_append(items, oxbow_item('d', decode(SQLERRM, 'escape'), applied));
             END;
