@@ -36,7 +36,7 @@ struct survey {
 
     // Only in r->state.
     struct wanted_list wanted;
-    bool may_create, lookup_failed;
+    bool may_create, lookup_failed, awaited_move;
     int32_t count;    // of a new topic's partitions; 0 until the first has shown it
     uint64_t created; // partitions of the topics that this request has tried to create
 };
@@ -47,6 +47,8 @@ static struct wanted *survey_wanted(const struct survey *survey)
     return &whole->wanted.topics[survey->job.each.at];
 }
 
+// A request waits for one move only. During a drain some bundle is always moving, and the client's later requests on
+// this connection would wait for the whole drain.
 static ox_step survey_assign(struct ox_seq *s)
 {
     struct survey *survey = ox_kafka_each_state(s), *whole = survey->job.each.r->state;
@@ -58,9 +60,11 @@ static ox_step survey_assign(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     while (survey->partition < topic->partitions) {
         uint32_t hash = ox_kafka_partition_hash(topic, survey->partition++);
-        enum ox_owner_state state = ox_owner_check_hash(&k->shard->owners, OX_KAFKA_NAMESPACE, hash).state;
-        if (state == OX_OWNER_LOCAL || state == OX_OWNER_REMOTE)
+        struct ox_owner owner = ox_owner_check_hash(&k->shard->owners, OX_KAFKA_NAMESPACE, hash);
+        bool is_arriving = owner.state == OX_OWNER_MOVING && owner.broker.id;
+        if (owner.state == OX_OWNER_LOCAL || owner.state == OX_OWNER_REMOTE || (is_arriving && whole->awaited_move))
             continue;
+        whole->awaited_move |= is_arriving;
         ox_seq_bind(s, &survey->lookup.op, "kafka.metadata.owner");
         ox_owner_lookup_hash(&k->shard->owners, &survey->lookup, OX_KAFKA_NAMESPACE, hash);
         return OX_WAIT(s, survey_assign);
@@ -209,11 +213,26 @@ struct assignment {
     bool offline;
 };
 
+// The destination of a move holds requests until the move has ended, so the client need not ask again.
+static struct ox_kafka_leader assignment_leader(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,
+                                                int32_t partition)
+{
+    const struct survey *survey = r->state;
+    struct ox_kafka_leader leader = ox_kafka_leader_check(r->server, topic, partition);
+    if (leader.node.id >= 0 || !survey->awaited_move || survey->lookup_failed)
+        return leader;
+    uint32_t hash = ox_kafka_partition_hash(topic, partition);
+    struct ox_owner owner = ox_owner_check_hash(&r->server->shard->owners, OX_KAFKA_NAMESPACE, hash);
+    owner.state = OX_OWNER_REMOTE;
+    owner.epoch += topic->mirror.epoch;
+    return ox_kafka_leader_of(&owner);
+}
+
 // Also sets *leader_id.
 static struct assignment assignment_of(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,
                                        const struct replicas *all, int32_t partition, int32_t *leader_id)
 {
-    struct ox_kafka_leader leader = ox_kafka_leader_check(r->server, topic, partition);
+    struct ox_kafka_leader leader = assignment_leader(r, topic, partition);
     struct assignment a = {.ids = leader_id, .count = all->count, .epoch = leader.epoch};
     a.offline = leader.node.id >= 0 && !leader.local && ox_kafka_node_find(r->server, leader.node.id, r->listener).id < 0;
     if (a.offline || a.count > 1)

@@ -361,6 +361,53 @@ static void test_loading_under_a_topic_limit_lists_nothing(void **state)
     assert_int_equal(rig_topic_err(&m->w.rig, "another", true), OX_E_NOT_ALLOWED);
 }
 
+// A drain in which every bundle is on its way to broker 7 whenever it is checked.
+struct drain {
+    size_t lookups;
+    enum ox_err err;
+};
+
+static struct ox_owner drain_check(const struct ox_owners *owners, const char *ns, uint32_t hash)
+{
+    (void)owners, (void)ns, (void)hash;
+    return (struct ox_owner){OX_OWNER_MOVING, .broker = {.id = "b:8080", .kafka_address = "b:9092", .kafka_node_id = 7}};
+}
+
+static void drain_lookup(struct ox_owners *owners, struct ox_owner_lookup *lookup, const char *ns, uint32_t hash)
+{
+    (void)ns, (void)hash;
+    struct drain *drain = owners->ctx;
+    drain->lookups++;
+    ox_op_finish(&lookup->op, drain->err);
+}
+
+static bool drain_broker_at(const struct ox_owners *owners, size_t index, struct ox_broker_info *ret)
+{
+    *ret = drain_check(owners, NULL, 0).broker;
+    return index == 0;
+}
+
+static void test_metadata_waits_for_one_move_and_names_the_destinations(void **state)
+{
+    struct many *m = *state;
+    assert_int_equal(many_create(m, 0, 1, 50), 1);
+    struct ox_owners *owners = &m->w.rig.shard.owners;
+    const struct ox_owners_ops *alone = owners->ops;
+    const struct ox_owners_ops draining = {drain_check, drain_lookup, drain_broker_at, .leader = alone->leader};
+    for (int fails = 0; fails < 2; fails++) {
+        struct drain drain = {.err = fails ? OX_E_NOT_OWNER : OX_OK};
+        struct oxk_metadata_request_topic topic = {.name = m->names[0]};
+        owners->ops = &draining;
+        owners->ctx = &drain;
+        const struct oxk_metadata_response *response =
+            kafka_ask(&m->w, OX_KAFKA_API_METADATA, 12, &(struct oxk_metadata_request){.topics = &topic, .n_topics = 1});
+        owners->ops = alone;
+        owners->ctx = NULL;
+        assert_int_equal(drain.lookups, 1);
+        assert_int_equal(response->topics[0].partitions[49].leader_id, fails ? -1 : 7);
+    }
+}
+
 #define MANY_TEST(test) cmocka_unit_test_setup_teardown(test, many_setup, many_teardown)
 
 int main(void)
@@ -377,6 +424,7 @@ int main(void)
         MANY_TEST(test_one_request_deletes_its_topics_side_by_side),
         MANY_TEST(test_deletion_by_name_and_by_id_succeeds_once),
         MANY_TEST(test_deletions_share_the_writes_that_remove_grants),
+        MANY_TEST(test_metadata_waits_for_one_move_and_names_the_destinations),
         MANY_TEST(test_limits_hold_within_a_request),
         MANY_TEST(test_a_large_namespace_is_filled_to_its_limit_with_few_listings),
         MANY_TEST(test_a_large_namespace_is_listed_again_after_a_second),
