@@ -11,6 +11,7 @@ Parts:
   long     only on request: p99 at 10 MB/s with repacks and rollovers, and that of three Kafka brokers afterwards.
            15 minutes need 13 GB of memory for the bucket, and 28 GB of disk for Kafka.
 
+To save time, `brokers balance` starts the moves that the balancer would start within a minute.
 Each step prints what it has cost. The exit status is 1 if a target is missed.
 """
 
@@ -77,7 +78,9 @@ class Cluster(contextlib.ExitStack):
         self.link = self.enter_context(MetadataLink(self.postgres.port))
         self.link.delay = 0.001
         self.bucket = self.enter_context(MemoryBucket(DELAYS))
-        url = self.postgres.url(sslmode="disable", gssencmode="disable").replace(self.postgres.address, self.link.address)
+        url = self.postgres.url(sslmode="disable", gssencmode="disable").replace(
+            self.postgres.address, self.link.address
+        )
         settings = f"metadataStoreUrl={url}", f"storageUrl={self.bucket.uri}", *self.args.set
         self.brokers = self.enter_context(Brokers(peers.directory / "oxbow", *settings))
         self.callback(print_warnings, self.brokers)
@@ -99,6 +102,8 @@ class Cluster(contextlib.ExitStack):
             if shares == before and all(abs(share / statistics.mean(shares) - 1) <= 0.2 for share in shares):
                 return
             before = shares
+            if not self.args.unprompted:
+                self.brokers.running()[0].rest("POST", "ownership/balance")
             time.sleep(2)
 
     def await_each_partition(self) -> None:
@@ -162,8 +167,8 @@ def measure(args: argparse.Namespace, partitions: int, parts: list[str]) -> dict
         cluster.start(partitions)
         with producing(cluster.bootstrap, TOPIC, args.rate) as receipts:
             with cluster.step(f"warming up {partitions:,} partitions", receipts):
-                time.sleep(args.warmup)
                 cluster.await_even_shares()
+                time.sleep(args.warmup)
             cluster.spans.clear()
             if "latency" in parts:
                 with cluster.step("steady", receipts):
@@ -202,6 +207,7 @@ def long(report: Report, args: argparse.Namespace) -> None:
         with Cluster(args) as cluster:
             cluster.start(args.long_partitions, config)
             with producing(cluster.bootstrap, TOPIC, rate, LONG_SAMPLE) as receipts:
+                cluster.await_even_shares()
                 time.sleep(args.long_warmup)
                 with cluster.step("long run", receipts):
                     time.sleep(args.oxbow_minutes * 60)
@@ -238,6 +244,7 @@ def main() -> None:
     parser.add_argument("--warmup", type=float, default=20, help="seconds, for the producer's JIT compiler")
     parser.add_argument("--seconds", type=float, default=10, help="of each measurement of a median")
     parser.add_argument("--share-seconds", type=float, default=120, help="the longest wait for even shares")
+    parser.add_argument("--unprompted", action="store_true", help="wait for the balancer's cycle, up to a minute each")
     parser.add_argument("--paths", type=int, default=0, help="list so many of each step's most frequent metadata calls")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of Oxbow's brokers")
     group = parser.add_argument_group("the part long")

@@ -296,7 +296,8 @@ def test_table_views_and_pattern_and_zero_queue_consumers_go_on(brokers):
 
 @pytest.mark.soak
 def test_a_bundle_with_ten_thousand_producers_moves(brokers):
-    source, destination = brokers.start(2, *PATIENT, f"namespaceBundleUnloadingTimeoutMs={DEADLINE * 1000}")
+    whole = "loadBalancerNamespaceBundleMaxTopics=100000"
+    source, destination = brokers.start(2, *PATIENT, whole, f"namespaceBundleUnloadingTimeoutMs={DEADLINE * 1000}")
     source.must("PUT", "namespaces/public/big", json.dumps({"bundles": {"numBundles": 1}}))
     topics = [f"persistent://public/big/t{number}" for number in range(10000)]
     brokers.move(topics[0], source)

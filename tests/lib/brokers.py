@@ -1,6 +1,7 @@
 """Several oxbowd processes that form one cluster."""
 
 import contextlib
+import os
 import signal
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -8,6 +9,9 @@ from pathlib import Path
 from oxbowd import Broker
 from rest import Answer, topic_path
 from waiting import wait_for
+
+# A test that is slow for once must not find its topics on other brokers. Benchmarks and demos keep the default.
+UNHURRIED = "loadBalancerSheddingIntervalMinutes=60"
 
 
 class Member(Broker):
@@ -34,6 +38,8 @@ class Brokers(contextlib.ExitStack):
     def __init__(self, folder: Path, *settings: str) -> None:
         super().__init__()
         self.folder, self.settings = folder, settings
+        if "PYTEST_CURRENT_TEST" in os.environ:
+            self.settings = UNHURRIED, *settings
         self.members: list[Member] = []
         self.new_member: Callable[[Path], Member] = Member
 

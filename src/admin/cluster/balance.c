@@ -4,22 +4,34 @@
 #include <string.h>
 
 #include "admin/cluster/ownership.h"
+#include "admin/rest/op.h"
 #include "gen/rest_routes.h"
 
-static void balance_plan(struct admin_request *r)
+#define NOT_RUNNING "this broker is starting or stopping; send the request to another broker"
+
+static void balance_planned(struct admin_request *r, struct ox_op *op)
 {
     struct ox_balancer *balancer = ox_balancer_of(r->admin->shard);
-    json_auto_t *plan = balancer ? ox_balancer_plan(balancer) : NULL;
-    if (!ox_ownership_of(r->admin->shard))
-        admin_fail(r, HTTP_CONFLICT, ADMIN_ALONE);
-    else if (!balancer)
-        admin_fail(r, admin_status(OX_E_SHUTDOWN), "this broker is starting or stopping; send the request to another broker");
+    json_auto_t *plan = CONTAINER_OF(op, struct ox_balancer_plan, op)->plan;
+    if (!balancer || !plan)
+        admin_fail(r, admin_status(OX_E_SHUTDOWN), NOT_RUNNING);
     else if (strcmp(r->head.method, "POST") != 0)
         admin_json(r, HTTP_OK, json_incref(plan));
     else if (ox_balancer_apply(balancer, plan) == OX_OK)
         admin_json(r, HTTP_ACCEPTED, json_incref(plan));
     else
         admin_fail(r, HTTP_CONFLICT, "the balancer's earlier moves are still running; try again when they are done");
+}
+
+static void balance_plan(struct admin_request *r)
+{
+    struct ox_balancer *balancer = ox_balancer_of(r->admin->shard);
+    if (!ox_ownership_of(r->admin->shard))
+        admin_fail(r, HTTP_CONFLICT, ADMIN_ALONE);
+    else if (!balancer)
+        admin_fail(r, admin_status(OX_E_SHUTDOWN), NOT_RUNNING);
+    else
+        ox_balancer_plan(balancer, ADMIN_OP_NEW(r, struct ox_balancer_plan, balance_planned, "admin.balance"));
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_BALANCE};

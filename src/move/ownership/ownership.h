@@ -93,6 +93,7 @@ struct ox_bundle_view {
     enum ox_bundle_state state;
     const char *owner;                // the destination if Owned, the source if Releasing or Splitting, else NULL
     const char *source, *destination; // as in the record, or NULL. An Owned bundle with a source was moved
+    const char *reason;               // of the last move, or NULL
     int64_t version;
     uint64_t changed_ms; // the writer's wall time
     uint64_t seen_ns;    // when this broker first saw the record, by the loop's clock

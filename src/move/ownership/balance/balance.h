@@ -56,10 +56,18 @@ const struct ox_balance_settings *ox_balancer_settings(const struct ox_balancer 
 // Finds the namespace's bundle with the most traffic. False if the load reports name none.
 bool ox_balancer_hottest(const struct ox_balancer *b, const char *ns, struct ox_bundle *ret) OX_CHECKED;
 
-// What load shedding would move now; it changes nothing and works on any broker. The caller releases the result:
+// What the balancer would move now:
 // {"decision", "average", "deviation", "deviationAfter", "brokers": [{"broker", "usage", "usageAfter",
 // "bytesPerSecond", "bundles", "skipped"}], "moves": [{"bundle", "source", "destination", "bytesPerSecond", "reason"}]}
-struct json_t *ox_balancer_plan(struct ox_balancer *b);
+// A move for even shares also has "topics", and "splitFrom" if its bundle is yet to be split off that one. It has no
+// estimate of its load.
+struct ox_balancer_plan {
+    struct ox_op op;
+    struct json_t *plan; // result: the caller releases it. NULL after an error
+    bool is_even;        // result: the brokers have about equally many topics
+};
+// Lists the cluster's topics and computes the plan. It changes nothing and works on any broker. Errors: SHUTDOWN.
+void ox_balancer_plan(struct ox_balancer *b, struct ox_balancer_plan *op);
 // Starts the moves of a plan (borrowed), one after another. Their outcomes appear in ox_ownership_moves.
 // Errors: BUSY (earlier moves are still running).
 enum ox_err ox_balancer_apply(struct ox_balancer *b, struct json_t *plan) OX_CHECKED;

@@ -8,6 +8,7 @@
 #include "move/ownership/records/registration.h"
 
 #define REPORTS_PATH "/oxbow/load"
+#define REASON_SHARE "UnevenShares"
 
 enum input_kind {
     INPUT_REPORTS,   // by broker
@@ -36,7 +37,8 @@ struct ox_balancer {
     struct ox_seq seq; // opening
     struct ox_op step, *caller;
     size_t next_input;
-    bool closing; // it waits for the report and the action in flight
+    bool closing; // it waits for the report, the censuses and the action in flight
+    size_t censuses;
 
     struct {
         struct ox_timer timer;
@@ -48,10 +50,16 @@ struct ox_balancer {
         struct ox_meta_put put;
     } report;
 
+    struct {
+        struct ox_balancer_plan op;
+        json_t *brokers;  // their numbers of bundles and loaded topics at the last census
+        unsigned skipped; // cycles since then
+    } cycle;
+
     struct ox_timer shed_timer, split_timer, isolation_timer;
     int64_t shed_hits;  // consecutive cycles that called for a move
     json_t *split_hits; // likewise for each bundle that is too large
-    json_t *actions;    // [{"bundle", "reason", "source", "destination"}]; the first is running
+    json_t *actions;    // [{"bundle", "reason", "source", "destination", "boundaries"}]; the first is running
     struct ox_ownership_request request;
 };
 
@@ -76,5 +84,13 @@ bool placement_admits(const struct ox_balancer *b, const char *ns, const char *b
 
 // Prepares the timers of shedding, splitting and enforcing isolation.
 void decisions_init(struct ox_balancer *b);
+// Splits this broker's bundles that have too many loaded topics for a quick transfer.
+void decisions_divide(struct ox_balancer *b);
+// The number of bundles up to which a namespace is split for even shares and quick transfers. 0 if splits are off.
+size_t decisions_bundles_max(const struct ox_balancer *b);
+// Returns a new plan: `share_moves` (borrowed; may be NULL or empty), or else the moves that the measured load calls for.
+json_t *decisions_plan(struct ox_balancer *b, json_t *share_moves);
+// True if an operator or the measured load has put the bundle where it is, and the grace period has not ended.
+bool decisions_in_grace(const struct ox_balancer *b, const struct ox_bundle_view *bundle);
 
 #endif

@@ -92,7 +92,8 @@ void ox_balancer_configure(struct ox_balancer *b, const struct ox_balance_settin
 
 void balancer_check_idle(struct ox_balancer *b)
 {
-    if (!b->closing || ox_op_pending(&b->report.put.op) || ox_op_pending(&b->request.op))
+    if (!b->closing || ox_op_pending(&b->report.put.op) || ox_op_pending(&b->request.op) || b->censuses > 0 ||
+        ox_op_pending(&b->cycle.op.op))
         return;
     for (size_t i = 0; i < INPUT_COUNT; i++) {
         json_decref(b->inputs[i].nodes);
@@ -101,6 +102,7 @@ void balancer_check_idle(struct ox_balancer *b)
     json_decref(b->report.counting);
     json_decref(b->report.bundles);
     json_decref(b->report.published);
+    json_decref(b->cycle.brokers);
     json_decref(b->split_hits);
     json_decref(b->actions);
     ox_op_finish(b->caller, OX_OK);

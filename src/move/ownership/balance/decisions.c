@@ -1,10 +1,15 @@
 // decisions.c - the periodic decisions to shed, split and enforce isolation, and the queue that carries them out.
 #include <string.h>
 
+#include "base/sets/search.h"
 #include "move/ownership/balance/balance_int.h"
+#include "move/ownership/balance/share.h"
 #include "move/ownership/balance/shed.h"
 
 #define REASON_SPLIT "BundleTooLarge"
+#define SPLIT_PARTS_MAX 64U
+#define CENSUS_CYCLES \
+    10U // between two listings of all topics, while the shares are even and no broker reports a change
 
 // False unless the key names a current bundle that is being served.
 static bool bundle_find_owned(const struct ox_balancer *b, const char *key, struct ox_bundle_view *ret)
@@ -51,23 +56,44 @@ static void action_done(struct ox_op *op)
     balancer_check_idle(b);
 }
 
-// An action is dropped if its bundle has moved or been split since the decision.
+static bool broker_takes_bundles(const struct ox_balancer *b, const char *id)
+{
+    size_t count;
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_broker_view *brokers = ox_ownership_members(b->ownership, &count);
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(brokers[i].info.id, id) == 0)
+            return !brokers[i].draining;
+    return false;
+}
+
+static void action_split(struct ox_balancer *b, const struct ox_bundle_view *bundle, const json_t *list, const char *reason)
+{
+    uint32_t boundaries[SPLIT_PARTS_MAX] = {0};
+    size_t count = json_array_size(list);
+    OX_ASSERT(count < SPLIT_PARTS_MAX);
+    for (size_t i = 0; i < count; i++)
+        boundaries[i] = (uint32_t)json_integer_value(json_array_get(list, i));
+    ox_ownership_split(b->ownership, &b->request, bundle->ns, bundle->range, boundaries, count, reason);
+}
+
+// An action is dropped if its bundle has moved or been split since the decision, or if one of its brokers is leaving.
 static void actions_run(struct ox_balancer *b)
 {
     while (!ox_op_pending(&b->request.op) && json_array_size(b->actions) > 0) {
         const json_t *action = json_array_get(b->actions, 0);
-        const char *reason = ox_json_text(action, "reason");
+        const char *reason = ox_json_text(action, "reason"), *destination = ox_json_text(action, "destination");
+        const json_t *boundaries = json_object_get(action, "boundaries");
         struct ox_bundle_view bundle;
         ox_op_init(&b->request.op, b->shard->loop, action_done, "balancer.action");
         if (!bundle_find_owned(b, ox_json_text(action, "bundle"), &bundle) ||
-            strcmp(bundle.owner, ox_json_text(action, "source")) != 0)
+            strcmp(bundle.owner, ox_json_text(action, "source")) != 0 ||
+            (destination && !(broker_takes_bundles(b, destination) && broker_takes_bundles(b, bundle.owner))))
             json_array_remove(b->actions, 0);
-        else if (strcmp(reason, REASON_SPLIT) == 0)
-            ox_ownership_split(b->ownership, &b->request, bundle.ns, bundle.range,
-                               &(uint32_t){bundle_middle(bundle.range)}, 1, reason);
+        else if (boundaries)
+            action_split(b, &bundle, boundaries, reason);
         else
-            ox_ownership_transfer(b->ownership, &b->request, bundle.ns, bundle.range,
-                                  ox_json_text(action, "destination"), reason);
+            ox_ownership_transfer(b->ownership, &b->request, bundle.ns, bundle.range, destination, reason);
     }
 }
 
@@ -78,11 +104,35 @@ static void actions_add(struct ox_balancer *b, const struct ox_bundle_view *bund
     json_array_append_new(b->actions, json_pack("{s:s, s:s, s:s}", "bundle", key, "source", bundle->owner, "reason", reason));
 }
 
+// The parts are equally wide.
+static void actions_add_split(struct ox_balancer *b, const struct ox_bundle_view *bundle, uint32_t parts)
+{
+    json_t *boundaries = json_array();
+    for (json_int_t i = 1; i < parts; i++)
+        json_array_append_new(boundaries,
+                              json_integer(bundle->range.low + (bundle->range.high - bundle->range.low) * i / parts));
+    actions_add(b, bundle, REASON_SPLIT);
+    json_object_set_new(json_array_get(b->actions, json_array_size(b->actions) - 1), "boundaries", boundaries);
+}
+
+static void actions_add_move(struct ox_balancer *b, json_t *move)
+{
+    json_t *whole = json_object_get(move, "splitFrom");
+    struct ox_bundle part;
+    if (whole && ox_bundle_parse(strrchr(ox_json_text(move, "bundle"), '/') + 1, &part)) {
+        json_t *split = json_pack("{s:O, s:[I]}", "bundle", whole, "boundaries", (json_int_t)part.low);
+        json_object_update_missing(split, move);
+        json_array_append_new(b->actions, split);
+    }
+    json_array_append(b->actions, move);
+}
+
 enum ox_err ox_balancer_apply(struct ox_balancer *b, json_t *plan)
 {
     if (json_array_size(b->actions) > 0)
         return OX_E_BUSY;
-    json_array_extend(b->actions, json_object_get(plan, "moves"));
+    OX_JSON_EACH(json_object_get(plan, "moves"), move)
+        actions_add_move(b, move);
     actions_run(b);
     return OX_OK;
 }
@@ -97,12 +147,18 @@ static bool bundle_moved_within(const struct ox_balancer *b, const struct ox_bun
            ox_now_ns(loop) - bundle->seen_ns < span_ns && ox_wall_ms(loop) < bundle->changed_ms + span_ns / OX_MS;
 }
 
+bool decisions_in_grace(const struct ox_balancer *b, const struct ox_bundle_view *bundle)
+{
+    static const char *const exempt[] = {"Drain", "Shutdown", "BrokerLost", "BrokerSilent", REASON_SHARE};
+    return !ox_strings_have(exempt, OX_COUNT(exempt), bundle->reason) &&
+           bundle_moved_within(b, bundle, b->settings.shed.grace_ns);
+}
+
 static bool shed_may_move(void *ctx, const char *key, const char *source, const char *destination)
 {
     struct ox_balancer *b = ctx;
     struct ox_bundle_view bundle;
-    if (!bundle_find_owned(b, key, &bundle) || strcmp(bundle.owner, source) != 0 ||
-        bundle_moved_within(b, &bundle, b->settings.shed.grace_ns))
+    if (!bundle_find_owned(b, key, &bundle) || strcmp(bundle.owner, source) != 0 || decisions_in_grace(b, &bundle))
         return false;
     if (!b->settings.shed.with_policies && (placement_isolation(b, bundle.ns) || placement_group(b, bundle.ns)))
         return false;
@@ -137,7 +193,7 @@ static const char *shed_skips(const struct ox_balancer *b, const struct ox_broke
     return shed_cools_down(b, broker->info.id) ? "CoolDown" : NULL;
 }
 
-json_t *ox_balancer_plan(struct ox_balancer *b)
+static json_t *shed_plan_now(struct ox_balancer *b)
 {
     size_t count;
     OX_CLEANUP(ox_free_ptr)
@@ -156,19 +212,80 @@ json_t *ox_balancer_plan(struct ox_balancer *b)
     return shed_plan(&(struct shed){&b->settings, brokers, count, shed_may_move, b});
 }
 
-static void shed_cycle(struct ox_timer *timer)
+json_t *decisions_plan(struct ox_balancer *b, json_t *share_moves)
 {
-    struct ox_balancer *b = CONTAINER_OF(timer, struct ox_balancer, shed_timer);
-    ox_timer_start(timer, b->settings.shed.interval_ns);
-    ox_timer_start(&b->isolation_timer, 0);
-    json_auto_t *plan = b->settings.shed.enabled && ox_ownership_leads(b->ownership) ? ox_balancer_plan(b) : NULL;
+    json_t *plan = shed_plan_now(b);
+    if (json_array_size(share_moves) == 0 || ox_json_text_is(plan, "decision", "Overloaded"))
+        return plan;
+    json_object_set_new(plan, "decision", json_string(REASON_SHARE));
+    json_object_set(plan, "moves", share_moves);
+    json_object_set(plan, "deviationAfter", json_object_get(plan, "deviation"));
+    OX_JSON_EACH(json_object_get(plan, "brokers"), broker)
+        json_object_set(broker, "usageAfter", json_object_get(broker, "usage"));
+    return plan;
+}
+
+// The load varies, so only a lasting difference counts. Numbers of topics need no second look. `plan` may be NULL.
+static void shed_decide(struct ox_balancer *b, json_t *plan)
+{
     size_t moves = json_array_size(json_object_get(plan, "moves"));
+    if (ox_json_text_is(plan, "decision", REASON_SHARE)) {
+        if (ox_balancer_apply(b, plan) == OX_OK)
+            ox_info(b->shard->log, "balancer.sharing", "moves=%zu", moves);
+        b->shed_hits = 0;
+        return;
+    }
     b->shed_hits = moves ? b->shed_hits + 1 : 0;
     if (b->shed_hits <= b->settings.shed.hits || ox_balancer_apply(b, plan) != OX_OK)
         return;
     ox_info(b->shard->log, "balancer.shedding", "moves=%zu cycles=%lld deviation=%.3f expected=%.3f", moves,
             (long long)b->shed_hits, ox_json_number(plan, "deviation"), ox_json_number(plan, "deviationAfter"));
     b->shed_hits = 0;
+}
+
+static bool shed_is_on(const struct ox_balancer *b)
+{
+    return !b->closing && b->settings.shed.enabled && ox_ownership_leads(b->ownership);
+}
+
+static void shed_planned(struct ox_op *op)
+{
+    struct ox_balancer *b = CONTAINER_OF(op, struct ox_balancer, cycle.op.op);
+    json_auto_t *plan = b->cycle.op.plan;
+    shed_decide(b, shed_is_on(b) ? plan : NULL);
+    balancer_check_idle(b);
+}
+
+static bool shed_needs_census(struct ox_balancer *b)
+{
+    size_t count;
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_broker_view *views = ox_ownership_brokers(b->ownership, &count);
+    json_auto_t *before = b->cycle.brokers;
+    b->cycle.brokers = json_object();
+    for (const struct ox_broker_view *view = views; view < views + count; view++) {
+        double topics = ox_json_number(json_object_get(b->inputs[INPUT_REPORTS].nodes, view->info.id), "topics");
+        json_object_set_new(b->cycle.brokers, view->info.id,
+                            json_pack("[I, f, b]", (json_int_t)view->bundles, topics, view->draining));
+    }
+    return !b->cycle.op.is_even || !json_equal(before, b->cycle.brokers) || ++b->cycle.skipped >= CENSUS_CYCLES;
+}
+
+static void shed_cycle(struct ox_timer *timer)
+{
+    struct ox_balancer *b = CONTAINER_OF(timer, struct ox_balancer, shed_timer);
+    ox_timer_start(timer, b->settings.shed.interval_ns);
+    ox_timer_start(&b->isolation_timer, 0);
+    if (ox_op_pending(&b->cycle.op.op))
+        return;
+    if (shed_is_on(b) && shed_needs_census(b)) {
+        b->cycle.skipped = 0;
+        ox_op_init(&b->cycle.op.op, timer->loop, shed_planned, "balancer.plan");
+        ox_balancer_plan(b, &b->cycle.op);
+        return;
+    }
+    json_auto_t *plan = shed_is_on(b) ? shed_plan_now(b) : NULL;
+    shed_decide(b, plan);
 }
 
 // ---- isolation
@@ -223,11 +340,50 @@ static bool split_queue(struct ox_balancer *b, const char *key, int64_t queued)
     ox_free(ox_ownership_bundles(b->ownership, bundle.ns, &count));
     if ((int64_t)count + queued >= b->settings.split.bundles_max)
         return false;
-    actions_add(b, &bundle, REASON_SPLIT);
+    actions_add_split(b, &bundle, 2);
     bundle.range.low = bundle_middle(bundle.range);
     if (b->settings.split.transfer && bundle_can_leave(b, &bundle))
         actions_add(b, &bundle, "Split");
     return true;
+}
+
+// The last quarter is left for the bundles that exceed a limit on their load.
+size_t decisions_bundles_max(const struct ox_balancer *b)
+{
+    return b->settings.split.enabled && !b->shard->owners.guest ? (size_t)b->settings.split.bundles_max * 3 / 4 : 0;
+}
+
+// A bundle gets a part of the namespace's limit in proportion to its width, so that the first cannot use it all up.
+// The splits that are ahead in the queue add `queued` bundles.
+static size_t divide_parts_max(const struct ox_balancer *b, const struct ox_bundle_view *bundle, size_t queued)
+{
+    size_t count, count_max = decisions_bundles_max(b);
+    ox_free(ox_ownership_bundles(b->ownership, bundle->ns, &count));
+    size_t by_width = (size_t)(((uint64_t)bundle->range.high - bundle->range.low + 1) * count_max >> 32);
+    size_t room = count_max - OX_MIN(count + queued, count_max);
+    return OX_MIN(OX_MIN(by_width, room + 1), (size_t)SPLIT_PARTS_MAX);
+}
+
+// An operator who allows larger bundles than the default also gets larger parts.
+void decisions_divide(struct ox_balancer *b)
+{
+    if (json_array_size(b->actions) > 0)
+        return;
+    size_t queued = 0, part_topics = OX_MAX((size_t)b->settings.split.topics_max / 8, (size_t)SHARE_PART_TOPICS);
+    OX_JSON_MEMBERS(b->report.bundles, key, load) {
+        struct ox_bundle_view bundle;
+        size_t parts = (size_t)ox_json_number(load, "topics") / part_topics;
+        if (parts < 2 || (int64_t)json_array_size(b->actions) >= b->settings.split.per_cycle ||
+            !bundle_find_owned(b, key, &bundle))
+            continue;
+        size_t parts_max = divide_parts_max(b, &bundle, queued);
+        parts = OX_MIN(parts, parts_max);
+        if (parts < 2 || !bundle_can_leave(b, &bundle))
+            continue;
+        actions_add_split(b, &bundle, (uint32_t)parts);
+        queued += parts - 1;
+    }
+    actions_run(b);
 }
 
 bool ox_balancer_hottest(const struct ox_balancer *b, const char *ns, struct ox_bundle *ret)

@@ -124,6 +124,7 @@ static void report_counted(struct topic_round *round)
     b->report.counting = NULL;
     report_sample_usage(b);
     report_publish(b);
+    decisions_divide(b);
 }
 
 static void report_count(struct ox_timer *timer)

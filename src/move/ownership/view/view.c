@@ -66,6 +66,7 @@ static struct ox_bundle_view view_of(const struct channel_bundle *b)
                                    .owner = bundle_record_owner(&b->record),
                                    .source = b->record.source,
                                    .destination = b->record.destination,
+                                   .reason = b->record.reason,
                                    .version = b->record.version,
                                    .changed_ms = b->record.timestamp_ms,
                                    .seen_ns = b->seen_ns};

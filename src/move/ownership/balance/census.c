@@ -1,0 +1,224 @@
+// census.c - lists the topics of each namespace, and turns the brokers' shares of them into moves.
+//
+// It counts stored topics. The number of loaded ones would change with each move, because idle topics load late.
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/sets/search.h"
+#include "broker/catalog/topic_list.h"
+#include "move/ownership/balance/balance_int.h"
+#include "move/ownership/balance/share.h"
+
+// A namespace of this size is spread by itself, so that its idle topics cannot make up for another's busy ones.
+#define LARGE_TOPICS 100U
+
+struct census {
+    struct ox_seq seq;
+    struct ox_balancer *balancer;
+    struct ox_balancer_plan *caller;
+    struct share_namespace *namespaces;
+    size_t count, cap, listed;
+    struct ox_topics_list topics;
+    json_t *moves;
+    bool is_even;
+};
+
+static struct census *census_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct census, seq);
+}
+
+// ---- planning
+
+// A move for the measured load holds until a broker starts. An operator's move holds for the grace period.
+static bool census_bundle_stays(const struct ox_balancer *b, const struct ox_bundle_view *bundle, uint64_t started_ms)
+{
+    static const char *const by_load[] = {"Overloaded", "Underloaded", "Split"};
+    if (ox_strings_have(by_load, OX_COUNT(by_load), bundle->reason))
+        return bundle->changed_ms > started_ms;
+    return decisions_in_grace(b, bundle);
+}
+
+// The namespaces whose topics are counted together.
+struct pool {
+    struct share share;
+    size_t bundle_cap;
+    uint64_t started_ms; // of the newest broker
+    bool is_unsettled;   // a bundle is moving, or its owner takes no part
+};
+
+static struct pool pool_of_brokers(const struct ox_balancer *b)
+{
+    size_t count;
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_broker_view *views = ox_ownership_members(b->ownership, &count);
+    struct pool pool = {
+        .share = {.brokers = ox_calloc(count, sizeof(struct share_broker)), .margin = b->settings.place.margin}};
+    for (const struct ox_broker_view *view = views; view < views + count; view++) {
+        const json_t *report = json_object_get(b->inputs[INPUT_REPORTS].nodes, view->info.id);
+        if (view->draining || placement_is_reserved(b, view->info.id))
+            continue;
+        pool.started_ms = OX_MAX(pool.started_ms, view->started_ms);
+        pool.share.brokers[pool.share.broker_count++] = (struct share_broker){
+            .id = view->info.id,
+            .usage = ox_json_number(report, "usage"),
+            .is_full = !report || ox_json_number(report, "topics") >= (double)b->settings.place.topics_max};
+    }
+    return pool;
+}
+
+static struct share_broker *pool_find_broker(const struct pool *pool, const char *id)
+{
+    for (size_t i = 0; i < pool->share.broker_count; i++)
+        if (strcmp(pool->share.brokers[i].id, id) == 0)
+            return &pool->share.brokers[i];
+    return NULL;
+}
+
+static void pool_add(struct pool *pool, const struct ox_balancer *b, struct share_namespace *ns)
+{
+    size_t count, count_max = decisions_bundles_max(b);
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_bundle_view *views = ox_ownership_bundles(b->ownership, ns->name, &count);
+    ns->splits_left = count_max - OX_MIN(count, count_max);
+    for (const struct ox_bundle_view *view = views; view < views + count; view++) {
+        struct share_broker *owner = view->state == OX_BUNDLE_OWNED ? pool_find_broker(pool, view->owner) : NULL;
+        pool->is_unsettled |= !owner && view->state != OX_BUNDLE_FREE;
+        if (owner)
+            *OX_APPEND(pool->share.bundles, pool->share.bundle_count, pool->bundle_cap) = (struct share_bundle){
+                .ns = ns, .range = view->range, .owner = owner, .stays = census_bundle_stays(b, view, pool->started_ms)};
+    }
+}
+
+static json_t *move_encode(const struct share_move *m)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *key = balance_key(m->ns->name, m->range);
+    OX_CLEANUP(ox_free_ptr)
+    char *whole =
+        m->whole_low < m->range.low ? balance_key(m->ns->name, (struct ox_bundle){m->whole_low, m->range.high}) : NULL;
+    return json_pack("{s:s, s:s*, s:s, s:s, s:s, s:I, s:i}", "bundle", key, "splitFrom", whole, "source", m->source->id,
+                     "destination", m->destination->id, "reason", REASON_SHARE, "topics", (json_int_t)m->topics,
+                     "bytesPerSecond", 0);
+}
+
+// Also frees the pool.
+static void census_plan_pool(struct census *c, struct pool *pool)
+{
+    c->is_even &= !pool->is_unsettled && share_plan(&pool->share);
+    for (size_t i = 0; i < pool->share.move_count; i++)
+        json_array_append_new(c->moves, move_encode(&pool->share.moves[i]));
+    ox_free(pool->share.moves);
+    ox_free(pool->share.bundles);
+    ox_free(pool->share.brokers);
+}
+
+static void census_plan(struct census *c)
+{
+    struct pool small = pool_of_brokers(c->balancer);
+    c->is_even = true;
+    for (size_t i = 0; i < c->count; i++) {
+        struct share_namespace *ns = &c->namespaces[i];
+        if (ns->count < LARGE_TOPICS || ns->count < SHARE_MEAN_MIN * small.share.broker_count) {
+            pool_add(&small, c->balancer, ns);
+            continue;
+        }
+        struct pool large = pool_of_brokers(c->balancer);
+        pool_add(&large, c->balancer, ns);
+        census_plan_pool(c, &large);
+    }
+    census_plan_pool(c, &small);
+}
+
+// ---- listing
+
+static ox_step census_list(struct ox_seq *s);
+
+static int hash_compare(const void *left, const void *right)
+{
+    uint32_t a = *(const uint32_t *)left, b = *(const uint32_t *)right;
+    return (a > b) - (a < b);
+}
+
+static ox_step census_listed(struct ox_seq *s)
+{
+    struct census *c = census_of(s);
+    struct share_namespace *ns = &c->namespaces[c->listed++];
+    ns->count = c->topics.count;
+    ns->hashes = ox_calloc(ns->count + 1, sizeof *ns->hashes);
+    for (size_t i = 0; i < ns->count; i++)
+        ns->hashes[i] = ox_topic_name_hash(&(struct ox_topic_name){.full = c->topics.names[i]});
+    qsort(ns->hashes, ns->count, sizeof *ns->hashes, hash_compare);
+    ox_topics_list_fini(&c->topics);
+    return s->err == OX_OK || s->err == OX_E_NAMESPACE_NOT_FOUND ? OX_GOTO(s, census_list) : OX_FINISH(s, s->err);
+}
+
+static ox_step census_list(struct ox_seq *s)
+{
+    struct census *c = census_of(s);
+    if (c->balancer->closing || c->balancer->shard->state != OX_SHARD_RUNNING)
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    if (c->listed == c->count)
+        return OX_FINISH(s, OX_OK);
+    c->topics = (struct ox_topics_list){0};
+    ox_seq_bind(s, &c->topics.op, "balancer.census.list");
+    ox_topics_list(c->balancer->shard, &c->topics, c->namespaces[c->listed].name);
+    return OX_WAIT(s, census_listed);
+}
+
+// A namespace with a placement policy is not meant to be on all brokers.
+static ox_step census_choose_namespaces(struct ox_seq *s)
+{
+    struct census *c = census_of(s);
+    const struct ox_balancer *b = c->balancer;
+    size_t count;
+    ox_free(ox_ownership_members(b->ownership, &count));
+    if (count < 2 || b->shard->owners.guest)
+        return OX_GOTO(s, census_list);
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_bundle_view *bundles = ox_ownership_bundles(b->ownership, NULL, &count);
+    json_auto_t *names = json_object();
+    for (size_t i = 0; i < count; i++)
+        json_object_set_new(names, bundles[i].ns, json_null());
+    OX_JSON_MEMBERS(names, name, nothing)
+        if (!placement_isolation(b, name) && !placement_group(b, name))
+            *OX_APPEND(c->namespaces, c->count, c->cap) = (struct share_namespace){.name = ox_strdup(name)};
+    return OX_GOTO(s, census_list);
+}
+
+// Without the lists, the plan rests on the measured load alone.
+static void census_done(struct ox_seq *s, enum ox_err err)
+{
+    struct census *c = census_of(s);
+    struct ox_balancer *b = c->balancer;
+    if (err == OX_OK)
+        census_plan(c);
+    c->caller->plan = b->closing ? NULL : decisions_plan(b, c->moves);
+    c->caller->is_even = c->is_even;
+    ox_op_finish(&c->caller->op, b->closing ? OX_E_SHUTDOWN : OX_OK);
+    for (size_t i = 0; i < c->count; i++) {
+        ox_free(c->namespaces[i].name);
+        ox_free(c->namespaces[i].hashes);
+    }
+    ox_free(c->namespaces);
+    json_decref(c->moves);
+    ox_free(c);
+    b->censuses--;
+    shard_work_end(b->shard);
+    balancer_check_idle(b);
+}
+
+void ox_balancer_plan(struct ox_balancer *b, struct ox_balancer_plan *op)
+{
+    op->plan = NULL;
+    if (b->shard->state != OX_SHARD_RUNNING) {
+        ox_op_complete(&op->op, OX_E_SHUTDOWN);
+        return;
+    }
+    struct census *c = ox_malloc(sizeof *c);
+    *c = (struct census){.balancer = b, .caller = op, .moves = json_array()};
+    ox_op_begin(&op->op);
+    b->censuses++;
+    shard_work_begin(b->shard);
+    ox_seq_start(&c->seq, b->shard->loop, "balancer.census", census_choose_namespaces, census_done);
+}

@@ -1,0 +1,160 @@
+// balance_test.c - the balancer gives each broker an even share of the topics, with its default settings.
+#include <stdio.h>
+
+#include "scenario.h"
+
+#define PARTITIONS 144U
+#define TWO_MINUTES (120 * OX_SEC)
+#define WIDE "persistent/" RIG_NS "/wide"
+
+// The source owns all partitions, in four bundles.
+static struct scenario *wide_start(struct scenario *s, size_t busy_topics)
+{
+    rig_set(s->rig, "defaultNumberOfNamespaceBundles", "4");
+    scenario_start(s, busy_topics);
+    assert_true(scenario_ask(s, "PUT", WIDE "/partitions", "144", ""));
+    return s;
+}
+
+// Minutes of traffic would take long to simulate.
+static void wide_end_traffic(struct scenario *s)
+{
+    traffic_await_progress(s->traffic);
+    traffic_finish(s->traffic);
+    s->traffic = NULL;
+}
+
+static size_t wide_count(struct scenario *s, const struct rig_broker *owner)
+{
+    size_t count = 0;
+    for (unsigned i = 0; i < PARTITIONS; i++) {
+        char name[64];
+        snprintf(name, sizeof name, "persistent://" RIG_NS "/wide-partition-%u", i);
+        count += rig_owner(s->rig, ox_topic_name_hash(&(struct ox_topic_name){.full = name})) == owner;
+    }
+    return count;
+}
+
+static bool wide_is_even(struct scenario *s)
+{
+    bool even = rig_settled(s->rig);
+    for (size_t i = 0; i < s->rig->count; i++) {
+        size_t fifths = 5 * s->rig->count * wide_count(s, &s->rig->brokers[i]);
+        even &= fifths >= (size_t)4 * PARTITIONS && fifths <= (size_t)6 * PARTITIONS;
+    }
+    return even;
+}
+
+static void wide_expect_even_within(struct scenario *s, uint64_t limit_ns)
+{
+    assert_false(wide_is_even(s));
+    for (uint64_t waited_ns = 0; waited_ns < limit_ns && !wide_is_even(s); waited_ns += OX_SEC)
+        rig_run(s->rig, OX_SEC);
+    rig_run(s->rig, OX_SEC);
+    scenario_check(s);
+    assert_true(wide_is_even(s));
+}
+
+static void wide_expect_no_move(struct scenario *s)
+{
+    ox_str_fini(&s->rig->trace);
+    rig_run(s->rig, TWO_MINUTES);
+    assert_string_equal(ox_str_get(&s->rig->trace), "");
+}
+
+static void test_shares_become_even_after_each_change_of_the_brokers(void **state)
+{
+    (void)state;
+    struct scenario *s = wide_start(scenario_new(), 1);
+    wide_end_traffic(s);
+    wide_expect_even_within(s, TWO_MINUTES);
+
+    for (struct rig_broker *b = s->rig->brokers; b < s->rig->brokers + s->rig->count; b++) {
+        rig_stop(b);
+        AWAIT(s, !b->process);
+        rig_start_all(s->rig);
+    }
+    wide_expect_even_within(s, TWO_MINUTES);
+
+    rig_drain(s->entry, &s->request, s->source->id, true);
+    rig_run(s->rig, TWO_MINUTES);
+    assert_int_equal(wide_count(s, s->source), 0);
+    rig_drain(s->entry, &s->request, s->source->id, false);
+    wide_expect_even_within(s, TWO_MINUTES);
+
+    rig_add_broker(s->rig);
+    rig_start_all(s->rig);
+    wide_expect_even_within(s, TWO_MINUTES);
+    wide_expect_no_move(s);
+    scenario_end(s);
+}
+
+static void test_operator_evens_shares_at_once_under_traffic(void **state)
+{
+    (void)state;
+    struct scenario *s = wide_start(scenario_new(), 4);
+    assert_true(scenario_ask(s, "GET", "ownership/balance", NULL, "UnevenShares"));
+    assert_string_equal(ox_str_get(&s->rig->trace), "");
+    assert_true(scenario_ask(s, "POST", "ownership/balance", NULL, "UnevenShares"));
+    wide_expect_even_within(s, 5 * OX_SEC);
+    scenario_end(s);
+}
+
+static void wide_move_all(struct scenario *s, const struct rig_broker *to, const char *reason)
+{
+    for (struct ox_bundle range = {0}; range.high < UINT32_MAX;) {
+        rig_record(s->rig, range.high, &range);
+        rig_op(s->entry, &s->request.op);
+        ox_ownership_transfer(rig_serving(s->entry)->ownership, &s->request, RIG_NS, range, to->id, reason);
+        scenario_expect(s, OX_OK, NULL);
+    }
+}
+
+static void test_moves_by_an_operator_or_for_the_load_are_not_undone(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    rig_set(s->rig, "loadBalancerSheddingGracePeriodMinutes", "0.1");
+    wide_end_traffic(wide_start(s, 1));
+    wide_move_all(s, s->destination, "Admin");
+    assert_false(scenario_ask(s, "GET", "ownership/balance", NULL, "UnevenShares"));
+    rig_run(s->rig, 7 * OX_SEC);
+    assert_true(scenario_ask(s, "GET", "ownership/balance", NULL, "UnevenShares"));
+
+    wide_move_all(s, s->source, "Overloaded");
+    wide_expect_no_move(s);
+    rig_add_broker(s->rig);
+    rig_start_all(s->rig);
+    wide_expect_even_within(s, TWO_MINUTES);
+    scenario_end(s);
+}
+
+static void test_leader_stops_or_dies_at_any_point_of_its_plan(void **state)
+{
+    (void)state;
+    for (uint64_t round = 0; round < 12; round++) {
+        struct scenario *s = scenario_new();
+        rig_set(s->rig, "loadBalancerSheddingIntervalMinutes", "0.002");
+        wide_start(s, 1);
+        rig_run(s->rig, round * 13 * OX_MS);
+        (round % 2 ? rig_kill : rig_stop)(s->leader);
+        AWAIT(s, !s->leader->process);
+        rig_start_all(s->rig);
+        for (int waits = 0; !wide_is_even(s); waits++) {
+            assert_true(waits < 20);
+            rig_run(s->rig, OX_SEC);
+        }
+        scenario_end(s);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_shares_become_even_after_each_change_of_the_brokers),
+        cmocka_unit_test(test_operator_evens_shares_at_once_under_traffic),
+        cmocka_unit_test(test_moves_by_an_operator_or_for_the_load_are_not_undone),
+        cmocka_unit_test(test_leader_stops_or_dies_at_any_point_of_its_plan),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
