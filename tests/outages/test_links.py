@@ -141,7 +141,7 @@ def java(tmp_path_factory):
 def test_pulsar_transactions_stay_exact(java, cloud, tmp_path, lost):
     victim = cloud.start(NO_BALANCER, *OXBOW_SETTINGS).busiest()
     for topic in ("in", "out"):
-        victim.must("PUT", f"persistent/public/default/{topic}/partitions", 8)
+        victim.must("PUT", f"persistent/public/default/{topic}/partitions", "8")
     with Driver(tmp_path) as driver, driver.client(cloud.url) as client:
         pipeline = Pipeline(client, "in", "out")
         pipeline.advance()
