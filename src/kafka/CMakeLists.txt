@@ -7,7 +7,7 @@ ox_module(NAME kafka LEVEL 7 USES base io wire wire/kafka wire/records metastore
           mirror/promote mirror/rescue mirror/control mirror/api mirror/scenarios .
     PACKAGES jansson
     TEST_SOURCES fixture.c ../broker/fixture.c
-    TEST_USES sim sim/place)
+    TEST_USES sim sim/place sim/bucket ledger/bucket)
 file(GLOB_RECURSE schemas RELATIVE ${CMAKE_SOURCE_DIR} CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/kafka/*)
 ox_generate(ox_kafka SCRIPT tools/kafka_permissions.py INPUT spec/kafka_permissions.json OUTPUTS kafka_permissions.h
     DEPENDS ${schemas})

@@ -118,15 +118,23 @@ struct ox_append {
 // Bytes of an append.
 uint64_t ox_append_bytes(const struct ox_append *a);
 
+// How old the bytes may be that a read returns. It matters only in a bucket.
+enum ox_fetch_mode {
+    OX_FETCH_FRESH,  // fetched after the open of the handle began, so a new handle proves what is stored
+    OX_FETCH_CACHED, // of any age
+    OX_FETCH_AHEAD,  // likewise, and the same entries will be read again soon
+};
+
 // A read of entries first..last of a ledger.
 struct ox_read {
     struct ox_op op;     // Errors: NO_ENTRY (beyond the end), NO_LEDGER, CORRUPT (with entry and where), IO, SHUTDOWN
     int64_t first, last; // in
     uint64_t bytes_max;  // in: stop after the entry that passes it; at least one entry is returned
-    struct ox_buf *entries; // result: count slices, owned by the caller: free with ox_read_fini
-    size_t count;           // result: entries first..first+count-1
-    char where[160];        // result on CORRUPT: ledger, entry, file, offset, for the log
-    void *private_;         // private to the place
+    enum ox_fetch_mode mode; // in
+    struct ox_buf *entries;  // result: count slices, owned by the caller: free with ox_read_fini
+    size_t count;            // result: entries first..first+count-1
+    char where[160];         // result on CORRUPT: ledger, entry, file, offset, for the log
+    void *private_;          // private to the place
 };
 // Frees the result's slices and array.
 void ox_read_fini(struct ox_read *r);

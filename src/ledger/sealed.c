@@ -248,6 +248,7 @@ static ox_step call_ask(struct ox_seq *s)
     *c->ask = (struct sealed_ask){.read = {.first = c->read->first, .last = c->last, .bytes_max = c->read->bytes_max},
                                   .source = c->source,
                                   .call = c};
+    c->ask->read.mode = c->read->mode;
     c->sealed->refs++;
     call_limit(c);
     ox_op_init(&c->ask->read.op, s->loop, ask_answered, "ledger.sealed.read");

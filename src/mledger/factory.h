@@ -96,6 +96,7 @@ struct ox_ml_factory {
     struct ox_map open;             // private: managed ledgers by name
     struct ox_map claims;           // private: logs whose nodes are being worked on from outside, by name (offline.h)
     struct ox_list handles;         // private: ledgers with a handle that can be closed, the longest unused first
+    uint32_t prefetches;            // private: ledgers that are being read ahead of their readers
     struct ox_timer idle;           // private: closes unused handles
     struct ox_timer pressure;       // private: frees consumed ledgers on a full disk
     struct ox_list discards;        // private: ledgers on their way out

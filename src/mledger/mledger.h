@@ -187,6 +187,8 @@ void ox_mledger_append(struct ox_mledger *ml, struct ox_ml_append *a);
 void ox_mledger_stop_waiting(struct ox_mledger *ml);
 // Reads entries that are acknowledged, from the cache or the ledgers.
 void ox_mledger_read(struct ox_mledger *ml, struct ox_ml_read *r);
+// Says that a ledger will be read soon. One in a bucket is opened, so that requests for other ledgers can fetch it too.
+void ox_mledger_expect_read(struct ox_mledger *ml, int64_t ledger);
 // Reserves memory for one read of up to bytes_max, as ox_reservation_take does. The read must keep to what it gets.
 bool ox_mledger_reserve(const struct ox_mledger *ml, struct ox_reservation *reservation, uint64_t bytes_max);
 // The caller lacks data that no gap explains, in or after a ledger (below 1: before every ledger that Oxbow

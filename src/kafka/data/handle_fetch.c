@@ -27,8 +27,10 @@ struct fetch {
     size_t empty_bytes;       // of those, in partitions that return no record: they do not count towards min_bytes
     struct ox_buf no_records; // what an empty list points to: some clients cannot read a null one
     uint64_t pause_ns;        // since the last response of its session; UINT64_MAX if there was none
+    uint64_t until_ns;        // for its reads: the end of max_wait_ms, or later if this attempt has only just begun
     bool urgent;              // answer without waiting for more
     bool is_short;            // this attempt got less room than it wanted
+    bool is_late;             // one of its reads was, so no further wave starts
     bool was_refused;         // it has waited for its turn after a refused read
     bool changed;             // a change has happened during this attempt
 };
@@ -168,6 +170,7 @@ static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
     part->read = (struct ox_partition_read){.offset = part->wanted.fetch_offset,
                                             .limit = limit,
                                             .bytes_max = share,
+                                            .until_ns = f->until_ns,
                                             .covers_tail = true,
                                             .cached = true,
                                             .reservation = &f->reservation};
@@ -219,6 +222,7 @@ static void part_accept(struct fetch *f, struct fetch_part *part)
     }
     f->bytes += read->bytes;
     f->empty_bytes += read->records ? 0 : read->bytes;
+    f->is_late |= part_is_open(part) && ox_partition_read_is_late(part->target.partition, read);
     if (overflows)
         f->bytes_max = 0;
 }
@@ -274,6 +278,7 @@ static size_t fetch_bytes_max(const struct fetch *f)
 static void fetch_rewind(struct fetch *f)
 {
     f->bytes = f->empty_bytes = 0;
+    f->is_late = false;
     f->bytes_max = fetch_bytes_max(f);
     f->visited = f->wave = &f->session->active.head;
 }
@@ -311,6 +316,8 @@ static ox_step fetch_reserve(struct ox_seq *s)
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
         if (part->target.error || !part_is_open(part) || part->wanted.fetch_offset >= part_limit(f, part))
             continue;
+        if (wanted >= f->bytes_max) // it is not in the first wave
+            ox_partition_expect_read(part->target.partition, part->wanted.fetch_offset);
         wanted += part_cost(part, part_share(part, f->bytes_max));
         batch = OX_MAX(batch, part_cost(part, 0));
     }
@@ -358,6 +365,8 @@ static ox_step fetch_retry(struct ox_seq *s)
 static ox_step fetch_read(struct ox_seq *s)
 {
     struct fetch *f = fetch_of(s);
+    if (f->wave == &f->session->active.head)
+        f->until_ns = OX_MAX(f->until_ns, ox_now_ns(s->loop) + OX_PARTITION_PATIENCE_NS);
     size_t room = f->bytes < f->bytes_max ? f->bytes_max - f->bytes : 0;
     while (ox_list_next(&f->session->active, f->wave) && (f->pending == 0 || (room > 0 && f->pending < WAVE_READS_MAX))) {
         f->wave = f->wave->next;
@@ -377,7 +386,7 @@ static ox_step fetch_collect(struct ox_seq *s)
         return OX_GOTO(s, fetch_retry);
     f->urgent |= f->reservation.refused;
     bool has_enough = (int64_t)(f->bytes - f->empty_bytes) >= f->request->min_bytes;
-    if (has_enough && f->bytes_max >= NEARLY_FULL_FROM && f->bytes >= f->bytes_max - f->bytes_max / 8)
+    if (f->is_late || (has_enough && f->bytes_max >= NEARLY_FULL_FROM && f->bytes >= f->bytes_max - f->bytes_max / 8))
         f->bytes_max = 0; // the rest is not worth another wait for storage
     if (ox_list_next(&f->session->active, f->wave))
         return OX_GOTO(s, fetch_read);
@@ -491,7 +500,7 @@ static void fetch_done(struct ox_seq *s, enum ox_err err)
     ox_timer_stop(&f->deadline);
     fetch_respond(f);
     bool must_wait = ox_throttle_fetched(f->r);
-    bool is_behind = fetch_rotate(f);
+    bool is_behind = fetch_rotate(f) || f->is_late;
     if (is_behind && f->is_short)
         ox_log_limit(s->loop->log, "kafkaUnsentBytes", ox_egress_ample_bytes(f->reservation.egress), "peer=%s", f->r->peer);
     else if (is_behind && !must_wait && !f->r->canceled)
@@ -523,6 +532,7 @@ void kafka_handle_fetch(struct ox_kafka_request *r)
     r->reservation = &f->reservation;
     f->pause_ns = f->session->answered_ns ? ox_now_ns(r->loop) - f->session->answered_ns : UINT64_MAX;
     f->urgent = f->request->max_wait_ms <= 0 || f->session->part_count == 0;
+    f->until_ns = ox_now_ns(r->loop) + (uint64_t)OX_MAX(f->request->max_wait_ms, 0) * OX_MS;
     r->cancel = r->hurry = fetch_hurry;
     r->state_bytes = f->session->id ? 0 : f->session->part_count * sizeof(struct fetch_part);
     ox_timer_init(&f->deadline, r->loop, fetch_deadline);

@@ -24,7 +24,7 @@
 
 // ---- ListOffsets
 
-#define SEARCHES_MAX 16 // of one request at a time, because each holds a read buffer
+#define SEARCHES_MAX 32 // of one request at a time, because each holds a read buffer
 
 enum {
     LATEST = -1,
@@ -120,6 +120,8 @@ static void listing_ready(struct ox_kafka_target *t)
     struct searches *all = r->state;
     l->search = (struct ox_partition_search){.timestamp = in->timestamp, .limit = limit};
     ox_op_init(&l->search.op, r->loop, listing_searched, "kafka.list_offsets");
+    if (all->running == SEARCHES_MAX)
+        ox_partition_expect_search(t->partition, in->timestamp);
     ox_list_push_back(&all->waiting, &l->link);
     searches_advance(all);
 }

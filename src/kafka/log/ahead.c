@@ -132,6 +132,7 @@ static void ahead_start(struct partition *p, struct ox_partition_ahead wanted)
     a->splits = p->aligned.splits;
     a->read = (struct ox_partition_read){
         .offset = wanted.offset, .limit = pub->stable, .bytes_max = wanted.bytes_max, .covers_tail = true, .cached = true};
+    a->read.until_ns = ox_now_ns(partition_loop(p)) + OX_PARTITION_PATIENCE_NS;
     ahead_charge(a, wanted.bytes_max);
     ox_list_push_back(&p->reads.ahead, &a->link);
     ox_timer_init(&a->expiry, partition_loop(p), ahead_expire);

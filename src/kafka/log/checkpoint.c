@@ -4,6 +4,7 @@
 // varints (version 1, generation, number of parts, CRC-32C of the snapshot), followed by the snapshot if that is small.
 // A larger one is written first to the nodes /oxbow/kafka/snapshots/<log>/<generation>-<CRC>-<part>. The CRC in the name
 // keeps a former owner from overwriting them. Nodes of lower generations are deleted afterwards.
+// A large log has the further part "order" (snapshot_encode_order), which is not counted and may be missing.
 // OX_OBSERVER_RETAINS precedes the base64 if the topic has Kafka's retention. While Kafka clients have only looked at
 // the partition, the same text is in OX_PROPERTY_PASSIVE_OBSERVER instead.
 #include <stdlib.h>
@@ -15,6 +16,7 @@
 #define VERSION 1
 #define INLINE_BYTES_MAX 4096u
 #define PART_BYTES ((size_t)512 * 1024)
+#define ORDER_SPANS_MIN 256u                // full ones, or their bytes
 #define INTERVAL_BYTES ((uint64_t)64 << 20) // appended between two snapshots
 #define INTERVAL_FACTOR 256                 // or so many times the snapshot's size, if that is more
 #define BYTES_PER_UPLOAD 32u                // of a snapshot, which cost as much as replaying one upload to a bucket
@@ -59,6 +61,23 @@ static char *checkpoint_next_part_dup(struct checkpoint *c)
     return checkpoint_path_dup(c, name);
 }
 
+static char *checkpoint_order_dup(const struct checkpoint *c)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_asprintf("%lld-%08x-order", (long long)c->generation, (unsigned)c->crc);
+    return checkpoint_path_dup(c, name);
+}
+
+// The order of timestamps matters only once spans are merged, which a small log is far from.
+static bool checkpoint_has_order(const struct checkpoint *c)
+{
+    const struct spans *spans = &c->partition->state.spans;
+    uint64_t full = 0;
+    for (size_t i = 0; c->parts > 0 && i < spans->count && full < ORDER_SPANS_MIN; i++)
+        full += (uint64_t)(spans->items[i].bytes / SPAN_BYTES);
+    return full >= ORDER_SPANS_MIN;
+}
+
 static void checkpoint_set_due(const struct checkpoint *c)
 {
     c->partition->saved.due_bytes = c->partition->pub.bytes + OX_MAX(INTERVAL_BYTES, INTERVAL_FACTOR * c->bytes.len);
@@ -90,6 +109,26 @@ static struct checkpoint *checkpoint_new(struct partition *p, struct ox_op *op)
 
 static ox_step load_part(struct ox_seq *s);
 
+static ox_step load_order_read(struct ox_seq *s)
+{
+    struct checkpoint *c = checkpoint_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+    snapshot_decode_order(&c->partition->state.spans, ox_span_of_buf(c->get.value));
+    ox_buf_unref(&c->get.value);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step load_order(struct ox_seq *s)
+{
+    struct checkpoint *c = checkpoint_of(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = checkpoint_order_dup(c);
+    ox_seq_bind(s, &c->get.op, "checkpoint.read_order");
+    ox_meta_get(checkpoint_topic(c)->shard->meta, &c->get, path);
+    return OX_WAIT(s, load_order_read);
+}
+
 static ox_step load_part_read(struct ox_seq *s)
 {
     struct checkpoint *c = checkpoint_of(s);
@@ -113,7 +152,8 @@ static ox_step load_part(struct ox_seq *s)
     checkpoint_set_due(c);
     if (ox_crc32c(0, ox_str_get(&c->bytes), c->bytes.len) != c->crc)
         return OX_FINISH(s, OX_E_CORRUPT);
-    return OX_FINISH(s, snapshot_decode(&c->partition->state, ox_span_of_str(&c->bytes)));
+    enum ox_err err = snapshot_decode(&c->partition->state, ox_span_of_str(&c->bytes));
+    return !err && checkpoint_has_order(c) ? OX_GOTO(s, load_order) : OX_FINISH(s, err);
 }
 
 static ox_step load_start(struct ox_seq *s)
@@ -200,6 +240,20 @@ static ox_step save_commit(struct ox_seq *s);
 static ox_step save_committed(struct ox_seq *s);
 static ox_step save_sweep(struct ox_seq *s);
 
+static ox_step save_order(struct checkpoint *c)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str bytes = {0};
+    snapshot_encode_order(&c->partition->state.spans, PART_BYTES, &bytes);
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf value = ox_buf_copy(bytes.data, bytes.len);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = checkpoint_order_dup(c);
+    ox_seq_bind(&c->seq, &c->put.op, "checkpoint.write_order");
+    ox_meta_put(checkpoint_topic(c)->shard->meta, &c->put, path, value, OX_META_ANY, 0);
+    return OX_THEN(&c->seq, save_part_written);
+}
+
 static ox_step save_start(struct ox_seq *s)
 {
     struct checkpoint *c = checkpoint_of(s);
@@ -218,7 +272,7 @@ static ox_step save_start(struct ox_seq *s)
     c->crc = ox_crc32c(0, c->bytes.data, c->bytes.len);
     c->parts = c->bytes.len <= INLINE_BYTES_MAX ? 0 : (int64_t)((c->bytes.len - 1) / PART_BYTES + 1);
     p->saved.has_parts |= c->parts > 0;
-    return OX_GOTO(s, save_part);
+    return checkpoint_has_order(c) ? save_order(c) : OX_GOTO(s, save_part);
 }
 
 static ox_step save_part(struct ox_seq *s)

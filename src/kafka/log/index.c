@@ -7,6 +7,10 @@
 
 static void span_absorb(struct span *s, const struct span *next)
 {
+    int64_t lag_ms = OX_MAX(OX_MAX(s->max_timestamp, 0) - next->order.lowest, next->order.lag_ms);
+    s->order.is_known &= next->order.is_known;
+    s->order.lowest = OX_MIN(s->order.lowest, next->order.lowest);
+    s->order.lag_ms = OX_MAX(s->order.lag_ms, lag_ms);
     s->max_timestamp = OX_MAX(s->max_timestamp, next->max_timestamp);
     s->written_ms = OX_MAX(s->written_ms, next->written_ms);
     s->bytes += next->bytes;

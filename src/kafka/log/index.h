@@ -23,6 +23,12 @@ struct span {
     // 0: unknown. Otherwise the oldest transaction that is open before its first entry, if any, began at
     // offset + 1 - reach.
     int64_t reach;
+    // How far the maximum timestamps of its batches are out of order. Negative ones count as 0.
+    struct span_order {
+        bool is_known;
+        int64_t lowest;
+        int64_t lag_ms; // none is further below an earlier one
+    } order;
 };
 // The time by which a span ages. A Pulsar event time does not count: it is not validated and may have any unit.
 static inline int64_t span_time_ms(const struct span *s)

@@ -132,6 +132,7 @@ struct ox_partition_read {
     struct ox_op op;
     int64_t offset, limit;              // in: offset < limit <= high; no batch starts at or after `limit`
     size_t bytes_max;                   // in: only a first batch can exceed it
+    uint64_t until_ns;                  // in, or 0: from then on, it is late (ox_partition_read_is_late)
     bool covers_tail;                   // in: the empty batch also follows the last records, if it fits
     bool cached;                        // in: as in ox_ml_read
     struct ox_reservation *reservation; // in: likewise
@@ -146,6 +147,12 @@ struct ox_partition_read {
     } aborted; // result: the aborted transactions that overlap the batches
 };
 void ox_partition_read(struct ox_partition *p, struct ox_partition_read *r);
+// True if a read has batches from a bucket and its time is up. It then ends instead of waiting for further requests.
+bool ox_partition_read_is_late(const struct ox_partition *p, const struct ox_partition_read *r);
+#define OX_PARTITION_PATIENCE_NS (250 * OX_MS) // the least time that a read should get
+// Says that a read from this offset, or a search for this timestamp, waits for its turn. See ox_mledger_expect_read.
+void ox_partition_expect_read(struct ox_partition *p, int64_t offset);
+void ox_partition_expect_search(struct ox_partition *p, int64_t timestamp);
 #define OX_PARTITION_AHEAD_NS OX_SEC
 // A read that a consumer is expected to ask for.
 struct ox_partition_ahead {

@@ -316,6 +316,62 @@ static void test_search_by_time(void **state)
     assert_true(search(&w, 1) == 6 && search(&w, 8) == -1 && search(&w, OX_PARTITION_MAX_TIMESTAMP) == 6);
 }
 
+// One span of 1,000 batches, which counts as 1 GiB. Their producers make the snapshot large.
+static void put_merged_span(struct world *w, const int timestamps[1000])
+{
+    for (int i = 0; i < 1000; i++) {
+        struct ox_partition_append a = {.batch = large_batch(w, &(struct sender){.id = i}, 10000, timestamps[i])};
+        world_send(w, &a);
+        assert_int_equal(world_wait(w, &a), i);
+        PARTITION_OF(w->p)->state.spans.items[0].bytes = i < 999 ? 0 : 1 << 30;
+    }
+    world_restart(w, rig_restart);
+}
+
+static void test_search_bisects_a_merged_span_whose_times_are_out_of_order(void **state)
+{
+    WORLD(NATIVE SET("retention.ms", "-1"));
+    int timestamps[1000];
+    for (int i = 0; i < 1000; i++)
+        timestamps[i] = i + (i % 37 == 0 ? 30 : i % 5);
+    put_merged_span(&w, timestamps);
+    for (int time = 0, first = 0; time < 1020; time += 7) {
+        while (timestamps[first] < time)
+            first++;
+        w.p->topic->ml->read_entries = 0;
+        assert_int_equal(search(&w, time), first);
+        assert_in_range(w.p->topic->ml->read_entries, 1, 100);
+    }
+    assert_int_equal(search(&w, OX_PARTITION_MAX_TIMESTAMP), 999);
+    struct ox_partition_search below = {.timestamp = OX_PARTITION_MAX_TIMESTAMP, .limit = 380};
+    rig_op(&w.rig, &below.op);
+    ox_partition_search(w.p, &below);
+    assert_int_equal(rig_wait(&w.rig, &below.op), OX_OK);
+    assert_int_equal(below.offset, 370);
+}
+
+static void test_order_survives_merges_but_not_damage(void **state)
+{
+    (void)state;
+    struct spans all = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str bytes = {0};
+    for (int64_t i = 0; i <= 2 * SPANS_MAX; i++) {
+        int64_t time = i == 3 ? 50 : 100 + i;
+        spans_add(&all, &(struct span){.max_timestamp = time, .bytes = SPAN_BYTES / 2, .order = {i != 8, time, 0}});
+    }
+    snapshot_encode_order(&all, SIZE_MAX, &bytes);
+    for (int intact = 0; intact <= 1; intact++) {
+        all.items[0].order = (struct span_order){0};
+        bytes.data[bytes.len - 1] ^= 1;
+        snapshot_decode_order(&all, ox_span_of_str(&bytes));
+        assert_int_equal(all.items[0].order.is_known, intact);
+    }
+    assert_true(all.items[0].order.lag_ms == 52 && all.items[0].order.lowest == 50);
+    assert_true(!all.items[1].order.is_known && all.items[2].order.is_known && all.items[2].order.lag_ms == 0);
+    ox_free(all.items);
+}
+
 static void test_lookups_read_one_span(void **state)
 {
     WORLD(NATIVE SET("retention.ms", "-1"));
@@ -338,7 +394,7 @@ static void test_index_stays_small(void **state)
     (void)state;
     struct spans all = {0};
     for (int64_t i = 0; i < 100000; i++)
-        spans_add(&all, &(struct span){{i / 500, i % 500}, i, i, 0, SPAN_BYTES, false, i % 500 == 0, 1});
+        spans_add(&all, &(struct span){{i / 500, i % 500}, i, i, 0, SPAN_BYTES, false, i % 500 == 0, 1, {0}});
     assert_in_range(all.count, SPANS_MAX / 4, SPANS_MAX);
     for (int64_t i = 0; i < 100000; i += 97) {
         const struct span *s = &all.items[spans_upto_offset(&all, i) - 1];
@@ -740,6 +796,8 @@ int main(void)
         cmocka_unit_test(test_snapshots_bound_the_objects_that_a_replay_reads),
         cmocka_unit_test(test_large_snapshot_survives_crashes_and_leaves_no_nodes),
         cmocka_unit_test(test_search_by_time),
+        cmocka_unit_test(test_search_bisects_a_merged_span_whose_times_are_out_of_order),
+        cmocka_unit_test(test_order_survives_merges_but_not_damage),
         cmocka_unit_test(test_lookups_read_one_span),
         cmocka_unit_test(test_index_stays_small),
         cmocka_unit_test(test_pulsar_topic_is_indexed_at_first_use_and_keeps_its_policies),

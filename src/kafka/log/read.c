@@ -270,7 +270,8 @@ static ox_step read_arrived(struct ox_seq *s)
     bool more = took == TAKE_DONE;
     if (more)
         r->at.pos = r->read.next;
-    more = more && !read_yields(r);
+    c->next_pos = r->at.pos;
+    more = more && !read_yields(r) && !ox_partition_read_is_late(&r->partition->pub, c);
     read_release(r);
     return more ? OX_GOTO(s, read_more) : OX_GOTO(s, read_end);
 }
@@ -343,6 +344,20 @@ void ox_partition_read(struct ox_partition *pub, struct ox_partition_read *c)
     ox_op_begin(&c->op);
     if (!ahead_claim(PARTITION_OF(pub), c))
         partition_read_start(PARTITION_OF(pub), c);
+}
+
+bool ox_partition_read_is_late(const struct ox_partition *p, const struct ox_partition_read *c)
+{
+    return c->count > 0 && c->until_ns > 0 && shard_turn_ns(p->topic->shard) >= c->until_ns &&
+           p->topic->state == OX_TOPIC_OPEN && ox_ml_is_uploaded(p->topic->ml, c->next_pos.ledger);
+}
+
+void ox_partition_expect_read(struct ox_partition *pub, int64_t offset)
+{
+    const struct partition *p = PARTITION_OF(pub);
+    size_t n = spans_upto_offset(&p->state.spans, offset);
+    if (n > 0 && partition_is_open(p) && !partition_is_cleaned(p, p->state.spans.items[n - 1].pos))
+        ox_mledger_expect_read(pub->topic->ml, p->state.spans.items[n - 1].pos.ledger);
 }
 
 void ox_partition_read_fini(struct ox_partition_read *c)

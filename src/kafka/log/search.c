@@ -1,16 +1,25 @@
 // search.c - finds an offset by a timestamp or by a position.
+#include "base/sets/search.h"
 #include "broker/compaction/compaction.h"
 #include "broker/core/decoding.h"
 #include "kafka/log/partition_int.h"
 #include "wire/records/budget.h"
 
-#define SEARCH_BYTES ((size_t)512 * 1024)
+#define SEARCH_BYTES ((size_t)256 * 1024)
 
 // ---- by timestamp
 //
 // Only spans and batches whose maximum reaches the timestamp are opened. The largest timestamp is found by searching for
 // one that nothing reaches, and then for the largest that was passed over. That repeats if the record turns out to have
 // been deleted.
+
+// The entries of a large span between which its scan should begin.
+struct bisection {
+    struct span span;
+    int64_t low, high;
+    int64_t enough; // so few entries are scanned
+    struct ox_ml_read probe;
+};
 
 struct search {
     struct ox_seq seq;
@@ -22,6 +31,8 @@ struct search {
     struct ox_decoding decoding;
     size_t at;       // the next batch of `read` to open
     enum ox_err err; // of opening them
+    struct bisection bisection;
+    unsigned passes; // that found nothing
     bool largest;
 };
 
@@ -91,6 +102,61 @@ static ox_step search_arrived(struct ox_seq *s)
     return ox_decode(x->partition->pub.topic->shard, &x->decoding) ? OX_GOTO(s, search_opened) : OX_WAIT(s, search_opened);
 }
 
+static ox_step search_probed(struct ox_seq *s);
+
+static ox_step search_probe(struct ox_seq *s)
+{
+    struct search *x = search_of(s);
+    struct bisection *b = &x->bisection;
+    if (b->high - b->low <= b->enough || !partition_is_open(x->partition))
+        return OX_GOTO(s, search_next);
+    struct ox_pos middle = {b->span.pos.ledger, (b->low + b->high) / 2};
+    b->probe = (struct ox_ml_read){.from = middle, .entries_max = 1, .bytes_max = 1, .cached = true};
+    ox_seq_bind(s, &b->probe.op, "partition.search.probe");
+    ox_mledger_read(x->partition->pub.topic->ml, &b->probe);
+    return OX_WAIT(s, search_probed);
+}
+
+// If a batch has the time 100 and the span's lag is 5, none before it is above 105. A damaged one counts as too far.
+static ox_step search_probed(struct ox_seq *s)
+{
+    struct search *x = search_of(s);
+    struct bisection *b = &x->bisection;
+    struct ox_kentry e = {0};
+    if (s->err && s->err != OX_E_CORRUPT && s->err != OX_E_NO_ENTRY)
+        return OX_FINISH(s, s->err);
+    if (b->probe.count && ox_pos_equal(b->probe.entries[0].pos, b->probe.from))
+        ox_kentry_parse(b->probe.entries[0].data, &e);
+    int64_t timestamp = OX_MAX(e.batch.max_timestamp, 0);
+    if (e.is_batch && timestamp < x->wanted - b->span.order.lag_ms) {
+        b->low = b->probe.from.entry;
+        x->from = OX_MAX(x->from, e.batch.base_offset);
+        x->passed = OX_MAX(x->passed, timestamp + b->span.order.lag_ms);
+    } else {
+        b->high = b->probe.from.entry;
+    }
+    ox_ml_read_fini(&b->probe);
+    return OX_GOTO(s, search_probe);
+}
+
+// A bisection leaves only an upper bound in `passed`, so a search for the largest timestamp that must go on scans.
+static bool search_may_bisect(const struct search *x, const struct span *span)
+{
+    bool is_done = x->bisection.span.order.is_known && ox_pos_equal(x->bisection.span.pos, span->pos);
+    return span->order.is_known && span->bytes > 2 * SPAN_BYTES && !is_done && x->passes <= 1 && x->wanted > 0 &&
+           partition_is_open(x->partition) && !partition_is_cleaned(x->partition, span->pos);
+}
+
+static ox_step search_bisect(struct search *x, size_t i)
+{
+    struct bisection *b = &x->bisection;
+    b->span = x->partition->state.spans.items[i];
+    b->low = b->span.pos.entry;
+    b->high = partition_span_end_entry(x->partition, i);
+    b->enough = OX_MAX((b->high - b->low) / (b->span.bytes / SPAN_BYTES), 1);
+    return OX_GOTO(&x->seq, search_probe);
+}
+
 static ox_step search_next(struct ox_seq *s)
 {
     struct search *x = search_of(s);
@@ -100,6 +166,8 @@ static ox_step search_next(struct ox_seq *s)
     for (size_t i = n ? n - 1 : 0; i < p->state.spans.count && x->from < x->caller->limit; i++) {
         int64_t end = OX_MIN(log_state_span_offset(&p->state, i + 1), x->caller->limit);
         if (x->from < end && search_matches(x, p->state.spans.items[i].max_timestamp)) {
+            if (search_may_bisect(x, &p->state.spans.items[i]))
+                return search_bisect(x, i);
             x->read = (struct ox_partition_read){.offset = x->from, .limit = end, .bytes_max = SEARCH_BYTES, .cached = true};
             ox_seq_bind(s, &x->read.op, "partition.search");
             ox_partition_read(&p->pub, &x->read);
@@ -109,6 +177,7 @@ static ox_step search_next(struct ox_seq *s)
     }
     if (!x->largest || x->passed < 0)
         return OX_FINISH(s, OX_OK);
+    x->passes++;
     x->wanted = x->passed;
     x->passed = x->from = -1;
     return OX_GOTO(s, search_next);
@@ -131,6 +200,14 @@ void ox_partition_search(struct ox_partition *p, struct ox_partition_search *cal
     x->passed = caller->offset = caller->timestamp = -1;
     ox_topic_hold(p->topic);
     ox_seq_start_op(&x->seq, p->topic->shard->loop, &caller->op, "partition.search", search_next, search_done);
+}
+
+void ox_partition_expect_search(struct ox_partition *p, int64_t timestamp)
+{
+    const struct spans *spans = &PARTITION_OF(p)->state.spans;
+    size_t at = OX_LOWER_BOUND(i, spans->count, spans->items[i].max_timestamp < timestamp); // a guess, as times can fall
+    if (timestamp >= 0 && at < spans->count)
+        ox_partition_expect_read(p, spans->items[at].offset);
 }
 
 // ---- by position

@@ -192,7 +192,8 @@ static void sieve_keep(struct sieve *s, struct sieve_entry *e, struct ox_buf hea
     int64_t written_ms = (int64_t)(e->parsed.published_ms & INT64_MAX);
     // If the compacted ledger is lost, offsets are counted within each span again, so no span may contain a jump.
     bool jumps = s->spans.count > 0 && e->offset - s->spans.items[s->spans.count - 1].offset >= OX_GAP_MESSAGES;
-    struct span span = {e->pos, e->offset, timestamp, written_ms, (int64_t)e->kept.len, !e->parsed.is_batch, jumps, 0};
+    struct span span = {e->pos, e->offset, timestamp, written_ms, (int64_t)e->kept.len, !e->parsed.is_batch,
+                        jumps,  0,         {0}};
     sieve_index(s, &span);
 }
 

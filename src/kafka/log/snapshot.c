@@ -1,4 +1,5 @@
 // snapshot.c - the bytes of a snapshot. The same functions write and read it, so the two cannot disagree.
+#include "base/encoding/crc32c.h"
 #include "kafka/log/state.h"
 
 struct coder {
@@ -152,4 +153,32 @@ enum ox_err snapshot_decode(struct log_state *s, struct ox_span bytes)
     for (size_t i = 0; i < s->producers.aborted.count; i++)
         aborted_link(&s->producers, i);
     return c.failed || c.in.len > 0 || s->start < 0 || s->start > s->end ? OX_E_CORRUPT : OX_OK;
+}
+
+static struct span_order code_order(struct coder *c, const struct span *s)
+{
+    int64_t lag_ms = code_number(c, s->order.is_known ? s->order.lag_ms : -1, 0);
+    int64_t lowest = lag_ms < 0 ? -1 : code_number(c, s->order.lowest, s->max_timestamp);
+    return lowest < 0 || c->failed ? (struct span_order){0} : (struct span_order){true, lowest, lag_ms};
+}
+
+void snapshot_encode_order(const struct spans *all, size_t bytes_max, struct ox_str *out)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str rest = {0};
+    struct coder c = {.out = &rest};
+    for (size_t i = all->count; i-- > 0 && rest.len < bytes_max;)
+        (void)code_order(&c, &all->items[i]);
+    ox_zigzag_add(out, ox_crc32c(0, ox_str_get(&rest), rest.len));
+    ox_str_add(out, ox_str_get(&rest), rest.len);
+}
+
+void snapshot_decode_order(struct spans *all, struct ox_span bytes)
+{
+    struct coder c = {.in = bytes};
+    int64_t crc = code_number(&c, 0, 0);
+    if (c.failed || crc != ox_crc32c(0, c.in.data, c.in.len))
+        return;
+    for (size_t i = all->count; i-- > 0;)
+        all->items[i].order = code_order(&c, &all->items[i]);
 }

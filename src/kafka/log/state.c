@@ -68,6 +68,7 @@ void log_state_apply(struct log_state *s, const struct ox_kentry *e, struct ox_p
                          .apart = pos.entry == 0 || pos.ledger != s->last.ledger || pos.entry != s->last.entry + 1};
     const struct kproducer *oldest = kproducers_oldest_open(&s->producers);
     entry.reach = 1 + (oldest ? OX_MAX(s->end - oldest->info.transaction_start, 0) : 0);
+    entry.order = (struct span_order){.is_known = e->is_batch, .lowest = OX_MAX(entry.max_timestamp, 0)};
     spans_add(&s->spans, &entry);
     s->last = pos;
     s->end = e->is_batch ? OX_MAX(s->end, ox_kbatch_end(&e->batch)) : s->end + e->offsets;

@@ -37,4 +37,11 @@ void snapshot_encode(struct log_state *s, struct ox_str *out);
 // Fills a freshly initialised state. Errors: CORRUPT; the state must then be freed.
 enum ox_err snapshot_decode(struct log_state *s, struct ox_span bytes) OX_CHECKED;
 
+// A snapshot lacks the spans' `order`, which is stored apart, also in zig-zag varints. The first is the CRC-32C of the
+// rest. For each span from the newest on, there follows -1 if it is unknown, or else lag_ms and lowest - max_timestamp.
+// This appends them to `out`, and ends early at about `bytes_max`. Another layout needs another name for its node.
+void snapshot_encode_order(const struct spans *all, size_t bytes_max, struct ox_str *out);
+// Adds that to the spans of the same snapshot. Damaged bytes leave the order unknown.
+void snapshot_decode_order(struct spans *all, struct ox_span bytes);
+
 #endif

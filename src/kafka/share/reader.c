@@ -76,6 +76,7 @@ static ox_step reader_read(struct ox_seq *s)
         return OX_FINISH(s, OX_E_CANCELED);
     r->read.limit = r->is_committed ? r->partition->stable : r->partition->high;
     r->read.bytes_max = r->reservation.bytes;
+    r->read.until_ns = ox_now_ns(s->loop) + OX_PARTITION_PATIENCE_NS;
     ox_seq_bind(s, &r->read.op, "share.read");
     ox_partition_read(r->partition, &r->read);
     return OX_WAIT(s, reader_sift);

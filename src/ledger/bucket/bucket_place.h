@@ -30,7 +30,7 @@ struct ox_bucket_place_config {
     uint64_t window_ns;         // the journal is repacked into chunks when its oldest object has this age ...
     uint64_t window_bytes;      // ... or when it has this size
     uint64_t repack_bytes;      // memory for the entries that are being repacked
-    uint64_t cache_bytes;       // memory for the blocks that reads have fetched
+    uint64_t cache_bytes;       // memory for the blocks that reads have fetched; 0: a share of all memory
     uint32_t journal_objects;   // a journal ends after so many objects, before its sequence numbers run out
     uint32_t object_bytes;      // a journal object is full at this size
     uint32_t chunk_bytes;       // likewise for a chunk

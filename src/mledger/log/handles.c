@@ -1,6 +1,12 @@
-// handles.c - handles to read ledgers through: opened on demand, closed when unused.
+// handles.c - handles to read ledgers through: opened on demand or ahead of a reader, closed when unused.
 #include "ledger/sealed.h"
 #include "mledger/log/mledger_int.h"
+#include "mledger/replay.h"
+
+#define AHEAD_LEDGERS 32u        // for one reader, and being prefetched for all logs together
+#define AHEAD_GROWTH 8u          // ledgers ahead for each that the reader has just passed
+#define AHEAD_BYTES (512u << 10) // for one reader
+#define RECENT_NS (10 * OX_SEC)
 
 void ml_handle_open(const struct ox_ml_ledger *l, struct ox_ledger_open *op)
 {
@@ -87,4 +93,117 @@ void ml_handles_tick(struct ox_timer *t)
     handles_close(f);
     if (!ox_list_empty(&f->handles))
         ox_timer_start(t, ML_HANDLE_IDLE_NS / 6);
+}
+
+// ---- ahead of a reader
+//
+// Failures are ignored here. The reader meets them itself, and decides what they mean.
+
+struct ahead {
+    struct ox_seq seq;
+    struct ox_ml_ledger *ledger; // pinned
+    struct ox_ledger_open open;
+    struct ox_read read; // bytes_max is 0 if the ledger is only opened
+};
+
+static ox_step ahead_fetched(struct ox_seq *s)
+{
+    ox_read_fini(&CONTAINER_OF(s, struct ahead, seq)->read);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step ahead_fetch(struct ox_seq *s)
+{
+    struct ahead *a = CONTAINER_OF(s, struct ahead, seq);
+    if (a->read.bytes_max == 0 || !ml_is_open(a->ledger->ml))
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &a->read.op, "mledger.ahead.read");
+    ox_ledger_read(a->ledger->handle, &a->read);
+    return OX_THEN(s, ahead_fetched);
+}
+
+static ox_step ahead_opened(struct ox_seq *s)
+{
+    struct ahead *a = CONTAINER_OF(s, struct ahead, seq);
+    if (a->ledger->gone || a->open.ledger->info.last_entry + 1 < a->ledger->entries) { // it may need a recovery
+        ox_ledger_release(a->open.ledger);
+        return OX_FINISH(s, OX_OK);
+    }
+    a->ledger->lost = false;
+    ml_handle_keep(a->ledger, a->open.ledger);
+    return ahead_fetch(s);
+}
+
+static ox_step ahead_open(struct ox_seq *s)
+{
+    struct ahead *a = CONTAINER_OF(s, struct ahead, seq);
+    if (a->ledger->gone || !ml_is_open(a->ledger->ml))
+        return OX_FINISH(s, OX_OK);
+    if (a->ledger->handle)
+        return ahead_fetch(s);
+    ox_seq_bind(s, &a->open.op, "mledger.ahead.open");
+    ml_handle_open(a->ledger, &a->open);
+    return OX_THEN(s, ahead_opened);
+}
+
+static void ahead_done(struct ox_seq *s, enum ox_err err)
+{
+    (void)err;
+    struct ahead *a = CONTAINER_OF(s, struct ahead, seq);
+    struct ox_mledger *ml = a->ledger->ml;
+    ml->factory->prefetches -= a->read.bytes_max > 0;
+    ml_handle_unpin(a->ledger);
+    ml_impl(ml)->reads--;
+    ox_free(a);
+    ml_poke(ml);
+}
+
+static bool ledger_was_just_used(const struct ox_ml_ledger *l)
+{
+    return l->pins > 0 || (l->used_ns > 0 && ox_now_ns(l->ml->factory->loop) - l->used_ns < RECENT_NS);
+}
+
+static void ahead_start(struct ox_ml_ledger *l, int64_t entries, uint64_t bytes)
+{
+    struct ox_ml_factory *f = l->ml->factory;
+    if (!l->sealed || ledger_was_just_used(l) || !ox_ml_is_uploaded(l->ml, l->where.id) ||
+        f->router->slots[l->where.place].reads_blocked)
+        return;
+    struct ahead *a = ox_malloc(sizeof *a);
+    a->ledger = l;
+    a->read = (struct ox_read){.last = OX_MIN(entries, l->entries) - 1, .bytes_max = bytes, .mode = OX_FETCH_AHEAD};
+    f->prefetches += bytes > 0;
+    ml_handle_pin(l);
+    ml_impl(l->ml)->reads++;
+    ox_seq_start(&a->seq, f->loop, "mledger.ahead", ahead_open, ahead_done);
+}
+
+// A read that has not come through the ledger before it may be a search, which needs no further ledger.
+static size_t ahead_depth(const struct ox_mledger *ml, size_t at)
+{
+    size_t depth = 0;
+    while (depth < AHEAD_LEDGERS && at > 0 && ledger_was_just_used(ml->ledgers[--at]))
+        depth += AHEAD_GROWTH;
+    return depth;
+}
+
+void ml_handles_read_ahead(const struct ox_ml_read *r)
+{
+    const struct ox_mledger *ml = r->ml;
+    int64_t entries = r->ledger->entries - r->next.entry;
+    uint64_t bytes = r->ledger->bytes / (uint64_t)r->ledger->entries * (uint64_t)entries;
+    uint64_t bytes_max = OX_MIN(r->bytes_max, AHEAD_BYTES);
+    size_t at = ml_list_at(ml, r->next.ledger), end = OX_MIN(at + 1 + ahead_depth(ml, at), ml->ledger_count);
+    while (++at < end && entries < r->entries_max && bytes < bytes_max && ml->factory->prefetches < AHEAD_LEDGERS) {
+        ahead_start(ml->ledgers[at], r->entries_max - entries, bytes_max - bytes);
+        entries += ml->ledgers[at]->entries;
+        bytes += ml->ledgers[at]->bytes;
+    }
+}
+
+void ox_mledger_expect_read(struct ox_mledger *ml, int64_t ledger)
+{
+    size_t at = ml_list_at(ml, ledger);
+    if (at < ml->ledger_count && !ml->ledgers[at]->handle && ml_is_open(ml))
+        ahead_start(ml->ledgers[at], 0, 0);
 }

@@ -230,6 +230,8 @@ void ml_handle_keep(struct ox_ml_ledger *l, struct ox_ledger *take_handle);
 // A read begins or ends to use a ledger. unpin may free it.
 void ml_handle_pin(struct ox_ml_ledger *l);
 void ml_handle_unpin(struct ox_ml_ledger *l);
+// Opens and prefetches the ledgers after r->ledger that are in a bucket, as far as the limits of the read reach.
+void ml_handles_read_ahead(const struct ox_ml_read *r);
 // The factory's timer: closes what is unused.
 void ml_handles_tick(struct ox_timer *t);
 // Releases the handle, if there is one.

@@ -290,6 +290,8 @@ static ox_step read_start(struct ox_seq *s)
         return OX_WAIT(s, read_followed);
     r->ledger = l;
     ml_handle_pin(l);
+    if (r->cached)
+        ml_handles_read_ahead(r);
     return l->handle ? OX_GOTO(s, read_entries) : read_open(s, OX_OPEN_READ_ONLY);
 }
 
@@ -400,6 +402,7 @@ static ox_step read_entries_away(struct ox_seq *s)
     a->entries.first = r->read.first;
     a->entries.last = r->read.last;
     a->entries.bytes_max = r->read.bytes_max;
+    a->entries.mode = r->read.mode;
     ox_op_init(&a->entries.op, s->loop, ask_read, "mledger.read.entries");
     if (a->asked)
         ox_ledger_read(r->ledger->handle, &a->entries);
@@ -496,6 +499,7 @@ static ox_step read_entries(struct ox_seq *s)
     if (wanted <= 0) // another read has stored a gap here meanwhile
         return read_again(s);
     r->read.bytes_max = r->bytes_max;
+    r->read.mode = r->cached ? OX_FETCH_CACHED : OX_FETCH_FRESH;
     r->has_copies = ox_sealed_has_copies(r->ledger->handle);
     if (read_is_away(r))
         return read_entries_away(s);

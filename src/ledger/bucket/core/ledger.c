@@ -43,6 +43,12 @@ void bp_ledger_take_node(struct bp_ledger *l, struct bp_node *give_node)
     *give_node = (struct bp_node){0};
 }
 
+const struct bp_extents *bp_ledger_tail(const struct bp_ledger *l)
+{
+    const struct bp_trail *trail = l->index ? bp_index_find(l->index, l->ref.nonce) : NULL;
+    return trail ? &trail->extents : &l->node.tail;
+}
+
 static size_t ledger_seek_kept(const struct bp_ledger *l, int64_t entry)
 {
     return OX_LOWER_BOUND(i, l->kept_count, bp_extent_end(&l->kept[i].extent) <= entry);

@@ -22,7 +22,9 @@ struct bp_ledger {
     struct bp_kept *kept;   // sorted by entry id
     size_t kept_count, kept_cap;
 
-    uint64_t since;    // for read/: blocks that were fetched before this serial number are not used
+    uint64_t since;    // for read/: fresh reads use no block that was fetched before this serial number
+    uint64_t damaged;  // for read/: likewise for all reads; 0 until one has met damage
+    uint64_t period;   // for read/: in which the cache last counted it as a reader, or 0
     int64_t next_read; // for read/: the entry after the last read, or -1
     struct {
         int64_t start; // the first entry of the block
@@ -43,6 +45,8 @@ struct bp_ledger *bp_ledger_ref(struct bp_ledger *l);
 void bp_ledger_unref(struct bp_ledger *l);
 // Takes a node, and leaves `give_node` zeroed.
 void bp_ledger_take_node(struct bp_ledger *l, struct bp_node *give_node);
+// Its extents in journal objects. The pointer is valid until the loop runs again.
+const struct bp_extents *bp_ledger_tail(const struct bp_ledger *l);
 // Keeps a reference to records, which must follow all that are kept.
 void bp_ledger_keep(struct bp_ledger *l, struct bp_extent extent, struct ox_buf records);
 // The kept records that include an entry, or NULL. The pointer is valid until the loop runs again.

@@ -15,6 +15,7 @@
 struct bp_cache;
 struct bp_ids;
 struct bp_journal;
+struct bp_ledger;
 struct bp_settler;
 struct bp_upkeep;
 
@@ -67,6 +68,12 @@ struct bp_planned {
 // Such nodes, sorted by id. Zeroed memory is an empty list.
 struct bp_overlay {
     struct bp_planned *items;
+    size_t count, cap;
+};
+
+// See read/neighbours.h.
+struct bp_neighbours {
+    const struct bp_ledger **items;
     size_t count, cap;
 };
 
@@ -130,6 +137,7 @@ struct bp_place {
     struct ox_metric repack_failures;
 
     struct bp_cache *cache;
+    struct bp_neighbours neighbours;
     struct bp_journal *journal; // that new ledgers append to, or NULL
     struct bp_ids *ids;         // the job that is taking ids, or NULL
     struct bp_settler *settler; // the job that is storing owed notes, or NULL

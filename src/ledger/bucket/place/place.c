@@ -37,7 +37,6 @@ struct ox_bucket_place_config ox_bucket_place_config_default(void)
                                            .window_ns = 600 * OX_SEC,
                                            .window_bytes = UINT64_C(2) << 30,
                                            .repack_bytes = 256u << 20,
-                                           .cache_bytes = 64u << 20,
                                            .journal_objects = 1u << 31,
                                            .object_bytes = 8u << 20,
                                            .chunk_bytes = 16u << 20,

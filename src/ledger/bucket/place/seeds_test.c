@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ledger/bucket/core/ledger.h"
 #include "ledger/bucket/format/node.h"
 #include "ledger/bucket/rig.h"
 
@@ -187,8 +188,11 @@ static void world_read(struct world *w, struct model *m, size_t client, struct o
         return;
     struct call *c = call_new(w, m, client, call_read);
     c->read.first = world_random(w, (uint64_t)l->info.last_entry + 1);
+    if (c->read.first % 2 && bp_ledger_of(l)->next_read > 0)
+        c->read.first = OX_MIN(bp_ledger_of(l)->next_read, l->info.last_entry);
     c->read.last = c->read.first + world_random(w, 40);
     c->read.bytes_max = world_random(w, 20000);
+    c->read.mode = (enum ox_fetch_mode)(c->read.bytes_max % (OX_FETCH_AHEAD + 1));
     ox_ledger_read(l, &c->read);
 }
 
@@ -416,7 +420,7 @@ static void world_start(struct world *w, bool fast)
     config->window_ns = (1 + world_random(w, world_random(w, 4) ? 3000 : 60000)) * OX_MS;
     config->window_bytes = 20000 + world_random(w, 1000000);
     config->repack_bytes = 1 + world_random(w, 200000);
-    config->cache_bytes = world_rate(w, 1000000);
+    config->cache_bytes = 1 + world_rate(w, 1000000);
     config->object_bytes = 100 + world_random(w, world_random(w, 2) ? 1000 : 200000);
     config->chunk_bytes = 100 + world_random(w, world_random(w, 2) ? 1000 : 100000);
     config->block_bytes = 1 + world_random(w, config->chunk_bytes);

@@ -3,9 +3,15 @@
 
 #include <string.h>
 
+#include "io/pages.h"
 #include "ledger/bucket/core/objects.h"
+#include "ledger/bucket/read/neighbours.h"
 
 #define CACHE_IDLE_NS (30 * OX_SEC) // a block that is not used for so long is dropped
+#define PERIOD_NS (CACHE_IDLE_NS / 2)
+#define DEFAULT_MEMORY_DIVISOR 8u
+#define DEFAULT_BYTES_MAX (512u << 20)
+#define DEFAULT_PASSED_BYTES (64u << 20)
 #define SPAN_BYTES_MIN (64u << 10)
 #define SPAN_BYTES_WIDE (256u << 10)
 #define SPAN_BYTES_MAX (2u << 20)
@@ -19,6 +25,10 @@ struct bp_cache {
     struct ox_list unsent;  // struct cache_block: ranges of shared objects that this loop iteration has asked for
     uint64_t bytes;         // charged for all blocks, including those that are being fetched
     uint64_t unread_bytes;  // charged for prefetched blocks that no read has asked for yet
+    uint64_t bytes_max;
+    uint64_t passed_bytes_max; // it does not grow beyond this for blocks that their reader has passed
+    uint64_t period;           // the present one, counted in PERIOD_NS
+    uint32_t readers[2];       // the ledgers that last joined in it, and in the one before
     uint64_t serial;
     struct ox_timer expiry;
 };
@@ -41,7 +51,7 @@ struct cache_block {
     uint64_t bytes; // that were asked for
     uint64_t charge;
     uint64_t serial, used_ns; // the serial is UINT64_MAX until the request is sent
-    bool unread;
+    bool unread, passed;
     struct bp_get get;
 };
 
@@ -88,6 +98,7 @@ static void block_touch(struct cache_block *b)
     if (ox_link_linked(&b->link))
         ox_list_remove(&c->loaded, &b->link);
     ox_list_push_back(&c->loaded, &b->link);
+    b->passed = false;
     b->used_ns = ox_now_ns(c->place->place.loop);
     if (!ox_timer_started(&c->expiry))
         ox_timer_start(&c->expiry, CACHE_IDLE_NS);
@@ -116,7 +127,7 @@ static struct cache_block *cache_find(const struct bp_cache *c, const struct bp_
         return NULL;
     OX_LIST_EACH_OF(&object->blocks, struct cache_block, sibling, b) {
         if (b->serial >= range->since && b->offset <= range->offset &&
-            (uint64_t)range->offset + range->bytes <= b->offset + b->bytes)
+            (uint64_t)range->offset + (range->piece ? range->least : range->bytes) <= b->offset + b->bytes)
             return b;
     }
     return NULL;
@@ -125,14 +136,16 @@ static struct cache_block *cache_find(const struct bp_cache *c, const struct bp_
 // A single block may exceed the limit.
 static bool cache_make_room(struct bp_cache *c, uint64_t charge)
 {
-    uint64_t max = c->place->config.cache_bytes;
-    while (c->bytes + charge > max && !ox_list_empty(&c->loaded))
-        block_free(CONTAINER_OF(ox_list_first(&c->loaded), struct cache_block, link));
-    return c->bytes + charge <= max || c->bytes == 0;
+    OX_LIST_EACH_OF(&c->loaded, struct cache_block, link, b) {
+        if (c->bytes + charge <= (b->passed ? c->passed_bytes_max : c->bytes_max))
+            break;
+        block_free(b);
+    }
+    return c->bytes + charge <= c->bytes_max || c->bytes == 0;
 }
 
 // If an object of many ledgers is being read already, its neighbouring ranges are likely to be wanted too. The request
-// is then widened to multiples of this size, which bounds the waste if they are not.
+// is then widened by up to this size, which bounds the waste if they are not.
 static uint64_t cache_span(const struct bp_cache *c, const struct bp_range *range)
 {
     if (range->wide)
@@ -143,6 +156,24 @@ static uint64_t cache_span(const struct bp_cache *c, const struct bp_range *rang
     while (span < SPAN_BYTES_MAX && span < (uint64_t)range->bytes * SPAN_FACTOR)
         span *= 2;
     return span;
+}
+
+// What a request for the range asks for.
+static struct bp_bounds cache_widen(const struct bp_cache *c, const struct bp_range *range)
+{
+    struct bp_bounds needed = {range->offset, (uint64_t)range->offset + (range->piece ? range->piece : range->bytes)};
+    uint64_t span = cache_span(c, range);
+    struct cache_object *object = cache_find_object(c, range->key);
+    if (!range->ledger || !range->shared || !object)
+        return (struct bp_bounds){needed.start / span * span, (needed.end + span - 1) / span * span};
+    struct bp_bounds limit = {needed.start - OX_MIN(needed.start, span), needed.end + span};
+    OX_LIST_EACH_OF(&object->blocks, const struct cache_block, sibling, b) {
+        if (b->offset < needed.start)
+            limit.start = OX_MAX(limit.start, b->offset + b->bytes);
+        if (b->offset + b->bytes > needed.end)
+            limit.end = OX_MIN(limit.end, b->offset);
+    }
+    return bp_neighbours_widen(range->ledger, range->object, needed, limit);
 }
 
 static void block_arrived(struct ox_op *op);
@@ -198,8 +229,8 @@ static ox_step cache_gather(struct ox_seq *s)
 // Starts a request that covers the range. NULL if there is no room.
 static struct cache_block *cache_load(struct bp_cache *c, const struct bp_range *range)
 {
-    uint64_t span = cache_span(c, range), offset = range->offset / span * span;
-    uint64_t bytes = ((uint64_t)range->offset + range->bytes + span - 1) / span * span - offset;
+    struct bp_bounds bounds = cache_widen(c, range);
+    uint64_t offset = bounds.start, bytes = bounds.end - bounds.start;
     if (!cache_make_room(c, block_charge(bytes)))
         return NULL;
     struct cache_object *object = cache_find_object(c, range->key);
@@ -280,7 +311,7 @@ bool bp_cache_prefetch(struct bp_cache *c, const struct bp_range *range)
     const struct cache_object *object = cache_find_object(c, range->key);
     if (object && object->missing)
         return false;
-    if (c->unread_bytes + range->bytes > c->place->config.cache_bytes / 2 || !ox_list_empty(&c->starved))
+    if (c->unread_bytes + range->bytes > c->bytes_max / 2 || !ox_list_empty(&c->starved))
         return false;
     struct cache_block *b = cache_load(c, range);
     if (b) {
@@ -296,7 +327,39 @@ void bp_cache_pass(struct bp_cache *c, const struct bp_range *range)
     if (b && ox_link_linked(&b->link)) {
         ox_list_remove(&c->loaded, &b->link);
         ox_list_push_front(&c->loaded, &b->link);
+        b->passed = true;
     }
+}
+
+static void cache_age_readers(struct bp_cache *c)
+{
+    uint64_t period = ox_now_ns(c->place->place.loop) / PERIOD_NS + OX_COUNT(c->readers); // period 0 is never counted
+    if (period == c->period)
+        return;
+    c->readers[1] = period == c->period + 1 ? c->readers[0] : 0;
+    c->readers[0] = 0;
+    c->period = period;
+}
+
+void bp_cache_leave(struct bp_cache *c, struct bp_ledger *l)
+{
+    cache_age_readers(c);
+    if (c->period - l->period < OX_COUNT(c->readers))
+        c->readers[c->period - l->period]--;
+    l->period = 0;
+}
+
+void bp_cache_join(struct bp_cache *c, struct bp_ledger *l)
+{
+    bp_cache_leave(c, l);
+    l->period = c->period;
+    c->readers[0]++;
+}
+
+uint64_t bp_cache_share(struct bp_cache *c)
+{
+    cache_age_readers(c);
+    return c->bytes_max / 2 / OX_MAX(c->readers[0] + c->readers[1], 1u);
 }
 
 uint64_t bp_cache_serial(struct bp_cache *c)
@@ -320,6 +383,12 @@ struct bp_cache *bp_cache_new(struct bp_place *p)
 {
     struct bp_cache *c = ox_malloc(sizeof *c);
     c->place = p;
+    c->bytes_max = c->passed_bytes_max = p->config.cache_bytes;
+    if (c->bytes_max == 0) {
+        struct ox_loop *loop = p->place.loop;
+        c->bytes_max = OX_MIN(loop->body->pages->total(loop) / DEFAULT_MEMORY_DIVISOR, DEFAULT_BYTES_MAX);
+        c->passed_bytes_max = OX_MIN(c->bytes_max, DEFAULT_PASSED_BYTES);
+    }
     ox_list_init(&c->loaded);
     ox_list_init(&c->starved);
     ox_list_init(&c->unsent);

@@ -3,7 +3,7 @@
 #ifndef LEDGER_BUCKET_READ_CACHE_H
 #define LEDGER_BUCKET_READ_CACHE_H
 
-#include "ledger/bucket/core/place_int.h"
+#include "ledger/bucket/core/ledger.h"
 
 // What a read needs.
 struct bp_range {
@@ -12,13 +12,18 @@ struct bp_range {
     uint64_t since; // from bp_cache_serial: the bytes must come from a request that began after that call
     bool shared;    // other ledgers have entries in the object, so the request may cover more than the range
     bool wide;      // those entries will be needed too
+    // Or NULL: a shared request covers only this ledger's neighbours (neighbours.h) in the journal object `object`.
+    const struct bp_ledger *ledger;
+    uint32_t object;
+    // If `piece` is not 0, any block with the first `least` bytes will do, and a request asks for the first `piece`.
+    uint32_t least, piece;
 };
 
 // Errors: those of struct bp_get.
 struct bp_fetch {
     struct ox_op op;
     struct bp_range range;  // in
-    struct ox_buf data;     // result, to be released before the next wait; shorter than the range if the object is
+    struct ox_buf data;     // result, to be released before the next wait; short if the object or the piece is
     char why[BP_WHY_BYTES]; // result of a failure
 };
 
@@ -35,5 +40,11 @@ void bp_cache_fetch(struct bp_cache *c, struct bp_fetch *fetch);
 bool bp_cache_prefetch(struct bp_cache *c, const struct bp_range *range);
 // Says that a reader has passed the range, which is then the first to be evicted.
 void bp_cache_pass(struct bp_cache *c, const struct bp_range *range);
+// Counts the ledger among those that are being read in order, for the next 15 to 30 seconds.
+void bp_cache_join(struct bp_cache *c, struct bp_ledger *l);
+// Stops counting it, if it is counted.
+void bp_cache_leave(struct bp_cache *c, struct bp_ledger *l);
+// The bytes that each of those ledgers may fetch before they are needed.
+uint64_t bp_cache_share(struct bp_cache *c);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/outdate.h"
+#include "ledger/bucket/read/read.h"
 #include "ledger/bucket/write/fence.h"
 
 #define ENTRY_BYTES_MAX (1u << 30) // an object with such an entry still has 32-bit offsets
@@ -129,7 +130,7 @@ void bp_release(struct ox_ledger *handle)
 {
     if (handle->writer && !writer_of(handle)->closing)
         bp_writer_stop(writer_of(handle), OX_E_SHUTDOWN);
-    ox_ledger_detach(handle);
+    bp_ledger_take_back(bp_ledger_of(handle));
     bp_ledger_unref(bp_ledger_of(handle));
 }
 
