@@ -28,7 +28,7 @@ static void cuts_configure(struct cuts *c, uint64_t seed)
         return;
     rig_add_bucket(r);
     if (seed % 4 != 3)
-        rig_advise_rows(r->tree, 100);
+        ox_meta_memory_tree_set_rows(r->tree, (struct ox_rows_advice){.budget_percent = 100, .is_replicated = seed % 8 < 4});
     rig_set(r, "bookkeeperMetadataServiceUri", "");
     rig_set(r, "storageUrl", RIG_BUCKET_URI);
     rig_set(r, "bucketRepackIntervalSeconds", rig_roll(r, 2) ? "10" : "600");
