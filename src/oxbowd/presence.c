@@ -9,15 +9,16 @@
 #include "oxbowd/broker.h"
 
 #define FIRST_VERSION_WITH_HEARTBEATS "Oxbow 0.4"
+#define FIRST_VERSION_WITH_MERGES "Oxbow 0.5"
 
-static bool presence_all_beat(const struct ox_ownership *ownership)
+static bool presence_all_since(const struct ox_ownership *ownership, const char *version)
 {
-    size_t count, beating = 0;
+    size_t count, recent = 0;
     struct ox_broker_view *brokers = ox_ownership_members(ownership, &count);
     for (size_t i = 0; i < count; i++)
-        beating += strverscmp(brokers[i].version, FIRST_VERSION_WITH_HEARTBEATS) >= 0;
+        recent += strverscmp(brokers[i].version, version) >= 0;
     ox_free(brokers);
-    return beating == count;
+    return recent == count;
 }
 
 // A snapshot of the volume in another Kubernetes namespace may differ only in the advertised address.
@@ -31,14 +32,17 @@ static uint64_t presence_directory(const struct backend *be)
 void presence_describe(struct ox_bucket_user *user, struct ox_bucket_user_info *info)
 {
     const struct backend *be = CONTAINER_OF(user, struct backend, presence);
+    const struct ox_ownership *ownership = be->broker->ownership;
     info->broker = be->broker->broker_id;
     info->restoring = be->restore != NULL;
     info->serving = be->broker->running;
+    info->all_merge =
+        info->serving && !info->restoring && (!ownership || presence_all_since(ownership, FIRST_VERSION_WITH_MERGES));
     if (!ox_meta_pg_is_url(be->metadata_url))
         return;
     OX_CLEANUP(ox_free_ptr)
     char *address = ox_meta_pg_url_dup_address(be->metadata_url);
     snprintf(info->address, sizeof info->address, "%s", address);
     info->directory = presence_directory(be);
-    info->all_beat = be->broker->running && be->broker->ownership && presence_all_beat(be->broker->ownership);
+    info->all_beat = be->broker->running && ownership && presence_all_since(ownership, FIRST_VERSION_WITH_HEARTBEATS);
 }

@@ -37,6 +37,8 @@ def journal(bucket):
     """The objects that await repacking. Uploads that came late or were never committed await the sweep instead."""
     notes = {}
     for key in bucket.keys("oxbow/n/"):
+        if key.startswith("oxbow/n/touched/"):
+            continue
         name, number = key.removeprefix("oxbow/n/").split("-")[:2]
         notes[name] = max(int(number), notes.get(name, 0))
 

@@ -35,8 +35,10 @@ struct ox_bucket_place_config {
     uint32_t object_bytes;      // a journal object is full at this size
     uint32_t chunk_bytes;       // likewise for a chunk
     uint32_t block_bytes;       // the part of a chunk that one request reads
+    uint32_t merge_chunks;      // an open ledger may gather so many chunks that are smaller than a block; 0: no merges
 };
-// 250 ms, 30 s and a day; windows of 10 minutes or 2 GiB; 256 and 64 MiB of memory; 2^31 objects of 8, 16 and 2 MiB.
+// 250 ms, 30 s and a day; windows of 10 minutes or 2 GiB; 256 and 64 MiB of memory; 2^31 objects of 8, 16 and 2 MiB;
+// 24 chunks.
 struct ox_bucket_place_config ox_bucket_place_config_default(void);
 
 // What a process's heartbeat says about it.
@@ -49,6 +51,7 @@ struct ox_bucket_user_info {
     bool restoring;     // it will never serve
     bool serving;       // it has joined its cluster
     bool all_beat;      // while serving: every broker of that cluster has heartbeats
+    bool all_merge;     // it serves, and every broker of that cluster can restore a merge of chunks
 };
 // The process that uses a place. Its heartbeat begins before it first raises the mark, takes a lease or takes over.
 struct ox_bucket_user {

@@ -18,6 +18,10 @@ struct ox_rebuild {
     enum ox_rebuild_age age; // in
     // In: brokers on any other copy of the metadata are locked out of the bucket first, so that the plan stays true.
     bool takes_over;
+    // In, only with `takes_over`: the metadata is this bucket's own, and has at most lost its last commits. The plan then
+    // believes the node of a ledger that nobody has touched since. It clears this if the bucket cannot show which those are.
+    bool is_quick;
+    struct ox_ranges believed;   // result: they were closed and repacked, and the plan has not looked for their objects
     struct losses losses;        // result, in a fixed order: what the plan gives up
     bool loses_rows;             // result: one of them is LOSS_JOURNAL_ROWS
     struct ox_ranges gone;       // result: they are listed, but no entry of them is left

@@ -36,6 +36,7 @@ struct held {
     bool is_dropped;   // a lost commit had planned that (dropped.h), so the restore stores the intent
     bool is_short;     // its last entries may have been in rows that are lost
     bool has_bad_tail; // its last entry is damaged, so only a recovery can find its end
+    bool is_believed;  // it is old history that a quick recovery does not read
     bool may_be_new;   // it may have got entries after the backup
 };
 

@@ -1,6 +1,7 @@
 // probe.c - asks the storage itself for each ledger. BookKeeper's metadata may come from a backup too, and then lists
 // ledgers whose entries the bookies have deleted since.
 #include "broker/format/compaction_entry.h"
+#include "mledger/format/record.h"
 #include "move/storage/loss/verdict.h"
 #include "recovery/restore/restore_int.h"
 #include "wire/records/entry.h"
@@ -169,7 +170,7 @@ static void probe_done(struct ox_seq *s, enum ox_err err)
 // A compacted ledger that is not closed is unfinished, and must not come to look finished.
 static bool probing_wants(const struct held *l)
 {
-    if (l->state == HELD_GONE)
+    if (l->state == HELD_GONE || l->is_believed)
         return false;
     return l->kind == OX_ML_KIND_SCHEMA ? l->closed : l->ours && (l->closed || l->kind != OX_ML_KIND_COMPACTED);
 }
@@ -203,10 +204,42 @@ static void probing_start(struct probing *g, const struct holder *h, struct held
     ox_seq_start(&p->seq, g->op->loop, "restore.probe", probe_open, probe_done);
 }
 
+static bool held_is_sealed_primary(const struct evidence *e, const struct held *l, struct ox_record_ledger recorded)
+{
+    uint32_t place = 0;
+    if (recorded.place && ox_router_find(e->factory->router, recorded.place, &place) != OX_OK)
+        return false;
+    return recorded.entries > 0 && place == l->where.place && recorded.physical == l->where.physical;
+}
+
+// The newest recorded ledger with entries is always read, because the offsets of a newer one must follow its own.
+static void holder_find_believed(const struct evidence *e, struct holder *h)
+{
+    const struct ox_buf *stored = h->schema ? NULL : nodes_find(&h->stored, NULL);
+    struct ox_record *record = ox_record_new();
+    size_t count = stored && ox_record_decode(record, *stored) == OX_OK ? ox_record_count(record) : 0;
+    bool has_successor = false;
+    while (count > 0) {
+        struct ox_record_ledger recorded = ox_record_get(record, --count);
+        bool is_old = has_successor;
+        for (size_t i = holder_seek(h, recorded.id); i < h->count && h->ledgers[i].where.id == recorded.id; i++) {
+            struct held *l = &h->ledgers[i];
+            const struct ox_rebuild *rebuild = &e->storages[l->where.place].rebuild;
+            l->is_believed = is_old && held_is_sealed_primary(e, l, recorded) &&
+                             ox_ranges_has(&rebuild->believed, l->where.physical) &&
+                             !ox_ranges_has(&rebuild->damaged, l->where.physical);
+            has_successor |= l->entries > 0;
+        }
+    }
+    ox_record_free(record);
+}
+
 static void probing_fill(struct probing *g)
 {
     while (g->holder && g->running < PROBE_WORKERS) {
         struct holder *h = CONTAINER_OF(g->holder, struct holder, by_path);
+        if (g->next == 0)
+            holder_find_believed(g->evidence, h);
         struct held *l = g->next < h->count ? &h->ledgers[g->next++] : NULL;
         if (!l) {
             g->holder = ox_map_next(g->holder);

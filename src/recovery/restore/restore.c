@@ -33,6 +33,7 @@ struct run {
     size_t shown_changes;  // the length of the list of lost changes that has been printed
     uint32_t registered;   // the router's slots from this one on were opened only for the preview
     bool may_lack_commits; // the metadata, as it was before the restore
+    bool is_quick;         // it examines only the ledgers that may differ from the metadata
     size_t bucket;         // of the request, that is registered next
     uint32_t place;
     struct ox_op step;
@@ -57,8 +58,8 @@ static ox_step run_read_generation(struct ox_seq *s);
 static ox_step run_generation_read(struct ox_seq *s);
 static ox_step run_read_names(struct ox_seq *s);
 static ox_step run_take_inventory(struct ox_seq *s);
-static ox_step run_probe(struct ox_seq *s);
 static ox_step run_read_nodes(struct ox_seq *s);
+static ox_step run_probe(struct ox_seq *s);
 static ox_step run_review_changes(struct ox_seq *s);
 static ox_step run_plan(struct ox_seq *s);
 static ox_step run_decide(struct ox_seq *s);
@@ -224,6 +225,7 @@ static ox_step run_plan_bucket(struct ox_seq *s)
     else
         storage->rebuild.age = u->may_lack_commits ? OX_REBUILD_OLD_METADATA : OX_REBUILD_CURRENT;
     storage->rebuild.takes_over = u->pass == RUN_FENCED;
+    storage->rebuild.is_quick = u->is_quick && !storage->went_back;
     ox_seq_bind(s, &storage->rebuild.op, "restore.rebuild");
     ox_rebuild_plan(place, &storage->rebuild);
     return OX_WAIT(s, run_read_generation);
@@ -270,6 +272,12 @@ static ox_step run_take_inventory(struct ox_seq *s)
     restore_plan_fini(&u->plan);
     evidence_clear_holders(&u->evidence);
     inventory_take(&u->evidence, run_step(u, "restore.inventory"), INVENTORY_RESTORE, u->trouble);
+    return OX_THEN(s, run_read_nodes);
+}
+
+static ox_step run_read_nodes(struct ox_seq *s)
+{
+    nodes_read(&run_of(s)->evidence, run_step(run_of(s), "restore.read"), true);
     return OX_THEN(s, run_probe);
 }
 
@@ -277,12 +285,6 @@ static ox_step run_probe(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     probe_all(&u->evidence, u->storage, run_step(u, "restore.probe"), u->pass == RUN_PREVIEW ? OX_OPEN_PEEK : OX_OPEN_RECOVER);
-    return OX_THEN(s, run_read_nodes);
-}
-
-static ox_step run_read_nodes(struct ox_seq *s)
-{
-    nodes_read(&run_of(s)->evidence, run_step(run_of(s), "restore.read"), true);
     return OX_THEN(s, run_review_changes);
 }
 
@@ -331,6 +333,26 @@ static void run_list_unsearched(struct run *u)
     }
 }
 
+static bool run_has_quick_plan(const struct run *u)
+{
+    for (uint32_t i = 0; i < u->factory->router->count; i++)
+        if (u->evidence.storages[i].rebuild.is_quick)
+            return true;
+    return false;
+}
+
+// Only a full examination may call something lost.
+static ox_step run_widen(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    ox_info(s->loop->log, "oxbowd.recovery.widened", "findings=%zu hint=" OX_LOG_Q, u->plan.losses.count,
+            "the recent changes do not explain what the buckets hold, so all ledgers are examined");
+    u->is_quick = false;
+    restore_plan_fini(&u->plan);
+    evidence_clear(&u->evidence);
+    return OX_GOTO(s, run_gather);
+}
+
 static ox_step run_plan(struct ox_seq *s)
 {
     struct run *u = run_of(s);
@@ -343,7 +365,7 @@ static ox_step run_plan(struct ox_seq *s)
     run_list_unsearched(u);
     run_list_unmoved(u);
     restore_plan_all(&u->plan, &u->evidence);
-    return OX_GOTO(s, run_decide);
+    return u->plan.losses.count > 0 && run_has_quick_plan(u) ? OX_GOTO(s, run_widen) : OX_GOTO(s, run_decide);
 }
 
 // ---- the consent
@@ -547,6 +569,7 @@ void restore_run(struct ox_storage *st, struct ox_ml_factory *f, struct ox_op *o
     *u = (struct run){
         .storage = st, .factory = f, .request = request, .trouble = trouble, .evidence.factory = f, .report.request = request};
     u->pass = request->automatic ? RUN_FENCED : RUN_PREVIEW; // a triage locks the brokers out before any plan
+    u->is_quick = request->automatic != NULL;
     u->registered = f->router->count;
     ox_str_adds(&u->words, request->clusters ? request->clusters : "");
     ox_storage_start_idle(st, f);

@@ -20,7 +20,8 @@ void inventory_take(struct evidence *e, struct ox_op *op, enum inventory_purpose
 
 // Reads the first and last entry of every ledger of this instance and of every closed schema ledger. It examines a ledger
 // whole if that fails, and if a topic has several compacted ledgers or copies of one. `mode` is for the ledgers that are
-// not closed: RECOVER, or PEEK, which changes nothing.
+// not closed: RECOVER, or PEEK, which changes nothing. It passes over the older data ledgers of a log that a quick
+// rebuild has believed, so the nodes must have been read.
 void probe_all(struct evidence *e, struct ox_storage *st, struct ox_op *op, enum ox_open_mode mode);
 
 // ---- nodes.c

@@ -267,7 +267,7 @@ void rig_start(struct rig_broker *b)
 {
     struct rig *r = b->rig;
     OX_ASSERT(!b->process);
-    b->log.level = r->verbose ? OX_LOG_DEBUG : OX_LOG_WARN;
+    b->log.level = r->verbose ? OX_LOG_DEBUG : r->logged ? OX_LOG_INFO : OX_LOG_WARN;
     broker_note(b, "start");
     OX_LIST_EACH(&r->processes, link) {
         const struct rig_process *old = CONTAINER_OF(link, struct rig_process, link);

@@ -138,17 +138,17 @@ static void run_step(struct run *run)
 {
     static const struct {
         void (*take)(struct run *run);
-        uint32_t weight; // those after the first 106 need a bucket, and after 125 rows
-    } steps[] = {{operator_step, 42},       {step_write, 22},      {step_read, 5},
-                 {step_consume, 4},         {step_wait, 3},        {step_unload, 2},
-                 {step_restart, 4},         {strike_site, 6},      {strike_prepare, 6},
-                 {strike_metadata, 2},      {step_end_outage, 4},  {step_transact, 5},
-                 {step_delete_topic, 1},    {requests_disturb, 4}, {requests_freeze_writer, 5},
-                 {operator_place_data, 10}, {rows_disturb, 6},     {rows_strike_point, 22},
-                 {rows_strike_early, 5}};
+        uint32_t weight; // those after the first 106 need a bucket, and after 130 rows
+    } steps[] = {{operator_step, 42},       {step_write, 22},         {step_read, 5},
+                 {step_consume, 4},         {step_wait, 3},           {step_unload, 2},
+                 {step_restart, 4},         {strike_site, 6},         {strike_prepare, 6},
+                 {strike_metadata, 2},      {step_end_outage, 4},     {step_transact, 5},
+                 {step_delete_topic, 1},    {requests_disturb, 4},    {requests_freeze_writer, 5},
+                 {operator_place_data, 10}, {merges_strike_point, 5}, {rows_disturb, 6},
+                 {rows_strike_point, 22},   {rows_strike_early, 5}};
     size_t i = 0;
-    uint32_t without_rows = run->rig->bucket ? 125 : 106;
-    for (uint32_t roll = rig_roll(run->rig, run->rows.exist ? 158 : without_rows); roll >= steps[i].weight; i++)
+    uint32_t without_rows = run->rig->bucket ? 130 : 106;
+    for (uint32_t roll = rig_roll(run->rig, run->rows.exist ? 163 : without_rows); roll >= steps[i].weight; i++)
         roll -= steps[i].weight;
     if (run->must_restore && rig_roll(run->rig, 6) == 0)
         operator_restore_metadata(run);

@@ -122,6 +122,11 @@ const struct item *clients_missing(const struct run *run, enum item_kind kind);
 // Checks a value that a client has read, and its position unless that is NULL. Returns its item, or NULL.
 struct item *clients_saw(struct run *run, enum item_kind kind, const void *bytes, size_t len, const int64_t position[2]);
 
+// ---- merges.c
+
+// Provokes a merge, and kills or freezes its broker at one step. It may then restore the metadata from before the merge.
+void merges_strike_point(struct run *run);
+
 // ---- operator.c
 
 // Runs the next verb of the guide, or any other, and checks its answer.

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "disaster_int.h"
+#include "ledger/bucket/core/place_int.h"
 #include "ledger/bucket/rebuild.h"
 #include "mledger/format/loss_time.h"
 
@@ -575,6 +576,8 @@ static void test_a_copy_replaces_a_lost_chunk_only_if_it_is_intact(void **state)
     for (int is_damaged = 0; is_damaged < 2; is_damaged++) {
         struct run *run = start(state);
         int64_t ledger = 0;
+        for (size_t i = 0; i < run->rig->count; i++)
+            bp_place_of(ox_router_place(&rig_serving(&run->rig->brokers[i])->backend.router, 0))->config.merge_chunks = 0;
         for (int chunks = 0; chunks < 3; chunks++) {
             ledger = write_items(run, ITEM_MESSAGE, 1)->homes->ledger;
             rig_run(run->rig, 30 * OX_SEC);

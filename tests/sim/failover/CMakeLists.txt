@@ -1,5 +1,9 @@
 # The automatic recovery from failovers of PostgreSQL: `oxsim --failover`.
-target_sources(oxsim PRIVATE edits.c failover_run.c server.c)
+target_sources(oxsim PRIVATE audit.c edits.c failover_run.c server.c)
+add_executable(test_sim_failover_scope scope_test.c audit.c server.c)
+ox_test_program(test_sim_failover_scope)
+target_link_libraries(test_sim_failover_scope PRIVATE sim_cluster ox_strict ox_pkg_cmocka)
+ox_test(NAME sim.failover.scope LABELS release TIMEOUT 300 COMMAND test_sim_failover_scope)
 ox_test(NAME sim.failover LABELS release TIMEOUT 300 COMMAND oxsim --failover --seeds 1-15)
 ox_test(NAME sim.failover.long LABELS release soak TIMEOUT 1800 COMMAND oxsim --failover --once --seeds 16-1015)
 if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)

@@ -7,6 +7,7 @@
 
 #include "../cluster/records.h"
 #include "../cluster/traffic.h"
+#include "audit.h"
 #include "base/text.h"
 #include "edits.h"
 #include "server.h"
@@ -33,6 +34,8 @@ static const char *const event_names[] = {"seeds",
                                           "restored by itself",
                                           "halted for a lost decision",
                                           "halted for a decision under way",
+                                          "quick recovery audited",
+                                          "merge lost",
                                           "record deferred",
                                           "broker awaited",
                                           "broker stayed away",
@@ -44,7 +47,9 @@ struct failover {
     bool lags, may_decide, bucket_fails, dead_stay_away;
     bool risks_decision; // one was under way while the standby lagged, so a halt may be right
     bool has_restarted, has_restored, has_deferred, has_awaited;
-    char halt[400]; // why a broker has called for the operator, or ""
+    bool is_quick;   // the last recovery
+    bool has_merged; // since the standby has caught up
+    char halt[400];  // why a broker has called for the operator, or ""
 };
 
 struct run {
@@ -90,6 +95,15 @@ static void run_read_log(void *ctx, const struct rig_broker *b, const char *line
     f->has_restored |= strstr(line, "oxbowd.recovery.plan") != NULL;
     f->has_deferred |= strstr(line, "oxbowd.changes.deferred") != NULL;
     f->has_awaited |= strstr(line, AWAITED) != NULL;
+    f->has_merged |= strstr(line, "bucket.merge.done") != NULL;
+    if (strstr(line, "bucket.rebuild.scope"))
+        f->is_quick = strstr(line, "scope=quick") != NULL;
+    if (strstr(line, "oxbowd.recovery.widened"))
+        rig_violation(b->rig, "a quick recovery has missed a change: %s", line);
+    if (f->is_quick && audit_is_due(line)) {
+        run_count(ctx, "quick recovery audited", true);
+        audit_recovery(b->rig);
+    }
     if (strstr(line, "oxbowd.halted") && b->process && !b->process->oxbowd.stop_wanted)
         snprintf(f->halt, sizeof f->halt, "%s", line);
 }
@@ -159,6 +173,7 @@ static void run_replicate(struct run *run)
 {
     run_count(run, "replicated", true);
     server_replicate(run->server);
+    run->now.has_merged = false;
     edits_note_replication(&run->edits);
 }
 
@@ -185,6 +200,10 @@ static void run_lag(struct run *run)
         rig_run(r, 3500 * OX_MS);
     }
     rig_run(r, 16 * run_roll_ns(run, 8));
+    if (!run->has_rows && rig_roll(r, 4) == 0) { // for long enough that a repack and a merge are lost
+        run->is_editing = false;
+        rig_run(r, 5 * OX_SEC);
+    }
     run_kill_writers(run);
     rig_run(r, rig_roll(r, 2) ? run_roll_ns(run, 11) : 0);
     run->is_editing = false;
@@ -197,6 +216,7 @@ static void run_promote(struct run *run)
     struct failover *f = &run->now;
     enum lost lost = server_lags(run->server) ? LOST_COMMITS : LOST_NOTHING;
     f->risks_decision = lost != LOST_NOTHING && edits_risk_a_decision(&run->edits);
+    run_count(run, "merge lost", f->has_merged);
     run_count(run, "rows at the promotion", ox_meta_memory_tree_count_rows(run->rig->tree) > 0);
     server_promote(run->server, run_roll_ns(run, run->has_rows && f->lags ? 10 : 14));
     if (edits_find_missing(&run->edits, true))
@@ -317,20 +337,12 @@ static void run_fail_over(struct run *run)
 
 // ---- one seed
 
-static void ignore_bundle(struct subtree *tree, const char *key, const struct ox_meta_get *node)
-{
-    (void)tree;
-    (void)key;
-    (void)node;
-}
-
 static void run_start(struct run *run)
 {
     struct rig *r = run->edits.rig = run->rig;
     r->tick = run_tick;
     r->logged = run_read_log;
     r->tick_ctx = run;
-    r->channel.changed = ignore_bundle; // a promotion takes the records back, and a restore makes their epochs leap
     run->server = server_new(r, rig_roll(r, 3) == 0 || run->has_rows);
     rig_add_bucket(r);
     if (run->has_rows)

@@ -308,8 +308,16 @@ bool server_has_recovery(struct server *s, const struct rig_broker *b)
     return false;
 }
 
+static void ignore_bundle(struct subtree *tree, const char *key, const struct ox_meta_get *node)
+{
+    (void)tree;
+    (void)key;
+    (void)node;
+}
+
 struct server *server_new(struct rig *r, bool looks_synchronous)
 {
+    r->channel.changed = ignore_bundle; // a promotion takes the records back, and a restore makes their epochs leap
     struct server *s = ox_malloc(sizeof *s);
     *s = (struct server){.rig = r, .standby = ox_meta_memory_tree_new(), .looks_synchronous = looks_synchronous};
     ox_list_init(&s->clients);

@@ -43,6 +43,8 @@ static ox_step editor_written(struct ox_seq *s)
     struct editor *e = bp_job_of(s);
     ox_buf_unref(&e->steps[0].value);
     ox_buf_unref(&e->steps[1].value);
+    if (s->err == OX_OK && e->edit->action == BP_PUT)
+        e->job.place->node_stored(e->job.place, e->ledger.id, &e->edit->node);
     if (s->err == OX_OK && e->edit->action == BP_REMOVE)
         return OX_GOTO(s, editor_prune);
     if ((s->err != OX_E_BAD_VERSION && s->err != OX_E_NOT_FOUND) || e->multi.failed == 2)
@@ -80,6 +82,7 @@ static enum ox_err editor_decide(struct editor *e, enum ox_err read_err)
     struct bp_edit *edit = e->edit;
     bp_node_fini(&edit->node);
     edit->exists = read_err == OX_OK;
+    edit->version = e->get.stat.version;
     edit->action = BP_KEEP;
     edit->extra = (struct ox_meta_step){0};
     enum ox_err err = edit->exists ? bp_node_decode(e->get.value, &edit->node) : read_err;

@@ -26,6 +26,7 @@ struct bp_edit {
     bool may_create;           // in: a missing node is given to the change, zeroed
     bool is_new;               // in: the first attempt takes the node for missing, without a read
     bool exists;               // read-only: the node existed at the last read
+    int64_t version;           // read-only: its version then
     struct bp_node node;       // as read and changed; the caller may take it, and frees it with bp_node_fini
     enum bp_action action;     // for the change to set; BP_KEEP before each call
     struct ox_meta_step extra; // for the change to set: a further step of a BP_PUT, if it has a path; borrowed

@@ -26,6 +26,7 @@ bool bp_heartbeat_describe(struct bp_place *p)
     beat->broker = ox_strdup(info.broker);
     beat->address = ox_strdup(info.address);
     beat->restoring = info.restoring;
+    beat->notes_touches = true;
     beat->directory = info.directory;
     beat->takeover = OX_MAX(beat->takeover, p->takeover);
     if (info.serving)

@@ -109,8 +109,11 @@ static ox_step noter_outdated(struct ox_seq *s)
 static ox_step noter_outdate(struct ox_seq *s)
 {
     struct noter *n = bp_job_of(s);
+    struct ox_ranges touched = {0};
+    if (bp_key_is_of_ledger(n->note))
+        ox_ranges_add(&touched, n->note.ledger.id, n->note.ledger.id);
     ox_seq_bind(s, &n->outdate, "bucket.note.outdate");
-    bp_outdate(n->job.place, &n->outdate);
+    bp_outdate_touched(n->job.place, &n->outdate, touched);
     return OX_WAIT(s, noter_outdated);
 }
 

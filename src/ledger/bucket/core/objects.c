@@ -166,6 +166,17 @@ void bp_keys_add_note(struct bp_keys *keys, struct bp_key note)
     bp_keys_add(keys, key);
 }
 
+struct ox_ranges bp_keys_dup_ledgers(const struct bp_keys *keys)
+{
+    struct ox_ranges ids = {0};
+    for (size_t i = 0; i < keys->count; i++) {
+        struct bp_key key = bp_key_parse(keys->items[i]);
+        if (bp_key_is_of_ledger(key))
+            ox_ranges_add(&ids, key.ledger.id, key.ledger.id);
+    }
+    return ids;
+}
+
 void bp_keys_fini(struct bp_keys *keys)
 {
     for (size_t i = 0; i < keys->count; i++)
@@ -233,7 +244,7 @@ static ox_step deleter_outdate(struct ox_seq *s)
     if (d->keys.count == 0 || d->keys.is_final || ox_starts_with(d->keys.items[0], BP_MARKS_PREFIX))
         return OX_GOTO(s, deleter_send);
     ox_seq_bind(s, &d->outdate, "bucket.objects.outdate");
-    bp_outdate(d->job.place, &d->outdate);
+    bp_outdate_touched(d->job.place, &d->outdate, bp_keys_dup_ledgers(&d->keys));
     return OX_WAIT(s, deleter_outdated);
 }
 

@@ -40,6 +40,8 @@ struct bp_keys {
 void bp_keys_add(struct bp_keys *keys, const char *key);
 // Adds the key of a note.
 void bp_keys_add_note(struct bp_keys *keys, struct bp_key note);
+// The ids of the ledgers that the keys belong to. The caller owns the result.
+struct ox_ranges bp_keys_dup_ledgers(const struct bp_keys *keys);
 // Frees the keys; the list is then empty.
 void bp_keys_fini(struct bp_keys *keys);
 // Deletes any number of objects, and leaves the list empty. The caller must have the evidence that

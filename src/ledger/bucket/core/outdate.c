@@ -2,6 +2,7 @@
 #include "ledger/bucket/core/outdate.h"
 
 #include "io/deadline.h"
+#include "ledger/bucket/core/touch.h"
 #include "ledger/router.h"
 
 #define RETRY_FIRST_NS (20 * OX_MS)
@@ -13,6 +14,7 @@ struct outdater {
     uint64_t give_up_ns;
     struct ox_backoff backoff;
     struct ox_op advance;
+    struct bp_touch touch;
 };
 
 static ox_step outdater_ask(struct ox_seq *s);
@@ -47,16 +49,28 @@ static ox_step outdater_ask(struct ox_seq *s)
     return OX_WAIT(s, outdater_answered);
 }
 
-static void outdater_start(struct bp_place *p, struct ox_op *op, bool for_upload)
+static void outdater_fini(struct bp_job *job)
 {
-    struct outdater *o = bp_job_start(p, sizeof *o, op, "bucket.outdate", outdater_ask, NULL);
+    bp_touch_end(job->place, &CONTAINER_OF(job, struct outdater, job)->touch, job->seq.err == OX_OK);
+}
+
+static void outdater_start(struct bp_place *p, struct ox_op *op, bool for_upload, struct ox_ranges give_touched)
+{
+    struct outdater *o = bp_job_start(p, sizeof *o, op, "bucket.outdate", outdater_ask, outdater_fini);
+    bp_touch_begin(p, &o->touch, &give_touched);
+    ox_ranges_fini(&give_touched);
     o->for_upload = for_upload;
     o->give_up_ns = ox_now_ns(p->place.loop) + p->config.write_timeout_ns;
 }
 
 void bp_outdate(struct bp_place *p, struct ox_op *op)
 {
-    outdater_start(p, op, false);
+    outdater_start(p, op, false, (struct ox_ranges){0});
+}
+
+void bp_outdate_touched(struct bp_place *p, struct ox_op *op, struct ox_ranges give_touched)
+{
+    outdater_start(p, op, false, give_touched);
 }
 
 void bp_outdate_note_create(struct bp_place *p)
@@ -67,5 +81,14 @@ void bp_outdate_note_create(struct bp_place *p)
 
 void bp_outdate_creates(struct bp_place *p, struct ox_op *op)
 {
-    outdater_start(p, op, true);
+    outdater_start(p, op, true, (struct ox_ranges){0});
+}
+
+// The create is counted again, because an advance that has covered it already came without the note.
+void bp_outdate_bulk(struct bp_place *p, struct ox_op *op, int64_t id)
+{
+    struct ox_ranges touched = {0};
+    ox_ranges_add(&touched, id, id);
+    bp_outdate_note_create(p);
+    outdater_start(p, op, true, touched);
 }

@@ -3,6 +3,7 @@
 #define LEDGER_BUCKET_CORE_PLACE_INT_H
 
 #include "base/map.h"
+#include "base/sets/ranges.h"
 #include "bucket/bucket.h"
 #include "io/seq.h"
 #include "ledger/bucket/bucket_place.h"
@@ -16,6 +17,7 @@ struct bp_cache;
 struct bp_ids;
 struct bp_journal;
 struct bp_ledger;
+struct bp_merger;
 struct bp_settler;
 struct bp_upkeep;
 
@@ -94,6 +96,8 @@ struct bp_place {
     bool behind; // its mark is older than the metadata has recorded, so writes fail
     // Fails the pending and later appends of all open ledgers with PLACE_CHANGED.
     void (*stop_writers)(struct bp_place *p, const char *why);
+    // Is told of each node of a ledger that this process has written.
+    void (*node_stored)(struct bp_place *p, int64_t id, const struct bp_node *node);
 
     uint64_t proven_ns; // when the last successful test of bp_reach began
     bool proving;       // such a test is running
@@ -127,11 +131,14 @@ struct bp_place {
         uint64_t id;
     } claim;
 
+    struct ox_list touches;   // struct bp_touch, waiting for an advance of the generation
+    struct ox_ranges unnoted; // the ids of touched ledgers whose advance has failed
+
     struct bp_overlay planned_journals, planned_ledgers; // all of them, while a rebuild's plan is not applied
     uint64_t listed_digest;                              // of the journal objects in a rebuild's last listing
     bool owes_identity; // that object is missing but proven, and a rebuild stores it with its takeover
 
-    bool repacking;                 // a group has the memory for repacking
+    bool repacking;                 // a group or a batch of merges has the memory for repacking
     struct ox_list repackers;       // struct ox_op, waiting for that memory
     struct ox_metric backlog_bytes; // of the current journal
     struct ox_metric repack_failures;
@@ -141,6 +148,7 @@ struct bp_place {
     struct bp_journal *journal; // that new ledgers append to, or NULL
     struct bp_ids *ids;         // the job that is taking ids, or NULL
     struct bp_settler *settler; // the job that is storing owed notes, or NULL
+    struct bp_merger *merger;   // the job that is merging chunks, or NULL
     struct bp_upkeep *upkeep;
 };
 

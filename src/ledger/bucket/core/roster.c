@@ -4,6 +4,7 @@
 #include "ledger/bucket/core/heartbeat.h"
 #include "ledger/bucket/core/lease.h"
 #include "ledger/bucket/core/objects.h"
+#include "ledger/bucket/core/outdate.h"
 
 #define BEAT_BYTES_MAX (64u << 10)
 #define LISTINGS_MAX 3u // a beat may be pruned between the listing and its read, or be damaged in transit
@@ -18,6 +19,7 @@ struct listing {
     struct bp_keys keys, obsolete;
     char key[BP_KEY_BYTES];
     struct ox_bucket_call call;
+    struct ox_op outdate;
 };
 
 static ox_step listing_begin(struct ox_seq *s);
@@ -61,31 +63,52 @@ static void roster_drop_unlisted(struct bp_roster *roster)
     }
 }
 
-// This process's own beats keep the address in the bucket. Two of them stay, for a listing that is under way.
-static bool roster_is_obsolete(struct bp_place *p, const char *key)
+static const struct bp_process *roster_get_by_key(struct bp_roster *roster, const char *key, uint64_t *ret_sequence)
 {
-    uint64_t id, sequence;
-    bool parsed = bp_beat_key_parse(key, &id, &sequence);
+    uint64_t id;
+    bool parsed = bp_beat_key_parse(key, &id, ret_sequence);
     OX_ASSERT(parsed);
-    const struct bp_process *process = roster_get(&p->roster, id);
-    if (id == p->heartbeat.process)
+    return roster_get(roster, id);
+}
+
+// This process's own beats keep the address in the bucket. Two of them stay, for a listing that is under way.
+static bool roster_is_obsolete(struct bp_place *p, const struct bp_process *process, uint64_t sequence)
+{
+    if (process->id == p->heartbeat.process)
         return sequence + 1 < process->sequence;
     return p->meta->session == OX_META_CONNECTED && bp_heartbeat_is_fresh(p) &&
            process->beat.term <= p->heartbeat.beat.term && !bp_process_may_run(p, process, BP_LEASE_OVER_NS);
 }
 
 // It needs no lease, because it must go on while the metadata store is down.
-static ox_step listing_prune(struct ox_seq *s)
+static ox_step listing_delete(struct ox_seq *s)
 {
     struct listing *l = bp_job_of(s);
-    for (size_t i = 0; l->prune && i < l->keys.count && l->obsolete.count < OX_BUCKET_KEYS_MAX; i++)
-        if (roster_is_obsolete(l->job.place, l->keys.items[i]))
-            bp_keys_add(&l->obsolete, l->keys.items[i]);
-    if (l->obsolete.count == 0)
-        return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &l->call.op, "bucket.roster.prune");
     ox_bucket_delete_many(l->job.place->bucket, &l->call, (const char *const *)l->obsolete.items, l->obsolete.count);
     return OX_WAIT(s, ox_seq_end);
+}
+
+// Only its beats show that a process has changed ledgers without noting them, so a note of all ledgers replaces them.
+static ox_step listing_prune(struct ox_seq *s)
+{
+    struct listing *l = bp_job_of(s);
+    struct bp_place *p = l->job.place;
+    struct ox_ranges touched = {0};
+    for (size_t i = 0; l->prune && i < l->keys.count && l->obsolete.count < OX_BUCKET_KEYS_MAX; i++) {
+        uint64_t sequence;
+        const struct bp_process *process = roster_get_by_key(&p->roster, l->keys.items[i], &sequence);
+        if (!roster_is_obsolete(p, process, sequence))
+            continue;
+        bp_keys_add(&l->obsolete, l->keys.items[i]);
+        if (!process->beat.notes_touches && process->id != p->heartbeat.process)
+            ox_ranges_add(&touched, 0, INT64_MAX);
+    }
+    if (touched.count == 0)
+        return l->obsolete.count > 0 ? OX_GOTO(s, listing_delete) : OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &l->outdate, "bucket.roster.outdate");
+    bp_outdate_touched(p, &l->outdate, touched);
+    return OX_THEN(s, listing_delete);
 }
 
 static ox_step listing_got(struct ox_seq *s)

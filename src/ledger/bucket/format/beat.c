@@ -8,7 +8,7 @@
 
 #include "base/text.h"
 
-enum { FLAG_ENDED = 1, FLAG_INCOMPLETE = 2, FLAG_RESTORING = 4 };
+enum { FLAG_ENDED = 1, FLAG_INCOMPLETE = 2, FLAG_RESTORING = 4, FLAG_NOTES_TOUCHES = 8 };
 
 void bp_beat_key(char key[BP_KEY_BYTES], uint64_t process, uint64_t sequence)
 {
@@ -32,7 +32,7 @@ struct ox_buf bp_beat_encode(const struct bp_beat *beat)
 {
     struct ox_str body = {0};
     ox_varint_add(&body, (beat->ended ? FLAG_ENDED : 0u) | (beat->incomplete ? FLAG_INCOMPLETE : 0u) |
-                             (beat->restoring ? FLAG_RESTORING : 0u));
+                             (beat->restoring ? FLAG_RESTORING : 0u) | (beat->notes_touches ? FLAG_NOTES_TOUCHES : 0u));
     ox_varint_add(&body, beat->term);
     ox_varint_add(&body, beat->takeover);
     ox_varint_add(&body, beat->directory);
@@ -50,6 +50,7 @@ enum ox_err bp_beat_decode(struct ox_buf bytes, struct bp_beat *ret)
     uint32_t flags = bp_read_u32(&r);
     struct bp_beat beat = {
         .ended = flags & FLAG_ENDED, .incomplete = flags & FLAG_INCOMPLETE, .restoring = flags & FLAG_RESTORING};
+    beat.notes_touches = flags & FLAG_NOTES_TOUCHES;
     beat.term = bp_read_number(&r, INT64_MAX);
     beat.takeover = bp_read_number(&r, UINT64_MAX);
     beat.directory = bp_read_number(&r, UINT64_MAX);

@@ -3,7 +3,7 @@
 // Its key is h/<process>-<sequence>, with 16 hexadecimal digits each. It is an envelope (codec.h) "OXH":
 //
 //   field    contents
-//   number   flags: 1 for `ended`, 2 for `incomplete`, 4 for `restoring`; others are ignored
+//   number   flags: 1 for `ended`, 2 for `incomplete`, 4 for `restoring`, 8 for `notes_touches`; others are ignored
 //   number   term
 //   number   takeover
 //   number   directory
@@ -22,6 +22,7 @@ struct bp_beat {
     bool ended;         // the process has given up its lease for good
     bool incomplete;    // a process without heartbeats may use the bucket too
     bool restoring;     // the process will never serve
+    bool notes_touches; // the process stores the notes of core/touch.h, which release 0.4.0 does not
     uint64_t term;      // rises when a process begins without a live peer, which outdates all earlier beats
     uint64_t takeover;  // the last one that the process knows, or is about to store
     uint64_t directory; // equal only for processes that cannot run at the same time; 0: unknown

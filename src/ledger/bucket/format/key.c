@@ -10,12 +10,13 @@
 
 #define WRITTEN_MAGIC "OXW"
 
-// A capital letter stands for a number: the Journal, the Ledger id, its Nonce, an Entry, a Sequence or an Attempt.
+// A capital letter stands for a number: the Journal, the Ledger id, its Nonce, an Entry, a Mark, a Sequence or an
+// Attempt.
 static const char *const patterns[] = {
     [BP_KEY_CHUNK] = "c/L-N/E-A",       [BP_KEY_END] = "c/L-N/end-E",     [BP_KEY_JOURNAL] = "j/J/S",
     [BP_KEY_TRIMMED] = "n/J/trimmed-S", [BP_KEY_SEALED] = "n/J/sealed-S", [BP_KEY_CUT] = "n/J/cut-S-N",
     [BP_KEY_CUSTOM] = "c/L-N/custom-S", [BP_KEY_DELETED] = "d/L-N",       [BP_KEY_FAST] = "n/J/fast-E",
-    [BP_KEY_WHOLE] = "n/J/whole-E-S",   [BP_KEY_SHORT] = "n/J/short",
+    [BP_KEY_WHOLE] = "n/J/whole-E-S",   [BP_KEY_SHORT] = "n/J/short",     [BP_KEY_TOUCHED] = "n/touched/M-A",
 };
 
 void bp_key_format(char text[BP_KEY_BYTES], struct bp_key key)
@@ -49,6 +50,9 @@ void bp_key_format(char text[BP_KEY_BYTES], struct bp_key key)
         snprintf(text, BP_KEY_BYTES, "n/%016" PRIx64 "/whole-%" PRId64 "-%" PRIu32, key.journal, key.entry, key.object);
         break;
     case BP_KEY_SHORT: snprintf(text, BP_KEY_BYTES, "n/%016" PRIx64 "/short", key.journal); break;
+    case BP_KEY_TOUCHED:
+        snprintf(text, BP_KEY_BYTES, BP_TOUCHED_PREFIX "%" PRId64 "-%08" PRIx32, key.entry, key.object);
+        break;
     case BP_KEY_OTHER: OX_UNREACHABLE("key kind");
     }
 }
@@ -61,6 +65,7 @@ static bool key_set(struct bp_key *key, char field, uint64_t value)
     case 'L': key->ledger.id = (int64_t)value; return value <= INT64_MAX;
     case 'N': key->ledger.nonce = value; return value != 0;
     case 'E': key->entry = (int64_t)value; return value <= BP_ENTRY_ID_MAX;
+    case 'M': key->entry = (int64_t)value; return value <= INT64_MAX;
     case 'S': key->object = (uint32_t)value; return value < UINT32_MAX;
     default: key->object = (uint32_t)value; return value <= UINT32_MAX;
     }

@@ -10,6 +10,7 @@
 //   n/<journal>/fast-<phase>               from now on, rows may hold acknowledged entries that the bucket lacks
 //   n/<journal>/whole-<phase>-<sequence>   the objects up to this one hold all entries of the rows of that phase
 //   n/<journal>/short                      a restore has ended the journal, although rows of it may be lost
+//   n/touched/<mark>-<random>              objects of some ledgers change, and rest on commits that this mark covers
 //   c/<ledger>-<nonce>/end-<entries>       the writer has finished this ledger; see bp_end_is_noted
 //   c/<ledger>-<nonce>/custom-<number>     an amendment: this ledger's custom metadata has changed; the highest counts
 //   d/<ledger>-<nonce>                     this ledger was deleted, so what is left of it is no sign of a loss
@@ -19,7 +20,8 @@
 // The note of a trim holds the *written ledgers*: a set of ids that includes every ledger with an entry in the journal's
 // objects up to that one. It is an envelope (codec.h) "OXW" with the number of ranges and, for each, its first id less
 // the last of the previous range, and its last id less its first. If the note is empty, as in release 0.3.0, any ledger
-// may have been written. All other notes are empty.
+// may have been written. The note of touched ledgers (core/touch.h) holds their ids in the same way, and the random part
+// of its key has 8 hexadecimal digits. All other notes are empty.
 #ifndef LEDGER_BUCKET_FORMAT_KEY_H
 #define LEDGER_BUCKET_FORMAT_KEY_H
 
@@ -40,9 +42,11 @@ enum bp_key_kind {
     BP_KEY_FAST,    // journal, entry (the phase, from 1)
     BP_KEY_WHOLE,   // journal, entry (the phase), object
     BP_KEY_SHORT,   // journal
+    BP_KEY_TOUCHED, // entry (the mark), object (the random part)
     BP_KEY_OTHER,
 };
 
+#define BP_TOUCHED_PREFIX "n/touched/"
 #define BP_EXPIRY_PROBE "expiry-probe-" // in the keys of test objects, which can be in any folder
 
 // Members that do not apply to the kind are 0.
@@ -58,6 +62,11 @@ struct bp_key {
 void bp_key_format(char text[BP_KEY_BYTES], struct bp_key key);
 // Gives BP_KEY_OTHER unless bp_key_format writes exactly this text.
 struct bp_key bp_key_parse(const char *text);
+// True for a chunk, and for a note whose key has the id of a ledger.
+static inline bool bp_key_is_of_ledger(struct bp_key key)
+{
+    return key.kind <= BP_KEY_DELETED;
+}
 // True for a test object of bucket/check.h or place/lifecycle.c.
 bool bp_key_is_probe(const char *text);
 // True if a ledger with this custom metadata gets an end note. A compacted ledger is of use only if it was finished,

@@ -10,6 +10,7 @@ static void test_each_kind_of_key_is_parsed(void **state)
         const char *text;
         struct bp_key key;
     } cases[] = {
+        {"n/touched/1798830000000-0000abcd", {BP_KEY_TOUCHED, 0xabcd, .entry = 1798830000000}},
         {"c/7-00000000000000ab/30-ffffffff", {BP_KEY_CHUNK, UINT32_MAX, .ledger = {7, 0xab}, .entry = 30}},
         {"c/0-ffffffffffffffff/end-12", {BP_KEY_END, .ledger = {0, UINT64_MAX}, .entry = 12}},
         {"j/000000000000001f/0000000019", {BP_KEY_JOURNAL, 19, .journal = 0x1f}},

@@ -117,6 +117,13 @@ void bp_node_trim_tail(struct bp_node *node)
     bp_extents_drop(&node->tail, bp_extents_seek(&node->tail, bp_extents_end(&node->packed)));
 }
 
+bool bp_node_has_chunk(const struct bp_node *node, int64_t first, uint32_t attempt)
+{
+    size_t at = bp_extents_seek(&node->packed, first);
+    const struct bp_extent *block = at < node->packed.count ? &node->packed.items[at] : NULL;
+    return block && block->first == first && block->object == attempt && block->offset == 0;
+}
+
 void bp_node_chunk_key(char key[BP_KEY_BYTES], const struct bp_node *node, int64_t id, size_t block)
 {
     OX_ASSERT(block < node->packed.count);

@@ -96,6 +96,8 @@ int64_t bp_node_end(const struct bp_node *node);
 uint64_t bp_node_length(const struct bp_node *node);
 // Removes the extents of the tail that its chunks cover.
 void bp_node_trim_tail(struct bp_node *node);
+// True if the node lists the chunk that has this first entry and this attempt.
+bool bp_node_has_chunk(const struct bp_node *node, int64_t first, uint32_t attempt);
 // Writes the key of the chunk that holds node->packed.items[block].
 void bp_node_chunk_key(char key[BP_KEY_BYTES], const struct bp_node *node, int64_t id, size_t block);
 

@@ -112,6 +112,7 @@ void bp_chunk_upload(struct bp_place *p, struct ox_op *op, struct bp_chunk *chun
 {
     OX_ASSERT(chunk->blocks.count > 0);
     struct bp_footer footer = {.object = (uint32_t)ox_loop_random(p->place.loop)};
+    footer.object += footer.object == chunk->replaced;
     for (size_t i = 0; i < chunk->blocks.count; i++) {
         chunk->blocks.items[i].object = footer.object;
         bp_footer_add(&footer, ledger, chunk->blocks.items[i], i == 0 ? custom : NULL);
@@ -143,8 +144,7 @@ enum ox_err bp_chunks_record(struct bp_edit *e, int64_t basis, const struct bp_e
     const struct bp_extent *start = blocks->items;
     if (e->node.state == BP_DELETING)
         return OX_E_NO_LEDGER;
-    size_t at = bp_extents_seek(packed, start->first);
-    if (at < packed->count && packed->items[at].first == start->first && packed->items[at].object == start->object)
+    if (bp_node_has_chunk(&e->node, start->first, start->object))
         return OX_OK; // by an earlier attempt, whose answer was lost
     if (bp_extents_end(packed) != basis)
         return OX_E_CONFLICT;

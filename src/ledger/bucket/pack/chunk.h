@@ -9,6 +9,7 @@
 struct bp_chunk {
     struct bp_extents blocks; // read-only; the upload sets their attempt
     uint64_t bytes;           // read-only: of the records
+    uint32_t replaced;        // in a merge: the attempt of its first source, whose key it must not get
     struct ox_buf *parts;     // private
     size_t part_count, part_cap;
     char why[BP_WHY_BYTES]; // result of a failed upload

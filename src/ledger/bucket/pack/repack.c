@@ -10,6 +10,7 @@
 #include "bucket/retry.h"
 #include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/objects.h"
+#include "ledger/bucket/core/touch.h"
 #include "ledger/bucket/pack/group.h"
 #include "metastore/rows.h"
 
@@ -32,6 +33,7 @@ struct repack {
     enum ox_err err;        // of the first group that failed for some of its ledgers
     char why[BP_WHY_BYTES];
     struct ox_ranges written; // for the note of the trim
+    struct bp_touch touch;    // the ledgers in the objects, while that note waits for the generation
     struct bp_get noted;      // the note of the previous trim
     struct ox_op op;
     struct ox_meta_update update;
@@ -112,6 +114,9 @@ static enum ox_err repack_trim_change(struct ox_meta_update *u)
 static ox_step repack_trim(struct ox_seq *s)
 {
     struct repack *r = bp_job_of(s);
+    bp_touch_end(r->job.place, &r->touch, s->err == OX_OK);
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
     bp_journal_update(&r->job, &r->update, r->index->journal, repack_trim_change);
     return OX_THEN(s, repack_delete);
 }
@@ -136,6 +141,7 @@ static ox_step repack_note_trim(struct ox_seq *s)
         return OX_FINISH(s, r->err);
     if (r->from > 0 && r->noted.data.len == 0 && r->index->trimmed > r->from) // another repack has replaced that note
         return OX_FINISH(s, OX_E_CONFLICT);
+    bp_touch_begin(r->job.place, &r->touch, &r->written);
     if (r->from > 0)
         bp_written_decode(r->noted.data, &r->written);
     if (!r->index->state.sealed) // only the writer knows the idle ledgers
@@ -143,7 +149,7 @@ static ox_step repack_note_trim(struct ox_seq *s)
     struct bp_key note = {BP_KEY_TRIMMED, r->to, .journal = r->index->journal};
     ox_seq_bind(s, &r->op, "bucket.repack.note_trim");
     bp_note_with(r->job.place, &r->op, note, bp_written_encode(&r->written));
-    return OX_THEN(s, repack_trim);
+    return OX_WAIT(s, repack_trim);
 }
 
 // A ledger without a node was taken for deleted. The load fails if the metadata has gone back instead.

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "ledger/bucket/core/lease.h"
+#include "ledger/bucket/core/touch.h"
 #include "ledger/bucket/place/parts.h"
 #include "ledger/bucket/write/writer.h"
 
@@ -10,6 +11,7 @@ struct marker {
     struct ox_place_mark *op;
     char *key;
     struct ox_bucket_call put;
+    struct ox_op note;
     struct bp_marks marks;
 };
 
@@ -40,9 +42,9 @@ static ox_step marker_list(struct ox_seq *s)
 static ox_step marker_stored(struct ox_seq *s)
 {
     struct marker *m = bp_job_of(s);
-    if (m->job.place->claim.state == BP_CLAIM_SETTLED)
+    if (m->put.op.err == OX_OK && m->job.place->claim.state == BP_CLAIM_SETTLED)
         m->job.place->claim.mark = m->op->at_least;
-    return OX_FINISH(s, OX_OK);
+    return OX_FINISH(s, s->err);
 }
 
 static ox_step marker_put(struct ox_seq *s)
@@ -51,9 +53,11 @@ static ox_step marker_put(struct ox_seq *s)
     bp_lease_tie(m->job.place);
     m->put = (struct ox_bucket_call){.traffic = OX_BUCKET_CONTROL, .key = m->key};
     m->put.timeout_ns = m->job.place->config.write_timeout_ns;
-    ox_seq_bind(s, &m->put.op, "bucket.mark.put");
+    ox_seq_fork(s, &m->put.op, "bucket.mark.put");
     ox_bucket_put(m->job.place->bucket, &m->put, NULL, 0);
-    return OX_THEN(s, marker_stored);
+    ox_seq_fork(s, &m->note, "bucket.mark.note");
+    bp_touches_store(m->job.place, &m->note, m->op->at_least);
+    return OX_JOIN(s, marker_stored);
 }
 
 static void marker_fini(struct bp_job *job)

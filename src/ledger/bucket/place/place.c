@@ -5,6 +5,7 @@
 #include "ledger/bucket/core/heartbeat.h"
 #include "ledger/bucket/core/roster.h"
 #include "ledger/bucket/core/users.h"
+#include "ledger/bucket/pack/merger.h"
 #include "ledger/bucket/place/parts.h"
 #include "ledger/bucket/read/cache.h"
 #include "ledger/bucket/read/read.h"
@@ -40,7 +41,8 @@ struct ox_bucket_place_config ox_bucket_place_config_default(void)
                                            .journal_objects = 1u << 31,
                                            .object_bytes = 8u << 20,
                                            .chunk_bytes = 16u << 20,
-                                           .block_bytes = 2u << 20};
+                                           .block_bytes = 2u << 20,
+                                           .merge_chunks = 24};
 }
 
 static void place_capacity(struct ox_place *place, struct ox_capacity *ret)
@@ -122,6 +124,7 @@ static void place_free(struct bp_place *p)
         ox_metric_fini(&p->repack_failures);
     }
     bp_roster_fini(p);
+    ox_ranges_fini(&p->unnoted);
     bp_beat_fini(&p->heartbeat.beat);
     ox_buf_unref(&p->heartbeat.sent);
     ox_free(p->instance);
@@ -251,6 +254,8 @@ static struct bp_place *place_new(struct ox_loop *loop, const struct ox_bucket_p
     p->delete_keys_max = OX_BUCKET_KEYS_MAX;
     p->instance = params->instance ? ox_strdup(params->instance) : NULL;
     p->stop_writers = bp_stop_writers;
+    p->node_stored = bp_merger_offer;
+    ox_list_init(&p->touches);
     ox_list_init(&p->idle);
     ox_list_init(&p->sleepers);
     ox_list_init(&p->repackers);

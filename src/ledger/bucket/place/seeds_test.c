@@ -424,6 +424,7 @@ static void world_start(struct world *w, bool fast)
     config->object_bytes = 100 + world_random(w, world_random(w, 2) ? 1000 : 200000);
     config->chunk_bytes = 100 + world_random(w, world_random(w, 2) ? 1000 : 100000);
     config->block_bytes = 1 + world_random(w, config->chunk_bytes);
+    config->merge_chunks = world_random(w, 6);
     w->meta_faults.choose = world_choose_meta_fault;
     w->rig.meta_faults = &w->meta_faults;
     world_heal(w);

@@ -10,19 +10,39 @@ struct verifier {
     int64_t id;
     const struct bp_node *node;
     size_t next, end;
+    int64_t *damaged;
+    bool repeats;
     struct bp_get get;
 };
 
 static ox_step verifier_fetch(struct ox_seq *s);
 
+static int64_t block_count_damaged(struct ox_buf records, uint64_t nonce, const struct bp_extent *block)
+{
+    int64_t damaged = 0;
+    size_t offset = 0;
+    for (int64_t entry = block->first; entry < bp_extent_end(block); entry++) {
+        size_t bytes = bp_record_bytes(records, offset);
+        damaged += bytes == 0 || !bp_record_valid(records.data + offset, nonce, entry);
+        offset += bytes;
+    }
+    return damaged;
+}
+
+// Damage may have happened in transit, so only the second failure counts.
 static ox_step verifier_check(struct ox_seq *s)
 {
     struct verifier *v = bp_job_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_E_CORRUPT : s->err);
-    bool valid = bp_records_valid(v->get.data, v->node->nonce, &v->node->packed.items[v->next++]);
+    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    int64_t damaged = block_count_damaged(v->get.data, v->node->nonce, &v->node->packed.items[v->next]);
     ox_buf_unref(&v->get.data);
-    return valid ? OX_GOTO(s, verifier_fetch) : OX_FINISH(s, OX_E_CORRUPT);
+    v->repeats = damaged > 0 && !v->repeats;
+    if (!v->repeats) {
+        *v->damaged += damaged;
+        v->next++;
+    }
+    return OX_GOTO(s, verifier_fetch);
 }
 
 static ox_step verifier_fetch(struct ox_seq *s)
@@ -37,7 +57,8 @@ static ox_step verifier_fetch(struct ox_seq *s)
     return OX_WAIT(s, verifier_check);
 }
 
-void bp_blocks_verify(struct bp_place *p, struct ox_op *op, int64_t id, const struct bp_node *node, size_t from, size_t to)
+void bp_blocks_verify(struct bp_place *p, struct ox_op *op, int64_t id, const struct bp_node *node, size_t from,
+                      size_t to, int64_t *damaged)
 {
     OX_ASSERT(to <= node->packed.count);
     struct verifier *v = bp_job_start(p, sizeof *v, op, "bucket.verify", verifier_fetch, NULL);
@@ -45,13 +66,8 @@ void bp_blocks_verify(struct bp_place *p, struct ox_op *op, int64_t id, const st
     v->node = node;
     v->next = from;
     v->end = to;
-}
-
-bool bp_node_has_chunk(const struct bp_node *node, const struct bp_key *chunk)
-{
-    size_t at = bp_extents_seek(&node->packed, chunk->entry);
-    const struct bp_extent *block = at < node->packed.count ? &node->packed.items[at] : NULL;
-    return block && block->first == chunk->entry && block->object == chunk->object;
+    v->damaged = damaged;
+    *damaged = 0;
 }
 
 // ---- ends

@@ -5,11 +5,10 @@
 #include "ledger/bucket/core/index.h"
 #include "ledger/bucket/format/key.h"
 
-// Reads the blocks from..to-1 of a node's chunks, and checks every record. The node is borrowed until `op` is done.
-// Errors: CORRUPT (a block is missing or damaged), PLACE_CHANGED, and those of the bucket.
-void bp_blocks_verify(struct bp_place *p, struct ox_op *op, int64_t id, const struct bp_node *node, size_t from, size_t to);
-// True if the node's chunks include the one with this key.
-bool bp_node_has_chunk(const struct bp_node *node, const struct bp_key *chunk);
+// Reads the blocks from..to-1 of a node's chunks, and sets *damaged to the number of their entries that are missing or
+// damaged. The pointers are borrowed until `op` is done. Errors: PLACE_CHANGED, and those of the bucket.
+void bp_blocks_verify(struct bp_place *p, struct ox_op *op, int64_t id, const struct bp_node *node, size_t from,
+                      size_t to, int64_t *damaged);
 
 // Fills in the tail of a ledger that is not closed, from the loaded index of its sealed journal. True if a hole may hold
 // entries that follow it.

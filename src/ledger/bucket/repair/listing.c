@@ -10,10 +10,16 @@
 #define QUIET_NS (2 * OX_SEC) // between two listings, which must show the same journal objects
 #define LISTINGS_MAX 4u       // a stopped broker's last requests may still change the first ones
 
+// What is listed, in this order. A rebuild that takes the bucket over first needs only the signs of its users.
+static const char *const prefixes_all[] = {"", NULL};
+static const char *const prefixes_users[] = {BP_IDENTITY_KEY, BP_BEATS_PREFIX, BP_MARKS_PREFIX, "j/", NULL};
+static const char *const prefixes_quick[] = {BP_IDENTITY_KEY, "j/", "n/", "d/", NULL};
+
 struct listing {
     struct bp_job job;
     struct bp_findings *found;
     struct ox_bucket_call list, put;
+    const char *const *prefix; // that is being listed
     struct ox_buf identity;
     struct ox_place_users users;
     bool identity_listed, beats_listed, taken_over;
@@ -28,6 +34,8 @@ static ox_step listing_await_quiet(struct ox_seq *s);
 static ox_step listing_found_unused(struct ox_seq *s);
 static ox_step listing_take_over(struct ox_seq *s);
 static ox_step listing_taken_over(struct ox_seq *s);
+static ox_step listing_find_scope(struct ox_seq *s);
+static ox_step listing_scope_found(struct ox_seq *s);
 static ox_step listing_list_pending(struct ox_seq *s);
 static ox_step listing_pending_listed(struct ox_seq *s);
 
@@ -40,16 +48,20 @@ static ox_step listing_refuse(struct listing *l, enum ox_err err, const char *wh
 static ox_step listing_list(struct ox_seq *s)
 {
     struct listing *l = bp_job_of(s);
-    l->list.key = "";
+    l->list.key = *l->prefix;
     ox_seq_bind(s, &l->list.op, "bucket.rebuild.list");
     ox_bucket_list(l->job.place->bucket, &l->list, l->list.next);
     return OX_THEN(s, listing_page_listed);
 }
 
-static ox_step listing_list_again(struct ox_seq *s)
+static ox_step listing_begin(struct ox_seq *s)
 {
     struct listing *l = bp_job_of(s);
-    l->found->key_count = 0;
+    const struct ox_rebuild *request = l->found->request;
+    l->prefix = request->is_quick ? prefixes_quick : prefixes_all;
+    if (request->takes_over && !l->taken_over)
+        l->prefix = prefixes_users;
+    l->found->keys.count = l->found->touch_notes.count = 0;
     l->identity_listed = false;
     return OX_GOTO(s, listing_list);
 }
@@ -67,16 +79,17 @@ static ox_step listing_page_listed(struct ox_seq *s)
                                   "cluster's data and its mark");
         l->identity_listed |= strcmp(text, BP_IDENTITY_KEY) == 0;
         l->beats_listed |= ox_starts_with(text, BP_BEATS_PREFIX);
+        struct bp_key_list *list = key.kind == BP_KEY_TOUCHED ? &l->found->touch_notes : &l->found->keys;
         if (key.kind != BP_KEY_OTHER)
-            *OX_APPEND(l->found->keys, l->found->key_count, l->found->key_cap) = key;
+            *OX_APPEND(list->items, list->count, list->cap) = key;
     }
-    if (l->list.next)
+    if (l->list.next || *++l->prefix)
         return OX_GOTO(s, listing_list);
     if (!l->identity_listed && !l->job.place->owes_identity)
         return listing_refuse(l, OX_E_PLACE_CHANGED, "its listing lacks the object `identity`, so it is incomplete");
     ox_seq_bind(s, &l->op, "bucket.rebuild.identity");
     bp_identity_check(l->job.place, &l->op, OX_BUCKET_BACKGROUND, 0);
-    return l->taken_over ? OX_THEN(s, listing_list_pending) : OX_THEN(s, listing_await_users);
+    return l->taken_over ? OX_THEN(s, listing_find_scope) : OX_THEN(s, listing_await_users);
 }
 
 static ox_step listing_await_users(struct ox_seq *s)
@@ -92,9 +105,9 @@ static ox_step listing_await_users(struct ox_seq *s)
 static uint64_t journals_digest(const struct bp_findings *found)
 {
     uint64_t digest = 0;
-    for (size_t i = 0; i < found->key_count; i++)
-        if (found->keys[i].kind == BP_KEY_JOURNAL)
-            digest += found->keys[i].journal + found->keys[i].object;
+    for (size_t i = 0; i < found->keys.count; i++)
+        if (found->keys.items[i].kind == BP_KEY_JOURNAL)
+            digest += found->keys.items[i].journal + found->keys.items[i].object;
     return digest;
 }
 
@@ -104,13 +117,13 @@ static ox_step listing_await_quiet(struct ox_seq *s)
 {
     struct listing *l = bp_job_of(s);
     uint64_t digest = journals_digest(l->found);
-    bool all_beat = l->beats_listed && !l->users.incomplete;
+    bool all_beat = l->found->all_beat = l->beats_listed && !l->users.incomplete;
     if ((all_beat && l->found->request->takes_over) || digest == l->job.place->listed_digest)
         return OX_GOTO(s, listing_found_unused);
     if (++l->listings == LISTINGS_MAX)
         return listing_refuse(l, OX_E_CONFLICT, "a broker is writing to it; stop all brokers");
     l->job.place->listed_digest = digest;
-    return OX_SLEEP(s, all_beat ? 0 : QUIET_NS, listing_list_again);
+    return OX_SLEEP(s, all_beat ? 0 : QUIET_NS, listing_begin);
 }
 
 // A missing identity gets the same bytes as before.
@@ -147,7 +160,23 @@ static ox_step listing_take_over(struct ox_seq *s)
 static ox_step listing_taken_over(struct ox_seq *s)
 {
     struct listing *l = bp_job_of(s);
-    return l->op.err == OX_OK ? OX_GOTO(s, listing_list_again) : OX_FINISH(s, l->op.err);
+    return l->op.err == OX_OK ? OX_GOTO(s, listing_begin) : OX_FINISH(s, l->op.err);
+}
+
+static ox_step listing_find_scope(struct ox_seq *s)
+{
+    struct listing *l = bp_job_of(s);
+    if (!l->found->request->is_quick)
+        return OX_GOTO(s, listing_list_pending);
+    ox_seq_bind(s, &l->op, "bucket.rebuild.find_scope");
+    bp_findings_scope(l->found, &l->op);
+    return OX_THEN(s, listing_scope_found);
+}
+
+static ox_step listing_scope_found(struct ox_seq *s)
+{
+    const struct listing *l = bp_job_of(s);
+    return l->found->request->is_quick ? OX_GOTO(s, listing_list_pending) : OX_GOTO(s, listing_begin);
 }
 
 static ox_step listing_list_pending(struct ox_seq *s)
@@ -156,21 +185,6 @@ static ox_step listing_list_pending(struct ox_seq *s)
     ox_seq_bind(s, &l->pending.op, "bucket.rebuild.journals");
     ox_meta_childrenf(l->job.place->meta, &l->pending, "%s/pending", l->job.place->root);
     return OX_WAIT(s, listing_pending_listed);
-}
-
-static int number_compare(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
-}
-
-static int key_compare(const void *left, const void *right)
-{
-    const struct bp_key *a = left, *b = right;
-    int order = a->journal != b->journal ? number_compare(a->journal, b->journal) : bp_ref_compare(a->ledger, b->ledger);
-    if (order == 0)
-        order = a->kind != b->kind ? number_compare(a->kind, b->kind)
-                                   : number_compare((uint64_t)a->entry, (uint64_t)b->entry);
-    return order != 0 ? order : number_compare(a->object, b->object);
 }
 
 static void journals_note(struct bp_findings *found, const struct bp_key *key)
@@ -200,8 +214,8 @@ static void journals_note(struct bp_findings *found, const struct bp_key *key)
 static void journals_find_objects(struct bp_findings *found)
 {
     struct bp_found_journal *j = found->journals;
-    for (size_t i = 0; i < found->key_count; i++) {
-        const struct bp_key *key = &found->keys[i];
+    for (size_t i = 0; i < found->keys.count; i++) {
+        const struct bp_key *key = &found->keys.items[i];
         if (key->kind != BP_KEY_JOURNAL || key->journal == 0)
             continue;
         while (j->id != key->journal)
@@ -223,13 +237,13 @@ static ox_step listing_pending_listed(struct ox_seq *s)
     for (size_t i = 0; i < l->pending.count; i++) {
         struct bp_key key = {BP_KEY_TRIMMED, .journal = strtoull(l->pending.names[i], NULL, 16)};
         if (key.journal != 0)
-            *OX_APPEND(found->keys, found->key_count, found->key_cap) = key;
+            *OX_APPEND(found->keys.items, found->keys.count, found->keys.cap) = key;
     }
-    if (found->key_count > 0)
-        qsort(found->keys, found->key_count, sizeof *found->keys, key_compare);
-    for (size_t i = 0; i < found->key_count; i++)
-        if (found->keys[i].journal != 0)
-            journals_note(found, &found->keys[i]);
+    if (found->keys.count > 0)
+        qsort(found->keys.items, found->keys.count, sizeof *found->keys.items, bp_key_compare);
+    for (size_t i = 0; i < found->keys.count; i++)
+        if (found->keys.items[i].journal != 0)
+            journals_note(found, &found->keys.items[i]);
     journals_find_objects(found);
     return OX_FINISH(s, OX_OK);
 }
@@ -248,6 +262,6 @@ static void listing_fini(struct bp_job *job)
 
 void bp_findings_list(struct bp_findings *found, struct ox_op *op)
 {
-    struct listing *l = bp_job_start(found->place, sizeof *l, op, "bucket.listing", listing_list, listing_fini);
+    struct listing *l = bp_job_start(found->place, sizeof *l, op, "bucket.listing", listing_begin, listing_fini);
     l->found = found;
 }

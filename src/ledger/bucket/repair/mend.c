@@ -1,4 +1,6 @@
 // mend.c - reads what plan_ledger.c needs: the journals' indexes, and each ledger's node, chunks and name.
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/sets/search.h"
@@ -20,13 +22,21 @@ struct mender {
     struct bp_get get;
     struct ox_op op;
     struct bp_edit edit;
+    // In a quick rebuild:
+    struct ox_bucket_call list;
+    struct bp_key_list keys; // of the id, below c/
+    struct bp_traces traces; // of the draft
 };
 
 static ox_step mender_node_read(struct ox_seq *s);
+static ox_step mender_find_keys(struct ox_seq *s);
+static ox_step mender_list(struct ox_seq *s);
+static ox_step mender_listed(struct ox_seq *s);
+static ox_step mender_add_keys(struct ox_seq *s);
+static ox_step mender_begin_draft(struct ox_seq *s);
 static ox_step chunk_read_footer(struct ox_seq *s);
 static ox_step chunk_footer_read(struct ox_seq *s);
 static ox_step chunk_verify(struct ox_seq *s);
-static ox_step chunk_verified(struct ox_seq *s);
 static ox_step mender_read_name(struct ox_seq *s);
 static ox_step mender_name_read(struct ox_seq *s);
 static ox_step mender_read_amendment(struct ox_seq *s);
@@ -52,17 +62,95 @@ static ox_step mender_node_read(struct ox_seq *s)
         return OX_FINISH(s, s->err == OX_E_CORRUPT ? OX_OK : s->err);
     m->planned->stored_nonce = m->edit.node.nonce;
     m->stored = m->edit.exists ? bp_node_encode(&m->edit.node) : ox_buf_empty();
-    return bp_draft_begin(d, &m->edit.node) ? OX_GOTO(s, chunk_read_footer) : OX_FINISH(s, OX_OK);
+    return d->found->request->is_quick ? OX_GOTO(s, mender_find_keys) : OX_GOTO(s, mender_begin_draft);
+}
+
+// True if the ledger may have other objects than its node says. A bulk or compacted ledger is finished without a further
+// note. A lost repack has its note, but missing it would cut the ledger short, so the journal's trim counts too.
+static bool mender_must_list(const struct mender *m)
+{
+    const struct bp_draft *d = &m->draft;
+    const struct bp_node *node = &m->edit.node;
+    const struct bp_found_journal *j = bp_findings_find_journal(d->found, node->journal);
+    if (ox_ranges_has(&d->found->touched, d->traces->ledger.id))
+        return true;
+    for (size_t i = 0; i < d->trace_count; i++)
+        if (d->traces[i].index && d->traces[i].ledger.nonce != node->nonce)
+            return true;
+    if (!m->edit.exists || node->state == BP_DELETING || (node->state == BP_CLOSED && node->tail.count == 0))
+        return false;
+    return node->journal == 0 || bp_end_is_noted(&node->custom) || (j && ox_ranges_has(&j->written, d->traces->ledger.id));
+}
+
+static ox_step mender_find_keys(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    const struct bp_node *node = &m->edit.node;
+    struct bp_ref ledger = {m->draft.traces->ledger.id, node->nonce};
+    if (mender_must_list(m))
+        return OX_GOTO(s, mender_list);
+    for (size_t i = 0; i < node->packed.count; i++) {
+        const struct bp_extent *block = &node->packed.items[i];
+        if (block->offset == 0)
+            *OX_APPEND(m->keys.items, m->keys.count, m->keys.cap) =
+                (struct bp_key){BP_KEY_CHUNK, block->object, .ledger = ledger, .entry = block->first};
+    }
+    if (node->state == BP_CLOSED && node->tail.count == 0)
+        ox_ranges_add(&m->draft.found->request->believed, ledger.id, ledger.id);
+    return OX_GOTO(s, mender_add_keys);
+}
+
+static ox_step mender_list(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    snprintf(m->get.key, sizeof m->get.key, "c/%" PRId64 "-", m->draft.traces->ledger.id);
+    m->list.key = m->get.key;
+    ox_seq_bind(s, &m->list.op, "bucket.mend.list");
+    ox_bucket_list(m->job.place->bucket, &m->list, m->list.next);
+    return OX_THEN(s, mender_listed);
+}
+
+static ox_step mender_listed(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    for (size_t i = 0; i < m->list.object_count; i++) {
+        struct bp_key key = bp_key_parse(m->list.objects[i].key);
+        if (bp_key_is_of_ledger(key))
+            *OX_APPEND(m->keys.items, m->keys.count, m->keys.cap) = key;
+    }
+    return m->list.next ? OX_GOTO(s, mender_list) : OX_GOTO(s, mender_add_keys);
+}
+
+static ox_step mender_add_keys(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    if (m->keys.count > 0)
+        qsort(m->keys.items, m->keys.count, sizeof *m->keys.items, bp_key_compare);
+    for (size_t i = 0; i < m->draft.trace_count; i++)
+        bp_traces_add(&m->traces, m->draft.traces[i]);
+    bp_traces_add_keys(&m->traces, m->keys.items, m->keys.count);
+    bp_traces_join(&m->traces);
+    m->draft.traces = m->traces.items;
+    m->draft.trace_count = m->traces.count;
+    return OX_GOTO(s, mender_begin_draft);
+}
+
+static ox_step mender_begin_draft(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    return bp_draft_begin(&m->draft, &m->edit.node) ? OX_GOTO(s, chunk_read_footer) : OX_FINISH(s, OX_OK);
 }
 
 static ox_step chunk_read_footer(struct ox_seq *s)
 {
     struct mender *m = bp_job_of(s);
+    while (m->next < m->draft.count && m->draft.chunks[m->next].is_recorded)
+        m->next++;
     if (m->next == m->draft.count) {
         m->next = 0;
         return OX_GOTO(s, chunk_verify);
     }
-    bp_key_format(m->get.key, *m->draft.chunks[m->next].key);
+    bp_key_format(m->get.key, m->draft.chunks[m->next].key);
     ox_seq_bind(s, &m->get.op, "bucket.mend.footer");
     bp_get_footer(m->job.place, &m->get);
     return OX_WAIT(s, chunk_footer_read);
@@ -84,7 +172,7 @@ static ox_step chunk_footer_read(struct ox_seq *s)
     struct bp_footer *footer = &m->get.footer;
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_CORRUPT)
         return OX_FINISH(s, s->err);
-    if (footer_is_of(footer, c->key)) {
+    if (footer_is_of(footer, &c->key)) {
         for (size_t i = 0; i < footer->count; i++)
             bp_extents_add(&c->blocks.packed, footer->sections[i].extent);
         c->end = bp_extents_end(&c->blocks.packed);
@@ -99,11 +187,12 @@ static ox_step chunk_footer_read(struct ox_seq *s)
 // True if the journal or another chunk has some of the same entries.
 static bool chunk_has_rival(const struct bp_draft *d, const struct bp_candidate *c)
 {
-    const struct bp_extent *in_journal = bp_draft_find_extent(d, c->key->entry);
+    const struct bp_extent *in_journal = bp_draft_find_extent(d, c->key.entry);
     bool rival = in_journal && in_journal->first < c->end;
     for (size_t i = 0; i < d->count && !rival; i++)
-        rival = &d->chunks[i] != c && d->chunks[i].key->entry < c->end && c->key->entry < d->chunks[i].end;
-    return rival;
+        rival = &d->chunks[i] != c && !d->chunks[i].is_missing && d->chunks[i].key.entry < c->end &&
+                c->key.entry < d->chunks[i].end;
+    return rival && !c->is_missing;
 }
 
 // Nothing shows that a chunk was ever read back, and its rivals are deleted once it is recorded.
@@ -114,21 +203,10 @@ static ox_step chunk_verify(struct ox_seq *s)
         m->next++;
     if (m->next == m->draft.count)
         return OX_GOTO(s, mender_read_name);
-    const struct bp_node *blocks = &m->draft.chunks[m->next].blocks;
+    struct bp_candidate *c = &m->draft.chunks[m->next++];
     ox_seq_bind(s, &m->op, "bucket.mend.verify");
-    bp_blocks_verify(m->job.place, &m->op, m->draft.trace.ledger.id, blocks, 0, blocks->packed.count);
-    return OX_WAIT(s, chunk_verified);
-}
-
-static ox_step chunk_verified(struct ox_seq *s)
-{
-    struct mender *m = bp_job_of(s);
-    if (s->err != OX_OK && s->err != OX_E_CORRUPT)
-        return OX_FINISH(s, s->err);
-    if (s->err == OX_E_CORRUPT)
-        bp_extents_fini(&m->draft.chunks[m->next].blocks.packed);
-    m->next++;
-    return OX_GOTO(s, chunk_verify);
+    bp_blocks_verify(m->job.place, &m->op, c->key.ledger.id, &c->blocks, 0, c->blocks.packed.count, &c->damaged);
+    return OX_THEN(s, chunk_verify);
 }
 
 static ox_step mender_read_name(struct ox_seq *s)
@@ -197,6 +275,9 @@ static void mender_fini(struct bp_job *job)
 {
     struct mender *m = CONTAINER_OF(job, struct mender, job);
     bp_draft_fini(&m->draft);
+    ox_bucket_call_fini(&m->list);
+    ox_free(m->keys.items);
+    ox_free(m->traces.items);
     ox_buf_unref(&m->stored);
     bp_node_fini(&m->edit.node);
     bp_footer_fini(&m->get.footer);
@@ -212,8 +293,7 @@ struct pass {
     struct ox_op load;
     struct bp_get note;
     struct bp_scan scan;
-    struct bp_trace *traces; // sorted by ledger
-    size_t trace_count, trace_cap;
+    struct bp_traces traces; // sorted by ledger
     struct bp_fan fan;
 };
 
@@ -257,60 +337,22 @@ static ox_step pass_note_read(struct ox_seq *s)
     return OX_GOTO(s, pass_load_journal);
 }
 
-static int trace_compare(const void *a, const void *b)
-{
-    return bp_ref_compare(((const struct bp_trace *)a)->ledger, ((const struct bp_trace *)b)->ledger);
-}
-
-static void traces_add(struct pass *pass, struct bp_trace trace)
-{
-    *OX_APPEND(pass->traces, pass->trace_count, pass->trace_cap) = trace;
-}
-
 static void traces_collect(struct pass *pass)
 {
     const struct bp_findings *found = pass->found;
-    for (size_t i = 0; i < found->key_count && found->keys[i].journal == 0; i++) {
-        const struct bp_key *key = &found->keys[i];
-        if (i == 0 || bp_ref_compare(key[-1].ledger, key->ledger) != 0)
-            traces_add(pass, (struct bp_trace){.ledger = key->ledger, .keys = key});
-        struct bp_trace *trace = &pass->traces[pass->trace_count - 1];
-        trace->key_count += key->kind == BP_KEY_CHUNK || key->kind == BP_KEY_END;
-        trace->amendment = key->kind == BP_KEY_CUSTOM ? key->object : trace->amendment;
-        trace->deleted |= key->kind == BP_KEY_DELETED;
-    }
+    bp_traces_add_keys(&pass->traces, found->keys.items, found->keys.count);
+    for (size_t i = 0; i < found->touched.count; i++)
+        for (int64_t id = found->touched.items[i].first; id <= found->touched.items[i].last; id++)
+            bp_traces_add(&pass->traces, (struct bp_trace){.ledger.id = id});
     for (size_t i = 0; i < found->journal_count; i++) {
         const struct bp_found_journal *j = &found->journals[i];
         OX_MAP_EACH_OF(&j->index->trails, const struct bp_trail, node, trail) {
             bool predates = trail->extents.items[0].object <= j->backup_head;
-            traces_add(pass, (struct bp_trace){.ledger = trail->ledger, .index = j->index, .predates = predates});
+            bp_traces_add(&pass->traces, (struct bp_trace){.ledger = trail->ledger, .index = j->index, .predates = predates});
         }
     }
     for (size_t i = 0; i < pass->scan.count; i++)
-        traces_add(pass, (struct bp_trace){.ledger.id = pass->scan.ids[i]});
-}
-
-// Leaves one trace for each ledger.
-static void traces_merge(struct pass *pass)
-{
-    size_t count = 0;
-    if (pass->trace_count > 0)
-        qsort(pass->traces, pass->trace_count, sizeof *pass->traces, trace_compare);
-    for (size_t i = 0; i < pass->trace_count; i++) {
-        const struct bp_trace *trace = &pass->traces[i];
-        struct bp_trace *last = count > 0 ? &pass->traces[count - 1] : NULL;
-        if (!last || trace_compare(last, trace) != 0) {
-            pass->traces[count++] = *trace;
-            continue;
-        }
-        last->keys = trace->keys ? trace->keys : last->keys;
-        last->key_count += trace->key_count;
-        last->index = trace->index ? trace->index : last->index;
-        last->amendment = OX_MAX(last->amendment, trace->amendment);
-        last->deleted |= trace->deleted;
-        last->predates |= trace->predates;
-    }
-    pass->trace_count = count;
+        bp_traces_add(&pass->traces, (struct bp_trace){.ledger.id = pass->scan.ids[i]});
 }
 
 static void pass_start_mender(struct bp_fan *fan, size_t item)
@@ -319,9 +361,9 @@ static void pass_start_mender(struct bp_fan *fan, size_t item)
     struct mender *m = bp_job_start(pass->job.place, sizeof *m, NULL, "bucket.mend", mender_read_node, mender_fini);
     m->fan = fan;
     m->planned = &pass->job.place->planned_ledgers.items[item];
-    size_t from = OX_LOWER_BOUND(i, pass->trace_count, pass->traces[i].ledger.id < (int64_t)m->planned->id);
-    size_t to = OX_LOWER_BOUND(i, pass->trace_count, pass->traces[i].ledger.id <= (int64_t)m->planned->id);
-    m->draft = (struct bp_draft){.found = pass->found, .traces = pass->traces + from, .trace_count = to - from};
+    size_t from = OX_LOWER_BOUND(i, pass->traces.count, pass->traces.items[i].ledger.id < (int64_t)m->planned->id);
+    size_t to = OX_LOWER_BOUND(i, pass->traces.count, pass->traces.items[i].ledger.id <= (int64_t)m->planned->id);
+    m->draft = (struct bp_draft){.found = pass->found, .traces = pass->traces.items + from, .trace_count = to - from};
 }
 
 static ox_step pass_mend(struct ox_seq *s)
@@ -329,10 +371,11 @@ static ox_step pass_mend(struct ox_seq *s)
     struct pass *pass = bp_job_of(s);
     struct bp_overlay *all = &pass->job.place->planned_ledgers;
     traces_collect(pass);
-    traces_merge(pass);
-    for (size_t i = 0; i < pass->trace_count; i++)
-        if (i == 0 || pass->traces[i].ledger.id != pass->traces[i - 1].ledger.id)
-            *OX_APPEND(all->items, all->count, all->cap) = (struct bp_planned){.id = (uint64_t)pass->traces[i].ledger.id};
+    bp_traces_join(&pass->traces);
+    for (size_t i = 0; i < pass->traces.count; i++)
+        if (i == 0 || pass->traces.items[i].ledger.id != pass->traces.items[i - 1].ledger.id)
+            *OX_APPEND(all->items, all->count, all->cap) =
+                (struct bp_planned){.id = (uint64_t)pass->traces.items[i].ledger.id};
     ox_seq_bind(s, &pass->fan.op, "bucket.rebuild.ledgers");
     bp_fan_start(&pass->fan, all->count, BP_LEDGERS_AT_ONCE, pass_start_mender);
     return OX_WAIT(s, ox_seq_end);
@@ -353,7 +396,7 @@ static void pass_fini(struct bp_job *job)
     if (first < losses->count)
         qsort(losses->items + first, losses->count - first, sizeof *losses->items, loss_compare);
     ox_free(pass->scan.ids);
-    ox_free(pass->traces);
+    ox_free(pass->traces.items);
 }
 
 void bp_findings_mend(struct bp_findings *found, struct ox_op *op)

@@ -1,5 +1,7 @@
 // plan_ledger.c - decides, without I/O, what a ledger's node is to be: from the backup's node, the newer chunks, and its
 // journal's index.
+#include <stdlib.h>
+
 #include "base/sets/search.h"
 #include "ledger/bucket/repair/rebuild_int.h"
 
@@ -41,14 +43,10 @@ static const struct bp_trace *draft_choose(const struct bp_draft *d, const struc
     return best;
 }
 
-static bool draft_lists_chunk(const struct bp_draft *d, const struct bp_extent *block)
+bool bp_draft_lists_chunk(const struct bp_draft *d, const struct bp_extent *block)
 {
-    for (size_t i = 0; i < d->trace.key_count; i++) {
-        const struct bp_key *key = &d->trace.keys[i];
-        if (key->kind == BP_KEY_CHUNK && key->entry == block->first && key->object == block->object)
-            return true;
-    }
-    return false;
+    struct bp_key key = {BP_KEY_CHUNK, block->object, .ledger = d->trace.ledger, .entry = block->first};
+    return d->trace.key_count > 0 && bsearch(&key, d->trace.keys, d->trace.key_count, sizeof key, bp_key_compare);
 }
 
 static bool draft_lists_chunk_at(const struct bp_draft *d, int64_t entry)
@@ -70,29 +68,13 @@ static void draft_unpack(struct bp_draft *d)
         if (block->offset != 0)
             continue;
         bool replaceable = in_journal && in_journal->first == block->first;
-        if (draft_lists_chunk(d, block)) {
+        if (bp_draft_lists_chunk(d, block)) {
             if (!replaceable)
                 return;
         } else if (replaceable || draft_lists_chunk_at(d, block->first)) {
             packed->count = i;
             d->unpacked_end = end;
         }
-    }
-}
-
-// The chunks after a gap are chosen again, because the operator may have put the missing one back since the last run.
-static void draft_find_candidates(struct bp_draft *d)
-{
-    struct bp_extents *packed = &d->node.packed;
-    size_t count = 0;
-    while (count < packed->count && packed->items[count].first == (count ? bp_extent_end(&packed->items[count - 1]) : 0))
-        count++;
-    packed->count = count;
-    d->chunks = ox_calloc(d->trace.key_count + 1, sizeof *d->chunks);
-    for (size_t i = 0; i < d->trace.key_count; i++) {
-        const struct bp_key *key = &d->trace.keys[i];
-        if (key->kind == BP_KEY_CHUNK && key->entry >= bp_extents_end(packed))
-            d->chunks[d->count++] = (struct bp_candidate){.key = key, .blocks.nonce = d->node.nonce, .end = key->entry + 1};
     }
 }
 
@@ -112,18 +94,16 @@ bool bp_draft_begin(struct bp_draft *d, struct bp_node *stored)
     if (d->trace.index)
         d->node.journal = d->trace.index->journal;
     draft_unpack(d);
-    draft_find_candidates(d);
+    bp_draft_find_candidates(d);
     return true;
 }
 
 // ---- its node
 
-// The ledger's journal. NULL if it has none, or if it was finished before the backup and the bucket has no note of it.
-static const struct bp_found_journal *draft_journal(const struct bp_draft *d)
+const struct bp_found_journal *bp_findings_find_journal(const struct bp_findings *found, uint64_t id)
 {
-    const struct bp_findings *found = d->found;
-    size_t at = OX_LOWER_BOUND(i, found->journal_count, found->journals[i].id < d->node.journal);
-    return at < found->journal_count && found->journals[at].id == d->node.journal ? &found->journals[at] : NULL;
+    size_t at = OX_LOWER_BOUND(i, found->journal_count, found->journals[i].id < id);
+    return at < found->journal_count && found->journals[at].id == id ? &found->journals[at] : NULL;
 }
 
 // Chunks do not name a journal, but the note of a trim names the ledgers that the journal may have had.
@@ -136,39 +116,16 @@ static void draft_find_short_journal(struct bp_draft *d)
     }
 }
 
-// Overlapping attempts can lead into a dead end, so the chunk with the farthest reach wins.
-static void chunks_measure(struct bp_draft *d)
-{
-    for (size_t i = d->count; i-- > 0;) {
-        struct bp_candidate *c = &d->chunks[i];
-        c->reach = c->blocks.packed.count ? c->end : 0;
-        for (size_t k = i + 1; c->reach > 0 && k < d->count && d->chunks[k].key->entry <= c->end; k++)
-            if (d->chunks[k].key->entry == c->end)
-                c->reach = OX_MAX(c->reach, d->chunks[k].reach);
-    }
-}
-
-// The chunk that best continues the node, or NULL. Entries that the journal still has are never skipped.
-static const struct bp_candidate *chunks_choose(const struct bp_draft *d)
-{
-    int64_t end = bp_extents_end(&d->node.packed);
-    const struct bp_candidate *best = NULL;
-    for (size_t i = 0; i < d->count && (!best || d->chunks[i].key->entry == best->key->entry); i++)
-        if (d->chunks[i].key->entry >= end && d->chunks[i].reach > (best ? best->reach : 0))
-            best = &d->chunks[i];
-    const struct bp_extent *in_journal = bp_draft_find_extent(d, end);
-    return best && best->key->entry > end && in_journal && in_journal->first < best->key->entry ? NULL : best;
-}
-
 static void draft_apply_cut(struct bp_draft *d)
 {
     const struct bp_findings *found = d->found;
-    const struct bp_key *keys = found->keys;
+    const struct bp_key *keys = found->keys.items;
     struct bp_node *node = &d->node;
-    size_t at = OX_LOWER_BOUND(i, found->key_count,
+    size_t at = OX_LOWER_BOUND(i, found->keys.count,
                                keys[i].journal < node->journal ||
                                    (keys[i].journal == node->journal && keys[i].ledger.nonce < node->nonce));
-    if (node->state != BP_OPEN || at == found->key_count || keys[at].kind != BP_KEY_CUT || keys[at].ledger.nonce != node->nonce)
+    if (node->state != BP_OPEN || at == found->keys.count || keys[at].kind != BP_KEY_CUT ||
+        keys[at].ledger.nonce != node->nonce)
         return;
     node->state = BP_FENCED;
     node->cut = keys[at].object;
@@ -206,14 +163,14 @@ static void draft_close(struct bp_draft *d, const struct bp_found_journal *j)
         node->last_entry = OX_MAX(node->last_entry, d->chunks[i].end - 1);
 }
 
-// How many of the node's entries are in objects that the bucket has.
+// How many of the node's entries are in objects that the bucket has, and are not known to be damaged.
 static int64_t draft_count_present(const struct bp_draft *d, const struct bp_index *index)
 {
     const struct bp_node *node = &d->node;
-    int64_t present = 0;
+    int64_t present = -d->damaged;
     for (size_t i = 0; i < d->trace.key_count; i++) {
         const struct bp_key *key = &d->trace.keys[i];
-        if (key->kind != BP_KEY_CHUNK || !bp_node_has_chunk(node, key))
+        if (key->kind != BP_KEY_CHUNK || !bp_node_has_chunk(node, key->entry, key->object))
             continue;
         size_t at = bp_extents_seek(&node->packed, key->entry);
         do
@@ -243,11 +200,8 @@ static bool draft_extend(struct bp_draft *d, const struct bp_found_journal *j)
 {
     struct bp_node *node = &d->node;
     bool was_closed = node->state == BP_CLOSED, had_grown = node->cut == BP_CUT_GROWN;
-    int64_t packed_end = OX_MAX(bp_extents_end(&node->packed), d->unpacked_end);
-    chunks_measure(d);
-    for (const struct bp_candidate *c; (c = chunks_choose(d)) != NULL;)
-        for (size_t i = 0; i < c->blocks.packed.count; i++)
-            bp_extents_add(&node->packed, c->blocks.packed.items[i]);
+    int64_t packed_end = OX_MAX(d->recorded_end, d->unpacked_end);
+    bp_draft_choose_chunks(d);
     bp_node_trim_tail(node);
     draft_close(d, j);
     int64_t end = bp_node_end(node);
@@ -274,7 +228,7 @@ bool bp_plan_ledger(struct bp_draft *d)
     struct ox_rebuild *request = d->found->request;
     OX_ASSERT(node->nonce == d->trace.ledger.nonce && node->state != BP_DELETING && (d->named || !d->stored));
     draft_find_short_journal(d);
-    const struct bp_found_journal *j = draft_journal(d);
+    const struct bp_found_journal *j = bp_findings_find_journal(d->found, node->journal);
     int64_t id = d->trace.ledger.id, recorded_last = node->last_entry;
     // An open ledger without entries may have been written and repacked after the backup, and have lost its chunks.
     bool repacked = node->state != BP_CLOSED && j && j->index->trimmed > node->after && ox_ranges_has(&j->written, id);

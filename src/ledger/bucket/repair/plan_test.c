@@ -130,8 +130,8 @@ static void check_plan(const struct ledger_case *c, struct bp_draft *d)
 {
     const struct ox_rebuild *request = d->found->request;
     for (struct bp_candidate *chunk = d->chunks; chunk < d->chunks + d->count; chunk++)
-        if (c->chunks[chunk->key->entry] == CHUNK_INTACT)
-            bp_extents_add(&chunk->blocks.packed, extent_of((uint32_t)chunk->key->entry));
+        if (c->chunks[chunk->key.entry] == CHUNK_INTACT)
+            bp_extents_add(&chunk->blocks.packed, extent_of((uint32_t)chunk->key.entry));
     d->named = true;
     bool writes = bp_plan_ledger(d);
     int64_t readable = 0, known = 0;

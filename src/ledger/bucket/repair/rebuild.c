@@ -42,6 +42,7 @@ static void findings_forget_ledgers(const struct bp_findings *found)
     struct ox_rebuild *request = found->request;
     overlay_fini(&found->place->planned_ledgers);
     request->losses.count = found->journal_losses;
+    ox_ranges_fini(&request->believed);
     ox_ranges_fini(&request->gone);
     ox_ranges_fini(&request->damaged);
     ox_ranges_fini(&request->grown);
@@ -173,6 +174,7 @@ static ox_step plan_ledgers(struct ox_seq *s)
 void ox_rebuild_plan(struct ox_place *place, struct ox_rebuild *r)
 {
     OX_ASSERT(!r->found && bp_place_of(place)->planned_journals.count == 0);
+    OX_ASSERT(!r->is_quick || (r->takes_over && r->age != OX_REBUILD_OLD_BUCKET));
     r->found = ox_malloc(sizeof *r->found);
     *r->found = (struct bp_findings){.place = bp_place_of(place), .request = r};
     rebuild_start(r->found, plan_list);
@@ -336,7 +338,9 @@ void ox_rebuild_fini(struct ox_rebuild *r)
     findings_forget_ledgers(found);
     overlay_fini(&found->place->planned_journals);
     ox_free(r->losses.items);
-    ox_free(found->keys);
+    ox_free(found->keys.items);
+    ox_free(found->touch_notes.items);
+    ox_ranges_fini(&found->touched);
     ox_free(found->journals);
     ox_free_ptr(&r->found);
 }

@@ -34,6 +34,7 @@ struct sweep {
 
     struct bp_ref ledger; // whose node `edit` has read for this page
     struct bp_edit edit;
+    int64_t verified_version, damaged; // of that node; the unreadable entries in the blocks that were verified
     uint64_t journal; // whose node `state` is for this page; it is zeroed if the node is missing or damaged
     struct bp_journal_node state;
     struct bp_get note;
@@ -71,17 +72,34 @@ static bool sweep_is_unreadable(enum ox_err err)
 
 // ---- chunks
 
-static ox_step stray_verified(struct ox_seq *s)
+static ox_step stray_fenced(struct ox_seq *s)
 {
     struct sweep *w = bp_job_of(s);
+    w->ledger = (struct bp_ref){0};
     if (s->err != OX_OK)
-        return s->err == OX_E_CORRUPT ? sweep_retain(w) : OX_FINISH(s, s->err);
-    return sweep_discard(w);
+        return s->err == OX_E_CONFLICT || s->err == OX_E_NO_LEDGER ? sweep_keep(w) : OX_FINISH(s, s->err);
+    return w->damaged > 0 ? sweep_retain(w) : sweep_discard(w);
+}
+
+// The chunk may be the upload of a frozen merge, which cannot record it once the node has another version.
+static enum ox_err stray_fence_change(struct bp_edit *e)
+{
+    e->action = BP_PUT;
+    return e->version == CONTAINER_OF(e, struct sweep, edit)->verified_version ? OX_OK : OX_E_CONFLICT;
+}
+
+static ox_step stray_fence(struct ox_seq *s)
+{
+    struct sweep *w = bp_job_of(s);
+    w->verified_version = w->edit.version;
+    ox_seq_bind(s, &w->edit.op, "bucket.sweep.fence");
+    bp_edit(w->job.place, &w->edit, w->ledger, stray_fence_change);
+    return OX_WAIT(s, stray_fenced);
 }
 
 // A chunk that its ledger does not list may be the last good copy of its entries. So the listed blocks that hold the
-// same entries are read first. The chunk's size bounds those entries. An uploader that was frozen can no
-// longer record it: the listed chunks have passed it, or it lies beyond the end of a closed ledger.
+// same entries are read first. The chunk's size bounds those entries. A repack or a copier that was frozen can
+// no longer record it: the listed chunks have passed it, or it lies beyond the end of a closed ledger.
 static ox_step stray_verify(struct sweep *w)
 {
     const struct bp_node *node = &w->edit.node;
@@ -94,8 +112,8 @@ static ox_step stray_verify(struct sweep *w)
         entry = bp_extent_end(&node->packed.items[to]);
     }
     ox_seq_bind(&w->job.seq, &w->op, "bucket.sweep.verify");
-    bp_blocks_verify(w->job.place, &w->op, w->ledger.id, node, from, to);
-    return OX_WAIT(&w->job.seq, stray_verified);
+    bp_blocks_verify(w->job.place, &w->op, w->ledger.id, node, from, to, &w->damaged);
+    return OX_THEN(&w->job.seq, stray_fence);
 }
 
 // A ledger's node is created before any of its objects, so one without a node has been deleted.
@@ -108,7 +126,7 @@ static ox_step chunk_judge(struct ox_seq *s)
         return sweep_discard(w);
     if (err != OX_OK)
         return sweep_is_unreadable(err) ? sweep_retain(w) : OX_FINISH(s, err);
-    if (w->key.kind != BP_KEY_CHUNK || node->state != BP_CLOSED || bp_node_has_chunk(node, &w->key))
+    if (w->key.kind != BP_KEY_CHUNK || node->state != BP_CLOSED || bp_node_has_chunk(node, w->key.entry, w->key.object))
         return sweep_keep(w);
     return stray_verify(w);
 }

@@ -5,12 +5,15 @@
 #include <string.h>
 
 #include "ledger/bucket/core/note.h"
+#include "ledger/bucket/core/touch.h"
+#include "ledger/bucket/pack/merger.h"
 #include "ledger/bucket/pack/repack.h"
 #include "ledger/bucket/repair/repair.h"
 #include "ledger/bucket/write/fence.h"
 #include "ledger/bucket/write/writer.h"
 
 #define PASS_INTERVAL_NS (10 * OX_SEC)
+#define PRUNE_INTERVAL_NS (300 * OX_SEC)
 #define RETRY_MAX_NS (300 * OX_SEC)
 
 // A journal whose repack has failed. Each attempt reads its objects again, so the attempts become rare.
@@ -25,7 +28,8 @@ struct bp_upkeep {
     bool passing;
     bool damaged; // a journal that the last pass has listed has such a setback
     uint64_t next_pass_ns;
-    struct ox_map setbacks; // by journal
+    uint64_t next_scan_ns, next_prune_ns; // 0 before the first upkeep
+    struct ox_map setbacks;               // by journal
 };
 
 struct pass {
@@ -130,6 +134,18 @@ static void pass_fini(struct bp_job *job)
     job->place->upkeep->next_pass_ns = ox_now_ns(job->seq.loop) + PASS_INTERVAL_NS;
 }
 
+// True `first_ns` after the first call, and then once in each interval.
+static bool upkeep_is_due(const struct bp_place *p, uint64_t *next_ns, uint64_t first_ns, uint64_t interval_ns)
+{
+    uint64_t now_ns = ox_now_ns(p->place.loop);
+    if (*next_ns == 0)
+        *next_ns = now_ns + first_ns;
+    if (now_ns < *next_ns)
+        return false;
+    *next_ns = now_ns + interval_ns;
+    return true;
+}
+
 void bp_upkeep(struct ox_place *place)
 {
     struct bp_place *p = bp_place_of(place);
@@ -137,6 +153,10 @@ void bp_upkeep(struct ox_place *place)
     if (bp_stopping(p) || bp_writable(p, NULL) != OX_OK)
         return;
     bp_sweep_if_due(p);
+    if (upkeep_is_due(p, &u->next_scan_ns, p->config.window_ns, p->config.sweep_interval_ns))
+        bp_merger_scan(p);
+    if (upkeep_is_due(p, &u->next_prune_ns, PRUNE_INTERVAL_NS, PRUNE_INTERVAL_NS))
+        bp_touches_prune(p);
     if (!u->passing && ox_now_ns(place->loop) >= u->next_pass_ns) {
         u->passing = true;
         bp_notes_settle(p, NULL);

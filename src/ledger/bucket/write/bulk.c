@@ -74,7 +74,7 @@ static ox_step shipment_begin(struct ox_seq *s)
     if (m->writer->ledger.node.packed.count > 0)
         return OX_GOTO(s, shipment_upload);
     ox_seq_bind(s, &m->upload, "bucket.bulk.outdate");
-    bp_outdate_creates(m->job.place, &m->upload);
+    bp_outdate_bulk(m->job.place, &m->upload, m->writer->ledger.ref.id);
     return OX_THEN(s, shipment_upload);
 }
 

@@ -1,4 +1,7 @@
 // delete.c - deletes a ledger: it fences the writer, marks the node, deletes the chunks, and removes the node last.
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "bucket/retry.h"
 #include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/objects.h"
@@ -14,8 +17,11 @@ struct deletion {
     struct ox_kv expected;
     struct bp_edit edit;
     struct ox_op step;
-    bool was_open; // so its node does not show which objects it has
-    bool is_noted; // so the generation has advanced since the node was marked
+    char prefix[BP_KEY_BYTES]; // of its chunks
+    struct ox_bucket_call list;
+    struct bp_keys strays; // chunks that its node does not list
+    bool was_open;         // so its node does not show which objects it has
+    bool is_noted;         // so the generation has advanced since the node was marked
 };
 
 // ---- a ledger that is marked; no chunk can be recorded for it any more
@@ -45,6 +51,8 @@ static ox_step deletion_delete_chunks(struct ox_seq *s)
     struct deletion *d = bp_job_of(s);
     const struct bp_node *node = &d->edit.node;
     struct bp_keys keys = {.is_final = d->is_noted};
+    for (size_t i = 0; i < d->strays.count; i++)
+        bp_keys_add(&keys, d->strays.items[i]);
     uint32_t amendment = bp_amendment_number(&node->custom);
     bp_chunks_add_keys(&keys, d->ledger, &node->packed);
     if (bp_end_is_noted(&node->custom))
@@ -56,11 +64,37 @@ static ox_step deletion_delete_chunks(struct ox_seq *s)
     return OX_THEN(s, deletion_remove);
 }
 
+// The sweep deletes what a failed or incomplete listing has missed.
+static ox_step deletion_strays_listed(struct ox_seq *s)
+{
+    struct deletion *d = bp_job_of(s);
+    for (size_t i = 0; i < d->list.object_count; i++) {
+        struct bp_key key = bp_key_parse(d->list.objects[i].key);
+        if (key.kind == BP_KEY_CHUNK && bp_ref_compare(key.ledger, d->ledger) == 0 &&
+            !bp_node_has_chunk(&d->edit.node, key.entry, key.object))
+            bp_keys_add(&d->strays, d->list.objects[i].key);
+    }
+    return OX_GOTO(s, deletion_delete_chunks);
+}
+
+// An interrupted merge leaves chunks behind, from which a restore would bring the ledger back.
+static ox_step deletion_list_strays(struct ox_seq *s)
+{
+    struct deletion *d = bp_job_of(s);
+    if (d->job.place->config.merge_chunks == 0 || bp_extents_end(&d->edit.node.packed) < 2)
+        return OX_GOTO(s, deletion_delete_chunks);
+    snprintf(d->prefix, sizeof d->prefix, "c/%" PRId64 "-%016" PRIx64 "/", d->ledger.id, d->ledger.nonce);
+    d->list = (struct ox_bucket_call){.traffic = OX_BUCKET_READ, .key = d->prefix};
+    ox_seq_bind(s, &d->list.op, "bucket.delete.strays");
+    ox_bucket_list(d->job.place->bucket, &d->list, NULL);
+    return OX_WAIT(s, deletion_strays_listed);
+}
+
 static ox_step deletion_noted(struct ox_seq *s)
 {
     struct deletion *d = bp_job_of(s);
     d->is_noted = s->err == OX_OK;
-    return d->is_noted || bp_is_refusal(s->err) ? OX_GOTO(s, deletion_delete_chunks) : OX_FINISH(s, s->err);
+    return d->is_noted || bp_is_refusal(s->err) ? OX_GOTO(s, deletion_list_strays) : OX_FINISH(s, s->err);
 }
 
 // A ledger with entries in several objects disappears piece by piece, and a restore would take the rest for damage. The
@@ -79,7 +113,7 @@ static ox_step deletion_note(struct ox_seq *s)
     bool in_one_object = node->packed.count == 1 ? bp_node_end(node) == node->last_entry + 1
                                                  : node->packed.count == 0 && node->last_entry <= 0;
     if ((in_one_object && !d->was_open) || bp_writable(p, NULL) != OX_OK || ox_bucket_retry_outage(p->bucket))
-        return OX_GOTO(s, deletion_delete_chunks);
+        return OX_GOTO(s, deletion_list_strays);
     ox_seq_bind(s, &d->step, "bucket.delete.note");
     bp_note(p, &d->step, (struct bp_key){BP_KEY_DELETED, .ledger = d->ledger});
     return OX_WAIT(s, deletion_noted);
@@ -146,6 +180,8 @@ static void deletion_fini(struct bp_job *job)
 {
     struct deletion *d = CONTAINER_OF(job, struct deletion, job);
     ox_kv_fini(&d->expected);
+    ox_bucket_call_fini(&d->list);
+    bp_keys_fini(&d->strays);
     bp_node_fini(&d->edit.node);
 }
 
