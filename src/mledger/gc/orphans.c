@@ -2,6 +2,7 @@
 // or record and delete).
 #include <string.h>
 
+#include "base/sets/ranges.h"
 #include "mledger/gc/deletes.h"
 #include "mledger/gc/offline.h"
 #include "mledger/nodes/named.h"
@@ -19,6 +20,14 @@ struct sweep_bound {
     bool late; // the process was at work when it was asked for: logs that are open here, or worked on, know what is theirs
 };
 
+// The ledgers that a log's node referenced in the current place when it was first read. The listing mixes the ledgers
+// of all logs, and reading a node again for each would take quadratic time. This only ever keeps a ledger.
+struct sweep_log {
+    struct ox_map_node by_name;
+    struct ox_ranges referenced;
+    char name[];
+};
+
 struct sweep {
     struct ox_ml_factory *factory;
     struct ox_seq seq;
@@ -29,6 +38,8 @@ struct sweep {
     enum ox_err first; // error on the way
     struct ox_ledger_list list;
     size_t at; // in list.items
+    size_t examined;
+    struct ox_map logs; // of struct sweep_log
     struct ox_meta_get get;
     struct ox_ledger_delete del;
     struct ox_ledger_open namesake;
@@ -57,9 +68,41 @@ static struct sweep *sweep_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct sweep, seq);
 }
 
+static const struct sweep_log *sweep_log_find(const struct sweep *w, const char *name)
+{
+    return CONTAINER_OR_NULL(ox_map_find_str(&w->logs, name), struct sweep_log, by_name);
+}
+
+// `known` must be the log's node.
+static void sweep_log_add(struct sweep *w, const char *name)
+{
+    if (sweep_log_find(w, name))
+        return;
+    struct ml_refs refs = ml_node_refs(w->factory, w->known, false);
+    if (refs.count > 1) {
+        struct sweep_log *log = ox_malloc(sizeof *log + strlen(name) + 1);
+        memcpy(log->name, name, strlen(name) + 1);
+        for (const struct ml_ref *ref = refs.items; ref < refs.items + refs.count; ref++)
+            if (ref->where.place == w->place)
+                (void)ox_ranges_add(&log->referenced, ref->where.physical, ref->where.physical);
+        ox_map_put_str(&w->logs, &log->by_name, log->name);
+    }
+    ox_free(refs.items);
+}
+
+static void sweep_logs_clear(struct sweep *w)
+{
+    OX_MAP_EACH_OF(&w->logs, struct sweep_log, by_name, log) {
+        ox_map_remove(&w->logs, &log->by_name);
+        ox_ranges_fini(&log->referenced);
+        ox_free(log);
+    }
+}
+
 static void sweep_done(struct ox_seq *s)
 {
     struct sweep *w = sweep_of(s);
+    sweep_logs_clear(w);
     ox_ledger_list_fini(&w->list);
     ox_free(w->bounds);
     ox_buf_unref(&w->known);
@@ -140,10 +183,14 @@ void ox_ml_orphans_sweep_place(struct ox_ml_factory *f, struct ox_op *op, uint32
 static ox_step sweep_place(struct ox_seq *s)
 {
     struct sweep *w = sweep_of(s);
-    if (w->place >= w->end)
+    if (w->place >= w->end) {
+        if (w->examined > 0)
+            ox_info(w->factory->log, "mledger.sweep.done", "ledgers=%zu", w->examined);
         return OX_FINISH(s, w->first);
+    }
     enum ox_err err = w->bounds[w->place].err;
     if (err == OX_OK) {
+        sweep_logs_clear(w);
         w->list.after = -1;
         return OX_GOTO(s, sweep_page);
     }
@@ -170,6 +217,7 @@ static ox_step sweep_listed(struct ox_seq *s)
 {
     struct sweep *w = sweep_of(s);
     w->at = 0;
+    w->examined += w->list.count;
     return OX_GOTO(s, sweep_ledger);
 }
 
@@ -279,7 +327,11 @@ static ox_step sweep_ledger(struct ox_seq *s)
         return OX_GOTO(s, sweep_delete);
     if (!sweep_is_ours(w, info) || sweep_is_in_hands(w, info))
         return OX_GOTO(s, sweep_next);
-    char *path = ox_asprintf("/managed-ledgers/%s", ox_kv_find(&info->custom, "pulsar/managed-ledger"));
+    const char *name = ox_kv_find(&info->custom, "pulsar/managed-ledger");
+    const struct sweep_log *log = sweep_log_find(w, name);
+    if (log && ox_ranges_has(&log->referenced, info->id))
+        return OX_GOTO(s, sweep_next);
+    char *path = ox_asprintf("/managed-ledgers/%s", name);
     return sweep_read_node(s, path, sweep_topic_read, "sweep_topic_read");
 }
 
@@ -374,6 +426,7 @@ static ox_step sweep_topic_read(struct ox_seq *s)
     enum ox_err err = sweep_take_node(w, s->err);
     if (err != OX_OK)
         return OX_FINISH(s, err);
+    sweep_log_add(w, ox_kv_find(&info->custom, "pulsar/managed-ledger"));
     w->topic_exists = w->known_exists;
     const char *cursor = ox_kv_find(&info->custom, "pulsar/cursor");
     if (cursor)

@@ -429,11 +429,43 @@ static void test_orphans_made_since_the_start_are_left_alone_by_a_second_sweep(v
     world_fini(&w);
 }
 
+static void count_node_reads(struct world *w, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)fault;
+    *(int *)w->ctx += !write && strstr(path, NAME);
+}
+
+static void test_orphans_sweep_reads_a_node_once_for_all_that_it_references(void **state)
+{
+    (void)state;
+    struct world w;
+    int reads = 0;
+    world_init(&w, 1);
+    struct ox_mledger *logs[] = {world_open(&w, NAME), world_open(&w, NAME "2")};
+    ox_mledger_set_retention(logs[0], -1, -1);
+    ox_mledger_set_retention(logs[1], -1, -1);
+    for (int i = 0; i < 100; i++) {
+        world_fill(&w, logs[i % 2], i, 1);
+        assert_int_equal(world_roll(&w, logs[i % 2]), OX_OK);
+    }
+    assert_true(logs[0]->ledger_count > 50);
+    world_close(&w, logs[0]);
+    world_close(&w, logs[1]);
+    make(&w, 1000, "i-1", "managed-ledger", NAME, NULL);
+    w.on_meta = count_node_reads;
+    w.ctx = &reads;
+    assert_int_equal(sweep(&w), OX_OK);
+    assert_int_equal(reads, 3); // the third is for the orphan
+    assert_int_equal(w.factory.orphans.value, 1);
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_orphans_of_this_instance_go_and_nothing_else),
         cmocka_unit_test(test_orphans_sweep_leaves_what_is_made_meanwhile),
+        cmocka_unit_test(test_orphans_sweep_reads_a_node_once_for_all_that_it_references),
         cmocka_unit_test(test_orphans_pages_of_ledgers_are_all_seen),
         cmocka_unit_test(test_orphans_sweep_ends_when_it_is_told),
         cmocka_unit_test(test_orphans_unreadable_record_deletes_nothing),
