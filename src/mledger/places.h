@@ -81,6 +81,9 @@ struct ox_ml_walk {
 };
 // Prepares a walk: without cursors it reads the logs' own records only. End it with ox_ml_walk_end, whatever happened.
 void ox_ml_walk_begin(struct ox_ml_factory *f, struct ox_ml_walk *w, bool cursors);
+// Before the first step: reads only the nodes of the logs that `wants` accepts, or with NULL none. Any other log gets
+// one step, as if it had no ledgers or properties. `wants` may be asked about a log more than once.
+void ox_ml_walk_restrict(struct ox_ml_walk *w, bool (*wants)(struct ox_ml_walk *w, const char *log));
 // The next portion; a log with many cursors takes several steps (log is the same then).
 void ox_ml_walk_next(struct ox_ml_walk *w);
 // Frees a walk; no step may be pending.

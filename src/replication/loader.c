@@ -184,6 +184,7 @@ static ox_step scan_begin(struct ox_seq *s)
     l->wants_scan = false;
     l->began_ns = ox_now_ns(s->loop);
     ox_ml_walk_begin(l->shard->mledgers, &l->walk, false);
+    ox_ml_walk_restrict(&l->walk, NULL);
     return OX_GOTO(s, scan_next);
 }
 

@@ -64,7 +64,7 @@ static ox_step holds_probed(struct ox_seq *s)
 static ox_step holds_walked(struct ox_seq *s)
 {
     struct holds_scan *h = holds_of(s);
-    if (h->walk.log && !h->walk.continues)
+    if (h->walk.log)
         h->probe_count += ox_topic_name_from_storage(&h->probes[h->probe_count].topic, h->walk.log) == OX_OK;
     if (h->walk.log && h->probe_count < HOLDS_BATCH)
         return OX_GOTO(s, holds_walk);
@@ -130,6 +130,7 @@ static void holds_start(struct ox_admin *admin, struct admin_request *r)
     admin->holds_due_ns = UINT64_MAX;
     shard_work_begin(admin->shard);
     ox_ml_walk_begin(admin->shard->mledgers, &h->walk, false);
+    ox_ml_walk_restrict(&h->walk, NULL);
     ox_seq_start(&h->seq, admin->shard->loop, "admin.holds", holds_read_restored, holds_done);
 }
 

@@ -87,16 +87,26 @@ static void preload_topic_listed(struct ox_op *op)
     ox_topic_get(t->preload->shard, &t->get, &t->name);
 }
 
+// A preload follows each change of owner, so it must not read the nodes of the whole cluster.
+static bool preload_wants(struct ox_ml_walk *walk, const char *log)
+{
+    const struct preload *p = CONTAINER_OF(walk, struct preload, walk);
+    struct ox_topic_name name;
+    if (ox_ml_is_hosted(log) || ox_topic_name_from_storage(&name, log) != OX_OK)
+        return false;
+    const struct ox_topic *t = ox_topic_find(p->shard, name.full);
+    enum ox_owner_state owner = ox_owner_check(&p->shard->owners, &name).state;
+    ox_topic_name_fini(&name);
+    if (t && t->state == OX_TOPIC_OPEN)
+        return false;
+    return p->repeat || p->shard->owners.guest ? owner == OX_OWNER_LOCAL : owner != OX_OWNER_REMOTE;
+}
+
 static void preload_topic(struct preload *p, const char *log)
 {
     struct ox_topic_name name;
-    if (ox_ml_is_hosted(log) || ox_topic_name_from_storage(&name, log) != OX_OK)
+    if (!preload_wants(&p->walk, log) || ox_topic_name_from_storage(&name, log) != OX_OK)
         return;
-    enum ox_owner_state owner = ox_owner_check(&p->shard->owners, &name).state;
-    if (p->repeat || p->shard->owners.guest ? owner != OX_OWNER_LOCAL : owner == OX_OWNER_REMOTE) {
-        ox_topic_name_fini(&name);
-        return;
-    }
     if (p->walk.observed && p->shard->extension)
         p->shard->extension->load_later(p->shard, &name);
     struct preload_topic *t = ox_malloc(sizeof *t);
@@ -114,7 +124,7 @@ static void preload_walked(struct ox_op *op)
         ox_timer_start(&p->pause, PRELOAD_RETRY_NS);
     else if (!p->walk.log)
         p->ending = true;
-    else if (!p->walk.loaded && !p->ending)
+    else if (!p->walk.loaded && !p->walk.continues && !p->ending)
         preload_topic(p, p->walk.log);
     preload_advance(p);
 }
@@ -137,6 +147,7 @@ void preload_start(struct ox_shard *sh)
     p->shard = sh;
     ox_op_init(&p->walk.op, sh->loop, preload_walked, "preload.walk");
     ox_ml_walk_begin(sh->mledgers, &p->walk, false);
+    ox_ml_walk_restrict(&p->walk, preload_wants);
     ox_timer_init(&p->pause, sh->loop, preload_resume);
     ox_timer_start(&p->pause, sh->config.preload_delay_ns);
 }

@@ -2,6 +2,7 @@
 #include "broker/fixture.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "broker/maintenance/preload.h"
 
@@ -77,9 +78,27 @@ static void test_preload_ends_with_the_broker_at_any_step(void **state)
     assert_int_equal(r->shard.topics_count.value, SUBSCRIBED);
 }
 
+static bool forbid_subscribed(const char *path)
+{
+    assert_null(strstr(path, "/persistent/t"));
+    return false;
+}
+
+static void test_preload_reads_no_node_of_a_loaded_topic(void **state)
+{
+    struct rig *r = *state;
+    ox_sim_run_for(r->sim, 15 * OX_SEC);
+    r->fails = forbid_subscribed;
+    ox_preload_again(&r->shard);
+    ox_sim_run_for(r->sim, 11 * OX_SEC);
+    assert_null(r->shard.maintenance.preload);
+    r->fails = NULL;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_preload_reads_no_node_of_a_loaded_topic, begin, end),
         cmocka_unit_test_setup_teardown(test_preload_loads_subscribed_topics_after_the_delay, begin, end),
         cmocka_unit_test_setup_teardown(test_preload_outlasts_a_failing_store_but_a_scrape_does_not_wait, begin, end),
         cmocka_unit_test_setup_teardown(test_preload_ends_with_the_broker_at_any_step, begin, end),

@@ -12,7 +12,10 @@
 
 #define WALK_TOPICS 3 // level of the tree whose nodes are logs: tenant, namespace, domain, topic
 #define WALK_CURSORS 4
-#define WALK_FRESH_NS OX_SEC // nodes that were read ahead longer ago are read again
+#define WALK_FRESH_NS OX_SEC                // nodes that were read ahead longer ago are read again
+#define WALK_AHEAD_BYTES ((size_t)4 << 20)  // of the logs' nodes in one batch, going by the largest of the previous one
+#define WALK_TURN_BYTES ((size_t)256 << 10) // of nodes that are decoded without a pause
+#define WALK_NAME_BYTES 256U                // what a log counts as if its node is not read
 #define WALK_ARENA_BYTES (16u * OX_NODE_VALUE_BYTES_MAX)
 
 // The names of one level, below the present name of the level above.
@@ -38,7 +41,10 @@ struct walk {
     char *log;
     struct ox_arena arena; // a cursor's node
     struct ml_prefetch ahead;
-    uint64_t ahead_ns; // when its oldest answers arrived
+    uint64_t ahead_ns;                                    // when its oldest answers arrived
+    size_t largest_bytes;                                 // among the logs' nodes of this batch
+    size_t turn_bytes;                                    // decoded since the last pause or read
+    bool (*wants)(struct ox_ml_walk *w, const char *log); // NULL: every node
     struct ox_meta_get get;
     char *bad_cursor; // name that the result borrows
     // The step's items and what they borrow.
@@ -52,7 +58,7 @@ struct walk {
 static ox_step walk_on(struct ox_seq *s);
 static ox_step walk_up(struct ox_seq *s);
 static ox_step walk_listed(struct ox_seq *s);
-static ox_step walk_log_read(struct ox_seq *s);
+static ox_step walk_log(struct ox_seq *s);
 static ox_step walk_cursor_read(struct ox_seq *s);
 
 static struct walk *walk_of(struct ox_seq *s)
@@ -73,6 +79,19 @@ void ox_ml_walk_begin(struct ox_ml_factory *f, struct ox_ml_walk *w, bool cursor
     k->record = ox_record_new();
     ox_arena_init(&k->arena, WALK_ARENA_BYTES);
     w->private_ = k;
+}
+
+static bool walk_wants_none(struct ox_ml_walk *w, const char *log)
+{
+    (void)w;
+    (void)log;
+    return false;
+}
+
+void ox_ml_walk_restrict(struct ox_ml_walk *w, bool (*wants)(struct ox_ml_walk *w, const char *log))
+{
+    struct walk *k = w->private_;
+    k->wants = wants ? wants : walk_wants_none;
 }
 
 static void walk_unlist(struct walk_level *l)
@@ -157,6 +176,34 @@ static char *walk_path(const struct walk *k, int level)
     return ox_str_take(&path);
 }
 
+// The name of the log at an index of the level WALK_TOPICS. The caller frees it.
+static char *walk_log_name(const struct walk *k, size_t index)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *parent = walk_path(k, WALK_TOPICS - 1);
+    return ox_asprintf("%s/%s", parent + strlen("/managed-ledgers/"), k->levels[WALK_TOPICS].list.names[index]);
+}
+
+static bool walk_wants(const struct walk *k, size_t index)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *log = k->wants ? walk_log_name(k, index) : NULL;
+    return !k->wants || k->wants(k->walk, log);
+}
+
+// Begins with the current log.
+static void walk_prefetch_logs(struct walk *k, const char *parent)
+{
+    const struct walk_level *l = &k->levels[WALK_TOPICS];
+    char *names[ML_PREFETCH_SIBLINGS] = {l->list.names[l->at]};
+    size_t count = 1, end = OX_MIN(l->list.count, l->at + ML_PREFETCH_SIBLINGS);
+    for (size_t i = l->at + 1; i < end && count * k->largest_bytes < WALK_AHEAD_BYTES; i++)
+        if (walk_wants(k, i))
+            names[count++] = l->list.names[i];
+    k->largest_bytes = k->turn_bytes = 0;
+    ml_prefetch_start(&k->ahead, parent, names, count, k->cursors);
+}
+
 static ox_step walk_prefetched(struct ox_seq *s)
 {
     struct walk *k = walk_of(s);
@@ -176,7 +223,10 @@ static ox_step walk_prefetch(struct ox_seq *s)
     if (logs)
         ml_prefetch_clear(&k->ahead);
     ox_seq_bind(s, &k->ahead.op, "mledger.walk.prefetch");
-    ml_prefetch_start(&k->ahead, parent, l->list.names + l->at, l->list.count - l->at, logs && k->cursors);
+    if (logs)
+        walk_prefetch_logs(k, parent);
+    else
+        ml_prefetch_start(&k->ahead, parent, l->list.names + l->at, l->list.count - l->at, false);
     return OX_WAIT(s, walk_prefetched);
 }
 
@@ -360,7 +410,7 @@ static ox_step walk_on(struct ox_seq *s)
     if (k->level == WALK_CURSORS)
         return walk_get(s, walk_cursor_read, "walk_cursor_read");
     if (k->level == WALK_TOPICS)
-        return walk_get(s, walk_log_read, "walk_log_read");
+        return OX_GOTO(s, walk_log);
     k->level++;
     return OX_GOTO(s, walk_on);
 }
@@ -385,17 +435,13 @@ static enum ox_err walk_decode(struct walk *k, struct ox_buf node)
     return err;
 }
 
-static ox_step walk_log_read(struct ox_seq *s)
+// Takes the node in `get`.
+static void walk_enter_log(struct walk *k)
 {
-    struct walk *k = walk_of(s);
-    if (s->err == OX_E_NOT_FOUND)
-        return walk_skip(s);
-    if (s->err != OX_OK)
-        return walk_fail(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = walk_path(k, WALK_TOPICS);
     ox_free(k->log);
-    k->log = ox_strdup(path + strlen("/managed-ledgers/"));
+    k->log = walk_log_name(k, k->levels[WALK_TOPICS].at);
+    k->turn_bytes += OX_MAX(k->get.value.len, (size_t)WALK_NAME_BYTES);
+    k->largest_bytes = OX_MAX(k->largest_bytes, (size_t)k->get.value.len);
     k->walk->log_err = walk_decode(k, k->get.value);
     k->walk->record_bytes = k->get.value.len;
     k->walk->continues = false;
@@ -403,8 +449,33 @@ static ox_step walk_log_read(struct ox_seq *s)
     k->ledger = 0;
     k->bytes_left = walk_log_bytes(k);
     k->level = WALK_CURSORS;
+}
+
+static ox_step walk_log_read(struct ox_seq *s)
+{
+    struct walk *k = walk_of(s);
+    if (s->err == OX_E_NOT_FOUND)
+        return walk_skip(s);
+    if (s->err != OX_OK)
+        return walk_fail(s);
+    walk_enter_log(k);
     bool stop = k->walk->log_err != OX_OK && k->cursors;
     return stop ? OX_FINISH(s, OX_OK) : OX_GOTO(s, walk_ledgers);
+}
+
+// Nodes that were read ahead need no I/O, so only the pause lets the loop serve others between them.
+static ox_step walk_log(struct ox_seq *s)
+{
+    struct walk *k = walk_of(s);
+    if (k->turn_bytes >= WALK_TURN_BYTES) {
+        k->turn_bytes = 0;
+        return OX_SLEEP(s, OX_MS, walk_log);
+    }
+    if (walk_wants(k, k->levels[WALK_TOPICS].at))
+        return walk_get(s, walk_log_read, "walk_log_read");
+    k->get.value = ox_buf_empty();
+    walk_enter_log(k);
+    return OX_GOTO(s, walk_up);
 }
 
 // ---- cursors ---------------------------------------------------------------------------------------------------------

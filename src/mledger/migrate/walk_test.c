@@ -352,9 +352,70 @@ static void test_walk_owner_is_what_ledgers_carry(void **state)
     rig_fini(&r);
 }
 
+static void count_node_reads(struct world *w, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)fault;
+    *(int *)w->ctx += !write && strstr(path, NAME);
+}
+
+static bool wants_second(struct ox_ml_walk *w, const char *log)
+{
+    (void)w;
+    return strcmp(log, NAME "2") == 0;
+}
+
+static void test_walk_reads_only_the_wanted_nodes(void **state)
+{
+    (void)state;
+    struct walk_rig r;
+    int reads = 0;
+    rig_init(&r);
+    make_log(&r, NAME "1");
+    make_log(&r, NAME "2");
+    make_log(&r, NAME "3");
+    r.w.on_meta = count_node_reads;
+    r.w.ctx = &reads;
+    ox_ml_walk_begin(&r.w.factory, &r.walk, false);
+    ox_ml_walk_restrict(&r.walk, wants_second);
+    do
+        assert_int_equal(rig_step(&r), OX_OK);
+    while (r.walk.log);
+    ox_ml_walk_end(&r.walk);
+    assert_string_equal(ox_str_get(&r.text), NAME "1\n" NAME "2 data@default 5 10,\n" NAME "3\n");
+    assert_int_equal(reads, 1);
+    rig_fini(&r);
+}
+
+static void test_walk_pauses_between_large_nodes_and_reads_fewer_ahead(void **state)
+{
+    (void)state;
+    struct walk_rig r;
+    int reads = 0;
+    rig_init(&r);
+    static const char large[256 << 10]; // that it cannot be decoded makes no difference
+    for (int i = 0; i < 150; i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *path = ox_asprintf("/managed-ledgers/" NAME "%d", i);
+        world_node_put(&r.w, path, large, sizeof large);
+    }
+    r.w.on_meta = count_node_reads;
+    r.w.ctx = &reads;
+    ox_ml_walk_begin(&r.w.factory, &r.walk, false);
+    for (int i = 0; i <= 128; i++) {
+        uint64_t before_ns = ox_sim_now(r.w.sim);
+        assert_int_equal(rig_step(&r), OX_OK);
+        assert_true(i == 0 || ox_sim_now(r.w.sim) >= before_ns + OX_MS);
+    }
+    assert_int_equal(reads, 128 + 16);
+    ox_ml_walk_end(&r.walk);
+    rig_fini(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_walk_reads_only_the_wanted_nodes),
+        cmocka_unit_test(test_walk_pauses_between_large_nodes_and_reads_fewer_ahead),
         cmocka_unit_test(test_walk_of_nothing),
         cmocka_unit_test(test_walk_tells_where_ledgers_are),
         cmocka_unit_test(test_walk_goes_through_odd_names),
