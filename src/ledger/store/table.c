@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "base/sets/search.h"
 
 // Version 2 is version 1 with checksums, which table_lmdb.c adds and marks. Version 3 has packs: a segment's row has one
 // more byte, 1, if it is a pack. The version stays 1 until there is a pack, and then stops programs that cannot find it.
@@ -325,7 +326,7 @@ void ox_table_load(struct ox_table *t, struct ox_op *op, struct ox_table_image *
 struct table_commit {
     struct ox_table_kv *kv;
     struct ox_table_changes *changes;
-    struct ox_table_live *live; // segments touched, with their live bytes so far
+    struct ox_table_live *live; // segments touched, with their live bytes so far; sorted, until the new one is added
     size_t live_count, live_cap;
 };
 
@@ -333,17 +334,16 @@ struct table_commit {
 static enum ox_err table_live(struct table_commit *c, uint64_t segment, struct ox_table_live **ret)
 {
     struct ox_table_segment s;
-    *ret = NULL;
-    for (size_t i = 0; i < c->live_count; i++) {
-        if (c->live[i].segment == segment)
-            *ret = &c->live[i];
-    }
+    size_t at = OX_LOWER_BOUND(i, c->live_count, c->live[i].segment < segment);
+    *ret = at < c->live_count && c->live[at].segment == segment ? &c->live[at] : NULL;
     if (*ret)
         return OX_OK;
     enum ox_err err = table_segment_get(c->kv, segment, &s);
     if (err != OX_OK)
         return err == OX_E_NOT_FOUND ? OX_OK : err;
-    *ret = OX_APPEND(c->live, c->live_count, c->live_cap);
+    OX_RESERVE(c->live, c->live_cap, c->live_count + 1);
+    *ret = &c->live[at];
+    memmove(*ret + 1, *ret, (c->live_count++ - at) * sizeof **ret);
     **ret = (struct ox_table_live){segment, s.live, s.live_entries};
     return OX_OK;
 }

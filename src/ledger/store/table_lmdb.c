@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "io/lmdb/checksum.h"
 #include "ledger/store/table.h"
@@ -19,6 +20,7 @@ struct lmdb_kv {
     MDB_env *env;
     MDB_dbi dbi;
     MDB_txn *txn;
+    int map_rc; // not 0: the map was lost in an attempt to enlarge it
 };
 
 static struct lmdb_kv *lmdb_of(struct ox_table_kv *kv)
@@ -67,9 +69,27 @@ static int lmdb_put_sealed(struct lmdb_kv *l, MDB_val k, MDB_val plain)
     return 0;
 }
 
+// Leaves room for LMDB_MAP_BYTES of new pages. The table has a row for each ledger in each segment, so with thousands of
+// active topics it outgrows any fixed map, and a full one cannot even delete. No transaction may be open.
+static int lmdb_grow_map(MDB_env *env)
+{
+    MDB_envinfo info;
+    MDB_stat stat;
+    OX_ASSERT(mdb_env_info(env, &info) == 0 && mdb_env_stat(env, &stat) == 0);
+    size_t used = (info.me_last_pgno + 1) * stat.ms_psize;
+    return used + LMDB_MAP_BYTES <= info.me_mapsize ? 0 : mdb_env_set_mapsize(env, 2 * used + LMDB_MAP_BYTES);
+}
+
+static int lmdb_begin_txn(struct lmdb_kv *l, bool write)
+{
+    if (write && l->map_rc == 0)
+        l->map_rc = lmdb_grow_map(l->env);
+    return l->map_rc ? l->map_rc : mdb_txn_begin(l->env, NULL, write ? 0 : MDB_RDONLY, &l->txn);
+}
+
 static enum ox_err lmdb_begin(struct ox_table_kv *kv, bool write)
 {
-    return lmdb_err(mdb_txn_begin(lmdb_of(kv)->env, NULL, write ? 0 : MDB_RDONLY, &lmdb_of(kv)->txn));
+    return lmdb_err(lmdb_begin_txn(lmdb_of(kv), write));
 }
 
 static enum ox_err lmdb_get(struct ox_table_kv *kv, struct ox_buf key, struct ox_buf *ret_value)
@@ -180,7 +200,7 @@ static int lmdb_open_env(struct lmdb_kv *l, const char *path)
     if (rc == 0)
         rc = mdb_env_open(l->env, path, MDB_NOSUBDIR | MDB_NOTLS | MDB_NOLOCK | MDB_NORDAHEAD, 0600);
     if (rc == 0)
-        rc = mdb_txn_begin(l->env, NULL, 0, &l->txn);
+        rc = lmdb_begin_txn(l, true);
     if (rc != 0)
         return rc;
     rc = mdb_dbi_open(l->txn, LMDB_ROWS, 0, &l->dbi);

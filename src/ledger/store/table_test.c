@@ -224,6 +224,47 @@ static void test_rows_survive_a_reopen(void **state)
     rig_run_both(check_rows_survive_a_reopen);
 }
 
+// After compactions, a ledger's extents visit the segments in any order.
+static void check_delete_across_segments(struct rig *rig)
+{
+    struct ox_table_row gone[] = {{.id = 7, .deleted = true}};
+    struct ox_table_changes c = {.rows = gone, .row_count = 1};
+    rig_create(rig, 7);
+    rig_seal(rig, 1, 7, 0, 100);
+    for (int64_t i = 0; i < 10; i++)
+        rig_seal(rig, 2 + (uint64_t)i, 7, i * 7 % 10 * 10, 5);
+    assert_int_equal(rig_commit(rig, &c), OX_OK);
+    assert_int_equal(c.live_count, 11);
+    ox_free(c.live);
+    for (uint64_t segment = 1; segment <= 11; segment++)
+        assert_int_equal(rig_live(rig, segment), 0);
+}
+
+static void test_delete_across_segments(void **state)
+{
+    (void)state;
+    rig_run_both(check_delete_across_segments);
+}
+
+static void test_the_map_grows_with_the_table(void **state)
+{
+    (void)state;
+    struct rig rig;
+    char path[64];
+    uint64_t meta_page[5]; // its last word is the size of the map
+    rig_start(&rig, true);
+    for (int64_t id = 1; id <= 100; id++)
+        rig_create(&rig, OX_MIN(id, 96)); // the last ones need no new page
+    snprintf(path, sizeof path, "%s/table.mdb", rig.dir);
+    FILE *file = fopen(path, "rb");
+    assert_non_null(file);
+    assert_int_equal(fread(meta_page, sizeof meta_page, 1, file), 1);
+    assert_int_equal(fseek(file, 0, SEEK_END), 0);
+    assert_true(meta_page[4] >= (uint64_t)ftell(file) + (UINT64_C(16) << 30));
+    assert_int_equal(fclose(file), 0);
+    rig_end(&rig);
+}
+
 static void test_failed_commit_changes_nothing(void **state)
 {
     (void)state;
@@ -246,6 +287,8 @@ int main(void)
         cmocka_unit_test(test_moved_entries_cut_older_extents),
         cmocka_unit_test(test_delete_frees_entries_and_dead_runs_stay_dead),
         cmocka_unit_test(test_rows_survive_a_reopen),
+        cmocka_unit_test(test_delete_across_segments),
+        cmocka_unit_test(test_the_map_grows_with_the_table),
         cmocka_unit_test(test_failed_commit_changes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
