@@ -30,11 +30,14 @@ static json_t *figures_of_topic(const struct ox_topic *t)
     json_object_del(figures, "topics");
     for (size_t i = 0; i < OX_COUNT(counts); i++)
         json_object_set_new(figures, counts[i], json_integer((json_int_t)ox_json_number(figures, counts[i])));
+    const struct ox_ml_ledger *previous = NULL;
     for (size_t i = 0; t->ml && i < t->ml->ledger_count; i++) {
         const struct ox_ml_ledger *l = t->ml->ledgers[i];
-        if (l->entries > 0)
-            storages_add(storages, l->where.place == OX_PLACE_UNKNOWN ? "(unregistered)"
-                                                                      : ox_router_name(t->shard->router, l->where.place));
+        if (l->entries == 0 || (previous && previous->where.place == l->where.place))
+            continue;
+        previous = l;
+        storages_add(storages, l->where.place == OX_PLACE_UNKNOWN ? "(unregistered)"
+                                                                  : ox_router_name(t->shard->router, l->where.place));
     }
     const struct ox_partition *p = ox_partition_find(t); // ox_partition_look could read the whole topic
     if (p)

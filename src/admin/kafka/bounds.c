@@ -4,7 +4,8 @@
 #include "broker/core/peer.h"
 #include "kafka/data/target.h"
 
-#define PROBES 16 // partitions that are loaded or searched at once
+#define TURN_PROBES 64U // partitions of one probe between two pauses; a loaded partition needs no I/O
+#define PROBES 16       // partitions that are loaded or searched at once
 
 struct survey {
     struct ox_kafka *server;
@@ -16,6 +17,7 @@ struct survey {
     struct probe {
         struct ox_seq seq;
         struct survey *survey;
+        unsigned count;
         struct ox_kafka_target target;
         struct ox_partition_search search;
     } probes[PROBES];
@@ -62,7 +64,7 @@ static ox_step probe_record(struct ox_seq *s)
                             json_pack("[IIIII]", (json_int_t)p->start, (json_int_t)p->high, at_time, expiring, records_end));
     }
     ox_kafka_target_release(&probe->target);
-    return OX_GOTO(s, probe_next);
+    return ++probe->count % TURN_PROBES ? OX_GOTO(s, probe_next) : OX_SLEEP(s, OX_MS, probe_next);
 }
 
 static ox_step probe_search(struct ox_seq *s)

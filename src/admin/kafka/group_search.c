@@ -139,7 +139,7 @@ static ox_step search_merge(struct ox_seq *s)
     }
     ox_kafka_groups_search_merge(q->page, part, ox_json_true(q->args, "byLag"), (size_t)ox_json_int(q->args, "limit"));
     if (!q->group_id && ++q->partition < OX_STATE_PARTITIONS)
-        return OX_SLEEP(s, 0, search_ask);
+        return OX_SLEEP(s, ADMIN_PAUSE_NS, search_ask);
     return q->ends ? OX_GOTO(s, search_answer) : OX_GOTO(s, search_find_ends);
 }
 

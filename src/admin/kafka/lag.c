@@ -11,17 +11,8 @@
 
 #define PATIENCE_NS (2 * OX_SEC) // a broker that does not answer must not fail the whole scrape
 #define COLLECTIONS_MAX 8
+#define TURN_ROWS 1024U // groups and partitions that are printed without a pause
 #define DELIVERIES "oxbow_kafka_share_deliveries_total"
-
-struct admin_lag {
-    struct ox_admin *admin;
-    struct ox_kafka_groups_report report;
-    struct ox_kafka_groups_report shares; // waits for other brokers, which must not hold up the other groups
-    struct admin_bounds bounds;
-    struct ox_list waiters; // for the end of the collection
-    unsigned running;       // operations
-    bool wanted;
-};
 
 static const struct family {
     const char *name, *help;
@@ -41,6 +32,19 @@ static const struct family {
     {"oxbow_kafka_group_partition_lag",
      "Log end offset minus committed offset; for a share group, the unfinished offsets.", "lag", true},
     {"oxbow_kafka_group_partition_offset", "Committed offset; for a share group, the first unfinished one.", "offset", true},
+};
+
+struct admin_lag {
+    struct ox_admin *admin;
+    struct ox_kafka_groups_report report;
+    struct ox_kafka_groups_report shares; // waits for other brokers, which must not hold up the other groups
+    struct admin_bounds bounds;
+    struct ox_list waiters; // for the end of the collection
+    unsigned running;       // operations
+    bool wanted;
+    size_t printed; // groups of the report
+    bool has_gaps;  // a group or an offset was unknown when it was printed
+    struct ox_str lines[OX_COUNT(families)];
 };
 
 static void lag_release(struct admin_lag *lag)
@@ -142,34 +146,23 @@ static void lag_merge_shares(const struct admin_lag *lag)
 
 bool admin_lag_is_complete(const struct ox_admin *admin, const struct admin_lag *lag)
 {
-    if (!lag)
-        return !groups_may_exist(admin->kafka);
-    bool complete = !lag->running && lag->report.op.err == OX_OK;
-    lag_merge_shares(lag);
-    OX_JSON_EACH(lag->report.groups, group) {
-        const json_t *rows = json_object_get(group, "partitions");
-        complete &= admin_group_is_known(group);
-        OX_JSON_EACH(rows, row) {
-            struct admin_bound bound;
-            complete &= !json_object_get(row, "offset") || admin_bounds_find(&lag->bounds, ox_json_text(row, "topic"),
-                                                                             ox_json_int(row, "partition"), &bound);
-        }
-    }
-    return complete;
+    return lag ? !lag->has_gaps : !groups_may_exist(admin->kafka);
 }
 
 // If a partition's leader has not answered, a sum above 0 is still worth an alert, but 0 would be a guess.
 // So would "expired" for a share group, whose start follows that of the log.
-static void lag_add_expiry(const struct admin_lag *lag, json_t *group)
+static void lag_add_expiry(struct admin_lag *lag, json_t *group)
 {
     int64_t expiring = 0, expired = 0;
     bool complete = admin_group_is_known(group);
+    lag->has_gaps |= !complete;
     json_t *rows = json_object_get(group, "partitions");
     OX_JSON_EACH(rows, row) {
         if (!json_object_get(row, "offset"))
             continue;
         struct admin_bound bound;
         bool found = admin_bounds_find(&lag->bounds, ox_json_text(row, "topic"), ox_json_int(row, "partition"), &bound);
+        lag->has_gaps |= !found;
         if (!found || bound.expiring < 0) {
             complete = false;
             continue;
@@ -203,22 +196,48 @@ static void family_print_group(struct ox_str *page, const struct family *f, cons
     }
 }
 
-void admin_lag_end(struct admin_lag *lag, struct ox_str *page, bool by_partition)
+// Returns the number of the group's rows. It frees them too, since freeing those of all groups at once takes long.
+static size_t lag_print_next(struct admin_lag *lag, bool by_partition)
+{
+    json_t *group = json_array_get(lag->report.groups, lag->printed);
+    size_t rows = 1 + json_array_size(json_object_get(group, "partitions"));
+    admin_bounds_add_lag(&lag->bounds, group);
+    lag_add_expiry(lag, group);
+    for (size_t i = 0; i < OX_COUNT(families); i++) {
+        const struct family *f = &families[i];
+        if (f->by_partition && !by_partition)
+            continue;
+        if (lag->printed == 0)
+            ox_str_addf(&lag->lines[i], "# HELP %s %s\n# TYPE %s gauge\n", f->name, f->help, f->name);
+        family_print_group(&lag->lines[i], f, group);
+    }
+    if (!lag->running)
+        json_object_clear(group);
+    lag->printed++;
+    return rows;
+}
+
+bool admin_lag_print(struct admin_lag *lag, bool by_partition)
+{
+    if (!lag)
+        return false;
+    if (lag->printed == 0) {
+        lag->has_gaps = lag->running || lag->report.op.err != OX_OK;
+        lag_merge_shares(lag);
+    }
+    size_t count = json_array_size(lag->report.groups);
+    for (size_t rows = 0; lag->printed < count && rows < TURN_ROWS;)
+        rows += lag_print_next(lag, by_partition);
+    return lag->printed < count;
+}
+
+void admin_lag_end(struct admin_lag *lag, struct ox_str *page)
 {
     if (!lag)
         return;
-    const json_t *groups = lag->report.groups;
-    lag_merge_shares(lag);
-    OX_JSON_EACH(groups, group) {
-        admin_bounds_add_lag(&lag->bounds, group);
-        lag_add_expiry(lag, group);
-    }
-    for (const struct family *f = families; json_array_size(groups) && f < families + OX_COUNT(families); f++) {
-        if (f->by_partition && !by_partition)
-            continue;
-        ox_str_addf(page, "# HELP %s %s\n# TYPE %s gauge\n", f->name, f->help, f->name);
-        OX_JSON_EACH(groups, group)
-            family_print_group(page, f, group);
+    for (size_t i = 0; i < OX_COUNT(families); i++) {
+        ox_str_add(page, ox_str_get(&lag->lines[i]), lag->lines[i].len);
+        ox_str_fini(&lag->lines[i]);
     }
     lag->wanted = false;
     lag_release(lag);

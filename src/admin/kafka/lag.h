@@ -11,11 +11,13 @@ ox_step admin_lag_await_catalog(struct ox_admin *admin, struct ox_seq *s, ox_ste
 struct admin_lag *admin_lag_begin(struct ox_admin *admin);
 // Runs `next` when the collection has ended, or after two seconds with TIMEOUT.
 ox_step admin_lag_await(struct admin_lag *lag, struct ox_seq *s, ox_step_fn next);
-// False if some group, or an offset that its lag needs, is not known by now. `lag` is the result of admin_lag_begin.
-bool admin_lag_is_complete(const struct ox_admin *admin, const struct admin_lag *lag);
-// Appends what is known by now, and gives the collection up. A lag that is not known has no line.
+// Prints the next few groups as they are known by now, and returns true if more remain. An unknown lag has no line.
 // With `by_partition`, it also prints the series of each group's partitions.
-void admin_lag_end(struct admin_lag *lag, struct ox_str *page, bool by_partition);
+bool admin_lag_print(struct admin_lag *lag, bool by_partition);
+// After the printing: false if some group, or an offset that its lag needs, was not known.
+bool admin_lag_is_complete(const struct ox_admin *admin, const struct admin_lag *lag);
+// Appends what was printed, and gives the collection up.
+void admin_lag_end(struct admin_lag *lag, struct ox_str *page);
 // Appends the counters of a loaded partition's share groups. `page` must hold nothing but what earlier calls have added.
 void admin_lag_add_deliveries(struct ox_str *page, const struct ox_topic *t);
 

@@ -158,8 +158,10 @@ static void fill_broker(struct admin_metrics *m)
 }
 
 // What needs no walk.
-static void fill_text(const struct ox_admin *admin, const struct admin_disks *disks, struct ox_str *text)
+static void fill_text(struct ox_admin *admin, const struct admin_disks *disks, struct ox_str *text)
 {
+    admin->turn_longest.value = (int64_t)(admin->shard->loop->turn_longest_ns / 1000);
+    admin->turns_slow.value = (int64_t)admin->shard->loop->turns_slow;
     if (admin->fast_writes.refresh)
         (void)admin->fast_writes.refresh(admin->fast_writes.ctx);
     ox_metrics_print(admin->shard->metrics, text);
@@ -180,6 +182,8 @@ struct metrics_brief {
 static ox_step brief_measure(struct ox_seq *s)
 {
     struct metrics_brief *brief = CONTAINER_OF(s, struct metrics_brief, seq);
+    if (admin_lag_print(brief->lag, false))
+        return OX_SLEEP(s, ADMIN_PAUSE_NS, brief_measure);
     return admin_disks_measure(&brief->disks, brief->r->admin, s, ox_seq_end);
 }
 
@@ -207,8 +211,10 @@ static void brief_done(struct ox_seq *s, enum ox_err err)
         admin_warn(brief->r,
                    "some Kafka groups were not checked, because their offsets or partitions could not be read "
                    "in time; try again, or see 'oxbowctl groups describe'");
-    admin_lag_end(brief->lag, &text, false);
+    admin_lag_end(brief->lag, &text);
     fill_text(brief->r->admin, &brief->disks, &text);
+    if (!admin_query(brief->r, "brokerId")) // `oxbowctl status` names the broker, and must hide no stall from a scrape
+        s->loop->turn_longest_ns = 0;
     admin_text(brief->r, HTTP_OK, METRICS_TYPE, ox_str_get(&text));
     ox_free(brief);
 }
@@ -230,7 +236,9 @@ static struct admin_metrics *metrics_of(struct ox_seq *s)
 static ox_step walk_groups(struct ox_seq *s)
 {
     struct admin_metrics *m = metrics_of(s);
-    admin_lag_end(m->lag, &m->gauges->text, m->admin->shard->config.metrics_topics);
+    if (admin_lag_print(m->lag, m->admin->shard->config.metrics_topics))
+        return OX_SLEEP(s, ADMIN_PAUSE_NS, walk_groups);
+    admin_lag_end(m->lag, &m->gauges->text);
     return admin_disks_measure(&m->disks, m->admin, s, ox_seq_end);
 }
 
@@ -271,14 +279,6 @@ static ox_step walk_begin(struct ox_seq *s)
     return OX_WAIT(s, walk_topics);
 }
 
-static void metrics_sample_loop(struct ox_admin *admin)
-{
-    struct ox_loop *loop = admin->shard->loop;
-    admin->turn_longest.value = (int64_t)(loop->turn_longest_ns / 1000);
-    admin->turns_slow.value = (int64_t)loop->turns_slow;
-    loop->turn_longest_ns = 0;
-}
-
 static void walk_done(struct ox_seq *s, enum ox_err err)
 {
     struct admin_metrics *m = metrics_of(s);
@@ -286,8 +286,8 @@ static void walk_done(struct ox_seq *s, enum ox_err err)
     struct metrics_snapshot *snapshot = ox_malloc(sizeof *snapshot);
     (void)err; // a disk that cannot be measured is left out
     fill_broker(m);
-    metrics_sample_loop(admin);
     fill_text(admin, &m->disks, &m->gauges->text);
+    s->loop->turn_longest_ns = 0;
     *snapshot =
         (struct metrics_snapshot){.gauges = m->gauges, .admin = admin, .refs = 1, .made_ns = ox_now_ns(admin->shard->loop)};
     ox_list_push_back(&admin->snapshots, &snapshot->link);

@@ -11,6 +11,8 @@
 #include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
 
+#define REPORT_TURN_ROWS 1024U
+
 const struct ox_topic_name *ox_kafka_group_log(const struct ox_kafka *k, const char *group_id)
 {
     return &k->groups->coordinator.logs.names[ox_state_partition(group_id)];
@@ -113,8 +115,11 @@ json_t *groups_report_one(const struct group *g, bool detailed)
 
 static void report_group(struct ox_kafka_report_part *part, const struct group *g)
 {
-    if (g->ops->shares || part->report->shares != OX_SHARES_ONLY)
-        json_array_append_new(part->groups, groups_report_one(g, part->report->detailed));
+    if (!g->ops->shares && part->report->shares == OX_SHARES_ONLY)
+        return;
+    json_t *group = groups_report_one(g, part->report->detailed);
+    part->report->rows += 1 + json_array_size(json_object_get(group, "partitions"));
+    json_array_append_new(part->groups, group);
 }
 
 static void report_collect(struct ox_kafka_task *t)
@@ -151,16 +156,36 @@ static void report_done(struct ox_kafka_task *t, enum ox_kafka_error error)
         ox_op_finish(&report->op, report->err);
 }
 
+// A part whose log is loaded reports at once, so large ones need pauses. No part waits for another's log.
+static void report_start_parts(struct ox_timer *pause)
+{
+    struct ox_kafka_groups_report *report = CONTAINER_OF(pause, struct ox_kafka_groups_report, pause);
+    struct ox_kafka *k = report->server;
+    for (report->rows = 0; report->next < report->end && report->rows < REPORT_TURN_ROWS; report->next++) {
+        struct ox_kafka_report_part *part = &report->parts[report->next];
+        *part = (struct ox_kafka_report_part){{report_run, report_done, .optional = true}, report, json_array()};
+        if (k->serving)
+            ox_kafka_task_start(&k->groups->coordinator, &part->task, report->next);
+        else
+            report_done(&part->task, OX_KAFKA_COORDINATOR_NOT_AVAILABLE);
+    }
+    if (report->next < report->end)
+        ox_timer_start(pause, OX_MS);
+    else
+        ox_kafka_release(k);
+}
+
 void ox_kafka_groups_report(struct ox_kafka *k, struct ox_kafka_groups_report *report)
 {
-    int32_t first = report->group_id ? ox_state_partition(report->group_id) : 0;
-    int32_t count = report->pending = report->group_id ? 1 : OX_STATE_PARTITIONS;
+    report->server = k;
+    report->next = report->group_id ? ox_state_partition(report->group_id) : 0;
+    report->pending = report->group_id ? 1 : OX_STATE_PARTITIONS;
+    report->end = report->next + report->pending;
     report->err = OX_OK;
     ox_op_begin(&report->op);
-    for (int32_t i = first; i < first + count; i++) {
-        report->parts[i] = (struct ox_kafka_report_part){{report_run, report_done, .optional = true}, report, json_array()};
-        ox_kafka_task_start(&k->groups->coordinator, &report->parts[i].task, i);
-    }
+    ox_kafka_hold(k);
+    ox_timer_init(&report->pause, k->shard->loop, report_start_parts);
+    report_start_parts(&report->pause);
 }
 
 // ---- changes

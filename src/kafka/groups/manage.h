@@ -28,6 +28,10 @@ struct ox_kafka_groups_report {
         struct ox_kafka_groups_report *report;
         json_t *groups;
     } parts[OX_STATE_PARTITIONS]; // private
+    struct ox_kafka *server;      // private
+    struct ox_timer pause;        // private: before the next part starts
+    size_t rows;                  // private: groups and partitions reported since the last pause
+    int32_t next, end;            // private: the parts that have yet to start
     int32_t pending;              // private
     enum ox_err err;              // private
 };
