@@ -21,6 +21,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The metadata store's set-up needs attention. oxbowctl brokers health gives the cause."}
 
+      # The largest valid request takes about a second, so one of them raises no alert.
+      - alert: OxbowMainThreadStalls
+        expr: increase(oxbow_loop_stalled_ms_total[10m]) > 2500
+        labels: {severity: warning}
+        annotations: {summary: "Stalls of the broker's main thread have delayed all its clients. Check its CPU limit, swapping, and the log before loop.stalled."}
+
       - alert: OxbowFastWritesFallback
         expr: max by (job, instance) (oxbow_fast_writes_fallback) == 1
         for: 5m

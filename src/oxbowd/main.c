@@ -316,7 +316,12 @@ static void run_loop(struct program *p, const struct options *o)
     ox_timer_init(&p->release, b->loop, release_memory);
     ox_timer_start(&p->release, RELEASE_MEMORY_NS);
     oxbowd_start(b);
+    struct ox_metric stalled = {0};
+    ox_metric_init(&stalled, &b->metrics, OX_METRIC_COUNTER, "oxbow_loop_stalled_ms_total",
+                   "Time in event loop iterations that took longer than 500 ms, in milliseconds.", NULL);
+    ox_posix_count_stalls(b->loop, &stalled.value);
     ox_posix_run(b->loop);
+    ox_metric_fini(&stalled);
     ox_timer_stop(&p->release);
     service_fini(&p->service);
     ox_posix_loop_free(b->loop);

@@ -92,6 +92,11 @@ EXHAUSTED = 'oxbow_kafka_share_exhausted_records{group="g"}'
 
 CASES = {
     "OxbowBrokerDown": plus(lasting("up{}", 1, 0), quiet=[{of_pulsar("up{}"): "0x30"}]),
+    "OxbowMainThreadStalls": on(
+        "oxbow_loop_stalled_ms_total",
+        ["0x20 3000x20", "0+600x40", "9000x20 6000x20"],
+        ["0x40", "0x20 1200x20 2400x20", "9000x20 0x20"],
+    ),
     "OxbowHalted": on('oxbow_halted{cluster="c"}', ["0x9 1x2 0x9"], ["0x30", "0x9 1 1 0x30"]),
     "OxbowMetadataWarning": on('oxbow_metadata_warning{cluster="c"}', ["1x30"], ["0x30", "0x9 1x9 0x30"]),
     "OxbowFastWritesFallback": on('oxbow_fast_writes_fallback{cause="archive"}', ["1x30"], ["_x9 1x2 stale"]),

@@ -13,6 +13,8 @@
 #include "io/posix/posix_int.h"
 #include "io/posix/stream.h"
 
+#define STALL_NS (500 * OX_MS)
+
 #define CRASH_STATUS 137
 #define FILES_KEPT 256 // descriptors that accepted connections leave for files; a quarter of a small limit
 
@@ -153,8 +155,17 @@ static void posix_turn_over(struct posix_loop *p)
     if (busy > p->loop.turn_longest_ns)
         p->loop.turn_longest_ns = busy;
     p->loop.turns_slow += busy > OX_TURN_SLOW_NS;
+    if (busy > STALL_NS && p->stalled_ms) {
+        *p->stalled_ms += (int64_t)(busy / OX_MS);
+        ox_info(p->loop.log, "loop.stalled", "ms=%llu", (unsigned long long)(busy / OX_MS));
+    }
     p->turn_ns = now;
     p->idle_ns = idle;
+}
+
+void ox_posix_count_stalls(struct ox_loop *loop, int64_t *total_ms)
+{
+    posix_of(loop)->stalled_ms = total_ms;
 }
 
 void ox_posix_run(struct ox_loop *loop)

@@ -407,6 +407,26 @@ static void test_posix_random_differs(void **state)
     ox_posix_loop_free(loop);
 }
 
+static void stall_and_stop(struct ox_timer *timer)
+{
+    assert_int_equal(usleep(510000), 0);
+    ox_posix_stop(timer->loop);
+}
+
+static void test_posix_counts_a_stall(void **state)
+{
+    (void)state;
+    struct ox_loop *loop = ox_posix_loop_new(NULL);
+    struct ox_timer timer;
+    int64_t stalled_ms = 0;
+    ox_posix_count_stalls(loop, &stalled_ms);
+    ox_timer_init(&timer, loop, stall_and_stop);
+    ox_timer_start(&timer, 0);
+    ox_posix_run(loop);
+    assert_true(stalled_ms >= 510);
+    ox_posix_loop_free(loop);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -421,6 +441,7 @@ int main(void)
         cmocka_unit_test(test_posix_sigterm_reaches_the_callback),
         cmocka_unit_test(test_posix_crash_point_ends_the_process_at_its_nth_pass),
         cmocka_unit_test(test_posix_watch_follows_a_descriptor),
+        cmocka_unit_test(test_posix_counts_a_stall),
         cmocka_unit_test(test_posix_random_differs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

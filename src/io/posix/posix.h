@@ -35,6 +35,8 @@ struct ox_net *ox_posix_net(struct ox_loop *loop);
 // journal's thread looks 50 us for its next job: no sleeping processor has to be woken, at the price of the power it takes. Others that can run there go first.
 // Off at first; to be called before the first job.
 void ox_posix_journal_busy_wait(struct ox_loop *loop, bool on);
+// Adds the length of each iteration of more than half a second to *total_ms, which must outlive ox_posix_run.
+void ox_posix_count_stalls(struct ox_loop *loop, int64_t *total_ms);
 // Runs turns until ox_posix_stop.
 void ox_posix_run(struct ox_loop *loop);
 // Makes ox_posix_run return after the current turn.

@@ -52,6 +52,7 @@ struct posix_loop {
     void *on_hangup_ctx;
     uint64_t wall_ms;          // as asked for first in this turn; 0: not asked for yet
     uint64_t turn_ns, idle_ns; // when the last turn ended, and how long the loop had slept by then
+    int64_t *stalled_ms;       // see ox_posix_count_stalls; may be NULL
     bool stopping;
     struct posix_lane lanes[OX_LANES];
     bool busy_wait;         // see ox_posix_journal_busy_wait
