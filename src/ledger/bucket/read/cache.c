@@ -254,12 +254,15 @@ static struct cache_block *cache_load(struct bp_cache *c, const struct bp_range 
     return b;
 }
 
-// False if the fetch must wait for room.
-static bool cache_try(struct bp_cache *c, struct bp_fetch *fetch)
+// NULL if the range must wait for room.
+static struct cache_block *cache_find_or_load(struct bp_cache *c, const struct bp_range *range)
 {
-    struct cache_block *b = cache_find(c, &fetch->range);
-    if (!b && !(b = cache_load(c, &fetch->range)))
-        return false;
+    struct cache_block *b = cache_find(c, range);
+    return b ? b : cache_load(c, range);
+}
+
+static void block_take_fetch(struct cache_block *b, struct bp_fetch *fetch)
+{
     block_note_read(b);
     if (ox_link_linked(&b->link)) {
         block_touch(b);
@@ -267,7 +270,6 @@ static bool cache_try(struct bp_cache *c, struct bp_fetch *fetch)
     } else {
         ox_list_push_back(&b->waiters, &fetch->op.link);
     }
-    return true;
 }
 
 static void block_arrived(struct ox_op *op)
@@ -288,18 +290,22 @@ static void block_arrived(struct ox_op *op)
         block_touch(b);
     else
         block_free(b);
-    OX_LIST_DRAIN(&c->starved, struct bp_fetch, op.link, fetch) {
-        if (!cache_try(c, fetch)) {
-            ox_list_push_front(&c->starved, &fetch->op.link);
+    OX_LIST_EACH_OF(&c->starved, struct bp_fetch, op.link, fetch) {
+        struct cache_block *next = cache_find_or_load(c, &fetch->range);
+        if (!next)
             break;
-        }
+        ox_list_remove(&c->starved, &fetch->op.link);
+        block_take_fetch(next, fetch);
     }
 }
 
 void bp_cache_fetch(struct bp_cache *c, struct bp_fetch *fetch)
 {
     ox_op_begin(&fetch->op);
-    if (!cache_try(c, fetch))
+    struct cache_block *b = cache_find_or_load(c, &fetch->range);
+    if (b)
+        block_take_fetch(b, fetch);
+    else
         ox_list_push_back(&c->starved, &fetch->op.link);
 }
 
