@@ -80,6 +80,12 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "Ledgers are missing from their storage."}
 
+      - alert: OxbowLedgerListLong
+        expr: oxbow_ledger_list_usage_ratio >= 0.75
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "A topic's list of ledgers nears its limit, at which messages are refused. The health check names the topic."}
+
       - alert: OxbowPublishErrors
         expr: rate(oxbow_broker_publish_errors_total[2m]) > 0
         for: 5m

@@ -3,6 +3,7 @@
 
 #include "mledger/fixture.h"
 #include "mledger/format/routine.h"
+#include "mledger/observer.h"
 
 #define NAME "public/default/persistent/old"
 #define PATH "/managed-ledgers/" NAME
@@ -13,6 +14,8 @@ struct past {
     int64_t count;
     uint64_t bytes;    // of each, roughly
     const char *place; // NULL: they have no stamp
+    uint64_t id_gap;   // up to so many ids lie between two of them
+    bool is_padded;    // a property fills the node up to the store's limit
 };
 
 static struct ox_record *past_record_new(struct past past)
@@ -21,13 +24,14 @@ static struct ox_record *past_record_new(struct past past)
     OX_CLEANUP(ox_str_fini)
     struct ox_str all = {0};
     uint64_t random = 1;
-    for (int64_t id = 1; id <= past.count; id++) {
+    for (int64_t i = 0, id = 0; i < past.count; i++) {
         random = random * 6364136223846793005U + 1442695040888963407U;
+        id += 1 + (int64_t)((random >> 25U) % (past.id_gap + 1));
         uint64_t bytes = past.bytes + (random >> 44U);
         assert_int_equal(ox_record_decode(record, ox_buf_empty()), OX_OK);
         ox_record_append_open(record, id);
         ox_record_seal(record, id, (int64_t)(bytes / 16000 + (random >> 30U) % 9999), bytes,
-                       1000000000000 + (uint64_t)id * past.bytes / 10000 + (random >> 20U) % 9999);
+                       1000000000000 + (uint64_t)i * past.bytes / 10000 + (random >> 20U) % 9999);
         if (past.place)
             ox_record_stamp(record, (struct ox_location){0, id, id}, past.place);
         OX_CLEANUP(ox_buf_unref)
@@ -36,6 +40,16 @@ static struct ox_record *past_record_new(struct past past)
     }
     assert_int_equal(ox_record_decode(record, ox_buf_static(all.data, all.len)), OX_OK);
     return record;
+}
+
+static void record_pad(struct ox_record *record, size_t bytes)
+{
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf value = ox_record_encode(record, false, NULL);
+    size_t len = bytes - value.len - 16;
+    OX_CLEANUP(ox_free_ptr)
+    char *text = memset(ox_malloc(len + 1), 'x', len);
+    ox_record_set_property(record, "pad", text);
 }
 
 // Stores a log that keeps everything: the past, and then an open ledger with the entry "0".
@@ -47,7 +61,7 @@ static void world_age(struct world *w, struct past past)
     struct ox_router_create create = {0};
     ox_ml_owner(&w->factory, NAME, NULL, &owner);
     world_op(w, &create.op);
-    ox_router_create_in(&w->router, &create, 0, past.count, &owner);
+    ox_router_create_in(&w->router, &create, 0, ox_record_get(record, (size_t)past.count - 1).id, &owner);
     assert_int_equal(world_wait(w, &create.op), OX_OK);
     struct ox_append append = {.parts = {ox_buf_static("0", 1)}, .part_count = 1};
     world_op(w, &append.op);
@@ -56,8 +70,10 @@ static void world_age(struct world *w, struct past past)
     ox_ledger_release(create.ledger);
     ox_record_append_open(record, create.location.id);
     ox_record_stamp(record, create.location, "default");
+    if (past.is_padded)
+        record_pad(record, w->meta->write_bytes_max);
     OX_CLEANUP(ox_buf_unref)
-    struct ox_buf value = ox_record_encode(record, false, NULL);
+    struct ox_buf value = ox_record_fit(ox_record_encode(record, false, NULL), w->meta->write_bytes_max);
     world_node_put(w, PATH, value.data, value.len);
     ox_record_free(record);
     w->factory.settings.retention_ms = w->factory.settings.retention_bytes = -1;
@@ -84,7 +100,7 @@ static void test_history_is_trimmed_in_batches_and_stays_counted(void **state)
     (void)state;
     struct world w;
     world_init_shared(&w, 1);
-    world_age(&w, (struct past){30000, GIB, NULL});
+    world_age(&w, (struct past){.count = 30000, .bytes = GIB});
     struct ox_mledger *ml = world_open(&w, NAME);
     world_fill(&w, ml, 1, 1);
     assert_int_equal(world_roll(&w, ml), OX_OK);
@@ -96,6 +112,33 @@ static void test_history_is_trimmed_in_batches_and_stays_counted(void **state)
     assert_int_equal(ml->node_version - version, 4);
     assert_counts(ml);
     assert_int_equal(world_close(&w, ml), OX_OK);
+    world_fini(&w);
+}
+
+static void count_intents(struct world *w, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)fault;
+    if (!write || strcmp(path, PATH) != 0)
+        return;
+    *(size_t *)w->ctx = ox_map_count(&w->factory.held_intents);
+    w->on_meta = NULL;
+}
+
+static void test_a_deletion_has_an_intent_for_each_ledger_before_it_drops_them(void **state)
+{
+    (void)state;
+    struct world w;
+    struct ox_op op;
+    size_t intents = 0;
+    world_init_shared(&w, 1);
+    world_age(&w, (struct past){.count = 1200, .bytes = GIB});
+    struct ox_mledger *ml = world_open(&w, NAME);
+    w.ctx = &intents;
+    w.on_meta = count_intents;
+    world_op(&w, &op);
+    ox_mledger_delete(ml, &op);
+    assert_int_equal(world_wait(&w, &op), OX_OK);
+    assert_int_equal(intents, 1202);
     world_fini(&w);
 }
 
@@ -115,7 +158,7 @@ static void assert_ledger_ids(struct ox_buf value, const char *expected)
 static void test_a_change_is_compared_without_the_other_ledgers(void **state)
 {
     (void)state;
-    struct ox_record *record = past_record_new((struct past){1000, GIB, "other"});
+    struct ox_record *record = past_record_new((struct past){.count = 1000, .bytes = GIB, .place = "other"});
     ox_record_set_property(record, "key", "value");
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf before = ox_record_encode(record, false, NULL), after = {0};
@@ -130,11 +173,156 @@ static void test_a_change_is_compared_without_the_other_ledgers(void **state)
     ox_record_free(record);
 }
 
+// ---- growth
+
+static uint64_t segment_bytes(const struct ox_mledger *ml)
+{
+    return ox_ml_grow_limits(ml, (struct ox_ml_limits){.bytes = GIB}).bytes;
+}
+
+// Only the list in memory gets these ledgers.
+static int64_t count_ledgers_for(uint64_t bytes)
+{
+    struct world w;
+    world_init(&w, 1);
+    struct ox_mledger *ml = world_open(&w, NAME);
+    ox_mledger_set_retention(ml, -1, -1);
+    while (ml->total_bytes < bytes) {
+        uint64_t size = segment_bytes(ml);
+        ml_list_add(ml, (struct ox_location){.id = ml_list_max(ml) + 1})->bytes = size;
+    }
+    int64_t count = (int64_t)ml->ledger_count;
+    assert_int_equal(world_close(&w, ml), OX_OK);
+    world_fini(&w);
+    return count;
+}
+
+static void test_ten_years_at_ten_megabytes_a_second_fit_zookeeper(void **state)
+{
+    (void)state;
+    int64_t loads = 3653, count = count_ledgers_for(UINT64_C(10000000) * 86400 * 3653) + loads;
+    struct world w;
+    world_init_shared(&w, 1);
+    assert_int_equal(w.meta->write_bytes_max, OX_META_PORTABLE_BYTES_MAX);
+    world_age(&w, (struct past){.count = count, .bytes = 64 * GIB, .place = "other", .id_gap = 5000});
+    struct ox_mledger *ml = world_open(&w, NAME);
+    world_fill(&w, ml, 1, 1);
+    assert_int_equal(world_roll(&w, ml), OX_OK);
+    print_message("%lld ledgers take %.0f %% of the limit\n", (long long)count, ox_ml_usage(ml) * 100);
+    assert_false(ox_ml_is_at_limit(ml));
+    assert_int_equal(world_close(&w, ml), OX_OK);
+    world_fini(&w);
+}
+
+static const char *always_cold(void *ctx, const char *log)
+{
+    (void)ctx;
+    (void)log;
+    return "other";
+}
+
+static void test_retention_compaction_and_tiers_keep_their_sizes_until_the_node_is_at_risk(void **state)
+{
+    (void)state;
+    for (int is_at_risk = 0; is_at_risk < 2; is_at_risk++) {
+        struct world w;
+        world_init_shared(&w, 1);
+        world_age(&w, (struct past){.count = is_at_risk ? 25000 : 8000, .bytes = GIB});
+        struct ox_mledger *ml = world_open(&w, NAME);
+        assert_int_equal(segment_bytes(ml), is_at_risk ? 64 * GIB : ml->total_bytes / 256);
+        uint64_t expected = is_at_risk ? 64 * GIB : GIB;
+        ml->observer = &(struct ox_ml_observer){.needs_keys = true};
+        assert_int_equal(segment_bytes(ml), expected);
+        ml->observer = NULL;
+        w.factory.cold_place = always_cold;
+        assert_int_equal(segment_bytes(ml), expected);
+        w.factory.cold_place = NULL;
+        ox_mledger_set_retention(ml, -1, INT64_MAX);
+        assert_int_equal(segment_bytes(ml), expected);
+        assert_int_equal(world_close(&w, ml), OX_OK);
+        world_fini(&w);
+    }
+}
+
+static void test_an_old_log_rolls_over_later_until_a_limit_is_set(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init(&w, 1);
+    world_age(&w, (struct past){.count = 3000, .bytes = 64 * GIB}); // it began in 2001
+    struct ox_mledger *ml = world_open(&w, NAME);
+    world_fill(&w, ml, 1, 1);
+    world_sleep(&w, 41 * OX_ML_DEFAULT_AGE_NS); // almost seven days
+    assert_int_equal(w.factory.rollovers.value, 0);
+    world_sleep(&w, 4 * OX_ML_DEFAULT_AGE_NS);
+    assert_int_equal(w.factory.rollovers.value, 1);
+    world_fill(&w, ml, 2, 1);
+    ox_mledger_set_retention(ml, -1, INT64_MAX);
+    world_sleep(&w, OX_ML_DEFAULT_AGE_NS / 10 * 11);
+    assert_int_equal(w.factory.rollovers.value, 2);
+    ox_mledger_set_retention(ml, -1, -1);
+    w.factory.settings.ledger_entries_max = 2;
+    world_fill(&w, ml, 3, 3);
+    assert_int_equal(w.factory.rollovers.value, 3);
+    assert_int_equal(world_close(&w, ml), OX_OK);
+    world_fini(&w);
+}
+
+// ---- a node that has reached the store's limit
+
+// The type in the node's header, or 0 if it has none.
+static int node_type(struct world *w)
+{
+    int64_t version;
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf value = world_node(w, PATH, &version);
+    return value.data[0] == OX_RECORD_MAGIC >> 8 ? value.data[7] : 0;
+}
+
+static enum ox_err set_property(struct world *w, struct ox_mledger *ml, const char *key, const char *value)
+{
+    struct ox_ml_property property;
+    world_op(w, &property.op);
+    ox_mledger_set_property(ml, &property, key, value);
+    return world_wait(w, &property.op);
+}
+
+static void test_a_full_node_is_compressed_until_it_fits_again(void **state)
+{
+    (void)state;
+    for (int is_guarded = 0; is_guarded < 2; is_guarded++) {
+        struct world w;
+        world_init_shared(&w, 1);
+        world_age(&w, (struct past){.count = 100, .bytes = GIB, .place = is_guarded ? "other" : NULL, .is_padded = true});
+        assert_int_equal(node_type(&w), 0);
+        struct ox_mledger *ml = world_open(&w, NAME);
+        assert_int_equal(node_type(&w), is_guarded ? OX_RECORD_TYPE_GUARDED_ZSTD : 3); // Pulsar's number for zstd
+        world_fill(&w, ml, 1, 1);
+        assert_int_equal(set_property(&w, ml, "mine", "1"), OX_E_TOO_BIG);
+        assert_int_equal(set_property(&w, ml, "oxbow.configs", "{}"), OX_OK);
+        assert_int_equal(world_close(&w, ml), OX_OK);
+        ml = world_open(&w, NAME);
+        OX_CLEANUP(ox_free_ptr)
+        char *text = world_read_all(&w, ml, (struct ox_pos){101, 0});
+        assert_string_equal(text, "0 1");
+        ox_mledger_set_retention(ml, -1, 10 * GIB);
+        world_settle(&w);
+        assert_int_equal(node_type(&w), is_guarded ? OX_RECORD_TYPE_GUARDED : 0);
+        assert_int_equal(world_close(&w, ml), OX_OK);
+        world_fini(&w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_history_is_trimmed_in_batches_and_stays_counted),
         cmocka_unit_test(test_a_change_is_compared_without_the_other_ledgers),
+        cmocka_unit_test(test_ten_years_at_ten_megabytes_a_second_fit_zookeeper),
+        cmocka_unit_test(test_retention_compaction_and_tiers_keep_their_sizes_until_the_node_is_at_risk),
+        cmocka_unit_test(test_an_old_log_rolls_over_later_until_a_limit_is_set),
+        cmocka_unit_test(test_a_full_node_is_compressed_until_it_fits_again),
+        cmocka_unit_test(test_a_deletion_has_an_intent_for_each_ledger_before_it_drops_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,6 +13,7 @@ from binaries import BUILD
 from kazoo.exceptions import NoNodeError
 from moving import Operator
 from oxbowd import CRASH_STATUS
+from padding import ZOOKEEPER_BYTES, pad
 from peers import quorums
 from rest import JSON, request
 from waiting import wait_for
@@ -262,6 +263,22 @@ def test_handover_with_pulsars_defaults_and_trimming_both_ways(site, cluster_a, 
     site.topic("PUT", "t/unload")  # stores the position, which trimming goes by
     site.topic("POST", "t/trim")
     site.wait_deleted(cluster_a, by_oxbow)
+
+
+@pytest.mark.soak
+def test_pulsar_reads_a_list_of_ledgers_that_oxbow_has_compressed(site, cluster_a):
+    path = f"{site.chroot}/managed-ledgers/{site.namespace}/persistent/t"
+    site.start_pulsar(cluster_a)
+    site.create("t")
+    site.send("t", "a b")
+    site.pulsar.stop()
+    pad(site.zookeeper, path, ZOOKEEPER_BYTES)
+    site.start_oxbow(cluster_a)
+    site.send("t", "c")
+    site.kill()
+    assert len(tree(site.zookeeper, path)[path][0]) < 1000
+    site.start_pulsar(cluster_a)
+    site.expect("t", "a b c")
 
 
 def mark_offloaded(site, topic):

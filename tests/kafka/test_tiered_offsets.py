@@ -39,3 +39,14 @@ def test_the_offsets_follow_the_records_to_the_cold_tier_and_back(new_broker, tm
     assert tiers(log) == (10, 9, 10)
     broker.ctl("storage", "untier", "--all")
     until(lambda: tiers(log) == (4, -1, -1), "the end of the tier")
+
+
+def test_a_segment_moves_to_the_cold_tier_when_its_time_ends(new_broker, tmp_path):
+    broker = new_broker.start()
+    broker.ctl("storage", "register", "cloud", "--uri", f"embedded:{tmp_path}/cloud")
+    broker.ctl("storage", "tier", "cloud", "--all", "--keep", "0")
+    configs = {"remote.storage.enable": "true", "local.retention.ms": 0, "segment.ms": 1000}
+    log = Log(broker, "t").create(configs=configs).write(range(10))
+    until(lambda: broker.metrics()["oxbow_ml_rollovers_total"], "the end of the segment")
+    broker.ctl("storage", "tier", "cloud", "--all", "--keep", "1s")  # a change starts the next pass at once
+    until(lambda: tiers(log) == (10, 9, 10), "the move")

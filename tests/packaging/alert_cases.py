@@ -107,6 +107,7 @@ CASES = {
     "OxbowDiskFillsWithinTwoHours": disk(["90000-800x15"], ["40000-100x90", "90000x20 20000x60"]),
     "OxbowCorruptEntries": first_event('oxbow_store_corrupt_entries_total{place="default"}'),
     "OxbowLedgersMissing": first_event("oxbow_ml_lost_ledgers_total{}"),
+    "OxbowLedgerListLong": on('oxbow_ledger_list_usage_ratio{cluster="c"}', ["0.75x30"], ["0.74x30"]),
     "OxbowPublishErrors": repeated_events("oxbow_broker_publish_errors_total{}"),
     "OxbowPublishLatencyHigh": plus(
         lasting(P99, 240, 260), [{P99: "260x30", at_b(BUCKET): "1x30"}], [{P99: "260x30", BUCKET: "1x30"}]

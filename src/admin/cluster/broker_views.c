@@ -8,6 +8,7 @@
 #include "broker/core/load_failures.h"
 #include "broker/maintenance/policing.h"
 #include "gen/rest_routes.h"
+#include "mledger/history.h"
 #include "move/ownership/ownership.h"
 #include "move/storage/buckets.h"
 #include "move/storage/storage.h"
@@ -97,6 +98,22 @@ static void health_add_links(struct admin_request *r, struct ox_str *findings)
         admin_warn(r, "this broker had lost a link, and takes no topics until that has worked for a while");
 }
 
+// A topic that still takes messages is only a warning. The route needs no login, so not every caller gets its name.
+static void health_check_ledger_lists(struct admin_request *r, struct ox_str *findings)
+{
+    const struct ox_mledger *ml = ox_ml_find_fullest(r->admin->shard->mledgers);
+    if (!ml || ox_ml_usage(ml) < OX_ML_USAGE_WARNING)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("the list of ledgers of %s is at %d %% of its limit, at which messages are refused: %s",
+                             r->stranger || r->restricted ? "a topic" : ml->name, (int)(ox_ml_usage(ml) * 100),
+                             OX_ML_USAGE_REMEDY);
+    if (ox_ml_is_at_limit(ml))
+        health_add(findings, ox_strdup(text));
+    else
+        admin_warn(r, text);
+}
+
 // The same check for both versions of the health topic: nothing is published for it.
 static void view_health(struct admin_request *r)
 {
@@ -124,6 +141,7 @@ static void view_health(struct admin_request *r)
     if (about_rows)
         admin_warn(r, about_rows);
     health_warn_about_replicators(r);
+    health_check_ledger_lists(r, &findings);
     health_add(&findings, ox_load_failures_dup(r->admin->shard));
     OX_CLEANUP(ox_free_ptr)
     char *degraded = findings.len ? ox_asprintf("degraded: %s", findings.data) : NULL;

@@ -4,6 +4,7 @@
 #include "broker/core/topic_int.h"
 #include "broker/model/publish_hist.h"
 #include "broker/producer/producer_int.h"
+#include "mledger/history.h"
 
 #define APPEND_HEADERS_BYTES 256u // more than the broker's entry metadata and the head of a Kafka batch take
 
@@ -32,6 +33,8 @@ static struct ox_capacity topic_capacity(const struct ox_topic *t)
 
 enum ox_err append_check_space(struct ox_topic *t)
 {
+    if (ox_ml_is_at_limit(t->ml))
+        return OX_E_NO_SPACE;
     struct ox_capacity capacity = topic_capacity(t);
     if (!t->ml->full && !capacity.exhausted)
         return OX_OK;
@@ -146,6 +149,8 @@ static void append_done(struct ox_op *op)
         append_count(a);
     if (op->err && op->err != OX_E_TOPIC_TERMINATED)
         ox_topic_fail(t, op->err);
+    else if (!ox_list_empty(&t->producers) && ox_ml_is_at_limit(t->ml)) // they are refused when they connect again
+        ox_topic_fail(t, OX_E_NO_SPACE);
     append_discharge(t, a->bytes);
     bool is_stored = op->err == OX_OK;
     struct ox_pos pos = a->entry.pos;

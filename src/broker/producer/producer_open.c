@@ -14,6 +14,7 @@
 #include "broker/subscription/limits.h"
 #include "broker/subscription/subscription_int.h"
 #include "mledger/cursor.h"
+#include "mledger/history.h"
 #include "mledger/observer.h"
 
 static ox_step opening_access(struct ox_seq *s);
@@ -205,6 +206,8 @@ static ox_step opening_start(struct ox_seq *s)
     enum ox_err err = o->topic->state == OX_TOPIC_OPEN ? opening_refusal(o) : OX_E_TOPIC_FENCED;
     if (!err && o->topic->ml)
         err = append_check_space(o->topic);
+    if (err == OX_E_NO_SPACE && ox_ml_is_at_limit(o->topic->ml))
+        return opening_fail(o, err, OX_ML_AT_LIMIT_TEXT);
     if (err == OX_E_NO_SPACE)
         return opening_fail(o, err, "the disk is full: messages are rejected until space is freed");
     if (err)

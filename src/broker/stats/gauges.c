@@ -10,6 +10,7 @@
 #include "broker/dispatch/shared.h"
 #include "broker/model/publish_hist.h"
 #include "broker/producer/producer.h"
+#include "mledger/history.h"
 #include "mledger/observer.h"
 
 #define STEPS_A_LOOK 8u // between two looks at the clock
@@ -514,6 +515,8 @@ static void gauges_cache(const struct ox_shard *sh, double *v)
     const struct ox_cache *c = &sh->mledgers->cache;
     double seconds = sh->stats.last.seconds > 0 ? sh->stats.last.seconds : 1; // no interval: nothing in it
     v[OX_GAUGE_ML_COUNT] = (double)ox_map_count(&sh->mledgers->open);
+    const struct ox_mledger *fullest = ox_ml_find_fullest(sh->mledgers);
+    v[OX_GAUGE_OXBOW_LEDGER_LIST_USAGE_RATIO] = fullest ? ox_ml_usage(fullest) : 0;
     v[OX_GAUGE_ML_CACHE_ENTRIES] = (double)(c->inserted - c->dropped);
     v[OX_GAUGE_ML_CACHE_INSERTED_ENTRIES_TOTAL] = (double)c->inserted;
     v[OX_GAUGE_ML_CACHE_EVICTED_ENTRIES_TOTAL] = (double)c->dropped;

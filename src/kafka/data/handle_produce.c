@@ -7,6 +7,7 @@
 #include "kafka/security/permit.h"
 #include "kafka/server/relay.h"
 #include "kafka/server/txn_check.h"
+#include "mledger/history.h"
 
 // The first version with each feature.
 enum { WITH_STORAGE_ERROR = 4, WITH_ZSTD = 7, WITH_ABORTABLE = 11, WITH_IMPLICIT_ADD = 12, WITH_TOPIC_IDS = 13 };
@@ -80,6 +81,9 @@ static void produce_appended(struct ox_op *op)
     } else if (op->err) {
         const char *why =
             op->err == OX_E_PRODUCER_BUSY ? "the topic has an exclusive Pulsar producer" : ox_err_text(op->err);
+        const struct ox_mledger *ml = p->item.target.partition->topic->ml;
+        if (op->err == OX_E_NO_SPACE && ml && ox_ml_is_at_limit(ml))
+            why = OX_ML_AT_LIMIT_TEXT;
         produce_fail(p, (struct ox_kverdict){.code = ox_kafka_partition_error(op->err), .why = why});
     } else {
         out->error_code = OX_KAFKA_NONE;

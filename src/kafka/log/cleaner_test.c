@@ -1,5 +1,5 @@
 // cleaner_test.c - Kafka's compaction of what Pulsar producers wrote, and of what Pulsar's compaction left. Also retention
-// beside the cursors of compaction and deduplication.
+// beside the cursors of compaction and deduplication, and when segments end.
 #include "broker/compaction/compaction.h"
 #include "broker/core/restore_hold.h"
 #include "broker/format/compaction_entry.h"
@@ -464,6 +464,102 @@ static void test_compacted_records_expire_by_size(void **state)
     check_an_old_key_expires_among_new_ones(&w);
 }
 
+// ---- segments
+
+#define HOUR_S UINT64_C(3600)
+
+static void put_with_age(struct world *w, const char *record, uint64_t age_s)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *spec = ox_asprintf("%s@%llu", record, (unsigned long long)(ox_wall_ms(w->rig.loop) - age_s * 1000));
+    assert_true(world_put(w, NULL, spec) >= 0);
+}
+
+static void test_only_a_changed_broker_setting_ends_a_segment_early(void **state)
+{
+    WORLD(NATIVE);
+    for (int i = 0; i < 50001; i++)
+        world_put(&w, NULL, "a");
+    pass(&w, 5 * HOUR_S);
+    assert_int_equal(w.p->topic->ml->ledger_count, 1);
+    w.rig.factory.settings.ledger_entries_max = 40000;
+    world_put(&w, NULL, "a");
+    pass(&w, 1);
+    assert_int_equal(w.p->topic->ml->ledger_count, 2);
+}
+
+static void test_a_quiet_segment_expires_without_waiting_for_its_end(void **state)
+{
+    WORLD(NATIVE SET("retention.ms", "21600000"));
+    world_put(&w, NULL, "a");
+    int64_t ledger = w.p->topic->ml->last.ledger;
+    pass(&w, 6 * HOUR_S - 1);
+    assert_int_equal(w.p->start, 0);
+    pass(&w, 360); // Kafka's check interval and its file.delete.delay.ms
+    assert_true(w.p->start == 1 && !ox_sim_store_has(w.rig.store, ledger));
+}
+
+static void test_a_backfill_ends_its_segment_by_its_timestamps(void **state)
+{
+    WORLD(NATIVE);
+    put_with_age(&w, "a", 400 * HOUR_S);
+    pass(&w, 200);
+    put_with_age(&w, "b", 100 * HOUR_S);
+    pass(&w, 310);
+    assert_int_equal(w.p->topic->ml->ledger_count, 2);
+}
+
+static void test_compaction_follows_the_end_of_a_long_segment(void **state)
+{
+    WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "21600000"));
+    world_put(&w, NULL, "a=1 a=2");
+    pass(&w, 6 * HOUR_S - 1);
+    assert_string_equal(world_read(&w, 0), "0:a=1 1:a=2 ");
+    world_put(&w, NULL, "b=1"); // Kafka ends a segment only at an append
+    pass(&w, 15);
+    assert_string_equal(world_read(&w, 0), "1:a=2 2:b=1 ");
+}
+
+static void test_the_compaction_lag_counts_from_the_first_timestamp(void **state)
+{
+    WORLD(NATIVE SET("cleanup.policy", "compact") SET("max.compaction.lag.ms", "86400000"));
+    put_with_age(&w, "a=1", 23 * HOUR_S);
+    world_put(&w, NULL, "a=2");
+    pass(&w, HOUR_S + 310);
+    assert_string_equal(world_read(&w, 0), "1:a=2 ");
+}
+
+static void pad_node(struct world *w, size_t bytes)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *text = memset(ox_malloc(bytes + 1), 'x', bytes);
+    struct ox_ml_property property;
+    rig_op(&w->rig, &property.op);
+    ox_mledger_set_property(w->p->topic->ml, &property, "oxbow.pad", text);
+    assert_int_equal(rig_wait(&w->rig, &property.op), OX_OK);
+}
+
+static void test_a_full_list_of_ledgers_stops_producers_but_not_markers_or_retention(void **state)
+{
+    WORLD(NATIVE SET("retention.ms", "600000"));
+    struct sender sender = {.id = 7, .attributes = OX_KBATCH_TRANSACTIONAL};
+    struct rig_producer producer;
+    world_put(&w, &sender, "a=1");
+    assert_int_equal(rig_produce(&w.rig, &producer, w.p->topic, NULL, false), OX_OK);
+    pad_node(&w, 5U << 20U);
+    assert_int_equal(world_put(&w, NULL, "b=1"), -1);
+    assert_int_equal(world_end(&w, &sender, true), 1);
+    pass(&w, 10);
+    assert_int_equal(producer.closed, 1);
+    assert_int_equal(world_open(&w), OX_OK);
+    assert_int_equal(rig_produce(&w.rig, &producer, w.p->topic, NULL, false), OX_E_NO_SPACE);
+    assert_string_equal(world_read(&w, 0), "0:a=1 ");
+    pass(&w, 900);
+    assert_int_equal(w.p->topic->ml->total_entries, 0);
+    pad_node(&w, 0);
+    assert_int_equal(world_put(&w, NULL, "c=1"), 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -486,6 +582,12 @@ int main(void)
         cmocka_unit_test(test_a_compacted_ledger_goes_with_the_subscription_that_held_it),
         cmocka_unit_test(test_compacted_records_expire_by_time),
         cmocka_unit_test(test_compacted_records_expire_by_size),
+        cmocka_unit_test(test_only_a_changed_broker_setting_ends_a_segment_early),
+        cmocka_unit_test(test_a_quiet_segment_expires_without_waiting_for_its_end),
+        cmocka_unit_test(test_a_backfill_ends_its_segment_by_its_timestamps),
+        cmocka_unit_test(test_compaction_follows_the_end_of_a_long_segment),
+        cmocka_unit_test(test_the_compaction_lag_counts_from_the_first_timestamp),
+        cmocka_unit_test(test_a_full_list_of_ledgers_stops_producers_but_not_markers_or_retention),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -95,6 +95,7 @@ struct partition {
         struct ox_timer timer;
         struct ox_op step;
         int64_t active_since_ms; // when the ledger that takes appends got its first entry
+        int64_t first_timestamp; // of that entry; 0: unknown
         int64_t configured_ms;   // when the configs were last read
         uint64_t confirmed_ns;   // when it was loaded, or last saw that all sources had confirmed their configs
         int64_t expirable_end;   // of the records that retention may delete while the partition is read-only

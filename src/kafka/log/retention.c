@@ -9,6 +9,7 @@
 #include "broker/core/restore_hold.h"
 #include "broker/producer/producer.h"
 #include "kafka/log/partition_int.h"
+#include "mledger/history.h"
 
 #define CHECK_MS_MIN 1000
 #define CHECK_MS_MAX 300000 // Kafka's log.retention.check.interval.ms
@@ -253,6 +254,24 @@ void ox_partition_hold(struct ox_partition *pub, bool held)
     p->held = held;
 }
 
+static struct ox_ml_limits retention_segment_limits(const struct partition *p)
+{
+    struct ox_ml_limits configured = {.bytes = (uint64_t)p->config.segment_bytes, .age_ms = (uint64_t)p->config.segment_ms};
+    return ox_ml_grow_limits(p->pub.topic->ml, configured);
+}
+
+// Kafka measures a segment's age by the timestamps of its records, which in a backfill run faster than the clock. They
+// count only after one check interval, so that erratic timestamps cannot fill the list of ledgers.
+static int64_t retention_segment_age_ms(const struct partition *p)
+{
+    const struct spans *spans = &p->state.spans;
+    int64_t now = partition_now_ms(p), age_ms = now - p->upkeep.active_since_ms;
+    if (age_ms < CHECK_MS_MAX || spans->count == 0 || p->upkeep.first_timestamp <= 0)
+        return age_ms;
+    bool has_deadline = p->config.compacts && now - p->upkeep.first_timestamp >= p->config.lag_ms_max;
+    return OX_MAX(age_ms, (has_deadline ? now : span_time_ms(&spans->items[spans->count - 1])) - p->upkeep.first_timestamp);
+}
+
 static bool retention_wants_roll(const struct partition *p)
 {
     const struct ox_mledger *ml = p->pub.topic->ml;
@@ -260,9 +279,9 @@ static bool retention_wants_roll(const struct partition *p)
     if (ml->state != OX_ML_OPEN || !l || l->sealed || l->entries == 0)
         return false;
     const struct log_config *c = &p->config;
-    int64_t age_ms_max = c->compacts ? OX_MIN(c->segment_ms, c->lag_ms_max) : c->segment_ms;
-    return p->state.start == p->state.end || (int64_t)l->bytes >= c->segment_bytes ||
-           partition_now_ms(p) - p->upkeep.active_since_ms >= age_ms_max;
+    struct ox_ml_limits limits = retention_segment_limits(p);
+    int64_t age_ms_max = c->compacts ? OX_MIN((int64_t)limits.age_ms, c->lag_ms_max) : (int64_t)limits.age_ms;
+    return p->state.start == p->state.end || l->bytes >= limits.bytes || retention_segment_age_ms(p) >= age_ms_max;
 }
 
 // An idle partition is checked often enough for the shortest of its time limits.
@@ -352,8 +371,10 @@ void retention_note_stored(struct partition *p, struct ox_pos pos, size_t bytes)
     if (!partition_is_open(p))
         return;
     const struct ox_mledger *ml = p->pub.topic->ml;
-    if (pos.entry == 0)
+    if (pos.entry == 0) {
         p->upkeep.active_since_ms = partition_now_ms(p);
+        p->upkeep.first_timestamp = span_time_ms(&p->state.spans.items[p->state.spans.count - 1]);
+    }
     checkpoint_note_stored(p, pos);
     retention_check_soon(p);
     int64_t excess = (int64_t)ox_ml_ledger(ml, pos.ledger)->bytes - p->config.segment_bytes;

@@ -7,6 +7,7 @@
 #include "broker/producer/append.h"
 #include "kafka/log/partition_int.h"
 #include "mledger/format/txn_open.h"
+#include "mledger/history.h"
 
 enum write_stage {
     WRITE_NEW,
@@ -341,6 +342,8 @@ static enum ox_err write_refused_by(const struct write *w)
 {
     struct ox_topic *t = w->partition->pub.topic;
     enum ox_err err = w->caller->verdict.code ? OX_E_INVALID : ox_topic_append_check(t);
+    if (w->batch.attributes & OX_KBATCH_CONTROL && err == OX_E_NO_SPACE && ox_ml_is_at_limit(t->ml) && !t->ml->full)
+        return OX_OK; // an open transaction would hold consumers back, also in other partitions
     if (w->batch.attributes & OX_KBATCH_CONTROL)
         return err == OX_E_PRODUCER_BUSY || err == OX_E_QUOTA_HOLD || err == OX_E_QUOTA_EXCEPTION ? OX_OK : err;
     if (!err && !ox_topic_append_fits(t, w->rewritten.len ? w->rewritten.len : w->caller->batch.len))

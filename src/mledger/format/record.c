@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "base/limits.h"
 #include "base/sets/search.h"
 #include "base/str.h"
 #include "base/text.h"
@@ -14,7 +13,7 @@
 #include "mledger/format/observed.h"
 #include "mledger/format/txn_state.h"
 
-#define RECORD_ARENA_BYTES (16u * OX_NODE_VALUE_BYTES_MAX)
+#define RECORD_ARENA_BYTES (16u * OX_LEDGERS_PLAIN_BYTES_MAX)
 // The node of a log with transactions has this before the value of oxbow.lost. Release 0.3.0, which would deliver aborted
 // messages, cannot parse that and refuses the log. Pulsar ignores it.
 #define LOST_PREFIX "needs-transactions;"

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/encoding/varint.h"
-#include "base/limits.h"
 #include "base/str.h"
 #include "mledger/format/chain.h"
 #include "mledger/format/hosted_name.h"
@@ -80,7 +79,7 @@ static struct side side_open(struct ox_buf value)
 {
     struct side s = {.more = -1};
     enum ox_record_form form;
-    if (ox_record_open(value, OX_NODE_VALUE_BYTES_MAX, &s.plain, &form) != OX_OK || s.plain.len == 0)
+    if (ox_record_open(value, OX_LEDGERS_PLAIN_BYTES_MAX, &s.plain, &form) != OX_OK || s.plain.len == 0)
         return s;
     s.next = s.plain.data;
     side_advance(&s);

@@ -8,6 +8,8 @@
 #include "mledger/nodes/named.h"
 #include "mledger/places.h"
 
+#define INTENTS_MAX 500U // written at once; the deletion of an old topic needs one for each of its ledgers
+
 bool ml_is_journaled(const struct ox_ml_factory *f, uint32_t place)
 {
     if (place >= f->router->count)
@@ -126,6 +128,7 @@ struct journal_change {
     struct ml_refs before, after;
     struct journal_hold **holds;
     size_t hold_count, pending;
+    size_t compared; // of `before`
     enum ox_err err; // of an intent that could not be written
     struct ox_meta_put put;
     struct ox_meta_multi multi;
@@ -179,13 +182,15 @@ static void change_write(struct journal_change *c)
     }
 }
 
+static void change_note_drops(struct journal_change *c);
+
 static void change_noted(struct ox_op *op)
 {
     struct journal_change *c = CONTAINER_OF(op, struct journal_hold, intent.op)->ctx;
     if (op->err != OX_OK)
         c->err = op->err;
     if (--c->pending == 0)
-        change_write(c);
+        change_note_drops(c);
 }
 
 // The pairs are in the order of ox_ml_owner, because the intent's path depends on it.
@@ -216,6 +221,17 @@ static void change_note_drop(struct journal_change *c, const struct ml_ref *ref)
     ox_kv_fini(&owner);
 }
 
+static void change_note_drops(struct journal_change *c)
+{
+    while (c->err == OX_OK && c->compared < c->before.count && c->pending < INTENTS_MAX) {
+        const struct ml_ref *ref = &c->before.items[c->compared++];
+        if (ml_is_journaled(c->factory, ref->where.place) && !ml_refs_contain(&c->after, ref->where))
+            change_note_drop(c, ref);
+    }
+    if (c->pending == 0)
+        change_write(c);
+}
+
 static void change_start(struct ox_ml_factory *f, struct ox_op *op, struct ox_meta_put *result, struct ml_node node,
                          struct ox_buf value)
 {
@@ -241,13 +257,7 @@ static void change_start(struct ox_ml_factory *f, struct ox_op *op, struct ox_me
     if (!node.cursor && !ox_record_change_is_routine(before, after))
         c->step.flags = OX_META_ADMINISTRATIVE;
     c->holds = ox_calloc(c->before.count, sizeof *c->holds);
-    for (size_t i = 0; i < c->before.count; i++) {
-        const struct ml_ref *ref = &c->before.items[i];
-        if (ml_is_journaled(f, ref->where.place) && !ml_refs_contain(&c->after, ref->where))
-            change_note_drop(c, ref);
-    }
-    if (c->pending == 0)
-        change_write(c);
+    change_note_drops(c);
 }
 
 void ml_node_put(struct ox_ml_factory *f, struct ox_meta_put *put, struct ml_node node, struct ox_buf value)

@@ -89,7 +89,7 @@ static bool node_is_guarded(struct ox_buf value)
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf plain = {0};
     enum ox_record_form form;
-    return ox_record_open(value, value.len, &plain, &form) == OX_OK && form == OX_RECORD_GUARDED;
+    return ox_record_open(value, OX_LEDGERS_PLAIN_BYTES_MAX, &plain, &form) == OX_OK && form == OX_RECORD_GUARDED;
 }
 
 // A record that cannot be decoded is reported by the caller, which decodes it next.

@@ -209,6 +209,7 @@ static enum ox_err opening_take_node(struct ml_opening *o)
     if (err == OX_OK)
         opening_take_properties(ml);
     ml_list_count(ml);
+    ml_note_node(ml, o->get.value);
     return err;
 }
 

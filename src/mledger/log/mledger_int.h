@@ -7,6 +7,7 @@
 #include "mledger/format/record.h"
 #include "mledger/gc/discard.h"
 #include "mledger/gc/offline.h"
+#include "mledger/history.h"
 #include "mledger/log/follow.h"
 #include "mledger/mledger.h"
 
@@ -40,6 +41,7 @@ struct ml_edit {
     struct ox_op op; // OK: the node holds it. FENCED: somebody else wrote, the log is fenced. Others: certainly no effect
     void (*apply)(struct ml_edit *e, struct ox_record *draft); // NULL: the record stays as it is
     bool advances;                  // the generation is advanced before the edit ends; see advance_is_due
+    bool is_optional;               // it fails with TOO_BIG instead of adding to a node that has to be compressed
     int purpose;                    // as in struct ml_node
     struct ox_meta_dropped dropped; // likewise
     struct ox_mledger *ml;          // private
@@ -68,9 +70,18 @@ struct ml_first_advance {
 
 // What a rollover asks of places.
 struct ml_roll_io {
+    struct ox_op catch_up;
     struct ox_router_create create;
     struct ox_ledger_close close;
     struct ox_ledger_open open;
+};
+
+// Whether a rollover writes its record while the old ledger is still closing.
+enum ml_overlap {
+    ML_OVERLAP_NONE,
+    ML_OVERLAP_ALLOWED, // it waits for the old ledger's last acknowledgement
+    ML_OVERLAP_WRITING,
+    ML_OVERLAP_WRITTEN, // the edit has its outcome
 };
 
 // Replaces the current ledger.
@@ -80,6 +91,8 @@ struct ml_roll {
     struct ox_ml_ledger *old;
     struct ml_roll_io *io; // while seq runs
     struct ml_edit edit;
+    enum ml_overlap overlap;
+    int waits; // for advances of the generation that were under way at the start
     struct ox_timer hold;
     int64_t old_entries; // at its true end
     uint64_t old_bytes;
@@ -128,6 +141,12 @@ struct ml_cursor_ops {
     void (*fail)(struct ox_mledger *ml, enum ox_err err);
 };
 
+// The size of the log's node as it is stored now.
+struct ml_node_size {
+    size_t plain_bytes;
+    double usage; // see ox_ml_usage
+};
+
 struct mledger_impl {
     struct ox_mledger *ml;
     const struct ml_cursor_ops *cursors;
@@ -154,6 +173,7 @@ struct mledger_impl {
     struct ox_timer age;     // the current ledger's greatest age; while it is `young`, its least
     bool young;              // the current ledger is full, and too young to be replaced
     struct ox_list poked;    // the termination and the ending wait here for the log to be quiet
+    struct ml_node_size node;
     struct ml_writer writer;
     struct ml_first_advance *first_advance; // while it is under way
     bool advance_is_due;                    // the last advance has failed, so the next append needs another
@@ -193,6 +213,8 @@ enum ox_err ml_refusal(const struct ox_mledger *ml);
 void ml_move_ended(struct ox_mledger *ml);
 // The greatest age of the log's ledgers, by the settings in force.
 uint64_t ml_age_max_ns(const struct mledger_impl *impl);
+// Sets the timer for the greatest age of the current ledger, which now has this age.
+void ml_age_await(struct mledger_impl *impl, uint64_t age_ns);
 
 // list.c
 // A ledger at the end of the list.
@@ -212,6 +234,12 @@ int64_t ml_list_max(const struct ox_mledger *ml);
 // The number of an entry (entries before it, trimmed ones included), and back.
 int64_t ml_number_of(const struct ox_mledger *ml, struct ox_pos p);
 struct ox_pos ml_position_of(const struct ox_mledger *ml, int64_t number);
+
+// history.c
+// When the log replaces its open ledger by itself. A Kafka partition also asks for rollovers, by its segment configs.
+struct ox_ml_limits ml_limits(const struct ox_mledger *ml);
+// Notes the value, which is borrowed, that the log's node now has.
+void ml_note_node(struct ox_mledger *ml, struct ox_buf value);
 
 // skip.c
 // Gives up entries that their storage has just reported as missing or damaged. They are in ml->lost when op succeeds.
@@ -305,6 +333,8 @@ extern const struct ml_follower_ops ml_log_follower_ops;
 void ml_trim_init(struct ox_mledger *ml);
 // True if consumed entries are kept for some time or size.
 bool ml_has_retention(const struct ox_mledger *ml);
+// True if the retention has neither a time nor a size limit.
+bool ml_keeps_everything(const struct ox_mledger *ml);
 // Looks a little later what may be trimmed.
 void ml_trim_soon(struct ox_mledger *ml);
 void ml_trim_fini(struct ox_mledger *ml);

@@ -1,4 +1,5 @@
 // property.c - what is set for one log: properties in its record, its own retention.
+#include "base/text.h"
 #include "mledger/log/mledger_int.h"
 
 struct property_edit {
@@ -46,6 +47,7 @@ static void property_set(struct ox_mledger *ml, struct ox_ml_property *p, const 
     e->key = ox_strdup(key);
     e->value = value ? ox_strdup(value) : NULL;
     e->edit.apply = property_apply;
+    e->edit.is_optional = !ox_starts_with(key, "oxbow.") && !ox_starts_with(key, "pulsar."); // a user's own
     e->edit.purpose = administrative ? OX_META_ADMINISTRATIVE : 0;
     impl->moves++;
     ox_op_init(&e->edit.op, ml->factory->loop, property_written, "mledger.property");

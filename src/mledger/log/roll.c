@@ -3,6 +3,8 @@
 #include "mledger/log/mledger_int.h"
 #include "mledger/places.h"
 
+#define ROLL_WAITS_MAX 3
+
 static struct mledger_impl *roll_impl(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct mledger_impl, roll.seq);
@@ -40,9 +42,40 @@ void ml_roll_init(struct ox_mledger *ml)
     ox_timer_init(&r->hold, ml->factory->loop, roll_hold_over);
 }
 
+static void roll_overlap_written(struct ox_op *op)
+{
+    struct ml_roll *r = CONTAINER_OF(op, struct ml_roll, edit.op);
+    r->overlap = ML_OVERLAP_WRITTEN;
+    ox_seq_wake(&r->seq, OX_OK);
+}
+
+// With fast writes, the close waits for the upload of entries that rows have acknowledged, and the advance after the
+// record for another upload. Once all that the old ledger was given is acknowledged, its end is certain, so the two can
+// run together. A crash then leaves it sealed in the record and open in the bucket, as roll_cut does.
+static void roll_overlap(struct mledger_impl *impl)
+{
+    struct ml_roll *r = &impl->roll;
+    if (r->overlap != ML_OVERLAP_ALLOWED || r->old->entries < r->old->given || r->next_broken || impl->fail_err != OX_OK)
+        return;
+    r->overlap = ML_OVERLAP_WRITING;
+    r->old_entries = r->old->entries;
+    r->old_bytes = r->old->bytes;
+    r->closed_ms = ox_age_stamp_ms(r->seq.loop);
+    r->in_doubt = true;
+    ox_op_init(&r->edit.op, r->seq.loop, roll_overlap_written, "mledger.roll.overlap");
+    ml_edit_start(impl->ml, &r->edit);
+}
+
+// True if the old ledger has entries in a bucket, and the next one follows in the same.
+static bool roll_stays_in_bucket(const struct ml_roll *r, uint32_t next_place)
+{
+    return r->old->handle->place->body->side && r->old->where.place == next_place && r->old->given > 0 && !r->old_broken;
+}
+
 void ml_roll_drained(struct ox_mledger *ml)
 {
     struct ml_roll *r = &ml_impl(ml)->roll;
+    roll_overlap(ml_impl(ml));
     if (!r->wait_for || r->wait_for->sent > 0)
         return;
     r->wait_for = NULL;
@@ -94,7 +127,8 @@ static void roll_reset(struct mledger_impl *impl)
     r->old = impl->current;
     r->old_broken = r->next_broken = r->in_doubt = r->cut = false;
     r->old_entries = -1;
-    r->tries = 0;
+    r->overlap = ML_OVERLAP_NONE;
+    r->tries = r->waits = 0;
 }
 
 static void roll_start(struct ox_mledger *ml, struct ox_op *op, bool full)
@@ -156,12 +190,27 @@ static ox_step roll_fail(struct ox_seq *s, enum ox_err err, const char *why)
     return OX_GOTO(s, roll_stop);
 }
 
+// An advance of the generation that is under way cannot cover the record, so the next ledger's appends would wait for it
+// and then for their own. The old ledger takes them until it is over. Its outcome does not matter.
+static ox_step roll_await_advances(struct ox_seq *s)
+{
+    struct mledger_impl *impl = roll_impl(s);
+    struct ml_roll *r = &impl->roll;
+    struct ox_generations *g = impl->ml->factory->router->generations;
+    bool is_useful = g && !impl->hold && roll_stays_in_bucket(r, ox_ml_target(impl->ml->factory, impl->ml->name));
+    if (!is_useful || s->err != OX_OK || r->waits++ == ROLL_WAITS_MAX)
+        return OX_GOTO(s, roll_make);
+    ox_seq_bind(s, &r->io->catch_up, "mledger.roll.catch_up");
+    g->catch_up(g, &r->io->catch_up, r->old->where.place);
+    return OX_WAIT(s, roll_begin);
+}
+
 // A ledger that has failed is closed first, because its end decides which appends the next one begins with.
 static ox_step roll_begin(struct ox_seq *s)
 {
     struct mledger_impl *impl = roll_impl(s);
     if (!impl->roll.old_broken)
-        return OX_GOTO(s, roll_make);
+        return OX_GOTO(s, roll_await_advances);
     impl->hold = true;
     return OX_GOTO(s, roll_close);
 }
@@ -234,6 +283,9 @@ static ox_step roll_close(struct ox_seq *s)
     struct mledger_impl *impl = roll_impl(s);
     ox_seq_bind(s, &impl->roll.io->close.op, "mledger.roll.close");
     ox_ledger_close(impl->roll.old->handle, &impl->roll.io->close);
+    if (impl->next && roll_stays_in_bucket(&impl->roll, impl->next->where.place))
+        impl->roll.overlap = ML_OVERLAP_ALLOWED;
+    roll_overlap(impl);
     return OX_WAIT(s, roll_closed);
 }
 
@@ -267,6 +319,11 @@ static ox_step roll_closed(struct ox_seq *s)
 {
     struct mledger_impl *impl = roll_impl(s);
     struct ml_roll *r = &impl->roll;
+    if (r->overlap == ML_OVERLAP_WRITING)
+        return OX_SLEEP(s, OX_FOREVER, roll_closed);
+    if (r->overlap == ML_OVERLAP_ALLOWED)
+        r->overlap = ML_OVERLAP_NONE;
+    s->err = r->io->close.op.err;
     bool survives = ml_roll_survives(r->old, s->err);
     if (s->err == OX_E_UNKNOWN_OUTCOME || (survives && ox_err_class(s->err) == OX_CLASS_FENCED)) {
         ox_seq_bind(s, &r->io->open.op, "mledger.roll.recover");
@@ -305,12 +362,17 @@ static ox_step roll_settle(struct ox_seq *s)
     if (roll_waits_for(r, r->old))
         return OX_WAIT(s, roll_settle);
     OX_CRASHPOINT(s->loop, "roll.after_close");
-    r->closed_ms = ox_age_stamp_ms(s->loop);
+    if (r->overlap == ML_OVERLAP_NONE)
+        r->closed_ms = ox_age_stamp_ms(s->loop);
     r->give_up_ns = ox_now_ns(s->loop) + ML_ROLL_RECORD_NS;
     if (impl->fail_err != OX_OK)
         return OX_GOTO(s, roll_stop);
     if (r->old_entries < r->old->entries)
         return roll_fail(s, OX_E_CORRUPT, "the old ledger ended before its last acknowledged entry");
+    if (r->overlap == ML_OVERLAP_WRITTEN) {
+        s->err = r->edit.op.err;
+        return OX_GOTO(s, roll_recorded);
+    }
     bool short_end = ml_append_settle(impl->ml, r->old, r->old_entries);
     if (!impl->next) {
         ml_append_park(impl->ml, r->old);
@@ -410,7 +472,7 @@ static ox_step roll_recorded(struct ox_seq *s)
     ml_list_count(ml);
     ml->factory->rollovers.value++;
     impl->young = false;
-    ox_timer_start(&impl->age, ml_age_max_ns(impl));
+    ml_age_await(impl, 0);
     if (!impl->roll.next_broken)
         return OX_FINISH(s, OX_OK);
     if (!ml_roll_survives(impl->current, OX_E_PLACE_FAILED))
@@ -425,9 +487,8 @@ static ox_step roll_recorded(struct ox_seq *s)
 
 static bool roll_is_full(const struct mledger_impl *impl)
 {
-    const struct ox_ml_settings *set = &impl->ml->factory->settings;
-    const struct ox_ml_ledger *l = impl->current;
-    return (uint64_t)l->given >= set->ledger_entries_max || l->given_bytes >= set->ledger_bytes_max;
+    struct ox_ml_limits limits = ml_limits(impl->ml);
+    return (uint64_t)impl->current->given >= limits.entries || impl->current->given_bytes >= limits.bytes;
 }
 
 // Full before its time: looked at again when it is old enough, not at each append.
@@ -459,6 +520,8 @@ void ml_roll_check(struct ox_mledger *ml)
         roll_start(ml, NULL, full && old);
     else if (full && !impl->young)
         roll_ripen(impl, age_ns);
+    else if (!ox_timer_started(&impl->age))
+        ml_age_await(impl, age_ns);
 }
 
 void ox_mledger_roll(struct ox_mledger *ml, struct ox_op *op)

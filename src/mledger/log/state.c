@@ -90,8 +90,14 @@ static void ml_age(struct ox_timer *t)
 
 uint64_t ml_age_max_ns(const struct mledger_impl *impl)
 {
-    uint64_t max = impl->ml->factory->settings.rollover_ns_max;
+    uint64_t max = ml_limits(impl->ml).age_ms * OX_MS;
     return max + max / 20 * impl->age_share / 1024;
+}
+
+// A limit that has grown falls again with a new retention, so the timer does not sleep for all of it.
+void ml_age_await(struct mledger_impl *impl, uint64_t age_ns)
+{
+    ox_timer_start(&impl->age, OX_MIN(ml_age_max_ns(impl) - age_ns, OX_ML_DEFAULT_AGE_NS));
 }
 
 static struct mledger_impl *ml_impl_new(struct ox_mledger *ml)

@@ -35,6 +35,11 @@ bool ml_has_retention(const struct ox_mledger *ml)
     return trim_retention_ms(ml) != 0 || trim_retention_bytes(ml) != 0;
 }
 
+bool ml_keeps_everything(const struct ox_mledger *ml)
+{
+    return trim_retention_ms(ml) < 0 && trim_retention_bytes(ml) < 0;
+}
+
 // True if retention lets a consumed ledger go; `kept` are the bytes of the log without those that go before it.
 static bool trim_is_expired(const struct ox_mledger *ml, const struct ox_ml_ledger *l, uint64_t kept)
 {

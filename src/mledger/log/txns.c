@@ -47,8 +47,9 @@ static size_t checkpoint_bytes_max(const struct ox_ml_factory *f, const struct o
     const char *previous = ox_record_find_property(record, OX_PROPERTY_TRANSACTIONS_STATE);
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf value = ox_record_encode(record, false, NULL);
-    size_t others = OX_MIN(value.len - (previous ? strlen(previous) : 0), f->meta->write_bytes_max);
-    return OX_MIN((f->meta->write_bytes_max - others) / 2, CHECKPOINT_BYTES_MAX);
+    size_t others = value.len - (previous ? strlen(previous) : 0), max = f->meta->write_bytes_max;
+    size_t compressed_room = max / 8; // which such a node has even at its limit
+    return OX_MIN((others < max ? max - others : compressed_room) / 2, CHECKPOINT_BYTES_MAX);
 }
 
 bool ml_txns_store(struct ml_txns *x, struct ox_record *draft)

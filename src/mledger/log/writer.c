@@ -20,8 +20,9 @@ void ml_writer_fini(struct ox_mledger *ml)
 struct ox_buf ml_record_bytes(const struct ox_ml_factory *f, const struct ox_record *record)
 {
     bool writes_snapshot = ox_ml_is_guest(f) && ml_record_lacks_snapshot(record); // broker/producer/txn_snapshot.h
-    return ox_record_encode(record, f->settings.guarded_records && !writes_snapshot,
-                            ox_router_name(f->router, f->pulsar_place));
+    struct ox_buf value = ox_record_encode(record, f->settings.guarded_records && !writes_snapshot,
+                                           ox_router_name(f->router, f->pulsar_place));
+    return ox_record_fit(value, f->meta->write_bytes_max);
 }
 
 int64_t ox_ml_load_id(const struct ox_mledger *ml, int64_t ledger)
@@ -163,6 +164,11 @@ static ox_step writer_next(struct ox_seq *s)
     ox_record_copy(w->draft, impl->record);
     w->edit->apply(w->edit, w->draft);
     w->value = ml_record_bytes(f, w->draft);
+    size_t bytes = ox_record_plain_bytes(w->value);
+    if (w->edit->is_optional && bytes > w->value.len && bytes > impl->node.plain_bytes) {
+        ox_log_limit(f->log, "metadataValueBytes", f->meta->write_bytes_max, "path=%s bytes=%zu", impl->ml->path, bytes);
+        return writer_tell(s, OX_E_TOO_BIG);
+    }
     return OX_GOTO(s, writer_put);
 }
 
@@ -187,6 +193,7 @@ static ox_step writer_written(struct ox_seq *s, int64_t version)
     impl->record = impl->writer.draft;
     impl->writer.draft = old;
     impl->ml->node_version = version;
+    ml_note_node(impl->ml, impl->writer.value);
     impl->writer.tries = 0;
     return writer_advance(s);
 }

@@ -227,6 +227,9 @@ static enum ox_err move_apply_data(struct move *m, struct ox_record *draft, bool
         return err;
     if (r && l.entries == 0) // it is not sealed
         return OX_E_CONFLICT;
+    const struct ox_ml_ledger *listed = m->ml ? ox_ml_ledger(m->ml, m->ledger) : NULL;
+    if (r && listed && !listed->sealed) // a rollover has recorded its end, and is still closing it
+        return OX_E_BUSY;
     if (r)
         ox_record_stamp(draft, r->to, move_name(m, r->to));
     ox_record_set_copies(draft, m->ledger, &m->copies);

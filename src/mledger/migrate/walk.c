@@ -443,7 +443,7 @@ static void walk_enter_log(struct walk *k)
     k->turn_bytes += OX_MAX(k->get.value.len, (size_t)WALK_NAME_BYTES);
     k->largest_bytes = OX_MAX(k->largest_bytes, (size_t)k->get.value.len);
     k->walk->log_err = walk_decode(k, k->get.value);
-    k->walk->record_bytes = k->get.value.len;
+    k->walk->record_bytes = ox_record_plain_bytes(k->get.value);
     k->walk->continues = false;
     ox_buf_unref(&k->get.value);
     k->ledger = 0;

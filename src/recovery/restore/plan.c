@@ -113,8 +113,9 @@ static void draft_plan(struct draft *d)
         ox_record_set_property(d->record, OX_PROPERTY_HOST, label);
     else if (d->change.created)
         d->change.topic_id = label;
-    nodes_set(&d->change.writes, NULL,
-              ox_record_encode(d->record, f->settings.guarded_records, ox_router_name(f->router, f->pulsar_place)));
+    struct ox_buf value =
+        ox_record_encode(d->record, f->settings.guarded_records, ox_router_name(f->router, f->pulsar_place));
+    nodes_set(&d->change.writes, NULL, ox_record_fit(value, f->meta->write_bytes_max));
     restore_plan_add(d->plan, d->change);
     draft_note_needless(d);
 }

@@ -42,6 +42,7 @@ struct bench {
     struct ox_router router;
     struct ox_router_slot slots[2];
     struct ox_ml_factory factory;
+    struct ox_meta meta;
     struct evidence evidence;
     struct holder *holder;
     struct ox_record *record; // the backup's, and after bench_plan the result
@@ -54,6 +55,8 @@ static void bench_init(struct bench *b)
     *b = (struct bench){.slots = {{.name = one}, {.name = two}}, .record = ox_record_new()};
     b->router = (struct ox_router){.slots = b->slots, .count = 2};
     b->factory.router = &b->router;
+    b->meta.write_bytes_max = OX_NODE_VALUE_BYTES_MAX;
+    b->factory.meta = &b->meta;
     b->factory.settings.stamps = true;
     b->evidence = (struct evidence){.factory = &b->factory, .storages = ox_calloc(2, sizeof(struct searched)), .now_ms = 1};
     b->evidence.storages[0].listed = b->evidence.storages[1].listed = true;

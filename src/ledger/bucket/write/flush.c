@@ -1,7 +1,7 @@
 // flush.c - gathers the waiting appends of all ledgers into journal objects, uploads those, and acknowledges them.
 #include "ledger/bucket/write/journal_int.h"
 
-#define URGENT_DIVISOR 5u // of the flush interval; many closes in a row still share their uploads
+#define URGENT_DIVISOR 6u // of the flush interval; many closes in a row still share their uploads
 
 // A journal object that is not yet committed.
 struct object {
