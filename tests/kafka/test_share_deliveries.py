@@ -238,3 +238,14 @@ def test_the_longest_group_id_fits_the_stores(broker):
         assert member.take() == [(0, 1, 1)] and member.acknowledge((1, 1, ACCEPT)) == Error.NONE
         broker.restart("kill")
         assert queue.member().take() == [(0, 0, 1)]
+
+
+@pytest.mark.soak
+def test_one_user_cannot_fill_the_sessions_with_partitions(broker):
+    with Queue(broker, "jobs") as queue:
+        greedy = queue.member()
+        topics = [{"topic_id": queue.topic_id, "partitions": [{"partition_index": i} for i in range(200_000)]}]
+        assert greedy.call("ShareFetch", topics=topics).error_code == Error.NONE
+        assert Member(queue, greedy.connection).call("ShareFetch").error_code == Error.SHARE_SESSION_LIMIT_REACHED
+        queue.write(1)
+        assert queue.member().take() == [(0, 0, 1)]

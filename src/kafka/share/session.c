@@ -1,8 +1,44 @@
 // session.c - the epochs of sessions, their partitions, and their end.
 #include "kafka/share/session.h"
 
-#define SESSIONS_MAX 2000U
-#define PARTS_MAX 200000U
+#include "auth/auth.h"
+
+#define SESSIONS_MAX 4000U
+#define PARTS_MAX 400000U
+
+// What a role's sessions take of these limits. Without a login, each connection is a user.
+struct share_user {
+    char *name;
+    size_t sessions, parts;
+    struct ox_map_node by_name;
+};
+
+// A user must leave as much free as it uses.
+static bool budget_has_room(size_t total, size_t own, size_t max)
+{
+    return (total + 1) + (own + 1) <= max;
+}
+
+static struct share_user *user_get(struct share_service *all, const char *name)
+{
+    struct share_user *user = CONTAINER_OR_NULL(ox_map_find_str(&all->users, name), struct share_user, by_name);
+    if (user)
+        return user;
+    user = ox_malloc(sizeof *user);
+    user->name = ox_strdup(name);
+    ox_map_put_str(&all->users, &user->by_name, user->name);
+    return user;
+}
+
+static void user_free_if_idle(struct share_service *all, struct share_user *user)
+{
+    if (user->sessions > 0)
+        return;
+    OX_ASSERT(user->parts == 0);
+    ox_map_remove(&all->users, &user->by_name);
+    ox_free(user->name);
+    ox_free(user);
+}
 
 struct share_service *share_service_get(const struct ox_kafka *k)
 {
@@ -41,6 +77,7 @@ static void part_free(struct share_part *part)
     ox_map_remove(&s->parts_by_key, &part->by_key);
     ox_list_remove(&s->parts, &part->link);
     share_service_get(s->server)->parts--;
+    s->user->parts--;
     ox_free(part);
 }
 
@@ -51,11 +88,12 @@ struct share_part *share_session_add(struct share_session *s, struct ox_kafka_uu
     if (part)
         return part;
     struct share_service *all = share_service_get(s->server);
-    if (all->parts >= PARTS_MAX) {
+    if (!budget_has_room(all->parts, s->user->parts, PARTS_MAX)) {
         ox_log_limit(s->request->loop->log, "kafkaShareSessionPartitions", PARTS_MAX, "peer=%s", s->request->peer);
         return NULL;
     }
     all->parts++;
+    s->user->parts++;
     part = ox_malloc(sizeof *part);
     *part = (struct share_part){
         .session = s, .key = key, .target = {.server = s->server, .id = id, .index = index, .looks = true}};
@@ -84,6 +122,8 @@ void share_session_leave(struct share_session *s)
         return;
     ox_kafka_untie(&s->tie);
     ox_map_remove(&share_service_get(s->server)->sessions, &s->by_key);
+    s->user->sessions--;
+    user_free_if_idle(share_service_get(s->server), s->user);
     ox_free(s->key);
     ox_free(s);
 }
@@ -111,16 +151,20 @@ struct share_session *share_session_find(const struct ox_kafka *k, const char *g
     return CONTAINER_OR_NULL(found, struct share_session, by_key);
 }
 
-// NULL if the broker has too many.
+// NULL if the user has too many.
 static struct share_session *session_new(struct ox_kafka_request *r, const char *group, const char *member)
 {
     struct share_service *all = share_service_get(r->server);
-    if (ox_map_count(&all->sessions) >= SESSIONS_MAX) {
+    struct share_user *user = user_get(all, r->who->role ? r->who->role : r->peer);
+    if (!budget_has_room(ox_map_count(&all->sessions), user->sessions, SESSIONS_MAX)) {
+        user_free_if_idle(all, user);
         ox_log_limit(r->loop->log, "kafkaShareSessions", SESSIONS_MAX, "peer=%s", r->peer);
         return NULL;
     }
     struct share_session *s = ox_malloc(sizeof *s);
     *s = (struct share_session){.server = r->server, .holder = ++all->holders, .key = session_dup_key(group, member)};
+    s->user = user;
+    user->sessions++;
     s->tie.closed = session_disconnected;
     ox_list_init(&s->parts);
     ox_list_init(&s->successors);

@@ -13,8 +13,9 @@ enum { SHARE_EPOCH_CLOSE = -1, SHARE_EPOCH_OPEN = 0 };
 struct share_service {
     struct ox_share_hooks hooks;
     struct ox_map sessions;
-    size_t parts;     // in all sessions
-    uint64_t holders; // the last number that a session got
+    struct ox_map users; // struct share_user
+    size_t parts;        // in all sessions
+    uint64_t holders;    // the last number that a session got
 };
 
 // A partition that a session fetches, or in which it holds records.
@@ -47,6 +48,7 @@ struct share_session {
 
     // private
     char *key;
+    struct share_user *user; // who opened it
     struct ox_map_node by_key;
     struct ox_map parts_by_key;
     struct ox_kafka_tie tie;
@@ -62,7 +64,7 @@ int16_t share_session_enter(struct ox_kafka_request *r, const char *group, const
                             struct share_session **ret);
 // Ends the running request, which may free the session or some of its parts.
 void share_session_leave(struct share_session *s);
-// Finds or adds a part. NULL if the broker has too many.
+// Finds or adds a part. NULL if the session's user has too many.
 struct share_part *share_session_add(struct share_session *s, struct ox_kafka_uuid id, int32_t index);
 // True if the part has a queue, and that is open.
 bool share_part_is_open(const struct share_part *part);
