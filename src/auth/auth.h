@@ -129,6 +129,7 @@ struct ox_auth_request {
     bool any_topic;           // without `topic`: a grant on one topic is enough (Kafka groups and transactional ids)
     unsigned reach;           // bits of enum ox_auth_reach
     const void *kafka;        // for the ACLs: the request in Kafka's terms; NULL if it came through another port
+    bool needs_name;          // for the ACLs: one with a wildcard or a prefix allows nothing
 };
 
 // The decision. Each of a client's groups counts like its role. The first of these rules that applies decides:
@@ -138,7 +139,8 @@ struct ox_auth_request {
 //   3. An ACL for any of the client's names denies the request, or the same request for anything that it reaches.
 //   4. The role is an admin of the tenant.
 //   5. A subscription that it reaches is reserved for other roles, or the topic is one that only brokers use.
-//   6. The role has a grant on the namespace or the topic, or an ACL allows.
+//   6. The role has a grant on the namespace or the topic, or an ACL allows. To write the schema registry's topic,
+//      the grant or the ACL must name it.
 //   7. Everything else is denied.
 //
 // If `rule` is not NULL, a sentence that names the deciding rule is appended to it. Nothing is logged.

@@ -115,7 +115,7 @@ static bool topic_grants(const struct question *q, const char *topic, size_t len
 static bool role_is_granted(const struct question *q)
 {
     const struct ox_auth_request *r = q->request;
-    if (r->ns && roles_grant(q, policies_part(q, "namespace_auth"), r->ns, strlen(r->ns)))
+    if (r->ns && !r->needs_name && roles_grant(q, policies_part(q, "namespace_auth"), r->ns, strlen(r->ns)))
         return true;
     if (r->topic)
         return topic_grants(q, r->topic, strlen(r->topic)) || topic_grants(q, r->topic, ox_partition_base_len(r->topic));
@@ -207,6 +207,9 @@ static bool deny_by_default(const struct question *q)
     const struct ox_auth_request *r = q->request;
     if (!r->ns || r->action == OX_AUTH_SUPERUSER)
         return because(q, false, "%s is not in superUserRoles", q->role);
+    if (r->needs_name)
+        return because(q, false, "%s holds everybody's schemas, and %s has no permission to write that names it",
+                       r->topic, q->role);
     if (r->action == OX_AUTH_ADMIN)
         return because(q, false, "%s is not an admin of tenant %.*s", q->role, (int)strcspn(r->ns, "/"), r->ns);
     return because(q, false, "%s has no %s permission on %s", q->role,
@@ -249,6 +252,10 @@ bool ox_auth_decide(const struct ox_auth *auth, const struct ox_principal *who, 
         return because(&q, true, "authorizationEnabled is false");
     if (request->action == OX_AUTH_AUTHENTICATED)
         return because(&q, true, "every role may do this");
+    struct ox_auth_request asked = *request;
+    asked.needs_name = auth->config.guards_schemas && request->action == OX_AUTH_PRODUCE &&
+                       request_uses(request, "://public/default/_schemas");
+    q.request = &asked;
     q.role = who->role;
     q.certificate = &who->certificate;
     q.groups = who->groups;

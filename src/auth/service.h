@@ -18,6 +18,7 @@ struct ox_auth_config {
     char *groups_claim;              // authorizationGroupsClaim, or NULL
     bool authorize;                  // authorizationEnabled
     bool wildcards;                  // authorizationAllowWildcardsMatching
+    bool guards_schemas;             // the schema registry's port is on
     bool protect_metrics;            // authenticateMetricsEndpoint
     bool authenticate_original;      // authenticateOriginalAuthData
     uint64_t refresh_ns;             // authenticationRefreshCheckSeconds; 0: connections outlive their tokens

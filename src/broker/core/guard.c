@@ -1,6 +1,8 @@
 // guard.c - asks a shard's guard.
 #include "broker/core/guard.h"
 
+#include <string.h>
+
 void ox_guard_install(struct ox_shard *sh, struct ox_topic_guard *guard)
 {
     sh->guard = guard;
@@ -22,4 +24,9 @@ bool ox_guard_keeps(const struct ox_shard *sh, const struct ox_topic_name *name,
 {
     const struct ox_topic_guard *guard = guard_find(sh, name);
     return guard && guard->keeps(name, node);
+}
+
+bool ox_guard_reserves(const struct ox_shard *sh, const struct ox_topic_name *name)
+{
+    return sh->guard && !sh->owners.guest && strcmp(name->full, "persistent://public/default/" OX_GUARDED_NAME) == 0;
 }

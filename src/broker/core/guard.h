@@ -25,5 +25,7 @@ void ox_guard_install(struct ox_shard *sh, struct ox_topic_guard *guard);
 enum ox_err ox_guard_check_write(const struct ox_topic *t) OX_CHECKED;
 // True if the partitioned topic with this metadata node must not be deleted, grow, or get a policy that deletes.
 bool ox_guard_keeps(const struct ox_shard *sh, const struct ox_topic_name *name, struct ox_buf node);
+// True if a Pulsar client's first use must not create this topic, which would get a shape that the registry cannot use.
+bool ox_guard_reserves(const struct ox_shard *sh, const struct ox_topic_name *name);
 
 #endif

@@ -90,7 +90,7 @@ static bool load_may_create(const struct topic_impl *impl, uint32_t partitions)
         return false;
     if (impl->explicit_create)
         return true;
-    if (!impl->create)
+    if (!impl->create || ox_guard_reserves(impl->topic->shard, &impl->topic->name))
         return false;
     if (partitions)
         return true;

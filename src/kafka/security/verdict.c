@@ -224,7 +224,8 @@ enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, co
         return OX_AUTH_ACL_DENY;
     }
     const struct oxk_access_record_acl *acl = action ? inquiry_find(&q, *action) : inquiry_translate(&q, request, &target);
-    if (!acl)
+    bool is_named = acl && acl->pattern == OX_ACL_LITERAL && strcmp(acl->name, OX_ACL_WILDCARD) != 0;
+    if (!acl || (request->needs_name && !is_named && !acl_denies(acl)))
         return OX_AUTH_ACL_NONE;
     if (rule)
         verdict_explain(acl, &target, request, rule);

@@ -77,6 +77,12 @@ static ox_step create_refresh(struct ox_seq *s)
     return OX_WAIT(s, create_report);
 }
 
+// Whoever causes the automatic creation of the schema registry's topic, it gets the shape that the registry needs.
+static bool create_is_guarded(const struct ox_kafka_topic_create *c)
+{
+    return c->automatic && c->server->shard->guard && strcmp(c->name, OX_GUARDED_NAME) == 0;
+}
+
 static struct ox_buf create_encode(const struct ox_kafka_topic_create *c)
 {
     struct ox_kafka_topic given = c->model ? *c->model : (struct ox_kafka_topic){.configs = c->configs};
@@ -85,6 +91,8 @@ static struct ox_buf create_encode(const struct ox_kafka_topic_create *c)
     given.replication_factor = c->replication_factor;
     given.mirror = c->mirror;
     struct ox_kafka_topic topic = ox_kafka_topic_dup_configs(&given);
+    if (create_is_guarded(c))
+        ox_kv_add(&topic.configs, "cleanup.policy", "compact");
     if (c->inherits)
         ox_kafka_defaults_inherit(&c->server->settings, &topic);
     struct ox_buf node = kafka_properties_encode(ox_buf_empty(), &topic);
@@ -133,7 +141,7 @@ static ox_step create_apply_policy(struct ox_seq *s)
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     uint32_t count = overridden && ns->auto_topic_partitioned ? ns->default_partitions : broker->default_partitions;
     if (!c->partitions)
-        c->partitions = (int32_t)OX_MAX(count, 1);
+        c->partitions = create_is_guarded(c) ? 1 : (int32_t)OX_MAX(count, 1);
     if (!c->inherits || !c->server->relay)
         return OX_GOTO(s, create_write);
     ox_seq_bind(s, &c->step, "kafka.topic.source");
