@@ -38,6 +38,7 @@ class Source(ctypes.Structure):
     _fields_ = (
         *(("format", c_int), ("name", c_char_p), ("text", c_char_p), ("len", c_size_t)),
         *(("references", c_void_p), ("count", c_size_t), ("is_stored", c_bool)),
+        *(("is_plain", c_bool), ("is_sent", c_bool), ("counting", c_int)),
     )
 
 
@@ -79,7 +80,7 @@ def vary_descriptor(chance, descriptor):
 
 
 def main():
-    plugin = Plugin.in_dll(ctypes.CDLL(sys.argv[1]), "ox_protobuf_plugin_1")
+    plugin = Plugin.in_dll(ctypes.CDLL(sys.argv[1]), "ox_protobuf_plugin_2")
     descriptors = [plugin.outcome(text, [SERIALIZED])["texts"][0] for text in SCHEMAS]
     for seed in range(int(sys.argv[2])):
         chance = random.Random(seed)

@@ -287,7 +287,7 @@ def test_metadata_and_rules_are_kept_inherited_and_hashed(api, topic, record):
     assert api(register, ruleSet={}).items() >= {"version": 4, "schema": '"int"', "ruleSet": {}}.items()
     assert api.error(register, schema='"int"', ruleSet={"domainRules": [{"name": "untyped"}]}) == 42210
     assert api.error(register, schema='"int"', metadata={"unknown": 1}) == 42201
-    assert api.error(register, schema='"int"', propagateSchemaTags=True) == 42205
+    assert api.error(register, schema='"int"', schemaTagsToAdd=[{"tags": ["PII"]}]) == 42205
 
 
 def test_an_old_schema_can_become_the_latest_version(api, topic, record):

@@ -263,3 +263,8 @@ def test_a_guid_that_two_merged_registries_gave_to_different_schemas_is_refused(
         copy(broker, other.registry_url, "--merge")
     answer = broker.registry("GET", path)
     assert answer.status == 422 and "1002" in answer.json()["message"]
+
+
+def test_it_names_a_schema_that_is_served_only_as_text(broker, source):
+    source.add("new", 'edition = "2023";', schemaType="PROTOBUF")
+    assert "version 1 of new" in broker.ctl("registry", "import", source.url).stderr

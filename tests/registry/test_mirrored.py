@@ -221,3 +221,10 @@ def test_new_schema_does_not_take_an_id_of_a_source_whose_schemas_are_not_mirror
     assert by_id(broker, 1).status == 404 and second == first + 1
     broker.ctl("registry", "import", old.url, "--merge")
     assert text_of(broker, 1) == theirs["schema"]
+
+
+def test_ready_and_promote_name_the_level_and_what_is_beyond_oxbow(broker, old, mirror):
+    text_of(broker, old.add("new", 'edition = "2023";', schemaType="PROTOBUF")["id"])
+    until(lambda: mirror.rest("GET", "/ready?watchSeconds=0").ok().json()["ready"], "a ready mirror")
+    for said in (mirror.ctl("ready", "--watch", "0s"), mirror.ctl("promote", "--all-topics", "--dry-run")):
+        assert "assumes BACKWARD" in said and "version 1 of new" in said

@@ -8,12 +8,14 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from brokers import Brokers
 from certificates import Authority
+from confluent_kafka import KafkaError, Producer
 from issuers import Issuer, Key, openid_settings
-from kafka_security import PASSWORD, oxbow_settings
+from kafka_security import PASSWORD, oxbow_settings, sasl
 from kafka_variants import start
 from object_stores import MinIO, use_dummy_credentials
 from peers import Peers
 from ports import free_port
+from records import client_config
 from registry import MEDIA_TYPE, RegistryBroker, avro_record, checked_registry, quoted
 from rest import connect, request
 from secured import Caller, settings, token
@@ -24,7 +26,7 @@ ORDER = {"schema": avro_record("Order")}
 VERSION = "/subjects/orders-value/versions/1"
 READS = f"""/ /subjects /subjects/orders-value/versions {VERSION} {VERSION}/schema {VERSION}/referencedby /schemas
     /schemas/types /schemas/guids/0 /schemas/ids/1 /schemas/ids/1/schema /schemas/ids/1/versions /schemas/ids/1/subjects
-    /config /config/orders-value /mode /mode/orders-value /contexts /oxbow/status /oxbow/subjects"""
+    /config /config/orders-value /mode /mode/orders-value /contexts /oxbow/status /oxbow/subjects /oxbow/review"""
 CHECKS = f"/subjects/orders-value /compatibility/subjects/orders-value/versions /compatibility{VERSION} /oxbow/decode/1"
 GLOBAL = "/config /config/:.: /mode /mode/orders-value"
 ACLS = {"writer": ["WRITE"], "reader": ["READ"], "steward": ["DELETE", "ALTER_CONFIGS"]}
@@ -184,6 +186,7 @@ def test_a_producer_creates_an_import_but_does_not_change_it(secured):
         for fields in ("", "int64 cents = 1;")
     )
     assert register(secured, "reader", "shop/money.proto", first).status == 403
+    assert register(secured, "writer", "shop/money.proto", ORDER).status == 403
     assert (
         len({register(secured, role, "shop/money.proto", first).ok().json()["id"] for role in ("writer", "granted")})
         == 1
@@ -241,3 +244,53 @@ def test_the_broker_stops_while_passwords_are_checked(new_broker):
         clients[1].close()
         assert b"wrong password" in clients[2].getresponse().read()
         assert broker.stop() == 0
+
+
+@pytest.mark.parametrize("grant", ["acl", "permission"])
+def test_the_topic_is_guarded_before_the_first_registration(new_broker, tmp_path, grant):
+    broker = new_broker.start(*oxbow_settings(tmp_path), "defaultNumPartitions=3")
+    admin(broker, "PUT", "kafka/users/app", {"password": PASSWORD, "mechanism": "SCRAM-SHA-256"})
+    admin(broker, "POST", "namespaces/public/default/permissions/app", ["produce", "consume"])
+    add_acl(broker, "app", "WRITE", "*")
+
+    def write():
+        errors, producer = [], Producer(client_config(broker.bootstrap, **sasl("app", "SCRAM-SHA-256")))
+        producer.list_topics("_schemas", 60)
+        producer.produce("_schemas", None, '{"keytype":"NOOP"}', on_delivery=lambda error, _: errors.append(error))
+        producer.flush(60)
+        return errors[0]
+
+    def state():
+        return broker.registry("GET", "/oxbow/status", None, bearer("app")).ok().json()["state"]
+
+    broker.ctl("--token", token("admin"), "produce", "_schemas", "-m", "x", status=1)  # creates no Pulsar topic
+    assert write().code() == KafkaError.TOPIC_AUTHORIZATION_FAILED
+    assert state() == "new"
+    if grant == "acl":
+        add_acl(broker, "app", "WRITE", "_schemas")
+    else:
+        admin(broker, "POST", "persistent/public/default/_schemas/permissions/app", ["produce"])
+    assert write() is None and state() == "follower"
+
+
+def test_a_user_leaves_memory_for_the_others(new_broker, tmp_path):
+    limited = *oxbow_settings(tmp_path), "schemaRegistryMaxBytes=1000000"
+    broker = new_broker.start(*limited)
+    for role in ("greedy", "modest"):
+        add_acl(broker, role, "ALL", role, patternType="PREFIXED")
+
+    def large(number):
+        return {"schemaType": "JSON", "schema": json.dumps({"title": str(number) * 100_000})}
+
+    assert [register(broker, "greedy", f"greedy{n}", large(n)).status for n in range(5)] == [200] * 4 + [422]
+    broker.stop()
+    broker.start(*limited)
+    assert "schemaRegistryMaxBytes" in register(broker, "greedy", "greedy4", large(4)).json()["message"]
+    register(broker, "greedy", "greedy0", large(0)).ok()
+    for number in range(10):
+        imported = large(number) | {"id": 100 + number, "version": 1}
+        broker.registry("POST", f"/oxbow/import/old{number}", imported, bearer("admin")).ok()
+    register(broker, "modest", "modest", large(5)).ok()
+    for query in ("", "?permanent=true"):
+        broker.registry("DELETE", f"/subjects/greedy0{query}", None, bearer("greedy")).ok()
+    register(broker, "greedy", "greedy4", large(4)).ok()

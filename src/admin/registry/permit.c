@@ -79,7 +79,8 @@ enum admin_registry_permit admin_registry_permit(const struct admin_request *r, 
     if (need.action.operation != OX_ACL_WRITE || ox_kafka_principal_is_denied(k, who, need.action) ||
         !ox_kafka_principal_may(k, who, (struct ox_acl_action){OX_ACL_WRITE, OX_ACL_TOPIC, NULL}))
         return ADMIN_REGISTRY_DENIED;
-    return ox_ends_with(need.subject, ".proto") ? ADMIN_REGISTRY_IF_KNOWN_OR_FIRST : ADMIN_REGISTRY_IF_KNOWN;
+    bool is_import = ox_ends_with(need.subject, ".proto") && ox_registry_sends_protobuf(request);
+    return is_import ? ADMIN_REGISTRY_IF_KNOWN_OR_FIRST : ADMIN_REGISTRY_IF_KNOWN;
 }
 
 void admin_registry_refuse(struct admin_request *r, const struct ox_registry_request *request)

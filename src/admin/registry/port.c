@@ -94,7 +94,8 @@ static struct ox_registry_request request_of(const struct admin_request *r)
                                         .segment_count = r->count - r->registry_at,
                                         .query = &r->query,
                                         .body = ox_str_get(&r->body),
-                                        .body_len = r->body.len};
+                                        .body_len = r->body.len,
+                                        .user = r->principal.role ? r->principal.role : ""};
 }
 
 // Fills r->query, in which a name may repeat. False if there are too many parameters.
@@ -111,6 +112,8 @@ static bool request_read_query(struct admin_request *r)
         char *value = admin_decoded(w.at + name_len + 1, w.len - name_len - 1);
         ox_kv_add(&r->query, name, value);
     }
+    if (r->head.is_confluent_node)
+        ox_kv_add(&r->query, OX_REGISTRY_SKIPS_ENTRIES, "true");
     return count <= PARAMETERS_MAX;
 }
 

@@ -64,10 +64,17 @@ static struct ox_buf batch_build(int64_t offset, const struct ox_registry_outcom
     OX_CLEANUP(ox_str_fini)
     struct ox_str value = {0};
     ox_json_append(&value, state, 0);
-    const struct ox_catalog_record last = {STATE_KEY, strlen(STATE_KEY), value.data, value.len};
+    const struct ox_catalog_record last = {STATE_KEY, strlen(STATE_KEY), value.data, value.len, NULL};
     for (size_t i = 0; i <= outcome->record_count; i++) {
         const struct ox_catalog_record *from = i < outcome->record_count ? &outcome->records[i] : &last;
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str headers = {0};
+        if (from->user)
+            ox_krecord_add_header(&headers, (struct ox_span){(const uint8_t *)USER_HEADER, strlen(USER_HEADER)},
+                                  (struct ox_span){(const uint8_t *)from->user, strlen(from->user)});
         struct ox_krecord record = {.timestamp = now_ms,
+                                    .header_count = from->user != NULL,
+                                    .headers = ox_span_of_str(&headers),
                                     .offset_delta = (int32_t)i,
                                     .key = {(const uint8_t *)from->key, from->key_len},
                                     .value = {(const uint8_t *)from->value, from->value_len}};

@@ -41,9 +41,10 @@ json_t *message_encode(const struct ox_registry_request *request, uint64_t call)
         texts_add(query, request->query->pairs[i].key);
         texts_add(query, request->query->pairs[i].value);
     }
-    return json_pack("{s:b, s:o, s:o, s:o, s:o, s:o}", "bare", 1, "call", json_sprintf("%" PRIx64, call), "method",
-                     ox_json_string(request->method), "segments", segments, "query", query, "body",
-                     bytes_encode(request->body, request->body_len));
+    return json_pack("{s:b, s:o, s:o, s:o, s:o, s:o, s:o*}", "bare", 1, "call", json_sprintf("%" PRIx64, call),
+                     "method", ox_json_string(request->method), "segments", segments, "query", query, "body",
+                     bytes_encode(request->body, request->body_len), "user",
+                     request->user ? ox_json_string(request->user) : NULL);
 }
 
 bool message_decode(struct message *m, const json_t *args)
@@ -65,7 +66,8 @@ bool message_decode(struct message *m, const json_t *args)
                                               .segment_count = json_array_size(segments),
                                               .query = &m->query,
                                               .body = ox_str_get(&m->body),
-                                              .body_len = m->body.len};
+                                              .body_len = m->body.len,
+                                              .user = ox_json_text(args, "user")};
     return valid && m->call && m->request.method;
 }
 

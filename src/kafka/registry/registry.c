@@ -169,7 +169,8 @@ static bool guard_keeps(const struct ox_topic_name *name, struct ox_buf node)
 bool registry_is_full(const struct ox_registry *registry, size_t count)
 {
     if (count >= REQUESTS_MAX)
-        ox_log_limit(registry->shard->log, "registryRequests", REQUESTS_MAX, "queued=%zu", registry->queue.count);
+        ox_log_limit(registry->shard->log, "registryRequests", REQUESTS_MAX, "queued=%zu",
+                     registry->checks.count + registry->look_ups.count);
     return count >= REQUESTS_MAX;
 }
 
@@ -207,7 +208,8 @@ struct ox_registry *ox_registry_new(struct ox_kafka *k, bool port_is_on)
     registry->guard = (struct ox_topic_guard){.check_write = guard_check_write, .keeps = guard_keeps};
     enum ox_err err = ox_topic_name_parse(&registry->name, PARTITION_FULL_NAME);
     OX_ASSERT(err == OX_OK);
-    ox_list_init(&registry->queue);
+    ox_list_init(&registry->checks);
+    ox_list_init(&registry->look_ups);
     ox_topic_hooks_add(k->shard, &hooks, registry);
     if (port_is_on)
         ox_guard_install(k->shard, &registry->guard);
@@ -230,15 +232,4 @@ void ox_registry_free(struct ox_registry *registry)
 struct ox_registry *ox_registry_find(const struct ox_shard *sh)
 {
     return ox_topic_hooks_ctx(sh, &hooks);
-}
-
-bool ox_registry_is_on(const struct ox_registry *registry)
-{
-    return registry && registry->is_on;
-}
-
-const struct ox_catalog_stats *ox_registry_find_stats(const struct ox_registry *registry)
-{
-    const struct view *v = view_find(registry);
-    return v ? &v->stats : NULL;
 }

@@ -24,10 +24,6 @@ void ox_registry_set_file(struct ox_registry *registry, struct ox_registry_file 
 void ox_registry_free(struct ox_registry *registry);
 // The registry of a shard, or NULL.
 struct ox_registry *ox_registry_find(const struct ox_shard *sh);
-// True if this broker's port is on. NULL is allowed.
-bool ox_registry_is_on(const struct ox_registry *registry);
-// The catalog's statistics, or NULL unless this broker holds it. Borrowed until the caller returns to the loop.
-const struct ox_catalog_stats *ox_registry_find_stats(const struct ox_registry *registry);
 
 // One request, which waits through a transfer or takeover. The operation always succeeds and cannot be canceled: a
 // failure is an answer in Confluent's form, with the status 503 if it may pass.

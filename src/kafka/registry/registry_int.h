@@ -22,10 +22,10 @@ struct ox_registry {
     struct ox_registry_file file;
     struct ox_topic_name name; // of the partition
     struct ox_topic_guard guard;
-    struct ox_shard_listener start; // until the shard runs
-    struct history history;         // read at the start
-    size_t calls, requests;         // in progress
-    struct ox_list queue;           // of the requests that need the worker; the first one has it
+    struct ox_shard_listener start;  // until the shard runs
+    struct history history;          // read at the start
+    size_t calls, requests;          // in progress
+    struct ox_list checks, look_ups; // the requests that need each worker; the first one has it
 };
 
 // Each of our batches ends with the state record. Other registries read its key as their own NOOP and ignore its
@@ -38,6 +38,8 @@ struct ox_registry {
 //
 // A later version may add members.
 #define STATE_KEY "{\"keytype\":\"NOOP\",\"magic\":0 }"
+// A header of each record that counts towards a user's budget. Other registries ignore it, and compaction keeps it.
+#define USER_HEADER "oxbow.user"
 
 // The registry's view of its loaded topic. It lives as long as the topic, and ends when that starts to close.
 struct view {
@@ -127,8 +129,8 @@ const char *role_find_refusal(enum view_role role);
 // The result of GET /oxbow/status, which the caller owns. `v` is NULL if there is no partition.
 json_t *status_answer(const struct ox_registry *registry, const struct view *v, enum view_role role);
 
-// message.c: between brokers, a call is {"call", "method", "segments", "query": [key, value, ...], "body"} and its
-// result is {"status", "body"}. The client's texts are in base64, because they need not be UTF-8.
+// message.c: between brokers, a call is {"call", "method", "segments", "query": [key, value, ...], "body", "user"}
+// and its result is {"status", "body"}. The client's texts are in base64, because they need not be UTF-8.
 #define MESSAGE_SEGMENTS_MAX 16
 struct message {
     struct ox_registry_request request;

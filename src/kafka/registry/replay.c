@@ -35,6 +35,14 @@ static struct view *view_of(struct ox_seq *s)
 
 // ---- on the worker
 
+static char *record_dup_user(struct ox_span headers)
+{
+    for (struct ox_span key, value; ox_krecord_next_header(&headers, &key, &value);)
+        if (key.len == strlen(USER_HEADER) && memcmp(key.data, USER_HEADER, key.len) == 0)
+            return ox_strndup(value.len ? (const char *)value.data : "", value.len);
+    return NULL;
+}
+
 static void replay_record(struct replay *r, int64_t offset, const struct ox_krecord *in)
 {
     r->last_offset = offset;
@@ -44,7 +52,10 @@ static void replay_record(struct replay *r, int64_t offset, const struct ox_krec
         ox_str_add(&r->state, in->value.data, in->value.len);
         return;
     }
-    struct ox_catalog_record record = {(const char *)in->key.data, in->key.len, (const char *)in->value.data, in->value.len};
+    OX_CLEANUP(ox_free_ptr)
+    char *user = record_dup_user(in->headers);
+    struct ox_catalog_record record = {(const char *)in->key.data, in->key.len, (const char *)in->value.data,
+                                       in->value.len, user};
     const char *why = ox_catalog_apply(r->catalog, offset, &record);
     if (why && !r->unreadable) {
         r->unreadable = why;

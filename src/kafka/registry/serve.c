@@ -7,7 +7,7 @@
 
 #define REQUEST_NS (25 * OX_SEC)     // less than the calling broker waits
 #define IMPORT_WAIT_NS (10 * OX_SEC) // for an import to bring an unknown id
-#define QUEUE_MAX 1024U              // requests that wait for the worker
+#define QUEUE_MAX 1024U              // requests that wait for one worker
 #define APPENDS_BYTES_MAX (16U << 20)
 #define RESERVE_BYTES_MAX 1024U
 #define RESERVED_ID_MAX 2000000000 // a reservation cannot be undone, so it leaves room for new schemas
@@ -24,7 +24,9 @@ struct request {
     int32_t reserved_id;
     uint64_t deadline_ns;
     struct ox_registry_decision *decision;
-    struct ox_link link; // in the registry's queue
+    struct ox_list *queue; // of the worker that it has or waits for, or NULL
+    struct ox_link link;
+    bool has_worked; // since it joined that queue
 
     struct view *view;  // whose topic it holds; NULL while there is no topic
     int64_t wanted_end; // that the view must reach; -1 until the view is loaded
@@ -78,19 +80,22 @@ static ox_step request_fail(struct request *r, const char *verb, enum ox_err err
                                         ox_err_text(err)));
 }
 
-// ---- the worker
+// ---- the workers
 //
-// A request keeps it until it has its answer. Otherwise each write to a subject would outdate the work of all others.
+// A request keeps the worker for checks until it has its answer. Otherwise each write to a subject would outdate the
+// work of all others. Look-ups have another worker, at which they take short turns.
 
 static void worker_release(struct request *r)
 {
-    struct ox_registry *registry = r->registry;
-    if (!ox_link_linked(&r->link))
+    struct ox_list *queue = r->queue;
+    if (!queue)
         return;
-    bool was_first = registry->queue.head.next == &r->link;
-    ox_list_remove(&registry->queue, &r->link);
-    if (was_first && !ox_list_empty(&registry->queue))
-        ox_seq_wake(&CONTAINER_OF(registry->queue.head.next, struct request, link)->seq, OX_OK);
+    bool was_first = queue->head.next == &r->link;
+    ox_list_remove(queue, &r->link);
+    r->queue = NULL;
+    r->has_worked = false;
+    if (was_first && !ox_list_empty(queue))
+        ox_seq_wake(&CONTAINER_OF(queue->head.next, struct request, link)->seq, OX_OK);
 }
 
 static void worker_run(struct ox_job *job)
@@ -98,18 +103,24 @@ static void worker_run(struct ox_job *job)
     ox_registry_work(CONTAINER_OF(job, struct request, job)->decision);
 }
 
-static ox_step request_work(struct request *r)
+static ox_step request_work(struct request *r, bool is_check)
 {
-    struct ox_list *queue = &r->registry->queue;
-    if (!ox_link_linked(&r->link) && queue->count < QUEUE_MAX)
+    is_check |= r->queue == &r->registry->checks;
+    struct ox_list *queue = is_check ? &r->registry->checks : &r->registry->look_ups;
+    if (r->queue != queue || (!is_check && r->has_worked))
+        worker_release(r);
+    if (!r->queue && queue->count < QUEUE_MAX) {
+        r->queue = queue;
         ox_list_push_back(queue, &r->link);
-    if (!ox_link_linked(&r->link))
+    }
+    if (!r->queue)
         ox_log_limit(r->registry->shard->log, "registryQueue", QUEUE_MAX, "requests=%zu", r->registry->requests);
-    if (!ox_link_linked(&r->link) || !request_left_ns(r))
+    if (!r->queue || !request_left_ns(r))
         return request_end(r, message_error(REGISTRY_UNAVAILABLE, REGISTRY_BUSY_TEXT));
     if (queue->head.next != &r->link)
         return OX_SLEEP(&r->seq, request_left_ns(r), request_find_topic);
-    r->job = (struct ox_job){.run = worker_run, .lane = OX_LANE_DECODE};
+    r->job = (struct ox_job){.run = worker_run, .lane = is_check ? OX_LANE_DECODE : OX_LANE_POOL};
+    r->has_worked = true;
     ox_seq_bind(&r->seq, &r->job.op, "registry.work");
     ox_job_submit(r->seq.loop, &r->job);
     return OX_THEN(&r->seq, request_find_topic);
@@ -237,6 +248,18 @@ static ox_step request_leap(struct request *r, uint64_t clock_ms)
     return OX_GOTO(&r->seq, request_decide);
 }
 
+// A deletion is never refused, because it is the way to make room.
+static bool request_fits(const struct request *r, const struct ox_registry_outcome *o)
+{
+    const struct ox_shard *sh = r->registry->shard;
+    uint64_t max = sh->config.registry_bytes_max;
+    if (!max || strcmp(r->message.request.method, "DELETE") == 0 ||
+        ox_catalog_has_room(r->view->catalog, o->records, o->record_count, max))
+        return true;
+    ox_log_limit(sh->log, "schemaRegistryMaxBytes", max, "user=" OX_LOG_Q, r->message.request.user);
+    return false;
+}
+
 static ox_step request_write(struct request *r, const struct ox_registry_outcome *o)
 {
     struct view *v = r->view;
@@ -244,6 +267,12 @@ static ox_step request_write(struct request *r, const struct ox_registry_outcome
         return request_create_topic(r);
     if (v->replaying || v->next < v->partition->end || v->topic->inflight_bytes > APPENDS_BYTES_MAX)
         return request_await_view(r, "write");
+    if (!request_fits(r, o))
+        return request_answer(r,
+                              message_error(REGISTRY_REFUSED,
+                                            "this user's schemas have reached their share of the registry's memory; "
+                                            "delete some permanently, or raise schemaRegistryMaxBytes"),
+                              true);
     if (!view_knows_all_ids(v))
         return request_leap(r, ox_wall_ms(r->seq.loop));
     // A mirror's source may use the low ids. It may also leap at this very moment, so the distance is random.
@@ -271,7 +300,7 @@ static ox_step request_decide_api(struct request *r, enum view_role role)
         ox_registry_decide(r->decision, r->view ? r->view->catalog : empty, role_find_refusal(role));
     ox_catalog_free(empty);
     if (o->next == OX_REGISTRY_WORK)
-        return request_work(r);
+        return request_work(r, o->is_check);
     return o->next == OX_REGISTRY_APPEND ? request_write(r, o) : request_conclude(r, o, role);
 }
 

@@ -251,6 +251,20 @@ static void test_a_failed_replay_serves_nothing(void **state)
     assert_int_equal(add(w, 2), 2);
 }
 
+static void test_a_look_up_does_not_wait_for_checks(void **state)
+{
+    struct world *w = *state;
+    struct ox_registry_call checks[200], look_up;
+    assert_int_equal(add(w, 1), 1);
+    for (size_t i = 0; i < OX_COUNT(checks); i++)
+        call_start(w, &checks[i], "POST", "compatibility/subjects/s/versions", "{\"schema\":\"[]\"}");
+    call_start(w, &look_up, "POST", "oxbow/decode/1", "{\"records\":[]}");
+    assert_int_equal(finish(w, &look_up), 0);
+    assert_true(ox_op_pending(&checks[OX_COUNT(checks) / 2].op));
+    for (size_t i = 0; i < OX_COUNT(checks); i++)
+        assert_int_equal(finish(w, &checks[i]), 0);
+}
+
 static void test_a_full_queue_refuses(void **state)
 {
     enum { QUEUE = 1024, CALLS = QUEUE + 10 };
@@ -406,6 +420,7 @@ int main(void)
         TEST(test_acknowledged_ids_survive_failures_and_crashes),
         TEST(test_a_repeated_deletion_deletes_one_version),
         TEST(test_a_failed_replay_serves_nothing),
+        TEST(test_a_look_up_does_not_wait_for_checks),
         TEST(test_a_full_queue_refuses),
         TEST(test_a_log_of_several_reads_is_replayed),
         TEST(test_ids_leap_over_a_lost_end),

@@ -311,6 +311,8 @@ static void pass_report(struct import *im, const struct pass *pass, bool is_comp
     if (im->has_reported && !changes && !is_complete)
         return;
     im->has_reported = true;
+    if (!im->is_dry)
+        ctl_registry_warn(im->ctl, false);
     json_auto_t *report = json_pack("{s:I, s:I, s:I, s:b, s:b, s:O}", "versions", pass->version_count, "changes",
                                     changes, "highestId", pass->highest_id, "complete", is_complete, "finished",
                                     is_finished, "objections", pass->plan.objections);

@@ -14,6 +14,11 @@ int ctl_registry_delete(struct ctl *ctl);
 int ctl_registry_take_over(struct ctl *ctl);
 // Runs `registry import`.
 int ctl_registry_import(struct ctl *ctl);
+// Runs `registry review`.
+int ctl_registry_review(struct ctl *ctl);
+// Names on standard error each stored schema that is not served in every format, and optionally the global level. It
+// says nothing if the registry is off or empty.
+void ctl_registry_warn(const struct ctl *ctl, bool names_level);
 // Prints the id of a registered schema.
 void ctl_show_registry_id(const json_t *answer);
 // Prints a verdict on compatibility, with its reasons.

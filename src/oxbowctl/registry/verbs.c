@@ -83,6 +83,7 @@ int ctl_registry_delete(struct ctl *ctl)
 
 int ctl_registry_take_over(struct ctl *ctl)
 {
+    ctl_registry_warn(ctl, true);
     if (!verb_is_confirmed(ctl,
                            "any other registry that writes _schemas will be refused from now on, so stop it first"))
         return CTL_FAILED;

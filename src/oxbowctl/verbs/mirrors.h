@@ -16,6 +16,8 @@ int ctl_mirrors_delete(struct ctl *ctl);
 int ctl_mirrors_add_all(struct ctl *ctl);
 int ctl_mirrors_forward(struct ctl *ctl);
 int ctl_mirrors_promote(struct ctl *ctl);
+// Runs `mirrors ready`.
+int ctl_mirrors_ready(struct ctl *ctl);
 
 enum ctl_mirror_goal { CTL_UNTIL_FAILOVER, CTL_UNTIL_CAUGHT_UP, CTL_UNTIL_WRITABLE };
 struct ctl_mirror_wait {

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "oxbowctl/registry/registry.h"
 #include "oxbowctl/verbs/mirrors.h"
 
 #define MIRROR_PATH "/admin/v2/mirrors/{mirror}"
@@ -167,7 +168,26 @@ int ctl_mirrors_forward(struct ctl *ctl)
     return status;
 }
 
-// ---- promote
+// ---- ready and promote
+
+static void mirror_review_schemas(struct ctl *ctl)
+{
+    json_auto_t *mirror = NULL;
+    if (ctl->print_request || ctl_route_get(ctl, MIRROR_PATH, &mirror) != CTL_DONE)
+        return;
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+        if (ox_json_text_is(topic, "name", "_schemas"))
+            ctl_registry_warn(ctl, true);
+}
+
+int ctl_mirrors_ready(struct ctl *ctl)
+{
+    int status = ctl_row_ask_and_show(ctl);
+    ctl_flush();
+    if (ctl->raw) // the mirror has answered
+        mirror_review_schemas(ctl);
+    return status;
+}
 
 static int promotion_preview(struct ctl *ctl, json_t **ret)
 {
@@ -212,12 +232,16 @@ int ctl_mirrors_promote(struct ctl *ctl)
     json_auto_t *preview = NULL, *done = NULL;
     bool dry = ctl_flag(ctl, "--dry-run"), previews = !ctl->json && !ctl->print_request;
     int status = previews ? promotion_preview(ctl, &preview) : CTL_DONE;
+    if (preview)
+        mirror_review_schemas(ctl);
     if (preview && dry)
         ctl_print_line("%s: dry run; nothing was checked or promoted", ctl_text(ctl, "MIRROR"));
     else if (status == CTL_DONE)
         status = ctl_row_ask(ctl, &done);
     if (!done)
         return status;
+    if (!preview)
+        mirror_review_schemas(ctl);
     if (ctl->json)
         ctl_print_json(done);
     else

@@ -244,6 +244,7 @@ void settings_broker(const struct ox_config *c, struct ox_broker_config *ret)
     ret->transactions = c->transactionCoordinatorEnabled;
     ret->transactions_max = (uint64_t)c->maxActiveTransactionsPerCoordinator;
     ret->transaction_timeout_ms_max = (uint64_t)c->transactionMaxTimeoutMs;
+    ret->registry_bytes_max = (uint64_t)c->schemaRegistryMaxBytes;
 }
 
 void settings_pulsar(const struct ox_config *c, struct ox_pulsar_config *ret)

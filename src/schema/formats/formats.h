@@ -21,7 +21,7 @@ const char *ox_format_name(enum ox_format format);
 bool ox_format_find(const char *name, enum ox_format *ret);
 
 // Parses and checks a schema. The result keeps no pointer into `source`.
-// Errors, each with its reason in `why`: INVALID, TOO_BIG, UNSUPPORTED.
+// Errors, with their reasons in `why`, one a line: INVALID, TOO_BIG, UNSUPPORTED.
 enum ox_err ox_format_schema_new(const struct ox_format_source *source, struct ox_str *why,
                                  struct ox_format_schema **ret) OX_CHECKED;
 // Frees a schema, which may be NULL.

@@ -28,7 +28,7 @@ static void fuzz_print(const struct ox_format_schema *schema, struct ox_format_s
     struct ox_str text = {0}, again = {0}, why = {0};
     ox_format_print(schema, style, &text);
     OX_ASSERT(ox_utf8_valid(ox_str_get(&text), text.len));
-    if (source.is_stored || style == OX_FORMAT_RESOLVED)
+    if (source.is_stored || style >= OX_FORMAT_RESOLVED)
         return;
     source.root = (struct ox_format_text){NULL, ox_str_get(&text), text.len};
     source.is_stored = true;
@@ -61,7 +61,7 @@ static struct ox_format_schema *fuzz_schema(struct ox_format_source source, stru
         source.is_stored = true;
         fuzz_check_reasons(ox_format_schema_new(&source, &why, &schema) == OX_OK, &why);
     }
-    for (enum ox_format_style style = OX_FORMAT_CANONICAL; schema && style <= OX_FORMAT_RESOLVED; style++)
+    for (enum ox_format_style style = OX_FORMAT_CANONICAL; schema && style < OX_FORMAT_STYLES; style++)
         fuzz_print(schema, source, style);
     if (schema)
         fuzz_decode(schema, record);

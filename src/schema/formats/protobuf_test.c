@@ -65,7 +65,9 @@ static void test_text_and_descriptor_print_alike(void **state)
     static const char *const cases[][2] = {
         {P3 "package p; /* gone */" M2("optional M a_b=1;"),
          "syntax = \"proto3\";\npackage p;\n\nmessage M {\n  optional .p.M a_b = 1;\n}\n"},
-        {M3("message A{} map<int32,A> m=1; message B{}"), "message A {\n  }\n  map<int32, .M.A> m = 1;\n  message B {"},
+        {M3("message A{} map<int32,A> m=1;"), "message A {\n  }\n  map<int32, .M.A> m = 1;\n}"},
+        {M3("bool a_b=1; bool ab=2 [(confluent.field_meta).tags=['A','B']];"),
+         "ab = 2 [(confluent.field_meta) = {tags: [\"A\", \"B\"]}]"},
         {M3("repeated MEntry m=1; message MEntry{option map_entry=true; bool key=1; bool value=2;}"),
          "map<bool, bool> m"},
         {M3("oneof o{bool a=1;} bool b=2 [json_name='c', debug_redact=true];"),
@@ -73,11 +75,13 @@ static void test_text_and_descriptor_print_alike(void **state)
         {M3("bool a=1 [(confluent.field_meta).tags='PII', (confluent.field_meta).doc='é'];"),
          "(confluent.field_meta) = {doc: \"é\", tags: [\"PII\"]}"},
         {M3("option (no.such).x={a:[1,-2]}; option other=-1;"),
-         "option (no.such).x = { a : [ 1 , - 2 ] };\n  option other = -1;"},
+         "option (no.such).x = { a : [ 1 , -2 ] };\n  option other = -1;"},
         {M2("repeated group G=1{optional bytes b=1 [default='\\377'];}"),
          "group G = 1 {\n    optional bytes b = 1 [default = \"\\377\"]"},
         {M2("reserved 1,3 to 4; extensions 9 to max;") "extend M{optional bool e=9;}",
          "reserved 3 to 4;\n  extensions 9 to max;"},
+        {M2("optional double d=1 [default=1e+30, (a)=1e+30, (b)=-Infinity];"),
+         "[default = 1e30, (a) = 1e30, (b) = -1e999]"},
         {M3("string s=1 [ctype=CORD];"), "string s = 1 [ctype = CORD];"},
         {M3("") "service S{rpc R(stream M) returns(M);}", "rpc R(stream .M) returns (.M)"},
     };
@@ -136,9 +140,19 @@ static void test_refusal_names_the_cause(void **state)
     parse_expecting(M2("extensions 1; extend M{repeated XEntry x=1;}"
                        "message XEntry{option map_entry=true; optional bool key=1; optional bool value=2;}"),
                     NULL, OX_E_INVALID, "cannot be a map");
-    parse_expecting("package google.protobuf; message FileOptions{} option a={};", NULL, OX_E_INVALID, "already defined");
+    parse_expecting(M3("bool a=1; bool a=2;"), NULL, OX_E_INVALID, "already defined");
+    parse_expecting("package a-b;" M2("optional N n=1;"), NULL, OX_E_INVALID, "a-b.M.n");
     parse_expecting("edition='2023';", NULL, OX_E_UNSUPPORTED, "editions");
     parse_expecting("QgPAPgE=", NULL, OX_E_UNSUPPORTED, "option number 1000");
+}
+
+static void test_a_schema_cannot_redefine_the_standard_options(void **state)
+{
+    (void)state;
+    struct ox_str text = print("package google.protobuf; message FileOptions{optional M go_package=1;} message M{}"
+                               "option a={}; option go_package='p';",
+                               OX_FORMAT_CANONICAL);
+    assert_says(&text, "package google.protobuf;\noption go_package = \"p\";");
 }
 
 static void test_library_does_not_log(void **state)
@@ -219,6 +233,8 @@ static void test_compatibility(void **state)
         {M3("oneof o{M a=1; M b=2;}"), M3("oneof o{M a=1;}"), "ONEOF_FIELD_REMOVED"},
         {M3("M a=1; M b=2;"), M3("oneof o{M a=1; M b=2;}"), "MULTIPLE_FIELDS_MOVED_TO_ONEOF"},
         {M3("M a=1; oneof o{M b=2;}"), M3("oneof o{M a=1; M b=2;}"), "FIELD_MOVED_TO_EXISTING_ONEOF"},
+        {M3("oneof o{M a=1;} oneof p{M b=2;}"), M3("oneof o{M a=1; M b=2;}"), "can set several fields"},
+        {M3("oneof o{M a=1; M b=2;}"), M3("oneof p{M a=1; M b=2;}"), ""},
     };
     for (size_t i = 0; i < OX_COUNT(cases); i++)
         assert_verdict(parse(cases[i][0], NULL), parse(cases[i][1], NULL), cases[i][2]);
@@ -278,6 +294,7 @@ int main(void)
         cmocka_unit_test(test_normalizing_sorts_fields_but_not_messages),
         cmocka_unit_test(test_built_in_imports_need_no_reference),
         cmocka_unit_test(test_refusal_names_the_cause),
+        cmocka_unit_test(test_a_schema_cannot_redefine_the_standard_options),
         cmocka_unit_test(test_library_does_not_log),
         cmocka_unit_test(test_limits_apply_to_schemas_and_references),
         cmocka_unit_test(test_compatibility),

@@ -23,6 +23,7 @@ static const struct decision_route routes[] = {
     {"GET", "schemas/types", OX_REGISTRY_READS, decide_types},
     {"GET", "schemas", OX_REGISTRY_READS, decide_schemas},
     {"POST", "oxbow/decode/*", OX_REGISTRY_READS, decide_decode},
+    {"GET", "oxbow/review", OX_REGISTRY_READS, decide_review},
     {"GET", "oxbow/subjects", OX_REGISTRY_READS, decide_search},
     {"GET", "subjects", OX_REGISTRY_READS, decide_subjects},
     {"POST", "subjects/S", OX_REGISTRY_READS, decide_look_up},
@@ -128,6 +129,12 @@ bool ox_registry_chooses_id(const struct ox_registry_request *request)
     return ox_json_int_or(body, "id", -1) >= 0;
 }
 
+bool ox_registry_sends_protobuf(const struct ox_registry_request *request)
+{
+    json_auto_t *body = catalog_parse(request->body, request->body_len, BODY_VALUES_MAX);
+    return ox_json_text_is(body, "schemaType", "PROTOBUF");
+}
+
 struct ox_registry_decision *ox_registry_decision_new(const struct ox_registry_request *request)
 {
     struct ox_registry_decision *d = ox_malloc(sizeof *d);
@@ -146,6 +153,9 @@ struct ox_registry_decision *ox_registry_decision_new(const struct ox_registry_r
         d->refusal = ERROR_BAD_REQUEST;
     else
         d->route = t.route;
+    bool is_import = ox_json_int_or(d->body, "id", -1) >= 0;
+    if (d->route && d->route->access != OX_REGISTRY_ADMINISTERS && !is_import && request->user)
+        d->user = ox_strdup(request->user);
     return d;
 }
 
@@ -161,6 +171,7 @@ void ox_registry_decision_free(struct ox_registry_decision *d)
     ox_free(d->context);
     ox_free(d->named_subject);
     ox_free(d->argument);
+    ox_free(d->user);
     ox_free(d);
 }
 

@@ -9,8 +9,9 @@
 #include "base/str.h"
 #include "kafka/registry/catalog/catalog.h"
 
-#define OX_REGISTRY_SCHEMA_BYTES_MAX (1 << 20) // a schema's text
-#define OX_REGISTRY_BODY_BYTES_MAX (2 << 20)   // a request's body, in which that text is escaped
+#define OX_REGISTRY_SCHEMA_BYTES_MAX (1 << 20)     // a schema's text
+#define OX_REGISTRY_BODY_BYTES_MAX (2 << 20)       // a request's body, in which that text is escaped
+#define OX_REGISTRY_SKIPS_ENTRIES "skipMapEntries" // a query parameter: the sender's message indexes count no maps
 
 // An HTTP request. Segments and query are already percent-decoded.
 struct ox_registry_request {
@@ -20,6 +21,7 @@ struct ox_registry_request {
     const struct ox_kv *query; // may be NULL
     const char *body;          // needs no terminator
     size_t body_len;
+    const char *user; // whose budget its records use: a role, or "" without a login. NULL for nobody's
 };
 
 enum ox_registry_access {
@@ -37,6 +39,8 @@ enum ox_registry_access ox_registry_classify(const struct ox_registry_request *r
 char *ox_registry_dup_subject(const struct ox_registry_request *request);
 // True if the body of a registration names the schema's id.
 bool ox_registry_chooses_id(const struct ox_registry_request *request);
+// True if the body of a registration has a Protobuf schema.
+bool ox_registry_sends_protobuf(const struct ox_registry_request *request);
 
 enum ox_registry_next {
     OX_REGISTRY_ANSWER, // send the outcome's status and body
@@ -53,6 +57,7 @@ struct ox_registry_outcome {
     struct ox_catalog_record *records;
     size_t record_count;
     int32_t highest_id; // the catalog's, once the records are applied
+    bool is_check;      // the work checks schemas, which can take long. Otherwise it serves a look-up
 };
 
 // The state of one request.

@@ -19,7 +19,8 @@ static void fuzz_parse_like_jansson(const char *text)
 static void fuzz_record(struct ox_catalog *catalog, int64_t *offset, char *line)
 {
     const char *key = strsep(&line, "\t");
-    ox_catalog_apply(catalog, (*offset)++, &(struct ox_catalog_record){key, strlen(key), line, line ? strlen(line) : 0});
+    ox_catalog_apply(catalog, (*offset)++,
+                     &(struct ox_catalog_record){key, strlen(key), line, line ? strlen(line) : 0, NULL});
     fuzz_parse_like_jansson(line ? line : key);
 }
 
@@ -29,7 +30,7 @@ static void fuzz_request(struct ox_catalog *catalog, int64_t *offset, char *line
     struct ox_kv query = {0};
     const char *segments[8];
     char *method = strsep(&line, " "), *pairs = strsep(&line, " "), *path = strsep(&pairs, "?");
-    struct ox_registry_request request = {method, segments, 0, &query, line, line ? strlen(line) : 0};
+    struct ox_registry_request request = {method, segments, 0, &query, line, line ? strlen(line) : 0, "user"};
     while (path && request.segment_count < OX_COUNT(segments))
         segments[request.segment_count++] = strsep(&path, "/");
     while (pairs) {

@@ -68,7 +68,7 @@ static char *quote(const char *text)
 static const char *apply(struct world *w, size_t offset)
 {
     const struct entry *e = &w->log[offset];
-    struct ox_catalog_record r = {e->key, e->key ? strlen(e->key) : 0, e->value, e->value ? strlen(e->value) : 0};
+    struct ox_catalog_record r = {e->key, e->key ? strlen(e->key) : 0, e->value, e->value ? strlen(e->value) : 0, NULL};
     return ox_catalog_apply(w->catalog, (int64_t)offset, &r);
 }
 
@@ -138,7 +138,7 @@ static struct ox_registry_decision *begin(const char *line)
         ox_kv_add(&query, key, strsep(&pairs, "&"));
     }
     return ox_registry_decision_new(
-        &(struct ox_registry_request){method, segments, count, &query, body, body ? strlen(body) : 0});
+        &(struct ox_registry_request){method, segments, count, &query, body, body ? strlen(body) : 0, NULL});
 }
 
 // Returns the error code.

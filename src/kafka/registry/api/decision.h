@@ -45,6 +45,7 @@ struct ox_registry_decision {
     char *context;       // from the prefix /contexts/C, as ":.eu:", or ""
     char *named_subject; // from the path, with its context. Only the context if the path has no subject
     char *argument;      // the path's version, id or GUID, or NULL
+    char *user;          // whose budget the records use, or NULL
     struct ox_kv query;
     json_t *body;        // an object for POST and PUT. It never changes, so a task may read it
     struct ox_map tasks; // struct task
@@ -118,6 +119,7 @@ struct task_input {
 
 struct task {
     int option;
+    bool is_new;
     const json_t *body; // the request's
     enum ox_err err;    // why a schema could not be parsed. NOT_FOUND is a missing reference
     struct ox_str why;  // the text for `err`
@@ -162,6 +164,8 @@ enum { LEVEL_BACKWARD = 1, LEVEL_FORWARD = 2, LEVEL_TRANSITIVE = 4 };
 int decision_need_level(struct ox_registry_decision *d, const char *name);
 // A new object with the config that applies to a subject. It always has `compatibilityLevel`.
 json_t *decision_dup_config(const struct ox_catalog *c, const char *subject);
+// True if a record gives the global compatibility level.
+bool decision_has_global_level(const struct ox_catalog *c);
 // The mode that applies to the decision's subject.
 const char *decision_get_mode(const struct ox_registry_decision *d);
 // True if neither the service nor the mode forbids changes. Otherwise answers with an error.
@@ -189,10 +193,24 @@ struct match {
     int32_t stated_version; // the request's own, as opposed to an inherited one
     bool with_deleted;
     bool is_latest_only;
+    bool can_store; // so a schema with more options than one that was registered here is another schema
 };
 
 // The subject's version with the same schema in any layout. NULL if there is none, or if the decision is settled.
 struct catalog_version *decision_match(struct ox_registry_decision *d, const struct match *match);
+
+// A version that differs from a Protobuf schema in its message indexes, and at most in order and options too. NULL if
+// there is none, or if the decision is settled.
+const struct catalog_version *decision_match_outline(struct ox_registry_decision *d, const struct match *match);
+
+// checks.c
+
+// The task that has checked and printed a new schema, or NULL if the decision is settled. The schema may keep the
+// flaws of the subject's latest version, and may have any if the config says so.
+const struct task *decision_validate(struct ox_registry_decision *d, struct catalog_schema *schema,
+                                     enum ox_format_style style, const json_t *config);
+// True if the schema has each tag of the subject's latest version. Otherwise the decision is settled.
+bool decision_need_tags(struct ox_registry_decision *d, struct catalog_schema *schema);
 
 // deletes.c
 
@@ -202,7 +220,7 @@ const struct catalog_version *decision_find_referrer(const struct catalog_versio
 
 // The handlers. The table in api.c gives their routes.
 typedef void decision_handler(struct ox_registry_decision *d);
-decision_handler decide_search, decide_decode;
+decision_handler decide_search, decide_decode, decide_review;
 decision_handler decide_root, decide_types, decide_contexts, decide_subjects, decide_versions, decide_version,
     decide_version_text, decide_referrers, decide_by_metadata, decide_schemas, decide_id, decide_id_text,
     decide_id_subjects, decide_id_versions, decide_guid, decide_guid_ids;

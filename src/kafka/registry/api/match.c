@@ -1,17 +1,17 @@
 // match.c - finds the version that has a request's schema, although the two texts may differ.
 //
-// It tries the cheapest way first: the text as it was sent, then that text as we print it, and then the stored texts
-// as we print them. The last finds what another registry has stored in its own layout.
+// It tries the cheapest way first: the text as it was sent, then that text as we print it, and then the identities of
+// the stored texts, which finds every reprint. Last comes what Confluent's registry would have kept of the schema.
 #include <string.h>
 
 #include "kafka/registry/api/decision.h"
 
-enum { STYLE_COUNT = OX_FORMAT_RESOLVED + 1, SPELLINGS_MAX = 4 };
+enum { SPELLINGS_MAX = 4 };
 
 // Digests of a stored schema's other texts.
 struct match_cache {
-    struct catalog_digest printed[STYLE_COUNT]; // zero if it cannot be parsed
-    bool is_printed[STYLE_COUNT];
+    struct catalog_digest printed[OX_FORMAT_STYLES]; // zero if it cannot be parsed
+    bool is_printed[OX_FORMAT_STYLES];
     struct catalog_digest spellings[SPELLINGS_MAX]; // the last requests that matched; see match_spelling
     size_t spelling_count;
 };
@@ -25,7 +25,8 @@ static struct match_cache *match_get_cache(struct catalog_schema *schema)
 
 static struct catalog_digest match_spelling(const struct match *m)
 {
-    struct catalog_digest parts[] = {m->schema->text_digest, m->schema->references_digest, {{(uint8_t)m->style}}};
+    struct catalog_digest parts[] = {
+        m->schema->text_digest, m->schema->references_digest, {{(uint8_t)m->style, (uint8_t)m->schema->counting}}};
     return catalog_digest_of(parts, sizeof parts);
 }
 
@@ -87,36 +88,64 @@ static const struct catalog_digest *match_printed(struct ox_registry_decision *d
     return catalog_digest_equal(cache->printed[style], (struct catalog_digest){0}) ? NULL : &cache->printed[style];
 }
 
-static struct catalog_version *match_stored(struct ox_registry_decision *d, const struct match *m)
+static bool match_prints_alike(struct ox_registry_decision *d, const struct match *m, enum ox_format_style style,
+                               const struct catalog_version *v, enum ox_format_style stored_style)
 {
+    const struct catalog_digest *sent = match_printed(d, m->schema, style),
+                                *stored = match_printed(d, v->schema, stored_style);
+    return sent && stored && catalog_digest_equal(*sent, *stored);
+}
+
+static struct catalog_version *match_stored(struct ox_registry_decision *d, const struct match *m, bool is_reduced)
+{
+    bool normalizes = m->style == OX_FORMAT_NORMALIZED;
+    enum ox_format_style identity = normalizes ? OX_FORMAT_IDENTITY_NORMALIZED : OX_FORMAT_IDENTITY;
+    enum ox_format_style reduced = normalizes ? OX_FORMAT_REDUCED_NORMALIZED : OX_FORMAT_REDUCED;
     struct catalog_version *found = NULL;
     for (size_t i = 0; i < d->subject->count; i++) {
         struct catalog_version *v = d->subject->versions[i];
-        if (!match_is_candidate(m, v))
+        if (!match_is_candidate(m, v) || (is_reduced && m->can_store && catalog_is_charged(v)))
             continue;
-        enum ox_format_style style = match_is_inlined(m, v->schema) ? OX_FORMAT_RESOLVED : m->style;
-        const struct catalog_digest *sent = match_printed(d, m->schema, style);
-        const struct catalog_digest *stored = match_printed(d, v->schema, style);
-        if (sent && stored && catalog_digest_equal(*sent, *stored))
+        enum ox_format_style style = match_is_inlined(m, v->schema) ? OX_FORMAT_RESOLVED : identity;
+        if (match_prints_alike(d, m, is_reduced ? reduced : style, v, style))
             found = v;
     }
     return decision_is_settled(d) ? NULL : found;
+}
+
+static bool match_is_protobuf(const struct match *m)
+{
+    return strcmp(m->schema->type, "PROTOBUF") == 0;
 }
 
 struct catalog_version *decision_match(struct ox_registry_decision *d, const struct match *m)
 {
     if (!d->subject || d->subject->count == 0)
         return NULL;
-    struct catalog_version *v = match_text(d->subject, m, m->schema->text_digest);
+    // If the sender counts in its own way, the same text has other indexes for it than for a reader.
+    bool is_literal = m->schema->counting == OX_FORMAT_COUNTS_DECLARED;
+    struct catalog_version *v = match_text(d->subject, m, is_literal ? m->schema->text_digest : (struct catalog_digest){0});
     const struct catalog_digest *printed = v ? NULL : match_printed(d, m->schema, m->style);
     if (!printed)
         return v;
     v = match_text(d->subject, m, *printed);
     if (!v)
-        v = match_stored(d, m);
-    if (v) {
-        struct match_cache *cache = match_get_cache(v->schema);
-        cache->spellings[cache->spelling_count++ % SPELLINGS_MAX] = match_spelling(m);
-    }
+        v = match_stored(d, m, false);
+    if (!v) // this is not cached, because a later version may match better
+        return match_is_protobuf(m) && !decision_is_settled(d) ? match_stored(d, m, true) : NULL;
+    struct match_cache *cache = match_get_cache(v->schema);
+    cache->spellings[cache->spelling_count++ % SPELLINGS_MAX] = match_spelling(m);
     return v;
+}
+
+const struct catalog_version *decision_match_outline(struct ox_registry_decision *d, const struct match *m)
+{
+    const struct catalog_version *found = NULL;
+    for (size_t i = 0; match_is_protobuf(m) && i < d->subject->count; i++) {
+        const struct catalog_version *v = d->subject->versions[i];
+        if (match_is_candidate(m, v) && match_prints_alike(d, m, OX_FORMAT_OUTLINE, v, OX_FORMAT_OUTLINE) &&
+            !match_prints_alike(d, m, OX_FORMAT_INDEXES, v, OX_FORMAT_INDEXES))
+            found = v;
+    }
+    return decision_is_settled(d) ? NULL : found;
 }

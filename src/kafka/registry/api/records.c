@@ -16,7 +16,7 @@ static char *record_encode(json_t *give_value)
 static void record_add(struct ox_registry_decision *d, char *give_key, char *give_value)
 {
     *OX_APPEND(d->outcome.records, d->outcome.record_count, d->record_cap) =
-        (struct ox_catalog_record){give_key, strlen(give_key), give_value, give_value ? strlen(give_value) : 0};
+        (struct ox_catalog_record){give_key, strlen(give_key), give_value, give_value ? strlen(give_value) : 0, d->user};
 }
 
 static void record_add_context(struct ox_registry_decision *d, const char *prefix)

@@ -24,6 +24,23 @@ static void proposal_fini(struct proposal *p)
     catalog_schema_unref(&p->schema);
 }
 
+static bool text_is_descriptor(const char *text)
+{
+    return *text && !strpbrk(text, " ;{");
+}
+
+// A client does not know of the config `normalize`, so only the query says how it counts.
+static enum ox_format_counting proposal_counting(const struct ox_registry_decision *d, const struct proposal *p)
+{
+    const char *text = p->schema->text;
+    if (p->id >= 0 || strcmp(p->schema->type, "PROTOBUF") != 0 || !(text_is_descriptor(text) || strstr(text, "map_entry")))
+        return OX_FORMAT_COUNTS_DECLARED;
+    if (decision_flag(d, OX_REGISTRY_SKIPS_ENTRIES))
+        return OX_FORMAT_COUNTS_NONE;
+    bool is_sent = ox_json_text_is(d->body, "schema", text);
+    return is_sent && decision_flag(d, "normalize") ? OX_FORMAT_COUNTS_NORMALIZED : OX_FORMAT_COUNTS_DECLARED;
+}
+
 static bool proposal_build(struct ox_registry_decision *d, struct proposal *p)
 {
     catalog_schema_unref(&p->schema);
@@ -34,6 +51,7 @@ static bool proposal_build(struct ox_registry_decision *d, struct proposal *p)
                       "reference needs a name, a subject and a version.");
         return false;
     }
+    p->schema->counting = proposal_counting(d, p);
     if (p->schema->text_len > OX_REGISTRY_SCHEMA_BYTES_MAX)
         return decision_fail(d, ERROR_TOO_LARGE, "The schema has %zu bytes, and the limit is %d. Split it with references.",
                              p->schema->text_len, OX_REGISTRY_SCHEMA_BYTES_MAX);
@@ -78,7 +96,7 @@ static bool proposal_check_body(struct ox_registry_decision *d)
     if (version && !catalog_is_int32(version, -1))
         return decision_fail(d, ERROR_BAD_VERSION, "The version must be a whole number up to %d.", INT32_MAX);
     if (json_array_size(json_object_get(d->body, "schemaTagsToAdd")) ||
-        json_array_size(json_object_get(d->body, "schemaTagsToRemove")) || ox_json_true(d->body, "propagateSchemaTags"))
+        json_array_size(json_object_get(d->body, "schemaTagsToRemove")))
         return decision_fail(d, ERROR_NOT_PERMITTED, "The registry does not edit tags. Write them into the schema.");
     return decision_need_valid_contract(d, catalog_member(d->body, "metadata"), catalog_member(d->body, "ruleSet"));
 }
@@ -182,7 +200,7 @@ void decide_compatibility(struct ox_registry_decision *d)
     if (decision_is_settled(d) || !proposal_init(d, &p))
         return;
     contract_inherit(p.value, p.config, p.latest);
-    const struct task *parsed = proposal_build(d, &p) ? decision_print(d, p.schema, p.style, true) : NULL;
+    const struct task *parsed = proposal_build(d, &p) ? decision_validate(d, p.schema, p.style, p.config) : NULL;
     if (decision_query(d, "level", NULL)) // the caller asks about the data, whatever the subject's config allows
         json_object_del(p.config, "compatibilityGroup");
     const char *level = decision_query(d, "level", ox_json_text(p.config, "compatibilityLevel"));
@@ -203,7 +221,16 @@ void decide_look_up(struct ox_registry_decision *d)
     if (!decision_need_subject(d, with_deleted) || !proposal_init(d, &p))
         return;
     decision_answer_version(d, proposal_match(d, &p, (struct match){.with_deleted = with_deleted}, true));
-    if (!decision_is_settled(d) && decision_task_succeeded(d, decision_print(d, p.schema, p.style, false)))
+    if (decision_is_settled(d) || !decision_task_succeeded(d, decision_print(d, p.schema, p.style, false)))
+        return;
+    const struct catalog_version *near = decision_match_outline(d, &(struct match){p.schema, .with_deleted = with_deleted});
+    if (near)
+        decision_fail(d, ERROR_NO_SCHEMA,
+                      "Schema not found. Version %d (id %d) has the same messages, but their indexes count maps "
+                      "differently, so readers could take a record for another type. Register the schema as this "
+                      "client sends it.",
+                      near->number, near->schema->id);
+    else if (!decision_is_settled(d))
         decision_fail(d, ERROR_NO_SCHEMA, "Schema not found");
 }
 
@@ -214,7 +241,7 @@ static void register_answer(struct ox_registry_decision *d, const struct catalog
     if (!value)
         return;
     const char *sent = ox_json_text_or(d->body, "schema", "");
-    bool is_descriptor = strcmp(v->schema->type, "PROTOBUF") == 0 && *sent && !strpbrk(sent, " ;{");
+    bool is_descriptor = strcmp(v->schema->type, "PROTOBUF") == 0 && text_is_descriptor(sent);
     if (is_descriptor && !decision_query(d, "format", NULL))
         json_object_set_new(value, "schema", json_string(sent));
     decision_answer(d, value);
@@ -278,7 +305,7 @@ static const struct catalog_version *register_find_known(struct ox_registry_deci
         return v;
     // While nothing can be stored, a producer must get its old version even if the config has new defaults.
     bool is_frozen = d->read_only_reason || strcmp(decision_get_mode(d), "READWRITE") != 0;
-    struct match m = {.is_latest_only = p->version == -1, .stated_version = OX_MAX(p->version, 0)};
+    struct match m = {.is_latest_only = p->version == -1, .stated_version = OX_MAX(p->version, 0), .can_store = !is_frozen};
     bool is_configured = contract_is_configured(p->config);
     OX_CLEANUP(catalog_schema_unref)
     struct catalog_schema *sent = catalog_schema_ref(p->schema);
@@ -318,12 +345,13 @@ static struct catalog_schema *register_find_equal(const struct ox_catalog *c, co
 // The stored schema whose id the new version shares, or NULL. Then the proposal has the `printed` text.
 static struct catalog_schema *register_find_shared(struct ox_registry_decision *d, struct proposal *p, const char *printed)
 {
-    struct match m = {p->schema, p->style, p->schema->stated_version, .with_deleted = true};
+    struct match m = {p->schema, p->style, p->schema->stated_version, .with_deleted = true, .can_store = true};
     const struct catalog_version *deleted = decision_match(d, &m);
     if (deleted && deleted->schema->stated_version == p->schema->stated_version &&
         deleted->schema->reference_count == p->schema->reference_count)
         return deleted->schema;
-    struct catalog_schema *as_sent = p->style == OX_FORMAT_CANONICAL ? register_find_equal(d->catalog, p->schema) : NULL;
+    bool is_literal = p->style == OX_FORMAT_CANONICAL && p->schema->counting == OX_FORMAT_COUNTS_DECLARED;
+    struct catalog_schema *as_sent = is_literal ? register_find_equal(d->catalog, p->schema) : NULL;
     json_object_set_new(p->value, "schema", ox_json_string(printed));
     if (as_sent || decision_is_settled(d) || !proposal_build(d, p))
         return as_sent;
@@ -359,11 +387,14 @@ static bool register_check_level(struct ox_registry_decision *d, const struct pr
 static void register_new(struct ox_registry_decision *d, struct proposal *p)
 {
     int64_t number = catalog_next_number(d->subject);
-    const struct task *printed = decision_print(d, p->schema, p->style, true);
+    const struct task *printed = decision_validate(d, p->schema, p->style, p->config);
     if (!decision_task_succeeded(d, printed) || !register_check_number(d, p, number) || !register_check_level(d, p))
         return;
     struct catalog_schema *shared = register_find_shared(d, p, ox_str_get(&printed->out));
     int64_t id = shared ? shared->id : (int64_t)d->catalog->stats.highest_id + 1;
+    // A strict check has already parsed the printed text again.
+    if (!decision_is_settled(d) && !printed->is_new)
+        decision_task_succeeded(d, decision_print(d, p->schema, p->style, false));
     if (decision_is_settled(d) || !register_store(d, shared ? shared : p->schema, id, number))
         return;
     // The new version replaces soft-deleted ones with the same schema, because Confluent keeps one per subject and id.
@@ -378,7 +409,7 @@ void decide_register(struct ox_registry_decision *d)
 {
     OX_CLEANUP(proposal_fini)
     struct proposal p = {0};
-    if (!proposal_init(d, &p))
+    if (!proposal_init(d, &p) || (ox_json_true(d->body, "propagateSchemaTags") && !decision_need_tags(d, p.schema)))
         return;
     register_answer(d, register_find_known(d, &p));
     if (decision_is_settled(d) || !register_check_mode(d, &p))

@@ -71,13 +71,18 @@ static json_t *config_dup(json_t *stored)
 
 json_t *decision_dup_config(const struct ox_catalog *c, const char *subject)
 {
-    static const char *const merged[] = {"normalize", "compatibilityGroup"};
+    static const char *const merged[] = {"normalize", "compatibilityGroup", "validateNewSchemas"};
     json_t *own = setting_find_own(c, subject, CATALOG_CONFIG), *global = setting_find_own(c, "", CATALOG_CONFIG);
     json_t *config = config_dup(own ? own : setting_find_inherited(c, subject, CATALOG_CONFIG));
     for (size_t i = 0; own && i < OX_COUNT(merged); i++)
         if (!json_object_get(config, merged[i]) && json_object_get(global, merged[i]))
             json_object_set(config, merged[i], json_object_get(global, merged[i]));
     return config;
+}
+
+bool decision_has_global_level(const struct ox_catalog *c)
+{
+    return ox_json_text(setting_find_inherited(c, "", CATALOG_CONFIG), "compatibilityLevel") != NULL;
 }
 
 const char *decision_get_mode(const struct ox_registry_decision *d)
@@ -127,9 +132,14 @@ void decide_get_config(struct ox_registry_decision *d)
 // A member that is not implemented may only have the value that describes what the registry does anyway.
 static bool config_check_member(struct ox_registry_decision *d, const char *name, const json_t *value)
 {
-    static const char *const accepted[] = {
-        "normalize=true",          "normalize=false", "validateFields=false",          "validateRules=false",
-        "validateNewSchemas=true", "alias=\"\"",      "compatibilityPolicy=\"STRICT\""};
+    static const char *const accepted[] = {"normalize=true",
+                                           "normalize=false",
+                                           "validateFields=false",
+                                           "validateRules=false",
+                                           "validateNewSchemas=true",
+                                           "validateNewSchemas=false",
+                                           "alias=\"\"",
+                                           "compatibilityPolicy=\"STRICT\""};
     if (strcmp(name, "defaultMetadata") == 0 || strcmp(name, "overrideMetadata") == 0)
         return decision_need_valid_contract(d, value, NULL);
     if (strcmp(name, "defaultRuleSet") == 0 || strcmp(name, "overrideRuleSet") == 0)

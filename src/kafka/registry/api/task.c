@@ -4,7 +4,7 @@
 
 #include "kafka/registry/api/decision.h"
 
-enum { EDGES_MAX = 10 * OX_FORMAT_REFERENCES_MAX, WORK_BYTES = 4 << 20 };
+enum { EDGES_MAX = 10 * OX_FORMAT_REFERENCES_MAX, WORK_BYTES = 4 << 20, LOOK_UP_WORK_BYTES = 64 << 10 };
 
 struct collector {
     const struct ox_catalog *catalog;
@@ -58,7 +58,9 @@ static enum ox_err source_init(struct task_source *s, const struct ox_catalog *c
     struct collector c = {.catalog = catalog, .to = s, .why = why, .names = json_object()};
     s->source.root = (struct ox_format_text){.text = schema->text, .len = schema->text_len};
     s->source.is_stored = !is_new;
-    ox_str_addf(&c.identity, "%s %d", schema->type, is_new);
+    s->source.is_sent = ox_list_empty(&schema->versions);
+    s->source.counting = schema->counting;
+    ox_str_addf(&c.identity, "%s %d %d %d", schema->type, is_new, s->source.is_sent, (int)schema->counting);
     enum ox_err err = source_collect(&c, schema, NULL);
     s->source.references = s->texts;
     s->digest = catalog_digest_of(c.identity.data, c.identity.len);
@@ -83,7 +85,7 @@ static void task_free(struct task *t)
 static struct task *task_new(const struct ox_registry_decision *d, struct task_input input)
 {
     struct task *t = ox_malloc(sizeof *t);
-    *t = (struct task){.run = input.run, .option = input.option, .body = d->body};
+    *t = (struct task){.run = input.run, .option = input.option, .is_new = input.is_new, .body = d->body};
     t->err = source_init(&t->sources[0], d->catalog, input.schema, input.is_new, &t->why);
     if (t->err == OX_OK && input.other)
         t->err = source_init(&t->sources[1], d->catalog, input.other, false, &t->why);
@@ -111,6 +113,7 @@ const struct task *decision_task(struct ox_registry_decision *d, struct task_inp
     if (t->is_done)
         return t;
     d->outcome.next = OX_REGISTRY_WORK;
+    d->outcome.is_check |= input.other || input.is_new;
     return NULL;
 }
 
@@ -131,7 +134,7 @@ bool decision_task_succeeded(struct ox_registry_decision *d, const struct task *
     if (t && t->err == OX_E_TOO_BIG)
         return decision_fail(d, ERROR_TOO_LARGE, "The schema is too large: %s", ox_str_get(&t->why));
     if (t && t->err != OX_OK)
-        return decision_fail(d, ERROR_BAD_SCHEMA, "Invalid schema: %s", ox_str_get(&t->why));
+        return decision_fail(d, ERROR_BAD_SCHEMA, "Invalid schema: %.8000s", ox_str_get(&t->why));
     return t != NULL;
 }
 
@@ -151,7 +154,7 @@ void ox_registry_work(struct ox_registry_decision *d)
     struct catalog_digest parsed = {0};
     size_t bytes = 0;
     OX_MAP_EACH_OF(&d->tasks, struct task, node, t) {
-        if (t->is_done || bytes >= WORK_BYTES)
+        if (t->is_done || bytes >= (d->outcome.is_check ? WORK_BYTES : LOOK_UP_WORK_BYTES))
             continue;
         bytes += t->sources[0].bytes + t->sources[1].bytes;
         if (!schema || !catalog_digest_equal(parsed, t->sources[0].digest)) {

@@ -4,12 +4,13 @@
 #include "base/sets/search.h"
 #include "kafka/registry/catalog/subjects.h"
 
-enum { RECORD_VALUES_MAX = 200000 };
+enum { RECORD_VALUES_MAX = 200000, RECORD_OVERHEAD_BYTES = 1024 };
 
 struct ox_catalog *ox_catalog_new(void)
 {
     struct ox_catalog *c = ox_malloc(sizeof *c);
     c->contexts = json_object();
+    c->accounts = json_object();
     return c;
 }
 
@@ -26,6 +27,7 @@ void ox_catalog_free(struct ox_catalog *c)
     OX_MAP_EACH_OF(&c->subjects, struct catalog_subject, node, s)
         catalog_release_subject(c, s);
     json_decref(c->contexts);
+    json_decref(c->accounts);
     ox_free(c->sorted);
     ox_free(c);
 }
@@ -40,12 +42,41 @@ const struct ox_catalog_stats *ox_catalog_get_stats(const struct ox_catalog *c)
     return &c->stats;
 }
 
+static size_t record_bytes(const struct ox_catalog_record *r)
+{
+    return r->user && r->value ? r->key_len + r->value_len + RECORD_OVERHEAD_BYTES : 0;
+}
+
+bool ox_catalog_has_room(const struct ox_catalog *c, const struct ox_catalog_record *records, size_t count,
+                         uint64_t budget_bytes)
+{
+    uint64_t added = 0;
+    for (size_t i = 0; i < count; i++)
+        added += record_bytes(&records[i]);
+    return !added || c->charged_bytes + (uint64_t)ox_json_int(c->accounts, records[0].user) + 2 * added <= budget_bytes;
+}
+
+static json_t *account_get(struct ox_catalog *c, const char *user)
+{
+    if (!json_object_get(c->accounts, user))
+        json_object_set_new_nocheck(c->accounts, user, json_integer(0));
+    return json_object_get(c->accounts, user);
+}
+
+static void account_add(struct ox_catalog *c, json_t *account, int64_t bytes)
+{
+    json_integer_set(account, json_integer_value(account) + bytes);
+    c->charged_bytes += (uint64_t)bytes;
+}
+
 // Tracks which keys compaction would keep.
-static void apply_key(struct catalog_subject *s, int32_t slot, const struct ox_catalog_record *r, bool is_unreadable)
+static void apply_key(struct ox_catalog *c, struct catalog_subject *s, int32_t slot, const struct ox_catalog_record *r,
+                      bool is_unreadable)
 {
     size_t at = OX_LOWER_BOUND(i, s->key_count, s->keys[i].slot < slot);
     for (; at < s->key_count && s->keys[at].slot == slot; at++) {
         if (strlen(s->keys[at].text) == r->key_len && memcmp(s->keys[at].text, r->key, r->key_len) == 0) {
+            account_add(c, s->keys[at].account, -(int64_t)s->keys[at].bytes);
             ox_free(s->keys[at].text);
             memmove(s->keys + at, s->keys + at + 1, (--s->key_count - at) * sizeof *s->keys);
             break;
@@ -55,7 +86,9 @@ static void apply_key(struct catalog_subject *s, int32_t slot, const struct ox_c
         return;
     OX_RESERVE(s->keys, s->key_cap, s->key_count + 1);
     memmove(s->keys + at + 1, s->keys + at, (s->key_count++ - at) * sizeof *s->keys);
-    s->keys[at] = (struct catalog_key){slot, is_unreadable, ox_strndup(r->key, r->key_len)};
+    s->keys[at] = (struct catalog_key){slot, is_unreadable, ox_strndup(r->key, r->key_len),
+                                       r->user ? account_get(c, r->user) : NULL, record_bytes(r)};
+    account_add(c, s->keys[at].account, (int64_t)s->keys[at].bytes);
 }
 
 static const char *apply_version(struct ox_catalog *c, struct catalog_subject *s, int32_t number, const json_t *value)
@@ -97,7 +130,7 @@ static const char *apply_slot(struct ox_catalog *c, const char *subject, int32_t
     const char *why = "its value is not a JSON object";
     if (value || !r->value)
         why = slot > 0 ? apply_version(c, s, slot, value) : apply_setting(s, slot, value);
-    apply_key(s, slot, r, why != NULL);
+    apply_key(c, s, slot, r, why != NULL);
     catalog_release_subject(c, s);
     return why;
 }

@@ -2,6 +2,7 @@
 #ifndef KAFKA_REGISTRY_CATALOG_CATALOG_H
 #define KAFKA_REGISTRY_CATALOG_CATALOG_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -13,6 +14,7 @@ struct ox_catalog_record {
     size_t key_len;
     const char *value; // NULL in a tombstone
     size_t value_len;
+    const char *user; // whose budget it uses, or NULL
 };
 
 struct ox_catalog_stats {
@@ -33,6 +35,9 @@ void ox_catalog_free(struct ox_catalog *catalog);
 const char *ox_catalog_apply(struct ox_catalog *catalog, int64_t offset, const struct ox_catalog_record *record);
 // Raises the highest id to `id`, if it is lower. New schemas of every context get ids above it.
 void ox_catalog_reserve(struct ox_catalog *catalog, int32_t id);
+// Whether the records' user, with them, leaves as much of `budget_bytes` free as it uses.
+bool ox_catalog_has_room(const struct ox_catalog *catalog, const struct ox_catalog_record *records, size_t count,
+                         uint64_t budget_bytes);
 // The current statistics. Borrowed.
 const struct ox_catalog_stats *ox_catalog_get_stats(const struct ox_catalog *catalog);
 

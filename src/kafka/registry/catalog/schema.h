@@ -5,6 +5,7 @@
 #include "base/encoding/json.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "schema/formats/core/source.h"
 
 #define CATALOG_VERSION_PROPERTY "confluent:version"
 
@@ -39,6 +40,7 @@ struct catalog_schema {
     int32_t id;
     int32_t stated_version; // CATALOG_VERSION_PROPERTY, or 0
     bool has_metadata;
+    enum ox_format_counting counting; // of a request's sender
     struct catalog_digest guid;
     struct catalog_digest text_digest;
     struct catalog_digest references_digest; // independent of their order

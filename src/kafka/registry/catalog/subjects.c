@@ -139,6 +139,13 @@ int64_t catalog_next_number(const struct catalog_subject *s)
     return 1;
 }
 
+bool catalog_is_charged(const struct catalog_version *v)
+{
+    const struct catalog_subject *s = v->subject;
+    size_t at = OX_LOWER_BOUND(i, s->key_count, s->keys[i].slot < v->number);
+    return at < s->key_count && s->keys[at].account;
+}
+
 // Another registry may have stored one id with two texts. Each version then keeps its own, and the id finds the first.
 static struct catalog_schema *schema_index(struct ox_catalog *c, struct catalog_schema *schema)
 {

@@ -13,6 +13,8 @@ struct catalog_key {
     int32_t slot;
     bool is_unreadable;
     char *text;
+    json_t *account; // its user's member of `accounts`, or NULL
+    size_t bytes;    // charged to that
 };
 
 struct catalog_version {
@@ -41,6 +43,8 @@ struct ox_catalog {
     struct catalog_subject **sorted; // see catalog_get_sorted; NULL if it is out of date
     json_t *contexts;                // has a member such as ".eu" for each CONTEXT record
     struct ox_catalog_stats stats;
+    json_t *accounts;       // the bytes that each user's records take
+    uint64_t charged_bytes; // their sum
 };
 
 // The subject of this name, or NULL.
@@ -51,6 +55,8 @@ struct catalog_subject *const *catalog_get_sorted(struct ox_catalog *c);
 struct catalog_version *catalog_find_version(const struct catalog_subject *s, int32_t number);
 // The number after the highest version of a subject, including unreadable ones. `s` may be NULL.
 int64_t catalog_next_number(const struct catalog_subject *s);
+// True if the version's record has a user. An imported one has none, and neither has one of another registry.
+bool catalog_is_charged(const struct catalog_version *v);
 // The schema with this id in the context of `subject`, or NULL.
 struct catalog_schema *catalog_find_id(const struct ox_catalog *c, const char *subject, int32_t id);
 // The first schema with this id in any context, or NULL. With `after`, the next such schema.

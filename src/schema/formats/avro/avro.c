@@ -6,6 +6,8 @@
 #include "schema/formats/avro/avro_int.h"
 #include "schema/formats/core/comparison.h"
 
+enum { FLAWS_BYTES_MAX = 256 << 10 };
+
 // As in Avro 1.12, a union's default may fit any branch, and an enum's may be any string.
 static bool default_fits(struct comparison *c, const struct avro_type *type, const json_t *value, int depth)
 {
@@ -62,19 +64,20 @@ static bool type_repeats(const struct avro_type *a, const struct avro_type *b)
     return same;
 }
 
+// Lists the flaws, one a line.
 static bool graph_is_valid(const struct avro_schema *graph, struct ox_str *why)
 {
     struct comparison budget = {0};
     ox_str_adds(why, ox_str_get(&graph->flaw));
-    for (const struct avro_type *type = graph->types; type && !why->len; type = type->next) {
+    for (const struct avro_type *type = graph->types; type && why->len < FLAWS_BYTES_MAX; type = type->next) {
         if (type->replaces && !type_repeats(type, type->replaces))
-            ox_str_addf(why, "the type %s has another definition in a reference", type->name);
+            ox_str_addf(why, "\nthe type %s has another definition in a reference", type->name);
         else if (*type->name == '.' && type->document == graph->documents)
-            ox_str_addf(why, "the namespace of %s must not start with a dot", type->name);
-        for (size_t i = 0; type->document == graph->documents && i < type->count && !why->len; i++) {
+            ox_str_addf(why, "\nthe namespace of %s must not start with a dot", type->name);
+        for (size_t i = 0; type->document == graph->documents && i < type->count && why->len < FLAWS_BYTES_MAX; i++) {
             const struct avro_member *field = &type->members[i];
             if (field->fallback && !default_fits(&budget, field->type, field->fallback, 0))
-                ox_str_addf(why, "field '%s' of %s: the default %s its type, %s", field->name, type->name,
+                ox_str_addf(why, "\nfield '%s' of %s: the default %s its type, %s", field->name, type->name,
                             comparison_spend(&budget, 0) ? "does not fit" : "expands too far to be checked against",
                             field->type->name);
         }

@@ -11,10 +11,12 @@
 
 // References can form a chain of any length. Beyond this depth, their types keep only their names.
 enum { INLINED_DEPTH_MAX = 500 };
+enum { TYPED_FIELDS_MAX = 500 }; // bounds the search for each member of a default
 
 struct printer {
     const struct format_avro *avro;
     bool normalizes;
+    bool is_identity;
     bool inlines;     // the types of references are printed in full
     json_t *declared; // the full names printed so far
     struct ox_str *out;
@@ -106,13 +108,41 @@ static void print_aliases(struct printer *p, const json_t *json, const char *out
     ox_free(names);
 }
 
+// Confluent's normalized text has a default as Java holds it: 0 becomes 0.0 in a double, and a float is rounded.
+static json_t *default_dup_typed(const struct avro_type *type, json_t *value)
+{
+    if (type->kind == AVRO_UNION && type->count > 0)
+        type = type->members[type->count > 1 && type->members[0].type->kind == AVRO_NULL].type;
+    if ((type->kind == AVRO_FLOAT || type->kind == AVRO_DOUBLE) && (json_is_number(value) || avro_is_number_text(value))) {
+        double real = json_is_number(value) ? json_number_value(value) : strtod(json_string_value(value), NULL);
+        return json_sprintf("%a", type->kind == AVRO_FLOAT ? (double)(float)real : real);
+    }
+    if (!json_is_array(value) && !json_is_object(value))
+        return json_incref(value);
+    json_t *copy = json_copy(value);
+    OX_JSON_EACH(type->element ? value : NULL, element)
+        json_array_set_new(copy, element_index, default_dup_typed(type->element, element));
+    OX_JSON_MEMBERS(value, key, member) {
+        const struct avro_type *inner = type->element;
+        for (size_t i = 0; type->kind == AVRO_RECORD && i < OX_MIN(type->count, TYPED_FIELDS_MAX) && !inner; i++)
+            inner = strcmp(type->members[i].name, key) == 0 ? type->members[i].type : NULL;
+        if (inner)
+            json_object_set_new(copy, key, default_dup_typed(inner, member));
+    }
+    return copy;
+}
+
 static void print_field(struct printer *p, const struct avro_member *field, const char *outer)
 {
     print_text(p, "{\"name\":", field->name);
     ox_str_adds(p->out, ",\"type\":");
     print_type(p, field->type, outer);
     print_text_member(p, field->json, "doc");
-    if ((field->type->kind == AVRO_FLOAT || field->type->kind == AVRO_DOUBLE) && avro_is_number_text(field->fallback)) {
+    if (p->is_identity && field->fallback) {
+        json_auto_t *typed = default_dup_typed(field->type, json_object_get(field->json, "default"));
+        ox_str_adds(p->out, ",\"default\":");
+        format_documents_print(&p->avro->documents, typed, p->normalizes, p->out);
+    } else if ((field->type->kind == AVRO_FLOAT || field->type->kind == AVRO_DOUBLE) && avro_is_number_text(field->fallback)) {
         ox_str_adds(p->out, ",\"default\":");
         format_add_real(p->out, strtod(json_string_value(field->fallback), NULL), false);
     } else {
@@ -190,7 +220,12 @@ static void print_type(struct printer *p, const struct avro_type *type, const ch
 
 void format_avro_print(const void *schema, enum ox_format_style style, struct ox_str *out)
 {
-    struct printer p = {schema, style == OX_FORMAT_NORMALIZED, style == OX_FORMAT_RESOLVED, json_object(), out, 0};
-    print_type(&p, p.avro->graph.root, "");
+    struct printer p = {.avro = schema, .inlines = style == OX_FORMAT_RESOLVED, .declared = json_object(), .out = out};
+    p.normalizes = style == OX_FORMAT_NORMALIZED || style == OX_FORMAT_IDENTITY_NORMALIZED;
+    p.is_identity = style >= OX_FORMAT_IDENTITY;
+    if (style == OX_FORMAT_TAGS)
+        format_documents_print_tags(&p.avro->documents, out);
+    else
+        print_type(&p, p.avro->graph.root, "");
     json_decref(p.declared);
 }

@@ -226,3 +226,34 @@ void format_documents_print(const struct format_documents *d, const json_t *valu
         ox_str_adds(out, literal);
     }
 }
+
+// An element is known by the keys and names on the way to it, so that a field may move or become nullable.
+static void tags_print(const json_t *value, struct ox_str *path, struct ox_str *out)
+{
+    size_t outer = path->len;
+    if (ox_json_text(value, "name"))
+        ox_str_addf(path, "/%s", ox_json_text(value, "name"));
+    OX_JSON_EACH(json_object_get(value, "confluent:tags"), tag) {
+        if (out->len > OX_FORMAT_SOURCE_BYTES_MAX)
+            break;
+        ox_str_addf(out, "%s ", ox_str_get(path));
+        ox_json_append(out, tag, 0);
+        ox_str_adds(out, "\n");
+    }
+    size_t own = path->len;
+    OX_JSON_EACH(value, element)
+        tags_print(element, path, out);
+    OX_JSON_MEMBERS(value, key, member) {
+        ox_str_addf(path, "/%s", key);
+        tags_print(member, path, out);
+        ox_str_truncate(path, own);
+    }
+    ox_str_truncate(path, outer);
+}
+
+void format_documents_print_tags(const struct format_documents *d, struct ox_str *out)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str path = {0};
+    tags_print(json_array_get(d->roots, json_array_size(d->roots) - 1), &path, out);
+}

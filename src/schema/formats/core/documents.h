@@ -31,6 +31,8 @@ enum ox_err format_documents_load_all(struct format_documents *d, const struct o
 void format_documents_fini(struct format_documents *d);
 // Appends a value of these documents without white space, and with each object's keys in order if `sorted`.
 void format_documents_print(const struct format_documents *d, const json_t *value, bool sorted, struct ox_str *out);
+// Appends OX_FORMAT_TAGS for the document that was loaded last.
+void format_documents_print_tags(const struct format_documents *d, struct ox_str *out);
 // A number of these documents, exact for all integers of 64 bits. Returns 0 for other values.
 long double format_documents_number(const struct format_documents *d, const json_t *value);
 

@@ -19,6 +19,13 @@ struct ox_format_text {
     size_t len;
 };
 
+// Whether the sender of a Protobuf schema counts the entries of maps in its records' message indexes.
+enum ox_format_counting {
+    OX_FORMAT_COUNTS_DECLARED,   // those that its text or descriptor declares as messages
+    OX_FORMAT_COUNTS_NORMALIZED, // it has asked to normalize: none if it is Java's client, otherwise the declared ones
+    OX_FORMAT_COUNTS_NONE,
+};
+
 struct ox_format_source {
     enum ox_format format;
     struct ox_format_text root;              // Protobuf: text, or a descriptor in base64
@@ -26,6 +33,8 @@ struct ox_format_source {
     size_t count;
     bool is_stored; // a registry has accepted it already, so only faults that make it unusable are errors
     bool is_plain;  // Avro: its records follow the specification alone, as Pulsar's do, and not Confluent's serializers
+    bool is_sent;   // it comes from a request, and not from a record
+    enum ox_format_counting counting;
 };
 
 enum ox_format_style {
@@ -33,6 +42,17 @@ enum ox_format_style {
     OX_FORMAT_NORMALIZED, // also equal if only an order without meaning differs
     OX_FORMAT_SERIALIZED, // Protobuf's descriptor in base64; other formats give the canonical text
     OX_FORMAT_RESOLVED,   // Avro's canonical text with the referenced types inlined
+
+    // These are no schemas, and are never stored.
+    OX_FORMAT_IDENTITY,            // equal for all reprints of a schema that decode records alike
+    OX_FORMAT_IDENTITY_NORMALIZED, // also equal if only an order without meaning differs
+    OX_FORMAT_REDUCED,             // Protobuf: the identity of what Confluent's registry keeps of the schema
+    OX_FORMAT_REDUCED_NORMALIZED,  // likewise if it normalizes
+    OX_FORMAT_OUTLINE,             // Protobuf: the normalized identity without message indexes and custom options
+    OX_FORMAT_INDEXES,             // Protobuf: the outline with its message indexes
+    OX_FORMAT_AMBIGUITY,           // Protobuf: a message whose index differs between text and descriptor, or nothing
+    OX_FORMAT_TAGS,                // a line for each of Confluent's tags on each element
+    OX_FORMAT_STYLES,
 };
 
 #endif

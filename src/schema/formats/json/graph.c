@@ -83,7 +83,7 @@ struct builder {
     struct format_json *schema;
     struct ox_str path;
     struct ox_str fault; // the first one
-    bool is_stored, is_too_big;
+    bool is_too_big;
     size_t value_bytes;      // a `$ref` into an enum's value can make one text count many times
     json_t *dynamic_anchors; // their names
 };
@@ -207,6 +207,12 @@ static struct node *node_add_part(struct node *node, struct node *part)
     return part;
 }
 
+static struct node *node_add_use(struct node *node, struct node *used)
+{
+    *OX_APPEND(node->uses, node->use_count, node->use_cap) = used;
+    return used;
+}
+
 static struct node *build_node(struct builder *b, enum node_kind kind, json_t *json)
 {
     struct node *node = ox_malloc(sizeof *node);
@@ -288,7 +294,7 @@ static struct node_scope build_scope(struct builder *b, json_t *json, struct nod
 static void build_subschemas(struct builder *b, struct node *node, const char *key, enum shape shape, json_t *value)
 {
     if (shape == SHAPE_SCHEMA || (shape == SHAPE_ITEMS && !json_is_array(value))) {
-        build_schema(b, value, node->scope);
+        node_add_use(node, build_schema(b, value, node->scope));
         return;
     }
     struct node *parent = strcmp(key, "allOf") == 0 ? node : NULL;
@@ -297,15 +303,17 @@ static void build_subschemas(struct builder *b, struct node *node, const char *k
     size_t mark = b->path.len;
     OX_JSON_EACH(value, element) {
         ox_str_addf(&b->path, "/%zu", element_index);
-        struct node *part = build_schema(b, element, node->scope);
+        struct node *part = node_add_use(node, build_schema(b, element, node->scope));
         if (parent)
             node_add_part(parent, part);
         ox_str_truncate(&b->path, mark);
     }
     OX_JSON_MEMBERS(value, name, member) {
         ox_str_addf(&b->path, "/%s", name);
-        if (shape != SHAPE_DEPENDENCIES || !shape_fits(SHAPE_NAMES, member))
+        if (strcmp(key, "definitions") == 0 || strcmp(key, "$defs") == 0)
             build_schema(b, member, node->scope);
+        else if (shape != SHAPE_DEPENDENCIES || !shape_fits(SHAPE_NAMES, member))
+            node_add_use(node, build_schema(b, member, node->scope));
         ox_str_truncate(&b->path, mark);
     }
 }
@@ -364,17 +372,49 @@ static void build_link(struct builder *b, struct node *node, const char *keyword
         return;
     json_t *resource = NULL, *target = node_ref_find(node, ref, &resource);
     bool is_draft = ox_starts_with(ref, "http://json-schema.org/") || ox_starts_with(ref, "https://json-schema.org/");
+    struct node *part = NULL;
     if (target) {
         ox_str_adds(&b->path, ref);
-        node_add_part(node, build_schema(b, target, node_get(b->schema, resource)->scope));
+        part = build_schema(b, target, node_get(b->schema, resource)->scope);
         ox_str_truncate(&b->path, 0);
-    } else if (is_draft || b->is_stored) {
-        struct node *part = node_add_part(node, build_node(b, NODE_PLAIN, node_find(node, keyword)));
-        part->steps = value_steps(part->json);
     } else {
-        build_fail(b, "the %s '%.500s' is not in the schema or its references%s", keyword, ref,
-                   *ref == '#' ? "" : ": register that document first, and name it in \"references\"");
+        part = build_node(b, NODE_PLAIN, node_find(node, keyword));
+        part->steps = value_steps(part->json);
+        node->broken = is_draft ? node->broken : keyword;
     }
+    node_add_part(node, node_add_use(node, part));
+    if (strcmp(keyword, "$ref") == 0)
+        node->target = part;
+}
+
+// A validator never follows a `$ref` in a definition that nothing uses.
+static void build_check_links(struct builder *b)
+{
+    OX_CLEANUP(ox_free_ptr)
+    struct node **queue = ox_calloc(b->schema->count + 1, sizeof *queue);
+    queue[0] = graph_find(b->schema, b->schema->root);
+    for (size_t at = 0, count = 1; at < count; at++) {
+        const struct node *node = queue[at];
+        const char *ref = node->broken ? ox_json_text(node->json, node->broken) : NULL;
+        if (ref)
+            build_fail(b, "the %s '%.500s' is not in the schema or its references%s", node->broken, ref,
+                       *ref == '#' ? "" : ": register that document first, and name it in \"references\"");
+        for (size_t i = 0; i < node->use_count; i++) {
+            if (!node->uses[i]->is_used)
+                queue[count++] = node->uses[i];
+            node->uses[i]->is_used = true;
+        }
+    }
+}
+
+// Up to draft 7, a `$ref` overrides the keywords beside it. Validators disagree on a schema that names no draft. If the
+// keywords leave it no value, its records can only come from one that ignores them.
+static bool node_is_only_ref(const struct node *node)
+{
+    const char *draft = ox_json_text_or(node->scope.resource, "$schema", ox_json_text(node->scope.document, "$schema"));
+    if (!node->target || (draft && strstr(draft, "/draft/20")))
+        return false;
+    return (draft && strstr(draft, "/draft-0")) || !node->types;
 }
 
 static bool node_is_bare_cycle(const struct node *start)
@@ -404,6 +444,11 @@ static void build_summary(struct builder *b, struct node *node, int depth)
         node->types = node->kind == NODE_ALL ? node->types & part->types : node->types | part->types;
         node->has_default |= node->kind == NODE_ALL && part->has_default;
     }
+    if (node_is_only_ref(node)) {
+        node->parts[0] = node->target;
+        node->count = 1;
+        node->types = node->target->types;
+    }
     if (node->count == 1)
         node->meaning = node->parts[0]->meaning;
     node->state = NODE_SUMMARIZED;
@@ -411,7 +456,7 @@ static void build_summary(struct builder *b, struct node *node, int depth)
 
 enum ox_err node_graph_build(struct format_json *schema, const struct ox_format_source *source, struct ox_str *why)
 {
-    struct builder b = {.schema = schema, .is_stored = source->is_stored, .dynamic_anchors = json_object()};
+    struct builder b = {.schema = schema, .dynamic_anchors = json_object()};
     schema->uris = json_object();
     build_schema(&b, json_true(), (struct node_scope){.uri = ""});
     enum ox_err err = format_documents_load_all(&schema->documents, source, why, build_document, &b);
@@ -420,6 +465,8 @@ enum ox_err node_graph_build(struct format_json *schema, const struct ox_format_
         build_link(&b, schema->nodes[i], "$dynamicRef");
         build_link(&b, schema->nodes[i], "$recursiveRef");
     }
+    if (err == OX_OK && !source->is_stored)
+        build_check_links(&b);
     for (size_t i = 0; i < schema->count; i++)
         build_summary(&b, schema->nodes[i], 0);
     if (err == OX_OK && b.is_too_big) {

@@ -13,6 +13,7 @@ static void schema_free(void *parsed)
     for (size_t i = 0; i < schema->count; i++) {
         json_decref(schema->nodes[i]->values);
         ox_free(schema->nodes[i]->parts);
+        ox_free(schema->nodes[i]->uses);
         ox_free(schema->nodes[i]);
     }
     ox_free(schema->nodes);
@@ -36,7 +37,11 @@ static enum ox_err schema_parse(const struct ox_format_source *source, struct ox
 static void schema_print(const void *parsed, enum ox_format_style style, struct ox_str *out)
 {
     const struct format_json *schema = parsed;
-    format_documents_print(&schema->documents, schema->root, style == OX_FORMAT_NORMALIZED, out);
+    bool is_sorted = style == OX_FORMAT_NORMALIZED || style == OX_FORMAT_IDENTITY_NORMALIZED;
+    if (style == OX_FORMAT_TAGS)
+        format_documents_print_tags(&schema->documents, out);
+    else
+        format_documents_print(&schema->documents, schema->root, is_sorted, out);
 }
 
 static bool schema_is_same(const struct format_json *a, const struct format_json *b)

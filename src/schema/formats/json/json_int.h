@@ -37,6 +37,11 @@ struct node {
     struct node_scope scope;
     struct node **parts;
     size_t count, cap;
+    struct node *target; // of its `$ref`, or NULL
+    struct node **uses;  // its subschemas and targets, without its definitions
+    size_t use_count, use_cap;
+    const char *broken; // a keyword whose target does not exist, or NULL
+    bool is_used;       // by the root
     enum { NODE_UNSEEN, NODE_ENTERED, NODE_SUMMARIZED } state;
     const struct node *meaning; // itself, or the meaning of its only part
     unsigned types;             // it accepts no value of another type

@@ -73,11 +73,16 @@ struct Comparison {
 
     void oneof(const OneofDescriptor *r, const Descriptor *w)
     {
-        int moved = 0, stayed = 0;
-        for (auto field : ALL(r, field))
-            if (auto written = w->FindFieldByNumber(field->number()))
-                (written->real_containing_oneof() ? stayed : moved)++;
-        if (moved && moved + stayed > 1)
+        size_t moved = 0;
+        std::set<const OneofDescriptor *> merged;
+        for (auto field : ALL(r, field)) {
+            auto written = w->FindFieldByNumber(field->number());
+            if (written && written->real_containing_oneof())
+                merged.insert(written->containing_oneof());
+            else if (written)
+                moved++;
+        }
+        if (moved + merged.size() > 1)
             object(r->full_name(), "the writer can set several fields of the reader's oneof",
                    moved > 1 ? "MULTIPLE_FIELDS_MOVED_TO_ONEOF" : "FIELD_MOVED_TO_EXISTING_ONEOF");
     }

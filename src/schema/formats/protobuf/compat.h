@@ -42,7 +42,7 @@ inline std::string base64(std::string_view bytes)
 
 namespace oxbow {
 using namespace google::protobuf;
-using absl::ascii_isdigit, absl::ascii_toupper, absl::Base64Unescape, absl::CEscape, absl::StrCat;
+using absl::ascii_isalnum, absl::ascii_isdigit, absl::ascii_toupper, absl::Base64Unescape, absl::CEscape, absl::StrCat;
 using absl::Utf8SafeCEscape, io::SimpleDtoa, io::SimpleFtoa;
 using ErrorText = std::string_view;
 struct FatalException : std::exception {}; // never thrown: in these releases, a failed check aborts the process

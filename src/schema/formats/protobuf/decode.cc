@@ -37,8 +37,10 @@ struct Decoder {
         if (field->cpp_type() == Field::CPPTYPE_STRING)
             return field->type() == Field::TYPE_BYTES ? text(base64(value.bytes)) : text(value.bytes);
         string word = value_text(field, value);
+        if (unmarked(word).empty()) // an enum without a name for zero
+            return add("0");
         if (field->enum_type() && field->enum_type()->FindValueByName(word))
-            return field->enum_type()->full_name() == "google.protobuf.NullValue" ? add("null") : text(word);
+            return field->enum_type()->full_name() == "google.protobuf.NullValue" ? add("null") : text(unmarked(word));
         if (word == "nan" || word == "inf" || word == "-inf")
             return text(word == "nan" ? "NaN" : word == "inf" ? "Infinity" : "-Infinity");
         field->cpp_type() == Field::CPPTYPE_INT64 || field->cpp_type() == Field::CPPTYPE_UINT64 ? text(word) : add(word);
@@ -103,7 +105,8 @@ struct Decoder {
             if (member.values.empty())
                 continue;
             separate();
-            text(member.field->is_extension() ? StrCat("[", member.field->full_name(), "]") : member.field->json_name());
+            text(unmarked(member.field->is_extension() ? StrCat("[", member.field->full_name(), "]")
+                                                       : member.field->json_name()));
             add(":");
             values(member.field, member, depth);
         }
@@ -112,7 +115,7 @@ struct Decoder {
 };
 
 // Takes the message indexes off a record: a count and that many indexes, as zigzag varints. A count of 0 means [0].
-const Descriptor *record_take_type(const FileDescriptor *file, string_view &data)
+const Descriptor *record_take_type(const Schema &schema, string_view &data)
 {
     auto in = stream_open(data);
     auto next = [&] {
@@ -124,8 +127,11 @@ const Descriptor *record_take_type(const FileDescriptor *file, string_view &data
     const Descriptor *type = nullptr;
     for (uint64_t count = next(), i = 0; i < count || !type; i++) {
         uint64_t index = count ? next() : 0;
-        auto types = type ? ALL(type, nested_type) : ALL(file, message_type);
-        if (index < types.size() && is_entry(types[index])) // Node's client does not count the entries of maps
+        auto declared = type ? ALL(type, nested_type) : ALL(schema.file, message_type), types = schema.by_index(declared);
+        // No record is an entry, so its writer counts in the other way: Go's client always, and Node's never.
+        if (index < types.size() && !schema.counts(types[index]))
+            types = declared;
+        if (index < types.size() && is_entry(types[index]))
             types.erase(std::remove_if(types.begin(), types.end(), is_entry), types.end());
         if (index >= types.size())
             refuse(StrCat(type ? type->full_name() : "the schema", " has no message with the index ", index));
@@ -137,7 +143,7 @@ const Descriptor *record_take_type(const FileDescriptor *file, string_view &data
 
 string schema_decode(const Schema &schema, string_view record)
 {
-    const Descriptor *type = record_take_type(schema.file, record);
+    const Descriptor *type = record_take_type(schema, record);
     Decoder decoder;
     decoder.message(type, record, 0);
     return decoder.out;

@@ -28,22 +28,10 @@ struct Tokens {
     SyntaxErrors errors;
     io::ArrayInputStream input;
     io::Tokenizer tokenizer{&input, &errors};
-    explicit Tokens(string_view text, int block_bytes = -1) : input(text.data(), int(text.size()), block_bytes)
+    explicit Tokens(string_view text) : input(text.data(), int(text.size()))
     {
     }
 };
-
-// Current parsers refuse `option map_entry`, which Java's client writes. It has this name until weigh_option sees it.
-constexpr string_view MAP_ENTRY_ALIAS = "m4p_3ntry";
-
-string text_rename_map_entry(string_view text)
-{
-    string renamed(text);
-    for (Tokens in(text, 1); !IS_PROTOBUF_3 && in.tokenizer.Next();) // it reads one byte beyond the token
-        if (in.tokenizer.previous().text == "option" && in.tokenizer.current().text == "map_entry")
-            renamed.replace(in.input.ByteCount() - 1 - MAP_ENTRY_ALIAS.size(), MAP_ENTRY_ALIAS.size(), MAP_ENTRY_ALIAS);
-    return renamed;
-}
 
 const FileDescriptor *pool_build(Pool &pool, const FileDescriptorProto &proto)
 {
@@ -64,8 +52,7 @@ const FileDescriptor *pool_build(Pool &pool, const FileDescriptorProto &proto)
     return file;
 }
 
-// Calls `visit` with a part of a descriptor and its full name, and then with each part inside it.
-template <class Visit> void parts_visit(Message &part, string name, const Visit &visit)
+void parts_visit(Message &part, string name, const std::function<void(Message &, const string &)> &visit)
 {
     const Reflection *reflection = part.GetReflection();
     const Field *own =
@@ -84,7 +71,6 @@ template <class Visit> void parts_visit(Message &part, string name, const Visit 
     }
 }
 
-// The field for options that are still text, if `part` is a list of options.
 const Field *options_find_pending(const Message &part)
 {
     return part.GetDescriptor()->FindFieldByName("uninterpreted_option");
@@ -123,6 +109,15 @@ void options_adapt(Message &part, const string &)
     }
 }
 
+// Confluent's registry does not compare an option with its definition. Clients act on its own ones, which must fit.
+void option_make_undefined(Message &part, const string &)
+{
+    auto option = dynamic_cast<UninterpretedOption *>(&part);
+    if (option && option->name(0).is_extension() &&
+        !HasPrefixString(StripPrefixString(option->name(0).name_part(), "."), "confluent."))
+        *option->mutable_name(0)->mutable_name_part() += mark(1);
+}
+
 void options_unmark(Message &copy)
 {
     parts_visit(copy, "", [](Message &part, const string &) {
@@ -145,6 +140,11 @@ void part_check(const DescriptorPool &pool, Message &part, const string &name)
         refuse(name + ": the option weak is not supported", PROTOBUF_UNSUPPORTED);
     if (auto type = dynamic_cast<MessageOptions *>(&part); type && type->message_set_wire_format())
         refuse(name + ": the option message_set_wire_format is not supported", PROTOBUF_UNSUPPORTED);
+}
+
+bool text_is_descriptor(string_view text, string &bytes)
+{
+    return text.find_first_of(" ;{") == text.npos && Base64Unescape(string(text), &bytes);
 }
 
 struct Loader {
@@ -187,7 +187,7 @@ struct Loader {
             limit(open.size() - 1, DEPTH_MAX, "levels of nesting");
             limit(name_bytes, NAME_BYTES_MAX, "bytes in a full name");
             limit(steps, STEPS_MAX, "combinations of ranges, options and fields to check");
-            joined.append(joined.empty() ? "" : " ").append(token);
+            joined.append(joined.empty() || previous == "-" ? "" : " ").append(token);
         }
         return joined;
     }
@@ -208,17 +208,17 @@ struct Loader {
     {
         FileDescriptorProto proto;
         string bytes;
-        if (text.find_first_of(" ;{") == text.npos && Base64Unescape(string(text), &bytes)) {
+        if (text_is_descriptor(text, bytes)) {
+            dialect_check(bytes);
             Splitter splitter;
             limit(bytes.size(), VALUES_MAX, "bytes in a descriptor");
             scan(splitter, proto.GetDescriptor(), bytes, 0);
             if (bytes.empty() || !proto.ParseFromString(bytes))
                 refuse("it is neither the text of a .proto file nor a descriptor in base64");
-        } else if (HasPrefixString(scan(text), "edition =")) {
+        } else if (string adapted = dialect_adapt(text); HasPrefixString(scan(adapted), "edition =")) {
             proto.set_syntax("editions");
         } else {
-            string renamed = text_rename_map_entry(text);
-            Tokens in(renamed);
+            Tokens in(adapted);
             compiler::Parser parser;
             parser.RecordErrorsTo(&in.errors);
             if (!parser.Parse(&in.tokenizer, &proto))
@@ -252,7 +252,10 @@ struct Loader {
         for (auto &known : IMPORTS)
             if (name == known.name)
                 return read(string("syntax = 'proto3';") + known.text);
-        refuse("no reference has this name; register the file, and add it to the schema's references");
+        if (!source.is_stored)
+            refuse("no reference has this name; register the file, and add it to the schema's references");
+        schema.missing_imports.insert(name); // Confluent's registry allows that if only options come from it
+        return {};
     }
 
     void load_import(const string &name)
@@ -287,8 +290,6 @@ struct Loader {
         limit(option.name_size(), DEPTH_MAX, "levels of nesting");
         for (auto &part : option.name())
             limit(part.name_part().size(), NAME_BYTES_MAX, "bytes in a full name");
-        if (option.name(0).name_part() == MAP_ENTRY_ALIAS)
-            option.mutable_name(0)->set_name_part("map_entry");
         string name = StripPrefixString(option.name(0).name_part(), ".");
         needs.meta |= HasPrefixString(name, "confluent.") && HasSuffixString(name, "_meta");
         // `(google.protobuf.FieldOptions.weak)` would set a standard option that the strict pool has not seen.
@@ -339,13 +340,12 @@ struct Loader {
     const FileDescriptor *load(const string &name, FileDescriptorProto proto)
     {
         Needs needs{};
+        dialect_adapt(proto);
         proto.set_name(name);
         parts_visit(proto, "", [&](Message &part, const string &full_name) { weigh(part, full_name, needs); });
         for (const string &dependency : proto.dependency())
             load_import(dependency);
-        // Some clients register descriptor.proto itself. No other file may redefine the standard options.
-        bool is_standard = !begun.count(name) && proto.package() == "google.protobuf" && !needs.objects;
-        if (needs.options && !is_standard)
+        if (needs.options)
             load_import(DESCRIPTOR_FILE);
         if (needs.meta && !std::count(proto.dependency().begin(), proto.dependency().end(), META_FILE) &&
             (begun.count(META_FILE) || !strict->FindMessageTypeByName("confluent.Meta")))
@@ -361,7 +361,12 @@ struct Loader {
         FileDescriptorProto checked;
         pool_build(strict, plain)->CopyTo(&checked);
         parts_visit(checked, "", [&](Message &part, const string &full_name) { part_check(*strict, part, full_name); });
-        return pool_build(schema.pool, proto);
+        try {
+            return pool_build(schema.pool, proto);
+        } catch (const Refusal &) {
+            parts_visit(proto, "", option_make_undefined);
+            return pool_build(schema.pool, proto);
+        }
     }
 };
 
@@ -369,6 +374,13 @@ void schema_parse(Schema &schema, const ox_format_source &source, string_view te
 {
     schema.pool->AllowUnknownDependencies();
     Loader loader{source, schema};
-    schema.file = loader.load("default", loader.read(text));
+    FileDescriptorProto proto = loader.read(text);
+    string bytes;
+    schema.is_stored = source.is_stored;
+    schema.is_descriptor = text_is_descriptor(text, bytes);
+    bool may_be_java = !schema.is_descriptor || proto.name() == "default"; // other clients send the file's real name
+    if (source.counting == OX_FORMAT_COUNTS_NONE || (source.counting == OX_FORMAT_COUNTS_NORMALIZED && may_be_java))
+        schema.counted_entries = Schema::NONE;
+    schema.file = loader.load("default", std::move(proto));
 }
 } // namespace oxbow

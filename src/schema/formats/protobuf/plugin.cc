@@ -13,7 +13,7 @@ template <class Call> protobuf_result guard(protobuf_sink why, Call call)
         call();
         return PROTOBUF_OK;
     } catch (const Refusal &refusal) {
-        sink_add(why, refusal.why.substr(0, REASON_BYTES_MAX));
+        sink_add(why, unmarked(refusal.why).substr(0, REASON_BYTES_MAX));
         return refusal.result;
     } catch (const FatalException &failure) {
         sink_add(why, "libprotobuf refuses it: " + string(failure.what()).substr(0, REASON_BYTES_MAX));
@@ -21,23 +21,129 @@ template <class Call> protobuf_result guard(protobuf_sink why, Call call)
     }
 }
 
+// Release 0.4.0 printed the same lines without the note, and numbers as `1e+30` and `- 2`. Other registries put an
+// empty line before nested messages.
+bool text_is_ambiguous(string_view text, const string &canonical)
+{
+    auto squeezed = [](string all) {
+        all.erase(std::remove_if(all.begin(), all.end(), [](char c) { return c == ' ' || c == '+'; }), all.end());
+        return all;
+    };
+    return squeezed(canonical) == squeezed(string(text).append(INDEX_NOTE));
+}
+
 std::unique_ptr<Schema> schema_new(const ox_format_source &source, string_view text)
 {
     auto schema = std::make_unique<Schema>();
     schema_parse(*schema, source, text);
-    schema->canonical = schema_print(*schema, false);
-    schema->normalized = schema_print(*schema, true);
+    schema->canonical = schema_print(*schema, OX_FORMAT_CANONICAL);
+    schema->normalized = schema_print(*schema, OX_FORMAT_NORMALIZED);
+    if (source.is_stored && !source.is_sent && text_is_ambiguous(text, schema->canonical))
+        schema->counted_entries = Schema::EVERY;
     return schema;
 }
 
-void schema_check_indexes(const Schema &schema, const vector<const Descriptor *> &originals)
+// Appends the messages, depth first. An entry only takes up its place.
+void indexes_list(const Schema &schema, vector<const Descriptor *> types, vector<std::pair<string, size_t>> &all)
 {
-    for (auto type : originals) {
-        const Descriptor *same = schema.pool->FindMessageTypeByName(type->full_name());
-        if (!is_entry(type) && (!same || same->index() != type->index()))
-            refuse(StrCat("the message ", type->full_name(), " cannot keep its index; declare groups as messages"),
-                   PROTOBUF_UNSUPPORTED);
-        schema_check_indexes(schema, ALL(type, nested_type));
+    types = schema.by_index(types);
+    for (size_t i = 0; i < types.size(); i++) {
+        if (!is_entry(types[i]))
+            all.emplace_back(types[i]->full_name(), i);
+        indexes_list(schema, ALL(types[i], nested_type), all);
+    }
+}
+
+void schema_check_indexes(const Schema &stored, const Schema &original)
+{
+    vector<std::pair<string, size_t>> wanted, kept;
+    indexes_list(original, ALL(original.file, message_type), wanted);
+    indexes_list(stored, ALL(stored.file, message_type), kept);
+    if (auto moved = std::mismatch(wanted.begin(), wanted.end(), kept.begin(), kept.end()).first; moved != wanted.end())
+        refuse("the message " + moved->first + " cannot keep its index; declare groups as messages", PROTOBUF_UNSUPPORTED);
+}
+
+// The first message that follows a `map<>`, or nothing.
+string schema_find_ambiguity(const Schema &schema, const vector<const Descriptor *> &types)
+{
+    bool follows_map = false;
+    for (auto type : types) {
+        follows_map |= !schema.declares(type);
+        string found = follows_map && !is_entry(type) ? unmarked(type->full_name())
+                                                      : schema_find_ambiguity(schema, ALL(type, nested_type));
+        if (!found.empty())
+            return found;
+    }
+    return "";
+}
+
+// A client cannot load a descriptor without each of its imports.
+void descriptor_drop_imports(FileDescriptorProto &proto, const std::set<string> &missing)
+{
+    std::set<int> is_public(proto.public_dependency().begin(), proto.public_dependency().end());
+    auto names = proto.dependency();
+    proto.clear_dependency();
+    proto.clear_public_dependency();
+    proto.clear_weak_dependency();
+    for (int i = 0; i < names.size(); i++) {
+        if (missing.count(names[i]))
+            continue;
+        if (is_public.count(i))
+            proto.add_public_dependency(proto.dependency_size());
+        proto.add_dependency(names[i]);
+    }
+}
+
+string schema_serialize(const Schema &schema)
+{
+    FileDescriptorProto proto;
+    schema.file->CopyTo(&proto);
+    schema.file->CopyJsonNameTo(&proto);
+    parts_visit(proto, "", [&](Message &part, const string &name) {
+        auto counts = [&](auto nested) {
+            return schema.counts(schema.pool->FindMessageTypeByName(name + "." + nested->name()));
+        };
+        if (auto type = dynamic_cast<DescriptorProto *>(&part))
+            std::stable_partition(type->mutable_nested_type()->pointer_begin(),
+                                  type->mutable_nested_type()->pointer_end(), counts);
+    });
+    if (!schema.missing_imports.empty())
+        descriptor_drop_imports(proto, schema.missing_imports);
+    options_unmark(proto);
+    dialect_publish(proto);
+    return base64(proto.SerializePartialAsString());
+}
+
+string schema_list_tags(const Schema &schema)
+{
+    constexpr int META = 1088, TAGS = 3; // field numbers of confluent/meta.proto
+    FileDescriptorProto proto;
+    schema.file->CopyTo(&proto);
+    string lines;
+    parts_visit(proto, "", [&](Message &part, const string &name) {
+        const UnknownFieldSet &options = part.GetReflection()->GetUnknownFields(part);
+        auto is = [](auto &f, int number) { return f.number() == number && f.type() == f.TYPE_LENGTH_DELIMITED; };
+        for (int i = 0; i < options.field_count(); i++)
+            if (UnknownFieldSet meta;
+                is(options.field(i), META) && meta.ParseFromString(options.field(i).length_delimited()))
+                for (int k = 0; k < meta.field_count(); k++)
+                    if (is(meta.field(k), TAGS) && lines.size() < OX_FORMAT_SOURCE_BYTES_MAX)
+                        lines += unmarked(name) + " " + quote(meta.field(k).length_delimited()) + "\n";
+    });
+    return lines;
+}
+
+string schema_text(const Schema &schema, ox_format_style style)
+{
+    switch (style) {
+    case OX_FORMAT_CANONICAL:
+    case OX_FORMAT_RESOLVED: return schema.canonical;
+    case OX_FORMAT_NORMALIZED: return schema.normalized;
+    case OX_FORMAT_SERIALIZED: return schema_serialize(schema);
+    case OX_FORMAT_TAGS: return schema_list_tags(schema);
+    case OX_FORMAT_AMBIGUITY:
+        return schema.counted_entries == Schema::EVERY ? schema_find_ambiguity(schema, ALL(schema.file, message_type)) : "";
+    default: return schema_print(schema, style);
     }
 }
 
@@ -46,8 +152,10 @@ protobuf_result plugin_parse(const ox_format_source *source, protobuf_sink why, 
     return guard(why, [&] {
         auto schema = schema_new(*source, {source->root.text, source->root.len});
         if (!source->is_stored) { // the registry will store the printed text, so that must be valid too
-            auto stored = schema_new(*source, schema->canonical);
-            schema_check_indexes(*stored, ALL(schema->file, message_type));
+            ox_format_source as_read = *source;
+            as_read.counting = OX_FORMAT_COUNTS_DECLARED;
+            auto stored = schema_new(as_read, schema->canonical);
+            schema_check_indexes(*stored, *schema);
             schema = std::move(stored);
         }
         *ret_schema = schema.release();
@@ -62,19 +170,17 @@ void plugin_free(void *schema)
 void plugin_print(const void *parsed, ox_format_style style, protobuf_sink out)
 {
     auto schema = static_cast<const Schema *>(parsed);
-    if (style != OX_FORMAT_SERIALIZED)
-        return sink_add(out, style == OX_FORMAT_NORMALIZED ? schema->normalized : schema->canonical);
-    FileDescriptorProto proto;
-    schema->file->CopyTo(&proto);
-    schema->file->CopyJsonNameTo(&proto);
-    options_unmark(proto);
-    sink_add(out, base64(proto.SerializePartialAsString()));
+    try {
+        sink_add(out, schema_text(*schema, style));
+    } catch (const Refusal &) { // an identity is a little longer than the text, and may just exceed a limit
+        sink_add(out, schema->canonical);
+    }
 }
 
 bool plugin_can_read(const void *reader, const void *writer, protobuf_sink why)
 {
     auto reasons = schema_compare(*static_cast<const Schema *>(reader), *static_cast<const Schema *>(writer));
-    sink_add(why, Join(reasons, "\n"));
+    sink_add(why, unmarked(Join(reasons, "\n")));
     return reasons.empty();
 }
 

@@ -23,6 +23,6 @@ struct protobuf_plugin {
 };
 
 // An upgrade replaces the file while a broker runs. So raise the number whenever a type here or in source.h changes.
-#define PROTOBUF_PLUGIN_SYMBOL "ox_protobuf_plugin_1"
+#define PROTOBUF_PLUGIN_SYMBOL "ox_protobuf_plugin_2"
 
 #endif

@@ -4,6 +4,7 @@
 #define SCHEMA_FORMATS_PROTOBUF_PLUGIN_INT_H
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <ratio>
 #include <set>
@@ -55,17 +56,41 @@ template <class Get> auto collect(int count, Get get)
 
 using Pool = std::unique_ptr<DescriptorPool>;
 
-struct Schema {
-    Pool pool = std::make_unique<DescriptorPool>();
-    const FileDescriptor *file = nullptr;
-    std::set<string, std::less<>> spelled_entries; // the messages whose text has `option map_entry`
-    string canonical, normalized;
-};
-
 inline bool is_entry(const Descriptor *type)
 {
     return type->options().map_entry();
 }
+
+struct Schema {
+    Pool pool = std::make_unique<DescriptorPool>();
+    const FileDescriptor *file = nullptr;
+    std::set<string, std::less<>> spelled_entries; // the messages whose text has `option map_entry`
+    std::set<string> missing_imports;              // of a stored schema; the pool has empty files for them
+    bool is_stored = false, is_descriptor = false;
+    enum { DECLARED, NONE, EVERY } counted_entries = DECLARED; // EVERY only in an ambiguous text of release 0.4.0
+    string canonical, normalized;
+
+    // False for the entry that `map<>` implies.
+    bool declares(const Descriptor *type) const
+    {
+        return !is_entry(type) || is_descriptor || spelled_entries.count(type->full_name());
+    }
+
+    bool counts(const Descriptor *type) const
+    {
+        return !is_entry(type) || counted_entries == EVERY || (counted_entries == DECLARED && declares(type));
+    }
+
+    // The messages of a scope, by their index in a record. The entries that do not count come last.
+    vector<const Descriptor *> by_index(vector<const Descriptor *> types) const
+    {
+        std::stable_partition(types.begin(), types.end(), [&](auto type) { return counts(type); });
+        return types;
+    }
+};
+
+// Ends a text in which `map<>` precedes a message. Such a text of release 0.4.0 lacks it, and has other indexes.
+constexpr string_view INDEX_NOTE = "\n// Message indexes do not count maps.\n";
 
 struct Value {
     uint64_t bits;     // of a number
@@ -97,12 +122,32 @@ string value_text(const Field *field, Value value);
 string field_type(const Field *field);
 string field_label(const Field *field);
 
+// Calls `visit` with a part of a descriptor and its full name, and then with each part inside it.
+void parts_visit(Message &part, string name, const std::function<void(Message &, const string &)> &visit);
+// The field for options that are still text, if `part` is a list of options.
+const Field *options_find_pending(const Message &part);
+
+// A part of a name that `unmarked` removes. `number` is positive.
+string mark(int number);
+// A text with the names of a pool as their author wrote them.
+string unmarked(string_view text, const char *hyphen = "-");
+// `a_b` as `aB`, or for a type as `AB`.
+string camel_case(string_view name, bool is_type);
+// Refuses an input that seems to contain a mark.
+void dialect_check(string_view input);
+// Prepares a text for the library's parser.
+string dialect_adapt(string_view text);
+// Prepares a descriptor for a pool.
+void dialect_adapt(FileDescriptorProto &file);
+// Replaces the marked names of a descriptor by ones that Python's runtime loads.
+void dialect_publish(FileDescriptorProto &file);
+
 // Reads `text`, with the imports that `source` has, into an empty schema.
 void schema_parse(Schema &schema, const ox_format_source &source, string_view text);
 // Restores the names of undefined options in something that was copied from a schema's pool.
 void options_unmark(Message &copy);
-// The canonical text, or with `is_sorted` the normalized one.
-string schema_print(const Schema &schema, bool is_sorted);
+// The canonical or normalized text, or one of the identities.
+string schema_print(const Schema &schema, ox_format_style style);
 // The reasons why the reader cannot read the writer's records.
 vector<string> schema_compare(const Schema &reader, const Schema &writer);
 // The JSON of a record, which begins with its message indexes.

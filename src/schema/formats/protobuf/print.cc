@@ -27,21 +27,70 @@ string field_label(const Field *field)
     return has_keyword && !field->real_containing_oneof() ? "optional " : "";
 }
 
-string field_default_json_name(const Field *field)
+bool entry_precedes_message(const vector<const Descriptor *> &types)
 {
-    string name;
-    char previous = 0;
-    for (char c : field->name()) {
-        if (c != '_')
-            name += previous == '_' ? ascii_toupper(c) : c;
-        previous = c;
-    }
-    return name;
+    return !std::all_of(std::find_if(types.begin(), types.end(), is_entry), types.end(), is_entry);
 }
 
-string option_undefined_text(UninterpretedOption &option)
+// Java's client reprints the value of an undefined option with its own punctuation.
+string aggregate_identity(const string &text)
 {
-    options_unmark(option);
+    string kept, value;
+    struct : io::ErrorCollector {
+        void RecordError(int, int, ErrorText) override
+        {
+        }
+    } ignored; // the loader has scanned it
+    io::ArrayInputStream input(text.data(), int(text.size()));
+    for (io::Tokenizer in(&input, &ignored); in.Next();) {
+        value = in.current().text;
+        if (in.current().type == io::Tokenizer::TYPE_STRING)
+            io::Tokenizer::ParseString(in.current().text, &value);
+        else if (value.find_first_of(",;:[]") == 0)
+            continue;
+        kept += quote(value);
+    }
+    return kept;
+}
+
+// These standard options belong to editions. libprotobuf 3.21 keeps them in a text, and cannot read them in a descriptor.
+bool option_is_newer(string_view name)
+{
+    return name == "edition_defaults" || name == "feature_support" || name == "declaration" || name == "verification";
+}
+
+// Whether Confluent's registry keeps an option when it turns a descriptor into text.
+bool option_survives(const Field *field)
+{
+    if (field->is_extension())
+        return HasPrefixString(field->full_name(), "confluent.");
+    string_view name = field->name();
+    return name != "lazy" && name != "unverified_lazy" && name != "php_generic_services" && name != "uninterpreted_option";
+}
+
+// Java's client cannot parse `1e+30`.
+string number_portable(string number)
+{
+    number.erase(std::remove(number.begin(), number.end(), '+'), number.end());
+    return number;
+}
+
+// libprotobuf 3.21 reads `inf` only in a default or inside a message.
+string option_real_text(const string &number)
+{
+    return number == "inf" ? "1e999" : number == "-inf" ? "-1e999" : number_portable(number);
+}
+
+string option_value_text(const Field *field, Value value, int depth)
+{
+    string text = value_text(field, value);
+    if (field->type() != Field::TYPE_FLOAT && field->type() != Field::TYPE_DOUBLE)
+        return text;
+    return depth ? number_portable(text) : option_real_text(text);
+}
+
+string option_undefined_text(const UninterpretedOption &option)
+{
     vector<string> parts;
     for (auto &part : option.name())
         parts.push_back(part.is_extension() ? "(" + part.name_part() + ")" : part.name_part());
@@ -49,14 +98,18 @@ string option_undefined_text(UninterpretedOption &option)
            (option.has_identifier_value()     ? option.identifier_value()
             : option.has_positive_int_value() ? to_string(option.positive_int_value())
             : option.has_negative_int_value() ? to_string(option.negative_int_value())
-            : option.has_double_value()       ? SimpleDtoa(option.double_value())
+            : option.has_double_value()       ? option_real_text(SimpleDtoa(option.double_value()))
             : option.has_string_value()       ? quote(option.string_value())
                                               : "{ " + option.aggregate_value() + " }");
 }
 
 struct Printer {
     const Schema &schema;
-    bool is_sorted;
+    ox_format_style style;
+    bool is_identity = style >= OX_FORMAT_IDENTITY;
+    bool is_sorted = style != OX_FORMAT_CANONICAL && style != OX_FORMAT_IDENTITY && style != OX_FORMAT_REDUCED;
+    bool drops_options = style >= OX_FORMAT_OUTLINE || (style >= OX_FORMAT_REDUCED && schema.is_descriptor);
+    bool needs_note = false;
     string out{}, indent{};
     Splitter splitter{};
     int64_t option_bytes = 0;
@@ -81,16 +134,34 @@ struct Printer {
         line("}");
     }
 
+    // An unknown standard option is newer than the library, and changes nothing in proto2 and proto3.
+    bool omits(const Descriptor *type, int number, const Field *field, int depth) const
+    {
+        if (!field && !schema.is_stored && (depth || type->IsExtensionNumber(-number)))
+            refuse(StrCat("no import defines option number ", -number, " of ", type->full_name(),
+                          "; register the schema as text"),
+                   PROTOBUF_UNSUPPORTED);
+        return !field ||
+               (!depth && ((drops_options && !option_survives(field)) || (is_identity && option_is_newer(field->name()))));
+    }
+
+    void add_undefined(UninterpretedOption &option, vector<string> &all) const
+    {
+        options_unmark(option);
+        if (is_identity && option.has_aggregate_value())
+            option.set_aggregate_value(aggregate_identity(option.aggregate_value()));
+        if (!is_identity || !option_is_newer(unmarked(option.name(0).name_part())))
+            all.push_back(option_undefined_text(option));
+    }
+
     // Options as `name = value`, or below the top level the members of a value as `name: value`.
     vector<string> assignments(const Descriptor *type, string_view data, int depth)
     {
         vector<string> all;
         for (auto &[number, member] : splitter.split(type, data, depth)) {
             const Field *field = member.field;
-            if (!field)
-                refuse(StrCat("no import defines option number ", -number, " of ", type->full_name(),
-                              "; register the schema as text"),
-                       PROTOBUF_UNSUPPORTED);
+            if (omits(type, number, field, depth))
+                continue;
             string name(depth && is_group(field) ? field->message_type()->name() : field->name());
             if (field->is_extension())
                 name = depth ? StrCat("[", field->full_name(), "]") : StrCat("(", field->full_name(), ")");
@@ -99,11 +170,11 @@ struct Printer {
                 const Descriptor *inner = field->message_type();
                 if (UninterpretedOption option; !depth && number == FileOptions::kUninterpretedOptionFieldNumber &&
                                                 option.ParseFromString(string(value.bytes))) {
-                    all.push_back(option_undefined_text(option));
+                    add_undefined(option, all);
                     continue;
                 }
                 texts.push_back(inner ? "{" + Join(assignments(inner, value.bytes, depth + 1), ", ") + "}"
-                                      : value_text(field, value));
+                                      : option_value_text(field, value, depth));
                 limit(option_bytes += name.size() + texts.back().size(), OX_FORMAT_SOURCE_BYTES_MAX, "bytes of options");
             }
             if (field->is_map())
@@ -113,6 +184,9 @@ struct Printer {
             for (const string &text : texts)
                 all.push_back(name + (depth ? ": " : " = ") + text);
         }
+        auto by_name = [](string_view a, string_view b) { return a.substr(0, a.find(' ')) < b.substr(0, b.find(' ')); };
+        if (is_identity)
+            std::stable_sort(all.begin(), all.end(), by_name);
         return all;
     }
 
@@ -159,14 +233,25 @@ struct Printer {
         lines(items);
     }
 
+    // The first value is the default, and the first alias is a number's name. Confluent's registry keeps neither.
+    int64_t rank(const EnumValueDescriptor *value) const
+    {
+        int64_t by_number = int64_t(value->number()) * TOKENS_MAX;
+        if (is_identity && is_proto3(schema.file) && !by_number) // where dialect_adapt moves them
+            by_number = INT64_MIN;
+        if (style >= OX_FORMAT_REDUCED_NORMALIZED)
+            return by_number;
+        return value->index() ? by_number + value->index() : INT64_MIN;
+    }
+
     void enumeration(const EnumDescriptor *type)
     {
         enter(StrCat("enum ", type->name()), type->options());
         reserved(type, 0, INT32_MAX);
         vector<std::pair<int64_t, string>> items;
-        for (auto value : ALL(type, value)) // the first value is the default, and the first alias is a number's name
-            items.emplace_back(value->index() ? int64_t(value->number()) * TOKENS_MAX + value->index() : INT64_MIN,
-                               StrCat(value->name(), " = ", value->number(), brackets(value->options())));
+        for (auto value : ALL(type, value))
+            if (!unmarked(value->name()).empty())
+                items.emplace_back(rank(value), StrCat(value->name(), " = ", value->number(), brackets(value->options())));
         lines(items);
         leave();
     }
@@ -195,8 +280,8 @@ struct Printer {
         if (field->has_default_value())
             options.push_back("default = " + (field->cpp_type() == Field::CPPTYPE_STRING
                                                   ? quote(field->default_value_string())
-                                                  : proto.default_value()));
-        if (field->json_name() != field_default_json_name(field))
+                                                  : number_portable(proto.default_value())));
+        if (unmarked(field->json_name()) != unmarked(camel_case(field->name(), false)))
             options.push_back("json_name = " + quote(field->json_name()));
         string tail = StrCat(" = ", field->number(), brackets(proto.options(), options)); // only the copy is sure to have ctype
         const Descriptor *type = field->message_type();
@@ -216,26 +301,37 @@ struct Printer {
         auto key = [&](const Field *f) {
             auto oneof = f->real_containing_oneof();
             return std::tuple(f->is_extension(), oneof && is_sorted ? string_view(oneof->name()) : "",
-                              oneof ? oneof->index() : -1, is_sorted ? f->number() : 0, f->index());
+                              oneof ? oneof->index() : -1, is_sorted || (is_identity && f->is_extension()) ? f->number() : 0,
+                              is_identity ? string_view(f->containing_type()->full_name()) : "", f->index());
         };
         if (std::none_of(fields.begin(), fields.end(), is_group))
             std::sort(fields.begin(), fields.end(), [&](auto a, auto b) { return key(a) < key(b); });
         return fields;
     }
 
-    // Java's client counts the entry of a map only if the text spells it out, so it stays if that affects an index.
-    bool keeps_entries(const Scope &scope) const
+    // Orders a scope for printing. Returns true if it spells out its entries, which Java's client counts only then.
+    bool arrange(vector<const Descriptor *> &types)
     {
-        auto first = std::find_if(scope.types.begin(), scope.types.end(),
-                                  [&](auto type) { return schema.spelled_entries.count(type->full_name()); });
-        return !is_sorted && !std::all_of(first, scope.types.end(), is_entry);
+        auto indexed = schema.by_index(types);
+        for (size_t i = 0; is_identity && style != OX_FORMAT_OUTLINE && i < indexed.size(); i++)
+            if (!is_entry(indexed[i]))
+                line(StrCat("index ", i));
+        if (!is_identity && entry_precedes_message(indexed)) {
+            types = indexed;
+            return true;
+        }
+        // A `map<>` stays in its place, because Go's client counts it there, both as a writer and as a reader.
+        std::stable_partition(types.begin(), types.end(),
+                              [&](auto t) { return !is_entry(t) || !(is_identity || schema.declares(t)); });
+        needs_note |= entry_precedes_message(types);
+        return false;
     }
 
     template <class Owner> void members(const Owner *owner, vector<const Field *> fields, Scope scope)
     {
         for (auto extension : ALL(owner, extension))
             fields.push_back(extension);
-        bool has_maps = !keeps_entries(scope);
+        bool has_maps = !arrange(scope.types);
         for (auto f : fields)
             if (is_group(f) || (f->is_map() && has_maps))
                 scope.inlined.insert(f->message_type());
@@ -268,7 +364,11 @@ struct Printer {
             refuse(StrCat("the group ", type->full_name(), " is declared twice"));
         enter(head, type->options());
         reserved(type, -1, Field::kMaxNumber);
-        for (auto numbers : ALL(type, extension_range)) {
+        auto ranges = ALL(type, extension_range);
+        if (is_identity)
+            std::sort(ranges.begin(), ranges.end(),
+                      [](auto a, auto b) { return extension_range_parts(a) < extension_range_parts(b); });
+        for (auto numbers : ranges) {
             auto [start, end, options] = extension_range_parts(numbers);
             line("extensions " + range(start, int64_t(end) - 1, Field::kMaxNumber) +
                  (options ? brackets(*options) : "") + ";");
@@ -303,6 +403,8 @@ struct Printer {
         vector<std::pair<int64_t, string>> items;
         for (auto imported : ALL(file, dependency))
             items.emplace_back(0, "import " + kinds[imported] + quote(imported->name()));
+        if (is_identity)
+            std::sort(items.begin(), items.end());
         out += items.empty() ? "" : "\n";
         lines(items);
         statements(file->options());
@@ -311,12 +413,14 @@ struct Printer {
             service(each);
         if (!is_utf8(out))
             refuse("an option is not valid UTF-8");
-        return out;
+        if (schema.counted_entries == Schema::EVERY && style != OX_FORMAT_OUTLINE)
+            line("ambiguous");
+        return unmarked(out).append(needs_note ? INDEX_NOTE : "");
     }
 };
 
-string schema_print(const Schema &schema, bool is_sorted)
+string schema_print(const Schema &schema, ox_format_style style)
 {
-    return Printer{schema, is_sorted}.print();
+    return Printer{schema, style}.print();
 }
 } // namespace oxbow
