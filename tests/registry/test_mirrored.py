@@ -226,5 +226,7 @@ def test_new_schema_does_not_take_an_id_of_a_source_whose_schemas_are_not_mirror
 def test_ready_and_promote_name_the_level_and_what_is_beyond_oxbow(broker, old, mirror):
     text_of(broker, old.add("new", 'edition = "2023";', schemaType="PROTOBUF")["id"])
     until(lambda: mirror.rest("GET", "/ready?watchSeconds=0").ok().json()["ready"], "a ready mirror")
-    for said in (mirror.ctl("ready", "--watch", "0s"), mirror.ctl("promote", "--all-topics", "--dry-run")):
+    ready = mirror.ctl("ready", "--watch", "0s")
+    mirror.forward(old.log)
+    for said in (ready, mirror.ctl("promote", "--all-topics", "--dry-run")):
         assert "assumes BACKWARD" in said and "version 1 of new" in said
