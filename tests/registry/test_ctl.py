@@ -77,6 +77,7 @@ def test_what_cannot_be_undone_needs_a_yes(ctl, ask, shared_broker):
     assert ask("subjects", "--prefix", "a/", "--deleted") == [subject]
     assert ask("delete", subject, "--permanent", "--yes") == [1, 2]
     assert subject not in ask("subjects", "--deleted")
+    assert ask("review")["findings"] == []
     assert "--yes" in ctl("take-over", status=1).stderr
     assert ask("take-over", "--yes")["state"] == ask("status")["state"] == "writer"
 

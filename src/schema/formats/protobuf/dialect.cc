@@ -322,17 +322,22 @@ void dialect_publish(FileDescriptorProto &file)
     parts_visit(file, "", [](Message &part, const string &) {
         names_change(part, [](const string &name) { return unmarked(name, "_"); });
         if (auto option = dynamic_cast<UninterpretedOption *>(&part); option && option->has_aggregate_value())
-            option->set_aggregate_value(unmarked(option->aggregate_value()));
+            option->set_aggregate_value(unmarked(option->aggregate_value(), "_"));
         else if (option && option->has_identifier_value())
             option->set_identifier_value(unmarked(option->identifier_value()));
         if (auto field = dynamic_cast<FieldDescriptorProto *>(&part)) {
-            field->set_json_name(unmarked(field->json_name()));
+            if (field->has_extendee())
+                field->set_json_name(camel_case(field->name(), false));
             if (field->has_default_value())
                 field->set_default_value(unmarked(field->default_value(), "_"));
         } else if (auto type = dynamic_cast<DescriptorProto *>(&part)) {
             fields_publish(*type);
             enumerations_publish(*type->mutable_enum_type());
         }
+    });
+    parts_visit(file, "", [](Message &part, const string &full_name) { // a map's name may have changed
+        if (auto type = dynamic_cast<DescriptorProto *>(&part))
+            type_name_entries(*type, full_name);
     });
 }
 } // namespace oxbow

@@ -33,12 +33,15 @@ struct Tokens {
     }
 };
 
-const FileDescriptor *pool_build(Pool &pool, const FileDescriptorProto &proto)
+// With `ret_faulty`, an error returns null and the parts of `proto` that have one.
+const FileDescriptor *pool_build(Pool &pool, const FileDescriptorProto &proto, std::set<const Message *> *ret_faulty = nullptr)
 {
     struct : DescriptorPool::ErrorCollector {
         string first;
-        void RecordError(ErrorText, ErrorText element, const Message *, ErrorLocation, ErrorText message) override
+        std::set<const Message *> parts;
+        void RecordError(ErrorText, ErrorText element, const Message *part, ErrorLocation, ErrorText message) override
         {
+            parts.insert(part);
             if (first.empty())
                 first = StrCat(element, ": ", message);
         }
@@ -47,7 +50,9 @@ const FileDescriptor *pool_build(Pool &pool, const FileDescriptorProto &proto)
     DescriptorPool *busy = pool.release();
     const FileDescriptor *file = busy->BuildFileCollectingErrors(proto, &errors);
     pool.reset(busy);
-    if (!file)
+    if (!file && ret_faulty)
+        *ret_faulty = errors.parts;
+    else if (!file)
         refuse(errors.first);
     return file;
 }
@@ -110,12 +115,27 @@ void options_adapt(Message &part, const string &)
 }
 
 // Confluent's registry does not compare an option with its definition. Clients act on its own ones, which must fit.
-void option_make_undefined(Message &part, const string &)
+void option_make_undefined(Message &part)
 {
     auto option = dynamic_cast<UninterpretedOption *>(&part);
     if (option && option->name(0).is_extension() &&
         !HasPrefixString(StripPrefixString(option->name(0).name_part(), "."), "confluent."))
         *option->mutable_name(0)->mutable_name_part() += mark(1);
+}
+
+// A build names only the first faulty option of each element. After a few, all custom options count as undefined.
+const FileDescriptor *pool_build_leniently(Pool &pool, FileDescriptorProto &proto)
+{
+    for (int builds_left = 3; builds_left-- > 0;) {
+        std::set<const Message *> faulty;
+        if (auto file = pool_build(pool, proto, &faulty))
+            return file;
+        parts_visit(proto, "", [&](Message &part, const string &) {
+            if (!builds_left || faulty.count(&part))
+                option_make_undefined(part);
+        });
+    }
+    return pool_build(pool, proto);
 }
 
 void options_unmark(Message &copy)
@@ -361,12 +381,7 @@ struct Loader {
         FileDescriptorProto checked;
         pool_build(strict, plain)->CopyTo(&checked);
         parts_visit(checked, "", [&](Message &part, const string &full_name) { part_check(*strict, part, full_name); });
-        try {
-            return pool_build(schema.pool, proto);
-        } catch (const Refusal &) {
-            parts_visit(proto, "", option_make_undefined);
-            return pool_build(schema.pool, proto);
-        }
+        return pool_build_leniently(schema.pool, proto);
     }
 };
 
