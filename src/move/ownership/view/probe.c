@@ -21,7 +21,7 @@ json_t *ox_ownership_answer_probe(const struct ox_ownership *o)
 {
     if (!o || !o->confirmed_ns)
         return json_object();
-    return json_pack("{s:I}", "sessionConfirmedMsAgo", (json_int_t)((ox_now_ns(o->loop) - o->confirmed_ns) / OX_MS + 1));
+    return json_pack("{s:I}", "sessionConfirmedMsAgo", (json_int_t)((ox_now_ns(o->loop) - o->confirmed_ns) / OX_MS) + 1);
 }
 
 uint64_t probes_store_seen_ns(const struct ox_ownership *o)
