@@ -188,10 +188,12 @@ static void all_lose_peers(struct cuts *c, struct rig_broker *witness)
     expect_no_move(c);
 }
 
-// Each pause stays within the rig's short session. With the slow network, most probes of that broker time out.
+// Each pause stays within the rig's short session. The block stands for an HTTP port that is too busy to answer.
 static void overload(struct cuts *c, struct rig_broker *b)
 {
     struct rig *r = c->rig;
+    BROKERS_EACH(c, other)
+        cuts_block(c, other, b);
     ox_sim_net_set_delay(r->sim, 100 * OX_MS, 400 * OX_MS);
     if (r->bucket)
         ox_sim_bucket_faults(r->bucket)->slow = 300000;
