@@ -7,6 +7,7 @@
 #define BACKOFF_FIRST_NS (50 * OX_MS)
 #define BACKOFF_MAX_NS (2 * OX_SEC)
 #define ATTEMPT_NS (5 * OX_SEC)     // the time limit of an attempt, plus 1 s for each MiB
+#define USUAL_MIB_MAX 16u           // a call gets 1 s more for each further MiB
 #define HEDGE_FIRST_NS (2 * OX_SEC) // until the usual time is known
 #define HEDGE_MIN_NS (100 * OX_MS)  // below this, a delay is more likely ours than the server's
 #define HEDGE_COST 10               // each answer earns one credit
@@ -306,9 +307,12 @@ static void task_again(struct ox_timer *timer)
     task_attempt(t);
 }
 
+// The length of a get for control is only an upper bound.
 static uint64_t task_limit_ns(const struct task *t)
 {
-    return t->call->timeout_ns ? t->call->timeout_ns : traffic_rules[t->call->traffic].timeout_ns;
+    uint64_t mib = t->call->traffic == OX_BUCKET_CONTROL ? 0 : t->call->request.length >> 20;
+    uint64_t usual_ns = t->call->timeout_ns ? t->call->timeout_ns : traffic_rules[t->call->traffic].timeout_ns;
+    return usual_ns + (mib - OX_MIN(mib, USUAL_MIB_MAX)) * OX_SEC;
 }
 
 static void task_timed_out(struct ox_timer *timer)

@@ -11,6 +11,7 @@
 // runs out of time fails with the error and cause of its last attempt, or else with BUCKET_UNAVAILABLE.
 // A delete of several keys is repeated only for those that are not known to be gone.
 // A timeout starts again after a wait for credentials or for the first look-up of the server's name.
+// Except for control traffic, it grows by a second for each MiB beyond 16, so that a slow link can carry a large object.
 //
 // Hedging repeats a put or get on a new connection once it has taken three times as long as is usual for its size.
 // The first answer wins. Hedging adds at most a tenth to the requests.

@@ -46,6 +46,7 @@
 #define BP_IDENTITY_KEY "identity"
 #define BP_KEY_BYTES 80u
 #define BP_RECORD_HEAD_BYTES 8u
+#define BP_EXTENT_BYTES_FULL (16u << 20)   // a read may fetch a whole extent, so longer runs of records are split
 #define BP_ENTRY_ID_MAX (INT64_C(1) << 48) // formats refuse larger entry ids, so that sums cannot overflow
 
 // A ledger. The nonce is random and never 0. It tells apart ledgers that had the same id at different times.

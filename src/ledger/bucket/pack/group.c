@@ -244,6 +244,20 @@ static uint64_t tasks_plan(struct packer *k, struct member *m)
     return largest;
 }
 
+// The records must be intact. A rescue object can have an extent that is too large for one block.
+static void task_add_split(struct task *t, int64_t first, struct ox_buf give_records)
+{
+    uint32_t block_bytes = t->member->packer->job.place->config.block_bytes;
+    for (size_t from = 0, to = 0; from < give_records.len; from = to) {
+        uint32_t count = 0;
+        for (; to < give_records.len && to - from < BP_EXTENT_BYTES_FULL; count++)
+            to += bp_record_bytes(give_records, to);
+        bp_chunk_add(&t->chunk, block_bytes, first, count, ox_buf_sub(give_records, from, to - from));
+        first += count;
+    }
+    ox_buf_unref(&give_records);
+}
+
 // False if the extent's records are missing or damaged. Those of an object that was given up are copied as they are, so
 // that its intact entries stay readable and the others still read as damaged.
 static bool task_add(struct task *t, const struct bp_extent *e)
@@ -256,7 +270,10 @@ static bool task_add(struct task *t, const struct bp_extent *e)
         ox_buf_unref(&records);
         return false;
     }
-    bp_chunk_add(&t->chunk, k->job.place->config.block_bytes, e->first, e->count, records);
+    if (e->bytes > BP_EXTENT_BYTES_FULL && !packer_is_given_up(k, e->object))
+        task_add_split(t, e->first, records);
+    else
+        bp_chunk_add(&t->chunk, k->job.place->config.block_bytes, e->first, e->count, records);
     return true;
 }
 

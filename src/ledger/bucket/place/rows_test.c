@@ -433,11 +433,11 @@ static void test_operator_chooses_the_time_without_a_standby(void **state)
     assert_int_equal(r->fast.stalled, 1);
 }
 
-// The rows make several sections of one ledger, in the writer's last object or in the rescue object.
-static void fill_the_limit_of_bytes(struct rig *r, bool crashes)
+// Fills the limit of bytes with rows of one ledger. Most of them belong to the last object, which is not built yet.
+static struct ox_ledger *filled(struct rig *r, uint64_t bytes)
 {
     struct ox_ledger *l = started_with_standby(r);
-    r->fast.pending_bytes_max = 20u << 20;
+    r->fast.pending_bytes_max = bytes;
     hold_uploads(r, true);
     keep_pace(r, l, 5);
     while (r->fast.pending_bytes < r->fast.pending_bytes_max) {
@@ -445,13 +445,26 @@ static void fill_the_limit_of_bytes(struct rig *r, bool crashes)
         ox_sim_run_for(r->sim, 20 * OX_MS);
     }
     assert_int_equal(r->fast.stalled, 1);
-    int64_t count = l->info.last_entry + 1;
-    if (crashes)
-        rig_crash(r, 0);
     hold_uploads(r, false);
-    if (!crashes)
-        assert_int_equal(rig_close(r, l), OX_OK);
-    assert_int_equal(rig_verify(r, 1, 1), count);
+    return l;
+}
+
+// Also sets r->key.
+static struct ox_buf last_object(struct rig *r, const char *prefix)
+{
+    return *ox_sim_bucket_find(r->bucket, rig_key(r, prefix, ox_sim_bucket_count(r->bucket, prefix) - 1));
+}
+
+static size_t count_sections(struct ox_buf object)
+{
+    OX_CLEANUP(bp_footer_fini)
+    struct bp_footer footer = {0};
+    assert_int_equal(bp_footer_decode(object, &footer), OX_OK);
+    return footer.count;
+}
+
+static void repack_and_verify(struct rig *r, int64_t count)
+{
     rig_lead(r, 1, 700 * OX_SEC);
     assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
     assert_int_equal(rig_verify(r, 2, 1), count);
@@ -459,12 +472,58 @@ static void fill_the_limit_of_bytes(struct rig *r, bool crashes)
 
 static void test_rows_up_to_the_limit_of_bytes_are_uploaded(void **state)
 {
-    fill_the_limit_of_bytes(*state, false);
+    struct rig *r = *state;
+    struct ox_ledger *l = filled(r, 20u << 20);
+    int64_t count = l->info.last_entry + 1;
+    assert_int_equal(rig_close(r, l), OX_OK);
+    assert_int_equal(count_sections(last_object(r, "j/")), 2);
+    assert_int_equal(rig_verify(r, 1, 1), count);
+    repack_and_verify(r, count);
 }
 
+// A broker of 0.4.0 may store the same rescue object at the same time, and gives each ledger one section.
 static void test_rows_up_to_the_limit_of_bytes_are_rescued(void **state)
 {
-    fill_the_limit_of_bytes(*state, true);
+    struct rig *r = *state;
+    int64_t count = filled(r, 20u << 20)->info.last_entry + 1;
+    rig_crash(r, 0);
+    assert_int_equal(rig_verify(r, 1, 1), count);
+    assert_int_equal(count_sections(last_object(r, "j/")), 1);
+    repack_and_verify(r, count);
+    assert_int_equal(count_sections(last_object(r, "c/")), 2);
+}
+
+static void slow_link(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    (void)ctx;
+    fate->effect_ns = fate->answer_ns += (call->request.length >> 20) * 900 * OX_MS;
+}
+
+static void test_rescue_may_take_longer_than_the_write_timeout(void **state)
+{
+    struct rig *r = *state;
+    int64_t count = filled(r, 36u << 20)->info.last_entry + 1;
+    rig_crash(r, 0);
+    r->faults->choose = slow_link;
+    repack_and_verify(r, count);
+}
+
+static void test_all_sections_of_a_ledger_outlive_a_damaged_footer(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = filled(r, 20u << 20);
+    int64_t count = l->info.last_entry + 1;
+    assert_int_equal(rig_close(r, l), OX_OK);
+    rig_crash(r, 0);
+    size_t bytes = last_object(r, "j/").len;
+    ox_sim_bucket_damage(r->bucket, r->key, bytes - 1);
+    OX_CLEANUP(ox_place_give_up_fini)
+    struct ox_place_give_up op = {0};
+    ox_kv_add(&op.accepted, r->key, "");
+    ox_op_init(&op.op, rig_place(r, 1)->loop, ox_sim_done, "give up");
+    ox_place_give_up(r->places[1], &op);
+    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
+    repack_and_verify(r, count);
 }
 
 int main(void)
@@ -496,6 +555,8 @@ int main(void)
         ROWS_TEST(test_operator_chooses_the_time_without_a_standby),
         ROWS_TEST(test_rows_up_to_the_limit_of_bytes_are_uploaded),
         ROWS_TEST(test_rows_up_to_the_limit_of_bytes_are_rescued),
+        ROWS_TEST(test_rescue_may_take_longer_than_the_write_timeout),
+        ROWS_TEST(test_all_sections_of_a_ledger_outlive_a_damaged_footer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -348,6 +348,38 @@ static void test_an_old_bucket_gets_the_rows_only_with_consent(void **state)
         assert_int_equal(read_entry(r, entry), entry / 10 == 1 ? OX_E_CORRUPT : OX_OK);
 }
 
+static void refuse_second_client(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    const struct rig *r = ctx;
+    if (call->op.loop == ox_sim_loop(r->nodes[1]))
+        *fate = (struct ox_sim_bucket_fate){.err = OX_E_BUCKET_DENIED};
+}
+
+static void test_rows_beyond_the_lease_are_listed_as_lost_and_stop_at_the_takeover(void **state)
+{
+    struct rig *r = *state;
+    rig_use_rows(r);
+    ox_meta_memory_tree_set_rows(r->tree, (struct ox_rows_advice){.budget_percent = 100, .is_replicated = true});
+    struct ox_ledger *l = rig_write(r, 1, 1, 0);
+    append_object(r, l);
+    struct ox_meta_memory_tree *writers_tree = r->tree;
+    r->tree = back_up(r);
+    r->faults->ctx = r;
+    r->faults->choose = refuse_second_client;
+    for (int i = 0; i < 25; i++) // until its last renewal has timed out
+        append_object(r, l);
+    rebuild_once(r, OLD, true, "rows;1:10;");
+    assert_int_equal(rig_append(r, l, 1), OX_OK);
+
+    r->faults->choose = NULL;
+    rig_mark(r, 1, 0); // shows the takeover
+    assert_null(r->metas[1]->stale);
+    assert_int_equal(rig_append(r, l, 1), OX_E_PLACE_CHANGED);
+    rig_disconnect(r, 1);
+    ox_meta_memory_tree_free(writers_tree);
+    expect_entries(r, 10);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -363,6 +395,7 @@ int main(void)
         RIG_TEST(test_a_restore_keeps_the_rows_around_a_damaged_one),
         cmocka_unit_test(test_rows_that_their_writer_has_counted_are_missed_also_after_a_late_upload),
         RIG_TEST(test_an_old_bucket_gets_the_rows_only_with_consent),
+        RIG_TEST(test_rows_beyond_the_lease_are_listed_as_lost_and_stop_at_the_takeover),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -126,13 +126,12 @@ static enum ox_err ledger_close_change(struct bp_edit *e)
 
 static void ledger_offer(struct hole *hole, struct bp_ref ledger, const struct bp_extents *tail)
 {
-    for (size_t i = 0; hole->exists && !hole->indexed && i < tail->count; i++) {
-        struct bp_piece piece = {.ledger = ledger};
-        if (tail->items[i].object != hole->object)
-            continue;
-        bp_extents_add(&piece.extents, tail->items[i]);
+    struct bp_piece piece = {.ledger = ledger};
+    for (size_t i = 0; hole->exists && !hole->indexed && i < tail->count; i++)
+        if (tail->items[i].object == hole->object)
+            bp_extents_add(&piece.extents, tail->items[i]);
+    if (piece.extents.count > 0)
         *OX_APPEND(hole->group.pieces, hole->group.count, hole->group.cap) = piece;
-    }
 }
 
 static ox_step ledger_edited(struct ox_seq *s)

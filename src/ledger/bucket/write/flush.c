@@ -82,6 +82,7 @@ static struct object *object_build(struct bp_journal *j)
     o->journal = j;
     o->footer = (struct bp_footer){.journal = j->index->journal, .object = ++j->built, .head = j->head};
     struct ox_buf summary = bp_index_summarize(j->index, o->footer.object);
+    j->staged.splits = true;
     o->bytes = bp_shares_assemble(&j->staged, summary, &o->footer);
     ox_buf_unref(&summary);
     bp_shares_fini(&j->staged);

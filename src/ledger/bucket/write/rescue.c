@@ -132,7 +132,7 @@ static bool rescue_misses_rows(const struct rescue *r)
     return r->rows.count < r->node.row_count || r->table.object != r->node.table_id;
 }
 
-// False if a row is damaged or missing.
+// False if a row is damaged or missing. Every release must make the same bytes, so large sections are not split.
 static bool rescue_assemble(struct rescue *r)
 {
     struct bp_shares shares = {.allows_gaps = r->salvages};

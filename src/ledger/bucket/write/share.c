@@ -4,9 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SECTION_BYTES_FULL \
-    (16u << 20) // a read fetches a whole section, and only the rows of an outage make larger ones
-
 void bp_shares_add_append(struct bp_shares *shares, struct bp_writer *w, const struct ox_append *append)
 {
     if (shares->count == 0 || shares->items[shares->count - 1].writer != w)
@@ -50,10 +47,10 @@ bool bp_shares_sort(struct bp_shares *shares)
     return true;
 }
 
-static void section_merge(const struct bp_section *section, struct bp_footer *footer)
+static void section_merge(const struct bp_section *section, uint32_t full_bytes, struct bp_footer *footer)
 {
     struct bp_section *last = footer->count > 0 ? &footer->sections[footer->count - 1] : NULL;
-    if (last && last->extent.bytes < SECTION_BYTES_FULL && bp_ref_compare(last->ledger, section->ledger) == 0 &&
+    if (last && last->extent.bytes < full_bytes && bp_ref_compare(last->ledger, section->ledger) == 0 &&
         bp_extent_end(&last->extent) == section->extent.first) {
         last->extent.count += section->extent.count;
         last->extent.bytes += section->extent.bytes;
@@ -81,7 +78,7 @@ struct ox_buf bp_shares_assemble(struct bp_shares *shares, struct ox_buf summary
     bool consecutive = bp_shares_sort(shares);
     OX_ASSERT(consecutive && footer->count == 0);
     for (size_t i = 0; i < shares->count; i++)
-        section_merge(&shares->items[i].section, footer);
+        section_merge(&shares->items[i].section, shares->splits ? BP_EXTENT_BYTES_FULL : UINT32_MAX, footer);
     uint8_t *data;
     struct ox_buf encoded = bp_footer_encode(footer), object = ox_buf_new(shares->bytes + summary.len + encoded.len, &data);
     size_t offset = 0;

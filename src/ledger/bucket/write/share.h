@@ -18,6 +18,7 @@ struct bp_shares {
     size_t count, cap;
     uint64_t bytes;   // of all records
     bool allows_gaps; // public: a ledger may lack entries between its shares, and then gets several sections
+    bool splits;      // public: a section ends at BP_EXTENT_BYTES_FULL
 };
 
 // Adds an append from the writer's list `sent`. The list must be assembled before the loop runs again.
