@@ -65,8 +65,13 @@ static void world_start(struct world *w, uint64_t pause_ns)
     records_check(w->records);
 }
 
+// The standby stops just before a merge is recorded, so only that merge's own note names its ledger.
 static void world_lose_merges(struct world *w)
 {
+    ox_sim_arm(w->rig->brokers->node, "bucket.merge.after_upload", 1, OX_SIM_CRASH_NONE);
+    RIG_UNTIL(w->rig, !ox_sim_armed(w->rig->brokers->node))
+    {
+    }
     server_replicate(w->server);
     w->merges = 0;
     rig_run(w->rig, 4 * OX_SEC);

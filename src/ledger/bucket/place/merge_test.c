@@ -212,9 +212,10 @@ static void test_a_merge_cannot_record_a_chunk_that_was_swept(void **state)
     freeze_before_record(r);
     rig_sweep(rig_of(state, false), 1);
     assert_int_equal(count_chunks(r), 3);
+    bp_place_of(r->places[0])->config.merge_chunks = 0; // a second attempt would hide what the first one does
     ox_sim_node_freeze(r->nodes[0], false);
     ox_sim_run_for(r->sim, WINDOW_NS);
-    expect_chunks(r, 1);
+    expect_chunks(r, 3);
     assert_int_equal(rig_verify(r, 1, 1), 6);
 }
 
