@@ -12,6 +12,7 @@ from waiting import wait_for
 
 # A test that is slow for once must not find its topics on other brokers. Benchmarks and demos keep the default.
 UNHURRIED = "loadBalancerSheddingIntervalMinutes=60"
+SHARED_STORES = "metadataStoreUrl=zk:", "metadataStoreUrl=postgres"  # with any other, the broker warns of that setting
 
 
 class Member(Broker):
@@ -38,16 +39,17 @@ class Brokers(contextlib.ExitStack):
     def __init__(self, folder: Path, *settings: str) -> None:
         super().__init__()
         self.folder, self.settings = folder, settings
-        if "PYTEST_CURRENT_TEST" in os.environ:
-            self.settings = UNHURRIED, *settings
         self.members: list[Member] = []
         self.new_member: Callable[[Path], Member] = Member
 
     def start(self, count: int, *settings: str, crash_point: str | None = None) -> list[Member]:
         """Adds brokers, and waits until all running brokers know each other."""
+        settings = *self.settings, *settings
+        if "PYTEST_CURRENT_TEST" in os.environ and any(each.startswith(SHARED_STORES) for each in settings):
+            settings = UNHURRIED, *settings
         for _ in range(count):
             self.members.append(self.enter_context(self.new_member(self.folder / f"broker-{len(self.members)}")))
-            self.members[-1].start(*self.settings, *settings, crash_point=crash_point)
+            self.members[-1].start(*settings, crash_point=crash_point)
         ids = {member.id for member in self.running()}
         wait_for(
             lambda: all(ids <= set(m.must("GET", "brokers").json()) for m in self.running()), "all have joined", 60

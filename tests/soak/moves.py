@@ -100,7 +100,9 @@ class Moves:
         """Moves each bundle to another broker, or to one of `destinations` unless it is there already."""
 
         def attempt(bundle):
-            owner, (namespace, _, hashes) = self.owners().get(bundle), bundle.rpartition("/")
+            if bundle not in (owners := self.owners()):  # the balancer has split it
+                return
+            owner, (namespace, _, hashes) = owners[bundle], bundle.rpartition("/")
             others = [b for b in destinations or self.bed.brokers if b.address != owner and b not in self.bed.struck]
             if destinations and len(others) < len(destinations):
                 return
@@ -110,8 +112,11 @@ class Moves:
             self.done["bundles transferred"] += 1
 
         with self.bed.exemptions.disturbing(RECONNECT):
-            for bundle in self.bed.insist(self.owners):
-                self.bed.insist(attempt, bundle)
+            seen = set()
+            while bundles := [bundle for bundle in self.bed.insist(self.owners) if bundle not in seen]:
+                seen.update(bundles)
+                for bundle in bundles:
+                    self.bed.insist(attempt, bundle)
 
     def drain(self):
         address = self.rng.choice(self.bed.brokers).address
