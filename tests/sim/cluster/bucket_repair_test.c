@@ -465,6 +465,7 @@ static void test_give_up_notices_a_bucket_that_has_just_returned(void **state)
     ox_timer_init(&healing.timer, ox_sim_loop(s->rig->outside), heal);
     ox_sim_bucket_faults(s->rig->bucket)->silent = true;
     assert_true(scenario_ask(s, "POST", "bookie-clusters/give-up/cloud", "{}", "\"givenUp\":false"));
+    rig_run(s->rig, 2 * OX_SEC); // so that the bucket returns in the middle of a probe, and not as one starts
     ox_timer_start(&healing.timer, 4990 * OX_MS); // too late for a probe before the first read
     assert_true(scenario_ask(s, "POST", "bookie-clusters/give-up/cloud?acceptLoss=true", "{}", "answers again"));
     scenario_end(s);
