@@ -88,6 +88,7 @@ struct ox_router {
     struct ox_loop *loop;         // read-only
     struct ox_router_slot *slots; // private
     uint32_t count;               // read-only: slots, whatever their state
+    bool awaits_metadata;         // public: appends outlast an outage of the metadata store instead of timing out
     uint32_t active;              // read-only: index of the place where new ledgers are made; ox_router_activate
     int64_t id_floor;             // private: largest id seen in this process
     bool inherited;               // public: the bootstrap place has or had caps.pulsar, even if it is unregistered now

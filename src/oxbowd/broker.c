@@ -105,7 +105,7 @@ static ox_step start_cluster(struct ox_seq *s)
         !network_join_cluster(&b->network, &b->trouble))
         return OX_FINISH(s, OX_E_INVALID);
     uint64_t granted_ms = b->backend.meta->session_timeout_ms;
-    oxbowd_cluster_init(b, (granted_ms ? granted_ms : (uint64_t)b->config->metadataStoreSessionTimeoutMillis) * OX_MS);
+    oxbowd_cluster_init(b, (granted_ms ? granted_ms : ox_config_session_ms(b->config, NULL)) * OX_MS);
     ox_seq_bind(s, &b->op, "oxbowd.brokers.check");
     ox_ownership_check(b->ownership, &b->op);
     return OX_WAIT(s, start_home_check);

@@ -190,7 +190,7 @@ static ox_step enrol_join(struct ox_seq *s)
     if (b->network.kafka.peers)
         b->kafka.peer_net = ox_tls_net(b->network.kafka.peers);
     e->storage = ox_strdup(cluster_storage(b));
-    e->ownership = cluster_new(b, (uint64_t)b->config->metadataStoreSessionTimeoutMillis * OX_MS, e->why);
+    e->ownership = cluster_new(b, ox_config_session_ms(b->config, NULL) * OX_MS, e->why);
     ox_seq_bind(s, &e->op, "oxbowd.enrol.join");
     ox_ownership_enrol(e->ownership, &b->shard, e->storage, &e->op);
     return OX_WAIT(s, enrol_joined);

@@ -160,7 +160,7 @@ static ox_step open_mover(struct ox_seq *s)
     be->mover = ox_mover_new(&(struct ox_mover_config){.give_store = be->meta,
                                                        .url = be->metadata_url,
                                                        .shared = be->home.shared,
-                                                       .session_ms = (uint32_t)be->config->metadataStoreSessionTimeoutMillis,
+                                                       .session_ms = ox_config_session_ms(be->config, NULL),
                                                        .broker = be->broker->broker_id,
                                                        .extra_path = be->config->bookieClusterSwitch_configPath,
                                                        .opener = be->broker->stores ? be->broker->stores : &be->targets,

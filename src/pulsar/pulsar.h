@@ -33,6 +33,7 @@ struct ox_pulsar {
     struct ox_arena arena;               // private: of the command at work
     struct ox_op *close_op;              // private
     struct ox_auth_listener permissions; // private
+    struct ox_shard_listener owners;     // private
     const struct session_command_ops *commands;  // private
     const struct session_transfer_ops *transfer; // private: NULL unless transfers are enabled
     struct ox_list transfers;                    // private: of the bundles that are leaving this broker

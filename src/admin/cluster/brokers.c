@@ -18,6 +18,8 @@ static void broker_ready(struct admin_request *r)
         return;
     if (ox_ownership_links(ox_ownership_of(r->admin->shard)) == OX_LINKS_YIELDED)
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not ready: " ADMIN_YIELDED);
+    else if (r->admin->shard->owners.lease == OX_LEASE_LOST)
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not ready: " OX_NO_LEASE_TEXT);
     else if (r->admin->shard->state == OX_SHARD_RUNNING)
         admin_text(r, HTTP_OK, "text/plain", "ok");
     else

@@ -57,7 +57,7 @@ const char *admin_broker_trouble(const struct ox_shard *sh)
     if (sh->meta->session != OX_META_CONNECTED)
         return "the metadata store's session is not connected";
     if (ox_ownership_of(sh) && ox_ownership_suspended(ox_ownership_of(sh)))
-        return "the broker serves no topics, because the metadata store has not confirmed its session in time";
+        return "the broker accepts no writes, because the metadata store has not confirmed its session in time";
     if (ox_meta_lmdb_failed(sh->meta))
         return "the metadata store rejects writes after a failed commit: check its disk, then restart";
     if (ox_ownership_links(ox_ownership_of(sh)) == OX_LINKS_YIELDED)

@@ -123,6 +123,10 @@ static void scope_hash(struct admin_request *r, const char *ns, uint32_t hash)
     struct ox_shard *sh = r->admin->shard;
     r->owned_ns = ns;
     r->owned_hash = hash;
+    if (ox_owners_may_be_stale(&sh->owners)) {
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the owner is not known, because " OX_NO_LEASE_TEXT);
+        return;
+    }
     if (ox_owner_check_hash(&sh->owners, ns, hash).state == OX_OWNER_LOCAL) {
         r->route->handler(r);
         return;

@@ -194,7 +194,7 @@ struct ox_owner ox_owner_check(const struct ox_owners *o, const struct ox_topic_
 
 bool ox_owner_is_local(const struct ox_owners *o, const struct ox_topic_name *topic)
 {
-    return !ox_owners_clustered(o) || ox_owner_check(o, topic).state == OX_OWNER_LOCAL;
+    return !ox_owners_clustered(o) || (o->lease == OX_LEASE_HELD && ox_owner_check(o, topic).state == OX_OWNER_LOCAL);
 }
 
 bool ox_owner_refuse(struct ox_owners *o, const struct ox_topic_name *topic, const char *why)

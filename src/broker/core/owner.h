@@ -52,7 +52,7 @@ struct ox_broker_info {
 
 enum ox_owner_state {
     OX_OWNER_NONE,   // no owner is known
-    OX_OWNER_LOCAL,  // this broker owns the bundle and may load its topics
+    OX_OWNER_LOCAL,  // this broker owns the bundle; see also enum ox_lease
     OX_OWNER_REMOTE, // another live broker owns it
     OX_OWNER_MOVING, // it is being assigned, transferred or split
 };
@@ -86,6 +86,16 @@ struct ox_owners_ops {
     bool (*refuse)(struct ox_owners *o, const struct ox_topic_name *topic, const char *why);
 };
 
+// What this broker knows about its right to its bundles. A broker without peers always holds its lease.
+enum ox_lease {
+    OX_LEASE_HELD, // no other broker can have taken them
+    // The metadata store is silent, and no peer is known to reach it. Loaded topics stay LOCAL and readable, but no topic
+    // loads, and appends wait. Another broker may have more records, so an answer that says where a topic ends, or that
+    // something does not exist, must become an error that clients retry.
+    OX_LEASE_EXPIRED,
+    OX_LEASE_LOST, // the broker assumes that it was replaced: it is not ready, and keeps no client's connection
+};
+
 struct ox_owners {
     const struct ox_owners_ops *ops;       // public: replaced before the broker serves
     void *ctx;                             // public: for the implementation
@@ -104,7 +114,16 @@ struct ox_owners {
     // Read-only: Pulsar's brokers share the metadata, and may serve any topic next. They are not among the live brokers
     // below. It ends with `oxbowctl pulsar finish`.
     bool guest;
+    enum ox_lease lease; // public: the implementation sets it, before ox_shard_notify
 };
+
+#define OX_NO_LEASE_TEXT "the metadata store has not confirmed this broker's session in time"
+
+// True unless the lease is held.
+static inline bool ox_owners_may_be_stale(const struct ox_owners *o)
+{
+    return o->lease != OX_LEASE_HELD;
+}
 
 // Installs the default implementation. `config` is borrowed for the life of `o` and read at each use.
 void ox_owners_init(struct ox_owners *o, const struct ox_broker_config *config);
@@ -129,7 +148,7 @@ void ox_owners_http_call(const struct ox_owners *o, const struct ox_broker_info 
 struct ox_owner ox_owner_check(const struct ox_owners *o, const struct ox_topic_name *topic);
 // Likewise for the bundle of namespace `ns` that holds `hash`.
 struct ox_owner ox_owner_check_hash(const struct ox_owners *o, const char *ns, uint32_t hash);
-// True if ox_owner_check says LOCAL.
+// True if ox_owner_check says LOCAL and the lease is held, so that this broker may open logs of the topic.
 bool ox_owner_is_local(const struct ox_owners *o, const struct ox_topic_name *topic);
 
 // Reports that this broker cannot serve a topic of one of its bundles. True if the bundle goes back to Pulsar for that

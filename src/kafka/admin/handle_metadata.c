@@ -133,6 +133,8 @@ static ox_step survey_find(struct ox_seq *s)
     }
     if (ox_kafka_topic_find(r->server, name))
         return OX_GOTO(s, survey_assign);
+    if (ox_owners_may_be_stale(&r->server->shard->owners)) // the read would hold up the connection's Fetch requests
+        return OX_FINISH(s, OX_E_DISCONNECTED);
     ox_seq_bind(s, &survey->job.each.op, "kafka.metadata.read");
     ox_kafka_topic_read(r->server, &survey->job.each.op, name);
     return OX_WAIT(s, survey_create);
@@ -189,11 +191,13 @@ static const struct ox_kafka_topic *wanted_find(const struct ox_kafka *k, const 
 }
 
 // Why a topic is missing. A failed read must not pass for a deleted topic.
-static enum ox_kafka_error wanted_error(const struct wanted *wanted)
+static enum ox_kafka_error wanted_error(const struct ox_kafka *k, const struct wanted *wanted)
 {
     enum ox_err err = wanted->err;
     if (wanted->refused)
         return OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    if (ox_owners_may_be_stale(&k->shard->owners))
+        return OX_KAFKA_LEADER_NOT_AVAILABLE;
     if (!wanted->name)
         return OX_KAFKA_UNKNOWN_TOPIC_ID;
     if (err == OX_E_INVALID_TOPIC_NAME)
@@ -314,7 +318,7 @@ static void metadata_respond(struct ox_kafka_request *r)
         if (topic)
             metadata_add_partitions(r, topic, result);
         else
-            result->error_code = wanted_error(wanted);
+            result->error_code = wanted_error(r->server, wanted);
     }
     ox_kafka_reply(r);
 }
@@ -382,7 +386,7 @@ static void page_respond(struct ox_kafka_request *r)
         if (topic)
             page_add_partitions(r, topic, from, OX_MIN(left, room), result);
         else
-            result->error_code = wanted_error(wanted);
+            result->error_code = wanted_error(r->server, wanted);
         room -= OX_MIN(left, room);
     }
     ox_kafka_reply(r);

@@ -95,6 +95,22 @@ static void part_opened(struct ox_kafka_target *t)
     fetch_join(part->session->request->state);
 }
 
+static bool part_may_be_stale(const struct fetch_part *part)
+{
+    return ox_owners_may_be_stale(&part->target.server->shard->owners);
+}
+
+// The consumer may have its offset from a later owner. So without the lease, the part pauses instead of resetting it.
+static bool part_withholds_reset(struct fetch_part *part)
+{
+    if (!part_may_be_stale(part))
+        return false;
+    part->target.error = OX_KAFKA_NONE;
+    part->diverging = (struct oxk_fetch_response_diverging_epoch){-1, -1};
+    part->retry_ns = ox_now_ns(part->target.server->shard->loop) + RETRY_MS * OX_MS;
+    return true;
+}
+
 // False if the partition has an error or a diverging epoch to report instead of records.
 static bool part_check(struct fetch_part *part)
 {
@@ -116,7 +132,7 @@ static bool part_check(struct fetch_part *part)
         t->error = OX_KAFKA_OFFSET_OUT_OF_RANGE;
     else if (epoch < in->last_fetched_epoch || in->fetch_offset > end)
         part->diverging = (struct oxk_fetch_response_diverging_epoch){epoch, end};
-    return !t->error && part->diverging.end_offset < 0;
+    return (!t->error && part->diverging.end_offset < 0) || part_withholds_reset(part);
 }
 
 static void part_read_done(struct ox_op *op)
@@ -124,7 +140,7 @@ static void part_read_done(struct ox_op *op)
     struct fetch_part *part = CONTAINER_OF(op, struct fetch_part, read.op);
     bool is_refused = op->err == OX_E_BUSY && part->read.reservation->refused;
     part->target.error = ox_kafka_partition_error(is_refused ? OX_OK : op->err);
-    if (op->err == OX_E_NO_ENTRY)
+    if (op->err == OX_E_NO_ENTRY && !part_may_be_stale(part))
         part->target.error = OX_KAFKA_OFFSET_OUT_OF_RANGE;
     if (part->target.error == OX_KAFKA_KAFKA_STORAGE_ERROR)
         part->retry_ns = ox_now_ns(op->loop) + RETRY_MS * OX_MS;
@@ -427,6 +443,8 @@ static void fetch_respond(struct fetch *f)
     const struct fetch_topic *topic = NULL;
     response->session_id = f->session->id;
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
+        if (part_may_be_stale(part) && !part->target.error && part->wanted.fetch_offset >= part_limit(f, part))
+            part->target.error = OX_KAFKA_NOT_LEADER_OR_FOLLOWER; // an empty answer would mean "end of partition"
         if (!part_has_news(part))
             continue;
         if (!out || part->topic != topic) {

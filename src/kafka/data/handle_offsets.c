@@ -101,6 +101,8 @@ static void listing_ready(struct ox_kafka_target *t)
         listing_finish(l, wants_bound ? 0 : -1, -1);
         return;
     }
+    if (!t->error && in->timestamp != EARLIEST && ox_owners_may_be_stale(&r->server->shard->owners))
+        t->error = OX_KAFKA_NOT_LEADER_OR_FOLLOWER; // only a stale start makes nobody skip or stop
     if (!ox_kafka_target_check_epoch(t, in->current_leader_epoch)) {
         listing_finish(l, -1, -1);
         return;
@@ -149,6 +151,8 @@ static void epoch_ready(struct ox_kafka_target *t)
     struct kafka_item *item = CONTAINER_OF(t, struct kafka_item, target);
     const struct oxk_offset_for_leader_epoch_request_partition *in = item->in;
     struct oxk_offset_for_leader_epoch_response_partition *out = item->out;
+    if (!t->error && ox_owners_may_be_stale(&t->server->shard->owners))
+        t->error = OX_KAFKA_NOT_LEADER_OR_FOLLOWER; // a stale end would look like a truncation
     if (ox_kafka_target_check_epoch(t, in->current_leader_epoch)) {
         out->leader_epoch = in->leader_epoch;
         out->end_offset = ox_partition_epoch_end(t->partition, &out->leader_epoch);

@@ -54,6 +54,8 @@ static int16_t target_check_known(const struct ox_kafka_target *t, const struct 
 {
     if (ox_kafka_topic_has(topic, t->index))
         return OX_KAFKA_NONE;
+    if (ox_owners_may_be_stale(&t->server->shard->owners))
+        return OX_KAFKA_NOT_LEADER_OR_FOLLOWER;
     return topic || t->name ? OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION : OX_KAFKA_UNKNOWN_TOPIC_ID;
 }
 

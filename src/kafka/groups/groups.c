@@ -116,8 +116,30 @@ static void groups_start(struct ox_kafka *k)
     ox_timer_start(&k->groups->upkeep, UPKEEP_NS);
 }
 
+static void table_touch_group(struct group *g)
+{
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
+        member_touch(member);
+}
+
+// Without the lease, a commit that waits would hold up the heartbeats on its connection, and the consumer would give up
+// its partitions. Heartbeats do not reach the groups meanwhile, so all sessions start again afterwards.
+static void groups_follow_lease(struct ox_kafka *k)
+{
+    bool is_stale = ox_owners_may_be_stale(&k->shard->owners);
+    for (int32_t i = 0; i < OX_STATE_PARTITIONS; i++) {
+        struct ox_state_log *log = ox_state_find(&k->groups->coordinator.logs, i);
+        if (log && is_stale)
+            ox_state_fail_syncs(log);
+        else if (log && k->groups->was_stale)
+            table_each_group(log->state, table_touch_group);
+    }
+    k->groups->was_stale = is_stale;
+}
+
 static void groups_changed(struct ox_kafka *k)
 {
+    groups_follow_lease(k);
     ox_kafka_coordinator_wake(&k->groups->coordinator);
 }
 

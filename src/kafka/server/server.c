@@ -40,7 +40,7 @@ static void server_accept(struct ox_listener *listener, struct ox_stream *give_s
             "Pulsar cannot read Kafka's records, so the broker refuses Kafka clients until `oxbowctl pulsar finish`");
     else if (k->connections.value > k->settings.connections_max)
         ox_warn(k->shard->log, "kafka.connection.refused", "peer=%s connections_max=%u", s->peer, k->settings.connections_max);
-    else
+    else if (k->shard->owners.lease != OX_LEASE_LOST)
         return;
     kafka_session_end(s);
 }
@@ -110,7 +110,11 @@ void ox_kafka_notify(struct ox_kafka *k)
 
 static void server_owners_changed(struct ox_shard_listener *l)
 {
-    ox_kafka_notify(CONTAINER_OF(l, struct ox_kafka, owners));
+    struct ox_kafka *k = CONTAINER_OF(l, struct ox_kafka, owners);
+    if (k->shard->owners.lease == OX_LEASE_LOST) // or its clients would keep asking it for leaders that it cannot know
+        OX_LIST_EACH_OF(&k->sessions, struct kafka_session, link, session)
+            kafka_session_end(session);
+    ox_kafka_notify(k);
 }
 
 void ox_kafka_serve(struct ox_kafka *k)

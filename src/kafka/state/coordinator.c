@@ -60,7 +60,8 @@ void ox_kafka_task_resume(struct ox_kafka_task *t)
 
 static void task_run(struct ox_kafka_task *t)
 {
-    if (!ox_state_is_open(t->log) || t->log->topic->inflight_bytes > UNSYNCED_BYTES_MAX) {
+    if (!ox_state_is_open(t->log) || t->log->topic->inflight_bytes > UNSYNCED_BYTES_MAX ||
+        ox_owners_may_be_stale(&t->server->shard->owners)) {
         task_finish(t, OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS);
         return;
     }
@@ -75,6 +76,8 @@ static void task_loaded(struct ox_op *op)
     t->log = t->get.log;
     if (!op->err)
         task_run(t);
+    else if (t->optional && ox_owners_may_be_stale(&t->server->shard->owners)) // the log may be ours, but cannot load
+        task_finish(t, OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS);
     else if (t->optional && (op->err == OX_E_NOT_OWNER || op->err == OX_E_TOPIC_NOT_FOUND))
         task_finish(t, OX_KAFKA_NONE);
     else

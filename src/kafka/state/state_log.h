@@ -85,5 +85,7 @@ void ox_state_change(struct ox_state_log *log, size_t kind, const void *record);
 // Waits until all records written so far are durable. Syncs succeed in the order of the calls.
 // Errors: TOPIC_FENCED (the log closes; the records may or may not be stored).
 void ox_state_sync(struct ox_state_log *log, struct ox_op *op);
+// Fails the waiting syncs likewise, although the log stays open. Later syncs still wait for all records.
+void ox_state_fail_syncs(struct ox_state_log *log);
 
 #endif

@@ -189,3 +189,10 @@ void ox_state_sync(struct ox_state_log *log, struct ox_op *op)
     else
         ox_op_finish(op, OX_OK);
 }
+
+void ox_state_fail_syncs(struct ox_state_log *log)
+{
+    OX_LIST_EACH_OF(&STATE_LOG_OF(log)->sent, struct sent_part, link, part)
+        ox_op_finish_all(&part->syncs, OX_E_TOPIC_FENCED);
+    ox_op_finish_all(&STATE_LOG_OF(log)->unsent_syncs, OX_E_TOPIC_FENCED);
+}

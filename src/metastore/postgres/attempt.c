@@ -91,6 +91,9 @@ static const char *attempt_option(const struct pg_host *host, const PQconninfoOp
         {"target_session_attrs", "any"},
         {"client_encoding", "UTF8"},
         {"fallback_application_name", option->val ? option->val : "oxbow"},
+        {"keepalives_idle", option->val ? option->val : "2"}, // so that an idle connection notices silence too
+        {"keepalives_interval", option->val ? option->val : "1"},
+        {"tcp_user_timeout", option->val ? option->val : host->pg->search.user_timeout},
         {"password", host->password.value},
         {"passfile", host->password.passfile},
     };
@@ -115,6 +118,7 @@ struct pg_connection *pg_attempt_connect(struct pg_host *host, pg_step_fn then)
     c->owner = host;
     c->failed = attempt_failed;
     c->silence_max_ns = pg->search.silence_max_ns;
+    c->dial_max_ns = pg->search.dial_max_ns;
     ox_free(keywords);
     ox_free(values);
     return c;
@@ -258,9 +262,11 @@ static void attempt_prepare(struct pg_host *host)
     pg_connection_query(host->connection, attempt_prepared,
                         "SET statement_timeout = 0; SET search_path = \"%s\", pg_temp; SET oxbow.schema = '%s';"
                         "SET oxbow.may_create = %d; SET oxbow.restoring = %d; SET oxbow.recovering = %d;"
-                        "SET oxbow.has_evidence = %d; SET oxbow.allow_fsync_off = %d; LISTEN \"%s\";\n%s",
+                        "SET oxbow.has_evidence = %d; SET oxbow.allow_fsync_off = %d;"
+                        "SET oxbow.timeout_ms = %" PRIu32 "; LISTEN \"%s\";\n%s",
                         schema, schema, opening && !config->recovering, config->restoring || config->recovering,
-                        config->recovering, has_evidence, host->pg->url.allows_fsync_off, schema, pg_prepare_sql);
+                        config->recovering, has_evidence, host->pg->url.allows_fsync_off, config->session_timeout_ms,
+                        schema, pg_prepare_sql);
 }
 
 // If several brokers create the tables at once, all but one fail, and find the tables in their next attempt.

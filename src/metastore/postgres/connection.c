@@ -140,7 +140,8 @@ static void connection_tick(struct ox_timer *timer)
     struct pg_connection *c = CONTAINER_OF(timer, struct pg_connection, timer);
     struct pg_failure failure = c->failure;
     c->silence_ns += CONNECTION_TICK_NS;
-    if (failure.err == OX_OK && c->silence_ns >= c->silence_max_ns)
+    bool is_dialing = c->pq->status(c->conn) == CONNECTION_STARTED;
+    if (failure.err == OX_OK && c->silence_ns >= (is_dialing ? c->dial_max_ns : c->silence_max_ns))
         failure = pg_failure_of(OX_E_TIMEOUT, "no answer within %" PRIu64 " ms%s", c->silence_ns / OX_MS,
                                 c->number ? "; check the server and its synchronous standby" : "");
     if (failure.err != OX_OK) {

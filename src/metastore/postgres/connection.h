@@ -17,6 +17,7 @@ struct pg_connection {
     void (*failed)(void *owner, const struct pg_failure *failure); // public: must free the connection
     void (*notified)(void *owner, const char *payload);            // public, or NULL: must not free it
     uint64_t silence_max_ns;                                       // public: a longer silence is a failure
+    uint64_t dial_max_ns;                                          // public: likewise, until TCP has connected
     uint64_t number;                                               // public: rises with each attempt to attach
     int64_t edition;                                               // public: of the server's routines
     bool trusts_failover;                                          // public: its setting oxbow.trusts_failover

@@ -28,7 +28,7 @@ struct ox_meta_pg_config {
     const char *url;
     uint32_t session_timeout_ms; // 0: 30 s
     uint32_t grace_ms;           // how long after a lost connection calls still wait; 0: 10 s
-    bool patient;                // the open waits for slow, silent or starting servers for a whole session timeout
+    uint32_t open_ms;            // how long the open waits for slow, silent or starting servers; at least 10 s
     const bool *canceled;        // NULL, or once true ends the open within a second; borrowed like `why`
     // The open accepts a server that has lost commits, and waits until every other session has been renewed or has
     // expired. Once this store has written the node /oxbow/restored, other opens accept the server again.
@@ -61,7 +61,7 @@ char *ox_meta_pg_url_dup_address(const char *url);
 // Connects to the primary among the URL's hosts, creates the schema and its tables if they are missing, and starts a
 // session. The loop must come from ox_posix_loop_new. The configuration is copied, and *ret is set before op finishes
 // with OK. Close the store with ox_meta_close.
-// Errors that may pass: CONNECTION_REFUSED (also if every server is read-only), TIMEOUT (after 10 s, unless `patient`),
+// Errors that may pass: CONNECTION_REFUSED (also if every server is read-only), TIMEOUT (after `open_ms`),
 // INVALID (URL, unknown host). Errors that need the operator: ACCESS (login, certificate, missing database or
 // privilege), UNSUPPORTED (transaction pooler, unsafe server setting, newer tables, no libpq), CONFLICT (see enum
 // ox_doubt). Also CANCELED.

@@ -41,6 +41,8 @@ struct pg_search {
     struct pg_host *hosts;
     size_t count;
     uint64_t silence_max_ns; // of a host that is not yet known to be a primary
+    uint64_t dial_max_ns;    // of an address that has not accepted the TCP connection
+    char user_timeout[16];   // the default of libpq's tcp_user_timeout
     uint64_t attachments;    // attempts that got as far as oxbow_attach
     int64_t timeline;        // of the last primary
     bool active;
@@ -64,6 +66,7 @@ struct pg_calls {
 struct pg_sessions {
     struct ox_map observed;
     uint64_t surveyed_ns;
+    uint64_t expiry_ns;  // when the next of them times out, or 0
     uint64_t checked_ns; // when it last saw their locks
     bool is_urgent;      // the next survey is due at once
     uint64_t spare_id;   // for this store's next session
@@ -107,6 +110,8 @@ struct pg_store {
 
 // Schedules sending and the connection's upkeep for the end of this loop iteration.
 void pg_wake(struct pg_store *pg);
+// Returns after how much silence a connection is given up.
+uint64_t pg_store_silence_ns(const struct pg_store *pg);
 // Takes the host's connection, which holds the result of oxbow_attach, in place of the current one.
 void pg_store_connected(struct pg_store *pg, struct pg_host *host);
 // Drops the current connection. The owner is the store.

@@ -21,10 +21,11 @@ FROM (VALUES
     ('enable_bitmapscan', 'off'),
     ('max_parallel_workers_per_gather', '0'),
     ('jit', 'off'),
-    -- The server drops the connection of a broker that has vanished.
-    ('tcp_keepalives_idle', '60'),
-    ('tcp_keepalives_interval', '10'),
-    ('tcp_user_timeout', '120000')
+    -- The server drops the connection of a broker that has vanished, with its locks and its snapshot. That of a session
+    -- lasts as long as the session, whose timeout is in oxbow.timeout_ms.
+    ('tcp_keepalives_idle', '3'),
+    ('tcp_keepalives_interval', '1'),
+    ('tcp_user_timeout', greatest(nullif(current_setting('oxbow.timeout_ms', true), '')::integer, 8000)::text)
 ) AS wanted (name, value)
 WHERE current_setting(name, true) IS NOT NULL;
 

@@ -1,4 +1,5 @@
 // search.c - the hosts of the URL. libpq would try them in turn, wait for a silent one, and block in name lookups.
+#include <stdio.h>
 #include <string.h>
 
 #include "base/sets/search.h"
@@ -8,6 +9,7 @@
 #define SEARCH_CONFLICT_ROUNDS 3u // a running broker may be about to show that a promotion has lost nothing
 #define SEARCH_SILENCE_SECONDS 3  // unless the URL has connect_timeout
 #define SEARCH_SILENCE_SECONDS_MAX 3600
+#define SEARCH_DIAL_NS OX_SEC // the kernel would repeat its SYN ever more rarely, and never look the name up again
 
 static size_t list_count(const char *list)
 {
@@ -57,6 +59,9 @@ static const char *search_read_options(struct pg_store *pg)
     if (*timeout && ox_parse_i64(timeout, 1, SEARCH_SILENCE_SECONDS_MAX, &seconds) != OX_OK)
         return "connect_timeout must be 1 to 3600 seconds";
     search->silence_max_ns = (uint64_t)seconds * OX_SEC;
+    search->dial_max_ns = *timeout ? search->silence_max_ns : SEARCH_DIAL_NS;
+    snprintf(search->user_timeout, sizeof search->user_timeout, "%u",
+             (unsigned)(OX_MAX(pg_store_silence_ns(pg), search->silence_max_ns) / OX_MS));
     if (!ox_strings_have(targets, OX_COUNT(targets), pg_libpq_option(search->options, "target_session_attrs")))
         return "Oxbow uses only the primary, so target_session_attrs must be read-write, primary or any";
     return search_read_hosts(pg);

@@ -47,7 +47,7 @@ static struct ox_meta *rig_open(struct conformance *c)
     struct ox_meta *meta = NULL;
     struct ox_op op = {0};
     ox_op_init(&op, &c->f.loop, rig_opened, "open");
-    ox_meta_pg_open(r->loop, &op, &(struct ox_meta_pg_config){.url = url, .patient = true, .why = &why}, &meta);
+    ox_meta_pg_open(r->loop, &op, &(struct ox_meta_pg_config){.url = url, .open_ms = 30000, .why = &why}, &meta);
     if (fixture_wait(&c->f, &op) != OX_OK)
         fail_msg("%s", ox_str_get(&why));
     return meta;

@@ -30,7 +30,10 @@ uint64_t pg_sessions_interval_ns(const struct pg_store *pg)
 
 static bool sessions_survey_is_due(const struct pg_store *pg)
 {
-    return pg->sessions.is_urgent || ox_now_ns(pg_loop(pg)) >= pg->sessions.surveyed_ns + pg_sessions_interval_ns(pg);
+    const struct pg_sessions *sessions = &pg->sessions;
+    uint64_t now_ns = ox_now_ns(pg_loop(pg));
+    return sessions->is_urgent || now_ns >= sessions->surveyed_ns + pg_sessions_interval_ns(pg) ||
+           (sessions->expiry_ns && now_ns >= sessions->expiry_ns);
 }
 
 static void sessions_locks_checked(void *owner)
@@ -61,6 +64,7 @@ void pg_sessions_add_steps(struct pg_store *pg, struct pg_batch *batch)
     if (!sessions_survey_is_due(pg))
         return;
     pg->sessions.is_urgent = false;
+    pg->sessions.expiry_ns = 0;
     OX_MAP_EACH_OF(&pg->sessions.observed, struct observation, node, session)
         if (session->left_ns == 0)
             pg_batch_add(batch, (struct pg_step){.kind = "end", .stat.version = session->id, .expected = session->renewals});
@@ -97,6 +101,7 @@ static struct observation *observation_take(struct pg_store *pg, const struct pg
     struct observation *session =
         CONTAINER_OR_NULL(ox_map_find_u64(&pg->sessions.observed, (uint64_t)item->numbers[0]), struct observation, node);
     bool was_renewed = session && session->renewals != item->numbers[1];
+    bool had_expired = session && session->left_ns == 0; // if the server has kept it, asking again is not urgent
     if (session) {
         ox_map_remove(&pg->sessions.observed, &session->node);
         session->left_ns = was_renewed ? timeout_ns : session->left_ns - OX_MIN(session->left_ns, passed_ns);
@@ -104,6 +109,8 @@ static struct observation *observation_take(struct pg_store *pg, const struct pg
         session = ox_malloc(sizeof *session);
         *session = (struct observation){.id = item->numbers[0], .left_ns = timeout_ns, .pg = pg};
     }
+    if (!had_expired && (!pg->sessions.expiry_ns || now_ns + session->left_ns < pg->sessions.expiry_ns))
+        pg->sessions.expiry_ns = now_ns + session->left_ns;
     session->renewals = item->numbers[1];
     session->was_renewed |= was_renewed;
     observation_follow_peer(session, item, was_renewed);

@@ -229,7 +229,7 @@ int main(int argc, char **argv)
                                        .recovering = strcmp(argv[5], "recovering") == 0,
                                        .has_evidence = shell_has_evidence,
                                        .ctx = argv[5],
-                                       .patient = true,
+                                       .open_ms = (uint32_t)strtoul(argv[2], NULL, 10),
                                        .canceled = &canceled,
                                        .why = &why};
     struct ox_op op = {0};

@@ -18,6 +18,11 @@ void pg_wake(struct pg_store *pg)
     ox_turn_end(pg_loop(pg), &pg->pump);
 }
 
+uint64_t pg_store_silence_ns(const struct pg_store *pg)
+{
+    return OX_MAX(pg->config.session_timeout_ms * OX_MS / 2, STORE_SILENCE_MIN_NS);
+}
+
 static void store_set_state(struct pg_store *pg, enum pg_state state)
 {
     OX_ASSERT(state > pg->state);
@@ -79,7 +84,7 @@ static void store_adopt_connection(struct pg_store *pg, struct pg_host *host)
     c->owner = pg;
     c->failed = pg_store_disconnected;
     c->notified = pg_calls_notified;
-    c->silence_max_ns = OX_MAX(pg->config.session_timeout_ms * OX_MS / 2, STORE_SILENCE_MIN_NS);
+    c->silence_max_ns = pg_store_silence_ns(pg);
     pg->seen = (struct pg_position){pg_connection_number(c, ATTACH_REVISION), pg_connection_number(c, ATTACH_TOKEN)};
     int64_t timeline = pg_connection_number(c, ATTACH_TIMELINE); // 0 if it is unknown
     if (timeline == 0 || timeline != pg->search.timeline)
@@ -316,7 +321,7 @@ static struct pg_store *store_new(struct ox_loop *loop, const struct ox_meta_pg_
     if (!config->grace_ms)
         pg->config.grace_ms = STORE_GRACE_MS;
     pg->store.base.session_timeout_ms = pg->config.session_timeout_ms;
-    pg->wait_until_ns = ox_now_ns(loop) + OX_MAX(STORE_OPEN_MS, config->patient ? pg->config.session_timeout_ms : 0) * OX_MS;
+    pg->wait_until_ns = ox_now_ns(loop) + OX_MAX(STORE_OPEN_MS, config->open_ms) * OX_MS;
     pg->seen.revision = -1;
     pg->pump.run = store_pump;
     ox_timer_init(&pg->tick, loop, store_tick);

@@ -127,9 +127,15 @@ static void append_drain(struct mledger_impl *impl)
         ml_wake(impl->ml);
 }
 
+bool ml_is_paused(const struct mledger_impl *impl)
+{
+    const struct ox_ml_factory *f = impl->ml->factory;
+    return impl->is_paused || (f->is_paused && !impl->roll.stop_waiting);
+}
+
 static bool appends_wait(const struct mledger_impl *impl)
 {
-    bool is_paused = impl->is_paused || (impl->ml->txns && ml_txns_get(impl->ml)->holds_appends);
+    bool is_paused = ml_is_paused(impl) || (impl->ml->txns && ml_txns_get(impl->ml)->holds_appends);
     return impl->hold || (is_paused && impl->fail_err == OX_OK);
 }
 
@@ -148,14 +154,27 @@ void ml_append_flow(struct ox_mledger *ml)
     append_drain(impl);
 }
 
+static void appends_review(struct ox_mledger *ml)
+{
+    ml_append_flow(ml);
+    ml_roll_check(ml);
+    ml_poke(ml);
+}
+
 void ox_mledger_pause_appends(struct ox_mledger *ml, bool is_paused)
 {
     if (ml_impl(ml)->is_paused == is_paused)
         return;
     ml_impl(ml)->is_paused = is_paused;
-    ml_append_flow(ml);
-    ml_roll_check(ml);
-    ml_poke(ml);
+    appends_review(ml);
+}
+
+void ox_ml_pause_all(struct ox_ml_factory *f, bool is_paused)
+{
+    f->is_paused = is_paused;
+    OX_MAP_EACH_OF(&f->open, struct ox_mledger, by_name, ml)
+        if (!ox_list_empty(&ml_impl(ml)->parked))
+            appends_review(ml);
 }
 
 // What an error of a ledger means. During a rollover the ledger's true end decides about its appends; otherwise a remote

@@ -39,7 +39,8 @@ static void handles_close(struct ox_ml_factory *f)
 {
     uint64_t now = ox_now_ns(f->loop);
     OX_LIST_EACH_OF(&f->handles, struct ox_ml_ledger, idle, l) {
-        if (f->handles.count < ML_HANDLES_MAX + ox_map_count(&f->open) && now - l->used_ns < ML_HANDLE_IDLE_NS)
+        if (f->handles.count < ML_HANDLES_MAX + ox_map_count(&f->open) &&
+            (f->is_paused || now - l->used_ns < ML_HANDLE_IDLE_NS))
             break;
         if (l->pins == 0)
             ml_handle_release(l);

@@ -280,6 +280,8 @@ void ml_edit_index(struct ox_mledger *ml, struct ox_record *draft);
 void ml_append_await_generation(struct ox_mledger *ml, struct ox_location dropped);
 // Hands parked appends to their ledger unless they are held; finishes what is decided.
 void ml_append_flow(struct ox_mledger *ml);
+// True during either pause of pause.h.
+bool ml_is_paused(const struct mledger_impl *impl);
 // What the true end of the old ledger decides: entries below are stored. Returns true if some append has to go to another ledger.
 bool ml_append_settle(struct ox_mledger *ml, const struct ox_ml_ledger *old, int64_t entries);
 // Parks, in order, everything that isn't stored in `old`; nothing of it may be with a ledger any more.

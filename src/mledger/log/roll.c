@@ -169,8 +169,9 @@ void ml_roll_repair(struct ox_mledger *ml, enum ox_err err)
 void ox_mledger_stop_waiting(struct ox_mledger *ml)
 {
     struct mledger_impl *impl = ml_impl(ml);
+    bool was_paused = ml_is_paused(impl);
     impl->roll.stop_waiting = true;
-    if (impl->is_paused && !ox_list_empty(&impl->parked))
+    if (was_paused && !ox_list_empty(&impl->parked))
         ml_fail(ml, OX_E_PLACE_FAILED, "the log is closing while its appends are paused");
     impl->is_paused = false;
 }
@@ -426,7 +427,8 @@ static ox_step roll_not_recorded(struct ox_seq *s)
     impl->roll.in_doubt = s->err == OX_E_SHUTDOWN || s->err == OX_E_FENCED;
     if (impl->fail_err != OX_OK)
         return OX_GOTO(s, roll_stop);
-    if (s->err == OX_E_SHUTDOWN || ox_now_ns(s->loop) >= impl->roll.give_up_ns)
+    bool is_patient = impl->ml->factory->is_paused && ml_roll_survives(impl->roll.old, s->err);
+    if (s->err == OX_E_SHUTDOWN || (!is_patient && ox_now_ns(s->loop) >= impl->roll.give_up_ns))
         return roll_fail(s, s->err, "the rollover could not be recorded");
     ox_warn(impl->ml->factory->log, "mledger.roll.not_recorded", "log=%s error=%s", impl->ml->name, ox_err_name(s->err));
     return OX_SLEEP(s, ML_RETRY_NS, roll_record);

@@ -1,6 +1,6 @@
 # The live move of a cluster's metadata to another store.
 ox_module(NAME move/metadata LEVEL 6
-    USES base io metastore metastore/layout
+    USES base io metastore metastore/layout metastore/url
     FOLDERS .
     TEST_SOURCES ../../metastore/fixture.c
     PACKAGES jansson)

@@ -2,6 +2,7 @@
 #include "move/metadata/mover.h"
 
 #include "base/log/redact.h"
+#include "metastore/url/metadata_url.h"
 
 void mover_notify(struct ox_mover *m)
 {
@@ -53,9 +54,11 @@ void mover_fail(struct ox_mover *m, json_int_t id, const char *format, ...)
 }
 
 // During the hold, a broker cannot confirm that its session is alive, so the hold must end well within the timeout.
+// PostgreSQL's short default does not count: a longer hold only makes appends wait too.
 uint32_t mover_hold_ms_max(const struct ox_mover *m)
 {
-    return (m->gate.inner->session_timeout_ms ? m->gate.inner->session_timeout_ms : m->config.session_ms) / 2;
+    uint32_t granted_ms = metadata_url_kind(m->url) == METADATA_POSTGRES ? 0 : m->gate.inner->session_timeout_ms;
+    return (granted_ms ? granted_ms : m->config.session_ms) / 2;
 }
 
 // ---- starting and stopping

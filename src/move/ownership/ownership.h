@@ -28,6 +28,7 @@ struct ox_ownership;
 struct ox_ownership_settings {
     uint64_t patience_ns; // loadBalancerInFlightServiceUnitStateWaitingTimeInMillis: for a silent destination
     uint64_t request_ns;  // namespaceBundleUnloadingTimeoutMs: how long a request waits for its outcome
+    uint64_t stale_ns;    // metadataStoreOutageReadSeconds: how long topics stay readable without the lease
 };
 
 struct ox_ownership_config {
@@ -119,7 +120,7 @@ struct ox_broker_view {
 struct ox_broker_view *ox_ownership_brokers(const struct ox_ownership *o, size_t *ret_count);
 // Likewise without the counts of bundles, which take a walk over all bundles.
 struct ox_broker_view *ox_ownership_members(const struct ox_ownership *o, size_t *ret_count);
-// True while this broker serves no bundle because its lease has run out.
+// True while this broker accepts no writes because its lease has run out.
 bool ox_ownership_suspended(const struct ox_ownership *o);
 // True while this broker is the leader.
 bool ox_ownership_leads(const struct ox_ownership *o);

@@ -10,7 +10,7 @@
 static void connect_zookeeper(struct ox_op *op, const struct metadata_connect *c, struct ox_meta **ret)
 {
     struct ox_meta_zk_config config = {.url = c->url,
-                                       .session_timeout_ms = (uint32_t)c->config->metadataStoreSessionTimeoutMillis,
+                                       .session_timeout_ms = ox_config_session_ms(c->config, NULL),
                                        .packet_bytes_max = (uint32_t)c->config->metadataStoreMaxPacketBytes,
                                        .create_chroot = true,
                                        .patient = c->patient,
@@ -24,8 +24,8 @@ static void connect_zookeeper(struct ox_op *op, const struct metadata_connect *c
 static void connect_postgres(struct ox_op *op, const struct metadata_connect *c, struct ox_meta **ret)
 {
     struct ox_meta_pg_config config = {.url = c->url,
-                                       .session_timeout_ms = (uint32_t)c->config->metadataStoreSessionTimeoutMillis,
-                                       .patient = c->patient,
+                                       .session_timeout_ms = ox_config_session_ms(c->config, c->restoring ? NULL : c->url),
+                                       .open_ms = c->patient ? ox_config_session_ms(c->config, NULL) : 0,
                                        .restoring = c->restoring,
                                        .recovering = c->recovering,
                                        .has_evidence = c->evidence.exists,

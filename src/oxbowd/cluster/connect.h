@@ -23,7 +23,7 @@ struct metadata_connect {
     const char *url;
     struct ox_str *why;   // receives the cause of a failure
     const bool *canceled; // NULL, or once true ends the open after the current attempt
-    bool patient;         // it waits for slow or silent servers for a whole session timeout
+    bool patient;         // it waits for slow or silent servers for ox_config_session_ms(config, NULL)
     bool restoring;       // it accepts a store that may have lost commits
     bool recovering;      // likewise, for an automatic restore (ox_meta_pg_config)
     struct metadata_evidence evidence;

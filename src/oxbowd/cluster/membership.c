@@ -322,7 +322,7 @@ static ox_step open_brokers_listed(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     uint64_t now_ns = ox_now_ns(s->loop);
     if (!m->wait_until_ns && (membership_rejoins(m) || open_port_is_free(m))) { // a rejoining broker holds the port
-        m->wait_until_ns = now_ns + (uint64_t)m->config->metadataStoreSessionTimeoutMillis * OX_MS + EXPIRY_SLACK_NS;
+        m->wait_until_ns = now_ns + ox_config_session_ms(m->config, NULL) * OX_MS + EXPIRY_SLACK_NS;
         ox_warn(s->loop->log, "oxbowd.registration.waiting", "broker=%s hint=" OX_LOG_Q, m->broker_id,
                 "this address is still registered; waiting for that metadata session to time out");
     }

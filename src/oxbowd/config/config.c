@@ -206,7 +206,7 @@ void ox_config_init(struct ox_config *c)
     memset(c, 0, sizeof *c);
     for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++)
         OX_ASSERT(config_set_key(c, &ox_config_keys[i], ox_config_keys[i].default_text, &error) == OX_OK);
-    c->kafkaServicePort = OX_CONFIG_UNSET;
+    c->kafkaServicePort = c->metadataStoreSessionTimeoutMillis = OX_CONFIG_UNSET;
     ox_str_fini(&error);
 }
 
@@ -243,6 +243,10 @@ void ox_config_text(const struct ox_config *c, const struct ox_config_key *key, 
     const void *value = config_value(c, key);
     if (key->secret && **(char *const *)value) {
         ox_str_adds(out, OX_REDACTED);
+        return;
+    }
+    if (value == &c->metadataStoreSessionTimeoutMillis && c->metadataStoreSessionTimeoutMillis == OX_CONFIG_UNSET) {
+        ox_str_addf(out, "%u", ox_config_session_ms(c, c->metadataStoreUrl));
         return;
     }
     if (key->optional && *(const int64_t *)value < 0) {
@@ -399,4 +403,13 @@ void ox_config_describe(struct ox_str *out)
             ox_str_addf(out, "%s%s%s", v ? ", " : " [", key->values[v], key->values[v + 1] ? "" : "]");
         ox_str_adds(out, key->live ? " (live)\n" : "\n");
     }
+}
+
+// ZooKeeper's client needs two thirds of the timeout to leave a silent server, so a short session would not survive one.
+uint32_t ox_config_session_ms(const struct ox_config *c, const char *url)
+{
+    enum { POSTGRES_MS = 9000, LONGEST_MS = 30000 };
+    if (c->metadataStoreSessionTimeoutMillis > 0)
+        return (uint32_t)c->metadataStoreSessionTimeoutMillis;
+    return url && metadata_url_kind(url) == METADATA_POSTGRES ? POSTGRES_MS : LONGEST_MS;
 }

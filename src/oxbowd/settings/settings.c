@@ -419,5 +419,6 @@ struct ox_ownership_settings settings_ownership(const struct ox_config *c)
     return (struct ox_ownership_settings){
         .patience_ns = (uint64_t)c->loadBalancerInFlightServiceUnitStateWaitingTimeInMillis * OX_MS,
         .request_ns = (uint64_t)c->namespaceBundleUnloadingTimeoutMs * OX_MS,
+        .stale_ns = (uint64_t)c->metadataStoreOutageReadSeconds * OX_SEC,
     };
 }

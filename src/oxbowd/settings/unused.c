@@ -194,7 +194,9 @@ static void search_tuning(const struct search *s)
     const struct ox_config *c = s->config;
     int64_t dual_read_hours = c->bookieClusterSwitch_dualReadTimeoutDays * 24;
     const struct dependency all[] = {
-        {!network_clustered(c), "metadataStoreSessionTimeoutMillis metadataStoreMaxPacketBytes loadBalance* bundleTransfer*",
+        {!network_clustered(c),
+         "metadataStoreSessionTimeoutMillis metadataStoreOutageReadSeconds "
+         "metadataStoreMaxPacketBytes loadBalance* bundleTransfer*",
          "until the metadata is in ZooKeeper or PostgreSQL; name that store in metadataStoreUrl, or keep the default"},
         {metadata_url_kind(c->metadataStoreUrl) == METADATA_POSTGRES, "metadataStoreMaxPacketBytes", "on PostgreSQL; remove it"},
         {c->loadBalancerOverrideBrokerNicSpeedGbps <= 0, "loadBalancerBandwidth*",

@@ -35,7 +35,7 @@ static ox_step join_connect(struct ox_seq *s)
     char *url = ox_asprintf("zk:%s", j->uri.servers);
     struct ox_meta_zk_config config = {
         .url = url,
-        .session_timeout_ms = (uint32_t)j->opener->config->metadataStoreSessionTimeoutMillis,
+        .session_timeout_ms = ox_config_session_ms(j->opener->config, NULL),
         .why = j->why,
     };
     ox_seq_bind(s, &j->connect, "opener.zookeeper");

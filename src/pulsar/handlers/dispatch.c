@@ -70,6 +70,15 @@ static enum ox_err command_refuse_zero(struct session *s, const ProtobufCMessage
     return OX_OK;
 }
 
+// These change a subscription, or their answers rest on where a topic ends or on which topics exist. A producer is told
+// its last sequence id.
+static bool command_needs_lease(const struct command *c)
+{
+    return c->handle == handle_seek || c->handle == handle_unsubscribe || c->handle == handle_get_last_message_id ||
+           c->handle == handle_consumer_stats || c->handle == handle_get_topics || c->handle == handle_watch_topics ||
+           c->handle == handle_producer;
+}
+
 static enum ox_err command_unpack(struct session *s, const struct command *c, struct ox_buf sub, struct ox_arena *arena)
 {
     void *message;
@@ -80,6 +89,11 @@ static enum ox_err command_unpack(struct session *s, const struct command *c, st
         return err;
     if (zero_field)
         return command_refuse_zero(s, message, zero_field);
+    if (ox_owners_may_be_stale(&s->server->shard->owners) && command_needs_lease(c)) {
+        const uint64_t *request_id = command_field(message, "request_id");
+        session_error(s, *request_id, OX_E_NOT_OWNER, NULL, OX_NO_LEASE_TEXT);
+        return OX_OK;
+    }
     return access_admit(s, message, c->permission, c->name) ? c->handle(s, message) : OX_OK;
 }
 

@@ -31,12 +31,21 @@ static void refused_closed(struct ox_stream *s, enum ox_err err)
 // An aborted stream has no other event.
 static const struct ox_stream_events refused_events = {.closed = refused_closed};
 
+static void server_owners_changed(struct ox_shard_listener *l)
+{
+    struct ox_pulsar *p = CONTAINER_OF(l, struct ox_pulsar, owners);
+    if (p->shard->owners.lease == OX_LEASE_LOST)
+        OX_LIST_EACH_OF(&p->sessions, struct session, link, session)
+            session_end(session, OX_NO_LEASE_TEXT);
+}
+
 static void server_accept(struct ox_listener *l, struct ox_stream *give_stream)
 {
     struct ox_pulsar *p = l->owner;
     p->connections_total.value++;
     if (p->sessions.count < p->config.connections_max) {
         session_accept(p, give_stream);
+        server_owners_changed(&p->owners);
         return;
     }
     p->connections_refused.value++;
@@ -111,6 +120,8 @@ enum ox_err ox_pulsar_listen(struct ox_pulsar *p)
     server_metrics_init(p);
     p->permissions.changed = access_changed;
     ox_auth_listen(p->shard->auth, &p->permissions);
+    p->owners.changed = server_owners_changed;
+    ox_list_push_back(&p->shard->listeners, &p->owners.link);
     p->port = p->listener->port;
     p->listener->owner = p;
     p->listener->accept = server_accept;
@@ -148,5 +159,6 @@ void ox_pulsar_fini(struct ox_pulsar *p)
     OX_ASSERT(!p->listener && ox_list_empty(&p->sessions) && ox_list_empty(&p->closing));
     ox_arena_fini(&p->arena);
     ox_auth_unlisten(p->shard->auth, &p->permissions);
+    ox_list_remove(&p->shard->listeners, &p->owners.link);
     server_metrics_fini(p);
 }

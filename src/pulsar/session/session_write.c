@@ -65,9 +65,16 @@ void session_success(struct session *s, uint64_t request_id)
     session_write(s, ox_encode_success(&s->encoder, request_id));
 }
 
+// Clients take "not found" as final, and another broker may have created the thing since the lease expired.
+static Oxpb__ServerError session_soften(const struct session *s, Oxpb__ServerError error)
+{
+    bool is_absent = error == OXPB__SERVER_ERROR__TopicNotFound || error == OXPB__SERVER_ERROR__SubscriptionNotFound;
+    return is_absent && ox_owners_may_be_stale(&s->server->shard->owners) ? OXPB__SERVER_ERROR__ServiceNotReady : error;
+}
+
 void session_server_error(struct session *s, uint64_t request_id, Oxpb__ServerError error, const char *text)
 {
-    session_write(s, ox_encode_error(&s->encoder, request_id, error, text));
+    session_write(s, ox_encode_error(&s->encoder, request_id, session_soften(s, error), text));
 }
 
 void session_error(struct session *s, uint64_t request_id, enum ox_err err, const char *what, const char *why)
@@ -83,6 +90,7 @@ void session_error(struct session *s, uint64_t request_id, enum ox_err err, cons
 void session_refuse(struct session *s, const ProtobufCMessageDescriptor *command, uint64_t id, Oxpb__ServerError error,
                     char *text)
 {
+    error = session_soften(s, error);
     if (command == &oxpb__command_lookup_topic__descriptor) {
         Oxpb__CommandLookupTopicResponse a = OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__INIT;
         a.has_response = a.has_error = 1;

@@ -268,7 +268,7 @@ static void test_reads_from_a_follower_without_a_leader_do_not_renew_the_lease(v
     const struct ox_owners *owners = &rig_serving(s->source)->shard.owners;
     s->rig->meta_hook = isolate_follower;
     rig_run(s->rig, RIG_SESSION_NS * 9 / 10);
-    assert_int_not_equal(ox_owner_check_hash(owners, RIG_NS, 0).state, OX_OWNER_LOCAL);
+    assert_true(ox_owners_may_be_stale(owners));
     s->rig->meta_hook = NULL;
     traffic_await_progress(s->traffic);
     assert_int_equal(s->source->starts, 1);
@@ -280,7 +280,7 @@ static void test_owner_serves_again_if_its_session_survived(void **state)
     (void)state;
     struct scenario *s = scenario_begin();
     rig_cut(s->source, true);
-    AWAIT(s, ox_owner_check_hash(&rig_serving(s->source)->shard.owners, RIG_NS, 0).state != OX_OWNER_LOCAL);
+    AWAIT(s, ox_ownership_suspended(rig_serving(s->source)->ownership));
     rig_cut(s->source, false);
     traffic_await_progress(s->traffic);
     assert_int_equal(s->source->starts, 1);

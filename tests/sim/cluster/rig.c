@@ -125,7 +125,9 @@ static bool broker_claims(const struct rig_broker *b, uint32_t hash)
     const struct rig_process *p = b->process;
     if (!p || b->frozen || p->oxbowd.loop->dead || !p->oxbowd.shard_made || p->oxbowd.shard.state != OX_SHARD_RUNNING)
         return false;
-    return ox_owner_check_hash(&p->oxbowd.shard.owners, RIG_NS, hash).state == OX_OWNER_LOCAL;
+    const struct ox_shard *sh = &p->oxbowd.shard;
+    bool only_reads = ox_owners_may_be_stale(&sh->owners) && sh->mledgers->is_paused; // lease_test.c checks its answers
+    return !only_reads && ox_owner_check_hash(&sh->owners, RIG_NS, hash).state == OX_OWNER_LOCAL;
 }
 
 // A broker that knows of no peer keeps serving without its session; only fencing stops it.
@@ -368,6 +370,13 @@ void rig_cut(struct rig_broker *b, bool cut)
         ox_meta_memory_disconnect(process_meta(b->process));
 }
 
+void rig_cut_all(struct rig *r, bool cut)
+{
+    r->store_is_down = cut;
+    for (size_t i = 0; i < r->count; i++)
+        rig_cut(&r->brokers[i], cut);
+}
+
 struct oxbowd *rig_serving(const struct rig_broker *b)
 {
     struct oxbowd *oxbowd = b->process ? &b->process->oxbowd : NULL;
@@ -386,6 +395,8 @@ static void process_keep_session(struct rig_process *p)
             ox_meta_memory_expire(b->tree, p->session);
         else
             ox_meta_memory_reconnect(meta);
+    } else if (b->rig->store_is_down) {
+        p->heard_ns = now_ns;
     } else if (!p->expired && now_ns > p->heard_ns + RIG_SESSION_NS + RIG_TICK_NS) {
         p->expired = true;
         if (meta) {

@@ -88,6 +88,7 @@ struct rig {
     struct ox_map records;
     uint64_t tick_ns;
     bool check_due;
+    bool store_is_down;
 };
 
 // Creates a cluster of brokers that have not been started.
@@ -136,6 +137,8 @@ void rig_kill(struct rig_broker *b);
 void rig_freeze(struct rig_broker *b, bool frozen);
 // Cuts or restores the connection to the metadata store. Clients and bookies can still be reached.
 void rig_cut(struct rig_broker *b, bool cut);
+// Takes the metadata store down, or brings it back. No session expires meanwhile, and each gets a full timeout afterwards.
+void rig_cut_all(struct rig *r, bool cut);
 // The broker's daemon if it is running, neither frozen nor stopping; else NULL.
 struct oxbowd *rig_serving(const struct rig_broker *b);
 

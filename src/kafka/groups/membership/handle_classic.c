@@ -174,11 +174,19 @@ static enum ox_kafka_error heartbeat_run(struct group_call *c)
     return c->group->ops->must_rejoin(c, m) ? OX_KAFKA_REBALANCE_IN_PROGRESS : OX_KAFKA_NONE;
 }
 
+// Without the lease the group cannot change, so its members keep their partitions and go on reading.
+static void heartbeat_finish(struct group_call *c)
+{
+    struct oxk_heartbeat_response *response = c->r->response;
+    bool is_frozen =
+        c->error == OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS && ox_owners_may_be_stale(&c->r->server->shard->owners);
+    response->error_code = is_frozen ? OX_KAFKA_NONE : c->error;
+}
+
 void groups_handle_heartbeat(struct ox_kafka_request *r)
 {
     const struct oxk_heartbeat_request *request = r->body;
-    struct oxk_heartbeat_response *response = r->response;
-    group_call_start(r, (struct group_call){request->group_id, heartbeat_run, .error_code = &response->error_code});
+    group_call_start(r, (struct group_call){request->group_id, heartbeat_run, .finish = heartbeat_finish});
 }
 
 // ---- LeaveGroup

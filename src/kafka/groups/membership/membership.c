@@ -34,7 +34,7 @@ void member_expel(struct member *m, const char *why)
 static void member_session_expired(struct ox_timer *timer)
 {
     struct member *m = CONTAINER_OF(timer, struct member, session);
-    if (m->waiting)
+    if (m->waiting || ox_owners_may_be_stale(&m->group->table->server->shard->owners))
         member_touch(m);
     else
         member_expel(m, "a member's session expired");

@@ -31,6 +31,7 @@ struct ox_kafka_groups {
     struct ox_kafka_coordinator coordinator;
     struct ox_timer upkeep;
     uint64_t upkeep_rounds;
+    bool was_stale; // ox_owners_may_be_stale, at the last change
 };
 
 struct group_table {

@@ -3,6 +3,7 @@
 
 #include "ledger/bucket/write/fence.h"
 #include "ledger/bucket/write/journal_int.h"
+#include "ledger/router.h"
 #include "metastore/settle.h"
 
 #define RETRY_FIRST_NS (20 * OX_MS)
@@ -161,7 +162,7 @@ static ox_step journal_commit_failed(struct ox_seq *s)
         bp_journal_end(j, OX_E_SHUTDOWN, ox_err_text(OX_E_SHUTDOWN));
     else if (s->err == OX_E_CORRUPT || s->err == OX_E_UNSUPPORTED)
         bp_journal_end(j, OX_E_PLACE_FAILED, "its metadata node is missing, damaged or from a backup");
-    else if (ox_now_ns(s->loop) >= j->give_up_ns)
+    else if (ox_now_ns(s->loop) >= j->give_up_ns && !(p->place.router && p->place.router->awaits_metadata))
         bp_journal_end(j, OX_E_PLACE_FAILED, "the metadata store has not accepted a commit in time");
     else
         return OX_PARK(s, &p->sleepers, journal_pause_ns(j), journal_commit);

@@ -118,7 +118,9 @@ bool channel_bundle_is_mine(const struct channel_bundle *b)
 {
     const struct ox_ownership *o = b->ns->ownership;
     const struct bundle_record *r = &b->record;
-    if (o->phase == OWNERSHIP_OPEN || o->suspended || (r->state == OX_BUNDLE_RELEASING && !r->destination))
+    if (o->suspended && !(o->keeps_topics && b->held && !b->departure && r->state == OX_BUNDLE_OWNED))
+        return false;
+    if (o->phase == OWNERSHIP_OPEN || (r->state == OX_BUNDLE_RELEASING && !r->destination))
         return false;
     if (o->guest.active && !guest_bundle_entitled(b))
         return false;

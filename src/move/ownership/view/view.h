@@ -100,7 +100,8 @@ struct ox_ownership {
     struct ox_shard *shard; // NULL until it joins
     char *self;
     enum ownership_phase phase;
-    bool suspended;       // its session may have expired, so it serves nothing
+    bool suspended;       // its session may have expired, so it writes nothing
+    bool keeps_topics;    // while suspended: those that are loaded stay readable
     bool has_served;      // it has reached SERVING
     bool enrolled;        // it served alone before it joined
     bool had_peers;       // it has seen another broker

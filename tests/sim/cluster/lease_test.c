@@ -1,0 +1,471 @@
+// lease_test.c - what brokers serve while their leases have expired, on BookKeeper and on a bucket.
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/http/call.h"
+#include "client/kafka/client.h"
+#include "scenario.h"
+#include "sim/sim_net.h"
+#include "wire/records/batch.h"
+
+#define NO_ANSWER (-100)
+#define LATEST (-1)
+#define EARLIEST (-2)
+#define GROUP_SESSION_MS 10000
+
+// A scenario with the Kafka topic "log", and one request at a time.
+struct world {
+    struct scenario *s;
+    struct rig *rig;
+    struct ox_kafka_call call;
+    int64_t acknowledged; // the end of the records that a broker has acknowledged
+    char *member;         // of the group "g"
+};
+
+static struct ox_op *world_op(struct world *w, struct ox_op *op)
+{
+    ox_op_init(op, ox_sim_loop(w->rig->outside), ox_sim_done, "test");
+    return op;
+}
+
+// The response, or NULL.
+static const void *ask(struct world *w, const struct rig_broker *b, enum ox_kafka_api_key key, int16_t version,
+                       const void *request)
+{
+    struct ox_kafka_client *client =
+        ox_kafka_client_new(ox_sim_net(w->rig->outside), ox_sim_node_name(b->node), 9092, "sim");
+    struct ox_op close;
+    w->call.key = key;
+    w->call.version = version;
+    w->call.timeout_ns = key == OX_KAFKA_API_PRODUCE ? 2 * OX_SEC : 5 * OX_SEC;
+    world_op(w, &w->call.op);
+    ox_kafka_call(client, &w->call, request);
+    enum ox_err err = rig_wait(w->rig, &w->call.op);
+    scenario_check(w->s);
+    ox_kafka_client_close(client, world_op(w, &close));
+    rig_wait(w->rig, &close);
+    return err ? NULL : w->call.response;
+}
+
+static int produce(struct world *w, const struct rig_broker *b)
+{
+    struct ox_kbatch header = ox_kbatch_blank(0);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str plain = {0};
+    ox_krecord_add(&header, &plain, &(struct ox_krecord){.timestamp = (int64_t)ox_wall_ms(ox_sim_loop(w->rig->outside))});
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf batch = ox_kbatch_build(&header, ox_span_of_str(&plain));
+    struct oxk_produce_request_partition partition = {0, {&batch, 1}};
+    struct oxk_produce_request_topic topic = {.name = "log", .partition_data = &partition, .n_partition_data = 1};
+    const struct oxk_produce_response *r =
+        ask(w, b, OX_KAFKA_API_PRODUCE, 11, &(struct oxk_produce_request){NULL, -1, 30000, &topic, 1});
+    int error = r ? r->responses->partition_responses->error_code : NO_ANSWER;
+    if (!error) {
+        assert_true(r->responses->partition_responses->base_offset >= w->acknowledged);
+        w->acknowledged = r->responses->partition_responses->base_offset + 1;
+    }
+    return error;
+}
+
+// No answer may reset a consumer at an acknowledged offset, or tell it that it has reached the end too early.
+static int fetch(struct world *w, const struct rig_broker *b, const char *name, int64_t offset)
+{
+    struct oxk_fetch_request_partition position = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
+    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
+    position.fetch_offset = offset;
+    position.partition_max_bytes = 1 << 20;
+    request.topics = &(struct oxk_fetch_request_topic){.topic = name, .partitions = &position, .n_partitions = 1};
+    request.n_topics = 1;
+    const struct oxk_fetch_response *r = ask(w, b, OX_KAFKA_API_FETCH, 12, &request);
+    if (!r)
+        return NO_ANSWER;
+    const struct oxk_fetch_response_partition *p = r->responses->partitions;
+    assert_int_not_equal(p->error_code, OX_KAFKA_OFFSET_OUT_OF_RANGE);
+    assert_true(p->error_code || offset == w->acknowledged || (p->records.parts && p->records.parts->len > 0));
+    return p->error_code;
+}
+
+// An end offset covers all that was acknowledged.
+static int list_offset(struct world *w, const struct rig_broker *b, int64_t which)
+{
+    struct oxk_list_offsets_request_partition partition = {.current_leader_epoch = -1, .timestamp = which};
+    struct oxk_list_offsets_request_topic topic = {"log", &partition, 1};
+    const struct oxk_list_offsets_response *r =
+        ask(w, b, OX_KAFKA_API_LIST_OFFSETS, 7,
+            &(struct oxk_list_offsets_request){.replica_id = -1, .topics = &topic, .n_topics = 1});
+    int error = r ? r->topics->partitions->error_code : NO_ANSWER;
+    assert_true(error || which != LATEST || r->topics->partitions->offset >= w->acknowledged);
+    return error;
+}
+
+static int epoch_end(struct world *w, const struct rig_broker *b)
+{
+    struct oxk_offset_for_leader_epoch_request_partition partition = {.current_leader_epoch = -1};
+    struct oxk_offset_for_leader_epoch_request_topic topic = {"log", &partition, 1};
+    const struct oxk_offset_for_leader_epoch_response *r =
+        ask(w, b, OX_KAFKA_API_OFFSET_FOR_LEADER_EPOCH, 4, &(struct oxk_offset_for_leader_epoch_request){-1, &topic, 1});
+    return r ? r->topics->partitions->error_code : NO_ANSWER;
+}
+
+static int describe(struct world *w, const struct rig_broker *b, const char *name)
+{
+    struct oxk_metadata_request_topic topic = {.name = name};
+    const struct oxk_metadata_response *r =
+        ask(w, b, OX_KAFKA_API_METADATA, 9, &(struct oxk_metadata_request){.topics = &topic, .n_topics = 1});
+    if (!r)
+        return NO_ANSWER;
+    return r->topics->error_code ? r->topics->error_code : r->topics->partitions->error_code;
+}
+
+static unsigned http_status(struct world *w, const struct rig_broker *b, const char *path)
+{
+    OX_CLEANUP(ox_http_call_fini)
+    struct ox_http_call call = {0};
+    OX_CLEANUP(ox_free_ptr)
+    char *url = ox_asprintf("http://%s/admin/v2/%s", b->id, path);
+    world_op(w, &call.op);
+    ox_http_call(ox_sim_net(w->rig->outside), &call, "GET", url, NULL);
+    assert_int_equal(rig_wait(w->rig, &call.op), OX_OK);
+    return call.status;
+}
+
+// ---- the group, whose coordinator is the source
+
+static void group_join(struct world *w)
+{
+    struct oxk_join_group_request_protocol protocol = {"any", ox_buf_static("m", 1)};
+    struct oxk_join_group_request join = {.group_id = "g",
+                                          .session_timeout_ms = GROUP_SESSION_MS,
+                                          .member_id = "",
+                                          .protocol_type = "test",
+                                          .protocols = &protocol,
+                                          .n_protocols = 1};
+    const struct oxk_join_group_response *joined = ask(w, w->s->source, OX_KAFKA_API_JOIN_GROUP, 3, &join);
+    assert_true(joined && !joined->error_code);
+    w->member = ox_strdup(joined->member_id);
+    const struct oxk_sync_group_response *synced =
+        ask(w, w->s->source, OX_KAFKA_API_SYNC_GROUP, 2,
+            &(struct oxk_sync_group_request){.group_id = "g", .generation_id = 1, .member_id = w->member});
+    assert_true(synced && !synced->error_code);
+}
+
+static int group_heartbeat(struct world *w)
+{
+    const struct oxk_heartbeat_response *r =
+        ask(w, w->s->source, OX_KAFKA_API_HEARTBEAT, 2, &(struct oxk_heartbeat_request){"g", 1, w->member, NULL});
+    return r ? r->error_code : NO_ANSWER;
+}
+
+static int group_commit(struct world *w)
+{
+    struct oxk_offset_commit_request_partition partition = {.committed_offset = w->acknowledged};
+    struct oxk_offset_commit_request_topic topic = {.name = "log", .partitions = &partition, .n_partitions = 1};
+    struct oxk_offset_commit_request commit = {
+        .group_id = "g", .generation_id_or_member_epoch = 1, .member_id = w->member, .topics = &topic, .n_topics = 1};
+    const struct oxk_offset_commit_response *r = ask(w, w->s->source, OX_KAFKA_API_OFFSET_COMMIT, 7, &commit);
+    return r ? r->topics->partitions->error_code : NO_ANSWER;
+}
+
+static int group_offsets(struct world *w)
+{
+    const struct oxk_offset_fetch_response *r =
+        ask(w, w->s->source, OX_KAFKA_API_OFFSET_FETCH, 5, &(struct oxk_offset_fetch_request){.group_id = "g"});
+    return r ? r->error_code : NO_ANSWER;
+}
+
+// ---- a Pulsar reader
+
+static void reader_count(struct ox_client_consumer *c, const struct ox_received *message)
+{
+    (void)message;
+    ++*(int64_t *)ox_client_consumer_owner(c);
+}
+
+// Reads `count` records of the log from the source, and then asks for its last message id.
+static enum ox_err read_with_pulsar(struct world *w, int64_t count)
+{
+    static const struct ox_client_consumer_events events = {.message = reader_count};
+    struct ox_client_config config = {
+        .net = ox_sim_net(w->rig->outside), .service_url = ox_sim_node_name(w->s->source->node), .timeout_ns = OX_SEC};
+    struct ox_client *client;
+    struct ox_client_consumer_open open = {0};
+    struct ox_client_last_id last = {0};
+    int64_t received = 0;
+    assert_int_equal(ox_client_new(&config, &client), OX_OK);
+    struct ox_op *op = world_op(w, &open.call.op);
+    ox_client_consumer_open(client, &open,
+                            &(struct ox_client_consumer_config){.topic = "persistent://" RIG_NS "/log-partition-0",
+                                                                .subscription = "r",
+                                                                .non_durable = true,
+                                                                .earliest = true,
+                                                                .events = &events,
+                                                                .owner = &received});
+    assert_int_equal(rig_wait(w->rig, op), OX_OK);
+    AWAIT(w->s, received >= count);
+    world_op(w, &last.call.op);
+    ox_client_consumer_last_id(open.consumer, &last);
+    rig_wait(w->rig, &last.call.op);
+    ox_client_consumer_close(open.consumer, op);
+    rig_wait(w->rig, op);
+    ox_client_close(client, op);
+    rig_wait(w->rig, op);
+    return last.call.op.err;
+}
+
+// ---- the world
+
+static void create_topic(struct world *w, const char *name)
+{
+    struct oxk_create_topics_request_topic topic = {name, 1, .replication_factor = 1};
+    const struct oxk_create_topics_response *r =
+        ask(w, w->s->entry, OX_KAFKA_API_CREATE_TOPICS, 7, &(struct oxk_create_topics_request){&topic, 1, 30000, false});
+    assert_true(r && !r->topics->error_code);
+}
+
+// The state of a test is the URL of its storage, or NULL for BookKeeper.
+static struct world world_begin(void **state)
+{
+    struct scenario *s = scenario_new();
+    struct world w = {.s = s, .rig = s->rig};
+    if (*state) {
+        rig_add_bucket(w.rig);
+        rig_set(w.rig, "bookkeeperMetadataServiceUri", "");
+        rig_set(w.rig, "storageUrl", *state);
+    }
+    rig_set(w.rig, "brokerDeduplicationEnabled", "true");
+    rig_set(w.rig, "loadBalancerEnabled", "false");
+    rig_set(w.rig, "managedLedgerMaxEntriesPerLedger", "200");
+    rig_set(w.rig, "kafkaGroupInitialRebalanceDelayMs", "0");
+    rig_set(w.rig, "metadataStoreOutageReadSeconds", "90");
+    scenario_start(s, 2);
+    s->traffic->pace_ns = 100 * OX_MS;
+    create_topic(&w, "log");
+    assert_int_equal(describe(&w, s->source, "log"), 0);
+    assert_int_equal(produce(&w, s->source), 0);
+    return w;
+}
+
+static void world_end(struct world *w)
+{
+    ox_sim_net_heal(w->rig->sim);
+    rig_cut_all(w->rig, false);
+    ox_kafka_call_fini(&w->call);
+    ox_free(w->member);
+    scenario_end(w->s);
+}
+
+static enum ox_lease lease_of(const struct rig_broker *b)
+{
+    return b->process->oxbowd.shard.owners.lease;
+}
+
+static void isolate(struct rig_broker *b)
+{
+    rig_cut(b, true);
+    for (const struct rig_broker *other = b->rig->brokers; other < b->rig->brokers + b->rig->count; other++)
+        if (other != b)
+            ox_sim_net_partition(b->node, other->node, true);
+}
+
+static void expect_turned_away(struct world *w, const struct rig_broker *b)
+{
+    assert_int_equal(http_status(w, b, "brokers/ready"), 503);
+    assert_int_equal(describe(w, b, "log"), NO_ANSWER);
+    assert_int_equal(b->process->oxbowd.pulsar.sessions.count, 0);
+    assert_int_equal(scenario_count_topics(b, OX_TOPIC_OPEN), 0);
+}
+
+// ---- the tests
+
+static void test_topics_stay_readable_while_the_store_is_away(void **state)
+{
+    struct world w = world_begin(state);
+    struct rig_broker *owner = w.s->source;
+    rig_cut_all(w.rig, true);
+    rig_run(w.rig, RIG_SESSION_NS);
+    uint64_t receipts = w.s->traffic->receipts;
+    rig_run(w.rig, 60 * OX_SEC);
+    int64_t rollovers = rig_serving(owner)->shard.mledgers->rollovers.value;
+    assert_int_equal(w.s->traffic->receipts, receipts);
+    assert_int_equal(http_status(&w, owner, "brokers/ready"), 200);
+    assert_int_equal(describe(&w, owner, "log"), 0);
+    assert_int_equal(list_offset(&w, owner, EARLIEST), 0);
+    assert_int_equal(fetch(&w, owner, "log", 0), 0);
+    assert_int_not_equal(read_with_pulsar(&w, 1), OX_OK);
+
+    uint64_t returned_ns = ox_sim_now(w.rig->sim);
+    rig_cut_all(w.rig, false);
+    AWAIT(w.s, w.s->traffic->receipts > receipts);
+    assert_int_equal(produce(&w, owner), 0);
+    assert_in_range(ox_sim_now(w.rig->sim) - returned_ns, 0, 3 * OX_SEC);
+    assert_int_equal(rig_serving(owner)->shard.mledgers->rollovers.value, rollovers);
+    assert_int_equal(read_with_pulsar(&w, 2), OX_OK);
+    assert_int_equal(w.s->traffic->reattachments, 0);
+    assert_int_equal(w.rig->trace.len, 0);
+    world_end(&w);
+}
+
+static void test_a_group_outlasts_the_outage(void **state)
+{
+    struct world w = world_begin(state);
+    group_join(&w);
+    assert_int_equal(group_commit(&w), 0);
+    assert_int_equal(produce(&w, w.s->source), 0);
+    rig_cut_all(w.rig, true);
+    assert_int_equal(group_commit(&w), *state ? OX_KAFKA_NOT_COORDINATOR : 0); // a bucket needs the store at once
+    AWAIT(w.s, lease_of(w.s->source) == OX_LEASE_EXPIRED);
+    assert_int_equal(group_commit(&w), OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS);
+    rig_run(w.rig, GROUP_SESSION_MS * OX_MS * 5);
+    assert_int_equal(group_heartbeat(&w), 0);
+    rig_cut_all(w.rig, false);
+    rig_run(w.rig, GROUP_SESSION_MS * OX_MS);
+    assert_int_equal(group_heartbeat(&w), 0);
+    assert_int_equal(group_commit(&w), 0);
+    world_end(&w);
+}
+
+static void test_a_replaced_owner_gives_no_final_answer(void **state)
+{
+    struct world w = world_begin(state);
+    struct rig_broker *old = w.s->source;
+    group_join(&w);
+    isolate(old);
+    AWAIT(w.s, rig_owner(w.rig, 0) != old);
+    AWAIT(w.s, produce(&w, rig_owner(w.rig, 0)) == 0);
+    create_topic(&w, "new");
+    assert_int_equal(fetch(&w, old, "log", 0), 0);
+    assert_int_equal(fetch(&w, old, "log", 1), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(fetch(&w, old, "log", 2), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(fetch(&w, old, "new", 0), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(list_offset(&w, old, LATEST), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(list_offset(&w, old, INT64_MAX), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(epoch_end(&w, old), OX_KAFKA_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(describe(&w, old, "new"), OX_KAFKA_LEADER_NOT_AVAILABLE);
+    assert_int_equal(group_offsets(&w), OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS);
+    assert_int_equal(http_status(&w, old, "persistent/" RIG_NS "/log-partition-0/lastMessageId"), 503);
+    assert_int_not_equal(read_with_pulsar(&w, 1), OX_OK);
+    rig_run(w.rig, RIG_SESSION_NS + 2 * OX_SEC); // it still hears no peer
+    expect_turned_away(&w, old);
+    world_end(&w);
+}
+
+static void test_a_broker_that_alone_lacks_the_store_turns_its_clients_away(void **state)
+{
+    struct world w = world_begin(state);
+    rig_cut(w.s->source, true);
+    rig_run(w.rig, RIG_SESSION_NS + 2 * OX_SEC);
+    expect_turned_away(&w, w.s->source);
+    traffic_await_progress(w.s->traffic);
+    world_end(&w);
+}
+
+static void test_reads_end_after_the_configured_time(void **state)
+{
+    struct world w = world_begin(state);
+    rig_cut_all(w.rig, true);
+    rig_run(w.rig, 90 * OX_SEC);
+    assert_int_equal(fetch(&w, w.s->source, "log", 0), 0);
+    rig_run(w.rig, RIG_SESSION_NS + OX_SEC);
+    expect_turned_away(&w, w.s->source);
+    rig_cut_all(w.rig, false);
+    traffic_await_progress(w.s->traffic);
+    assert_int_equal(w.s->source->starts, 1);
+    world_end(&w);
+}
+
+static void test_a_broker_that_reconnects_last_keeps_its_topics(void **state)
+{
+    struct world w = world_begin(state);
+    rig_cut_all(w.rig, true);
+    rig_run(w.rig, 2 * RIG_SESSION_NS);
+    rig_cut_all(w.rig, false);
+    rig_cut(w.s->source, true);
+    rig_run(w.rig, RIG_SESSION_NS / 3);
+    rig_cut(w.s->source, false);
+    traffic_await_progress(w.s->traffic);
+    assert_int_equal(w.s->traffic->reattachments, 0);
+    world_end(&w);
+}
+
+static void test_a_doubt_about_the_metadata_ends_the_reads(void **state)
+{
+    struct world w = world_begin(state);
+    rig_cut_all(w.rig, true);
+    AWAIT(w.s, lease_of(w.s->source) == OX_LEASE_EXPIRED);
+    ox_meta_declare_stale(rig_serving(w.s->source)->shard.meta, "it lacks commits");
+    assert_int_not_equal(fetch(&w, w.s->source, "log", 0), 0);
+    rig_kill(w.s->source);
+    world_end(&w);
+}
+
+static void test_a_broker_stops_while_appends_wait(void **state)
+{
+    struct world w = world_begin(state);
+    rig_cut_all(w.rig, true);
+    rig_run(w.rig, 2 * RIG_SESSION_NS);
+    rig_stop(w.s->source);
+    AWAIT(w.s, !w.s->source->process);
+    world_end(&w);
+}
+
+static void disturb(struct world *w)
+{
+    struct rig_broker *owner = rig_owner(w->rig, 0);
+    uint32_t fault = rig_roll(w->rig, 4);
+    ox_sim_net_heal(w->rig->sim);
+    rig_cut_all(w->rig, fault == 0);
+    if (owner && fault == 1)
+        rig_cut(owner, true);
+    else if (owner && fault == 2)
+        isolate(owner);
+}
+
+// The oracles are in the requests. OX_LEASE_ROUNDS makes the run longer.
+static void test_no_answer_is_stale_under_random_outages(void **state)
+{
+    struct world w = world_begin(state);
+    const char *rounds = getenv("OX_LEASE_ROUNDS");
+    unsigned stale_reads = 0;
+    for (long round = rounds ? strtol(rounds, NULL, 10) : 30; round > 0 || stale_reads == 0; round--) {
+        assert_true(round > -100);
+        disturb(&w);
+        for (uint64_t end_ns = ox_sim_now(w.rig->sim) + rig_roll(w.rig, 12000) * OX_MS; ox_sim_now(w.rig->sim) < end_ns;) {
+            struct rig_broker *b = &w.rig->brokers[rig_roll(w.rig, w.rig->count)];
+            if (rig_owner(w.rig, 0) == b && !b->cut)
+                produce(&w, b);
+            list_offset(&w, b, LATEST);
+            int error = fetch(&w, b, "log", OX_MAX(w.acknowledged - rig_roll(w.rig, 4), 0));
+            stale_reads += !error && b->process && b->process->expired;
+            rig_run(w.rig, 100 * OX_MS);
+        }
+        rig_cut_all(w.rig, false);
+        rig_run(w.rig, OX_SEC);
+        rig_start_all(w.rig);
+    }
+    world_end(&w);
+}
+
+#define ON_BOTH(test)                                  \
+    cmocka_unit_test(test),                            \
+    {                                                  \
+#test "_on_a_bucket", test, NULL, NULL, bucket \
+    }
+
+int main(int argc, char **argv)
+{
+    char bucket[] = RIG_BUCKET_URI;
+    const struct CMUnitTest tests[] = {
+        ON_BOTH(test_topics_stay_readable_while_the_store_is_away),
+        ON_BOTH(test_a_group_outlasts_the_outage),
+        ON_BOTH(test_a_replaced_owner_gives_no_final_answer),
+        ON_BOTH(test_a_broker_that_alone_lacks_the_store_turns_its_clients_away),
+        ON_BOTH(test_reads_end_after_the_configured_time),
+        ON_BOTH(test_a_broker_that_reconnects_last_keeps_its_topics),
+        ON_BOTH(test_a_doubt_about_the_metadata_ends_the_reads),
+        ON_BOTH(test_a_broker_stops_while_appends_wait),
+        ON_BOTH(test_no_answer_is_stale_under_random_outages),
+    };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
