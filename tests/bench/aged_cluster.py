@@ -1,10 +1,12 @@
 """A cluster that brokers have aged in fast motion, and a meter of what its operations cost. aged.py uses it.
 
 In one round of history, every partition of HISTORY gets a record and a new ledger, and a group commits its offsets.
+The last of these topics takes part in every fifth round only, because compacting it would take most of a minute.
 """
 
 import collections
 import contextlib
+import itertools
 import re
 import struct
 import time
@@ -37,6 +39,7 @@ SETTINGS = (
     "managedLedgerTrimDelaySeconds=0",
     "topicPreloadDelaySeconds=0",
     "loadBalancerSheddingEnabled=false",
+    "loadBalancerAutoBundleSplitEnabled=false",
     "storeCompactionRateMBPerSecond=0",
     "producerResendWindowSeconds=0",
 )
@@ -107,9 +110,34 @@ class Embedded(Brokers):
         """Replaces the running brokers, so that nothing is loaded or cached."""
         self.stop()
         stores = self.connect(aging)
-        for member in self.members[: 1 if aging else count or self.size]:
+        members = self.members[: 1 if aging else count or self.size]
+        for member in members:
             member.ready_seconds = member.http_seconds = PATIENCE
-            member.start(*stores, *SETTINGS, *settings)
+            member.launch(*stores, *SETTINGS, *settings)
+        for member in members:
+            assert member.wait_ready(), member.log()[-4000:]
+        if len(members) > 1:
+            self.assign_bundles()
+            self.distribute(members)
+
+    def assign_bundles(self) -> None:
+        """A Metadata request gives them owners. Decoding its response would take long."""
+        with Connection(self.running()[0].bootstrap) as connection:
+            connection.request("Metadata", 1, topics=None)
+            connection.receive(int.from_bytes(connection.receive(4)))
+
+    def distribute(self, owners: list[Member]) -> None:
+        """Deals the bundles out among these brokers."""
+
+        def is_done() -> bool:
+            bundles = owners[0].must("GET", "ownership/bundles").json()
+            names = sorted(name for name in bundles if name.startswith("public/default/") and bundles[name]["owner"])
+            moves = [(n, o) for n, o in zip(names, itertools.cycle(owners)) if bundles[n]["owner"] != o.id]
+            for name, owner in moves:
+                owner.rest("PUT", f"namespaces/{name}/unload?destinationBroker={owner.id}")
+            return not moves
+
+        until(is_done, "the transfers")
 
     def stop(self) -> None:
         """All at once, so that they hand nothing over."""
@@ -151,9 +179,8 @@ class Embedded(Brokers):
                         if not answer.error_code:
                             found[key] = answer
                             missing.pop(key, None)
-                if missing:  # this assigns the bundles that have no owner
-                    connections[0].request("Metadata", 1, topics=None)
-                    connections[0].receive(int.from_bytes(connections[0].receive(4)))
+                if missing:
+                    self.assign_bundles()
             return not missing
 
         until(attempt, "an answer for each item")
@@ -211,7 +238,7 @@ class Embedded(Brokers):
         now_ms = int(time.time() * 1000)
         self.times_ms = range(now_ms - rounds * ROUND_MS, now_ms, ROUND_MS)
         for number, time_ms in enumerate(self.times_ms):
-            self.write(*HISTORY, time_ms=time_ms)
+            self.write(*(HISTORY[:-1] if number % 5 else HISTORY), time_ms=time_ms)
             self.commit(f"old-{number % groups}", "slow", number)
         self.settle()
 

@@ -23,6 +23,8 @@ NOISE = {
     "memory bytes": 20e6,
     "stall ms": 100,
 }
+# Each opening of a bucket lists one page of chunks, which a young bucket does not fill.
+FIRST_PAGES = Costs({"keys listed": 3000, "storage bytes": 450e3})
 LISTS = ("SQL bytes", "CPU seconds", "memory bytes")  # what handling the partitions' lists of ledgers costs
 EVERY_LEDGER = tuple(column for column in NOISE if column != "stall ms")
 CONSOLE_ROUTES = (
@@ -150,31 +152,22 @@ def await_deletes(cluster: Embedded) -> None:
         until(lambda: cluster.postgres.sql(intents) == "0", "the deletes")
 
 
-def gather(cluster: OnBucket, index: int) -> None:
-    """Moves all bundles to one broker, and writes to each partition there."""
-    heir = cluster.members[index]
-
-    def has_all() -> bool:
-        bundles = heir.must("GET", "ownership/bundles").json()
-        others = [n for n in bundles if n.startswith("public/default/") and bundles[n]["owner"] not in (heir.id, None)]
-        for name in others:
-            heir.rest("PUT", f"namespaces/{name}/unload?destinationBroker={heir.id}")
-        return not others
-
-    until(has_all, "the transfers")
+def gather(cluster: OnBucket) -> None:
+    """Moves all bundles to the last broker, and writes to each partition there."""
+    cluster.distribute(cluster.members[2:])
     cluster.write()
     load_groups(cluster)
 
 
 def transfer(cluster: OnBucket, costs: Costs) -> None:
-    gather(cluster, 1)
+    cluster.write()
     with cluster.measuring(costs):
-        gather(cluster, 2)
+        gather(cluster)
 
 
 def takeover(cluster: OnBucket, costs: Costs) -> None:
     """After kill -9 of the broker that has all partitions."""
-    gather(cluster, 2)
+    gather(cluster)
     with cluster.measuring(costs):
         cluster.members[2].kill()
         cluster.write()
@@ -313,4 +306,5 @@ def measure(cluster: Embedded, names: list[str]) -> Iterator[tuple[str, Costs]]:
 def outgrown(name: str, young: Costs, old: Costs) -> list[str]:
     """The costs that grow faster than the operation's job."""
     grows = OPERATIONS[name].grows
+    young = young + FIRST_PAGES if name in ("start", "failover") else young
     return [c for c in NOISE if old[c] > young[c] * GROWTH_MAX * (AGE_RATIO if c in grows else 1) + NOISE[c]]
