@@ -2,9 +2,11 @@
 //
 // A record does not say whether its open ledger has entries, and sealing an unloaded log creates another open ledger.
 // So the ledger itself is examined first, and one that is closed and empty is never examined again.
+#include "mledger/history.h"
 #include "move/storage/tier/pass.h"
 
 #define TAIL_NS_MIN (2 * OX_SEC) // a new ledger stays open for at least this long
+#define TAIL_GROWN_NS (OX_SEC * 7 * 24 * 3600)
 
 struct tier_tail {
     struct ox_map_node by_log;
@@ -79,11 +81,14 @@ static struct tier_tail *tail_get(struct storage_tier *t, const char *log)
 }
 
 // The policy's age, but within the broker's limits for a rollover. Each ledger makes the record larger, so a log that
-// has a long one already keeps its ledgers open for as long as the broker allows.
+// has a long one already keeps its ledgers open for as long as the broker allows. Once they may grow, their owner knows
+// that age, and only an unloaded log still needs the tier.
 static uint64_t tail_wait_ns(const struct tier_pass *p, const struct tier_policy *policy)
 {
     const struct ox_ml_settings *settings = &p->st->factory->settings;
     uint64_t wait_ns = settings->rollover_ns_max;
+    if (wait_ns == OX_ML_DEFAULT_AGE_NS && p->walk.record_bytes > p->st->p.meta->write_bytes_max / 4)
+        return TAIL_GROWN_NS;
     if (policy->limits.after_ms >= 0 && p->walk.record_bytes < p->st->p.meta->write_bytes_max / 8)
         wait_ns = OX_MIN((uint64_t)policy->limits.after_ms, wait_ns / OX_MS) * OX_MS;
     return OX_MAX(wait_ns, OX_MAX(settings->rollover_ns_min, TAIL_NS_MIN));

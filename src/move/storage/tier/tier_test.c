@@ -1,5 +1,6 @@
 // tier_test.c - the cold tier on simulated brokers: rules, moves in both directions, switches, faults and crashes.
 #include "io/age.h"
+#include "mledger/observer.h"
 #include "move/storage/peers_fixture.h"
 #include "move/storage/tier/tier_int.h"
 
@@ -640,6 +641,44 @@ static void test_a_long_record_keeps_room_for_rollovers_and_for_the_way_back(voi
     cluster_fini(&c);
 }
 
+static int64_t first_offset_unknown(struct ox_ml_observer *o)
+{
+    (void)o;
+    return -1;
+}
+
+static bool trim_nothing(struct ox_ml_observer *o, const struct ox_ml_ledger *l)
+{
+    (void)o;
+    (void)l;
+    return false;
+}
+
+static void test_the_tier_lets_the_ledgers_of_a_long_record_grow(void **state)
+{
+    (void)state;
+    struct cluster c;
+    struct broker *b = world_start(&c, false);
+    struct ox_mledger *ml = broker_log(b, LOG);
+    struct ox_ml_observer kafka = {.owns_retention = true, .first_offset = first_offset_unknown, .may_trim = trim_nothing};
+    ml->observer = &kafka;
+    rule_must(b, NS, 0, UNSET, 0);
+    for (int i = 0; i < 30; i++) {
+        broker_append(b, ml, "a");
+        log_roll(b, ml);
+    }
+    cluster_sleep(&c, 5 * MINUTE);
+    b->meta->write_bytes_max = 10000;
+    broker_append(b, ml, "b");
+    log_roll(b, ml);
+    broker_append(b, ml, "c");
+    cluster_sleep(&c, 270 * MINUTE);
+    assert_int_equal(ml->ledger_count, 32);
+    assert_stored(&c, COLD, 31);
+    ml->observer = NULL;
+    cluster_fini(&c);
+}
+
 static void deny_the_owner(struct cluster *c, enum ox_sim_place_call call, int64_t ledger, struct ox_sim_place_fault *fault)
 {
     (void)ledger;
@@ -818,6 +857,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_the_tier_sweeps_only_its_own_copies_of_ledgers_on_record),
         cmocka_unit_test(test_a_cold_storage_that_is_down_is_named_and_waited_for),
         cmocka_unit_test(test_a_long_record_keeps_room_for_rollovers_and_for_the_way_back),
+        cmocka_unit_test(test_the_tier_lets_the_ledgers_of_a_long_record_grow),
         cmocka_unit_test(test_an_owner_that_cannot_open_the_copy_is_reported),
         cmocka_unit_test(test_deleting_or_trimming_during_a_move_leaves_nothing),
         cmocka_unit_test(test_a_crash_at_any_point_loses_and_leaves_nothing),
