@@ -16,17 +16,17 @@ WINDOW = "bucketRepackIntervalSeconds=1"
 
 def write_chunks(broker, bucket):
     """Gives the open ledger of the topic "slow" a chunk for each value, and returns the prefix of their keys."""
-    for value in VALUES:
+    for count, value in enumerate(VALUES, 1):
         write(broker.bootstrap, "slow", [{"value": value}])
-        wait_until_repacked(bucket)
-    (ledger,) = ledgers(broker, "slow")
-    prefix = f"oxbow/c/{ledger}-"
-    assert len(bucket.keys(prefix)) == len(VALUES)
+        (ledger,) = ledgers(broker, "slow")
+        prefix = f"oxbow/c/{ledger}-"
+        await_chunks(bucket, prefix, count)  # a fast write is acknowledged before it has a journal object
+    wait_until_repacked(bucket)
     return prefix
 
 
-def await_merge(bucket, prefix):
-    wait_for(lambda: len(bucket.keys(prefix)) == 1, "the merge", DEADLINE, 0.1)
+def await_chunks(bucket, prefix, count):
+    wait_for(lambda: len(bucket.keys(prefix)) == count, f"{count} chunks", DEADLINE, 0.1)
 
 
 def test_a_quick_recovery_finds_a_lost_merge(brokers, new_pair, bucket):
@@ -34,7 +34,7 @@ def test_a_quick_recovery_finds_a_lost_merge(brokers, new_pair, bucket):
     prefix = write_chunks(site.first, bucket)
     site.fall_behind()
     reload(site.first, "slow")
-    await_merge(bucket, prefix)
+    await_chunks(bucket, prefix, 1)
     site.fail_over()
     await_restart(site.first)
     assert "scope=quick" in site.first.log() and not site.first.events("oxbowd.recovery.widened", whole=True)
@@ -54,7 +54,7 @@ def test_chunks_of_release_040_are_merged_after_the_upgrade_and_it_reads_them(br
     time.sleep(3)  # six times the delay of a merge
     assert len(bucket.keys(prefix)) == len(VALUES)
     assert old.stop() == 0
-    await_merge(bucket, prefix)
+    await_chunks(bucket, prefix, 1)
     old.start()
     assert new.stop() == 0
     assert values(old, "slow") == VALUES
