@@ -125,7 +125,7 @@ def test_the_database_is_away_for_a_minute(java, cloud):
         }
         await_rereads(consumers)
         owner = pulsar_owner(cloud)
-        with cloud.vanished(cloud.primary, cloud.standby):
+        with cloud.cut_off(cloud.primary, *cloud.brokers):  # a standby that was cut off too would reconnect late
             end = time.monotonic() + 60
             while time.monotonic() < end:
                 await_rereads(consumers)
