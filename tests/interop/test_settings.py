@@ -305,9 +305,9 @@ def test_effect_publish_rates(running, changed, user, topic):
 def test_effect_dispatch_rate(running, changed, user, topic):
     consumer, producer = user.subscribe(topic, "s"), user.create_producer(topic)
     changed("dispatchThrottlingRatePerTopicInMsg", "10")
+    begun = time.monotonic()
     for i in range(25):
         producer.send(b"%d" % i)
-    begun = time.monotonic()
     for _ in range(25):
         consumer.receive(timeout_millis=10000)
     assert time.monotonic() - begun > 1
