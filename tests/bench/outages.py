@@ -98,7 +98,8 @@ def zone(cloud, victim):
 
 @contextlib.contextmanager
 def database_away(cloud, _):
-    with cloud.vanished(cloud.primary):
+    """The standby stays connected. Otherwise commits would also wait for it to find its primary again."""
+    with cloud.cut_off(cloud.primary, *cloud.brokers):
         time.sleep(60)
     yield
 
