@@ -12,6 +12,7 @@ struct inquiry {
     const struct ox_names *names;
     size_t n_users;
     const char *peer;
+    bool needs_name; // an ACL with a wildcard or a prefix allows nothing
 };
 
 struct inquiry_user {
@@ -31,7 +32,7 @@ static struct inquiry_user inquiry_user_at(const struct inquiry *q, size_t i)
 // False if the ACLs of one of the users are damaged.
 static bool inquiry_init(struct inquiry *q, const struct ox_access *access, const struct ox_names *names, const char *peer)
 {
-    *q = (struct inquiry){access, names, names->count + 1 + names->groups.count, peer};
+    *q = (struct inquiry){access, names, names->count + 1 + names->groups.count, peer, false};
     for (size_t i = 0; i < q->n_users; i++)
         if (inquiry_user_at(q, i).node->damaged)
             return false;
@@ -49,7 +50,8 @@ static const struct oxk_access_record_acl *inquiry_find_named(const struct inqui
     for (size_t i = 0; i < q->n_users && !acl_denies(found); i++) {
         struct inquiry_user user = inquiry_user_at(q, i);
         const struct oxk_access_record_acl *acl = ox_acls_find(&user.node->record, user.name, q->peer, action);
-        if (acl_denies(acl) || (!found && user.allows))
+        bool is_named = acl && acl->pattern == OX_ACL_LITERAL && strcmp(acl->name, OX_ACL_WILDCARD) != 0;
+        if (acl_denies(acl) || (!found && user.allows && (is_named || !q->needs_name)))
             found = acl;
     }
     return found;
@@ -223,9 +225,9 @@ enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, co
             ox_str_adds(rule, "the stored Kafka ACLs are damaged");
         return OX_AUTH_ACL_DENY;
     }
+    q.needs_name = request->needs_name;
     const struct oxk_access_record_acl *acl = action ? inquiry_find(&q, *action) : inquiry_translate(&q, request, &target);
-    bool is_named = acl && acl->pattern == OX_ACL_LITERAL && strcmp(acl->name, OX_ACL_WILDCARD) != 0;
-    if (!acl || (request->needs_name && !is_named && !acl_denies(acl)))
+    if (!acl)
         return OX_AUTH_ACL_NONE;
     if (rule)
         verdict_explain(acl, &target, request, rule);

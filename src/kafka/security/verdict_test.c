@@ -57,11 +57,38 @@ static void test_verdict_denial_holds_through_a_parent(void **state)
     assert_int_equal(verdict(OX_ACL_ALLOW, pay, clear), OX_AUTH_ACL_NONE);
 }
 
+static void test_verdict_wildcard_does_not_hide_a_named_allowance(void **state)
+{
+    (void)state;
+    struct oxk_access_record_acl wide = {.principal = "User:ann",
+                                         .host = "*",
+                                         .name = "*",
+                                         .resource = OX_ACL_TOPIC,
+                                         .pattern = OX_ACL_LITERAL,
+                                         .operation = OX_ACL_WRITE,
+                                         .permission = OX_ACL_ALLOW};
+    struct oxk_access_record_acl named = wide;
+    named.principal = "User:registry";
+    named.name = "_schemas";
+    const struct ox_names names = {{"ann", "registry"}, 2, .own = 2};
+    const struct ox_auth_request write = {.action = OX_AUTH_PRODUCE,
+                                          .ns = "public/default",
+                                          .topic = "persistent://public/default/_schemas",
+                                          .needs_name = true};
+    assert_int_not_equal(ox_access_node_of("ann"), ox_access_node_of("registry"));
+    struct ox_access access = {0};
+    access.nodes[ox_access_node_of("ann")].record = (struct oxk_access_record){.acls = &wide, .n_acls = 1};
+    assert_int_equal(ox_kafka_acls_match(&access.acls, &names, "127.0.0.1:1", &write, NULL), OX_AUTH_ACL_NONE);
+    access.nodes[ox_access_node_of("registry")].record = (struct oxk_access_record){.acls = &named, .n_acls = 1};
+    assert_int_equal(ox_kafka_acls_match(&access.acls, &names, "127.0.0.1:1", &write, NULL), OX_AUTH_ACL_ALLOW);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_verdict_denial_follows_the_schema),
         cmocka_unit_test(test_verdict_denial_holds_through_a_parent),
+        cmocka_unit_test(test_verdict_wildcard_does_not_hide_a_named_allowance),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
