@@ -111,9 +111,9 @@ def post(broker, path, schema, normalizes=False, headers=None):
     return broker.registry("POST", f"/subjects/{path}?normalize={normalizes}", body, headers).json()
 
 
-def store(broker, subject, text):
+def store(broker, subject, text, version=1):
     """As another registry or an earlier release has stored it."""
-    body = {"schemaType": "PROTOBUF", "schema": text, "id": next(foreign_ids), "version": 1}
+    body = {"schemaType": "PROTOBUF", "schema": text, "id": next(foreign_ids), "version": version}
     return broker.registry("POST", f"/oxbow/import/{subject}", body).ok().json()["id"]
 
 
@@ -243,3 +243,18 @@ def test_an_ambiguous_id_is_served_as_before_and_reported_but_given_to_no_produc
     assert_descriptor_has(broker, old, descriptor_indexes(file.message_type))
     (finding,) = json.loads(broker.ctl("registry", "review", "-o", "json", status=1).stdout)["findings"]
     assert (finding["id"], finding["kind"]) == (old, "ambiguous") and "shop.Order.Paid" in finding["message"]
+
+
+def test_a_reader_finds_the_version_of_an_ambiguous_id(shared_broker, topic):
+    """Connect's converter asks for it before it returns a record. No serializer takes its id from such a look-up."""
+
+    def version_of(text):
+        body = {"schemaType": "PROTOBUF", "schema": text}
+        return shared_broker.registry("POST", f"/subjects/{topic}?deleted=true", body).json().get("version")
+
+    texts = [AMBIGUOUS, AMBIGUOUS.replace("order = 1", "order = 1 [(secret) = true]")]
+    for version, text in enumerate(texts, 1):
+        store(shared_broker, topic, text, version)
+    assert [version_of(reprinted(text)) for text in texts] == [1, 2]
+    assert version_of(as_text(order_file())) is None and version_of(encoded(order_file())) is None
+    assert post(shared_broker, topic, reprinted(AMBIGUOUS))["error_code"] == 40403

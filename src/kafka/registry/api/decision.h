@@ -199,6 +199,10 @@ struct match {
 // The subject's version with the same schema in any layout. NULL if there is none, or if the decision is settled.
 struct catalog_version *decision_match(struct ox_registry_decision *d, const struct match *match);
 
+// The version whose text a Protobuf schema reprints, even if its descriptor has other message indexes. NULL if there is
+// none, or if the decision is settled.
+const struct catalog_version *decision_match_reprint(struct ox_registry_decision *d, const struct match *match);
+
 // A version that differs from a Protobuf schema in its message indexes, and at most in order and options too. NULL if
 // there is none, or if the decision is settled.
 const struct catalog_version *decision_match_outline(struct ox_registry_decision *d, const struct match *match);

@@ -138,6 +138,22 @@ struct catalog_version *decision_match(struct ox_registry_decision *d, const str
     return v;
 }
 
+const struct catalog_version *decision_match_reprint(struct ox_registry_decision *d, const struct match *m)
+{
+    const struct catalog_version *found = NULL;
+    for (size_t i = 0; match_is_protobuf(m) && i < d->subject->count; i++) {
+        const struct catalog_version *v = d->subject->versions[i];
+        if (!match_is_candidate(m, v) || !match_prints_alike(d, m, OX_FORMAT_OUTLINE, v, OX_FORMAT_OUTLINE))
+            continue;
+        json_auto_t *value = decision_describe(v);
+        struct catalog_version copy = {.schema = catalog_schema_new(d->name, value)}; // not stored, so not ambiguous
+        if (copy.schema && match_prints_alike(d, m, OX_FORMAT_IDENTITY, &copy, OX_FORMAT_IDENTITY))
+            found = v;
+        catalog_schema_unref(&copy.schema);
+    }
+    return decision_is_settled(d) ? NULL : found;
+}
+
 const struct catalog_version *decision_match_outline(struct ox_registry_decision *d, const struct match *m)
 {
     const struct catalog_version *found = NULL;

@@ -223,7 +223,11 @@ void decide_look_up(struct ox_registry_decision *d)
     decision_answer_version(d, proposal_match(d, &p, (struct match){.with_deleted = with_deleted}, true));
     if (decision_is_settled(d) || !decision_task_succeeded(d, decision_print(d, p.schema, p.style, false)))
         return;
-    const struct catalog_version *near = decision_match_outline(d, &(struct match){p.schema, .with_deleted = with_deleted});
+    struct match m = {p.schema, .stated_version = p.schema->stated_version, .with_deleted = with_deleted};
+    // This is how Java's client asks for the version of an id that it reads. A serializer asks without `deleted`.
+    if (with_deleted && !text_is_descriptor(p.schema->text))
+        decision_answer_version(d, decision_match_reprint(d, &m));
+    const struct catalog_version *near = decision_is_settled(d) ? NULL : decision_match_outline(d, &m);
     if (near)
         decision_fail(d, ERROR_NO_SCHEMA,
                       "Schema not found. Version %d (id %d) has the same messages, but their indexes count maps "
