@@ -274,6 +274,52 @@ static void count_holder(void *ctx, const struct ox_ledger *l)
 }
 
 // A read that is under way ends with the handle that it has; then that handle goes, and the next read uses the new place.
+static void answer_closes_late(struct world *w, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                               struct ox_sim_place_fault *fault)
+{
+    (void)w;
+    (void)ledger;
+    (void)entry;
+    if (call == OX_SIM_CALL_CLOSE)
+        fault->after_ns = 10 * OX_SEC;
+}
+
+static void refuse_side_call(struct ox_place *p, struct ox_side_call *call)
+{
+    (void)p;
+    (void)call;
+    fail();
+}
+
+static void test_relocate_is_busy_while_a_rollover_still_closes_the_ledger(void **state)
+{
+    (void)state;
+    struct move_rig r;
+    struct ox_op roll;
+    rig_init(&r);
+    world_fill(&r.w, r.ml, 15, 5);
+    r.at[0] = r.ml->ledgers[3]->where;
+    struct ox_place *place = ox_router_place(&r.w.router, 0);
+    const struct ox_place_body *plain = place->body;
+    struct ox_place_body bucket = *plain; // only in a bucket does the record overtake the close
+    bucket.side = refuse_side_call;
+    place->body = &bucket;
+    r.w.on_place = answer_closes_late;
+    world_op(&r.w, &roll);
+    ox_mledger_roll(r.ml, &roll);
+    world_settle(&r.w);
+    r.w.on_place = NULL;
+    place->body = plain;
+    struct ox_location to = world_copy(&r.w, NAME, r.at[0], 1);
+    assert_int_equal(relocate(&r, 0, to), OX_E_BUSY);
+    assert_rig_record(&r, 0, "default same -");
+    assert_int_equal(world_wait(&r.w, &roll), OX_OK);
+    assert_int_equal(relocate(&r, 0, to), OX_OK);
+    r.at[0] = r.ml->ledgers[0]->where;
+    rig_expect(&r, ALL " 15 16 17 18 19");
+    rig_fini(&r);
+}
+
 static void test_relocate_lets_reads_in_flight_end_where_they_began(void **state)
 {
     (void)state;
@@ -1014,6 +1060,7 @@ int main(void)
         cmocka_unit_test(test_relocate_to_another_physical_id),
         cmocka_unit_test(test_relocate_refuses_what_the_record_does_not_say),
         cmocka_unit_test(test_relocate_refuses_a_copy_that_is_not_whole),
+        cmocka_unit_test(test_relocate_is_busy_while_a_rollover_still_closes_the_ledger),
         cmocka_unit_test(test_relocate_lets_reads_in_flight_end_where_they_began),
         cmocka_unit_test(test_relocate_saves_a_read_from_a_place_that_fails),
         cmocka_unit_test(test_relocate_of_a_closed_log_makes_its_opening_wait),
