@@ -39,7 +39,10 @@ void tier_report_fail(struct tier_report *r, const char *log, int64_t ledger, co
         return;
     OX_CLEANUP(ox_free_ptr)
     char *key = failure_key(log, ledger);
-    uint64_t pause_ns = failure_pause_ns(json_object_get(r->tier->failures, key), retry);
+    const json_t *earlier = json_object_get(r->tier->failures, key);
+    if (ledger < 0 && !earlier && !json_object_get(r->failures, key))
+        ox_warn(st->p.log, "storage.tier.held_up", "log=%s why=" OX_LOG_Q, log, reason);
+    uint64_t pause_ns = failure_pause_ns(earlier, retry);
     uint64_t at_ns = ox_now_ns(st->p.loop) + pause_ns;
     json_object_set_new(r->failures, key,
                         json_pack("{s:s, s:I, s:o, s:{s:I, s:I, s:I}}", "topic", log, "ledger", (json_int_t)ledger,

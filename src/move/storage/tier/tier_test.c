@@ -627,6 +627,8 @@ static void test_a_long_record_keeps_room_for_rollovers_and_for_the_way_back(voi
     rule_must(b, NS, 0, UNSET, 0);
     cluster_sleep(&c, 5 * MINUTE);
     assert_progress(b, "close to the metadata store's limit");
+    assert_true(cluster_logged(&c, "storage.tier.held_up log=" LOG));
+    cluster_forget(&c);
     assert_in_range(ox_sim_store_count(c.stores[COLD]), 10, 90);
     for (int i = 0; i < 10; i++) {
         broker_append(b, ml, "b");
@@ -635,6 +637,7 @@ static void test_a_long_record_keeps_room_for_rollovers_and_for_the_way_back(voi
     broker_append(b, ml, "c");
     cluster_sleep(&c, 5 * MINUTE);
     assert_int_equal(ml->ledger_count, 111); // the last one was not closed early
+    assert_false(cluster_logged(&c, "storage.tier.held_up"));
     rule_must(b, NS, OX_TIER_NEVER, UNSET, 0);
     cluster_sleep(&c, 5 * MINUTE);
     assert_stored(&c, COLD, 0);
