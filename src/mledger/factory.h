@@ -15,10 +15,10 @@ struct ml_follow;
 
 // Settings; the names in comments are the configuration keys. ox_ml_settings_init gives Pulsar's defaults.
 struct ox_ml_settings {
-    uint64_t ledger_entries_max; // managedLedgerMaxEntriesPerLedger 50000
-    uint64_t ledger_bytes_max;   // managedLedgerMaxSizePerLedgerMbytes 2048 MiB, in bytes
+    uint64_t ledger_entries_max; // managedLedgerMaxEntriesPerLedger; 0: not set (history.h)
+    uint64_t ledger_bytes_max;   // managedLedgerMaxSizePerLedgerMbytes, in bytes; 0: not set
     uint64_t rollover_ns_min; // managedLedgerMinLedgerRolloverTimeMinutes 10: not rolled by count or size before this age
-    uint64_t rollover_ns_max; // managedLedgerMaxLedgerRolloverTimeMinutes 240 (plus 0 to 5 % drawn per topic)
+    uint64_t rollover_ns_max; // managedLedgerMaxLedgerRolloverTimeMinutes (plus 0 to 5 % drawn per topic); 0: not set
     int64_t retention_ms;     // defaultRetentionTimeInMinutes 0; -1 = without limit
     int64_t retention_bytes;  // defaultRetentionSizeInMB 0; -1 = without limit
     uint64_t trim_delay_ns; // managedLedgerTrimDelaySeconds 30 (here 0): a consumed ledger goes no sooner than so long after it was sealed

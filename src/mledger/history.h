@@ -4,7 +4,7 @@
 
 #include "mledger/mledger.h"
 
-// Pulsar's defaults for a rollover. A setting with any other value binds every log exactly.
+// Pulsar's defaults for a rollover. They apply while the setting is 0; any other value binds every log exactly.
 #define OX_ML_DEFAULT_ENTRIES 50000U
 #define OX_ML_DEFAULT_BYTES (UINT64_C(2048) << 20U)
 #define OX_ML_DEFAULT_AGE_NS (14400 * OX_SEC)

@@ -268,6 +268,31 @@ static void test_an_old_log_rolls_over_later_until_a_limit_is_set(void **state)
     world_fini(&w);
 }
 
+static int64_t no_first_offset(struct ox_ml_observer *o)
+{
+    (void)o;
+    return -1;
+}
+
+static void test_a_limit_that_is_set_to_its_default_binds_a_kafka_log(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init(&w, 1);
+    struct ox_mledger *ml = world_open(&w, NAME);
+    ml->observer = &(struct ox_ml_observer){.owns_retention = true, .first_offset = no_first_offset};
+    struct ox_ml_limits limits = ml_limits(ml);
+    assert_true(limits.entries > 50000 && limits.bytes > 2 * GIB && limits.age_ms > 14400000);
+    w.factory.settings.ledger_entries_max = OX_ML_DEFAULT_ENTRIES;
+    w.factory.settings.ledger_bytes_max = OX_ML_DEFAULT_BYTES;
+    w.factory.settings.rollover_ns_max = OX_ML_DEFAULT_AGE_NS;
+    limits = ml_limits(ml);
+    assert_true(limits.entries == 50000 && limits.bytes == 2 * GIB && limits.age_ms == 14400000);
+    ml->observer = NULL;
+    assert_int_equal(world_close(&w, ml), OX_OK);
+    world_fini(&w);
+}
+
 // ---- a node that has reached the store's limit
 
 // The type in the node's header, or 0 if it has none.
@@ -313,6 +338,23 @@ static void test_a_full_node_is_compressed_until_it_fits_again(void **state)
     }
 }
 
+static void test_a_guest_stops_producers_while_pulsar_can_still_write_the_node(void **state)
+{
+    (void)state;
+    struct world w;
+    bool is_guest = true;
+    world_init_shared(&w, 1);
+    w.factory.guest = &is_guest;
+    world_age(&w, (struct past){.count = 42000, .bytes = GIB});
+    struct ox_mledger *ml = world_open(&w, NAME);
+    assert_int_equal(node_type(&w), 0);
+    assert_true(ox_ml_is_at_limit(ml));
+    is_guest = false;
+    assert_false(ox_ml_is_at_limit(ml));
+    assert_int_equal(world_close(&w, ml), OX_OK);
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -321,6 +363,8 @@ int main(void)
         cmocka_unit_test(test_ten_years_at_ten_megabytes_a_second_fit_zookeeper),
         cmocka_unit_test(test_retention_compaction_and_tiers_keep_their_sizes_until_the_node_is_at_risk),
         cmocka_unit_test(test_an_old_log_rolls_over_later_until_a_limit_is_set),
+        cmocka_unit_test(test_a_limit_that_is_set_to_its_default_binds_a_kafka_log),
+        cmocka_unit_test(test_a_guest_stops_producers_while_pulsar_can_still_write_the_node),
         cmocka_unit_test(test_a_full_node_is_compressed_until_it_fits_again),
         cmocka_unit_test(test_a_deletion_has_an_intent_for_each_ledger_before_it_drops_them),
     };

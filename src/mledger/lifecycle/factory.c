@@ -9,10 +9,7 @@
 void ox_ml_settings_init(struct ox_ml_settings *s)
 {
     *s = (struct ox_ml_settings){
-        .ledger_entries_max = OX_ML_DEFAULT_ENTRIES,
-        .ledger_bytes_max = OX_ML_DEFAULT_BYTES,
         .rollover_ns_min = 10 * MINUTE_NS,
-        .rollover_ns_max = OX_ML_DEFAULT_AGE_NS,
         .cursor_entries_max = 50000,
         .cursor_rollover_ns = 14400 * OX_SEC,
         .ranges_persisted_max = INT32_MAX,

@@ -46,38 +46,46 @@ struct ox_ml_limits ox_ml_grow_limits(const struct ox_mledger *ml, struct ox_ml_
 struct ox_ml_limits ml_limits(const struct ox_mledger *ml)
 {
     const struct ox_ml_settings *set = &ml->factory->settings;
-    struct ox_ml_limits given = {set->ledger_entries_max, set->ledger_bytes_max, set->rollover_ns_max / OX_MS};
+    struct ox_ml_limits defaults = {OX_ML_DEFAULT_ENTRIES, OX_ML_DEFAULT_BYTES, OX_ML_DEFAULT_AGE_NS / OX_MS};
     // A state log has its own retention too, but no offsets.
     bool has_segments = ml->observer && ml->observer->owns_retention && ml->observer->first_offset;
     struct ox_ml_limits wide = has_segments ? (struct ox_ml_limits){GROWN_ENTRIES_MAX, GROWN_BYTES_MAX, GROWN_AGE_MS_MAX}
-                                            : ox_ml_grow_limits(ml, given);
-    return (struct ox_ml_limits){set->ledger_entries_max == OX_ML_DEFAULT_ENTRIES ? wide.entries : given.entries,
-                                 set->ledger_bytes_max == OX_ML_DEFAULT_BYTES ? wide.bytes : given.bytes,
-                                 set->rollover_ns_max == OX_ML_DEFAULT_AGE_NS ? wide.age_ms : given.age_ms};
+                                            : ox_ml_grow_limits(ml, defaults);
+    return (struct ox_ml_limits){set->ledger_entries_max ? set->ledger_entries_max : wide.entries,
+                                 set->ledger_bytes_max ? set->ledger_bytes_max : wide.bytes,
+                                 set->rollover_ns_max ? set->rollover_ns_max / OX_MS : wide.age_ms};
 }
 
 // ---- usage
 
+static double usage_of_store(const struct ox_mledger *ml, size_t bytes)
+{
+    size_t limit = ml->factory->meta->write_bytes_max / 8 * 7;
+    return (double)bytes / (double)limit;
+}
+
 void ml_note_node(struct ox_mledger *ml, struct ox_buf value)
 {
     struct ml_node_size *node = &ml_impl(ml)->node;
-    size_t compressed_limit = ml->factory->meta->write_bytes_max / 8 * 7;
-    double before = node->usage;
+    double before = ox_ml_usage(ml);
     node->plain_bytes = ox_record_plain_bytes(value);
     node->usage = (double)node->plain_bytes / PLAIN_BYTES_LIMIT;
     if (value.len < node->plain_bytes)
-        node->usage = OX_MAX(node->usage, (double)value.len / (double)compressed_limit);
-    if (before < OX_ML_USAGE_WARNING && node->usage >= OX_ML_USAGE_WARNING)
-        ox_warn(ml->factory->log, "mledger.list.long", "log=%s percent=%.0f hint=" OX_LOG_Q, ml->name,
-                node->usage * 100, "at 100 percent the topic refuses messages: " OX_ML_USAGE_REMEDY);
-    if (before < 1 && node->usage >= 1)
+        node->usage = OX_MAX(node->usage, usage_of_store(ml, value.len));
+    double after = ox_ml_usage(ml);
+    if (before < OX_ML_USAGE_WARNING && after >= OX_ML_USAGE_WARNING)
+        ox_warn(ml->factory->log, "mledger.list.long", "log=%s percent=%.0f hint=" OX_LOG_Q, ml->name, after * 100,
+                "at 100 percent the topic refuses messages: " OX_ML_USAGE_REMEDY);
+    if (before < 1 && after >= 1)
         ox_log_limit(ml->factory->log, "ledgerListBytes", PLAIN_BYTES_LIMIT, "log=%s bytes=%zu compressed=%zu",
                      ml->name, node->plain_bytes, value.len);
 }
 
+// Pulsar writes the node uncompressed, and may get a guest's log back at any time.
 double ox_ml_usage(const struct ox_mledger *ml)
 {
-    return ml_impl(ml)->node.usage;
+    const struct ml_node_size *node = &ml_impl(ml)->node;
+    return ox_ml_is_guest(ml->factory) ? OX_MAX(node->usage, usage_of_store(ml, node->plain_bytes)) : node->usage;
 }
 
 const struct ox_mledger *ox_ml_find_fullest(const struct ox_ml_factory *f)

@@ -419,7 +419,7 @@ static void test_roll_by_age_needs_an_entry(void **state)
     struct roll_rig r;
     rig_init(&r);
     uint64_t age = ml_age_max_ns(ml_impl(r.ml));
-    assert_in_range(age, r.w.settings.rollover_ns_max, r.w.settings.rollover_ns_max / 20 * 21);
+    assert_in_range(age, OX_ML_DEFAULT_AGE_NS, OX_ML_DEFAULT_AGE_NS / 20 * 21);
     world_sleep(&r.w, age + OX_SEC);
     assert_int_equal(r.w.factory.rollovers.value, 0);
     rig_append(&r, 1);

@@ -181,11 +181,22 @@ static enum ox_err config_set_string(void *member, const char *value)
     return OX_OK;
 }
 
+// True for the keys whose default value binds more topics once it is set.
+static bool config_is_rollover_limit(const struct ox_config *c, const void *member)
+{
+    return member == &c->managedLedgerMaxEntriesPerLedger || member == &c->managedLedgerMaxSizePerLedgerMbytes ||
+           member == &c->managedLedgerMaxLedgerRolloverTimeMinutes;
+}
+
 static enum ox_err config_set_key(struct ox_config *c, const struct ox_config_key *key, const char *value, struct ox_str *error)
 {
     void *member = config_member(c, key);
     if (!*value && key->optional) {
         *(int64_t *)member = OX_CONFIG_OFF;
+        return OX_OK;
+    }
+    if (!*value && config_is_rollover_limit(c, member)) {
+        *(int64_t *)member = OX_CONFIG_UNSET;
         return OX_OK;
     }
     if (!*value)
@@ -207,6 +218,8 @@ void ox_config_init(struct ox_config *c)
     for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++)
         OX_ASSERT(config_set_key(c, &ox_config_keys[i], ox_config_keys[i].default_text, &error) == OX_OK);
     c->kafkaServicePort = c->metadataStoreSessionTimeoutMillis = OX_CONFIG_UNSET;
+    c->managedLedgerMaxEntriesPerLedger = c->managedLedgerMaxSizePerLedgerMbytes = OX_CONFIG_UNSET;
+    c->managedLedgerMaxLedgerRolloverTimeMinutes = OX_CONFIG_UNSET;
     ox_str_fini(&error);
 }
 
@@ -249,7 +262,7 @@ void ox_config_text(const struct ox_config *c, const struct ox_config_key *key, 
         ox_str_addf(out, "%u", ox_config_session_ms(c, c->metadataStoreUrl));
         return;
     }
-    if (key->optional && *(const int64_t *)value < 0) {
+    if ((key->optional || config_is_rollover_limit(c, value)) && *(const int64_t *)value < 0) {
         ox_str_adds(out, *(const int64_t *)value == OX_CONFIG_UNSET ? key->default_text : "");
         return;
     }

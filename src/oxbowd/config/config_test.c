@@ -81,8 +81,7 @@ static void test_config_lenient_passes_over_pulsars_keys_but_no_slips_and_no_pro
     struct ox_config_trouble good = {.lenient = true}, bad = {.lenient = true};
     ox_config_init(&c);
     assert_int_equal(
-        ox_config_parse(&c, "f",
-                        "zookeeperServers=a\nwebSocketServiceEnabled=false\ntlsProvider=\nqqqqqqqqqqqqqq=1", &good),
+        ox_config_parse(&c, "f", "zookeeperServers=a\nwebSocketServiceEnabled=false\ntlsProvider=\nqqqqqqqqqqqqqq=1", &good),
         OX_OK);
     assert_string_equal(ox_str_get(&good.warnings),
                         "f:4: unknown key \"qqqqqqqqqqqqqq\" (oxbowd --help-config lists all keys)\n"
@@ -150,8 +149,8 @@ static void test_config_values_as_text_and_one_by_one(void **state)
     for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++) {
         const struct ox_config_key *key = &ox_config_keys[i];
         struct ox_str text = {0};
-        if (key->optional) // "not set" has no text of its own
-            assert_int_equal(ox_config_set(&a, key->name, "", &error), OX_OK);
+        // "Not set" has no text of its own.
+        assert_int_equal(ox_config_set(&a, key->name, key->optional ? "" : key->default_text, &error), OX_OK);
         ox_config_text(&a, key, &text);
         assert_int_equal(ox_config_set(&b, key->name, ox_str_get(&text), &error), OX_OK);
         assert_true(ox_config_same(&a, &b, key));

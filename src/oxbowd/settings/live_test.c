@@ -258,6 +258,30 @@ static void test_live_given_again_changes_live_keys_and_names_the_others(void **
     rig_fini(&r);
 }
 
+static void test_live_a_rollover_limit_counts_as_set_at_its_default(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct ox_config given;
+    rig_init(&r);
+    ox_config_init(&given);
+    const struct ox_ml_settings *s = &r.broker.backend.mledgers.settings;
+    assert_true(!s->ledger_entries_max && !s->ledger_bytes_max && !s->rollover_ns_max);
+    rig_set(&r, "managedLedgerMaxEntriesPerLedger", "50000");
+    assert_int_equal(s->ledger_entries_max, 50000);
+    assert_true(rig_says(&r, "from=\"50000\" to=\"50000\""));
+    rig_set(&r, "managedLedgerMaxSizePerLedgerMbytes", "2048");
+    assert_int_equal(s->ledger_bytes_max, UINT64_C(2048) << 20U);
+    given_set(&r, &given, "managedLedgerMaxLedgerRolloverTimeMinutes=240");
+    assert_int_equal(live_give(&r.broker.live, &given), OX_OK);
+    assert_int_equal(s->rollover_ns_max, 14400 * OX_SEC);
+    given_set(&r, &given, "managedLedgerMaxLedgerRolloverTimeMinutes=");
+    assert_int_equal(live_give(&r.broker.live, &given), OX_OK);
+    assert_int_equal(s->rollover_ns_max, 0);
+    ox_config_fini(&given);
+    rig_fini(&r);
+}
+
 static void test_live_a_contradiction_changes_nothing(void **state)
 {
     (void)state;
@@ -473,6 +497,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_live_each_key_reaches_the_running_broker),
         cmocka_unit_test(test_live_given_again_changes_live_keys_and_names_the_others),
+        cmocka_unit_test(test_live_a_rollover_limit_counts_as_set_at_its_default),
         cmocka_unit_test(test_live_a_contradiction_changes_nothing),
         cmocka_unit_test(test_live_the_record_is_stronger_and_what_is_wrong_in_it_has_no_effect),
         cmocka_unit_test(test_live_what_contradicts_in_the_record_leaves_the_rest_of_it_in_force),

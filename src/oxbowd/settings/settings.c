@@ -18,13 +18,18 @@ static int64_t settings_scaled(int64_t value, int64_t unit)
     return value < 0 ? -1 : value * unit;
 }
 
+static uint64_t settings_or_zero(int64_t value)
+{
+    return value == OX_CONFIG_UNSET ? 0 : (uint64_t)value;
+}
+
 void settings_mledger(const struct ox_config *c, struct ox_ml_settings *ret)
 {
     ox_ml_settings_init(ret);
-    ret->ledger_entries_max = (uint64_t)c->managedLedgerMaxEntriesPerLedger;
-    ret->ledger_bytes_max = (uint64_t)c->managedLedgerMaxSizePerLedgerMbytes * MIB;
+    ret->ledger_entries_max = settings_or_zero(c->managedLedgerMaxEntriesPerLedger);
+    ret->ledger_bytes_max = settings_or_zero(c->managedLedgerMaxSizePerLedgerMbytes) * MIB;
     ret->rollover_ns_min = (uint64_t)c->managedLedgerMinLedgerRolloverTimeMinutes * 60 * OX_SEC;
-    ret->rollover_ns_max = (uint64_t)c->managedLedgerMaxLedgerRolloverTimeMinutes * 60 * OX_SEC;
+    ret->rollover_ns_max = settings_or_zero(c->managedLedgerMaxLedgerRolloverTimeMinutes) * 60 * OX_SEC;
     ret->retention_ms = settings_scaled(c->defaultRetentionTimeInMinutes, 60000);
     ret->retention_bytes = settings_scaled(c->defaultRetentionSizeInMB, (int64_t)MIB);
     ret->cursor_entries_max = (uint64_t)c->managedLedgerCursorMaxEntriesPerLedger;

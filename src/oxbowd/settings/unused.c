@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "metastore/url/metadata_url.h"
+#include "mledger/history.h"
 #include "move/storage/storage.h"
 #include "oxbowd/network/network.h"
 
@@ -193,6 +194,9 @@ static void search_tuning(const struct search *s)
 {
     const struct ox_config *c = s->config;
     int64_t dual_read_hours = c->bookieClusterSwitch_dualReadTimeoutDays * 24;
+    int64_t rollover_minutes = c->managedLedgerMaxLedgerRolloverTimeMinutes;
+    if (rollover_minutes == OX_CONFIG_UNSET)
+        rollover_minutes = OX_ML_DEFAULT_AGE_NS / (60 * OX_SEC);
     const struct dependency all[] = {
         {!network_clustered(c),
          "metadataStoreSessionTimeoutMillis metadataStoreOutageReadSeconds "
@@ -205,8 +209,8 @@ static void search_tuning(const struct search *s)
          "without exposeTopicLevelMetricsInPrometheus=true"},
         {c->maxTopicPublishBufferSizeInMB > c->maxMessagePublishBufferSizeInMB, "maxTopicPublishBufferSizeInMB",
          "above maxMessagePublishBufferSizeInMB; raise that"},
-        {c->managedLedgerMinLedgerRolloverTimeMinutes > c->managedLedgerMaxLedgerRolloverTimeMinutes,
-         "managedLedgerMinLedgerRolloverTimeMinutes", "above managedLedgerMaxLedgerRolloverTimeMinutes; raise that"},
+        {c->managedLedgerMinLedgerRolloverTimeMinutes > rollover_minutes, "managedLedgerMinLedgerRolloverTimeMinutes",
+         "above managedLedgerMaxLedgerRolloverTimeMinutes; raise that"},
         {c->storeSyncPolicy != OX_CONFIG_STORE_SYNC_POLICY_SYNC_INTERVAL, "storeSyncIntervalMs",
          "without storeSyncPolicy=sync-interval"},
         {c->kafkaGroupConsumerHeartbeatIntervalMs * 3 > c->kafkaGroupConsumerSessionTimeoutMs,

@@ -86,8 +86,8 @@ static struct tier_tail *tail_get(struct storage_tier *t, const char *log)
 static uint64_t tail_wait_ns(const struct tier_pass *p, const struct tier_policy *policy)
 {
     const struct ox_ml_settings *settings = &p->st->factory->settings;
-    uint64_t wait_ns = settings->rollover_ns_max;
-    if (wait_ns == OX_ML_DEFAULT_AGE_NS && p->walk.record_bytes > p->st->p.meta->write_bytes_max / 4)
+    uint64_t wait_ns = settings->rollover_ns_max ? settings->rollover_ns_max : OX_ML_DEFAULT_AGE_NS;
+    if (!settings->rollover_ns_max && p->walk.record_bytes > p->st->p.meta->write_bytes_max / 4)
         return TAIL_GROWN_NS;
     if (policy->limits.after_ms >= 0 && p->walk.record_bytes < p->st->p.meta->write_bytes_max / 8)
         wait_ns = OX_MIN((uint64_t)policy->limits.after_ms, wait_ns / OX_MS) * OX_MS;
