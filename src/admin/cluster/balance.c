@@ -9,6 +9,17 @@
 
 #define NOT_RUNNING "this broker is starting or stopping; send the request to another broker"
 
+static void balance_apply(struct admin_request *r, struct ox_balancer *balancer, json_t *plan)
+{
+    enum ox_err err = ox_balancer_apply(balancer, plan);
+    if (err == OX_OK)
+        admin_json(r, HTTP_ACCEPTED, json_incref(plan));
+    else if (err == OX_E_BUSY)
+        admin_fail(r, HTTP_CONFLICT, "the balancer's earlier moves are still running; try again when they are done");
+    else
+        admin_fail(r, HTTP_CONFLICT, "nothing moves while a broker cannot write to the storage; see `oxbowctl status`");
+}
+
 static void balance_planned(struct admin_request *r, struct ox_op *op)
 {
     struct ox_balancer *balancer = ox_balancer_of(r->admin->shard);
@@ -17,10 +28,8 @@ static void balance_planned(struct admin_request *r, struct ox_op *op)
         admin_fail(r, admin_status(OX_E_SHUTDOWN), NOT_RUNNING);
     else if (strcmp(r->head.method, "POST") != 0)
         admin_json(r, HTTP_OK, json_incref(plan));
-    else if (ox_balancer_apply(balancer, plan) == OX_OK)
-        admin_json(r, HTTP_ACCEPTED, json_incref(plan));
     else
-        admin_fail(r, HTTP_CONFLICT, "the balancer's earlier moves are still running; try again when they are done");
+        balance_apply(r, balancer, plan);
 }
 
 static void balance_plan(struct admin_request *r)

@@ -140,6 +140,8 @@ enum ox_links_state ox_ownership_links(const struct ox_ownership *o);
 char *ox_ownership_dup_lost_links(const struct ox_ownership *o);
 // True if another broker reports no fault of the active storage.
 bool ox_ownership_peer_has_storage(const struct ox_ownership *o);
+// True if a broker that is not draining reports that it cannot write to the active storage.
+bool ox_ownership_storage_is_down(const struct ox_ownership *o);
 // The response to another broker's probe. The caller releases it.
 struct json_t *ox_ownership_answer_probe(const struct ox_ownership *o);
 

@@ -148,6 +148,22 @@ static void test_leader_stops_or_dies_at_any_point_of_its_plan(void **state)
     }
 }
 
+static void test_nothing_moves_while_the_bucket_is_down(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    rig_add_bucket(s->rig);
+    rig_set(s->rig, "bookkeeperMetadataServiceUri", "");
+    rig_set(s->rig, "storageUrl", RIG_BUCKET_URI);
+    wide_end_traffic(wide_start(s, 1));
+    ox_sim_bucket_faults(s->rig->bucket)->down = true;
+    wide_expect_no_move(s);
+    assert_false(scenario_ask(s, "POST", "ownership/balance", NULL, ""));
+    ox_sim_bucket_faults(s->rig->bucket)->down = false;
+    wide_expect_even_within(s, TWO_MINUTES);
+    scenario_end(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -155,6 +171,7 @@ int main(void)
         cmocka_unit_test(test_operator_evens_shares_at_once_under_traffic),
         cmocka_unit_test(test_moves_by_an_operator_or_for_the_load_are_not_undone),
         cmocka_unit_test(test_leader_stops_or_dies_at_any_point_of_its_plan),
+        cmocka_unit_test(test_nothing_moves_while_the_bucket_is_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

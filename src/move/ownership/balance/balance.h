@@ -69,7 +69,7 @@ struct ox_balancer_plan {
 // Lists the cluster's topics and computes the plan. It changes nothing and works on any broker. Errors: SHUTDOWN.
 void ox_balancer_plan(struct ox_balancer *b, struct ox_balancer_plan *op);
 // Starts the moves of a plan (borrowed), one after another. Their outcomes appear in ox_ownership_moves.
-// Errors: BUSY (earlier moves are still running).
+// Errors: BUSY (earlier moves are still running), PLACE_FAILED (the active storage is down).
 enum ox_err ox_balancer_apply(struct ox_balancer *b, struct json_t *plan) OX_CHECKED;
 
 // True if one of the regular expressions in the JSON array matches the broker's id or its host.

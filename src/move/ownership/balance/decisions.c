@@ -78,6 +78,7 @@ static void action_split(struct ox_balancer *b, const struct ox_bundle_view *bun
 }
 
 // An action is dropped if its bundle has moved or been split since the decision, or if one of its brokers is leaving.
+// Without the storage all are dropped: fast writes may keep a topic going where it is, but no other broker could load it.
 static void actions_run(struct ox_balancer *b)
 {
     while (!ox_op_pending(&b->request.op) && json_array_size(b->actions) > 0) {
@@ -86,7 +87,7 @@ static void actions_run(struct ox_balancer *b)
         const json_t *boundaries = json_object_get(action, "boundaries");
         struct ox_bundle_view bundle;
         ox_op_init(&b->request.op, b->shard->loop, action_done, "balancer.action");
-        if (!bundle_find_owned(b, ox_json_text(action, "bundle"), &bundle) ||
+        if (ox_ownership_storage_is_down(b->ownership) || !bundle_find_owned(b, ox_json_text(action, "bundle"), &bundle) ||
             strcmp(bundle.owner, ox_json_text(action, "source")) != 0 ||
             (destination && !(broker_takes_bundles(b, destination) && broker_takes_bundles(b, bundle.owner))))
             json_array_remove(b->actions, 0);
@@ -131,6 +132,8 @@ enum ox_err ox_balancer_apply(struct ox_balancer *b, json_t *plan)
 {
     if (json_array_size(b->actions) > 0)
         return OX_E_BUSY;
+    if (ox_ownership_storage_is_down(b->ownership))
+        return OX_E_PLACE_FAILED;
     OX_JSON_EACH(json_object_get(plan, "moves"), move)
         actions_add_move(b, move);
     actions_run(b);

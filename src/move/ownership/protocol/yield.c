@@ -88,7 +88,7 @@ const struct member *yield_tick(struct links *l, const struct member *self)
     return l->yield.fit_ticks < l->yield.rest_ticks ? successor : NULL;
 }
 
-// ---- for health checks
+// ---- for health checks and the balancer
 
 enum ox_links_state ox_ownership_links(const struct ox_ownership *o)
 {
@@ -109,6 +109,16 @@ bool ox_ownership_peer_has_storage(const struct ox_ownership *o)
         return false;
     OX_MAP_EACH_OF(&o->members, const struct member, by_id, m)
         if (!ownership_is_self(o, m->id) && (m->report.exists ? !m->report.storage : m->link.healthy))
+            return true;
+    return false;
+}
+
+bool ox_ownership_storage_is_down(const struct ox_ownership *o)
+{
+    if (!o)
+        return false;
+    OX_MAP_EACH_OF(&o->members, const struct member, by_id, m)
+        if (m->report.storage && !m->view.draining)
             return true;
     return false;
 }
