@@ -18,7 +18,8 @@ static void members_judge(struct ox_ownership *o)
     struct link_broker *brokers = ox_calloc(ox_map_count(&o->members), sizeof *brokers);
     size_t count = 0;
     OX_MAP_EACH_OF(&o->members, const struct member, by_id, m)
-        brokers[count++] = (struct link_broker){.id = m->id, .report = m->report, .draining = m->view.draining};
+        brokers[count++] = (struct link_broker){
+            .id = m->id, .report = m->report, .started_ms = m->view.started_ms, .draining = m->view.draining};
     link_brokers_judge(brokers, count);
     count = 0;
     OX_MAP_EACH_OF(&o->members, struct member, by_id, m)

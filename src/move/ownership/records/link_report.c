@@ -36,12 +36,15 @@ static size_t broker_count_cuts(const struct link_broker *b, const struct link_b
     return cuts;
 }
 
-// Of two brokers with equally many cuts, the one that has yielded stays the unfit one.
+// Of two brokers with equally many cuts, the one that has yielded stays the unfit one. Otherwise it is the newer one,
+// whose address may not work for clients either.
 static bool broker_goes_first(const struct link_broker *a, const struct link_broker *b)
 {
     if (a->draining != b->draining)
         return a->draining;
-    return a->report.exists != b->report.exists ? a->report.exists : strcmp(a->id, b->id) > 0;
+    if (a->report.exists != b->report.exists)
+        return a->report.exists;
+    return a->started_ms != b->started_ms ? a->started_ms > b->started_ms : strcmp(a->id, b->id) > 0;
 }
 
 static struct link_broker *brokers_find_worst(struct link_broker *brokers, size_t count)

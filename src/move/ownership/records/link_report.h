@@ -28,6 +28,7 @@ json_t *link_report_encode(const struct link_report *report);
 struct link_broker {
     const char *id;
     struct link_report report;
+    uint64_t started_ms;
     bool draining;
     bool unfit; // result
 };

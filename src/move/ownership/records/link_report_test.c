@@ -12,7 +12,8 @@
 #define BROKERS_MAX 5U
 
 // `states` has a character for each of the brokers a, b, ...: 's' lacks the storage, 'd' drains, 'o' is of an old
-// release. Each pair of letters in `cuts` is a link that its first broker reports. Every rotation must agree.
+// release, 'n' has started last. Each pair of letters in `cuts` is a link that its first broker reports.
+// Every rotation must agree.
 static void expect_unfit(const char *states, const char *cuts, const char *unfit)
 {
     static const char *const ids[BROKERS_MAX] = {"a", "b", "c", "d", "e"};
@@ -25,8 +26,8 @@ static void expect_unfit(const char *states, const char *cuts, const char *unfit
             for (size_t at = 0; at < strlen(cuts); at += 3)
                 if (cuts[at] == *ids[i])
                     json_array_append_new(report.cut, json_stringn(cuts + at + 1, 1));
-            brokers[(first + i) % count] =
-                (struct link_broker){.id = ids[i], .report = report, .draining = states[i] == 'd'};
+            brokers[(first + i) % count] = (struct link_broker){
+                .id = ids[i], .report = report, .started_ms = states[i] == 'n', .draining = states[i] == 'd'};
         }
         link_brokers_judge(brokers, count);
         for (size_t i = 0; i < count; i++) {
@@ -50,6 +51,9 @@ static void test_a_tie_makes_one_side_unfit(void **state)
 {
     (void)state;
     expect_unfit("..", "ab ba", "b");
+    expect_unfit("n.", "ba", "a");
+    expect_unfit("n..", "ca", "a");
+    expect_unfit("nd.", "ab", "b");
     expect_unfit("d..", "ab", "a");
     expect_unfit(".o.", "ab", "a");
     expect_unfit("....", "ac ad bc bd", "cd");
