@@ -371,6 +371,18 @@ static void test_budget_bounds_the_rows_and_favours_small_writers(void **state)
 
 // ---- outages of the bucket
 
+static void test_writer_on_stale_metadata_keeps_its_rows_until_the_bucket_returns(void **state)
+{
+    struct rig *r = *state;
+    (void)in_rows_only(r);
+    ox_meta_declare_stale(r->metas[0], "a test");
+    ox_sim_run_for(r->sim, 600 * OX_SEC);
+    hold_uploads(r, false);
+    ox_sim_run_for(r->sim, 10 * OX_SEC);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 3);
+    assert_int_equal(count_notes(r, "/whole-1-3"), 1);
+}
+
 static struct ox_ledger *started_with_standby(struct rig *r)
 {
     ox_meta_memory_tree_set_rows(r->tree, (struct ox_rows_advice){.budget_percent = 100, .is_replicated = true});
@@ -549,6 +561,7 @@ int main(void)
         ROWS_TEST(test_writer_on_stale_metadata_uploads_its_rows_before_it_stops),
         ROWS_TEST(test_seal_notices_that_commits_were_lost_with_the_writer),
         ROWS_TEST(test_budget_bounds_the_rows_and_favours_small_writers),
+        ROWS_TEST(test_writer_on_stale_metadata_keeps_its_rows_until_the_bucket_returns),
         ROWS_TEST(test_rows_keep_the_pace_of_a_slow_bucket),
         ROWS_TEST(test_rows_outlast_the_lease_and_the_write_timeout),
         ROWS_TEST(test_rows_stop_after_two_minutes),

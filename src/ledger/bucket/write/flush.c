@@ -37,8 +37,12 @@ static void object_uploaded(struct ox_op *op)
 {
     struct object *o = CONTAINER_OF(op, struct object, put.op);
     struct bp_journal *j = o->journal;
-    if (bp_pending_outlasts(j, op->err)) {
+    bool outlasts = bp_pending_outlasts(j, op->err);
+    if (op->err != OX_OK && j->state != BP_JOURNAL_ENDING)
         bp_trouble(j->job.place, op->err, o->put.why);
+    if (op->err != OX_OK && !outlasts)
+        bp_journal_end(j, op->err, o->put.why);
+    if (outlasts || (o->footer.object <= j->last_kept && bp_pending_needs_upload(j, op->err))) {
         ox_bucket_call_fini(&o->put);
         object_put(o);
         return;
@@ -46,10 +50,6 @@ static void object_uploaded(struct ox_op *op)
     ox_buf_unref(&o->bytes);
     ox_seq_wake(&j->job.seq, OX_OK);
     bp_phases_wake(j);
-    if (op->err != OX_OK && j->state != BP_JOURNAL_ENDING) {
-        bp_trouble(j->job.place, op->err, o->put.why);
-        bp_journal_end(j, op->err, o->put.why);
-    }
     if (op->err != OX_OK && o->footer.object <= j->last_kept)
         bp_flush_stop(j, o->footer.object - 1);
 }

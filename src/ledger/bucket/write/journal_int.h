@@ -154,6 +154,8 @@ bool bp_pending_is_full(const struct bp_journal *j);
 uint64_t bp_pending_grace_ns(const struct bp_journal *j);
 // True if the journal should go on after a request to the bucket has timed out with `err`, because rows still may.
 bool bp_pending_outlasts(const struct bp_journal *j, enum ox_err err);
+// True if a journal that ends should repeat such a request: its rows may be gone, so that it has the only copy.
+bool bp_pending_needs_upload(const struct bp_journal *j, enum ox_err err);
 
 // ---- window.c
 

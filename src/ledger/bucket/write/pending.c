@@ -73,3 +73,9 @@ bool bp_pending_outlasts(const struct bp_journal *j, enum ox_err err)
     return ox_remote_failed(err) && j->state == BP_JOURNAL_RUNNING && !bp_stopping(p) && bp_pending_grace_ns(j) > 0 &&
            !pending_is_older(j, pending_ns_max(p));
 }
+
+bool bp_pending_needs_upload(const struct bp_journal *j, enum ox_err err)
+{
+    const struct bp_place *p = j->job.place;
+    return ox_remote_failed(err) && !bp_stopping(p) && (p->meta->stale || p->meta->session != OX_META_CONNECTED);
+}

@@ -134,7 +134,7 @@ static void closing_note_done(struct ox_op *op)
 {
     struct bp_phases *f = CONTAINER_OF(op, struct bp_phases, closing_note.op);
     ox_bucket_call_fini(&f->closing_note);
-    if (op->err != OX_OK && f->journal->state != BP_JOURNAL_ENDING)
+    if (op->err != OX_OK && (f->journal->state != BP_JOURNAL_ENDING || bp_pending_needs_upload(f->journal, op->err)))
         return;
     flag_set(&f->is_noted, false, &f->job.place->open_phases);
     ox_op_finish_all(&f->job.place->idle, OX_OK);
