@@ -63,6 +63,12 @@ def subject(shared_broker, topic):
     return Subject(shared_broker, topic)
 
 
+@pytest.mark.parametrize("twin", ["message a_b {}", "enum a_b { A = 0; }", "enum E { a_b = 0; }", "service a_b {}"])
+def test_names_that_would_be_one_in_the_descriptor_are_refused(subject, twin):
+    answer = subject.register(proto("message a-b {} " + twin, ""))
+    assert answer["error_code"] == 42201 and "two names become a_b" in answer["message"]
+
+
 @pytest.mark.parametrize("head, members, printed", DIALECT)
 def test_protobuf_beyond_the_rules_of_protoc(subject, head, members, printed):
     subject.assert_python_reads(subject.migrate(proto(head, members)))

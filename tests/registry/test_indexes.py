@@ -241,7 +241,7 @@ def test_an_ambiguous_id_is_served_as_before_and_reported_but_given_to_no_produc
         assert_readers_see(broker, post(broker, "orders-value/versions", *request)["id"], indexes)
     assert served(broker, old) == AMBIGUOUS
     assert_descriptor_has(broker, old, descriptor_indexes(file.message_type))
-    (finding,) = json.loads(broker.ctl("registry", "review", "-o", "json", status=1).stdout)["findings"]
+    (finding,) = json.loads(broker.ctl("registry", "review", "-o", "json").stdout)["findings"]
     assert (finding["id"], finding["kind"]) == (old, "ambiguous") and "shop.Order.Paid" in finding["message"]
 
 

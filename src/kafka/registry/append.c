@@ -34,6 +34,13 @@ bool view_knows_all_ids(const struct view *v)
     return is_complete && ox_json_int(v->state, "history") == view_history(v);
 }
 
+// Only a state record of release 0.4.0 lacks the member.
+json_int_t view_inherited_below(const struct view *v)
+{
+    json_int_t highest = ox_json_int_or(v->state, "highestId", -1);
+    return ox_json_int_or(v->state, "inheritedBelow", OX_MIN(highest, INT32_MAX) + 1);
+}
+
 const char *view_find_deletion(const struct view *v, const char *call)
 {
     return ox_json_text(json_object_get(json_object_get(v->state, "deletions"), call), "answer");
@@ -41,8 +48,8 @@ const char *view_find_deletion(const struct view *v, const char *call)
 
 static json_t *state_new(const struct view *v, const struct ox_registry_outcome *outcome, const char *deletion, int64_t now_ms)
 {
-    json_t *state = json_pack("{s:i, s:s, s:I}", "highestId", OX_MAX(outcome->highest_id, v->stats.highest_id),
-                              "writer", v->writer, "history", view_history(v));
+    json_t *state = json_pack("{s:i, s:s, s:I, s:I}", "highestId", OX_MAX(outcome->highest_id, v->stats.highest_id),
+                              "writer", v->writer, "history", view_history(v), "inheritedBelow", view_inherited_below(v));
     const json_t *earlier = json_object_get(v->state, "deletions");
     size_t left = json_object_size(earlier);
     OX_JSON_MEMBERS(earlier, call, entry)

@@ -109,6 +109,8 @@ void view_follow(struct view *v);
 // append.c
 // True if the log is known to show every id that was ever given out.
 bool view_knows_all_ids(const struct view *v);
+// The id below which release 0.4.0 is known to have served all schemas, or 0.
+json_int_t view_inherited_below(const struct view *v);
 // The answer of a recent deletion by this call, or NULL. Borrowed until the next append.
 const char *view_find_deletion(const struct view *v, const char *call);
 // Applies an outcome's records and highest id to the view, which must be at the end of its log, and starts to store

@@ -118,6 +118,7 @@ static void replay_take_state(struct view *v, struct replay *r)
     v->state_offset = r->state_offset;
     json_int_t highest = ox_json_int(v->state, "highestId");
     ox_catalog_reserve(v->catalog, (int32_t)OX_MIN(OX_MAX(highest, 0), INT32_MAX));
+    ox_catalog_inherit(v->catalog, view_inherited_below(v));
 }
 
 static ox_step replay_applied(struct ox_seq *s)

@@ -61,5 +61,8 @@ int ctl_registry_review(struct ctl *ctl)
         review_say_findings(review);
         ctl_print_line("versions: %lld, findings: %zu", ox_json_int(review, "versions"), count);
     }
-    return count ? CTL_FAILED : CTL_DONE;
+    OX_JSON_EACH(json_object_get(review, "findings"), f)
+        if (ox_json_true(f, "needsAction"))
+            return CTL_FAILED;
+    return CTL_DONE;
 }

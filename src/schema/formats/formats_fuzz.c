@@ -21,17 +21,35 @@ static void fuzz_compare(const struct ox_format_schema *reader, const struct ox_
         fuzz_check_reasons(ox_format_can_read(reader, writer, &why), &why);
 }
 
+// A client that gets a descriptor gets its imports as descriptors too, in which the same names have changed.
+static struct ox_format_text fuzz_serialize_import(struct ox_format_text import, struct ox_str *text)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    struct ox_format_schema *schema = NULL;
+    if (ox_format_schema_new(&(struct ox_format_source){OX_FORMAT_PROTOBUF, import, .is_stored = true}, &why, &schema) != OX_OK)
+        return import;
+    ox_format_print(schema, OX_FORMAT_SERIALIZED, text);
+    ox_format_schema_free(schema);
+    return (struct ox_format_text){import.name, ox_str_get(text), text->len};
+}
+
 // What the registry stores of a new schema must parse again, and print the same.
 static void fuzz_print(const struct ox_format_schema *schema, struct ox_format_source source, enum ox_format_style style)
 {
     OX_CLEANUP(ox_str_fini)
-    struct ox_str text = {0}, again = {0}, why = {0};
+    struct ox_str text = {0}, again = {0}, imported = {0}, why = {0};
     ox_format_print(schema, style, &text);
     OX_ASSERT(ox_utf8_valid(ox_str_get(&text), text.len));
     if (source.is_stored || style >= OX_FORMAT_RESOLVED)
         return;
     source.root = (struct ox_format_text){NULL, ox_str_get(&text), text.len};
     source.is_stored = true;
+    struct ox_format_text import;
+    if (source.format == OX_FORMAT_PROTOBUF && style == OX_FORMAT_SERIALIZED && source.count) {
+        import = fuzz_serialize_import(source.references[0], &imported);
+        source.references = &import;
+    }
     struct ox_format_schema *copy = NULL;
     enum ox_err err = ox_format_schema_new(&source, &why, &copy);
     OX_ASSERT(err == OX_OK);

@@ -51,6 +51,17 @@ bool decision_need_tags(struct ox_registry_decision *d, struct catalog_schema *s
                                       latest->number, (int)OX_MIN(lost.len, 1000), lost.at);
 }
 
+// The command has a placeholder, because a subject's name is not safe to paste into a shell.
+void decision_add_remedy(struct ox_str *text, const struct catalog_version *v, bool is_ambiguous)
+{
+    ox_str_addf(text, "run the producer once with auto.register.schemas=true");
+    if (is_ambiguous)
+        ox_str_addf(text,
+                    ", or run 'oxbowctl registry get SUBJECT --version %d --format serialized -o json | "
+                    "oxbowctl registry register SUBJECT -' (without --format for a client that counts no maps)",
+                    v->number);
+}
+
 static void review_run(struct task *t, const struct ox_format_schema *schema, const struct ox_format_schema *other)
 {
     (void)other;
@@ -64,16 +75,36 @@ static void review_version(struct ox_registry_decision *d, const struct catalog_
     const struct task *t = decision_task(d, (struct task_input){review_run, v->schema, .option = is_protobuf});
     if (!t || (!t->err && !t->out.len))
         return;
-    OX_CLEANUP(ox_free_ptr)
-    char *text =
-        t->err ? ox_asprintf("it is served only as the stored text, and no new version can be compared with it: %s",
-                             ox_str_get(&t->why))
-               : ox_asprintf("%s has different message indexes in the text and in the descriptor, so a client may "
-                             "read a record as another type; producers must register their schema again",
-                             t->out.data);
-    json_array_append_new(findings, json_pack("{ss si si ss so}", "subject", v->subject->name, "version", v->number,
-                                              "id", v->schema->id, "kind", t->err ? "unparsable" : "ambiguous",
-                                              "message", ox_json_string(text)));
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    const char *kind = "unparsable";
+    bool needs_action = true;
+    if (t->err) {
+        ox_str_addf(&text, "it is served only as the stored text, and no new version can be compared with it: %s",
+                    ox_str_get(&t->why));
+    } else if (t->out.data[0] == OX_FORMAT_MIGRATED) {
+        kind = "migrated";
+        needs_action = false;
+        ox_str_addf(&text,
+                    "%s has the message index that Confluent gives it; if Oxbow 0.4.0 has served this id, what "
+                    "Python wrote with it may now be read as another type",
+                    t->out.data + 1);
+    } else {
+        kind = "ambiguous";
+        needs_action = decision_lacks_successor(d, v);
+        ox_str_addf(&text,
+                    "%s has different message indexes in the text and in the descriptor, so a client may read "
+                    "a record as another type",
+                    t->out.data + 1);
+    }
+    if (!t->err) {
+        ox_str_addf(&text, "; %s",
+                    needs_action ? "soft-delete it if no producer needs it; otherwise " : "if a producer gets 40403, ");
+        decision_add_remedy(&text, v, t->out.data[0] != OX_FORMAT_MIGRATED);
+    }
+    json_array_append_new(findings, json_pack("{ss si si ss sb so}", "subject", v->subject->name, "version", v->number,
+                                              "id", v->schema->id, "kind", kind, "needsAction", needs_action, "message",
+                                              ox_json_string(text.data)));
 }
 
 // Reviews a page of all versions. Returns the offset of the next page.

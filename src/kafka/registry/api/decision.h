@@ -207,8 +207,16 @@ const struct catalog_version *decision_match_reprint(struct ox_registry_decision
 // there is none, or if the decision is settled.
 const struct catalog_version *decision_match_outline(struct ox_registry_decision *d, const struct match *match);
 
+// True if a stored schema's text and descriptor have different message indexes. It may settle the decision.
+bool decision_is_ambiguous(struct ox_registry_decision *d, struct catalog_schema *schema);
+// True if an ambiguous version is live and no import, and no later one has its descriptor's indexes. It may settle the
+// decision.
+bool decision_lacks_successor(struct ox_registry_decision *d, const struct catalog_version *v);
+
 // checks.c
 
+// Appends the way to give producers an id in place of a version whose message indexes are not theirs.
+void decision_add_remedy(struct ox_str *text, const struct catalog_version *v, bool is_ambiguous);
 // The task that has checked and printed a new schema, or NULL if the decision is settled. The schema may keep the
 // flaws of the subject's latest version, and may have any if the config says so.
 const struct task *decision_validate(struct ox_registry_decision *d, struct catalog_schema *schema,

@@ -4,6 +4,7 @@
 // the stored texts, which finds every reprint. Last comes what Confluent's registry would have kept of the schema.
 #include <string.h>
 
+#include "base/text.h"
 #include "kafka/registry/api/decision.h"
 
 enum { SPELLINGS_MAX = 4 };
@@ -14,6 +15,7 @@ struct match_cache {
     bool is_printed[OX_FORMAT_STYLES];
     struct catalog_digest spellings[SPELLINGS_MAX]; // the last requests that matched; see match_spelling
     size_t spelling_count;
+    enum ox_format_ambiguity ambiguity; // if is_printed[OX_FORMAT_AMBIGUITY]
 };
 
 static struct match_cache *match_get_cache(struct catalog_schema *schema)
@@ -96,6 +98,66 @@ static bool match_prints_alike(struct ox_registry_decision *d, const struct matc
     return sent && stored && catalog_digest_equal(*sent, *stored);
 }
 
+static enum ox_format_ambiguity match_ambiguity(struct ox_registry_decision *d, struct catalog_schema *schema)
+{
+    if (strcmp(schema->type, "PROTOBUF") != 0 || !strstr(schema->text, "map"))
+        return OX_FORMAT_UNAMBIGUOUS;
+    struct match_cache *cache = match_get_cache(schema);
+    if (!cache->is_printed[OX_FORMAT_AMBIGUITY]) {
+        const struct task *t = decision_print(d, schema, OX_FORMAT_AMBIGUITY, false);
+        cache->is_printed[OX_FORMAT_AMBIGUITY] = t && t->err != OX_E_NOT_FOUND;
+        if (t && t->out.len)
+            cache->ambiguity = (enum ox_format_ambiguity)t->out.data[0];
+    }
+    return cache->ambiguity;
+}
+
+bool decision_is_ambiguous(struct ox_registry_decision *d, struct catalog_schema *schema)
+{
+    return match_ambiguity(d, schema) >= OX_FORMAT_UNREADABLE;
+}
+
+// True if the schema is a version's text as a sender with this way of counting means it.
+static bool match_counted(struct ox_registry_decision *d, const struct match *m, const struct catalog_version *v,
+                          enum ox_format_counting counting)
+{
+    enum ox_format_style identity = m->style == OX_FORMAT_NORMALIZED ? OX_FORMAT_IDENTITY_NORMALIZED : OX_FORMAT_IDENTITY;
+    json_auto_t *value = decision_describe(v);
+    OX_CLEANUP(catalog_schema_unref)
+    struct catalog_schema *copy = catalog_schema_new(d->name, value);
+    if (copy)
+        copy->counting = counting;
+    return copy && match_prints_alike(d, m, identity, &(struct catalog_version){.schema = copy}, identity);
+}
+
+// Serializers name the subject of an import after its file. They need only its version, and write no record with its id.
+static bool subject_is_import(struct catalog_subject *s)
+{
+    OX_LIST_EACH_OF(&s->referrers, struct catalog_reference, link, r)
+        if (ox_ends_with(r->name, ".proto") && strcmp(r->name, s->name + catalog_context_len(s->name)) == 0)
+            return true;
+    return false;
+}
+
+// The answer of release 0.4.0, where it cannot make a reader take a record for another type.
+static struct catalog_version *match_harmless(struct ox_registry_decision *d, const struct match *m)
+{
+    bool is_import = subject_is_import(d->subject);
+    struct catalog_version *found = NULL;
+    for (size_t i = 0; (is_import || !m->can_store) && i < d->subject->count; i++) {
+        struct catalog_version *v = d->subject->versions[i];
+        if (!match_is_candidate(m, v) || !match_prints_alike(d, m, OX_FORMAT_OUTLINE, v, OX_FORMAT_OUTLINE))
+            continue;
+        enum ox_format_ambiguity ambiguity = match_ambiguity(d, v->schema);
+        if (is_import ? ambiguity == OX_FORMAT_UNAMBIGUOUS : ambiguity != OX_FORMAT_UNREADABLE)
+            continue;
+        if (match_counted(d, m, v, OX_FORMAT_COUNTS_INHERITED) ||
+            (is_import && match_counted(d, m, v, OX_FORMAT_COUNTS_DECLARED)))
+            found = v;
+    }
+    return decision_is_settled(d) ? NULL : found;
+}
+
 static struct catalog_version *match_stored(struct ox_registry_decision *d, const struct match *m, bool is_reduced)
 {
     bool normalizes = m->style == OX_FORMAT_NORMALIZED;
@@ -107,7 +169,7 @@ static struct catalog_version *match_stored(struct ox_registry_decision *d, cons
         if (!match_is_candidate(m, v) || (is_reduced && m->can_store && catalog_is_charged(v)))
             continue;
         enum ox_format_style style = match_is_inlined(m, v->schema) ? OX_FORMAT_RESOLVED : identity;
-        if (match_prints_alike(d, m, is_reduced ? reduced : style, v, style))
+        if (match_prints_alike(d, m, is_reduced ? reduced : style, v, style) && !decision_is_ambiguous(d, v->schema))
             found = v;
     }
     return decision_is_settled(d) ? NULL : found;
@@ -118,6 +180,13 @@ static bool match_is_protobuf(const struct match *m)
     return strcmp(m->schema->type, "PROTOBUF") == 0;
 }
 
+// These answers are not cached, because a later version may match better.
+static struct catalog_version *match_loosely(struct ox_registry_decision *d, const struct match *m)
+{
+    struct catalog_version *v = match_harmless(d, m);
+    return v || decision_is_settled(d) ? v : match_stored(d, m, true);
+}
+
 struct catalog_version *decision_match(struct ox_registry_decision *d, const struct match *m)
 {
     if (!d->subject || d->subject->count == 0)
@@ -125,14 +194,18 @@ struct catalog_version *decision_match(struct ox_registry_decision *d, const str
     // If the sender counts in its own way, the same text has other indexes for it than for a reader.
     bool is_literal = m->schema->counting == OX_FORMAT_COUNTS_DECLARED;
     struct catalog_version *v = match_text(d->subject, m, is_literal ? m->schema->text_digest : (struct catalog_digest){0});
+    if (v && catalog_digest_equal(v->schema->text_digest, m->schema->text_digest) && decision_is_ambiguous(d, v->schema))
+        v = NULL;
+    if (decision_is_settled(d))
+        return NULL;
     const struct catalog_digest *printed = v ? NULL : match_printed(d, m->schema, m->style);
     if (!printed)
         return v;
     v = match_text(d->subject, m, *printed);
     if (!v)
         v = match_stored(d, m, false);
-    if (!v) // this is not cached, because a later version may match better
-        return match_is_protobuf(m) && !decision_is_settled(d) ? match_stored(d, m, true) : NULL;
+    if (!v)
+        return match_is_protobuf(m) && !decision_is_settled(d) ? match_loosely(d, m) : NULL;
     struct match_cache *cache = match_get_cache(v->schema);
     cache->spellings[cache->spelling_count++ % SPELLINGS_MAX] = match_spelling(m);
     return v;
@@ -145,11 +218,8 @@ const struct catalog_version *decision_match_reprint(struct ox_registry_decision
         const struct catalog_version *v = d->subject->versions[i];
         if (!match_is_candidate(m, v) || !match_prints_alike(d, m, OX_FORMAT_OUTLINE, v, OX_FORMAT_OUTLINE))
             continue;
-        json_auto_t *value = decision_describe(v);
-        struct catalog_version copy = {.schema = catalog_schema_new(d->name, value)}; // not stored, so not ambiguous
-        if (copy.schema && match_prints_alike(d, m, OX_FORMAT_IDENTITY, &copy, OX_FORMAT_IDENTITY))
+        if (match_counted(d, m, v, OX_FORMAT_COUNTS_DECLARED))
             found = v;
-        catalog_schema_unref(&copy.schema);
     }
     return decision_is_settled(d) ? NULL : found;
 }
@@ -160,8 +230,23 @@ const struct catalog_version *decision_match_outline(struct ox_registry_decision
     for (size_t i = 0; match_is_protobuf(m) && i < d->subject->count; i++) {
         const struct catalog_version *v = d->subject->versions[i];
         if (match_is_candidate(m, v) && match_prints_alike(d, m, OX_FORMAT_OUTLINE, v, OX_FORMAT_OUTLINE) &&
-            !match_prints_alike(d, m, OX_FORMAT_INDEXES, v, OX_FORMAT_INDEXES))
+            (decision_is_ambiguous(d, v->schema) ||
+             (!found && !match_prints_alike(d, m, OX_FORMAT_INDEXES, v, OX_FORMAT_INDEXES))))
             found = v;
     }
     return decision_is_settled(d) ? NULL : found;
+}
+
+bool decision_lacks_successor(struct ox_registry_decision *d, const struct catalog_version *v)
+{
+    if (v->is_deleted || subject_is_import(v->subject))
+        return false;
+    const struct match m = {.schema = v->schema};
+    for (size_t i = v->subject->count; v->subject->versions[--i] != v;) {
+        const struct catalog_version *later = v->subject->versions[i];
+        if (!later->is_deleted && match_prints_alike(d, &m, OX_FORMAT_INDEXES, later, OX_FORMAT_INDEXES) &&
+            !decision_is_ambiguous(d, later->schema))
+            return false;
+    }
+    return true;
 }

@@ -228,14 +228,17 @@ void decide_look_up(struct ox_registry_decision *d)
     if (with_deleted && !text_is_descriptor(p.schema->text))
         decision_answer_version(d, decision_match_reprint(d, &m));
     const struct catalog_version *near = decision_is_settled(d) ? NULL : decision_match_outline(d, &m);
-    if (near)
-        decision_fail(d, ERROR_NO_SCHEMA,
-                      "Schema not found. Version %d (id %d) has the same messages, but their indexes count maps "
-                      "differently, so readers could take a record for another type. Register the schema as this "
-                      "client sends it.",
-                      near->number, near->schema->id);
-    else if (!decision_is_settled(d))
-        decision_fail(d, ERROR_NO_SCHEMA, "Schema not found");
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str cause = {0};
+    if (near) {
+        ox_str_addf(&cause,
+                    ". Version %d (id %d) has the same messages, but their indexes count maps differently, so readers "
+                    "could take a record for another type; ",
+                    near->number, near->schema->id);
+        decision_add_remedy(&cause, near, decision_is_ambiguous(d, near->schema));
+    }
+    if (!decision_is_settled(d))
+        decision_fail(d, ERROR_NO_SCHEMA, "Schema not found%s", ox_str_get(&cause));
 }
 
 // Python's client caches the answer's text by id, and can read Protobuf only as the descriptor that it has sent.
@@ -356,6 +359,8 @@ static struct catalog_schema *register_find_shared(struct ox_registry_decision *
         return deleted->schema;
     bool is_literal = p->style == OX_FORMAT_CANONICAL && p->schema->counting == OX_FORMAT_COUNTS_DECLARED;
     struct catalog_schema *as_sent = is_literal ? register_find_equal(d->catalog, p->schema) : NULL;
+    if (as_sent && decision_is_ambiguous(d, as_sent))
+        as_sent = NULL;
     json_object_set_new(p->value, "schema", ox_json_string(printed));
     if (as_sent || decision_is_settled(d) || !proposal_build(d, p))
         return as_sent;

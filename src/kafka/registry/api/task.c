@@ -59,8 +59,9 @@ static enum ox_err source_init(struct task_source *s, const struct ox_catalog *c
     s->source.root = (struct ox_format_text){.text = schema->text, .len = schema->text_len};
     s->source.is_stored = !is_new;
     s->source.is_sent = ox_list_empty(&schema->versions);
-    s->source.counting = schema->counting;
-    ox_str_addf(&c.identity, "%s %d %d %d", schema->type, is_new, s->source.is_sent, (int)schema->counting);
+    bool is_inherited = !s->source.is_sent && schema->id < catalog->inherited_below;
+    s->source.counting = is_inherited ? OX_FORMAT_COUNTS_INHERITED : schema->counting;
+    ox_str_addf(&c.identity, "%s %d %d %d", schema->type, is_new, s->source.is_sent, (int)s->source.counting);
     enum ox_err err = source_collect(&c, schema, NULL);
     s->source.references = s->texts;
     s->digest = catalog_digest_of(c.identity.data, c.identity.len);

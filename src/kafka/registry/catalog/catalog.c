@@ -37,6 +37,22 @@ void ox_catalog_reserve(struct ox_catalog *c, int32_t id)
     c->stats.highest_id = OX_MAX(c->stats.highest_id, id);
 }
 
+void ox_catalog_inherit(struct ox_catalog *c, int64_t id)
+{
+    if (id == c->inherited_below)
+        return;
+    OX_MAP_EACH_OF(&c->subjects, struct catalog_subject, node, s) {
+        for (size_t i = 0; i < s->count; i++) {
+            struct catalog_schema *schema = s->versions[i]->schema;
+            if ((schema->id < id) != (schema->id < c->inherited_below)) {
+                ox_free(schema->cache);
+                schema->cache = NULL;
+            }
+        }
+    }
+    c->inherited_below = id;
+}
+
 const struct ox_catalog_stats *ox_catalog_get_stats(const struct ox_catalog *c)
 {
     return &c->stats;

@@ -45,6 +45,8 @@ struct ox_catalog {
     struct ox_catalog_stats stats;
     json_t *accounts;       // the bytes that each user's records take
     uint64_t charged_bytes; // their sum
+
+    int64_t inherited_below; // see ox_catalog_inherit
 };
 
 // The subject of this name, or NULL.

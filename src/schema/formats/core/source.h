@@ -24,6 +24,15 @@ enum ox_format_counting {
     OX_FORMAT_COUNTS_DECLARED,   // those that its text or descriptor declares as messages
     OX_FORMAT_COUNTS_NORMALIZED, // it has asked to normalize: none if it is Java's client, otherwise the declared ones
     OX_FORMAT_COUNTS_NONE,
+    OX_FORMAT_COUNTS_INHERITED, // as in a descriptor of release 0.4.0: all, unless the text says otherwise
+};
+
+// What follows from a `map<>` before a nested message, in a text that does not say whether it counts.
+enum ox_format_ambiguity {
+    OX_FORMAT_UNAMBIGUOUS,
+    OX_FORMAT_MIGRATED,   // the descriptor has the text's indexes, whereas release 0.4.0 would have served others
+    OX_FORMAT_UNREADABLE, // some indexes of the descriptor name no message in the text
+    OX_FORMAT_MISLEADING, // one names another message there
 };
 
 struct ox_format_source {
@@ -50,7 +59,7 @@ enum ox_format_style {
     OX_FORMAT_REDUCED_NORMALIZED,  // likewise if it normalizes
     OX_FORMAT_OUTLINE,             // Protobuf: the normalized identity without message indexes and custom options
     OX_FORMAT_INDEXES,             // Protobuf: the outline with its message indexes
-    OX_FORMAT_AMBIGUITY,           // Protobuf: a message whose index differs between text and descriptor, or nothing
+    OX_FORMAT_AMBIGUITY,           // Protobuf: a byte with the ox_format_ambiguity and a message's name, or nothing
     OX_FORMAT_TAGS,                // a line for each of Confluent's tags on each element
     OX_FORMAT_STYLES,
 };

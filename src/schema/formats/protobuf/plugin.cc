@@ -32,14 +32,88 @@ bool text_is_ambiguous(string_view text, const string &canonical)
     return squeezed(canonical) == squeezed(string(text).append(INDEX_NOTE));
 }
 
+// The first message that follows a `map<>`, or nothing.
+string schema_find_ambiguity(const Schema &schema, const vector<const Descriptor *> &types)
+{
+    bool follows_map = false;
+    for (auto type : types) {
+        follows_map |= !schema.declares(type);
+        string found = follows_map && !is_entry(type) ? unmarked(type->full_name())
+                                                      : schema_find_ambiguity(schema, ALL(type, nested_type));
+        if (!found.empty())
+            return found;
+    }
+    return "";
+}
+
+// True if a message's index with all entries is that of another message in the text.
+bool indexes_mislead(const Schema &schema, const vector<const Descriptor *> &types)
+{
+    auto declared = schema.by_index(types);
+    for (size_t i = 0; i < types.size(); i++)
+        if (!is_entry(types[i]) &&
+            (declared[i] == types[i] ? indexes_mislead(schema, ALL(types[i], nested_type)) : schema.declares(declared[i])))
+            return true;
+    return false;
+}
+
+// A text that release 0.4.0 has served or printed keeps the descriptor that it had there.
+void schema_settle_indexes(Schema &schema, const ox_format_source &source, string_view text)
+{
+    auto types = ALL(schema.file, message_type);
+    string name = text.find(INDEX_NOTE) == text.npos ? schema_find_ambiguity(schema, types) : "";
+    if (name.empty())
+        return;
+    ox_format_ambiguity kind = OX_FORMAT_MIGRATED;
+    if (source.counting == OX_FORMAT_COUNTS_INHERITED || (!source.is_sent && text_is_ambiguous(text, schema.canonical))) {
+        kind = indexes_mislead(schema, types) ? OX_FORMAT_MISLEADING : OX_FORMAT_UNREADABLE;
+        schema.counted_entries = Schema::EVERY;
+    }
+    schema.ambiguity = char(kind) + name;
+}
+
+// Refuses two names that are one in the descriptors of a file and its imports, such as `a-b` and `a_b`.
+struct NameCheck {
+    std::set<const FileDescriptor *> files;
+    std::map<string, bool> names; // true for a package
+
+    void add(const string &name, bool is_package)
+    {
+        if (auto [known, is_new] = names.emplace(name, is_package); !is_new && !(is_package && known->second))
+            refuse("two names become " + name + " in the descriptor, which allows no hyphens; rename one");
+    }
+
+    void file(const FileDescriptor *from)
+    {
+        if (!files.insert(from).second || DescriptorPool::generated_pool()->FindFileByName(from->name()))
+            return;
+        for (auto imported : ALL(from, dependency))
+            file(imported);
+        FileDescriptorProto proto;
+        from->CopyTo(&proto);
+        dialect_publish(proto);
+        string package = proto.package() + ".";
+        for (size_t end = package.find('.'); end != package.npos; end = package.find('.', end + 1))
+            add(package.substr(0, end), true);
+        parts_visit(proto, "", [&](Message &part, const string &name) {
+            const Field *own = part.GetDescriptor()->FindFieldByName("name");
+            if (&part != &proto && own && !own->is_repeated())
+                add(name, false);
+            if (auto type = dynamic_cast<EnumDescriptorProto *>(&part))
+                for (auto &value : type->value())
+                    add(name.substr(0, name.rfind('.') + 1) + value.name(), false);
+        });
+    }
+};
+
 std::unique_ptr<Schema> schema_new(const ox_format_source &source, string_view text)
 {
     auto schema = std::make_unique<Schema>();
     schema_parse(*schema, source, text);
     schema->canonical = schema_print(*schema, OX_FORMAT_CANONICAL);
     schema->normalized = schema_print(*schema, OX_FORMAT_NORMALIZED);
-    if (source.is_stored && !source.is_sent && text_is_ambiguous(text, schema->canonical))
-        schema->counted_entries = Schema::EVERY;
+    if (source.is_stored)
+        schema_settle_indexes(*schema, source, text);
     return schema;
 }
 
@@ -61,20 +135,6 @@ void schema_check_indexes(const Schema &stored, const Schema &original)
     indexes_list(stored, ALL(stored.file, message_type), kept);
     if (auto moved = std::mismatch(wanted.begin(), wanted.end(), kept.begin(), kept.end()).first; moved != wanted.end())
         refuse("the message " + moved->first + " cannot keep its index; declare groups as messages", PROTOBUF_UNSUPPORTED);
-}
-
-// The first message that follows a `map<>`, or nothing.
-string schema_find_ambiguity(const Schema &schema, const vector<const Descriptor *> &types)
-{
-    bool follows_map = false;
-    for (auto type : types) {
-        follows_map |= !schema.declares(type);
-        string found = follows_map && !is_entry(type) ? unmarked(type->full_name())
-                                                      : schema_find_ambiguity(schema, ALL(type, nested_type));
-        if (!found.empty())
-            return found;
-    }
-    return "";
 }
 
 // A client cannot load a descriptor without each of its imports.
@@ -141,8 +201,7 @@ string schema_text(const Schema &schema, ox_format_style style)
     case OX_FORMAT_NORMALIZED: return schema.normalized;
     case OX_FORMAT_SERIALIZED: return schema_serialize(schema);
     case OX_FORMAT_TAGS: return schema_list_tags(schema);
-    case OX_FORMAT_AMBIGUITY:
-        return schema.counted_entries == Schema::EVERY ? schema_find_ambiguity(schema, ALL(schema.file, message_type)) : "";
+    case OX_FORMAT_AMBIGUITY: return schema.ambiguity;
     default: return schema_print(schema, style);
     }
 }
@@ -158,6 +217,8 @@ protobuf_result plugin_parse(const ox_format_source *source, protobuf_sink why, 
             schema_check_indexes(*stored, *schema);
             schema = std::move(stored);
         }
+        if (!source->is_stored || schema->canonical.find('-') != string::npos)
+            NameCheck().file(schema->file);
         *ret_schema = schema.release();
     });
 }

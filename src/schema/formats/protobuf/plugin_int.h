@@ -67,8 +67,9 @@ struct Schema {
     std::set<string, std::less<>> spelled_entries; // the messages whose text has `option map_entry`
     std::set<string> missing_imports;              // of a stored schema; the pool has empty files for them
     bool is_stored = false, is_descriptor = false;
-    enum { DECLARED, NONE, EVERY } counted_entries = DECLARED; // EVERY only in an ambiguous text of release 0.4.0
+    enum { DECLARED, NONE, EVERY } counted_entries = DECLARED; // EVERY only in an ambiguous text from release 0.4.0
     string canonical, normalized;
+    string ambiguity; // see OX_FORMAT_AMBIGUITY
 
     // False for the entry that `map<>` implies.
     bool declares(const Descriptor *type) const

@@ -413,8 +413,6 @@ struct Printer {
             service(each);
         if (!is_utf8(out))
             refuse("an option is not valid UTF-8");
-        if (schema.counted_entries == Schema::EVERY && style != OX_FORMAT_OUTLINE)
-            line("ambiguous");
         return unmarked(out).append(needs_note ? INDEX_NOTE : "");
     }
 };
