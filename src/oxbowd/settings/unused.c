@@ -26,7 +26,8 @@ struct search {
 
 static void search_init(struct search *s)
 {
-    static const char *const pulsars[] = {"bookkeeperClientSpeculativeReadTimeoutInMillis=0",
+    static const char *const pulsars[] = {"metadataStoreSessionTimeoutMillis=30000",
+                                          "bookkeeperClientSpeculativeReadTimeoutInMillis=0",
                                           "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis=30000",
                                           "managedLedgerDefaultAckQuorum=1",
                                           "managedLedgerDefaultEnsembleSize=1",
