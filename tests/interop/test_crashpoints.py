@@ -45,6 +45,9 @@ bucket.delete.after_mark: a bucket; src/ledger/bucket/place/repack_test.c
 bucket.identity.after_claim: a bucket; src/ledger/bucket/place/place_test.c
 bucket.journal.after_commit: a bucket; src/ledger/bucket/place/fence_test.c
 bucket.journal.after_put: a bucket; src/ledger/bucket/place/fence_test.c
+bucket.merge.after_record: a bucket; src/ledger/bucket/place/merge_test.c
+bucket.merge.after_upload: a bucket; src/ledger/bucket/place/merge_test.c
+bucket.merge.before_delete: a bucket; src/ledger/bucket/place/merge_test.c
 bucket.recover.after_fence: a bucket; src/ledger/bucket/place/fence_test.c
 bucket.repack.after_record: a bucket; src/ledger/bucket/place/repack_test.c
 bucket.repack.after_trim: a bucket; src/ledger/bucket/place/repack_test.c
