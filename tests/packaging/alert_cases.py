@@ -92,13 +92,13 @@ EXHAUSTED = 'oxbow_kafka_share_exhausted_records{group="g"}'
 
 CASES = {
     "OxbowBrokerDown": plus(lasting("up{}", 1, 0), quiet=[{of_pulsar("up{}"): "0x30"}]),
+    "OxbowHalted": on('oxbow_halted{cluster="c"}', ["0x9 1x2 0x9"], ["0x30", "0x9 1 1 0x30"]),
+    "OxbowMetadataWarning": on('oxbow_metadata_warning{cluster="c"}', ["1x30"], ["0x30", "0x9 1x9 0x30"]),
     "OxbowMainThreadStalls": on(
         "oxbow_loop_stalled_ms_total",
         ["0x20 3000x20", "0+600x40", "9000x20 6000x20"],
         ["0x40", "0x20 1200x20 2400x20", "9000x20 0x20"],
     ),
-    "OxbowHalted": on('oxbow_halted{cluster="c"}', ["0x9 1x2 0x9"], ["0x30", "0x9 1 1 0x30"]),
-    "OxbowMetadataWarning": on('oxbow_metadata_warning{cluster="c"}', ["1x30"], ["0x30", "0x9 1x9 0x30"]),
     "OxbowFastWritesFallback": on('oxbow_fast_writes_fallback{cause="archive"}', ["1x30"], ["_x9 1x2 stale"]),
     "OxbowStoreFailed": on('oxbow_store_failed{place="default"}', ["0 1"], ["0x30"]),
     "OxbowDiskFull": lasting('oxbow_store_full{place="default"}', 0, 1),
@@ -135,6 +135,8 @@ CASES = {
     "OxbowBucketRefusesRequests": repeated_events('oxbow_bucket_refusals_total{place="s3"}'),
     "OxbowBucketRequestsFailing": on('oxbow_bucket_failures_total{place="s3"}', ["0+70x40"], ["0+50x40", "0 900x40"]),
     "OxbowBucketRepackFailing": repeated_events('oxbow_bucket_repack_failures_total{place="s3"}'),
+    "OxbowBrokerYielding": lasting("oxbow_cluster_yielding{}", 0, 1),
+    "OxbowBrokersCannotReachEachOther": lasting("oxbow_cluster_unreachable_brokers{}", 0, 1),
     "OxbowNoLeader": lasting(LEADER, 1, 0, {at_b(LEADER): "0x40"}),
     "OxbowTransfersFailing": plus(
         on('oxbow_bundle_moves_total{kind="transfer",outcome="interrupted"}', ["0x30 3x9"], ["0x30 1x9"]),
