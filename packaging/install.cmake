@@ -59,10 +59,11 @@ put(${unitdir} ${made}/oxbowd.service ${made}/oxbowd@.service)
 put(${share}/oxbow ${source}/packaging/monitoring/alerts.yml ${source}/packaging/monitoring/dashboard.json)
 
 put(${doc} ${source}/README.md)
-file(GLOB documents ${source}/docs/*.md)
-put(${doc}/docs ${documents})
-file(GLOB images ${source}/docs/images/*)
-put(${doc}/docs/images ${images})
+put(${doc}/docs ${source}/docs/README.md)
+foreach(folder start use move operate reference images)
+    file(GLOB documents ${source}/docs/${folder}/*)
+    put(${doc}/docs/${folder} ${documents})
+endforeach()
 
 # The configuration is the operator's: one that is there stays, and what it began as lies in share for comparison.
 put(${share}/oxbow ${build}/oxbowd.conf)

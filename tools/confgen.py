@@ -2,7 +2,7 @@
 """Turns spec/config.json into code and documents.
 
 usage: confgen.py spec/config.json OUT-FOLDER   config_keys.h and config_keys.c: a struct with a member for each key, a table of the keys
-       confgen.py --docs                        docs/configuration.md: the tables between its marks
+       confgen.py --docs                        docs/reference/configuration.md: the tables between its marks
        confgen.py --conf FILE                   oxbowd.conf with every key in a comment, with its help and default
        confgen.py --man FILE                    oxbowd.conf(5)
 """
@@ -13,7 +13,7 @@ import sys
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parent.parent
-SPEC, PULSAR, PAGE = TOP / "spec/config.json", TOP / "spec/pulsar_keys.json", TOP / "docs/configuration.md"
+SPEC, PULSAR, PAGE = TOP / "spec/config.json", TOP / "spec/pulsar_keys.json", TOP / "docs/reference/configuration.md"
 MARK = re.compile(r"(<!-- keys: (\w+) -->\n)(.*?)(<!-- end -->)", re.S)
 FIELDS = {"name", "type", "default", "min", "max", "unit", "help", "values", "live", "optional", "secret", "own", "pulsar"}
 C_TYPES = {"string": "char *", "bool": "bool ", "int": "int64_t ", "float": "double ", "enum": "int "}

@@ -2,7 +2,7 @@
 """Turns spec/commands/*.json, the verbs of oxbowctl, into its table in C and its man page.
 
 ctlgen.py --check            says what is wrong with the rows
-ctlgen.py --docs             writes the tables in docs/oxbowctl.md
+ctlgen.py --docs             writes the tables in docs/reference/oxbowctl.md
 ctlgen.py OUT-FOLDER BUILD   writes OUT-FOLDER/ctl_commands.h and BUILD/man/oxbowctl.1
 
 What a row may hold: spec/commands/README.md. The pages are made by tools/ctlpages.py.
@@ -16,7 +16,7 @@ import sys
 import ctlpages
 import restgen
 
-SPEC, PAGE = restgen.TOP / "spec" / "commands", restgen.TOP / "docs" / "oxbowctl.md"
+SPEC, PAGE = restgen.TOP / "spec" / "commands", restgen.TOP / "docs/reference/oxbowctl.md"
 HEADINGS = json.loads((SPEC / "help.json").read_text())
 REGISTRY = "/admin/v2/schema-registry/"  # the schema registry has its own table of routes
 VERB_MEMBERS = {"verb", "aliases", "summary", "help", "example", "route", "args", "options", "fixed", "exactly_one", "at_least_one", "update_of", "answer",

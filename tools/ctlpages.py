@@ -1,4 +1,4 @@
-"""The pages of oxbowctl that are made from its table: the man page and docs/oxbowctl.md. Used by tools/ctlgen.py."""
+"""The pages of oxbowctl that are made from its table: the man page and docs/reference/oxbowctl.md. Used by tools/ctlgen.py."""
 import re
 import textwrap
 
@@ -113,7 +113,7 @@ def man(found, overview, options):
 
 
 def short(route):
-    """A route with TOPIC and NS as docs/admin.md has them."""
+    """A route with TOPIC and NS as docs/reference/admin.md has them."""
     method, _, path = route.partition(" ")
     for name, shown in (("{topic}", "TOPIC"), ("{namespace}", "NS")):
         if path.startswith(name):
@@ -122,7 +122,7 @@ def short(route):
 
 
 def docs(text, found, overview):
-    """docs/oxbowctl.md with its tables made anew."""
+    """docs/reference/oxbowctl.md with its tables made anew."""
     out = ["| subject | commands |", "|---|---|", *(f"| {heading} | `{'`, `'.join(items)}` |" for heading, items in overview), ""]
     for noun in in_order(found, overview):
         out += [f"### {noun['noun']}: {noun['about']}", "", "| verb | description | REST request |", "|---|---|---|"]

@@ -2,7 +2,7 @@
 """Turns spec/guest_settings.json into the tables with which a guest compares its settings with Pulsar's.
 
 usage: guestgen.py spec/guest_settings.json OUT-FOLDER   guest_rules.h
-       guestgen.py --docs                                docs/configuration.md: the tables between its marks
+       guestgen.py --docs                                docs/reference/configuration.md: the tables between its marks
 """
 
 import fnmatch
@@ -21,7 +21,7 @@ SPEC = json.loads((TOP / "spec/guest_settings.json").read_text())
 KEYS = {key["name"]: key for key in json.loads((TOP / "spec/config.json").read_text())["keys"] if not key.get("own")}
 PULSAR_DEFAULTS = json.loads((TOP / "spec/pulsar_keys.json").read_text())["defaults"]
 KNOWN = {*KEYS, *PULSAR_DEFAULTS, *SPEC["other_keys"]}
-PAGE = TOP / "docs/configuration.md"
+PAGE = TOP / "docs/reference/configuration.md"
 MARK = re.compile(r"(<!-- guest: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 
 # When a difference blocks a take. `listed` never does, and `local` is not compared.

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Turns spec/metrics.json, the table of what /metrics serves, into C and into the tables of docs/metrics.md.
+"""Turns spec/metrics.json, the table of what /metrics serves, into C and into the tables of docs/reference/metrics.md.
 
 metricsgen.py spec/metrics.json OUT-FOLDER   writes metric_columns.h: an enum of columns and their rows (struct ox_metric_column) for each level
-metricsgen.py --docs                         writes the tables in docs/metrics.md
+metricsgen.py --docs                         writes the tables in docs/reference/metrics.md
 
 A family has: name; level (whose figures they are: broker, namespace, topic, subscription, consumer, producer, replicator, log; or registry: counted where it happens, the code names it);
 type; help (a sentence); labels (beside those of its level); series (one label with the values that it takes: a column for each); sum (true: without topic-level series its sum is
@@ -16,7 +16,7 @@ import re
 import tablegen
 
 TOP = pathlib.Path(__file__).resolve().parents[1]
-SPEC, PAGE = TOP / "spec" / "metrics.json", TOP / "docs" / "metrics.md"
+SPEC, PAGE = TOP / "spec" / "metrics.json", TOP / "docs/reference/metrics.md"
 LABELS = {"broker": ["cluster"], "namespace": ["cluster", "namespace"], "topic": ["cluster", "namespace", "topic"], "subscription": ["cluster", "namespace", "topic", "subscription"],
           "consumer": ["cluster", "namespace", "topic", "subscription", "consumer_name", "consumer_id"],
           "replicator": ["cluster", "namespace", "topic", "remote_cluster"],
@@ -120,7 +120,7 @@ def table(whole, level):
 
 
 def page(text, whole):
-    """docs/metrics.md with its tables made anew."""
+    """docs/reference/metrics.md with its tables made anew."""
     return MARK.sub(lambda m: m.group(1) + "\n".join(table(whole, m.group(2))) + "\n" + m.group(4), text)
 
 

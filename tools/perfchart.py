@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Draws docs/images/comparison.svg from the tables of docs/performance.md. Run it after changing their figures."""
+"""Draws docs/images/comparison.svg from the tables of docs/start/performance.md. Run it after changing them."""
 
 import re
 import sys
@@ -87,4 +87,4 @@ def chart(page: str) -> str:
 
 
 if __name__ == "__main__":
-    (DOCS / "images/comparison.svg").write_text(chart((DOCS / "performance.md").read_text()))
+    (DOCS / "images/comparison.svg").write_text(chart((DOCS / "start/performance.md").read_text()))

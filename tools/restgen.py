@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Turns spec/rest/*.json, the table of REST routes, into C and into the tables of docs/admin.md.
+"""Turns spec/rest/*.json, the table of REST routes, into C and into the tables of docs/reference/admin.md.
 
 restgen.py spec/rest OUT-FOLDER   writes rest_routes.h: a macro of rows (struct admin_route) for each group
-restgen.py --docs                 writes the tables in docs/admin.md, and keeps the prose around them
+restgen.py --docs                 writes the tables in docs/reference/admin.md, and keeps the prose around them
 
 A group is a file of src/admin. Its `routes` have: method; path; handler (a function visible in that file); arg (a C expression, default NULL);
 state (done, or kept: stored and shown, nothing follows it); note (what differs from Pulsar, in a few words); help. In a path `{topic}` and
@@ -25,7 +25,7 @@ from typing import Any
 import tablegen
 
 TOP = pathlib.Path(__file__).resolve().parents[1]
-SPEC, PAGE = TOP / "spec" / "rest", TOP / "docs" / "admin.md"
+SPEC, PAGE = TOP / "spec" / "rest", TOP / "docs/reference/admin.md"
 PREFIXES = {"{topic}": "/admin/v2/{domain}/{tenant}/{namespace}/{topic}", "{namespace}": "/admin/v2/namespaces/{tenant}/{namespace}"}
 FIELDS = {"method", "path", "handler", "arg", "state", "note", "help", "body", "bookies_only", "cluster_only", "owner",
           "permission", "on", "authorization_only", "reaches", "guest", "acl"}
@@ -183,7 +183,7 @@ def header(found):
 
 
 def table(group):
-    """A group's rows of docs/admin.md: one for each path."""
+    """A group's rows of docs/reference/admin.md: one for each path."""
     paths = {}
     for row in group["routes"]:
         paths.setdefault(row["path"], []).append(row)
@@ -198,7 +198,7 @@ def table(group):
 
 
 def page(text, found):
-    """docs/admin.md with its tables made anew."""
+    """docs/reference/admin.md with its tables made anew."""
     def fill(match):
         rows = [line for name in match.group(2).split() for line in table(found[name])]
         return match.group(1) + "\n".join(["| route | methods | permission | state |", "|---|---|---|---|", *rows]) + "\n" + match.group(4)

@@ -1,4 +1,4 @@
-// pulsar.h - taking logs over from Apache Pulsar and handing them back. See docs/pulsar-handover.md.
+// pulsar.h - taking logs over from Apache Pulsar and handing them back. See docs/move/pulsar-handover.md.
 #ifndef MLEDGER_PULSAR_H
 #define MLEDGER_PULSAR_H
 

@@ -10,7 +10,12 @@ import sys
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
-PAGES = ("docs/performance.md", "docs/performance-reference.md", "docs/sizing.md", "tests/bench/README.md")
+PAGES = (
+    "docs/start/performance.md",
+    "docs/reference/performance-reference.md",
+    "docs/operate/sizing.md",
+    "tests/bench/README.md",
+)
 COMMAND = re.compile(r"^(?:    |\| `)((?:\w+=\w+ )*(?:scripts/bench |tests/bench/)[^`\n]+)", re.MULTILINE)
 
 

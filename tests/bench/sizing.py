@@ -1,4 +1,4 @@
-"""The figures of docs/sizing.md, for one broker on the embedded store.
+"""The figures of docs/operate/sizing.md, for one broker on the embedded store.
 
 core         the rate of each kind of load, and how busy it keeps the event loop thread. The null server beside the
              Kafka loads shows what it costs to receive, decode and answer the same requests without storing them.

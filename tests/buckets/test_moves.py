@@ -14,7 +14,7 @@ from stores import DEADLINE, SETTINGS, Loads, data_objects, on_both_in_soak, sto
 from test_switch import empty, lines, move
 from waiting import wait_for
 
-GUIDE = Path(__file__).resolve().parents[2] / "docs/buckets.md"
+GUIDE = Path(__file__).resolve().parents[2] / "docs/operate/buckets.md"
 
 
 @on_both_in_soak

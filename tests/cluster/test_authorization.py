@@ -130,8 +130,8 @@ def test_keys_and_tokens_are_interchangeable_with_pulsars(new_broker, tmp_path, 
 
 OWN_GROUPS = {"console", "auth", "balance", "bookie_clusters", "guest", "kafka_groups", "mirrors", "ownership", "peers"}
 OWN_GROUPS |= {"kafka_access", "metadata", "fast_writes"}
-OWN_GROUPS |= {"transactions"}  # Pulsar has some of these, but Oxbow requires a superuser for all: docs/pulsar.md
-# Where Oxbow differs on purpose: the permission that Pulsar requires. docs/security.md gives the reasons.
+OWN_GROUPS |= {"transactions"}  # Pulsar has some of these, but Oxbow requires a superuser for all: docs/use/pulsar.md
+# Where Oxbow differs on purpose: the permission that Pulsar requires. docs/operate/security.md gives the reasons.
 IN_PULSAR = {
     "GET /admin/v2/brokers/health": "superuser",
     "GET /admin/v2/brokers/ready": "authenticated",

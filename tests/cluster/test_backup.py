@@ -1,4 +1,4 @@
-"""Metadata that went back in time, brokers that are pointed at the wrong cluster, and docs/backup.md."""
+"""Metadata that went back in time, brokers that are pointed at the wrong cluster, and docs/operate/backup.md."""
 
 import contextlib
 import os
@@ -17,7 +17,7 @@ from oxbowd import SMALL
 from ports import free_port
 from waiting import wait_for
 
-GUIDE = (Path(__file__).resolve().parents[2] / "docs/backup.md").read_text()
+GUIDE = (Path(__file__).resolve().parents[2] / "docs/operate/backup.md").read_text()
 SESSION = "metadataStoreSessionTimeoutMillis=8000"
 TOPICS = "persistent/public/default"
 

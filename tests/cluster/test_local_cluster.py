@@ -30,7 +30,7 @@ def test_printed_commands_retire_the_first_cluster(tmp_path):
         wait_for(lambda: "Ctrl-C" in output.read_text() or cluster.poll() is not None, "the cluster is ready", 300, 0.2)
         printed = output.read_text()
         servers = subprocess.check_output(["ps", "-o", "pid=", "--ppid", str(cluster.pid)], text=True).split()
-        guide = re.search(r"```sh\n(.*?)```", (ROOT / "docs/bookkeeper.md").read_text(), re.S)[1]
+        guide = re.search(r"```sh\n(.*?)```", (ROOT / "docs/operate/bookkeeper.md").read_text(), re.S)[1]
         assert last_line_of(guide.replace("oxbowctl", re.search(r"\S*oxbowctl --url \S+", printed)[0])) == "100"
         assert last_line_of(re.search(r"another terminal:\n\n(.*?)\n\n", printed, re.S)[1]) == "1000"
     finally:
@@ -43,8 +43,8 @@ def test_printed_commands_retire_the_first_cluster(tmp_path):
 
 
 def guide_script(folder):
-    """The commands of docs/cluster.md, with free ports. They need the variables PATH, PG and S3."""
-    guide = "".join(re.findall(r"```sh\n(.*?)```", (ROOT / "docs/cluster.md").read_text(), re.S))
+    """The commands of docs/operate/cluster.md, with free ports. They need the variables PATH, PG and S3."""
+    guide = "".join(re.findall(r"```sh\n(.*?)```", (ROOT / "docs/operate/cluster.md").read_text(), re.S))
     defaults = "--set brokerServicePort=6650 --set webServicePort=8080 --set kafkaServicePort=9092"
     guide = guide.replace("--data one", f"--data one {defaults}")
     ready = r"until grep -qs oxbowd.ready \1; do kill -0 $! || { cat \1; exit 1; }; sleep 0.05; done; rm \1"

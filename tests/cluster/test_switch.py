@@ -18,7 +18,7 @@ from ports import free_port
 from rest import topic_path
 from waiting import wait_for
 
-GUIDE = Path(__file__).resolve().parents[2] / "docs/switching-storage.md"
+GUIDE = Path(__file__).resolve().parents[2] / "docs/move/switching-storage.md"
 DEADLINE = 120  # seconds
 SETTINGS = (
     *SMALL,

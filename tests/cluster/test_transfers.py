@@ -119,7 +119,7 @@ def stalled_transfer(brokers, cluster_a, zookeeper, chroot):
         pytest.param("java-python", 1, marks=pytest.mark.essential),  # without the minute that Go's client compiles
         ("go", 1),
         pytest.param("go-java-python", 10, marks=pytest.mark.soak),
-        # The oldest releases that docs/cluster.md names.
+        # The oldest releases that docs/operate/cluster.md names.
         pytest.param("java@3.2.0", 1, marks=pytest.mark.soak),
         pytest.param("python@3.5.0", 1, marks=[pytest.mark.soak, OLD_PYTHON]),
         pytest.param("go@0.13.0", 1, marks=pytest.mark.soak),

@@ -40,7 +40,7 @@ def test_answers_are_those_of_pulsar(shared_broker, name):
     assert not wrong, f"{len(wrong)} of {len(golden)} answers differ:\n" + "\n".join(wrong)
 
 
-# ---- names in paths (docs/admin.md)
+# ---- names in paths (docs/reference/admin.md)
 
 TOPICS = ["t#1", "t%41", "t+u", "t v", "т"]
 SUBSCRIPTIONS = ["a/b", "x%2Fy", "q#1", "name with space", "ключ", "plus+sign", "100%"]

@@ -1,4 +1,4 @@
-"""Behaviour at and beyond the limits of docs/limits.md."""
+"""Behaviour at and beyond the limits of docs/reference/limits.md."""
 
 import gzip
 import time

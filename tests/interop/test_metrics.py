@@ -26,7 +26,7 @@ SERVED = {family["name"]: family for family in SPEC["families"]}
 GOLDEN = json.loads((pathlib.Path(__file__).parent / "golden/metrics_pulsar.json").read_text())
 KINDS = {"excl": pulsar.ConsumerType.Exclusive, "shared": pulsar.ConsumerType.Shared, "failover": pulsar.ConsumerType.Failover,
          "keyed": pulsar.ConsumerType.KeyShared}
-TWICE = ("pulsar_out_bytes_total", "pulsar_out_messages_total")  # Pulsar shows what went out by subscription and again by consumer: docs/metrics.md
+TWICE = ("pulsar_out_bytes_total", "pulsar_out_messages_total")  # Pulsar shows what went out by subscription and again by consumer: docs/reference/metrics.md
 SUFFIXES = {"summary": ("", "_count", "_sum"), "histogram": ("_bucket", "_count", "_sum")}
 ODD = 'odd "name" \\ é'
 NAMESPACE = {"cluster": "standalone", "namespace": "public/default"}

@@ -36,7 +36,7 @@ OTHERWISE = {
     r"^(namespaces get-schema-autoupdate-strategy|topics get-shadow-topics) ": "nothing set is no failure",
     r"^namespaces get-anti-affinity-namespaces ": "/admin/v2, where the tool asks /admin",
     r" set-offload-policies ": "by the names that hold for every driver",
-    r"^topics expire-messages-all-subscriptions ": "nothing to expire is no failure of this broker (docs/admin.md)",
+    r"^topics expire-messages-all-subscriptions ": "nothing to expire is no failure of this broker (docs/reference/admin.md)",
     r"^topics stats .* -sbs": "switched on by its option, which pulsar-admin's switches off",
 }
 # What pulsar-admin asks beside the thing itself: it looks a default up that the broker knows.

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/security.md as a new user would, but on free ports."""
+"""Runs the commands of docs/operate/security.md as a new user would, but on free ports."""
 
 import os
 import re
@@ -8,7 +8,7 @@ from pathlib import Path
 from binaries import BUILD
 from ports import free_port
 
-GUIDE = Path(__file__).resolve().parents[2] / "docs" / "security.md"
+GUIDE = Path(__file__).resolve().parents[2] / "docs/operate/security.md"
 AWAIT_BROKER = """
 trap 'kill $!; wait' EXIT
 until grep -qs oxbowd.ready oxbowd.log; do kill -0 $! || exit 1; sleep 0.05; done

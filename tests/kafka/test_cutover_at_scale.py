@@ -141,7 +141,7 @@ def test_a_crash_during_a_promotion_loses_and_repeats_nothing(peers, broker, kaf
 
 def guide_block(language, names):
     """The lines of a block in the guide's section, with other names for those in its example."""
-    guide = (ROOT / "docs/kafka-disaster-recovery.md").read_text()
+    guide = (ROOT / "docs/move/kafka-disaster-recovery.md").read_text()
     block = re.search(rf"### To Kafka\n.*?```{language}\n(.*?)```", guide, re.DOTALL)[1]
     return re.sub("|".join(map(re.escape, names)), lambda name: str(names[name[0]]), block).splitlines()
 

@@ -355,7 +355,7 @@ def shop(peers):
     "sections", [("# Migrating",), ("1.", "2.", "3.", "4."), ("1.", "2.", "Failing")], ids=" ".join
 )
 def test_the_commands_of_the_guide_work(broker, shop, sections):
-    pages = [(TOP / "docs" / name).read_text() for name in ("kafka-migration.md", "kafka-disaster-recovery.md")]
+    pages = [(TOP / "docs/move" / name).read_text() for name in ("kafka-migration.md", "kafka-disaster-recovery.md")]
     guide = "".join(s for page in pages for s in page.split("\n## ") if s.startswith(sections))
     script = "".join(re.findall(r"```sh\n(.*?)```", guide, re.S)).replace("kafka1:9092", shop.bootstrap)
     script = script.replace(" && ", "\n").replace("oxbowctl ", f"oxbowctl --url {broker.web_url} ")

@@ -9,7 +9,7 @@ from records import read, write
 
 
 def test_the_manual_lists_what_api_versions_advertises(shared_broker):
-    rows = re.findall(r"^\| (\d+) \| (\w+) \| (\d+)-?(\d*) \|", (TOP / "docs/kafka.md").read_text(), re.M)
+    rows = re.findall(r"^\| (\d+) \| (\w+) \| (\d+)-?(\d*) \|", (TOP / "docs/use/kafka.md").read_text(), re.M)
     names = {message.api_key: message.api for message in MESSAGES.values()}
     with Connection(shared_broker.bootstrap) as connection:
         served = connection.call("ApiVersions", 0).api_keys

@@ -12,7 +12,7 @@ EXAMPLES = {
     name: yaml.safe_load(text)
     for guide in ("kubernetes.md", "kubernetes-clouds.md")
     for name, text in re.findall(
-        r"^```yaml\n# ([\w-]+)\.yaml\n(.*?)^```", (TOP / "docs" / guide).read_text(), re.M | re.S
+        r"^```yaml\n# ([\w-]+)\.yaml\n(.*?)^```", (TOP / "docs/operate" / guide).read_text(), re.M | re.S
     )
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What docs/getting-started.md says under "Install" and "The first hour" is typed on a fresh machine, command by command; then an upgrade, and a purge.
+"""What docs/start/getting-started.md says under "Install" and "The first hour" is typed on a fresh machine, command by command; then an upgrade, and a purge.
 
 usage: first_hour.py FOLDER [RELEASE]      where the package is, and the Debian release that built it (default: this machine's)
 """
@@ -37,8 +37,8 @@ EXPECTED = [
 
 
 def section(title):
-    found = re.search(rf"^## {title}\n(.*?)(?=^## )", (TOP / "docs/getting-started.md").read_text(), re.M | re.S)
-    return found.group(1) if found else sys.exit(f"docs/getting-started.md has no section '{title}'")
+    found = re.search(rf"^## {title}\n(.*?)(?=^## )", (TOP / "docs/start/getting-started.md").read_text(), re.M | re.S)
+    return found.group(1) if found else sys.exit(f"docs/start/getting-started.md has no section '{title}'")
 
 
 def commands(text):
@@ -98,7 +98,7 @@ class Hour:
         self.check("curl -fsS --compressed http://127.0.0.1:8080/console/console.js | grep -o 'Busiest topics'", "Busiest")
 
     def another_disk(self):
-        """As docs/operating.md says: a folder elsewhere is refused until the unit allows it."""
+        """As docs/operate/operating.md says: a folder elsewhere is refused until the unit allows it."""
         register = "oxbowctl storage register big --metadata-service-uri embedded:/disk2/oxbow"
         self.check(f"install -d -o oxbow -g oxbow -m 0750 /disk2/oxbow && ! {register}", "access is denied.*ReadWritePaths=")
         unit = "/etc/systemd/system/oxbowd.service.d"
@@ -187,8 +187,8 @@ def main():
         fresh.end()
     unseen = [start for start, _ in EXPECTED if not any(command.startswith(start) for command in hour.typed)]
     if unseen:
-        sys.exit(f"docs/getting-started.md has no command that begins so: {unseen}")
-    print(f"{len(hour.typed)} commands of docs/getting-started.md done")
+        sys.exit(f"docs/start/getting-started.md has no command that begins so: {unseen}")
+    print(f"{len(hour.typed)} commands of docs/start/getting-started.md done")
 
 
 main()

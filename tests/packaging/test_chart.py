@@ -59,7 +59,7 @@ def test_the_schema_and_the_version_are_current():
     assert chart["version"] == chart["appVersion"] == version
     oldest = re.search(r"=(\d+\.\d+)", conda.KUBERNETES_OLDEST)[1]
     helm = re.search(r"=(\d+\.\d+)", conda.HELM_3)[1]
-    assert f"Kubernetes {oldest} or later, and Helm {helm} or later" in (TOP / "docs/kubernetes.md").read_text()
+    assert f"Kubernetes {oldest} or later, and Helm {helm} or later" in (TOP / "docs/operate/kubernetes.md").read_text()
 
 
 @pytest.mark.soak

@@ -39,7 +39,7 @@ def test_install_puts_everything_below_the_prefix(root):
         "share/man/man5/oxbowd.conf.5.gz", "share/bash-completion/completions/oxbowctl", "share/zsh/site-functions/_oxbowctl",
         "share/fish/vendor_completions.d/oxbowctl.fish", "lib/systemd/system/oxbowd.service", "lib/systemd/system/oxbowd@.service",
         "lib/sysusers.d/oxbow.conf", "lib/oxbow/protobuf.so", "etc/oxbow/oxbowd.conf",
-        "share/oxbow/oxbowd.conf", "share/doc/oxbow/LICENSE", "share/doc/oxbow/README.md", "share/doc/oxbow/docs/operating.md"}
+        "share/oxbow/oxbowd.conf", "share/doc/oxbow/LICENSE", "share/doc/oxbow/README.md", "share/doc/oxbow/docs/operate/operating.md"}
     assert wanted <= {name.removeprefix("opt/oxbow/") for name in found}
 
 

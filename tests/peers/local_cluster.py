@@ -21,7 +21,7 @@ from peers import BookieCluster, Peers
 from ports import free_port
 
 BOOKIES = 3  # one more than the default ensemble, so that a bookie may fail
-BUFFERS = {"readBufferSizeBytes": 65536, "journalWriteBufferSizeKB": 1024}  # as docs/bookkeeper.md recommends
+BUFFERS = {"readBufferSizeBytes": 65536, "journalWriteBufferSizeKB": 1024}  # as docs/operate/bookkeeper.md recommends
 PORTS = ("brokerServicePort", "webServicePort", "kafkaServicePort")
 READY = re.compile(r" oxbowd\.ready .*?\bpulsar=(\S+) web=(\S+)")
 INSTRUCTIONS = """
@@ -31,7 +31,7 @@ Oxbow is ready: {one.url} and {one.web_url}
   spare bookie cluster    {second}
   logs and data           {directory}
 
-Follow docs/cluster.md or docs/switching-storage.md, or try this short form in another terminal:
+Follow docs/operate/cluster.md or docs/move/switching-storage.md, or try this short form in another terminal:
 
   seq 1000 | {ctl} produce numbers
   {ctl} namespaces unload public/default --destinationBroker {two.id}
@@ -48,7 +48,7 @@ Follow docs/cluster.md or docs/switching-storage.md, or try this short form in a
 Ctrl-C stops everything and deletes the data.
 """
 STORES_ONLY = """
-ZooKeeper and the bookies are ready. Set these in another terminal, then follow docs/cluster.md:
+ZooKeeper and the bookies are ready. Set these in another terminal, then follow docs/operate/cluster.md:
 
   PATH={build}:$PATH
   ZK=zk:{zookeeper}/oxbow

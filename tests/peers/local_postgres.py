@@ -40,7 +40,7 @@ The others take over as soon as a broker has crashed. Try this in another termin
 Ctrl-C stops everything and deletes the data.
 """
 STORES_ONLY = """
-PostgreSQL and the S3 server are ready. Set these in another terminal, then follow docs/cluster.md:
+PostgreSQL and the S3 server are ready. Set these in another terminal, then follow docs/operate/cluster.md:
 
   PATH={build}:$PATH
   PG='{metadata}'

@@ -44,7 +44,7 @@ def restore(broker, *settings):
 
 def assert_names(message, broker, server):
     assert f"live broker {broker.id}, whose metadata is at {server.address}/oxbow?schema=oxbow" in message
-    assert "docs/staging.md" in message.partition("--restore-metadata")[0]
+    assert "docs/operate/staging.md" in message.partition("--restore-metadata")[0]
 
 
 def assert_serves(broker):

@@ -15,7 +15,7 @@ from stores import DEADLINE, SETTINGS
 from test_backup import refusal
 from waiting import wait_for
 
-GUIDE = (Path(__file__).resolve().parents[2] / "docs/staging.md").read_text()
+GUIDE = (Path(__file__).resolve().parents[2] / "docs/operate/staging.md").read_text()
 
 
 @pytest.fixture

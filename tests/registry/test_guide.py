@@ -1,4 +1,4 @@
-"""The commands of docs/schema-registry.md, as a reader types them."""
+"""The commands of docs/use/schema-registry.md, as a reader types them."""
 
 import os
 import re
@@ -8,7 +8,7 @@ from pathlib import Path
 
 from binaries import BUILD
 
-GUIDE = Path(__file__).parents[2] / "docs/schema-registry.md"
+GUIDE = Path(__file__).parents[2] / "docs/use/schema-registry.md"
 # The exit status of each block, and a part of its output.
 EXPECTED = [(0, "Order"), (0, '{"item":"milk"}'), (1, "count"), (0, "id 2"), (0, "deleted")]
 

@@ -1,4 +1,4 @@
-"""An application with Avro records moves from real Kafka and its registry, as docs/kafka-migration.md describes."""
+"""An application with Avro records moves from real Kafka and its registry, as in docs/move/kafka-migration.md."""
 
 import contextlib
 import threading

@@ -1,4 +1,4 @@
-"""The commands of docs/geo-replication.md, on free ports."""
+"""The commands of docs/move/geo-replication.md, on free ports."""
 
 import os
 import re
@@ -9,7 +9,7 @@ import pytest
 from binaries import BUILD
 from ports import free_port
 
-GUIDE = Path(__file__).parents[2] / "docs/geo-replication.md"
+GUIDE = Path(__file__).parents[2] / "docs/move/geo-replication.md"
 # A reader takes a moment between two blocks.
 PRELUDE = """trap 'kill -9 $(jobs -p)' EXIT
 up() { for n in $(seq 90); do east brokers health && west brokers health && break; sleep 1; done >&2; }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Each configuration key is whole (type, range, unit, help, default), does something, and stands in docs/configuration.md."""
+"""Each configuration key is whole (type, range, unit, help, default), does something, and stands in docs/reference/configuration.md."""
 import re
 import sys
 import tree
@@ -22,12 +22,12 @@ def main():
     findings = confgen.findings(spec, pulsar) + list(unused(spec["keys"]))
     text = confgen.PAGE.read_text()
     if {match.group(2) for match in confgen.MARK.finditer(text)} != {"all", "different"}:
-        findings.append("docs/configuration.md: a table of keys is missing")
+        findings.append("docs/reference/configuration.md: a table of keys is missing")
     if confgen.page(text, spec) != text:
-        findings.append("docs/configuration.md is not what tools/confgen.py --docs makes: run it")
+        findings.append("docs/reference/configuration.md is not what tools/confgen.py --docs makes: run it")
     findings += guestgen.findings()
     if guestgen.page(text) != text:
-        findings.append("docs/configuration.md is not what tools/guestgen.py --docs makes: run it")
+        findings.append("docs/reference/configuration.md is not what tools/guestgen.py --docs makes: run it")
     tree.report(findings, "a key that is not whole, or does nothing, lies to whoever sets it")
 
 

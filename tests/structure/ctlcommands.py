@@ -108,7 +108,7 @@ def wrong_headings(found):
 def wrong_docs(found):
     text = ctlgen.PAGE.read_text()
     if ctlpages.docs(text, found, ctlgen.overview(found)) != text:
-        yield "docs/oxbowctl.md is not what tools/ctlgen.py --docs makes: run it"
+        yield "docs/reference/oxbowctl.md is not what tools/ctlgen.py --docs makes: run it"
 
 
 def main():

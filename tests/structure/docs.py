@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""The links, linked headings, paths and "file: function" pairs in Markdown files exist, and prose is wrapped."""
+"""The links, linked headings, paths and "file: function" pairs in Markdown files exist, and prose is wrapped.
+
+So do the pages and headings that any other file mentions, as in a message, an alert or a comment."""
 import os, re
 import tree
 
@@ -11,14 +13,16 @@ TEST = re.compile(r"\[`(test_\w+)`\]\(([^)]+)\)")
 COLUMNS_MAX = 120
 # Matches a fenced block, an indented block, a table row or a generator's mark, or else captures a line of prose.
 BLOCK = re.compile(r"^ *```(?s:.*?)^ *```|(?<=\n\n)(?: {4}.*\n)+|^ *(?:\||<!--).*|^(.+)", re.M)
-SKIPPED = {".git", "build", "data"}
+MENTION = re.compile(r"(docs/[\w/-]+\.md)(?:#([\w-]+))?")
+SKIPPED = {".git", "build", "data", "node_modules", "__pycache__"}
+SOURCES = (".ci", "cmake", "console", "packaging", "scripts", "spec", "src", "tests", "tools")
 
 
-def documents():
-    for folder, names, files in os.walk(tree.TOP):
+def documents(top=tree.TOP, suffix=".md"):
+    for folder, names, files in os.walk(top):
         names[:] = [n for n in names if n not in SKIPPED]
         for name in sorted(files):
-            if name.endswith(".md"):
+            if name.endswith(suffix):
                 yield tree.pathlib.Path(folder, name)
 
 
@@ -52,8 +56,19 @@ def wrong(document, content):
             yield match, f"{len(match.group(1))} columns of prose"
 
 
+def wrong_mentions(path):
+    content = path.read_text(errors="replace")
+    for match in (m for m in MENTION.finditer(content) if "NNNN" not in m.group()):
+        page, heading = tree.TOP / match.group(1), match.group(2)
+        if not page.exists() or (heading and heading not in anchors(page)):
+            line = tree.line_of(content, match.start())
+            yield f"{path.relative_to(tree.TOP)}:{line}: no such page or heading: {match.group()}"
+
+
 def main():
-    findings = []
+    sources = {path for folder in SOURCES for path in documents(tree.TOP / folder, "")}
+    sources |= {tree.TOP / "Makefile", tree.TOP / "CMakeLists.txt", *documents()}
+    findings = [finding for path in sorted(sources) for finding in wrong_mentions(path)]
     for document in documents():
         content = document.read_text()
         findings += [f"{document.relative_to(tree.TOP)}:{tree.line_of(content, m.start())}: {why}" for m, why in wrong(document, content)]

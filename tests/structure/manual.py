@@ -46,12 +46,13 @@ def findings(name, content):
 
 
 def main():
-    pages = {path.name: path.read_text() for path in sorted((tree.TOP / "docs").glob("*.md"))}
-    counts = {name: len(content.split()) for name, content in pages.items() if name not in GENERATED}
+    paths = [path for path in sorted((tree.TOP / "docs").rglob("*.md")) if path.parent.name != "design"]
+    pages = {path.relative_to(tree.TOP): path.read_text() for path in paths}
+    counts = {path: len(content.split()) for path, content in pages.items() if path.name not in GENERATED}
     if "--counts" in sys.argv:
         total = sum(counts.values())
         print(*(f"{words:6} {name}" for name, words in counts.items()), f"{total:6} in total", sep="\n")
-    found = [f"docs/{name}: {finding}" for name, content in pages.items() for finding in findings(name, content)]
+    found = [f"{path}: {finding}" for path, content in pages.items() for finding in findings(path.name, content)]
     found += [f"README.md: {finding}" for finding in findings("README.md", (tree.TOP / "README.md").read_text())]
     tree.report(
         found,

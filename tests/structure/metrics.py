@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The table of metrics (spec/metrics.json) is sound, names what the code registers and nothing else, says of each of Pulsar's families whether it is there, and is what docs/metrics.md shows."""
+"""The table of metrics (spec/metrics.json) is sound, names what the code registers and nothing else, says of each of Pulsar's families whether it is there, and is what docs/reference/metrics.md shows."""
 import json
 import re
 import sys
@@ -59,8 +59,8 @@ def main():
     findings = [*metricsgen.check(whole), *wrong_names(whole), *wrong_pulsar(whole)]
     text = metricsgen.PAGE.read_text()
     if metricsgen.page(text, whole) != text:
-        findings.append("docs/metrics.md is not what tools/metricsgen.py --docs makes: run it")
-    tree.report(findings, "each family of /metrics stands in spec/metrics.json and in docs/metrics.md, and each of Pulsar's")
+        findings.append("docs/reference/metrics.md is not what tools/metricsgen.py --docs makes: run it")
+    tree.report(findings, "each family of /metrics stands in spec/metrics.json and in docs/reference/metrics.md, and each of Pulsar's")
 
 
 main()

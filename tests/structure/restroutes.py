@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The table of REST routes (spec/rest) is sound, each group is a file of src/admin that uses it, and docs/admin.md shows it."""
+"""The table of REST routes (spec/rest) is sound, each group is a file of src/admin that uses it, and docs/reference/admin.md shows it."""
 import sys
 import tree
 
@@ -21,15 +21,15 @@ def wrong_page(found):
     text = restgen.PAGE.read_text()
     shown = {name for match in restgen.MARK.finditer(text) for name in match.group(2).split()}
     for name in sorted(set(found) - shown):
-        yield f"docs/admin.md: the routes of {name} have no table"
+        yield f"docs/reference/admin.md: the routes of {name} have no table"
     if restgen.page(text, found) != text:
-        yield "docs/admin.md is not what tools/restgen.py --docs makes: run it"
+        yield "docs/reference/admin.md is not what tools/restgen.py --docs makes: run it"
 
 
 def main():
     found = restgen.groups()
     findings = [line for group in found.values() for line in restgen.check(group)]
-    tree.report([*findings, *wrong_files(found), *wrong_page(found)], "each REST route has a row, a handler and a line in docs/admin.md")
+    tree.report([*findings, *wrong_files(found), *wrong_page(found)], "each REST route has a row, a handler and a line in docs/reference/admin.md")
 
 
 main()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Messages and help texts use the terms that operators know, not the code's private ones (docs/glossary.md).
+"""Messages and help texts use the terms that operators know, not the code's private ones (docs/reference/glossary.md).
 
 vocabulary.py BUILD-FOLDER
 """

@@ -1,4 +1,5 @@
-# docs/kubernetes.md has examples. With these defaults, the chart runs one broker that stores everything on a volume.
+# docs/operate/kubernetes.md has examples.
+# With these defaults, the chart runs one broker that stores everything on a volume.
 
 # For a parent chart whose dependency has `condition: oxbow.enabled`.
 enabled: true
@@ -48,14 +49,14 @@ bucket:
   # Instead of a Secret: the IAM role to assume with the web identity of serviceAccountName.
   roleArn: ""
 
-# For a cloud's workload identity; docs/kubernetes-clouds.md has examples.
+# For a cloud's workload identity; docs/operate/kubernetes-clouds.md has examples.
 serviceAccount:
   # Create the account that serviceAccountName names. It gets no rights in Kubernetes.
   create: false
   # After changing the identity here, restart the brokers.
   annotations: {}
 
-# Any other setting of docs/configuration.md. A change restarts the brokers, one at a time.
+# Any other setting of docs/reference/configuration.md. A change restarts the brokers, one at a time.
 settings: {}
 
 # Names of Secrets. Each key becomes the file /etc/oxbow/secrets/NAME/KEY, which settings can refer to.

@@ -51,7 +51,7 @@ ox_step access_answer_list(struct access_job *job, const char *member, enum ox_a
 // Answers with the rows of a change.
 ox_step access_answer(struct access_job *job, const char *member);
 
-// The handlers of the routes, which docs/kafka-security.md and docs/kafka-quotas.md describe.
+// The handlers of the routes, which docs/operate/kafka-security.md and docs/operate/kafka-quotas.md describe.
 void admin_acls_list(struct admin_request *r);
 void admin_acls_create(struct admin_request *r);
 void admin_acls_delete(struct admin_request *r);

@@ -6,7 +6,8 @@
 #include "move/ownership/ownership.h"
 
 // The sentence for a request that needs several brokers, on a broker with an embedded metadata store.
-#define ADMIN_ALONE "this broker runs alone on an embedded metadata store; docs/cluster.md shows how to form a cluster"
+#define ADMIN_ALONE \
+    "this broker runs alone on an embedded metadata store; docs/operate/cluster.md shows how to form a cluster"
 
 // Answers with the outcome of a finished request: 204, or the error with its reason.
 void admin_ownership_answer(struct admin_request *r, const struct ox_ownership_request *request);

@@ -1,4 +1,4 @@
-// handlers.h - the handlers of spec/rest/console.json. docs/console.md describes their parameters and responses.
+// handlers.h - the handlers of spec/rest/console.json. docs/operate/console.md describes their interface.
 #ifndef ADMIN_CONSOLE_HANDLERS_H
 #define ADMIN_CONSOLE_HANDLERS_H
 

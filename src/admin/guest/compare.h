@@ -1,4 +1,5 @@
-// compare.h - the decisions of a guest's check. They only add to a report; docs/configuration.md lists the rules.
+// compare.h - the decisions of a guest's check. They only add to a report.
+// docs/reference/configuration.md lists the rules.
 #ifndef ADMIN_GUEST_COMPARE_H
 #define ADMIN_GUEST_COMPARE_H
 

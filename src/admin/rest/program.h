@@ -30,7 +30,7 @@ enum ox_fast_action { OX_FAST_STATUS, OX_FAST_ON, OX_FAST_OFF };
 struct ox_admin_fast_call {
     struct ox_op op;
     enum ox_fast_action action; // in
-    struct json_t *status;      // result, owned by the caller: the answer that docs/admin.md describes
+    struct json_t *status;      // result, owned by the caller: the answer that docs/reference/admin.md describes
     const char *refusal;        // result, static: why they cannot be switched on, or NULL
 };
 

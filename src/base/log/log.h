@@ -47,8 +47,8 @@ void ox_log_quote(struct ox_str *out, const char *text);
 void ox_log_line(struct ox_log *log, enum ox_log_level level, const char *event, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-// Warns that a limit was reached, at most once a minute for each limit. name is a string literal that docs/limits.md
-// lists: the configuration key, if there is one. The format adds pairs that say who reached it. log may be NULL.
+// Warns that a limit was reached, at most once a minute for each limit. name is a string literal, the configuration
+// key if there is one, that docs/reference/limits.md lists. The format's pairs say who reached it. log may be NULL.
 void ox_log_limit(struct ox_log *log, const char *name, uint64_t max, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 

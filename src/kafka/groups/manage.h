@@ -9,7 +9,7 @@
 // The topic whose owner coordinates a group.
 const struct ox_topic_name *ox_kafka_group_log(const struct ox_kafka *k, const char *group_id);
 
-// Describes groups as JSON objects (docs/admin.md), without log end offsets and lag. Errors: TOPIC_FENCED (a
+// Describes groups as JSON objects (docs/reference/admin.md), without log end offsets and lag. Errors: TOPIC_FENCED (a
 // state log is moving or cannot be loaded; the groups of the other logs are still reported).
 // A partition of a share group has "offset" (its start), "lag", "inFlight" and "exhausted" from its owner, or
 // "unavailable". It has "memberCount" instead of "member".

@@ -1,4 +1,4 @@
-// hand_back.h - prepares the metadata for Apache Pulsar on one bookie cluster. See docs/pulsar-stop-and-start.md.
+// hand_back.h - prepares the metadata for Apache Pulsar on one bookie cluster. See docs/move/pulsar-stop-and-start.md.
 #ifndef MOVE_STORAGE_HAND_BACK_H
 #define MOVE_STORAGE_HAND_BACK_H
 

@@ -339,7 +339,7 @@ void ctl_show_verify(const json_t *verify)
         printf("every ledger matches what was moved\n");
     else
         printf("%zu differ from what was moved, or could not be read: do not clean up; see the guide "
-               "(docs/switching-storage.md)\n",
+               "(docs/move/switching-storage.md)\n",
                json_array_size(bad));
 }
 

@@ -53,8 +53,8 @@ static ox_step triage_finish(struct triage *t)
     case TRIAGE_FOREIGN:
         return triage_fail(t, OX_E_CONFLICT,
                            "this database is a copy: storage %s belongs to %s at %s. For a second cluster, see "
-                           "docs/staging.md. Only if the copy replaces the original, run oxbowd --restore-metadata, "
-                           "which takes the storage over",
+                           "docs/operate/staging.md. Only if the copy replaces the original, run oxbowd "
+                           "--restore-metadata, which takes the storage over",
                            ox_router_name(t->router, t->place),
                            t->users.same_address ? "the cluster that an earlier start found alive" : "the database",
                            t->users.address);

@@ -96,7 +96,7 @@ static void check_explain(struct check *c, bool ahead)
                 "the %s is %s the metadata, so the %s comes from a backup. Use the current one, or restore both from "
                 "the same backup; %s" GENERATION_REMEDY,
                 kind, ahead ? "ahead of" : "behind", ahead ? "metadata" : kind,
-                ahead && ox_storage_uri_is_bucket(c->uri) ? "for a second cluster, see docs/staging.md; " : "");
+                ahead && ox_storage_uri_is_bucket(c->uri) ? "for a second cluster, see docs/operate/staging.md; " : "");
     if (ahead && c->existing && c->guard->started)
         ox_meta_declare_stale(c->guard->meta, OWNER_AHEAD);
 }
@@ -219,7 +219,8 @@ static ox_step check_roll_called(struct ox_seq *s)
     bool is_copy = c->users.address && !c->users.same_address && g->newcomer && !g->restoring && !g->started;
     if (is_copy)
         ox_str_addf(c->why,
-                    "it belongs to the database at %s. A copy of that needs a bucket of its own: see docs/staging.md. "
+                    "it belongs to the database at %s. A copy of that needs a bucket of its own: see "
+                    "docs/operate/staging.md. "
                     "If only the address has changed, first start a broker that has run in this cluster, or run oxbowd "
                     "--restore-metadata",
                     c->users.address);

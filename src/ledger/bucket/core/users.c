@@ -96,7 +96,7 @@ static ox_step survey_refuse(struct survey *v, const struct bp_beat *beat)
     ox_free(roster->why);
     v->op->why = roster->why = ox_asprintf(
         "it is in use by the live broker %s, whose metadata is at %s. A copy of the metadata needs a bucket of its "
-        "own: see docs/staging.md. If this is no copy, or replaces the original, %s",
+        "own: see docs/operate/staging.md. If this is no copy, or replaces the original, %s",
         beat->broker ? beat->broker : "(unknown)", beat->address && *beat->address ? beat->address : "an unknown address",
         v->op->roll_call ? "let that broker reach this database, or stop it" : "stop all brokers");
     return OX_FINISH(&v->job.seq, OX_E_LOCKED);

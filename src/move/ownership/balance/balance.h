@@ -6,7 +6,7 @@
 
 #include "move/ownership/ownership.h"
 
-// docs/configuration.md has the configuration key of each. A usage is a fraction: 1 is a saturated broker.
+// docs/reference/configuration.md has the configuration key of each. A usage is a fraction: 1 is a saturated broker.
 struct ox_balance_settings {
     struct {
         uint64_t interval_ns, interval_max_ns, lifetime_ms;
