@@ -25,13 +25,14 @@ static ox_step promote_answer(struct ox_seq *s)
 static const char *promote_read(struct mirror_job *job)
 {
     json_t *topics = NULL;
-    int all = 0, fence = 0, force = 0, dry_run = 0;
+    int all = 0, fence = 0, force = 0, dry_run = 0, write_back = 0;
     json_int_t timeout_ms = OX_PROMOTION_MS, quiet_ms = OX_PROMOTION_QUIET_MS;
-    if (json_unpack(job->body, "{s?o, s?b, s?I, s?I, s?b, s?b, s?b !}", "topics", &topics, "allTopics", &all,
-                    "timeoutMs", &timeout_ms, "quietMs", &quiet_ms, "fence", &fence, "force", &force, "dryRun", &dry_run))
+    if (json_unpack(job->body, "{s?o, s?b, s?I, s?I, s?b, s?b, s?b, s?b !}", "topics", &topics, "allTopics", &all,
+                    "timeoutMs", &timeout_ms, "quietMs", &quiet_ms, "fence", &fence, "force", &force, "dryRun",
+                    &dry_run, "writeBack", &write_back))
         return "the body must be an object with the list \"topics\", the integers \"timeoutMs\" and \"quietMs\", and "
                "the "
-               "booleans \"allTopics\", \"fence\", \"force\" and \"dryRun\"";
+               "booleans \"allTopics\", \"fence\", \"force\", \"writeBack\" and \"dryRun\"";
     if (timeout_ms < OX_PROMOTION_MS_MIN || timeout_ms > OX_PROMOTION_MS_MAX)
         return "the timeout must be from 100 ms to 30 s";
     if (quiet_ms < 0 || quiet_ms > QUIET_MS_MAX)
@@ -44,6 +45,7 @@ static const char *promote_read(struct mirror_job *job)
                                               .quiet_ms = quiet_ms,
                                               .fence = fence,
                                               .force = force,
+                                              .write_back = write_back,
                                               .dry_run = dry_run};
     return wrong;
 }

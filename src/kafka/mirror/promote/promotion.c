@@ -276,6 +276,7 @@ static enum ox_err edit_begin(struct driver *d, struct plan *plan)
         if (!plan_forwards(t) || plan_is_fenced(t))
             return OX_E_BUSY;
         t->promoting = true;
+        t->writes_back = d->promote->write_back;
     }
     homes_connect(plan);
     driver_list_set(d, plan);

@@ -25,6 +25,7 @@ struct ox_mirror_promote {
     int64_t quiet_ms;                    // in: a direct write within this time refuses it
     bool fence;                          // in: deny writes at the source
     bool force;                          // in: go ahead although clients still use the source
+    bool write_back;                     // in: keep the source current afterwards
     bool dry_run;                        // in: only find the connected set
 
     struct ox_map moved_topics, groups, patterns; // result, also after an error: notes, of which only the names count

@@ -154,6 +154,7 @@ void homes_end_promotion(struct plan *p, int64_t now_ms)
             t->phase = PHASE_RELEASED;
             t->failed_over_ms = now_ms;
         }
+        t->writes_back &= t->promoted;
         t->promoting = false;
     }
     relayed_end_promotion(&h->groups, committed);

@@ -6,7 +6,7 @@
 #include "broker/catalog/partitions.h"
 #include "client/kafka/security.h"
 
-#define FORMAT 4
+#define FORMAT 5
 #define PREFIX "mirror."
 #define REFRESH_MS 3000
 
@@ -42,6 +42,16 @@ void plan_remove(struct plan *p, struct planned_topic *t)
 bool plan_forwards(const struct planned_topic *t)
 {
     return t && t->forwarding && t->phase == PHASE_COPYING;
+}
+
+bool plan_writes_back(const struct planned_topic *t)
+{
+    return t && t->writes_back && t->promoted;
+}
+
+int64_t plan_rewritten_to(const struct planned_topic *t, int32_t partition)
+{
+    return t->demoted && partition < t->n_keep ? t->keep[partition] : 0;
 }
 
 static bool topic_is_claimed(const struct planned_topic *t)
@@ -340,6 +350,9 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
     t->forwarding = ox_json_true(in, "forwarding");
     t->promoting = ox_json_true(in, "promoting");
     t->promoted = ox_json_true(in, "promoted");
+    t->writes_back = ox_json_true(in, "writesBack");
+    t->demoting = ox_json_true(in, "demoting");
+    t->demoted = ox_json_true(in, "demoted");
     t->unfenced_ms = ox_json_int(in, "unfencedMs");
     t->fence = (enum topic_fence)OX_MIN(OX_MAX(ox_json_int(in, "fence"), FENCE_NONE), FENCE_ALLOW);
     json_int_t deletion = ox_json_int(in, "deletion");
@@ -412,6 +425,11 @@ struct ox_buf plan_encode(const struct plan *p)
                                                   "unfencedMs", (json_int_t)t->unfenced_ms));
         if (t->rescued.count)
             json_object_set_new(out, "rescued", rescued_encode(&t->rescued));
+        if (t->writes_back || t->demoting || t->demoted) {
+            json_object_update_new(out, json_pack("{s:b, s:b, s:b}", "writesBack", t->writes_back, "demoting",
+                                                  t->demoting, "demoted", t->demoted));
+            format = 5;
+        }
         format = OX_MAX(format, t->rescued.count ? 3 : t->forwarding && t->phase < PHASE_STOPPED ? 2 : 1);
         json_object_set_new(topics, t->name, out);
     }

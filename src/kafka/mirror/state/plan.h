@@ -6,6 +6,7 @@
 // It also drops "added" and "recreated", which the next answer of the source restores.
 // Format 3 is written only once records have been rescued, because release 0.2.0 would forget that.
 // Format 4 is written only while ACLs are excluded, because release 0.3.0 would take that property for damage.
+// Format 5 is written only while a topic is written back or its run began with a demotion. Release 0.4.0 would forget both.
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
 
@@ -62,6 +63,9 @@ struct planned_topic {
     bool recreated;  // they belong to another topic of this name
     bool forwarding; // it stays set after the topic has become writable; see plan_forwards
     bool promoting, promoted;
+    bool writes_back; // set when its promotion begins; see plan_writes_back
+    bool demoting;    // it is still written back, until the demotion is committed
+    bool demoted;     // the run began with a demotion; see plan_rewritten_to
     enum topic_deletion deletion;
     enum topic_fence fence; // set before the ACLs are created, and cleared a minute after they have been deleted
     int64_t unfenced_ms;    // when they were, or 0. A request that creates them may still be on its way
@@ -99,6 +103,11 @@ struct planned_topic *plan_add(struct plan *p, const char *name);
 void plan_remove(struct plan *p, struct planned_topic *t);
 // True if the topic, which may be NULL, takes writes and is at home at the source.
 bool plan_forwards(const struct planned_topic *t);
+// True if the topic, which may be NULL, has been promoted and its new records are to go to the source too.
+bool plan_writes_back(const struct planned_topic *t);
+// Below this offset, the records of a partition may have been written back in an earlier run. The source has the same
+// committed records there, but other batch headers, and abort markers in place of all markers and aborted records.
+int64_t plan_rewritten_to(const struct planned_topic *t, int32_t partition);
 // True if the id that the source gives for the topic's name, which may be zero, shows that it is another topic.
 bool plan_is_replaced(const struct planned_topic *t, struct ox_kafka_uuid source_id);
 // True if any topic is forwarded, or is being added to be forwarded.
