@@ -112,6 +112,7 @@ struct ox_append {
     uint32_t part_count;    // in
     uint32_t tail_len; // in: so many bytes at the end of the last part have been checked already: their CRC-32C is tail_crc. 0: none
     uint32_t tail_crc;        // in
+    bool without_row;         // in: the entry is excluded from fast writes, so it never passes through PostgreSQL
     struct ox_ledger *ledger; // private
     uint64_t private_[6];     // private to the place: offset, batch, ...
 };

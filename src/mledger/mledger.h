@@ -147,6 +147,7 @@ struct ox_mledger {
     uint64_t gaps_added;              // how often `lost` has grown since the opening; any read can cause that
     bool unread, sealing;             // see ox_ml_open
     bool hosted;                      // a record log (hosted.h): its entries get no broker entry metadata
+    bool without_rows;                // public: its entries are excluded from fast writes, but not its cursors
     bool terminated;
     bool compacted; // it has a compacted ledger: positions in ledgers that are gone are legal, for that may hold their entries (compacted.h)
     bool full; // opened on a full disk, without a ledger for appends: they end with NO_SPACE until it is opened anew

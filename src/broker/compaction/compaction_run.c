@@ -420,6 +420,7 @@ static void run_append(struct compaction_run *run, struct ox_ledger *to, enum ox
     a->append.parts[0] = ox_buf_static(a->head, head.len);
     a->append.parts[1] = a->entry;
     a->append.part_count = 2;
+    a->append.without_row = run_topic(run)->ml->without_rows;
     run->writing++;
     ox_op_init(&a->append.op, run->seq.loop, append_done, "compaction.append");
     ox_ledger_append(to, &a->append);

@@ -5,6 +5,7 @@
 #include "broker/compaction/compaction.h"
 #include "broker/core/policy_scope.h"
 #include "broker/core/restore_hold.h"
+#include "broker/model/topic_patterns.h"
 #include "broker/subscription/subscription_int.h"
 #include "io/age.h"
 
@@ -15,8 +16,10 @@ static void policing_retention(struct ox_topic *t)
     bool system = ox_topic_name_is_system(&t->name); // no subscription says how long its data are needed: the broker reads them
     bool keep = system || scope_in_doubt(t);
     ox_compaction_hold_trim(t);
-    if (t->ml)
+    if (t->ml) {
         t->ml->mark_delete_interval_ns = t->policies.mark_delete_interval_ns;
+        t->ml->without_rows = ox_topic_patterns_match(t->shard->config.topics_without_rows, &t->name);
+    }
     if (t->ml && !t->ml->observer) // an observer weighs the policies against its own settings
         ox_mledger_set_retention(t->ml, keep ? -1 : t->policies.retention_ms, keep ? -1 : t->policies.retention_bytes);
 }

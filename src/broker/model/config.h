@@ -28,6 +28,7 @@ struct ox_broker_config {
     const char *metadata_url;        // metadataStoreUrl; what tools are told
     uint32_t message_bytes_max;      // maxMessageSize 5 MiB
     uint32_t kafka_batch_bytes_max;  // kafkaMessageMaxBytes
+    const char *topics_without_rows; // fastWritesExcludedTopics; borrowed
     int64_t kafka_retention_ms;      // kafkaLogRetentionMs
     int64_t kafka_retention_bytes;   // kafkaLogRetentionBytes
     uint32_t bundles;                // defaultNumberOfNamespaceBundles 4

@@ -224,7 +224,7 @@ static ox_step apply_append(struct ox_seq *s, const struct ox_buf *entries, size
             break;
         }
         struct salvage_append *a = &v->appends[v->appending++];
-        *a = (struct salvage_append){{.entry = v->copy.entries++, .parts = {stored}, .part_count = 1}, v};
+        *a = (struct salvage_append){{.entry = v->copy.entries++, .parts = {stored}, .part_count = 1, .without_row = true}, v};
         ox_digest_add_entry(&v->digest, a->append.entry, stored.data, stored.len);
         ox_op_init(&a->append.op, s->loop, apply_appended, "mledger.salvage.append");
         ox_ledger_append(v->create.ledger, &a->append);

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "broker/model/topic_patterns.h"
 #include "metastore/url/metadata_url.h"
 #include "oxbowd/settings/kafka.h"
 #include "oxbowd/storage/opener.h"
@@ -205,6 +206,7 @@ void settings_broker(const struct ox_config *c, struct ox_broker_config *ret)
     ret->keep_client_url = !settings_advertises(c);
     ret->message_bytes_max = (uint32_t)c->maxMessageSize;
     ret->kafka_batch_bytes_max = (uint32_t)c->kafkaMessageMaxBytes;
+    ret->topics_without_rows = c->fastWritesExcludedTopics;
     ret->kafka_retention_ms = c->kafkaLogRetentionMs;
     ret->kafka_retention_bytes = c->kafkaLogRetentionBytes;
     ret->bundles = (uint32_t)c->defaultNumberOfNamespaceBundles;
@@ -401,6 +403,13 @@ enum ox_err settings_check(const struct ox_config *c, struct ox_str *error)
     if (!settings_types(c->subscriptionTypesEnabled)) {
         ox_str_addf(error, "subscriptionTypesEnabled: \"%s\" is not a list of Exclusive, Shared, Failover, Key_Shared",
                     c->subscriptionTypesEnabled);
+        return OX_E_INVALID;
+    }
+    if (!ox_topic_patterns_valid(c->fastWritesExcludedTopics)) {
+        ox_str_addf(error,
+                    "fastWritesExcludedTopics: \"%s\" is not a list of topics such as logs.*,tenant/namespace/*; "
+                    "it takes no regular expressions, partitions or system topics",
+                    c->fastWritesExcludedTopics);
         return OX_E_INVALID;
     }
     const char *unknown = ox_schema_checkers_parse(c->schemaRegistryCompatibilityCheckers, &(uint32_t){0});

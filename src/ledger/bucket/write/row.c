@@ -50,7 +50,7 @@ static void candidates_collect(struct candidates *list, struct bp_journal *j)
     OX_LIST_EACH_OF(&j->unanswered, struct bp_writer, unanswered, w) {
         const struct ox_append *sent = appends_first(&w->sent), *first = sent ? sent : appends_first(&w->waiting);
         OX_ASSERT(first);
-        if ((!sent && !has_room) || SECTION_BYTES + append_cost(w, first) > OX_ROW_BYTES_MAX)
+        if (first->without_row || (!sent && !has_room) || SECTION_BYTES + append_cost(w, first) > OX_ROW_BYTES_MAX)
             bp_flush_urge(j, BP_PACE_USUAL);
         else
             *OX_APPEND(list->items, list->count, list->cap) =
@@ -77,7 +77,8 @@ static void row_add_writer(struct bp_row *row, struct bp_writer *w, uint64_t *ro
     OX_ASSERT(is_built || ox_list_empty(&w->sent));
     OX_LIST_EACH_OF(appends, const struct ox_append, op.link, append) {
         uint64_t cost = append_cost(w, append);
-        if ((is_built && bp_append_object(append) != row->object) || (cost > *room && row->shares.count > 0))
+        if (append->without_row || (is_built && bp_append_object(append) != row->object) ||
+            (cost > *room && row->shares.count > 0))
             return;
         *room -= OX_MIN(cost, *room);
         bp_shares_add_append(&row->shares, w, is_built ? append : bp_flush_assign(w));
