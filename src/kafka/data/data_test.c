@@ -249,6 +249,25 @@ static void test_a_second_batch_does_not_overtake_a_refused_first_one(void **sta
     assert_int_equal(produce_wait(w, produce_send(w, 12, -1, 1, batch_of(&w->rig, &s, "c")))->error_code, 0);
 }
 
+static void test_a_second_batch_does_not_overtake_a_first_one_at_the_former_leader(void **state)
+{
+    struct kafka_world *w = *state;
+    kafka_create_topic(w, "t", 1, NULL);
+    const struct ox_owners_ops *alone = w->rig.shard.owners.ops, clustered = *alone;
+    w->rig.shard.owners.ops = &clustered;
+    // Producer 1 is new. Producer 2 has been idle for so long that the partition has forgotten it.
+    static const struct sender sends[] = {{1, 0, 1, 0}, {1, 0, 2, 0}, {1, 0, 0, 0}, {1, 0, 1, 0}, {1, 0, 2, 0},
+                                          {2, 0, 7, 0}, {2, 0, 8, 0}, {2, 0, 7, 0}, {2, 0, 8, 0}, {2, 0, 9, 0}};
+    int errors[OX_COUNT(sends)];
+    for (size_t i = 0; i < OX_COUNT(sends); i++) {
+        struct sender s = sends[i];
+        errors[i] = produce_error(w, batch_of(&w->rig, &s, "a"));
+    }
+    w->rig.shard.owners.ops = alone;
+    for (size_t i = 0; i < OX_COUNT(sends); i++)
+        assert_int_equal(errors[i], i % 5 < 2 ? OX_KAFKA_NOT_ENOUGH_REPLICAS : OX_KAFKA_NONE);
+}
+
 static void test_later_refusals_do_not_prolong_the_wait_for_a_first_batch(void **state)
 {
     struct kafka_world *w = *state;
@@ -604,6 +623,7 @@ int main(void)
         KAFKA_TEST(test_nothing_is_read_ahead_for_a_slow_consumer),
         KAFKA_TEST(test_former_leader_names_the_new_one),
         KAFKA_TEST(test_a_second_batch_does_not_overtake_a_refused_first_one),
+        KAFKA_TEST(test_a_second_batch_does_not_overtake_a_first_one_at_the_former_leader),
         KAFKA_TEST(test_later_refusals_do_not_prolong_the_wait_for_a_first_batch),
         KAFKA_TEST(test_a_request_has_one_batch_for_a_partition),
     };

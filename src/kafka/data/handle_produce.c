@@ -178,6 +178,8 @@ static void produce_append(struct produce *p)
         b = ox_kbatch_blank(0);
     p->append.request = pause->number;
     p->append.from_zero = refusals_have(&p->item.target, &b);
+    p->append.may_overtake =
+        ox_owners_clustered(&p->item.r->server->shard->owners) && !refusals_is_retry(&p->item.target, &b);
     p->append.verify = produce_verify;
     p->append.errors = &p->errors;
     ox_op_init(&p->append.op, p->item.r->loop, produce_appended, "kafka.produce");

@@ -22,6 +22,7 @@ struct refusal {
     uint64_t expires_ns;
     uint64_t first_expires_ns; // for the batch with sequence number 0; 0 if that was not refused
     unsigned followers;        // the batches that may still arrive behind the last refused one
+    int32_t sequence_max;      // of the refused batches
 };
 
 static struct refusal_key refusal_key(const struct ox_kafka_target *t, const struct ox_kbatch *b)
@@ -70,6 +71,7 @@ void refusals_note(const struct ox_kafka_target *t, const struct ox_kbatch *b)
     else
         refusal = ox_malloc(sizeof *refusal);
     refusal->followers = FOLLOWERS_MAX;
+    refusal->sequence_max = OX_MAX(refusal->sequence_max, b->base_sequence);
     refusal->key = refusal_key(t, b);
     refusal->expires_ns = ox_now_ns(t->server->shard->loop) + KEEP_NS;
     if (b->base_sequence == 0)
@@ -81,6 +83,12 @@ bool refusals_have(const struct ox_kafka_target *t, const struct ox_kbatch *b)
 {
     const struct refusal *refusal = refusals_find(t, b);
     return refusal && refusal->first_expires_ns > ox_now_ns(t->server->shard->loop);
+}
+
+bool refusals_is_retry(const struct ox_kafka_target *t, const struct ox_kbatch *b)
+{
+    const struct refusal *refusal = refusals_find(t, b);
+    return refusal && b->base_sequence <= refusal->sequence_max;
 }
 
 bool refusals_explain_gap(const struct ox_kafka_target *t, const struct ox_kbatch *b)

@@ -82,7 +82,10 @@ struct ox_partition_append {
     // in: the marker's epoch is above that of the transaction it ends (KIP-890). An open transaction with the marker's
     // own epoch is then a later one, and the marker is refused as a delayed duplicate.
     bool bumped;
-    bool from_zero;   // in: if the partition does not know the producer, its sequence must start at 0
+    bool from_zero; // in: if the partition does not know the producer, its sequence must start at 0
+    // in: an earlier batch may still be at another broker. If the partition does not know the producer, a batch that
+    // does not start at 0 is then refused with OX_KREFUSAL_RETRY.
+    bool may_overtake;
     uint64_t request; // in: unless it is 0, the append is refused if the one before it had the same number
     // in, may be NULL: called for a producer's batch that would open a transaction here. It must lead to one call of
     // ox_partition_verified, which may happen inside it. Later batches of that producer wait.

@@ -299,6 +299,8 @@ static struct ox_kverdict write_check_order(struct write *w)
         w->after = writes_producer(w->partition, b->producer_id);
     if (w->caller->bumped && w->after.transaction_start >= 0 && w->after.epoch == b->producer_epoch)
         return ox_krefuse(OX_KREFUSAL_PRODUCER_EPOCH, "the marker belongs to an earlier transaction");
+    if (w->caller->may_overtake && b->producer_id >= 0 && w->after.epoch < 0 && b->base_sequence > 0)
+        return ox_krefuse(OX_KREFUSAL_RETRY, "an earlier batch of this producer may have to be sent again first");
     if (w->caller->origin != OX_FROM_MIRROR)
         return b->producer_id >= 0 ? kproducer_check(&w->after, b) : (struct ox_kverdict){0};
     int64_t next = writes_next_offset(w->partition);

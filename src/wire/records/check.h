@@ -9,6 +9,7 @@ enum ox_krefusal {
     OX_KREFUSAL_NONE = 0,
     OX_KREFUSAL_CORRUPT = 2,
     OX_KREFUSAL_TOO_LARGE = 10,
+    OX_KREFUSAL_RETRY = 19, // NOT_ENOUGH_REPLICAS, which every client retries
     OX_KREFUSAL_TIMESTAMP = 32,
     OX_KREFUSAL_POLICY = 44,
     OX_KREFUSAL_SEQUENCE = 45,
