@@ -49,7 +49,7 @@ def guide_script(folder):
     guide = guide.replace("--data one", f"--data one {defaults}")
     ready = r"until grep -qs oxbowd.ready \1; do kill -0 $! || { cat \1; exit 1; }; sleep 0.05; done; rm \1"
     guide = "export OXBOWCTL_URL=http://127.0.0.1:8080\n" + re.sub(r"2> (\S+) &", rf"\g<0>\n{ready}", guide)
-    ports = {port: str(free_port()) for port in ("6650", "6651", "8080", "8081", "9092", "9093")}
+    ports = {port: str(free_port()) for port in ("6650", "6651", "8080", "8180", "9092", "9093")}
     guide = re.sub("|".join(ports), lambda port: ports[port[0]], guide)
     return f"\ntrap 'kill $(jobs -p); wait' EXIT\ncd {folder}\n{guide}"
 

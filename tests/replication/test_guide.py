@@ -21,7 +21,7 @@ def test_the_guide_leads_through_a_failover(tmp_path):
     blocks = re.findall(r"```sh\n(.*?)```", GUIDE.read_text(), re.S)
     script = "".join(block + ("up\n" if "oxbowd" in block else "sleep 3\n") for block in blocks)
     defaults = "--set webServicePort=8080 --set brokerServicePort=6650 --set kafkaServicePort=9092"
-    ports = {port: str(free_port()) for port in ("8080", "8081", "6650", "6660", "9092", "9192")}
+    ports = {port: str(free_port()) for port in ("8080", "8180", "6650", "6660", "9092", "9192")}
     script = re.sub("|".join(ports), lambda m: ports[m[0]], script.replace("--data east", f"--data east {defaults}"))
     env = os.environ | {"PATH": f"{BUILD}:{os.environ['PATH']}"}
     output = subprocess.check_output(["bash", "-ec", PRELUDE + script], cwd=tmp_path, env=env, text=True)
