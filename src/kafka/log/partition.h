@@ -79,6 +79,7 @@ struct ox_partition_append {
     struct ox_buf batch;             // in: borrowed until done
     // in, for a mirror: the end of the log after the earlier appends. If one of them was refused, so is this one.
     int64_t follows;
+    int32_t epoch_min; // in, for a mirror: unless it is 0, it replaces a lower leader epoch of the batch
     // in: the marker's epoch is above that of the transaction it ends (KIP-890). An open transaction with the marker's
     // own epoch is then a later one, and the marker is refused as a delayed duplicate.
     bool bumped;

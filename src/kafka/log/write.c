@@ -186,6 +186,8 @@ static void write_send(struct write *w)
     struct ox_kbatch *b = &w->batch;
     if (w->caller->origin == OX_FROM_MIRROR) {
         w->gap = b->base_offset - writes_next_offset(p);
+        if (w->caller->epoch_min)
+            b->leader_epoch = OX_MAX(b->leader_epoch, w->caller->epoch_min);
     } else {
         b->base_offset = writes_next_offset(p);
         b->leader_epoch = ox_partition_epoch(&p->pub);

@@ -72,6 +72,9 @@ struct ox_kafka_relay {
     bool (*has_group)(const struct ox_kafka *k, const char *group);
     // For an id that is unknown here: true, with a warning, if its home is a source, so that it cannot use `topic`.
     bool (*splits)(const struct ox_kafka *k, const char *id, const char *topic);
+    // For an id that has no open transaction here: NONE, or the error that keeps it from changing because its home is
+    // moving back to a source (CONCURRENT_TRANSACTIONS), or has done so (PRODUCER_FENCED).
+    enum ox_kafka_error (*check_transaction)(const struct ox_kafka *k, const char *id);
     // The lowest transaction.version of the sources to which transactions are relayed, or `ours` if that is lower.
     int16_t (*transaction_version)(const struct ox_kafka *k, int16_t ours);
     // The name is borrowed until done. Errors: NOT_ALLOWED (the source of a mirror that forwards may have the topic).

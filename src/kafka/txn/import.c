@@ -17,6 +17,13 @@ bool ox_kafka_txn_is_known(const struct ox_state_log *log, const char *id, bool 
     return t && (!open || txn_is_open(&t->status));
 }
 
+void ox_kafka_txn_each(const struct ox_state_log *log,
+                       void (*each)(void *context, const char *id, int64_t producer_id, bool open), void *context)
+{
+    OX_MAP_EACH_OF(log->state, const struct txn, by_id, t)
+        each(context, t->id, t->status.current.id, txn_is_open(&t->status));
+}
+
 void ox_kafka_txn_forget(struct ox_state_log *log, const char *id)
 {
     const struct txn *t = txn_find(log, id);
@@ -57,7 +64,7 @@ static void import_partitions(struct ox_arena *arena, struct oxk_transaction_rec
 }
 
 void ox_kafka_txn_import(struct ox_state_log *log, const struct oxk_describe_transactions_response_transaction *from,
-                         bool bumps)
+                         bool bumps, bool borrowed)
 {
     const struct txn *known = txn_find(log, from->transactional_id);
     bool needed = strcmp(from->transaction_state, txn_state_name(TXN_ONGOING)) == 0; // to end what the copies have open
@@ -68,6 +75,7 @@ void ox_kafka_txn_import(struct ox_state_log *log, const struct oxk_describe_tra
     ox_arena_init(&arena, SIZE_MAX);
     int64_t now_ms = (int64_t)ox_age_stamp_ms(log->logs->shard->loop);
     struct oxk_transaction_record record = {from->transactional_id, .status = import_status(from, bumps, now_ms)};
+    record.status.borrowed = borrowed;
     if (record.status.state == TXN_ONGOING)
         import_partitions(&arena, &record, from);
     struct txn *t = txn_change(log, &record);

@@ -19,10 +19,11 @@ static struct txn_outcome status_refuse(const struct oxk_transaction_record_stat
 static void status_bump(struct oxk_transaction_record_status *s, int64_t *next_id)
 {
     s->previous = s->current;
-    if (s->state == TXN_DEAD || s->current.epoch == EPOCH_LAST)
+    if (s->state == TXN_DEAD || s->current.epoch == EPOCH_LAST || s->borrowed)
         s->current = (struct oxk_transaction_record_producer){(*next_id)++, 0};
     else
         s->current.epoch++;
+    s->borrowed = false;
 }
 
 static void status_prepare(struct oxk_transaction_record_status *s, const struct txn_input *in, int64_t *next_id)

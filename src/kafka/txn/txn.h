@@ -12,9 +12,13 @@ bool ox_kafka_txn_is_known(const struct ox_state_log *log, const char *id, bool 
 void ox_kafka_txn_forget(struct ox_state_log *log, const char *id);
 // Stores an id as another cluster describes it, unless the log has the id. An open transaction also replaces an idle
 // producer here. It gets a full timeout, and may commit offsets of any group.
-// `bumps`: that cluster uses transaction protocol 2.
+// `bumps`: that cluster uses transaction protocol 2. `borrowed`: the id may go back there, and continue from its epoch of
+// today. Partitions would refuse that epoch after a higher one, so the producer gets a new id here instead.
 void ox_kafka_txn_import(struct ox_state_log *log, const struct oxk_describe_transactions_response_transaction *from,
-                         bool bumps);
+                         bool bumps, bool borrowed);
+// Calls `each` for every id in such a log, which it must not change.
+void ox_kafka_txn_each(const struct ox_state_log *log,
+                       void (*each)(void *context, const char *id, int64_t producer_id, bool open), void *context);
 
 // Aborts the open transactions that include a topic, at all coordinators, so that their producers cannot commit. It is
 // done when the decisions are durable. A coordinator of release 0.2.0 is left out. The name is borrowed for the call.

@@ -137,7 +137,8 @@ static void import_run(struct ox_kafka_task *t)
     const struct oxk_describe_transactions_response *all = &q->transactions.all;
     for (size_t i = 0; mirror && i < all->n_transaction_states; i++)
         if (ox_state_partition(all->transaction_states[i].transactional_id) == t->log->partition)
-            ox_kafka_txn_import(t->log, &all->transaction_states[i], mirror->plan.homes.transaction_version >= 2);
+            ox_kafka_txn_import(t->log, &all->transaction_states[i], mirror->plan.homes.transaction_version >= 2,
+                                mirror->plan.homes.promotion.writes_back);
 }
 
 static void import_done(struct ox_kafka_task *t, enum ox_kafka_error error)

@@ -163,6 +163,14 @@ void homes_end_promotion(struct plan *p, int64_t now_ms)
     ox_free_ptr(&h->promotion.transactions);
 }
 
+static bool relayed_uses_written_back(const struct plan *p, const struct relayed *r)
+{
+    OX_MAP_EACH_OF(&r->topics, const struct note, node, used)
+        if (plan_writes_back(plan_find(p, used->name)))
+            return true;
+    return false;
+}
+
 static bool group_is_in_transactions(const struct homes *h, const struct relayed *group)
 {
     OX_MAP_EACH_OF(&h->patterns, const struct relayed, node, pattern)
@@ -186,11 +194,12 @@ void homes_tidy(struct plan *p)
         OX_MAP_EACH_OF(&pattern->topics, const struct note, node, used)
             if (!pattern->promoted && !plan_forwards(plan_find(p, used->name)))
                 notes_remove(&pattern->topics, used->name);
-        if (!split)
+        if (!split && !pattern->demoting && !relayed_uses_written_back(p, pattern))
             relayed_remove(&h->patterns, pattern);
     }
     OX_MAP_EACH_OF(&h->groups, struct relayed, node, group)
-        if (group->promoted ? !split : !relayed_uses_forwarded(p, group, false) && !group_is_in_transactions(h, group))
+        if (group->promoted ? !split && !group->demoting
+                            : !relayed_uses_forwarded(p, group, false) && !group_is_in_transactions(h, group))
             relayed_remove(&h->groups, group);
 }
 
@@ -201,8 +210,9 @@ static json_t *relayed_encode(const struct ox_map *all)
     json_t *out = json_object();
     OX_MAP_EACH_OF(all, const struct relayed, node, r)
         json_object_set_new(out, r->name,
-                            json_pack("{s:o, s:o, s:b, s:b}", "topics", notes_encode_names(&r->topics), "groups",
-                                      notes_encode_names(&r->groups), "promoting", r->promoting, "promoted", r->promoted));
+                            json_pack("{s:o, s:o, s:b, s:b, s:o*}", "topics", notes_encode_names(&r->topics), "groups",
+                                      notes_encode_names(&r->groups), "promoting", r->promoting, "promoted",
+                                      r->promoted, "demoting", r->demoting ? json_true() : NULL));
     return out;
 }
 
@@ -211,11 +221,12 @@ json_t *homes_encode(const struct homes *h)
     const struct promotion *p = &h->promotion;
     if (!p->id && !h->old_producer_ids && ox_map_count(&h->groups) + ox_map_count(&h->patterns) == 0)
         return NULL;
-    return json_pack("{s:b, s:o, s:o, s:i, s:I, s:{s:I, s:i, s:I, s:s*}}", "fromOxbow", h->from_oxbow, "groups",
-                     relayed_encode(&h->groups), "patterns", relayed_encode(&h->patterns), "transactionVersion",
-                     h->transaction_version, "oldProducerIds", (json_int_t)h->old_producer_ids, "promotion", "id",
-                     (json_int_t)p->id, "step", p->step, "timeoutMs", (json_int_t)p->timeout_ms, "transactions",
-                     p->transactions);
+    return json_pack("{s:b, s:o, s:o, s:i, s:I, s:{s:I, s:i, s:I, s:s*, s:o*, s:o*}}", "fromOxbow", h->from_oxbow,
+                     "groups", relayed_encode(&h->groups), "patterns", relayed_encode(&h->patterns),
+                     "transactionVersion", h->transaction_version, "oldProducerIds", (json_int_t)h->old_producer_ids,
+                     "promotion", "id", (json_int_t)p->id, "step", p->step, "timeoutMs", (json_int_t)p->timeout_ms,
+                     "transactions", p->transactions, "writesBack", p->writes_back ? json_true() : NULL, "run",
+                     p->run ? json_integer(p->run) : NULL);
 }
 
 static bool names_decode(struct ox_map *names, const json_t *in)
@@ -233,6 +244,7 @@ static bool relayed_decode(struct relayed *r, const json_t *in)
     if (!r)
         return false;
     r->promoting = ox_json_true(in, "promoting");
+    r->demoting = ox_json_true(in, "demoting");
     r->promoted = ox_json_true(in, "promoted");
     return names_decode(&r->topics, json_object_get(in, "topics")) &&
            names_decode(&r->groups, json_object_get(in, "groups"));
@@ -243,12 +255,16 @@ bool homes_decode(struct homes *h, const json_t *in)
     const json_t *promotion = json_object_get(in, "promotion");
     const char *transactions = ox_json_text(promotion, "transactions");
     json_int_t step = ox_json_int(promotion, "step");
-    bool valid = step >= PROMOTION_NONE && step <= PROMOTION_COMMITTED;
+    bool valid = step >= PROMOTION_NONE && step <= DEMOTION_UNDOING;
     h->transaction_version = (int16_t)ox_json_int(in, "transactionVersion");
     h->from_oxbow = ox_json_true(in, "fromOxbow");
     h->old_producer_ids = ox_json_int(in, "oldProducerIds");
-    h->promotion = (struct promotion){ox_json_int(promotion, "id"), valid ? (enum promotion_step)step : PROMOTION_NONE,
-                                      ox_json_int(promotion, "timeoutMs"), transactions ? ox_strdup(transactions) : NULL};
+    h->promotion = (struct promotion){.id = ox_json_int(promotion, "id"),
+                                      .step = valid ? (enum promotion_step)step : PROMOTION_NONE,
+                                      .timeout_ms = ox_json_int(promotion, "timeoutMs"),
+                                      .transactions = transactions ? ox_strdup(transactions) : NULL,
+                                      .writes_back = ox_json_true(promotion, "writesBack"),
+                                      .run = ox_json_int(promotion, "run")};
     OX_JSON_MEMBERS(json_object_get(in, "groups"), name, group)
         valid &= relayed_decode(homes_add_group(h, name), group);
     OX_JSON_MEMBERS(json_object_get(in, "patterns"), name, pattern)

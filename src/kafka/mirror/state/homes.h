@@ -17,9 +17,9 @@ struct relayed {
     char *name;
     struct ox_map topics, groups; // notes, of which only the names count: what it has used. A group has no groups
     struct ox_patterns pattern;   // of transactional ids
-    bool promoting;
+    bool promoting, demoting;
     // It is no longer relayed. The entry stays while any topic is forwarded, so that a group is not relayed again for
-    // another topic, nor an id for a later pattern.
+    // another topic, nor an id for a later pattern. A pattern also stays while a topic of it is written back.
     bool promoted;
 };
 
@@ -30,6 +30,11 @@ enum promotion_step {
     PROMOTION_GROUPS,    // holds the requests of groups, and copies their state
     PROMOTION_WRITES,    // holds batches and the requests of transactional ids, and seals the partitions
     PROMOTION_COMMITTED, // cannot be undone; waits for the transactional ids to be stored and the topics to be writable
+    // A demotion takes the place of a promotion. The write that commits it also ends it.
+    DEMOTION_GROUPS,       // makes the members of groups commit and join again, and holds their joins
+    DEMOTION_TRANSACTIONS, // defers new transactions, and waits for the open ones
+    DEMOTION_WRITES,       // holds batches and all requests of groups, makes the topics read-only, and copies offsets
+    DEMOTION_UNDOING,      // cannot be committed; holds only batches, and waits for the topics to be writable
 };
 
 struct homes {
@@ -42,6 +47,8 @@ struct homes {
         enum promotion_step step;
         int64_t timeout_ms;
         char *transactions; // once it is committed: see promote/transactions.h. May be NULL
+        bool writes_back;   // its first step then holds the answers to EndTxn instead, and waits for all transactions
+        int64_t run;        // that the topics of the last demotion were to begin; it only rises
     } promotion;
 };
 

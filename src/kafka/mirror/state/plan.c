@@ -385,6 +385,7 @@ enum ox_err plan_decode(struct plan *p, struct ox_buf node)
     OX_JSON_MEMBERS(topics, key, value) {
         if (!topic_decode(plan_add(p, key), value))
             return OX_E_CORRUPT;
+        p->may_demote |= plan_writes_back(plan_find(p, key));
     }
     OX_JSON_EACH(json_object_get(root, "deleted"), name) {
         if (!json_is_string(name))

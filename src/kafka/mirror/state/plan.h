@@ -79,6 +79,7 @@ struct plan {
     struct ox_map deleted; // notes, of which only the names count: forwarded topics that the source may create again
     int32_t deleted_epoch; // the highest in the mark of such a copy. A client ignores a leader whose epoch has gone back
     bool forwards;         // homes_are_split, when the plan was decoded or tidied
+    bool may_demote;       // a topic was written back when the plan was decoded
     // Parsed from `config` by plan_configure.
     uint64_t throttle, refresh_ns;
     bool unclean, fail_on_gap, copies_quotas;
