@@ -383,6 +383,7 @@ static ox_step start_shard(struct ox_seq *s)
     settings_broker(b->config, &b->shard.config);
     ox_shard_init(&b->shard);
     b->shard.owners.net = b->net;
+    b->shard.owners.zone = *b->config->brokerZone ? b->config->brokerZone : NULL;
     b->shard.owners.credentials = &b->network.credentials;
     b->shard_made = true;
     changes_serve(&b->backend.changes); // REST accepts changes as soon as its port is open

@@ -68,6 +68,7 @@ struct ox_broker_info ox_owners_self(const struct ox_owners *o)
         .kafka_listeners = o->kafka_listeners,
         .any_address = o->any_address,
         .knows_origins = true,
+        .zone = o->zone,
     };
 }
 
@@ -151,7 +152,8 @@ static void info_each_string(struct ox_broker_info *b, void (*visit)(const char 
                               &b->tls.kafka_address,
                               &b->kafka_peer.plain,
                               &b->kafka_peer.tls,
-                              &b->kafka_listeners};
+                              &b->kafka_listeners,
+                              &b->zone};
     for (size_t i = 0; i < sizeof strings / sizeof *strings; i++)
         if (*strings[i])
             visit(strings[i]);

@@ -30,6 +30,11 @@ struct ox_kafka_peer_addresses {
     const char *plain, *tls;
 };
 
+#define OX_ZONE_BYTES 64u // of a zone's name, with its NUL
+
+// Where a client is, seen from a broker that has a zone.
+enum ox_client_zone { OX_CLIENT_ZONE_SAME, OX_CLIENT_ZONE_OTHER, OX_CLIENT_ZONE_UNKNOWN, OX_CLIENT_ZONE_COUNT };
+
 // A broker and its addresses. The strings are borrowed until the caller returns to the loop, unless stated otherwise.
 struct ox_broker_info {
     const char *id;                // "HOST:WEBPORT"
@@ -48,6 +53,7 @@ struct ox_broker_info {
     bool any_address;
     bool knows_origins; // it recognises a record batch that came from another cluster; release 0.3.0 does not
     bool cut_off;       // from ox_owners_broker_at: it cannot be reached, and it or this broker has yielded its bundles
+    const char *zone;   // brokerZone, or NULL
 };
 
 enum ox_owner_state {
@@ -110,6 +116,7 @@ struct ox_owners {
     struct ox_kafka_peer_addresses kafka_peer; // public: of this broker, borrowed
     const char *kafka_listeners;               // public: of this broker, borrowed
     bool any_address;                          // public: of this broker
+    const char *zone;                          // public: of this broker, borrowed; or NULL
     uint64_t bundles_gained;                   // public: the implementation counts them, before ox_shard_notify
     // Read-only: Pulsar's brokers share the metadata, and may serve any topic next. They are not among the live brokers
     // below. It ends with `oxbowctl pulsar finish`.

@@ -87,10 +87,11 @@ struct ox_shard {
     struct ox_metric in_messages, in_bytes, out_messages, out_bytes, publish_errors, resends, duplicates; // read-only
     struct ox_metric topic_loads, topic_load_failures, topics_loading;                                    // read-only
     struct ox_metric in_bytes_by[2],
-        out_bytes_by[2];           // read-only: of topics of clients, of the broker's own; those without a log too
-    struct ox_metric evictions[2]; // read-only: of backlogs because of their size, their age
-    struct ox_summary publish_latency, topic_load_times; // read-only
-    struct ox_list nonpersistent;                        // read-only: the topics without a log, by in_nonpersistent
+        out_bytes_by[2]; // read-only: of topics of clients, of the broker's own; those without a log too
+    struct ox_metric out_bytes_by_zone[OX_CLIENT_ZONE_COUNT]; // of the front end whose clients state their zone
+    struct ox_metric evictions[2];                            // read-only: of backlogs because of their size, their age
+    struct ox_summary publish_latency, topic_load_times;      // read-only
+    struct ox_list nonpersistent; // read-only: the topics without a log, by in_nonpersistent
 
     // Private to core/ and shard.c.
     struct shard_feature {

@@ -126,7 +126,7 @@ static void description_add_broker(struct description *d)
     description_add_setting(d, "auto.create.topics.enable", boolean, k->shard->config.auto_topic_creation,
                             "Set by allowAutoTopicCreation.");
     description_add_setting(d, "broker.id", number, k->shard->owners.kafka_node_id, "Assigned by the cluster.");
-    description_add_text(d, "broker.rack", OX_KAFKA_CONFIG_STRING, NULL, "Brokers have no rack, because they hold no data.");
+    description_add_text(d, "broker.rack", OX_KAFKA_CONFIG_STRING, k->shard->owners.zone, "Set by brokerZone.");
     description_add_setting(d, "connections.max.idle.ms", OX_KAFKA_CONFIG_LONG, (int64_t)(k->settings.idle_ns / OX_MS),
                             "Set by kafkaConnectionMaxIdleMs.");
     description_add_setting(d, "default.replication.factor", number, 1, "The storage replicates, not the brokers.");

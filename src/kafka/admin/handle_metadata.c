@@ -257,8 +257,8 @@ static void metadata_add_cluster(struct ox_kafka_request *r, struct oxk_metadata
     for (size_t i = 0; ox_kafka_node_at(r->server, i, r->listener, &node); i++) {
         if (node.id < 0)
             continue;
-        *OX_KAFKA_APPEND(&r->arena, response, brokers) =
-            (struct oxk_metadata_response_broker){node.id, ox_kafka_node_host(r, &node), node.port, NULL};
+        *OX_KAFKA_APPEND(&r->arena, response, brokers) = (struct oxk_metadata_response_broker){
+            node.id, ox_kafka_node_host(r, &node), node.port, ox_kafka_node_rack(r, &node)};
         if (response->controller_id < 0 || node.id < response->controller_id)
             response->controller_id = node.id;
     }
@@ -273,8 +273,8 @@ static void metadata_add_departed(struct ox_kafka_request *r, struct oxk_metadat
     if (!ox_kafka_is_librdkafka(r) || request->n_topics == 0)
         return;
     for (size_t i = 0; ox_kafka_departed_at(r->server, i, r->listener, &node); i++)
-        *OX_KAFKA_APPEND(&r->arena, response, brokers) =
-            (struct oxk_metadata_response_broker){node.id, ox_kafka_node_host(r, &node), node.port, NULL};
+        *OX_KAFKA_APPEND(&r->arena, response, brokers) = (struct oxk_metadata_response_broker){
+            node.id, ox_kafka_node_host(r, &node), node.port, ox_kafka_node_rack(r, &node)};
 }
 
 static void metadata_add_partitions(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,

@@ -2,12 +2,19 @@
 // leader is always the first replica, so there is never anything to elect or to copy.
 #include <stdlib.h>
 
+#include "base/sets/search.h"
 #include "kafka/admin/handlers.h"
 #include "kafka/topics/leader.h"
 
+struct replica {
+    int32_t id;
+    const char *rack;           // or empty
+    const struct replica *next; // in the ring of that rack's brokers
+};
+
 static int id_compare(const void *left, const void *right)
 {
-    int32_t a = *(const int32_t *)left, b = *(const int32_t *)right;
+    int32_t a = ((const struct replica *)left)->id, b = ((const struct replica *)right)->id;
     return (a > b) - (a < b);
 }
 
@@ -17,9 +24,16 @@ struct replicas kafka_admin_replicas(struct ox_kafka_request *r, const struct ox
     struct ox_kafka_node node;
     for (size_t i = 0; all.count > 1 && ox_kafka_node_at(r->server, i, r->listener, &node); i++)
         if (node.id >= 0)
-            *OX_KAFKA_APPEND(&r->arena, &all, brokers) = node.id;
+            *OX_KAFKA_APPEND(&r->arena, &all, brokers) =
+                (struct replica){.id = node.id, .rack = *node.rack ? ox_kafka_node_rack(r, &node) : ""};
     if (all.n_brokers)
         qsort(all.brokers, all.n_brokers, sizeof *all.brokers, id_compare);
+    for (size_t i = 0; i < all.n_brokers; i++) {
+        size_t next = (i + 1) % all.n_brokers;
+        while (strcmp(all.brokers[next].rack, all.brokers[i].rack) != 0)
+            next = (next + 1) % all.n_brokers;
+        all.brokers[i].next = &all.brokers[next];
+    }
     return all;
 }
 
@@ -27,10 +41,13 @@ int32_t kafka_admin_replica_at(const struct replicas *all, int32_t leader, size_
 {
     if (!all->n_brokers || (index == 0 && leader >= 0))
         return leader;
-    size_t next = 0; // of the first broker after the leader
-    while (next < all->n_brokers && all->brokers[next] <= leader)
-        next++;
-    return all->brokers[(next + index - (leader >= 0)) % all->n_brokers];
+    size_t next = OX_LOWER_BOUND(i, all->n_brokers, all->brokers[i].id <= leader);
+    if (next == 0 || all->brokers[next - 1].id != leader)
+        return all->brokers[(next + index - (leader >= 0)) % all->n_brokers].id;
+    const struct replica *replica = &all->brokers[next - 1];
+    while (index-- > 0)
+        replica = replica->next;
+    return replica->id;
 }
 
 void kafka_handle_elect_leaders(struct ox_kafka_request *r)

@@ -65,10 +65,11 @@ void kafka_admin_end(struct topic_job *job, enum ox_err err, int16_t *ret_code, 
 
 // The replicas that all APIs report for a topic's partitions: the leader, and then the live brokers with the next ids.
 // If there are too few brokers, they repeat. Tools send requests to the brokers listed here, so no id is made up.
+// All are in the leader's zone, because assignors assume that a consumer can read in the rack of any replica.
 struct replicas {
-    size_t count;     // of each partition
-    int32_t *brokers; // private: ascending, in the request's arena; none if `count` is 1
-    size_t n_brokers; // private
+    size_t count;            // of each partition
+    struct replica *brokers; // private: by id, in the request's arena; none if `count` is 1
+    size_t n_brokers;        // private
 };
 // Those of a topic, among the brokers that have the request's listener.
 struct replicas kafka_admin_replicas(struct ox_kafka_request *r, const struct ox_kafka_topic *topic);

@@ -4,15 +4,27 @@
 #include "kafka/data/fetch_session.h"
 #include "kafka/data/refusals.h"
 
+static const char *const zone_labels[OX_CLIENT_ZONE_COUNT] = {
+    [OX_CLIENT_ZONE_SAME] = "client_zone=\"same\"",
+    [OX_CLIENT_ZONE_OTHER] = "client_zone=\"other\"",
+    [OX_CLIENT_ZONE_UNKNOWN] = "client_zone=\"unknown\"",
+};
+
 static void data_init(struct ox_kafka *k)
 {
     k->data = ox_malloc(sizeof *k->data);
+    for (size_t i = 0; k->shard->owners.zone && i < OX_CLIENT_ZONE_COUNT; i++)
+        ox_metric_init(&k->shard->out_bytes_by_zone[i], k->shard->metrics, OX_METRIC_COUNTER,
+                       "oxbow_kafka_fetched_bytes_total",
+                       "Bytes of records in Fetch responses, by the consumer's zone.", zone_labels[i]);
 }
 
 static void data_fini(struct ox_kafka *k)
 {
     OX_ASSERT(ox_map_count(&k->data->loads) == 0 && ox_map_count(&k->data->sessions) == 0);
     refusals_clear(k);
+    for (size_t i = 0; k->shard->owners.zone && i < OX_CLIENT_ZONE_COUNT; i++)
+        ox_metric_fini(&k->shard->out_bytes_by_zone[i]);
     ox_free(k->data);
     k->data = NULL;
 }

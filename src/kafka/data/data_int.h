@@ -14,22 +14,23 @@ struct ox_kafka_data {
 };
 
 // Fills in a partition's current_leader and the response's node_endpoints, for Produce and Fetch (KIP-951).
-#define KAFKA_HINT_LEADER(r, response, out, target)                                                              \
-    do {                                                                                                         \
-        struct ox_kafka_leader hint;                                                                             \
-        if (!ox_kafka_target_hint(target, &hint))                                                                \
-            break;                                                                                               \
-        hint.node = ox_kafka_node_find((r)->server, hint.node.id, (r)->listener);                                \
-        if (hint.node.id < 0)                                                                                    \
-            break;                                                                                               \
-        (out)->current_leader.leader_id = hint.node.id;                                                          \
-        (out)->current_leader.leader_epoch = hint.epoch;                                                         \
-        size_t at = 0;                                                                                           \
-        while (at < (response)->n_node_endpoints && (response)->node_endpoints[at].node_id != hint.node.id)      \
-            at++;                                                                                                \
-        if (at == (response)->n_node_endpoints)                                                                  \
-            *OX_KAFKA_APPEND(&(r)->arena, response, node_endpoints) = (__typeof__(*(response)->node_endpoints)){ \
-                hint.node.id, ox_kafka_node_host(r, &hint.node), hint.node.port, NULL};                          \
+// Without the rack, a Java consumer would take the endpoint for another broker, and fetch the same records from both.
+#define KAFKA_HINT_LEADER(r, response, out, target)                                                                  \
+    do {                                                                                                             \
+        struct ox_kafka_leader hint;                                                                                 \
+        if (!ox_kafka_target_hint(target, &hint))                                                                    \
+            break;                                                                                                   \
+        hint.node = ox_kafka_node_find((r)->server, hint.node.id, (r)->listener);                                    \
+        if (hint.node.id < 0)                                                                                        \
+            break;                                                                                                   \
+        (out)->current_leader.leader_id = hint.node.id;                                                              \
+        (out)->current_leader.leader_epoch = hint.epoch;                                                             \
+        size_t at = 0;                                                                                               \
+        while (at < (response)->n_node_endpoints && (response)->node_endpoints[at].node_id != hint.node.id)          \
+            at++;                                                                                                    \
+        if (at == (response)->n_node_endpoints)                                                                      \
+            *OX_KAFKA_APPEND(&(r)->arena, response, node_endpoints) = (__typeof__(*(response)->node_endpoints)){     \
+                hint.node.id, ox_kafka_node_host(r, &hint.node), hint.node.port, ox_kafka_node_rack(r, &hint.node)}; \
     } while (0)
 
 // One partition of a request that answers each partition by itself.

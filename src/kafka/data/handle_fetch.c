@@ -436,12 +436,21 @@ static ox_step fetch_wait(struct ox_seq *s)
     return OX_SLEEP(s, OX_FOREVER, fetch_wait);
 }
 
+static enum ox_client_zone fetch_client_zone(const struct fetch *f)
+{
+    const char *rack = f->request->rack_id, *zone = f->r->server->shard->owners.zone;
+    if (!zone || !rack || !*rack)
+        return OX_CLIENT_ZONE_UNKNOWN;
+    return strcmp(rack, zone) == 0 ? OX_CLIENT_ZONE_SAME : OX_CLIENT_ZONE_OTHER;
+}
+
 static void fetch_respond(struct fetch *f)
 {
     struct oxk_fetch_response *response = f->r->response;
     struct oxk_fetch_response_topic *out = NULL;
     const struct fetch_topic *topic = NULL;
     response->session_id = f->session->id;
+    f->r->server->shard->out_bytes_by_zone[fetch_client_zone(f)].value += (int64_t)f->bytes;
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
         if (part_may_be_stale(part) && !part->target.error && part->wanted.fetch_offset >= part_limit(f, part))
             part->target.error = OX_KAFKA_NOT_LEADER_OR_FOLLOWER; // an empty answer would mean "end of partition"

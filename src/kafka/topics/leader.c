@@ -53,6 +53,8 @@ static struct ox_kafka_node node_of_listener(const struct ox_broker_info *broker
         return node;
     node.id = broker->kafka_node_id;
     node.port = endpoint.port;
+    if (broker->zone)
+        memcpy(node.rack, broker->zone, strnlen(broker->zone, sizeof node.rack - 1));
     return node;
 }
 
@@ -77,6 +79,11 @@ struct ox_kafka_node ox_kafka_node_find(const struct ox_kafka *k, int32_t id, co
 const char *ox_kafka_node_host(struct ox_kafka_request *r, const struct ox_kafka_node *node)
 {
     return ox_kafka_strdup(r, node->any_address && *r->arrival ? r->arrival : node->host);
+}
+
+const char *ox_kafka_node_rack(struct ox_kafka_request *r, const struct ox_kafka_node *node)
+{
+    return *node->rack ? ox_kafka_strdup(r, node->rack) : NULL;
 }
 
 struct ox_kafka_leader ox_kafka_leader_of(const struct ox_owner *owner)

@@ -7,10 +7,11 @@
 #include "kafka/topics/catalog.h"
 
 struct ox_kafka_node {
-    int32_t id;       // -1: no broker, or one without a Kafka listener
-    int32_t port;     // -1 with id -1
-    char host[256];   // an IPv6 address has no brackets
-    bool any_address; // `host` is right only on this machine; see ox_kafka_node_host
+    int32_t id;               // -1: no broker, or one without a Kafka listener
+    int32_t port;             // -1 with id -1
+    char host[256];           // an IPv6 address has no brackets
+    bool any_address;         // `host` is right only on this machine; see ox_kafka_node_host
+    char rack[OX_ZONE_BYTES]; // from ox_kafka_node_at and ox_kafka_node_find: the broker's zone, or empty
 };
 
 struct ox_kafka_leader {
@@ -31,6 +32,8 @@ bool ox_kafka_node_at(const struct ox_kafka *k, size_t index, const char *listen
 struct ox_kafka_node ox_kafka_node_find(const struct ox_kafka *k, int32_t id, const char *listener);
 // The host that a response gives for a node. It lives as long as the request.
 const char *ox_kafka_node_host(struct ox_kafka_request *r, const struct ox_kafka_node *node);
+// Likewise its rack, or NULL.
+const char *ox_kafka_node_rack(struct ox_kafka_request *r, const struct ox_kafka_node *node);
 // The leader that the result of an owner lookup stands for.
 struct ox_kafka_leader ox_kafka_leader_of(const struct ox_owner *owner);
 // What this broker knows now about a partition's leader, without I/O.

@@ -35,6 +35,7 @@ void settings_balance(const struct ox_config *c, struct ox_balance_settings *s)
     s->split.hits = c->loadBalancerNamespaceBundleSplitConditionHitCountThreshold;
     s->split.per_cycle = c->loadBalancerMaxNumberOfBundlesToSplitPerCycle;
     s->split.bundles_max = c->loadBalancerNamespaceMaximumBundles;
+    s->split.zone_bundles_max = c->loadBalancerZoneMaximumBundles;
     s->split.topics_max = (double)c->loadBalancerNamespaceBundleMaxTopics;
     s->split.sessions_max = (double)c->loadBalancerNamespaceBundleMaxSessions;
     s->split.messages_per_s_max = (double)c->loadBalancerNamespaceBundleMaxMsgRate;

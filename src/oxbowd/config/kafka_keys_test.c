@@ -43,7 +43,7 @@ static const char *const expected[][2] = {
     {"log.retention.check.interval.ms", "remove it"},
 
     {"broker.id", "assigns node ids"},
-    {"broker.rack", "no racks"},
+    {"broker.rack", "use brokerZone "},
     {"zookeeper.connect", "metadataStoreUrl=zk:"},
     {"zookeeper.connection.timeout.ms", "remove it"},
     {"zookeeper.session.timeout.ms", "use metadataStoreSessionTimeoutMillis "},

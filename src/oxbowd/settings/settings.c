@@ -418,6 +418,11 @@ enum ox_err settings_check(const struct ox_config *c, struct ox_str *error)
                     (int)strcspn(unknown, ", "), unknown);
         return OX_E_INVALID;
     }
+    if (c->brokerZone[strspn(c->brokerZone, OX_HOST_NAME_CHARACTERS "/:")] || strlen(c->brokerZone) >= OX_ZONE_BYTES) {
+        ox_str_addf(error, "brokerZone: \"%s\" is not a zone's name; use at most %u letters, digits and -_./:", c->brokerZone,
+                    OX_ZONE_BYTES - 1);
+        return OX_E_INVALID;
+    }
     if (oxbowd_kafka_check(c, error))
         return OX_E_INVALID;
     if (ox_listeners_check(&(struct ox_listeners){c->advertisedListeners, c->internalListenerName}, error))

@@ -60,10 +60,11 @@ struct group {
     struct ox_timer join_timer;  // classic: ends the join phase
     uint64_t gather_until_ns;    // classic: the latest end of the initial delay; 0 in any other rebalance
     uint64_t catalog_generation; // consumer and share: at which the subscriptions were last resolved
-    uint64_t assigned_ns;        // share: when the target was last computed, or 0
-    struct share_job *job;       // share: the one that is changing its states, or NULL
-    uint64_t start_after_ns;     // share: the earliest time for the next SHARE_START
-    uint64_t check_after_ns;     // share: from when that also covers the partitions that have begun
+    uint64_t zones_due_ns;   // consumer and share: when to check the leaders' zones again; 0 if no member has a rack
+    uint64_t assigned_ns;    // share: when the target was last computed, or 0
+    struct share_job *job;   // share: the one that is changing its states, or NULL
+    uint64_t start_after_ns; // share: the earliest time for the next SHARE_START
+    uint64_t check_after_ns; // share: from when that also covers the partitions that have begun
 };
 
 struct member {

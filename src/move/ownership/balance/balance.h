@@ -29,7 +29,7 @@ struct ox_balance_settings {
     struct {
         bool enabled, transfer;
         uint64_t interval_ns;
-        int64_t hits, per_cycle, bundles_max;
+        int64_t hits, per_cycle, bundles_max, zone_bundles_max;
         double topics_max, sessions_max, messages_per_s_max, bytes_per_s_max;
     } split;
 };

@@ -59,6 +59,7 @@ struct ox_buf registration_encode(const struct ox_broker_info *broker, const cha
     json_object_set_new(own, "kafkaInterBroker", json_string(broker->kafka_peer.plain));
     json_object_set_new(own, "kafkaInterBrokerTls", json_string(broker->kafka_peer.tls));
     json_object_set_new(own, "kafkaListeners", json_string(broker->kafka_listeners));
+    json_object_set_new(own, "zone", json_string(broker->zone));
     json_object_set_new(own, "anyAddress", broker->any_address ? json_true() : NULL);
     json_object_set_new(own, "knowsOrigins", broker->knows_origins ? json_true() : NULL);
     json_object_set_new(json, "webServiceUrl", json_string(broker->web_url));
@@ -104,6 +105,7 @@ bool registration_decode(const char *id, const json_t *json, struct ox_broker_vi
                          .kafka_address = record_text(json_object_get(json, "protocols"), "kafkaTls")},
                  .kafka_peer = {record_text(own, "kafkaInterBroker"), record_text(own, "kafkaInterBrokerTls")},
                  .kafka_listeners = record_text(own, "kafkaListeners"),
+                 .zone = record_text(own, "zone"),
                  .any_address = ox_json_true(own, "anyAddress"),
                  .knows_origins = ox_json_true(own, "knowsOrigins")},
         .version = record_text(json, "brokerVersionString"),

@@ -3,6 +3,7 @@
 // The value is Pulsar's broker data. Its foreign "loadManagerClassName" keeps Pulsar from assigning bundles to Oxbow.
 // The member "oxbow" holds {"channel":1,"nodeId":N,"draining":false,"storage":"..."}, the advertised listeners, and
 // "kafkaInterBroker", "kafkaInterBrokerTls", "kafkaListeners" and "anyAddress", which earlier releases neither write nor read.
+// "zone" there is its brokerZone, if it has one.
 // "metadataMove":1 there says that the broker takes part in a live move of the metadata.
 // "knowsOrigins":true there says that it recognises record batches from other clusters (ox_broker_info).
 // A guest's has "guest" (the digest of its settings) and "startedAt" there. Its "startTimestamp" is 0, because Pulsar sends all lookups to the
