@@ -62,6 +62,7 @@ struct ox_bucket_signs {
     bool expires;                    // a rule will delete the object; of the rules: some objects that were asked about
     bool versioned;                  // the object has a version, which a delete leaves behind
     bool rules_known;                // of the rules: the server has shown them
+    bool archives;                   // of the rules: one moves such objects to a class that cannot be read at once
     bool prunes_versions;            // of the rules: one deletes all old versions under the prefix
     char rule[OX_BUCKET_RULE_BYTES]; // of the rules: the ID of one that expires objects, cut to fit, or ""
     uint64_t token_end_ms;           // when the SAS token of the request expires; 0: it has none, or does not say

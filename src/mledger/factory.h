@@ -104,6 +104,7 @@ struct ox_ml_factory {
     struct ox_op *drain;            // private: waits for them
     bool sweep_stop;                // public: ends a running sweep, or retry of deletes, at its next ledger
     bool stop_waiting;              // public: all logs are about to close, so none waits for a storage that is down
+    bool is_stopping;               // public: cursors that close keep their positions in ledgers, for a restore
     bool is_paused;                 // private: by ox_ml_pause_all
     int64_t *sweep_bounds;          // private: by place, the id below which all is older than the process; 0: not known
     uint32_t sweep_bound_count;     // private

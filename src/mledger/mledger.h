@@ -177,6 +177,7 @@ struct ox_ml_open {
     bool unread;
     // in, or NULL: Kafka's id of the topic, which each new data ledger carries for a restore. Borrowed until done.
     const char *topic_id;
+    uint32_t partitions; // in, or 0: likewise, the partition count of the topic
     // in, or NULL: the log of the topic that this record log belongs to (hosted.h). Borrowed until done.
     const char *host;
 };
@@ -234,6 +235,8 @@ void ox_mledger_set_property_for_user(struct ox_mledger *ml, struct ox_ml_proper
 // the next opening moves the cursors back. A further error: BUSY (the ledger that takes appends is not empty).
 void ox_mledger_truncate(struct ox_mledger *ml, struct ox_ml_property *p, struct ox_pos last, const char *key,
                          const char *value);
+// Tells a partition's log its topic's partition count. A higher one goes into the open ledger in the background.
+void ox_mledger_note_partitions(struct ox_mledger *ml, uint32_t count);
 // This log's own retention instead of the settings' (-1: without limit); takes effect at the next trim.
 void ox_mledger_set_retention(struct ox_mledger *ml, int64_t retention_ms, int64_t retention_bytes);
 

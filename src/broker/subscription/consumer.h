@@ -164,7 +164,7 @@ struct ox_seek {
 void ox_subscription_seek(struct ox_subscription *s, struct ox_seek *op);
 
 // Removes a subscription. Errors: SUBSCRIPTION_BUSY (consumers other than `self` are attached and force is false), TOPIC_FENCED, those of the log.
-// Without force also NOT_ALLOWED: it is the hold of a restore, and a new subscription would miss its messages.
+// Without force also NOT_ALLOWED: it is the hold of a restore, whose messages would be deleted unread.
 struct ox_unsubscribe {
     struct ox_op op;
     bool force;    // in: other consumers are closed

@@ -17,6 +17,9 @@ struct ox_registry *ox_registry_new(struct ox_kafka *k, bool port_is_on);
 struct ox_registry_file {
     uint32_t id;      // differs in a copy; 0 if there is no such file
     uint64_t born_ms; // its creation time, or 0
+    // When it was last written before this start, and when its inode last changed; or 0.
+    uint64_t written_ms, changed_ms;
+    uint64_t opened_ms; // the time of this start
 };
 // Names that file, before the shard starts.
 void ox_registry_set_file(struct ox_registry *registry, struct ox_registry_file file);

@@ -20,6 +20,7 @@
 #define CHAIN_INDEX "oxbow/index"
 #define CHAIN_TRANSACTIONS "oxbow/transactions"
 #define CHAIN_LOST_UNTIL "oxbow/lost-until"
+#define CHAIN_PARTITIONS "oxbow/partitions"
 #define CHAIN_TEXT_BYTES 48
 
 static void chain_set(struct ox_kv *custom, const char *key, int64_t value)
@@ -56,6 +57,8 @@ void ox_chain_encode(const struct ox_chain_link *link, struct ox_kv *custom)
         chain_set(custom, CHAIN_TRANSACTIONS, link->transactions);
     if (link->lost_until_ms != 0)
         chain_set(custom, CHAIN_LOST_UNTIL, link->lost_until_ms);
+    if (link->partitions != 0)
+        chain_set(custom, CHAIN_PARTITIONS, link->partitions);
     if (link->incarnation != 0)
         chain_set(custom, OX_INCARNATION_KEY, link->incarnation);
 }
@@ -102,6 +105,7 @@ struct ox_chain_link ox_chain_decode(const struct ox_kv *custom, int64_t id)
     int64_t load_id = chain_parse(ox_kv_find(custom, CHAIN_LOAD_ID), INT64_MAX);
     int64_t transactions = chain_parse(ox_kv_find(custom, CHAIN_TRANSACTIONS), OX_MAX(id, 1));
     int64_t lost_until_ms = chain_parse(ox_kv_find(custom, CHAIN_LOST_UNTIL), INT64_MAX);
+    int64_t partitions = chain_parse(ox_kv_find(custom, CHAIN_PARTITIONS), INT32_MAX);
     return (struct ox_chain_link){.after = chain_parse_after(custom, id),
                                   .start = chain_parse_id(ox_kv_find(custom, CHAIN_START), id),
                                   .start_offset = chain_parse(ox_kv_find(custom, CHAIN_START_OFFSET), INT64_MAX / 2),
@@ -114,6 +118,7 @@ struct ox_chain_link ox_chain_decode(const struct ox_kv *custom, int64_t id)
                                   .load_id = OX_MAX(load_id, 0),
                                   .transactions = OX_MAX(transactions, 0),
                                   .lost_until_ms = OX_MAX(lost_until_ms, 0),
+                                  .partitions = OX_MAX(partitions, 0),
                                   .incarnation = incarnation > 0 ? incarnation : 0};
 }
 

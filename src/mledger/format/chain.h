@@ -15,6 +15,7 @@
 //   oxbow/index          a message index that the log has reached
 //   oxbow/transactions   the log has Pulsar's transactions from this ledger id on; 1: from its start
 //   oxbow/lost-until     the time of the log's latest loss (loss_time.h)
+//   oxbow/partitions     the partition count of the topic, if the log is a partition
 //   oxbow/incarnation    see below; -1: this ledger's id. A compacted ledger has this key too
 //
 // Each key is optional, and a further fact gets a further key. Release 0.3.0 writes only oxbow/follows and
@@ -50,13 +51,13 @@ struct ox_chain_end {
     int64_t entries, bytes; // entries is negative if the ledger still took appends
 };
 
-// A number that is not known is OX_CHAIN_UNKNOWN, except for the last four, which are then 0.
+// A number that is not known is OX_CHAIN_UNKNOWN, except for the last five, which are then 0.
 struct ox_chain_link {
     struct ox_chain_end after;
     int64_t start, start_offset;
     int64_t compacted, truncated;
     int64_t index;
-    int64_t incarnation, load_id, transactions, lost_until_ms;
+    int64_t incarnation, load_id, transactions, lost_until_ms, partitions;
     bool after_gap, loaded, amended;
 };
 

@@ -46,6 +46,7 @@ static void opening_add_log(struct ml_opening *o)
     o->ml->unread = o->op->unread;
     o->ml->sealing = o->op->sealing;
     ml_impl(o->ml)->topic_id = o->op->topic_id ? ox_strdup(o->op->topic_id) : NULL;
+    ml_impl(o->ml)->partitions = o->op->partitions;
     o->ml->trim_holds = o->op->unread || o->op->sealing || o->op->host; // the host releases its hold
     o->ml->hosted = ox_ml_is_hosted(o->name);
 }

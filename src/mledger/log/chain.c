@@ -47,6 +47,7 @@ static struct ox_chain_link chain_link_at(const struct ox_mledger *ml, size_t at
         .compacted = chain_compacted(impl->record),
         .truncated = ox_record_get_number(impl->record, OX_PROPERTY_TRUNCATED),
         .lost_until_ms = ox_record_loss_ms(impl->record),
+        .partitions = impl->partitions,
         .index = ml->factory->settings.broker_entry_metadata ? impl->acked_index : OX_CHAIN_UNKNOWN,
         .incarnation = ox_record_is_new(impl->record) ? OX_CHAIN_NONE : ox_ml_incarnation(ml)};
 }
@@ -153,6 +154,15 @@ void ml_chain_amend(struct ox_mledger *ml)
     struct ox_kv pairs = {0};
     ox_chain_encode(&link, &pairs);
     ox_ledger_amend(current->handle, chain_begin_amendment(ml), &pairs);
+}
+
+void ox_mledger_note_partitions(struct ox_mledger *ml, uint32_t count)
+{
+    struct mledger_impl *impl = ml_impl(ml);
+    if (count <= impl->partitions || impl->ending || impl->fail_err != OX_OK)
+        return;
+    impl->partitions = count;
+    ml_chain_amend(ml);
 }
 
 static bool chain_holds_discard(const struct ox_mledger *ml, struct ox_location where)

@@ -168,6 +168,7 @@ struct mledger_impl {
     int64_t entries_trimmed; // entries of ledgers that left the list, for numbers that last
     size_t list_shift;       // unused slots of the allocation before ml->ledgers; 0 if the list is empty
     char *topic_id;          // see ox_ml_open
+    uint32_t partitions;     // likewise
     int64_t start_offset;    // for links while there is no observer to ask; negative: unknown
     struct ox_op wake;       // wakes waiters
     struct ox_timer age;     // the current ledger's greatest age; while it is `young`, its least

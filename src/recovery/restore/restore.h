@@ -21,6 +21,7 @@ struct restore_request {
     const char *clusters;    // in, or NULL: the names registered before the restore, separated by spaces
     struct ox_kv buckets;    // in: the names and URIs of buckets that the backup lacks; the caller frees it
     bool went_back;          // in: the data directory has seen newer metadata
+    bool is_elsewhere;       // in: the data directory has not run on this shared metadata store
     bool outdated;           // in: a storage is ahead of the metadata, or was taken over
     struct changes *changes; // in
     // In, or NULL: no operator has asked for it. It runs only if this triage, whose first half is done, finds that

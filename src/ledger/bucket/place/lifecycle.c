@@ -245,6 +245,11 @@ char *ox_bucket_place_expiry_dup(struct ox_place *place)
     return ox_bucket_place_has_lifecycle(place) ? expiry_dup(bp_place_of(place)) : NULL;
 }
 
+bool ox_bucket_place_hides_rules(struct ox_place *place)
+{
+    return place_is_bucket(place) && bp_place_of(place)->bucket->is_external && !bp_place_of(place)->rules.rules_known;
+}
+
 // Once the token has expired, the refusals say so.
 static char *token_warning_dup(uint64_t end_ms, uint64_t now_ms)
 {
