@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Sentences and guides stay short enough to read, and only the pages on upgrades speak of earlier releases.
 
+The index lists every page, and every alert links to the entry of troubleshooting.md that names it.
+
 manual.py [--counts]     --counts also prints the words of each page
 """
 
@@ -14,7 +16,7 @@ SENTENCE_WORDS_MAX = 50
 # These pages consist mostly of tables that tools/ generates from spec/.
 GENERATED = {"admin.md", "configuration.md", "metrics.md", "oxbowctl.md"}
 # Readers look things up in these pages and in those named *-reference.md. Every other page counts as a guide.
-REFERENCES = {"changelog.md", "limits.md", "performance.md"}
+REFERENCES = {"changelog.md", "guarantees.md", "limits.md", "performance.md", "troubleshooting.md"}
 ABOUT_RELEASES = {"upgrading.md", "changelog.md"}
 
 EARLIER_RELEASE = re.compile(
@@ -45,6 +47,23 @@ def findings(name, content):
         yield f"{words} words; move the exceptions to a reference"
 
 
+def alerts_without_entry():
+    page = "docs/operate/troubleshooting.md"
+    sections = (section.partition("\n") for section in (tree.TOP / page).read_text().split("\n## "))
+    entries = {f"{page}#{heading.lower().replace(' ', '-')}": text for heading, _, text in sections}
+    for rule in (tree.TOP / "packaging/monitoring/alerts.yml").read_text().split("- alert: ")[1:]:
+        name, link = rule.split()[0], re.search(r"runbook: (\S+)", rule)
+        if not link or f"`{name}`" not in entries.get(link[1], ""):
+            yield f"{name}: its annotation runbook must link to the section of {page} that names it"
+
+
+def pages_without_link(paths):
+    index = tree.TOP / "docs/README.md"
+    for path in paths:
+        if path != index and f"]({path.relative_to(index.parent)})" not in index.read_text():
+            yield f"docs/README.md does not list {path.name}"
+
+
 def main():
     paths = [path for path in sorted((tree.TOP / "docs").rglob("*.md")) if path.parent.name != "design"]
     pages = {path.relative_to(tree.TOP): path.read_text() for path in paths}
@@ -54,6 +73,7 @@ def main():
         print(*(f"{words:6} {name}" for name, words in counts.items()), f"{total:6} in total", sep="\n")
     found = [f"{path}: {finding}" for path, content in pages.items() for finding in findings(path.name, content)]
     found += [f"README.md: {finding}" for finding in findings("README.md", (tree.TOP / "README.md").read_text())]
+    tree.report([*alerts_without_entry(), *pages_without_link(paths)], "readers can find every page and every remedy")
     tree.report(
         found,
         f"a sentence has at most {SENTENCE_WORDS_MAX} words and a guide {GUIDE_WORDS_MAX}, "
