@@ -74,7 +74,7 @@ POLICIES = [
            {"allowAutoSubscriptionCreation": "false"}),
     Policy("subscriptionTypesEnabled", ["Shared"], probes.only_shared, ACLS, {"subscriptionTypesEnabled": "Shared"}),
     Policy("subscribeRate", {"subscribeThrottlingRatePerConsumer": 1, "ratePeriodInSecond": 600}, probes.one_subscribe,
-           "request_percentage",
+           "consumer_byte_rate",
            {"subscribeThrottlingRatePerConsumer": 1, "subscribeRatePeriodPerConsumerInSecond": 600}),
     Policy("publishRate", {"publishThrottlingRateInMsg": RATE}, probes.slow_publishing, "",
            {"maxPublishRatePerTopicInMessages": RATE}, slow=True),

@@ -103,6 +103,8 @@ def test_what_is_not_enforced_or_does_not_fit_is_refused(shared_broker):
         ):
             (result,) = alter(connection, entry(entity, **{key: value}))
             assert result.error_code == Error.INVALID_REQUEST and key in result.error_message
+        (mixed,) = alter(connection, entry({USER: "u"}, **{PRODUCE: 1}, request_percentage=50))
+        assert "nothing was changed. Remove request_percentage from the request" in mixed.error_message
         results = alter(connection, *(entry({USER: f"{n:030000}"}, **{PRODUCE: 1}) for n in range(40)))
         assert all(r.error_code == Error.POLICY_VIOLATION and "1 MB" in r.error_message for r in results)
         assert listed(describe(connection)) == []

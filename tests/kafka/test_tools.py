@@ -29,6 +29,14 @@ def test_topics_configs_and_transactions(server, tool, topic):
     assert len(read(server.bootstrap, topic, 3)) == 300
 
 
+def test_the_quorum_is_led_by_the_controller(server, connection, tool):
+    status = tool("metadata-quorum", "--bootstrap-server", server.bootstrap, "describe", "--status")
+    values = dict(re.findall(r"^(\w+): +(.*)", status, re.M))
+    cluster = connection.call("Metadata", 12)
+    assert (values["ClusterId"], int(values["LeaderId"])) == (cluster.cluster_id, cluster.controller_id)
+    assert values["MaxFollowerLag"] == "0" and len(json.loads(values["CurrentVoters"])) == 1
+
+
 def test_log_dirs_show_the_stored_size(server, connection, topic):
     connection.create_topic(topic, 2)
     write(server.bootstrap, topic, [{"value": bytes(10000)}])

@@ -28,6 +28,7 @@ TOOLS = {"configs": "kafka.admin.ConfigCommand", "storage": "kafka.tools.Storage
         "groups": "GroupsCommand",
         "leader-election": "LeaderElectionCommand",
         "log-dirs": "LogDirsCommand",
+        "metadata-quorum": "MetadataQuorumCommand",
         "producer-perf-test": "ProducerPerformance",
         "reassign-partitions": "reassign.ReassignPartitionsCommand",
         "share-consumer-perf-test": "ShareConsumerPerformance",

@@ -7,6 +7,7 @@
 #include "admin/rest/op.h"
 #include "admin/rest/warning.h"
 #include "kafka/log/partition.h"
+#include "mledger/compacted.h"
 #include "mledger/format/record.h"
 
 #define FIGURES_PATH OX_PEER_PATH "/topic-figures"
@@ -39,6 +40,10 @@ static json_t *figures_of_topic(const struct ox_topic *t)
         storages_add(storages, l->where.place == OX_PLACE_UNKNOWN ? "(unregistered)"
                                                                   : ox_router_name(t->shard->router, l->where.place));
     }
+    OX_CLEANUP(ox_compacted_fini)
+    struct ox_compacted compacted = {0};
+    if (t->ml && ox_ml_compacted_find(t->ml, ox_ml_compacted_named(t->ml), &compacted) == OX_OK && compacted.bytes)
+        storages_add(storages, compacted.place);
     const struct ox_partition *p = ox_partition_find(t); // ox_partition_look could read the whole topic
     if (p)
         json_object_update_new(figures, json_pack("{s:I, s:I}", "logStartOffset", (json_int_t)p->start, "logEndOffset",
@@ -103,6 +108,17 @@ static void unloaded_add_ledger(json_t *figures, const char *storage, int64_t by
         json_integer_set(json_object_get(figures, "storageBytes"), ox_json_int(figures, "storageBytes") + bytes);
 }
 
+static void unloaded_add_compacted(json_t *figures, const struct ox_record *record)
+{
+    OX_CLEANUP(ox_compacted_list_fini)
+    struct ox_compacted_list list = {0};
+    if (ox_record_compacted(record, &list) != OX_OK)
+        json_object_del(figures, "storageBytes");
+    const struct ox_compacted *c = ox_compacted_in_use(&list, -1);
+    if (c)
+        unloaded_add_ledger(figures, c->place, c->bytes || c->digest ? (int64_t)c->bytes : -1);
+}
+
 // Shared storage may not know the end of a ledger whose writer has died.
 static ox_step figures_measured(struct ox_seq *s)
 {
@@ -124,6 +140,7 @@ static ox_step figures_measure(struct admin_figures *f, const struct ox_record *
 {
     struct ox_router *router = f->r->admin->shard->router;
     json_object_update_new(unloaded_current(f), json_pack("{s:i, s:[]}", "storageBytes", 0, "storages"));
+    unloaded_add_compacted(unloaded_current(f), record);
     for (size_t i = 0, count = ox_record_count(record); i < count; i++) {
         struct ox_record_ledger l = ox_record_get(record, i);
         f->last = ox_router_locate(router, l.place, l.id, l.physical);

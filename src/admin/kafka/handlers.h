@@ -23,6 +23,9 @@ void admin_describe_kafka_topic(struct admin_request *r);
 void admin_create_kafka_topic(struct admin_request *r);
 // Sets and resets configs through IncrementalAlterConfigs, and answers with those that are then in force.
 void admin_configure_kafka_topic(struct admin_request *r);
+// Raises the start offsets of a topic's partitions. The body has one of {offset, timestamp, datetime, all}, and may have
+// {partition, execute}. Answers with {executed, partitions: [{partition, start, newStart, end}]}.
+void admin_delete_records(struct admin_request *r);
 // Takes another cluster's description of a topic that it replicates here (kafka/topics/replicated.h). The body also has
 // "cluster", and with "partitions" above 0 it only creates the topic.
 void admin_follow_kafka_source(struct admin_request *r);

@@ -6,8 +6,7 @@
 
 #include "kafka/topics/catalog.h"
 
-// "2026-01-31T08:00:00", in UTC unless a zone follows. Negative if it is not such a time.
-static int64_t datetime_ms(const char *text)
+int64_t admin_datetime_ms(const char *text)
 {
     struct tm time = {0};
     const char *rest = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &time) : NULL;
@@ -37,7 +36,7 @@ static const char *target_parse(struct admin_reset *reset, const char *name, con
     }
     if (strcmp(name, "datetime") == 0) {
         reset->kind = RESET_TO_TIME;
-        reset->value = datetime_ms(json_string_value(value));
+        reset->value = admin_datetime_ms(json_string_value(value));
         return reset->value >= 0 ? NULL : "must be a time such as 2026-01-31T08:00:00Z";
     }
     if (strcmp(name, "timestamp") == 0)

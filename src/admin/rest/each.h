@@ -9,6 +9,7 @@
 #include "broker/subscription/peek.h"
 #include "broker/subscription/subscription_admin.h"
 #include "io/seq.h"
+#include "kafka/log/partition.h"
 #include "schema/registry.h"
 
 struct admin_each;
@@ -84,6 +85,7 @@ struct admin_each {
         struct ox_topic_terminate terminate;
         struct ox_topic_truncate truncate;
         struct ox_topic_expire expire;
+        struct ox_partition_search search;
     } u; // the operation at work, zeroed before each run
 };
 

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "admin/kafka/handlers.h"
 #include "admin/namespace/replication.h"
 #include "admin/rest/access.h"
 #include "admin/rest/each.h"
@@ -476,7 +477,6 @@ static void backlog_ledgers(const struct ox_mledger *ml, json_t *answer)
                                                      "timestamp", (json_int_t)l->closed_ms, "size",
                                                      (json_int_t)l->bytes, "ledgerId", (json_int_t)l->where.id));
     }
-    json_object_set_new(answer, "storageSize", json_integer((json_int_t)ml->total_bytes));
     json_object_set_new(answer, "totalMessages", json_integer((json_int_t)ml->total_entries));
 }
 
@@ -505,7 +505,9 @@ static void estimate_got(struct admin_request *r, struct ox_op *op)
         topic_done(r, op->err, get->why);
         return;
     }
-    admin_json(r, HTTP_OK, backlog_json(r, t ? t->ml : NULL));
+    json_t *answer = backlog_json(r, t ? t->ml : NULL);
+    json_object_set_new(answer, "storageSize", json_integer(t ? (json_int_t)ox_topic_stored_bytes(t) : 0));
+    admin_json(r, HTTP_OK, answer);
     if (t)
         ox_topic_put(t);
 }

@@ -182,6 +182,13 @@ void ox_compaction_info(const struct ox_topic *t, struct ox_compaction_info *ret
     ret->error = c && c->error ? c->error : "";
 }
 
+uint64_t ox_topic_stored_bytes(const struct ox_topic *t)
+{
+    struct ox_compaction_info compacted;
+    ox_compaction_info(t, &compacted);
+    return t->ml ? t->ml->total_bytes + (uint64_t)OX_MAX(compacted.bytes, 0) : 0;
+}
+
 const char *ox_compaction_status_name(enum ox_compaction_status status)
 {
     static const char *const names[] = {"NOT_RUN", "RUNNING", "SUCCESS", "ERROR"};

@@ -24,6 +24,8 @@ struct ox_compaction_info {
     uint64_t succeeded, failed;       // runs of this load of the topic
 };
 void ox_compaction_info(const struct ox_topic *t, struct ox_compaction_info *ret);
+// The size of a topic: its log and the compacted ledger in use. 0 if it is not persistent.
+uint64_t ox_topic_stored_bytes(const struct ox_topic *t);
 // "NOT_RUN", "RUNNING", "SUCCESS", "ERROR".
 const char *ox_compaction_status_name(enum ox_compaction_status status);
 

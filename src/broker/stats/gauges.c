@@ -375,7 +375,7 @@ static void topic_compacted(const struct ox_topic *t, double *v)
 
 static void topic_storage(const struct ox_topic *t, double *v)
 {
-    v[OX_GAUGE_STORAGE_SIZE] = v[OX_GAUGE_STORAGE_LOGICAL_SIZE] = t->ml ? (double)t->ml->total_bytes : 0;
+    v[OX_GAUGE_STORAGE_SIZE] = v[OX_GAUGE_STORAGE_LOGICAL_SIZE] = (double)ox_topic_stored_bytes(t);
     v[OX_GAUGE_STORAGE_BACKLOG_SIZE] = 0;
     v[OX_GAUGE_STORAGE_WRITE_RATE] = t->ml ? t->in.entries_per_s : 0;
     v[OX_GAUGE_STORAGE_READ_RATE] = t->stats.read.entries_per_s;

@@ -1,4 +1,5 @@
 // stats.c - figures of topics and subscriptions, and the end of a statistics interval.
+#include "broker/compaction/compaction.h"
 #include "broker/dispatch/nonpersistent.h"
 #include "broker/dispatch/shared.h"
 #include "broker/model/publish_hist.h"
@@ -76,7 +77,7 @@ void ox_topic_stats(const struct ox_topic *t, struct ox_topic_stats *ret)
                                    .subscriptions = ox_map_count(&t->subscriptions),
                                    .inflight_bytes = t->inflight_bytes,
                                    .mean_message_bytes = ox_rate_mean_bytes(&t->in)};
-    ret->storage_bytes = t->ml ? t->ml->total_bytes : 0;
+    ret->storage_bytes = ox_topic_stored_bytes(t);
     ret->entries = t->ml ? t->ml->total_entries : 0;
     OX_BACKLOGS_EACH(t, subscription) {
         struct ox_subscription_stats one;

@@ -15,6 +15,7 @@ static const struct ox_kafka_handler handlers[] = {
     {OX_KAFKA_API_ALTER_CONFIGS, .handle = kafka_handle_alter_configs},
     {OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, .handle = kafka_handle_incremental_alter_configs},
     {OX_KAFKA_API_DESCRIBE_LOG_DIRS, .handle = kafka_handle_describe_log_dirs},
+    {OX_KAFKA_API_DESCRIBE_QUORUM, .handle = kafka_handle_describe_quorum},
     {OX_KAFKA_API_ELECT_LEADERS, .handle = kafka_handle_elect_leaders},
     {OX_KAFKA_API_ALTER_PARTITION_REASSIGNMENTS, .handle = kafka_handle_alter_partition_reassignments},
     {OX_KAFKA_API_LIST_PARTITION_REASSIGNMENTS, .handle = kafka_handle_list_partition_reassignments},

@@ -13,13 +13,6 @@ struct sizing {
 
 static ox_step sizing_load(struct ox_seq *s);
 
-static int64_t partition_bytes(const struct ox_topic *t)
-{
-    struct ox_compaction_info compacted;
-    ox_compaction_info(t, &compacted);
-    return (int64_t)t->ml->total_bytes + OX_MAX(compacted.bytes, 0);
-}
-
 // A partition that has never been used is empty. One that cannot be loaded is left out, like an offline replica.
 static ox_step sizing_measure(struct ox_seq *s)
 {
@@ -27,7 +20,7 @@ static ox_step sizing_measure(struct ox_seq *s)
     struct oxk_describe_log_dirs_response_partition *partitions = z->dir->topics[z->each.at].partitions;
     bool open = !s->err && z->get.topic->state == OX_TOPIC_OPEN;
     if (open)
-        partitions[z->next].partition_size = partition_bytes(z->get.topic);
+        partitions[z->next].partition_size = (int64_t)ox_topic_stored_bytes(z->get.topic);
     if (!s->err)
         ox_topic_put(z->get.topic);
     if (open || s->err == OX_E_TOPIC_NOT_FOUND)

@@ -178,10 +178,11 @@ static const char *change_check_ops(struct ox_kafka_request *r, const struct cha
         if (is_ip || !ox_quota_set_key(&q, op->key)) {
             if (op->remove)
                 continue;
-            return ox_kafka_printf(r,
-                                   "Oxbow does not enforce the quota %.200s%s. It enforces producer_byte_rate and "
-                                   "consumer_byte_rate, for users and client ids.",
-                                   op->key, is_ip ? " for IP addresses" : "");
+            return ox_kafka_printf(
+                r,
+                "Oxbow does not enforce the quota %.200s%s, so nothing was changed. Remove %.200s from "
+                "the request. Oxbow enforces producer_byte_rate and consumer_byte_rate, for users and client ids.",
+                op->key, is_ip ? " for IP addresses" : "", op->key);
         }
         const char *wrong = seen[q.key] ? "is given twice" : op->remove ? NULL : ox_quota_check_rate(op->value);
         if (wrong)

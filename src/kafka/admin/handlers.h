@@ -93,6 +93,7 @@ void kafka_handle_list_config_resources(struct ox_kafka_request *r);
 void kafka_handle_alter_configs(struct ox_kafka_request *r);
 void kafka_handle_incremental_alter_configs(struct ox_kafka_request *r);
 void kafka_handle_describe_log_dirs(struct ox_kafka_request *r);
+void kafka_handle_describe_quorum(struct ox_kafka_request *r);
 void kafka_handle_elect_leaders(struct ox_kafka_request *r);
 void kafka_handle_alter_partition_reassignments(struct ox_kafka_request *r);
 void kafka_handle_list_partition_reassignments(struct ox_kafka_request *r);

@@ -10,6 +10,10 @@ int ctl_topics_create(struct ctl *ctl);
 int ctl_topics_alter(struct ctl *ctl);
 // Deletes a topic that is not partitioned, or that was created through Kafka.
 int ctl_topics_delete(struct ctl *ctl);
+// Clears a topic's backlogs, and says what it keeps.
+int ctl_topics_truncate(struct ctl *ctl);
+// Deletes a Kafka topic's oldest records, or shows which those would be.
+int ctl_topics_delete_records(struct ctl *ctl);
 // Lists all topics with their figures, or the names of those in one namespace.
 int ctl_topics_overview(struct ctl *ctl);
 // Shows a topic's partitions, configs, groups and subscriptions.

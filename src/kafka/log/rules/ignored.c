@@ -16,8 +16,8 @@ const struct ox_ignored_policy ox_ignored_policies[OX_IGNORED_POLICY_COUNT] = {
     {"maxUnacked", "limits on unacknowledged messages do not apply to Kafka consumers; set their max.poll.records"},
     {"dispatchThrottling", "dispatch rates do not apply to Kafka consumers; set the quota consumer_byte_rate with "
                            "kafka-configs.sh"},
-    {"subscribeThrottling", "the subscribe rate does not apply to Kafka consumers; set the quota request_percentage "
-                            "with kafka-configs.sh"},
+    {"subscribeThrottling", "the subscribe rate does not apply to Kafka consumers; limit them with the quota "
+                            "consumer_byte_rate in kafka-configs.sh"},
     {"subscriptionTypes", "subscription types do not apply to Kafka groups; restrict those with kafka-acls.sh"},
     {"allowAutoSubscription", "Kafka groups are still created automatically; restrict them with kafka-acls.sh"},
     {"subscriptionExpiration",

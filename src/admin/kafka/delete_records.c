@@ -1,0 +1,117 @@
+// delete_records.c - deletes the records before an offset or a time, one partition after another.
+//
+// In struct admin_each, `notes` is the request's body, and `number` is the new start of the partition at work. `flag` is
+// set once a search by time has found that.
+#include "admin/kafka/handlers.h"
+#include "admin/kafka/reset.h"
+#include "admin/rest/each.h"
+#include "kafka/log/mirrored.h"
+
+// Negative if the body names no valid time.
+static int64_t body_time_ms(const json_t *body)
+{
+    const json_t *timestamp = json_object_get(body, "timestamp");
+    return timestamp ? json_integer_value(timestamp) : admin_datetime_ms(ox_json_text(body, "datetime"));
+}
+
+static json_t *deletion_rows(struct admin_each *e)
+{
+    return json_object_get(e->result, "partitions");
+}
+
+static bool deletion_selects(const struct admin_each *e)
+{
+    const json_t *partition = json_object_get(e->notes, "partition");
+    return !partition || json_integer_value(partition) == OX_MAX(each_partition(e), 0);
+}
+
+static const char *deletion_obstacle(const struct admin_each *e, const struct ox_partition *p)
+{
+    if (!p || !ox_partition_is_used(p) || ox_topic_name_is_system(&e->topic->name))
+        return "Kafka clients do not use it; 'oxbowctl topics truncate' clears a Pulsar topic";
+    if (ox_partition_mark(p).read_only)
+        return "a mirror copies it, so delete the records at its source";
+    if (!ox_partition_may_delete(p))
+        return "its cleanup.policy lacks 'delete'; write tombstones, or set cleanup.policy=compact,delete";
+    return ox_json_int(e->notes, "offset") > p->high ? "the offset is beyond its end" : NULL;
+}
+
+static ox_step deletion_run(struct admin_each *e)
+{
+    if (!deletion_selects(e))
+        return each_ran(e, OX_OK);
+    struct ox_partition *p = ox_partition_find(e->topic);
+    const char *obstacle = deletion_obstacle(e, p);
+    if (obstacle)
+        return each_refuse(e, HTTP_PRECONDITION_FAILED, obstacle);
+    int64_t time_ms = body_time_ms(e->notes);
+    if (!e->flag)
+        e->number = json_object_get(e->notes, "offset") ? ox_json_int(e->notes, "offset") : p->high;
+    if (time_ms >= 0 && !e->flag) {
+        e->u.search = (struct ox_partition_search){.timestamp = time_ms, .limit = e->number};
+        each_bind(e, &e->u.search.op);
+        ox_partition_search(p, &e->u.search);
+        return each_wait(e);
+    }
+    json_array_append_new(deletion_rows(e), json_pack("{s:i, s:I, s:I, s:I}", "partition", OX_MAX(each_partition(e), 0),
+                                                      "start", (json_int_t)p->start, "newStart",
+                                                      (json_int_t)OX_MAX(p->start, e->number), "end", (json_int_t)p->high));
+    if (!ox_json_true(e->notes, "execute"))
+        return each_ran(e, OX_OK);
+    each_bind(e, &e->u.op);
+    ox_partition_delete_before(p, &e->u.op, e->number);
+    return each_wait(e);
+}
+
+// If no record is that recent, the new start is the end at which the search began.
+static bool deletion_has_searched(struct admin_each *e)
+{
+    e->flag = !e->flag && deletion_selects(e) && body_time_ms(e->notes) >= 0;
+    if (e->flag && e->u.search.offset >= 0)
+        e->number = e->u.search.offset;
+    return e->flag;
+}
+
+static void deletion_merge(struct admin_each *e, json_t *answer)
+{
+    json_array_extend(deletion_rows(e), json_object_get(answer, "partitions"));
+}
+
+static const struct admin_verb deletion_verb = {.name = "admin.topic.delete_records",
+                                                .partitioned = EACH_PARTITION,
+                                                .run = deletion_run,
+                                                .again = deletion_has_searched,
+                                                .merge = deletion_merge};
+
+// What is wrong with the body, or NULL.
+static const char *body_check(json_t *body)
+{
+    json_int_t offset = 0, timestamp = 0, partition = 0;
+    const char *datetime = NULL;
+    int all = 0, execute = 0;
+    if (json_unpack(body, "{s?I, s?I, s?s, s?b, s?I, s?b !}", "offset", &offset, "timestamp", &timestamp, "datetime",
+                    &datetime, "all", &all, "partition", &partition, "execute", &execute) != 0 ||
+        offset < 0 || timestamp < 0 || partition < 0)
+        return "the body takes offset, timestamp and partition as integers from 0, datetime as text, and all and "
+               "execute as booleans";
+    bool has_offset = json_object_get(body, "offset"), has_timestamp = json_object_get(body, "timestamp");
+    if (has_offset + has_timestamp + (datetime != NULL) + all != 1)
+        return "give exactly one of offset, timestamp, datetime and all";
+    if (has_offset && !json_object_get(body, "partition"))
+        return "an offset belongs to one partition: name it with --partition";
+    return datetime && body_time_ms(body) < 0 ? "the time must look like 2026-01-31T08:00:00Z" : NULL;
+}
+
+void admin_delete_records(struct admin_request *r)
+{
+    json_t *body = admin_body_object(r, "the body must be a JSON object");
+    const char *wrong = body ? body_check(body) : NULL;
+    if (wrong)
+        admin_fail(r, HTTP_BAD_REQUEST, "%s", wrong);
+    if (!body || wrong)
+        return;
+    struct admin_each *e = each_new(r, &deletion_verb);
+    e->notes = json_incref(body);
+    e->result = json_pack("{s:b, s:[]}", "executed", ox_json_true(body, "execute"), "partitions");
+    each_start(e);
+}
