@@ -121,7 +121,7 @@ class Cluster(contextlib.ExitStack):
         return {
             "PostgreSQL": family_cpu_seconds(self.postgres.process.pid),
             "brokers": running + ended.ru_utime + ended.ru_stime,
-            "producer": cpu_seconds(receipts.pid),
+            "producer": cpu_seconds(receipts.producer.pid),
             "bucket and link": time.process_time(),
         }
 
@@ -183,7 +183,7 @@ def measure(args: argparse.Namespace, partitions: int, parts: list[str]) -> dict
 def steady_latencies(bootstrap: str, rate: int, warmup: float, seconds: float, sample: int = 1) -> list[float]:
     with producing(bootstrap, TOPIC, rate, sample) as receipts:
         began = time.monotonic() + warmup
-        time.sleep(warmup + seconds)
+        receipts.run_for(warmup + seconds)
     return receipts.latencies_ms(began, began + seconds)
 
 
@@ -210,7 +210,7 @@ def long(report: Report, args: argparse.Namespace) -> None:
                 cluster.await_even_shares()
                 time.sleep(args.long_warmup)
                 with cluster.step("long run", receipts):
-                    time.sleep(args.oxbow_minutes * 60)
+                    receipts.run_for(args.oxbow_minutes * 60)
         began, end = cluster.spans["long run"]
         slices = (receipts.latencies_ms(at, at + 20) for at in range(int(began), int(end), 20))
         progress("p99 of each 20 s, ms: " + " ".join(f"{each[int(len(each) * 0.99)]:.0f}" for each in slices))

@@ -4,7 +4,7 @@ import dataclasses
 import itertools
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import jvm
@@ -15,8 +15,14 @@ import shipped
 class Receipts:
     """When each record was due and when it was acknowledged, in the seconds of time.monotonic."""
 
-    pid: int  # of the producer
+    producer: subprocess.Popen[str]
     times: list[tuple[float, float]] = dataclasses.field(default_factory=list)
+
+    def run_for(self, seconds: float) -> None:
+        """Waits, but fails at once if the producer does."""
+        with suppress(subprocess.TimeoutExpired):
+            self.producer.wait(seconds)
+        assert self.producer.returncode is None, "a record was not acknowledged"
 
     def latencies_ms(self, start: float, end: float) -> list[float]:
         return sorted((acked - due) * 1e3 for due, acked in self.times if acked > start and due < end)
@@ -35,7 +41,7 @@ def producing(bootstrap: str, topic: str, rate: int, sample: int = 1) -> Iterato
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as producer:
         try:
             assert producer.stdout and producer.stdout.readline() == "ready\n", "the producer did not start"
-            yield (receipts := Receipts(producer.pid))
+            yield (receipts := Receipts(producer))
             lines = producer.communicate("\n", 300)[0].splitlines()
         finally:
             producer.kill()
