@@ -18,7 +18,7 @@ demo: build ## ... and watch a broker's storage move while messages flow (half a
 demo-all: build ## ... and watch a stream move from Kafka, to another broker and to other bookies (installs Java)
 	@exec scripts/demo all_moves $(ARGS)
 
-demo-grow: build ## ... and watch one broker grow into a cluster on a bucket and PostgreSQL (needs micromamba, no Java)
+demo-grow: build ## ... and watch one broker grow into a cluster on a bucket and PostgreSQL (needs no Java)
 	@exec scripts/demo grow $(ARGS)
 
 demo-pulsar: build ## ... and watch Oxbow take over a running Pulsar cluster and replace its bookies (installs Java)
@@ -30,7 +30,7 @@ bench: ## every benchmark, into build/bench (about three hours; ARGS=NAME select
 cluster: build ## ... and run ZooKeeper, two BookKeeper clusters and two brokers on this machine until Ctrl-C
 	@exec scripts/cluster $(ARGS)
 
-cluster-postgres: build ## ... and run PostgreSQL, an S3 server and three brokers until Ctrl-C (needs micromamba, no Java)
+cluster-postgres: build ## ... and run PostgreSQL, an S3 server and three brokers until Ctrl-C (needs no Java)
 	@exec scripts/cluster --postgres $(ARGS)
 
 install: ## install the build under PREFIX (/usr/local); honours DESTDIR

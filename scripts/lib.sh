@@ -43,12 +43,6 @@ lacks()
     echo "Warning: $1, so $2 will be skipped." >&2
 }
 
-# check_micromamba TESTS: Debian 12 has no package of micromamba, which downloads Helm and others from conda-forge.
-check_micromamba()
-{
-    command -v micromamba >/dev/null || lacks "micromamba is not installed, and Debian 12 has no package of it" "$1"
-}
-
 # preset NAME: configures (always: a folder may be new) and builds one preset.
 preset()
 {

@@ -2,7 +2,7 @@
 
 Each event gets a new cluster with default settings, and a default Java producer of 1,000 records a second. The
 figures are the time until a fresh client can write to every partition, and the running producer's longest wait.
-`full_load` runs only if it is named. It needs root and micromamba. The exit status is 1 if a target is missed.
+`full_load` runs only if it is named. It needs root. The exit status is 1 if a target is missed.
 """
 
 import argparse

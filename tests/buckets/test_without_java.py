@@ -82,10 +82,18 @@ def test_the_demo_grows_a_broker_and_survives_its_death(env):
 
 
 @pytest.mark.parametrize("command", [CLUSTER, DEMO], ids=["cluster", "demo"])
-def test_a_missing_micromamba_is_named(tmp_path, command):
+def test_a_failed_download_is_named(tmp_path, command):
+    add_program(tmp_path, "micromamba", "exit 1")
     env = os.environ | {"PATH": str(tmp_path), "XDG_CACHE_HOME": str(tmp_path)}
     done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=DEADLINE)
-    assert done.returncode == 1 and re.match(r"make \S+: micromamba is not installed", done.stderr), done.stderr
+    assert done.returncode == 1 and re.match(r"make \S+: downloading minio\S+ failed", done.stderr), done.stderr
+
+
+@pytest.mark.soak
+def test_the_cluster_starts_on_a_machine_without_micromamba(tmp_path):
+    env = os.environ | {"PATH": "/usr/bin:/usr/sbin", "XDG_CACHE_HOME": str(tmp_path / "cache")}
+    with local_cluster(tmp_path, env, "--no-brokers") as (_, servers):
+        assert servers == ["minio", "postgres"]
 
 
 def test_the_set_up_of_a_bare_machine_installs_no_java(tmp_path):

@@ -2,9 +2,9 @@
 
 import fcntl
 import shutil
+import sys
 
 import jvm
-from toolchain import missing
 
 HELM = "kubernetes-helm=4.2.0"
 HELM_3 = "kubernetes-helm=3.14.4"  # the oldest that the manual claims; conda-forge lacks 3.10 to 3.13
@@ -17,24 +17,15 @@ GARAGE = "garage=2.2.0"
 POSTGRESQL = {int(version[:2]): f"postgresql={version}" for version in ("14.23", "15.18", "16.14", "17.10", "18.6")}
 
 
-def _home(package, cache):
-    return cache / package.replace("=", "-")
-
-
-def available(package, cache=jvm.CACHE):
-    """Whether the package is in the cache or can be downloaded."""
-    return (_home(package, cache) / "complete").exists() or bool(shutil.which("micromamba"))
-
-
 def program(package, name, cache=jvm.CACHE):
-    if not available(package, cache):
-        missing(f"micromamba is not installed, so {package} cannot be downloaded")
-    home = _home(package, cache)
+    home = cache / package.replace("=", "-")
     cache.mkdir(parents=True, exist_ok=True)
     with (cache / f"{home.name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # suites that run at the same time share the download
         if not (home / "complete").exists():
             shutil.rmtree(home, ignore_errors=True)
-            jvm.run(["micromamba", "create", "-y", "-p", str(home), "-c", "conda-forge", package], "micromamba", 3600)
+            jvm.run(
+                [sys.executable, str(jvm.HERE / "conda_install.py"), str(home), package], f"downloading {package}", 3600
+            )
             (home / "complete").touch()
     return str(home / "bin" / name)

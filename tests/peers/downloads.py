@@ -39,10 +39,10 @@ FOR_TEST_ALL = [
     ("mvn", "the Java client of the schema registry", partial(jvm.classpath, "registry")),
     ("go", "Pulsar's Go client", partial(compile_go, "cluster/workload/go")),
     ("go", "franz-go", partial(compile_go, "kafka/go")),
-    ("micromamba", "Helm", partial(conda.program, conda.HELM, "helm")),
-    ("micromamba", "MinIO", partial(conda.program, conda.MINIO, "minio")),
-    ("micromamba", "Garage", partial(conda.program, conda.GARAGE, "garage")),
-    ("micromamba", "the newest PostgreSQL", partial(postgres.program, "postgres", postgres.NEWEST)),
+    ("python3", "Helm", partial(conda.program, conda.HELM, "helm")),
+    ("python3", "MinIO", partial(conda.program, conda.MINIO, "minio")),
+    ("python3", "Garage", partial(conda.program, conda.GARAGE, "garage")),
+    ("python3", "the newest PostgreSQL", partial(postgres.program, "postgres", postgres.NEWEST)),
     ("apt-get", "promtool", promtool.program),
 ]
 

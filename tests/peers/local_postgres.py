@@ -10,18 +10,12 @@ import sys
 from pathlib import Path
 
 sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop")]
-import conda
 from binaries import BUILD
-from jvm import PeerError
 from kafka_variants import start
 from local_cluster import ctl_command, main, start_brokers
 from object_stores import ROOT, MinIO, use_dummy_credentials
 from peers import Peers
 
-NO_MICROMAMBA = (
-    "micromamba is not installed. It downloads the S3 server MinIO from conda-forge, and Debian 12 has a package of "
-    "neither. Put micromamba on the PATH (see https://mamba.readthedocs.io), and try again."
-)
 INSTRUCTIONS = """
 Oxbow is ready:
 {brokers}
@@ -55,8 +49,6 @@ Ctrl-C stops everything and deletes the data.
 
 def start_stores(peers: Peers) -> tuple[str, str]:
     """Returns the URLs of an empty database and an empty bucket, which this process's later children can use."""
-    if not conda.available(conda.MINIO):
-        raise PeerError(NO_MICROMAMBA)
     print("== Starting PostgreSQL and the S3 server MinIO, which the first run downloads", flush=True)
     minio = start(peers, MinIO(peers.directory / "minio"))
     use_dummy_credentials()  # after the download, which may need the user's proxy

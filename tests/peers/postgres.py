@@ -27,6 +27,7 @@ from pathlib import Path
 from typing import Self
 from urllib.parse import quote, urlencode
 
+import conda
 from certificates import Identity
 from jvm import CACHE, PeerError
 from server import READY_SECONDS, STOP_SECONDS, Server
@@ -50,8 +51,6 @@ def find_program(name: str) -> str | None:
 
 def program(name: str, version: int | None = None) -> str:
     if version:
-        import conda  # it needs pytest, which `make cluster` does without
-
         # Root runs the servers as nobody, who cannot enter root's home.
         return conda.program(conda.POSTGRESQL[version], name, CACHE if os.geteuid() else Path("/var/cache/oxbow-tests"))
     if path := find_program(name):

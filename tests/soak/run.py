@@ -143,8 +143,8 @@ class Run:
 
 
 def missing_program(layout, *more):
-    if layout == "postgresql" and not (find_program("postgres") and find_program("micromamba")):
-        return "it needs PostgreSQL (scripts/setup soak) and micromamba"
+    if layout == "postgresql" and not find_program("postgres"):
+        return "it needs PostgreSQL (scripts/setup soak)"
     missing = (name for name in ("java", "javac", "mvn", *more) if not shutil.which(name))
     return next((f"{name} is not installed (scripts/setup test)" for name in missing), None)
 
