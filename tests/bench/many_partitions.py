@@ -180,21 +180,26 @@ def measure(args: argparse.Namespace, partitions: int, parts: list[str]) -> dict
         return {title: receipts.latencies_ms(*span) for title, span in cluster.spans.items()}
 
 
-def steady_latencies(bootstrap: str, rate: int, warmup: float, seconds: float, sample: int = 1) -> list[float]:
+def run_steadily(bootstrap: str, rate: int, warmup: float, seconds: float, sample: int = 1) -> tuple[Receipts, Span]:
     with producing(bootstrap, TOPIC, rate, sample) as receipts:
         began = time.monotonic() + warmup
         receipts.run_for(warmup + seconds)
-    return receipts.latencies_ms(began, began + seconds)
+    return receipts, (began, began + seconds)
 
 
 def client(report: Report, args: argparse.Namespace) -> None:
     for partitions in (args.partitions // 10, args.partitions):
         with null_server("--kafka-partitions", partitions) as null:
-            latencies = steady_latencies(f"127.0.0.1:{null.port}", args.rate, args.warmup, args.seconds)
-        report.line(f"null server, {partitions:,} partitions: p50", statistics.median(latencies), "ms")
+            receipts, span = run_steadily(f"127.0.0.1:{null.port}", args.rate, args.warmup, args.seconds)
+        report.line(
+            f"null server, {partitions:,} partitions: p50", statistics.median(receipts.latencies_ms(*span)), "ms"
+        )
 
 
-def report_long(report: Report, side: str, latencies: list[float]) -> float:
+def report_long(report: Report, side: str, receipts: Receipts, span: Span) -> float:
+    minutes = (receipts.latencies_ms(span[0] + at, span[0] + at + 60) for at in range(0, int(span[1] - span[0]), 60))
+    progress(f"{side}, p99 of each minute, ms: " + " ".join(f"{each[int(len(each) * 0.99)]:.0f}" for each in minutes))
+    latencies = receipts.latencies_ms(*span)
     p50, p99, p999 = (latencies[int(len(latencies) * share)] for share in (0.5, 0.99, 0.999))
     report.line(f"long run, {side}: p99", p99, "ms", None, f"p50 {p50:.0f}, p99.9 {p999:.0f}, max {latencies[-1]:.0f}")
     return p99
@@ -211,15 +216,12 @@ def long(report: Report, args: argparse.Namespace) -> None:
                 time.sleep(args.long_warmup)
                 with cluster.step("long run", receipts):
                     receipts.run_for(args.oxbow_minutes * 60)
-        began, end = cluster.spans["long run"]
-        slices = (receipts.latencies_ms(at, at + 20) for at in range(int(began), int(end), 20))
-        progress("p99 of each 20 s, ms: " + " ".join(f"{each[int(len(each) * 0.99)]:.0f}" for each in slices))
-        p99.append(report_long(report, "Oxbow", receipts.latencies_ms(began, end)))
+        p99.append(report_long(report, "Oxbow", receipts, cluster.spans["long run"]))
     if args.kafka_minutes:
         with new_peers() as peers:
             create(bootstrap := start_kafka_cluster(peers)[0].bootstrap, args.long_partitions, config)
-            latencies = steady_latencies(bootstrap, rate, args.long_warmup, args.kafka_minutes * 60, LONG_SAMPLE)
-        p99.append(report_long(report, "Kafka", latencies))
+            receipts, span = run_steadily(bootstrap, rate, args.long_warmup, args.kafka_minutes * 60, LONG_SAMPLE)
+        p99.append(report_long(report, "Kafka", receipts, span))
     if len(p99) == 2:
         report.line("long run: Oxbow's p99, times Kafka's", p99[0] / p99[1], "", 2)
 
