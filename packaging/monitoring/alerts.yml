@@ -307,6 +307,21 @@ groups:
           summary: "Mirrored partitions have failed. See oxbowctl mirrors describe."
           runbook: docs/operate/troubleshooting.md#a-mirror-or-a-replicator-falls-behind
 
+      - alert: OxbowWriteBackStopped
+        expr: oxbow_mirror_write_back_stopped_partitions > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The source no longer gets new records. See oxbowctl mirrors describe."
+          runbook: docs/operate/troubleshooting.md#a-mirror-or-a-replicator-falls-behind
+
+      - alert: OxbowWriteBackLagging
+        expr: oxbow_mirror_write_back_lag_seconds > 60
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The write-back is more than a minute behind. See oxbowctl mirrors describe."
+          runbook: docs/operate/troubleshooting.md#a-mirror-or-a-replicator-falls-behind
+
       - alert: OxbowMirrorLagging
         expr: oxbow_mirror_lag_seconds > 60
         for: 10m

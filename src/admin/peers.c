@@ -10,6 +10,7 @@
 #include "gen/rest_routes.h"
 #include "kafka/groups/search.h"
 #include "kafka/log/config.h"
+#include "kafka/mirror/back/back.h"
 #include "kafka/mirror/promote/promotion.h"
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/rescue/step.h"

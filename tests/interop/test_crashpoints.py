@@ -1,5 +1,6 @@
 """test_crashpoints.py - the real process dies at each named crash point in the middle of its ordinary life (story.py), and of one in which its storage moves
 (moving.py): nothing promised is lost."""
+
 import pathlib
 import re
 
@@ -12,29 +13,108 @@ from story import Story
 SOURCE = pathlib.Path(__file__).resolve().parents[2] / "src"
 
 REACHED = [
-    "cursor.after_append", "cursor.after_create", "cursor.after_first_entry", "cursor.after_move", "cursor.after_node", "cursor.after_remove",
-    "delete.after_ledger", "delete.after_node", "delete.after_record", "discard.after_delete", "end.after_cursors", "end.after_ledger",
-    "open.after_create", "open.after_node", "open.after_record", "open.after_recover", "roll.after_close", "roll.after_create", "roll.after_record",
-    "store.batch.after_ack", "store.batch.after_sync", "store.batch.before_write", "store.close.before_record", "store.close.sealed",
-    "store.compact.before_move", "store.compact.done", "store.compact.moved", "store.create.before_record", "store.delete.before_table",
-    "store.delete.recorded", "store.delete.told", "store.open.copied", "store.open.fenced", "store.open.replayed", "store.recycle.done",
-    "store.recycle.forgotten", "store.recycle.renamed", "store.seal.before_footer", "store.seal.committed", "store.seal.footer_written",
-    "store.segment.created", "store.segment.header_written", "store.segment.listed", "store.segment.renamed", "store.segment.switched",
-    "store.pack.created", "store.segment.reserved", "sweep.after_delete", "trim.after_record",
+    "cursor.after_append",
+    "cursor.after_create",
+    "cursor.after_first_entry",
+    "cursor.after_move",
+    "cursor.after_node",
+    "cursor.after_remove",
+    "delete.after_ledger",
+    "delete.after_node",
+    "delete.after_record",
+    "discard.after_delete",
+    "end.after_cursors",
+    "end.after_ledger",
+    "open.after_create",
+    "open.after_node",
+    "open.after_record",
+    "open.after_recover",
+    "roll.after_close",
+    "roll.after_create",
+    "roll.after_record",
+    "store.batch.after_ack",
+    "store.batch.after_sync",
+    "store.batch.before_write",
+    "store.close.before_record",
+    "store.close.sealed",
+    "store.compact.before_move",
+    "store.compact.done",
+    "store.compact.moved",
+    "store.create.before_record",
+    "store.delete.before_table",
+    "store.delete.recorded",
+    "store.delete.told",
+    "store.open.copied",
+    "store.open.fenced",
+    "store.open.replayed",
+    "store.recycle.done",
+    "store.recycle.forgotten",
+    "store.recycle.renamed",
+    "store.seal.before_footer",
+    "store.seal.committed",
+    "store.seal.footer_written",
+    "store.segment.created",
+    "store.segment.header_written",
+    "store.segment.listed",
+    "store.segment.renamed",
+    "store.segment.switched",
+    "store.pack.created",
+    "store.segment.reserved",
+    "sweep.after_delete",
+    "trim.after_record",
 ]
 # Those of a life in which the storage moves; the first few of them in every run, all in soak.
 MOVING = [
-    "cleanup.after_delete", "cleanup.after_drop", "copy.after_close", "copy.after_create", "copy.after_entries",
-    "copy.after_range", "copy.after_verify", "cursor_move.after_ledger", "cursor_move.after_node", "cursor_move.after_read", "data.after_relocate",
-    "deletes.after_delete", "deletes.after_intent", "deletes.after_node", "follow.after_cursor", "follow.after_cursor_create",
-    "follow.after_cursor_entry", "follow.after_cursor_move", "follow.after_log", "register.after_bootstrap", "register.after_entries",
-    "register.after_first_entry", "register.after_identity", "register.after_ids", "register.after_open", "relocate.after_node",
-    "relocate.after_record", "switch.after_ack", "switch.after_activate", "switch.after_data", "switch.after_directive", "switch.after_follow",
-    "switch.after_header", "switch.after_lease", "switch.after_metadata", "switch.after_precheck", "switch.after_swapped", "switch.after_writes",
-    "unregister.after_close", "unregister.after_identity",
+    "cleanup.after_delete",
+    "cleanup.after_drop",
+    "copy.after_close",
+    "copy.after_create",
+    "copy.after_entries",
+    "copy.after_range",
+    "copy.after_verify",
+    "cursor_move.after_ledger",
+    "cursor_move.after_node",
+    "cursor_move.after_read",
+    "data.after_relocate",
+    "deletes.after_delete",
+    "deletes.after_intent",
+    "deletes.after_node",
+    "follow.after_cursor",
+    "follow.after_cursor_create",
+    "follow.after_cursor_entry",
+    "follow.after_cursor_move",
+    "follow.after_log",
+    "register.after_bootstrap",
+    "register.after_entries",
+    "register.after_first_entry",
+    "register.after_identity",
+    "register.after_ids",
+    "register.after_open",
+    "relocate.after_node",
+    "relocate.after_record",
+    "switch.after_ack",
+    "switch.after_activate",
+    "switch.after_data",
+    "switch.after_directive",
+    "switch.after_follow",
+    "switch.after_header",
+    "switch.after_lease",
+    "switch.after_metadata",
+    "switch.after_precheck",
+    "switch.after_swapped",
+    "switch.after_writes",
+    "unregister.after_close",
+    "unregister.after_identity",
 ]
-MOVING_SHORT = ["register.after_bootstrap", "switch.after_directive", "follow.after_cursor_entry", "cursor_move.after_ledger", "copy.after_close",
-                "relocate.after_record", "cleanup.after_drop"]
+MOVING_SHORT = [
+    "register.after_bootstrap",
+    "switch.after_directive",
+    "follow.after_cursor_entry",
+    "cursor_move.after_ledger",
+    "copy.after_close",
+    "relocate.after_record",
+    "cleanup.after_drop",
+]
 # What no ordinary life reaches, and where it is armed instead.
 ELSEWHERE = """
 target.after_record: a life gives no topic a target of its own; src/move/storage/registry/targets_test.c
@@ -91,6 +171,10 @@ mirror.after_aside: a mirrored topic; src/kafka/mirror/scenarios/failback_test.c
 mirror.after_mark: a mirrored topic; src/kafka/mirror/scenarios/copying_test.c
 mirror.after_position: a mirrored topic; src/kafka/mirror/scenarios/copying_test.c
 mirror.after_reset: a mirrored topic; src/kafka/mirror/scenarios/copying_test.c
+mirror.back.after_batch: a write-back; src/kafka/mirror/scenarios/write_back_test.c
+mirror.back.after_fillers: a write-back; src/kafka/mirror/scenarios/write_back_test.c
+mirror.back.before_fillers: a write-back; src/kafka/mirror/scenarios/write_back_test.c
+mirror.back.before_piece: a write-back; src/kafka/mirror/scenarios/write_back_test.c
 mirror.promotion.after_begin: a promotion; tests/sim/cutover/faults.c
 mirror.promotion.after_commit: a promotion; tests/sim/cutover/faults.c
 mirror.promotion.after_drain: a promotion; tests/sim/cutover/faults.c
@@ -189,5 +273,7 @@ def test_each_point_has_its_place():
     files = [p for p in SOURCE.rglob("*.c") if not p.stem.endswith("_test") and p.relative_to(SOURCE).parts[0] != "sim"]
     declared = {name for p in files for name in re.findall(r'OX_CRASHPOINT\s*\([^";]*,\s*"([^"]+)"', p.read_text())}
     elsewhere = set(re.findall(r"^([a-z_.]+):", ELSEWHERE, re.M))
-    elsewhere |= set(re.findall(r'"(metadata_move\.\w+)"', (SOURCE.parent / "tests/sim/metadata/strikes.c").read_text()))
+    elsewhere |= set(
+        re.findall(r'"(metadata_move\.\w+)"', (SOURCE.parent / "tests/sim/metadata/strikes.c").read_text())
+    )
     assert declared == set(REACHED) | set(MOVING) | elsewhere

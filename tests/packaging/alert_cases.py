@@ -146,6 +146,8 @@ CASES = {
     "OxbowSwitchMetadataDamaged": first_event("bookie_cluster_alarms_total{}"),
     "OxbowCopiesFailing": first_event('bookie_cluster_copy_errors_total{reason="CORRUPT"}'),
     "OxbowMirrorFailed": on('oxbow_mirror_failed_partitions{mirror="old"}', ["0 1"], ["0x30"]),
+    "OxbowWriteBackStopped": on('oxbow_mirror_write_back_stopped_partitions{mirror="old"}', ["0 1"], ["0x30"]),
+    "OxbowWriteBackLagging": lasting('oxbow_mirror_write_back_lag_seconds{mirror="old"}', 60, 61),
     "OxbowMirrorLagging": lasting('oxbow_mirror_lag_seconds{mirror="old"}', 60, 61),
     "OxbowMirrorSourceStillWritten": any_event('oxbow_mirror_left_behind_records{mirror="old"}'),
     "OxbowMirrorGap": first_event('oxbow_mirror_gap_records_total{mirror="old"}'),

@@ -28,11 +28,12 @@ struct options {
     unsigned jobs;
     bool twice, verbose, keep_going;
     bool bookies, cluster, disasters, mirror, cutover, guest, metadata, replication, shares, transactions, failover, cuts;
+    bool writes_back; // with `cutover`
 };
 
 static const char usage[] =
     "usage: oxsim [--seeds FIRST-LAST] [--jobs N] [--once] [--verbose] [--keep-going]\n"
-    "             [--bookies | --cluster | --disasters | --mirror | --cutover | --guest |\n"
+    "             [--bookies | --cluster | --disasters | --mirror | --cutover | --write-back | --guest |\n"
     "              --metadata | --replication | --shares | --transactions | --failover | --cuts]\n"
     "  Runs each seed twice (unless --once is given) and requires the same event hash.\n"
     "  If an invariant is violated, prints the seed and exits with status 1.\n";
@@ -103,7 +104,7 @@ static bool run_seed(uint64_t seed, const struct options *o, bool verbose, json_
     if (o->mirror)
         return mirror_run(seed, verbose, ret_hash);
     if (o->cutover)
-        return cutover_run(seed, verbose, counts, ret_hash);
+        return cutover_run(seed, o->writes_back, verbose, counts, ret_hash);
     if (o->guest)
         return guest_run(seed, verbose, counts, ret_hash);
     if (o->metadata)
@@ -285,6 +286,8 @@ static bool parse(int argc, char **argv, struct options *o)
             o->mirror = true;
         else if (strcmp(argv[i], "--cutover") == 0)
             o->cutover = true;
+        else if (strcmp(argv[i], "--write-back") == 0)
+            o->cutover = o->writes_back = true;
         else if (strcmp(argv[i], "--guest") == 0)
             o->guest = true;
         else if (strcmp(argv[i], "--metadata") == 0)

@@ -66,6 +66,7 @@ static struct plan cleaner_plan(const struct partition *p)
     const struct spans *spans = &p->state.spans;
     const struct log_config *c = &p->config;
     struct plan plan = {.end = p->cleaned.horizon, .oldest_dirty_ms = INT64_MAX};
+    int64_t spared_from = retention_spared_from(p);
     for (size_t i = 0; i < spans->count; i++) {
         const struct span *s = &spans->items[i];
         if (partition_is_cleaned(p, s->pos)) {
@@ -76,9 +77,10 @@ static struct plan cleaner_plan(const struct partition *p)
         struct ox_pos last = {s->pos.ledger, partition_span_end_entry(p, i) - 1};
         bool deleted = log_state_span_offset(&p->state, i + 1) <= p->pub.start;
         bool young = c->lag_ms_min > 0 && span_time_ms(s) > partition_age_now_ms(p) - c->lag_ms_min;
+        bool spared = log_state_span_offset(&p->state, i + 1) > spared_from;
         if (!l)
             continue;
-        if (!l->sealed || ox_ml_is_undecided(p->pub.topic->ml, last) || (!deleted && (young || !c->compacts)))
+        if (!l->sealed || ox_ml_is_undecided(p->pub.topic->ml, last) || (!deleted && (young || spared || !c->compacts)))
             break;
         plan.end = ox_pos_max(plan.end, last);
         plan.dirty_bytes += s->bytes;

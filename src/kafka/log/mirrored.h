@@ -14,6 +14,7 @@
 struct ox_kbatch;
 struct ox_partition;
 struct ox_partition_producer;
+struct ox_shard;
 
 // The mark of a partition's topic, as last read.
 struct ox_mirror_mark ox_partition_mark(const struct ox_partition *p);
@@ -31,6 +32,13 @@ int64_t ox_partition_delete_retention_ms(const struct ox_partition *p);
 // Lets the retention of a read-only partition delete the records before an offset, until the next call or load. Without
 // that, it deletes none.
 void ox_partition_allow_expiry(struct ox_partition *p, int64_t before);
+
+// Returns the first offset of a partition that has yet to be written back, or INT64_MAX.
+typedef int64_t (*ox_partition_needed_fn)(void *context, const struct ox_partition *p);
+// Makes retention and compaction spare those records in all partitions, for up to a day and 10 GiB each. NULL ends that.
+void ox_partitions_await_write_back(struct ox_shard *sh, ox_partition_needed_fn needed_from, void *context);
+// The offset from which no record has been deleted or compacted.
+int64_t ox_partition_whole_from(const struct ox_partition *p);
 
 // Durably forgets all producers and their open transactions. Errors: TOPIC_FENCED, those of the metadata store.
 void ox_partition_forget_producers(struct ox_partition *p, struct ox_op *op);

@@ -27,9 +27,11 @@ struct partition_feature {
     struct ox_map unloaded; // the queue of partition_load_later
     struct ox_timer pause;
     unsigned loading;
-    uint64_t ahead_bytes;     // reserved by reads ahead
-    uint64_t ahead_bytes_max; // 0 before the first of them
-    uint32_t ignored;         // the ignored policies that have been logged
+    uint64_t ahead_bytes;               // reserved by reads ahead
+    uint64_t ahead_bytes_max;           // 0 before the first of them
+    uint32_t ignored;                   // the ignored policies that have been logged
+    ox_partition_needed_fn needed_from; // may be NULL
+    void *needed_context;
 };
 
 // How far Kafka clients have come with a partition. It only rises.
@@ -227,6 +229,8 @@ int64_t partition_offset_of(const struct partition *p, const struct ox_kentry *e
 void retention_init(struct partition *p);
 // Schedules a check of rollover, retention and compaction.
 void retention_check_soon(struct partition *p);
+// The first offset that is kept for a write-back, or INT64_MAX.
+int64_t retention_spared_from(const struct partition *p);
 // Call for each stored entry.
 void retention_note_stored(struct partition *p, struct ox_pos pos, size_t bytes);
 // Notes that the cluster has confirmed the configs that the partition has just read.

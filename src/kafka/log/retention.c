@@ -14,6 +14,34 @@
 #define CHECK_MS_MIN 1000
 #define CHECK_MS_MAX 300000 // Kafka's log.retention.check.interval.ms
 #define SOURCES_WAIT_NS (3600 * OX_SEC)
+#define SPARED_MS_MAX (INT64_C(24) * 3600 * 1000)
+#define SPARED_BYTES_MAX (INT64_C(10) << 30)
+
+// ---- waiting for a write-back
+
+void ox_partitions_await_write_back(struct ox_shard *sh, ox_partition_needed_fn needed_from, void *context)
+{
+    partition_feature_of(sh)->needed_from = needed_from;
+    partition_feature_of(sh)->needed_context = context;
+}
+
+int64_t ox_partition_whole_from(const struct ox_partition *p)
+{
+    return OX_MAX(p->start, PARTITION_OF(p)->cleaned.end);
+}
+
+int64_t retention_spared_from(const struct partition *p)
+{
+    const struct partition_feature *f = partition_feature_of(p->pub.topic->shard);
+    const struct spans *spans = &p->state.spans;
+    int64_t needed = f->needed_from ? f->needed_from(f->needed_context, &p->pub) : INT64_MAX, bytes = 0;
+    for (size_t i = spans->count; i > 0 && log_state_span_offset(&p->state, i) > needed; i--) {
+        if (bytes > SPARED_BYTES_MAX || spans->items[i - 1].written_ms < partition_age_now_ms(p) - SPARED_MS_MAX)
+            return log_state_span_offset(&p->state, i);
+        bytes += spans->items[i - 1].bytes;
+    }
+    return needed;
+}
 
 // ---- trimming
 
@@ -100,6 +128,8 @@ void ox_partition_delete_before(struct ox_partition *pub, struct ox_op *op, int6
     enum ox_err err = !partition_is_open(p)             ? OX_E_TOPIC_FENCED
                       : offset < 0 || offset > pub->end ? OX_E_INVALID
                                                         : OX_OK;
+    if (!err && ox_partition_may_delete(pub) && retention_deletion_recurs(pub))
+        offset = OX_MIN(offset, retention_spared_from(p));
     if (err || offset <= pub->start) {
         ox_op_complete(op, err);
         return;
@@ -191,6 +221,7 @@ static int64_t retention_wanted_start(const struct partition *p, int64_t ms, int
 static int64_t retention_due_start(const struct partition *p)
 {
     int64_t limit = p->config.mirror.read_only ? p->upkeep.expirable_end : INT64_MAX;
+    limit = OX_MIN(limit, retention_spared_from(p));
     if (limit <= p->state.start)
         return p->state.start;
     int64_t ms = sources_suspend(p, p->config.rules.retention_ms) ? -1 : p->retention.ms;

@@ -260,14 +260,15 @@ static void seed_run(struct cutover *run)
     cutover_finish(run);
 }
 
-bool cutover_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_hash)
+bool cutover_run(uint64_t seed, bool writes_back, bool verbose, json_t *counts, uint64_t *ret_hash)
 {
     struct cutover *run = cutover_new(seed, 2 + seed % 2, verbose);
     run->counts = counts;
-    run->life.active = seed % SEEDS_PER_PLAIN_ONE != 0;
+    run->writes_back = writes_back;
+    run->life.active = !writes_back && seed % SEEDS_PER_PLAIN_ONE != 0;
     run->life.copied_first = run->life.active && ox_random_below(&run->life.random, 2);
-    cutover_count(run, "seeds", 1);
-    seed_run(run);
+    cutover_count(run, writes_back ? "seeds with write-back" : "seeds", 1);
+    (writes_back ? write_back_seed : seed_run)(run);
     *ret_hash = ox_sim_hash(run->rig->sim);
     if (cutover_free(run))
         return true;

@@ -168,6 +168,7 @@ struct cutover {
     // Chosen before cutover_forward.
     bool transactions;    // there is a transactional producer, which connects the topics
     bool connects_by_use; // its pattern is forwarded with "a" only
+    bool writes_back;     // every promotion asks for the write-back
     bool protocol_1;      // it never uses transaction protocol 2
     uint64_t request_timeout_ns;
 
@@ -342,6 +343,11 @@ unsigned operator_await(struct cutover *run, int topic);
 void operator_await_homes(struct cutover *run);
 // Promotes until every topic is promoted.
 void operator_promote_all(struct cutover *run);
+
+// ---- write_back.c
+
+// Runs a seed with `writes_back`, from cutover_forward to cutover_finish.
+void write_back_seed(struct cutover *run);
 
 // ---- oracle.c
 

@@ -76,8 +76,9 @@ bool operator_promote(struct cutover *run, int topic, unsigned timeout_ms, const
 {
     struct rig *r = run->rig;
     char body[128];
-    snprintf(body, sizeof body, "{\"topics\":[\"%c\"%s],\"timeoutMs\":%u,\"quietMs\":%d}", 'a' + topic,
-             life_is_forwarded(run) ? ",\"" LIVING_TOPIC "\"" : "", timeout_ms, QUIET_MS);
+    snprintf(body, sizeof body, "{\"topics\":[\"%c\"%s],\"timeoutMs\":%u,\"quietMs\":%d%s}", 'a' + topic,
+             life_is_forwarded(run) ? ",\"" LIVING_TOPIC "\"" : "", timeout_ms, QUIET_MS,
+             run->writes_back ? ",\"writeBack\":true" : "");
     run->hurried_until_ns = cutover_now(run) + 400 * OX_MS;
     rig_run(r, 150 * OX_MS);
     rest_start(run, "POST", "mirrors/" MIRROR "/promote", body);

@@ -13,6 +13,7 @@ struct log {
         bool visible;
     } * items;
     size_t count, cap;
+    int64_t end;
     size_t copied; // of the cluster's log: how many of the first items the source has too
 };
 
@@ -41,13 +42,22 @@ int32_t batch_serial(struct ox_kbatch b)
     return serial;
 }
 
-static struct batch *batch_identify(struct cutover *run, struct ox_kbatch b)
+// A write-back joins batches, which are listed one by one.
+static void log_add_batch(struct log *log, struct cutover *run, struct ox_kbatch b, bool visible)
 {
-    if (b.attributes & OX_KBATCH_CONTROL)
-        return NULL;
-    int32_t serial = batch_serial(b);
-    OX_ASSERT(serial < run->n_batches && b.count == run->batches[serial].records);
-    return &run->batches[serial];
+    if (b.attributes & OX_KBATCH_CONTROL) {
+        *OX_APPEND(log->items, log->count, log->cap) = (struct stored){b.base_offset, b.leader_epoch, NULL, visible};
+        return;
+    }
+    for (int32_t at = 0; at < b.count;) {
+        int32_t serial = batch_serial(b);
+        OX_ASSERT(serial < run->n_batches && (run->writes_back || b.count == run->batches[serial].records));
+        *OX_APPEND(log->items, log->count, log->cap) =
+            (struct stored){b.base_offset + at, b.leader_epoch, &run->batches[serial], visible};
+        struct ox_krecord record;
+        for (int i = 0; i < run->batches[serial].records; i++, at++)
+            OX_ASSERT(batch_serial(b) == serial && ox_krecord_next(&b, &b.records, &record) && record.offset_delta == at);
+    }
 }
 
 // Returns the next offset.
@@ -58,13 +68,12 @@ static int64_t log_add(struct log *log, struct cutover *run, const struct oxk_fe
         rest = (struct ox_span){b.records.data + b.records.len, rest.len - OX_KBATCH_HEADER_BYTES - b.records.len};
         if (b.base_offset != offset)
             rig_violation(run->rig, "offset %lld follows offset %lld", (long long)b.base_offset, (long long)offset - 1);
-        *OX_APPEND(log->items, log->count, log->cap) =
-            (struct stored){b.base_offset, b.leader_epoch, batch_identify(run, b), !batch_is_aborted(&b, p)};
+        log_add_batch(log, run, b, !batch_is_aborted(&b, p));
     }
-    return offset;
+    return log->end = offset;
 }
 
-// The source may keep open transactions after a promotion, so it is read with read_uncommitted.
+// The source may keep open transactions after a promotion without write-back, so it is then read with read_uncommitted.
 static void log_read(struct log *log, struct client *c, int partition)
 {
     struct cutover *run = c->run;
@@ -75,7 +84,7 @@ static void log_read(struct log *log, struct client *c, int partition)
     request.topics =
         &(struct oxk_fetch_request_topic){.topic = TOPIC_OF(partition), .partitions = &position, .n_partitions = 1};
     request.n_topics = 1;
-    request.isolation_level = (int8_t)!c->direct;
+    request.isolation_level = (int8_t)(!c->direct || run->writes_back);
     uint64_t end_ns = cutover_now(run) + STABLE_NS_MAX;
     for (const struct oxk_fetch_response *response;
          (response = client_ask(c, partition, OX_KAFKA_API_FETCH, 12, &request));) {
@@ -208,6 +217,82 @@ static void transactions_check(struct cutover *run, int64_t offset)
                       (long long)offset, (long long)lowest);
 }
 
+// ---- the write-back
+
+static const struct stored *log_next_committed(const struct log *log, size_t *at)
+{
+    while (*at < log->count && !(log->items[*at].batch && log->items[*at].visible))
+        ++*at;
+    return *at < log->count ? &log->items[(*at)++] : NULL;
+}
+
+// The log here is read again too, because a transaction that times out may still add a marker.
+static void partition_check_written_back(struct client *reader, struct client *source_reader, int partition)
+{
+    struct cutover *run = reader->run;
+    struct log here = {0}, there = {0};
+    for (uint64_t end_ns = cutover_now(run) + STABLE_NS_MAX;; rig_run(run->rig, 5 * OX_SEC)) {
+        here.count = there.count = 0;
+        log_read(&there, source_reader, partition);
+        log_read(&here, reader, partition);
+        if (there.end >= here.end || cutover_now(run) > end_ns || *run->rig->violation)
+            break;
+    }
+    for (size_t i = 0, k = 0; i < here.count || k < there.count;) {
+        const struct stored *ours = log_next_committed(&here, &i), *theirs = log_next_committed(&there, &k);
+        if (ours && (!theirs || ours->batch != theirs->batch || ours->offset != theirs->offset))
+            batch_violation(run, ours->batch, "is not at its offset at the source");
+        else if (!ours && theirs)
+            batch_violation(run, theirs->batch, "is committed only at the source");
+    }
+    if (there.end != here.end)
+        rig_violation(run->rig, "partition %d ends at %lld, but at %lld at the source", partition, (long long)here.end,
+                      (long long)there.end);
+    ox_free(here.items);
+    ox_free(there.items);
+}
+
+static void offset_check_written_back(struct client *reader, struct client *source_reader, const char *group, int partition)
+{
+    struct cutover *run = reader->run;
+    for (uint64_t end_ns = cutover_now(run) + STABLE_NS_MAX; !*run->rig->violation; rig_run(run->rig, OX_SEC)) {
+        int64_t here = offset_read(reader, group, partition), there = offset_read(source_reader, group, partition);
+        if (here == there)
+            return;
+        if (cutover_now(run) > end_ns)
+            rig_violation(run->rig, "group %s has offset %lld, but %lld at the source", group, (long long)here,
+                          (long long)there);
+    }
+}
+
+static void source_check_written_back(struct client *reader, struct client *source_reader)
+{
+    const struct cutover *run = reader->run;
+    for (int i = 0; i < PARTITIONS; i++)
+        partition_check_written_back(reader, source_reader, i);
+    for (int i = 0; i < MEMBERS; i++)
+        offset_check_written_back(reader, source_reader, GROUP, i);
+    if (run->transactions)
+        offset_check_written_back(reader, source_reader, run->transactor.producer.client.group, TRANSACTION_OFFSET_PARTITION);
+}
+
+// ---- the whole check
+
+static void source_check_homes(struct log *logs, struct client *source_reader)
+{
+    struct cutover *run = source_reader->run;
+    for (int i = 0; i < PARTITIONS; i++) {
+        struct log source = {0};
+        log_read(&source, source_reader, i);
+        log_compare(&logs[i], &source);
+        ox_free(source.items);
+        cutover_count(run, "batches through the source", (int)logs[i].copied);
+        cutover_count(run, "batches appended locally", (int)(logs[i].count - logs[i].copied));
+    }
+    for (int i = 0; i < PARTITIONS; i++)
+        logs_check_home(logs, run, i);
+}
+
 // The source is read last, so that it has everything that was copied. A lost one is started again only for this.
 void oracle_check(struct cutover *run)
 {
@@ -229,16 +314,10 @@ void oracle_check(struct cutover *run)
     transactions_check(run, offset);
     run->source_lost = false;
     faults_heal(run);
-    for (int i = 0; i < PARTITIONS; i++) {
-        struct log source = {0};
-        log_read(&source, &source_reader, i);
-        log_compare(&logs[i], &source);
-        ox_free(source.items);
-        cutover_count(run, "batches through the source", (int)logs[i].copied);
-        cutover_count(run, "batches appended locally", (int)(logs[i].count - logs[i].copied));
-    }
-    for (int i = 0; i < PARTITIONS; i++)
-        logs_check_home(logs, run, i);
+    if (run->writes_back)
+        source_check_written_back(&reader, &source_reader);
+    else
+        source_check_homes(logs, &source_reader);
     for (int i = 0; i < PARTITIONS; i++)
         ox_free(logs[i].items);
     client_close(&reader);

@@ -239,7 +239,8 @@ static void audit_begin(struct ox_audit *a, const struct ox_partition *p)
 {
     a->to = a->to < 0 ? p->end : OX_MIN(a->to, p->end);
     a->from = OX_MIN(OX_MAX(a->from, p->start), a->to);
-    a->comparison = (struct ox_mirror_comparison){.next = a->from, .compacted = a->compacted};
+    a->comparison =
+        (struct ox_mirror_comparison){.next = a->from, .compacted = a->compacted, .written_back = a->written_back};
     a->n_transactions = 0;
     a->begun = true;
     a->local_only = a->uncommitted = false;

@@ -19,6 +19,7 @@ struct ox_audit {
     void *owner;               // public
     enum ox_audit_scope scope; // in
     bool compacted;            // in: either log may have been compacted
+    bool written_back;         // in: as in struct ox_mirror_comparison
     bool stopped;              // in: the topic has failed over, so the logs have different records from `to` on
     int64_t from, to;          // in: the offsets to compare; `to` may be -1. A step narrows them to what the copy has
     struct ox_mirror_comparison comparison; // read-only: the counters are those of the last step

@@ -13,6 +13,7 @@ struct side {
     struct ox_span plain; // the records after `record`
     struct ox_krecord record;
     bool has_record;
+    const uint8_t *resumable; // the batch in which compare_offsets has left `record`, or NULL
 };
 
 static bool span_equal(struct ox_span a, struct ox_span b)
@@ -68,6 +69,7 @@ static void side_next_record(struct side *s)
 static bool side_open(struct side *s)
 {
     s->has_record = false;
+    s->resumable = NULL;
     if (ox_kbatch_inflate(&s->batch, &s->inflater, &s->plain))
         return false;
     side_next_record(s);
@@ -120,11 +122,14 @@ static bool sides_span_same_offsets(const struct side *a, const struct side *b)
 }
 
 // A converted batch is compressed here, so its bytes depend on the release of the compression library.
-static bool sides_are_identical(struct side *a, struct side *b)
+// A copy that has been written back has its own leader epochs.
+static bool sides_are_identical(const struct ox_mirror_comparison *c, struct side *a, struct side *b)
 {
     const struct ox_kbatch *x = &a->batch, *y = &b->batch;
     struct ox_span ours, theirs;
     if (span_equal(side_bytes(a), side_bytes(b)))
+        return true;
+    if (c->written_back && x->base_offset == y->base_offset && x->crc == y->crc && span_equal(x->records, y->records))
         return true;
     return sides_are_converted(a, b) && sides_span_same_offsets(a, b) && x->attributes & OX_KBATCH_CODEC &&
            x->attributes == y->attributes && x->count == y->count && x->base_timestamp == y->base_timestamp &&
@@ -156,7 +161,7 @@ static bool compare_records(const struct ox_mirror_comparison *c, struct side *a
 static const char *compare_batch(struct ox_mirror_comparison *c, struct side *first, struct side *other)
 {
     bool alone = other->batch.count == 0 || other->batch.base_offset >= ox_kbatch_end(&first->batch);
-    if (sides_are_identical(first, other)) {
+    if (sides_are_identical(c, first, other)) {
         c->identical++;
         c->bytes += (int64_t)side_bytes(first).len;
         side_note_batch(c, first, sides_committed(first, other));
@@ -176,11 +181,68 @@ static const char *compare_batch(struct ox_mirror_comparison *c, struct side *fi
     return NULL;
 }
 
+// True if the source's batch is of a kind that a write-back writes.
+static bool side_may_be_written_back(const struct side *s)
+{
+    struct ox_kmarker marker;
+    return !(s->batch.attributes & OX_KBATCH_TRANSACTIONAL) || s->batch.count == 0 ||
+           (ox_kmarker_parse(&s->batch, &marker) && !marker.commit);
+}
+
+// The offset of the batch's first committed record from `offset` on, INT64_MAX if it has none, or -1 if it is damaged.
+// One batch may face many of the other log, so it is decompressed only once.
+static int64_t side_seek_committed(struct side *s, int64_t offset)
+{
+    if (s->resumable != s->rest.batches.data) {
+        s->has_record = false;
+        if (s->batch.count > 0 && side_is_committed(s) && !side_open(s))
+            return -1;
+        s->resumable = s->rest.batches.data;
+    }
+    while (s->has_record && side_record_offset(s) < offset)
+        side_next_record(s);
+    return s->has_record ? side_record_offset(s) : INT64_MAX;
+}
+
+// True if compaction may have removed a committed record at this offset, which is before the end of the batch.
+static bool side_may_have_cleaned(const struct ox_mirror_comparison *c, const struct side *s, int64_t offset)
+{
+    return c->compacted && (offset < s->batch.base_offset || s->batch.count == 0 || side_is_committed(s));
+}
+
+// Compares the committed records up to `end`, whatever their batches, and moves c->next there or to the difference.
+static const char *compare_offsets(struct ox_mirror_comparison *c, struct side *ours, struct side *theirs, int64_t end)
+{
+    for (;; c->next++) {
+        int64_t here = side_seek_committed(ours, c->next), there = side_seek_committed(theirs, c->next);
+        if (here < 0 || there < 0)
+            return "a batch cannot be decompressed";
+        c->next = OX_MIN(OX_MIN(here, there), end);
+        if (c->next == end)
+            break;
+        struct side *first = here <= there ? ours : theirs, *other = here <= there ? theirs : ours;
+        if (here == there ? !records_equal(&ours->record, &theirs->record) : !side_may_have_cleaned(c, other, c->next))
+            return here == there  ? "the records differ"
+                   : here < there ? "the source lacks a record"
+                                  : "the copy lacks a record";
+        side_note_record(c, first, here == there ? AUDIT_BOTH : first->log);
+    }
+    if (end == ox_kbatch_end(&ours->batch)) {
+        c->identical++;
+        c->bytes += (int64_t)side_bytes(ours).len;
+    }
+    return NULL;
+}
+
 void ox_mirror_compare(struct ox_mirror_comparison *c, struct ox_mirror_stretch local, struct ox_mirror_stretch source)
 {
     struct side ours = {.rest = local, .log = AUDIT_COPY}, theirs = {.rest = source, .log = AUDIT_SOURCE};
     while (!c->difference && c->next < c->limit && side_seek(&ours, c->next) && side_seek(&theirs, c->next)) {
         int64_t our_end = ox_kbatch_end(&ours.batch), their_end = ox_kbatch_end(&theirs.batch);
+        if (c->written_back && side_may_be_written_back(&theirs) && !span_equal(side_bytes(&ours), side_bytes(&theirs))) {
+            c->difference = compare_offsets(c, &ours, &theirs, OX_MIN(OX_MIN(our_end, their_end), c->limit));
+            continue;
+        }
         bool ours_first = our_end < their_end || (our_end == their_end && ours.batch.count > 0);
         struct side *first = ours_first ? &ours : &theirs;
         if (OX_MIN(ours.batch.base_offset, theirs.batch.base_offset) < c->limit)

@@ -17,6 +17,8 @@ struct ox_mirror_comparison {
     int64_t next;   // in: the first offset to compare. Result: the first that was not, or that of the difference
     int64_t limit;  // in: no batch that starts here or later is compared
     bool compacted; // in: either side may have removed records
+    // in: the source may have the committed records in other batches, and abort markers at all other offsets
+    bool written_back;
     struct audit_keys *keys; // in, may be NULL: is told of every committed record
     int64_t identical, bytes; // result, added to: the batches that are equal (if converted, once decompressed), and their size
     int64_t cleaned;          // result, added to: the batches that differ only by removed records

@@ -1,6 +1,7 @@
 // leftovers.c - lists the source's ends, and asks about its own mirrors if one of them has moved.
 #include "kafka/mirror/control/leftovers.h"
 
+#include "kafka/mirror/back/progress.h"
 #include "kafka/mirror/copy/worker.h"
 #include "kafka/mirror/source/offsets.h"
 #include "kafka/mirror/state/registry.h"
@@ -148,11 +149,19 @@ static int64_t topic_count_added(const struct search *q, const struct ox_mirror_
     return records;
 }
 
+// The source's end, or -1. A running write-back finds direct writes itself, and stops at the first.
+static int64_t topic_find_end(const struct search *q, const struct ox_mirror_topic_view *topic, int32_t partition)
+{
+    int64_t end = source_offsets_find(&q->ends, topic->name, partition);
+    const struct oxk_mirror_record_row *row = partition < topic->n_partitions ? &topic->partitions[partition].row : NULL;
+    return row && back_may_be_ahead(search_find_planned(q, topic), row) ? OX_MIN(end, OX_MAX(row->end, 0)) : end;
+}
+
 static bool topic_has_more(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
     bool same = topic_is_same(q, topic);
     for (int32_t i = 0; same && i < topic->n_partitions; i++)
-        if (source_offsets_find(&q->ends, topic->name, i) > topic->partitions[i].row.last_mirrored_offset ||
+        if (topic_find_end(q, topic, i) > topic->partitions[i].row.last_mirrored_offset ||
             topic->partitions[i].lag.records > 0)
             return true;
     return topic_count_added(q, topic) > 0;
@@ -193,7 +202,7 @@ static void topic_take_ends(const struct search *q, struct ox_mirror_topic_view 
 {
     for (int32_t i = 0; i < topic->n_partitions; i++) {
         struct ox_mirror_partition_view *p = &topic->partitions[i];
-        int64_t end = source_offsets_find(&q->ends, topic->name, i);
+        int64_t end = topic_find_end(q, topic, i);
         if (p->row.end >= 0)
             p->row.source_end = OX_MAX(p->row.source_end, end);
     }
@@ -263,7 +272,7 @@ static void topic_confirm(const struct search *q, struct ox_mirror_topic_view *t
     topic->source_ends = ox_calloc((size_t)source->n_partitions, sizeof *topic->source_ends);
     topic->n_source_ends = source->n_partitions;
     for (int32_t i = 0; i < source->n_partitions; i++)
-        topic->source_ends[i] = source->leaders[i].offset;
+        topic->source_ends[i] = topic_find_end(q, topic, i);
     for (int32_t i = 0; i < topic->n_partitions; i++) {
         struct ox_mirror_partition_view *p = &topic->partitions[i];
         p->row.unconfirmed &= source_offsets_find(&q->ends, topic->name, i) < 0;

@@ -1,6 +1,7 @@
 // mirrors.c - the module's life cycle, and the pass over all mirrors that follows an event or a due retry.
 #include "broker/core/hooks.h"
 #include "kafka/mirror/audit/parking.h"
+#include "kafka/mirror/back/back.h"
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/control/coordinator.h"
 #include "kafka/mirror/copy/worker.h"
@@ -93,6 +94,7 @@ void ox_mirrors_init(struct ox_kafka *k)
     ox_list_init(&m->progress_waiters);
     ox_list_init(&m->promotions);
     relays_init(m);
+    back_init(m);
     ox_timer_init(&m->pass, m->loop, mirrors_pass);
     ox_topic_hooks_add(m->shard, &hooks, m);
     ox_state_logs_init(&m->logs, m->shard, &table_machine);
@@ -131,6 +133,7 @@ void ox_mirrors_fini(struct ox_kafka *k)
     struct ox_mirrors *m = k->mirrors;
     mirrors_advance(m);
     OX_ASSERT(ox_map_count(&m->mirrors) == 0);
+    back_fini(m);
     relays_fini(m);
     ox_state_logs_fini(&m->logs);
     ox_free_ptr(&k->mirrors);

@@ -1,4 +1,5 @@
 // watch.c - the coordinator's periodic search for records that producers write to the source after a failover.
+#include "kafka/mirror/back/progress.h"
 #include "kafka/mirror/control/coordinator.h"
 #include "kafka/mirror/control/leftovers.h"
 
@@ -22,7 +23,8 @@ static int64_t watch_record_topic(const struct mirror *mirror, struct ox_state_l
     int64_t records = leftovers_count(topic);
     bool grown = topic->added_records > 0;
     for (const struct ox_mirror_partition_view *p = topic->partitions; p < topic->partitions + topic->n_partitions; p++)
-        grown |= table_raise_source_end(log, mirror->name, topic->name, &p->row);
+        if (p->row.write_back != BACK_RUNNING)
+            grown |= table_raise_source_end(log, mirror->name, topic->name, &p->row);
     int64_t before = OX_MAX(topic->reported_lag, 0);
     if (grown && (records ^ before) > before)
         ox_warn(mirror->all->log, "mirror.left_behind", "mirror=%s topic=%s records=%lld reason=" OX_LOG_Q,

@@ -64,9 +64,10 @@ bool check_last_batch(struct copy *c, const struct ox_kbatch *b)
         check_abandon(c);
     c->proof.recent_to =
         c->fetch.last.base_offset > OX_MAX(c->partition->start, c->fetch.seen_start) ? c->fetch.last.base_offset : 0;
-    if (batches_match(&c->fetch.last, b) && c->fetch.last.crc != b->crc) // only its records can show whether it is the same
+    bool may_match = batches_match(&c->fetch.last, b) || c->fetch.tail <= plan_rewritten_to(c->planned, c->key.partition);
+    if (may_match && c->fetch.last.crc != b->crc) // only its records can show whether it is the same
         c->proof.recent_to = c->fetch.tail;
-    if (batches_match(&c->fetch.last, b) || c->proof.audited_end == c->fetch.tail)
+    if (may_match || c->proof.audited_end == c->fetch.tail)
         return true;
     fetcher_leave(c);
     copy_suspect(c);
@@ -251,6 +252,7 @@ static void check_start(struct copy *c, enum check_reason reason)
     a->owner = k;
     a->scope = reason == CHECK_TRANSACTIONS ? OX_AUDIT_TRANSACTIONS : OX_AUDIT_ALL;
     a->compacted = copy_may_be_compacted(c);
+    a->written_back = c->planned->written_back;
     a->from = OX_MAX(c->fetch.seen_start, reason == CHECK_TRANSACTIONS ? c->partition->stable : 0);
     ox_op_init(&a->op, c->op.loop, check_stepped, "mirror.check");
     if (reason == CHECK_RECENT) { // too frequent for the log

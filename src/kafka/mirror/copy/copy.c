@@ -50,6 +50,8 @@ static bool copy_is_confirmed(const struct copy *c)
 void copy_measure(struct copy *c)
 {
     const struct ox_partition *p = c->partition;
+    if (c->writer)
+        c->worker->all->back->measure(c);
     if (c->row.stage >= STAGE_STOPPING || c->row.promotion)
         return;
     c->row.start = p->start;
@@ -178,6 +180,8 @@ static void copy_loaded(struct ox_op *op)
 {
     struct copy *c = CONTAINER_OF(op, struct copy, get.op);
     c->partition = c->get.partition;
+    c->is_retired =
+        op->err == OX_E_TOPIC_NOT_FOUND && c->planned && c->planned->phase == PHASE_STOPPED && !c->planned->writes_back;
     ox_op_finish(&c->op, op->err);
 }
 
@@ -473,16 +477,25 @@ static void copy_act(struct copy *c)
         copy_follow(c);
 }
 
+// True if only the write-back is left. The plan may be ahead of a row that a promotion has sealed.
+static bool copy_is_over(const struct copy *c)
+{
+    return c->row.claim && c->planned->phase == PHASE_STOPPED && (!c->row.promotion || c->row.stage >= STAGE_STOPPING);
+}
+
 void copy_advance(struct copy *c)
 {
     if (ox_link_linked(&c->watch.link))
         ox_partition_unwatch(c->partition, &c->watch);
-    bool lost = c->partition && (!c->planned || c->claim.fenced || c->partition->topic->state != OX_TOPIC_OPEN);
+    bool lost =
+        c->partition && (!c->planned || c->is_retired || c->claim.fenced || c->partition->topic->state != OX_TOPIC_OPEN);
     if (lost || !c->planned || c->planned->paused || c->planned->phase != PHASE_COPYING || fetcher_is_wrong(c)) {
         fetcher_leave(c);
         check_abandon(c);
         c->proof.audited_end = 0;
     }
+    if (lost && c->writer)
+        c->worker->all->back->drop(c);
     forwards_wake(c);
     if (ox_op_pending(&c->op) || (lost && c->fetch.appends))
         return;
@@ -496,12 +509,16 @@ void copy_advance(struct copy *c)
         ox_free(c);
         return;
     }
+    if (c->is_retired)
+        return;
     if (c->retry_ns && c->retry_ns <= copy_now_ns(c))
         c->retry_ns = 0;
     if (c->retry_ns)
         mirrors_wake_at(c->worker->all, c->retry_ns);
     else if (!c->partition)
         copy_load(c);
+    else if (copy_is_over(c))
+        c->worker->all->back->advance(c);
     else if (copy_is_stored(c))
         copy_act(c);
     if (c->partition && !copy_is_stored(c))

@@ -59,6 +59,7 @@ struct worker {
     uint64_t sendings;                             // requests so far
     uint64_t direct_warning_ns, denied_warning_ns; // no direct write, and no denied forward, is logged before this time
 
+    struct back *back; // back/; may be NULL
     struct ox_metric metrics[WORKER_METRICS];
 };
 
@@ -191,6 +192,18 @@ struct copy {
     struct copy_cut cut;
     struct copy_seal seal;
     struct copy_forwarding forwarding;
+    struct writer *writer; // back/; may be NULL
+    bool is_retired;       // its write-back is over, so it no longer loads the partition
+};
+
+// The copy of a topic that is written back outlives the promotion. It keeps the partition, the row and the source's
+// leader for the writer, which back/ attaches with this table.
+struct back_ops {
+    void (*advance)(struct copy *c);      // takes the next step. The topic is STOPPED, and the row is claimed
+    void (*measure)(struct copy *c);      // copy_measure, for a copy with a writer
+    void (*drop)(struct copy *c);         // ends its writer, without waiting for the source
+    void (*take_stock)(struct worker *w); // is called twice a second
+    void (*free)(struct back *b);         // with its worker
 };
 
 // True if the fetcher's connection has shown that the source continues this log.

@@ -62,7 +62,7 @@ const struct oxk_mirror_record_row *worker_row(const struct mirror *mirror, cons
         return NULL;
     if (c->row.claim)
         copy_measure(c);
-    return c->row.claim || (c->troubled_ns && *c->row.error) ? &c->row : NULL;
+    return c->row.claim || (c->troubled_ns && *c->row.error && t->phase < PHASE_STOPPED) ? &c->row : NULL;
 }
 
 void ox_mirror_take_difference(struct ox_mirrors *m, const char *mirror, const char *topic, int32_t partition,
@@ -123,7 +123,8 @@ void worker_report(struct copy *c)
 static uint64_t row_digest(const struct oxk_mirror_record_row *row)
 {
     return (uint64_t)row->start + (uint64_t)row->end + (uint64_t)row->source_start + (uint64_t)row->source_end +
-           strlen(row->error) + ((uint64_t)row->unconfirmed << 62) + ((uint64_t)row->throttled << 63);
+           (uint64_t)row->local_end + strlen(row->error) + ((uint64_t)row->unconfirmed << 62) +
+           ((uint64_t)row->throttled << 63);
 }
 
 static void report_take(struct worker *w, const struct oxk_mirror_record_row *row)
@@ -208,7 +209,7 @@ static void leaders_answered(struct ox_op *op)
         const struct surveyed_topic *t = c->fetch.state == FETCH_ASKING ? survey_find(&w->survey, c->row.topic) : NULL;
         if (!t)
             continue;
-        if (!c->planned || c->planned->phase != PHASE_COPYING)
+        if (!c->planned || (c->planned->phase != PHASE_COPYING && !c->writer))
             fetch_set_state(c, FETCH_LEADERLESS);
         else if (op->err == OX_E_IDENTITY_MISMATCH)
             copy_fail(c, "%s", w->survey.why);
@@ -267,8 +268,10 @@ static void worker_take_stock(struct ox_timer *timer)
             continue;
         if (c->row.claim && (idle_too || c->claim.reported != row_digest(&c->row)))
             worker_report(c);
-        all[METRIC_PARTITIONS].value++;
         all[METRIC_CERTIFICATE].value = ox_source_certificate_expiry_s(w->mirror->source); // renewed only while in use
+        if (c->planned->phase == PHASE_STOPPED)
+            continue;
+        all[METRIC_PARTITIONS].value++;
         all[METRIC_FORWARDED_PARTITIONS].value += plan_forwards(c->planned);
         all[METRIC_FAILED].value += row_state(&c->row, c->planned) == OX_MIRROR_FAILED;
         all[METRIC_LAG].value += OX_MIN(OX_MAX(row_lag(&c->row), 0), INT64_MAX - all[METRIC_LAG].value);
@@ -276,6 +279,7 @@ static void worker_take_stock(struct ox_timer *timer)
         if (c->fetch.fetcher && fetcher_is_held(c->fetch.fetcher)) // no fetch shows the source's end, so the copy asks for it
             copy_advance(c);
     }
+    w->all->back->take_stock(w);
     worker_flush(w);
 }
 
@@ -307,6 +311,8 @@ static void worker_free(struct worker *w)
     ox_timer_stop(&w->flush);
     ox_timer_stop(&w->stocktaking);
     ox_timer_stop(&w->forwarding);
+    if (w->back)
+        w->all->back->free(w->back);
     senders_free(w);
     fetchers_free(w);
     ox_free(w);
@@ -314,7 +320,7 @@ static void worker_free(struct worker *w)
 
 static bool worker_wants(const struct worker *w, const struct planned_topic *t)
 {
-    return w->all->running && t->phase > PHASE_ADDING && t->phase < PHASE_STOPPED;
+    return w->all->running && t->phase > PHASE_ADDING && (t->phase < PHASE_STOPPED || (t->promoted && t->written_back));
 }
 
 // The copy of an earlier run must end before its successor can be added.

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "kafka/log/partition.h"
+#include "kafka/mirror/back/piece.h"
 #include "wire/records/check.h"
 
 struct producer_key {
@@ -72,8 +73,11 @@ static bool batch_is_committed(const struct ox_kbatch *b, const struct oxk_fetch
 }
 
 // A batch is missing here if it was not copied, or if its transaction was open at copy_end and so was aborted here.
+// A write-back notices a direct write only when its own next batch has landed behind that.
 static bool batch_is_missing(const struct gather *g, const struct ox_kbatch *b)
 {
+    if (g->run && piece_is_own(g->run, b->producer_id))
+        return false;
     return ox_kbatch_end(b) > g->copy_end || (b->attributes & OX_KBATCH_TRANSACTIONAL &&
                                               ox_json_int_or(g->open, producer_key(b).text, INT64_MAX) <= b->base_offset);
 }

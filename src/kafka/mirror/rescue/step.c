@@ -165,6 +165,15 @@ static ox_step doubt_confirm(struct step *v)
     return step_store(v, ox_seq_end);
 }
 
+// A write-back may have joined the batch `b` here with the next ones of its producer, which then must be here too.
+static bool doubt_has_length(const struct gather *g, const struct ox_kbatch *b)
+{
+    const struct ox_partition_producer *p = ox_partition_find_producer(g->own, b->producer_id);
+    if (g->run && p && b->base_offset == g->copy_end && b->last_offset_delta < g->doubted.last_offset_delta)
+        return p->epoch > b->producer_epoch || p->last_sequence >= ox_kbatch_last_sequence(&g->doubted);
+    return b->last_offset_delta == g->doubted.last_offset_delta;
+}
+
 // Looks for the possible duplicate among the batches that were read. The two clusters can have given one id to
 // different producers, so equal sequence numbers are not enough: the timestamp and the last offset delta must match
 // too. A step reads at most SEARCH_BYTES, and leaves the offset at which the next step continues in `carried`.
@@ -178,7 +187,7 @@ static ox_step doubt_searched(struct ox_seq *s)
             gather_position(&b) < gather_position(doubted))
             continue;
         if (gather_position(&b) > gather_position(doubted) || b.base_timestamp != doubted->base_timestamp ||
-            b.last_offset_delta != doubted->last_offset_delta)
+            !doubt_has_length(&v->gather, &b))
             return doubt_dismiss(v, gather_position(&b));
         return doubt_confirm(v);
     }
@@ -399,6 +408,7 @@ static ox_step step_choose_offset(struct ox_seq *s)
                          *v->starts.why ? v->starts.why : survey_error_text(source->error));
     if (plan_is_replaced(t, source->id))
         return STEP_FAIL(v, "the topic has been deleted and created again at the source");
+    g->run = t->written_back ? t->run : 0;
     int64_t scanned = ox_json_int(v->carried, "scanned");
     v->scanning = OX_MAX(scanned, v->stored.next) < g->copy_end;
     g->next = OX_MAX(v->stored.next, v->scanning ? scanned : gather_first_offset(g));

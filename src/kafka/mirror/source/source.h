@@ -12,12 +12,15 @@
 enum {
     FETCH_LANES = 2, // so that one response arrives while another is stored
     PRODUCE_LANES = 8,
+    BACK_LANES = 4,
     LANE_FETCH = 1,
     LANE_LIST = LANE_FETCH + FETCH_LANES,
     LANE_AUDIT,
     LANE_ADMIN,
     LANE_FETCH_FORWARDED,
-    LANE_PRODUCE,
+    LANE_FILLERS,
+    LANE_BACK,
+    LANE_PRODUCE = LANE_BACK + BACK_LANES,
     LANE_RELAY = LANE_PRODUCE + PRODUCE_LANES, // and all after it
 };
 

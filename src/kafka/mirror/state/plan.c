@@ -24,6 +24,7 @@ struct planned_topic *plan_add(struct plan *p, const char *name)
 {
     struct planned_topic *t = ox_malloc(sizeof *t), *old = plan_find(p, name);
     t->name = ox_strdup(name);
+    t->written_back = old && old->written_back;
     if (old)
         plan_remove(p, old);
     ox_map_put_str(&p->topics, &t->node, t->name);
@@ -51,7 +52,7 @@ bool plan_writes_back(const struct planned_topic *t)
 
 int64_t plan_rewritten_to(const struct planned_topic *t, int32_t partition)
 {
-    return t->demoted && partition < t->n_keep ? t->keep[partition] : 0;
+    return t->written_back && partition < t->n_keep ? t->keep[partition] : 0;
 }
 
 static bool topic_is_claimed(const struct planned_topic *t)
@@ -132,6 +133,7 @@ void plan_tidy(struct plan *p, bool released)
     PLAN_EACH(p, t) {
         if (t->deletion == DELETION_DISCARDING)
             t->phase = OX_MIN(t->phase, PHASE_COPYING);
+        t->written_back |= plan_writes_back(t);
         t->paused |= t->deletion && t->phase <= PHASE_COPYING;
     }
     bool others = plan_has_forwarded(p);
@@ -351,6 +353,7 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
     t->promoting = ox_json_true(in, "promoting");
     t->promoted = ox_json_true(in, "promoted");
     t->writes_back = ox_json_true(in, "writesBack");
+    t->written_back = ox_json_true(in, "writtenBack");
     t->demoting = ox_json_true(in, "demoting");
     t->demoted = ox_json_true(in, "demoted");
     t->unfenced_ms = ox_json_int(in, "unfencedMs");
@@ -426,9 +429,9 @@ struct ox_buf plan_encode(const struct plan *p)
                                                   "unfencedMs", (json_int_t)t->unfenced_ms));
         if (t->rescued.count)
             json_object_set_new(out, "rescued", rescued_encode(&t->rescued));
-        if (t->writes_back || t->demoting || t->demoted) {
-            json_object_update_new(out, json_pack("{s:b, s:b, s:b}", "writesBack", t->writes_back, "demoting",
-                                                  t->demoting, "demoted", t->demoted));
+        if (t->writes_back || t->written_back) {
+            json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:b}", "writesBack", t->writes_back, "writtenBack",
+                                                  t->written_back, "demoting", t->demoting, "demoted", t->demoted));
             format = 5;
         }
         format = OX_MAX(format, t->rescued.count ? 3 : t->forwarding && t->phase < PHASE_STOPPED ? 2 : 1);

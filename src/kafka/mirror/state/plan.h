@@ -6,7 +6,7 @@
 // It also drops "added" and "recreated", which the next answer of the source restores.
 // Format 3 is written only once records have been rescued, because release 0.2.0 would forget that.
 // Format 4 is written only while ACLs are excluded, because release 0.3.0 would take that property for damage.
-// Format 5 is written only while a topic is written back or its run began with a demotion. Release 0.4.0 would forget both.
+// Format 5 is written only once a topic is or has been written back, because release 0.4.0 would forget that.
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
 
@@ -63,9 +63,10 @@ struct planned_topic {
     bool recreated;  // they belong to another topic of this name
     bool forwarding; // it stays set after the topic has become writable; see plan_forwards
     bool promoting, promoted;
-    bool writes_back; // set when its promotion begins; see plan_writes_back
-    bool demoting;    // it is still written back, until the demotion is committed
-    bool demoted;     // the run began with a demotion; see plan_rewritten_to
+    bool writes_back;  // set when its promotion begins; see plan_writes_back
+    bool written_back; // in this run or an earlier one, so the two logs may have the same records in other batches
+    bool demoting;     // it is still written back, until the demotion is committed
+    bool demoted;      // the run began with a demotion; see plan_rewritten_to
     enum topic_deletion deletion;
     enum topic_fence fence; // set before the ACLs are created, and cleared a minute after they have been deleted
     int64_t unfenced_ms;    // when they were, or 0. A request that creates them may still be on its way

@@ -46,9 +46,10 @@ struct ox_mirrors {
     struct ox_list progress_waiters;
     struct ox_seq first_read; // of the plans; no Kafka request is served while it is active
     struct ox_op first_sync;
-    struct relays *relays;     // relay/
-    struct ox_list promotions; // promote/
-    bool rescuing;             // rescue/: a step is running
+    struct relays *relays;       // relay/
+    const struct back_ops *back; // back/
+    struct ox_list promotions;   // promote/
+    bool rescuing;               // rescue/: a step is running
     struct mirrored_schemas {
         bool are_served;          // this broker's registry port is on
         uint64_t asked, answered; // copy/: count the inquiries for the end of SCHEMAS_TOPIC at the source

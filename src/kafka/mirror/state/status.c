@@ -114,6 +114,7 @@ void quotas_report_fini(struct ox_mirror_quotas_report *report)
 void status_fini(struct ox_mirror_status *status)
 {
     ox_free(status->error);
+    ox_free(status->write_back_error);
     notes_fini(&status->skipped_topics);
     notes_fini(&status->topic_errors);
     notes_fini(&status->topic_warnings);
@@ -177,6 +178,8 @@ void status_encode_shown(const struct ox_mirror_status *status, json_t *out)
     const struct ox_mirror_quotas_report *quotas = &status->quotas;
     json_object_set_new(out, "sourceReachable", json_boolean(!status->error));
     json_object_set_new(out, "error", ox_json_string(status->error));
+    if (status->write_back_error)
+        json_object_set_new(out, "writeBackError", ox_json_string(status->write_back_error));
     json_object_set_new(out, "skippedTopics", notes_encode(&status->skipped_topics, false));
     if (status->groups.at_ms)
         json_object_set_new(out, "groups", groups_report_encode(&status->groups));
@@ -218,6 +221,7 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     const json_t *groups = json_object_get(in, "groups"), *acls = json_object_get(in, "acls");
     status->surveyed = json_object_get(in, "sourceReachable") != NULL;
     status_set_text(&status->error, ox_json_text(in, "error"));
+    status_set_text(&status->write_back_error, ox_json_text(in, "writeBackError"));
     notes_decode(&status->skipped_topics, json_object_get(in, "skippedTopics"));
     notes_decode(&status->topic_errors, json_object_get(in, "topicErrors"));
     notes_decode(&status->topic_warnings, json_object_get(in, "topicWarnings"));

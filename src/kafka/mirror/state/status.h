@@ -51,6 +51,7 @@ struct ox_mirror_status {
     bool untracked;            // it is from release 0.1.0, which does not tell that
     json_t *unanswered;        // of control/leftovers.h: by topic, the run for which the last search failed; or NULL
     int64_t searched_ms;       // wall time of that search; 0: there has been none
+    char *write_back_error;    // why offsets of groups, new topics or new partitions do not reach the source, or NULL
     struct ox_mirror_acls_report {
         int64_t at_ms;         // wall time of the last sync; 0: there has been none
         int64_t synced;        // ACLs

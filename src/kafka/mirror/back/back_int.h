@@ -1,0 +1,82 @@
+// back_int.h - what the files of the write-back share.
+#ifndef KAFKA_MIRROR_BACK_BACK_INT_H
+#define KAFKA_MIRROR_BACK_BACK_INT_H
+
+#include "kafka/mirror/back/piece.h"
+#include "kafka/mirror/back/progress.h"
+#include "kafka/mirror/copy/copy.h"
+
+#define BACK_TIMEOUT_MS 25000 // for the source's replicas and its controller
+
+enum back_metric { BACK_RECORDS, BACK_FILLERS, BACK_LAG, BACK_LAG_SECONDS, BACK_STOPPED_PARTITIONS, BACK_METRICS };
+
+// A task that the mirror's coordinator repeats. Its runs do not overlap, and each holds the worker.
+struct back_task {
+    struct ox_op op;
+    struct back *back;
+    uint64_t due_ns;
+    struct ox_str trouble; // what the current run could not do
+    char *error;           // likewise for the last one, or NULL
+};
+
+// One broker's share of a mirror's write-back. It lives as long as the worker.
+struct back {
+    struct worker *worker;
+    size_t writers;
+    struct ox_map queues; // exchange.c
+    struct {
+        struct mirror_request request;
+        struct ox_list waiting, asked; // operations, for the next request and for this one
+    } schemas;
+    struct back_task groups, topics;
+    struct ox_map committed; // notes: a digest of the offsets that the source has, by group
+    uint64_t renewal_ns;     // when all offsets are committed again
+    bool is_committing;
+    struct ox_metric metrics[BACK_METRICS];
+};
+
+// back.c
+// Creates it at the first call.
+struct back *back_get(struct worker *w);
+// Notes why a run has failed, unless it has a reason already.
+void back_task_fail(struct back_task *task, const char *format, ...) __attribute__((format(printf, 2, 3)));
+// Succeeds if the source has all records that SCHEMAS_TOPIC has now. Errors: BUSY (not yet), those of mirror_request.
+void back_check_schemas(struct back *b, struct ox_op *op);
+
+// exchange.c
+enum exchange_kind { EXCHANGE_BATCH, EXCHANGE_FILLERS, EXCHANGE_END, EXCHANGE_START, EXCHANGE_KINDS };
+
+// One partition's part of a request to its leader at the source. The request is never repeated.
+// Errors, with a sentence in `why`: those of ox_source_call, MALFORMED (the response lacks the partition).
+struct exchange {
+    struct ox_op op;
+    enum exchange_kind kind;       // in
+    const char *topic;             // in: borrowed until done
+    int32_t partition;             // in
+    struct surveyed_leader leader; // in
+    struct piece piece;            // in, for a write
+    int32_t attempt;               // in, for fillers
+    int16_t error;                 // result: Kafka's. Among several fillers, it may be that of any
+    int64_t offset;                // result: of the batch, the end or the start
+    char why[400];                 // result
+    bool is_answered;              // private
+};
+// Starts the operation. The caller holds the worker.
+void exchange_start(struct back *b, struct exchange *e);
+// Frees the queues, which must be idle.
+void exchanges_free(struct back *b);
+
+// writer.c: see struct back_ops.
+void writer_advance(struct copy *c);
+void writer_measure(struct copy *c);
+void writer_drop(struct copy *c);
+
+// groups.c
+// Commits at the source the offsets that groups have here now, once it has the records that were written before them.
+void back_copy_groups(struct back_task *task);
+
+// topics.c
+// Creates new topics and partitions at the source, and adds them to the plan.
+void back_follow_topics(struct back_task *task);
+
+#endif

@@ -1,0 +1,225 @@
+// exchange.c - gathers the writers' exchanges into requests. Each queue has one request in flight.
+#include <stdio.h>
+
+#include "kafka/mirror/back/back_int.h"
+
+#define REQUEST_BYTES (4u << 20) // a request takes no further exchange from this size on
+#define FILLER_COST_BYTES 1024u  // the source appends each filler by itself
+
+enum { TIMESTAMP_LATEST = -1, TIMESTAMP_EARLIEST = -2 };
+
+struct queue {
+    struct ox_map_node node;
+    struct back *back;
+    const struct exchange_api *api;
+    struct ox_list waiting; // by op.link
+    struct ox_timer flush;
+    struct exchange **sent; // by topic and partition
+    size_t count, cap;
+    struct ox_source_call call;
+    struct ox_arena arena;
+    union {
+        struct oxk_produce_request produce;
+        struct oxk_write_txn_markers_request markers;
+        struct oxk_list_offsets_request list;
+    } request;
+};
+
+struct exchange_api {
+    enum ox_kafka_api_key key;
+    int16_t version_min, version_max;
+    unsigned lane, lanes;
+    void (*add)(struct queue *q, struct exchange *e, bool begins_topic);
+    void (*take)(struct queue *q);
+};
+
+static int exchange_compare(const void *left, const void *right)
+{
+    const struct exchange *a = *(struct exchange *const *)left, *b = *(struct exchange *const *)right;
+    int order = strcmp(a->topic, b->topic);
+    return order ? order : (a->partition > b->partition) - (a->partition < b->partition);
+}
+
+static void queue_answer(struct queue *q, const char *topic, int32_t partition, int16_t error, int64_t offset)
+{
+    const struct exchange *key = &(struct exchange){.topic = topic, .partition = partition};
+    struct exchange **found = bsearch(&key, q->sent, q->count, sizeof(struct exchange *), exchange_compare);
+    if (!found || (*found)->error || (!error && offset < 0))
+        return;
+    (*found)->is_answered = true;
+    (*found)->error = error;
+    (*found)->offset = offset;
+}
+
+// ---- the APIs
+
+static void produce_add(struct queue *q, struct exchange *e, bool begins_topic)
+{
+    struct oxk_produce_request *r = &q->request.produce;
+    r->acks = -1;
+    r->timeout_ms = BACK_TIMEOUT_MS;
+    if (begins_topic)
+        OX_KAFKA_APPEND(&q->arena, r, topic_data)->name = e->topic;
+    *OX_KAFKA_APPEND(&q->arena, &r->topic_data[r->n_topic_data - 1], partition_data) =
+        (struct oxk_produce_request_partition){e->partition, {&e->piece.batch, 1}};
+}
+
+static void produce_take(struct queue *q)
+{
+    const struct oxk_produce_response *r = q->call.call.response;
+    for (size_t t = 0; t < r->n_responses; t++)
+        for (size_t i = 0; i < r->responses[t].n_partition_responses; i++) {
+            const struct oxk_produce_response_partition *p = &r->responses[t].partition_responses[i];
+            queue_answer(q, r->responses[t].name, p->index, p->error_code, p->base_offset);
+        }
+}
+
+static void markers_add(struct queue *q, struct exchange *e, bool begins_topic)
+{
+    (void)begins_topic;
+    for (int64_t offset = e->piece.offset; offset < e->piece.end; offset++) {
+        struct ox_kmarker filler = piece_filler(e->piece.run, offset, e->attempt);
+        struct oxk_write_txn_markers_request_marker *m = OX_KAFKA_APPEND(&q->arena, &q->request.markers, markers);
+        m->producer_id = filler.producer_id;
+        m->producer_epoch = filler.producer_epoch;
+        m->coordinator_epoch = filler.coordinator_epoch;
+        *OX_KAFKA_APPEND(&q->arena, m, topics) = (struct oxk_write_txn_markers_request_topic){e->topic, &e->partition, 1};
+    }
+}
+
+static void markers_take(struct queue *q)
+{
+    const struct oxk_write_txn_markers_response *r = q->call.call.response;
+    for (size_t m = 0; m < r->n_markers; m++)
+        for (size_t t = 0; t < r->markers[m].n_topics; t++) {
+            const struct oxk_write_txn_markers_response_topic *topic = &r->markers[m].topics[t];
+            for (size_t i = 0; i < topic->n_partitions; i++)
+                queue_answer(q, topic->name, topic->partitions[i].partition_index, topic->partitions[i].error_code, 0);
+        }
+}
+
+static void list_add(struct queue *q, struct exchange *e, bool begins_topic)
+{
+    struct oxk_list_offsets_request *r = &q->request.list;
+    r->replica_id = -1;
+    if (begins_topic)
+        OX_KAFKA_APPEND(&q->arena, r, topics)->name = e->topic;
+    *OX_KAFKA_APPEND(&q->arena, &r->topics[r->n_topics - 1], partitions) = (struct oxk_list_offsets_request_partition){
+        e->partition, e->leader.epoch, e->kind == EXCHANGE_END ? TIMESTAMP_LATEST : TIMESTAMP_EARLIEST};
+}
+
+static void list_take(struct queue *q)
+{
+    const struct oxk_list_offsets_response *r = q->call.call.response;
+    for (size_t t = 0; t < r->n_topics; t++)
+        for (size_t i = 0; i < r->topics[t].n_partitions; i++) {
+            const struct oxk_list_offsets_response_partition *p = &r->topics[t].partitions[i];
+            queue_answer(q, r->topics[t].name, p->partition_index, p->error_code, p->offset);
+        }
+}
+
+static const struct exchange_api apis[EXCHANGE_KINDS] = {
+    [EXCHANGE_BATCH] = {OX_KAFKA_API_PRODUCE, 3, 10, LANE_BACK, BACK_LANES, produce_add, produce_take},
+    [EXCHANGE_FILLERS] = {OX_KAFKA_API_WRITE_TXN_MARKERS, 1, 1, LANE_FILLERS, 1, markers_add, markers_take},
+    [EXCHANGE_END] = {OX_KAFKA_API_LIST_OFFSETS, 4, 7, LANE_LIST, 1, list_add, list_take},
+    [EXCHANGE_START] = {OX_KAFKA_API_LIST_OFFSETS, 4, 7, LANE_LIST, 1, list_add, list_take},
+};
+
+// ---- queues
+
+static void queue_answered(struct ox_op *op)
+{
+    struct queue *q = CONTAINER_OF(op, struct queue, call.op);
+    if (!op->err)
+        q->api->take(q);
+    for (size_t i = 0; i < q->count; i++) {
+        struct exchange *e = q->sent[i];
+        if (!e->is_answered)
+            snprintf(e->why, sizeof e->why, "%s", op->err ? q->call.why : "the source did not answer for this partition");
+        ox_op_finish(&e->op, op->err ? op->err : e->is_answered ? OX_OK : OX_E_MALFORMED);
+    }
+    q->count = 0;
+    ox_kafka_call_fini(&q->call.call);
+    ox_arena_fini(&q->arena);
+    if (!ox_list_empty(&q->waiting))
+        ox_timer_start(&q->flush, 0);
+}
+
+// A writer that has lost its partition may still be in the queue with its successor, whose answer it must not share.
+static bool queue_has_sent(const struct queue *q, const struct exchange *e)
+{
+    for (size_t i = 0; i < q->count; i++)
+        if (q->sent[i]->partition == e->partition && strcmp(q->sent[i]->topic, e->topic) == 0)
+            return true;
+    return false;
+}
+
+static void queue_choose(struct queue *q)
+{
+    size_t bytes = 0;
+    OX_LIST_EACH_OF(&q->waiting, struct exchange, op.link, e) {
+        if (bytes >= REQUEST_BYTES || q->count == REQUEST_ROWS_MAX || queue_has_sent(q, e))
+            break;
+        bytes += e->kind == EXCHANGE_FILLERS ? (size_t)(e->piece.end - e->piece.offset) * FILLER_COST_BYTES
+                                             : e->piece.batch.len;
+        ox_list_remove(&q->waiting, &e->op.link);
+        *OX_APPEND(q->sent, q->count, q->cap) = e;
+    }
+    qsort(q->sent, q->count, sizeof(struct exchange *), exchange_compare);
+}
+
+static void queue_send(struct ox_timer *timer)
+{
+    struct queue *q = CONTAINER_OF(timer, struct queue, flush);
+    struct ox_source *source = q->back->worker->mirror->source;
+    queue_choose(q);
+    ox_arena_init(&q->arena, SIZE_MAX);
+    memset(&q->request, 0, sizeof q->request);
+    for (size_t i = 0; i < q->count; i++)
+        q->api->add(q, q->sent[i], i == 0 || strcmp(q->sent[i - 1]->topic, q->sent[i]->topic) != 0);
+    if (source)
+        ox_source_call(source, &q->call, &q->request);
+    else
+        ox_op_complete(&q->call.op, OX_E_SHUTDOWN);
+}
+
+static struct queue *queue_get(struct back *b, const struct exchange *e)
+{
+    const struct exchange_api *api = &apis[e->kind];
+    unsigned lane = api->lane + (unsigned)e->partition % api->lanes;
+    uint64_t key = ((uint64_t)e->leader.node * LANE_RELAY + lane) * EXCHANGE_KINDS + e->kind;
+    struct queue *q = CONTAINER_OR_NULL(ox_map_find_u64(&b->queues, key), struct queue, node);
+    if (q)
+        return q;
+    q = ox_malloc(sizeof *q);
+    q->back = b;
+    q->api = api;
+    q->call = (struct ox_source_call){
+        .key = api->key, .version_min = api->version_min, .version_max = api->version_max, .node = e->leader.node, .lane = lane};
+    ox_list_init(&q->waiting);
+    ox_timer_init(&q->flush, e->op.loop, queue_send);
+    ox_op_init(&q->call.op, e->op.loop, queue_answered, "mirror.back.request");
+    ox_map_put_u64(&b->queues, &q->node, key);
+    return q;
+}
+
+void exchange_start(struct back *b, struct exchange *e)
+{
+    struct queue *q = queue_get(b, e);
+    e->is_answered = false;
+    e->error = 0;
+    ox_op_begin(&e->op);
+    ox_list_push_back(&q->waiting, &e->op.link);
+    if (q->count == 0 && !ox_timer_started(&q->flush))
+        ox_timer_start(&q->flush, 0);
+}
+
+void exchanges_free(struct back *b)
+{
+    OX_MAP_EACH_OF(&b->queues, struct queue, node, q) {
+        OX_ASSERT(q->count == 0 && ox_list_empty(&q->waiting));
+        ox_map_remove(&b->queues, &q->node);
+        ox_free(q->sent);
+        ox_free(q);
+    }
+}

@@ -1,0 +1,53 @@
+// piece.h - turns the log here into writes that Kafka accepts at most once for each offset. No I/O.
+//
+// Kafka has no conditional append, but it checks the epochs and sequence numbers of producers. These are therefore
+// derived from the offset, so that a late or repeated write is refused. The brokers of a cluster must agree on this
+// table, so a change needs a new format of the plan.
+//
+// | write                   | producer id           | producer epoch | sequence number, or coordinator epoch         |
+// |-------------------------|-----------------------|----------------|-----------------------------------------------|
+// | of an idempotent client | the client's          | the client's   | the client's                                  |
+// | other committed records | run, 0, offset / 2^15 | offset % 2^15  | 0                                             |
+// | filler                  | run, 1, offset / 2^16 | attempt        | offset % 2^16 * 2^15 + (2^15 - 1 - attempt)   |
+//
+// Kafka refuses a marker if either of its epochs is lower than in the producer's last one. Of two attempts to fill one
+// offset, each has one lower epoch, so the second to arrive is refused. An attempt must never send a filler twice.
+#ifndef KAFKA_MIRROR_BACK_PIECE_H
+#define KAFKA_MIRROR_BACK_PIECE_H
+
+#include "kafka/log/partition.h"
+
+#define PIECE_ATTEMPTS_MAX (INT16_MAX - 1)
+#define PIECE_FILLERS_MAX 500
+
+// The result of one read below the last stable offset. Zero it before its first use.
+struct backlog {
+    struct ox_partition_read read; // public
+    struct ox_kbatch *batches;     // private: those with committed records
+    size_t count, at;              // private
+};
+
+// One write: either a batch or fillers.
+struct piece {
+    int64_t run;         // in
+    int64_t offset;      // in: within the backlog's read, and not below that of an earlier piece from it
+    bool is_single;      // in: it joins no batches, and has at most one filler
+    int64_t end;         // result: the offset after it
+    struct ox_buf batch; // result: empty for fillers. The caller releases it
+};
+
+// Call it when the read has succeeded. Errors: those of ox_kbatch_parse.
+enum ox_err backlog_index(struct backlog *log) OX_CHECKED;
+// True if the offset has been read.
+bool backlog_has(const struct backlog *log, int64_t offset);
+// Frees and zeroes it.
+void backlog_fini(struct backlog *log);
+
+// Builds the write that begins at piece->offset. Errors: MALFORMED, those of ox_kbatch_inflate.
+enum ox_err piece_build(struct piece *piece, struct backlog *log) OX_CHECKED;
+// The abort marker that fills an offset.
+struct ox_kmarker piece_filler(int64_t run, int64_t offset, int32_t attempt);
+// True if the write-back of this run has derived the producer id.
+bool piece_is_own(int64_t run, int64_t producer_id);
+
+#endif

@@ -1,0 +1,32 @@
+// progress.h - what a partition's row says about its write-back. No I/O.
+//
+// The write-back raises the row's `end` and `last_mirrored_offset`. They are its position: the first offset that is not
+// known to be equal in both logs. `local_end` is the end of the log here. `error` says why the write-back has stopped,
+// or why it has made no progress for five seconds.
+#ifndef KAFKA_MIRROR_BACK_PROGRESS_H
+#define KAFKA_MIRROR_BACK_PROGRESS_H
+
+#include "kafka/mirror/state/table.h"
+
+// The row's `write_back`. The numbers are stored. Within a run, the state only rises.
+enum back_state {
+    BACK_NONE,    // waits for the partition's owner to begin, if the plan asks for that
+    BACK_RUNNING, // waits for records
+    BACK_STOPPED, // the logs can no longer be equal; waits for the operator
+    BACK_ENDED,   // the operator has ended it, and the position is final
+};
+
+// The offsets that the source lacks, or -1 if the write-back has not begun.
+int64_t back_lag(const struct oxk_mirror_record_row *row);
+// For how long the oldest committed record among them has been waiting at most, or -1 likewise.
+int64_t back_lag_ms(const struct oxk_mirror_record_row *row, int64_t now_ms);
+// True if it has stopped for good.
+bool back_has_stopped(const struct oxk_mirror_record_row *row);
+// True if the source has every offset of the log here. A direct write may have made the source's log longer.
+bool back_is_level(const struct oxk_mirror_record_row *row);
+// True if what the source has beyond the position may be the write-back's own. The topic may be NULL.
+bool back_may_be_ahead(const struct planned_topic *t, const struct oxk_mirror_record_row *row);
+// True while this broker waits for the source to store a group's offsets. The end wakes `progress_waiters`.
+bool back_is_committing(const struct mirror *mirror);
+
+#endif

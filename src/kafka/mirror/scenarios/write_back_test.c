@@ -1,0 +1,453 @@
+// write_back_test.c - the write-back from `b` to its source `a`, where it needs exact timing or hours of it.
+#include "kafka/mirror/back/piece.h"
+#include "kafka/mirror/back/progress.h"
+#include "kafka/mirror/promote/promotion.h"
+#include "kafka/mirror/rescue/rescue.h"
+#include "kafka/mirror/scenarios/pair_test.h"
+#include "kafka/mirror/state/request.h"
+
+#define HOUR_MS UINT64_C(3600000)
+#define RUN 5
+#define TRANSACTION(producer) (&(struct sender){.id = (producer), .attributes = OX_KBATCH_TRANSACTIONAL})
+#define ABORT(w, id) \
+    append(w, PART(w, 0), OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){id, 0, 0, false}, 0))
+
+// Promotes all forwarded topics.
+static void promote(struct kafka_world *w)
+{
+    struct ox_mirror_promote p = {.mirror = "m", .timeout_ms = OX_PROMOTION_MS, .write_back = true};
+    pass(w, 1000);
+    rig_op(&w->rig, &p.op);
+    ox_mirror_promote(w->kafka.mirrors, &p);
+    if (rig_wait(&w->rig, &p.op))
+        fail_msg("%s", ox_str_get(&p.why));
+    ox_mirror_promote_fini(&p);
+    pass(w, 1000);
+}
+
+// Creates a topic with one config at the source, and forwards it.
+static void forward(struct kafka_world *a, const char *topic, const char *config, const char *value)
+{
+    kafka_create_topic(a, topic, 1, config, value, NULL);
+    DO(a + 1, ADD, ONLY(topic));
+    pass(a + 1, 3000);
+    DO(a + 1, FORWARD, ONLY(topic), .config = &(struct ox_kv){0});
+}
+
+static void begin(struct kafka_world *a, const char *config, const char *value)
+{
+    forward(a, "t", config, value);
+    promote(a + 1);
+}
+
+static void cut(struct kafka_world *a, bool is_cut)
+{
+    ox_sim_net_partition(a->rig.node, a[1].rig.node, is_cut);
+}
+
+struct progress {
+    struct oxk_mirror_record_row row; // without its strings
+    char error[512];
+};
+
+// The row of partition 0, as its coordinator has it.
+static struct progress progress(struct kafka_world *w)
+{
+    struct mirror_request rows = {0};
+    rig_op(&w->rig, &rows.op);
+    mirror_request(w->kafka.mirrors, &rows, REQUEST_LIST, &(struct oxk_mirror_record){.mirror_name = "m"});
+    assert_err(rig_wait(&w->rig, &rows.op), OK);
+    struct progress out = {.row = *mirror_request_get(&rows, plan_find(&registry_find(w->kafka.mirrors, "m")->plan, "t"), 0)};
+    snprintf(out.error, sizeof out.error, "%s", out.row.error);
+    mirror_request_fini(&rows);
+    return out;
+}
+
+// `expected` has the first letter of the key at each offset of partition 0, and '-' for a marker.
+static void assert_keys(struct kafka_world *w, const char *expected)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str bytes = log_bytes(w, PART(w, 0), 0), keys = {0};
+    struct ox_span rest = ox_span_of_str(&bytes);
+    for (struct ox_kbatch b; ox_kbatch_parse(rest, &b) == OX_OK;) {
+        rest = (struct ox_span){b.records.data + b.records.len, rest.len - OX_KBATCH_HEADER_BYTES - b.records.len};
+        for (struct ox_krecord r; ox_krecord_next(&b, &b.records, &r);)
+            ox_str_addf(&keys, "%c", b.attributes & OX_KBATCH_CONTROL ? '-' : *r.key.data);
+    }
+    assert_string_equal(ox_str_get(&keys), expected);
+}
+
+static void assert_level(struct kafka_world *a)
+{
+    pass(a + 1, 40000);
+    struct progress p = progress(a + 1);
+    assert_string_equal(p.error, "");
+    assert_true(back_is_level(&p.row));
+    assert_int_equal(PART(a, 0)->end, PART(a + 1, 0)->end);
+    assert_int_equal(shown(a + 1, 0, "lag").number, 0);
+    struct ox_mirror_verification v = verification_from(PART(a, 0)->start);
+    do
+        verify_slice(a + 1, &v);
+    while (v.ticket);
+    assert_null(v.difference);
+    assert_int_equal(v.next, p.row.end);
+    ox_mirror_verification_fini(&v);
+}
+
+static void assert_stopped(struct kafka_world *w, const char *reason)
+{
+    pass(w, 40000);
+    struct progress p = progress(w);
+    if (!back_has_stopped(&p.row) || !strstr(p.error, reason))
+        fail_msg("state %d: %s", p.row.write_back, p.error);
+}
+
+static int64_t rescue(struct kafka_world *a)
+{
+    struct progress p = progress(a + 1);
+    struct ox_mirror_rescue r = {"m", "t", 0, &p.row, .to = PART(a, 0)->end};
+    while (!r.finished) {
+        struct ox_op op;
+        rig_op(&a[1].rig, &op);
+        ox_mirror_rescue_advance(a[1].kafka.mirrors, &op, &r);
+        assert_err(rig_wait(&a[1].rig, &op), OK);
+    }
+    assert_null(r.error);
+    ox_mirror_rescue_fini(&r);
+    return r.records;
+}
+
+// ---- records
+
+static void write_all_kinds(struct kafka_world *w)
+{
+    struct sender idempotent = {.id = 7};
+    SEND(w, 0, TRANSACTION(8), "a=1 b=1");
+    SEND(w, 0, NULL, "c=1");
+    SEND(w, 0, TRANSACTION(9), "x=1 y=1");
+    SEND(w, 0, &idempotent, "d=1 e");
+    SEND(w, 0, &idempotent, "f=1");
+    ABORT(w, 9);
+    COMMIT(w, 0, 8);
+}
+#define ALL_KINDS "abc--def--"
+
+static void test_only_markers_and_aborted_records_become_fillers(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    write_all_kinds(b);
+    assert_level(a);
+    assert_keys(a, ALL_KINDS);
+    assert_int_equal(ox_partition_find_producer(PART(a, 0), 7)->last_sequence, 2);
+    SEND(b, 0, TRANSACTION(10), "g=1");
+    pass(b, 10000);
+    assert_keys(a, ALL_KINDS);
+}
+
+static void test_a_crash_at_each_step_changes_nothing(void **state)
+{
+    static const char *const points[] = {"mirror.back.before_piece", "mirror.back.after_batch",
+                                         "mirror.back.before_fillers", "mirror.back.after_fillers"};
+    PAIR;
+    begin(a, NULL, NULL);
+    cut(a, true);
+    write_all_kinds(b);
+    cut(a, false);
+    for (size_t i = 0; i < OX_COUNT(points); i++) {
+        ox_sim_arm(b->rig.node, points[i], 1, OX_SIM_CRASH_MACHINE);
+        pass(b, 10000);
+        assert_false(ox_sim_armed(b->rig.node));
+    }
+    assert_level(a);
+    assert_keys(a, ALL_KINDS);
+}
+
+static bool filler_is_stored(struct kafka_world *w, int64_t offset, int32_t attempt)
+{
+    struct ox_kmarker filler = piece_filler(RUN, offset, attempt);
+    return append(w, PART(w, 0), OX_FROM_COORDINATOR, ox_kmarker_build(&filler, 0)) >= 0;
+}
+
+static void test_of_two_attempts_to_fill_an_offset_only_the_first_to_arrive_is_stored(void **state)
+{
+    struct kafka_world *a = *state;
+    kafka_create_topic(a, "t", 1, NULL);
+    assert_true(filler_is_stored(a, 0, 1));
+    assert_false(filler_is_stored(a, 0, 2));
+    assert_true(filler_is_stored(a, 1, 3));
+    assert_false(filler_is_stored(a, 1, 2));
+    assert_false(filler_is_stored(a, 0, 4));
+    assert_true(filler_is_stored(a, 65535, PIECE_ATTEMPTS_MAX));
+    assert_true(filler_is_stored(a, 65536, PIECE_ATTEMPTS_MAX));
+}
+
+// As a leader answers whose followers have yet to copy anything.
+static void list_offset_0(struct ox_kafka_request *r)
+{
+    struct oxk_list_offsets_response *response = r->response;
+    struct oxk_list_offsets_response_topic *topic = OX_KAFKA_APPEND(&r->arena, response, topics);
+    topic->name = "t";
+    OX_KAFKA_APPEND(&r->arena, topic, partitions)->offset = 0;
+    ox_kafka_reply(r);
+}
+
+static void test_a_filler_above_the_high_watermark_is_not_written_again(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    override(a, &(struct ox_kafka_handler){.key = OX_KAFKA_API_LIST_OFFSETS, .handle = list_offset_0});
+    ABORT(b, 9);
+    SEND(b, 0, NULL, "a=1");
+    pass(b, 60000);
+    assert_keys(a, "-");
+    assert_int_equal(progress(b).row.filler_attempt, 2);
+    kafka_world_restart(a);
+    assert_level(a);
+    assert_keys(a, "-a");
+}
+
+static void test_a_batch_above_the_high_watermark_is_not_written_again(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    override(a, &(struct ox_kafka_handler){.key = OX_KAFKA_API_LIST_OFFSETS, .handle = list_offset_0});
+    SEND(b, 0, NULL, "a=1");
+    pass(b, 30000);
+    SEND(b, 0, NULL, "b=1");
+    kafka_world_restart(b);
+    pass(b, 30000);
+    kafka_world_restart(a);
+    assert_level(a);
+    assert_keys(a, "ab");
+}
+
+static void test_records_that_the_source_has_lost_are_written_again(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    write_all_kinds(b);
+    assert_level(a);
+    elect_uncleanly(a, 3, 0);
+    assert_level(a);
+    assert_keys(a, ALL_KINDS);
+}
+
+// ---- direct writes
+
+// The two batches that have waited go in one piece, which lands behind the direct write.
+static void direct_write_is_rescued_alone(struct kafka_world *a, struct sender *from)
+{
+    struct kafka_world *b = a + 1;
+    begin(a, NULL, NULL);
+    cut(a, true);
+    SEND(b, 0, NULL, "a=1");
+    SEND(b, 0, from, "b=1");
+    SEND(b, 0, from, "c=1");
+    cut(a, false);
+    while (PART(a, 0)->end == 0)
+        ox_sim_run_for(a->rig.sim, OX_MS / 100);
+    SEND(a, 0, NULL, "x=1");
+    assert_stopped(b, "the last equal offset is 0");
+    assert_keys(a, "axbc");
+    kafka_world_restart(b);
+    assert_stopped(b, "the last equal offset is 0");
+    assert_int_equal(rescue(a), 1);
+    pass(b, 10000);
+    assert_keys(b, "abcx");
+    assert_keys(a, "axbc");
+}
+
+static void test_a_direct_write_is_rescued_without_the_plain_batch_behind_it(void **state)
+{
+    direct_write_is_rescued_alone(*state, NULL);
+}
+
+static void test_a_direct_write_is_rescued_without_the_idempotent_batch_behind_it(void **state)
+{
+    direct_write_is_rescued_alone(*state, &(struct sender){.id = 7});
+}
+
+static void test_a_new_owner_finds_a_direct_write_in_a_log_of_the_right_length(void **state)
+{
+    PAIR;
+    begin(a, "cleanup.policy", "compact");
+    cut(a, true);
+    kafka_world_restart(b);
+    ABORT(b, 9);
+    SEND(a, 0, NULL, "x=1");
+    cut(a, false);
+    assert_stopped(b, "the last equal offset is -1");
+}
+
+// ---- outages
+
+static void test_compaction_waits_for_a_source_that_is_down_for_an_hour(void **state)
+{
+    PAIR;
+    begin(a, "cleanup.policy", "compact");
+    assert_int_equal(set_config(b, "segment.ms", "60000"), 0);
+    cut(a, true);
+    for (int i = 0; i < 6; i++) {
+        assert_int_equal(SEND(b, 0, NULL, "k=1"), i);
+        pass(b, HOUR_MS / 6);
+        kafka_world_restart(b);
+    }
+    pass(b, 3000);
+    struct progress p = progress(b);
+    assert_int_equal(back_lag(&p.row), 6);
+    assert_true(back_lag_ms(&p.row, (int64_t)ox_wall_ms(b->rig.loop)) >= (int64_t)HOUR_MS);
+    cut(a, false);
+    assert_level(a);
+    assert_keys(a, "kkkkkk");
+    pass(b, 60000);
+    assert_keys(b, "k");
+    assert_level(a);
+}
+
+static void test_retention_waits_for_a_day_and_then_stops_the_write_back(void **state)
+{
+    PAIR;
+    begin(a, "retention.ms", "3600000");
+    cut(a, true);
+    kafka_world_restart(b);
+    SEND(b, 0, NULL, "a=1");
+    pass(b, 23 * HOUR_MS);
+    assert_int_equal(PART(b, 0)->start, 0);
+    pass(b, 2 * HOUR_MS);
+    assert_int_equal(PART(b, 0)->start, 1);
+    cut(a, false);
+    assert_stopped(b, "deleted or compacted here");
+    assert_int_equal(PART(a, 0)->end, 0);
+}
+
+static void test_streams_purges_only_what_has_been_written_back(void **state)
+{
+    PAIR;
+    forward(a, "s-repartition", NULL, NULL);
+    promote(b);
+    struct ox_partition *p = partition_named(b, "s-repartition", 0);
+    for (int i = 0; i < 2; i++) {
+        append(b, p, OX_FROM_PRODUCER, batch_of(&b->rig, NULL, "a=1"));
+        pass(b, 1000);
+        cut(a, true);
+    }
+    struct ox_op op;
+    rig_op(&b->rig, &op);
+    ox_partition_delete_before(p, &op, 2);
+    assert_err(rig_wait(&b->rig, &op), OK);
+    assert_int_equal(p->start, 1);
+}
+
+static enum ox_err plan_end_write_back(struct registry_update *u, struct plan *plan)
+{
+    (void)u;
+    plan_find(plan, "t")->writes_back = false;
+    return OX_OK;
+}
+
+static void test_a_write_in_flight_at_the_end_is_not_left_behind(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    cut(a, true);
+    SEND(b, 0, NULL, "a=1");
+    pass(b, 100);
+    struct registry_update update = {.name = "m", .edit = plan_end_write_back};
+    rig_op(&b->rig, &update.op);
+    registry_update(b->kafka.mirrors, &update);
+    assert_err(rig_wait(&b->rig, &update.op), OK);
+    SEND(b, 0, NULL, "b=1");
+    cut(a, false);
+    pass(b, 60000);
+    assert_keys(a, "a");
+    assert_int_equal(progress(b).row.write_back, BACK_ENDED);
+    assert_int_equal(progress(b).row.last_mirrored_offset, 1);
+    DO(b, DELETE);
+}
+
+// ---- groups, schemas and topics
+
+// An open transaction holds the write-back of `topic` up.
+static struct ox_partition *begin_with_held_topic(struct kafka_world *a, const char *topic)
+{
+    forward(a, topic, "cleanup.policy", "compact");
+    begin(a, NULL, NULL);
+    struct ox_partition *p = partition_named(a + 1, topic, 0);
+    assert_int_equal(append(a + 1, p, OX_FROM_PRODUCER, batch_of(&a[1].rig, TRANSACTION(8), "s=1")), 0);
+    return p;
+}
+
+static void release_held_topic(struct kafka_world *w, struct ox_partition *p)
+{
+    append(w, p, OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){8, 0, 0, true}, 0));
+    pass(w, 10000);
+}
+
+static void test_offsets_wait_for_the_earlier_records_of_all_topics(void **state)
+{
+    PAIR;
+    struct ox_partition *output = begin_with_held_topic(a, "u");
+    fill(b, 3);
+    commit_offset(b, 2);
+    pass(b, 10000);
+    assert_int_equal(PART(a, 0)->end, 3);
+    assert_int_equal(committed_offset(a), -1);
+    release_held_topic(b, output);
+    assert_int_equal(committed_offset(a), 2);
+    commit_offset(b, 1);
+    pass(b, 10000);
+    assert_int_equal(committed_offset(a), 1);
+}
+
+static void test_records_wait_for_the_earlier_schemas(void **state)
+{
+    PAIR;
+    struct ox_partition *schemas = begin_with_held_topic(a, SCHEMAS_TOPIC);
+    SEND(b, 0, NULL, "a=1");
+    pass(b, 10000);
+    assert_keys(a, "");
+    assert_non_null(strstr(progress(b).error, SCHEMAS_TOPIC));
+    release_held_topic(b, schemas);
+    assert_keys(a, "a");
+}
+
+static void test_a_deleted_topic_holds_no_offsets_up_and_stays_at_the_source(void **state)
+{
+    PAIR;
+    begin_with_held_topic(a, "u");
+    fill(b, 1);
+    commit_offset(b, 1);
+    struct oxk_delete_topics_request_topic topic = {.name = "u"};
+    kafka_ask(b, OX_KAFKA_API_DELETE_TOPICS, 6, &(struct oxk_delete_topics_request){&topic, 1, .timeout_ms = 5000});
+    kafka_create_topic(b, "u", 1, NULL);
+    append(b, partition_named(b, "u", 0), OX_FROM_PRODUCER, batch_of(&b->rig, NULL, "a=1"));
+    pass(b, 20000);
+    assert_int_equal(committed_offset(a), 1);
+    assert_int_equal(partition_named(a, "u", 0)->end, 0);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        PAIR_TEST(test_only_markers_and_aborted_records_become_fillers),
+        PAIR_TEST(test_a_crash_at_each_step_changes_nothing),
+        PAIR_TEST(test_of_two_attempts_to_fill_an_offset_only_the_first_to_arrive_is_stored),
+        PAIR_TEST(test_a_filler_above_the_high_watermark_is_not_written_again),
+        PAIR_TEST(test_a_batch_above_the_high_watermark_is_not_written_again),
+        PAIR_TEST(test_records_that_the_source_has_lost_are_written_again),
+        PAIR_TEST(test_a_direct_write_is_rescued_without_the_plain_batch_behind_it),
+        PAIR_TEST(test_a_direct_write_is_rescued_without_the_idempotent_batch_behind_it),
+        PAIR_TEST(test_a_new_owner_finds_a_direct_write_in_a_log_of_the_right_length),
+        PAIR_TEST(test_compaction_waits_for_a_source_that_is_down_for_an_hour),
+        PAIR_TEST(test_retention_waits_for_a_day_and_then_stops_the_write_back),
+        PAIR_TEST(test_streams_purges_only_what_has_been_written_back),
+        PAIR_TEST(test_a_write_in_flight_at_the_end_is_not_left_behind),
+        PAIR_TEST(test_offsets_wait_for_the_earlier_records_of_all_topics),
+        PAIR_TEST(test_records_wait_for_the_earlier_schemas),
+        PAIR_TEST(test_a_deleted_topic_holds_no_offsets_up_and_stays_at_the_source),
+    };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
