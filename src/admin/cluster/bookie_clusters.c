@@ -6,6 +6,7 @@
 #include "broker/producer/txn_snapshot.h"
 #include "gen/rest_routes.h"
 #include "kafka/topics/leader.h"
+#include "metastore/url/metadata_url.h"
 #include "move/storage/cleanup.h"
 #include "move/storage/give_up.h"
 #include "move/storage/hand_back.h"
@@ -580,8 +581,21 @@ static void admin_storage_close_client(struct admin_request *r)
         ox_storage_close_client(r->admin->storage, &c->call, r->segments[CLUSTER_NAME_AT + 1]);
 }
 
+// Pulsar is not running yet, so nothing can check how it will be started.
+static void hand_back_warn(struct admin_request *r)
+{
+    const struct ox_broker_config *config = &r->admin->shard->config;
+    if (metadata_url_kind(config->metadata_url) != METADATA_ZOOKEEPER)
+        admin_warn(r, "Pulsar needs the metadata in ZooKeeper; see oxbowctl metadata move");
+    if (config->transactions)
+        admin_warn(r, "start Pulsar with transactionCoordinatorEnabled=true, or it delivers aborted messages");
+    if (r->admin->kafka)
+        admin_warn(r, "Pulsar cannot decode the records of Kafka producers, so let subscriptions consume any first");
+}
+
 static void admin_storage_hand_back(struct admin_request *r)
 {
+    hand_back_warn(r);
     struct cluster_call *c = cluster_begin(r, HTTP_OK, "hand-back");
     if (c && body_read(c, NULL, 0))
         ox_storage_hand_back(r->admin->storage, &c->call, r->segments[CLUSTER_NAME_AT + 1],

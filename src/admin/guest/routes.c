@@ -251,7 +251,7 @@ static ox_step check_run(struct ox_seq *s)
 
 static void route_check(struct admin_request *r)
 {
-    call_start(r, query_names(r), check_run);
+    call_start(r, admin_query_true(r, "settingsOnly") ? json_array() : query_names(r), check_run);
 }
 
 // ---- take

@@ -37,6 +37,8 @@ struct ox_pulsar_broker *ox_guest_pulsar_brokers(const struct ox_ownership *o, s
 // Gives a broker that has not joined yet a digest of its settings (copied). A take approves the digests of the guests
 // that were checked, and a guest whose digest is not among them gets no bundle. It may be called on any broker.
 void ox_guest_set_digest(struct ox_ownership *o, const char *digest);
+// True if this broker is a guest, and has joined with another digest.
+bool ox_guest_digest_differs(const struct ox_ownership *o, const char *digest);
 // The digests of the live guests, as a JSON array that the caller releases.
 struct json_t *ox_guest_digests(const struct ox_ownership *o);
 // A live guest whose settings no take has approved, or NULL. The id is borrowed.

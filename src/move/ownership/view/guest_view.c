@@ -33,6 +33,11 @@ void ox_guest_set_digest(struct ox_ownership *o, const char *digest)
     snprintf(o->guest.digest, sizeof o->guest.digest, "%s", digest);
 }
 
+bool ox_guest_digest_differs(const struct ox_ownership *o, const char *digest)
+{
+    return o->guest.active && *o->guest.digest && strcmp(o->guest.digest, digest) != 0;
+}
+
 json_t *ox_guest_digests(const struct ox_ownership *o)
 {
     json_t *digests = json_array();
