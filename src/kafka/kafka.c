@@ -12,6 +12,7 @@
 #include "kafka/state/coordinator.h"
 #include "kafka/state/departed.h"
 #include "kafka/topics/catalog.h"
+#include "kafka/topics/follow.h"
 #include "kafka/txn/txn.h"
 
 const struct ox_kafka_service *const ox_kafka_services[] = {
@@ -22,6 +23,7 @@ const struct ox_kafka_service *const ox_kafka_services[] = {
     &ox_kafka_quotas_service,        // client quotas
     &ox_kafka_group_configs_service, // the configs of groups
     &ox_kafka_catalog_service,       // topics by name and id
+    &ox_kafka_follow_service,        // a raised default retention
     &ox_kafka_data_service,          // Produce, Fetch and offsets
     &ox_kafka_share_service,         // deliveries to share groups
     &ox_kafka_coordinator_service,   // FindCoordinator

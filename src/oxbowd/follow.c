@@ -2,6 +2,7 @@
 #include "oxbowd/follow.h"
 
 #include "auth/service.h"
+#include "move/ownership/guest.h"
 #include "oxbowd/config/balance.h"
 #include "oxbowd/settings/settings.h"
 #include "oxbowd/storage/store_settings.h"
@@ -52,6 +53,15 @@ static void follow_pulsar(struct oxbowd *b)
     ox_pulsar_message_size_changed(&b->pulsar);
 }
 
+static void follow_guest(struct oxbowd *b)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *digest = ox_admin_dup_guest_digest(dynamic_port(&b->dynamic));
+    if (ox_guest_digest_differs(b->ownership, digest))
+        ox_warn(b->log, "guest.settings.changed", "hint=" OX_LOG_Q,
+                "a setting that must match Pulsar's has changed; run oxbowctl pulsar check");
+}
+
 void follow_fast_writes(struct backend *be)
 {
     be->fast_writes.shared.bytes_per_s = (uint64_t)be->config->fastWritesMaxMBPerSecond << 20;
@@ -82,5 +92,8 @@ void follow_settings(struct oxbowd *b, const struct ox_config *before)
         follow_shard(b);
     if (b->pulsar_made)
         follow_pulsar(b);
+    if (b->ownership && b->config->pulsarGuestMode)
+        follow_guest(b);
     oxbowd_kafka_settings(b->config, &b->kafka.settings);
+    ox_kafka_notify(&b->kafka);
 }

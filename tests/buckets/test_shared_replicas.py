@@ -52,6 +52,13 @@ def test_all_apis_agree_on_the_replicas(brokers):
     assert "more were wanted" not in members[0].ctl("status").output
 
 
+def test_a_topic_is_never_below_its_minimum(broker):
+    broker.ctl("topics", "create", "two", "--config", "min.insync.replicas=2")
+    assert replicas(broker, "two") == {0: [0, 0]}
+    assert broker.ctl("topics", "create", "three", "--replication-factor", 3).stderr == ""
+    assert replicas(broker, "three") == {0: [0, 0, 0]}
+
+
 def test_a_mirror_copies_the_factor(broker, tmp_path_factory):
     source = Log(broker, "t").create(replication_factor=3)
     with checked_broker(tmp_path_factory.mktemp("embedded")) as other:

@@ -11,7 +11,7 @@ from waiting import wait_for
 
 def test_consume_waits_for_slow_reads(broker, bucket, proxy):
     broker.ctl("topics", "create", "kafka", "-p", 1)
-    broker.ctl("topics", "create", "pulsar")
+    broker.must("PUT", "persistent/public/default/pulsar")
     for numbers in (range(100), range(100, 101)):  # the last record is in a ledger of its own
         write(broker.bootstrap, "kafka", [{"value": str(number)} for number in numbers])
         broker.ctl("produce", "pulsar", stdin=lines(numbers))

@@ -322,6 +322,20 @@ def test_the_warning_of_an_action_stays_until_it_is_dismissed(alone, console):
     expect(console.main).not_to_contain_text("Warning:")
 
 
+@pytest.mark.parametrize("partitions", ["0", "2"])
+def test_a_new_pulsar_topic_keeps_its_messages(alone, console, partitions):
+    console.open(alone.web_url, "topics")
+    console.press("Create topic")
+    console.fill("Name", f"kept{partitions}")
+    console.choose("Kind", "Pulsar")
+    console.fill("Partitions (0 for none)", partitions)
+    shell(console.command().replace("/kept", "/pasted"))
+    console.submit()
+    for name in ("kept", "pasted"):
+        applied = alone.must("GET", f"persistent/public/default/{name}{partitions}/retention?applied=true")
+        assert applied.json()["retentionTimeInMinutes"] == 7 * 24 * 60
+
+
 def test_a_topic_is_created_and_shows_its_configs_and_schema(alone, console):
     console.open(alone.web_url, "topics")
     console.press("Create topic")

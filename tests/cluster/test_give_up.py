@@ -40,7 +40,7 @@ def test_topics_serve_again_after_their_ensemble_is_given_up(brokers, cluster_a)
     for bookie in others:
         set_rack(first, bookie, "/r", "living")
     pin_namespace(first, "living")
-    first.ctl("topics", "create", "p")
+    first.must("PUT", "persistent/public/default/p")
     first.ctl("topics", "create-subscription", "p", "--subscription", "s")
     first.ctl("produce", "p", stdin=lines(range(10)), direct=True)
     create(first.bootstrap, "k", 1)

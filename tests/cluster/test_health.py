@@ -55,3 +55,22 @@ def test_liveness_passes_while_zookeeper_is_down(new_broker, zookeeper, chroot, 
         link.refuse = False
         wait_for(lambda: health(new_broker).text == "ok", "the broker reconnects", DEADLINE)
         assert new_broker.stop() == 0
+
+
+def test_status_names_a_topic_whose_factor_is_above_the_write_quorum(broker):
+    def findings():
+        return [row["message"] for row in broker.attention() if row["kind"] == "topics"]
+
+    broker.ctl("namespaces", "set-persistence", "public/default", "-e", 2, "-w", 2, "-a", 2)
+    assert broker.ctl("topics", "create", "two", "--replication-factor", 2).stderr == ""
+    assert "fewer copies" in broker.ctl("topics", "create", "three", "--replication-factor", 3).stderr
+    assert "of three; raise them" in findings()[0]
+    broker.ctl("namespaces", "set-persistence", "public/default", "-e", 3, "-w", 3, "-a", 2)
+    wait_for(lambda: not findings(), "the new quorums", DEADLINE)
+
+
+def test_a_hand_back_warns_of_what_pulsar_will_need(broker):
+    broker.stop()
+    broker.start(*broker.settings, "transactionCoordinatorEnabled=true")
+    warnings = broker.ctl("storage", "hand-back", "default").stderr
+    assert "aborted messages" in warnings and "Kafka producers" in warnings and "ZooKeeper" not in warnings

@@ -4,6 +4,7 @@ import base64
 import contextlib
 import http.server
 import json
+import signal
 import subprocess
 import threading
 import types
@@ -112,6 +113,21 @@ def test_a_guest_that_restarts_with_other_settings_gets_no_bundle(site, guest):
     guest.stop()
     guest.start(*site.guest_settings(maxProducersPerTopic=9))
     wait_for(lambda: site.holder(site.bundles(namespace)[0]) is guest, "the guest has taken it again", SECONDS, 0.02)
+
+
+def test_a_setting_that_changes_on_a_running_guest_is_reported(site, guest, tmp_path, monkeypatch):
+    def differences():
+        return [row["message"].split()[0] for row in guest.attention() if "differs from Pulsar" in row["message"]]
+
+    file, command = tmp_path / "guest.conf", guest.command
+    file.touch()
+    monkeypatch.setattr(guest, "command", lambda *settings: [*command(*settings), "--config", str(file)])
+    guest.restart()
+    assert differences() == [] and not guest.events("guest.settings.changed")
+    file.write_text("ttlDurationDefaultInSeconds=1\n")
+    guest.process.send_signal(signal.SIGHUP)
+    wait_for(lambda: guest.events("guest.settings.changed"), "the warning", SECONDS)
+    assert differences() == ["ttlDurationDefaultInSeconds"]
 
 
 @SOAK

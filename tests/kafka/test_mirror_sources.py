@@ -106,8 +106,10 @@ def test_an_older_kafka_is_mirrored(broker, servers, release):
 
 
 def test_mirrormaker_copies_a_topic_back_to_kafka(broker, servers):
+    broker.must("POST", "brokers/configuration/kafkaLogRetentionMs/-1")
     ours, theirs = Log(broker, "orders").create().write(range(1000)), Log(servers.kafka(), "orders")
     ours.commit(1000)
     start(servers, MirrorMaker(servers.directory / "maker", ours.bootstrap, theirs.bootstrap, "orders"))
     until(lambda: theirs.offset() == 1000 and theirs.committed() > 0, "the records and the group")
+    assert theirs.configs().get("retention.ms") == "-1"
     assert [int(message.value()) for message in read(theirs.bootstrap, "orders")] == [*range(1000)]

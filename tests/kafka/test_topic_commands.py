@@ -9,6 +9,7 @@ from certificates import Authority
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource
 from cutover import Cutover
 from mirroring import Log, until
+from oxbowd import SMALL
 from records import DEADLINE, client_config, write
 from rest import topic_path
 
@@ -91,7 +92,7 @@ def test_a_refused_alteration_changes_nothing(oxbow):
 @pytest.mark.parametrize("name", ["plain", "split"])
 def test_a_pulsar_topic_keeps_its_retention_unless_asked(oxbow, name):
     if name == "plain":
-        assert "-p 1" in oxbow.ctl("topics", "create", name).stderr
+        oxbow.must("PUT", topic_path(name))
         assert "not partitioned" in oxbow.ctl("topics", "alter", name, "-p", 2, status=1).stderr
     else:
         oxbow.ctl("topics", "create-partitioned-topic", name, "-p", 1)
@@ -111,6 +112,45 @@ def test_a_pulsar_topic_keeps_its_retention_unless_asked(oxbow, name):
     assert shown(oxbow, "topicPolicies", "get-retention", name, "--applied")["retentionTimeInMinutes"] == 0
     assert "for good" in oxbow.ctl(*limit, "-c", "retention.ms=120000").stderr
     assert seen_by_kafka(oxbow, name)[1] == {"max.message.bytes": "5000", "retention.ms": "120000"}
+
+
+def test_a_created_topic_keeps_its_messages_unless_a_retention_was_set(new_broker):
+    def fill(name):
+        broker.ctl("produce", name, "-m", "1", "-m", "2", "-m", "3")
+
+    def await_deletion(name):
+        until(lambda: any(f"/{name}" in line for line in broker.events("topic.inactive")), f"the deletion of {name}")
+
+    eager = "brokerDeleteInactiveTopicsFrequencySeconds=1", "brokerDeleteInactiveTopicsMaxInactiveDurationSeconds=1"
+    broker = new_broker.start(*SMALL, *eager, "managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0")
+    created = broker.ctl("topics", "create", "kept")
+    fill("kept")
+    broker.restart().must("POST", f"{topic_path('kept')}/trim")
+    broker.must("PUT", topic_path("by-pulsar"))
+    fill("by-pulsar")
+    await_deletion("by-pulsar")
+    assert broker.ctl("consume", "kept", "--from", "earliest").stdout.split() == ["1", "2", "3"]
+    assert created.output == "" and "kind Pulsar" in lines(broker, "topics", "describe", "kept")
+    broker.ctl("topics", "create-partitioned-topic", "parts", "-p", 2, "--follow-defaults")
+    for name in ("kept", "parts"):
+        assert shown(broker, "topicPolicies", "get-retention", name, "--applied")["retentionTimeInMinutes"] == 10080
+
+    broker.ctl("namespaces", "set-retention", "public/default", "--time", 0, "--size", 0)
+    assert shown(broker, "topicPolicies", "get-retention", "kept", "--applied")["retentionTimeInMinutes"] == 0
+    assert "only for subscriptions" in broker.ctl("topics", "create", "on-purpose").stderr
+    fill("on-purpose")
+    await_deletion("on-purpose")
+
+
+@pytest.mark.parametrize("options", [(), ("-p", 2)], ids=["plain", "kafka"])
+def test_if_not_exists_leaves_an_existing_topic_alone(oxbow, topic, options):
+    assert "exists already" not in oxbow.ctl("topics", "create", topic, *options, "--if-not-exists").output
+    before = until(lambda: seen_by_kafka(oxbow, topic), "the topic")
+    oxbow.ctl("topics", "create", topic, *options, status=1)
+    for again in ((), ("-p", 5)):
+        assert shown(oxbow, "topics", "create", topic, *again, "--if-not-exists")["existed"]
+    assert seen_by_kafka(oxbow, topic) == before
+    oxbow.ctl("topics", "create", "public/absent/t", *options, "--if-not-exists", status=1)
 
 
 def test_another_namespace_has_pulsar_topics(oxbow):
@@ -191,7 +231,7 @@ def test_status_warns_of_a_certificate_on_a_broker_without_kafka(new_broker, tmp
     broker = new_broker.start("kafkaServicePort=", "brokerServicePortTls=0", *files)
     status = broker.ctl("status").stdout
     assert "a TLS certificate expires in " in status and "not checked" not in status
-    assert broker.ctl("topics", "create", "t").output == ""
+    assert "only for subscriptions" in broker.ctl("topics", "create", "t").stderr
     assert "no Kafka listener" in broker.ctl("topics", "create", "u", "-p", 2, status=1).stderr
     assert lines(broker, "topics", "list")[1:] == ["t 1 0 B 0.0 0.0 - 0 -"]
     assert "retentionTimeInMinutes 0" in lines(broker, "topics", "describe", "t")

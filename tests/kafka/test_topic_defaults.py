@@ -3,14 +3,17 @@
 import time
 
 import pytest
-from oxbowd import SMALL
+from binaries import BUILD
+from mirroring import EARLIEST, Log, Mirror, until
+from oxbowd import SMALL, checked_broker
 from protocol import Connection, Error
 from records import DEADLINE, read, write
+from release_build import release_build
 from test_admin import APPEND, BROKER, DELETE, SET, TOPIC, alter, describe, new
 from waiting import wait_for
 
-OVERRIDE, STATIC, BUILT_IN = 1, 4, 5
-WEEK = "604800000"
+OVERRIDE, OF_CLUSTER, STATIC, BUILT_IN = 1, 3, 4, 5
+WEEK, MONTH = "604800000", "2592000000"
 DEFAULTS = {  # a topic config: Oxbow's setting, and a value that is not the built-in one
     "cleanup.policy": ("kafkaLogCleanupPolicy", "compact,delete"),
     "message.timestamp.after.max.ms": ("kafkaLogMessageTimestampAfterMaxMs", "5000"),
@@ -47,26 +50,28 @@ def set_default(broker, setting, value):
     return broker.rest("POST", f"brokers/configuration/{setting}/{value}")
 
 
-def test_defaults_have_kafkas_sources_and_synonyms(configured):
+def test_defaults_have_kafkas_sources_and_synonyms(configured, request):
+    of_broker = OF_CLUSTER if "oxbow" in request.node.name else STATIC  # MirrorMaker drops a static one
+
     def expect(result, key, value, source, *synonyms):
         assert result.error_code == Error.NONE, result
-        expected = (value, source, [*synonyms, (f"log.{key}", DEFAULTS[key][1], STATIC)])
+        expected = (value, source, [*synonyms, (f"log.{key}", DEFAULTS[key][1], of_broker)])
         wait_for(lambda: shown(configured, "t", key) == expected, str(expected))
 
-    inherited = {name: (value, STATIC) for name, (_, value) in DEFAULTS.items()}
+    inherited = {name: (value, of_broker) for name, (_, value) in DEFAULTS.items()}
     for validate_only in (True, False):
         (created,) = configured.call("CreateTopics", 7, topics=[new("t")], validate_only=validate_only).topics
         assert sources(created.configs) == inherited
     configured.call("Metadata", 12, topics=[{"name": "automatic"}], allow_auto_topic_creation=True)
     wait_for(lambda: sources(describe(configured, "automatic").configs) == inherited, "the automatic topic")
     for name, (_, value) in DEFAULTS.items():
-        expect(created, name, value, STATIC)
+        expect(created, name, value, of_broker)
         assert shown(configured, "0", f"log.{name}", BROKER) == (value, STATIC, [(f"log.{name}", value, STATIC)])
 
     ms, policy = "retention.ms", "cleanup.policy"
     for value in ("-1", WEEK):
         expect(alter(configured, "t", (SET, ms, value)), ms, value, OVERRIDE, (ms, value, OVERRIDE))
-    expect(alter(configured, "t", (DELETE, ms, None)), ms, "-1", STATIC)
+    expect(alter(configured, "t", (DELETE, ms, None)), ms, "-1", of_broker)
     assert alter(configured, "t", (APPEND, policy, "compact")).error_code == Error.NONE
     wait_for(lambda: shown(configured, "t", policy)[1] == OVERRIDE, "the override")
     assert sorted(shown(configured, "t", policy)[0].split(",")) == ["compact", "delete"]
@@ -83,8 +88,11 @@ def test_a_changed_default_deletes_nothing_in_existing_topics(broker):
 
     with Connection(broker.bootstrap) as connection:
         connection.create_topic("built-in")
+        assert set_default(broker, "kafkaLogRetentionMs", 1).status == 200
+        assert retention("built-in") == (WEEK, BUILT_IN)
         assert set_default(broker, "kafkaLogRetentionMs", -1).status == 200
         connection.create_topic("unlimited")
+        until(lambda: broker.events("kafka.retention.raised"), "the older topic has stored it")
         assert set_default(broker, "kafkaLogRetentionMs", 1).status == 200
         connection.create_topic("own", 1, {"retention.ms": -1})
         connection.create_topic("short")
@@ -97,9 +105,91 @@ def test_a_changed_default_deletes_nothing_in_existing_topics(broker):
     wait_for(lambda: records("short") == 0, "the expiry", DEADLINE, 0.2)
     with Connection(broker.bootstrap) as connection:
         kept = {name: (*retention(name), records(name)) for name in ("built-in", "unlimited", "own")}
-        assert kept == {"built-in": (WEEK, BUILT_IN, 1), "unlimited": ("-1", STATIC, 1), "own": ("-1", OVERRIDE, 1)}
+        assert kept == {
+            "built-in": ("-1", OF_CLUSTER, 1),
+            "unlimited": ("-1", OF_CLUSTER, 1),
+            "own": ("-1", OVERRIDE, 1),
+        }
         assert alter(connection, "own", (DELETE, "retention.ms", None)).error_code == Error.NONE
-        assert retention("own") == ("1", STATIC)
+        assert retention("own") == ("1", OF_CLUSTER)
+
+
+def limits(broker, name):
+    with Connection(broker.bootstrap) as connection:
+        return tuple(shown(connection, name, f"retention.{unit}")[0] for unit in ("ms", "bytes"))
+
+
+def findings(broker):
+    return [row["message"] for row in broker.attention() if row["kind"] == "topics"]
+
+
+@pytest.mark.parametrize("by", ["request", "restart"])
+def test_a_raised_retention_reaches_existing_topics_and_outlasts_the_setting(new_broker, by):
+    def change(ms, size):
+        if by == "restart":
+            broker.stop()
+            broker.start(*SMALL, f"kafkaLogRetentionMs={ms}", f"kafkaLogRetentionBytes={size}")
+        else:
+            set_default(broker, "kafkaLogRetentionMs", ms).ok()
+            set_default(broker, "kafkaLogRetentionBytes", size).ok()
+
+    broker = new_broker.start(*SMALL, "kafkaLogRetentionMs=1", "kafkaLogRetentionBytes=1")
+    log, own = Log(broker, "t").create(), Log(broker, "own").create(configs={"retention.ms": 1500})
+    broker.ctl("topics", "create", "plain")
+    change(MONTH, -1)
+    assert limits(broker, "t") == limits(broker, "plain") == (MONTH, "-1")
+    until(lambda: sum("default_bytes=-1" in line for line in broker.events("kafka.retention.raised")) == 3, "all three")
+    change(1, 1)
+    broker.restart("kill")
+    log.write(["kept"])
+    own.write(["later"])
+    until(lambda: own.offset(EARLIEST) == 1, "the expiry of a later record")
+    assert log.offset(EARLIEST) == 0
+    assert limits(broker, "t") == limits(broker, "plain") == (MONTH, "-1")
+    assert limits(broker, Log(broker, "new").create().name) == ("1", "1")
+    assert findings(broker) == []
+
+
+@pytest.mark.parametrize("made_by", ["mirror", pytest.param("0.4.0", marks=pytest.mark.soak)])
+def test_status_names_a_topic_that_does_not_follow_and_one_command_makes_it(new_broker, tmp_path_factory, made_by):
+    broker = new_broker
+    if made_by == "mirror":
+        with checked_broker(tmp_path_factory.mktemp("source")) as source:
+            mirror = Mirror(broker.start(*SMALL)).create(source.start(*SMALL))
+            mirror.add(Log(source, "old").create())
+            assert "follows its source" in broker.ctl("topics", "follow-defaults", "old", status=1).stderr
+            mirror.fail_over()
+    else:
+        broker.build = release_build("22623385")
+        Log(broker.start(*SMALL), "old").create()
+        broker.build = BUILD
+        broker.restart()
+    assert findings(broker) == []
+    assert "oxbowctl status" in set_default(broker, "kafkaLogRetentionMs", MONTH).headers["X-Oxbow-Warning"]
+    assert limits(broker, "old")[0] == WEEK
+    assert "that of old; run 'oxbowctl topics follow-defaults'" in findings(broker)[0]
+    assert broker.ctl("topics", "follow-defaults").stdout == "old follows the default retention.\n"
+    assert (limits(broker, "old")[0], findings(broker)) == (MONTH, [])
+    set_default(broker, "kafkaLogRetentionMs", -1).ok()
+    assert limits(broker, "old")[0] == "-1"
+
+
+def test_status_names_a_topic_that_an_earlier_cleanup_policy_expires(broker):
+    log = Log(broker, "t").create()
+    assert "only to new topics" in set_default(broker, "kafkaLogCleanupPolicy", "compact").headers["X-Oxbow-Warning"]
+    Log(broker, "new").create()
+    assert "still removes records of t;" in findings(broker)[0]
+    log.configure({"cleanup.policy": "delete"})
+    assert findings(broker) == []
+
+
+def test_a_pulsar_topics_retention_is_offered_for_copying_only_if_it_is_long(broker):
+    broker.must("PUT", "persistent/public/default/t/partitions", "1")
+    Log(broker, "t").write(["a"])
+    with Connection(broker.bootstrap) as connection:
+        for value, source in (("-1", OF_CLUSTER), (MONTH, OF_CLUSTER), ("60000", STATIC)):
+            set_default(broker, "kafkaLogRetentionMs", value).ok()
+            assert shown(connection, "t", "retention.ms")[:2] == (value, source)
 
 
 def test_defaults_are_enforced_in_kafka_topics_only(new_broker):
@@ -110,7 +200,7 @@ def test_defaults_are_enforced_in_kafka_topics_only(new_broker):
         wait_for(lambda: not connection.call("FindCoordinator", 3, key="group").error_code, "a coordinator")
         for name in ("of-pulsar", "__consumer_offsets"):
             configs = sources(describe(connection, name).configs)
-            assert configs and STATIC not in {source for _, source in configs.values()}
+            assert configs and not {STATIC, OF_CLUSTER} & {source for _, source in configs.values()}
     start_ms = int(time.time() * 1000)
     write(broker.bootstrap, "t", [{"key": "k", "timestamp": 1}])
     write(broker.bootstrap, "of-pulsar", [{"value": "no key", "timestamp": 1}])

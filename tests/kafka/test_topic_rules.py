@@ -279,6 +279,29 @@ def test_a_pulsar_topic_can_be_compacted_by_kafkas_rules(oxbow, topic, kind):
     log.configure({"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"})
     until(lambda: [m.value() for m in read(oxbow.bootstrap, topic)] == [b"b"], "the compaction")
     assert applied(oxbow, topic) == (retention(-1), "cleanup.policy=compact (the topic's Kafka config)")
+    with contextlib.closing(pulsar.Client(oxbow.url)) as client:
+        for name, compacted in (("whole", True), ("part", False)):
+            client.subscribe(topic, name, initial_position=pulsar.InitialPosition.Earliest, is_read_compacted=compacted)
+    (line,) = until(lambda: logged(oxbow, "subscription.skips_compacted", topic), "the warning")
+    assert 'subscription="part"' in line
+
+
+def logged(broker, event, name):
+    return [line for line in broker.events(event) if f"/{name}" in line]
+
+
+def test_the_log_says_what_kafka_consumers_miss_of_a_pulsar_topic(oxbow, topic):
+    log = create(oxbow, topic, "plain")
+    with contextlib.closing(pulsar.Client(oxbow.url)) as client:
+        producer = client.create_producer(topic)
+        producer.send(b"a", partition_key="k")
+        oxbow.must("PUT", f"{topic_path(topic)}/compaction")
+        until(lambda: "SUCCESS" in oxbow.must("GET", f"{topic_path(topic)}/compaction").text, "the compaction")
+        assert not logged(oxbow, "kafka.compacted.hidden", topic)
+        log.write(["b"])
+        until(lambda: logged(oxbow, "kafka.compacted.hidden", topic), "the warning of compacted keys")
+        producer.send(b"c", deliver_at=1 << 50)
+        until(lambda: logged(oxbow, "kafka.delay.ignored", topic), "the warning of a delay")
 
 
 @pytest.mark.parametrize("kind", ["kafka", *OF_PULSAR])
@@ -310,7 +333,7 @@ def test_the_brokers_default_limits_batches(new_broker):
     create(broker, "of-pulsar", "plain")
     for name in ("earlier", "automatic", "of-pulsar"):
         assert accepts(broker, name, 2 * MIB)
-        assert shown(broker, name, "max.message.bytes") == (str(3 * MIB), STATIC, "kafkaMessageMaxBytes")
+        assert shown(broker, name, "max.message.bytes") == (str(3 * MIB), OF_CLUSTER, "kafkaMessageMaxBytes")
     with Connection(broker.bootstrap) as connection:
         assert describe(connection, "0", BROKER, ["message.max.bytes"]).configs[0].value == str(3 * MIB)
     Log(broker, "capped").create(1, {"max.message.bytes": 4 * MIB})
@@ -322,4 +345,4 @@ def test_the_copy_of_a_pulsar_topic_keeps_everything(oxbow, broker, topic):
     create(oxbow, topic, "partitioned").write(["v"])
     set_policy(oxbow, topic, "retention", retention(0, 0))
     Mirror(broker).create(oxbow).add(Log(oxbow, topic))
-    assert shown(broker, topic, "retention.ms")[:2] == ("-1", STATIC)
+    assert shown(broker, topic, "retention.ms")[:2] == ("-1", OF_CLUSTER)

@@ -57,7 +57,7 @@ def test_a_batch_arrives_as_it_was_written(east, west, codec):
 def test_a_null_header_stays_null_in_a_topic_from_pulsar(east, west):
     name = f"batches-{next(numbers)}"
     for site in (east, west):
-        site.ctl("topics", "create", name)
+        site.must("PUT", f"persistent/public/default/{name}")
         site.ctl("topics", "create-subscription", name, "-s", "keep")
     replicate(name, east, west)
     east.send(name, [b"before"])

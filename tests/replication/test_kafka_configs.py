@@ -143,7 +143,7 @@ def test_the_copy_outlives_its_source_and_expires_by_an_override(start_site):
     west.restart()
     (_, kept), (_, expiring) = logs
     expiring.configure({"retention.ms": "400"})  # without its source, it would wait for an hour
-    west.ctl("topics", "create", "idle")
+    west.must("PUT", "persistent/public/default/idle")
     west.stats("idle")
     until(lambda: expiring.offset(EARLIEST) == 3 and west.events("topic.inactive"), "the retention and the deletion")
     assert [m.value() for m in records.read(west.bootstrap, kept.name)] == [b"0", b"1", b"2"]
@@ -190,6 +190,25 @@ def test_a_rebuilt_source_cluster_never_makes_the_copy_keep_less(start_site):
     expect(west, source.name, segment_ms=HOUR)
     assert in_force(west, source.name)["retention.ms"] == "-1"
     assert west.events("kafka.config.source_replaced")
+    east.start()
+
+
+def test_the_copy_stops_waiting_for_a_source_that_has_left_its_list(new_sites):
+    east, west = new_sites(2)
+    logs = [new_copy(east, west, {"retention.ms": "500"}) for _ in range(2)]
+    for source, copy in logs:
+        source.configure({"retention.ms": "400"})
+        expect(west, copy.name, retention_ms="400")
+    east.stop()
+    (_, waiting), (_, alone) = logs
+    west.ctl("topicPolicies", "set-replication-clusters", alone.name, "--clusters", west.name, "--accept-loss")
+    west.restart()
+    waiting.write(["earlier"])
+    alone.write(["later"])
+    until(lambda: alone.offset(EARLIEST) == 1, "the retention")
+    assert waiting.offset(EARLIEST) == 0
+    (line,) = until(lambda: west.events("kafka.retention.suspended"), "the warning")
+    assert waiting.name in line
     east.start()
 
 
@@ -280,7 +299,7 @@ def test_the_copy_of_a_pulsar_topic_that_kafka_clients_read_keeps_as_much(start_
 
 def test_the_same_default_leaves_the_copy_of_a_pulsar_topic_to_pulsars_policies(east, west):
     name = f"configs-{next(numbers)}"
-    east.ctl("topics", "create", name)
+    east.must("PUT", f"persistent/public/default/{name}")
     replicate(name, east, west, at=[east])
     records.read(east.bootstrap, name)
     east.send(name, [b"message"])

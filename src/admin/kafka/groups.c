@@ -256,11 +256,13 @@ static ox_step reset_answer(struct ox_seq *s)
 static struct oxk_offsets_record reset_record(struct job *job, const json_t *row)
 {
     struct oxk_offsets_record record = {.group_id = job->group_id, .topic = ox_json_text(row, "topic")};
-    record.topic_id = ox_kafka_topic_find(job->server, record.topic)->id;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(job->server, record.topic);
+    record.topic_id = topic->id;
     struct oxk_offsets_record_commit *commit = OX_KAFKA_APPEND(&job->arena, &record, commits);
     commit->partition = (int32_t)ox_json_int(row, "partition");
     commit->offset = ox_json_int(row, "newOffset");
     commit->time_ms = (int64_t)ox_age_stamp_ms(job->seq.loop);
+    commit->topic_created_ms = ox_kafka_topic_incarnation(topic);
     commit->producer_id = commit->retention_ms = commit->leader_epoch = -1;
     return record;
 }

@@ -29,6 +29,10 @@ void admin_delete_records(struct admin_request *r);
 // Takes another cluster's description of a topic that it replicates here (kafka/topics/replicated.h). The body also has
 // "cluster", and with "partitions" above 0 it only creates the topic.
 void admin_follow_kafka_source(struct admin_request *r);
+// Makes a topic follow the broker's default retention (kafka/topics/follow.h).
+void admin_follow_kafka_defaults(struct admin_request *r);
+// Answers with the names of the topics that keep less than the settings suggest, by cause.
+void admin_list_kafka_shortfalls(struct admin_request *r);
 // {state, name} if a mirror copies the topic, else NULL. Only a superuser gets the name. The caller owns the result.
 json_t *admin_topic_mirror(const struct admin_request *r, const struct ox_topic_name *topic);
 

@@ -6,6 +6,7 @@
 #include "admin/rest/access.h"
 #include "admin/rest/warning.h"
 #include "base/text.h"
+#include "broker/core/policy_scope.h"
 #include "broker/policy/topic_policies.h"
 #include "kafka/acl/store.h"
 #include "kafka/log/partition.h"
@@ -17,6 +18,8 @@
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
+#include "kafka/topics/follow.h"
+#include "kafka/topics/leader.h"
 #include "kafka/topics/replicated.h"
 
 #define ACLS_SHOWN_MAX 1000u
@@ -36,6 +39,7 @@ struct topic_job {
     struct ox_kafka_topic model;         // of a replicated topic that is created
     struct ox_kafka_topic_configure follow;
     bool is_source; // the topic follows the configs of the cluster that asks
+    struct scope_get scope;
     struct ox_peer_call confirm;
     struct ox_kafka_local local; // holds the server
     struct oxk_incremental_alter_configs_request alter;
@@ -66,6 +70,8 @@ static void job_done(struct ox_seq *s, enum ox_err err)
         admin_topic_error(job->r, err == OX_E_TOPIC_FENCED ? OX_E_TOPIC_NOT_FOUND : err, job->create.create.why);
     ox_kv_fini(&job->create.configs);
     ox_kafka_topic_free_configs(&job->model);
+    if (job->scope.scope && !job->scope.op.err)
+        scope_put(job->scope.scope);
     json_decref(job->policies.own);
     json_decref(job->before);
     json_decref(job->after);
@@ -190,6 +196,7 @@ static ox_step describe_answer(struct ox_seq *s)
                   "partitions", topic->partitions, "createdThroughKafka", topic->native, "authorization",
                   ox_auth_authorizes(k->shard->auth), "mirror", admin_topic_mirror(job->r, &job->r->topic));
     json_object_set_new(out, "usedByKafka", json_boolean(job->stored.configs.used));
+    json_object_set_new(out, "followsDefaults", json_boolean(job->stored.configs.follows));
     if (s->err)
         admin_warn(job->r, "the configs are left out until the topic's Pulsar policies can be read; "
                            "oxbowctl topicPolicies get-retention shows the cause");
@@ -258,13 +265,18 @@ static bool create_read_configs(struct ox_kv *out, json_t *configs, struct ox_st
 static bool create_read_body(struct topic_job *job)
 {
     json_t *body, *configs = NULL;
-    json_int_t count = OX_MAX(job->server->shard->config.default_partitions, 1);
+    json_int_t count = OX_MAX(job->server->shard->config.default_partitions, 1), factor = 1;
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
     if (!admin_body(job->r, &body))
         return false;
-    if (body && json_unpack(body, "{s?I, s?o !}", "partitions", &count, "configs", &configs))
-        admin_fail(job->r, HTTP_BAD_REQUEST, "the body must be an object with the number \"partitions\" and \"configs\"");
+    if (body &&
+        json_unpack(body, "{s?I, s?I, s?o !}", "partitions", &count, "replicationFactor", &factor, "configs", &configs))
+        admin_fail(
+            job->r, HTTP_BAD_REQUEST,
+            "the body must be an object with the numbers \"partitions\" and \"replicationFactor\", and \"configs\"");
+    else if (factor < 1 || factor > INT16_MAX)
+        admin_fail(job->r, HTTP_BAD_REQUEST, "the replication factor must be from 1 to %d, not %lld", INT16_MAX, factor);
     else if (count < 1 || count > OX_PARTITIONS_MAX)
         admin_fail(job->r, HTTP_BAD_REQUEST, "a topic has from 1 to %u partitions, not %lld", OX_PARTITIONS_MAX, count);
     else if (ox_kafka_name_is_internal(job->name))
@@ -273,6 +285,7 @@ static bool create_read_body(struct topic_job *job)
              !ox_kafka_configs_check(&job->create.configs, ox_kafka_topic_has_cold_storage(job->server, job->name), &why))
         admin_fail(job->r, HTTP_BAD_REQUEST, "%s", ox_str_get(&why));
     job->create.partitions = (int32_t)count;
+    job->create.replication_factor = (int32_t)factor;
     return !job->r->answered;
 }
 
@@ -297,6 +310,22 @@ static ox_step create_answer(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
+static ox_step create_warn_about_copies(struct ox_seq *s)
+{
+    const struct topic_job *job = job_of(s);
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(job->server, job->name);
+    if (topic && (ox_kafka_replica_count(job->server, topic) == 1 ||
+                  (!s->err && ox_kafka_quorums_are_short(job->server, topic, &job->policies.applied))))
+        admin_warn(job->r, "the storage keeps fewer copies than the replication factor. " OX_KAFKA_COPIES_REMEDY);
+    return OX_GOTO(s, create_answer);
+}
+
+static ox_step create_written(struct ox_seq *s)
+{
+    job_of(s)->after_read = create_warn_about_copies;
+    return job_of(s)->create.replication_factor > 1 ? OX_GOTO(s, describe_read_policies) : OX_GOTO(s, create_answer);
+}
+
 static ox_step create_write(struct ox_seq *s)
 {
     struct topic_job *job = job_of(s);
@@ -307,7 +336,7 @@ static ox_step create_write(struct ox_seq *s)
         return OX_FINISH(s, OX_E_NOT_ALLOWED);
     ox_seq_bind(s, &job->create.op, "kafka.topic.create");
     ox_kafka_topic_create(job->server, &job->create);
-    return OX_THEN(s, create_answer);
+    return OX_THEN(s, create_written);
 }
 
 static ox_step create_await_catalog(struct ox_seq *s)
@@ -362,7 +391,20 @@ static bool follow_edit(struct ox_kafka_topic_configure *c, struct ox_kv *config
     (void)configs; // they are those of c->topic
     bool changed = !c->topic.mirror.read_only && ox_kafka_replicated_follow(job->server, &c->topic, cluster, job->r->json);
     job->is_source = ox_kafka_replicated_has_source(&c->topic, cluster);
+    if (job->is_source && !job->scope.op.err) {
+        const json_t *list = scope_clusters(job->scope.scope, job->r->topic.full);
+        changed |= ox_kafka_replicated_note_listed(&c->topic, cluster, ox_json_index(list, cluster) >= 0);
+    }
     return changed;
+}
+
+static ox_step follow_configure(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    job->follow = (struct ox_kafka_topic_configure){.name = job->name, .any = true, .edit = follow_edit};
+    ox_seq_bind(s, &job->follow.op, "kafka.topic.follow");
+    ox_kafka_topic_configure(job->server, &job->follow);
+    return OX_WAIT(s, follow_confirm);
 }
 
 static ox_step follow_create(struct topic_job *job, const char *cluster, json_int_t partitions)
@@ -398,10 +440,9 @@ static ox_step follow_write(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     if (partitions)
         return follow_create(job, cluster, partitions);
-    job->follow = (struct ox_kafka_topic_configure){.name = job->name, .any = true, .edit = follow_edit};
-    ox_seq_bind(s, &job->follow.op, "kafka.topic.follow");
-    ox_kafka_topic_configure(job->server, &job->follow);
-    return OX_WAIT(s, follow_confirm);
+    ox_seq_bind(s, &job->scope.op, "kafka.topic.clusters");
+    scope_get(job->server->shard, &job->scope, OX_KAFKA_NAMESPACE);
+    return OX_WAIT(s, follow_configure);
 }
 
 static ox_step follow_await_catalog(struct ox_seq *s)
@@ -412,6 +453,56 @@ static ox_step follow_await_catalog(struct ox_seq *s)
 void admin_follow_kafka_source(struct admin_request *r)
 {
     job_start(r, HTTP_BAD_REQUEST, follow_await_catalog);
+}
+
+// ---- following the broker's default retention
+
+static bool defaults_edit(struct ox_kafka_topic_configure *c, struct ox_kv *configs)
+{
+    (void)configs; // they are those of c->topic
+    return ox_kafka_follow_defaults(CONTAINER_OF(c, struct topic_job, follow)->server, &c->topic);
+}
+
+// Storing anything would make a Pulsar topic count as used by Kafka clients, and end its deletion for inactivity.
+static bool defaults_are_overruled(const struct topic_job *job)
+{
+    const struct ox_policies *p = &job->policies.applied;
+    bool is_set = p->retention_level != OX_LEVEL_BROKER || (p->retention_ms != 0 && p->retention_bytes != 0);
+    return !job->stored.configs.managed && (is_set || job->stored.configs.system);
+}
+
+static ox_step defaults_write(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    if (s->err || !job->server->serving)
+        return OX_FINISH(s, s->err ? s->err : OX_E_SHUTDOWN);
+    if (ox_kafka_name_is_internal(job->name))
+        admin_fail(job->r, HTTP_BAD_REQUEST, "%s is an internal topic, which the broker manages", job->name);
+    else if (!ox_kafka_principal_may(job->server, &job->r->principal,
+                                     (struct ox_acl_action){OX_ACL_ALTER_CONFIGS, OX_ACL_TOPIC, job->name}))
+        admin_fail(job->r, HTTP_FORBIDDEN, "an ACL denies ALTER_CONFIGS on the topic");
+    else if (job->stored.mirrored)
+        admin_fail(job->r, HTTP_CONFLICT, "%s is mirrored, and follows its source until the failover", job->name);
+    else if (defaults_are_overruled(job))
+        admin_fail(job->r, HTTP_CONFLICT,
+                   "a retention that was set for Pulsar applies to %s; see oxbowctl topics describe", job->name);
+    if (job->r->answered)
+        return OX_FINISH(s, OX_OK);
+    job->follow = (struct ox_kafka_topic_configure){.name = job->name, .any = true, .edit = defaults_edit};
+    ox_seq_bind(s, &job->follow.op, "kafka.topic.defaults");
+    ox_kafka_topic_configure(job->server, &job->follow);
+    return OX_WAIT(s, follow_answer);
+}
+
+static ox_step defaults_begin(struct ox_seq *s)
+{
+    job_of(s)->after_read = defaults_write;
+    return OX_GOTO(s, describe_read);
+}
+
+void admin_follow_kafka_defaults(struct admin_request *r)
+{
+    job_start(r, HTTP_NOT_FOUND, defaults_begin);
 }
 
 // ---- configuring

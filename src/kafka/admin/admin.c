@@ -150,12 +150,10 @@ struct ox_rules kafka_admin_rules(const struct topic_job *job, const char *topic
     return ox_rules_of(configs, &policies, &scope->shard->config);
 }
 
+// MirrorMaker copies every value but Kafka's built-in default and a static setting.
 int8_t kafka_admin_source(const struct ox_rule *rule)
 {
-    static const int8_t sources[] = {
-        [OX_RULE_BUILT_IN] = SOURCE_DEFAULT,      [OX_RULE_INHERITED] = SOURCE_STATIC_BROKER,
-        [OX_RULE_SETTING] = SOURCE_STATIC_BROKER, [OX_RULE_NAMESPACE_POLICY] = SOURCE_CLUSTER,
-        [OX_RULE_TOPIC_POLICY] = SOURCE_CLUSTER,  [OX_RULE_TOPIC_CONFIG] = SOURCE_TOPIC,
-    };
-    return sources[rule->source];
+    if (rule->source == OX_RULE_BUILT_IN)
+        return SOURCE_DEFAULT;
+    return rule->source == OX_RULE_TOPIC_CONFIG ? SOURCE_TOPIC : SOURCE_CLUSTER;
 }

@@ -243,14 +243,15 @@ static void creation_describe(const struct creation *c, struct oxk_create_topics
         return;
     }
     result->num_partitions = create->partitions;
-    struct ox_kafka_topic asked = {.name = create->name, .replication_factor = create->replication_factor};
+    struct ox_kafka_topic asked = {
+        .name = create->name, .replication_factor = create->replication_factor, .configs = create->configs};
     result->replication_factor = (int16_t)ox_kafka_replica_count(r->server, &asked);
     OX_KAFKA_ARRAY(&r->arena, result, configs, OX_KAFKA_CONFIGS);
     for (size_t i = 0; i < OX_KAFKA_CONFIGS; i++) {
         const char *name = result->configs[i].name = ox_kafka_configs[i].name, *own = ox_kv_find(&create->configs, name);
         const char *value = ox_kafka_strdup(r, own ? own : ox_kafka_default_find(&r->server->settings, name));
         result->configs[i].value = value ? value : ox_kafka_configs[i].default_value;
-        result->configs[i].config_source = (int8_t)(own ? SOURCE_TOPIC : value ? SOURCE_STATIC_BROKER : SOURCE_DEFAULT);
+        result->configs[i].config_source = (int8_t)(own ? SOURCE_TOPIC : value ? SOURCE_CLUSTER : SOURCE_DEFAULT);
     }
     if (c->job.policies.scope)
         creation_describe_rules(c, result);

@@ -52,6 +52,7 @@ static void description_add(struct description *d, const struct ox_kafka_config 
     const struct oxk_describe_configs_request *request = r->body;
     const char *name = d->resource->resource_type == RESOURCE_BROKER ? config->broker_name : config->name;
     int8_t own = d->resource->resource_type == RESOURCE_GROUP ? SOURCE_GROUP : SOURCE_TOPIC;
+    int8_t inherited = read_only ? SOURCE_STATIC_BROKER : SOURCE_CLUSTER; // as in kafka_admin_source
     if (!name || !description_wants(d, name))
         return;
     struct oxk_describe_configs_response_config *out = &d->result->configs[d->result->n_configs++];
@@ -59,7 +60,7 @@ static void description_add(struct description *d, const struct ox_kafka_config 
     const char *of_topic = ox_kafka_strdup(r, values.of_topic), *of_broker = ox_kafka_strdup(r, values.of_broker);
     out->value = of_topic ? of_topic : of_broker ? of_broker : config->default_value;
     out->read_only = read_only;
-    out->config_source = (int8_t)(of_topic ? own : of_broker ? SOURCE_STATIC_BROKER : SOURCE_DEFAULT);
+    out->config_source = (int8_t)(of_topic ? own : of_broker ? inherited : SOURCE_DEFAULT);
     out->config_type = (int8_t)config->type;
     if (values.replacement) {
         out->value = ox_kafka_printf(r, "%" PRId64, values.replacement->value);
@@ -73,7 +74,7 @@ static void description_add(struct description *d, const struct ox_kafka_config 
     if (values.replacement)
         synonym_add(r, out, ox_rule_origin(values.replacement), out->value, values.replacement_source);
     synonym_add(r, out, name, of_topic, own);
-    synonym_add(r, out, config->broker_name, of_broker, SOURCE_STATIC_BROKER);
+    synonym_add(r, out, config->broker_name, of_broker, inherited);
     synonym_add(r, out, config->broker_name, config->default_value, SOURCE_DEFAULT);
 }
 
@@ -189,7 +190,8 @@ static void description_add_clusters(struct description *d, const struct ox_kafk
 }
 
 // Until a topic is managed, Pulsar's retention is only a lower bound, because subscriptions keep more. Tools must not
-// copy it to another topic, so it is reported as a static setting, and not at all if it keeps nothing.
+// shorten another topic's retention with it. So it is reported as a static setting unless it exceeds Kafka's default,
+// and not at all if it keeps nothing.
 static void description_add_topic(struct description *d, const struct ox_kafka_topic *topic,
                                   const struct ox_rule_configs *configs)
 {
@@ -203,9 +205,11 @@ static void description_add_topic(struct description *d, const struct ox_kafka_t
             continue;
         struct config_values values = description_values(d, topic, config->name);
         values.replacement = topic->internal ? NULL : ox_rules_find_replacement(&rules, config->name);
-        if (values.replacement)
-            values.replacement_source =
-                (int8_t)(lower_bound ? SOURCE_STATIC_BROKER : kafka_admin_source(values.replacement));
+        if (values.replacement) {
+            bool is_copied = !lower_bound ||
+                             ox_retention_exceeds(values.replacement->value, ox_config_number(config->default_value, 0));
+            values.replacement_source = (int8_t)(is_copied ? kafka_admin_source(values.replacement) : SOURCE_STATIC_BROKER);
+        }
         description_add(d, config, values, topic->internal);
     }
 }

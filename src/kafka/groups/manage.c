@@ -7,6 +7,7 @@
 #include "base/log/printable.h"
 #include "kafka/groups/handle_admin.h"
 #include "kafka/groups/membership/membership.h"
+#include "kafka/groups/offsets/cleanup.h"
 #include "kafka/groups/share/job.h"
 #include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
@@ -236,6 +237,8 @@ static void change_run(struct ox_kafka_task *t)
             membership_log(g, "", "the offsets were reset");
         for (size_t i = 0; i < change->n_offsets; i++)
             ox_state_change(t->log, RECORD_OFFSETS, &change->offsets[i]);
+        for (size_t i = 0; i < change->n_offsets; i++)
+            cleanup_note_stored(t->log->state, &change->offsets[i]);
     }
 }
 

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/sets/search.h"
 #include "base/text.h"
+#include "broker/core/policy_scope.h"
 #include "kafka/log/partition_int.h"
 
 #define SHARED_NAMESPACE "public/default" // the only one that Kafka clients see
@@ -21,6 +22,17 @@ static int config_codec(const char *text)
 {
     static const char *const names[OX_KCODECS] = {"uncompressed", "gzip", "snappy", "lz4", "zstd"};
     return ox_strings_index(names, OX_KCODECS, text);
+}
+
+// True if the operator has taken a source off the topic's list of clusters since it last sent its configs.
+static bool config_source_has_left(const json_t *configs, const struct ox_topic *t, const char *cluster)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *key = ox_asprintf(OX_CONFIG_LISTED_PREFIX "%s", cluster);
+    OX_CLEANUP(ox_free_ptr)
+    char *base = ox_topic_name_base(&t->name);
+    return ox_json_text_is(configs, key, "true") && t->scope && !scope_in_doubt(t) &&
+           ox_json_index(scope_clusters(t->scope, base), cluster) < 0;
 }
 
 // `configs` may be NULL. A value that cannot be read is replaced by one that deletes nothing.
@@ -49,7 +61,8 @@ static struct log_config config_parse(const json_t *configs, const struct ox_top
     (void)snprintf(config.mirror_source, sizeof config.mirror_source, "%s",
                    ox_json_text_or(configs, OX_CONFIG_MIRROR_SOURCE, ""));
     OX_JSON_MEMBERS(configs, name, value) {
-        config.sources += ox_starts_with(name, OX_CONFIG_FROM_PREFIX);
+        config.sources += ox_starts_with(name, OX_CONFIG_FROM_PREFIX) &&
+                          !config_source_has_left(configs, t, name + strlen(OX_CONFIG_FROM_PREFIX));
         config.digest += ox_crc32c(ox_crc32c(0, name, strlen(name)), json_string_value(value), json_string_length(value));
     }
     return config;

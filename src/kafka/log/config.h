@@ -17,7 +17,7 @@ struct log_config {
     int64_t before_ms_max, after_ms_max; // how far a timestamp may be from the broker's clock
     int64_t delete_retention_ms, lag_ms_min, lag_ms_max;
     double dirty_ratio_min;
-    uint32_t sources; // how many clusters' configs the topic follows
+    uint32_t sources; // how many clusters' configs the topic follows and waits for
     uint32_t digest;  // of all stored configs
     struct ox_mirror_mark mirror;
     char mirror_source[OX_SOURCE_NAME_BYTES_MAX + 1]; // OX_CONFIG_MIRROR_SOURCE, or ""

@@ -1,6 +1,7 @@
 // partition.c - a partition's life on its topic, and the questions that need no I/O.
 #include "base/encoding/crc32c.h"
 #include "broker/catalog/partitions.h"
+#include "broker/compaction/compaction.h"
 #include "broker/core/policy_scope.h"
 #include "broker/feed/feed.h"
 #include "broker/producer/producer.h"
@@ -147,6 +148,18 @@ static void partition_follow_rules(struct partition *p)
     ox_producers_limit_size(t, limited ? (uint32_t)OX_MAX(rules.message_bytes.value, 1) : 0);
 }
 
+// The entries of Pulsar's compacted ledger have no offsets.
+static void partition_report_compacted(struct partition *p)
+{
+    const struct ox_topic *t = p->pub.topic;
+    if (p->reported.compacted || p->use == USE_NONE || p->cleaned.horizon.ledger >= 0 || !ox_compaction_view(t))
+        return;
+    p->reported.compacted = true;
+    ox_warn(t->shard->log, "kafka.compacted.hidden", "topic=%s hint=" OX_LOG_Q, t->name.full,
+            "Kafka consumers miss the keys that remain only in Pulsar's compacted ledger; set cleanup.policy=compact, "
+            "and publish those keys again");
+}
+
 void partition_configured(struct partition *p)
 {
     if (p->config.of_kafka)
@@ -155,6 +168,7 @@ void partition_configured(struct partition *p)
     p->state.managed |= p->config.rules.managed;
     p->observer.needs_keys = p->config.compacts;
     cleaner_attach(p);
+    partition_report_compacted(p);
     p->observer.owns_retention = p->state.managed;
     p->observer.mirrored = p->config.mirror.read_only;
     p->observer.mirror_source = *p->config.mirror_source ? p->config.mirror_source : NULL;

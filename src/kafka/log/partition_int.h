@@ -70,6 +70,11 @@ struct partition {
         bool bypassed; // the log has said that Pulsar's messages bypass the configs
     } writes;
     struct {
+        bool wait;      // for a source's configs
+        bool delay;     // of a Pulsar message, which Kafka consumers ignore
+        bool compacted; // messages that Kafka consumers cannot read
+    } reported;
+    struct {
         struct bookmark hints[READ_HINTS]; // where recent reads ended
         unsigned next_hint;
         struct ox_list ahead;

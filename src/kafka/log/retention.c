@@ -370,6 +370,17 @@ static bool check_has_work(const struct partition *p)
     return p->state.managed && (retention_wants_roll(p) || retention_due_start(p) > p->pub.start || cleaner_is_due(p));
 }
 
+static void check_report_wait(struct partition *p)
+{
+    const struct ox_rule_configs *rules = &p->config.rules;
+    bool waits = sources_suspend(p, p->config.compacts ? rules->cleanup : rules->retention_ms);
+    if (waits && !p->reported.wait)
+        ox_warn(partition_loop(p)->log, "kafka.retention.suspended", "topic=%s hint=" OX_LOG_Q, p->pub.topic->name.full,
+                "it waits up to an hour for the cluster that replicates it here; if that is gone for good, set "
+                "retention.ms, retention.bytes and cleanup.policy on this topic");
+    p->reported.wait = waits;
+}
+
 static void check_start(struct ox_timer *timer)
 {
     struct partition *p = CONTAINER_OF(timer, struct partition, upkeep.timer);
@@ -382,6 +393,7 @@ static void check_start(struct ox_timer *timer)
         ox_timer_start(timer, retention_idle_ns(p));
     kproducers_expire(&p->state.producers, partition_age_now_ms(p));
     sources_review(p);
+    check_report_wait(p);
     if (!check_has_work(p))
         return;
     ox_topic_pin(p->pub.topic);

@@ -130,6 +130,15 @@ static void writes_report_bypass(struct partition *p)
             "set the compression and the event time in the Pulsar producer");
 }
 
+static void writes_report_delay(struct partition *p)
+{
+    if (p->reported.delay || p->use == USE_NONE)
+        return;
+    p->reported.delay = true;
+    ox_warn(partition_loop(p)->log, "kafka.delay.ignored", "topic=%s hint=" OX_LOG_Q, p->pub.topic->name.full,
+            "Kafka consumers get delayed messages at once; only Pulsar's Shared and Key_Shared subscriptions wait");
+}
+
 static void writes_note_pulsar_transaction(struct partition *p, const struct ox_message_meta *meta, struct ox_pos pos)
 {
     struct ox_txn_id id = {(int64_t)meta->txn_most, (int64_t)meta->txn_least};
@@ -151,6 +160,8 @@ void writes_stored(struct ox_ml_observer *o, const struct ox_ml_append *entry)
         ox_kentry_parse(ox_buf_static(entry->body.data + entry->origin_len, entry->body.len - entry->origin_len), &e);
         if (!e.is_batch)
             writes_report_bypass(p);
+        if (e.is_readable && e.meta.has_deliver_at)
+            writes_report_delay(p);
         if (e.is_readable && e.meta.has_txn && p->pub.topic->ml)
             writes_note_pulsar_transaction(p, &e.meta, entry->pos);
     }

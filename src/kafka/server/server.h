@@ -65,7 +65,7 @@ struct ox_kafka_service {
     void (*init)(struct ox_kafka *k);  // before the shard starts; no I/O
     void (*start)(struct ox_kafka *k); // the shard runs
     bool (*ready)(struct ox_kafka *k); // false holds back all requests until the service calls ox_kafka_wake
-    // The server has begun to serve, an internal topic has appeared, or brokers or bundle owners may have changed.
+    // The server has begun to serve, an internal topic has appeared, or brokers, owners or settings may have changed.
     void (*changed)(struct ox_kafka *k);
     void (*stop)(struct ox_kafka *k); // before the shard stops, even without `start`: stop timers, begin nothing new
     void (*fini)(struct ox_kafka *k); // topics are closed, requests are answered and holds are released
@@ -89,6 +89,7 @@ struct ox_kafka {
     struct ox_kafka_catalog *catalog;
     struct ox_kafka_data *data;
     struct ox_kafka_departed *departed;
+    struct ox_kafka_follow *follow;
     struct ox_kafka_groups *groups;
     struct ox_kafka_group_configs *group_configs;
     struct ox_kafka_quotas *quotas;

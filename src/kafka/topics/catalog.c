@@ -5,6 +5,7 @@
 
 #include "broker/catalog/partitions.h"
 #include "kafka/log/partition.h"
+#include "kafka/topics/follow.h"
 #include "kafka/topics/properties.h"
 #include "metastore/subtree.h"
 #include "mledger/hosted.h"
@@ -21,6 +22,7 @@ struct entry {
     struct ox_map_node by_id; // while visible
     struct ox_link stale;
     struct subtree node; // of a partitioned topic; `meta` is NULL unless it is watched
+    struct subtree log;  // likewise, of a topic without partitions
     bool visible, listed;
 };
 
@@ -70,12 +72,21 @@ static void entry_mark_stale(struct entry *e)
 }
 
 // The read itself waits in the catalog's queue, which limits how many run at once.
-static void entry_changed(struct subtree *tree, struct ox_op *op)
+static void entry_changed(struct entry *e, struct ox_op *op)
 {
-    struct entry *e = CONTAINER_OF(tree, struct entry, node);
     entry_mark_stale(e);
     catalog_advance(e->catalog);
     ox_op_complete(op, OX_OK);
+}
+
+static void entry_node_changed(struct subtree *tree, struct ox_op *op)
+{
+    entry_changed(CONTAINER_OF(tree, struct entry, node), op);
+}
+
+static void entry_log_changed(struct subtree *tree, struct ox_op *op)
+{
+    entry_changed(CONTAINER_OF(tree, struct entry, log), op);
 }
 
 // The node is read once more afterwards, since it may have changed before the watch was set.
@@ -86,7 +97,7 @@ static void entry_watch(struct entry *e)
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_kafka_name_dup_path(e->topic.name);
     struct ox_meta *meta = e->catalog->server->shard->meta;
-    e->node = (struct subtree){.meta = meta, .path = path, .read = entry_changed, .rotate_ns = OX_FOREVER};
+    e->node = (struct subtree){.meta = meta, .path = path, .read = entry_node_changed, .rotate_ns = OX_FOREVER};
     subtree_sync(&e->node, NULL, "");
 }
 
@@ -103,6 +114,7 @@ static void entry_free(struct entry *e)
 {
     entry_hide(e);
     subtree_close(&e->node, NULL);
+    subtree_close(&e->log, NULL);
     if (ox_link_linked(&e->stale))
         ox_list_remove(&e->catalog->stale, &e->stale);
     ox_map_remove(&e->catalog->by_name, &e->by_name);
@@ -123,7 +135,8 @@ static enum ox_err entry_show(struct entry *e, struct ox_kafka_topic now)
     now.writable_ns = was_writable ? e->topic.writable_ns : ox_now_ns(c->server->shard->loop);
     bool same_configs = ox_kafka_topic_configs_equal(&now, &e->topic);
     same_configs &= now.mirror.epoch == e->topic.mirror.epoch; // every change of the mark raises it
-    if (!same_configs || now.partitions != e->topic.partitions || !ox_kafka_uuid_equal(now.id, e->topic.id))
+    if (!same_configs || now.partitions != e->topic.partitions || now.created_ms != e->topic.created_ms ||
+        !ox_kafka_uuid_equal(now.id, e->topic.id))
         entry_hide(e);
     if (!same_configs) {
         OX_CLEANUP(ox_topic_name_fini)
@@ -133,6 +146,7 @@ static enum ox_err entry_show(struct entry *e, struct ox_kafka_topic now)
     }
     ox_kafka_topic_free_configs(&e->topic);
     e->topic = now;
+    ox_kafka_follow_review(c->server, &e->topic);
     if (e->visible)
         return OX_OK;
     if (ox_kafka_topic_find_id(c->server, now.id))
@@ -145,12 +159,12 @@ static enum ox_err entry_show(struct entry *e, struct ox_kafka_topic now)
     return OX_OK;
 }
 
-// `record` is that of its log, or empty if that has not been read.
-static enum ox_err entry_show_plain(struct entry *e, struct ox_buf record)
+// `log` is NULL if that has not been read. A listing can miss that it was created again, so only a watch keeps its time true.
+static enum ox_err entry_show_plain(struct entry *e, const struct ox_meta_get *log)
 {
-    struct ox_kafka_topic now = {.name = e->topic.name};
+    struct ox_kafka_topic now = {.name = e->topic.name, .created_ms = log && e->log.meta ? log->stat.created_ms : 0};
     OX_CLEANUP(ox_free_ptr)
-    char *text = record.len ? ox_configs_dup_of_log(record) : NULL;
+    char *text = log && log->value.len ? ox_configs_dup_of_log(log->value) : NULL;
     kafka_properties_decode_plain(text, &now);
     return entry_show(e, now);
 }
@@ -188,7 +202,7 @@ static ox_step reading_apply(struct ox_seq *s)
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     }
     if (g->node.op.err)
-        return OX_FINISH(s, entry_show_plain(e, g->log.value));
+        return OX_FINISH(s, entry_show_plain(e, &g->log));
     entry_watch(e);
     struct ox_kafka_topic now = {.name = e->topic.name};
     enum ox_err err = kafka_properties_decode(g->node.value, &now);
@@ -262,7 +276,7 @@ static void listing_note(struct listing *l, const char *node)
     e->listed = true;
     if (l->partitioned)
         entry_watch(e);
-    else if (!e->visible && (l->known || may_be_record_log || e->node.meta || entry_show_plain(e, ox_buf_empty()) != OX_OK))
+    else if (!e->visible && (l->known || may_be_record_log || e->node.meta || entry_show_plain(e, NULL) != OX_OK))
         entry_mark_stale(e); // only the first listing is trusted, which spares a read for each plain topic
     ox_free(name);
 }
@@ -386,6 +400,20 @@ void ox_kafka_topic_read(struct ox_kafka *k, struct ox_op *op, const char *name)
     reading_start(k->catalog, op, name);
 }
 
+void ox_kafka_topic_watch(struct ox_kafka *k, const char *name)
+{
+    struct entry *e = entry_find(k->catalog, name);
+    if (!e || !e->visible || e->topic.partitioned || e->log.meta)
+        return;
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name stored;
+    ox_kafka_name_to_broker(&stored, name);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_topic_name_log_path(&stored);
+    e->log = (struct subtree){.meta = k->shard->meta, .path = path, .read = entry_log_changed, .rotate_ns = OX_FOREVER};
+    subtree_sync(&e->log, NULL, "");
+}
+
 const struct ox_kafka_topic *ox_kafka_topic_find(const struct ox_kafka *k, const char *name)
 {
     const struct entry *e = entry_find(k->catalog, name);
@@ -412,6 +440,11 @@ const struct ox_kafka_topic *ox_kafka_topic_next(const struct ox_kafka *k, const
 bool ox_kafka_topic_has(const struct ox_kafka_topic *topic, int32_t partition)
 {
     return topic && partition >= 0 && partition < topic->partitions;
+}
+
+int64_t ox_kafka_topic_incarnation(const struct ox_kafka_topic *topic)
+{
+    return topic->native ? 0 : (int64_t)topic->created_ms;
 }
 
 void ox_kafka_partition_name(struct ox_topic_name *ret, const struct ox_kafka_topic *topic, int32_t partition)

@@ -26,9 +26,10 @@ struct ox_kafka_topic {
     struct ox_kv configs;       // those that were set or inherited, by Kafka's names
     struct ox_kv inherited;     // the values that it took from a broker's defaults (defaults.h)
     struct ox_kv defaults;      // of a copy: the defaults at its source, which replace this broker's (defaults.h)
+    struct ox_kv followed;      // the highest default retention so far; empty unless it follows a raised one (follow.h)
     struct ox_kv clusters;      // its members with OX_CONFIG_CLUSTER_PREFIX (rules/stored.h), by their whole names
     struct ox_mirror_mark mirror;
-    uint64_t created_ms;          // wall time, by the metadata store; 0 unless it is partitioned
+    uint64_t created_ms;          // wall time, by the metadata store; 0 unless it is partitioned or watched
     uint64_t writable_ns;         // unless it is read-only: since when this broker has known it as writable
     unsigned archives;            // of its last mirror, as in struct plan_filters; current only for an edit (change.h)
     struct ox_rule_configs rules; // for ox_rules_of; `used` is only assumed, unless it is managed
@@ -42,7 +43,9 @@ const struct ox_kafka_topic *ox_kafka_topic_find_id(const struct ox_kafka *k, st
 const struct ox_kafka_topic *ox_kafka_topic_next(const struct ox_kafka *k, const struct ox_kafka_topic *topic);
 // True if the topic, which may be NULL, has this partition.
 bool ox_kafka_topic_has(const struct ox_kafka_topic *topic, int32_t partition);
-// Frees `configs`, `inherited`, `defaults` and `clusters`.
+// What tells a topic from an earlier one with the same id: `created_ms`, or 0 if it is native and so needs nothing.
+int64_t ox_kafka_topic_incarnation(const struct ox_kafka_topic *topic);
+// Frees `configs`, `inherited`, `defaults`, `followed` and `clusters`.
 void ox_kafka_topic_free_configs(struct ox_kafka_topic *topic);
 // A topic with its own copies of these lists. The name stays borrowed.
 struct ox_kafka_topic ox_kafka_topic_dup_configs(const struct ox_kafka_topic *topic);
@@ -61,6 +64,8 @@ uint64_t ox_kafka_catalog_generation(const struct ox_kafka *k);
 // Reads one topic from the metadata store into the catalog. The name is copied. Errors: TOPIC_NOT_FOUND,
 // TOPIC_FENCED (it is marked for deletion), INVALID_TOPIC_NAME, CORRUPT, those of the metadata store.
 void ox_kafka_topic_read(struct ox_kafka *k, struct ox_op *op, const char *name);
+// Watches a topic without partitions from now on, so that it has `created_ms` after its next read. No effect on others.
+void ox_kafka_topic_watch(struct ox_kafka *k, const char *name);
 
 extern const struct ox_kafka_service ox_kafka_catalog_service;
 

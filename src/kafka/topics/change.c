@@ -8,6 +8,7 @@
 #include "kafka/server/relay.h"
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
+#include "kafka/topics/follow.h"
 #include "kafka/topics/properties.h"
 
 #define CONFLICTS_MAX 20 // with other changes of a topic without partitions
@@ -95,6 +96,8 @@ static struct ox_buf create_encode(const struct ox_kafka_topic_create *c)
         ox_kv_add(&topic.configs, "cleanup.policy", "compact");
     if (c->inherits)
         ox_kafka_defaults_inherit(&c->server->settings, &topic);
+    if (c->inherits && !c->model)
+        ox_kafka_follow_defaults(c->server, &topic);
     struct ox_buf node = kafka_properties_encode(ox_buf_empty(), &topic);
     ox_kafka_topic_free_configs(&topic);
     return node;

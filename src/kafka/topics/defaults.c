@@ -54,6 +54,9 @@ void ox_kafka_topic_reset(const struct ox_kafka_settings *settings, struct ox_ka
     ox_kv_remove(&topic->configs, config);
     ox_kv_remove(&topic->inherited, config);
     default_inherit(settings, topic, config);
+    const char *present = ox_kafka_default_find(settings, config);
+    if (ox_kv_find(&topic->followed, config))
+        ox_kv_set(&topic->followed, config, present ? present : ox_kafka_config_find(config)->default_value);
 }
 
 void ox_kafka_topic_follow(struct ox_kafka_topic *topic, const char *config, const char *value, bool overrides,

@@ -1,5 +1,6 @@
 // leader.c - brokers and partition owners in Kafka's terms.
 #include "kafka/topics/leader.h"
+#include "kafka/log/rules/stored.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -114,18 +115,44 @@ uint32_t ox_kafka_partition_hash(const struct ox_kafka_topic *topic, int32_t par
     return hash;
 }
 
-// A storage that is not open cannot be asked. It counts as shared, so that an outage does not change the factor.
-int32_t ox_kafka_replica_count(const struct ox_kafka *k, const struct ox_kafka_topic *topic)
+static int64_t replicas_in_sync(const struct ox_kafka_topic *topic)
 {
-    if (topic->replication_factor <= 1)
-        return 1;
+    return ox_config_number(ox_kv_find(&topic->configs, "min.insync.replicas"), 1);
+}
+
+int32_t ox_kafka_replicas_wanted(const struct ox_kafka_topic *topic)
+{
+    int64_t wanted = OX_MAX(replicas_in_sync(topic), topic->replication_factor);
+    return wanted <= 1 ? 1 : (int32_t)OX_MIN(wanted, OX_KAFKA_REPLICAS_MAX);
+}
+
+// The storage that the topic writes to, or NULL if that is not open.
+static const struct ox_place *replicas_find_place(const struct ox_kafka *k, const struct ox_kafka_topic *topic)
+{
     OX_CLEANUP(ox_topic_name_fini)
     struct ox_topic_name name;
     ox_kafka_name_to_broker(&name, topic->name);
     OX_CLEANUP(ox_free_ptr)
     char *log = ox_topic_name_storage(&name);
-    const struct ox_place *place = ox_router_place(k->shard->router, ox_ml_target(k->shard->mledgers, log));
-    return !place || place->caps.multi_broker ? OX_MIN(topic->replication_factor, OX_KAFKA_REPLICAS_MAX) : 1;
+    return ox_router_place(k->shard->router, ox_ml_target(k->shard->mledgers, log));
+}
+
+// A storage that is not open cannot be asked. It counts as shared, so that an outage does not change the factor.
+int32_t ox_kafka_replica_count(const struct ox_kafka *k, const struct ox_kafka_topic *topic)
+{
+    int32_t wanted = ox_kafka_replicas_wanted(topic);
+    const struct ox_place *place = wanted > 1 ? replicas_find_place(k, topic) : NULL;
+    return !place || place->caps.multi_broker ? wanted : 1;
+}
+
+bool ox_kafka_quorums_are_short(const struct ox_kafka *k, const struct ox_kafka_topic *topic, const struct ox_policies *policies)
+{
+    int64_t wanted = ox_kafka_replicas_wanted(topic);
+    const struct ox_place *place = wanted > 1 ? replicas_find_place(k, topic) : NULL;
+    if (!place || !place->quorums.write)
+        return false;
+    struct ox_quorums q = policies->quorums.write ? policies->quorums : place->quorums;
+    return q.write < wanted || (q.ack ? q.ack : place->quorums.ack) < replicas_in_sync(topic);
 }
 
 size_t ox_kafka_count_short_topics(const struct ox_kafka *k, const char **ret_example)
@@ -133,7 +160,7 @@ size_t ox_kafka_count_short_topics(const struct ox_kafka *k, const char **ret_ex
     size_t count = 0;
     *ret_example = NULL;
     for (const struct ox_kafka_topic *t = NULL; (t = ox_kafka_topic_next(k, t));) {
-        if (ox_kafka_replica_count(k, t) >= t->replication_factor)
+        if (ox_kafka_replica_count(k, t) >= ox_kafka_replicas_wanted(t))
             continue;
         count++;
         if (!*ret_example || strcmp(t->name, *ret_example) < 0)

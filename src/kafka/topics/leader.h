@@ -39,7 +39,12 @@ struct ox_kafka_leader ox_kafka_leader_of(const struct ox_owner *owner);
 // What this broker knows now about a partition's leader, without I/O.
 struct ox_kafka_leader ox_kafka_leader_check(const struct ox_kafka *k, const struct ox_kafka_topic *topic, int32_t partition);
 
-// How many replicas clients see: the factor that was asked for if the topic writes to shared storage, which any broker
+// The factor that was asked for, or min.insync.replicas if that is higher.
+int32_t ox_kafka_replicas_wanted(const struct ox_kafka_topic *topic);
+// True if the topic writes to BookKeeper, with a write quorum below that or an ack quorum below min.insync.replicas.
+bool ox_kafka_quorums_are_short(const struct ox_kafka *k, const struct ox_kafka_topic *topic,
+                                const struct ox_policies *policies);
+// How many replicas clients see: as many as are wanted if the topic writes to shared storage, which any broker
 // can serve and which keeps its own copies, and otherwise 1.
 int32_t ox_kafka_replica_count(const struct ox_kafka *k, const struct ox_kafka_topic *topic);
 // How many topics have fewer replicas than were asked for. *ret_example is the first by name, borrowed, or NULL.

@@ -68,6 +68,7 @@ static void topic_decode(const json_t *configs, struct ox_kafka_topic *topic)
         configs_decode(configs, OX_CONFIG_PREFIX, &topic->configs);
         configs_decode(configs, OX_CONFIG_INHERITED_PREFIX, &topic->inherited);
         configs_decode(configs, DEFAULT_PREFIX, &topic->defaults);
+        configs_decode(configs, OX_CONFIG_FOLLOWED_PREFIX, &topic->followed);
     }
     OX_JSON_MEMBERS(configs, name, value)
         if (ox_starts_with(name, OX_CONFIG_CLUSTER_PREFIX) && json_is_string(value))
@@ -104,6 +105,7 @@ static void topic_encode(json_t *configs, const struct ox_kafka_topic *topic)
     configs_encode(configs, OX_CONFIG_PREFIX, &topic->configs);
     configs_encode(configs, OX_CONFIG_INHERITED_PREFIX, &topic->inherited);
     configs_encode(configs, DEFAULT_PREFIX, &topic->defaults);
+    configs_encode(configs, OX_CONFIG_FOLLOWED_PREFIX, &topic->followed);
     for (size_t i = 0; i < topic->clusters.count; i++) // none is ever removed
         json_object_set_new(configs, topic->clusters.pairs[i].key, ox_json_string(topic->clusters.pairs[i].value));
 }
@@ -113,16 +115,18 @@ void ox_kafka_topic_free_configs(struct ox_kafka_topic *topic)
     ox_kv_fini(&topic->configs);
     ox_kv_fini(&topic->inherited);
     ox_kv_fini(&topic->defaults);
+    ox_kv_fini(&topic->followed);
     ox_kv_fini(&topic->clusters);
 }
 
 struct ox_kafka_topic ox_kafka_topic_dup_configs(const struct ox_kafka_topic *topic)
 {
     struct ox_kafka_topic copy = *topic;
-    copy.configs = copy.inherited = copy.defaults = copy.clusters = (struct ox_kv){0};
+    copy.configs = copy.inherited = copy.defaults = copy.followed = copy.clusters = (struct ox_kv){0};
     ox_kv_copy(&copy.configs, &topic->configs);
     ox_kv_copy(&copy.inherited, &topic->inherited);
     ox_kv_copy(&copy.defaults, &topic->defaults);
+    ox_kv_copy(&copy.followed, &topic->followed);
     ox_kv_copy(&copy.clusters, &topic->clusters);
     return copy;
 }
@@ -135,7 +139,8 @@ static bool configs_equal(const struct ox_kv *a, const struct ox_kv *b)
 bool ox_kafka_topic_configs_equal(const struct ox_kafka_topic *a, const struct ox_kafka_topic *b)
 {
     return configs_equal(&a->configs, &b->configs) && configs_equal(&a->inherited, &b->inherited) &&
-           configs_equal(&a->defaults, &b->defaults) && configs_equal(&a->clusters, &b->clusters);
+           configs_equal(&a->defaults, &b->defaults) && configs_equal(&a->followed, &b->followed) &&
+           configs_equal(&a->clusters, &b->clusters);
 }
 
 struct ox_rule_configs ox_kafka_topic_preview(const struct ox_kafka_topic *topic)

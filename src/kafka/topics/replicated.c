@@ -331,6 +331,23 @@ bool ox_kafka_replicated_has_source(const struct ox_kafka_topic *topic, const ch
     return ox_kv_find(&topic->clusters, key) != NULL;
 }
 
+bool ox_kafka_replicated_note_listed(struct ox_kafka_topic *topic, const char *cluster, bool listed)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *key = ox_asprintf(OX_CONFIG_LISTED_PREFIX "%s", cluster);
+    const char *before = ox_kv_find(&topic->clusters, key);
+    if (listed == (before && strcmp(before, "true") == 0))
+        return false;
+    ox_kv_set(&topic->clusters, key, listed ? "true" : "false");
+    return true;
+}
+
+bool ox_kafka_replicated_is_copy(const struct ox_kafka_topic *topic)
+{
+    json_auto_t *own = ox_configs_parse(ox_kv_find(&topic->clusters, OWN_KEY));
+    return own && json_object_size(own) == 0;
+}
+
 // cleanup.policy is the first config of the table, so the others see its new value.
 bool ox_kafka_replicated_follow(struct ox_kafka *k, struct ox_kafka_topic *topic, const char *cluster, const json_t *description)
 {

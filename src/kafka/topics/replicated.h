@@ -42,5 +42,10 @@ bool ox_kafka_replicated_follow(struct ox_kafka *k, struct ox_kafka_topic *topic
                                 const json_t *description);
 // True if the topic has stored a description from that cluster.
 bool ox_kafka_replicated_has_source(const struct ox_kafka_topic *topic, const char *cluster);
+// Notes whether the topic's list of clusters here has that source, which one-way replication does not need. Partitions
+// do not wait for a source that has left the list since. False if there is nothing to store.
+bool ox_kafka_replicated_note_listed(struct ox_kafka_topic *topic, const char *cluster, bool listed);
+// True if replication has created the topic, which then has no defaults of its own.
+bool ox_kafka_replicated_is_copy(const struct ox_kafka_topic *topic);
 
 #endif

@@ -32,32 +32,98 @@ static json_t *topic_find_in_kafka(const struct ctl *ctl)
 
 // ---- create
 
+static bool topic_exists(const struct ctl *ctl)
+{
+    OX_CLEANUP(ctl_part_fini)
+    struct ctl_part part = ctl_part_get(ctl, CTL_TOPIC_ROUTE "/summary");
+    return !part.why;
+}
+
+// Like ctl_request_send. *ret stays NULL if --if-not-exists has found the topic. It asks only after the refusal, because
+// several callers may create one topic at once.
+static int create_send(struct ctl *ctl, const struct ctl_request *request, json_t **ret)
+{
+    if (ctl->print_request || !ctl_flag(ctl, "--if-not-exists"))
+        return ctl_request_send(ctl, request, ret);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str body = {0};
+    if (request->body)
+        ox_json_append(&body, request->body, JSON_ENCODE_ANY);
+    OX_CLEANUP(ctl_answer_fini)
+    struct ctl_answer answer;
+    struct ctl_ask ask = {.method = "PUT", .path = ox_str_get(&request->path), .body = body.data};
+    if (ctl_rest_send(ctl, &ask, &answer) && answer.status / 100 == 2) {
+        *ret = json_null();
+        return CTL_DONE;
+    }
+    if (answer.status != 409 || !topic_exists(ctl))
+        return ctl_answer_failed(ctl, &answer, ctl_text(ctl, "TOPIC"));
+    json_auto_t *result = json_pack("{s:O, s:b}", "topic", ctl_value(ctl, "TOPIC"), "existed", true);
+    if (ctl->json)
+        ctl_print_json(result);
+    else
+        ctl_print_line("%s exists already, and was not changed.", ctl_text(ctl, "TOPIC"));
+    return CTL_DONE;
+}
+
+// Gives a new Pulsar topic Kafka's default retention, which the broker refuses if one was set on purpose. True if the
+// topic is known to have a retention afterwards.
+static bool create_give_retention(const struct ctl *ctl)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ctl_path_make(ctl, CTL_TOPIC_ROUTE "/kafka/defaults");
+    OX_CLEANUP(ctl_answer_fini)
+    struct ctl_answer answer;
+    if (ctl_rest_send(ctl, &(struct ctl_ask){.method = "PUT", .path = path}, &answer) && answer.status / 100 == 2)
+        return true;
+    OX_CLEANUP(ctl_part_fini)
+    struct ctl_part kept = ctl_part_get(ctl, CTL_TOPIC_ROUTE "/retention?applied=true");
+    return ox_json_int(kept.json, "retentionTimeInMinutes") && ox_json_int(kept.json, "retentionSizeInMB");
+}
+
+// Outside Kafka's namespace, the verb sends only what pulsar-admin does.
+static void create_keep(const struct ctl *ctl)
+{
+    const char *topic = ctl_text(ctl, "TOPIC");
+    if (ox_starts_with(topic, "persistent://") && !(ctl_topic_suits_kafka(ctl) && create_give_retention(ctl)))
+        ctl_note("without a retention policy, %s keeps messages only for subscriptions, and may be deleted when idle", topic);
+}
+
 static int create_plain(struct ctl *ctl)
 {
-    int status = ctl_row_ask_and_show(ctl);
-    json_auto_t *topic = status == CTL_DONE ? topic_find_in_kafka(ctl) : NULL;
-    OX_JSON_EACH(json_object_get(topic, "configs"), config)
-        if (ox_json_text_is(config, "name", "retention.ms") && ox_json_text_is(config, "value", "0"))
-            ctl_note(
-                "%s is a Pulsar topic without partitions. Until a Kafka client uses it, it keeps messages only for "
-                "subscriptions, and may be deleted when idle. For a Kafka topic, delete it and create it with -p 1",
-                ctl_text_of(topic, "name"));
-    return status;
+    OX_CLEANUP(ctl_request_fini)
+    struct ctl_request request = {0};
+    json_auto_t *answer = NULL;
+    int status = ctl_request_make(ctl, &request);
+    if (status == CTL_DONE)
+        status = create_send(ctl, &request, &answer);
+    if (answer)
+        create_keep(ctl);
+    return answer ? ctl_row_show(ctl, answer) : status;
 }
 
 int ctl_topics_create(struct ctl *ctl)
 {
     json_t *partitions = ctl_value(ctl, "--partitions"), *configs = ctl_value(ctl, "--config");
+    json_t *factor = ctl_value(ctl, "--replication-factor");
     bool kafka = ctl_topic_suits_kafka(ctl);
-    if (!partitions && !configs)
+    if (!partitions && !configs && !factor)
         return create_plain(ctl);
     if (ctl_value(ctl, "--metadata"))
-        return ctl_misuse(ctl, "--metadata excludes --partitions and --config; add it with 'topics update-properties'");
-    if (configs && !kafka)
+        return ctl_misuse(ctl, "--metadata excludes --partitions, --config and --replication-factor; add it with "
+                               "'topics update-properties'");
+    if ((configs || factor) && !kafka)
         return ctl_misuse(ctl, CONFIGS_TEXT);
-    json_t *body = kafka ? json_pack("{s:O*, s:O*}", "partitions", partitions, "configs", configs) : json_incref(partitions);
+    OX_CLEANUP(ox_free_ptr)
+    char *topic = ctl_path_make(ctl, CTL_TOPIC_ROUTE);
+    OX_CLEANUP(ctl_request_fini)
+    struct ctl_request request = {.method = "PUT"};
+    ox_str_addf(&request.path, "%s/%s", topic, kafka ? "kafka" : "partitions");
+    request.body =
+        kafka ? json_pack("{s:O*, s:O*, s:O*}", "partitions", partitions, "configs", configs, "replicationFactor", factor)
+              : json_incref(partitions);
     json_auto_t *answer = NULL;
-    int status = topic_send(ctl, "PUT", kafka ? "/kafka" : "/partitions", body, &answer);
+    int status = create_send(ctl, &request, &answer);
     json_auto_t *result = json_pack("{s:O, s:b}", "topic", ctl_value(ctl, "TOPIC"), "createdThroughKafka", kafka);
     if (answer && ctl->json)
         ctl_print_json(result);
@@ -65,6 +131,71 @@ int ctl_topics_create(struct ctl *ctl)
         ctl_print_line("Created the Kafka topic %s.", ox_json_text(ctl->names, "topic"));
     else if (answer)
         ctl_print_line("Created the Pulsar topic %s, which Kafka clients do not see.", ctl_text(ctl, "TOPIC"));
+    if (answer && !kafka)
+        create_keep(ctl);
+    return status;
+}
+
+// Without properties the body is the number alone, which every version of a broker takes.
+int ctl_topics_create_partitioned(struct ctl *ctl)
+{
+    OX_CLEANUP(ctl_request_fini)
+    struct ctl_request request = {0};
+    int status = ctl_request_make(ctl, &request);
+    if (status != CTL_DONE)
+        return status;
+    if (json_object_size(request.body) == 1) {
+        json_auto_t *body = request.body;
+        request.body = json_incref(json_object_get(body, "partitions"));
+    } else {
+        request.media = "application/vnd.partitioned-topic-metadata+json";
+    }
+    status = ctl_request_run(ctl, &request);
+    if (status == CTL_DONE && !ctl->print_request && ctl_flag(ctl, "--follow-defaults"))
+        create_keep(ctl);
+    return status;
+}
+
+// ---- follow-defaults
+
+static void follow_show(const json_t *result)
+{
+    const json_t *topics = json_object_get(result, "topics");
+    OX_JSON_EACH(topics, topic)
+        ctl_print_line("%s follows the default retention.", json_string_value(topic));
+    if (!json_array_size(topics))
+        ctl_print_line("No topic was changed.");
+}
+
+// One topic's failure does not keep the others from following.
+static int follow_all(struct ctl *ctl, json_t *done)
+{
+    json_auto_t *shortfalls = NULL;
+    int status = ctl_route_get(ctl, CTL_SHORTFALLS_ROUTE, &shortfalls);
+    OX_JSON_EACH(json_object_get(shortfalls, "retention"), topic) {
+        json_object_set(ctl->names, "topic", topic);
+        OX_CLEANUP(ox_free_ptr)
+        char *path = ctl_path_make(ctl, "/admin/v2/persistent/" CTL_KAFKA_NAMESPACE "/{topic}/kafka/defaults");
+        OX_CLEANUP(ctl_answer_fini)
+        struct ctl_answer answer;
+        if (ctl_rest_send(ctl, &(struct ctl_ask){.method = "PUT", .path = path}, &answer) && answer.status / 100 == 2)
+            json_array_append(done, topic);
+        else
+            status = ctl_answer_failed(ctl, &answer, json_string_value(topic));
+    }
+    return status;
+}
+
+int ctl_topics_follow_defaults(struct ctl *ctl)
+{
+    json_t *done = json_array();
+    json_auto_t *result = json_pack("{s:o}", "topics", done);
+    bool is_named = ctl_value(ctl, "TOPIC") != NULL;
+    int status = is_named ? topic_send(ctl, "PUT", "/kafka/defaults", NULL, NULL) : follow_all(ctl, done);
+    if (is_named && status == CTL_DONE)
+        json_array_append(done, json_object_get(ctl->names, "topic"));
+    if (!ctl->print_request && (status == CTL_DONE || json_array_size(done)))
+        ctl_print(ctl, result, follow_show);
     return status;
 }
 

@@ -59,7 +59,8 @@ static const char *topic_kind(const json_t *kafka)
 {
     if (ox_json_true(kafka, "createdThroughKafka"))
         return "Kafka";
-    return ox_json_true(kafka, "usedByKafka") ? "Pulsar, also used by Kafka clients" : "Pulsar";
+    bool is_used = ox_json_true(kafka, "usedByKafka") && !ox_json_true(kafka, "followsDefaults"); // which implies it
+    return is_used ? "Pulsar, also used by Kafka clients" : "Pulsar";
 }
 
 static void show_head(const json_t *topic)

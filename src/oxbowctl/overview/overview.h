@@ -6,6 +6,10 @@
 
 // Creates a Kafka topic if partitions or configs are given, and otherwise a Pulsar topic.
 int ctl_topics_create(struct ctl *ctl);
+// Creates a partitioned Pulsar topic.
+int ctl_topics_create_partitioned(struct ctl *ctl);
+// Makes one topic follow the default retention, or all that keep less.
+int ctl_topics_follow_defaults(struct ctl *ctl);
 // Adds partitions and changes configs.
 int ctl_topics_alter(struct ctl *ctl);
 // Deletes a topic that is not partitioned, or that was created through Kafka.

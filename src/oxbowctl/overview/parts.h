@@ -8,6 +8,7 @@
 
 #define CTL_TOPIC_ROUTE "/admin/v2/{domain}/{tenant}/{namespace}/{topic}"
 #define CTL_GROUP_SEARCH_ROUTE "/admin/v2/kafka/group-search"
+#define CTL_SHORTFALLS_ROUTE "/admin/v2/kafka/shortfalls"
 #define CTL_KAFKA_NAMESPACE "public/default"
 
 // The outcome of a GET that a verb can do without.

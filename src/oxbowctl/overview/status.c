@@ -7,7 +7,7 @@
 #include "oxbowctl/overview/parts.h"
 
 #define TAKEOVER_SHOWN_SECONDS 3600
-#define HELD_TOPICS_SHOWN 10U // of each namespace
+#define TOPICS_SHOWN 10U // in one row
 
 struct status {
     struct ctl *ctl;
@@ -187,15 +187,22 @@ static void status_add_fast_writes(const struct status *s)
     json_object_set_new(s->result, "fastWrites", status_ask(s, "fast writes", "/admin/v2/fast-writes"));
 }
 
+// The caller frees the result.
+static struct ox_str topics_format(const json_t *topics)
+{
+    struct ox_str names = {0};
+    size_t count = json_array_size(topics);
+    for (size_t i = 0; i < count && i < TOPICS_SHOWN; i++)
+        ox_str_addf(&names, "%s%s", i ? ", " : "", json_string_value(json_array_get(topics, i)));
+    if (count > TOPICS_SHOWN)
+        ox_str_addf(&names, " and %zu more ('-o json' lists all)", count - TOPICS_SHOWN);
+    return names;
+}
+
 static void status_add_hold(const struct status *s, const char *ns, const json_t *topics)
 {
     OX_CLEANUP(ox_str_fini)
-    struct ox_str names = {0};
-    size_t count = json_array_size(topics);
-    for (size_t i = 0; i < count && i < HELD_TOPICS_SHOWN; i++)
-        ox_str_addf(&names, "%s%s", i ? ", " : "", json_string_value(json_array_get(topics, i)));
-    if (count > HELD_TOPICS_SHOWN)
-        ox_str_addf(&names, " and %zu more ('-o json' lists all)", count - HELD_TOPICS_SHOWN);
+    struct ox_str names = topics_format(topics);
     rows_add(s->attention, "namespace", ns,
              "a restore has suspended the retention of %s; check their settings and subscriptions, then run "
              "'oxbowctl namespaces unsubscribe %s --sub oxbow-restore', which deletes what those do not keep",
@@ -208,6 +215,28 @@ static void status_add_holds(const struct status *s)
     json_object_set(s->result, "restoreHolds", holds);
     OX_JSON_MEMBERS(holds, ns, topics)
         status_add_hold(s, ns, topics);
+}
+
+static void status_add_shortfalls(const struct status *s)
+{
+    static const struct {
+        const char *member, *problem, *remedy;
+    } causes[] = {
+        {"retention", "the default retention is higher than that of",
+         "run 'oxbowctl topics follow-defaults', or give them their own"},
+        {"cleanup", "an earlier kafkaLogCleanupPolicy still removes records of",
+         "set cleanup.policy with 'oxbowctl topics alter'"},
+        {"copies", "BookKeeper's quorums are below the replication factor or min.insync.replicas of",
+         "raise them with 'oxbowctl namespaces set-persistence " CTL_KAFKA_NAMESPACE "'"},
+    };
+    json_auto_t *shortfalls = status_ask(s, "topics", CTL_SHORTFALLS_ROUTE);
+    json_object_set(s->result, "shortfalls", shortfalls);
+    for (size_t i = 0; i < OX_COUNT(causes); i++) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str names = topics_format(json_object_get(shortfalls, causes[i].member));
+        if (names.len)
+            rows_add(s->attention, "topics", NULL, "%s %s; %s", causes[i].problem, names.data, causes[i].remedy);
+    }
 }
 
 // ---- other clusters
@@ -232,8 +261,19 @@ static void status_add_mirror(const struct status *s, const json_t *mirror)
         rows_add(s->attention, "mirror", name, "%s", ox_json_text(mirror, "warning"));
 }
 
+// Either side may have changed a setting since the take. The operator has decided about transactions then.
+static void status_compare_settings(const struct status *s)
+{
+    json_auto_t *report = status_ask(s, "pulsar", "/admin/v2/pulsar/check?settingsOnly=true&assumeNoTransactions=true");
+    OX_JSON_EACH(json_object_get(report, "settings"), setting)
+        if (ox_json_true(setting, "blocking"))
+            rows_add(s->attention, "broker", ox_json_text(setting, "guest"),
+                     "%s differs from Pulsar's; see 'oxbowctl pulsar check'", ctl_text_of(setting, "name"));
+}
+
 static void status_add_guest(const struct status *s, const json_t *guest)
 {
+    status_compare_settings(s);
     rows_add(s->moves, "pulsar", NULL, "the brokers are guests of a Pulsar cluster; see 'oxbowctl pulsar status'");
     if (ox_json_text(guest, "problem"))
         rows_add(s->attention, "pulsar", NULL, "%s", ox_json_text(guest, "problem"));
@@ -243,7 +283,7 @@ static void status_add_guest(const struct status *s, const json_t *guest)
                 rows_add(s->attention, "namespace", name, "%s", ox_json_text(bundle, "problem"));
 }
 
-// A guest has no mirrors.
+// A guest has no Kafka topics or mirrors.
 static void status_add_migrations(const struct status *s)
 {
     json_auto_t *guest = status_ask(s, "pulsar", "/admin/v2/pulsar/status");
@@ -251,6 +291,7 @@ static void status_add_migrations(const struct status *s)
         status_add_guest(s, guest);
         return;
     }
+    status_add_shortfalls(s);
     json_auto_t *mirrors = status_ask(s, "mirrors", "/admin/v2/mirrors?details=true");
     OX_JSON_EACH(mirrors, mirror)
         status_add_mirror(s, mirror);

@@ -48,25 +48,6 @@ int ctl_topics_list(struct ctl *ctl)
     return status;
 }
 
-// ---- partitions -----------------------------------------------------------------------------------------------------
-
-// Without properties the body is the number alone, which every version of a broker takes.
-int ctl_topics_create_partitioned(struct ctl *ctl)
-{
-    OX_CLEANUP(ctl_request_fini)
-    struct ctl_request request = {0};
-    int status = ctl_request_make(ctl, &request);
-    if (status != CTL_DONE)
-        return status;
-    if (json_object_size(request.body) == 1) {
-        json_auto_t *body = request.body;
-        request.body = json_incref(json_object_get(body, "partitions"));
-    } else {
-        request.media = "application/vnd.partitioned-topic-metadata+json";
-    }
-    return ctl_request_run(ctl, &request);
-}
-
 // ---- stats ----------------------------------------------------------------------------------------------------------
 
 static void print_subscriptions(const json_t *subscriptions)

@@ -67,7 +67,6 @@ int ctl_cluster_names(struct ctl *ctl);
 int ctl_each_option(struct ctl *ctl);
 int ctl_each_route(struct ctl *ctl);
 int ctl_topics_list(struct ctl *ctl);
-int ctl_topics_create_partitioned(struct ctl *ctl);
 int ctl_topics_stats(struct ctl *ctl);
 int ctl_topics_partitioned_lookup(struct ctl *ctl);
 int ctl_topics_message_id(struct ctl *ctl);

@@ -1,7 +1,7 @@
 // The dialog that creates a topic.
 import { useState } from "preact/hooks";
 import type { Cluster } from "../../api/brokers";
-import { send } from "../../api/client";
+import { ApiError, send } from "../../api/client";
 import { DEFAULT_NAMESPACE, fullName, topicOfKafka, topicPath } from "../../api/topics";
 import { pairLines, parsePairs } from "../../lib/format";
 import { link } from "../../lib/route";
@@ -15,6 +15,15 @@ interface Props {
   cluster?: Cluster | null;
 }
 
+/** Gives a new Pulsar topic Kafka's default retention, unless one was set for it or Kafka clients cannot see it. */
+async function keepMessages(target: string) {
+  try {
+    await send("PUT", `${target}/kafka/defaults`);
+  } catch (error) {
+    if (!(error instanceof ApiError && [404, 409].includes(error.status))) throw error;
+  }
+}
+
 export function CreateTopic({ namespaces, preferred = DEFAULT_NAMESPACE, cluster }: Props) {
   const [namespace, setNamespace] = useState(namespaces.includes(preferred) ? preferred : (namespaces[0] ?? ""));
   const [name, setName] = useState("");
@@ -25,6 +34,7 @@ export function CreateTopic({ namespaces, preferred = DEFAULT_NAMESPACE, cluster
   const kafka = mayBeKafka && kind === "Kafka";
   const partitions = Number(count);
   const topic = { namespace, name, partitions, ...(kafka && topicOfKafka(name)) };
+  const kept = mayBeKafka ? "its messages as long as a Kafka topic" : "only what a subscription needs";
   const lines = pairLines(configs);
 
   function plan(): [command: string[], request: () => Promise<unknown>] {
@@ -36,7 +46,7 @@ export function CreateTopic({ namespaces, preferred = DEFAULT_NAMESPACE, cluster
     }
     if (partitions === 0) return [["create", fullName(topic)], () => send("PUT", target)];
     return [
-      ["create-partitioned-topic", fullName(topic), "-p", count],
+      ["create-partitioned-topic", fullName(topic), "-p", count, ...(mayBeKafka ? ["--follow-defaults"] : [])],
       () => send("PUT", `${target}/partitions`, partitions),
     ];
   }
@@ -44,6 +54,7 @@ export function CreateTopic({ namespaces, preferred = DEFAULT_NAMESPACE, cluster
   const [command, request] = plan();
   async function create() {
     await request();
+    if (mayBeKafka && !kafka) await keepMessages(topicPath(topic));
     location.hash = link("topic", { namespace, name: topic.name });
   }
 
@@ -67,7 +78,7 @@ export function CreateTopic({ namespaces, preferred = DEFAULT_NAMESPACE, cluster
       <p class="muted">
         {kafka
           ? "The topic keeps its records for retention.ms, whether or not they are consumed."
-          : "The topic follows its namespace's policies. By default, it keeps only what a subscription needs."}
+          : `The topic follows its namespace's policies. By default, it keeps ${kept}.`}
         {mayBeKafka && " Clients of both protocols can use it."}
       </p>
     </Action>

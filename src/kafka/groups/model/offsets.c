@@ -45,6 +45,11 @@ const struct oxk_offsets_record_commit *offset_committed(struct offset_partition
     return c ? &c->r : NULL;
 }
 
+const struct oxk_offsets_record_commit *offset_newest(struct offset_partition *p)
+{
+    return &CONTAINER_OF(ox_list_last(&p->commits), struct commit, in_partition)->r;
+}
+
 bool offset_is_pending(struct offset_partition *p)
 {
     return p && p->commits.count > (offset_committed(p) ? 1 : 0);
@@ -253,6 +258,27 @@ void offsets_store(struct group_table *table, const struct oxk_offsets_record *r
     ox_state_change(table->log, RECORD_OFFSETS, record);
 }
 
+// Appends a copy that outlives the commit.
+static struct oxk_offsets_record_commit *commit_copy(struct ox_arena *arena, struct oxk_offsets_record *record,
+                                                     const struct commit *c)
+{
+    struct oxk_offsets_record_commit *copy = OX_KAFKA_APPEND(arena, record, commits);
+    *copy = c->r;
+    copy->metadata = ox_arena_strndup(arena, c->metadata, strlen(c->metadata));
+    return copy;
+}
+
+void offsets_set_topic_created(struct offset_partition *p, int64_t created_ms)
+{
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    ox_arena_init(&arena, SIZE_MAX);
+    struct oxk_offsets_record record = {p->topic->group->r.group_id, p->topic->name, .topic_id = p->topic->id};
+    OX_LIST_EACH_OF(&p->commits, struct commit, in_partition, commit)
+        commit_copy(&arena, &record, commit)->topic_created_ms = created_ms;
+    ox_state_change(p->topic->group->table->log, RECORD_OFFSETS, &record);
+}
+
 int64_t offsets_lower(struct offset_partition *p, int64_t offset)
 {
     if (!p)
@@ -263,9 +289,7 @@ int64_t offsets_lower(struct offset_partition *p, int64_t offset)
     struct oxk_offsets_record record = {p->topic->group->r.group_id, p->topic->name, .topic_id = p->topic->id};
     int64_t highest = -1;
     OX_LIST_EACH_OF(&p->commits, struct commit, in_partition, commit) {
-        struct oxk_offsets_record_commit *next = OX_KAFKA_APPEND(&arena, &record, commits);
-        *next = commit->r;
-        next->metadata = ox_arena_strndup(&arena, commit->metadata, strlen(commit->metadata));
+        struct oxk_offsets_record_commit *next = commit_copy(&arena, &record, commit);
         next->leader_epoch = next->offset > offset ? -1 : next->leader_epoch;
         next->offset = OX_MIN(next->offset, offset);
         highest = OX_MAX(highest, commit->r.offset);

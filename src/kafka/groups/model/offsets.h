@@ -56,6 +56,8 @@ struct offset_topic *offset_topic_find(const struct group *g, const char *name);
 struct offset_partition *offset_partition_find(const struct offset_topic *topic, int32_t index);
 // The committed offset, or NULL. The partition may be NULL.
 const struct oxk_offsets_record_commit *offset_committed(struct offset_partition *p);
+// The commit that was written last, which may be pending.
+const struct oxk_offsets_record_commit *offset_newest(struct offset_partition *p);
 // True if an open transaction has an offset for the partition, which may be NULL.
 bool offset_is_pending(struct offset_partition *p);
 // A commit with OFFSET_RETENTION_RELAYED. The metadata is borrowed, and may be NULL.
@@ -69,6 +71,8 @@ void offsets_delete(struct offset_topic *topic, int32_t index);
 // Lowers the offsets of a partition, which may be NULL, to `offset`: the committed one and those that are pending. They
 // keep their times and their order. Returns the highest that it had, or -1.
 int64_t offsets_lower(struct offset_partition *p, int64_t offset);
+// Stores the offsets of a partition again, with this `topic_created_ms`.
+void offsets_set_topic_created(struct offset_partition *p, int64_t created_ms);
 // A producer that has written offsets or a marker, or NULL.
 struct offset_producer *offset_producer_find(const struct group_table *table, int64_t id);
 // Forgets a producer without pending offsets.

@@ -7,11 +7,12 @@
 #include "kafka/groups/membership/membership.h"
 #include "kafka/groups/model/waiting.h"
 #include "kafka/server/relay.h"
-#include "kafka/topics/catalog.h"
 
 #define MINUTE_MS INT64_C(60000)
 #define IDLE_GROUP_MS (10 * MINUTE_MS)
 #define IDLE_PRODUCER_MS (MINUTE_MS * 60 * 24)
+#define INSTANCE_PATH "/oxbow/instance"
+#define RESTORED_PATH "/oxbow/restored" // every restore writes it last
 
 // ---- expiry
 
@@ -76,7 +77,7 @@ void cleanup_expire(struct group_table *table)
 
 // ---- deleted topics
 
-// A topic that has offsets and that the catalog lacks.
+// A topic that has offsets and that the catalog lacks, or that may have been created again with the same id.
 struct suspect {
     struct ox_map_node by_id;
     struct ox_kafka_uuid id;
@@ -84,7 +85,9 @@ struct suspect {
 };
 
 struct pruning {
+    struct ox_seq seq;
     struct ox_op read; // of the first suspect
+    struct ox_meta_get restored, instance;
     struct group_table *table;
     struct ox_map suspects;
     struct ox_list waiters;
@@ -145,8 +148,64 @@ static void prune_topic(struct group_table *table, const struct suspect *suspect
     }
 }
 
-static void pruning_end(struct pruning *p)
+// ---- topics from Pulsar, which have the same id when they are created again. Each commit notes the creation time.
+
+static bool offsets_are_confirmed(const struct offset_topic *topic, const struct ox_kafka_topic *present)
 {
+    if (present->native || !present->created_ms)
+        return present->native;
+    OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, partition)
+        if (offset_newest(partition)->topic_created_ms != (int64_t)present->created_ms)
+            return false;
+    return true;
+}
+
+bool cleanup_doubts(const struct offset_topic *topic, const struct ox_kafka_topic *present)
+{
+    if (present->native || !ox_kafka_uuid_equal(present->id, topic->id))
+        return !ox_kafka_uuid_equal(present->id, topic->id);
+    OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, partition) {
+        int64_t created_ms = offset_newest(partition)->topic_created_ms;
+        if (created_ms && created_ms != (int64_t)present->created_ms)
+            return true;
+    }
+    return false;
+}
+
+// The same topic also gets a new node from a restore, and from a tool that copies all metadata.
+static bool commit_is_of_predecessor(const struct pruning *p, const struct oxk_offsets_record_commit *commit,
+                                     const struct ox_kafka_topic *present)
+{
+    bool restored = !p->restored.op.err && present->created_ms <= p->restored.stat.modified_ms;
+    bool copied = !p->instance.op.err && commit->time_ms < (int64_t)p->instance.stat.created_ms;
+    return commit->topic_created_ms && !restored && !copied;
+}
+
+static void prune_predecessor(const struct pruning *p, struct group *g, const struct ox_kafka_topic *present)
+{
+    struct offset_topic *topic = offset_topic_find(g, present->name);
+    if (!topic || !ox_kafka_uuid_equal(topic->id, present->id))
+        return;
+    OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, partition) {
+        if (offset_newest(partition)->topic_created_ms == (int64_t)present->created_ms)
+            continue;
+        if (!commit_is_of_predecessor(p, offset_newest(partition), present)) {
+            offsets_set_topic_created(partition, (int64_t)present->created_ms);
+        } else if (g->ops->shares) {
+            prune_to_name(g, present->name);
+            return;
+        } else {
+            offsets_delete(topic, partition->index);
+        }
+    }
+}
+
+// ---- reading the suspects
+
+static void pruning_end(struct ox_seq *s, enum ox_err err)
+{
+    (void)err;
+    struct pruning *p = CONTAINER_OF(s, struct pruning, seq);
     struct ox_kafka *k = p->table->server;
     ox_op_finish_all(&p->waiters, OX_OK);
     p->table->pruning = NULL;
@@ -155,27 +214,57 @@ static void pruning_end(struct pruning *p)
     ox_free(p);
 }
 
-static void pruning_read(struct ox_op *op)
+static bool pruning_has_failed(const struct pruning *p)
 {
-    struct pruning *p = CONTAINER_OF(op, struct pruning, read);
+    return (p->read.err && p->read.err != OX_E_TOPIC_NOT_FOUND) ||
+           (p->restored.op.err && p->restored.op.err != OX_E_NOT_FOUND) ||
+           (p->instance.op.err && p->instance.op.err != OX_E_NOT_FOUND);
+}
+
+static ox_step pruning_read(struct ox_seq *s);
+
+static ox_step pruning_decide(struct ox_seq *s)
+{
+    struct pruning *p = CONTAINER_OF(s, struct pruning, seq);
     struct suspect *suspect = pruning_first(p);
-    if (op->err && op->err != OX_E_TOPIC_NOT_FOUND)
+    const struct ox_kafka_topic *present = ox_kafka_topic_find_id(p->table->server, suspect->id);
+    if (pruning_has_failed(p))
         p->table->pruned_generation = 0;
-    else if (!ox_kafka_topic_find_id(p->table->server, suspect->id))
+    else if (!present)
         prune_topic(p->table, suspect);
+    else if (ox_kafka_topic_incarnation(present))
+        OX_MAP_EACH_OF(&p->table->groups, struct group, by_id, group)
+            prune_predecessor(p, group, present);
+    ox_buf_unref(&p->restored.value);
+    ox_buf_unref(&p->instance.value);
     ox_map_remove(&p->suspects, &suspect->by_id);
     ox_free(suspect->name);
     ox_free(suspect);
-    if (ox_map_count(&p->suspects))
-        ox_kafka_topic_read(p->table->server, op, pruning_first(p)->name);
-    else
-        pruning_end(p);
+    return ox_map_count(&p->suspects) ? OX_GOTO(s, pruning_read) : OX_FINISH(s, OX_OK);
+}
+
+static ox_step pruning_read(struct ox_seq *s)
+{
+    struct pruning *p = CONTAINER_OF(s, struct pruning, seq);
+    struct ox_kafka *k = p->table->server;
+    const struct suspect *suspect = pruning_first(p);
+    if (ox_kafka_uuid_equal(suspect->id, ox_kafka_name_id(suspect->name))) {
+        ox_kafka_topic_watch(k, suspect->name);
+        ox_seq_fork(s, &p->restored.op, "kafka.offsets.restored");
+        ox_meta_get(k->shard->meta, &p->restored, RESTORED_PATH);
+        ox_seq_fork(s, &p->instance.op, "kafka.offsets.instance");
+        ox_meta_get(k->shard->meta, &p->instance, INSTANCE_PATH);
+    }
+    ox_seq_fork(s, &p->read, "kafka.offsets.topic");
+    ox_kafka_topic_read(k, &p->read, suspect->name);
+    return OX_JOIN(s, pruning_decide);
 }
 
 static void suspects_collect(struct ox_map *suspects, const struct group *g)
 {
     OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic) {
-        if (ox_kafka_topic_find_id(g->table->server, topic->id) || ox_map_find(suspects, &topic->id, sizeof topic->id))
+        const struct ox_kafka_topic *present = ox_kafka_topic_find_id(g->table->server, topic->id);
+        if ((present && offsets_are_confirmed(topic, present)) || ox_map_find(suspects, &topic->id, sizeof topic->id))
             continue;
         if (g->ops->shares && ox_kafka_uuid_equal(topic->id, (struct ox_kafka_uuid){0}))
             continue;
@@ -198,8 +287,7 @@ static void pruning_start(struct group_table *table)
     ox_list_init(&p->waiters);
     ox_topic_hold(table->log->topic);
     ox_kafka_hold(table->server);
-    ox_op_init(&p->read, table->loop, pruning_read, "kafka.offsets.prune");
-    ox_kafka_topic_read(table->server, &p->read, pruning_first(p)->name);
+    ox_seq_start(&p->seq, table->loop, "kafka.offsets.prune", pruning_read, pruning_end);
 }
 
 bool cleanup_prune(struct group_table *table, struct ox_op *op)
@@ -211,4 +299,13 @@ bool cleanup_prune(struct group_table *table, struct ox_op *op)
         ox_list_push_back(&table->pruning->waiters, &op->link);
     }
     return table->pruning != NULL;
+}
+
+void cleanup_note_stored(struct group_table *table, const struct oxk_offsets_record *record)
+{
+    const struct ox_kafka_topic *topic = record->n_commits ? ox_kafka_topic_find_id(table->server, record->topic_id) : NULL;
+    if (!topic || topic->native || record->commits->topic_created_ms)
+        return;
+    table->pruned_generation = 0;
+    cleanup_prune(table, NULL);
 }

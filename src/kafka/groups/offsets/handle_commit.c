@@ -4,6 +4,7 @@
 #include "io/age.h"
 #include "kafka/groups/membership/consumer.h"
 #include "kafka/groups/model/offsets.h"
+#include "kafka/groups/offsets/cleanup.h"
 #include "kafka/groups/offsets/handlers.h"
 #include "kafka/groups/offsets/use.h"
 #include "kafka/security/permit.h"
@@ -64,6 +65,7 @@ static void commit_add(struct committing *job, const struct ox_kafka_topic *topi
         *error_code = OX_KAFKA_OFFSET_METADATA_TOO_LARGE;
     if (*error_code)
         return;
+    commit.topic_created_ms = ox_kafka_topic_incarnation(topic);
     *OX_KAFKA_APPEND(&r->arena, &job->all.records[job->all.n_records - 1], commits) = commit;
     job->all.error_codes =
         ox_kafka_values_grow(&r->arena, NULL, sizeof error_code, job->all.error_codes, job->all.n_error_codes);
@@ -125,6 +127,8 @@ static enum ox_kafka_error commit_run(struct group_call *c)
         offsets_use_partitions(job->r->server, c->group, &job->all.records[i]);
     for (size_t i = 0; i < job->all.n_records; i++)
         offsets_store(c->table, &job->all.records[i]);
+    for (size_t i = 0; i < job->all.n_records; i++)
+        cleanup_note_stored(c->table, &job->all.records[i]);
     return OX_KAFKA_NONE;
 }
 

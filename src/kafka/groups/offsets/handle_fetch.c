@@ -70,8 +70,8 @@ static enum ox_kafka_error fetch_validate(const struct group *g, const struct ox
 {
     OX_MAP_EACH(&g->topics, node) {
         const struct ox_kafka_topic *topic = ox_kafka_topic_find(g->table->server, OFFSET_TOPIC_OF(node)->name);
-        if (topic && !ox_kafka_uuid_equal(topic->id, OFFSET_TOPIC_OF(node)->id)) {
-            g->table->pruned_generation = 0; // these offsets may be those of a deleted topic with the same name
+        if (topic && cleanup_doubts(OFFSET_TOPIC_OF(node), topic)) {
+            g->table->pruned_generation = 0;
             return OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
         }
     }

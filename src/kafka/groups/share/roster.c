@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "kafka/groups/model/type.h"
+#include "kafka/groups/offsets/cleanup.h"
 #include "kafka/share/share.h"
 
 static const char *const stage_names[] = {[ROSTER_NEW] = "new", [ROSTER_ADDED] = "added", [ROSTER_BEGUN] = "begun"};
@@ -86,9 +87,11 @@ void roster_set(struct group *g, const struct ox_kafka_topic *topic, int32_t ind
                                                .metadata = text,
                                                .time_ms = group_table_now_ms(g->table),
                                                .retention_ms = INT64_MAX,
-                                               .producer_id = OFFSET_NO_PRODUCER};
+                                               .producer_id = OFFSET_NO_PRODUCER,
+                                               .topic_created_ms = ox_kafka_topic_incarnation(topic)};
     struct oxk_offsets_record record = {g->r.group_id, topic->name, topic->id, .commits = &commit, .n_commits = 1};
     ox_state_change(g->table->log, RECORD_OFFSETS, &record);
+    cleanup_note_stored(g->table, &record);
 }
 
 void roster_add(struct group *g, const struct ox_kafka_topic *topic)

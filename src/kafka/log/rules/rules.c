@@ -14,9 +14,14 @@ static struct ox_rule rule_of_setting(const char *name, int64_t value)
     return (struct ox_rule){value, OX_RULE_SETTING, name};
 }
 
+bool ox_retention_exceeds(int64_t a, int64_t b)
+{
+    return b >= 0 && (a < 0 || (a > b && b < OX_CONFIG_FOREVER));
+}
+
 static bool rule_exceeds(struct ox_rule a, struct ox_rule b)
 {
-    return b.value >= 0 && (a.value < 0 || a.value > b.value);
+    return ox_retention_exceeds(a.value, b.value);
 }
 
 // In a tie, both of these return the first.
@@ -49,6 +54,22 @@ static struct ox_rule retention_default(struct ox_rule stored, const char *setti
     return stored.source == OX_RULE_BUILT_IN && stored.value != value ? rule_of_setting(setting, value) : stored;
 }
 
+static struct ox_rule retention_raise(struct ox_rule rule, const char *setting, int64_t value)
+{
+    return rule.source == OX_RULE_TOPIC_CONFIG ? rule : rule_larger(rule, rule_of_setting(setting, value));
+}
+
+// A raised default counts at once, before the topic has stored it.
+static struct retention retention_follow(struct retention r, const struct ox_rule_configs *c,
+                                         const struct ox_broker_config *broker)
+{
+    r.time = retention_raise(r.time, "kafkaLogRetentionMs", broker->kafka_retention_ms);
+    r.time = retention_raise(r.time, "kafkaLogRetentionMs before it was lowered", c->followed_ms);
+    r.size = retention_raise(r.size, "kafkaLogRetentionBytes", broker->kafka_retention_bytes);
+    r.size = retention_raise(r.size, "kafkaLogRetentionBytes before it was lowered", c->followed_bytes);
+    return r;
+}
+
 // True if Pulsar's retention has a say. That must not depend on the value of a topic's own config, or raising one limit
 // could lower the other.
 static bool retention_counts(const struct ox_rule_configs *c, struct retention pulsar)
@@ -59,12 +80,12 @@ static bool retention_counts(const struct ox_rule_configs *c, struct retention p
     return !none || !c->managed;
 }
 
-static struct ox_rule retention_choose(const struct ox_rule_configs *c, struct ox_rule pulsar, struct ox_rule kafka)
+static struct ox_rule retention_choose(const struct ox_rule_configs *c, struct ox_rule stored, struct ox_rule pulsar,
+                                       struct ox_rule kafka)
 {
     if (kafka.source == OX_RULE_TOPIC_CONFIG && pulsar.source != OX_RULE_TOPIC_POLICY)
         return kafka;
-    bool is_stored = kafka.source == OX_RULE_TOPIC_CONFIG || kafka.source == OX_RULE_INHERITED;
-    return is_stored || c->created ? rule_larger(kafka, pulsar) : pulsar;
+    return stored.source != OX_RULE_BUILT_IN || c->created ? rule_larger(kafka, pulsar) : pulsar;
 }
 
 // A view promises only what every partition keeps.
@@ -84,9 +105,12 @@ static struct retention retention_of(const struct ox_rule_configs *c, const stru
         kafka.time = retention_default(kafka.time, "kafkaLogRetentionMs", broker->kafka_retention_ms);
         kafka.size = retention_default(kafka.size, "kafkaLogRetentionBytes", broker->kafka_retention_bytes);
     }
+    if (c->follows)
+        kafka = retention_follow(kafka, c, broker);
     if (!retention_counts(c, pulsar))
         return c->partly ? retention_of_unused_partitions(pulsar) : kafka;
-    return (struct retention){retention_choose(c, pulsar.time, kafka.time), retention_choose(c, pulsar.size, kafka.size)};
+    return (struct retention){retention_choose(c, c->retention_ms, pulsar.time, kafka.time),
+                              retention_choose(c, c->retention_bytes, pulsar.size, kafka.size)};
 }
 
 // ---- size

@@ -4,6 +4,8 @@
 
 #include "broker/model/config.h"
 
+#define OX_CONFIG_FOREVER (INT64_MAX / 2) // can be added to a time
+
 enum ox_rule_source {
     OX_RULE_BUILT_IN,         // Kafka's default
     OX_RULE_INHERITED,        // a broker's default that the topic has stored
@@ -30,6 +32,8 @@ struct ox_rule_configs {
     bool partly;  // it is used and not managed, but some partition is not used
     bool system;  // by its name, it is one of Pulsar's system topics
     struct ox_rule retention_ms, retention_bytes, cleanup, batch_bytes;
+    bool follows;                        // a raised default retention (kafka/topics/follow.h)
+    int64_t followed_ms, followed_bytes; // then the highest defaults that it has stored
 };
 
 struct ox_rules {
@@ -42,6 +46,8 @@ struct ox_rules {
 // The rules of a topic. `policies` are those that Pulsar's three levels give it.
 struct ox_rules ox_rules_of(const struct ox_rule_configs *configs, const struct ox_policies *policies,
                             const struct ox_broker_config *broker);
+// True if the retention limit `a` keeps more than `b`. A negative one keeps everything.
+bool ox_retention_exceeds(int64_t a, int64_t b);
 // The rule that takes the place of a Kafka config's stored or built-in value, borrowed from `rules`. NULL if none does.
 const struct ox_rule *ox_rules_find_replacement(const struct ox_rules *rules, const char *config);
 // Where a value comes from, as a static phrase for users.

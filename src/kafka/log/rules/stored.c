@@ -70,6 +70,7 @@ static struct ox_rule value_cleanup(struct stored_value v)
 struct ox_rule_configs ox_rule_configs_of(const json_t *configs, const struct ox_topic_name *name)
 {
     bool created = ox_json_text(configs, OX_PARTITION_ID_PROPERTY);
+    const char *followed_ms = ox_json_text(configs, OX_CONFIG_FOLLOWED_PREFIX "retention.ms");
     return (struct ox_rule_configs){
         .created = created,
         .managed = created || ox_json_text(configs, OX_CONFIG_MANAGED),
@@ -79,6 +80,9 @@ struct ox_rule_configs ox_rule_configs_of(const json_t *configs, const struct ox
         .retention_bytes = value_number(VALUE("retention.bytes"), -1),
         .cleanup = value_cleanup(VALUE("cleanup.policy")),
         .batch_bytes = value_number(VALUE("max.message.bytes"), OX_KAFKA_BATCH_BYTES_MAX),
+        .follows = followed_ms && !ox_mirror_mark_parse(ox_json_text(configs, OX_MIRROR_MARK_PROPERTY)).read_only,
+        .followed_ms = ox_config_number(followed_ms, 0),
+        .followed_bytes = ox_config_number(ox_json_text(configs, OX_CONFIG_FOLLOWED_PREFIX "retention.bytes"), 0),
     };
 }
 

@@ -18,14 +18,15 @@
 // Members of the object.
 #define OX_CONFIG_PREFIX "kafka."                     // + the name of a config
 #define OX_CONFIG_INHERITED_PREFIX "kafka.inherited." // + its name: the value that it took from a broker's defaults
+#define OX_CONFIG_FOLLOWED_PREFIX "kafka.followed."   // + the name of a retention: the highest default so far
 #define OX_CONFIG_MANAGED "managed"                   // as in ox_rule_configs; it stays when the configs are removed
 // What the topic knows of other clusters. Earlier releases ignore these members.
 #define OX_CONFIG_CLUSTER_PREFIX "kafka.cluster."
 #define OX_CONFIG_FROM_PREFIX OX_CONFIG_CLUSTER_PREFIX "from." // + a cluster that has replicated the topic here
+#define OX_CONFIG_LISTED_PREFIX \
+    OX_CONFIG_CLUSTER_PREFIX "listed." // + such a cluster: "true" if the topic's list had it then
 #define OX_CONFIG_MIRROR_SOURCE OX_CONFIG_CLUSTER_PREFIX "mirror.source" // the clusterName of its last mirror's source
 #define OX_CONFIG_MIRROR_ENDED OX_CONFIG_CLUSTER_PREFIX "mirror.ended"   // when that mirror ended, in ms
-
-#define OX_CONFIG_FOREVER (INT64_MAX / 2) // can be added to a time
 
 // The configs in the text of OX_CONFIGS_PROPERTY, or NULL. The text may be NULL. The caller owns the result.
 json_t *ox_configs_parse(const char *text);

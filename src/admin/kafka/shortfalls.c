@@ -1,0 +1,109 @@
+// shortfalls.c - the Kafka topics that keep less than the broker's defaults or their replication factor suggest.
+#include <string.h>
+
+#include "admin/kafka/handlers.h"
+#include "admin/kafka/listener.h"
+#include "broker/core/policy_scope.h"
+#include "kafka/topics/defaults.h"
+#include "kafka/topics/leader.h"
+#include "kafka/topics/replicated.h"
+
+struct shortfalls {
+    struct ox_seq seq;
+    struct admin_request *r;
+    struct ox_kafka *server;
+    struct scope_get policies;
+};
+
+// A former mirror's topic has its source's defaults on purpose, so only a setting that the operator has made counts.
+static bool default_concerns(const struct ox_kafka *k, const struct ox_kafka_topic *t, const char *config)
+{
+    return !t->mirror.read_only && !ox_kafka_replicated_is_copy(t) &&
+           (!t->mirror.run || ox_kafka_default_find(&k->settings, config));
+}
+
+static bool topic_expires_early(const struct ox_kafka *k, const struct ox_kafka_topic *t, const struct ox_policies *p)
+{
+    struct ox_rule_configs following = t->rules;
+    following.follows = true;
+    struct ox_rules now = ox_rules_of(&t->rules, p, &k->shard->config), then = ox_rules_of(&following, p, &k->shard->config);
+    if (!(now.cleanup.value & OX_CLEANUP_DELETES))
+        return false;
+    return (now.retention_ms.value != then.retention_ms.value && default_concerns(k, t, "retention.ms")) ||
+           (now.retention_bytes.value != then.retention_bytes.value && default_concerns(k, t, "retention.bytes"));
+}
+
+// True if the topic has inherited a way of removing records that the present default lacks.
+static bool topic_has_old_cleanup(const struct ox_kafka *k, const struct ox_kafka_topic *t)
+{
+    const char *policy = ox_kafka_default_find(&k->settings, "cleanup.policy");
+    int64_t wanted = (!policy || strstr(policy, "delete") ? OX_CLEANUP_DELETES : 0) |
+                     (policy && strstr(policy, "compact") ? OX_CLEANUP_COMPACTS : 0);
+    return t->native && t->rules.cleanup.source != OX_RULE_TOPIC_CONFIG && (t->rules.cleanup.value & ~wanted) &&
+           default_concerns(k, t, "cleanup.policy");
+}
+
+static void shortfalls_add(json_t *out, const struct shortfalls *job, const struct ox_kafka_topic *t)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, t->name);
+    struct ox_policies policies = *scope_base(job->policies.scope);
+    scope_apply(job->policies.scope, name.full, &policies);
+    if (topic_expires_early(job->server, t, &policies))
+        json_array_append_new(json_object_get(out, "retention"), json_string(name.local));
+    if (topic_has_old_cleanup(job->server, t))
+        json_array_append_new(json_object_get(out, "cleanup"), json_string(name.local));
+    if (ox_kafka_quorums_are_short(job->server, t, &policies))
+        json_array_append_new(json_object_get(out, "copies"), json_string(name.local));
+}
+
+static ox_step shortfalls_answer(struct ox_seq *s)
+{
+    struct shortfalls *job = CONTAINER_OF(s, struct shortfalls, seq);
+    json_t *out = json_pack("{s:[], s:[], s:[]}", "retention", "cleanup", "copies");
+    for (const struct ox_kafka_topic *t = NULL; (t = ox_kafka_topic_next(job->server, t));)
+        if (!t->internal)
+            shortfalls_add(out, job, t);
+    scope_put(job->policies.scope);
+    admin_json(job->r, HTTP_OK, out);
+    return OX_FINISH(s, OX_OK);
+}
+
+// Topic policies count if they are loaded. Loading them could wait for a storage that is down.
+static ox_step shortfalls_read_policies(struct ox_seq *s)
+{
+    struct shortfalls *job = CONTAINER_OF(s, struct shortfalls, seq);
+    if (!admin_kafka_awaited(job->r, s))
+        return OX_FINISH(s, OX_OK);
+    job->policies.system = true;
+    ox_seq_bind(s, &job->policies.op, "kafka.shortfalls.policies");
+    scope_get(job->server->shard, &job->policies, OX_KAFKA_NAMESPACE);
+    return OX_THEN(s, shortfalls_answer);
+}
+
+static ox_step shortfalls_await_catalog(struct ox_seq *s)
+{
+    return admin_kafka_await(CONTAINER_OF(s, struct shortfalls, seq)->server, s, shortfalls_read_policies);
+}
+
+static void shortfalls_done(struct ox_seq *s, enum ox_err err)
+{
+    struct shortfalls *job = CONTAINER_OF(s, struct shortfalls, seq);
+    if (err)
+        admin_fail(job->r, err == OX_E_NAMESPACE_NOT_FOUND ? HTTP_NOT_FOUND : HTTP_SERVICE_UNAVAILABLE,
+                   "the policies of " OX_KAFKA_NAMESPACE " cannot be read: %s", ox_err_text(err));
+    ox_kafka_release(job->server);
+    ox_free(job);
+}
+
+void admin_list_kafka_shortfalls(struct admin_request *r)
+{
+    struct ox_kafka *k = admin_kafka_require(r);
+    if (!k)
+        return;
+    struct shortfalls *job = ox_malloc_raw(sizeof *job);
+    *job = (struct shortfalls){.r = r, .server = k};
+    ox_kafka_hold(k);
+    ox_seq_start(&job->seq, k->shard->loop, "admin.kafka_shortfalls", shortfalls_await_catalog, shortfalls_done);
+}

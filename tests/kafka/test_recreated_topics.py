@@ -1,0 +1,62 @@
+"""A Pulsar topic has the same id when it is created again, but groups do not keep the former one's offsets."""
+
+import contextlib
+import shutil
+
+import pytest
+from confluent_kafka import ShareConsumer
+from mirroring import Log, until
+from rest import topic_path
+from test_failback_restore import restore_metadata
+from test_topic_rules import OF_PULSAR, create
+
+
+def create_again(broker, kind):
+    path = topic_path("t") + ("" if kind == "plain" else "/partitions")
+    broker.must("DELETE", f"{path}?force=true")
+    broker.must("PUT", path, None if kind == "plain" else "1")
+
+
+@pytest.mark.parametrize("kind", OF_PULSAR)
+@pytest.mark.parametrize("coordinator", ["up", "down"])
+def test_a_group_reads_all_of_the_new_topic(broker, kind, coordinator):
+    settings, port = broker.settings, broker.kafka_port
+    log = create(broker, "t", kind).write(range(100))
+    log.commit(100)
+    assert log.committed() == 100
+    if coordinator == "down":
+        broker.stop()
+        broker.start(*settings, "kafkaServicePort=")
+    create_again(broker, kind)
+    if coordinator == "down":
+        broker.stop()
+        broker.start(*settings, f"kafkaServicePort={port}")
+    until(log.partitions, "the topic")
+    assert log.write(range(150)).committed() == -1
+    assert [m.offset() for m in log.consume(150, auto_offset_reset="earliest")] == [*range(150)]
+    broker.restart("kill")
+    assert log.committed() == 150
+
+
+def test_a_share_group_does_not_start_at_a_reset_in_the_former_topic(broker):
+    log = create(broker, "t", "plain").write(range(100))
+    broker.ctl("groups", "reset-offsets", "g", "--share", "--topic", "t", "--to-latest", "--execute")
+    create_again(broker, "plain")
+    until(log.partitions, "the topic")
+    log.write(range(150))
+    with contextlib.closing(ShareConsumer({"bootstrap.servers": broker.bootstrap, "group.id": "g"})) as consumer:
+        consumer.subscribe(["t"])
+        assert until(lambda: list(consumer.poll(0.2)), "a delivery")[0].offset() == 0
+
+
+def test_a_topic_that_a_restore_brings_back_keeps_its_groups(broker, tmp_path):
+    Log(broker, "first").create().commit(0)
+    broker.stop()
+    shutil.copytree(broker.data / "metadata", tmp_path / "backup")
+    broker.start()
+    logs = [create(broker, kind, kind).write(range(5)) for kind in OF_PULSAR]
+    for log in logs:
+        log.commit(3)
+        assert log.committed() == 3
+    restore_metadata(broker, tmp_path / "backup")
+    assert [log.committed() for log in logs] == [3, 3]
