@@ -1,7 +1,9 @@
 // channel.c - the table of bundle records, by namespace.
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/sets/search.h"
 #include "move/ownership/view/view.h"
 
 #define ESCAPED_SLASH "%2F"
@@ -49,6 +51,7 @@ void channel_ns_free(struct channel_ns *ns)
     OX_LIST_EACH_OF(&ns->bundles, struct channel_bundle, link, bundle)
         channel_bundle_free(bundle);
     layout_fini(ns);
+    ox_free(ns->sorted.items);
     ox_map_remove(&ns->ownership->namespaces, &ns->by_name);
     ox_free(ns->name);
     ox_free(ns->key);
@@ -90,11 +93,9 @@ bool channel_bundles_overlap(const struct channel_bundle *a, const struct channe
     return a != b && a->range.low < b->range.high && b->range.low < a->range.high;
 }
 
-struct channel_bundle *channel_bundle_find(struct channel_ns *ns, uint32_t hash)
+static struct channel_bundle *channel_bundle_scan(struct channel_ns *ns, uint32_t hash)
 {
     struct channel_bundle *best = NULL;
-    if (!ns)
-        return NULL;
     OX_LIST_EACH_OF(&ns->bundles, struct channel_bundle, link, b) {
         if (b->node_version != OX_META_ABSENT && ox_bundle_holds(b->range, hash) &&
             (!best || b->range.high - b->range.low < best->range.high - best->range.low))
@@ -103,8 +104,49 @@ struct channel_bundle *channel_bundle_find(struct channel_ns *ns, uint32_t hash)
     return best;
 }
 
+static int channel_bundle_compare(const void *left, const void *right)
+{
+    uint32_t a = (*(struct channel_bundle *const *)left)->range.low, b = (*(struct channel_bundle *const *)right)->range.low;
+    return (a > b) - (a < b);
+}
+
+static void channel_ns_sort(struct channel_ns *ns)
+{
+    struct channel_bundle **items = ns->sorted.items = ox_calloc(ns->bundles.count + 1, sizeof(struct channel_bundle *));
+    OX_LIST_EACH_OF(&ns->bundles, struct channel_bundle, link, b)
+        if (b->node_version != OX_META_ABSENT)
+            items[ns->sorted.count++] = b;
+    qsort(items, ns->sorted.count, sizeof(struct channel_bundle *), channel_bundle_compare);
+    for (size_t i = 1; i < ns->sorted.count; i++)
+        ns->sorted.overlap |= channel_bundles_overlap(items[i - 1], items[i]);
+}
+
+static void channel_bundle_set_version(struct channel_bundle *b, int64_t node_version)
+{
+    if ((b->node_version == OX_META_ABSENT) != (node_version == OX_META_ABSENT)) {
+        ox_free(b->ns->sorted.items);
+        memset(&b->ns->sorted, 0, sizeof b->ns->sorted);
+    }
+    b->node_version = node_version;
+}
+
+// Kafka's requests ask this for each partition, and a namespace that is placed by zone has hundreds of bundles.
+struct channel_bundle *channel_bundle_find(struct channel_ns *ns, uint32_t hash)
+{
+    if (!ns)
+        return NULL;
+    if (!ns->sorted.items)
+        channel_ns_sort(ns);
+    if (ns->sorted.overlap)
+        return channel_bundle_scan(ns, hash);
+    struct channel_bundle **items = ns->sorted.items;
+    size_t after = OX_LOWER_BOUND(i, ns->sorted.count, items[i]->range.low <= hash);
+    return after > 0 && ox_bundle_holds(items[after - 1]->range, hash) ? items[after - 1] : NULL;
+}
+
 void channel_bundle_free(struct channel_bundle *b)
 {
+    channel_bundle_set_version(b, OX_META_ABSENT);
     ox_list_remove(&b->ns->bundles, &b->link);
     ox_map_remove(&b->ns->ownership->bundles, &b->by_key);
     bundle_record_fini(&b->record);
@@ -133,11 +175,11 @@ static void channel_apply(struct channel_bundle *b, const struct ox_meta_get *no
     struct bundle_record r = {0};
     if (b->node_version == OX_META_ABSENT) {
         // A part of a split inherits the loaded topics, in whatever state it is first seen.
-        const struct channel_bundle *whole = channel_bundle_find(b->ns, b->range.low);
+        const struct channel_bundle *whole = channel_bundle_scan(b->ns, b->range.low);
         b->held |= node && whole && whole->held;
         b->born = b->ns->started;
     }
-    b->node_version = node ? node->stat.version : OX_META_ABSENT;
+    channel_bundle_set_version(b, node ? node->stat.version : OX_META_ABSENT);
     b->damaged = node && bundle_record_decode(node->value, &r) != OX_OK;
     if (b->damaged) {
         ox_error(o->log, "ownership.record.damaged", "path=" CHANNEL_PATH "/%s hint=" OX_LOG_Q, b->key,

@@ -40,7 +40,12 @@ struct channel_ns {
     char *name;
     char *key; // in the channel: the name, with the second slash of a v1 name escaped
     struct ox_list bundles;
-    size_t users; // waiting lookups and requests
+    struct {
+        struct channel_bundle **items; // NULL until the next search
+        size_t count;
+        bool overlap; // as during a split
+    } sorted;         // the bundles with a node, by their ranges
+    size_t users;     // waiting lookups and requests
     bool had_records;
 
     // Its layout: how the policies cut it into bundles. Reads are numbered from 1.
