@@ -565,6 +565,8 @@ static struct ox_owner owner_elsewhere(const struct ox_owners *o, const char *ns
     struct ox_owner owner = {.state = OX_OWNER_REMOTE, .broker = ox_owners_self(o), .epoch = 4};
     owner.broker.kafka_address = "other:9093";
     owner.broker.kafka_node_id = 7;
+    owner.broker.kafka_listeners = "PLAINTEXT://other:9093";
+    owner.broker.zone = "west";
     return owner;
 }
 
@@ -599,6 +601,8 @@ static void test_former_leader_names_the_new_one(void **state)
     assert_true(fetched->n_node_endpoints == 1 && fetched->node_endpoints[0].port == 9093);
     assert_int_equal(produced->responses[0].partition_responses[0].current_leader.leader_id, 7);
     assert_string_equal(produced->node_endpoints[0].host, "other");
+    assert_string_equal(produced->node_endpoints[0].rack, "west");
+    assert_string_equal(fetched->node_endpoints[0].rack, "west");
 }
 
 int main(void)

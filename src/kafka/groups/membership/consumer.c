@@ -38,7 +38,7 @@ static bool subscription_equal(const struct oxk_member_record *a, const struct o
         if (strcmp(a->topics[i], b->topics[i]) != 0)
             return false;
     return a->n_topics == b->n_topics && text_equal(a->regex, b->regex) && text_equal(a->assignor, b->assignor) &&
-           text_equal(a->role, b->role) && text_equal(a->subject, b->subject) &&
+           text_equal(a->rack_id, b->rack_id) && text_equal(a->role, b->role) && text_equal(a->subject, b->subject) &&
            ox_user_groups_equal((struct ox_user_groups){a->user_groups, a->n_user_groups},
                                 (struct ox_user_groups){b->user_groups, b->n_user_groups});
 }

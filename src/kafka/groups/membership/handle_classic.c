@@ -56,6 +56,7 @@ static struct oxk_member_record join_draft(struct group_call *c, const struct me
         subscription = mixed_subscription(&c->r->arena, &draft);
     draft.topics = subscription ? subscription->topics : NULL;
     draft.n_topics = subscription ? subscription->n_topics : 0;
+    draft.rack_id = subscription ? subscription->rack_id : NULL;
     draft.regex = draft.assignor = NULL;
     return draft;
 }

@@ -9,7 +9,9 @@
 #include "kafka/groups/membership/assignor.h"
 #include "kafka/groups/membership/consumer.h"
 #include "kafka/security/permit.h"
-#include "kafka/topics/catalog.h"
+#include "kafka/topics/leader.h"
+
+#define ZONES_CHECK_NS (10 * OX_SEC) // a drain thus causes a few rebalances, and not one for each bundle
 
 struct plan_topic {
     struct ox_map_node by_id;
@@ -24,8 +26,9 @@ struct plan {
     struct ox_arena arena;
     struct member **members; // in an order that the restart of a static member does not change
     uint32_t n_members;
+    uint32_t *racks; // of each member; NULL if none has one
     struct ox_map topics;
-    uint32_t hash;                           // of the topics' ids and partition counts
+    uint32_t hash;                           // of the topics' ids and partition counts, and with racks of their zones
     const struct oxk_member_record *matched; // members usually share a regular expression, so its matches are kept
 };
 
@@ -49,6 +52,25 @@ static struct plan_topic *plan_find(const struct plan *plan, struct ox_kafka_uui
     return CONTAINER_OR_NULL(ox_map_find(&plan->topics, &id, sizeof id), struct plan_topic, by_id);
 }
 
+static uint32_t zone_number(const char *name)
+{
+    return name && *name ? ox_crc32c(0, name, strlen(name)) | 1U << 31 : ASSIGNOR_NOWHERE;
+}
+
+// A moving partition counts for its destination. Returns `hash`, extended by the zones that there are.
+static uint32_t plan_locate(struct plan *plan, const struct ox_kafka_topic *topic, struct assignor_topic *shares, uint32_t hash)
+{
+    const struct ox_owners *owners = &plan->group->table->server->shard->owners;
+    shares->zones = ox_kafka_values(&plan->arena, NULL, sizeof *shares->zones, shares->n_partitions);
+    for (int32_t i = 0; i < topic->partitions; i++) {
+        struct ox_owner owner = ox_owner_check_hash(owners, OX_KAFKA_NAMESPACE, ox_kafka_partition_hash(topic, i));
+        shares->zones[i] = zone_number(owner.broker.zone);
+        if (owner.broker.zone)
+            hash = ox_crc32c(hash + (uint32_t)i, owner.broker.zone, strlen(owner.broker.zone));
+    }
+    return hash;
+}
+
 static struct plan_topic *plan_include(struct plan *plan, const struct ox_kafka_topic *topic)
 {
     struct plan_topic *entry = plan_find(plan, topic->id);
@@ -62,6 +84,8 @@ static struct plan_topic *plan_include(struct plan *plan, const struct ox_kafka_
         entry->shares.owners[i] = ASSIGNOR_NOBODY;
     ox_map_put(&plan->topics, &entry->by_id, &entry->id, sizeof entry->id);
     uint32_t hash = ox_crc32c((uint32_t)topic->partitions, &topic->id, sizeof topic->id);
+    if (plan->racks)
+        hash = plan_locate(plan, topic, &entry->shares, hash);
     plan->hash += hash * (hash >> 16 | 1); // not linear, so that equal growth of two topics does not cancel out
     return entry;
 }
@@ -164,6 +188,12 @@ static void plan_init(struct plan *plan, struct group *g)
     OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
         plan->members[plan->n_members++] = member;
     qsort(plan->members, plan->n_members, sizeof(struct member *), member_compare);
+    uint32_t *racks = ox_kafka_values(&plan->arena, NULL, sizeof *racks, plan->n_members);
+    for (uint32_t i = 0; i < plan->n_members; i++) {
+        racks[i] = zone_number(plan->members[i]->r->rack_id);
+        if (racks[i] != ASSIGNOR_NOWHERE)
+            plan->racks = racks;
+    }
     for (uint32_t i = 0; i < plan->n_members; i++)
         plan_add_member(plan, i);
 }
@@ -203,15 +233,19 @@ static void plan_share(struct plan *plan, const struct plan_topic *topic, struct
     size_t n_members = topic->shares.n_subscribers, n_indexes = topic->shares.n_partitions;
     uint32_t *indexes = ox_kafka_values(&plan->arena, NULL, sizeof *indexes, n_indexes);
     uint32_t *chosen = ox_kafka_values(&plan->arena, NULL, sizeof *chosen, n_members);
-    for (size_t m = 0; m < n_members; m++)
+    uint32_t *racks = ox_kafka_values(&plan->arena, NULL, sizeof *racks, n_members);
+    for (size_t m = 0; m < n_members; m++) {
         chosen[m] = ASSIGNOR_NOBODY;
+        racks[m] = plan->racks ? plan->racks[members[m]] : ASSIGNOR_NOWHERE;
+    }
     for (uint32_t i = 0; i < n_indexes; i++) {
         indexes[i] = i;
         for (size_t m = 0; m < n_members; m++)
             if (set_find(plan->members[members[m]]->r->target, topic->id, (int32_t)i))
                 chosen[m] = i;
     }
-    assignors->assign(&(struct assignor_topic){indexes, n_indexes, chosen, n_members}, 1, n_indexes);
+    assignors->assign(&(struct assignor_topic){indexes, n_indexes, chosen, n_members, racks}, 1, topic->shares.zones,
+                      n_indexes);
     for (size_t m = 0; m < n_members; m++)
         set_add(&plan->arena, &targets[members[m]], (struct oxk_member_record_partition){topic->id, (int32_t)chosen[m], 0});
 }
@@ -227,7 +261,7 @@ static void plan_assign(struct plan *plan, const struct assignor *assignor)
         else
             topics[n_topics++] = topic->shares;
     }
-    assignor->assign(topics, n_topics, plan->n_members);
+    assignor->assign(topics, n_topics, plan->racks, plan->n_members);
 
     OX_MAP_EACH_OF(&plan->topics, const struct plan_topic, by_id, topic)
         for (int32_t i = 0; (size_t)i < topic->shares.n_partitions && !plan_is_crowded(plan, topic); i++)
@@ -245,12 +279,14 @@ void consumer_refresh_target(struct group *g)
 {
     uint64_t generation = ox_kafka_catalog_generation(g->table->server) + ox_kafka_permit_generation(g->table->server);
     bool same_members = g->r.target_epoch == g->r.epoch;
-    if (same_members && g->catalog_generation == generation)
+    uint64_t now_ns = ox_now_ns(g->table->loop);
+    if (same_members && g->catalog_generation == generation && (!g->zones_due_ns || now_ns < g->zones_due_ns))
         return;
     g->catalog_generation = generation;
     OX_CLEANUP(plan_fini)
     struct plan plan;
     plan_init(&plan, g);
+    g->zones_due_ns = plan.racks ? now_ns + ZONES_CHECK_NS : 0;
     if (same_members && plan.hash == g->r.topics_hash)
         return;
     const struct assignor *assignor = plan_elect_assignor(&plan);
@@ -262,7 +298,7 @@ void consumer_refresh_target(struct group *g)
     next.protocol = g->ops->shares ? GROUP_SHARE_ASSIGNOR : assignor->name;
     group_store(g, &next);
     if (same_members)
-        membership_log(g, "", "the subscribed topics changed");
+        membership_log(g, "", plan.racks ? "the subscribed topics or their zones changed" : "the subscribed topics changed");
 }
 
 void consumer_adopt_target(struct group *g)
