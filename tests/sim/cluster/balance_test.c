@@ -1,4 +1,4 @@
-// balance_test.c - the balancer gives each broker an even share of the topics, with its default settings.
+// balance_test.c - the balancer gives each broker an even share of the topics, and places them in zones.
 #include <stdio.h>
 
 #include "scenario.h"
@@ -24,14 +24,18 @@ static void wide_end_traffic(struct scenario *s)
     s->traffic = NULL;
 }
 
+static struct rig_broker *wide_owner(struct scenario *s, unsigned partition)
+{
+    char name[64];
+    snprintf(name, sizeof name, "persistent://" RIG_NS "/wide-partition-%u", partition);
+    return rig_owner(s->rig, ox_topic_name_hash(&(struct ox_topic_name){.full = name}));
+}
+
 static size_t wide_count(struct scenario *s, const struct rig_broker *owner)
 {
     size_t count = 0;
-    for (unsigned i = 0; i < PARTITIONS; i++) {
-        char name[64];
-        snprintf(name, sizeof name, "persistent://" RIG_NS "/wide-partition-%u", i);
-        count += rig_owner(s->rig, ox_topic_name_hash(&(struct ox_topic_name){.full = name})) == owner;
-    }
+    for (unsigned i = 0; i < PARTITIONS; i++)
+        count += wide_owner(s, i) == owner;
     return count;
 }
 
@@ -164,6 +168,95 @@ static void test_nothing_moves_while_the_bucket_is_down(void **state)
     scenario_end(s);
 }
 
+static void test_broker_that_has_yielded_gets_its_share_back(void **state)
+{
+    (void)state;
+    struct scenario *s = wide_start(scenario_new(), 1);
+    wide_move_all(s, s->destination, "LinkLost");
+    assert_true(scenario_ask(s, "GET", "ownership/balance", NULL, "UnevenShares"));
+    scenario_end(s);
+}
+
+// ---- zones. The leader and the entry broker share one
+
+static void zoned_start_broker(struct scenario *s, struct rig_broker *b)
+{
+    rig_set(s->rig, "brokerZone", (const char *[]){"a", "b", "c"}[(b - s->rig->brokers) % 3]);
+    rig_start(b);
+    AWAIT(s, rig_serving(b));
+}
+
+// One bundle holds all partitions. A report calls them busy, because that much traffic would take long to simulate.
+static struct scenario *zoned_start(struct scenario *s)
+{
+    for (size_t i = 0; i < s->rig->count; i++)
+        zoned_start_broker(s, &s->rig->brokers[i]);
+    scenario_start(s, 4);
+    assert_true(scenario_ask(s, "PUT", WIDE "/partitions", "144", ""));
+    rig_put(s->rig, "/oxbow/load/other:8080", "{\"busyTopics\":{\"persistent://" RIG_NS "/wide\":1000000}}");
+    rig_run(s->rig, OX_SEC);
+    return s;
+}
+
+static size_t zoned_count_at_home(struct scenario *s)
+{
+    size_t count = 0;
+    for (unsigned i = 0; i < PARTITIONS; i++)
+        count += wide_owner(s, i) && (wide_owner(s, i) - s->rig->brokers) % 3 == i % 3;
+    return count;
+}
+
+static void zoned_expect_home_within(struct scenario *s, uint64_t limit_ns)
+{
+    for (uint64_t waited_ns = 0; zoned_count_at_home(s) < PARTITIONS || wide_count(s, s->entry) != PARTITIONS / 6;
+         waited_ns += OX_SEC) {
+        assert_true(waited_ns < limit_ns);
+        rig_run(s->rig, OX_SEC);
+        scenario_check(s);
+    }
+    rig_run(s->rig, OX_SEC);
+}
+
+static void test_partitions_return_to_their_zones_after_each_change_of_the_brokers(void **state)
+{
+    (void)state;
+    struct scenario *s = zoned_start(scenario_new());
+    assert_true(scenario_ask(s, "POST", "ownership/balance", NULL, "HomeZone"));
+    zoned_expect_home_within(s, 20 * OX_SEC);
+    wide_end_traffic(s);
+    rig_put(s->rig, "/oxbow/load/other:8080", NULL);
+
+    for (struct rig_broker *b = s->rig->brokers; b < s->rig->brokers + s->rig->count; b++) {
+        rig_stop(b);
+        AWAIT(s, !b->process);
+        if (b == s->leader) // its zone has another broker
+            assert_int_equal(zoned_count_at_home(s), PARTITIONS);
+        zoned_start_broker(s, b);
+    }
+    zoned_expect_home_within(s, TWO_MINUTES);
+
+    rig_kill(s->destination);
+    rig_run(s->rig, TWO_MINUTES);
+    assert_int_equal(zoned_count_at_home(s), PARTITIONS * 2 / 3);
+    zoned_start_broker(s, s->destination);
+    zoned_expect_home_within(s, TWO_MINUTES);
+    wide_expect_no_move(s);
+    scenario_end(s);
+}
+
+static void test_broker_without_a_zone_gets_an_even_share(void **state)
+{
+    (void)state;
+    struct scenario *s = zoned_start(scenario_new());
+    wide_end_traffic(s);
+    rig_set(s->rig, "brokerZone", "");
+    rig_add_broker(s->rig);
+    rig_start_all(s->rig);
+    wide_expect_even_within(s, TWO_MINUTES);
+    assert_int_equal(scenario_count_moves(s, "reason", "HomeZone"), 0);
+    scenario_end(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -172,6 +265,9 @@ int main(void)
         cmocka_unit_test(test_moves_by_an_operator_or_for_the_load_are_not_undone),
         cmocka_unit_test(test_leader_stops_or_dies_at_any_point_of_its_plan),
         cmocka_unit_test(test_nothing_moves_while_the_bucket_is_down),
+        cmocka_unit_test(test_broker_that_has_yielded_gets_its_share_back),
+        cmocka_unit_test(test_partitions_return_to_their_zones_after_each_change_of_the_brokers),
+        cmocka_unit_test(test_broker_without_a_zone_gets_an_even_share),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

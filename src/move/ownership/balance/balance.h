@@ -56,15 +56,19 @@ const struct ox_balance_settings *ox_balancer_settings(const struct ox_balancer 
 // Finds the namespace's bundle with the most traffic. False if the load reports name none.
 bool ox_balancer_hottest(const struct ox_balancer *b, const char *ns, struct ox_bundle *ret) OX_CHECKED;
 
+// What consumers fetch from a broker with a zone, in bytes per second: {"sameZone", "otherZone", "unknownZone"}.
+// Borrowed; NULL if the broker has not reported that.
+struct json_t *ox_balancer_find_fetched(const struct ox_balancer *b, const char *broker);
+
 // What the balancer would move now:
 // {"decision", "average", "deviation", "deviationAfter", "brokers": [{"broker", "usage", "usageAfter",
 // "bytesPerSecond", "bundles", "skipped"}], "moves": [{"bundle", "source", "destination", "bytesPerSecond", "reason"}]}
 // A move for even shares also has "topics", and "splitFrom" if its bundle is yet to be split off that one. It has no
-// estimate of its load.
+// estimate of its load, nor has one to a home zone. "boundaries" are the hashes at which public/default is split first.
 struct ox_balancer_plan {
     struct ox_op op;
     struct json_t *plan; // result: the caller releases it. NULL after an error
-    bool is_even;        // result: the brokers have about equally many topics
+    bool is_even;        // result: the brokers have about equally many topics, and partitions are in their zones
 };
 // Lists the cluster's topics and computes the plan. It changes nothing and works on any broker. Errors: SHUTDOWN.
 void ox_balancer_plan(struct ox_balancer *b, struct ox_balancer_plan *op);

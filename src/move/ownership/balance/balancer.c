@@ -64,6 +64,7 @@ void ox_balancer_open(const struct ox_balancer_config *config, struct ox_op *op,
                               .settings = config->settings,
                               .cpu_ns = config->cpu_ns,
                               .caller = op,
+                              .zones = json_object(),
                               .actions = json_array()};
     const char *cluster = b->shard->config.cluster;
     input_init(b, INPUT_REPORTS, 1, ox_strdup(REPORTS_PATH));
@@ -103,6 +104,8 @@ void balancer_check_idle(struct ox_balancer *b)
     json_decref(b->report.bundles);
     json_decref(b->report.published);
     json_decref(b->cycle.brokers);
+    json_decref(b->report.topics);
+    json_decref(b->zones);
     json_decref(b->split_hits);
     json_decref(b->actions);
     ox_op_finish(b->caller, OX_OK);

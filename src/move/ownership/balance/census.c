@@ -1,4 +1,4 @@
-// census.c - lists the topics of each namespace, and turns the brokers' shares of them into moves.
+// census.c - lists the topics of each namespace, and turns the brokers' shares and zones into moves.
 //
 // It counts stored topics. The number of loaded ones would change with each move, because idle topics load late.
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 #include "base/sets/search.h"
 #include "broker/catalog/topic_list.h"
 #include "move/ownership/balance/balance_int.h"
-#include "move/ownership/balance/share.h"
+#include "move/ownership/balance/zone.h"
 
 // A namespace of this size is spread by itself, so that its idle topics cannot make up for another's busy ones.
 #define LARGE_TOPICS 100U
@@ -19,7 +19,8 @@ struct census {
     struct share_namespace *namespaces;
     size_t count, cap, listed;
     struct ox_topics_list topics;
-    json_t *moves;
+    struct ox_topics_list zoned; // the list of ZONE_NAMESPACE, which is kept for its names
+    json_t *moves, *boundaries;
     bool is_even;
 };
 
@@ -42,9 +43,9 @@ static bool census_bundle_stays(const struct ox_balancer *b, const struct ox_bun
 // The namespaces whose topics are counted together.
 struct pool {
     struct share share;
-    size_t bundle_cap;
-    uint64_t started_ms; // of the newest broker
-    bool is_unsettled;   // a bundle is moving, or its owner takes no part
+    struct share_namespace *zoned; // the one that is placed by zone, or NULL
+    uint64_t started_ms;           // of the newest broker
+    bool is_unsettled;             // a bundle is moving, or its owner takes no part
 };
 
 static struct pool pool_of_brokers(const struct ox_balancer *b)
@@ -61,6 +62,7 @@ static struct pool pool_of_brokers(const struct ox_balancer *b)
         pool.started_ms = OX_MAX(pool.started_ms, view->started_ms);
         pool.share.brokers[pool.share.broker_count++] = (struct share_broker){
             .id = view->info.id,
+            .zone = view->info.zone,
             .usage = ox_json_number(report, "usage"),
             .is_full = !report || ox_json_number(report, "topics") >= (double)b->settings.place.topics_max};
     }
@@ -80,17 +82,23 @@ static void pool_add(struct pool *pool, const struct ox_balancer *b, struct shar
     size_t count, count_max = decisions_bundles_max(b);
     OX_CLEANUP(ox_free_ptr)
     struct ox_bundle_view *views = ox_ownership_bundles(b->ownership, ns->name, &count);
-    ns->splits_left = count_max - OX_MIN(count, count_max);
+    ns->splits_left = count_max - OX_MIN(decisions_count_bundles(b, ns->name), count_max);
+    if (placement_is_zoned(b, ns->name))
+        pool->zoned = ns;
     for (const struct ox_bundle_view *view = views; view < views + count; view++) {
         struct share_broker *owner = view->state == OX_BUNDLE_OWNED ? pool_find_broker(pool, view->owner) : NULL;
         pool->is_unsettled |= !owner && view->state != OX_BUNDLE_FREE;
         if (owner)
-            *OX_APPEND(pool->share.bundles, pool->share.bundle_count, pool->bundle_cap) = (struct share_bundle){
-                .ns = ns, .range = view->range, .owner = owner, .stays = census_bundle_stays(b, view, pool->started_ms)};
+            *OX_APPEND(pool->share.bundles, pool->share.bundle_count, pool->share.bundle_cap) =
+                (struct share_bundle){.ns = ns,
+                                      .range = view->range,
+                                      .owner = owner,
+                                      .stays = census_bundle_stays(b, view, pool->started_ms),
+                                      .in_grace = decisions_in_grace(b, view)};
     }
 }
 
-static json_t *move_encode(const struct share_move *m)
+static json_t *move_encode(const struct share_move *m, const char *reason)
 {
     OX_CLEANUP(ox_free_ptr)
     char *key = balance_key(m->ns->name, m->range);
@@ -98,16 +106,59 @@ static json_t *move_encode(const struct share_move *m)
     char *whole =
         m->whole_low < m->range.low ? balance_key(m->ns->name, (struct ox_bundle){m->whole_low, m->range.high}) : NULL;
     return json_pack("{s:s, s:s*, s:s, s:s, s:s, s:I, s:i}", "bundle", key, "splitFrom", whole, "source", m->source->id,
-                     "destination", m->destination->id, "reason", REASON_SHARE, "topics", (json_int_t)m->topics,
+                     "destination", m->destination->id, "reason", reason, "topics", (json_int_t)m->topics,
                      "bytesPerSecond", 0);
+}
+
+// Returns the traffic of the busy topics, which the caller releases, and adds that of all topics to *total.
+static json_t *census_sum_rates(const struct ox_balancer *b, double *total)
+{
+    json_t *rates = json_object();
+    OX_JSON_MEMBERS(b->inputs[INPUT_REPORTS].nodes, broker, report) {
+        *total += ox_json_number(report, "bytesPerSecond");
+        OX_JSON_MEMBERS(json_object_get(report, "busyTopics"), topic, bytes)
+            json_object_set_new(rates, topic, json_real(ox_json_number(rates, topic) + json_number_value(bytes)));
+    }
+    return rates;
+}
+
+static void census_plan_zones(struct census *c, struct pool *pool)
+{
+    const struct ox_balancer *b = c->balancer;
+    OX_CLEANUP(ox_free_ptr)
+    const char **zones = ox_calloc(json_object_size(b->zones), sizeof *zones);
+    struct zoning z = {.share = &pool->share,
+                       .ns = pool->zoned,
+                       .names = c->zoned.names,
+                       .zones = zones,
+                       .bundles_max = (size_t)b->settings.split.zone_bundles_max,
+                       .overloaded = b->settings.shed.overloaded};
+    OX_JSON_MEMBERS(b->zones, zone, seen)
+        zones[z.zone_count++] = zone;
+    ox_strings_sort(zones, z.zone_count);
+    size_t count;
+    ox_free(ox_ownership_bundles(b->ownership, ZONE_NAMESPACE, &count));
+    z.splits_left = z.bundles_max - OX_MIN(count, z.bundles_max);
+    json_auto_t *rates = b->settings.split.enabled ? census_sum_rates(b, &z.bytes_per_s) : NULL;
+    z.rates = rates;
+
+    c->is_even &= zone_plan(&z);
+    for (size_t i = 0; i < z.boundary_count; i++)
+        json_array_append_new(c->boundaries, json_integer(z.boundaries[i]));
+    ox_free(z.boundaries);
+    if (z.left_out)
+        ox_log_limit(b->shard->log, "loadBalancerZoneMaximumBundles", z.bundles_max, "topics=%zu", z.left_out);
 }
 
 // Also frees the pool.
 static void census_plan_pool(struct census *c, struct pool *pool)
 {
+    if (pool->zoned && !pool->is_unsettled)
+        census_plan_zones(c, pool);
+    size_t zone_moves = pool->share.move_count;
     c->is_even &= !pool->is_unsettled && share_plan(&pool->share);
     for (size_t i = 0; i < pool->share.move_count; i++)
-        json_array_append_new(c->moves, move_encode(&pool->share.moves[i]));
+        json_array_append_new(c->moves, move_encode(&pool->share.moves[i], i < zone_moves ? REASON_ZONE : REASON_SHARE));
     ox_free(pool->share.moves);
     ox_free(pool->share.bundles);
     ox_free(pool->share.brokers);
@@ -117,6 +168,7 @@ static void census_plan(struct census *c)
 {
     struct pool small = pool_of_brokers(c->balancer);
     c->is_even = true;
+    placement_note_zones(c->balancer);
     for (size_t i = 0; i < c->count; i++) {
         struct share_namespace *ns = &c->namespaces[i];
         if (ns->count < LARGE_TOPICS || ns->count < SHARE_MEAN_MIN * small.share.broker_count) {
@@ -149,7 +201,10 @@ static ox_step census_listed(struct ox_seq *s)
     for (size_t i = 0; i < ns->count; i++)
         ns->hashes[i] = ox_topic_name_hash(&(struct ox_topic_name){.full = c->topics.names[i]});
     qsort(ns->hashes, ns->count, sizeof *ns->hashes, hash_compare);
-    ox_topics_list_fini(&c->topics);
+    if (strcmp(ns->name, ZONE_NAMESPACE) == 0)
+        c->zoned = c->topics;
+    else
+        ox_topics_list_fini(&c->topics);
     return s->err == OX_OK || s->err == OX_E_NAMESPACE_NOT_FOUND ? OX_GOTO(s, census_list) : OX_FINISH(s, s->err);
 }
 
@@ -193,7 +248,7 @@ static void census_done(struct ox_seq *s, enum ox_err err)
     struct ox_balancer *b = c->balancer;
     if (err == OX_OK)
         census_plan(c);
-    c->caller->plan = b->closing ? NULL : decisions_plan(b, c->moves);
+    c->caller->plan = b->closing ? NULL : decisions_plan(b, c->moves, c->boundaries);
     c->caller->is_even = c->is_even;
     ox_op_finish(&c->caller->op, b->closing ? OX_E_SHUTDOWN : OX_OK);
     for (size_t i = 0; i < c->count; i++) {
@@ -202,6 +257,8 @@ static void census_done(struct ox_seq *s, enum ox_err err)
     }
     ox_free(c->namespaces);
     json_decref(c->moves);
+    json_decref(c->boundaries);
+    ox_topics_list_fini(&c->zoned);
     ox_free(c);
     b->censuses--;
     shard_work_end(b->shard);
@@ -216,7 +273,7 @@ void ox_balancer_plan(struct ox_balancer *b, struct ox_balancer_plan *op)
         return;
     }
     struct census *c = ox_malloc(sizeof *c);
-    *c = (struct census){.balancer = b, .caller = op, .moves = json_array()};
+    *c = (struct census){.balancer = b, .caller = op, .moves = json_array(), .boundaries = json_array()};
     ox_op_begin(&op->op);
     b->censuses++;
     shard_work_begin(b->shard);

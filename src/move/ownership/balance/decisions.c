@@ -1,10 +1,12 @@
 // decisions.c - the periodic decisions to shed, split and enforce isolation, and the queue that carries them out.
+#include <math.h>
 #include <string.h>
 
 #include "base/sets/search.h"
 #include "move/ownership/balance/balance_int.h"
 #include "move/ownership/balance/share.h"
 #include "move/ownership/balance/shed.h"
+#include "move/ownership/balance/zone.h"
 
 #define REASON_SPLIT "BundleTooLarge"
 #define SPLIT_PARTS_MAX 64U
@@ -98,11 +100,13 @@ static void actions_run(struct ox_balancer *b)
     }
 }
 
-static void actions_add(struct ox_balancer *b, const struct ox_bundle_view *bundle, const char *reason)
+// Returns the action, borrowed.
+static json_t *actions_add(struct ox_balancer *b, const struct ox_bundle_view *bundle, const char *reason)
 {
     OX_CLEANUP(ox_free_ptr)
     char *key = balance_key(bundle->ns, bundle->range);
     json_array_append_new(b->actions, json_pack("{s:s, s:s, s:s}", "bundle", key, "source", bundle->owner, "reason", reason));
+    return json_array_get(b->actions, json_array_size(b->actions) - 1);
 }
 
 // The parts are equally wide.
@@ -112,8 +116,7 @@ static void actions_add_split(struct ox_balancer *b, const struct ox_bundle_view
     for (json_int_t i = 1; i < parts; i++)
         json_array_append_new(boundaries,
                               json_integer(bundle->range.low + (bundle->range.high - bundle->range.low) * i / parts));
-    actions_add(b, bundle, REASON_SPLIT);
-    json_object_set_new(json_array_get(b->actions, json_array_size(b->actions) - 1), "boundaries", boundaries);
+    json_object_set_new(actions_add(b, bundle, REASON_SPLIT), "boundaries", boundaries);
 }
 
 static void actions_add_move(struct ox_balancer *b, json_t *move)
@@ -128,12 +131,33 @@ static void actions_add_move(struct ox_balancer *b, json_t *move)
     json_array_append(b->actions, move);
 }
 
+// Ascending boundaries that lie in one bundle become one split. If there are too many, the next split takes its last part.
+static void actions_add_boundaries(struct ox_balancer *b, const json_t *boundaries)
+{
+    json_t *list = NULL;
+    uint32_t last = 0;
+    OX_JSON_EACH(boundaries, boundary) {
+        struct ox_bundle_view bundle;
+        uint32_t hash = (uint32_t)json_integer_value(boundary);
+        if (!ox_ownership_find(b->ownership, ZONE_NAMESPACE, hash, &bundle) || !bundle.owner || bundle.range.low == hash)
+            continue;
+        if (last <= bundle.range.low || json_array_size(list) == SPLIT_PARTS_MAX - 1) {
+            bundle.range.low = OX_MAX(bundle.range.low, last);
+            list = json_array();
+            json_object_set_new(actions_add(b, &bundle, REASON_ZONE), "boundaries", list);
+        }
+        json_array_append(list, boundary);
+        last = hash;
+    }
+}
+
 enum ox_err ox_balancer_apply(struct ox_balancer *b, json_t *plan)
 {
     if (json_array_size(b->actions) > 0)
         return OX_E_BUSY;
     if (ox_ownership_storage_is_down(b->ownership))
         return OX_E_PLACE_FAILED;
+    actions_add_boundaries(b, json_object_get(plan, "boundaries"));
     OX_JSON_EACH(json_object_get(plan, "moves"), move)
         actions_add_move(b, move);
     actions_run(b);
@@ -152,9 +176,22 @@ static bool bundle_moved_within(const struct ox_balancer *b, const struct ox_bun
 
 bool decisions_in_grace(const struct ox_balancer *b, const struct ox_bundle_view *bundle)
 {
-    static const char *const exempt[] = {"Drain", "Shutdown", "BrokerLost", "BrokerSilent", REASON_SHARE};
+    static const char *const exempt[] = {"Drain",    "Shutdown",   "BrokerLost", "BrokerSilent",
+                                         "LinkLost", REASON_SHARE, REASON_ZONE};
     return !ox_strings_have(exempt, OX_COUNT(exempt), bundle->reason) &&
            bundle_moved_within(b, bundle, b->settings.shed.grace_ns);
+}
+
+// Traffic between zones is paid for. An idle broker is no reason for it, unless the other one has much more to do.
+static bool shed_keeps_zone(const struct ox_balancer *b, const struct ox_bundle_view *bundle, const char *destination)
+{
+    const json_t *reports = b->inputs[INPUT_REPORTS].nodes;
+    const char *from = placement_zone(b, bundle->owner), *to = placement_zone(b, destination);
+    double gap = ox_json_number(json_object_get(reports, bundle->owner), "usage") -
+                 ox_json_number(json_object_get(reports, destination), "usage");
+    return from && to && strcmp(from, to) != 0 && fabs(gap) <= 2 * b->settings.shed.target_std &&
+           ox_json_number(json_object_get(reports, bundle->owner), "usage") <= b->settings.shed.overloaded &&
+           placement_is_zoned(b, bundle->ns);
 }
 
 static bool shed_may_move(void *ctx, const char *key, const char *source, const char *destination)
@@ -164,6 +201,8 @@ static bool shed_may_move(void *ctx, const char *key, const char *source, const 
     if (!bundle_find_owned(b, key, &bundle) || strcmp(bundle.owner, source) != 0 || decisions_in_grace(b, &bundle))
         return false;
     if (!b->settings.shed.with_policies && (placement_isolation(b, bundle.ns) || placement_group(b, bundle.ns)))
+        return false;
+    if (shed_keeps_zone(b, &bundle, destination))
         return false;
     const json_t *report = json_object_get(b->inputs[INPUT_REPORTS].nodes, destination);
     return ox_json_number(report, "topics") < (double)b->settings.place.topics_max &&
@@ -215,13 +254,18 @@ static json_t *shed_plan_now(struct ox_balancer *b)
     return shed_plan(&(struct shed){&b->settings, brokers, count, shed_may_move, b});
 }
 
-json_t *decisions_plan(struct ox_balancer *b, json_t *share_moves)
+// Moves home go ahead of shedding. It would fill a zone that has returned with any bundles, and those would stay.
+json_t *decisions_plan(struct ox_balancer *b, json_t *moves, json_t *boundaries)
 {
     json_t *plan = shed_plan_now(b);
-    if (json_array_size(share_moves) == 0 || ox_json_text_is(plan, "decision", "Overloaded"))
+    bool for_zones = json_array_size(boundaries) > 0;
+    OX_JSON_EACH(moves, move)
+        for_zones |= ox_json_text_is(move, "reason", REASON_ZONE);
+    if (!for_zones && (json_array_size(moves) == 0 || ox_json_text_is(plan, "decision", "Overloaded")))
         return plan;
-    json_object_set_new(plan, "decision", json_string(REASON_SHARE));
-    json_object_set(plan, "moves", share_moves);
+    json_object_set_new(plan, "decision", json_string(for_zones ? REASON_ZONE : REASON_SHARE));
+    json_object_set(plan, "boundaries", boundaries);
+    json_object_set(plan, "moves", moves);
     json_object_set(plan, "deviationAfter", json_object_get(plan, "deviation"));
     OX_JSON_EACH(json_object_get(plan, "brokers"), broker)
         json_object_set(broker, "usageAfter", json_object_get(broker, "usage"));
@@ -232,9 +276,9 @@ json_t *decisions_plan(struct ox_balancer *b, json_t *share_moves)
 static void shed_decide(struct ox_balancer *b, json_t *plan)
 {
     size_t moves = json_array_size(json_object_get(plan, "moves"));
-    if (ox_json_text_is(plan, "decision", REASON_SHARE)) {
+    if (ox_json_text_is(plan, "decision", REASON_SHARE) || ox_json_text_is(plan, "decision", REASON_ZONE)) {
         if (ox_balancer_apply(b, plan) == OX_OK)
-            ox_info(b->shard->log, "balancer.sharing", "moves=%zu", moves);
+            ox_info(b->shard->log, "balancer.sharing", "moves=%zu reason=%s", moves, ox_json_text(plan, "decision"));
         b->shed_hits = 0;
         return;
     }
@@ -267,9 +311,11 @@ static bool shed_needs_census(struct ox_balancer *b)
     json_auto_t *before = b->cycle.brokers;
     b->cycle.brokers = json_object();
     for (const struct ox_broker_view *view = views; view < views + count; view++) {
-        double topics = ox_json_number(json_object_get(b->inputs[INPUT_REPORTS].nodes, view->info.id), "topics");
+        const json_t *report = json_object_get(b->inputs[INPUT_REPORTS].nodes, view->info.id);
+        json_int_t busy = (json_int_t)json_object_size(json_object_get(report, "busyTopics"));
         json_object_set_new(b->cycle.brokers, view->info.id,
-                            json_pack("[I, f, b]", (json_int_t)view->bundles, topics, view->draining));
+                            json_pack("[I, f, I, b]", (json_int_t)view->bundles, ox_json_number(report, "topics"), busy,
+                                      view->draining));
     }
     return !b->cycle.op.is_even || !json_equal(before, b->cycle.brokers) || ++b->cycle.skipped >= CENSUS_CYCLES;
 }
@@ -337,17 +383,21 @@ static bool split_is_needed(const struct ox_balancer *b, const json_t *load)
 static bool split_queue(struct ox_balancer *b, const char *key, int64_t queued)
 {
     struct ox_bundle_view bundle;
-    size_t count;
-    if (!bundle_find_owned(b, key, &bundle))
-        return false;
-    ox_free(ox_ownership_bundles(b->ownership, bundle.ns, &count));
-    if ((int64_t)count + queued >= b->settings.split.bundles_max)
+    if (!bundle_find_owned(b, key, &bundle) ||
+        (int64_t)decisions_count_bundles(b, bundle.ns) + queued >= b->settings.split.bundles_max)
         return false;
     actions_add_split(b, &bundle, 2);
     bundle.range.low = bundle_middle(bundle.range);
     if (b->settings.split.transfer && bundle_can_leave(b, &bundle))
         actions_add(b, &bundle, "Split");
     return true;
+}
+
+size_t decisions_count_bundles(const struct ox_balancer *b, const char *ns)
+{
+    size_t count, for_zones = placement_is_zoned(b, ns) ? (size_t)b->settings.split.zone_bundles_max : 0;
+    ox_free(ox_ownership_bundles(b->ownership, ns, &count));
+    return count - OX_MIN(count, for_zones);
 }
 
 // The last quarter is left for the bundles that exceed a limit on their load.
@@ -360,8 +410,7 @@ size_t decisions_bundles_max(const struct ox_balancer *b)
 // The splits that are ahead in the queue add `queued` bundles.
 static size_t divide_parts_max(const struct ox_balancer *b, const struct ox_bundle_view *bundle, size_t queued)
 {
-    size_t count, count_max = decisions_bundles_max(b);
-    ox_free(ox_ownership_bundles(b->ownership, bundle->ns, &count));
+    size_t count = decisions_count_bundles(b, bundle->ns), count_max = decisions_bundles_max(b);
     size_t by_width = (size_t)(((uint64_t)bundle->range.high - bundle->range.low + 1) * count_max >> 32);
     size_t room = count_max - OX_MIN(count + queued, count_max);
     return OX_MIN(OX_MIN(by_width, room + 1), (size_t)SPLIT_PARTS_MAX);

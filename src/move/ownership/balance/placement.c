@@ -1,10 +1,14 @@
-// placement.c - chooses the broker for a bundle: isolation policies first, then anti-affinity, then load.
+// placement.c - chooses the broker for a bundle: isolation policies first, then anti-affinity, the zone and load.
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "broker/model/topic_pattern.h"
 #include "move/ownership/balance/balance_int.h"
+#include "move/ownership/balance/zone.h"
+
+// With one zone fewer, most partitions get another home. A restart or a short outage must not cause that.
+#define ZONE_MEMORY_NS (3600 * OX_SEC)
 
 static const json_t *broker_report(const struct ox_balancer *b, const char *broker)
 {
@@ -126,10 +130,71 @@ static struct presence presence_of(const struct ox_balancer *b, const char *ns, 
     return found;
 }
 
+// ---- zones
+
+const char *placement_zone(const struct ox_balancer *b, const char *broker)
+{
+    struct ox_broker_info info;
+    return broker && ox_owners_find_broker(&b->shard->owners, broker, &info) ? info.zone : NULL;
+}
+
+void placement_note_zones(struct ox_balancer *b)
+{
+    uint64_t now_ns = ox_now_ns(b->shard->loop);
+    json_auto_t *before = b->zones;
+    b->zones = json_object();
+    OX_JSON_MEMBERS(before, zone, seen)
+        if (now_ns - (uint64_t)json_integer_value(seen) < ZONE_MEMORY_NS)
+            json_object_set(b->zones, zone, seen);
+    struct ox_broker_info info;
+    for (size_t i = 0; ox_owners_broker_at(&b->shard->owners, i, &info); i++)
+        if (info.zone && !placement_is_reserved(b, info.id))
+            json_object_set_new(b->zones, info.zone, json_integer((json_int_t)now_ns));
+}
+
+bool placement_is_zoned(const struct ox_balancer *b, const char *ns)
+{
+    if (strcmp(ns, ZONE_NAMESPACE) != 0 || json_object_size(b->zones) < 2 || b->settings.split.zone_bundles_max == 0)
+        return false;
+    struct ox_broker_info info;
+    for (size_t i = 0; ox_owners_broker_at(&b->shard->owners, i, &info); i++)
+        if (!info.zone && !placement_is_reserved(b, info.id))
+            return false;
+    return true;
+}
+
+static bool broker_is_in(const struct ox_broker_view *broker, const char *zone)
+{
+    return zone && broker->info.zone && strcmp(broker->info.zone, zone) == 0;
+}
+
+// The zone of a bundle's live owner, if the candidates there can take all of that broker's load. Otherwise NULL.
+// The bundles of a dead broker go everywhere, because its clients wait until they have loaded.
+static const char *zone_to_keep(const struct ox_balancer *b, const char *ns, struct ox_bundle range,
+                                const struct ox_broker_view *candidates, size_t count)
+{
+    struct ox_bundle_view bundle;
+    const char *zone = ox_ownership_find(b->ownership, ns, range.low, &bundle) ? placement_zone(b, bundle.owner) : NULL;
+    double room = 0;
+    for (size_t i = 0; i < count; i++)
+        if (broker_is_in(&candidates[i], zone))
+            room += b->settings.shed.overloaded - broker_usage(b, candidates[i].info.id);
+    return zone && room >= ox_json_number(broker_report(b, bundle.owner), "usage") ? zone : NULL;
+}
+
 // ---- ranking
 
 // A broker's drawbacks, the gravest first. A rival is another namespace of the anti-affinity group.
-enum drawback { RIVALS_IN_DOMAIN, RIVALS_ON_BROKER, TOO_MANY_TOPICS, NEW_DOMAIN, NOT_IDLE, BUNDLES, DRAWBACK_COUNT };
+enum drawback {
+    RIVALS_IN_DOMAIN,
+    RIVALS_ON_BROKER,
+    TOO_MANY_TOPICS,
+    NEW_DOMAIN,
+    OTHER_ZONE,
+    NOT_IDLE,
+    BUNDLES,
+    DRAWBACK_COUNT
+};
 
 struct rank {
     size_t drawbacks[DRAWBACK_COUNT];
@@ -165,12 +230,12 @@ static struct rank rank_by_group(const struct ox_balancer *b, const char *ns, co
 static size_t placement_choose(struct ox_bundle_placer *p, const char *ns, struct ox_bundle range,
                                const struct ox_broker_view *candidates, size_t count)
 {
-    (void)range;
     struct ox_balancer *b = CONTAINER_OF(p, struct ox_balancer, placer);
     OX_ASSERT(count > 0);
     double average = 0;
     for (size_t i = 0; i < count; i++)
         average += broker_usage(b, candidates[i].info.id) / (double)count;
+    const char *zone = zone_to_keep(b, ns, range, candidates, count);
     struct rank best = {0};
     size_t chosen = SIZE_MAX, first = ox_loop_random(b->shard->loop) % count; // brokers that choose at once differ
     for (size_t n = 0; n < count; n++) {
@@ -179,6 +244,7 @@ static size_t placement_choose(struct ox_bundle_placer *p, const char *ns, struc
         struct rank rank = rank_by_group(b, ns, id);
         rank.drawbacks[TOO_MANY_TOPICS] =
             ox_json_number(broker_report(b, id), "topics") >= (double)b->settings.place.topics_max;
+        rank.drawbacks[OTHER_ZONE] = !broker_is_in(&candidates[i], zone);
         rank.drawbacks[NOT_IDLE] = broker_usage(b, id) + b->settings.place.margin > average;
         rank.drawbacks[BUNDLES] = candidates[i].bundles;
         if ((chosen == SIZE_MAX || rank_is_better(rank, best, BUNDLES)) && placement_admits(b, ns, id)) {

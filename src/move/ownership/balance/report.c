@@ -1,9 +1,14 @@
 // report.c - measures this broker's load and publishes it:
 // {"usage", "bytesPerSecond", "topics", "bundles", "reportedAt", "heaviest": [{"bundle", "bytesPerSecond"}]}
+// A broker with a zone adds "fetched" (see ox_balancer_find_fetched) and "busyTopics": {NAME: bytes per second}.
 #include <math.h>
+#include <string.h>
 
 #include "broker/subscription/subscription.h"
 #include "move/ownership/balance/balance_int.h"
+#include "move/ownership/balance/zone.h"
+
+#define BUSY_TOPICS_MAX 256
 
 static void load_add(json_t *load, const char *member, double amount)
 {
@@ -31,6 +36,11 @@ static void report_count_topic(struct topic_round *round, struct ox_topic *t)
     load_add(load, "messagesPerSecond", t->in.messages_per_s + t->out.messages_per_s);
     load_add(load, "bytesPerSecond", t->in.bytes_per_s + t->out.bytes_per_s);
     load_add(load, "bytesInPerSecond", t->in.bytes_per_s);
+    if (b->report.topics && t->name.partition >= 0 && strcmp(t->name.ns, ZONE_NAMESPACE) == 0) {
+        OX_CLEANUP(ox_free_ptr)
+        char *topic = ox_topic_name_base(&t->name);
+        load_add(b->report.topics, topic, t->in.bytes_per_s + t->out.bytes_per_s);
+    }
 }
 
 static double report_sum(const struct ox_balancer *b, const char *member)
@@ -56,6 +66,35 @@ static json_t *report_heaviest(const struct ox_balancer *b)
     return list;
 }
 
+static void report_add_zone(const struct ox_balancer *b, json_t *report)
+{
+    const double *fetched = b->report.fetched_per_s;
+    json_object_set_new(report, "fetched",
+                        json_pack("{s:I, s:I, s:I}", "sameZone", llround(fetched[OX_CLIENT_ZONE_SAME]), "otherZone",
+                                  llround(fetched[OX_CLIENT_ZONE_OTHER]), "unknownZone",
+                                  llround(fetched[OX_CLIENT_ZONE_UNKNOWN])));
+    double least = fmax(ox_json_number(report, "bytesPerSecond") / BUSY_TOPICS_MAX, ZONE_BUSY_BYTES_PER_S);
+    OX_JSON_MEMBERS(b->report.topics, topic, bytes)
+        if (json_real_value(bytes) >= least)
+            json_object_set_new(ox_json_object_at(report, "busyTopics"), topic,
+                                json_integer(llround(json_real_value(bytes))));
+}
+
+json_t *ox_balancer_find_fetched(const struct ox_balancer *b, const char *broker)
+{
+    return json_object_get(json_object_get(b->inputs[INPUT_REPORTS].nodes, broker), "fetched");
+}
+
+static void report_sample_fetched(struct ox_balancer *b)
+{
+    double seconds = (double)(ox_now_ns(b->shard->loop) - b->report.sampled_ns + 1) / OX_SEC;
+    for (size_t i = 0; i < OX_CLIENT_ZONE_COUNT; i++) {
+        int64_t bytes = b->shard->out_bytes_by_zone[i].value;
+        b->report.fetched_per_s[i] = fmax((double)(bytes - b->report.fetched[i]), 0) / seconds;
+        b->report.fetched[i] = bytes;
+    }
+}
+
 // One thread does all of a broker's work, so the broker is saturated when that thread is.
 static void report_sample_usage(struct ox_balancer *b)
 {
@@ -72,15 +111,26 @@ static void report_sample_usage(struct ox_balancer *b)
     b->report.sampled_cpu_ns = cpu_ns;
 }
 
+static bool report_differs(const struct ox_balancer *b, const json_t *now, const json_t *last, const char *member)
+{
+    double before = ox_json_number(last, member);
+    return fabs(ox_json_number(now, member) - before) > b->settings.report.change * fmax(before, 0.05);
+}
+
 static bool report_is_due(const struct ox_balancer *b, const json_t *report)
 {
     static const char *const members[] = {"usage", "bytesPerSecond", "topics"};
     const json_t *last = b->report.published;
-    for (size_t i = 0; i < OX_COUNT(members); i++) {
-        double before = ox_json_number(last, members[i]);
-        if (fabs(ox_json_number(report, members[i]) - before) > b->settings.report.change * fmax(before, 0.05))
+    for (size_t i = 0; i < OX_COUNT(members); i++)
+        if (report_differs(b, report, last, members[i]))
             return true;
-    }
+    const json_t *fetched = json_object_get(report, "fetched");
+    OX_JSON_MEMBERS(fetched, zone, bytes)
+        if (report_differs(b, fetched, json_object_get(last, "fetched"), zone))
+            return true;
+    OX_JSON_MEMBERS(json_object_get(report, "busyTopics"), topic, bytes)
+        if (!json_object_get(json_object_get(last, "busyTopics"), topic))
+            return true;
     return !last || ox_json_number(last, "bundles") != ox_json_number(report, "bundles") ||
            ox_now_ns(b->shard->loop) - b->report.published_ns >= b->settings.report.interval_max_ns;
 }
@@ -103,6 +153,9 @@ static void report_publish(struct ox_balancer *b)
                                     report_sum(b, "bytesPerSecond"), "topics", report_sum(b, "topics"), "bundles",
                                     (json_int_t)json_object_size(b->report.bundles), "reportedAt",
                                     (json_int_t)ox_wall_ms(loop), "heaviest", report_heaviest(b));
+    if (b->shard->owners.zone)
+        report_add_zone(b, report);
+    placement_note_zones(b);
     if (ox_op_pending(&b->report.put.op) || !report_is_due(b, report))
         return;
     json_decref(b->report.published);
@@ -122,6 +175,7 @@ static void report_counted(struct topic_round *round)
     json_decref(b->report.bundles);
     b->report.bundles = b->report.counting;
     b->report.counting = NULL;
+    report_sample_fetched(b);
     report_sample_usage(b);
     report_publish(b);
     decisions_divide(b);
@@ -131,6 +185,8 @@ static void report_count(struct ox_timer *timer)
 {
     struct ox_balancer *b = CONTAINER_OF(timer, struct ox_balancer, report.timer);
     b->report.counting = json_object();
+    json_decref(b->report.topics);
+    b->report.topics = b->shard->owners.zone ? json_object() : NULL;
     topic_round_start(&b->report.round);
 }
 

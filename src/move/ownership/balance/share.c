@@ -9,6 +9,8 @@
 // Distances from the mean, as fractions of it. The gap between them keeps a few new topics from causing another move.
 #define TOLERATED (1.0 / 6)
 #define AIMED_AT (1.0 / 12)
+#define FEW_TOLERATED (2.0 / 3) // below the mean, with fewer topics than SHARE_MEAN_MIN
+#define FEW_MEAN_MIN 2U
 #define PARTS_MAX 64U // a namespace with very many topics gets larger parts instead of more
 
 struct pair {
@@ -20,7 +22,7 @@ static size_t namespace_count_below(const struct share_namespace *ns, uint32_t h
     return hash == UINT32_MAX ? ns->count : OX_LOWER_BOUND(i, ns->count, ns->hashes[i] < hash);
 }
 
-static size_t namespace_count(const struct share_namespace *ns, struct ox_bundle range)
+size_t share_count_topics(const struct share_namespace *ns, struct ox_bundle range)
 {
     return namespace_count_below(ns, range.high) - namespace_count_below(ns, range.low);
 }
@@ -40,7 +42,7 @@ static double share_count(struct share *s)
     }
     for (size_t i = 0; i < s->bundle_count; i++) {
         struct share_bundle *b = &s->bundles[i];
-        b->topics = namespace_count(b->ns, b->range);
+        b->topics = share_count_topics(b->ns, b->range);
         b->owner->topics += b->topics;
         total += b->topics;
     }
@@ -74,7 +76,7 @@ static bool share_find_pair(const struct share *s, double mean, struct pair *ret
 static void share_move(struct share *s, struct pair p, struct share_bundle *b, uint32_t low)
 {
     struct ox_bundle range = {low, b->range.high};
-    size_t topics = namespace_count(b->ns, range);
+    size_t topics = share_count_topics(b->ns, range);
     OX_ASSERT(topics > 0 && p.taker->topics + topics < p.giver->topics);
     *OX_APPEND(s->moves, s->move_count, s->move_cap) =
         (struct share_move){b->ns, range, b->range.low, p.giver, p.taker, topics};
@@ -91,7 +93,7 @@ static bool share_move_whole(struct share *s, struct pair p, size_t topics_max)
     struct share_bundle *best = NULL;
     for (struct share_bundle *b = s->bundles; b < s->bundles + s->bundle_count; b++) {
         bool fits = b->topics <= topics_max && (b->topics < 2 * namespace_part_topics(b->ns) || !b->ns->splits_left);
-        if (b->owner == p.giver && !b->stays && fits && b->topics > (best ? best->topics : 0))
+        if (b->owner == p.giver && !b->stays && !b->home && fits && b->topics > (best ? best->topics : 0))
             best = b;
     }
     if (best)
@@ -126,12 +128,21 @@ static bool share_narrow(struct share *s, struct pair p, double mean)
            share_move_part(s, p, (size_t)wanted) || share_move_whole(s, p, helpful);
 }
 
+// A few topics move only for a broker that has almost none, as after its restart.
+static bool broker_is_even(const struct share_broker *b, double mean)
+{
+    if (mean < SHARE_MEAN_MIN)
+        return mean < FEW_MEAN_MIN || -broker_excess(b, mean) <= mean * FEW_TOLERATED;
+    return fabs(broker_excess(b, mean)) <= mean * TOLERATED;
+}
+
 bool share_plan(struct share *s)
 {
-    double mean = share_count(s), distance = 0;
+    double mean = share_count(s);
+    bool is_even = true;
     for (size_t i = 0; i < s->broker_count; i++)
-        distance = fmax(distance, fabs(broker_excess(&s->brokers[i], mean)));
-    if (mean < SHARE_MEAN_MIN || distance <= mean * TOLERATED)
+        is_even &= broker_is_even(&s->brokers[i], mean);
+    if (is_even)
         return true;
     for (struct pair p = {0}; share_find_pair(s, mean, &p);)
         p.giver->exhausted = !share_narrow(s, p, mean);

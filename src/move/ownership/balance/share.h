@@ -15,9 +15,11 @@
 struct share_broker {
     const char *id;
     double usage;
-    bool is_full;   // it takes no further topics
-    size_t topics;  // result: after the moves
-    bool exhausted; // private: it has nothing more to give
+    bool is_full;     // it takes no further topics
+    size_t topics;    // result: after the moves
+    bool exhausted;   // private: it has nothing more to give
+    const char *zone; // or NULL
+    size_t placed;    // private to zone_plan
 };
 
 struct share_namespace {
@@ -31,8 +33,10 @@ struct share_bundle {
     struct share_namespace *ns;
     struct ox_bundle range; // the plan narrows it when it splits a part off
     struct share_broker *owner;
-    bool stays;    // it counts for its owner, but is neither split nor moved
-    size_t topics; // private
+    bool stays;       // it counts for its owner, but is neither split nor moved
+    bool in_grace;    // zone_plan does not split it either
+    const char *home; // from zone_plan, or NULL. With a home, the bundle's first topic stays where it is
+    size_t topics;    // private
 };
 
 struct share_move {
@@ -52,8 +56,11 @@ struct share {
 
     struct share_move *moves; // result: to be carried out in this order. Free it with ox_free
     size_t move_count, move_cap;
+    size_t bundle_cap;
 };
 
+// The number of topics in a range.
+size_t share_count_topics(const struct share_namespace *ns, struct ox_bundle range);
 // Plans the moves. Returns true if the shares are even enough without any.
 bool share_plan(struct share *s);
 

@@ -129,12 +129,19 @@ static void test_added_broker_gets_its_share_in_small_parts_and_little_else_move
     ox_free(m);
 }
 
-static void test_few_topics_stay_where_they_are(void **state)
+static void test_few_topics_move_only_for_a_broker_that_has_almost_none(void **state)
 {
     (void)state;
     struct model *m = model_new(1, 1, 2 * SHARE_MEAN_MIN - 1, 0);
-    m->broker_count = 2;
+    m->broker_count = 8;
     assert_int_equal(model_balance(m), 0);
+    m->broker_count = 2;
+    m->bundles[0].range.high = m->hashes[4];
+    m->bundles[1] = (struct share_bundle){.ns = &m->ns, .range = {m->hashes[4], UINT32_MAX}, .owner = &m->brokers[1]};
+    m->bundle_count = 2;
+    assert_int_equal(model_balance(m), 0);
+    m->broker_count = 3;
+    model_require_even_after_one_plan(m);
     ox_free(m);
 }
 
@@ -166,7 +173,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_shares_are_even_in_a_new_cluster_and_after_each_rolling_restart),
         cmocka_unit_test(test_added_broker_gets_its_share_in_small_parts_and_little_else_moves),
-        cmocka_unit_test(test_few_topics_stay_where_they_are),
+        cmocka_unit_test(test_few_topics_move_only_for_a_broker_that_has_almost_none),
         cmocka_unit_test(test_plans_end_with_any_loads_limits_and_hashes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
