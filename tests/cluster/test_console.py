@@ -17,7 +17,7 @@ from kafka_security import DENY, PREFIXED, Client, acl
 from mirroring import Log, Mirror
 from oxbowd import SMALL
 from playwright.sync_api import expect
-from records import client_config, write
+from records import Load, client_config, write
 from rest import topic_path
 from secured import Caller, settings, token
 from share_requests import RELEASE, Queue, make_holes
@@ -681,3 +681,14 @@ def test_large_figures_long_names_and_long_keys_are_not_clipped(kafka, alone, co
         console.open(alone.web_url, view, **params)
         console.shows(re.compile(text))
         console.snapshot(f"large-{params.get('tab', view)}")
+
+
+def test_zones_show_the_bytes_that_cross_them(brokers, console):
+    for zone in "eu-west-1a", "eu-west-1b":
+        (broker,) = brokers.start(1, f"brokerZone={zone}", "loadBalancerReportUpdateMinIntervalMillis=500")
+    with Load(broker.bootstrap, "orders", client_rack="eu-west-1a"):
+        brokers.move("orders-partition-0", broker)
+        console.open(broker.web_url, "brokers")
+        console.shows("eu-west-1b", console.card(broker.id))
+        console.shows(re.compile(r"[1-9].*B/s"), console.row("eu-west-1b").get_by_role("cell").nth(3))
+        console.snapshot("zones")

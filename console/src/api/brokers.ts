@@ -7,6 +7,8 @@ export interface Identity {
   groups?: string[];
 }
 
+export type ClientZone = "sameZone" | "otherZone" | "unknownZone";
+
 export interface Broker {
   id: string;
   health: "up" | "unreachable" | "gone";
@@ -15,6 +17,9 @@ export interface Broker {
   bundles?: number;
   leaving?: number;
   topics?: number;
+  zone?: string;
+  /** By the zone that Kafka's consumers state. */
+  fetchedBytesPerSecond?: Record<ClientZone, number>;
 }
 
 export interface Cluster {

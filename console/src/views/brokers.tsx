@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import {
   type Broker,
   type Bundle,
+  type ClientZone,
   type Cluster,
   getBundleMoves,
   getLoad,
@@ -87,6 +88,7 @@ function BrokerCard({ broker, cluster, bundles }: { broker: Broker; cluster: Clu
   const up = broker.health === "up";
   const aside = (
     <>
+      {broker.zone && <code>{broker.zone}</code>}
       {up && byteRate(sum(own, (bundle) => throughput(bundle.load)))}
       <BrokerState broker={broker} />
       {cluster.clustered && up && (
@@ -129,6 +131,30 @@ function BrokerCard({ broker, cluster, bundles }: { broker: Broker; cluster: Clu
               ),
             "actions",
           ],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Zones({ brokers }: { brokers: Broker[] }) {
+  const within = (zone: string) => brokers.filter((broker) => broker.zone === zone);
+  const fetched = (from: ClientZone) => (zone: string) =>
+    byteRate(sum(within(zone), (broker) => broker.fetchedBytesPerSecond?.[from] ?? 0));
+  const zones = [...new Set(brokers.flatMap((broker) => broker.zone ?? []))].sort();
+  if (zones.length === 0) return null;
+  return (
+    <Card title="Zones" aside="What Kafka consumers fetch">
+      <Table
+        rows={zones}
+        id={(zone) => zone}
+        empty="No broker has a zone."
+        columns={[
+          ["Zone", (zone) => <code>{zone}</code>],
+          ["Brokers", (zone) => count(within(zone).length), "number"],
+          ["Within the zone", fetched("sameZone"), "number"],
+          ["To other zones", fetched("otherZone"), "number"],
+          ["Without client.rack", fetched("unknownZone"), "number"],
         ]}
       />
     </Card>
@@ -199,6 +225,7 @@ export function Brokers({ cluster }: { cluster: Cluster }) {
           This broker runs alone. Transfers need several brokers; <code>make cluster</code> starts two.
         </Notice>
       )}
+      <Zones brokers={cluster.brokers} />
       <Loaded from={bundles}>
         {(rows) =>
           cluster.brokers.map((broker) => (

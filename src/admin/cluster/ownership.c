@@ -5,6 +5,7 @@
 
 #include "admin/rest/op.h"
 #include "gen/rest_routes.h"
+#include "move/ownership/balance/balance.h"
 
 void admin_ownership_answer(struct admin_request *r, const struct ox_ownership_request *request)
 {
@@ -43,13 +44,16 @@ static void ownership_brokers(struct admin_request *r)
     if (!o)
         return;
     size_t count;
+    const struct ox_balancer *balancer = ox_balancer_of(r->admin->shard);
     struct ox_broker_view *brokers = ox_ownership_brokers(o, &count);
     json_t *answer = json_object();
     for (const struct ox_broker_view *b = brokers; b < brokers + count; b++)
         json_object_set_new(answer, b->info.id,
-                            json_pack("{s:s?, s:s?, s:b, s:b, s:b, s:i, s:i}", "serviceUrl", b->info.service_url,
-                                      "version", b->version, "leader", b->leader, "draining", b->draining, "yielding",
-                                      b->yielding, "bundles", (int)b->bundles, "leaving", (int)b->leaving));
+                            json_pack("{s:s?, s:s?, s:b, s:b, s:b, s:i, s:i, s:s*, s:O*}", "serviceUrl",
+                                      b->info.service_url, "version", b->version, "leader", b->leader, "draining",
+                                      b->draining, "yielding", b->yielding, "bundles", (int)b->bundles, "leaving",
+                                      (int)b->leaving, "zone", b->info.zone, "fetchedBytesPerSecond",
+                                      balancer ? ox_balancer_find_fetched(balancer, b->info.id) : NULL));
     ox_free(brokers);
     admin_json(r, HTTP_OK, answer);
 }

@@ -1,15 +1,44 @@
 // status_show.c - prints the state of the cluster.
 #include "oxbowctl/overview/parts.h"
 
+static bool brokers_have_zones(const json_t *brokers)
+{
+    OX_JSON_EACH(brokers, broker)
+        if (ox_json_text(broker, "zone"))
+            return true;
+    return false;
+}
+
 // A broker that runs alone reports only its health.
 static void show_brokers(const json_t *brokers)
 {
     bool clustered = json_object_get(json_array_get(brokers, 0), "bundles") != NULL;
+    bool zoned = brokers_have_zones(brokers);
     struct ctl_table t = {0};
-    CTL_TABLE_HEAD(&t, "BROKER", "HEALTH", clustered ? "VERSION" : NULL, "LEADER", "DRAINING", "BUNDLES");
-    OX_JSON_EACH(brokers, broker)
+    CTL_TABLE_HEAD(&t, "BROKER", "HEALTH", clustered ? "VERSION" : NULL, "LEADER", "DRAINING", "BUNDLES",
+                   zoned ? "ZONE" : NULL);
+    OX_JSON_EACH(brokers, broker) {
         ctl_table_members(&t, broker, clustered ? "broker health version leader draining bundles" : "broker health");
+        if (zoned)
+            ctl_table_members(&t, broker, "zone");
+    }
     ctl_table_print(&t, stdout);
+}
+
+static void show_fetched(const json_t *brokers)
+{
+    static const char *const parts[][2] = {
+        {"sameZone", "within zones, "}, {"otherZone", "across zones, "}, {"unknownZone", "without client.rack"}};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    for (size_t i = 0; i < OX_COUNT(parts); i++) {
+        double bytes = 0;
+        OX_JSON_EACH(brokers, broker)
+            bytes += ox_json_number(json_object_get(broker, "fetchedBytesPerSecond"), parts[i][0]);
+        ctl_add_size(&text, bytes);
+        ox_str_addf(&text, "/s %s", parts[i][1]);
+    }
+    ctl_print_line("Kafka consumers fetch: %s", text.data);
 }
 
 // Only a storage that knows its capacity knows its use.
@@ -68,6 +97,8 @@ void ctl_show_cluster_status(const json_t *status)
     const json_t *fast = json_object_get(status, "fastWrites");
     if (fast && (!ox_json_text(fast, "cause") || ox_json_text_is(fast, "state", "fallback"))) // the set-up suits them
         show_fast_state(fast);
+    if (brokers_have_zones(json_object_get(status, "brokers")))
+        show_fetched(json_object_get(status, "brokers"));
     show_rows("Moves under way", json_object_get(status, "moves"), " none");
     show_rows("Needs attention", json_object_get(status, "attention"), " nothing");
 }
