@@ -136,6 +136,7 @@ def schema() -> Schema:
         podSecurityContext=anything,
         bindAddress={"enum": ["0.0.0.0", "::"]},
         clusterDomain=text(name),
+        zoneLabel=text(r"([a-z0-9.-]+/)?[A-Za-z0-9_.-]*"),
         affinity=anything,
         nodeSelector=labels,
         tolerations=array(anything),

@@ -146,6 +146,7 @@ EFFECTS = [
     ("podSecurityContext", {"runAsUser": 7}, {}, SET, '"runAsUser": 7'),
     ("bindAddress", "::", {}, SET, '{"name": "OXBOW_bindAddress", "value": "::"}'),
     ("clusterDomain", "corp", {}, CONF, "advertisedAddress=oxbow-0.oxbow-headless.default.svc.corp"),
+    ("zoneLabel", "corp/hall", {}, SET, '"topologyKey": "corp/hall"'),
     ("affinity", {"nodeAffinity": {"a": 1}}, {}, SET, '"affinity": {"nodeAffinity": {"a": 1}}'),
     ("nodeSelector", {"a": "b"}, {}, SET, '"nodeSelector": {"a": "b"}'),
     ("tolerations", [{"key": "a"}], {}, SET, '"tolerations": [{"key": "a"}]'),

@@ -90,6 +90,8 @@ class Pod(threading.Thread):
         found = {}
         for variable in self.container.get("env", ()):
             match variable:
+                case {"valueFrom": {"fieldRef": {"fieldPath": path}}} if path.startswith("metadata.labels["):
+                    value = self.manifest["metadata"]["labels"].get(path.split("'")[1], "")
                 case {"valueFrom": {"fieldRef": {"fieldPath": path}}}:
                     value = self.manifest["metadata"][path.removeprefix("metadata.")]
                 case {"valueFrom": {"secretKeyRef": {"name": name, "key": key}}}:

@@ -240,3 +240,13 @@ def test_a_parent_chart_can_have_it_twice_or_not_at_all(helm, tmp_path):
 
     first, second = selectors(True)
     assert first != second and not selectors(False)
+
+
+def test_a_broker_takes_its_zone_from_its_pod(helm):
+    def sources(values):
+        (container,) = render(helm, values)["StatefulSet", "oxbow"]["spec"]["template"]["spec"]["containers"]
+        return [each["valueFrom"]["fieldRef"] for each in container["env"] if each["name"] == "OXBOW_brokerZone"]
+
+    assert sources({}) == [{"fieldPath": "metadata.labels['topology.kubernetes.io/zone']"}]
+    for values in {"zoneLabel": ""}, {"settings": {"brokerZone": "a"}}, {"image": {"tag": "0.4.0"}}:
+        assert sources(values) == []

@@ -177,6 +177,10 @@ bindAddress: 0.0.0.0
 # The DNS suffix of the Kubernetes cluster.
 clusterDomain: cluster.local
 
+# The label that names a node's zone. Brokers spread over its values, and take brokerZone from the same label of their
+# pod, to which Kubernetes 1.35 and later copy it. Empty: neither.
+zoneLabel: topology.kubernetes.io/zone
+
 # These go into the pod as they are. Without an affinity, brokers prefer separate nodes.
 affinity: {}
 nodeSelector: {}

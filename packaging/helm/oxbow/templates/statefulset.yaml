@@ -66,6 +66,15 @@ spec:
                   matchLabels:
                     {{- include "oxbow.selector" . | nindent 20 }}
       {{- end }}
+      {{- if and .Values.zoneLabel (not .Values.topologySpreadConstraints) }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: {{ quote .Values.zoneLabel }}
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "oxbow.selector" . | nindent 14 }}
+      {{- end }}
       containers:
         - name: oxbowd
           image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
@@ -77,6 +86,13 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- /* An image of release 0.4.0 or earlier would refuse the setting. */}}
+            {{- if and .Values.zoneLabel (not .Values.settings.brokerZone) (not (regexMatch `^v?0\.[0-4]\b` (toString .Values.image.tag))) }}
+            - name: OXBOW_brokerZone
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['{{ .Values.zoneLabel }}']
+            {{- end }}
             - name: OXBOW_bindAddress
               value: {{ .Values.bindAddress | quote }}
             {{- with (.Values.postgresql).passwordSecret }}
