@@ -62,8 +62,8 @@ class Demo:
         self.stream.flow(self.rest)
         print(f"Kafka holds {self.source.offset():,} records.")
         with self.move("Promote the topic and its group"):
-            self.ctl("mirrors clients kafka", lines=6)
-            self.ctl(f"mirrors promote kafka --topics {TOPIC} --wait", lines=4)
+            self.ctl("mirrors clients kafka", lines=7)
+            self.ctl(f"mirrors promote kafka --topics {TOPIC} --wait", lines=5)
             print(f"Kafka's log ends at {self.source.offset():,} records.")
             self.kafka.kill()
             print("Kafka has been killed.")

@@ -1,15 +1,9 @@
 """`oxbowctl acls`, `users` and `quotas` and their routes, checked against what Kafka clients can do and see."""
 
-import contextlib
 import json
-import os
-import pty
 import signal
-import subprocess
-import termios
 
 import pytest
-from binaries import BUILD
 from client_quotas import FETCH, PRODUCE, produce, set_quota, values_of
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka import admin as kafka_admin
@@ -17,6 +11,7 @@ from kafka_security import DENY, PREFIXED, acl, sasl
 from ports import free_port
 from records import DEADLINE, client_config, read, write
 from secured import Caller, settings, token
+from terminal import on_terminal
 from verdicts import SPEC
 from waiting import wait_for
 
@@ -51,35 +46,6 @@ def logs_in(server, user, password, mechanism=MECHANISMS[1]):
     client = Producer(client_config(server.bootstrap, **options))
     wait_for(lambda: client.poll(0.02) and {"UP", KafkaError._AUTHENTICATION} & set(outcomes), "the login", DEADLINE)
     return "UP" in outcomes
-
-
-@contextlib.contextmanager
-def on_terminal(broker, *words):
-    """Yields the process, and a function that awaits a prompt and types a reply. Echo must be on at the end."""
-    master, slave = pty.openpty()
-    command = [BUILD / "oxbowctl", "--url", broker.web_url, *broker.login, *words]
-    os.set_blocking(master, False)
-
-    def reply(prompt, text):
-        shown = bytearray()
-
-        def prompted():
-            with contextlib.suppress(BlockingIOError):
-                shown.extend(os.read(master, 65536))
-            return prompt.encode() in shown
-
-        wait_for(prompted, prompt, DEADLINE)
-        os.write(master, text.encode())
-        return shown.decode()
-
-    with subprocess.Popen(command, stdin=slave, stdout=slave, stderr=slave) as process:
-        try:
-            yield process, reply
-            assert termios.tcgetattr(slave)[3] & termios.ECHO
-        finally:
-            process.kill()
-            os.close(master)
-            os.close(slave)
 
 
 def test_a_user_gets_and_loses_access(secured, admin, ctl, topic):

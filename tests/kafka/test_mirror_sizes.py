@@ -14,7 +14,7 @@ def test_both_limits_and_the_remedy_are_named(shared_broker, new_broker, topic):
     assert names_limits(mirror.ctl("add", "--topics", topic))
     assert "maxMessageSize" not in mirror.ctl("add", "--topics", small.name, "--wait")
     mirror.ctl("watch", "--until-caught-up")
-    (warning,) = mirror.json("ready")["warnings"]
+    (warning,) = (each for each in mirror.json("ready")["warnings"] if each["kind"] != "noCopy")
     assert (warning["kind"], warning["topic"]) == ("messageSize", topic) and names_limits(warning["message"])
 
     source.write(["x" * 200000])

@@ -111,7 +111,7 @@ def test_ready_names_the_unmirrored_topics_of_a_group(mirror, source, shared_bro
     for log in (source, repartition, unneeded):
         log.commit(1, "counter", metadata="AgAAAYxk7Zq0")
     mirror.add(source)
-    said = mirror.ctl("ready", "--watch", 0, status=1)
+    said = str(mirror.json("ready", "--watch", 0, status=1)["problems"])
     assert [name in said for name in names] == [True, True, False, True]
     mirror.ctl("update", "--exclude", unneeded.name)
     mirror.ctl("add", "--topics", f"{repartition.name},{changelog.name}", "--wait")

@@ -2,6 +2,7 @@
 #include "admin/kafka/job.h"
 
 #include "admin/rest/scope.h"
+#include "base/text.h"
 #include "kafka/topics/catalog.h"
 
 #define NAME_SEGMENT 3 // admin/v2/mirrors/NAME
@@ -114,8 +115,10 @@ ox_step mirror_job_survey(struct mirror_job *job, struct source_offsets *offsets
         (struct source_offsets){.starts = starts, .survey.all = ox_kv_find(&mirror->config, OX_MIRROR_TOPICS_INCLUDE)};
     for (size_t i = 0; i < mirror->n_topics; i++)
         survey_want(&offsets->survey, mirror->topics[i].name);
-    if (job->evidence.question == ASK_READY && offsets == job->evidence.first)
+    if (job->evidence.question == ASK_READY && offsets == job->evidence.first) {
         survey_want(&offsets->survey, SCHEMAS_TOPIC);
+        offsets->survey.all = true;
+    }
     ox_seq_bind(&job->seq, &offsets->op, "admin.mirror.survey");
     source_offsets_start(offsets, ox_mirror_source(job->server->mirrors, job->name));
     return OX_WAIT(&job->seq, next);
@@ -133,6 +136,16 @@ const char *mirror_job_read_topics(struct mirror_job *job, const json_t *topics,
         if (!change->topics[i].name)
             return "each of \"topics\" must be a string";
     }
+    return NULL;
+}
+
+const char *mirror_job_read_accepted(const struct mirror_job *job, const char **ret_kinds)
+{
+    const char *kinds = admin_query(job->r, "accept");
+    for (struct ox_word w = {.at = kinds}; ox_word_next(&w, ", ");)
+        if (!ox_words_have(VERDICT_ACCEPTABLE, ", ", w.at, w.len))
+            return "only these kinds of problem can be accepted: " VERDICT_ACCEPTABLE;
+    *ret_kinds = kinds;
     return NULL;
 }
 

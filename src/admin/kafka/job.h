@@ -45,11 +45,13 @@ struct mirror_job {
 void mirror_job_start(struct admin_request *r, ox_step_fn first);
 // Describes the mirror, or all, and keeps the topics that the query's `topics` names. `next` runs only on success.
 ox_step mirror_job_describe(struct mirror_job *job, ox_step_fn next);
-// Asks the source for the offsets of the described topics, and for all its topics if the mirror has patterns.
+// Asks the source for the offsets of the described topics, and for all its topics if a verdict needs them.
 // `offsets` is a member of the job.
 ox_step mirror_job_survey(struct mirror_job *job, struct source_offsets *offsets, bool starts, ox_step_fn next);
 // Fills in the topics of `change` from a body's "topics", which may be NULL, and "allTopics". Returns what is wrong, or NULL.
 const char *mirror_job_read_topics(struct mirror_job *job, const json_t *topics, bool all);
+// Reads the query's `accept`, which may be missing. Returns what is wrong, or NULL.
+const char *mirror_job_read_accepted(const struct mirror_job *job, const char **ret_kinds);
 // Answers with the status of an error and a sentence, and finishes.
 ox_step mirror_job_fail(struct mirror_job *job, enum ox_err err, const char *why);
 // Answers 200 and finishes.

@@ -10,12 +10,28 @@
 
 // ---- describing
 
+// Tells which topics some patterns match, so that a client can show what a change of the filters will do.
+static bool description_mark_matches(json_t *mirrors, const char *list)
+{
+    OX_CLEANUP(ox_patterns_fini)
+    struct ox_patterns patterns;
+    bool valid = ox_patterns_init(&patterns, list);
+    OX_JSON_EACH(mirrors, mirror)
+        OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+            json_object_set_new((json_t *)topic, "matches",
+                                json_boolean(ox_patterns_match(&patterns, ox_json_text(topic, "name"))));
+    return valid;
+}
+
 static ox_step describe_answer(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
     json_auto_t *all = json_array();
     for (size_t i = 0; i < job->describe.n_mirrors; i++)
         json_array_append_new(all, ox_mirror_view_encode(&job->describe.mirrors[i], job->describe.brief));
+    const char *patterns = admin_query(job->r, "match");
+    if (patterns && !description_mark_matches(all, patterns))
+        return mirror_job_fail(job, OX_E_INVALID, "match must be a list of regular expressions, separated by commas");
     return mirror_job_answer(job, json_incref(job->name ? json_array_get(all, 0) : all));
 }
 

@@ -47,7 +47,7 @@ static const char *promote_read(struct mirror_job *job)
                                               .force = force,
                                               .write_back = write_back,
                                               .dry_run = dry_run};
-    return wrong;
+    return wrong ? wrong : mirror_job_read_accepted(job, &job->promote.accepted);
 }
 
 static ox_step promote_start(struct ox_seq *s)

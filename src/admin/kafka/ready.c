@@ -37,9 +37,13 @@ static ox_step ready_answer(struct ox_seq *s)
         json_array_append_new(rows, json_pack("{s:s, s:s, s:I, s:I}", "name", t->name, "state",
                                               ox_mirror_state_name((int)t->state), "missingRecords",
                                               (json_int_t)t->missing, "openTransactions", (json_int_t)t->transactions));
-    return mirror_job_answer(job, json_pack("{s:b, s:O, s:O, s:O, s:o?}", "ready", !v.problems, "topics", rows,
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str kinds = {0};
+    bool acceptable = verdict_name_acceptable(&v, &kinds);
+    return mirror_job_answer(job, json_pack("{s:b, s:O, s:O, s:O, s:o?, s:s*}", "ready", !v.problems, "topics", rows,
                                             "problems", problems, "warnings", warnings, "groups",
-                                            groups_report_encode(&job->after.listed.status.groups)));
+                                            groups_report_encode(&job->after.listed.status.groups), "acceptable",
+                                            acceptable ? kinds.data : NULL));
 }
 
 // A topic that has failed over only since it was described has not been searched.
@@ -139,6 +143,9 @@ static ox_step ready_find_source_ends(struct ox_seq *s)
                                       .left_behind = &job->left_behind,
                                       .unsearched = &job->unsearched,
                                       .serves_schemas = job->server->mirrors->schemas.are_served};
+    const char *wrong = mirror_job_read_accepted(job, &job->evidence.accepted);
+    if (wrong)
+        return mirror_job_fail(job, OX_E_INVALID, wrong);
     return mirror_job_survey(job, &job->source, false, ready_find_our_ends);
 }
 

@@ -16,10 +16,11 @@
 #define INCLUDE "mirror.topics.include"
 #define EXCLUDE "mirror.topics.exclude"
 #define GOES_ON (-1)
-#define PATIENCE_SECONDS 60  // for a broker that restarts while it is followed
-#define TROUBLE_SECONDS 30   // for an error that keeps topics from catching up
-#define NAMED_TOPICS_MAX 16u // in a query; with more, the broker is asked about all
-#define LOG_SECONDS 5        // between two reports, unless the output is a terminal or a state has changed
+#define PATIENCE_SECONDS 60   // for a broker that restarts while it is followed
+#define TROUBLE_SECONDS 30    // for an error that keeps topics from catching up
+#define NAMED_TOPICS_MAX 16u  // in a query; with more, the broker is asked about all
+#define LISTED_TOPICS_MAX 20u // in a warning
+#define LOG_SECONDS 5         // between two reports, unless the output is a terminal or a state has changed
 
 // ---- warnings
 
@@ -197,6 +198,70 @@ static void failovers_print_new(const struct ctl *ctl, const json_t *before, boo
     }
 }
 
+// The new value of a filter under either of its names, or NULL.
+static const char *config_find_filter(const json_t *config, const char *name)
+{
+    return ox_json_text_or(config, name, ox_json_text(config, ox_skip_prefix(name, "mirror.")));
+}
+
+// The mirror in brief, in which each topic tells whether the patterns match it. NULL if the broker does not list it.
+static json_t *matches_fetch(const struct ctl *ctl, const char *patterns)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str route = {0};
+    ox_str_adds(&route, "/admin/v2/mirrors?match=");
+    ox_percent_encode(&route, patterns);
+    json_auto_t *mirrors = description_fetch(ctl, route.data);
+    OX_JSON_EACH(mirrors, mirror)
+        if (ox_json_text_is(mirror, "name", ctl_text(ctl, "MIRROR")))
+            return json_incref((json_t *)mirror);
+    return NULL;
+}
+
+// Names the topics that are being copied and that match, or that do not. An older broker tells neither.
+static void matches_name(const json_t *mirror, bool matches, struct ox_str *names)
+{
+    size_t count = 0;
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+        if (json_object_get(topic, "matches") == json_boolean(matches) && !topic_is_failing_over(topic) &&
+            ++count <= LISTED_TOPICS_MAX)
+            ox_str_addf(names, "%s%s", names->len ? ", " : "", ctl_text_of(topic, "name"));
+    if (count > LISTED_TOPICS_MAX)
+        ox_str_addf(names, " and %zu more", count - LISTED_TOPICS_MAX);
+}
+
+// Only a person at a terminal is asked, because programs rely on this way to fail over.
+static int exclusion_confirm(const struct ctl *ctl, const char *patterns)
+{
+    if (ctl_flag(ctl, "--yes") || !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO) || !isatty(STDOUT_FILENO))
+        return CTL_DONE;
+    json_auto_t *mirror = matches_fetch(ctl, patterns);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str names = {0};
+    matches_name(mirror, true, &names);
+    if (!names.len)
+        return CTL_DONE;
+    ctl_warn("these mirrored topics match, so they would no longer be copied, and become writable: %s", names.data);
+    return ctl_confirm("Fail them over?") ? CTL_DONE : ctl_fail("nothing was changed");
+}
+
+// `before` is from matches_fetch with the new patterns.
+static void inclusion_print_dropped(const json_t *before, const char *patterns)
+{
+    const char *earlier = ox_json_text(json_object_get(before, "config"), INCLUDE);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str names = {0};
+    bool drops = false;
+    for (struct ox_word w = {.at = earlier}; ox_word_next(&w, ", ");)
+        drops |= !ox_words_have(patterns, ", ", w.at, w.len);
+    if (!drops || ox_words_have(patterns, ", ", ".*", 2))
+        return;
+    ctl_warn(INCLUDE " was '%s'. New topics now get a copy only if they match '%s'", earlier, patterns);
+    matches_name(before, false, &names);
+    if (names.len)
+        ctl_warn("these topics do not match, but are still copied: %s", names.data);
+}
+
 int ctl_mirrors_configure(struct ctl *ctl)
 {
     struct ctl_request request;
@@ -206,11 +271,17 @@ int ctl_mirrors_configure(struct ctl *ctl)
     if (status == CTL_DONE)
         status = config_read(ctl, request.body);
     const json_t *config = json_object_get(request.body, "config");
-    bool excludes = status == CTL_DONE && !ctl->print_request &&
-                    (json_object_get(config, EXCLUDE) || json_object_get(config, "topics.exclude"));
+    bool updates = status == CTL_DONE && !ctl->print_request && strcmp(ctl->row->verb, "update") == 0;
+    const char *includes = updates ? config_find_filter(config, INCLUDE) : NULL;
+    const char *excludes = updates ? config_find_filter(config, EXCLUDE) : NULL;
+    if (excludes)
+        status = exclusion_confirm(ctl, excludes);
+    json_auto_t *included = includes ? matches_fetch(ctl, includes) : NULL;
     json_auto_t *failovers = excludes ? failovers_fetch(ctl) : NULL;
     if (status == CTL_DONE)
         status = ctl_request_send(ctl, &request, &answer);
+    if (answer && includes)
+        inclusion_print_dropped(included, includes);
     ctl_request_fini(&request);
     if (answer && excludes)
         failovers_print_new(ctl, failovers, true);

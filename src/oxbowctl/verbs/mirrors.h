@@ -4,6 +4,9 @@
 
 #include "oxbowctl/verbs/bookie_clusters.h"
 
+#define CTL_MIRROR_UNSEEN_TEXT                                                                                     \
+    "note: the source does not show consumers that neither join a group nor commit. After the promotion they may " \
+    "wait there without an error, unless you revoke their Read"
 #define CTL_MIRROR_COPY_QUOTAS "sync.client.quotas.enabled"
 
 // The rows' own functions, in mirrors.c. Each returns the exit status.

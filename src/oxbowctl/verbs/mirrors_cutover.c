@@ -216,6 +216,8 @@ static void promotion_print(const struct ctl *ctl, const json_t *preview, const 
     }
     if (ox_json_text(done, "warning"))
         ctl_warn("%s", ox_json_text(done, "warning"));
+    if (json_array_size(json_object_get(done, "topics")) > 0)
+        puts(CTL_MIRROR_UNSEEN_TEXT);
     if (ox_json_int(done, "transactions") > 0)
         ctl_print_line("transactional ids carried over: %lld, of which %lld had an open transaction",
                        ox_json_int(done, "transactions"), ox_json_int(done, "openTransactions"));

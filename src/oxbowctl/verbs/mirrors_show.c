@@ -185,6 +185,9 @@ static void mirror_print_notes(const json_t *mirror)
     OX_JSON_MEMBERS(json_object_get(mirror, "skippedTopics"), name, item)
         ctl_print_line("%s: not mirrored: %s", name, json_string_value(item));
     groups_print(json_object_get(mirror, "groups"));
+    OX_JSON_MEMBERS(json_object_get(mirror, "hidden"), name, item)
+        if (strcmp(name, "groups") == 0 || strcmp(name, "topics") == 0)
+            ctl_print_line("%s: %s", name, json_string_value(item));
     if (json_array_size(json_object_get(mirror, "relayedGroups")))
         names_print("relayed groups", json_object_get(mirror, "relayedGroups"));
     if (json_array_size(json_object_get(mirror, "transactionalIds")))
@@ -246,6 +249,8 @@ void ctl_show_mirror_ready(const json_t *answer)
     groups_print(json_object_get(answer, "groups"));
     findings_print(json_object_get(answer, "warnings"), "warning");
     findings_print(json_object_get(answer, "problems"), "problem");
+    if (ox_json_text(answer, "acceptable"))
+        ctl_print_line("to accept these problems, add --accept %s", ox_json_text(answer, "acceptable"));
     puts(ox_json_true(answer, "ready") ? "ready: a failover now would lose no record" : "not ready");
 }
 
@@ -339,6 +344,7 @@ void ctl_show_mirror_clients(const json_t *answer)
     OX_JSON_EACH(members, member)
         if (ox_json_text(member, "note"))
             ctl_print_line("group '%s' %s", ctl_text_of(member, "group"), ctl_text_of(member, "note"));
+    puts(CTL_MIRROR_UNSEEN_TEXT);
     if (ox_json_text(answer, "warning"))
         ctl_warn("%s", ctl_text_of(answer, "warning"));
     putchar('\n');

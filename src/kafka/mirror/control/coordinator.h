@@ -16,6 +16,7 @@ struct coordinator {
     unsigned detours;                // since the last survey that succeeded
     size_t copying;                  // topics of the last round that had fetched in all partitions
     uint64_t refresh_ns;             // when the source is to be surveyed next
+    uint64_t probe_ns;               // when the permissions of the mirror's user are to be probed next
     uint64_t after_ns;               // no round starts before this time
     uint64_t released_ns;            // when a topic last became writable
     struct ox_source *source;        // its own connections, which are closed if they delay a failover

@@ -155,6 +155,16 @@ static ox_step forwarding_take_old_ids(struct ox_seq *s)
 
 static ox_step forwarding_ask_leaders(struct ox_seq *s);
 
+// The last sync tells the types of the groups, unless there has been none, or the operator may just have changed one.
+static bool forwarding_needs_sync(const struct forwarding *f, const struct plan *plan)
+{
+    const struct ox_mirror_status *status = &f->reports.listed.status;
+    PLAN_EACH(plan, t)
+        if (notes_last(&f->topics, t->name) && !status_is_synced(status, t->name, t->run))
+            return true;
+    return ox_map_count(&status->groups.unserved) > 0;
+}
+
 static ox_step forwarding_judge_copies(struct ox_seq *s)
 {
     struct forwarding *f = forwarding_of(s);
@@ -162,19 +172,26 @@ static ox_step forwarding_judge_copies(struct ox_seq *s)
     if (!mirror)
         return OX_FINISH(s, OX_E_NOT_FOUND);
     OX_CLEANUP(verdict_fini)
-    struct verdict v =
-        verdict_judge(&(struct evidence){ASK_FORWARD, &mirror->plan, &f->topics, .first = &f->ends, .last = &f->ends,
-                                         .before = &f->reports.listed, .after = &f->reports.listed});
+    struct verdict v = verdict_judge(&(struct evidence){
+        ASK_FORWARD, &mirror->plan, &f->topics, .first = &f->ends, .last = &f->ends, .before = &f->reports.listed,
+        .after = &f->reports.listed, .accepted = f->change->force ? "groupType" : NULL});
+    if (!f->reports.synced && forwarding_needs_sync(f, &mirror->plan)) {
+        f->reports.synced = true;
+        return OX_GOTO(s, forwarding_ask_leaders);
+    }
     bool failed = false;
     for (size_t i = 0; i < v.n_topics; i++)
         failed |= v.topics[i].state == OX_MIRROR_FAILED;
     if (v.problems && !failed && ox_now_ns(s->loop) < f->deadline_ns)
         return OX_SLEEP(s, REPORT_NS, forwarding_ask_leaders);
     for (const struct finding *p = v.findings; p < v.findings + v.n_findings; p++)
-        if (p->refuses)
+        if (p->refuses && strcmp(p->kind, "groupType") != 0)
             return FORWARDING_FAIL(f, OX_E_CONFLICT,
                                    "%s: %.600s. Producers would wait for a copy that is behind: let it catch up",
                                    p->topic, p->message);
+    for (const struct finding *p = v.findings; p < v.findings + v.n_findings; p++)
+        if (p->refuses)
+            return FORWARDING_FAIL(f, OX_E_CONFLICT, "%.900s. To forward all the same, use --force", p->message);
     ox_seq_bind(s, &f->old_ids.op, "mirror.forward.ids");
     ox_meta_get(f->all->shard->meta, &f->old_ids, OLD_IDS_PATH);
     return OX_WAIT(s, forwarding_take_old_ids);

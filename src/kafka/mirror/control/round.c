@@ -14,6 +14,7 @@
 #define FIRST_SYNC_NS (100 * OX_MS)    // after the first fetches of a topic
 #define UNSETTLED_SYNC_NS (2 * OX_SEC) // after a sync that leaves the mirror not ready
 #define MISSING_NS (3 * OX_SEC)        // for which a broker of the source may not know of a topic
+#define PROBE_NS (300 * OX_SEC)        // between two probes of the permissions, whose denials the source logs
 #define EDITS_AT_ONCE 64u
 
 // A topic that is not stopped.
@@ -268,18 +269,23 @@ static void task_check_omissions(const struct task *k)
     const struct mirror *mirror = k->round->coordinator->mirror;
     const char *name = k->planned->name;
     OX_CLEANUP(ox_str_fini)
-    struct ox_str names = {0};
+    struct ox_str names = {0}, text = {0};
     mirror_name_omitted_configs(k->source, &k->round->plan.filters.configs_exclude, &names);
-    if (!names.len)
+    if (names.len)
+        ox_str_addf(&text, "the copy does not take over %s. If that is fine, add the names to " OX_MIRROR_CONFIGS_EXCLUDE,
+                    names.data);
+    if (survey_hides_retention(&k->round->survey, k->source))
+        ox_str_addf(&text,
+                    "%sif its retention.ms is removed here, it gets this cluster's default. To copy the source's, "
+                    "give the mirror's user DescribeConfigs on the source cluster",
+                    text.len ? "; " : "");
+    if (!text.len)
         return;
-    OX_CLEANUP(ox_free_ptr)
-    char *text = ox_asprintf(
-        "the copy does not take over %s. If that is fine, add the names to " OX_MIRROR_CONFIGS_EXCLUDE, names.data);
     const char *before = notes_last(&mirror->status.topic_omissions, name);
-    if (!before || strcmp(before, text) != 0)
+    if (!before || strcmp(before, text.data) != 0)
         ox_warn(k->round->all->log, "mirror.topic.configs_omitted", "mirror=%s topic=%s reason=" OX_LOG_Q, mirror->name,
-                name, text);
-    notes_add(&k->round->omissions, name, text);
+                name, text.data);
+    notes_add(&k->round->omissions, name, text.data);
 }
 
 static bool config_is_retention(const char *config)
@@ -322,10 +328,12 @@ static void task_check_retention(const struct task *k)
     bool own_policy = ox_patterns_match(&filters->configs_exclude, "cleanup.policy"), own = own_policy;
     for (size_t i = 0; i < OX_COUNT(limits); i++)
         own |= ox_patterns_match(&filters->configs_exclude, limits[i]);
-    if (!topic || !own)
+    if (!topic || !(own || k->source->configs_error == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED))
         return;
     if (k->source->configs_error) {
-        notes_add(&k->round->losses, topic->name, "the copy may keep less than its source, which does not tell its configs");
+        notes_add(&k->round->losses, topic->name,
+                  "the copy may keep less than its source, which does not tell its configs. "
+                  "The mirror's user needs DescribeConfigs on the topic");
         return;
     }
     OX_CLEANUP(ox_str_fini)
@@ -550,12 +558,29 @@ static ox_step round_sync_acls(struct ox_seq *s)
 static ox_step round_sync_groups(struct ox_seq *s)
 {
     struct round *r = round_of(s);
+    if (!r->all->running || !ox_state_is_open(r->log))
+        return OX_FINISH(s, OX_E_TOPIC_FENCED);
     if (ox_map_count(&r->sync.topics) == 0)
         return OX_GOTO(s, round_release);
     coordinator_note_asking(r->coordinator);
     ox_seq_bind(s, &r->sync.op, "mirror.round.groups");
     ox_kafka_sync_groups(r->all->server, &r->sync);
     return OX_WAIT(s, round_sync_acls);
+}
+
+// A verdict asks for a sync, and so gets a new probe. A failover needs none.
+static ox_step round_probe(struct ox_seq *s)
+{
+    struct round *r = round_of(s);
+    struct coordinator *c = r->coordinator;
+    bool due = c->mirror->syncs_served < r->syncs_asked || (ox_now_ns(s->loop) >= c->probe_ns && !r->sync.final);
+    if (!due || ox_map_count(&r->sync.topics) == 0)
+        return OX_GOTO(s, round_sync_groups);
+    c->probe_ns = ox_now_ns(s->loop) + PROBE_NS;
+    coordinator_note_asking(c);
+    ox_seq_bind(s, &r->sync.op, "mirror.round.probe");
+    ox_kafka_probe_visibility(r->all->server, &r->sync, &r->plan);
+    return OX_WAIT(s, round_sync_groups);
 }
 
 // Runs twice: before the syncs, and after them to release topics.
@@ -571,7 +596,7 @@ static ox_step round_edit_topics(struct ox_seq *s)
     if (r->releasing)
         return OX_GOTO(s, round_record);
     round_offer(r);
-    return OX_GOTO(s, round_sync_groups);
+    return OX_GOTO(s, round_probe);
 }
 
 static ox_step round_surveyed(struct ox_seq *s)

@@ -2,6 +2,8 @@
 #include "kafka/mirror/promote/driver.h"
 
 #define REBALANCE_NS (200 * OX_MS) // before a group that is not stable is checked again
+#define SHOWN_WARNINGS "hiddenTopics,permissions,acls,quotas,shareStart" // besides the accepted problems
+#define WARNING_BYTES_MAX 8000u
 
 // ---- the steps, last to first
 
@@ -28,7 +30,7 @@ static ox_step checks_ask_groups(struct ox_seq *s)
 static ox_step checks_refuse(struct driver *d, const struct verdict *v)
 {
     OX_CLEANUP(ox_str_fini)
-    struct ox_str why = {0};
+    struct ox_str why = {0}, kinds = {0};
     json_auto_t *counts = json_object();
     size_t omitted = 0;
     bool forcible = true;
@@ -40,16 +42,30 @@ static ox_step checks_refuse(struct driver *d, const struct verdict *v)
         forcible &= !(f->refuses & ASK_FORCED);
         omitted += count > PROBLEMS_NAMED_MAX;
         if (count <= PROBLEMS_NAMED_MAX)
-            ox_str_addf(&why, "%s%s%s%s", why.len ? ". Also, " : "", f->topic ? f->topic : "", f->topic ? ": " : "",
-                        f->message);
+            ox_str_addf(&why, "%s%s%s%s [%s]", why.len ? ". Also, " : "", f->topic ? f->topic : "",
+                        f->topic ? ": " : "", f->message, f->kind);
     }
     if (omitted)
         ox_str_addf(&why, PROBLEMS_OMITTED_FORMAT, omitted);
-    if (forcible)
+    if (verdict_name_acceptable(v, &kinds))
+        ox_str_addf(&why, ". To go ahead all the same, add --accept %s. Unlike --force, that keeps the other checks",
+                    kinds.data);
+    else if (forcible)
         ox_str_adds(&why, ". To go ahead all the same, use --force. It also accepts direct writes that arrive "
                           "meanwhile or belong to an open transaction");
     bool only_limits = v->problems == 1 && json_object_get(counts, "limits");
     return driver_fail(d, only_limits ? d->limits.op.err : OX_E_CONFLICT, "%s", why.data);
+}
+
+static void checks_warn(struct driver *d, const struct verdict *v)
+{
+    struct ox_str *text = &d->promote->warning;
+    ox_str_adds(text, d->limits.why);
+    for (const struct finding *f = v->findings; f < v->findings + v->n_findings && text->len < WARNING_BYTES_MAX; f++) {
+        bool shown = verdict_kinds_have(SHOWN_WARNINGS, f->kind) || verdict_kinds_have(d->promote->accepted, f->kind);
+        if (shown && strcmp(f->kind, "limits") != 0)
+            ox_str_addf(text, "%s%s%s%s", text->len ? "; " : "", f->topic ? f->topic : "", f->topic ? ": " : "", f->message);
+    }
 }
 
 static ox_step checks_judge(struct ox_seq *s)
@@ -57,15 +73,16 @@ static ox_step checks_judge(struct ox_seq *s)
     struct driver *d = driver_of(s);
     struct ox_mirror_promote *p = d->promote;
     OX_CLEANUP(verdict_fini)
-    struct verdict v = verdict_judge(&(struct evidence){
-        p->force ? ASK_FORCED : ASK_PROMOTE, &d->plan, &p->moved_topics, .whole = p->n_topics == 0, .first = &d->ends,
-        .last = &d->ends, .before = &d->rows, .after = &d->rows, .relayed = &p->groups,
-        .now_ms = d->clients.since_ms + p->quiet_ms, .quiet_ms = p->quiet_ms,
-        .stricter = d->limits.op.err ? d->limits.why : NULL, .members = d->clients.members, .n_members = d->clients.n_members,
-        .tied_ids = &d->tied_ids, .tied_topics = &d->tied_topics, .serves_schemas = d->all->schemas.are_served});
+    struct verdict v = verdict_judge(
+        &(struct evidence){p->force ? ASK_FORCED : ASK_PROMOTE, &d->plan, &p->moved_topics, .whole = p->n_topics == 0,
+                           .first = &d->ends, .last = &d->ends, .before = &d->rows, .after = &d->rows,
+                           .relayed = &p->groups, .now_ms = d->clients.since_ms + p->quiet_ms, .quiet_ms = p->quiet_ms,
+                           .stricter = d->limits.op.err ? d->limits.why : NULL, .members = d->clients.members,
+                           .n_members = d->clients.n_members, .tied_ids = &d->tied_ids, .tied_topics = &d->tied_topics,
+                           .serves_schemas = d->all->schemas.are_served, .accepted = p->accepted});
     if (v.problems)
         return checks_refuse(d, &v);
-    ox_str_adds(&p->warning, d->limits.why);
+    checks_warn(d, &v);
     d->deadline_ns = ox_now_ns(s->loop) + (uint64_t)p->timeout_ms * OX_MS + 2 * REBALANCE_NS;
     return OX_GOTO(s, checks_ask_groups);
 }

@@ -263,14 +263,12 @@ static void census_sort_group(struct census *c, const struct plan_filters *filte
                               const struct oxk_list_groups_response_group *g)
 {
     bool idle = strcmp(g->group_state, "Empty") == 0 || strcmp(g->group_state, "Dead") == 0;
-    bool share = strcasecmp(g->group_type, "share") == 0, opaque = strcasecmp(g->group_type, "streams") == 0;
+    bool share = strcasecmp(g->group_type, "share") == 0, opaque = !group_type_is_served(g->group_type);
     if (!plan_filters_group(filters, g->group_id) || (idle && opaque))
         return;
     notes_add(&c->clients->groups, g->group_id, "");
     if (opaque)
-        census_add_opaque(c, g->group_id,
-                          ox_strdup("at the source is a Streams group, which cannot be moved. Stop it, list it "
-                                    "in " OX_MIRROR_GROUPS_EXCLUDE " if it reads other topics"));
+        census_add_opaque(c, g->group_id, group_type_explain(g->group_type));
     else if (share && c->clients->status->groups.at_ms && !c->clients->status->groups.has_shares)
         census_add_opaque(c, g->group_id, ox_strdup("is a share group, which is not copied until every broker is upgraded"));
     else if (share)

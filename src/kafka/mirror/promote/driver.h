@@ -103,6 +103,12 @@ static inline struct driver *driver_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct driver, seq);
 }
 
+// True if the operator has accepted a kind of problem, by its name or with all others.
+static inline bool driver_accepts(const struct driver *d, const char *kind)
+{
+    return d->promote->force || verdict_kinds_have(d->promote->accepted, kind);
+}
+
 // promotion.c
 // Ends the promotion with an error, and undoes what it has begun.
 ox_step driver_fail(struct driver *d, enum ox_err err, const char *format, ...) __attribute__((format(printf, 3, 4)));

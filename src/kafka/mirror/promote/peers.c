@@ -70,7 +70,7 @@ static void seal_check(struct promotion_request *q, const struct sealed *sealed)
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
     if (row_explain_direct_write(row, (int64_t)ox_wall_ms(q->all->loop), ox_json_int(q->args, "quietMs"), &why))
-        request_note_problem(q, "%s, or go ahead with --force", why.data);
+        request_note_problem(q, "%s, or go ahead with --accept direct", why.data);
     for (const struct ox_partition_producer *p = NULL; (p = ox_partition_next_producer(sealed->partition, p));)
         if (p->transaction_start >= 0 && !transactions_count_open(&q->transactions, row->topic, row->partition, p->id))
             request_note_problem(
@@ -83,8 +83,8 @@ static void seal_check(struct promotion_request *q, const struct sealed *sealed)
             request_note_problem(q,
                                  "partition %d of %s has an open transaction (producer id %lld) that was written "
                                  "directly at the source, or began before a restart or a transfer here. A commit at "
-                                 "the source would be left behind. Promote again once it has ended, or with --force "
-                                 "if its producer uses this cluster",
+                                 "the source would be left behind. Promote again once it has ended, or with "
+                                 "--accept direct if its producer uses this cluster",
                                  row->partition, row->topic, (long long)p->id);
 }
 

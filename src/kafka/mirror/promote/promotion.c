@@ -183,7 +183,8 @@ ox_step driver_ask_groups(struct driver *d, enum promotion_verb verb, ox_step_fn
         const struct ox_topic_name *log =
             ox_kafka_group_log(d->all->server, json_string_value(json_array_get(groups[i], 0)));
         json_t *args = driver_args(d, verb);
-        json_object_update_new(args, json_pack("{s:o, s:b}", "groups", groups[i], "force", d->promote->force));
+        json_object_update_new(args,
+                               json_pack("{s:o, s:b}", "groups", groups[i], "force", driver_accepts(d, "directMember")));
         ox_seq_fork(&d->seq, &d->calls[i].op, "mirror.promotion.groups");
         ox_peer_call_service(d->all->shard, &d->calls[i], log, &ox_mirror_promotion_service, d->all->server, args);
     }
@@ -390,7 +391,7 @@ static ox_step writes_seal(struct ox_seq *s)
         json_object_set_new(ends, t->name, offsets);
     }
     json_object_update_new(args, json_pack("{s:s*, s:I}", "transactions", d->transactions.open_text, "quietMs",
-                                           (json_int_t)(d->promote->force ? -1 : quiet_ms)));
+                                           (json_int_t)(driver_accepts(d, "direct") ? -1 : quiet_ms)));
     d->waiting = "the copy was catching up with the source";
     return driver_ask_all(d, args, writes_sealed);
 }

@@ -26,12 +26,13 @@ struct ox_mirror_promote {
     bool fence;                          // in: deny writes at the source
     bool force;                          // in: go ahead although clients still use the source
     bool write_back;                     // in: keep the source current afterwards
+    const char *accepted;                // in: like `force`, but for these of VERDICT_ACCEPTABLE alone; or NULL
     bool dry_run;                        // in: only find the connected set
 
     struct ox_map moved_topics, groups, patterns; // result, also after an error: notes, of which only the names count
     int64_t pause_ms;                             // result: for how long writes were held
     int64_t transactions, open_transactions;      // result: ids that were taken over
-    struct ox_str warning;                        // result: about the limits of the two clusters, or empty
+    struct ox_str warning;                        // result: what was accepted or could not be checked, or empty
     struct ox_str why;                            // result: a sentence for the user, after an error
 };
 // Starts the operation.

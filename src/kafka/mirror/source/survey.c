@@ -67,6 +67,11 @@ static bool topic_lacks_default(const struct surveyed_topic *t, const char *conf
     return ox_kv_find(&t->overrides, config) && !ox_kv_find(&t->defaults, config);
 }
 
+bool survey_hides_retention(const struct survey *v, const struct surveyed_topic *t)
+{
+    return v->defaults_denied && topic_lacks_default(t, "retention.ms");
+}
+
 static void defaults_take_synonyms(struct surveyed_topic *t, const struct oxk_describe_configs_response_result *result)
 {
     for (const struct oxk_describe_configs_response_config *c = result->configs; c < result->configs + result->n_configs; c++)
@@ -112,6 +117,7 @@ static void defaults_answered(struct ox_op *op)
         else if (t)
             defaults_take_synonyms(t, result);
     }
+    v->defaults_denied = broker && broker->error_code == OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED;
     if (broker)
         defaults_take_durations(v, broker);
     ox_op_finish(&v->op, OX_OK);

@@ -46,6 +46,7 @@ struct survey {
     struct oxk_describe_configs_request defaults_request; // private
     struct ox_source_call defaults_call;                  // private
     struct ox_arena arena;                                // private: for that request
+    bool defaults_denied;                                 // private
     char broker_name[12];                                 // private: likewise
 };
 
@@ -55,6 +56,8 @@ void survey_want(struct survey *v, const char *name);
 void survey_start(struct survey *v, struct ox_source *source);
 // The result for a topic, or NULL if it was not wanted.
 struct surveyed_topic *survey_find(const struct survey *v, const char *name);
+// True if the default below a topic's own retention.ms is unknown for lack of a permission. It needs `defaults`.
+bool survey_hides_retention(const struct survey *v, const struct surveyed_topic *t);
 // Frees the results and zeroes the survey.
 void survey_fini(struct survey *v);
 // A static sentence for an error that a source returns for a topic or partition, or else the error's name.

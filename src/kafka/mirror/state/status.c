@@ -1,6 +1,8 @@
 // status.c - a mirror's status and its JSON form, and the names of states.
 #include "kafka/mirror/state/status.h"
 
+#include <strings.h>
+
 #include "base/log/printable.h"
 #include "base/sets/search.h"
 #include "kafka/mirror/mirror.h"
@@ -10,6 +12,9 @@
 
 const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS] = {
     "skipped", "ahead", "activeAtSource", "behind", "conflicting", "deliveringAtSource", "waiting", "uncopied"};
+
+static const char *const hidden_names[OX_MIRROR_HIDDEN_KINDS] = {"groups",  "topics", "unselected", "unnamed",
+                                                                 "schemas", "acls",   "error"};
 
 const char *ox_mirror_state_name(int state)
 {
@@ -67,6 +72,19 @@ bool groups_report_may_name(const struct ox_mirror_groups_report *report, enum o
     return groups->count >= NAMED_MAX || ox_strings_have(groups->texts, groups->count, group);
 }
 
+bool group_type_is_served(const char *type)
+{
+    return !*type || !strcasecmp(type, "classic") || !strcasecmp(type, "consumer") || !strcasecmp(type, "share");
+}
+
+char *group_type_explain(const char *type)
+{
+    return ox_asprintf("has the type '%.40s', which this cluster does not serve, so its application would fail here. "
+                       "Stop all its instances, and start them with group.protocol=classic%s. If it stays at the "
+                       "source, list it in " OX_MIRROR_GROUPS_EXCLUDE,
+                       type, strcasecmp(type, "streams") == 0 ? ", which keeps its offsets and state" : " if they offer it");
+}
+
 void groups_report_uncopied(struct ox_mirror_groups_report *report, const char *topic, const char *group, const char *cause)
 {
     if (!groups_report_may_name(report, OX_MIRROR_GROUPS_UNCOPIED, topic, group))
@@ -96,6 +114,7 @@ void groups_report_fini(struct ox_mirror_groups_report *report)
         notes_fini(&report->lists[i]);
     notes_fini(&report->unmirrored);
     notes_fini(&report->causes);
+    notes_fini(&report->unserved);
     notes_fini(&report->share_starts);
     notes_fini(&report->shares_read);
     notes_fini(&report->split);
@@ -115,6 +134,8 @@ void status_fini(struct ox_mirror_status *status)
 {
     ox_free(status->error);
     ox_free(status->write_back_error);
+    for (size_t i = 0; i < OX_MIRROR_HIDDEN_KINDS; i++)
+        ox_free(status->hidden[i]);
     notes_fini(&status->skipped_topics);
     notes_fini(&status->topic_errors);
     notes_fini(&status->topic_warnings);
@@ -181,6 +202,10 @@ void status_encode_shown(const struct ox_mirror_status *status, json_t *out)
     if (status->write_back_error)
         json_object_set_new(out, "writeBackError", ox_json_string(status->write_back_error));
     json_object_set_new(out, "skippedTopics", notes_encode(&status->skipped_topics, false));
+    json_t *hidden = ox_json_object_at(out, "hidden");
+    for (size_t i = 0; i < OX_MIRROR_HIDDEN_KINDS; i++)
+        if (status->hidden[i])
+            json_object_set_new(hidden, hidden_names[i], ox_json_string(status->hidden[i]));
     if (status->groups.at_ms)
         json_object_set_new(out, "groups", groups_report_encode(&status->groups));
     if (acls->at_ms)
@@ -202,6 +227,7 @@ json_t *status_encode(const struct ox_mirror_status *status)
     json_object_set_new(out, "committers", notes_encode(&status->committers, false));
     json_object_set_new(out, "syncedRuns", notes_encode(&status->synced_runs, false));
     json_object_set_new(out, "shareStarts", notes_encode(&status->groups.share_starts, true));
+    json_object_set_new(out, "unservedGroups", notes_encode(&status->groups.unserved, true));
     json_object_set_new(out, "sharesRead", notes_encode(&status->groups.shares_read, true));
     json_object_set_new(out, "topicOmissions", notes_encode(&status->topic_omissions, false));
     json_object_set_new(out, "topicLosses", notes_encode(&status->topic_losses, false));
@@ -229,6 +255,9 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     notes_decode(&status->topic_losses, json_object_get(in, "topicLosses"));
     notes_decode(&status->stale_groups, json_object_get(in, "staleGroups"));
     status->tells_losses = status->surveyed && json_object_get(in, "topicLosses");
+    for (size_t i = 0; i < OX_MIRROR_HIDDEN_KINDS; i++)
+        status_set_text(&status->hidden[i], ox_json_text(json_object_get(in, "hidden"), hidden_names[i]));
+    status->unprobed = in && !json_object_get(in, "hidden");
     notes_decode(&status->committers, json_object_get(in, "committers"));
     notes_decode(&status->synced_runs, json_object_get(in, "syncedRuns"));
     status->untracked = in && !json_object_get(in, "syncedRuns");
@@ -243,6 +272,7 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     notes_decode(&status->groups.unmirrored, json_object_get(groups, "unmirrored"));
     notes_decode(&status->groups.causes, json_object_get(groups, "uncopiedCauses"));
     notes_decode(&status->groups.share_starts, json_object_get(in, "shareStarts"));
+    notes_decode(&status->groups.unserved, json_object_get(in, "unservedGroups"));
     notes_decode(&status->groups.shares_read, json_object_get(in, "sharesRead"));
     status->groups.has_shares = json_object_get(groups, "uncopied") != NULL;
     OX_JSON_EACH(json_object_get(groups, "split"), name)

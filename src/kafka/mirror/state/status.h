@@ -18,6 +18,18 @@ enum ox_mirror_group_list {
 };
 extern const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS]; // in JSON
 
+// What the source may hide from the mirror's user. The first two are logged, and shown in a description.
+enum ox_mirror_hidden {
+    OX_MIRROR_HIDDEN_GROUPS,     // groups that the filters select
+    OX_MIRROR_HIDDEN_SELECTED,   // topics that the filters select
+    OX_MIRROR_HIDDEN_UNSELECTED, // other topics that an ACL names
+    OX_MIRROR_HIDDEN_UNNAMED,    // any topic that no ACL opens to that user
+    OX_MIRROR_HIDDEN_SCHEMAS,    // the registry's topic
+    OX_MIRROR_HIDDEN_ACLS,       // the ACLs, which may hide more
+    OX_MIRROR_HIDDEN_ERROR,      // anything, because the last probe has failed
+    OX_MIRROR_HIDDEN_KINDS
+};
+
 // The outcome of one sync of group offsets.
 struct ox_mirror_groups_report {
     int64_t at_ms;                              // wall time; 0: there has been none
@@ -26,7 +38,8 @@ struct ox_mirror_groups_report {
     char *awaited;                              // a topic whose records have held offsets back, or NULL
     struct ox_map lists[OX_MIRROR_GROUP_LISTS]; // notes: group ids by topic
     struct ox_map unmirrored;                   // notes: by topic, sentences on what else its groups need
-    struct ox_map causes;                       // notes: by uncopied group, what continues "share group 'NAME' "
+    struct ox_map unserved;     // notes: by topic, or "" if unknown, sentences on groups of a type not served here
+    struct ox_map causes;       // notes: by uncopied group, what continues "share group 'NAME' "
     struct ox_map share_starts; // notes: by topic, sentences on share groups that start at its beginning
     struct ox_map shares_read;  // notes: by share group, its topics that the sync has read at the source
     bool seeks_orphans;         // not sent: this cluster may have share groups (sync/share_orphans.h)
@@ -44,6 +57,8 @@ struct ox_mirror_status {
     struct ox_map topic_losses;                 // notes: why a copy would delete records that its source keeps
     struct ox_map stale_groups;                 // notes: by topic, why the sync of groups at its failover failed
     bool tells_losses;                          // it is from a survey, and not from release 0.2.0
+    char *hidden[OX_MIRROR_HIDDEN_KINDS];       // a sentence each, or NULL
+    bool unprobed;                              // it is from release 0.4.0 or before, which does not tell that
     struct ox_mirror_groups_report groups;
     struct ox_map committers; // notes: by "TOPIC GROUP", the wall time of its last commit without a member at the source
     struct ox_map readings;   // of sync/committers.h; it is not sent
@@ -91,6 +106,10 @@ void groups_report_name(struct ox_mirror_groups_report *report, enum ox_mirror_g
 // True if a list names a group, or is so long that it may have left it out.
 bool groups_report_may_name(const struct ox_mirror_groups_report *report, enum ox_mirror_group_list list,
                             const char *topic, const char *group);
+// True if this broker can coordinate a group of this type in ListGroups, which is empty before Kafka 3.8.
+bool group_type_is_served(const char *type);
+// What is said of a group of any other type, after its name. The caller frees it.
+char *group_type_explain(const char *type);
 // Adds a share group to the uncopied ones.
 void groups_report_uncopied(struct ox_mirror_groups_report *report, const char *topic, const char *group, const char *cause);
 // Adds sentences on the share groups whose members here get no records of a topic, separated by semicolons.

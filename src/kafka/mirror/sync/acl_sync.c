@@ -5,6 +5,7 @@
 #include "kafka/acl/store.h"
 #include "kafka/mirror/sync/sync.h"
 #include "kafka/security/doubt.h"
+#include "kafka/topics/catalog.h"
 
 #define NOTES_MAX 100u
 #define NOTE_BYTES_MAX 400u // of the text of its ACL
@@ -17,6 +18,7 @@ struct acl_sync {
     struct ox_arena arena;
     struct oxk_access_record wanted;
     struct oxk_access_record broad; // those of `wanted` that allow something on a prefix of topics or on all
+    struct ox_map own_topics;       // notes, of which only the names count: the topics that no mirror has copied
     struct ox_access_edit edit;
 };
 
@@ -77,12 +79,18 @@ static const char *principal_of_subject(struct ox_arena *arena, const char *prin
     return strcmp(name.data, OX_ACL_USER_PREFIX OX_ACL_WILDCARD) != 0 ? ox_arena_strndup(arena, name.data, name.len) : NULL;
 }
 
+static bool acl_is_broad(const struct oxk_access_record_acl *acl)
+{
+    return acl->permission == OX_ACL_ALLOW && acl->resource == OX_ACL_TOPIC &&
+           (acl->pattern == OX_ACL_PREFIXED || ox_acl_covers(acl, ""));
+}
+
 // A proxy and a broker of release 0.2.0 know only a certificate's common name, which a DENY must therefore reach too.
 static void sync_want(struct acl_sync *a, struct oxk_access_record_acl acl)
 {
     bool denies = acl.permission == OX_ACL_DENY;
     *OX_KAFKA_APPEND(&a->arena, &a->wanted, acls) = acl;
-    if (!denies && acl.resource == OX_ACL_TOPIC && (acl.pattern == OX_ACL_PREFIXED || ox_acl_covers(&acl, "")))
+    if (acl_is_broad(&acl))
         *OX_KAFKA_APPEND(&a->arena, &a->broad, acls) = acl;
     acl.principal = denies ? principal_of_subject(&a->arena, acl.principal) : NULL;
     if (acl.principal)
@@ -125,10 +133,26 @@ static ox_step sync_report(struct acl_sync *a, const char *error, const char *sk
     return OX_FINISH(&a->seq, error ? OX_E_IO : OX_OK);
 }
 
+// A sentence if an ALLOW on a prefix or on all topics opens one that no mirror has copied, or else NULL.
+static char *acl_explain_reach(const struct acl_sync *a, const struct oxk_access_record_acl *acl)
+{
+    if (!acl_is_broad(acl))
+        return NULL;
+    OX_MAP_EACH_OF(&a->own_topics, const struct note, node, topic)
+        if (ox_acl_covers(acl, topic->name))
+            return ox_asprintf("it also opens topics that are not from the source, such as %s. To prevent that, list "
+                               "it in " OX_MIRROR_ACLS_EXCLUDE,
+                               topic->name);
+    return NULL;
+}
+
 // The log gets only what the last report lacks.
 static void sync_note(const struct acl_sync *a, const struct oxk_access_record_acl *acl, struct ox_map *notes)
 {
     const char *doubt = ox_kafka_acl_doubt(a->server->shard->auth, acl);
+    OX_CLEANUP(ox_free_ptr)
+    char *reach = acl_explain_reach(a, acl);
+    doubt = doubt ? doubt : reach;
     if (!doubt)
         return;
     OX_CLEANUP(ox_str_fini)
@@ -148,6 +172,9 @@ static ox_step sync_stored(struct ox_seq *s)
     struct acl_sync *a = CONTAINER_OF(s, struct acl_sync, seq);
     if (s->err)
         return sync_report(a, ox_access_error_text(s->err), NULL);
+    for (const struct ox_kafka_topic *t = NULL; a->broad.n_acls && (t = ox_kafka_topic_next(a->server, t));)
+        if (!t->mirror.run && plan_may_select(t->name))
+            notes_add(&a->own_topics, t->name, "");
     struct ox_map notes = {0};
     for (size_t i = a->wanted.n_acls; i > 0 && ox_map_count(&notes) < NOTES_MAX; i--)
         sync_note(a, &a->wanted.acls[i - 1], &notes);
@@ -196,6 +223,7 @@ static void sync_done(struct ox_seq *s)
     struct acl_sync *a = CONTAINER_OF(s, struct acl_sync, seq);
     ox_kafka_call_fini(&a->describe.call);
     ox_arena_fini(&a->arena);
+    notes_fini(&a->own_topics);
     ox_free(a);
 }
 

@@ -10,6 +10,7 @@
 #include "kafka/mirror/sync/unmirrored.h"
 
 #define FETCHES_AT_ONCE 16u // from one broker
+#define UNSERVED_MAX 100u   // groups of one topic in a report
 
 struct worker {
     struct ox_seq seq;
@@ -102,6 +103,20 @@ static bool group_has_offsets(const struct oxk_list_groups_response_group *g)
     return strcmp(g->protocol_type, "connect") != 0;
 }
 
+static bool group_is_active(const struct oxk_list_groups_response_group *g)
+{
+    return *g->group_state && strcmp(g->group_state, "Empty") != 0 && strcmp(g->group_state, "Dead") != 0;
+}
+
+static void read_check_type(struct group_read *read, const struct oxk_list_groups_response_group *g, const char *topic)
+{
+    if (group_type_is_served(g->group_type) || notes_get(&read->report->unserved, topic)->count == UNSERVED_MAX)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *remedy = group_type_explain(g->group_type), *sentence = ox_asprintf("group '%.200s' %s", g->group_id, remedy);
+    notes_add(&read->report->unserved, topic, sentence);
+}
+
 static bool read_wants(struct group_read *read, const struct oxk_list_groups_response_group *g)
 {
     if (!plan_filters_group(read->sync->filters, g->group_id))
@@ -133,12 +148,13 @@ static void worker_take(const struct worker *w, const struct ox_mirror_sync_topi
                         const struct oxk_offset_fetch_response_partition *p)
 {
     struct group_read *read = w->lister->read;
-    const char *id = w->group->group_id, *state = w->group->group_state;
+    const char *id = w->group->group_id;
     group_read_note_code(read, w->what, p->error_code);
     if (p->error_code || p->committed_offset < 0 || p->partition_index < 0 || p->partition_index >= topic->n_partitions)
         return;
     const char *metadata = p->metadata && ox_utf8_valid(p->metadata, strlen(p->metadata)) ? p->metadata : "";
-    bool active = *state && strcmp(state, "Empty") != 0 && strcmp(state, "Dead") != 0;
+    bool active = group_is_active(w->group);
+    read_check_type(read, w->group, topic->name);
     *OX_APPEND(read->offsets.items, read->offsets.count, read->offsets.cap) =
         (struct group_offset){ox_strdup(id),      ox_strdup(topic->name), ox_strdup(metadata), topic->run,
                               p->partition_index, p->committed_offset,    .active = active};
@@ -159,6 +175,8 @@ static ox_step worker_fetched(struct ox_seq *s)
     const struct oxk_offset_fetch_response *response = w->call.call.response;
     group_read_note_code(read, w->what, response->error_code);
     unmirrored_check_offsets(read, w->group->group_id, response);
+    if (response->n_topics == 0 && group_is_active(w->group))
+        read_check_type(read, w->group, "");
     for (size_t t = 0; t < response->n_topics; t++) {
         const struct ox_mirror_sync_topic *topic = sync_topic_find(read->sync, response->topics[t].name);
         for (size_t p = 0; topic && p < response->topics[t].n_partitions; p++)

@@ -47,6 +47,8 @@ static inline const struct ox_mirror_sync_topic *sync_topic_find(const struct ox
 
 // Frees deferred offsets, if there are any, and sets the pointer to NULL.
 void group_snapshot_free(struct group_snapshot **snapshot);
+// Finds out what the source may hide from the mirror's user, for status->hidden. The plan is borrowed until done.
+void ox_kafka_probe_visibility(struct ox_kafka *k, struct ox_mirror_sync *sync, const struct plan *plan);
 // Copies the committed offsets of the source's consumer groups, the states of its share groups, and the configs of both.
 void ox_kafka_sync_groups(struct ox_kafka *k, struct ox_mirror_sync *sync);
 // Copies the source's ACLs on mirrored topics, on groups and on transactional ids. It deletes only ACLs that the same

@@ -161,6 +161,7 @@ static struct planned_topic *copied_schemas(struct world *w, bool served, int64_
 
 #define MOVES (homes_add_group(&w->plan.homes, "g")->promoting = true)
 #define GROUP(list) groups_report_name(&w->status->groups, OX_MIRROR_GROUPS_##list, "t", "g")
+#define HIDDEN(what) status_set_text(&w->status->hidden[OX_MIRROR_HIDDEN_##what], "x")
 #define OUT_OF_RANGE (w->proof.error = (char *)"OFFSET_OUT_OF_RANGE")
 #define ARCHIVE configure(w, OX_MIRROR_CONFIGS_EXCLUDE, "retention.ms")
 
@@ -241,6 +242,23 @@ static struct planned_topic *copied_schemas(struct world *w, bool served, int64_
     X(schemas_not_served,    "",     "schemas?",      copied_schemas(w, false, END - 1)) \
     X(schemas_paused,        "RP",   "schemas",       copied_schemas(w, true, END)->paused = true) \
     X(schemas_taken_over,    "",     "",              copied_schemas(w, true, END)->phase = PHASE_STOPPED) \
+    X(schemas_hidden,        "RP",   "schemas",       HIDDEN(SCHEMAS); w->e.serves_schemas = true) \
+    X(hidden_and_not_served, "",     "schemas?",      HIDDEN(SCHEMAS)) \
+    X(groups_hidden,         "RP",   "hiddenGroups",  HIDDEN(GROUPS)) \
+    X(probe_failed,          "RP",   "hiddenGroups",  HIDDEN(ERROR)) \
+    X(not_probed,            "RP",   "hiddenGroups",  w->status->unprobed = w->plan.logs_in = true) \
+    X(topics_hidden,         "RP",   "hiddenTopics",  HIDDEN(SELECTED)) \
+    X(hidden_not_asked,      "",     "hiddenTopics?", HIDDEN(SELECTED); w->e.whole = false) \
+    X(others_hidden,         "",     "noCopy? permissions?", HIDDEN(UNSELECTED); HIDDEN(UNNAMED)) \
+    X(acls_hidden,           "",     "permissions? acls?", HIDDEN(ACLS); status_set_text(&w->status->acls.error, "x")) \
+    X(quotas_hidden,         "",     "quotas?",       status_set_text(&w->status->quotas.error, "x")) \
+    X(not_selected,          "",     "noCopy?",       w->at_source[1].name = "new"; configure(w, OX_MIRROR_TOPICS_INCLUDE, "t")) \
+    X(group_type,            "RPW",  "groupType",     notes_add(&w->status->groups.unserved, "t", "x")) \
+    X(type_without_offsets,  "RPW",  "groupType",     notes_add(&w->status->groups.unserved, "", "x")) \
+    X(type_of_other_topic,   "",     "",              notes_add(&w->status->groups.unserved, "old", "x")) \
+    X(accepted,              "",     "behind?",       GROUP(BEHIND); w->e.accepted = "limits,behind") \
+    X(another_accepted,      "RP",   "behind? hiddenGroups", GROUP(BEHIND); HIDDEN(GROUPS); w->e.accepted = "behind") \
+    X(not_acceptable,        "RCPFW", "state",         w->after.error = "broken"; w->e.accepted = "state") \
     X(forwarded,             "",     "forwarded?",    w->t->forwarding = true) \
     X(throttled,             "",     "throttled?",    w->after.throttled = true) \
     X(gap,                   "",     "gap?",          w->after.gap_records = 3) \

@@ -2,7 +2,10 @@
 #include "kafka/mirror/verdict/verdict.h"
 
 #include "base/sets/search.h"
+#include "base/text.h"
 #include "kafka/mirror/copy/worker.h"
+
+#define NAMED_MAX 20u // topics in one sentence
 
 enum {
     WARNING = 0,
@@ -35,6 +38,8 @@ __attribute__((format(printf, 5, 6))) static void judge_if(struct judge *j, bool
     struct verdict *v = &j->verdict;
     if (!found || (refuses && !(refuses & j->e->question)))
         return;
+    if (verdict_kinds_have(j->e->accepted, kind) && verdict_kinds_have(VERDICT_ACCEPTABLE, kind))
+        refuses = WARNING;
     struct ox_str text = {0};
     va_list args;
     va_start(args, format);
@@ -144,6 +149,13 @@ static void judge_share_groups(struct judge *j)
         j->e->question == ASK_PROMOTE ? ASK_PROMOTE : WARNING, "is a share group with members at the source, and what they still accept would be delivered again here. Point them at this cluster");
 }
 
+static void judge_group_types(struct judge *j)
+{
+    const struct note *groups = notes_get(&j->status->groups.unserved, j->topic ? j->topic : "");
+    for (size_t i = 0; i < groups->count; i++)
+        judge_if(j, true, TAKEOVER | ASK_FORWARD, "groupType", "%s", groups->texts[i]);
+}
+
 static void judge_groups(struct judge *j, const struct planned_topic *t, bool lagging)
 {
     const char *awaited = j->status->groups.awaited;
@@ -164,6 +176,7 @@ static void judge_groups(struct judge *j, const struct planned_topic *t, bool la
                  "%s. Add them to the mirror. If they or the group are not needed here, list them in %s or %s",
                  unmirrored->texts[i], OX_MIRROR_TOPICS_EXCLUDE, OX_MIRROR_GROUPS_EXCLUDE);
     judge_share_groups(j);
+    judge_group_types(j);
     judge_group_list(
         j, OX_MIRROR_GROUPS_ACTIVE, WARNING,
         "had members at the source at the last sync; what they read after the failover is read again here");
@@ -272,6 +285,50 @@ static void judge_listing(struct judge *j)
     j->topic = NULL;
 }
 
+// A mirror may be meant to have only some topics, so this is a warning.
+static void judge_unselected(struct judge *j)
+{
+    const struct plan *plan = j->e->plan;
+    const struct oxk_metadata_response *listing = j->e->first->survey.listing;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str names = {0};
+    size_t count = 0;
+    for (size_t i = 0; listing && i < listing->n_topics; i++) {
+        const char *name = listing->topics[i].name;
+        if (name && plan_may_select(name) && !plan_find(plan, name) && !plan_selects(plan, name) &&
+            !ox_patterns_match(&plan->filters.topics_exclude, name) && ++count <= NAMED_MAX)
+            ox_str_addf(&names, "%s%.249s", names.len ? ", " : "", name);
+    }
+    if (count > NAMED_MAX)
+        ox_str_addf(&names, " and %zu more, which `oxbowctl mirrors clients` lists", count - NAMED_MAX);
+    judge_if(j, count, WARNING,
+             "noCopy", "topics of the source that have no copy in this mirror: %s. Add them, or list them in " OX_MIRROR_TOPICS_EXCLUDE,
+             ox_str_get(&names));
+}
+
+static void judge_hidden(struct judge *j, enum ox_mirror_hidden what, unsigned refuses, const char *kind)
+{
+    judge_if(j, j->status->hidden[what], refuses, kind, "%s", j->status->hidden[what]);
+}
+
+// A list of the source proves that something is absent only if the mirror's user may see all of it. Missing ACLs and
+// quotas lose no record.
+static void judge_permissions(struct judge *j)
+{
+    const struct ox_mirror_status *status = j->status;
+    if (!*j->e->last->why && !status->error)
+        judge_hidden(j, OX_MIRROR_HIDDEN_ERROR, TAKEOVER, "hiddenGroups");
+    judge_if(j, status->unprobed && j->e->plan->logs_in, TAKEOVER, "hiddenGroups",
+             "the mirror's coordinator has not checked which groups its user may see. Finish the upgrade");
+    judge_hidden(j, OX_MIRROR_HIDDEN_GROUPS, TAKEOVER, "hiddenGroups");
+    judge_hidden(j, OX_MIRROR_HIDDEN_SELECTED, j->e->whole ? TAKEOVER : WARNING, "hiddenTopics");
+    judge_hidden(j, OX_MIRROR_HIDDEN_UNSELECTED, WARNING, "noCopy");
+    judge_hidden(j, OX_MIRROR_HIDDEN_UNNAMED, WARNING, "permissions");
+    judge_hidden(j, OX_MIRROR_HIDDEN_ACLS, WARNING, "permissions");
+    judge_if(j, status->acls.error, WARNING, "acls", "the ACLs are not being copied: %s", status->acls.error);
+    judge_if(j, status->quotas.error, WARNING, "quotas", "the quotas are not being copied: %s", status->quotas.error);
+}
+
 // Records need their schemas, whichever topics the question names. With the registry's port off, the source's registry
 // may be meant to stay, so these are only warnings. A promotion leaves the source alive, and a running copy catches up.
 static void judge_schemas(struct judge *j)
@@ -296,6 +353,8 @@ static void judge_schemas(struct judge *j)
                  stalled     ? "its copy is paused, has failed or has not begun"
                  : there < 0 ? "its end at the source is unknown"
                              : "its copy is behind the source");
+    } else {
+        judge_hidden(j, OX_MIRROR_HIDDEN_SCHEMAS, refuses, "schemas");
     }
     j->topic = NULL;
 }
@@ -373,6 +432,11 @@ struct verdict verdict_judge(const struct evidence *e)
     }
     judge_listing(j);
     judge_schemas(j);
+    if (j->verdict.n_topics) {
+        judge_unselected(j);
+        judge_permissions(j);
+        judge_group_types(j);
+    }
     OX_MAP_EACH_OF(&j->status->groups.split, const struct note, node, group)
         judge_if(j, j->verdict.n_topics, WARNING, "splitGroup", "group '%.200s' " GROUP_SPLIT_TEXT, group->name);
     for (size_t i = 0; i < e->n_members; i++)
@@ -386,6 +450,23 @@ struct verdict verdict_judge(const struct evidence *e)
              "the mirror has changed during the check: run it again");
     j->verdict.unsettled |= j->verdict.n_topics == 0;
     return j->verdict;
+}
+
+bool verdict_kinds_have(const char *kinds, const char *kind)
+{
+    return ox_words_have(kinds, ", ", kind, strlen(kind));
+}
+
+bool verdict_name_acceptable(const struct verdict *v, struct ox_str *kinds)
+{
+    bool all = true;
+    for (const struct finding *f = v->findings; f < v->findings + v->n_findings; f++) {
+        bool acceptable = verdict_kinds_have(VERDICT_ACCEPTABLE, f->kind);
+        all &= acceptable || !f->refuses;
+        if (acceptable && f->refuses && !verdict_kinds_have(kinds->data, f->kind))
+            ox_str_addf(kinds, "%s%s", kinds->len ? "," : "", f->kind);
+    }
+    return all;
 }
 
 void verdict_fini(struct verdict *v)

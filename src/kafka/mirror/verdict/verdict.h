@@ -7,6 +7,11 @@
 // Each is a bit. ASK_FORCED is a promotion with --force.
 enum verdict_question { ASK_READY = 1, ASK_CAUGHT_UP = 2, ASK_PROMOTE = 4, ASK_FORCED = 8, ASK_FORWARD = 16 };
 
+// The kinds of problem that an operator may accept by name.
+#define VERDICT_ACCEPTABLE                                                                                         \
+    "direct, directMember, directGroup, split, groups, behind, conflicting, hiddenGroups, groupType, shareGroup, " \
+    "deliveringAtSource, unmirrored, notMirrored, hiddenTopics, schemas, retention, limits"
+
 // A consumer that uses the source directly.
 struct ox_mirror_member {
     char *group, *id, *client, *host; // as the source sends them, which may not be UTF-8
@@ -33,7 +38,8 @@ struct evidence {
     size_t n_members;
     // Likewise, with texts. By group: an id that is named after it, and the topics in which it has offsets at the source.
     const struct ox_map *tied_ids, *tied_topics;
-    bool serves_schemas; // the registry's port is on, so the records need the source's SCHEMAS_TOPIC here
+    bool serves_schemas;  // the registry's port is on, so the records need the source's SCHEMAS_TOPIC here
+    const char *accepted; // kinds of problem, separated by commas, that become warnings
 };
 
 // The names of topics are borrowed from the evidence. A zeroed verdict is empty.
@@ -56,6 +62,10 @@ struct verdict {
 
 // Returns the warnings, and the problems that the question has. The answer is yes if there is no problem.
 struct verdict verdict_judge(const struct evidence *e);
+// True if a list of kinds, which may be NULL, has this one.
+bool verdict_kinds_have(const char *kinds, const char *kind);
+// Appends the kinds of the problems that may be accepted, separated by commas. True if there is no other problem.
+bool verdict_name_acceptable(const struct verdict *v, struct ox_str *kinds);
 // Frees and zeroes a verdict.
 void verdict_fini(struct verdict *v);
 // Appends a sentence to `why` if the row has a direct write within quiet_ms, and tells whether it has.
