@@ -298,6 +298,7 @@ def test_a_comma_in_a_role_of_pulsar_is_warned_of(ctl, topic, role, is_list):
     for noun, name in (("namespaces", "public/default"), ("topics", topic)):
         granted = ctl(noun, "grant-permission", name, "--role", role, "--actions", "consume")
         assert role in ctl(noun, "permissions", name).stdout
+        assert "consume every group" in granted.stderr
         revoked = ctl(noun, "revoke-permission", name, "--role", role)
         assert ["comma" in done.stderr for done in (granted, revoked)] == [is_list] * 2
     revoked = ctl("namespaces", "revoke-subscription-permission", "public/default", "-s", "s", "--role", role)
