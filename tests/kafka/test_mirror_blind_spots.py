@@ -4,12 +4,13 @@ import re
 
 import pytest
 from cutover import Cutover
-from kafka_security import DENY, PASSWORD, PREFIXED, Client, SecuredOxbow, acl
+from kafka_security import DENY, PASSWORD, PREFIXED, Client, SecuredOxbow, acl, sasl
 from link import Link
 from members import Applications, quick_kafka
 from mirroring import Log, until
 from oxbowd import checked_broker
 from ports import free_port
+from records import write
 from secured import token
 from terminal import on_terminal
 
@@ -38,9 +39,10 @@ def findings(mirror, which="problems", *words):
 
 
 @pytest.fixture
-def readable(admin, topic):
+def readable(secured, admin, topic):
     """A topic of the secured source that bob may copy. It has a group of the same name, which bob may not see."""
     admin.create_topic(topic)
+    write(secured.bootstrap, topic, [{"value": b"unread"}], **sasl("admin"))
     admin.create_group(topic, topic)
     admin.set_acls(*reader(topic))
     return topic
