@@ -80,7 +80,7 @@ def vary_descriptor(chance, descriptor):
 
 
 def main():
-    plugin = Plugin.in_dll(ctypes.CDLL(sys.argv[1]), "ox_protobuf_plugin_2")
+    plugin = Plugin.in_dll(ctypes.CDLL(sys.argv[1]), "ox_protobuf_plugin_3")
     descriptors = [plugin.outcome(text, [SERIALIZED])["texts"][0] for text in SCHEMAS]
     for seed in range(int(sys.argv[2])):
         chance = random.Random(seed)

@@ -30,7 +30,7 @@ def current():
     """The plugin and its tests, built with a current CMake and a current libprotobuf."""
     build, cmake = Path.cwd() / "build", conda.program(CMAKE, "cmake")
     environment = os.environ | {"PKG_CONFIG_PATH": str(libraries(PROTOBUF) / "pkgconfig")}
-    targets = ["test_schema_formats_protobuf", "fuzz_schema_formats"]
+    targets = ["test_schema_formats_protobuf", "test_schema_formats_encode", "fuzz_schema_formats"]
     for words in (["--preset=release-tests", "-B", build, "-DOX_WERROR=ON"], ["--build", build, "--target", *targets]):
         subprocess.run([cmake, *words], cwd=TOP, env=environment, check=True)
     assert f"{libraries(PROTOBUF)}/libprotobuf" in subprocess.check_output(["ldd", build / PLUGIN], text=True)
@@ -39,6 +39,7 @@ def current():
 
 def test_the_plugin_passes_its_tests_with_a_current_protobuf(current):
     subprocess.run([current / "tests/test_schema_formats_protobuf"], check=True)
+    subprocess.run([current / "tests/test_schema_formats_encode"], check=True)
     subprocess.run([current / "tests/fuzz_schema_formats", TOP / "tests/fuzz/corpus/schema_formats"], check=True)
 
 

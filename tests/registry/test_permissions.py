@@ -28,6 +28,7 @@ READS = f"""/ /subjects /subjects/orders-value/versions {VERSION} {VERSION}/sche
     /schemas/types /schemas/guids/0 /schemas/ids/1 /schemas/ids/1/schema /schemas/ids/1/versions /schemas/ids/1/subjects
     /config /config/orders-value /mode /mode/orders-value /contexts /oxbow/status /oxbow/subjects /oxbow/review"""
 CHECKS = f"/subjects/orders-value /compatibility/subjects/orders-value/versions /compatibility{VERSION} /oxbow/decode/1"
+CHECKS += " /oxbow/encode/1"
 GLOBAL = "/config /config/:.: /mode /mode/orders-value"
 ACLS = {"writer": ["WRITE"], "reader": ["READ"], "steward": ["DELETE", "ALTER_CONFIGS"]}
 READERS = {"writer", "reader", "steward", "granted"}

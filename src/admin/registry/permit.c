@@ -38,8 +38,8 @@ static bool segment_is(const struct ox_registry_request *request, size_t at, con
 
 static enum ox_registry_access request_classify(const struct ox_registry_request *request)
 {
-    bool administers =
-        segment_is(request, 0, "oxbow") && strcmp(request->method, "GET") != 0 && !segment_is(request, 1, "decode");
+    bool administers = segment_is(request, 0, "oxbow") && strcmp(request->method, "GET") != 0 &&
+                       !segment_is(request, 1, "decode") && !segment_is(request, 1, "encode");
     return administers ? OX_REGISTRY_ADMINISTERS : ox_registry_classify(request);
 }
 

@@ -76,7 +76,7 @@ static void answer_compatible(struct admin_request *r, const struct ox_schema_re
 struct decoding {
     struct ox_job job;
     struct ox_buf definition;
-    const json_t *records; // in the request's body
+    const json_t *body; // the request's
     enum ox_err err;
     struct ox_str out, why;
 };
@@ -89,7 +89,7 @@ static void decoding_run(struct ox_job *job)
     source.root = (struct ox_format_text){.text = (const char *)d->definition.data, .len = d->definition.len};
     d->err = ox_format_schema_new(&source, &d->why, &schema);
     if (!d->err)
-        ox_format_decode_records(schema, OX_FORMAT_NO_ID, d->records, &d->out);
+        ox_format_decode_records(schema, OX_FORMAT_NO_ID, d->body, &d->out);
     ox_format_schema_free(schema);
 }
 
@@ -121,7 +121,7 @@ static void answer_decoded(struct admin_request *r, const struct ox_schema_reque
         return;
     struct decoding *d = admin_op_new(r, sizeof *d, offsetof(struct decoding, job.op), decoding_done, "admin.decode");
     d->definition = ox_buf_ref(schema->data);
-    d->records = json_object_get(body, "records");
+    d->body = body;
     d->job.run = decoding_run;
     d->job.lane = OX_LANE_DECODE;
     ox_job_submit(r->admin->shard->loop, &d->job);

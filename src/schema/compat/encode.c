@@ -106,7 +106,7 @@ static int64_t scan_zone(struct scanner *s)
     return scan_time(s) / SECOND_NS;
 }
 
-static bool time_encode(const char *text, enum ox_schema_type type, struct ox_str *out)
+bool ox_schema_time_parse(const char *text, enum ox_schema_type type, struct ox_schema_time *ret)
 {
     struct scanner s = {.at = text};
     bool has_date = type != OX_SCHEMA_LOCAL_TIME, has_time = type != OX_SCHEMA_LOCAL_DATE;
@@ -114,14 +114,28 @@ static bool time_encode(const char *text, enum ox_schema_type type, struct ox_st
     if (has_date && has_time)
         scan_expect(&s, 'T');
     int64_t ns = has_time ? scan_time(&s) : 0;
+    if (type == OX_SCHEMA_INSTANT)
+        ns -= scan_zone(&s) * SECOND_NS;
+    if (s.failed || *s.at)
+        return false;
+    int64_t carry = ns < 0 ? -1 : ns / (DAY_SECONDS * SECOND_NS);
+    *ret = (struct ox_schema_time){days + carry, ns - carry * DAY_SECONDS * SECOND_NS};
+    return true;
+}
+
+static bool time_encode(const char *text, enum ox_schema_type type, struct ox_str *out)
+{
+    struct ox_schema_time time;
+    if (!ox_schema_time_parse(text, type, &time))
+        return false;
     if (type == OX_SCHEMA_INSTANT) {
-        number_add(out, (uint64_t)(days * DAY_SECONDS + ns / SECOND_NS - scan_zone(&s)), 8);
-        number_add(out, (uint64_t)(ns % SECOND_NS), 4);
+        number_add(out, (uint64_t)(time.days * DAY_SECONDS + time.ns / SECOND_NS), 8);
+        number_add(out, (uint64_t)(time.ns % SECOND_NS), 4);
     } else {
-        number_add(out, (uint64_t)days, has_date ? 8 : 0);
-        number_add(out, (uint64_t)ns, has_time ? 8 : 0);
+        number_add(out, (uint64_t)time.days, type == OX_SCHEMA_LOCAL_TIME ? 0 : 8);
+        number_add(out, (uint64_t)time.ns, type == OX_SCHEMA_LOCAL_DATE ? 0 : 8);
     }
-    return !s.failed && !*s.at;
+    return true;
 }
 
 // ---- all types

@@ -13,4 +13,11 @@ enum ox_err ox_schema_encode(const struct ox_schema_def *def, const char *text, 
 // The key's part of a KEY_VALUE schema, borrowed. NULL for other types.
 const struct ox_schema_def *ox_schema_def_find_key(const struct ox_schema_def *def);
 
+struct ox_schema_time {
+    int64_t days; // since 1970
+    int64_t ns;   // since that day's start
+};
+// Reads ISO 8601 for the type LOCAL_DATE, LOCAL_TIME, LOCAL_DATE_TIME or INSTANT. The last is converted to UTC.
+bool ox_schema_time_parse(const char *text, enum ox_schema_type type, struct ox_schema_time *ret);
+
 #endif

@@ -113,11 +113,11 @@ bool ox_format_find_id(const void *record, size_t len, int32_t *ret_id)
     return true;
 }
 
-enum ox_err ox_format_decode(const struct ox_format_schema *schema, const void *data, size_t len, struct ox_str *json,
-                             struct ox_str *why)
+static enum ox_err record_decode(format_decoder *decode, const struct ox_format_schema *schema, const void *data,
+                                 size_t len, struct ox_str *json, struct ox_str *why)
 {
     struct ox_str text = {0}, reasons = {0};
-    enum ox_err err = formats[schema->format].ops->decode(schema->parsed, len ? data : "", len, &text, &reasons);
+    enum ox_err err = decode(schema->parsed, len ? data : "", len, &text, &reasons);
     if (err == OX_OK && text.len > OX_FORMAT_DECODED_BYTES_MAX) {
         ox_str_addf(&reasons, "the record has more than %d bytes as JSON", OX_FORMAT_DECODED_BYTES_MAX);
         err = OX_E_TOO_BIG;
@@ -125,6 +125,62 @@ enum ox_err ox_format_decode(const struct ox_format_schema *schema, const void *
     if (err == OX_OK)
         ox_str_add(json, ox_str_get(&text), text.len);
     ox_str_fini(&text);
+    reasons_move(why, &reasons);
+    return err;
+}
+
+enum ox_err ox_format_decode(const struct ox_format_schema *schema, const void *data, size_t len, struct ox_str *json,
+                             struct ox_str *why)
+{
+    return record_decode(formats[schema->format].ops->decode, schema, data, len, json, why);
+}
+
+enum ox_err ox_format_decode_readable(const struct ox_format_schema *schema, const void *data, size_t len,
+                                      struct ox_str *json, struct ox_str *why)
+{
+    return record_decode(formats[schema->format].ops->decode_readable, schema, data, len, json, why);
+}
+
+void ox_format_add_message_type(const struct ox_format_schema *schema, const void *data, size_t len, struct ox_str *out)
+{
+    if (formats[schema->format].ops->add_message_type)
+        formats[schema->format].ops->add_message_type(schema->parsed, data, len, out);
+}
+
+static enum ox_err value_encode(const struct ox_format_schema *schema, struct format_encoding *e)
+{
+    if (e->message_type && schema->format != OX_FORMAT_PROTOBUF) {
+        ox_str_addf(e->check.why, "a schema of the type %s has no message types", ox_format_name(schema->format));
+        return OX_E_INVALID;
+    }
+    bool fits = formats[schema->format].ops->encode(schema->parsed, e);
+    bool is_within_limits = format_encoding_continues(e, NULL, 0);
+    comparison_finish(&e->check, true);
+    if (is_within_limits)
+        return fits ? OX_OK : OX_E_INVALID;
+    ox_str_truncate(e->check.why, 0);
+    ox_str_addf(e->check.why, "the record needs more than %d bytes, %d levels or %d steps", OX_FORMAT_SOURCE_BYTES_MAX,
+                FORMAT_DEPTH_MAX, COMPARISON_STEPS_MAX);
+    return OX_E_TOO_BIG;
+}
+
+enum ox_err ox_format_encode(const struct ox_format_schema *schema, int32_t id, const struct ox_format_value *value,
+                             struct ox_str *out, struct ox_str *why)
+{
+    struct ox_str data = {0}, reasons = {0};
+    struct format_encoding e = {
+        .check.why = &reasons, .message_type = value->message_type, .is_avro_json = value->is_avro_json, .out = &data};
+    enum ox_err err = format_documents_load(&e.documents, &value->json, &reasons, &e.value);
+    if (err == OX_OK)
+        err = value_encode(schema, &e);
+    if (err == OX_OK) {
+        uint8_t prefix[OX_FORMAT_PREFIX_BYTES] = {0};
+        ox_put_be32(prefix + 1, (uint32_t)id);
+        ox_str_add(out, prefix, sizeof prefix);
+        ox_str_add(out, ox_str_get(&data), data.len);
+    }
+    format_documents_fini(&e.documents);
+    ox_str_fini(&data);
     reasons_move(why, &reasons);
     return err;
 }

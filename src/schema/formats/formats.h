@@ -1,4 +1,4 @@
-// formats.h - parses, prints and compares the schemas of the schema registry, and decodes records with them.
+// formats.h - parses, prints and compares the schemas of the schema registry, and converts records with them.
 //
 // The calls may run on any thread, but only one thread at a time may use a schema. A large schema can take a second,
 // so a broker makes them on a worker. Text is appended to `why`, `out` and `json`, and is valid UTF-8.
@@ -38,5 +38,21 @@ bool ox_format_find_id(const void *record, size_t len, int32_t *ret_id);
 // Errors, each with its reason in `why`: INVALID, TOO_BIG (too deep, or above OX_FORMAT_DECODED_BYTES_MAX).
 enum ox_err ox_format_decode(const struct ox_format_schema *schema, const void *data, size_t len, struct ox_str *json,
                              struct ox_str *why) OX_CHECKED;
+// Likewise, but Avro's decimals are numbers, its dates and times follow ISO 8601, and its UUIDs are text.
+enum ox_err ox_format_decode_readable(const struct ox_format_schema *schema, const void *data, size_t len,
+                                      struct ox_str *json, struct ox_str *why) OX_CHECKED;
+// Appends the full name of a Protobuf record's message. It appends nothing for other formats and for invalid indexes.
+void ox_format_add_message_type(const struct ox_format_schema *schema, const void *data, size_t len, struct ox_str *out);
+
+struct ox_format_value {
+    struct ox_format_text json; // as ox_format_decode_readable prints it
+    bool is_avro_json;          // as ox_format_decode prints it instead, so a string for a decimal holds its bytes
+    const char *message_type;   // Protobuf: a message's name, with or without the package. NULL is the first message
+};
+
+// Appends a record with the prefix of `id`. An error leaves `out` unchanged.
+// Errors, each with its reason in `why`: INVALID (which names the field), TOO_BIG.
+enum ox_err ox_format_encode(const struct ox_format_schema *schema, int32_t id, const struct ox_format_value *value,
+                             struct ox_str *out, struct ox_str *why) OX_CHECKED;
 
 #endif

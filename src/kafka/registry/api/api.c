@@ -23,6 +23,7 @@ static const struct decision_route routes[] = {
     {"GET", "schemas/types", OX_REGISTRY_READS, decide_types},
     {"GET", "schemas", OX_REGISTRY_READS, decide_schemas},
     {"POST", "oxbow/decode/*", OX_REGISTRY_READS, decide_decode},
+    {"POST", "oxbow/encode/*", OX_REGISTRY_READS, decide_encode},
     {"GET", "oxbow/review", OX_REGISTRY_READS, decide_review},
     {"GET", "oxbow/subjects", OX_REGISTRY_READS, decide_search},
     {"GET", "subjects", OX_REGISTRY_READS, decide_subjects},

@@ -1,6 +1,7 @@
-// browse.c - Oxbow's own routes for the console and oxbowctl: the search for subjects, and records as JSON.
+// browse.c - Oxbow's own routes for the console and oxbowctl: the search for subjects, and records to and from JSON.
 #include <string.h>
 
+#include "base/encoding/base64.h"
 #include "kafka/registry/api/decision.h"
 #include "schema/formats/records.h"
 
@@ -42,7 +43,7 @@ void decide_search(struct ox_registry_decision *d)
 static void decode_records(struct task *t, const struct ox_format_schema *schema, const struct ox_format_schema *other)
 {
     (void)other;
-    ox_format_decode_records(schema, t->option, json_object_get(t->body, "records"), &t->out);
+    ox_format_decode_records(schema, t->option, t->body, &t->out);
 }
 
 void decide_decode(struct ox_registry_decision *d)
@@ -60,4 +61,36 @@ void decide_decode(struct ox_registry_decision *d)
     // The task has succeeded, so the type is a known one and needs no escapes.
     ox_str_addf(&d->outcome.body, "{\"schemaType\":\"%s\",\"records\":[%s]}", v->schema->type, ox_str_get(&t->out));
     d->outcome.status = 200;
+}
+
+// A value that does not fit leaves `out` empty, and is no error of the task.
+static void encode_record(struct task *t, const struct ox_format_schema *schema, const struct ox_format_schema *other)
+{
+    (void)other;
+    const json_t *json = json_object_get(t->body, "json");
+    const struct ox_format_value value = {.json = {NULL, json_string_value(json), json_string_length(json)},
+                                          .message_type = ox_json_text(t->body, "messageType")};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str record = {0};
+    if (ox_format_encode(schema, t->option, &value, &record, &t->why) == OX_OK)
+        ox_base64_encode(&t->out, record.data, record.len);
+}
+
+void decide_encode(struct ox_registry_decision *d)
+{
+    const json_t *type = json_object_get(d->body, "messageType");
+    if (!ox_json_text(d->body, "json") || (type && !json_is_string(type))) {
+        decision_fail(d, ERROR_BAD_REQUEST, "The body needs the string 'json', and may have the string 'messageType'.");
+        return;
+    }
+    const struct catalog_version *v = decision_need_id(d);
+    if (!v)
+        return;
+    const struct task *t = decision_task(d, (struct task_input){encode_record, v->schema, .option = v->schema->id});
+    if (!decision_task_succeeded(d, t))
+        return;
+    if (t->out.len)
+        decision_answer(d, json_pack("{ss}", "base64", t->out.data));
+    else
+        decision_fail(d, ERROR_BAD_REQUEST, "%s", ox_str_get(&t->why));
 }

@@ -232,7 +232,7 @@ const struct catalog_version *decision_find_referrer(const struct catalog_versio
 
 // The handlers. The table in api.c gives their routes.
 typedef void decision_handler(struct ox_registry_decision *d);
-decision_handler decide_search, decide_decode, decide_review;
+decision_handler decide_search, decide_decode, decide_encode, decide_review;
 decision_handler decide_root, decide_types, decide_contexts, decide_subjects, decide_versions, decide_version,
     decide_version_text, decide_referrers, decide_by_metadata, decide_schemas, decide_id, decide_id_text,
     decide_id_subjects, decide_id_versions, decide_guid, decide_guid_ids;

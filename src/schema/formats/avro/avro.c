@@ -119,4 +119,12 @@ static enum ox_err avro_parse(const struct ox_format_source *source, struct ox_s
     return err;
 }
 
-const struct format_ops format_avro_ops = {avro_parse, avro_free, format_avro_print, format_avro_can_read, format_avro_decode};
+const struct format_ops format_avro_ops = {
+    .parse = avro_parse,
+    .free = avro_free,
+    .print = format_avro_print,
+    .can_read = format_avro_can_read,
+    .decode = format_avro_decode,
+    .decode_readable = format_avro_decode_readable,
+    .encode = format_avro_encode,
+};

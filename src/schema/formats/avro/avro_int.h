@@ -3,7 +3,7 @@
 #define SCHEMA_FORMATS_AVRO_AVRO_INT_H
 
 #include "schema/compat/avro.h"
-#include "schema/formats/core/documents.h"
+#include "schema/formats/core/encoding.h"
 
 struct format_avro {
     struct format_documents documents;
@@ -18,5 +18,10 @@ bool format_avro_can_read(const void *reader, const void *writer, struct ox_str 
 // Appends a value in Avro's JSON encoding. Errors: INVALID, TOO_BIG.
 enum ox_err format_avro_decode(const void *schema, const void *data, size_t len, struct ox_str *json,
                                struct ox_str *why) OX_CHECKED;
+// Likewise, with logical types as logical.h prints them.
+enum ox_err format_avro_decode_readable(const void *schema, const void *data, size_t len, struct ox_str *json,
+                                        struct ox_str *why) OX_CHECKED;
+// The reverse of both.
+bool format_avro_encode(const void *schema, struct format_encoding *encoding);
 
 #endif

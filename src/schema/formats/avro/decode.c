@@ -6,12 +6,14 @@
 #include "base/bytes.h"
 #include "base/encoding/varint.h"
 #include "schema/formats/avro/avro_int.h"
+#include "schema/formats/avro/logical.h"
 
 struct decoder {
     const uint8_t *at, *end;
     struct ox_str *out, *why;
     const char *field; // the innermost one, or NULL
     int depth;
+    bool is_readable;
     enum ox_err err;
 };
 
@@ -71,9 +73,40 @@ static void decode_string(struct decoder *d)
         decode_fail(d, "a string is not UTF-8");
 }
 
-static void decode_bytes(struct decoder *d, int64_t len)
+static void decode_integer(struct decoder *d, const struct avro_type *type, int64_t max)
+{
+    int64_t value = decode_long(d, -max - 1, max);
+    const struct logical_time *time = d->is_readable ? logical_find_time(type) : NULL;
+    if (!time || !logical_time_print(time, value, d->out))
+        ox_str_addf(d->out, "%lld", (long long)value);
+}
+
+static bool decode_logical_bytes(struct decoder *d, const struct avro_type *type, const uint8_t *bytes, size_t len)
+{
+    struct logical_decimal decimal;
+    if (!logical_is_uuid(type))
+        return logical_find_decimal(type, &decimal) && logical_decimal_print(bytes, len, decimal.scale, d->out);
+    logical_uuid_print(bytes, d->out);
+    return true;
+}
+
+// Consumes nothing if it returns false.
+static bool decode_variable_decimal(struct decoder *d)
+{
+    const uint8_t *start = d->at;
+    int64_t scale = decode_long(d, INT32_MIN, INT32_MAX), len = decode_long(d, 0, INT32_MAX);
+    const uint8_t *bytes = decode_take(d, len);
+    if (bytes && logical_decimal_print(bytes, (size_t)len, scale, d->out))
+        return true;
+    d->at = start;
+    return false;
+}
+
+static void decode_bytes(struct decoder *d, const struct avro_type *type, int64_t len)
 {
     const uint8_t *bytes = decode_take(d, len);
+    if (bytes && d->is_readable && decode_logical_bytes(d, type, bytes, (size_t)len))
+        return;
     ox_str_adds(d->out, "\"");
     for (int64_t i = 0; bytes && i < len && decode_continues(d, 0); i++) {
         bool is_plain = bytes[i] >= ' ' && bytes[i] <= '~' && bytes[i] != '"' && bytes[i] != '\\';
@@ -150,18 +183,18 @@ static void decode_choice(struct decoder *d, const struct avro_type *type)
 
 static void decode_value(struct decoder *d, const struct avro_type *type)
 {
-    if (!decode_continues(d, 0))
+    if (!decode_continues(d, 0) || (d->is_readable && logical_is_variable_decimal(type) && decode_variable_decimal(d)))
         return;
     d->depth++;
     switch (type->kind) {
     case AVRO_NULL: ox_str_adds(d->out, "null"); break;
     case AVRO_BOOLEAN: ox_str_adds(d->out, decode_long(d, -1, 0) ? "true" : "false"); break; // the byte 1 reads as -1
-    case AVRO_INT: ox_str_addf(d->out, "%d", (int)decode_long(d, INT32_MIN, INT32_MAX)); break;
-    case AVRO_LONG: ox_str_addf(d->out, "%lld", (long long)decode_long(d, INT64_MIN, INT64_MAX)); break;
+    case AVRO_INT: decode_integer(d, type, INT32_MAX); break;
+    case AVRO_LONG: decode_integer(d, type, INT64_MAX); break;
     case AVRO_FLOAT:
     case AVRO_DOUBLE: decode_real(d, type->kind == AVRO_FLOAT); break;
-    case AVRO_BYTES: decode_bytes(d, decode_long(d, 0, INT32_MAX)); break;
-    case AVRO_FIXED: decode_bytes(d, type->size); break;
+    case AVRO_BYTES: decode_bytes(d, type, decode_long(d, 0, INT32_MAX)); break;
+    case AVRO_FIXED: decode_bytes(d, type, type->size); break;
     case AVRO_STRING: decode_string(d); break;
     case AVRO_ARRAY:
     case AVRO_MAP: decode_blocks(d, type); break;
@@ -172,15 +205,24 @@ static void decode_value(struct decoder *d, const struct avro_type *type)
     d->depth--;
 }
 
-enum ox_err format_avro_decode(const void *schema, const void *data, size_t len, struct ox_str *json, struct ox_str *why)
+static enum ox_err decode_record(const struct format_avro *avro, struct decoder d)
 {
-    const struct format_avro *avro = schema;
-    struct decoder d = {.at = data, .end = ox_bytes_end(data, len), .out = json, .why = why};
     if (avro->graph.root->kind == AVRO_BYTES && !avro->is_plain) // Confluent's serializers write no length for this schema
-        decode_bytes(&d, (int64_t)len);
+        decode_bytes(&d, avro->graph.root, d.end - d.at);
     else
         decode_value(&d, avro->graph.root);
     if (d.at < d.end)
         decode_fail(&d, "bytes follow the value");
     return d.err;
+}
+
+enum ox_err format_avro_decode(const void *schema, const void *data, size_t len, struct ox_str *json, struct ox_str *why)
+{
+    return decode_record(schema, (struct decoder){data, ox_bytes_end(data, len), json, why, .is_readable = false});
+}
+
+enum ox_err format_avro_decode_readable(const void *schema, const void *data, size_t len, struct ox_str *json,
+                                        struct ox_str *why)
+{
+    return decode_record(schema, (struct decoder){data, ox_bytes_end(data, len), json, why, .is_readable = true});
 }

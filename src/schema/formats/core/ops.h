@@ -4,7 +4,9 @@
 
 #include "base/err.h"
 #include "base/str.h"
-#include "schema/formats/core/source.h"
+#include "schema/formats/core/encoding.h"
+
+typedef enum ox_err format_decoder(const void *schema, const void *data, size_t len, struct ox_str *json, struct ox_str *why);
 
 // `schema` is what `parse` returned. It keeps no pointer into the source, whose size the caller has checked.
 // Text is appended to `why`, `out` and `json`, which are never NULL. `why` and `json` are empty on entry. The caller
@@ -14,7 +16,9 @@ struct format_ops {
     void (*free)(void *schema);
     void (*print)(const void *schema, enum ox_format_style style, struct ox_str *out);
     bool (*can_read)(const void *reader, const void *writer, struct ox_str *why);
-    enum ox_err (*decode)(const void *schema, const void *data, size_t len, struct ox_str *json, struct ox_str *why);
+    format_decoder *decode, *decode_readable;
+    bool (*encode)(const void *schema, struct format_encoding *encoding);
+    void (*add_message_type)(const void *schema, const void *data, size_t len, struct ox_str *out); // or NULL
 };
 
 #endif

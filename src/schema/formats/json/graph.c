@@ -133,7 +133,7 @@ static unsigned types_parse(const json_t *json)
     return types;
 }
 
-static unsigned value_type(const json_t *value)
+unsigned node_value_type(const json_t *value)
 {
     static const unsigned types[] = {
         [JSON_OBJECT] = TYPE_OBJECT,   [JSON_ARRAY] = TYPE_ARRAY,  [JSON_STRING] = TYPE_STRING,
@@ -153,7 +153,7 @@ static bool shape_fits(enum shape shape, const json_t *value)
     case SHAPE_BOOLEAN: return json_is_boolean(value);
     case SHAPE_NUMBER: return json_is_number(value);
     case SHAPE_POSITIVE: return json_number_value(value) > 0;
-    case SHAPE_COUNT: return value_type(value) == TYPE_INTEGER && json_number_value(value) >= 0;
+    case SHAPE_COUNT: return node_value_type(value) == TYPE_INTEGER && json_number_value(value) >= 0;
     case SHAPE_EXCLUSIVE: return json_is_number(value) || json_is_boolean(value);
     case SHAPE_TYPES: return types_parse(value) != 0;
     case SHAPE_ARRAY:
@@ -233,8 +233,8 @@ static void plain_keep_values(struct builder *b, struct node *plain, const json_
         if (ox_ends_with(ox_str_get(&text), ".0"))
             ox_str_truncate(&text, text.len - 2);
         if (!plain->values || json_object_get(plain->values, text.data))
-            json_object_set_new(kept, text.data, json_integer(value_type(value)));
-        types |= value_type(value);
+            json_object_set_new(kept, text.data, json_integer(node_value_type(value)));
+        types |= node_value_type(value);
         b->value_bytes += text.len;
     }
     b->is_too_big |= b->value_bytes > OX_FORMAT_SOURCE_BYTES_MAX;

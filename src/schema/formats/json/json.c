@@ -84,4 +84,19 @@ static enum ox_err schema_decode(const void *parsed, const void *data, size_t le
     return err;
 }
 
-const struct format_ops format_json_ops = {schema_parse, schema_free, schema_print, schema_can_read, schema_decode};
+static bool schema_encode(const void *parsed, struct format_encoding *e)
+{
+    const struct format_json *schema = parsed;
+    format_documents_print(&e->documents, e->value, false, e->out);
+    return node_validate(node_get(schema, schema->root), e);
+}
+
+const struct format_ops format_json_ops = {
+    .parse = schema_parse,
+    .free = schema_free,
+    .print = schema_print,
+    .can_read = schema_can_read,
+    .decode = schema_decode,
+    .decode_readable = schema_decode,
+    .encode = schema_encode,
+};

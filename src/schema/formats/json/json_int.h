@@ -3,8 +3,7 @@
 #define SCHEMA_FORMATS_JSON_JSON_INT_H
 
 #include "base/map.h"
-#include "schema/formats/core/comparison.h"
-#include "schema/formats/core/documents.h"
+#include "schema/formats/core/encoding.h"
 
 // Sets of the types of values.
 enum {
@@ -68,6 +67,12 @@ enum ox_err node_graph_build(struct format_json *schema, const struct ox_format_
 const struct node *node_get(const struct format_json *schema, const json_t *json);
 // The name of one of the types in a set that is not empty.
 const char *node_type_name(unsigned types);
+// The one type of a value. 1.0 is an integer.
+unsigned node_value_type(const json_t *value);
+// Returns 1 for a match, 0 for none, and -1 if the pattern cannot be run. Backtracking counts as steps.
+int node_pattern_match(struct comparison *c, const char *pattern, const char *name, size_t len);
+// Whether the node accepts the encoding's value. Reports the first reason if not.
+bool node_validate(const struct node *node, struct format_encoding *e);
 
 // Resolves a URI against `base` (RFC 3986, 5.2), and drops its fragment. The caller gives the result to ox_free.
 char *node_uri_resolve(const char *base, const char *uri);

@@ -103,8 +103,7 @@ static int pattern_spend(pcre2_callout_block *block, void *comparison)
     return comparison_spend(comparison, 1 + block->subject_length / COMPARISON_BYTES_PER_STEP) ? 0 : PCRE2_ERROR_CALLOUT;
 }
 
-// Returns 1 for a match, 0 for none, and -1 if the pattern cannot be run. Backtracking counts as steps.
-static int pattern_match(struct comparison *c, const char *pattern, const char *name)
+int node_pattern_match(struct comparison *c, const char *pattern, const char *name, size_t len)
 {
     if (!comparison_spend_on(c, name) || !comparison_spend(c, strlen(pattern)))
         return -1;
@@ -120,7 +119,7 @@ static int pattern_match(struct comparison *c, const char *pattern, const char *
     pcre2_match_context *context = pcre2_match_context_create(NULL);
     pcre2_set_callout(context, pattern_spend, c);
     pcre2_set_heap_limit(context, PATTERN_HEAP_KIB_MAX);
-    int result = pcre2_match(code, (PCRE2_SPTR)name, PCRE2_ZERO_TERMINATED, 0, 0, match, context);
+    int result = pcre2_match(code, (PCRE2_SPTR)name, len, 0, 0, match, context);
     pcre2_match_context_free(context);
     pcre2_match_data_free(match);
     pcre2_code_free(code);
@@ -162,13 +161,13 @@ static bool property_accepts(struct members *m, const char *name)
     if (!comparison_spend(&m->c->base, json_object_size(patterns_of_w)))
         return false;
     OX_JSON_MEMBERS(patterns_of_w, pattern, schema) {
-        int match = of_w ? 0 : pattern_match(&m->c->base, pattern, name);
+        int match = of_w ? 0 : node_pattern_match(&m->c->base, pattern, name, strlen(name));
         of_w = match == 0 ? of_w : match > 0 ? schema : json_true();
     }
     of_w = of_w ? of_w : m->unlisted_of_w;
     bool accepts = true, has_pattern = false;
     OX_JSON_MEMBERS(node_find(m->r, "patternProperties"), pattern, schema) {
-        int match = pattern_match(&m->c->base, pattern, name);
+        int match = node_pattern_match(&m->c->base, pattern, name, strlen(name));
         has_pattern |= match > 0;
         if (match && !json_object_get(patterns_of_w, pattern))
             accepts &= member_accepts(m, name, schema, of_w);

@@ -114,7 +114,7 @@ struct Decoder {
     }
 };
 
-// Takes the message indexes off a record: a count and that many indexes, as zigzag varints. A count of 0 means [0].
+// Message indexes are a count and that many indexes, as zigzag varints. A count of 0 means [0].
 const Descriptor *record_take_type(const Schema &schema, string_view &data)
 {
     auto in = stream_open(data);

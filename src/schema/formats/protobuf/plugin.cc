@@ -253,11 +253,26 @@ protobuf_result plugin_decode(const void *schema, const void *data, size_t len, 
     });
 }
 
+protobuf_result plugin_encode(const void *schema, const char *message_type, const protobuf_json *json,
+                              protobuf_sink out, protobuf_sink why)
+{
+    return guard(why, [&] { sink_add(out, schema_encode(*static_cast<const Schema *>(schema), message_type, *json)); });
+}
+
+void plugin_add_message_type(const void *schema, const void *data, size_t len, protobuf_sink out)
+{
+    string_view record(static_cast<const char *>(data), len);
+    protobuf_sink nowhere = {[](ox_str *, const void *, size_t) {}, nullptr};
+    guard(nowhere,
+          [&] { sink_add(out, unmarked(record_take_type(*static_cast<const Schema *>(schema), record)->full_name())); });
+}
+
 __attribute__((constructor)) void plugin_silence_library()
 {
     library_silence();
 }
 
 __attribute__((visibility("default"))) extern const protobuf_plugin plugin __asm__(PROTOBUF_PLUGIN_SYMBOL);
-const protobuf_plugin plugin = {plugin_parse, plugin_free, plugin_print, plugin_can_read, plugin_decode};
+const protobuf_plugin plugin = {plugin_parse,  plugin_free,   plugin_print,           plugin_can_read,
+                                plugin_decode, plugin_encode, plugin_add_message_type};
 } // namespace oxbow

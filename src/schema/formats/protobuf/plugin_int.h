@@ -153,6 +153,10 @@ string schema_print(const Schema &schema, ox_format_style style);
 vector<string> schema_compare(const Schema &reader, const Schema &writer);
 // The JSON of a record, which begins with its message indexes.
 string schema_decode(const Schema &schema, string_view record);
+// Takes the message indexes off a record, and returns the message that they name.
+const Descriptor *record_take_type(const Schema &schema, string_view &data);
+// A record with its message indexes. Without `message_type`, it is the schema's first message.
+string schema_encode(const Schema &schema, const char *message_type, const protobuf_json &json);
 } // namespace oxbow
 
 #endif

@@ -4,9 +4,11 @@
 #include <dlfcn.h>
 #include <libgen.h>
 #include <limits.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "schema/compat/encode.h"
 #include "schema/formats/protobuf/plugin.h"
 
 #define SINK(str) ((struct protobuf_sink){ox_str_add, str})
@@ -80,10 +82,71 @@ static enum ox_err protobuf_decode(const void *schema, const void *data, size_t 
     return protobuf_errors[s->plugin->decode(s->parsed, data, len, SINK(json), SINK(why))];
 }
 
+static void tree_read_time(struct protobuf_json *tree)
+{
+    const int64_t second_ns = 1000000000, day_seconds = 86400;
+    struct ox_schema_time time;
+    tree->is_time = strlen(tree->text) == tree->len && ox_schema_time_parse(tree->text, OX_SCHEMA_INSTANT, &time);
+    if (tree->is_time) {
+        tree->seconds = time.days * day_seconds + time.ns / second_ns;
+        tree->nanos = (int32_t)(time.ns % second_ns);
+    }
+}
+
+static struct protobuf_json tree_build(const struct format_documents *documents, const char *name, const json_t *value)
+{
+    static const enum protobuf_kind kinds[] = {
+        [JSON_OBJECT] = PROTOBUF_OBJECT,  [JSON_ARRAY] = PROTOBUF_ARRAY, [JSON_STRING] = PROTOBUF_STRING,
+        [JSON_INTEGER] = PROTOBUF_NUMBER, [JSON_REAL] = PROTOBUF_NUMBER, [JSON_TRUE] = PROTOBUF_BOOL,
+        [JSON_FALSE] = PROTOBUF_BOOL,     [JSON_NULL] = PROTOBUF_NULL};
+    struct protobuf_json tree = {.kind = kinds[json_typeof(value)], .name = name};
+    struct ox_str text = {0};
+    if (tree.kind == PROTOBUF_STRING)
+        ox_str_add(&text, json_string_value(value), json_string_length(value));
+    else if (tree.kind >= PROTOBUF_OBJECT)
+        ox_str_adds(&text, tree.kind == PROTOBUF_OBJECT ? "an object" : "an array");
+    else
+        format_documents_print(documents, value, false, &text);
+    tree.len = text.len;
+    tree.text = ox_str_take(&text);
+    tree_read_time(&tree);
+    tree.members = ox_calloc(json_array_size(value) + json_object_size(value), sizeof tree);
+    OX_JSON_EACH(value, element)
+        tree.members[tree.count++] = tree_build(documents, NULL, element);
+    OX_JSON_MEMBERS(value, key, member)
+        tree.members[tree.count++] = tree_build(documents, key, member);
+    return tree;
+}
+
+static void tree_fini(struct protobuf_json *tree)
+{
+    for (size_t i = 0; i < tree->count; i++)
+        tree_fini(&tree->members[i]);
+    ox_free(tree->members);
+    ox_free((char *)tree->text);
+}
+
+static bool protobuf_encode(const void *schema, struct format_encoding *e)
+{
+    const struct protobuf_schema *s = schema;
+    OX_CLEANUP(tree_fini)
+    struct protobuf_json tree = tree_build(&e->documents, NULL, e->value);
+    return s->plugin->encode(s->parsed, e->message_type, &tree, SINK(e->out), SINK(e->check.why)) == PROTOBUF_OK;
+}
+
+static void protobuf_add_message_type(const void *schema, const void *data, size_t len, struct ox_str *out)
+{
+    const struct protobuf_schema *s = schema;
+    s->plugin->add_message_type(s->parsed, data, len, SINK(out));
+}
+
 const struct format_ops format_protobuf_ops = {
     .parse = protobuf_parse,
     .free = protobuf_free,
     .print = protobuf_print,
     .can_read = protobuf_can_read,
     .decode = protobuf_decode,
+    .decode_readable = protobuf_decode,
+    .encode = protobuf_encode,
+    .add_message_type = protobuf_add_message_type,
 };
