@@ -104,6 +104,8 @@ struct ox_client_send {
     const struct ox_kv *properties; // in: or NULL
     uint64_t event_time_ms;         // in: 0: none
     uint64_t deliver_at_ms; // in: not to be delivered before (Shared and Key_Shared subscriptions); 0: at once. Never in a batch
+    bool is_null_value;      // in: a tombstone, whose payload is empty
+    bool is_key_base64;      // in: the key is bytes, in base64
     uint64_t sequence_id;    // result, at once: rises by one for each message
     struct ox_message_id id; // result; batch_index -1: not in a batch
     size_t bytes;            // private

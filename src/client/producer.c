@@ -190,6 +190,8 @@ static void producer_send_single(struct ox_client_producer *p, struct ox_client_
     parcel_take(parcel, op);
     Oxpb__MessageMetadata metadata = OXPB__MESSAGE_METADATA__INIT;
     metadata.partition_key = producer_key(op);
+    metadata.has_partition_key_b64_encoded = metadata.partition_key_b64_encoded = op->is_key_base64;
+    metadata.has_null_value = metadata.null_value = op->is_null_value;
     metadata.properties = ox_key_values_dup(op->properties, &metadata.n_properties);
     metadata.has_event_time = op->event_time_ms != 0;
     metadata.event_time = op->event_time_ms;
@@ -219,6 +221,8 @@ static void producer_send_batched(struct ox_client_producer *p, struct ox_client
     parcel_take(p->filling, op);
     Oxpb__SingleMessageMetadata metadata = OXPB__SINGLE_MESSAGE_METADATA__INIT;
     metadata.partition_key = producer_key(op);
+    metadata.has_partition_key_b64_encoded = metadata.partition_key_b64_encoded = op->is_key_base64;
+    metadata.has_null_value = metadata.null_value = op->is_null_value;
     metadata.properties = ox_key_values_dup(op->properties, &metadata.n_properties);
     metadata.has_event_time = op->event_time_ms != 0;
     metadata.event_time = op->event_time_ms;

@@ -106,7 +106,8 @@ def test_json_keeps_binary_and_null_values(broker, topic):
     broker.ctl("produce", topic, "-m", "")
     binary, null, *empty = map(json.loads, broker.ctl("consume", topic, "-o", "json").stdout.splitlines())
     assert (binary["key"], binary["keyBase64"], binary["payloadBase64"]) == ("/g==", "/g==", "/w==")
-    assert list(null) == ["messageId", "key", "properties", "publishTime", "redeliveryCount", "payload"]
+    of_kafka = "partition", "offset", "timestamp", "headers"
+    assert list(null) == ["messageId", *of_kafka, "key", "properties", "publishTime", "redeliveryCount", "payload"]
     assert [m["payload"] for m in (null, *empty)] == [None, "", ""]
 
 

@@ -66,6 +66,17 @@ def test_levels_and_modes(ctl, ask, topic):
     assert ask("get-mode", topic) == {"mode": "READWRITE"}
 
 
+def test_check_says_that_a_subject_does_not_exist(ctl):
+    for subject in "payments-key", "payments-value":
+        ctl("register", subject, "-", stdin='"int"')
+    for typed in "payments", "paymnets-value":
+        said = f"'{typed}' does not exist (did you mean 'payments-value'?)"
+        assert said in ctl("check", typed, "-", stdin='"string"').stderr
+        failed = ctl("check", typed, "-", "--require-subject", stdin='"string"', status=1)
+        assert said in failed.stderr and not failed.stdout
+    assert ctl("check", "payments-value", "-", "--require-subject", stdin='"long"').output == "compatible\n"
+
+
 def test_what_cannot_be_undone_needs_a_yes(ctl, ask, shared_broker):
     subject = "a/b%2F ü"
     for fields in ("a", "ab"):

@@ -5,7 +5,9 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/encoding/base64.h"
 #include "base/encoding/crc32c.h"
+#include "base/mem.h"
 #include "oxbowctl/command/ctl.h"
 
 #define MURMUR2_FACTOR 0x5bd1e995U
@@ -27,13 +29,19 @@ static uint32_t partitioner_murmur2(const uint8_t *data, size_t len)
 }
 
 // The Java clients drop the sign bit, and librdkafka does not.
-uint32_t ctl_key_partition(const char *partitioner, const char *key, uint32_t count)
+uint32_t ctl_key_partition(const char *partitioner, const char *key, bool is_base64, uint32_t count)
 {
     OX_ASSERT(count > 0);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str bytes = {0};
+    if (is_base64)
+        OX_ASSERT(ox_base64_decode(&bytes, key, strlen(key)));
+    else
+        ox_str_adds(&bytes, key);
     if (strcmp(partitioner, "kafka") == 0)
-        return (partitioner_murmur2((const uint8_t *)key, strlen(key)) & INT32_MAX) % count;
+        return (partitioner_murmur2((const uint8_t *)ox_str_get(&bytes), bytes.len) & INT32_MAX) % count;
     if (strcmp(partitioner, "librdkafka") == 0)
-        return ox_crc32(0, key, strlen(key)) % count;
+        return ox_crc32(0, ox_str_get(&bytes), bytes.len) % count;
     OX_ASSERT(strcmp(partitioner, "pulsar") == 0);
     return (ctl_java_hash(key) & INT32_MAX) % count;
 }

@@ -8,11 +8,13 @@
 #include "base/mem.h"
 #include "base/pos.h"
 #include "base/str.h"
+#include "base/text.h"
 #include "oxbowctl/messages/chunks.h"
 #include "oxbowctl/messages/decoder.h"
 #include "oxbowctl/messages/kafka_view.h"
 #include "oxbowctl/messages/messages.h"
-#include "wire/records/batch.h"
+#include "oxbowctl/messages/offsets.h"
+#include "wire/records/headers.h"
 
 #define CONSUME_CHECK_NS (3 * OX_SEC / 2) // between checks for partitions that deliver nothing
 #define CONSUME_CHECKS_MAX 40             // without a message or proof of the end, after which the read fails
@@ -38,6 +40,7 @@ struct consume_part {
     struct ox_message_id done;      // everything up to this message was printed
     struct ctl_chunks chunks;
     struct ctl_kafka_part kafka;
+    struct ctl_offsets offsets;
     bool met_deleted; // a message below the log start offset has come
     bool has_gap;     // an entry that was not printed must stay unacknowledged
     bool fresh;       // `done` is not acknowledged yet
@@ -170,19 +173,19 @@ static void consume_print_key(struct ox_str *line, const struct ox_received *m, 
     }
 }
 
-// Turns properties back into Kafka's headers. A binary one has arrived as NAME.base64.
-static void consume_add_headers(struct ox_str *headers, struct ox_property_iter properties)
+// Turns properties back into Kafka's headers. A binary one of a Kafka producer has arrived as NAME.base64.
+static void consume_add_headers(struct ox_str *headers, struct ox_property_iter properties, bool is_kafkas)
 {
     const size_t suffix = strlen(".base64");
     for (struct ox_span key, value; ox_property_next(&properties, &key, &value);) {
         OX_CLEANUP(ox_str_fini)
         struct ox_str bytes = {0};
-        if (key.len > suffix && memcmp(key.data + key.len - suffix, ".base64", suffix) == 0 &&
+        if (is_kafkas && key.len > suffix && memcmp(key.data + key.len - suffix, ".base64", suffix) == 0 &&
             ox_base64_decode(&bytes, value.data, value.len)) {
             key.len -= suffix;
             value = ox_span_of_str(&bytes);
         }
-        ox_krecord_add_header(headers, key, value);
+        (is_kafkas ? ox_krecord_add_header : ox_header_from_property)(headers, key, value);
     }
 }
 
@@ -195,15 +198,32 @@ static void consume_decode_key(const struct consume *c, struct ox_str *line, con
     ctl_decoder_add_member(c->decoder, line, CTL_FIELD_KEY, is_binary ? ox_span_of_str(&bytes) : m->key, headers);
 }
 
-static void consume_print_json(const struct consume *c, const struct ox_received *m)
+static void consume_print_position(struct ox_str *line, struct consume_part *part, const struct ox_received *m)
 {
+    int64_t offset = ctl_offsets_find(&part->offsets, part->c->session.ctl, part->topic, m);
+    ox_str_addf(line, ",\"partition\":%d,\"offset\":%s", OX_MAX(ox_partition_suffix(part->topic), 0),
+                offset < 0 ? "null" : "");
+    if (offset >= 0)
+        ox_str_addf(line, "%lld", (long long)offset);
+    ox_str_addf(line, ",\"timestamp\":%llu",
+                (unsigned long long)(m->event_time_ms ? m->event_time_ms : m->meta->publish_time_ms));
+}
+
+static void consume_print_json(struct consume_part *part, const struct ox_received *m)
+{
+    const struct consume *c = part->c;
     struct ox_str line = {0};
     ox_str_addf(&line, "{\"messageId\":\"%lld:%lld:%d:%d\"", (long long)m->id.ledger, (long long)m->id.entry,
                 m->id.partition, m->id.batch_index);
     OX_CLEANUP(ox_str_fini)
     struct ox_str headers = {0};
-    if (c->decoder)
-        consume_add_headers(&headers, m->properties);
+    consume_add_headers(&headers, m->properties, ctl_message_is_kafkas(m));
+    if (c->kafka.used) {
+        consume_print_position(&line, part, m);
+        ctl_record_add_headers(&line, ox_span_of_str(&headers));
+    }
+    if (c->decoder && !ctl_message_is_kafkas(m)) // a Pulsar producer may have forwarded the header that names the schema
+        consume_add_headers(&headers, m->properties, true);
     if (m->key.data && c->decoder)
         consume_decode_key(c, &line, m, ox_span_of_str(&headers));
     else if (m->key.data)
@@ -219,10 +239,11 @@ static void consume_print_json(const struct consume *c, const struct ox_received
     ox_str_fini(&line);
 }
 
-static void consume_print(const struct consume *c, const struct ox_received *m)
+static void consume_print(struct consume_part *part, const struct ox_received *m)
 {
+    const struct consume *c = part->c;
     if (c->session.ctl->json)
-        consume_print_json(c, m);
+        consume_print_json(part, m);
     else
         ctl_print_data(c->session.ctl, m->payload.data, m->payload.len);
 }
@@ -287,7 +308,7 @@ static void consume_deliver(struct consume_part *part, const struct ox_received 
     struct consume *c = part->c;
     if (consume_skips(part, &m->id))
         return;
-    consume_print(c, m);
+    consume_print(part, m);
     c->printed++;
     if (!part->has_gap && ox_list_empty(&part->chunks.messages)) {
         part->done = m->id;
@@ -598,6 +619,7 @@ static void consume_part_free(struct consume_part *part)
     if (part->kafka.stable < part->kafka.end && part->last_known)
         ctl_note("%s: an open transaction holds back the records from offset %lld on", part->topic,
                  (long long)part->kafka.stable);
+    ctl_offsets_fini(&part->offsets);
     ctl_chunks_fini(&part->chunks);
     ox_free(part->topic);
     ox_free(part);
@@ -627,7 +649,7 @@ static int consume_run(struct ctl *ctl, struct ctl_decoder *decoder)
 
 int ctl_consume(struct ctl *ctl)
 {
-    if (!ctl_flag(ctl, "--decode") || ctl->print_request)
+    if (!(ctl_flag(ctl, "--decode") || ctl_flag(ctl, "--readable")) || ctl->print_request)
         return consume_run(ctl, NULL);
     if (ctl->only_service_url)
         return ctl_misuse(ctl, "--decode fetches schemas through the HTTP port: give --url");

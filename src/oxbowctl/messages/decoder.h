@@ -2,12 +2,10 @@
 #ifndef OXBOWCTL_MESSAGES_DECODER_H
 #define OXBOWCTL_MESSAGES_DECODER_H
 
-#include "oxbowctl/requests/requests.h"
+#include "oxbowctl/messages/schemas.h"
 #include "wire/records/batch.h"
 
 struct ctl_decoder;
-
-enum ctl_field { CTL_FIELD_KEY, CTL_FIELD_VALUE };
 
 // A decoder for the command's topic. NULL: the registry does not answer, and the cause was printed.
 struct ctl_decoder *ctl_decoder_new(const struct ctl *ctl);

@@ -21,5 +21,7 @@ void ctl_record_print(const struct ctl *ctl, struct ctl_decoder *decoder, uint32
                       const struct ox_krecord *record);
 // Appends a JSON member, which is null if bytes.data is. Bytes that are not UTF-8 are repeated as NAMEBase64.
 void ctl_record_add_member(struct ox_str *line, const char *name, struct ox_span bytes);
+// Appends a comma and the member "headers", from Kafka's encoding.
+void ctl_record_add_headers(struct ox_str *line, struct ox_span headers);
 
 #endif

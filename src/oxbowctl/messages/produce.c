@@ -10,6 +10,7 @@
 #include "base/str.h"
 #include "base/text.h"
 #include "oxbowctl/command/partitioner.h"
+#include "oxbowctl/messages/input.h"
 #include "oxbowctl/messages/messages.h"
 
 #define PRODUCE_READ_BYTES (64u << 10)
@@ -32,11 +33,10 @@ struct produce_part {
 struct produce {
     struct ctl_session session;
     struct ctl_topic topic;
-    const json_t *texts; // of -m, or NULL
-    const char *key;
-    uint32_t key_part;
-    bool kafka_used; // Kafka clients have used a partition
-    struct ox_kv properties;
+    json_t *texts; // of -m, or NULL
+    struct ctl_input *records;
+    const char *partitioner; // NULL: none was given, and no key has been warned of
+    bool kafka_used;         // Kafka clients have used a partition
     struct ox_client_producer_config config;
     struct produce_part *parts; // session.part_count
     uint32_t busy;              // parts that open or close
@@ -53,7 +53,7 @@ struct produce {
     bool input_ended;
     uint64_t lines;
     bool crlf, warned; // --crlf was given; the warning about the input's encoding was shown
-    uint64_t numbered; // messages that were sent
+    uint64_t numbered; // messages that were sent, and empty lines of JSON
     uint64_t stored;
     struct ox_list unstored; // struct outgoing, by number: those that are pending or have failed
     uint64_t unanswered;     // messages that were still pending at the close
@@ -184,27 +184,78 @@ static void produce_sent(struct ox_op *op)
     produce_more(p);
 }
 
-// Messages without a key go round, a batch each.
-static struct produce_part *produce_choose(struct produce *p)
+// Clients disagree about a key's partition, and the broker does not know which of them write to the topic.
+static uint32_t produce_key_part(struct produce *p, const struct ctl_input_record *record)
 {
-    uint64_t at = p->key ? p->key_part : p->sent++ / p->config.batch_messages;
+    const struct ctl_session *s = &p->session;
+    const char *key = ox_str_get(&record->fields[CTL_FIELD_KEY]), *usual = s->partitions.of_kafka ? "kafka" : "pulsar";
+    uint32_t part = ctl_key_partition(p->partitioner ? p->partitioner : usual, key, record->is_key_base64, s->part_count);
+    if (p->partitioner || !(s->partitions.of_kafka || p->kafka_used))
+        return part;
+    uint32_t kafka = ctl_key_partition("kafka", key, record->is_key_base64, s->part_count);
+    uint32_t librdkafka = ctl_key_partition("librdkafka", key, record->is_key_base64, s->part_count);
+    if (part != kafka || part != librdkafka) {
+        ctl_warn("the key goes to partition %u; Kafka's Java client chooses %u, and librdkafka %u; name the topic's "
+                 "producers with --partitioner kafka, librdkafka or pulsar",
+                 part, kafka, librdkafka);
+        p->partitioner = usual;
+    }
+    return part;
+}
+
+// Messages without a key go round, a batch each. Returns NULL with a reason if the record cannot be sent.
+static struct produce_part *produce_choose(struct produce *p, const struct ctl_input_record *record, struct ox_str *why)
+{
+    if (record->partition >= p->session.part_count)
+        ox_str_addf(why, "%s has no partition %lld", p->topic.full, (long long)record->partition);
+    else if (!record->has[CTL_FIELD_KEY] && p->parts[0].open.needs_keys)
+        ox_str_addf(why, "%s has cleanup.policy=compact, so each message needs a key", p->topic.full);
+    if (why->len)
+        return NULL;
+    if (record->partition >= 0)
+        return &p->parts[record->partition];
+    uint64_t at = record->has[CTL_FIELD_KEY] ? produce_key_part(p, record) : p->sent++ / p->config.batch_messages;
     return &p->parts[at % p->session.part_count];
+}
+
+static void produce_send_record(struct produce_part *part, const struct ctl_input_record *record)
+{
+    struct produce *p = part->p;
+    const struct ox_str *value = &record->fields[CTL_FIELD_VALUE];
+    struct outgoing *out = ox_malloc(sizeof *out);
+    out->part = part;
+    out->len = value->len + record->fields[CTL_FIELD_KEY].len;
+    out->number = ++p->numbered;
+    ox_list_push_back(&p->unstored, &out->link);
+    p->pending++;
+    p->pending_bytes += out->len;
+    out->send.payload = ox_buf_static(ox_str_get(value), value->len);
+    out->send.is_null_value = !record->has[CTL_FIELD_VALUE];
+    out->send.key = record->has[CTL_FIELD_KEY] ? ox_str_get(&record->fields[CTL_FIELD_KEY]) : NULL;
+    out->send.is_key_base64 = record->is_key_base64;
+    out->send.properties = &record->properties;
+    out->send.event_time_ms = (uint64_t)record->time_ms;
+    ox_op_init(&out->send.op, p->session.loop, produce_sent, "produce.send");
+    ox_client_producer_send(part->producer, &out->send);
 }
 
 static void produce_send(struct produce *p, const char *text, size_t len)
 {
-    struct outgoing *out = ox_malloc(sizeof *out);
-    out->part = produce_choose(p);
-    out->len = len;
-    out->number = ++p->numbered;
-    ox_list_push_back(&p->unstored, &out->link);
-    p->pending++;
-    p->pending_bytes += len;
-    out->send.payload = ox_buf_static(text, len);
-    out->send.key = p->key;
-    out->send.properties = &p->properties;
-    ox_op_init(&out->send.op, p->session.loop, produce_sent, "produce.send");
-    ox_client_producer_send(out->part->producer, &out->send);
+    if (!p->texts && ctl_input_is_json(p->records) && strspn(text, " \t\r") >= len) {
+        p->numbered++;
+        return;
+    }
+    OX_CLEANUP(ctl_input_record_fini)
+    struct ctl_input_record record = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    struct produce_part *part =
+        ctl_input_read(p->records, text, len, &record, &why) ? produce_choose(p, &record, &why) : NULL;
+    if (part)
+        produce_send_record(part, &record);
+    else
+        ctl_fail("%s %llu: %s", produce_unit(p), (unsigned long long)p->numbered + 1, why.data);
+    p->failed |= !part;
 }
 
 static void produce_read(struct ox_job *job)
@@ -234,7 +285,8 @@ static void produce_windows_text(struct produce *p, const char **line, size_t *l
     size_t bom = first && strncmp(*line, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
     size_t cr = *len > bom && (*line)[*len - 1] == '\r';
     if (first && (strncmp(*line, "\xff\xfe", 2) == 0 || strncmp(*line, "\xfe\xff", 2) == 0)) {
-        ctl_warn("standard input looks like UTF-16 and is sent as it is; 'iconv -f UTF-16 -t UTF-8' converts it");
+        ctl_warn("standard input looks like UTF-16%s; 'iconv -f UTF-16 -t UTF-8' converts it",
+                 ctl_input_is_json(p->records) ? "" : " and is sent as it is");
         p->warned = true;
     } else if (p->crlf) {
         *line += bom;
@@ -309,23 +361,6 @@ static void produce_more(struct produce *p)
         ox_timer_start(&p->drain, PRODUCE_DRAIN_NS);
 }
 
-// Clients disagree about a key's partition, and the broker does not know which of them write to the topic.
-static uint32_t produce_key_part(const struct produce *p)
-{
-    const struct ctl_session *s = &p->session;
-    const char *chosen = ctl_text(s->ctl, "--partitioner");
-    if (chosen || !(s->partitions.of_kafka || p->kafka_used))
-        return ctl_key_partition(chosen ? chosen : "pulsar", p->key, s->part_count);
-    uint32_t kafka = ctl_key_partition("kafka", p->key, s->part_count);
-    uint32_t librdkafka = ctl_key_partition("librdkafka", p->key, s->part_count);
-    uint32_t part = s->partitions.of_kafka ? kafka : ctl_key_partition("pulsar", p->key, s->part_count);
-    if (part != kafka || part != librdkafka)
-        ctl_warn("the key goes to partition %u; Kafka's Java client chooses %u, and librdkafka %u; name the topic's "
-                 "producers with --partitioner kafka, librdkafka or pulsar",
-                 part, kafka, librdkafka);
-    return part;
-}
-
 static void produce_warn_created(const struct produce *p)
 {
     bool suits_kafka = ox_starts_with(p->topic.full, "persistent://public/default/");
@@ -345,7 +380,8 @@ static void produce_opened(struct ox_op *op)
     else if (!p->failed)
         ctl_session_fail(&p->session, part->topic, op->err, part->open.call.text);
     p->failed |= op->err != OX_OK;
-    if (part->open.needs_keys && !p->key && !p->failed) {
+    bool has_keys = ctl_given(p->session.ctl, "--key") || strcmp(ctl_text(p->session.ctl, "--input"), "json") == 0;
+    if (part->open.needs_keys && !has_keys && !p->failed) {
         ctl_fail("%s has cleanup.policy=compact, so each message needs a key: give --key", p->topic.full);
         p->failed = true;
     }
@@ -354,8 +390,6 @@ static void produce_opened(struct ox_op *op)
         return;
     if (p->session.missing && !p->failed && strcmp(p->topic.domain, "persistent") == 0)
         produce_warn_created(p);
-    if (p->key && !p->failed)
-        p->key_part = produce_key_part(p);
     produce_more(p);
 }
 
@@ -383,38 +417,11 @@ static uint32_t produce_compression(const char *name)
     return (uint32_t)number;
 }
 
-// Kafka clients see properties as headers. Unlike a property, a header may repeat a name.
-static bool produce_properties(struct produce *p, const struct ctl *ctl, bool headers)
+static void produce_configure(struct produce *p, const struct ctl *ctl)
 {
-    OX_JSON_EACH(ctl_value(ctl, headers ? "--header" : "--property"), item) {
-        const char *pair = json_string_value(item), *equals = strchr(pair, '=');
-        if (!equals || equals == pair) {
-            ctl_misuse(ctl, "'%s' is not a %s: use NAME=VALUE", pair, headers ? "header" : "property");
-            return false;
-        }
-        OX_CLEANUP(ox_free_ptr)
-        char *name = ox_strndup(pair, (size_t)(equals - pair));
-        (headers ? ox_kv_add : ox_kv_set)(&p->properties, name, equals + 1);
-    }
-    return true;
-}
-
-static bool produce_configure(struct produce *p, const struct ctl *ctl)
-{
-    if (!ctl_topic_parse(ctl_text(ctl, "TOPIC"), &p->topic) || !produce_properties(p, ctl, false) ||
-        !produce_properties(p, ctl, true))
-        return false;
-    p->texts = ctl_value(ctl, "-m");
-    p->crlf = ctl_flag(ctl, "--crlf");
-    p->key = ctl_text(ctl, "--key");
-    if (!p->key && ctl_value(ctl, "--partitioner")) {
-        ctl_misuse(ctl, "--partitioner needs --key");
-        return false;
-    }
-    if (ctl_given(ctl, "--partition") && ctl_given(ctl, "--partitioner")) {
-        ctl_misuse(ctl, "give only one of: --partition --partitioner");
-        return false;
-    }
+    p->texts = ctl_flag(ctl, "--tombstone") ? json_pack("[s]", "") : json_incref(ctl_value(ctl, "-m"));
+    p->crlf = ctl_flag(ctl, "--crlf") || ctl_input_is_json(p->records);
+    p->partitioner = ctl_text(ctl, "--partitioner");
     if (ctl_integer(ctl, "--batch") > PRODUCE_WINDOW)
         ctl_warn("a batch holds at most %d messages, so give --batch %d or less", PRODUCE_WINDOW, PRODUCE_WINDOW);
     p->config =
@@ -424,7 +431,6 @@ static bool produce_configure(struct produce *p, const struct ctl *ctl)
                                            .batch_messages = (uint32_t)OX_MIN(ctl_integer(ctl, "--batch"), PRODUCE_WINDOW),
                                            .batch_delay_ns = OX_MS,
                                            .compression = produce_compression(ctl_text(ctl, "--compression"))};
-    return true;
 }
 
 int ctl_produce(struct ctl *ctl)
@@ -433,16 +439,19 @@ int ctl_produce(struct ctl *ctl)
     ox_list_init(&p->unstored);
     p->reading.run = produce_read;
     p->reading.lane = OX_LANE_POOL;
-    int status = CTL_USAGE;
-    if (produce_configure(p, ctl))
+    int status = ctl_topic_parse(ctl_text(ctl, "TOPIC"), &p->topic) ? ctl_input_new(ctl, &p->records) : CTL_USAGE;
+    if (status == CTL_DONE) {
+        produce_configure(p, ctl);
         status = ctl_session_run(&p->session, ctl, p->topic.full, produce_start);
+    }
     for (uint32_t i = 0; p->parts && i < p->session.part_count; i++)
         ox_free(p->parts[i].topic);
     ox_free(p->parts);
     OX_LIST_DRAIN(&p->unstored, struct outgoing, link, out)
         ox_free(out);
     ctl_topic_fini(&p->topic);
-    ox_kv_fini(&p->properties);
+    ctl_input_free(p->records);
+    json_decref(p->texts);
     ox_str_fini(&p->input);
     ox_free(p);
     return status;

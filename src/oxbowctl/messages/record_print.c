@@ -17,8 +17,9 @@ void ctl_record_add_member(struct ox_str *line, const char *name, struct ox_span
     ox_str_adds(line, "\"");
 }
 
-static void record_add_headers(struct ox_str *line, struct ox_span headers)
+void ctl_record_add_headers(struct ox_str *line, struct ox_span headers)
 {
+    ox_str_adds(line, ",\"headers\":[");
     const char *opening = "{";
     for (struct ox_span key, value; ox_krecord_next_header(&headers, &key, &value); opening = ",{") {
         ox_str_adds(line, opening);
@@ -27,6 +28,7 @@ static void record_add_headers(struct ox_str *line, struct ox_span headers)
         ctl_record_add_member(line, "value", value);
         ox_str_adds(line, "}");
     }
+    ox_str_adds(line, "]");
 }
 
 void ctl_record_print(const struct ctl *ctl, struct ctl_decoder *decoder, uint32_t partition, int64_t offset,
@@ -41,9 +43,8 @@ void ctl_record_print(const struct ctl *ctl, struct ctl_decoder *decoder, uint32
     ox_str_addf(&line, "{\"partition\":%u,\"offset\":%lld,\"timestamp\":%lld,", partition, (long long)offset,
                 (long long)record->timestamp);
     ctl_decoder_add_member(decoder, &line, CTL_FIELD_KEY, record->key, record->headers);
-    ox_str_adds(&line, ",\"headers\":[");
-    record_add_headers(&line, record->headers);
-    ox_str_adds(&line, "],");
+    ctl_record_add_headers(&line, record->headers);
+    ox_str_adds(&line, ",");
     ctl_decoder_add_member(decoder, &line, CTL_FIELD_VALUE, record->value, record->headers);
     ox_str_adds(&line, "}");
     ctl_print_data(ctl, line.data, line.len);

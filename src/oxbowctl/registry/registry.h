@@ -2,12 +2,16 @@
 #ifndef OXBOWCTL_REGISTRY_REGISTRY_H
 #define OXBOWCTL_REGISTRY_REGISTRY_H
 
-#include "oxbowctl/requests/requests.h"
+#include "oxbowctl/registry/client.h"
 
 // Runs `registry get`.
 int ctl_registry_show(struct ctl *ctl);
-// Runs `registry register` and `registry check`.
+// Runs `registry register`.
 int ctl_registry_send(struct ctl *ctl);
+// Runs `registry check`.
+int ctl_registry_check(struct ctl *ctl);
+// " (did you mean 'NAME'?)" for a subject that does not exist, or "" if none is similar. The caller frees it.
+char *ctl_registry_dup_hint(struct ctl_registry *r, const char *subject);
 // Runs `registry delete`.
 int ctl_registry_delete(struct ctl *ctl);
 // Runs `registry take-over`.

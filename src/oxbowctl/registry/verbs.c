@@ -1,4 +1,4 @@
-// verbs.c - the registry's verbs that send one request.
+// verbs.c - the registry's verbs other than `import` and `review`.
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -39,6 +39,41 @@ int ctl_registry_send(struct ctl *ctl)
     if (status == CTL_DONE)
         status = ctl_schema_file_read(ctl, request.body);
     return status == CTL_DONE ? ctl_request_run(ctl, &request) : status;
+}
+
+// The usual mistake is to give the topic's name.
+char *ctl_registry_dup_hint(struct ctl_registry *r, const char *subject)
+{
+    json_auto_t *subjects = ctl_registry_list(r, NULL, "/subjects?deleted=false");
+    OX_CLEANUP(ox_free_ptr)
+    char *of_values = ox_asprintf("%s-value", subject);
+    struct ctl_nearest nearest = {.typed = of_values};
+    OX_JSON_MEMBERS(subjects, name, value)
+        ctl_nearest_look(&nearest, name, '\0');
+    nearest.typed = subject;
+    OX_JSON_MEMBERS(subjects, name, value)
+        ctl_nearest_look(&nearest, name, '\0');
+    return ctl_nearest_hint(&nearest);
+}
+
+int ctl_registry_check(struct ctl *ctl)
+{
+    if (ctl->print_request)
+        return ctl_registry_send(ctl);
+    OX_CLEANUP(ctl_registry_fini)
+    struct ctl_registry r = {.ctl = ctl};
+    const char *subject = ctl_text(ctl, "SUBJECT");
+    bool is_required = ctl_flag(ctl, "--require-subject");
+    json_auto_t *versions = ctl_registry_get(&r, subject, "/subjects/{}/versions");
+    if (r.status != 404)
+        return !versions && is_required ? ctl_fail("%s", r.why.data) : ctl_registry_send(ctl);
+    ctl_registry_allow_absent(&r);
+    OX_CLEANUP(ox_free_ptr)
+    char *hint = ctl_registry_dup_hint(&r, subject);
+    if (is_required)
+        return ctl_fail("the subject '%s' does not exist%s", subject, hint);
+    ctl_warn("the subject '%s' does not exist%s, so any valid schema passes; --require-subject fails instead", subject, hint);
+    return ctl_registry_send(ctl);
 }
 
 void ctl_show_registry_id(const json_t *answer)

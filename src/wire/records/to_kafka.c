@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "wire/compress.h"
 #include "wire/records/entry.h"
+#include "wire/records/headers.h"
 
 struct translation {
     const struct ox_kentry *entry;
@@ -49,7 +50,7 @@ static void translate_message(struct translation *t, const struct ox_batch_messa
     ox_str_truncate(&t->headers, 0);
     struct ox_property_iter properties = ox_property_iter(m->metadata.data, m->metadata.len, field);
     for (struct ox_span key, value; ox_property_next(&properties, &key, &value); r.header_count++)
-        ox_krecord_add_header(&t->headers, span_not_null(key), span_not_null(value));
+        ox_header_from_property(&t->headers, span_not_null(key), span_not_null(value));
     r.headers = ox_span_of_str(&t->headers);
     r.key = translate_key(t, m);
     if (!m->is_null_value)

@@ -6,6 +6,7 @@
 #include "wire/compress.h"
 #include "wire/message_build.h"
 #include "wire/records/entry.h"
+#include "wire/records/headers.h"
 
 #define PLAIN_BYTES_MAX ((size_t)1024 * 1024) // a larger payload is compressed, to fit the consumer's frame limit
 
@@ -24,16 +25,11 @@ static void field_add_bytes(struct ox_str *out, unsigned field, struct ox_span b
     ox_pb_add_bytes(out, field, bytes.data, bytes.len);
 }
 
-static bool span_is_text(struct ox_span s)
-{
-    return s.len == 0 || (!memchr(s.data, 0, s.len) && ox_utf8_valid((const char *)s.data, s.len));
-}
-
 // Puts the bytes into t->text, in base64 unless they are text.
 static struct ox_span translate_text(struct translation *t, struct ox_span bytes, const char *suffix)
 {
     ox_str_truncate(&t->text, 0);
-    if (!span_is_text(bytes))
+    if (!ox_span_is_text(bytes))
         ox_base64_encode(&t->text, bytes.data, bytes.len);
     else if (bytes.len)
         ox_str_add(&t->text, bytes.data, bytes.len);
@@ -45,7 +41,7 @@ static void translate_headers(struct translation *t, struct ox_span headers)
 {
     for (struct ox_span key, value; ox_krecord_next_header(&headers, &key, &value);) {
         ox_str_truncate(&t->pair, 0);
-        field_add_bytes(&t->pair, 1, translate_text(t, key, span_is_text(value) ? "" : ".base64"));
+        field_add_bytes(&t->pair, 1, translate_text(t, key, ox_span_is_text(value) ? "" : ".base64"));
         field_add_bytes(&t->pair, 2, translate_text(t, value, ""));
         field_add_bytes(&t->payload, PROPERTY, ox_span_of_str(&t->pair));
     }

@@ -1,0 +1,51 @@
+// headers.c - binary and null headers as properties.
+#include "wire/records/headers.h"
+
+#include <string.h>
+
+#include "base/encoding/base64.h"
+#include "base/mem.h"
+#include "base/text.h"
+
+#define BINARY_SUFFIX ".kafka-base64"
+#define NULL_SUFFIX ".kafka-null"
+
+bool ox_span_is_text(struct ox_span bytes)
+{
+    return bytes.len == 0 || (!memchr(bytes.data, 0, bytes.len) && ox_utf8_valid((const char *)bytes.data, bytes.len));
+}
+
+static bool name_ends_with(struct ox_span name, const char *suffix)
+{
+    return name.len >= strlen(suffix) && memcmp(name.data + name.len - strlen(suffix), suffix, strlen(suffix)) == 0;
+}
+
+void ox_header_from_property(struct ox_str *headers, struct ox_span name, struct ox_span value)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str bytes = {0};
+    if (name_ends_with(name, BINARY_SUFFIX) && ox_base64_decode(&bytes, value.data, value.len)) {
+        name.len -= strlen(BINARY_SUFFIX);
+        value = ox_span_of_str(&bytes);
+    } else if (value.len == 0 && name_ends_with(name, NULL_SUFFIX)) {
+        name.len -= strlen(NULL_SUFFIX);
+        value.data = NULL;
+    }
+    ox_krecord_add_header(headers, name, value);
+}
+
+void ox_header_to_property(struct ox_kv *properties, const char *name, struct ox_span value)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str key = {0}, text = {0};
+    ox_str_adds(&key, name);
+    if (!value.data) {
+        ox_str_adds(&key, NULL_SUFFIX);
+    } else if (ox_span_is_text(value) && !ox_ends_with(name, BINARY_SUFFIX) && !ox_ends_with(name, NULL_SUFFIX)) {
+        ox_str_add(&text, value.data, value.len);
+    } else {
+        ox_str_adds(&key, BINARY_SUFFIX);
+        ox_base64_encode(&text, value.data, value.len);
+    }
+    ox_kv_add(properties, ox_str_get(&key), ox_str_get(&text));
+}
