@@ -600,6 +600,8 @@ def test_large_binary_null_and_avro_messages(alone, console):
     with console.page.expect_download() as download:
         console.press("Download", big)
     assert download.value.path().read_bytes() == large
+    console.fill("Filter", '"state": "PAID"')
+    console.shows("Searched 1 partition: 1 match.")
 
 
 def test_login_roles_and_an_expired_token(new_broker, console):

@@ -1,6 +1,6 @@
 // The schema registry, which has Confluent's API. Pulsar's schemas are in topics.ts.
 import { get, hasStatus, ifMissing, path, type Query } from "./client";
-import type { DecodedRecord } from "./topics";
+import { DEFAULT_NAMESPACE, type DecodedRecord, kafkaName, type Topic } from "./topics";
 
 export const SCHEMA_TYPES = { AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf" };
 export type SchemaType = keyof typeof SCHEMA_TYPES;
@@ -70,4 +70,23 @@ export async function checkSchema(
 
 /** The records are in base64. The answer may cover only the first ones. */
 export const decodeRecords = (id: number, records: string[]) =>
-  read<{ schemaType: SchemaType; records: DecodedRecord[] }>(`oxbow/decode/${id}`, {}, { records });
+  read<{ schemaType: SchemaType; records: DecodedRecord[] }>(`oxbow/decode/${id}`, {}, { records, readable: true });
+
+/** The result is in base64. An empty `messageType` is the first message of a Protobuf schema. */
+export async function encodeRecord({ id, subject }: Version, json: string, messageType: string) {
+  const body = { json, messageType: messageType || undefined };
+  return (await read<{ base64: string }>(`oxbow/encode/${id}`, { subject }, body)).base64;
+}
+
+/** The latest versions of TOPIC-key and TOPIC-value. */
+export async function getTopicSubjects(topic: Topic): Promise<{ key?: Version; value?: Version; isOff?: boolean }> {
+  if (topic.namespace !== DEFAULT_NAMESPACE) return {};
+  const name = kafkaName({ ...topic, name: topic.name.replace(/-partition-\d+$/, "") });
+  const latest = (part: string) => read<Version>(path`subjects/${name}-${part}/versions/latest`).catch(ifMissing);
+  try {
+    return { key: await latest("key"), value: await latest("value") };
+  } catch (error) {
+    if (isRegistryOff(error)) return { isOff: true };
+    throw error;
+  }
+}

@@ -110,8 +110,10 @@ export interface MessagePage {
   messages: Message[];
   next: string | null;
   newest: string | null;
-  /** Of a Kafka partition. */
+  entriesRead: number;
+  /** These two are only for a Kafka partition. The second belongs to the last entry that was read. */
   offsets?: { start: number; end: number };
+  reachedOffset?: number;
 }
 
 export interface Schema {
@@ -201,7 +203,7 @@ export type DecodedRecord = { json?: string; error?: string };
 
 /** The records are in base64. The answer may cover only the first ones. */
 export const decodeAvro = (topic: Topic, version: number, records: string[]) =>
-  get<{ records: DecodedRecord[] }>(`schemas/${namePath(topic)}/decode/${version}`, {}, { records });
+  get<{ records: DecodedRecord[] }>(`schemas/${namePath(topic)}/decode/${version}`, {}, { records, readable: true });
 
 export async function getMessages(topic: Topic, partition: number, query: Query): Promise<MessagePage> {
   const page = await get<MessagePage>(`${topicPath(partitionOf(topic, partition))}/messages`, query);

@@ -22,11 +22,14 @@ function crc32(bytes: Uint8Array): number {
 }
 
 const javaHash = (text: string) => text.split("").reduce((hash, unit) => (hash * 31 + unit.charCodeAt(0)) | 0, 0);
-const utf8 = (text: string) => new TextEncoder().encode(text);
+
+/** The text of a binary key is its base64. */
+export type Key = { text: string; bytes: Uint8Array };
+export const textKey = (text: string): Key => ({ text, bytes: new TextEncoder().encode(text) });
 
 /** The names are those of `oxbowctl produce --partitioner`. A key's partition is its hash modulo their number. */
 export const PARTITIONERS = [
-  { name: "kafka", label: "By key, as Kafka's Java client", hash: (key: string) => murmur2(utf8(key)) & SIGN_OFF },
-  { name: "librdkafka", label: "By key, as librdkafka", hash: (key: string) => crc32(utf8(key)) },
-  { name: "pulsar", label: "By key, as Pulsar's Java client", hash: (key: string) => javaHash(key) & SIGN_OFF },
+  { name: "kafka", label: "By key, as Kafka's Java client", hash: (key: Key) => murmur2(key.bytes) & SIGN_OFF },
+  { name: "librdkafka", label: "By key, as librdkafka", hash: (key: Key) => crc32(key.bytes) },
+  { name: "pulsar", label: "By key, as Pulsar's Java client", hash: (key: Key) => javaHash(key.text) & SIGN_OFF },
 ];

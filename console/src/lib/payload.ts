@@ -10,7 +10,12 @@ export interface Rendered {
   problem?: string;
 }
 
-export const bytesOf = (field: Field) => Uint8Array.from(atob(field.base64), (character) => character.charCodeAt(0));
+export function bytesOf({ base64 }: Pick<Field, "base64">) {
+  const text = atob(base64);
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  return bytes;
+}
 
 /** Undefined for binary data. A field that was cut may end within a character. */
 function asText(bytes: Uint8Array, size: number): string | undefined {

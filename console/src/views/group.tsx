@@ -17,7 +17,7 @@ import { Action, Opens } from "../ui/action";
 import { Card, Empty, Figure, Heading, Loaded, Notice } from "../ui/parts";
 import { Table } from "../ui/table";
 import { KafkaTopicLink } from "./groups";
-import { ResetGroup } from "./topic/actions";
+import { MovePartition, ResetGroup } from "./topic/actions";
 import type { TopicProps } from "./topics";
 
 const hasOffset = (row: GroupPartition) => row.offset !== undefined || row.unavailable;
@@ -123,6 +123,12 @@ function Offsets({ group, mayChange }: { group: GroupDetails; mayChange: boolean
               ["Lag", (row) => count(row.lag), "number"],
               shares && ["In flight", (row) => count(row.inFlight), "number"],
               shares && ["Reached limit", (row) => count(row.exhausted), "number"],
+              mayChange &&
+                !shares && [
+                  "",
+                  (row) => <Opens dialog={<MovePartition group={group} row={row} />}>Move</Opens>,
+                  "actions",
+                ],
             ]}
           />
         </section>

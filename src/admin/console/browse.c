@@ -74,9 +74,11 @@ static ox_step browse_answer(struct browse *b, json_t *give_next)
 {
     const struct ox_partition *p = ox_partition_find(b->target.topic);
     json_t *offsets = p ? json_pack("{s:I, s:I}", "start", (json_int_t)p->start, "end", (json_int_t)p->high) : NULL;
+    json_t *reached = b->entries && b->selection.offset >= 0 ? json_integer(b->selection.offset) : NULL;
     admin_json(b->target.request, HTTP_OK,
-               json_pack("{s:O, s:o, s:o, s:I, s:o*}", "messages", b->messages, "next", give_next, "newest",
-                         id_json(b->newest), "entriesRead", (json_int_t)b->entries, "offsets", offsets));
+               json_pack("{s:O, s:o, s:o, s:I, s:o*, s:o*}", "messages", b->messages, "next", give_next, "newest",
+                         id_json(b->newest), "entriesRead", (json_int_t)b->entries, "offsets", offsets, "reachedOffset",
+                         reached));
     return OX_FINISH(&b->target.seq, OX_OK);
 }
 
@@ -302,15 +304,17 @@ void admin_browse(struct admin_request *r)
         return;
     }
     struct browse *b = ox_malloc(sizeof *b);
-    *b = (struct browse){
-        .selection = {.filter = admin_query(r, "filter"), .forwards = starts > 0, .value_bytes = (size_t)value_bytes},
-        .before = before,
-        .after = after,
-        .from = from,
-        .offset = offset,
-        .time_ms = time_ms,
-        .newest = after.pos,
-        .limit = (size_t)limit,
-        .messages = json_array()};
+    *b = (struct browse){.selection = {.filter = admin_query(r, "filter"),
+                                       .or_binary = admin_query_true(r, "orBinary"),
+                                       .forwards = starts > 0,
+                                       .value_bytes = (size_t)value_bytes},
+                         .before = before,
+                         .after = after,
+                         .from = from,
+                         .offset = offset,
+                         .time_ms = time_ms,
+                         .newest = after.pos,
+                         .limit = (size_t)limit,
+                         .messages = json_array()};
     admin_target_start(&b->target, r, offset >= 0 || time_ms >= 0 ? jump_start : browse_read, browse_done);
 }

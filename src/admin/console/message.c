@@ -1,6 +1,7 @@
 // message.c - reads every entry as a Kafka record batch, since Pulsar entries already have a translation to that.
 #include "admin/console/message.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "base/encoding/base64.h"
@@ -18,17 +19,27 @@ struct decoded {
     struct ox_span records;
 };
 
-static bool span_contains(struct ox_span span, const char *text)
+// The console shows such bytes decoded or in hexadecimal, so it must search them itself.
+static bool span_is_binary(struct ox_span span)
 {
-    return span.data && memmem(span.data, span.len, text, strlen(text));
+    for (size_t i = 0; i < span.len; i++)
+        if (iscntrl(span.data[i]) && span.data[i] != '\t' && span.data[i] != '\n' && span.data[i] != '\r')
+            return true;
+    return !ox_utf8_valid((const char *)span.data, span.len);
 }
 
-static bool message_matches(const struct ox_krecord *record, const char *filter)
+static bool span_matches(struct ox_span span, const struct admin_selection *s)
 {
-    if (!filter || !*filter || span_contains(record->key, filter) || span_contains(record->value, filter))
+    return span.data &&
+           (memmem(span.data, span.len, s->filter, strlen(s->filter)) || (s->or_binary && span_is_binary(span)));
+}
+
+static bool message_matches(const struct ox_krecord *record, const struct admin_selection *s)
+{
+    if (!s->filter || !*s->filter || span_matches(record->key, s) || span_matches(record->value, s))
         return true;
     for (struct ox_span rest = record->headers, name, value; ox_krecord_next_header(&rest, &name, &value);)
-        if (span_contains(name, filter) || span_contains(value, filter))
+        if (span_matches(name, s) || span_matches(value, s))
             return true;
     return false;
 }
@@ -94,7 +105,7 @@ static void messages_select(json_t *list, const struct decoded *d, const struct 
     for (struct ox_span rest = d->records; ox_krecord_next(&d->batch, &rest, &record);) {
         bool deleted = d->has_offsets && message_offset(d, &record) < selection->start_offset;
         if (!deleted && record.offset_delta >= selection->from && record.offset_delta < selection->below &&
-            message_matches(&record, selection->filter))
+            message_matches(&record, selection))
             ring[matches++ % OX_COUNT(ring)] = record;
         if (selection->forwards && matches == selection->limit)
             break;
@@ -123,7 +134,7 @@ bool admin_messages_add(json_t *list, const struct ox_entry *entry, const struct
     if (err == OX_E_LIMIT)
         return false;
     struct ox_krecord raw = {.value = ox_span_of_buf(bytes)}; // shown as stored, rather than hidden
-    if (err && selection->from == 0 && selection->below > 0 && message_matches(&raw, selection->filter))
+    if (err && selection->from == 0 && selection->below > 0 && message_matches(&raw, selection))
         json_array_append_new(list, message_json(&d, &raw, selection->value_bytes));
     if (!err && !(d.batch.attributes & OX_KBATCH_CONTROL))
         messages_select(list, &d, selection);

@@ -11,6 +11,7 @@
 // Which messages of an entry are wanted.
 struct admin_selection {
     const char *filter;   // bytes that the key, the value or a header must contain, or NULL
+    bool or_binary;       // the filter also passes a message in which one of these is not text
     bool forwards;        // take the first ones, oldest first, instead of the last ones, newest first
     int64_t from;         // only batch indexes from this one on
     int64_t below;        // only batch indexes below this one

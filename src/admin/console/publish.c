@@ -1,15 +1,19 @@
 // publish.c - publishes one message through a producer that lives as long as the request.
+#include <string.h>
 
 #include "admin/console/handlers.h"
 #include "admin/console/target.h"
 #include "admin/topic/sender.h"
+#include "base/encoding/base64.h"
 #include "broker/schema/admission.h"
 #include "mledger/observer.h"
 #include "wire/message_build.h"
 
 struct post {
     struct admin_target target;
-    const char *key, *value; // borrowed from the body, like the properties
+    const char *key, *value; // borrowed from the body, like the properties. A NULL value is a tombstone
+    bool is_key_base64;
+    struct ox_str bytes; // holds the value instead if that came in base64
     size_t value_len, entry_len;
     json_t *properties;
     struct ox_schema_admission admission;
@@ -45,6 +49,8 @@ static struct ox_buf post_entry(struct admin_sender *sender, size_t index)
     metadata.producer_name = sender->open.producer->name;
     metadata.publish_time = ox_wall_ms(p->target.seq.loop);
     metadata.partition_key = (char *)p->key;
+    metadata.has_partition_key_b64_encoded = metadata.partition_key_b64_encoded = p->is_key_base64;
+    metadata.has_null_value = metadata.null_value = !p->value;
     metadata.has_uncompressed_size = true;
     metadata.uncompressed_size = (uint32_t)p->value_len;
     struct ox_buf entry = ox_entry_build(&metadata, p->value, p->value_len);
@@ -101,12 +107,36 @@ static void post_done(struct ox_seq *s, enum ox_err err)
     struct post *p = post_of(s);
     admin_target_finish(&p->target, err);
     ox_schema_admission_fini(&p->admission);
+    ox_str_fini(&p->bytes);
     ox_free(p);
+}
+
+static bool post_parse_base64(struct post *p, const char *key, const char *value)
+{
+    if (key) {
+        if (p->key || !ox_base64_decode(&p->bytes, key, strlen(key)))
+            return false;
+        p->key = key;
+        p->is_key_base64 = true;
+        ox_str_truncate(&p->bytes, 0);
+    }
+    if (value) {
+        if (p->value || !ox_base64_decode(&p->bytes, value, strlen(value)))
+            return false;
+        p->value = ox_str_get(&p->bytes);
+        p->value_len = p->bytes.len;
+    }
+    return true;
 }
 
 static bool post_parse(struct post *p, json_t *body)
 {
-    if (json_unpack(body, "{s:s%, s?s, s?o !}", "value", &p->value, &p->value_len, "key", &p->key, "properties", &p->properties))
+    const char *key_base64 = NULL, *value_base64 = NULL;
+    int is_tombstone = false;
+    if (json_unpack(body, "{s?s%, s?s, s?b, s?s, s?s, s?o !}", "value", &p->value, &p->value_len, "valueBase64", &value_base64,
+                    "tombstone", &is_tombstone, "key", &p->key, "keyBase64", &key_base64, "properties", &p->properties))
+        return false;
+    if (!post_parse_base64(p, key_base64, value_base64) || (is_tombstone ? p->value || !p->key : !p->value))
         return false;
     OX_JSON_MEMBERS(p->properties, key, value)
         if (!json_is_string(value))
@@ -125,7 +155,8 @@ void admin_publish(struct admin_request *r)
         return;
     }
     admin_fail(r, HTTP_BAD_REQUEST,
-               "the body needs the string \"value\", and may have the string \"key\" and an object of strings, "
-               "\"properties\"");
+               "the body needs the string \"value\" or \"valueBase64\", or \"tombstone\": true with a key. It may have "
+               "the string \"key\" or \"keyBase64\", and an object of strings, \"properties\"");
+    ox_str_fini(&p->bytes);
     ox_free(p);
 }

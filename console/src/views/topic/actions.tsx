@@ -1,86 +1,12 @@
-// The dialogs of a topic: publishing, and resets with their preview.
+// The dialogs that reset a subscription or a group, with their preview.
 import { useState } from "preact/hooks";
 import { get, path, send } from "../../api/client";
-import { type Group, isShare } from "../../api/groups";
-import {
-  fullName,
-  getKafkaTopic,
-  getSchema,
-  partitionNumbers,
-  partitionOf,
-  subscriptionPath,
-  type Topic,
-  topicPath,
-} from "../../api/topics";
-import { inputTime, pairLines, parsePairs, plural, sum } from "../../lib/format";
-import { PARTITIONERS } from "../../lib/partitioner";
+import { type Group, type GroupPartition, isShare } from "../../api/groups";
+import { fullName, subscriptionPath, type Topic } from "../../api/topics";
+import { count, inputTime, plural, sum } from "../../lib/format";
 import { ONCE, usePoll } from "../../lib/poll";
 import { Action } from "../../ui/action";
-import { type Children, Input, Loaded, Notice, Select } from "../../ui/parts";
-
-export function Publish({ topic }: { topic: Topic }) {
-  const [value, setValue] = useState("");
-  const [key, setKey] = useState("");
-  const [headers, setHeaders] = useState("");
-  const [chosen, setChosen] = useState("");
-  const schema = usePoll(() => getSchema(topic), ONCE).data;
-  const kafka = usePoll(() => getKafkaTopic(topic), ONCE);
-  const compacted = kafka.data?.configs?.some(({ name, value }) => name === "cleanup.policy" && /compact/.test(value));
-  const partitioners = key && topic.partitions > 1 ? PARTITIONERS : [];
-  const choices = [...partitioners.map(({ label }) => label), ...partitionNumbers(topic).map(String)];
-  const usual = partitioners.find(({ name }) => name === (kafka.data?.createdThroughKafka ? "kafka" : "pulsar"));
-  const choice = choices.includes(chosen) ? chosen : (usual?.label ?? "0");
-  const unknown = usual !== undefined && choice !== chosen && kafka.data === undefined;
-  const byKey = partitioners.find(({ label }) => label === choice);
-  const partition = byKey ? byKey.hash(key) % topic.partitions : Number(choice);
-  const [java, librdkafka] = partitioners.map(({ hash }) => hash(key) % topic.partitions);
-  const disputed = byKey && choice !== chosen && (partition !== java || partition !== librdkafka);
-  const target = partitionOf(topic, partition);
-  const lines = pairLines(headers);
-  const options = [
-    ...(key ? ["--key", key] : []),
-    ...(byKey ? ["--partitioner", byKey.name] : []),
-    ...lines.flatMap((line) => ["--property", line]),
-  ];
-
-  async function publish() {
-    const properties = parsePairs(lines, "header");
-    await send("POST", `${topicPath(target)}/messages`, { value, key: key || undefined, properties });
-  }
-
-  return (
-    <Action
-      title={`Publish to ${topic.name}`}
-      verb="Publish"
-      disabled={unknown}
-      command={["produce", fullName(byKey ? topic : target), "-m", value, ...options]}
-      run={publish}
-    >
-      {schema && (
-        <Notice tone="warn">
-          This topic has a schema ({schema.type}). The text is sent as it is, so consumers may fail to decode it.
-        </Notice>
-      )}
-      <Input label="Value" rows={5} value={value} onChange={setValue} />
-      <Input
-        label="Key"
-        required={compacted}
-        placeholder={compacted ? "Required, because the topic is compacted" : "Optional"}
-        value={key}
-        onChange={setKey}
-      />
-      <Input label="Headers" rows={2} placeholder="NAME=VALUE, one per line" value={headers} onChange={setHeaders} />
-      {topic.partitions > 1 && <Select label="Partition" value={choice} onChange={setChosen} options={choices} />}
-      {unknown && kafka.error && <Notice tone="warn">Choose the partition: {kafka.error.message}</Notice>}
-      {byKey && !unknown && <p>This key goes to partition {partition}.</p>}
-      {disputed && kafka.data?.usedByKafka && (
-        <Notice tone="warn">
-          Kafka's Java client chooses {java}, and librdkafka {librdkafka}. Choose as the topic's producers do.
-        </Notice>
-      )}
-    </Action>
-  );
-}
+import { type Children, Input, Loaded, Notice } from "../../ui/parts";
 
 interface ResetProps extends Children {
   name: string;
@@ -146,10 +72,11 @@ export function ResetSubscription({ topic, name }: { topic: Topic; name: string 
   );
 }
 
+type Plan = { partitions: { offset?: number | null; newOffset: number }[] };
+
 /** `topic` is the Kafka name. */
 export function ResetGroup({ topic, group }: { topic: string; group: Group }) {
   const name = group.group;
-  type Plan = { partitions: { offset?: number | null; newOffset: number }[] };
   const reset = (timestamp: number, execute: boolean) =>
     send<Plan>("POST", path`kafka/groups/${name}/reset-offsets`, { topics: [topic], timestamp, execute });
 
@@ -174,5 +101,51 @@ export function ResetGroup({ topic, group }: { topic: string; group: Group }) {
       {isShare(group) &&
         " The counts are from its start offsets. Records that it has finished beyond the new ones return too."}
     </Reset>
+  );
+}
+
+/** It proposes the next offset, which takes the group past a record that its consumers fail at. */
+export function MovePartition({ group, row }: { group: Group; row: GroupPartition }) {
+  const name = group.group;
+  const target = `${row.topic}:${row.partition}`;
+  const [text, setText] = useState(String((row.offset ?? -1) + 1));
+  const digits = text.replace(/[\s,]/g, "");
+  const move = (offset: number | undefined, execute: boolean) =>
+    send<Plan>("POST", path`kafka/groups/${name}/reset-offsets`, { topics: [target], offset, execute });
+
+  async function preview() {
+    if (!/^\d{1,15}$/.test(digits)) throw new Error("The offset must be a whole number.");
+    return (await move(Number(digits), false)).partitions[0];
+  }
+
+  const plan = usePoll(preview, ONCE, [digits]);
+  return (
+    <Action
+      title={`Move ${name} in partition ${row.partition} of ${row.topic}`}
+      verb="Move"
+      confirm={name}
+      disabled={!plan.data}
+      command={["groups", "reset-offsets", "--group", name, "--topic", target, "--to-offset", digits, "--execute"]}
+      run={() => move(plan.data?.newOffset, true)}
+    >
+      <p>Stop the group's consumers first. Its other partitions stay where they are.</p>
+      <Input label="Continue at offset" required value={text} onChange={setText} />
+      <Loaded from={plan}>{(planned) => planned && <Shift {...planned} />}</Loaded>
+    </Action>
+  );
+}
+
+function Shift({ offset, newOffset }: Plan["partitions"][number]) {
+  const shift = newOffset - (offset ?? newOffset);
+  return (
+    <Notice tone={shift > 0 ? "warn" : "plain"}>
+      The group continues at offset {count(newOffset)}.
+      {shift !== 0 && (
+        <strong>
+          {" "}
+          This {shift > 0 ? "skips" : "replays"} {plural(Math.abs(shift), "offset")}.
+        </strong>
+      )}
+    </Notice>
   );
 }

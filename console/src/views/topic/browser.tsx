@@ -1,16 +1,16 @@
 // The message browser.
 import { useMemo, useRef, useState } from "preact/hooks";
 import { getSchema, getWholeValue, type Message, partitionNumbers, type Topic } from "../../api/topics";
-import { bytes, count, dateTime, inputTime, plural } from "../../lib/format";
+import { bytes, count, dateTime, inputTime, plural, sum } from "../../lib/format";
 import { bytesOf, FORMATS, fieldText, firstLine, indentIfJson, type Rendered, renderValue } from "../../lib/payload";
 import { FAST, ON_REFRESH, ONCE, refresh, usePoll, useSettled, useTask } from "../../lib/poll";
 import { link, type Params, setParams } from "../../lib/route";
 import { Empty, Failure, Input, Loaded, Notice, Select } from "../../ui/parts";
 import { Table } from "../../ui/table";
-import { DECODED_BYTES_MAX, type Decoded, isCut, useAvro, useDecoded } from "./decoding";
-import { type Feed, jumpTime, readFirst, readMore, type Source, visible } from "./feed";
+import { DECODED_BYTES_MAX, type Decoded, isCut, isRaw, useAvro, useDecoded } from "./decoding";
+import { type Feed, jumpTime, readFirst, readMore, type Source, shareRead, useSearch, visible } from "./feed";
 
-/** Each partition costs a request, so larger topics are browsed one partition at a time. */
+/** Each partition costs a request, so larger topics are browsed one partition at a time. A search takes all. */
 const MERGED_PARTITIONS_MAX = 16;
 /** An opened message shows the rest of a longer key. */
 const KEY_CHARACTERS_MAX = 128;
@@ -144,12 +144,11 @@ function MessageRow(props: MessageProps & Look & Decodings & { avro?: Decoded })
 function Messages({ topic, messages, ...look }: { topic: Topic; messages: Message[] } & Look) {
   const versions = [...new Set(messages.map((message) => message.schemaVersion))].sort();
   const schemas = usePoll(() => Promise.all(versions.map((version) => getSchema(topic, version))), ONCE, versions);
-  const isRaw = look.format === "Text" || look.format === "Hex";
-  const candidates = isRaw ? [] : messages.filter((message) => message.schemaVersion === undefined);
+  const candidates = isRaw(look.format) ? [] : messages.filter((message) => message.schemaVersion === undefined);
   const decoded = useDecoded([...candidates.map(({ value }) => value), ...candidates.map(({ key }) => key)]);
   const avroValues = messages.flatMap(({ value, schemaVersion }) => {
     const schema = schemas.data?.[versions.indexOf(schemaVersion)];
-    return !isRaw && value && schema?.type === "AVRO" ? [{ field: value, id: schema.version }] : [];
+    return !isRaw(look.format) && value && schema?.type === "AVRO" ? [{ field: value, id: schema.version }] : [];
   });
   const avro = useAvro(topic, avroValues);
   const longest = (text: (message: Message) => string) => `${Math.max(7, ...messages.map((m) => text(m).length))}`;
@@ -244,16 +243,55 @@ function offsetsText({ runs: [run, ...others] }: Feed): string {
   return `The offsets run from ${count(run.offsets.start)} to ${count(run.offsets.end - 1)}.`;
 }
 
-export function Browser({ topic, params }: { topic: Topic; params: Params }) {
-  const numbers = partitionNumbers(topic);
-  const merges = numbers.length <= MERGED_PARTITIONS_MAX && !params.offset; // an offset belongs to one partition
-  const choices = [...(merges ? ["All"] : []), ...numbers.map(String)];
-  const partition = choices.find((choice) => choice === params.partition) ?? choices[0] ?? "All";
-  const format = FORMATS.find((choice) => choice === params.format) ?? "Auto";
-  const filter = useSettled(params.filter);
-  const start = startOf(params);
-  const live = Boolean(params.live) && !start;
-  const source = { topic, filter, start, partitions: partition === "All" ? numbers : [Number(partition)] };
+type ListProps = { source: Source; format: string };
+
+function Matches({ source, format }: ListProps) {
+  const { feed, running, error, stop, resume } = useSearch(source);
+  const forwards = Boolean(source.start);
+  const { messages, more } = visible(feed, forwards);
+  const total = source.partitions.length;
+  const ended = feed.runs.filter((run) => !run.next).length;
+  const matches = plural(
+    sum(feed.runs, (run) => run.messages.length),
+    "match",
+    "matches",
+  );
+  const entries = plural(
+    sum(feed.runs, (run) => run.entriesRead),
+    "entry",
+    "entries",
+  );
+  const undecoded = sum(feed.runs, (run) => run.undecoded ?? 0);
+  const progress = `${matches} so far. Read ${entries}, and finished ${count(ended)} of ${plural(total, "partition")}.`;
+  return (
+    <>
+      <div class="heading">
+        <span role="status">
+          {ended === total
+            ? `Searched ${plural(total, "partition")}: ${matches}.`
+            : `${running ? "Searching" : "Paused"}: ${progress}`}
+        </span>
+        {(ended < total || more) && (
+          <button type="button" onClick={running ? stop : resume}>
+            {running ? "Stop" : ended < total ? "Continue" : "Show more"}
+          </button>
+        )}
+      </div>
+      {ended < total && (
+        <progress aria-label="Search" max={total} value={sum(feed.runs, (run) => shareRead(run, forwards))} />
+      )}
+      <Failure error={error} />
+      {undecoded > 0 && (
+        <Notice tone="warn">Searched only as stored, because decoding failed: {plural(undecoded, "value")}.</Notice>
+      )}
+      {messages.length > 0 && <Messages topic={source.topic} messages={messages} format={format} forwards={forwards} />}
+      {messages.length === 0 && ended === total && <Empty>No message matches.</Empty>}
+    </>
+  );
+}
+
+function Latest({ source, format, live }: ListProps & { live: boolean }) {
+  const { topic, filter, start } = source;
   const { feed, showMore } = useFeed(source, live);
 
   function content(data: Feed) {
@@ -280,6 +318,23 @@ export function Browser({ topic, params }: { topic: Topic; params: Params }) {
     );
   }
 
+  return <Loaded from={feed}>{content}</Loaded>;
+}
+
+export function Browser({ topic, params }: { topic: Topic; params: Params }) {
+  const format = FORMATS.find((choice) => choice === params.format) ?? "Auto";
+  const filter = useSettled(params.filter);
+  const start = startOf(params);
+  const live = Boolean(params.live) && !start;
+  const searches = Boolean(filter) && !live;
+  const numbers = partitionNumbers(topic);
+  // An offset belongs to one partition.
+  const merges = (searches || numbers.length <= MERGED_PARTITIONS_MAX) && !params.offset;
+  const choices = [...(merges ? ["All"] : []), ...numbers.map(String)];
+  const partition = choices.find((choice) => choice === params.partition) ?? choices[0] ?? "All";
+  const partitions = partition === "All" ? numbers : [Number(partition)];
+  const source = { topic, filter, start, partitions, format: filter && format };
+  const refreshes = usePoll<number>(async (before = -1) => before + 1, ON_REFRESH).data ?? 0;
   return (
     <div class="card">
       <div class="toolbar">
@@ -312,7 +367,11 @@ export function Browser({ topic, params }: { topic: Topic; params: Params }) {
           Live tail
         </button>
       </div>
-      <Loaded from={feed}>{content}</Loaded>
+      {searches ? (
+        <Matches key={JSON.stringify([source, refreshes])} source={source} format={format} />
+      ) : (
+        <Latest source={source} format={format} live={live} />
+      )}
     </div>
   );
 }

@@ -1,4 +1,5 @@
 // The tabs of a topic that show its configs, its schema and its permissions.
+import { getTopicSubjects, typeName, type Version } from "../../api/registry";
 import { getGrants, getSchemas, type KafkaTopic, kafkaName, type Topic, type TopicAcl } from "../../api/topics";
 import { count, dateTime, words } from "../../lib/format";
 import { indentIfJson } from "../../lib/payload";
@@ -7,6 +8,7 @@ import { link, type Params, setParams } from "../../lib/route";
 import { Opens } from "../../ui/action";
 import { Card, Empty, Loaded, Notice, Permitted, Select, State } from "../../ui/parts";
 import { Table } from "../../ui/table";
+import { contextOf, DefinitionText, VersionLink } from "../schemas/definition";
 import { CreateAcl, DeleteAcl } from "../security/acls";
 import { KafkaConfigs } from "./configs";
 import { PulsarPolicies } from "./policies";
@@ -34,11 +36,53 @@ function Definition({ data }: { data: string }) {
   return <pre class="tall">{indentIfJson(data)}</pre>;
 }
 
-export function SchemaVersions({ topic, kafka, params }: Props & { params: Params }) {
-  const schemas = usePoll(() => getSchemas(topic), ON_REFRESH);
-  const subjects = <a href={link("schemas", { search: `${kafkaName(topic)}-` })}>Subjects in the schema registry</a>;
+function Subjects({ topic }: Props) {
+  const subjects = usePoll(() => getTopicSubjects(topic), ON_REFRESH);
+  const search = <a href={link("schemas", { search: `${kafkaName(topic)}-` })}>Subjects in the schema registry</a>;
+  const part = (title: string, version?: Version) =>
+    version && (
+      <section class="part stack" aria-label={title}>
+        <header class="row">
+          <h3>{title}</h3>
+          <VersionLink {...version} />
+          <span class="badge plain">{typeName(version)}</span>
+          <span class="muted">id {version.id}</span>
+        </header>
+        <DefinitionText {...version} context={contextOf(version.subject)} />
+      </section>
+    );
   return (
-    <Card title="Schema" aside={kafka && subjects}>
+    <Card title="Subjects" aside={search}>
+      <Permitted from={subjects}>
+        {({ key, value, isOff }) => (
+          <>
+            {part("Value", value)}
+            {part("Key", key)}
+            {!key && !value && (
+              <Empty>
+                {isOff ? "The schema registry is off." : "This topic has no subject for its keys or values."}
+              </Empty>
+            )}
+          </>
+        )}
+      </Permitted>
+    </Card>
+  );
+}
+
+/** The schemas of the protocol that created the topic come first. */
+export function Schemas({ topic, kafka, params }: Props & { params: Params }) {
+  const cards = [
+    <SchemaVersions key="pulsar" topic={topic} params={params} />,
+    kafka && <Subjects key="kafka" topic={topic} />,
+  ];
+  return <>{kafka?.createdThroughKafka ? cards.reverse() : cards}</>;
+}
+
+function SchemaVersions({ topic, params }: Props & { params: Params }) {
+  const schemas = usePoll(() => getSchemas(topic), ON_REFRESH);
+  return (
+    <Card title="Pulsar schema">
       <Loaded from={schemas}>
         {(versions) => {
           const shown = versions.find((schema) => String(schema.version) === params.version) ?? versions.at(-1);

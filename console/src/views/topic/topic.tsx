@@ -22,11 +22,12 @@ import { Card, Figure, Heading, Loaded, Notice, Tabs } from "../../ui/parts";
 import { type Column, Table } from "../../ui/table";
 import { GroupList } from "../groups";
 import { type TopicProps, useReaders, useTopicLoad } from "../topics";
-import { Publish, ResetGroup, ResetSubscription } from "./actions";
+import { ResetGroup, ResetSubscription } from "./actions";
 import { Browser } from "./browser";
 import { AddPartitions, DeleteTopic } from "./manage";
+import { Publish } from "./publish";
 import { Replication } from "./replication";
-import { Configs, Permissions, SchemaVersions } from "./settings";
+import { Configs, Permissions, Schemas } from "./settings";
 
 const TABS = {
   messages: "Messages",
@@ -146,7 +147,7 @@ function Details({ topic, kafka, params, cluster, mayChange }: DetailsProps) {
       <Producers stats={data} />
     </>
   );
-  const Settings = { configs: Configs, schema: SchemaVersions, permissions: Permissions }[tab];
+  const Settings = { configs: Configs, schema: Schemas, permissions: Permissions }[tab];
   return (
     <>
       {kafka.data?.mirror && <MirrorNotice {...kafka.data.mirror} />}
