@@ -1,47 +1,17 @@
 """A distributed Kafka Connect worker, which keeps its configs, offsets and statuses in topics."""
 
-import json
-
-import jvm
 import pytest
+from connect_worker import start_worker
 from records import read
-from rest import JSON, request
-from server import Server
 from toolchain import need
 from waiting import wait_for
-
-
-class Worker(Server):
-    def command(self, settings_file):
-        main = "org.apache.kafka.connect.cli.ConnectDistributed"
-        return [*jvm.command("kafka", "streams"), "-Xmx384m", main, settings_file]
-
-    def ready(self):
-        answer = request("GET", f"http://{self.address}/health")
-        return answer.status == 200 and answer.json()["status"] == "healthy"
-
-    def rest(self, method, path, body=None):
-        return request(method, f"http://{self.address}/{path}", body and json.dumps(body), JSON).ok().json()
 
 
 @pytest.fixture
 def worker(broker, tmp_path):
     need("java", "mvn")
-    started = Worker(tmp_path / "worker", benchmark=False)
-    started.settings = {
-        "bootstrap.servers": broker.bootstrap,
-        "listeners": f"http://{started.address}",
-        "group.id": "connect",
-        "exactly.once.source.support": "enabled",
-        "plugin.discovery": "service_load",
-        "offset.flush.interval.ms": 500,
-        "scheduled.rebalance.max.delay.ms": 0,
-        "consumer.session.timeout.ms": 10000,
-        **{f"{state}.storage.topic": f"connect-{state}" for state in ("config", "offset", "status")},
-        **{f"{part}.converter": "org.apache.kafka.connect.storage.StringConverter" for part in ("key", "value")},
-    }
-    yield started.start()
-    started.kill()
+    with start_worker(tmp_path / "worker", broker.bootstrap, "kafka", "streams") as started:
+        yield started
 
 
 @pytest.mark.soak
