@@ -34,6 +34,12 @@ def printed(broker, *words):
     return "".join(broker.ctl("consume", *words).stdout.split())
 
 
+def assert_offsets(broker, topic):
+    lines = map(json.loads, broker.ctl("consume", topic, "-o", "json").stdout.splitlines())
+    expected = [(m.offset(), m.value().decode()) for m in read(broker.bootstrap, topic)]
+    assert [(line["offset"], line["payload"]) for line in lines] == expected
+
+
 def compacted(broker, batches):
     """Starts the broker with a topic `t` whose records, each its own key, are only in the compacted ledger."""
     broker.start("managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0")
@@ -77,6 +83,8 @@ def test_a_compacted_topic_shows_every_live_key(new_broker):
     assert without_http.stdout.split() == list("abcde") and "give --url" in without_http.stderr
     delete_before(admin, "t", 1)
     assert printed(broker, "t") == "bcde"
+    broker.ctl("produce", "t", "-k", "f", "-m", "f")
+    assert_offsets(broker, "t")
 
 
 def test_deleted_records_reach_only_a_subscription(broker, topic):
@@ -88,8 +96,15 @@ def test_deleted_records_reach_only_a_subscription(broker, topic):
     for start in (1, 5, 7, 8):
         delete_before(admin, topic, start)
         assert printed(broker, topic) == "01234567"[start:]
+        assert_offsets(broker, topic)
     done = broker.ctl("consume", topic, "-s", "s")
     assert done.stdout.split() == list("01234567") and done.stderr.count("before offset 8 are deleted") == 1
+
+
+def test_offsets_count_markers_and_aborted_records(broker, topic):
+    create(broker.bootstrap, topic, 1)
+    transact(broker, topic, "abC", "cdA", "eC", "fA")
+    assert_offsets(broker, topic)
 
 
 def test_an_open_transaction_is_named(broker, topic):

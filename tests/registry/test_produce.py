@@ -181,6 +181,12 @@ def test_plain_text_is_warned_of_and_a_schema_can_be_chosen(broker, topic):
     ]
 
 
+def test_rules_that_are_not_run_are_warned_of(broker, topic):
+    rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT", "tags": ["PII"]}
+    broker.register(f"{topic}-value", '"string"', ruleSet={"domainRules": [rule]})
+    assert "are not run" in broker.ctl("produce", topic, "--encode", "-m", '"tea"').stderr
+
+
 @pytest.mark.parametrize("reader", [(), ("--offset", 0)], ids=["pulsar", "rest"])
 def test_the_output_of_consume_can_be_sent_again(broker, topic, reader):
     samples = [None, b"", b"\0", "é\n\r".encode(), bytes(range(256))]

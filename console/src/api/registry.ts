@@ -8,7 +8,7 @@ export type SchemaType = keyof typeof SCHEMA_TYPES;
 export type VersionName = { subject: string; version: number };
 /** Without a type, it is Avro. */
 export type Definition = { schema: string; schemaType?: SchemaType; references?: (VersionName & { name: string })[] };
-export type Version = Definition & VersionName & { id: number; deleted?: boolean };
+export type Version = Definition & VersionName & { id: number; deleted?: boolean; ruleSet?: object };
 /** A subject with its latest version. */
 export type Subject = Omit<Version, "schema"> & { versions: number; compatibilityLevel: string };
 export type Verdict = { is_compatible: boolean; messages?: string[] };

@@ -336,6 +336,8 @@ static int input_fetch_schema(struct ctl_input *in, enum ctl_field field)
         return ctl_fail("the subject '%s' does not exist%s; register it, or name another with %s", subject, hint,
                         options[field].schema);
     }
+    if (json_object_size(json_object_get(answer, "ruleSet")))
+        ctl_warn("the rules of the schema %s are not run, so they check and encrypt nothing", subject);
     e->id = (int32_t)ox_json_int_or(answer, "id", id);
     e->schema = ctl_schema_load(r, answer);
     return e->schema ? CTL_DONE : ctl_fail("the schema %s: %s", subject, r->why.data);

@@ -33,7 +33,7 @@ static bool fuzz_round_trip(const struct ox_format_schema *schema, const char *d
 }
 
 // An Avro default can hold what the encoder refuses, such as an empty UUID. Protobuf's JSON has several forms of a time
-// and of a map's key.
+// and of a map's key, and Debezium's decimal can be given as a record with padded bytes.
 static void fuzz_value(const struct ox_format_source *source, const struct ox_format_schema *schema, struct ox_format_text text)
 {
     OX_CLEANUP(ox_str_fini)
@@ -41,7 +41,8 @@ static void fuzz_value(const struct ox_format_source *source, const struct ox_fo
     fuzz_round_trip(schema, text.text, text.len, false, false);
     if (fuzz_encode(schema, (struct ox_format_value){.json = text}, &record) != OX_OK)
         return;
-    bool is_exact = source->format != OX_FORMAT_PROTOBUF && !memmem(source->root.text, source->root.len, "default", 7);
+    bool is_exact = source->format != OX_FORMAT_PROTOBUF && !memmem(source->root.text, source->root.len, "default", 7) &&
+                    !memmem(text.text, text.len, "scale", 5);
     for (int is_avro_json = 0; is_avro_json <= 1; is_avro_json++)
         OX_ASSERT(fuzz_round_trip(schema, record.data + OX_FORMAT_PREFIX_BYTES, record.len - OX_FORMAT_PREFIX_BYTES,
                                   is_avro_json, is_exact));

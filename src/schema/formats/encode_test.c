@@ -73,6 +73,8 @@ static void test_logical_types_are_exact_or_refused(void **state)
         {LOGICAL("int", "date"), "'2026-02-29'", "!the form '1970-01-31'"},
         {LOGICAL("long", "date"), "1", NULL},
         {LOGICAL("int", "time-millis"), "86400000", NULL},
+        {LOGICAL("long", "timestamp-millis"), "'2026-01-01 08:00:00-02'", "'2026-01-01T10:00:00.000Z'"},
+        {LOGICAL("long", "timestamp-millis"), "'2026-01-01T08:00:00+0530'", "'2026-01-01T02:30:00.000Z'"},
         {LOGICAL("long", "timestamp-millis"), "'1970-01-01 00:30+01:00'", "'1969-12-31T23:30:00.000Z'"},
         {LOGICAL("long", "timestamp-millis"), "'2026-01-01T00:00:00'", "!00.030Z"},
         {LOGICAL("long", "timestamp-millis"), "'2026-01-01T00:00:00.0001Z'", "!the form"},

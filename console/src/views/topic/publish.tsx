@@ -44,6 +44,7 @@ function usePart(part: "key" | "value", schema?: Version) {
         onChange={setEncodes}
       />
       {!encodes && <Notice tone="warn">A {part} without its schema can stop the topic's consumers.</Notice>}
+      {used?.ruleSet && <Notice tone="warn">Its rules are not run, so they check and encrypt nothing.</Notice>}
       {used?.schemaType === "PROTOBUF" && (
         <Input
           label={`Message type of the ${part}`}

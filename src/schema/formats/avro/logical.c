@@ -61,17 +61,27 @@ bool logical_time_print(const struct logical_time *time, int64_t value, struct o
     return true;
 }
 
+// SQL puts a blank before the time, and it and strftime write a zone as +01 or +0100.
+static void time_normalize(const char *text, struct ox_str *iso)
+{
+    ox_str_adds(iso, text);
+    size_t day_len = strcspn(text, " T"), zone = day_len + strcspn(text + day_len, "+-"), zone_len = iso->len - zone;
+    if (text[day_len])
+        iso->data[day_len] = 'T';
+    if (zone_len == strlen("+01") || zone_len == strlen("+0100")) {
+        ox_str_truncate(iso, zone + strlen("+01"));
+        ox_str_addf(iso, ":%s", text[iso->len] ? text + iso->len : "00");
+    }
+}
+
 bool logical_time_parse(const struct logical_time *time, const char *text, int64_t *ret)
 {
-    char iso[64];
-    if (snprintf(iso, sizeof iso, "%s", text) >= (int)sizeof iso)
-        return false;
-    char *blank = strchr(iso, ' '); // as SQL writes it
-    if (blank)
-        *blank = 'T';
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str iso = {0};
+    time_normalize(text, &iso);
     struct ox_schema_time parsed;
     int64_t unit_ns = power_of_ten(9 - time->digits), day = DAY_SECONDS * power_of_ten(time->digits);
-    if (!ox_schema_time_parse(iso, time->form, &parsed) || parsed.ns % unit_ns != 0)
+    if (!ox_schema_time_parse(ox_str_get(&iso), time->form, &parsed) || parsed.ns % unit_ns != 0)
         return false;
     if (time->form == OX_SCHEMA_LOCAL_DATE)
         day = 1;

@@ -139,8 +139,8 @@ struct Encoder {
         if (wire == Wire::WIRETYPE_VARINT)
             return varint(bits(field, json));
         uint8_t fixed[8];
-        io::CodedOutputStream::WriteLittleEndian64ToArray(bits(field, json), fixed);
-        return string(fixed, fixed + (wire == Wire::WIRETYPE_FIXED32 ? 4 : 8));
+        uint8_t *end = io::CodedOutputStream::WriteLittleEndian64ToArray(bits(field, json), fixed);
+        return string(fixed, wire == Wire::WIRETYPE_FIXED32 ? fixed + 4 : end);
     }
 
     string entry(const Descriptor *type, const Json &json, int depth)
