@@ -113,6 +113,7 @@ static void test_protobuf_names_fields(void **state)
 {
     static const struct example examples[] = {
         {PROTO3("int32 a_b=1; double d=2; M m=3;"), "{'d':'-Infinity','a_b':10.0,'m':null}", "{'aB':10,'d':'-Infinity'}"},
+        {PROTO3("int32 a_b=1; int32 aB=2;"), "{'a_b':1,'aB':2}", NULL},
         {PROTO3("int32 a_b=1;"), "{'a_b':1,'aB':2}", "!given twice"},
         {PROTO3("repeated M m=1; uint32 n=2;"), "{'m':[{},{'n':-1}]}", "!at /m/1/n: expected the type uint32"},
         {PROTO3("string s=1;"), "{'s':1}", "!a string"},

@@ -2,9 +2,30 @@
 #include "schema/formats/protobuf/plugin_int.h"
 
 namespace oxbow {
+string json_name(const Field *field)
+{
+    return unmarked(field->is_extension() ? StrCat("[", field->full_name(), "]") : field->json_name());
+}
+
+const Field *Schema::find_field(const Descriptor *type, const string &name) const
+{
+    auto &known = member_names[type];
+    if (known.empty()) {
+        vector<const Field *> fields = ALL(type, field);
+        for (auto field : fields)
+            known.emplace(unmarked(field->name()), field);
+        type->file()->pool()->FindAllExtensions(type, &fields);
+        for (auto field : fields)
+            known.emplace(json_name(field), field);
+    }
+    auto found = known.find(name);
+    return found == known.end() ? nullptr : found->second;
+}
+
 struct Decoder {
-    string out;
-    Splitter splitter;
+    const Schema &schema;
+    string out = {};
+    Splitter splitter = {};
 
     void add(string_view text)
     {
@@ -105,8 +126,8 @@ struct Decoder {
             if (member.values.empty())
                 continue;
             separate();
-            text(unmarked(member.field->is_extension() ? StrCat("[", member.field->full_name(), "]")
-                                                       : member.field->json_name()));
+            string name = json_name(member.field); // `created_at` cannot have it beside a field `createdAt`
+            text(schema.find_field(type, name) == member.field ? name : unmarked(member.field->name()));
             add(":");
             values(member.field, member, depth);
         }
@@ -144,7 +165,7 @@ const Descriptor *record_take_type(const Schema &schema, string_view &data)
 string schema_decode(const Schema &schema, string_view record)
 {
     const Descriptor *type = record_take_type(schema, record);
-    Decoder decoder;
+    Decoder decoder{schema};
     decoder.message(type, record, 0);
     return decoder.out;
 }

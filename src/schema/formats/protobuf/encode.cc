@@ -20,8 +20,8 @@ template <class Number> bool number_parse(string_view text, Number &ret)
 }
 
 struct Encoder {
-    vector<string> path;
-    std::map<const Descriptor *, std::map<string, const Field *>> names;
+    const Schema &schema;
+    vector<string> path = {};
     int64_t steps = 0;
 
     [[noreturn]] void fail(const string &cause) const
@@ -201,25 +201,6 @@ struct Encoder {
         return time.SerializeAsString();
     }
 
-    // A field is known by its name in JSON, and by that in the schema.
-    const Field *field_named(const Descriptor *type, const string &name)
-    {
-        auto &known = names[type];
-        if (known.empty()) {
-            vector<const Field *> extensions;
-            type->file()->pool()->FindAllExtensions(type, &extensions);
-            for (auto field : extensions)
-                known[unmarked(StrCat("[", field->full_name(), "]"))] = field;
-            for (auto field : ALL(type, field))
-                known.emplace(unmarked(field->json_name()), field);
-            for (auto field : ALL(type, field))
-                known[unmarked(field->name())] = field;
-        }
-        if (!known.count(name))
-            fail(StrCat(type->full_name(), " has no field '", name.substr(0, 200), "'"));
-        return known[name];
-    }
-
     static bool holds_null(const Field *field)
     {
         return !field->is_repeated() &&
@@ -233,7 +214,9 @@ struct Encoder {
         std::set<const OneofDescriptor *> chosen;
         for (size_t i = 0; i < json.count; i++) {
             const Json &member = json.members[i];
-            const Field *field = field_named(type, member.name);
+            const Field *field = schema.find_field(type, member.name);
+            if (!field)
+                fail(StrCat(type->full_name(), " has no field '", member.name, "'"));
             if (member.kind == PROTOBUF_NULL && !holds_null(field))
                 continue;
             path.emplace_back(member.name);
@@ -297,6 +280,6 @@ string schema_encode(const Schema &schema, const char *message_type, const proto
     string out = varint(2 * indexes.size());
     for (size_t index : indexes)
         out += varint(2 * index);
-    return out + Encoder().message(type, json, 0);
+    return out + Encoder{schema}.message(type, json, 0);
 }
 } // namespace oxbow

@@ -71,6 +71,11 @@ struct Schema {
     string canonical, normalized;
     string ambiguity; // see OX_FORMAT_AMBIGUITY
 
+    mutable std::map<const Descriptor *, std::map<string, const Field *>> member_names; // a cache for find_field
+
+    // The field that a JSON member stands for, or null. A field's own name comes before another's JSON name.
+    const Field *find_field(const Descriptor *type, const string &name) const;
+
     // False for the entry that `map<>` implies.
     bool declares(const Descriptor *type) const
     {
