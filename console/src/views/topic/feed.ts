@@ -74,7 +74,7 @@ export async function readMore(source: Source, feed: Feed): Promise<Feed> {
 async function search(source: Source, feed: Feed, stop: AbortSignal, report: (runs: SearchPage[]) => void) {
   const read = readerOf(source);
   const runs = [...feed.runs];
-  const isOpen = (index: number) => runs[index]?.next !== null;
+  const isOpen = (index: number) => runs[index]?.next !== null && (runs[index]?.messages.length ?? 0) < feed.size;
   do {
     const open = [...source.partitions.entries()].filter(([index]) => isOpen(index));
     while (open.length > 0) {
