@@ -1,7 +1,7 @@
 # Thin front of the scripts and the CMake presets; `make help` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := build
-.PHONY: build run demo demo-all demo-grow demo-pulsar bench cluster cluster-postgres install uninstall deb check test \
+.PHONY: build run demo demo-all demo-back demo-grow demo-pulsar bench cluster cluster-postgres install uninstall deb check test \
 	test-all test-rest soak soak-verdict explore mutants format lint clean help
 BUILD = build
 PREFIX = /usr/local
@@ -17,6 +17,9 @@ demo: build ## ... and watch a broker's storage move while messages flow (half a
 
 demo-all: build ## ... and watch a stream move from Kafka, to another broker and to other bookies (installs Java)
 	@exec scripts/demo all_moves $(ARGS)
+
+demo-back: build ## ... and watch a stream move from Kafka to Oxbow and back, with the same offsets (installs Java)
+	@exec scripts/demo way_back $(ARGS)
 
 demo-grow: build ## ... and watch one broker grow into a cluster on a bucket and PostgreSQL (needs no Java)
 	@exec scripts/demo grow $(ARGS)

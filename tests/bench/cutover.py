@@ -2,6 +2,7 @@
 defaults, which are acks=all and idempotence.
 
 pause       how long a promotion holds a producer of 5,000 records/s, while a consumer group runs through Oxbow
+demotion    the same for a demotion, after a promotion with --write-back
 latency     produce p99 at 5,000 records/s on 16 partitions, through Oxbow and directly
 throughput  kafka-producer-perf-test on 16 partitions, through Oxbow and directly
 
@@ -37,6 +38,7 @@ from stream import repeating  # noqa: E402
 RATE, PARTITIONS, BATCH_BYTES = 5000, 16, 16384
 AFTERMATH_SECONDS = 2  # after the promotion's answer; what happens in them counts as its effect
 PAUSE_MS, PAUSE_FACTOR, ADDED_MS, THROUGHPUT_SHARE = 200, 12, 15, 0.7
+DEMOTION_MS = 1000, 3000  # for the two sizes
 SIDES = [Side(name, 0, 0) for name in ("forwarded", "direct", "copied")]
 NUMBERS = itertools.count()
 
@@ -85,18 +87,24 @@ class Cutover:
             copy.delete()
         source.delete()
 
-    def promote(self, partitions: int) -> Results:
-        """The same figures of the time before the promotion show what the client sees without one."""
+    def promote(self, partitions: int, back: bool = False) -> Results:
+        """The same figures of the time before the promotion show what the client sees without one.
+
+        With `back`, they are those of the demotion that follows.
+        """
         with self.topic("forwarded", partitions) as log, consuming(log) as group:
             with producing(log.bootstrap, log.name, RATE) as receipts:
+                promotion = "promote", "--topics", log.name, "--quiet-time", 0
+                if back:
+                    self.mirror.ctl(*promotion, "--write-back")
                 time.sleep(self.args.seconds)
                 began = time.monotonic()
-                answer = self.mirror.json("promote", "--topics", log.name, "--quiet-time", 0)
+                answer = self.mirror.json("demote", "--topics", log.name) if back else self.mirror.json(*promotion)
                 time.sleep(AFTERMATH_SECONDS)
                 ended = time.monotonic()
             written = partitions + 1 + len(receipts.times)
             until(lambda: group.records >= written, "the group has read every record")
-        assert answer["groups"] == [log.name] and group == Group(written, 1), f"{answer}, {group}, {written} written"
+        assert answer["groups"] == [log.name] and group == Group(written, 1 + back), f"{answer}, {group}, {written}"
         results = {"broker": answer["pauseMs"]}
         for when, period in (("", (began, ended)), (" before", (began - AFTERMATH_SECONDS, began))):
             results[f"gap{when}"] = receipts.gap_ms(*period)
@@ -119,6 +127,14 @@ class Cutover:
             self.bench.row(title, f"< {PAUSE_MS}", f"{few[key]:.0f}", few[key] < PAUSE_MS, before[0].lstrip("; "))
             title, detail = f"promotion of {sizes[1].name} partitions: the same, as a ratio", f"{many[key]:.0f} ms"
             self.bench.row(title, f"<= {PAUSE_FACTOR}", f"{ratio:.1f}", ratio <= PAUSE_FACTOR, detail + before[1])
+
+    def demotion(self) -> None:
+        sizes = [Side(str(count), 0, 0) for count in (self.args.partitions, 10 * self.args.partitions)]
+        medians = self.bench.turns("demotion, partitions:", sizes, lambda size: self.promote(int(size.name), True))
+        for (size, r), most in zip(medians.items(), DEMOTION_MS, strict=True):
+            title = f"demotion of {size} partitions: highest send latency, ms"
+            detail = f"before it {r['latency before']:.0f}; longest gap {r['gap']:.0f}; pauseMs {r['broker']:.0f}"
+            self.bench.row(title, f"<= {most}", f"{r['latency']:.0f}", r["latency"] <= most, detail)
 
     def percentiles(self, side: Side) -> Results:
         """The first half of the load warms the producer's JIT compiler up."""
@@ -151,7 +167,12 @@ class Cutover:
 
 
 def main() -> None:
-    parts = {"pause": Cutover.pause, "latency": Cutover.latency, "throughput": Cutover.throughput}
+    parts = {
+        "pause": Cutover.pause,
+        "demotion": Cutover.demotion,
+        "latency": Cutover.latency,
+        "throughput": Cutover.throughput,
+    }
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
     parser.add_argument("--rounds", type=int, default=3)

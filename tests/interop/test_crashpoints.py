@@ -175,6 +175,14 @@ mirror.back.after_batch: a write-back; src/kafka/mirror/scenarios/write_back_tes
 mirror.back.after_fillers: a write-back; src/kafka/mirror/scenarios/write_back_test.c
 mirror.back.before_fillers: a write-back; src/kafka/mirror/scenarios/write_back_test.c
 mirror.back.before_piece: a write-back; src/kafka/mirror/scenarios/write_back_test.c
+mirror.demotion.after_begin: a demotion; tests/sim/cutover/demotion.c
+mirror.demotion.after_commit: a demotion; tests/sim/cutover/demotion.c
+mirror.demotion.after_groups: a demotion; tests/sim/cutover/demotion.c
+mirror.demotion.after_hold: a demotion; tests/sim/cutover/demotion.c
+mirror.demotion.after_level: a demotion; tests/sim/cutover/demotion.c
+mirror.demotion.after_marks: a demotion; tests/sim/cutover/demotion.c
+mirror.demotion.after_offsets: a demotion; tests/sim/cutover/demotion.c
+mirror.demotion.after_transactions: a demotion; tests/sim/cutover/demotion.c
 mirror.promotion.after_begin: a promotion; tests/sim/cutover/faults.c
 mirror.promotion.after_commit: a promotion; tests/sim/cutover/faults.c
 mirror.promotion.after_drain: a promotion; tests/sim/cutover/faults.c

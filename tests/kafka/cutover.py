@@ -176,6 +176,9 @@ class Cutover(Mirror):
         """By default, it needs no quiet time and has time enough for a busy machine."""
         return self.post("promote", *logs, **{"quietMs": 0, "timeoutMs": 15000} | options).ok().json()
 
+    def demote(self, *logs: Log, **options: Any) -> Any:
+        return self.post("demote", *logs, **{"timeoutMs": 30000} | options).ok().json()
+
     def clients(self, query: str = "") -> Any:
         return self.rest("GET", f"/clients{query}").ok().json()
 

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pulsar
 import pytest
 from cutover import Cutover, Writer, assert_forwarded, assert_promoted
-from kafka_security import DENY, Client, SecuredOxbow, acl, jaas
+from kafka_security import DENY, EVERYTHING, Client, SecuredOxbow, acl, jaas
 from group_requests import Classic, Group
 from mirroring import Log, converge, until
 from protocol import Error
@@ -209,11 +209,47 @@ def test_scenario_19_a_client_cannot_write_with_the_rights_of_the_mirror(kafka, 
     until(lambda: write_as("alice", copy) == Error.NONE, "the copied ACL")
     for user in ("nobody", "outsider"):
         assert write_as(user, copy) == Error.TOPIC_AUTHORIZATION_FAILED
-    for verb in ("forward", "promote"):
+    for verb in ("forward", "promote", "demote", "detach"):
         assert (
             Caller(here.broker, token("alice")).call("POST", f"mirrors/old/{verb}", {"allTopics": True}).status == 403
         )
     assert (write_as("alice", copy), source.offset()) == (Error.NONE, 12)
+
+
+def test_the_way_back_names_the_rights_that_the_mirror_lacks(kafka, here, source):
+    grant(source, bob="ALL")
+    mirror = SecuredCutover(here.broker)
+    copy = mirror_as_bob(mirror, kafka, source)
+    mirror.forward(source)
+    with Client(kafka.bootstrap) as client:
+
+        def allow(*acls):
+            client.call("CreateAcls", 3, creations=acls)
+            until(lambda: all(each in client.acls() for each in acls), "the ACLs")
+
+        allow(acl("ANONYMOUS", "ALL", "cluster"), acl("bob", "DESCRIBE", "cluster"))
+        try:
+            assert "ClusterAction" in mirror.refusal(409, "promote", writeBack=True, force=True)
+            allow(acl("bob", "CLUSTER_ACTION", "cluster"), acl("bob", "DESCRIBE", "group", copy.name))
+            mirror.promote(writeBack=True, force=True)
+            with here.connect("admin") as local:
+                commit = {
+                    "group_id": copy.name,
+                    "topics": [{"name": copy.name, "partitions": [{"committed_offset": 1}]}],
+                }
+                until(
+                    lambda: not local.call("OffsetCommit", 5, **commit).topics[0].partitions[0].error_code, "a commit"
+                )
+            assert "Read on the group" in mirror.refusal(409, "demote")
+            allow(acl("bob", "READ", "group", copy.name))
+            assert mirror.demote()["groups"] == [copy.name]
+        finally:
+            client.call(
+                "DeleteAcls",
+                3,
+                filters=[EVERYTHING | {"resource_name_filter": n} for n in ("kafka-cluster", copy.name)],
+            )
+            until(lambda: acl("ANONYMOUS", "ALL", "cluster") not in client.acls(), "the end of the ACLs")
 
 
 def test_a_secured_source_is_not_forwarded_to_without_authorization(kafka, broker, source):

@@ -151,6 +151,16 @@ def test_registry_takes_over_across_a_crash(broker, old, mirror, verb, point):
     assert broker.register("s", schema("new")) > lost["id"]
 
 
+def test_registry_follows_its_source_again_after_a_demotion(broker, old, mirror):
+    mirror.forward(old.log)
+    for field in ("newer", "newest"):
+        mirror.promote(writeBack=True)
+        number = broker.register(field, schema(field))
+        mirror.demote()
+        assert any(field.encode() in batch for batch in old.log.batches())
+        assert refusal(broker) and field in text_of(broker, number)
+
+
 @pytest.mark.parametrize("port_was_on", [False, pytest.param(True, marks=pytest.mark.soak)])
 def test_registry_that_has_moved_here_stays_the_writer_when_the_port_is_turned_on(new_broker, link, old, port_was_on):
     new_broker.registry_on = port_was_on

@@ -40,6 +40,7 @@ enum oracle {
     X(CUTOVER, SPLIT_TRANSACTION, "an unacknowledged commit is partial after the loss of the source")         \
     X(CUTOVER, TXN_SOURCE_LOST, "a transaction fails after the loss of the source")                           \
     X(CUTOVER, TXN_TIMED_OUT, "a transaction fails after its timeout")                                        \
+    X(CUTOVER, TXN_DEMOTED, "a transactional producer is fenced by a demotion")                               \
     X(CUTOVER, TXN_FENCED, "a transaction fails after an InitProducerId of unknown outcome")                  \
     X(DISASTER, STRUCK, "a disaster took the last copy of an item")                                           \
     X(DISASTER, GRACE, "a broker removed the last copy of an item just after a disaster had struck another")  \

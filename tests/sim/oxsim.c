@@ -28,12 +28,12 @@ struct options {
     unsigned jobs;
     bool twice, verbose, keep_going;
     bool bookies, cluster, disasters, mirror, cutover, guest, metadata, replication, shares, transactions, failover, cuts;
-    bool writes_back; // with `cutover`
+    enum cutover_mode cutover_mode;
 };
 
 static const char usage[] =
     "usage: oxsim [--seeds FIRST-LAST] [--jobs N] [--once] [--verbose] [--keep-going]\n"
-    "             [--bookies | --cluster | --disasters | --mirror | --cutover | --write-back | --guest |\n"
+    "             [--bookies | --cluster | --disasters | --mirror | --cutover | --write-back | --demotion | --guest |\n"
     "              --metadata | --replication | --shares | --transactions | --failover | --cuts]\n"
     "  Runs each seed twice (unless --once is given) and requires the same event hash.\n"
     "  If an invariant is violated, prints the seed and exits with status 1.\n";
@@ -104,7 +104,7 @@ static bool run_seed(uint64_t seed, const struct options *o, bool verbose, json_
     if (o->mirror)
         return mirror_run(seed, verbose, ret_hash);
     if (o->cutover)
-        return cutover_run(seed, o->writes_back, verbose, counts, ret_hash);
+        return cutover_run(seed, o->cutover_mode, verbose, counts, ret_hash);
     if (o->guest)
         return guest_run(seed, verbose, counts, ret_hash);
     if (o->metadata)
@@ -203,7 +203,7 @@ static int run_share(const struct options *o, unsigned offset)
         if (!held && !o->keep_going)
             break;
     }
-    if (o->cutover && !cutover_report(counts))
+    if (o->cutover && !cutover_report(counts, o->cutover_mode))
         return 1;
     if (o->disasters && !disaster_report(counts))
         return 1;
@@ -287,7 +287,9 @@ static bool parse(int argc, char **argv, struct options *o)
         else if (strcmp(argv[i], "--cutover") == 0)
             o->cutover = true;
         else if (strcmp(argv[i], "--write-back") == 0)
-            o->cutover = o->writes_back = true;
+            o->cutover = true, o->cutover_mode = MODE_WRITE_BACK;
+        else if (strcmp(argv[i], "--demotion") == 0)
+            o->cutover = true, o->cutover_mode = MODE_DEMOTION;
         else if (strcmp(argv[i], "--guest") == 0)
             o->guest = true;
         else if (strcmp(argv[i], "--metadata") == 0)

@@ -32,6 +32,7 @@ SIMULATOR_MODES = {
     "disasters": (["--disasters"], 20),
     "mirror": (["--mirror"], 50),
     "cutover": (["--cutover"], 50),
+    "demotion": (["--demotion"], 50),
     "guest": (["--guest"], 50),
     "metadata": (["--metadata"], 50),
     "replication": (["--replication"], 50),

@@ -2,6 +2,13 @@
 import type { Cluster } from "./brokers";
 import { get, path, send } from "./client";
 
+/** How far the source is behind a topic or a partition that is written back. */
+interface WriteBack {
+  lag: number;
+  lagMs: number;
+  stopped: boolean;
+}
+
 export interface MirroredPartition {
   partition: number;
   state: string;
@@ -10,6 +17,7 @@ export interface MirroredPartition {
   destinationOffset: number;
   lag: number;
   lagMs: number;
+  writeBack?: WriteBack & { sourceOffset: number; destinationOffset: number };
 }
 
 export interface MirroredTopic {
@@ -19,6 +27,8 @@ export interface MirroredTopic {
   forwarding: boolean;
   promoting: boolean;
   promoted: boolean;
+  demoting: boolean;
+  writeBack?: WriteBack;
   fenced: boolean;
   error: string | null;
   lag: number;
@@ -33,6 +43,7 @@ export interface Mirror {
   sourceReachable: boolean;
   error: string | null;
   warning?: string | null;
+  writeBackError?: string;
   topicCount: number;
   lag: number;
   topics: MirroredTopic[];
@@ -51,7 +62,7 @@ interface Clients {
   warning?: string;
 }
 
-type ConnectedSet = Record<"topics" | "groups" | "transactionalIds", string[]>;
+export type ConnectedSet = Record<"topics" | "groups" | "transactionalIds", string[]>;
 
 export interface Finding {
   topic: string | null;
@@ -79,7 +90,7 @@ export function change<T>(verb: string, { mirror, topic }: Selection, options: s
   };
 }
 
-/** What a promotion would move. It changes nothing. */
-export function previewPromotion(selection: Selection) {
-  return change<ConnectedSet>("promote", selection, ["--dry-run"], { dryRun: true }).run();
+/** What a promotion or a demotion would move. It changes nothing. */
+export function preview(verb: "promote" | "demote", selection: Selection) {
+  return change<ConnectedSet>(verb, selection, ["--dry-run"], { dryRun: true }).run();
 }

@@ -41,6 +41,8 @@ const STATES: Record<string, string[]> = {
     "Reconciling",
     "Forwarded",
     "Relayed",
+    "Writing back",
+    "Demoting",
   ],
   warn: ["Paused", "Warn", "Aborted", "Rolled back", "Drained", "Retrying", "Read-only"],
   bad: [
@@ -54,6 +56,7 @@ const STATES: Record<string, string[]> = {
     "Not writable",
     "Refused",
     "Deny",
+    "Write-back stopped",
   ],
 };
 

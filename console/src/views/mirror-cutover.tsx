@@ -1,6 +1,6 @@
 // Leaving the source without restarting clients: forwarding, who still uses the source, and the promotion.
 import { useState } from "preact/hooks";
-import { change, getClients, type Mirror, previewPromotion, type Selection } from "../api/mirrors";
+import { type ConnectedSet, change, getClients, type Mirror, preview, type Selection } from "../api/mirrors";
 import { count, dateTime } from "../lib/format";
 import { NORMAL, ONCE, usePoll } from "../lib/poll";
 import { Action } from "../ui/action";
@@ -22,6 +22,16 @@ function Names({ label, names }: { label: string; names: string[] }) {
         </button>
       )}
     </section>
+  );
+}
+
+export function Connected({ topics, groups, transactionalIds }: ConnectedSet) {
+  return (
+    <>
+      <Names label="Topics" names={topics} />
+      <Names label="Groups" names={groups} />
+      <Names label="Transactional ids" names={transactionalIds} />
+    </>
   );
 }
 
@@ -64,28 +74,27 @@ export function StopForwarding(selection: Selection) {
 export function Promote(selection: Selection) {
   const { mirror, topic } = selection;
   const [fence, setFence] = useState(false);
-  const preview = usePoll(() => previewPromotion(selection), ONCE);
+  const [writeBack, setWriteBack] = useState(false);
+  const options = [...(writeBack ? ["--write-back"] : []), ...(fence ? ["--fence"] : [])];
+  const set = usePoll(() => preview("promote", selection), ONCE);
   return (
     <Action
       title={`Promote ${topic ?? `all forwarded topics of ${mirror}`}`}
       verb="Promote"
       confirm={topic ?? mirror}
-      disabled={!preview.data}
-      {...change("promote", selection, fence ? ["--fence"] : [], { fence })}
+      disabled={!set.data}
+      {...change("promote", selection, options, writeBack ? { fence, writeBack } : { fence })}
     >
       <p>
         This cluster takes over from the source. Clients wait for a moment, and none restarts. A promotion cannot be
-        undone. These are connected, so they move together:
+        undone without a write-back. These are connected, so they move together:
       </p>
-      <Loaded from={preview}>
-        {({ topics, groups, transactionalIds }) => (
-          <>
-            <Names label="Topics" names={topics} />
-            <Names label="Groups" names={groups} />
-            <Names label="Transactional ids" names={transactionalIds} />
-          </>
-        )}
-      </Loaded>
+      <Loaded from={set}>{(found) => <Connected {...found} />}</Loaded>
+      <Checkbox
+        label="Write back: keep the source current, so that you can go back"
+        checked={writeBack}
+        onChange={setWriteBack}
+      />
       <Checkbox
         label="Fence the source: deny writes there with an ACL (needs an authorizer)"
         checked={fence}

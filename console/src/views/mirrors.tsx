@@ -16,6 +16,7 @@ import { Card, Empty, Heading, List, Loaded, Notice, State } from "../ui/parts";
 import { Table } from "../ui/table";
 import { Forward, Promote, Relayed, SourceClients, StopForwarding } from "./mirror-cutover";
 import { AddTopics, CreateMirror } from "./mirror-setup";
+import { Demote, WriteBackActions, WriteBackTable } from "./mirror-way-back";
 
 /** How long the broker watches the source for producers before it answers that a mirror is ready. */
 const WATCH_MS = 3000;
@@ -75,6 +76,8 @@ function Steer({ verb, ...selection }: Selection & { verb: keyof typeof EFFECTS 
 
 /** `state` is that of the topic or of one of its partitions. Forwarding does not hide that a copy has failed. */
 function stateName(topic: MirroredTopic, state: string): string {
+  if (topic.demoting) return "demoting";
+  if (topic.writeBack) return topic.writeBack.stopped ? "write-back stopped" : "writing back";
   if (topic.promoted) return "promoted";
   if (topic.promoting) return "promoting";
   if (state === "MIRRORING" && topic.forwarding) return "forwarding";
@@ -102,7 +105,9 @@ function TopicActions({ mirror, topic }: { mirror: string; topic: MirroredTopic 
   );
 }
 
-function lagText({ lag, state }: MirroredTopic): string {
+function lagText({ lag, state, writeBack }: MirroredTopic): string {
+  if (writeBack)
+    return writeBack.lag < 0 ? "The lag is not known." : `The source is ${plural(writeBack.lag, "offset")} behind.`;
   return lag < 0
     ? "The lag is not known."
     : `${plural(lag, "record")} ${state === "STOPPED" ? "left behind" : "behind"}`;
@@ -119,6 +124,7 @@ function MirroredTopicView({ mirror, topic }: { mirror: string; topic: MirroredT
           <span class="muted">{topic.error ?? lagText(topic)}</span>
         </div>
         {topic.state !== "STOPPED" && !topic.promoted && <TopicActions mirror={mirror} topic={topic} />}
+        {topic.writeBack && <WriteBackActions mirror={mirror} topic={topic.name} />}
       </header>
       {topic.state === "STOPPED" && topic.lag > 0 && (
         <Notice tone="bad">
@@ -127,27 +133,31 @@ function MirroredTopicView({ mirror, topic }: { mirror: string; topic: MirroredT
           <code>oxbowctl mirrors rescue</code>.
         </Notice>
       )}
-      <Table
-        rows={topic.partitions}
-        id={(row) => row.partition}
-        limit={8}
-        columns={[
-          ["Partition", (row) => row.partition],
-          [
-            "State",
-            (row) => (
-              <>
-                {topic.paused && row.state === "MIRRORING" ? "Paused" : words(stateName(topic, row.state))}{" "}
-                <span class="muted">{row.error}</span>
-              </>
-            ),
-          ],
-          ["Source offset", (row) => count(row.sourceOffset), "number"],
-          ["Copied to", (row) => count(row.destinationOffset), "number"],
-          ["Lag", (row) => count(row.lag), "number"],
-          ["Lag in time", (row) => duration(row.lagMs), "number"],
-        ]}
-      />
+      {topic.writeBack ? (
+        <WriteBackTable topic={topic} />
+      ) : (
+        <Table
+          rows={topic.partitions}
+          id={(row) => row.partition}
+          limit={8}
+          columns={[
+            ["Partition", (row) => row.partition],
+            [
+              "State",
+              (row) => (
+                <>
+                  {topic.paused && row.state === "MIRRORING" ? "Paused" : words(stateName(topic, row.state))}{" "}
+                  <span class="muted">{row.error}</span>
+                </>
+              ),
+            ],
+            ["Source offset", (row) => count(row.sourceOffset), "number"],
+            ["Copied to", (row) => count(row.destinationOffset), "number"],
+            ["Lag", (row) => count(row.lag), "number"],
+            ["Lag in time", (row) => duration(row.lagMs), "number"],
+          ]}
+        />
+      )}
     </section>
   );
 }
@@ -172,11 +182,15 @@ function MirrorCard({ mirror }: { mirror: Mirror }) {
               Promote all
             </Opens>
           )}
+          {mirror.topics.some((topic) => topic.writeBack) && (
+            <Opens dialog={<Demote mirror={mirror.name} />}>Demote all</Opens>
+          )}
           {copying && <Opens dialog={<FailOver mirror={mirror.name} />}>Fail over all</Opens>}
         </>
       }
     >
       {copying && mirror.error && <Notice tone="bad">{mirror.error}</Notice>}
+      {mirror.writeBackError && <Notice tone="bad">{mirror.writeBackError}</Notice>}
       {mirror.warning && <Notice tone="warn">Warning: {mirror.warning}.</Notice>}
       {forwarding ? <Relayed mirror={mirror} /> : copying && <Readiness mirror={mirror.name} />}
       {copying && mirror.sourceReachable && <SourceClients mirror={mirror.name} />}

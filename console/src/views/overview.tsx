@@ -86,9 +86,11 @@ function RunningMoves({ cluster, storage, mirrors }: { cluster: Cluster; storage
   const stage = isUnderWay(storage.switch) && storage.switch?.stages.find((candidate) => !candidate.over);
   const shedding = cluster.brokers.filter((broker) => broker.leaving || (broker.draining && broker.bundles));
   const copying = mirrors.filter((mirror) => mirror.topicCount > 0);
+  const writing = mirrors.filter((mirror) => mirror.topics.some((topic) => topic.writeBack));
   const guest = usePoll(async () => (cluster.guest ? getGuestStatus() : null), NORMAL, [cluster.guest]).data;
   const unsettled = guest ? allBundles(guest).filter(isUnsettled).length : 0;
-  if (!stage && !shedding.length && !copying.length && !unsettled) return <Empty>Nothing is moving.</Empty>;
+  if (!stage && !shedding.length && !copying.length && !writing.length && !unsettled)
+    return <Empty>Nothing is moving.</Empty>;
   return (
     <>
       {stage && storage.switch && (
@@ -112,6 +114,12 @@ function RunningMoves({ cluster, storage, mirrors }: { cluster: Cluster; storage
         <div key={id} class="heading">
           <a href={link("brokers")}>Broker {id}</a>
           {plural(draining ? bundles : leaving, "bundle")} left to transfer
+        </div>
+      ))}
+      {writing.map(({ name, topics }) => (
+        <div key={`back ${name}`} class="heading">
+          <a href={link("mirrors")}>Write-back: {name}</a>
+          <State name={topics.some((topic) => topic.writeBack?.stopped) ? "write-back stopped" : "writing back"} />
         </div>
       ))}
       {copying.map((mirror) => (

@@ -52,6 +52,8 @@ ox_step mirror_job_survey(struct mirror_job *job, struct source_offsets *offsets
 const char *mirror_job_read_topics(struct mirror_job *job, const json_t *topics, bool all);
 // Reads the query's `accept`, which may be missing. Returns what is wrong, or NULL.
 const char *mirror_job_read_accepted(const struct mirror_job *job, const char **ret_kinds);
+// Puts a body's "transactionalIds", which may be NULL, into the keys of `config`. Returns what is wrong, or NULL.
+const char *mirror_job_read_patterns(struct mirror_job *job, const json_t *patterns);
 // Answers with the status of an error and a sentence, and finishes.
 ox_step mirror_job_fail(struct mirror_job *job, enum ox_err err, const char *why);
 // Answers 200 and finishes.
@@ -65,6 +67,7 @@ static inline struct mirror_job *mirror_job_of(struct ox_seq *s)
 
 // The handlers in promote.c, ready.c, rescue.c and verify.c.
 void admin_mirror_promote(struct admin_request *r);
+void admin_mirror_demote(struct admin_request *r);
 void admin_mirror_clients(struct admin_request *r);
 void admin_mirror_ready(struct admin_request *r);
 void admin_mirror_rescue(struct admin_request *r);

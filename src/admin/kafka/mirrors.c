@@ -85,6 +85,18 @@ static const char *change_read_topics(struct mirror_job *job)
     return mirror_job_read_topics(job, topics, all);
 }
 
+const char *mirror_job_read_patterns(struct mirror_job *job, const json_t *patterns)
+{
+    if (patterns && (!json_is_array(patterns) || json_array_size(patterns) > PATTERNS_MAX))
+        return "\"transactionalIds\" must be a list of at most 100 patterns";
+    OX_JSON_EACH(patterns, pattern) {
+        if (!json_is_string(pattern))
+            return "each of \"transactionalIds\" must be a string";
+        ox_kv_add(&job->config, json_string_value(pattern), "");
+    }
+    return NULL;
+}
+
 static const char *change_read_forward(struct mirror_job *job)
 {
     json_t *topics = NULL, *patterns = NULL;
@@ -94,13 +106,9 @@ static const char *change_read_forward(struct mirror_job *job)
         return "the body must be an object with the lists \"topics\" and \"transactionalIds\", and the booleans "
                "\"allTopics\", \"stop\" and \"force\"";
     job->change.force = force;
-    if (patterns && (!json_is_array(patterns) || json_array_size(patterns) > (stop ? 0 : PATTERNS_MAX)))
-        return "\"transactionalIds\" must be a list of at most 100 patterns, and does not go with \"stop\"";
-    OX_JSON_EACH(patterns, pattern) {
-        if (!json_is_string(pattern))
-            return "each of \"transactionalIds\" must be a string";
-        ox_kv_add(&job->config, json_string_value(pattern), "");
-    }
+    const char *wrong = mirror_job_read_patterns(job, patterns);
+    if (wrong || (stop && job->config.count))
+        return wrong ? wrong : "\"transactionalIds\" does not go with \"stop\"";
     job->change.verb = stop ? OX_MIRROR_STOP_FORWARDING : OX_MIRROR_FORWARD;
     return mirror_job_read_topics(job, topics, all);
 }

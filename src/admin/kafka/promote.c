@@ -1,4 +1,4 @@
-// promote.c - the promotion of forwarded topics, and the list of clients that still use the source.
+// promote.c - promotions and demotions, and the list of clients that still use the source.
 #include "admin/kafka/job.h"
 
 #define SINCE_SECONDS 300
@@ -64,6 +64,59 @@ static ox_step promote_start(struct ox_seq *s)
 void admin_mirror_promote(struct admin_request *r)
 {
     mirror_job_start(r, promote_start);
+}
+
+// ---- demoting
+
+static ox_step demote_answer(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    const struct ox_mirror_promote *p = &job->promote;
+    if (s->err)
+        return mirror_job_fail(job, s->err, ox_str_get(&p->why));
+    return mirror_job_answer(
+        job, json_pack("{s:o, s:o, s:o, s:b, s:I, s:o*}", "topics", notes_encode_names(&p->moved_topics), "groups",
+                       notes_encode_names(&p->groups), "transactionalIds", notes_encode_names(&p->patterns), "demoted",
+                       !p->dry_run, "pauseMs", (json_int_t)p->pause_ms, "warning",
+                       p->warning.len ? ox_json_string(p->warning.data) : NULL));
+}
+
+// Returns what is wrong with the body, or NULL.
+static const char *demote_read(struct mirror_job *job)
+{
+    json_t *topics = NULL, *patterns = NULL;
+    int all = 0, dry_run = 0;
+    json_int_t timeout_ms = OX_DEMOTION_MS;
+    if (json_unpack(job->body, "{s?o, s?b, s?o, s?I, s?b !}", "topics", &topics, "allTopics", &all, "transactionalIds",
+                    &patterns, "timeoutMs", &timeout_ms, "dryRun", &dry_run))
+        return "the body must be an object with the lists \"topics\" and \"transactionalIds\", the integer "
+               "\"timeoutMs\", and the booleans \"allTopics\" and \"dryRun\"";
+    if (timeout_ms < OX_PROMOTION_MS_MIN || timeout_ms > OX_PROMOTION_MS_MAX)
+        return "the timeout must be from 100 ms to 30 s";
+    const char *wrong = mirror_job_read_topics(job, topics, all);
+    job->promote = (struct ox_mirror_promote){.mirror = job->name,
+                                              .topics = job->change.topics,
+                                              .n_topics = job->change.n_topics,
+                                              .timeout_ms = timeout_ms,
+                                              .dry_run = dry_run,
+                                              .more_patterns = &job->config};
+    return wrong ? wrong : mirror_job_read_patterns(job, patterns);
+}
+
+static ox_step demote_start(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    const char *wrong = demote_read(job);
+    if (wrong)
+        return mirror_job_fail(job, OX_E_INVALID, wrong);
+    ox_seq_bind(s, &job->promote.op, "admin.mirror.demote");
+    ox_mirror_demote(job->server->mirrors, &job->promote);
+    return OX_WAIT(s, demote_answer);
+}
+
+void admin_mirror_demote(struct admin_request *r)
+{
+    mirror_job_start(r, demote_start);
 }
 
 // ---- the clients of the source

@@ -17,6 +17,7 @@ struct produce {
     struct ox_partition_append append;
     struct ox_krecord_errors errors;
     struct ox_kafka_forward forward;
+    bool was_writable; // the partition, when the append began
 };
 
 // The state of a request. A publish rate delays the response, which makes the client wait.
@@ -76,7 +77,9 @@ static void produce_appended(struct ox_op *op)
     struct produce *p = CONTAINER_OF(op, struct produce, append.op);
     struct oxk_produce_response_partition *out = p->item.out;
     out->log_start_offset = p->item.target.partition->start;
-    if (op->err && p->append.verdict.code) {
+    if (op->err && p->was_writable && ox_partition_mark(p->item.target.partition).read_only) { // a retry may be forwarded
+        produce_fail(p, (struct ox_kverdict){.code = OX_KAFKA_NOT_ENOUGH_REPLICAS, .why = "the topic has just become a copy"});
+    } else if (op->err && p->append.verdict.code) {
         produce_fail(p, p->append.verdict);
     } else if (op->err) {
         const char *why =
@@ -180,6 +183,7 @@ static void produce_append(struct produce *p)
     p->append.from_zero = refusals_have(&p->item.target, &b);
     p->append.may_overtake =
         ox_owners_clustered(&p->item.r->server->shard->owners) && !refusals_is_retry(&p->item.target, &b);
+    p->was_writable = !ox_partition_mark(p->item.target.partition).read_only;
     p->append.verify = produce_verify;
     p->append.errors = &p->errors;
     ox_op_init(&p->append.op, p->item.r->loop, produce_appended, "kafka.produce");

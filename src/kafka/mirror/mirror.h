@@ -70,6 +70,7 @@ enum ox_mirror_verb {
     OX_MIRROR_RESUME,
     OX_MIRROR_RECOVER, // tries FAILED partitions again
     OX_MIRROR_FORGET,  // drops STOPPED topics from the mirror, with their last mirrored offsets
+    OX_MIRROR_DETACH,  // ends the write-back of topics, for good
     // These have no errors per topic. FORWARD makes the topics take writes, which go to the source. The keys of `config`
     // are patterns of transactional ids that go there too. CONFLICT, INVALID, and the errors of source/source.h.
     OX_MIRROR_FORWARD,

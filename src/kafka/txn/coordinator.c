@@ -1,5 +1,6 @@
 // coordinator.c - runs the state machine: applies commands, keeps time, and completes decided transactions.
 #include "io/age.h"
+#include "kafka/server/relay.h"
 #include "kafka/txn/marker.h"
 #include "kafka/txn/txn_int.h"
 
@@ -40,6 +41,19 @@ static bool command_ends_reminder(const struct txn_command *c)
     return c->input.verb == TXN_END;
 }
 
+// A repeat of the last EndTxn changes nothing, and still gets its answer.
+static enum ox_kafka_error command_check_home(const struct txn_command *c, const struct txn *t)
+{
+    const struct ox_kafka *k = c->task.server;
+    enum ox_kafka_error error =
+        t && !txn_is_open(&t->status) && k->relay ? k->relay->check_transaction(k, c->id) : OX_KAFKA_NONE;
+    if (!error)
+        return error;
+    struct oxk_transaction_record_status trial = t->status;
+    struct txn_outcome outcome = txn_apply(&trial, &c->input, 0, &(int64_t){0});
+    return outcome.changed || outcome.error ? error : OX_KAFKA_NONE;
+}
+
 static void command_apply(struct txn_command *c)
 {
     struct ox_kafka_txns *txns = c->task.server->txns;
@@ -49,6 +63,11 @@ static void command_apply(struct txn_command *c)
         txn_reminder_stop(t);
     if (t && txn_losses_review(t, c, command_apply))
         return;
+    c->error = command_check_home(c, t);
+    if (c->error) {
+        ox_kafka_task_resume(&c->task);
+        return;
+    }
     if (t && !txn_is_open(&t->status))
         t->loss_signals = txns->loss_signals;
     txns->open.value -= txn_is_open(&record.status);

@@ -241,6 +241,26 @@ static void status_add_shortfalls(const struct status *s)
 
 // ---- other clusters
 
+static void status_add_write_back(const struct status *s, const json_t *mirror)
+{
+    const char *name = ox_json_text(mirror, "name");
+    size_t topics = 0;
+    long long records = 0;
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic) {
+        const json_t *back = json_object_get(topic, "writeBack");
+        topics += back != NULL;
+        records = records < 0 || ox_json_int(back, "lag") < 0 ? -1 : records + ox_json_int(back, "lag");
+    }
+    char lag[24] = "?";
+    if (records >= 0)
+        snprintf(lag, sizeof lag, "%lld", records);
+    if (topics)
+        rows_add(s->moves, "write-back", name, "to %s, topics: %zu, lag: %s", ctl_text_of(mirror, "bootstrapServers"),
+                 topics, lag);
+    if (ox_json_text(mirror, "writeBackError"))
+        rows_add(s->attention, "write-back", name, "%s", ox_json_text(mirror, "writeBackError"));
+}
+
 static void status_add_mirror(const struct status *s, const json_t *mirror)
 {
     const char *name = ox_json_text(mirror, "name"), *error = ox_json_text(mirror, "error");
@@ -255,6 +275,7 @@ static void status_add_mirror(const struct status *s, const json_t *mirror)
     if (copied)
         rows_add(s->moves, "mirror", name, "from %s, topics: %zu, lag: %s", ctl_text_of(mirror, "bootstrapServers"),
                  copied, lag);
+    status_add_write_back(s, mirror);
     if (error)
         rows_add(s->attention, "mirror", name, "%s", error);
     if (ox_json_text(mirror, "warning"))

@@ -19,6 +19,7 @@ int ctl_mirrors_delete(struct ctl *ctl);
 int ctl_mirrors_add_all(struct ctl *ctl);
 int ctl_mirrors_forward(struct ctl *ctl);
 int ctl_mirrors_promote(struct ctl *ctl);
+int ctl_mirrors_demote(struct ctl *ctl);
 // Runs `mirrors ready`.
 int ctl_mirrors_ready(struct ctl *ctl);
 

@@ -1,4 +1,4 @@
-// mirrors_cutover.c - the steps of leaving a Kafka cluster: mirror all its topics, forward them, and promote them.
+// mirrors_cutover.c - the steps of leaving a Kafka cluster: mirror all its topics, forward them, promote them, or go back.
 #include <stdlib.h>
 #include <string.h>
 
@@ -142,16 +142,23 @@ static void patterns_add(json_t *patterns, const char *list)
     }
 }
 
+static int request_make_with_patterns(struct ctl *ctl, struct ctl_request *request)
+{
+    json_auto_t *patterns = json_array();
+    int status = ctl_request_make(ctl, request);
+    OX_JSON_EACH(ctl_value(ctl, "--transactional-ids"), list)
+        patterns_add(patterns, json_string_value(list));
+    if (json_array_size(patterns))
+        json_object_set(request->body, "transactionalIds", patterns);
+    return status;
+}
+
 int ctl_mirrors_forward(struct ctl *ctl)
 {
     bool stops = ctl_flag(ctl, "--stop");
     struct ctl_request request;
-    json_auto_t *answer = NULL, *patterns = json_array();
-    int status = ctl_request_make(ctl, &request);
-    OX_JSON_EACH(ctl_value(ctl, "--transactional-ids"), list)
-        patterns_add(patterns, json_string_value(list));
-    if (json_array_size(patterns))
-        json_object_set(request.body, "transactionalIds", patterns);
+    json_auto_t *answer = NULL;
+    int status = request_make_with_patterns(ctl, &request);
     struct ctl_mirror_wait wait = {CTL_UNTIL_CAUGHT_UP, ctl_value(ctl, "--topics"), ctl_integer(ctl, "--timeout"),
                                    .quiet = true};
     if (status == CTL_DONE && ctl_flag(ctl, "--wait") && !stops && !ctl->print_request)
@@ -252,4 +259,42 @@ int ctl_mirrors_promote(struct ctl *ctl)
     struct ctl_mirror_wait wait = {CTL_UNTIL_WRITABLE, json_array_size(topics) ? topics : ctl_value(ctl, "--topics"),
                                    STOPPED_WAIT_SECONDS, .quiet = true};
     return ctl_flag(ctl, "--wait") && !dry && json_array_size(wait.topics) ? ctl_mirror_follow(ctl, wait) : CTL_DONE;
+}
+
+// ---- demote
+
+static void demotion_print(const struct ctl *ctl, const json_t *done)
+{
+    const char *name = ctl_text(ctl, "MIRROR");
+    if (json_array_size(json_object_get(done, "topics")) == 0) {
+        ctl_print_line("%s: the topics have been demoted already", name);
+        return;
+    }
+    ctl_show_mirror_promotion(done);
+    if (ox_json_text(done, "warning"))
+        ctl_warn("%s", ox_json_text(done, "warning"));
+    if (ox_json_true(done, "demoted"))
+        ctl_print_line("%s: demoted; writes were held for at most %lld ms. Clients can now move back to the source",
+                       name, ox_json_int(done, "pauseMs"));
+    else
+        ctl_print_line("%s: dry run; the checks have passed, and nothing was demoted", name);
+}
+
+int ctl_mirrors_demote(struct ctl *ctl)
+{
+    struct ctl_request request;
+    json_auto_t *done = NULL;
+    int status = request_make_with_patterns(ctl, &request);
+    if (status == CTL_DONE)
+        status = ctl_request_send(ctl, &request, &done);
+    ctl_request_fini(&request);
+    if (!done)
+        return status;
+    if (ctl->json)
+        ctl_print_json(done);
+    else
+        demotion_print(ctl, done);
+    struct ctl_mirror_wait wait = {CTL_UNTIL_CAUGHT_UP, json_object_get(done, "topics"), STOPPED_WAIT_SECONDS, .quiet = true};
+    bool waits = ctl_flag(ctl, "--wait") && ox_json_true(done, "demoted") && json_array_size(wait.topics);
+    return waits ? ctl_mirror_follow(ctl, wait) : CTL_DONE;
 }

@@ -37,6 +37,10 @@ static void names_print(const char *label, const json_t *names)
 // Forwarding does not hide that a copy has failed.
 const char *ctl_mirror_state(const json_t *topic, const json_t *part)
 {
+    if (ox_json_true(topic, "demoting"))
+        return "DEMOTING";
+    if (json_object_get(part, "writeBack"))
+        return ox_json_true(json_object_get(part, "writeBack"), "stopped") ? "WRITE-BACK-STOPPED" : "WRITING-BACK";
     if (ox_json_true(topic, "promoted"))
         return "PROMOTED";
     if (ox_json_true(topic, "promoting"))
@@ -46,15 +50,21 @@ const char *ctl_mirror_state(const json_t *topic, const json_t *part)
     return ctl_text_of(part, "state");
 }
 
+// The offsets and the lag of a topic or a partition. During a write-back, it is the source that lags.
+static const json_t *part_progress(const json_t *part)
+{
+    return json_object_get(part, "writeBack") ? json_object_get(part, "writeBack") : part;
+}
+
 // `part` is the topic or one of its partitions.
 static void table_add_progress(struct ctl_table *table, const json_t *topic, const json_t *part)
 {
     bool paused = ox_json_true(topic, "paused");
-    table_add_members(table, part, "lag");
-    if (ox_json_int(part, "lagMs") < 0)
+    table_add_members(table, part_progress(part), "lag");
+    if (ox_json_int(part_progress(part), "lagMs") < 0)
         ctl_table_add(table, "-");
     else
-        ctl_table_add(table, "%.1f", ox_json_number(part, "lagMs") / 1000);
+        ctl_table_add(table, "%.1f", ox_json_number(part_progress(part), "lagMs") / 1000);
     ctl_table_add(table, "%s%s", ctl_mirror_state(topic, part), paused ? " (paused)" : "");
 }
 
@@ -184,6 +194,8 @@ static void mirror_print_notes(const json_t *mirror)
         topic_print_notes(mirror, item);
     OX_JSON_MEMBERS(json_object_get(mirror, "skippedTopics"), name, item)
         ctl_print_line("%s: not mirrored: %s", name, json_string_value(item));
+    if (ox_json_text(mirror, "writeBackError"))
+        ctl_print_line("write-back: %s", ox_json_text(mirror, "writeBackError"));
     groups_print(json_object_get(mirror, "groups"));
     OX_JSON_MEMBERS(json_object_get(mirror, "hidden"), name, item)
         if (strcmp(name, "groups") == 0 || strcmp(name, "topics") == 0)
@@ -221,7 +233,8 @@ void ctl_show_mirror(const json_t *mirror)
     OX_JSON_EACH(json_object_get(mirror, "topics"), topic) {
         OX_JSON_EACH(json_object_get(topic, "partitions"), p) {
             table_add_members(&table, topic, "name");
-            table_add_members(&table, p, "partition sourceOffset destinationOffset");
+            table_add_members(&table, p, "partition");
+            table_add_members(&table, part_progress(p), "sourceOffset destinationOffset");
             table_add_progress(&table, topic, p);
         }
     }

@@ -135,7 +135,7 @@ void cutover_finish(struct cutover *run)
     struct rig *r = run->rig;
     faults_heal(run);
     life_finish(run);
-    if (!run->removed)
+    if (!run->removed && !run->demotes)
         operator_await_homes(run);
     if (run->promoted_ns[0] && run->promoted_ns[1] && !run->source_lost && rig_roll(r, 2))
         faults_lose_source(run);
@@ -170,7 +170,7 @@ bool cutover_free(struct cutover *run)
 
 // ---- a seed
 
-static void seed_strike(struct cutover *run)
+void cutover_strike(struct cutover *run)
 {
     struct rig *r = run->rig;
     int role = (int)rig_roll(r, ROLES + 3);
@@ -193,7 +193,7 @@ static void seed_promote(struct cutover *run, bool loses_source)
     topic = run->promoted_ns[topic] ? 1 - topic : topic;
     life_prepare_promotion(run);
     if (plan == 0) {
-        seed_strike(run);
+        cutover_strike(run);
         rig_run(r, faults_roll_time(run));
     }
     bool passed = operator_promote(run, topic, timeouts_ms[rig_roll(r, OX_COUNT(timeouts_ms))], point,
@@ -203,7 +203,7 @@ static void seed_promote(struct cutover *run, bool loses_source)
     if (loses_source)
         faults_lose_source(run);
     else if (passed && plan > 2)
-        seed_strike(run);
+        cutover_strike(run);
     if (operator_await(run, topic) != 200 && (loses_source || rig_roll(r, 2)))
         operator_await_homes(run);
 }
@@ -243,6 +243,10 @@ static void seed_run(struct cutover *run)
     cutover_forward(run);
     run->actions = rig_roll(r, 8);
     r->meta_fault_rate = rig_roll(r, 4) ? 0 : 20;
+    if (run->demotes) {
+        demotion_seed(run);
+        return;
+    }
     bool removes = rig_roll(r, 6) == 0;
     for (uint32_t n = rig_roll(r, removes ? 2 : ATTEMPTS_MAX) + !removes; n > 0 && seed_is_open(run); n--) {
         rig_run(r, rig_roll(r, 4000) * OX_MS);
@@ -260,15 +264,16 @@ static void seed_run(struct cutover *run)
     cutover_finish(run);
 }
 
-bool cutover_run(uint64_t seed, bool writes_back, bool verbose, json_t *counts, uint64_t *ret_hash)
+bool cutover_run(uint64_t seed, enum cutover_mode mode, bool verbose, json_t *counts, uint64_t *ret_hash)
 {
     struct cutover *run = cutover_new(seed, 2 + seed % 2, verbose);
     run->counts = counts;
-    run->writes_back = writes_back;
-    run->life.active = !writes_back && seed % SEEDS_PER_PLAIN_ONE != 0;
+    run->writes_back = mode != MODE_PROMOTION;
+    run->demotes = mode == MODE_DEMOTION;
+    run->life.active = !run->writes_back && seed % SEEDS_PER_PLAIN_ONE != 0;
     run->life.copied_first = run->life.active && ox_random_below(&run->life.random, 2);
-    cutover_count(run, writes_back ? "seeds with write-back" : "seeds", 1);
-    (writes_back ? write_back_seed : seed_run)(run);
+    cutover_count(run, mode == MODE_WRITE_BACK ? "seeds with write-back" : "seeds", 1);
+    (mode == MODE_WRITE_BACK ? write_back_seed : seed_run)(run);
     *ret_hash = ox_sim_hash(run->rig->sim);
     if (cutover_free(run))
         return true;
@@ -276,13 +281,15 @@ bool cutover_run(uint64_t seed, bool writes_back, bool verbose, json_t *counts, 
     return false;
 }
 
-bool cutover_report(json_t *counts)
+bool cutover_report(json_t *counts, enum cutover_mode mode)
 {
-    static const char *const outcomes[] = {"promotions done", "promotions refused", "promotions interrupted"};
+    static const char *const kinds[][3] = {{"promotions done", "promotions refused", "promotions interrupted"},
+                                           {"demotions done", "demotions refused", "demotions interrupted"}};
+    const char *const *outcomes = kinds[mode == MODE_DEMOTION];
     bool complete = true;
     json_dumpf(counts, stdout, JSON_SORT_KEYS | JSON_INDENT(2));
     putchar('\n');
-    for (size_t i = 0; i < OX_COUNT(outcomes) && ox_json_int(counts, "seeds") >= SEEDS_FOR_ALL_OUTCOMES; i++) {
+    for (size_t i = 0; i < OX_COUNT(*kinds) && ox_json_int(counts, "seeds") >= SEEDS_FOR_ALL_OUTCOMES; i++) {
         if (!ox_json_int(counts, outcomes[i])) {
             printf("these seeds have no %s\n", outcomes[i]);
             complete = false;

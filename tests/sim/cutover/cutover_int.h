@@ -105,6 +105,7 @@ struct transactor {
     } step;
     unsigned batches_left, attempts;
     bool commits, init_in_doubt;
+    bool is_demoted; // its instance may have begun before a demotion, which fences it
     uint64_t began_ns;
     int64_t committed; // the offset of the last commit that was acknowledged, or -1
     int count;
@@ -169,6 +170,7 @@ struct cutover {
     bool transactions;    // there is a transactional producer, which connects the topics
     bool connects_by_use; // its pattern is forwarded with "a" only
     bool writes_back;     // every promotion asks for the write-back
+    bool demotes;         // the operator also demotes
     bool protocol_1;      // it never uses transaction protocol 2
     uint64_t request_timeout_ns;
 
@@ -189,6 +191,7 @@ struct cutover {
 
     struct ox_http_call rest;
     bool in_doubt;                // a promotion has had no answer, and may still take place
+    bool demoting;                // the operator waits for a demotion
     bool source_lost, removed;    // the source is dead for good; `remove` has ended the mirroring
     uint64_t promoted_ns[TOPICS]; // when the operator learned of it; 0: not yet
 };
@@ -205,6 +208,8 @@ void cutover_await_progress(struct cutover *run);
 void cutover_finish(struct cutover *run);
 // Stops the brokers and frees the run. After a violation it returns false and frees nothing.
 bool cutover_free(struct cutover *run);
+// Strikes a random party, or transfers its role.
+void cutover_strike(struct cutover *run);
 // Virtual time.
 uint64_t cutover_now(const struct cutover *run);
 // Adds to one of the counts.
@@ -339,6 +344,12 @@ void operator_insist(struct cutover *run, const char *method, const char *path, 
 bool operator_promote(struct cutover *run, int topic, unsigned timeout_ms, const char *point, enum ox_sim_crash how);
 // Waits for the answer to that promotion, and checks it. Returns the HTTP status, or 0.
 unsigned operator_await(struct cutover *run, int topic);
+// Like operator_promote, for any call that passes crash points.
+bool operator_move(struct cutover *run, const char *path, const char *body, const char *point, enum ox_sim_crash how);
+// Waits for the answer to the last call. Returns the HTTP status, or 0.
+unsigned operator_await_status(struct cutover *run);
+// Pauses before the next attempt. False after a violation, which is also to have tried for too long.
+bool operator_retry(struct cutover *run, uint64_t began_ns, const char *what);
 // Waits until no promotion is under way, and checks that each connected set has one home. Sets promoted_ns.
 void operator_await_homes(struct cutover *run);
 // Promotes until every topic is promoted.
@@ -348,6 +359,11 @@ void operator_promote_all(struct cutover *run);
 
 // Runs a seed with `writes_back`, from cutover_forward to cutover_finish.
 void write_back_seed(struct cutover *run);
+
+// ---- demotion.c
+
+// Runs the rest of a seed with `demotes`, once its topics are forwarded.
+void demotion_seed(struct cutover *run);
 
 // ---- oracle.c
 

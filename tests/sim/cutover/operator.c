@@ -24,7 +24,7 @@ static void rest_start(struct cutover *run, const char *method, const char *path
     ox_http_call(ox_sim_net(r->outside), &run->rest, method, url, body);
 }
 
-static unsigned rest_wait(struct cutover *run)
+unsigned operator_await_status(struct cutover *run)
 {
     if (*run->rig->violation) // then no call was started
         return 0;
@@ -38,8 +38,7 @@ static json_t *rest_answer(const struct cutover *run)
     return json_loads(ox_str_get(&run->rest.body), 0, NULL);
 }
 
-// Pauses before the next attempt. False after a violation, which is also to have tried for too long.
-static bool operator_retry(struct cutover *run, uint64_t began_ns, const char *what)
+bool operator_retry(struct cutover *run, uint64_t began_ns, const char *what)
 {
     if (cutover_now(run) > began_ns + RIG_LIMIT_NS)
         rig_violation(run->rig, "%s does not succeed: %s", what, ox_str_get(&run->rest.body));
@@ -52,7 +51,7 @@ void operator_insist(struct cutover *run, const char *method, const char *path, 
     uint64_t began_ns = cutover_now(run);
     do
         rest_start(run, method, path, body);
-    while (rest_wait(run) / 100 != 2 && operator_retry(run, began_ns, path));
+    while (operator_await_status(run) / 100 != 2 && operator_retry(run, began_ns, path));
 }
 
 // ---- promotion
@@ -71,17 +70,22 @@ static bool point_is_passed(const struct rig *r)
     return false;
 }
 
-// The clients are busy around the start of the promotion, so that each of its steps meets requests in flight.
 bool operator_promote(struct cutover *run, int topic, unsigned timeout_ms, const char *point, enum ox_sim_crash how)
 {
-    struct rig *r = run->rig;
     char body[128];
     snprintf(body, sizeof body, "{\"topics\":[\"%c\"%s],\"timeoutMs\":%u,\"quietMs\":%d%s}", 'a' + topic,
              life_is_forwarded(run) ? ",\"" LIVING_TOPIC "\"" : "", timeout_ms, QUIET_MS,
              run->writes_back ? ",\"writeBack\":true" : "");
+    return operator_move(run, "mirrors/" MIRROR "/promote", body, point, how);
+}
+
+// The clients are busy around the start of the promotion, so that each of its steps meets requests in flight.
+bool operator_move(struct cutover *run, const char *path, const char *body, const char *point, enum ox_sim_crash how)
+{
+    struct rig *r = run->rig;
     run->hurried_until_ns = cutover_now(run) + 400 * OX_MS;
     rig_run(r, 150 * OX_MS);
-    rest_start(run, "POST", "mirrors/" MIRROR "/promote", body);
+    rest_start(run, "POST", path, body);
     if (!point)
         return false;
     for (size_t i = 0; i < r->count; i++)
@@ -99,7 +103,7 @@ bool operator_promote(struct cutover *run, int topic, unsigned timeout_ms, const
 
 unsigned operator_await(struct cutover *run, int topic)
 {
-    unsigned status = rest_wait(run);
+    unsigned status = operator_await_status(run);
     bool refused = status == 409 || status == 412 || (status == 404 && life_is_forwarded(run));
     cutover_count(run,
                   status == 200 ? "promotions done"

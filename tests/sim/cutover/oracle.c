@@ -245,6 +245,9 @@ static void partition_check_written_back(struct client *reader, struct client *s
         else if (!ours && theirs)
             batch_violation(run, theirs->batch, "is committed only at the source");
     }
+    for (size_t i = 1; i < here.count; i++) // a consumer would take that for a truncation
+        if (here.items[i].leader_epoch < here.items[i - 1].leader_epoch)
+            rig_violation(run->rig, "the leader epoch goes down at offset %lld", (long long)here.items[i].offset);
     if (there.end != here.end)
         rig_violation(run->rig, "partition %d ends at %lld, but at %lld at the source", partition, (long long)here.end,
                       (long long)there.end);

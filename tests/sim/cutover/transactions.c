@@ -9,13 +9,16 @@ static struct transaction *transactor_current(struct transactor *t)
     return &t->transactions[t->count - 1];
 }
 
-// The application starts a new instance. Only a timeout, a delayed InitProducerId or the loss of the source excuse that.
+// The application starts a new instance. Only a timeout, a delayed InitProducerId, the loss of the source or a demotion
+// excuse that.
 static void transactor_fail(struct transactor *t, int error)
 {
     struct cutover *run = t->producer.client.run;
     bool timed_out = t->step != TXN_INIT && cutover_now(run) - t->began_ns >= TIMEOUT_MS * OX_MS;
-    if (!exempt(EXEMPT_TXN_SOURCE_LOST, run->source_lost) && !exempt(EXEMPT_TXN_TIMED_OUT, timed_out) &&
-        !exempt(EXEMPT_TXN_FENCED, t->init_in_doubt))
+    bool demoted = t->is_demoted || run->demoting || (run->demotes && run->in_doubt);
+    t->is_demoted = false;
+    if (!exempt(EXEMPT_TXN_DEMOTED, demoted) && !exempt(EXEMPT_TXN_SOURCE_LOST, run->source_lost) &&
+        !exempt(EXEMPT_TXN_TIMED_OUT, timed_out) && !exempt(EXEMPT_TXN_FENCED, t->init_in_doubt))
         rig_violation(run->rig, "step %d of transaction %d fails with %s", (int)t->step, t->count - 1,
                       ox_kafka_error_name(error));
     if (t->step == TXN_END && t->attempts == 1 && !run->source_lost)

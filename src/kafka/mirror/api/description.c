@@ -1,6 +1,8 @@
 // description.c - encodes the views of control/describe.h.
 #include "kafka/mirror/api/description.h"
 
+#include "kafka/mirror/back/progress.h"
+
 static void lag_encode(json_t *out, struct ox_mirror_lag lag)
 {
     json_object_set_new(out, "lag", json_integer(lag.records));
@@ -45,6 +47,26 @@ static json_t *partition_encode(const struct ox_mirror_partition_view *p)
     return out;
 }
 
+// Adds "writeBack" to a topic and to its partitions.
+static void write_back_encode(const struct ox_mirror_topic_view *t, json_t *out)
+{
+    json_t *whole = ox_json_object_at(out, "writeBack");
+    bool has_stopped = false;
+    if (!t->partitions)
+        return;
+    OX_JSON_EACH(json_object_get(out, "partitions"), partition) {
+        const struct ox_mirror_partition_view *p = &t->partitions[partition_index];
+        json_t *part = json_pack("{s:I, s:I, s:b}", "sourceOffset", (json_int_t)p->row.end, "destinationOffset",
+                                 (json_int_t)(p->source_lag.records < 0 ? -1 : p->row.local_end), "stopped",
+                                 back_has_stopped(&p->row));
+        lag_encode(part, p->source_lag);
+        json_object_set_new(partition, "writeBack", part);
+        has_stopped |= back_has_stopped(&p->row);
+    }
+    lag_encode(whole, t->source_lag);
+    json_object_set_new(whole, "stopped", json_boolean(has_stopped));
+}
+
 static json_t *topic_encode(const struct ox_mirror_topic_view *t)
 {
     json_t *partitions = t->partitions ? json_array() : NULL;
@@ -57,6 +79,9 @@ static json_t *topic_encode(const struct ox_mirror_topic_view *t)
                             (json_int_t)t->failed_over_ms, "partitions", partitions);
     json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:b}", "forwarding", t->forwarding, "promoting",
                                           t->promoting, "promoted", t->promoted, "fenced", t->fenced));
+    json_object_set_new(out, "demoting", json_boolean(t->demoting));
+    if (t->writes_back)
+        write_back_encode(t, out);
     if (t->recreated)
         json_object_set_new(out, "recreated", json_true());
     if (t->partitions) {

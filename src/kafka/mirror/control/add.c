@@ -64,7 +64,7 @@ static bool item_is_new(const struct ox_mirrors *m, const char *name, const stru
     }
     OX_MAP_EACH_OF(&m->mirrors, const struct mirror, node, other) {
         const struct planned_topic *t = strcmp(other->name, name) ? plan_find(&other->plan, item->name) : NULL;
-        if (t && t->phase != PHASE_STOPPED) {
+        if (t && (t->phase != PHASE_STOPPED || plan_writes_back(t))) {
             REFUSE(item, OX_E_BUSY, "the topic is already in the mirror %s", other->name);
             return false;
         }
@@ -72,7 +72,9 @@ static bool item_is_new(const struct ox_mirrors *m, const char *name, const stru
     const struct planned_topic *t = plan_find(plan, item->name);
     if (t && t->phase >= PHASE_STOPPING && t->phase != PHASE_STOPPED)
         REFUSE(item, OX_E_BUSY, "the topic is still failing over");
-    return !t || t->phase == PHASE_STOPPED;
+    else if (plan_writes_back(t))
+        REFUSE(item, OX_E_BUSY, WRITTEN_BACK_TEXT);
+    return !t || (t->phase == PHASE_STOPPED && !plan_writes_back(t));
 }
 
 // A topic that the coordinator does not create in time stays in the plan.

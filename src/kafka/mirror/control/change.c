@@ -98,7 +98,13 @@ static const char *edit_topic(const struct ox_mirror_change *change, struct plan
     enum ox_mirror_verb verb = change->verb;
     if (verb == OX_MIRROR_REMOVE) {
         topic_stop(t);
+    } else if (verb == OX_MIRROR_DETACH) {
+        if (!t->promoted || t->demoting)
+            return t->demoting ? "the topic is being demoted" : "the topic has not been promoted";
+        t->writes_back = false;
     } else if (verb == OX_MIRROR_FORGET) {
+        if (plan_writes_back(t))
+            return WRITTEN_BACK_TEXT;
         if (t->phase != PHASE_STOPPED)
             return "the topic has not been failed over";
         plan_remove(plan, t);
@@ -120,7 +126,8 @@ static enum ox_err edit_topics(struct ox_mirror_change *change, struct plan *pla
 {
     if (change->n_topics == 0)
         OX_MAP_EACH_OF(&plan->topics, struct planned_topic, node, topic) {
-            bool must_suit = change->verb == OX_MIRROR_PAUSE && plan_forwards(topic);
+            bool must_suit = change->verb == OX_MIRROR_PAUSE ? plan_forwards(topic)
+                                                             : change->verb == OX_MIRROR_DETACH && topic->demoting;
             const char *wrong = edit_topic(change, plan, topic);
             if (wrong && must_suit) {
                 EXPLAIN(change, "%s: %s", topic->name, wrong);
@@ -151,9 +158,10 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
     if (!u->deletes)
         return edit_topics(g->change, plan);
     PLAN_EACH(plan, t)
-        if (t->phase != PHASE_STOPPED) {
+        if (t->phase != PHASE_STOPPED || plan_writes_back(t)) {
             EXPLAIN(g->change, "the mirror still has the topic %s: %s", t->name,
-                    plan_forwards(t) ? "promote its topics first"
+                    plan_forwards(t)      ? "promote its topics first"
+                    : plan_writes_back(t) ? WRITTEN_BACK_TEXT
                     : t->phase >= PHASE_STOPPING
                         ? "wait until it is STOPPED"
                         : "check its topics with `oxbowctl mirrors ready`, and remove them, which fails them over");
@@ -419,8 +427,8 @@ static void change_log_warning(const struct ox_mirrors *m, const struct ox_mirro
 
 static void change_done(struct ox_seq *s)
 {
-    static const char *const verbs[] = {"create", "configure", "delete", "add",     "remove",         "pause",
-                                        "resume", "recover",   "forget", "forward", "stop-forwarding"};
+    static const char *const verbs[] = {"create", "configure", "delete", "add",    "remove",  "pause",
+                                        "resume", "recover",   "forget", "detach", "forward", "stop-forwarding"};
     struct changing *g = changing_of(s);
     struct ox_mirror_change *change = g->change;
     if (s->err && !*change->why)

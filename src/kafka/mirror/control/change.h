@@ -6,6 +6,10 @@
 
 #include "kafka/mirror/state/request.h"
 
+#define WRITTEN_BACK_TEXT                                                                                              \
+    "the topic is written back to its source. Go back with `oxbowctl mirrors demote`, or stay with `oxbowctl mirrors " \
+    "detach`"
+
 // Formats the `why` of a change or of an item.
 #define EXPLAIN(target, ...) ((void)snprintf((target)->why, sizeof((target)->why), __VA_ARGS__))
 // Gives an item an error and its sentence.

@@ -1,6 +1,7 @@
 // describe.c - shows plans together with the coordinators' rows, and lets the operator overwrite a row.
 #include "kafka/mirror/control/describe.h"
 
+#include "kafka/mirror/back/progress.h"
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/control/leftovers.h"
 #include "kafka/mirror/copy/worker.h"
@@ -47,7 +48,10 @@ static struct ox_mirror_partition_view partition_view(const struct describing *d
     struct ox_arena *arena = &d->describe->arena;
     enum ox_mirror_state state = row_state(&row, t);
     bool differs = t->phase >= PHASE_STOPPING && row.failed && row.suspect; // a failover does not repair that
-    bool shows_error = state == OX_MIRROR_FAILED || (state == OX_MIRROR_STOPPING && !row.failed) || differs;
+    bool shows_error =
+        state == OX_MIRROR_FAILED || (state == OX_MIRROR_STOPPING && !row.failed) || differs || plan_writes_back(t);
+    bool is_final = row.failed || back_has_stopped(&row);
+    struct ox_mirror_lag source_lag = {back_lag(&row), back_lag_ms(&row, (int64_t)ox_wall_ms(d->all->loop))};
     struct ox_mirror_lag lag = {leftovers_lag(t, row), row_lag_ms(&row, (int64_t)ox_wall_ms(d->all->loop))};
     if (t->paused && lag.records == 0 && lag.ms != 0) // its leader asks the source only at each refresh
         lag.records = -1;
@@ -55,7 +59,7 @@ static struct ox_mirror_partition_view partition_view(const struct describing *d
     row.error = shows_error ? text_keep(arena, row.error) : NULL;
     row.divergent_topic = text_keep(arena, row.divergent_topic);
     row_keep_writers(&row, arena);
-    return (struct ox_mirror_partition_view){state, row.error, row.error && !row.failed, lag, row};
+    return (struct ox_mirror_partition_view){state, row.error, row.error && !is_final, lag, source_lag, row};
 }
 
 // A partition that this broker leads is shown as it is now, and any other as it was last reported.
@@ -71,6 +75,7 @@ static void topic_add_partitions(const struct describing *d, const struct mirror
         if (view->error && t->phase == PHASE_ADDING)
             row.error = view->error;
         *p = partition_view(d, t, row);
+        lag_add(&view->source_lag, p->source_lag);
         if (p->error)
             view->error = p->error;
         if (p->state == OX_MIRROR_FAILED || (p->state < view->state && view->state != OX_MIRROR_FAILED))
@@ -131,6 +136,8 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
         .forwarding = plan_forwards(t),
         .promoting = t->promoting,
         .promoted = t->promoted,
+        .writes_back = plan_writes_back(t),
+        .demoting = t->demoting,
         .fenced = plan_is_fenced(t),
         .groups_synced = status_is_synced(&whole->status, t->name, t->run),
         .error = text_keep(arena, notes_last(&whole->status.topic_errors, t->name)),

@@ -30,6 +30,7 @@ struct ox_mirror_partition_view {
     const char *error;
     bool retrying; // the error needs no operator
     struct ox_mirror_lag lag;
+    struct ox_mirror_lag source_lag;  // while the topic is written back: how far the source is behind
     struct oxk_mirror_record_row row; // see spec/kafka/state/MirrorRecord.json. Empty strings and `topic` are NULL
 };
 
@@ -39,8 +40,9 @@ struct ox_mirror_topic_view {
     struct ox_kafka_uuid id;
     enum ox_mirror_state state; // that of its worst partition
     bool paused;
-    bool forwarding, promoting, promoted, fenced;
-    bool groups_synced; // at least once in this run; not in a brief description
+    bool forwarding, promoting, promoted, fenced, writes_back, demoting;
+    struct ox_mirror_lag source_lag; // as for a partition; not in a brief description
+    bool groups_synced;              // at least once in this run; not in a brief description
     const char *error, *warning;
     int64_t failed_over_ms;
     int32_t n_partitions;

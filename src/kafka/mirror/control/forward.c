@@ -88,7 +88,8 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
     struct forwarding *f = CONTAINER_OF(u, struct forwarding, update);
     bool starts = f->change->verb == OX_MIRROR_FORWARD;
     if (plan->homes.promotion.step != PROMOTION_NONE) {
-        EXPLAIN(f->change, "a promotion is under way in this mirror");
+        EXPLAIN(f->change, "a %s is under way in this mirror",
+                plan->homes.promotion.step >= DEMOTION_GROUPS ? "demotion" : "promotion");
         return OX_E_CONFLICT;
     }
     OX_MAP_EACH_OF(&f->topics, const struct note, node, topic) {
@@ -236,14 +237,6 @@ static ox_step forwarding_judge_topics(struct ox_seq *s)
     return OX_WAIT(s, forwarding_judge_limits);
 }
 
-static bool versions_have(const struct oxk_api_versions_response *all, enum ox_kafka_api_key key, int16_t version)
-{
-    for (size_t i = 0; i < all->n_api_keys; i++)
-        if (all->api_keys[i].api_key == (int16_t)key)
-            return all->api_keys[i].max_version >= version;
-    return false;
-}
-
 static ox_step forwarding_judge_versions(struct ox_seq *s)
 {
     struct forwarding *f = forwarding_of(s);
@@ -254,9 +247,7 @@ static ox_step forwarding_judge_versions(struct ox_seq *s)
         return FORWARDING_FAIL(f, OX_E_UNSUPPORTED, "forwarding needs Kafka 2.5 or later at the source");
     if (f->change->config && f->change->config->count && !versions_have(all, OX_KAFKA_API_DESCRIBE_TRANSACTIONS, 0))
         return FORWARDING_FAIL(f, OX_E_UNSUPPORTED, "transactions can be moved only from Kafka 3.0 or later");
-    for (size_t i = 0; i < all->n_finalized_features; i++)
-        if (strcmp(all->finalized_features[i].name, "transaction.version") == 0)
-            f->transaction_version = all->finalized_features[i].max_version_level;
+    f->transaction_version = versions_of_transactions(all);
     f->from_oxbow = versions_have(all, OX_KAFKA_API_LIST_MIRRORS, 0);
     f->ends.survey.permissions = f->ends.survey.configs = true;
     OX_MAP_EACH_OF(&f->topics, const struct note, node, topic)

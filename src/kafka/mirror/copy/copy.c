@@ -378,6 +378,11 @@ static void copy_start_fetching(struct copy *c)
     c->fetch.tail = p->end;
     c->fetch.next = OX_MAX(p->end, c->row.source_start);
     c->fetch.last_epoch = continues && !batch_hides_epochs(&c->fetch.last) ? ox_partition_epoch_at(p, p->end - 1) : -1;
+    if (c->planned->written_back) { // see epoch_min
+        c->fetch.last_epoch = -1;
+        c->fetch.epoch_min = OX_MAX(ox_partition_epoch_at(p, p->end - 1), 0);
+        c->row.source_epoch = OX_MAX(c->row.source_epoch, c->fetch.epoch_min);
+    }
     if (continues)
         c->fetch.next--;
     fetcher_join(c);
@@ -503,8 +508,8 @@ void copy_advance(struct copy *c)
         copy_unload(c);
     if (!c->planned) {
         mirrors_wake(c->worker->all); // its successor can be added
-        forwards_end(c);
         ox_map_remove(&c->worker->copies, &c->node);
+        forwards_end(c);
         row_fini(&c->row);
         ox_free(c);
         return;

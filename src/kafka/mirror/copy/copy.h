@@ -104,7 +104,10 @@ struct copy_fetch {
     int64_t next;         // the offset to fetch
     int64_t asked;        // the offset that the fetch session has, or -1
     int32_t last_epoch;   // of the batch before `next`, or -1
-    bool oversized;       // the batch at the end of the log was above maxMessageSize, and nothing has been stored since
+    // After a demotion, the log ends with a leader epoch above the source's. Copied batches get that one, because consumers
+    // would take a lower one for a truncation. The epochs of the two logs cannot be compared then.
+    int32_t epoch_min;
+    bool oversized; // the batch at the end of the log was above maxMessageSize, and nothing has been stored since
     bool has_last;
     struct ox_kbatch last; // the header of the batch before `tail`, once it has been read or copied
     int64_t seen_start;    // the source's log start, even if that has not been proven
@@ -326,7 +329,7 @@ void fetchers_free(struct worker *w);
 void forwards_wake(struct copy *c);
 // The worker's `forwarding` timer.
 void forwards_run(struct ox_timer *timer);
-// Ends all forwards of a copy whose run has ended.
+// Ends all forwards of a copy that has left its worker. After a demotion, a new copy takes those that are held.
 void forwards_end(struct copy *c);
 // True if no client waits for a batch that has left for the source.
 bool forwards_are_drained(struct copy *c);

@@ -283,7 +283,10 @@ static bool forward_offer(struct forward *f)
         pattern = homes_match_producer(&mirror->plan.homes, forward_transactional_id(f), f->batch.producer_id);
     if (pattern && !copy_is_linked(c, pattern))
         return false;
-    if (forward_is_transactional(f) && !pattern) {
+    if (forward_is_transactional(f) && !pattern && homes_have_returned(&mirror->plan, forward_transactional_id(f))) {
+        forward_drop(f, OX_KAFKA_INVALID_PRODUCER_EPOCH,
+                     "the transactional id has gone back to the mirror's source: create a new producer");
+    } else if (forward_is_transactional(f) && !pattern) {
         link_warn_split(mirror, forward_transactional_id(f), true, c->row.topic);
         forward_drop(f, f->client->r->version >= WITH_ABORTABLE ? OX_KAFKA_TRANSACTION_ABORTABLE : OX_KAFKA_POLICY_VIOLATION,
                      "the topic is forwarded to the mirror's source, but the transactional id is not");
@@ -314,11 +317,26 @@ static struct ox_kverdict forward_check(struct forward *f)
     return verdict;
 }
 
+// The topic of a copy whose run a demotion has ended, or NULL.
+static const struct planned_topic *copy_find_successor(const struct copy *c)
+{
+    const struct planned_topic *t = c->planned ? NULL : plan_find(&c->worker->mirror->plan, c->row.topic);
+    return plan_forwards(t) && t->demoted && c->worker->all->running && ox_kafka_uuid_equal(t->id, c->key.id) ? t : NULL;
+}
+
+static bool copy_awaits_demotion(const struct copy *c)
+{
+    return c->planned ? c->planned->demoting && c->worker->mirror->plan.homes.promotion.step >= DEMOTION_WRITES
+                      : copy_find_successor(c) != NULL;
+}
+
 // Returns false if it stays held.
 static bool forward_advance_held(struct forward *f, bool blocked)
 {
     const struct ox_partition *p = f->client->partition;
     const struct copy *c = f->copy;
+    if (copy_awaits_demotion(c) && p->topic->state == OX_TOPIC_OPEN)
+        return false;
     if (!ox_partition_mark(p).read_only) {
         forward_reply(f, NULL);
         forward_free(f);
@@ -379,9 +397,23 @@ void forwards_run(struct ox_timer *timer)
     ox_op_finish_all(&w->all->progress_waiters, OX_OK);
 }
 
+static void forwards_hand_over(struct copy *c, const struct planned_topic *successor)
+{
+    copy_new(c->worker, successor, c->key.partition);
+    struct copy *next = worker_find(c->worker, c->key.id, c->key.partition);
+    OX_LIST_EACH_OF(&c->forwards, struct forward, in_copy, f)
+        if (f->state == FORWARD_HELD) {
+            ox_list_remove(&c->forwards, &f->in_copy);
+            ox_list_push_back(&next->forwards, &f->in_copy);
+            f->copy = next;
+        }
+}
+
 void forwards_end(struct copy *c)
 {
     forwards_advance(c);
+    if (copy_find_successor(c))
+        forwards_hand_over(c, copy_find_successor(c));
     OX_LIST_EACH_OF(&c->forwards, struct forward, in_copy, forward)
         forward_abandon(forward);
     if (ox_link_linked(&c->awake))
@@ -423,7 +455,7 @@ static bool plan_is_ahead_of_copy(const struct plan *plan, const struct ox_kafka
 {
     const struct planned_topic *t = plan_find(plan, client->topic);
     struct ox_mirror_mark mark = ox_partition_mark(client->partition);
-    return t && t->forwarding && mark.read_only && (mark.run == t->run || plan_claims(plan, t->name));
+    return t && mark.read_only && (t->writes_back || (t->forwarding && (mark.run == t->run || plan_claims(plan, t->name))));
 }
 
 // Even in a partition that has become writable, a batch waits behind those that are held.
@@ -432,7 +464,7 @@ bool worker_forward(struct ox_kafka_forward *client, int32_t index)
     OX_MAP_EACH_OF(&client->r->server->mirrors->mirrors, const struct mirror, node, mirror) {
         struct copy *c = mirror->worker ? worker_find(mirror->worker, client->topic_id, index) : NULL;
         bool forwards = c && c->planned && c->planned->forwarding && ox_partition_mark(client->partition).read_only;
-        if (forwards || (c && !ox_list_empty(&c->forwards))) {
+        if (forwards || (c && (!ox_list_empty(&c->forwards) || copy_awaits_demotion(c)))) {
             forward_start(c, client);
             return true;
         }

@@ -68,7 +68,8 @@ void copy_append(struct copy *c, struct ox_buf give_batch, int64_t end)
 {
     OX_ASSERT(c->row.claim && !c->row.promotion && c->row.stage < STAGE_SEALED && end > c->fetch.tail); // rules 1, 3 and 4
     struct append *a = ox_malloc_raw(sizeof *a);
-    *a = (struct append){{.origin = OX_FROM_MIRROR, .batch = give_batch, .follows = c->fetch.tail}, c};
+    *a = (struct append){
+        {.origin = OX_FROM_MIRROR, .batch = give_batch, .follows = c->fetch.tail, .epoch_min = c->fetch.epoch_min}, c};
     c->fetch.tail = end;
     c->fetch.appends++;
     c->worker->buffered += give_batch.len + APPEND_OVERHEAD_BYTES;
@@ -108,7 +109,8 @@ static void receive_new(struct copy *c, const struct ox_kbatch *b, struct ox_buf
     OX_ASSERT(c->fetch.fetcher && c->fetch.next >= c->fetch.tail && !c->proof.due); // rule 6
     c->fetch.next = ox_kbatch_end(b);
     c->fetch.has_last = true;
-    c->fetch.last_epoch = batch_hides_epochs(b) ? -1 : OX_MAX(c->fetch.last_epoch, b->leader_epoch);
+    c->fetch.last_epoch =
+        batch_hides_epochs(b) || c->planned->written_back ? -1 : OX_MAX(c->fetch.last_epoch, b->leader_epoch);
     c->fetch.last = *b;
     c->fetch.last.records = (struct ox_span){0};
     if ((b->attributes & (OX_KBATCH_TRANSACTIONAL | OX_KBATCH_CONTROL)) == OX_KBATCH_TRANSACTIONAL)
@@ -217,9 +219,11 @@ static void receive_shorter(struct copy *c, int64_t source_end)
 }
 
 // A copy without records has no batch to compare, and loses nothing by starting again at the source's log start.
+// That would bring back the records that were deleted here before a demotion.
 static bool copy_is_empty_beyond(const struct copy *c, int64_t source_start)
 {
-    return !copy_is_proven(c) && c->fetch.tail == c->partition->start && source_start >= 0 && source_start < c->fetch.tail;
+    return !copy_is_proven(c) && !c->planned->written_back && c->fetch.tail == c->partition->start &&
+           source_start >= 0 && source_start < c->fetch.tail;
 }
 
 // An archive has not asked for its last batch if the source had deleted it. A source that has it again may be restored.

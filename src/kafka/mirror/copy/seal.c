@@ -129,6 +129,16 @@ bool seal_partition(const struct mirror *mirror, const struct planned_topic *t, 
     return ret->partition != NULL;
 }
 
+struct led seal_find_led(const struct mirror *mirror, const struct planned_topic *t, int32_t partition)
+{
+    const struct ox_mirrors *m = mirror->all;
+    const struct copy *c = mirror->worker ? worker_find(mirror->worker, t->id, partition) : NULL;
+    bool is_local = c && ox_owner_check_hash(&m->shard->owners, m->logs.base.ns, c->hash).state == OX_OWNER_LOCAL;
+    bool is_led = is_local && copy_led(mirror, t, partition);
+    return (struct led){is_led ? c->partition : NULL, is_led ? worker_row(mirror, t, partition) : NULL,
+                        is_local && plan_forwards(t) && !copy_is_proven(c)};
+}
+
 bool seal_has_markers(const struct mirror *mirror, const struct planned_topic *t, int64_t producer_id, int64_t *count)
 {
     for (int32_t i = 0; i < t->partitions; i++) {

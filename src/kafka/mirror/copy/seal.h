@@ -20,6 +20,14 @@ struct sealed {
 bool seal_partition(const struct mirror *mirror, const struct planned_topic *t, int32_t partition, int64_t end,
                     int32_t markers, struct sealed *ret);
 
+// A partition, for a demotion. It is borrowed until the caller returns to the loop.
+struct led {
+    const struct ox_partition *partition;    // NULL unless this broker leads it
+    const struct oxk_mirror_record_row *row; // likewise
+    bool is_starting;                        // it is to be forwarded by this broker, which has yet to reach the source
+};
+struct led seal_find_led(const struct mirror *mirror, const struct planned_topic *t, int32_t partition);
+
 // True if the producer has no open transaction in the copies of a forwarded topic that this broker leads. Their number is
 // added to *count.
 bool seal_has_markers(const struct mirror *mirror, const struct planned_topic *t, int64_t producer_id, int64_t *count);

@@ -60,7 +60,8 @@ static ox_step checks_refuse(struct driver *d, const struct verdict *v)
 static void checks_warn(struct driver *d, const struct verdict *v)
 {
     struct ox_str *text = &d->promote->warning;
-    ox_str_adds(text, d->limits.why);
+    if (*d->limits.why)
+        driver_warn(d, "%s", d->limits.why);
     for (const struct finding *f = v->findings; f < v->findings + v->n_findings && text->len < WARNING_BYTES_MAX; f++) {
         bool shown = verdict_kinds_have(SHOWN_WARNINGS, f->kind) || verdict_kinds_have(d->promote->accepted, f->kind);
         if (shown && strcmp(f->kind, "limits") != 0)
@@ -136,6 +137,11 @@ static ox_step checks_plan_fence(struct ox_seq *s)
     return OX_WAIT(s, checks_compare_limits);
 }
 
+static ox_step checks_list_ends(struct ox_seq *s)
+{
+    return driver_list_ends(driver_of(s), checks_plan_fence);
+}
+
 // The listing also opens the connections that the promotion will need while it holds the producers.
 ox_step checks_start(struct ox_seq *s)
 {
@@ -150,5 +156,5 @@ ox_step checks_start(struct ox_seq *s)
     }
     if (ox_source_new(d->all->server, &d->plan.config, d->plan.cluster_id, &d->source, &why))
         return driver_fail(d, OX_E_INVALID, "%s", ox_str_get(&why));
-    return driver_list_ends(d, checks_plan_fence);
+    return d->promote->write_back ? way_back_check(d, checks_list_ends) : OX_GOTO(s, checks_list_ends);
 }

@@ -1,5 +1,6 @@
 // conclude.c - ends a promotion from what the plan says, on any broker. Every step can be repeated, also concurrently.
 #include "kafka/mirror/promote/driver.h"
+#include "kafka/mirror/promote/marks.h"
 #include "kafka/txn/txn.h"
 
 #define GRACE_NS (2 * OX_SEC) // for the driver to end its promotion itself
@@ -14,6 +15,7 @@ struct conclusion {
     int64_t id;
     struct plan plan, *outcome; // a copy, as the last edit has left it
     bool committed;             // and not yet complete
+    int64_t undone_run;         // of a demotion whose topics may be read-only, or 0
     char *transactions;
     struct ox_source *source;
     struct registry_update update;
@@ -48,6 +50,7 @@ static enum ox_err conclusion_see(struct conclusion *c, const struct plan *plan)
     plan_fini(&c->plan);
     plan_copy(&c->plan, plan);
     c->committed = p->id == c->id && p->step == PROMOTION_COMMITTED;
+    c->undone_run = p->id == c->id && p->step == DEMOTION_UNDOING ? p->run : 0;
     status_set_text(&c->transactions, p->transactions);
     return OX_OK;
 }
@@ -173,12 +176,30 @@ static ox_step undone_unfenced(struct ox_seq *s)
     return OX_FINISH(s, s->err);
 }
 
+static enum ox_err edit_unmarked(struct registry_update *u, struct plan *plan)
+{
+    struct conclusion *c = CONTAINER_OF(u, struct conclusion, update);
+    if (plan->homes.promotion.id == c->id && plan->homes.promotion.step == DEMOTION_UNDOING)
+        homes_end_demotion(plan, false);
+    return conclusion_see(c, plan);
+}
+
+static ox_step undone_unmarked(struct ox_seq *s)
+{
+    return conclusion_edit(conclusion_of(s), edit_unmarked, ox_seq_end);
+}
+
 static ox_step conclusion_decide(struct ox_seq *s)
 {
     struct conclusion *c = conclusion_of(s);
     const struct mirror *mirror = registry_find(c->all, c->mirror);
     if (c->committed)
         return committed_import(c, c->transactions);
+    if (c->undone_run) {
+        ox_seq_bind(s, &c->sweep, "mirror.demotion.unmark");
+        marks_undo(c->all->server, &c->sweep, &c->plan, c->undone_run);
+        return OX_THEN(s, undone_unmarked);
+    }
     if (!mirror || !mirror->source)
         return OX_FINISH(s, OX_OK);
     c->source = ox_source_ref(mirror->source);
@@ -191,7 +212,12 @@ static ox_step conclusion_decide(struct ox_seq *s)
 static enum ox_err edit_undo(struct registry_update *u, struct plan *plan)
 {
     struct conclusion *c = CONTAINER_OF(u, struct conclusion, update);
-    if (plan->homes.promotion.id == c->id && plan->homes.promotion.step != PROMOTION_COMMITTED)
+    struct promotion *p = &plan->homes.promotion;
+    if (p->id == c->id && p->step >= DEMOTION_WRITES)
+        p->step = DEMOTION_UNDOING;
+    else if (p->id == c->id && p->step >= DEMOTION_GROUPS)
+        homes_end_demotion(plan, false);
+    else if (p->id == c->id && p->step != PROMOTION_COMMITTED)
         homes_end_promotion(plan, 0);
     return conclusion_see(c, plan);
 }

@@ -14,6 +14,10 @@
 
 #define PROBLEMS_NAMED_MAX 20 // of one kind, in a refusal
 #define PROBLEMS_OMITTED_FORMAT ". There are %zu more problems of these kinds"
+#define LAST_CALL_NS (50 * OX_MS) // before the deadline, a wait ends so that the refusal can name its cause
+#define OPEN_TRANSACTION_FORMAT                                                                                      \
+    "the transaction of '%.200s' has not ended in time, and cannot move while it is open. Raise --timeout, or stop " \
+    "its producer"
 
 #define PROMOTING_EACH(plan, t) \
     PLAN_EACH(plan, t)          \
@@ -29,6 +33,16 @@ enum promotion_verb {
     VERB_AWAIT_OFFSETS,
     VERB_IMPORT_GROUPS,
     VERB_IMPORT_TRANSACTIONS, // to a transaction coordinator: {"log": index}
+    // These have the arguments of way_back_args. With those, VERB_CHECK_GROUPS goes to all, and gives {"broker"} and
+    // {"producers": {id: true}}, the transactional ones. Release 0.4.0 gives nothing.
+    VERB_FIND_IDS,         // to each transaction log: {"producers"} gives {"id"}
+    VERB_FIND_GROUPS,      // to each group log: gives {"group", "topics"}
+    VERB_RELEASE_GROUPS,   // likewise: gives {"group"} for those whose members still have partitions
+    VERB_END_TRANSACTIONS, // to each transaction log: waits for them
+    VERB_SETTLE,           // to all: waits until no write and no transaction is unfinished
+    VERB_LEVEL,          // to all: waits for the marks and the write-back, and gives {"topic", "ends": {index: offset}}
+    VERB_RETURN_OFFSETS, // to each group log
+    VERB_AWAIT_FORWARDING, // to all, after the commit
 };
 
 // A request while it is served.
@@ -45,9 +59,21 @@ struct promotion_request {
     struct ox_kafka_task task;
     struct ox_meta_get ids;
     struct source_transactions transactions;
+    struct returning *returning; // return_groups.c
 };
 
+// The request, in a step.
+static inline struct promotion_request *request_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct promotion_request, seq);
+}
+
 // peers.c
+// Appends {"problem"} to an array.
+void problems_addv(json_t *problems, const char *format, va_list args) __attribute__((format(printf, 2, 0)));
+// Runs q->task on the log that the request names. `next` runs after a success.
+ox_step request_run_task(struct promotion_request *q, struct ox_kafka_coordinator *c,
+                         void (*run)(struct ox_kafka_task *t), ox_step_fn next);
 // The arguments that all requests have.
 json_t *request_args(enum promotion_verb verb, const char *mirror, int64_t promotion, uint64_t timeout_ns);
 // Adds a problem to the result.
@@ -59,13 +85,42 @@ const struct mirror *request_mirror(const struct promotion_request *q);
 // Serves the three verbs for groups.
 void groups_serve(struct promotion_request *q, struct ox_op *op);
 
+// return_peers.c and return_groups.c
+// The first steps of the verbs that have way_back_args.
+ox_step return_serve_partitions(struct ox_seq *s);
+ox_step return_serve_ids(struct ox_seq *s);
+ox_step return_serve_groups(struct ox_seq *s);
+// Frees the state of the last one; NULL is allowed.
+void returning_free(struct returning *r);
+
 // conclude.c
 // Ends a promotion: completes it if it is committed, and otherwise returns to forwarding and removes the fence.
+// A demotion that is still in the plan is undone.
 // The name is copied. `outcome`, which is zeroed or NULL, gets the plan as it was left.
 // Errors: those of the metadata store, the coordinators and the source.
 void conclude_start(struct ox_mirrors *m, struct ox_op *op, const char *mirror, int64_t promotion, struct plan *outcome);
 
+// What differs between a promotion and a demotion.
+struct course {
+    const char *noun;
+    ox_step_fn choose; // the first step, once the driver has its copy of the plan
+    enum ox_err (*edit)(struct registry_update *u, struct plan *plan); // enters the driver's `step`
+    ox_step_fn concluded;                                              // follows conclude_start
+};
+extern const struct course demotion_course;
+
+struct way_back {
+    ox_step_fn checked;
+    json_t *problems; // that the checks have found so far
+    struct ox_source_call call;
+    struct oxk_write_txn_markers_request markers;
+    struct ox_arena arena;
+    int64_t run;    // that a demotion is to begin
+    json_t *epochs; // see marks_set
+};
+
 struct driver {
+    const struct course *course;
     struct ox_seq seq;
     struct ox_link link;
     struct ox_mirrors *all;
@@ -95,6 +150,7 @@ struct driver {
     struct limits_check limits;
     bool hands_over; // every broker knows handover.h and, once the ids have been read, they need it
     struct source_transactions transactions, recheck;
+    struct way_back back;
 };
 
 // The driver, in a step.
@@ -118,8 +174,31 @@ ox_step driver_ask_groups(struct driver *d, enum promotion_verb verb, ox_step_fn
 bool driver_explain_problems(const struct driver *d, struct ox_str *why);
 // Lists the source's ends of the set's topics. `next` runs if all are known.
 ox_step driver_list_ends(struct driver *d, ox_step_fn next);
+// Creates a driver, which frees itself.
+void driver_run(struct ox_mirrors *m, struct ox_mirror_promote *promote, const struct course *course);
+// Adds a sentence to the warning of the result.
+void driver_warn(struct driver *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
+// The arguments of a request, with the time that is left.
+json_t *driver_args(const struct driver *d, enum promotion_verb verb);
+// Like driver_ask_groups: to all brokers, and to the owner of each of a coordinator's logs, with the argument "log".
+ox_step driver_ask_all(struct driver *d, json_t *take_args, ox_step_fn next);
+ox_step driver_ask_logs(struct driver *d, const struct ox_kafka_coordinator *c, json_t *take_args, ox_step_fn next);
+// Chooses the id, and starts the timeout.
+void driver_start_clock(struct driver *d);
+// Stores a step in the plan. `next` runs after a success.
+ox_step driver_enter(struct driver *d, enum promotion_step step, const char *waiting, ox_step_fn next);
 // The first step that changes anything.
 ox_step driver_begin(struct ox_seq *s);
+
+// way_back.c
+// Refuses what cannot be written back or demoted, and lists the groups of a demotion. `next` runs after a success.
+ox_step way_back_check(struct driver *d, ox_step_fn next);
+// Adds {"wayBack": [topic], "demotes", "patienceMs"} to driver_args.
+json_t *way_back_args(const struct driver *d, enum promotion_verb verb);
+// Lists the source's ends of the set's topics in d->ends. `next` gets any error.
+ox_step way_back_survey(struct driver *d, ox_step_fn next);
+// Frees its members.
+void way_back_fini(struct way_back *b);
 
 // ties.c
 // Fills in tied_ids and tied_topics from d->clients and the source, if they can matter. `next` runs after a success.

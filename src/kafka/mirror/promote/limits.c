@@ -460,3 +460,19 @@ void limits_check_start(struct ox_mirrors *m, struct limits_check *check, struct
     ox_arena_init(&c->arena, SIZE_MAX);
     ox_seq_start_op(&c->seq, m->loop, &check->op, "mirror.limits", comparison_start, comparison_done);
 }
+
+bool versions_have(const struct oxk_api_versions_response *all, enum ox_kafka_api_key key, int16_t version)
+{
+    for (size_t i = 0; i < all->n_api_keys; i++)
+        if (all->api_keys[i].api_key == (int16_t)key)
+            return all->api_keys[i].max_version >= version;
+    return false;
+}
+
+int16_t versions_of_transactions(const struct oxk_api_versions_response *all)
+{
+    for (size_t i = 0; i < all->n_finalized_features; i++)
+        if (strcmp(all->finalized_features[i].name, "transaction.version") == 0)
+            return all->finalized_features[i].max_version_level;
+    return 0;
+}

@@ -21,4 +21,9 @@ void limits_check_start(struct ox_mirrors *m, struct limits_check *check, struct
 // This broker's answer to that operation: its limits, and what the members of the groups (an object) ask for through it.
 json_t *limits_report(const struct ox_mirrors *m, const json_t *groups);
 
+// True if a source offers an API in at least this version.
+bool versions_have(const struct oxk_api_versions_response *all, enum ox_kafka_api_key key, int16_t version);
+// Its transaction.version, or 0.
+int16_t versions_of_transactions(const struct oxk_api_versions_response *all);
+
 #endif

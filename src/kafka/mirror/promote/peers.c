@@ -9,26 +9,26 @@
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/txn/txn.h"
 
-static struct promotion_request *request_of(struct ox_seq *s)
-{
-    return CONTAINER_OF(s, struct promotion_request, seq);
-}
-
 json_t *request_args(enum promotion_verb verb, const char *mirror, int64_t promotion, uint64_t timeout_ns)
 {
     return json_pack("{s:i, s:s, s:I, s:I}", "verb", verb, "mirror", mirror, "promotion", (json_int_t)promotion,
                      "timeoutMs", (json_int_t)((timeout_ns + OX_MS - 1) / OX_MS));
 }
 
-void request_note_problem(struct promotion_request *q, const char *format, ...)
+void problems_addv(json_t *problems, const char *format, va_list args)
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str text = {0};
+    ox_str_addv(&text, format, args);
+    json_array_append_new(problems, json_pack("{s:o}", "problem", ox_json_string(text.data)));
+}
+
+void request_note_problem(struct promotion_request *q, const char *format, ...)
+{
     va_list args;
     va_start(args, format);
-    ox_str_addv(&text, format, args);
+    problems_addv(q->result, format, args);
     va_end(args);
-    json_array_append_new(q->result, json_pack("{s:o}", "problem", ox_json_string(text.data)));
 }
 
 const struct mirror *request_mirror(const struct promotion_request *q)
@@ -37,7 +37,9 @@ const struct mirror *request_mirror(const struct promotion_request *q)
     if (!mirror || !q->all->running || ox_now_ns(q->all->loop) >= q->deadline_ns)
         return NULL;
     const struct promotion *p = &mirror->plan.homes.promotion;
-    return q->verb == VERB_CHECK_GROUPS || (p->id == ox_json_int(q->args, "promotion") && p->step) ? mirror : NULL;
+    bool only_looks = q->verb == VERB_CHECK_GROUPS || q->verb == VERB_FIND_IDS || q->verb == VERB_FIND_GROUPS ||
+                      q->verb == VERB_AWAIT_FORWARDING;
+    return only_looks || (p->id == ox_json_int(q->args, "promotion") && p->step) ? mirror : NULL;
 }
 
 static ox_step request_wait(struct promotion_request *q, ox_step_fn again)
@@ -141,10 +143,23 @@ static void import_run(struct ox_kafka_task *t)
                                 mirror->plan.homes.promotion.writes_back);
 }
 
-static void import_done(struct ox_kafka_task *t, enum ox_kafka_error error)
+static void task_done(struct ox_kafka_task *t, enum ox_kafka_error error)
 {
     struct promotion_request *q = CONTAINER_OF(t, struct promotion_request, task);
     ox_op_finish(&q->step, error ? OX_E_TOPIC_FENCED : request_mirror(q) ? OX_OK : OX_E_TIMEOUT);
+}
+
+ox_step request_run_task(struct promotion_request *q, struct ox_kafka_coordinator *c,
+                         void (*run)(struct ox_kafka_task *t), ox_step_fn next)
+{
+    json_int_t log = ox_json_int(q->args, "log");
+    if (log < 0 || log >= OX_STATE_PARTITIONS)
+        return OX_FINISH(&q->seq, OX_E_INVALID);
+    q->task = (struct ox_kafka_task){.run = run, .done = task_done};
+    ox_seq_bind(&q->seq, &q->step, "mirror.promotion.task");
+    ox_op_begin(&q->step);
+    ox_kafka_task_start(c, &q->task, (int32_t)log);
+    return OX_THEN(&q->seq, next);
 }
 
 static ox_step import_start(struct promotion_request *q, const char *text)
@@ -153,11 +168,7 @@ static ox_step import_start(struct promotion_request *q, const char *text)
         return OX_FINISH(&q->seq, OX_E_INVALID);
     if (q->transactions.all.n_transaction_states == 0)
         return OX_FINISH(&q->seq, OX_OK);
-    q->task = (struct ox_kafka_task){.run = import_run, .done = import_done};
-    ox_seq_bind(&q->seq, &q->step, "mirror.promotion.store");
-    ox_op_begin(&q->step);
-    ox_kafka_task_start(ox_kafka_txn_coordinator(q->all->server), &q->task, (int32_t)ox_json_int(q->args, "log"));
-    return OX_WAIT(&q->seq, ox_seq_end);
+    return request_run_task(q, ox_kafka_txn_coordinator(q->all->server), import_run, ox_seq_end);
 }
 
 static ox_step import_take_node(struct ox_seq *s)
@@ -193,7 +204,17 @@ static ox_step serve_dispatch(struct ox_seq *s)
         json_array_append_new(q->result, limits_report(q->all, json_object_get(q->args, "limits")));
         return OX_FINISH(s, OX_OK);
     }
+    if (q->verb == VERB_CHECK_GROUPS && json_object_get(q->args, "wayBack"))
+        return OX_GOTO(s, return_serve_partitions);
     switch (q->verb) {
+    case VERB_SETTLE:
+    case VERB_LEVEL:
+    case VERB_AWAIT_FORWARDING: return OX_GOTO(s, return_serve_partitions);
+    case VERB_FIND_IDS:
+    case VERB_END_TRANSACTIONS: return OX_GOTO(s, return_serve_ids);
+    case VERB_FIND_GROUPS:
+    case VERB_RELEASE_GROUPS:
+    case VERB_RETURN_OFFSETS: return OX_GOTO(s, return_serve_groups);
     case VERB_DRAIN: return OX_GOTO(s, serve_drain);
     case VERB_SEAL:
         return transactions_decode(&q->transactions, ox_json_text(q->args, "transactions")) ? OX_GOTO(s, serve_seal)
@@ -223,6 +244,7 @@ static void serve_done(struct ox_seq *s, enum ox_err err)
     q->request->result = q->result;
     ox_op_finish(&q->request->op, err);
     transactions_fini(&q->transactions);
+    returning_free(q->returning);
     ox_kafka_release(q->all->server);
     ox_free(q);
 }

@@ -88,7 +88,7 @@ static ox_step driver_conclude(struct ox_seq *s)
     ox_timer_stop(&d->timeout);
     ox_seq_bind(s, &d->op, "mirror.promotion.conclude");
     conclude_start(d->all, &d->op, d->promote->mirror, d->id, &d->outcome);
-    return OX_WAIT(s, driver_concluded);
+    return OX_WAIT(s, d->course->concluded);
 }
 
 static bool driver_is_late(const struct driver *d)
@@ -102,13 +102,23 @@ ox_step driver_fail(struct driver *d, enum ox_err err, const char *format, ...)
     va_list args;
     va_start(args, format);
     if (timed_out)
-        ox_str_addf(&d->promote->why, "the promotion timed out after %lld ms, while %s",
+        ox_str_addf(&d->promote->why, "the %s timed out after %lld ms, while %s", d->course->noun,
                     (long long)d->promote->timeout_ms, d->waiting);
     else
         ox_str_addv(&d->promote->why, format, args);
     va_end(args);
     d->err = timed_out ? OX_E_CONFLICT : err;
     return d->id ? OX_GOTO(&d->seq, driver_conclude) : OX_FINISH(&d->seq, d->err);
+}
+
+void driver_warn(struct driver *d, const char *format, ...)
+{
+    struct ox_str *warning = &d->promote->warning;
+    va_list args;
+    va_start(args, format);
+    ox_str_adds(warning, warning->len ? "; " : "");
+    ox_str_addv(warning, format, args);
+    va_end(args);
 }
 
 // A call to another broker can outlast the deadline, so the pass releases the clients.
@@ -125,7 +135,7 @@ static void driver_timed_out(struct ox_timer *timer)
 
 // ---- requests to the other brokers
 
-static json_t *driver_args(const struct driver *d, enum promotion_verb verb)
+json_t *driver_args(const struct driver *d, enum promotion_verb verb)
 {
     uint64_t now = ox_now_ns(d->seq.loop);
     return request_args(verb, d->promote->mirror, d->id, d->deadline_ns > now ? d->deadline_ns - now : 0);
@@ -160,12 +170,26 @@ static ox_step driver_answered(struct ox_seq *s)
     return d->next(s);
 }
 
-static ox_step driver_ask_all(struct driver *d, json_t *take_args, ox_step_fn next)
+ox_step driver_ask_all(struct driver *d, json_t *take_args, ox_step_fn next)
 {
     d->next = next;
     ox_seq_bind(&d->seq, &d->calls->op, "mirror.promotion.brokers");
     ox_peer_call_everywhere(d->all->shard, d->calls, &ox_mirror_promotion_service, d->all->server, take_args);
     return OX_WAIT(&d->seq, driver_answered);
+}
+
+ox_step driver_ask_logs(struct driver *d, const struct ox_kafka_coordinator *c, json_t *take_args, ox_step_fn next)
+{
+    d->next = next;
+    for (int i = 0; i < OX_STATE_PARTITIONS; i++) {
+        json_t *args = json_copy(take_args);
+        json_object_set_new(args, "log", json_integer(i));
+        ox_seq_fork(&d->seq, &d->calls[i].op, "mirror.promotion.logs");
+        ox_peer_call_service(d->all->shard, &d->calls[i], &c->logs.names[i], &ox_mirror_promotion_service,
+                             d->all->server, args);
+    }
+    json_decref(take_args);
+    return OX_JOIN(&d->seq, driver_answered);
 }
 
 ox_step driver_ask_groups(struct driver *d, enum promotion_verb verb, ox_step_fn next)
@@ -310,7 +334,7 @@ static ox_step driver_entered(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     if (s->err == OX_E_BUSY)
-        return driver_fail(d, s->err, "another command has changed the mirror or ended the promotion");
+        return driver_fail(d, s->err, "another command has changed the mirror or ended the %s", d->course->noun);
     if (s->err == OX_E_TOO_BIG && d->transactions.text && !d->hands_over)
         return driver_fail(d, s->err, "%zu transactional ids do not fit into the mirror's plan: upgrade every broker first",
                            d->transactions.all.n_transaction_states);
@@ -319,14 +343,14 @@ static ox_step driver_entered(struct ox_seq *s)
     return d->next(s);
 }
 
-static ox_step driver_enter(struct driver *d, enum promotion_step step, const char *waiting, ox_step_fn next)
+ox_step driver_enter(struct driver *d, enum promotion_step step, const char *waiting, ox_step_fn next)
 {
     if (driver_is_late(d) || !d->all->running)
         return driver_fail(d, OX_E_SHUTDOWN, "the broker is stopping");
     d->step = step;
     d->waiting = waiting;
     d->next = next;
-    d->update = (struct registry_update){.name = d->promote->mirror, .edit = edit_step};
+    d->update = (struct registry_update){.name = d->promote->mirror, .edit = d->course->edit};
     ox_seq_bind(&d->seq, &d->update.op, "mirror.promotion.step");
     registry_update(d->all, &d->update);
     return OX_WAIT(&d->seq, driver_entered);
@@ -406,6 +430,7 @@ static ox_step writes_list_ends(struct ox_seq *s)
 }
 
 static ox_step writes_read_transactions(struct ox_seq *s);
+static ox_step offsets_hold(struct ox_seq *s);
 
 // The markers of a transaction that has ended are below the ends that are listed afterwards.
 static ox_step writes_check_transactions(struct ox_seq *s)
@@ -416,6 +441,8 @@ static ox_step writes_check_transactions(struct ox_seq *s)
         return driver_fail(d, s->err, "%s", d->transactions.why);
     if (d->transactions.ending)
         return OX_SLEEP(s, RETRY_NS, writes_read_transactions);
+    if (d->promote->write_back && d->transactions.open_text) // an idle producer has begun one meanwhile
+        return OX_GOTO(s, offsets_hold);
     for (size_t i = 0; i < all->n_transaction_states; i++) {
         const char *topic = transaction_find_outsider(&all->transaction_states[i], &d->promote->moved_topics);
         if (topic)
@@ -493,10 +520,35 @@ static ox_step offsets_await(struct ox_seq *s)
     return driver_ask_groups(driver_of(s), VERB_AWAIT_OFFSETS, groups_hold);
 }
 
+static ox_step offsets_list_open(struct ox_seq *s);
+
+// The source would abort a transaction that is carried over, so none may be open if the topics are to be written back.
+static ox_step offsets_judge_open(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    if (s->err)
+        return driver_fail(d, s->err, "%s", d->recheck.why);
+    if (!d->recheck.open_text)
+        return ox_map_count(&d->promote->groups) ? OX_GOTO(s, groups_hold) : OX_GOTO(s, writes_hold);
+    if (ox_now_ns(s->loop) + LAST_CALL_NS < d->deadline_ns)
+        return OX_SLEEP(s, RETRY_NS, offsets_list_open);
+    return driver_fail(d, OX_E_CONFLICT, OPEN_TRANSACTION_FORMAT, d->recheck.all.transaction_states->transactional_id);
+}
+
+static ox_step offsets_list_open(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    d->waiting = "a transaction was open";
+    driver_read_transactions(d, &d->recheck);
+    return OX_WAIT(s, offsets_judge_open);
+}
+
 static ox_step offsets_drain(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     OX_CRASHPOINT(s->loop, "mirror.promotion.after_begin");
+    if (d->promote->write_back && ox_map_count(&d->promote->patterns))
+        return driver_ask_all(d, driver_args(d, VERB_DRAIN), offsets_list_open);
     if (ox_map_count(&d->promote->groups) == 0)
         return OX_GOTO(s, writes_hold);
     if (ox_map_count(&d->promote->patterns) == 0)
@@ -504,16 +556,26 @@ static ox_step offsets_drain(struct ox_seq *s)
     return driver_ask_all(d, driver_args(d, VERB_DRAIN), offsets_await);
 }
 
-ox_step driver_begin(struct ox_seq *s)
+static ox_step offsets_hold(struct ox_seq *s)
 {
-    struct driver *d = driver_of(s);
+    return driver_enter(driver_of(s), PROMOTION_OFFSETS, "a transaction with offsets was open", offsets_drain);
+}
+
+void driver_start_clock(struct driver *d)
+{
+    const struct ox_seq *s = &d->seq;
     uint64_t timeout_ns = (uint64_t)d->promote->timeout_ms * OX_MS;
     d->id = OX_MAX((int64_t)ox_wall_ms(s->loop) * IDS_PER_MS, d->plan.homes.promotion.id + 1) +
             (int64_t)(ox_loop_random(s->loop) % IDS_PER_MS);
     d->began_ns = ox_now_ns(s->loop);
     d->deadline_ns = d->began_ns + timeout_ns;
     ox_timer_start(&d->timeout, timeout_ns);
-    return driver_enter(d, PROMOTION_OFFSETS, "a transaction with offsets was open", offsets_drain);
+}
+
+ox_step driver_begin(struct ox_seq *s)
+{
+    driver_start_clock(driver_of(s));
+    return OX_GOTO(s, offsets_hold);
 }
 
 // ---- choosing the set
@@ -539,7 +601,7 @@ static ox_step driver_skip(struct ox_seq *s)
     return OX_THEN(s, driver_succeed);
 }
 
-static ox_step driver_choose(struct ox_seq *s)
+static ox_step driver_copy_plan(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     struct ox_mirror_promote *p = d->promote;
@@ -556,11 +618,21 @@ static ox_step driver_choose(struct ox_seq *s)
     plan_copy(&d->plan, &mirror->plan);
     homes_copy(&d->plan.homes, &mirror->plan.homes);
     if (d->plan.homes.promotion.step != PROMOTION_NONE)
-        return driver_fail(d, OX_E_CONFLICT, "another promotion is under way in this mirror");
+        return driver_fail(d, OX_E_CONFLICT,
+                           d->plan.homes.promotion.step >= DEMOTION_GROUPS
+                               ? "a demotion is under way in this mirror"
+                               : "another promotion is under way in this mirror");
+    return d->course->choose(s);
+}
+
+static ox_step driver_choose(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    struct ox_mirror_promote *p = d->promote;
     bool any_promoted = false;
     PLAN_EACH(&d->plan, t) {
         t->promoting = p->n_topics == 0 && plan_forwards(t);
-        any_promoted |= t->promoted;
+        any_promoted |= t->promoted && (t->writes_back || !p->write_back);
     }
     if (p->n_topics == 0 && !d->plan.forwards && !any_promoted)
         return driver_fail(d, OX_E_CONFLICT, "no topic is forwarded: run `oxbowctl mirrors forward` first");
@@ -571,6 +643,9 @@ static ox_step driver_choose(struct ox_seq *s)
         if (!plan_forwards(t) && !t->promoted)
             return driver_fail(d, OX_E_CONFLICT, "%s: the topic is not forwarded%s", t->name,
                                t->phase < PHASE_STOPPING ? ": run `oxbowctl mirrors forward` first" : ", and has failed over");
+        if (p->write_back && t->promoted && !t->writes_back)
+            return driver_fail(d, OX_E_CONFLICT,
+                               "%s: the topic has been promoted already, and a write-back cannot begin later", t->name);
         t->promoting = !t->promoted;
     }
     homes_connect(&d->plan);
@@ -583,7 +658,7 @@ static ox_step driver_start(struct ox_seq *s)
     struct driver *d = driver_of(s);
     ox_seq_bind(s, &d->op, "mirror.promotion.read");
     registry_sync(d->all, &d->op);
-    return OX_WAIT(s, driver_choose);
+    return OX_WAIT(s, driver_copy_plan);
 }
 
 static void driver_done(struct ox_seq *s)
@@ -592,6 +667,7 @@ static void driver_done(struct ox_seq *s)
     ox_list_remove(&d->all->promotions, &d->link);
     transactions_fini(&d->transactions);
     transactions_fini(&d->recheck);
+    way_back_fini(&d->back);
     ox_mirror_clients_fini(&d->clients);
     notes_fini(&d->tied_ids);
     notes_fini(&d->tied_topics);
@@ -606,10 +682,11 @@ static void driver_done(struct ox_seq *s)
     ox_free(d);
 }
 
-void ox_mirror_promote(struct ox_mirrors *m, struct ox_mirror_promote *promote)
+void driver_run(struct ox_mirrors *m, struct ox_mirror_promote *promote, const struct course *course)
 {
     struct driver *d = ox_malloc(sizeof *d);
     d->all = m;
+    d->course = course;
     d->promote = promote;
     d->answers = json_array();
     d->waiting = "the groups were being checked";
@@ -617,6 +694,12 @@ void ox_mirror_promote(struct ox_mirrors *m, struct ox_mirror_promote *promote)
     ox_kafka_hold(m->server);
     ox_list_push_back(&m->promotions, &d->link);
     ox_seq_start_op(&d->seq, m->loop, &promote->op, "mirror.promotion", driver_start, driver_done);
+}
+
+void ox_mirror_promote(struct ox_mirrors *m, struct ox_mirror_promote *promote)
+{
+    static const struct course course = {"promotion", driver_choose, edit_step, driver_concluded};
+    driver_run(m, promote, &course);
 }
 
 void ox_mirror_promote_fini(struct ox_mirror_promote *promote)

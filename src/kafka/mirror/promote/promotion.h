@@ -7,6 +7,7 @@
 #include "kafka/mirror/state/registry.h"
 
 #define OX_PROMOTION_MS 5000
+#define OX_DEMOTION_MS 15000 // members learn of it at their next heartbeat
 #define OX_PROMOTION_MS_MIN 100
 #define OX_PROMOTION_MS_MAX 30000
 #define OX_PROMOTION_QUIET_MS 10000
@@ -28,6 +29,7 @@ struct ox_mirror_promote {
     bool write_back;                     // in: keep the source current afterwards
     const char *accepted;                // in: like `force`, but for these of VERDICT_ACCEPTABLE alone; or NULL
     bool dry_run;                        // in: only find the connected set
+    const struct ox_kv *more_patterns;   // in, for a demotion; may be NULL: its keys are transactional ids that go too
 
     struct ox_map moved_topics, groups, patterns; // result, also after an error: notes, of which only the names count
     int64_t pause_ms;                             // result: for how long writes were held
@@ -37,6 +39,10 @@ struct ox_mirror_promote {
 };
 // Starts the operation.
 void ox_mirror_promote(struct ox_mirrors *m, struct ox_mirror_promote *promote);
+// Starts the reverse for topics that are written back: they are forwarded again, with their groups and ids. It takes
+// `mirror`, the topics, `timeout_ms`, `more_patterns` and `dry_run`, which also runs the checks. After an error they stay
+// here, unless `why` says otherwise.
+void ox_mirror_demote(struct ox_mirrors *m, struct ox_mirror_promote *demote);
 // Frees the results.
 void ox_mirror_promote_fini(struct ox_mirror_promote *promote);
 

@@ -68,6 +68,8 @@ enum ox_kafka_error relay_refuse_topic(const struct relay *v, const char *topic)
 
 enum ox_kafka_error relay_refuse_split(const struct relay *v, const struct mirror *mirror, bool id_is_here, const char *subject)
 {
+    if (id_is_here && homes_have_returned(&mirror->plan, v->transactional_id))
+        return OX_KAFKA_INVALID_PRODUCER_EPOCH;
     link_warn_split(mirror, v->transactional_id, id_is_here, subject);
     return v->r->version >= 4 ? OX_KAFKA_TRANSACTION_ABORTABLE : OX_KAFKA_ILLEGAL_GENERATION; // both abort
 }
@@ -81,7 +83,8 @@ static struct home relay_home(const struct relay *v)
 
 static bool relay_is_held(const struct relay *v, struct home home)
 {
-    return home.entry && home.entry->promoting && home.mirror->plan.homes.promotion.step >= v->api->held_from;
+    const struct promotion *p = home.entry && home.entry->promoting ? &home.mirror->plan.homes.promotion : NULL;
+    return p && p->step >= v->api->held_from && !(p->writes_back && p->step == PROMOTION_OFFSETS);
 }
 
 // ---- tasks on the local log
@@ -156,6 +159,7 @@ static void task_look(struct ox_kafka_task *t)
         v->used_here = ox_kafka_txn_is_known(t->log, relay_key(v), v->starts);
     if (homeless && !v->used_here && v->api->recall)
         v->api->recall(v, g);
+    returning_look(v, g);
 }
 
 // Members here are left over from a promotion that was not committed, or had no topic when they joined.
@@ -181,12 +185,27 @@ static void task_store(struct ox_kafka_task *t)
 
 // ---- the steps, last to first
 
+// A promotion with a write-back needs a moment without open transactions. A producer begins none before it has the answer
+// to its EndTxn, whereas a batch does not show whether it begins one.
+static ox_step relay_delay_end(struct ox_seq *s)
+{
+    struct relay *v = relay_of(s);
+    struct home home = relay_home(v);
+    uint64_t now = ox_now_ns(s->loop);
+    bool waits = home.entry && home.entry->promoting && home.mirror->plan.homes.promotion.writes_back;
+    if (!waits || v->error || v->r->canceled || !v->all->running || now >= v->deadline_ns)
+        return OX_FINISH(s, OX_OK);
+    v->sent = false;
+    ox_op_finish_all(&v->all->progress_waiters, OX_OK);
+    return OX_PARK(s, &v->all->plan_waiters, v->deadline_ns - now, relay_delay_end);
+}
+
 ox_step relay_store(struct ox_seq *s)
 {
     if (s->err)
         return relay_fail(relay_of(s), OX_KAFKA_COORDINATOR_NOT_AVAILABLE);
     relay_run_task(relay_of(s), task_store);
-    return OX_WAIT(s, ox_seq_end);
+    return relay_of(s)->api->key == OX_KAFKA_API_END_TXN ? OX_WAIT(s, relay_delay_end) : OX_WAIT(s, ox_seq_end);
 }
 
 ox_step relay_confirm_home(struct ox_seq *s)
@@ -343,7 +362,9 @@ static ox_step relay_route(struct ox_seq *s)
     struct mirror *mirror = home.entry || !v->group ? home.mirror : relay_adopter(v, pattern);
     if (s->err || !v->all->running)
         return relay_fail(v, OX_KAFKA_NOT_COORDINATOR);
-    if (relay_is_held(v, home))
+    if (v->revokes)
+        return relay_fail(v, returning_revoke(v));
+    if (relay_is_held(v, home) || (v->group && returning_is_held(v)))
         return relay_hold(v);
     const struct mirror *visited = !mirror && v->visited ? registry_find(v->all, v->visited) : NULL;
     if (visited) {
@@ -444,14 +465,14 @@ static bool relay_start(struct relay model)
 static bool relay_take_group(struct group_call *c)
 {
     OX_MAP_EACH_OF(&c->r->server->mirrors->mirrors, const struct mirror, node, mirror)
-        if (mirror->plan.forwards)
+        if (mirror->plan.forwards || mirror->plan.may_demote)
             return !group_call_is_too_large(c) && relay_start((struct relay){.r = c->r, .group = c});
     return false;
 }
 
 static bool relay_take_transaction(struct ox_kafka_request *r, const char *id, void (*serve)(struct ox_kafka_request *r))
 {
-    return link_find_pattern(r->server->mirrors, id).entry &&
+    return (link_find_pattern(r->server->mirrors, id).entry || returning_may_include(r->server->mirrors, id)) &&
            relay_start((struct relay){.r = r, .serve = serve, .transactional_id = id});
 }
 
@@ -503,6 +524,7 @@ void relays_init(struct ox_mirrors *m)
         .answers_for = relay_answers_for,
         .has_group = relay_has_group,
         .splits = relay_splits,
+        .check_transaction = returning_check_transaction,
         .transaction_version = relay_transaction_version,
         .check_creation = relay_check_creation,
         .administer = relay_administer,

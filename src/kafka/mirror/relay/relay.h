@@ -5,11 +5,15 @@
 #include "broker/core/peer.h"
 #include "kafka/mirror/state/registry.h"
 
+struct group;
+
 // Set up and free m->relays, and set ox_kafka.relay.
 void relays_init(struct ox_mirrors *m);
 void relays_fini(struct ox_mirrors *m);
 // True if the source is working on no request of this broker that the mirror's promotion would hold now.
 bool relays_are_drained(const struct mirror *mirror);
+// True if all members of a group, which may be NULL, have given up their partitions for a demotion.
+bool relays_have_released(const struct ox_mirrors *m, const struct group *g);
 
 // Brings every broker's view of the plans up to date. The result is [[group, member id]]: the members that come through
 // this cluster, and with an empty group the transactional ids that have done so in the last minute. It also has the

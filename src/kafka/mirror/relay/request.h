@@ -65,6 +65,8 @@ struct relay {
     struct ox_peer_call peers;
     struct txn_logs logs; // of a commit, on all brokers
     const char *visited;  // see `administers`: the mirror, or NULL
+    const char *released; // during a demotion: the member, if it has given up its partitions. Or NULL
+    bool revokes;         // likewise: the answer is to make it give them up
     bool sent, local;
     enum ox_kafka_error error;
 };
@@ -114,6 +116,18 @@ bool relay_describe_transaction(struct ox_kafka_request *r, struct oxk_describe_
 // elections.c
 // The last step of a request that is served here. It defers a JoinGroup that would elect a second leader.
 ox_step relay_check_election(struct ox_seq *s);
+
+// returning.c
+// Sets `released` and `revokes`, in a task on the log of the request's group, which may be NULL.
+void returning_look(struct relay *v, const struct group *g);
+// Fills in the response to a request that `revokes`, and returns its error.
+enum ox_kafka_error returning_revoke(struct relay *v);
+// True if a group's request that would be served here must wait for the end of a demotion.
+bool returning_is_held(const struct relay *v);
+// True if a demotion could move the transactional id.
+bool returning_may_include(const struct ox_mirrors *m, const char *id);
+// ox_kafka_relay.check_transaction.
+enum ox_kafka_error returning_check_transaction(const struct ox_kafka *k, const char *id);
 
 // admin.c
 // ox_kafka_relay.administer and restores_acl.

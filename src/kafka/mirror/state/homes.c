@@ -43,12 +43,18 @@ struct relayed *homes_add_pattern(struct homes *h, const char *pattern)
     return NULL;
 }
 
-struct relayed *homes_match(const struct homes *h, const char *id)
+struct relayed *homes_find_pattern(const struct homes *h, const char *id)
 {
     OX_MAP_EACH_OF(&h->patterns, struct relayed, node, r)
         if (ox_patterns_match(&r->pattern, id))
-            return r->promoted ? NULL : r;
+            return r;
     return NULL;
+}
+
+struct relayed *homes_match(const struct homes *h, const char *id)
+{
+    struct relayed *r = homes_find_pattern(h, id);
+    return r && !r->promoted ? r : NULL;
 }
 
 struct relayed *homes_match_producer(const struct homes *h, const char *id, int64_t producer_id)
@@ -163,12 +169,69 @@ void homes_end_promotion(struct plan *p, int64_t now_ms)
     ox_free_ptr(&h->promotion.transactions);
 }
 
-static bool relayed_uses_written_back(const struct plan *p, const struct relayed *r)
+static bool relayed_uses(const struct plan *p, const struct relayed *r, bool (*suits)(const struct planned_topic *t))
 {
     OX_MAP_EACH_OF(&r->topics, const struct note, node, used)
-        if (plan_writes_back(plan_find(p, used->name)))
+        if (suits(plan_find(p, used->name)))
             return true;
     return false;
+}
+
+static bool topic_is_demoting(const struct planned_topic *t)
+{
+    return t && t->demoting;
+}
+
+static bool topic_is_demoted(const struct planned_topic *t)
+{
+    return t && t->demoted;
+}
+
+void homes_connect_demotion(struct plan *p)
+{
+    for (bool grown = true; grown;) {
+        grown = false;
+        OX_MAP_EACH_OF(&p->homes.patterns, struct relayed, node, pattern) {
+            pattern->demoting |= pattern->promoted && relayed_uses(p, pattern, topic_is_demoting);
+            OX_MAP_EACH_OF(&pattern->topics, const struct note, node, used) {
+                struct planned_topic *t = plan_find(p, used->name);
+                if (pattern->demoting && plan_writes_back(t) && !t->demoting)
+                    t->demoting = grown = true;
+            }
+        }
+    }
+}
+
+// A pattern without topics has been added by the demotion. A promoted group that it does not mark has not used its
+// topics here, and may be relayed again.
+void homes_end_demotion(struct plan *p, bool committed)
+{
+    struct homes *h = &p->homes;
+    OX_MAP_EACH_OF(&h->patterns, struct relayed, node, pattern) {
+        bool is_new = pattern->demoting && ox_map_count(&pattern->topics) == 0;
+        if (pattern->demoting && committed && !relayed_uses(p, pattern, topic_is_demoting))
+            DEMOTING_EACH(p, t)
+        notes_add(&pattern->topics, t->name, "");
+        pattern->promoted &= !(pattern->demoting && committed);
+        pattern->demoting = false;
+        if (is_new && !committed)
+            relayed_remove(&h->patterns, pattern);
+    }
+    OX_MAP_EACH_OF(&h->groups, struct relayed, node, group) {
+        group->promoted &= !(group->demoting && committed);
+        group->demoting = false;
+        if (group->promoted && committed && relayed_uses(p, group, topic_is_demoting))
+            relayed_remove(&h->groups, group);
+    }
+    PLAN_EACH(p, t)
+        t->demoting = false;
+    h->promotion.step = PROMOTION_NONE;
+}
+
+bool homes_have_returned(const struct plan *p, const char *id)
+{
+    const struct relayed *pattern = homes_match(&p->homes, id);
+    return pattern && relayed_uses(p, pattern, topic_is_demoted);
 }
 
 static bool group_is_in_transactions(const struct homes *h, const struct relayed *group)
@@ -194,7 +257,7 @@ void homes_tidy(struct plan *p)
         OX_MAP_EACH_OF(&pattern->topics, const struct note, node, used)
             if (!pattern->promoted && !plan_forwards(plan_find(p, used->name)))
                 notes_remove(&pattern->topics, used->name);
-        if (!split && !pattern->demoting && !relayed_uses_written_back(p, pattern))
+        if (!split && !pattern->demoting && !relayed_uses(p, pattern, plan_writes_back))
             relayed_remove(&h->patterns, pattern);
     }
     OX_MAP_EACH_OF(&h->groups, struct relayed, node, group)

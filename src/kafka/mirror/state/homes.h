@@ -58,7 +58,9 @@ struct relayed *relayed_find(const struct ox_map *all, const char *name);
 struct relayed *homes_add_group(struct homes *h, const char *group);
 // Likewise for a pattern. NULL if it is not a regular expression.
 struct relayed *homes_add_pattern(struct homes *h, const char *pattern);
-// The first pattern that matches a transactional id, or NULL if that has been promoted or there is none.
+// The first pattern that matches a transactional id, or NULL.
+struct relayed *homes_find_pattern(const struct homes *h, const char *id);
+// Likewise, but NULL if that has been promoted.
 struct relayed *homes_match(const struct homes *h, const char *id);
 
 // Likewise, if the source may have given the id this producer id, and else NULL: its producer has started here.
@@ -75,6 +77,12 @@ bool homes_are_split(const struct plan *p);
 void homes_connect(struct plan *p);
 // Ends the promotion. If it is committed, everything that it marks is now at home here.
 void homes_end_promotion(struct plan *p, int64_t now_ms);
+// Marks the patterns that have used a topic that is marked as demoting, and their other written-back topics.
+void homes_connect_demotion(struct plan *p);
+// Ends the demotion. If it is committed, the groups and patterns that it marks are relayed again.
+void homes_end_demotion(struct plan *p, bool committed);
+// True if a transactional id is relayed together with a demoted topic. A producer that has begun here is then fenced.
+bool homes_have_returned(const struct plan *p, const char *id);
 // Restores the invariants after any change of a plan: a failover ends a promotion of its topic unless that is committed,
 // nothing is relayed that uses no forwarded topic, and a relayed pattern has only forwarded topics.
 void homes_tidy(struct plan *p);

@@ -55,6 +55,21 @@ int64_t plan_rewritten_to(const struct planned_topic *t, int32_t partition)
     return t->written_back && partition < t->n_keep ? t->keep[partition] : 0;
 }
 
+void plan_demote(struct planned_topic *t, int64_t run)
+{
+    OX_ASSERT(plan_writes_back(t) && run > t->run);
+    t->run = run;
+    t->phase = PHASE_COPYING;
+    t->forwarding = t->demoted = true;
+    t->promoted = t->writes_back = t->truncates = t->recopies = t->recreated = false;
+    t->failed_over_ms = t->added = 0;
+    ox_free(t->rescued.items);
+    t->rescued = (struct rescued_list){0};
+    ox_free(t->keep);
+    t->n_keep = t->partitions;
+    t->keep = ox_calloc((size_t)t->n_keep, sizeof *t->keep);
+}
+
 static bool topic_is_claimed(const struct planned_topic *t)
 {
     return t->forwarding && t->phase <= PHASE_COPYING;

@@ -95,6 +95,10 @@ struct plan {
 };
 #define PLAN_EACH(plan, t) for (struct planned_topic *t = plan_next(plan, NULL); t; t = plan_next(plan, t))
 
+#define DEMOTING_EACH(plan, t) \
+    PLAN_EACH(plan, t)         \
+        if (t->demoting)
+
 // The topic after `t`, the first for NULL, and NULL after the last.
 struct planned_topic *plan_next(const struct plan *p, const struct planned_topic *t);
 // The topic of a name, or NULL.
@@ -110,6 +114,8 @@ bool plan_writes_back(const struct planned_topic *t);
 // Below this offset, the records of a partition may have been written back in an earlier run. The source has the same
 // committed records there, but other batch headers, and abort markers in place of all markers and aborted records.
 int64_t plan_rewritten_to(const struct planned_topic *t, int32_t partition);
+// Makes a written-back topic a forwarded one, in a new run. The caller fills in `keep`.
+void plan_demote(struct planned_topic *t, int64_t run);
 // True if the id that the source gives for the topic's name, which may be zero, shows that it is another topic.
 bool plan_is_replaced(const struct planned_topic *t, struct ox_kafka_uuid source_id);
 // True if any topic is forwarded, or is being added to be forwarded.

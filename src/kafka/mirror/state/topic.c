@@ -141,7 +141,7 @@ static void source_note(struct ox_kafka_topic *topic, const struct ox_mirror_top
     const char *known = ox_kv_find(&topic->clusters, OX_CONFIG_MIRROR_SOURCE);
     if (e->configs && e->source && (known || e->source->cluster))
         ox_kv_set(&topic->clusters, OX_CONFIG_MIRROR_SOURCE, e->source->cluster ? e->source->cluster : "");
-    if (!known || !topic->mirror.read_only || e->mark.read_only)
+    if (!known || !topic->mirror.read_only || e->mark.read_only || e->mark.run != topic->mirror.run)
         return;
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_asprintf("%llu", (unsigned long long)now_ms);

@@ -1,0 +1,293 @@
+// way_back.c - what refuses a promotion with a write-back, and a demotion, before either holds any request.
+//
+// Each step adds its problems to a list, so that one refusal names all that the operator must change.
+#include <stdlib.h>
+#include <string.h>
+
+#include "auth/auth.h"
+#include "kafka/groups/model/group.h"
+#include "kafka/mirror/promote/driver.h"
+#include "kafka/topics/catalog.h"
+#include "kafka/topics/configs.h"
+#include "kafka/txn/txn.h"
+
+#define CHECK_NS (10 * OX_SEC) // for the answers of the brokers
+
+static bool driver_demotes(const struct driver *d)
+{
+    return d->course == &demotion_course;
+}
+
+json_t *way_back_args(const struct driver *d, enum promotion_verb verb)
+{
+    json_t *args = driver_args(d, verb);
+    json_object_update_new(args, json_pack("{s:o, s:b, s:I}", "wayBack", notes_encode_names(&d->promote->moved_topics), "demotes",
+                                           driver_demotes(d), "patienceMs", (json_int_t)d->promote->timeout_ms / 2));
+    return args;
+}
+
+ox_step way_back_survey(struct driver *d, ox_step_fn next)
+{
+    struct source_offsets *ends = &d->ends;
+    survey_fini(&ends->survey);
+    *ends = (struct source_offsets){.survey = {.configs = !d->id, .permissions = !d->id}};
+    OX_MAP_EACH_OF(&d->promote->moved_topics, const struct note, node, topic)
+        survey_want(&ends->survey, topic->name);
+    ox_seq_bind(&d->seq, &ends->op, "mirror.way_back.ends");
+    source_offsets_start(ends, ox_source_ref(d->source));
+    return OX_WAIT(&d->seq, next);
+}
+
+__attribute__((format(printf, 2, 3))) static void problem_add(struct driver *d, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    problems_addv(d->back.problems, format, args);
+    va_end(args);
+}
+
+// ---- topics
+
+static const char *config_text(const struct ox_kv *configs, const char *name)
+{
+    const char *value = ox_kv_find(configs, name);
+    return value ? value : ox_kafka_config_find(name)->default_value;
+}
+
+// INT64_MAX stands for no limit.
+static long long config_limit(const struct ox_kv *configs, const char *name)
+{
+    long long limit = strtoll(config_text(configs, name), NULL, 10);
+    bool applies = strstr(name, "retention.") != name || strstr(config_text(configs, "cleanup.policy"), "delete");
+    return applies && limit >= 0 ? limit : INT64_MAX;
+}
+
+static void topic_check_writing(struct driver *d, const struct surveyed_topic *source, const struct ox_kv *local)
+{
+    static const char *const ages[] = {"message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"};
+    if (strcmp(config_text(&source->configs, "message.timestamp.type"), "LogAppendTime") == 0)
+        problem_add(
+            d,
+            "%s: message.timestamp.type is LogAppendTime, so the source would give the records other timestamps. "
+            "Set it to CreateTime",
+            source->name);
+    for (size_t i = 0; i < OX_COUNT(ages); i++) {
+        const char *limit = ox_kv_find(&source->configs, ages[i]);
+        if (limit && strtoll(limit, NULL, 10) != INT64_MAX)
+            problem_add(d, "%s: %s is %.20s at the source, which would refuse records that come late. Set it to %lld",
+                        source->name, ages[i], limit, (long long)INT64_MAX);
+    }
+    if (source->cluster && strcmp(source->name, SCHEMAS_TOPIC) == 0)
+        driver_warn(d, "the source is Oxbow, and refuses the write-back of " SCHEMAS_TOPIC
+                       " while its own registry is on. "
+                       "All later records would wait for it");
+    if (config_limit(&source->configs, "max.message.bytes") < config_limit(local, "max.message.bytes"))
+        problem_add(d, "%s: max.message.bytes is lower at the source. Raise it to %lld there", source->name,
+                    config_limit(local, "max.message.bytes"));
+}
+
+// A copy takes the source's configs again, and deletes what the source has deleted.
+static void topic_check_demotion(struct driver *d, const struct planned_topic *t, const struct surveyed_topic *source,
+                                 const struct ox_kafka_topic *local)
+{
+    static const char *const limits[] = {"retention.ms", "retention.bytes"};
+    for (size_t i = 0; i < OX_COUNT(limits); i++)
+        if (config_limit(&source->configs, limits[i]) < config_limit(&local->configs, limits[i]) &&
+            !ox_patterns_match(&d->plan.filters.configs_exclude, limits[i]))
+            problem_add(
+                d,
+                "%s: %s is %lld at the source, which keeps less than this cluster, so a demotion would delete records. "
+                "Give the topic the same retention on both, or add the config to " OX_MIRROR_CONFIGS_EXCLUDE,
+                t->name, limits[i], config_limit(&source->configs, limits[i]));
+    if (local->partitions != t->partitions || source->n_partitions != t->partitions)
+        problem_add(d, "%s: the topic has %d partitions here and %d at the source, and %d are written back", t->name,
+                    local->partitions, source->n_partitions, t->partitions);
+    if (ox_patterns_match(&d->plan.filters.topics_exclude, t->name))
+        problem_add(d, "%s: the topic matches " OX_MIRROR_TOPICS_EXCLUDE ", so it would fail over at once", t->name);
+    if (t->phase != PHASE_STOPPED)
+        problem_add(d, "%s: its promotion has not ended yet", t->name);
+    for (int32_t i = 0; i < OX_MIN(t->partitions, source->n_partitions); i++)
+        if (source_offsets_find(&d->ends, t->name, i) < 0)
+            problem_add(d, "%s: the source does not tell the end of partition %d", t->name, i);
+}
+
+static void topic_check(struct driver *d, const struct surveyed_topic *source)
+{
+    const struct planned_topic *t = plan_find(&d->plan, source->name);
+    const struct ox_kafka_topic *local = ox_kafka_topic_find_id(d->all->server, t->id);
+    const char *unusable = source->error ? survey_error_text(source->error)
+                           : source->configs_error
+                               ? "the mirror's user needs the permission DescribeConfigs on the topic at the source"
+                           : plan_is_replaced(t, source->id) ? "the topic was re-created at the source"
+                                                             : NULL;
+    if (unusable || !local) {
+        problem_add(d, "%s: %s", t->name, unusable ? unusable : "the topic has been deleted here");
+        return;
+    }
+    if (survey_explain_unwritable(source))
+        problem_add(d, "%s: %s", t->name, survey_explain_unwritable(source));
+    if (source->unreadable)
+        problem_add(d, "%s: the mirror's user needs the permission Read on the topic at the source", t->name);
+    if (mirror_configs_compact(&source->configs) && !mirror_configs_compact(&local->configs))
+        problem_add(d, "%s: only the source compacts the topic. Give it the same cleanup.policy on both clusters", t->name);
+    if (driver_demotes(d))
+        topic_check_demotion(d, t, source, local);
+    else
+        topic_check_writing(d, source, &local->configs);
+}
+
+static void mirror_check(struct driver *d)
+{
+    const struct planned_topic *schemas = plan_find(&d->plan, SCHEMAS_TOPIC);
+    if (d->promote->fence)
+        problem_add(d,
+                    "--fence denies writes at the source to everyone, including the write-back. Leave it out, and take "
+                    "the permission Write from the applications there instead");
+    if (d->plan.logs_in && !ox_auth_authorizes(d->all->shard->auth))
+        problem_add(d, MIRROR_UNAUTHORIZED_TEXT);
+    if (schemas && schemas->phase > PHASE_COPYING && !schemas->writes_back)
+        driver_warn(d, "the topic " SCHEMAS_TOPIC
+                       " is not written back, so the source lacks the schemas that are registered here");
+}
+
+// ---- the steps, last to first
+
+static ox_step way_back_judge(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    OX_JSON_EACH(d->answers, answer)
+        OX_JSON_EACH(json_object_get(answer, "topics"), topic)
+            if (driver_demotes(d) && ox_json_text(answer, "group") && json_is_string(topic))
+                notes_add(&d->promote->groups, ox_json_text(answer, "group"), json_string_value(topic));
+    json_array_extend(d->answers, d->back.problems);
+    return driver_explain_problems(d, &why) ? driver_fail(d, OX_E_CONFLICT, "%s", why.data) : d->back.checked(s);
+}
+
+static ox_step way_back_find_groups(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    OX_JSON_EACH(d->answers, answer) {
+        const char *id = ox_json_text(answer, "id");
+        const struct relayed *pattern = id ? homes_find_pattern(&d->plan.homes, id) : NULL;
+        if (id && !pattern)
+            problem_add(d, "the transactional id '%.200s' has written to these topics, and must move with them. Name it in --transactional-ids",
+                        id);
+        else if (id && pattern->promoted && !pattern->demoting)
+            problem_add(
+                d,
+                "the transactional id '%.200s' has written to these topics, and must move with them. Name its pattern "
+                "'%.200s' in --transactional-ids",
+                id, pattern->name);
+    }
+    return driver_ask_logs(d, &d->all->server->groups->coordinator, way_back_args(d, VERB_FIND_GROUPS), way_back_judge);
+}
+
+// Release 0.4.0 answers with nothing. It could not read the plan any more, and would stop serving the mirror.
+static ox_step way_back_judge_brokers(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    json_auto_t *able = json_object(), *producers = json_object();
+    struct ox_broker_info broker;
+    OX_JSON_EACH(d->answers, answer) {
+        json_object_set_new(able, ox_json_text_or(answer, "broker", ""), json_true());
+        json_object_update(producers, json_object_get(answer, "producers"));
+    }
+    for (size_t i = 0; ox_owners_broker_at(&d->all->shard->owners, i, &broker); i++)
+        if (!json_object_get(able, broker.id))
+            return driver_fail(d, OX_E_CONFLICT,
+                               "broker %.200s runs an earlier release, which cannot write back, or has only just "
+                               "started. Upgrade every broker first",
+                               broker.id);
+    json_array_extend(d->back.problems, d->answers);
+    if (json_object_size(producers) == 0)
+        return OX_GOTO(s, way_back_find_groups);
+    json_t *args = way_back_args(d, VERB_FIND_IDS);
+    json_object_set(args, "producers", producers);
+    return driver_ask_logs(d, ox_kafka_txn_coordinator(d->all->server), args, way_back_find_groups);
+}
+
+static ox_step way_back_ask_brokers(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    d->deadline_ns = ox_now_ns(s->loop) + CHECK_NS;
+    return driver_ask_all(d, way_back_args(d, VERB_CHECK_GROUPS), way_back_judge_brokers);
+}
+
+static ox_step way_back_judge_marker(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    const struct oxk_write_txn_markers_response *r = d->back.call.call.response;
+    if (s->err == OX_E_UNSUPPORTED)
+        problem_add(
+            d, "a write-back needs the API WriteTxnMarkers of Kafka 2.8 or later, which the source does not offer");
+    else if (s->err)
+        return driver_fail(d, s->err, "%s", d->back.call.why);
+    else if (!r->n_markers || !r->markers->n_topics || !r->markers->topics->n_partitions ||
+             r->markers->topics->partitions->error_code == OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED)
+        problem_add(d, "the mirror's user needs the permission ClusterAction on the cluster at the source, to fill the "
+                       "offsets of transaction markers");
+    return OX_GOTO(s, way_back_ask_brokers);
+}
+
+// A marker for a partition that cannot exist shows the permission, and writes nothing.
+static ox_step way_back_try_marker(struct driver *d)
+{
+    struct way_back *b = &d->back;
+    struct oxk_write_txn_markers_request_marker *marker = OX_KAFKA_APPEND(&b->arena, &b->markers, markers);
+    struct oxk_write_txn_markers_request_topic *topic = OX_KAFKA_APPEND(&b->arena, marker, topics);
+    topic->name = NOTE_OF(ox_map_first(&d->promote->moved_topics))->name;
+    *OX_KAFKA_APPEND(&b->arena, topic, partition_indexes) = INT32_MAX;
+    b->call = (struct ox_source_call){
+        .key = OX_KAFKA_API_WRITE_TXN_MARKERS, .version_min = 1, .version_max = 1, .node = OX_SOURCE_ANY};
+    ox_seq_bind(&d->seq, &b->call.op, "mirror.way_back.marker");
+    ox_source_call(d->source, &b->call, &b->markers);
+    return OX_WAIT(&d->seq, way_back_judge_marker);
+}
+
+static ox_step way_back_take_versions(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    const struct oxk_api_versions_response *all = d->back.call.call.response;
+    if (s->err)
+        return driver_fail(d, s->err, "%s", d->back.call.why);
+    d->plan.homes.transaction_version = versions_of_transactions(all);
+    d->plan.homes.from_oxbow = versions_have(all, OX_KAFKA_API_LIST_MIRRORS, 0);
+    if (ox_map_count(&d->promote->patterns) && !versions_have(all, OX_KAFKA_API_DESCRIBE_TRANSACTIONS, 0))
+        driver_warn(d, "the source is older than Kafka 3.0, so these transactional ids cannot be promoted again");
+    return OX_GOTO(s, way_back_ask_brokers);
+}
+
+static ox_step way_back_judge_topics(struct ox_seq *s)
+{
+    static const struct oxk_api_versions_request request = {"oxbow", "1"};
+    struct driver *d = driver_of(s);
+    if (s->err)
+        return driver_fail(d, s->err, "%s", d->ends.why);
+    mirror_check(d);
+    OX_MAP_EACH_OF(&d->ends.survey.topics, const struct surveyed_topic, node, source)
+        topic_check(d, source);
+    if (!driver_demotes(d))
+        return way_back_try_marker(d);
+    d->back.call = (struct ox_source_call){.key = OX_KAFKA_API_API_VERSIONS, .version_max = 3, .node = OX_SOURCE_ANY};
+    ox_seq_bind(s, &d->back.call.op, "mirror.way_back.versions");
+    ox_source_call(d->source, &d->back.call, &request);
+    return OX_WAIT(s, way_back_take_versions);
+}
+
+ox_step way_back_check(struct driver *d, ox_step_fn next)
+{
+    d->back.checked = next;
+    d->back.problems = json_array();
+    ox_arena_init(&d->back.arena, SIZE_MAX);
+    return way_back_survey(d, way_back_judge_topics);
+}
+
+void way_back_fini(struct way_back *b)
+{
+    json_decref(b->problems);
+    json_decref(b->epochs);
+    ox_kafka_call_fini(&b->call.call);
+    ox_arena_fini(&b->arena);
+}
