@@ -43,6 +43,11 @@ def test_purge_deletes_data_and_settings(tmp_path):
     assert status == 0, out
 
 
+def test_purge_sets_the_messages_aside_and_says_where(tmp_path):
+    status, out = run(tmp_path, "script postrm purge\n[ -e /var/lib/oxbow.purged-*/store/one ]")
+    assert status == 0 and "/var/lib/oxbow.purged-" in out, out
+
+
 def test_purge_never_goes_through_a_link_or_into_a_mount(tmp_path):
     for arrange in ('rm -r /var/lib/oxbow; mkdir "$other/data"; touch "$other/data/kept"; ln -s "$other/data" /var/lib/oxbow',
                     'ln -s "$other" /var/lib/oxbow/store/link; touch "$other/kept"',
