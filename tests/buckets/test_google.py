@@ -67,6 +67,19 @@ def test_rules_that_no_header_announces_are_found(google, bucket, new_broker):
     assert "expires objects" in storage(broker, "precheck", "cloud")
 
 
+def test_a_rule_that_archives_gets_a_warning(google, bucket, new_broker):
+    """The rules have S3's form. MinIO accepts no such rule."""
+    storage(new_broker.start(*SETTINGS), "register", "cloud", "--uri", bucket.uri())
+    for action, name, warns in (
+        ("Transition", "GLACIER", True),
+        ("Transition", "DEEP_ARCHIVE", True),
+        ("Transition", "GLACIER_IR", False),
+        ("NoncurrentVersionTransition", "GLACIER", False),
+    ):
+        google.rules = f"<Rule><Status>Enabled</Status><{action}><StorageClass>{name}</StorageClass></{action}></Rule>"
+        assert ("makes messages unreadable" in storage(new_broker, "precheck", "cloud")) == warns
+
+
 def test_soft_delete_gets_a_warning_until_it_is_off(google, bucket, new_broker):
     google.rules, google.soft_delete_seconds = "", 604800
     broker = new_broker.start(*SETTINGS)

@@ -64,6 +64,13 @@ def test_expiry_refuses_a_new_bucket_and_warns_of_a_registered_one(site, bucket)
     assert broker.metrics()['oxbow_bucket_refusals_total{place="cloud"}'] == 0
 
 
+def test_rules_that_cannot_be_read_are_reported(site, bucket, request):
+    storage(site.broker, "register", "cloud", "--uri", bucket.uri())
+    is_hidden = "may not" in request.node.name
+    assert ("cannot read the lifecycle rules" in storage(site.broker, "precheck", "cloud")) == is_hidden
+    wait_for(lambda: bool(site.broker.events("bucket.rules.hidden")) == is_hidden, "the warning", DEADLINE)
+
+
 def test_expiry_refuses_only_the_first_start(new_broker, bucket):
     configure(bucket, "Lifecycle", rule())
     assert not new_broker.launch(*SETTINGS, f"storageUrl={bucket.uri()}").wait_ready()

@@ -12,7 +12,7 @@ struct alternatives {
 
 struct rule {
     char id[OX_BUCKET_RULE_BYTES];
-    bool enabled, expires, prunes;
+    bool enabled, expires, archives, prunes;
     bool foreign; // it matches none of our objects
     bool partial; // it spares some of our objects or versions
     struct alternatives prefixes, suffixes;
@@ -72,6 +72,8 @@ static void lifecycle_visit(void *ctx, const char *path, const char *text)
         rule->id[i] = (char)(text[i] >= ' ' && text[i] <= '~' ? text[i] : '?');
     rule->enabled |= ox_ends_with(path, "/Rule/Status") && strcmp(text, "Enabled") == 0;
     rule->expires |= is_set && (ox_ends_with(path, "/Expiration/Days") || ox_ends_with(path, "/Expiration/Date"));
+    rule->archives |= ox_ends_with(path, "/Transition/StorageClass") &&
+                      (strcmp(text, "GLACIER") == 0 || strcmp(text, "DEEP_ARCHIVE") == 0);
     rule->prunes |= ox_ends_with(path, "/NoncurrentVersionExpiration/NoncurrentDays");
     rule->foreign |= *text && ox_ends_with(path, "/Tag/Key");
     rule->partial |=
@@ -86,6 +88,7 @@ static void lifecycle_visit(void *ctx, const char *path, const char *text)
         if (rule->expires)
             memcpy(l->signs.rule, rule->id, sizeof rule->id);
         l->signs.expires |= rule->expires;
+        l->signs.archives |= rule->archives;
         l->signs.prunes_versions |= rule->prunes && !rule->partial;
     }
     *rule = (struct rule){0};

@@ -100,6 +100,8 @@ char *ox_bucket_place_warning_dup(struct ox_place *place);
 char *ox_bucket_place_expiry_dup(struct ox_place *place);
 // True if `place` is an open bucket on a real server that has not shown its lifecycle rules.
 bool ox_bucket_place_hides_rules(struct ox_place *place);
+#define OX_BUCKET_PLACE_HIDDEN_RULES_WHY \
+    "the broker cannot read the lifecycle rules; make sure that none deletes or archives objects under this prefix"
 // Starts to bring that warning up to date, which otherwise happens every five minutes. `place` must be a bucket for
 // which ox_bucket_place_has_lifecycle is true. Errors: PLACE_CHANGED (the identity is missing), and those of the bucket.
 void ox_bucket_place_check_lifecycle(struct ox_place *place, struct ox_op *op);

@@ -17,6 +17,9 @@
 #define BEGINNINGS BP_IDENTITY_KEY " claim/ a/ c/ d/ h/ j/ m/ n/"
 #define DAY_MS (UINT64_C(24) * 3600 * 1000)
 #define TOKEN_WARNING_DAYS 7
+#define ARCHIVE_WHY                                                                                                   \
+    "a lifecycle rule of the bucket archives objects under this prefix, which makes messages unreadable; remove the " \
+    "rule"
 #define SOFT_DELETE_WHY "the bucket has soft delete on, so deleted objects stay on the bill; turn it off"
 
 // Any key directly in m/ would count as another cluster's mark.
@@ -275,6 +278,7 @@ char *ox_bucket_place_warning_dup(struct ox_place *place)
     char *token = token_warning_dup(seen->token_end_ms, ox_wall_ms(place->loop));
     const char *findings[] = {
         expiry,
+        p->rules.archives ? ARCHIVE_WHY : NULL,
         token,
         p->lacks_identity ? OX_BUCKET_PLACE_NO_IDENTITY_WHY : NULL,
         seen->versioned && !p->rules.prunes_versions ? versions : NULL,
@@ -296,15 +300,22 @@ char *ox_bucket_place_warning_dup(struct ox_place *place)
 struct watch {
     struct bp_job job;
     struct ox_op survey;
+    bool has_warned; // that the rules are hidden
 };
 
 static ox_step watch_survey(struct ox_seq *s);
 
 static ox_step watch_report(struct ox_seq *s)
 {
-    struct bp_place *p = ((struct watch *)bp_job_of(s))->job.place;
+    struct watch *w = bp_job_of(s);
+    struct bp_place *p = w->job.place;
     if (bp_stopping(p))
         return OX_FINISH(s, OX_E_SHUTDOWN);
+    if (s->err == OX_OK && !w->has_warned && ox_bucket_place_hides_rules(&p->place)) {
+        w->has_warned = true;
+        ox_warn(s->loop->log, "bucket.rules.hidden", "place=%s hint=" OX_LOG_Q, p->place.name,
+                OX_BUCKET_PLACE_HIDDEN_RULES_WHY);
+    }
     OX_CLEANUP(ox_free_ptr)
     char *warning = ox_bucket_place_warning_dup(&p->place);
     if (warning)

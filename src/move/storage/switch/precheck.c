@@ -246,6 +246,8 @@ static ox_step pre_lifecycle_checked(struct ox_seq *s)
         pre_note(k, "bucket", "warn", "%s", warning);
     else if (s->err != OX_OK)
         pre_note(k, "bucket", "warn", "its lifecycle rules could not be checked: %s", ox_err_text(s->err));
+    if (s->err == OX_OK && ox_bucket_place_hides_rules(pre_place(k)))
+        pre_note(k, "lifecycle", "warn", OX_BUCKET_PLACE_HIDDEN_RULES_WHY);
     return OX_GOTO(s, pre_writable);
 }
 
