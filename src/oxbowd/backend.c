@@ -85,6 +85,7 @@ void backend_init(struct backend *be)
     const char *why;
     be->metadata_url = settings_metadata_url(c, be->broker->data_dir);
     be->configured_url = ox_strdup(be->metadata_url);
+    metadata_file_times(be->metadata_url, &be->file_written_ms, &be->file_changed_ms);
     ox_timer_init(&be->abandon, be->broker->loop, stop_abandon);
     OX_CLEANUP(ox_free_ptr)
     char *uri = settings_storage_uri(c, be->broker->data_dir);
@@ -126,6 +127,8 @@ static ox_step open_storage_url(struct ox_seq *s)
     struct backend *be = backend_of(s);
     bool has_run_here = be->home.record.instance && home_is_current(&be->home);
     bool taking_over = be->restore && !be->host && metadata_url_is_shared(be->metadata_url) && !has_run_here;
+    if (taking_over)
+        be->restore->is_elsewhere = true;
     if (!backend_metadata_lasts(be))
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &be->op, "oxbowd.storage_url");

@@ -40,8 +40,9 @@ struct backend {
     struct ox_storage *storage;
     struct tier_topics tier_topics;
     struct ox_ml_factory mledgers;
-    struct changes changes;   // its meta is set once it has started
-    struct owner generations; // likewise
+    struct changes changes;                    // its meta is set once it has started
+    struct owner generations;                  // likewise
+    uint64_t file_written_ms, file_changed_ms; // of the embedded metadata's file, before it was opened; or 0
     bool router_made, mledgers_made, stopping;
     struct ox_timer abandon;
     struct ox_seq seq;

@@ -399,7 +399,9 @@ static ox_step start_shard(struct ox_seq *s)
     if (err != OX_OK)
         return OX_FINISH(s, err);
     b->registry = ox_registry_new(&b->kafka, network_has_registry(b->config));
-    struct ox_registry_file file = {0};
+    struct ox_registry_file file = {.written_ms = b->backend.file_written_ms,
+                                    .changed_ms = b->backend.file_changed_ms,
+                                    .opened_ms = ox_wall_ms(b->loop)};
     file.id = metadata_file_id(b->backend.home.url, &file.born_ms);
     ox_registry_set_file(b->registry, file);
     start_addresses(b);

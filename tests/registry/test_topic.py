@@ -96,6 +96,21 @@ def test_one_backup_of_everything_is_restored_twice(new_broker, tmp_path, backup
     assert len(set(ids)) == len(ids)
 
 
+def test_files_that_are_rolled_back_in_place_repeat_no_id(broker, tmp_path):
+    add(broker, "old")
+    broker.stop()
+    snapshot = shutil.copytree(broker.data, tmp_path / "snapshot")
+    assert add(broker.start(), "lost") == 2
+    broker.stop()
+    shutil.rmtree(broker.data / "store")
+    shutil.copytree(snapshot, broker.data, dirs_exist_ok=True)  # the metadata keeps its inode
+    broker.start().registry("GET", "/subjects").ok()
+    broker.restart()
+    first = add(broker, "first")
+    broker.restart()
+    assert 1000 < first < LEAP and add(broker, "second") == first + 1
+
+
 def test_restored_metadata_finds_the_newer_schemas(broker, tmp_path):
     add(broker, "old")
     broker.stop()

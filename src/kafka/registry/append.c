@@ -50,6 +50,8 @@ static json_t *state_new(const struct view *v, const struct ox_registry_outcome 
 {
     json_t *state = json_pack("{s:i, s:s, s:I, s:I}", "highestId", OX_MAX(outcome->highest_id, v->stats.highest_id),
                               "writer", v->writer, "history", view_history(v), "inheritedBelow", view_inherited_below(v));
+    if (v->unseen_ids > 0)
+        json_object_set_new(state, "unseenIds", json_integer(v->unseen_ids));
     const json_t *earlier = json_object_get(v->state, "deletions");
     size_t left = json_object_size(earlier);
     OX_JSON_MEMBERS(earlier, call, entry)

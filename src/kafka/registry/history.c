@@ -2,7 +2,8 @@
 //
 // `oxbowd --restore-metadata` and the automatic recovery leave a node. A copy of a whole data directory leaves none, and
 // neither does a staging copy. So OX_REGISTRY_HOME_PATH has {"instance", "file", "topic", "copiedMs"}: the cluster and
-// the file in which that node was last seen, the id that `_schemas` had, and when one of them last differed.
+// the file in which that node was last seen, the id that `_schemas` had, and when one of them last differed. It also has
+// "unseenIds", a running total, and "openedMs", the last start that it includes.
 #include "kafka/registry/history.h"
 
 #include <string.h>
@@ -18,6 +19,9 @@
 #define LEAP_TICK_MS 10
 #define LEAP_SHARE 64 // of the remaining ids, for each of the leap's two parts
 #define LEAP_SHRUNK_MIN 10000
+
+#define PAUSE_MS_MAX 120000 // a running broker writes its metadata every minute
+#define UNSEEN_IDS_MIN 1000
 
 // One backup can be restored twice, and neither result knows the other's ids. The clock keeps them apart: a leap lands
 // 100 ids further for each second, and starts over after 11 hours, so that 31 bits last for hundreds of leaps.
@@ -38,6 +42,16 @@ static bool history_is_copy(const struct history *h, const json_t *home, const c
     return !ox_json_text_is(home, "instance", instance) || (h->file.id && h->file.id != ox_json_int(home, "file"));
 }
 
+// A snapshot that is rolled back looks like a stop that has lasted since it was taken, and a file that is overwritten
+// in place looks like a chown. Both are too common for a leap. One id for each second lasts for 68 years of stops.
+static int64_t history_count_unseen(struct ox_registry_file file)
+{
+    uint64_t pause_ms = file.opened_ms - OX_MIN(file.written_ms, file.opened_ms);
+    if (!file.id || !file.written_ms || (pause_ms <= PAUSE_MS_MAX && file.changed_ms <= file.written_ms))
+        return 0;
+    return (int64_t)OX_MIN(UNSEEN_IDS_MIN + pause_ms / 1000, (uint64_t)LEAP_MIN);
+}
+
 static enum ox_err history_update_home(struct ox_meta_update *u)
 {
     struct history *h = CONTAINER_OF(u, struct history, home);
@@ -50,10 +64,14 @@ static enum ox_err history_update_home(struct ox_meta_update *u)
     bool is_broken = history_is_copy(h, home, ox_str_get(&instance)) || (*known && !is_same_topic);
     json_int_t copied_ms = is_broken ? (json_int_t)ox_wall_ms(u->op.loop) : ox_json_int(home, "copiedMs");
     h->token = (uint64_t)copied_ms + ox_crc32c(0, h->restored.value.data, h->restored.value.len);
-    if (u->exists && !is_broken && is_same_topic)
+    bool is_counted = ox_json_int(home, "openedMs") == (json_int_t)h->file.opened_ms;
+    int64_t unseen = *known && !is_counted ? history_count_unseen(h->file) : 0;
+    h->unseen_ids = ox_json_int(home, "unseenIds") + unseen;
+    if (u->exists && !is_broken && is_same_topic && unseen == 0)
         return OX_OK;
-    json_auto_t *now = json_pack("{s:o, s:I, s:s, s:I}", "instance", ox_json_string(ox_str_get(&instance)), "file",
-                                 (json_int_t)h->file.id, "topic", topic, "copiedMs", copied_ms);
+    json_auto_t *now = json_pack("{s:o, s:I, s:s, s:I, s:I, s:I}", "instance", ox_json_string(ox_str_get(&instance)),
+                                 "file", (json_int_t)h->file.id, "topic", topic, "copiedMs", copied_ms, "unseenIds",
+                                 (json_int_t)h->unseen_ids, "openedMs", (json_int_t)h->file.opened_ms);
     return ox_meta_update_put(u, ox_json_encode(now, 0));
 }
 

@@ -11,7 +11,8 @@
 // Errors: those of the metadata store.
 struct history {
     struct ox_op op;
-    uint64_t token; // result: changes with each such event, and is 0 before the first
+    uint64_t token;     // result: changes with each such event, and is 0 before the first
+    int64_t unseen_ids; // result: rises by the ids that a snapshot may lack, at each start that may be a rollback to one
 
     struct ox_seq seq;                     // private
     struct ox_meta *meta;                  // private

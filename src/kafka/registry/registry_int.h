@@ -34,6 +34,7 @@ struct ox_registry {
 //     highestId   the highest id that was ever used or reserved
 //     writer      the cluster and the topic in which it was written
 //     history     changes with each restore, copy and mirror of these
+//     unseenIds   optional: so many of the history's unseen ids have been skipped
 //     deletions   optional: {"CALL": {"at": ms, "answer": text}}, so that a repeated call deletes nothing more
 //
 // A later version may add members.
@@ -50,6 +51,7 @@ struct view {
     struct ox_list waiters; // woken by every change
     char writer[128];       // for the state record
     uint64_t history;       // its token
+    int64_t unseen_ids;     // as in struct history
 
     // The log up to `next`, including the appends in flight.
     struct ox_catalog *catalog; // NULL before a replay, and while its worker has it

@@ -191,6 +191,7 @@ static ox_step replay_history_read(struct ox_seq *s)
     if (s->err || !view_is_open(v))
         return replay_retry(v, s->err ? s->err : OX_E_TOPIC_FENCED);
     v->history = r->history.token;
+    v->unseen_ids = r->history.unseen_ids;
     v->catalog = ox_catalog_new();
     v->partition = r->get.partition;
     ox_partition_watch(v->partition, &v->watch);

@@ -237,15 +237,20 @@ static ox_step request_await_view(struct request *r, const char *verb)
     return OX_PARK(&r->seq, &r->view->waiters, request_left_ns(r), request_find_topic);
 }
 
-static ox_step request_leap(struct request *r, uint64_t clock_ms)
+static ox_step request_skip_ids(struct request *r, int32_t to)
 {
     int32_t from = r->view->stats.highest_id;
-    struct ox_registry_outcome leap = {.highest_id = history_leap(from, clock_ms)};
+    struct ox_registry_outcome leap = {.highest_id = to};
     enum ox_err err = view_append(r->view, &leap, NULL);
     if (err)
         return request_fail(r, "write", err);
     ox_info(r->seq.loop->log, "registry.ids.skipped", "from=%d to=%d", from, leap.highest_id);
     return OX_GOTO(&r->seq, request_decide);
+}
+
+static ox_step request_leap(struct request *r, uint64_t clock_ms)
+{
+    return request_skip_ids(r, history_leap(r->view->stats.highest_id, clock_ms));
 }
 
 // A deletion is never refused, because it is the way to make room.
@@ -278,6 +283,9 @@ static ox_step request_write(struct request *r, const struct ox_registry_outcome
     // A mirror's source may use the low ids. It may also leap at this very moment, so the distance is random.
     if (v->stats.highest_id < LEAP_MIN && ox_mirror_may_bring_ids(r->registry->server))
         return request_leap(r, ox_loop_random(r->seq.loop));
+    int64_t unseen = v->unseen_ids - OX_MAX(ox_json_int(v->state, "unseenIds"), 0);
+    if (unseen > 0)
+        return request_skip_ids(r, (int32_t)OX_MIN(v->stats.highest_id + unseen, INT32_MAX));
     enum ox_err err = view_append(v, o, strcmp(r->message.request.method, "DELETE") == 0 ? r->message.call : NULL);
     if (err)
         return request_fail(r, "write", err);

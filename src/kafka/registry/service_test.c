@@ -396,6 +396,26 @@ static void test_a_guest_names_the_remedy(void **state)
     w->k.rig.shard.owners.guest = false;
 }
 
+// Only a broker with embedded metadata has a file, and it names the same one at each start.
+static void restart_after(struct world *w, uint64_t written_ms, uint64_t pause_ms)
+{
+    restart(w, kafka_world_crash, true);
+    w->registry->file = (struct ox_registry_file){
+        .id = 1, .written_ms = written_ms, .changed_ms = written_ms, .opened_ms = written_ms + pause_ms};
+}
+
+static void test_a_long_stop_may_be_a_rollback_to_a_snapshot(void **state)
+{
+    struct world *w = *state;
+    restart_after(w, 1, 3600000);
+    assert_int_equal(add(w, 1), 1);
+    restart_after(w, 4000000, 70000);
+    assert_int_equal(add(w, 2), 2);
+    restart_after(w, 5000000, 3600000);
+    assert_int_equal(add(w, 3), 3 + 1000 + 3600);
+    assert_int_equal(add(w, 4), 4 + 1000 + 3600);
+}
+
 static void test_leaps_differ_by_the_time_and_stay_within_31_bits(void **state)
 {
     (void)state;
@@ -429,6 +449,7 @@ int main(void)
         TEST(test_a_replaced_owner_does_not_say_absent),
         TEST(test_a_batch_of_release_0_4_gets_a_null_for_each_look_up),
         TEST(test_a_guest_names_the_remedy),
+        TEST(test_a_long_stop_may_be_a_rollback_to_a_snapshot),
         TEST(test_leaps_differ_by_the_time_and_stay_within_31_bits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -57,3 +57,14 @@ uint32_t metadata_file_id(const char *url, uint64_t *ret_born_ms)
     const uint64_t identity[] = {status.st_ino, *ret_born_ms};
     return ox_crc32c(0, identity, sizeof identity) | 1;
 }
+
+void metadata_file_times(const char *url, uint64_t *ret_written_ms, uint64_t *ret_changed_ms)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *file = ox_asprintf("%s/data.mdb", ox_skip_prefix(url, "lmdb:"));
+    struct stat status;
+    if (!ox_starts_with(url, "lmdb:") || stat(file, &status) != 0)
+        return;
+    *ret_written_ms = (uint64_t)status.st_mtim.tv_sec * 1000 + (uint64_t)status.st_mtim.tv_nsec / OX_MS;
+    *ret_changed_ms = (uint64_t)status.st_ctim.tv_sec * 1000 + (uint64_t)status.st_ctim.tv_nsec / OX_MS;
+}

@@ -13,5 +13,7 @@ void metadata_file_opened(const char *data_dir);
 // A number that differs in each copy of the embedded metadata store at `url`, or 0 for another kind of store.
 // *ret_born_ms is when its file was created, or 0. It blocks.
 uint32_t metadata_file_id(const char *url, uint64_t *ret_born_ms);
+// When that file was last written, and when its inode last changed. Without such a file, it sets neither. It blocks.
+void metadata_file_times(const char *url, uint64_t *ret_written_ms, uint64_t *ret_changed_ms);
 
 #endif
