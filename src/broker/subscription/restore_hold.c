@@ -1,9 +1,10 @@
-// restore_hold.c - keeps the hold of a restore while a new subscription would miss the recovered messages.
+// restore_hold.c - keeps the hold of a restore while the recovered messages would be deleted unread.
 //
 // A subscription that starts at the end looks like one that has consumed everything. So the hold lists it in its own
 // properties when it is created, and until it is moved.
 #include "broker/core/restore_hold.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -47,14 +48,47 @@ void restore_hold_note_start(const struct ox_subscription *s, struct ox_pos mark
     hold_list(hold, s->name, ox_ml_count(ml, hold->cursor->mark_delete, ox_ml_clamp(ml, mark)) > 0);
 }
 
-const char *restore_hold_find_late(const struct ox_subscription *s)
+static const char *hold_find_late(const struct ox_subscription *s)
 {
-    if (!s->cursor || strcmp(s->name, RESTORE_SUBSCRIPTION) != 0)
-        return NULL;
     for (size_t i = 0; i < s->cursor->properties.count; i++) {
         const char *key = s->cursor->properties.pairs[i].key;
         if (strncmp(key, KEY_PREFIX, strlen(KEY_PREFIX)) == 0 && ox_subscription_find(s->topic, key + strlen(KEY_PREFIX)))
             return key + strlen(KEY_PREFIX);
     }
     return NULL;
+}
+
+// An observer has a retention of its own.
+static bool hold_is_only_keeper(const struct ox_subscription *s)
+{
+    const struct ox_topic *t = s->topic;
+    if (t->is_system || t->ml->observer || t->compaction ||
+        (t->policies.retention_ms != 0 && t->policies.retention_bytes != 0))
+        return false;
+    OX_MAP_EACH_OF(&t->subscriptions, const struct ox_subscription, by_name, other)
+        if (other != s && other->durable)
+            return false;
+    return ox_map_count(&t->replicators) == 0 && ox_cursor_backlog(s->cursor) > 0;
+}
+
+bool restore_hold_is_needed(const struct ox_subscription *s, char *why, size_t why_bytes)
+{
+    if (!s->cursor || strcmp(s->name, RESTORE_SUBSCRIPTION) != 0)
+        return false;
+    const char *late = hold_find_late(s);
+    bool is_needed = late || hold_is_only_keeper(s);
+    if (late)
+        snprintf(why, why_bytes,
+                 "subscription %.128s was created after the recovered messages, which would be deleted unread: run "
+                 "`topics reset-cursor --messageId earliest` for it first, or `topics unsubscribe --force` if it does "
+                 "not need them",
+                 late);
+    else if (is_needed)
+        snprintf(
+            why, why_bytes,
+            "%.128s has no other subscription and no retention, so its recovered messages would be deleted unread: "
+            "run `topics create-subscription --messageId earliest` or set a retention first, or `topics "
+            "unsubscribe --force` if nobody needs them",
+            s->topic->name.local);
+    return is_needed;
 }

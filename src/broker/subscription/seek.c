@@ -148,16 +148,9 @@ void ox_subscription_unsubscribe(struct ox_subscription *s, struct ox_unsubscrib
 {
     ox_op_begin(&o->op);
     enum ox_err err = unsubscribe_refused(s, o->force, self);
-    const char *late = err || o->force ? NULL : restore_hold_find_late(s);
     o->why[0] = 0;
-    if (late) {
+    if (!err && !o->force && restore_hold_is_needed(s, o->why, sizeof o->why))
         err = OX_E_NOT_ALLOWED;
-        snprintf(o->why, sizeof o->why,
-                 "subscription %.128s was created after the recovered messages, which would be deleted unread: run "
-                 "`topics reset-cursor --messageId earliest` for it first, or `topics unsubscribe --force` if it does "
-                 "not need them",
-                 late);
-    }
     if (err) {
         ox_op_finish(&o->op, err);
         return;

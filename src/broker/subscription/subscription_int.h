@@ -41,8 +41,8 @@ void subscription_free(struct ox_subscription *s);
 void subscription_remove(struct ox_subscription *s, struct ox_op *unsubscribe, const char *why);
 // Tells the topic's restore hold, if it has one, the mark-delete position at which a subscription starts.
 void restore_hold_note_start(const struct ox_subscription *s, struct ox_pos mark);
-// If s is a restore hold: the name of a subscription that has started after messages that it holds, borrowed; or NULL.
-const char *restore_hold_find_late(const struct ox_subscription *s);
+// True if `s` is that hold, and its messages would be deleted unread without it. `why` then gets the cause and remedy.
+bool restore_hold_is_needed(const struct ox_subscription *s, char *why, size_t why_bytes);
 // A non-durable subscription without consumers goes.
 void subscription_abandon(struct ox_subscription *s);
 // After a seek its consumers were closed and come back at once, to the place that was sought: a non-durable subscription is abandoned only if they don't.
