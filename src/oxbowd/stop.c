@@ -283,6 +283,7 @@ void oxbowd_stop_when_idle(struct oxbowd *b)
     if (!waiting_stop(&b->waiting, stop_waiting_over) || b->starting || b->seq.active || ox_op_pending(&b->sweep))
         return; // goes on when that is over
     b->running = false;
+    b->backend.mledgers.is_stopping = true;
     if (!b->recovery) // probes are answered until it is over
         rejoin_end(b);
     ox_seq_start(&b->seq, b->loop, "oxbowd.stop", stop_mover, stop_over);

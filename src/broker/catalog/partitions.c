@@ -345,8 +345,23 @@ static ox_step update_fail(struct ox_partitions_update *p, enum ox_err err, cons
     return OX_FINISH(&p->seq, err);
 }
 
+// Keys map by the new count even if no new partition is ever used, so a restore must find it in an old one's ledger.
+static void update_tell_loaded(const struct ox_partitions_update *p)
+{
+    for (uint32_t i = 0; i < p->had; i++) {
+        OX_CLEANUP(ox_topic_name_fini)
+        struct ox_topic_name name;
+        ox_partition_name(&name, &p->name, i);
+        const struct ox_topic *t = ox_topic_find(p->shard, name.full);
+        if (t && t->state == OX_TOPIC_OPEN && t->ml)
+            ox_mledger_note_partitions(t->ml, p->partitions);
+    }
+}
+
 static ox_step update_seeded(struct ox_seq *s)
 {
+    if (s->err == OX_OK)
+        update_tell_loaded(update_of(s));
     if (s->err == OX_E_BAD_VERSION)
         return update_fail(update_of(s), OX_E_BUSY, "the topic was modified concurrently: try again");
     update_of(s)->why = update_of(s)->seed->why;

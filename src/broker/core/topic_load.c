@@ -123,6 +123,7 @@ static ox_step load_log(struct topic_impl *impl)
     ox_seq_bind(&impl->seq, &impl->open.op, "mledger.open");
     impl->open.unread = impl->doomed;
     impl->open.topic_id = impl->kafka_id;
+    impl->open.partitions = t->name.partition >= 0 ? impl->partitions : 0;
     ox_mledger_open(t->shard->mledgers, &impl->open, storage, load_may_create(impl, impl->partitions));
     return OX_WAIT(&impl->seq, load_opened);
 }

@@ -118,6 +118,8 @@ static void config_node_read(struct ox_op *op)
         json_auto_t *configs = ox_configs_of_node(root);
         if (root)
             *r->ret = config_parse(configs, r->topic);
+        if (r->topic->state == OX_TOPIC_OPEN) // another broker may have added partitions
+            ox_mledger_note_partitions(r->topic->ml, (uint32_t)ox_json_int(root, "partitions"));
         if (root && config_read_first(r))
             return;
         err = root ? OX_OK : OX_E_CORRUPT;

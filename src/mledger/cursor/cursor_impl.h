@@ -47,6 +47,7 @@ struct cursor_io {
     struct ox_meta_del del;
     struct ox_router_create create;
     struct ox_append append;
+    struct ox_ledger_close close;
 };
 
 struct cursor_impl {
@@ -80,6 +81,9 @@ struct cursor_impl {
     bool node_stale; // the stored position is none of this log any more: what was taken for it is stored at close, as Pulsar does
     enum cursor_job job;             // what seq runs for
     struct ox_op *ending;            // the close's or removal's operation
+    bool had_last_flush;             // the close has tried to store the position in a ledger
+    bool is_ledger_closed;           // by the close, which keeps it
+    bool was_trimmed;                // the load found the position before the log's start, as each later load would
     bool unloading;                  // the end is a removal
     struct ox_cursor_open *creating; // the open that waits for the new node
     struct ox_cursor_read *reading;  // the pending read

@@ -176,10 +176,11 @@ static void recovery_clamp(struct cursor_recovery *r)
     if (ox_pos_equal(found, c->mark_delete))
         return;
     cursor_impl(c)->version++;
+    cursor_impl(c)->was_trimmed = found.ledger < ox_ml_first(r->ml).ledger;
     bool was_empty = found.ledger == r->ml->dropped || (found.entry < 0 && found.ledger < ox_ml_first(r->ml).ledger);
     if (was_empty)
         return;
-    if (found.ledger < ox_ml_first(r->ml).ledger) // a trim does not wait until the stored position has left its ledger
+    if (cursor_impl(c)->was_trimmed) // a trim does not wait until the stored position has left its ledger
         ox_info(recovery_log(r), "cursor.clamped.trimmed", "log=%s cursor=%s found=" OX_POS_FMT " taken=" OX_POS_FMT,
                 r->ml->name, c->name, OX_POS_ARG(found), OX_POS_ARG(c->mark_delete));
     else

@@ -499,7 +499,10 @@ static ox_step cursor_after_node(struct ox_seq *s)
     }
     if (impl->job == CURSOR_JOB_FLUSH && impl->handle)
         return OX_GOTO(s, cursor_append_record); // the node had new properties, the position goes into the ledger
-    cursor_node_holds_all(impl);
+    if (impl->is_ledger_closed)
+        cursor_stored(impl);
+    else
+        cursor_node_holds_all(impl);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -545,10 +548,61 @@ static bool cursor_keeps_ledger(const struct cursor_impl *impl)
            impl->fallback_version <= impl->stored_version;
 }
 
+// Brokers are stopped before a restore, which replaces the nodes. A stop therefore leaves a subscription's position in
+// a ledger, as a crash does, unless that storage is in doubt or Pulsar is to take over.
+static bool cursor_stops_in_ledger(const struct cursor_impl *impl)
+{
+    const struct ox_cursor *c = impl->cursor;
+    const struct ox_ml_factory *f = cursor_factory(impl);
+    if (!f->is_stopping || ox_ml_is_guest(f) || f->pulsar_place != 0 || f->meta->session != OX_META_CONNECTED)
+        return false;
+    if (!c->durable || c->ml->hosted || !cursor_is_subscription(c->name))
+        return false;
+    if (impl->failed != OX_OK || c->fell_back || impl->node_stale)
+        return false;
+    uint32_t target = ox_ml_target(f, c->ml->name);
+    struct ox_place *place = ox_router_place(f->router, target);
+    return place && ox_place_reach(place, 0) != OX_REACH_LOST && (impl->where.id < 0 || impl->where.place == target);
+}
+
+// True if the cursor has acknowledgements that no ledger has, such as those that an unload has moved into its node.
+static bool cursor_is_ahead_of_ledger(const struct cursor_impl *impl)
+{
+    const struct ox_cursor *c = impl->cursor;
+    if (impl->where.id >= 0)
+        return impl->properties_dirty || (cursor_is_dirty(impl) && (impl->flushed_ns != 0 || !impl->was_trimmed));
+    bool has_acks = ox_pos_cmp(c->mark_delete, ox_ml_first(c->ml)) >= 0 || c->hole_count > 0;
+    return has_acks && (impl->node_version > 0 || cursor_is_dirty(impl));
+}
+
+// The node gets the time of the last activity and a current fallback. After an error, it gets the whole position.
+static ox_step cursor_ledger_closed(struct ox_seq *s)
+{
+    struct cursor_impl *impl = cursor_of(s);
+    if (s->err != OX_OK) // FENCED can mean that the next owner has read the node already
+        return s->err != OX_E_FENCED && cursor_fits_node(impl->cursor) ? OX_GOTO(s, cursor_write_position)
+                                                                       : OX_FINISH(s, OX_OK);
+    impl->is_ledger_closed = true;
+    cursor_snapshot(impl);
+    return cursor_write_node(s, cursor_pack_node(impl->cursor, false, impl->where, impl->record_pos));
+}
+
+static ox_step cursor_close_ledger(struct ox_seq *s)
+{
+    struct cursor_impl *impl = cursor_of(s);
+    if (!impl->handle)
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &impl->io->close.op, "cursor.ledger.close");
+    ox_ledger_close(impl->handle, &impl->io->close);
+    return OX_WAIT(s, cursor_ledger_closed);
+}
+
 static ox_step cursor_close_start(struct ox_seq *s)
 {
     struct cursor_impl *impl = cursor_of(s);
     struct ox_cursor *c = impl->cursor;
+    if (impl->where.id >= 0 && cursor_stops_in_ledger(impl) && !cursor_is_ahead_of_ledger(impl))
+        return OX_GOTO(s, cursor_close_ledger);
     bool dirty = cursor_is_dirty(impl) || impl->node_stale || (impl->where.id < 0 && cursor_needs_ledger(c));
     bool fits = cursor_fits_node(c) && !cursor_needs_ledger(c) && !cursor_keeps_ledger(impl);
     bool doubted = c->fell_back && strcmp(c->name, ML_COMPACTION_CURSOR) == 0; // the next load must see the damage too
@@ -619,10 +673,15 @@ static void cursor_created(struct cursor_impl *impl, enum ox_err err)
 
 static void cursor_start_end(struct cursor_impl *impl)
 {
-    if (impl->unloading)
+    if (impl->unloading) {
         cursor_start(impl, CURSOR_JOB_REMOVE, "cursor.remove", cursor_remove_start);
-    else
+    } else if (!impl->had_last_flush && cursor_stops_in_ledger(impl) && cursor_is_ahead_of_ledger(impl)) {
+        impl->had_last_flush = true;
+        impl->version++;
+        cursor_start(impl, CURSOR_JOB_FLUSH, "cursor.last_flush", cursor_flush_start);
+    } else {
         cursor_start(impl, CURSOR_JOB_CLOSE, "cursor.close", cursor_close_start);
+    }
 }
 
 void cursor_end_if_quiet(struct cursor_impl *impl)

@@ -8,6 +8,12 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "mledger/state_cursor.h"
+
+bool cursor_is_subscription(const char *name)
+{
+    return strcmp(name, ML_COMPACTION_CURSOR) != 0 && strcmp(name, "pulsar.dedup") != 0 && !ox_cursor_is_state(name);
+}
 
 bool cursor_key_is_internal(const char *key)
 {
@@ -258,8 +264,7 @@ bool cursor_node_holds(const struct ox_ml_factory *f, struct ox_buf node, struct
     struct ox_buf value = ox_buf_empty();
     if (entry.len > 0 && !node_entry_fits(f, entry))
         return false;
-    bool fits = cursor_node_move(f, node, entry, OX_NOWHERE, &value) == OX_OK &&
-                value.len <= f->meta->write_bytes_max;
+    bool fits = cursor_node_move(f, node, entry, OX_NOWHERE, &value) == OX_OK && value.len <= f->meta->write_bytes_max;
     ox_buf_unref(&value);
     return fits;
 }

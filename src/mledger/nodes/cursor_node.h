@@ -38,5 +38,7 @@ bool cursor_node_holds(const struct ox_ml_factory *f, struct ox_buf node, struct
 // All else of it stays, byte for byte. Errors: CORRUPT.
 enum ox_err cursor_node_move(const struct ox_ml_factory *f, struct ox_buf node, struct ox_buf entry,
                              struct ox_location where, struct ox_buf *ret) OX_CHECKED;
+// False for a cursor, by its name or its node's, that only holds state: of compaction, deduplication or a share group.
+bool cursor_is_subscription(const char *name);
 
 #endif

@@ -10,6 +10,7 @@ struct counting {
     struct ox_op *op;
     uint32_t count_min;
     const char *topic_id;
+    bool is_created; // the partition is newer than the backup
 };
 
 // A mark for deletion is that of a former topic.
@@ -19,6 +20,8 @@ static enum ox_err counting_raise(struct ox_meta_update *u)
     uint32_t count = 0;
     bool deleted = false;
     if (u->exists && ox_partitions_decode(u->value, &count, &deleted) != OX_OK)
+        return OX_OK;
+    if (!c->is_created && (!u->exists || deleted || count >= c->count_min))
         return OX_OK;
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf node = ox_partitions_encode(u->value, OX_MAX(count, c->count_min), false);
@@ -50,7 +53,8 @@ void partitions_include(struct ox_meta *meta, struct ox_op *op, const struct cha
     struct counting *c = ox_malloc(sizeof *c);
     c->op = op;
     c->topic_id = change->topic_id;
-    c->count_min = holder_is_state_log(h) ? OX_STATE_PARTITIONS : (uint32_t)name.partition + 1;
+    c->is_created = change->created;
+    c->count_min = holder_is_state_log(h) ? OX_STATE_PARTITIONS : OX_MAX((uint32_t)name.partition + 1, change->partitions);
     ox_op_init(&c->update.op, meta->loop, counting_done, "restore.partitions");
     ox_meta_update(meta, &c->update, path, counting_raise);
 }

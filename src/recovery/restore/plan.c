@@ -1,4 +1,5 @@
 // plan.c - the order of the steps that plan a topic, and a whole restore.
+#include "broker/catalog/partitions.h"
 #include "mledger/format/compacted_record.h"
 #include "recovery/restore/plan_int.h"
 
@@ -83,15 +84,31 @@ static void draft_note_needless(const struct draft *d)
 }
 
 // A storage that comes from a backup may have brought back the ledgers of a former topic.
+static bool draft_owns(const struct draft *d, const struct held *l)
+{
+    bool is_current = l->may_be_new || !d->evidence->storages[l->where.place].went_back;
+    return l->kind == OX_ML_KIND_DATA && l->link.incarnation == d->incarnation && is_current;
+}
+
 static const char *draft_find_label(const struct draft *d)
 {
     for (size_t i = d->holder->count; i-- > 0;) {
         const struct held *l = &d->holder->ledgers[i];
-        bool is_current = l->may_be_new || !d->evidence->storages[l->where.place].went_back;
-        if (l->kind == OX_ML_KIND_DATA && l->label && l->link.incarnation == d->incarnation && is_current)
+        if (l->label && draft_owns(d, l))
             return l->label;
     }
     return NULL;
+}
+
+static uint32_t draft_count_partitions(const struct draft *d)
+{
+    int64_t count = 0;
+    for (size_t i = 0; i < d->holder->count; i++) {
+        const struct held *l = &d->holder->ledgers[i];
+        if (draft_owns(d, l) && !l->has_intent)
+            count = OX_MAX(count, l->link.partitions);
+    }
+    return count <= OX_PARTITIONS_MAX ? (uint32_t)count : 0;
 }
 
 // The record comes last, so that an interrupted restore plans the same cursors again.
@@ -108,6 +125,8 @@ static void draft_plan(struct draft *d)
         OX_ASSERT(ox_record_get(d->record, i).entries > 0); // only the last ledger may be open
     cursors_plan(d);
     d->change.created = d->recreated || !nodes_find(&d->holder->stored, NULL);
+    if (d->change.created || d->evidence->settings != SETTINGS_CURRENT)
+        d->change.partitions = draft_count_partitions(d);
     const char *label = draft_find_label(d);
     if (label && ox_ml_is_hosted(holder_log(d->holder)))
         ox_record_set_property(d->record, OX_PROPERTY_HOST, label);

@@ -10,6 +10,7 @@ struct change {
     struct nodes writes;  // in the order in which they must be stored; none equals the stored node
     bool created;         // the topic was created after the backup, perhaps in place of a former one
     const char *topic_id; // of such a topic, as Kafka knows it; or NULL
+    uint32_t partitions;  // its topic's count, if a ledger states one that may be newer than the backup's; or 0
     bool gained;          // it has messages that were written after the backup
     bool needs_hold;      // its settings may be out of date, so it gets a subscription that holds its messages
 };
@@ -21,6 +22,7 @@ struct restore_plan {
     struct losses losses;
     struct ox_ranges needless; // physical ids of topics' ledgers that no reader needs, so that damage in them is no loss
     size_t adopted;            // data ledgers with entries that were created after the backup
+    size_t unrecovered;        // subscriptions of the backup for which no storage has a position
     int64_t highest_id;        // of the ledgers that the records name
 };
 

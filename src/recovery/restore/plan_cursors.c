@@ -111,6 +111,19 @@ static void cursors_plan_compaction(struct draft *d)
         nodes_set(writes, ML_COMPACTION_CURSOR, cursors_new_compaction(d));
 }
 
+// A subscription without a ledger has acknowledged nothing, or an unload has moved its position into the lost metadata.
+static void cursors_count_unrecovered(const struct draft *d)
+{
+    for (size_t i = 0; i < d->holder->stored.count; i++) {
+        const char *name = d->holder->stored.items[i].cursor;
+        const struct ox_buf *node = name ? nodes_find(&d->change.writes, name) : NULL;
+        struct ox_location where;
+        bool has_ledger = node && cursor_node_find(d->evidence->factory, *node, &where) == OX_OK && where.id >= 0;
+        d->plan->unrecovered +=
+            name && !has_ledger && cursor_is_subscription(name) && strcmp(name, RESTORE_SUBSCRIPTION) != 0;
+    }
+}
+
 void cursors_plan(struct draft *d)
 {
     const struct holder *h = d->holder;
@@ -123,6 +136,8 @@ void cursors_plan(struct draft *d)
                  ox_ranges_has(&d->evidence->storages[l->where.place].rebuild.gone, l->where.physical))
             cursors_detach(d, l);
     }
+    if (!holder_is_internal(h))
+        cursors_count_unrecovered(d);
     cursors_plan_compaction(d);
     // The former topic's cursors would bring back its compacted ledger, and the sequence ids of its producers.
     for (size_t i = 0; d->recreated && i < h->stored.count; i++)

@@ -249,9 +249,29 @@ static bool report_hidden(const struct report *r, const struct change *c)
     return false;
 }
 
+static void report_warnings(const struct report *r, const struct restore_plan *p)
+{
+    struct ox_str line = {0};
+    if (r->request->is_elsewhere) {
+        ox_str_adds(&line, "takeover: this data directory has not run on this metadata store. If that is a copy, the "
+                           "restore takes the storages from the original cluster, whose brokers no longer start. For a "
+                           "second cluster, use --copy-settings-to. To undo this, start no broker here, and run "
+                           "--restore-metadata on the original");
+        report_say(r, &line);
+    }
+    if (p->unrecovered > 0 && !r->request->automatic) {
+        ox_str_addf(&line,
+                    "redeliver: %zu subscriptions have no position in a storage, and continue from the backup's. "
+                    "If they have acknowledged messages since, they get them again",
+                    p->unrecovered);
+        report_say(r, &line);
+    }
+}
+
 void report_plan(const struct report *r, const struct restore_plan *p)
 {
     struct ox_str line = {0};
+    report_warnings(r, p);
     for (size_t i = 0; i < p->change_count; i++) {
         const struct change *c = &p->changes[i];
         if (!c->needs_hold || !c->gained || r->request->automatic)

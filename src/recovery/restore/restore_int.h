@@ -33,7 +33,7 @@ void nodes_write(struct evidence *e, struct ox_op *op, const struct restore_plan
 
 // ---- partitions.c
 
-// If a created topic is a partition, gives its partitioned topic a count that includes it, and its Kafka id.
+// For a partition, raises its topic's count to include it, and to what its ledgers state. A new topic gets its Kafka id.
 void partitions_include(struct ox_meta *meta, struct ox_op *op, const struct change *change);
 
 // ---- epochs.c

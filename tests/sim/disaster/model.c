@@ -295,6 +295,23 @@ void model_doubt_transactions(struct model *m)
         item->given_up = item->given_up || exempt(EXEMPT_LOST_MARKER, item->may_commit);
 }
 
+// True if the listed compacted ledger has lost the item, and its log has a gap after the original. An entry there may
+// have replaced the key, so readers of the compacted topic need not get it.
+static bool item_may_be_replaced(const struct model *m, const struct item *item, const json_t *row)
+{
+    bool is_lost = false;
+    for (size_t i = 0; i < item->home_count; i++)
+        is_lost |=
+            item->homes[i].kind == LEDGER_COMPACTED && !item->homes[i].current && home_is_listed(&item->homes[i], row);
+    for (size_t i = 0; is_lost && item->kind == ITEM_KEYED_MESSAGE && i < m->holdings.count; i++) {
+        const struct holding *l = &m->holdings.ledgers[i];
+        if (strcmp(local_name(l->owner), row_topic(row)) == 0 &&
+            ox_gaps_from(&l->given_up, (struct ox_pos){item->position[0], item->position[1]}))
+            return true;
+    }
+    return false;
+}
+
 static void model_give_up_row(struct model *m, const json_t *row, bool whole_ledgers)
 {
     if (ox_starts_with(row_topic(row), "__transaction_state"))
@@ -303,8 +320,9 @@ static void model_give_up_row(struct model *m, const json_t *row, bool whole_led
         if (item->given_up || item_is_undecided(item))
             continue;
         bool stays = whole_ledgers ? item->copies.whole : item_is_in_reach(m, item, 0) || item_is_in_reach(m, item, 1);
-        item->given_up = exempt(EXEMPT_CONSENT, !stays && item_is_listed(item, row)) ||
-                         exempt(EXEMPT_LOST_MARKER, item_may_lack_marker(m, item, row));
+        item->given_up =
+            exempt(EXEMPT_CONSENT, (!stays && item_is_listed(item, row)) || item_may_be_replaced(m, item, row)) ||
+            exempt(EXEMPT_LOST_MARKER, item_may_lack_marker(m, item, row));
     }
 }
 

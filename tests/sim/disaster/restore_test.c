@@ -601,6 +601,24 @@ static void test_a_copy_replaces_a_lost_chunk_only_if_it_is_intact(void **state)
     }
 }
 
+// In a cluster, the brokers stop one after another, so the topic may move first.
+static void test_acknowledgements_survive_a_clean_stop(void **state)
+{
+    for (int is_reloaded = 0; is_reloaded < 2; is_reloaded++) {
+        struct run *run = start(state);
+        write_items(run, ITEM_MESSAGE, 4 * LEDGER_ENTRIES);
+        strike_save_metadata(run);
+        assert_true(pulsar_consume(run) && pulsar_consume(run));
+        if (is_reloaded)
+            unload(run);
+        write_items(run, ITEM_MESSAGE, 1);
+        rig_run(run->rig, 3 * OX_SEC);
+        assert_string_equal(restore_backup(run), "");
+        assert_true(run_start_brokers(run) && pulsar_consume(run));
+        finish(run, 0);
+    }
+}
+
 #define ON(site, test)                                \
     {                                                 \
 #test " on " #site, test, NULL, NULL, &(site) \
@@ -610,6 +628,8 @@ static void test_a_copy_replaces_a_lost_chunk_only_if_it_is_intact(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        ON_EACH_SITE(test_acknowledgements_survive_a_clean_stop),
+        ON(cluster, test_acknowledgements_survive_a_clean_stop),
         ON(bookies, test_a_damaged_tail_is_listed_before_any_fence),
         ON(bookies, test_a_missing_last_entry_loses_only_that_entry),
         ON(bookies, test_a_missing_ledger_between_newer_ones_is_listed),

@@ -114,7 +114,7 @@ void strike_during_verb(struct run *run)
         return;
     run->strikes_left--;
     model_audit(&run->model, CAUSE_BROKER, "background work");
-    model_doubt_cursor(&run->model, site);
+    model_doubt_cursor(&run->model, run->must_restore ? NULL : site);
     if (run->rig->verbose)
         fprintf(stderr, "=== strike on %s\n", site->name);
     if (kind < 2)
@@ -227,6 +227,18 @@ static bool backup_is_outdated(const struct run *run)
     return generations_of(run->rig->tree).previous > generations_of(run->saved_metadata).current;
 }
 
+// True if the subscription's position is in an intact ledger that a restore of the backup will find.
+static bool cursor_is_recoverable(struct run *run)
+{
+    model_audit(&run->model, CAUSE_BROKER, "a stop");
+    for (size_t i = 0; i < run->model.holdings.count; i++) {
+        const struct holding *l = &run->model.holdings.ledgers[i];
+        if (l->kind == LEDGER_CURSOR && l->named && strcmp(ox_kv_find(&l->stored->custom, "pulsar/cursor"), "s") == 0)
+            return l->whole && l->site->state == SITE_UP && run->saved_registered[l->site - run->sites] && !run->rows.exist;
+    }
+    return false;
+}
+
 void strike_metadata(struct run *run)
 {
     struct rig *r = run->rig;
@@ -234,6 +246,7 @@ void strike_metadata(struct run *run)
         return;
     run->strikes_left--;
     run_stop_brokers(run);
+    bool keeps_cursor = cursor_is_recoverable(run);
     struct ox_meta_memory_tree *current = ox_meta_memory_tree_new();
     ox_meta_memory_tree_copy(current, r->tree);
     run->model.partly_outdated =
@@ -254,7 +267,8 @@ void strike_metadata(struct run *run)
         metadata_replace(run, current);
         run->model.partly_outdated = false;
     } else {
-        model_doubt_cursor(&run->model, NULL);
+        if (!refused || !keeps_cursor)
+            model_doubt_cursor(&run->model, NULL);
         run->must_restore = true;
     }
     ox_meta_memory_tree_free(current);
