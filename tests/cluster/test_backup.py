@@ -224,6 +224,7 @@ def test_guide_restores_a_cluster(own_zookeeper, chroot, cluster_a, tmp_path):
     stores = f"metadataStoreUrl=zk:{zookeeper.address}{chroot}", f"bookkeeperMetadataServiceUri={cluster_a.uri}"
     with Brokers(tmp_path, *stores, SESSION) as cluster:
         first, second = cluster.start(2)
+        assert not first.events("oxbowd.zookeeper.shared")
         admin = AdminClient({"bootstrap.servers": first.bootstrap})
         topics = [NewTopic("k", 1), NewTopic("keys", 1, config={"cleanup.policy": "compact"})]
         for created in admin.create_topics(topics).values():
@@ -329,6 +330,7 @@ def test_restore_of_a_zookeeper_that_bookkeeper_shares(member, peers, tmp_path):
     bookies = peers.bookkeeper(zookeeper, "shared", 2)
     stores = f"metadataStoreUrl=zk:{zookeeper.address}/oxbow", f"bookkeeperMetadataServiceUri={bookies.uri}"
     send(member.start(*stores, SESSION), range(5))
+    assert member.events("oxbowd.zookeeper.shared")
     member.stop()
     zookeeper.stop()
     must(*run_guide("Back up ZooKeeper", member, tmp_path / "backup", zookeeper))

@@ -279,3 +279,69 @@ def test_only_a_topic_that_has_gained_records_is_held(broker):
     broker.start()
     for topic, expected in (("k", ["oxbow-restore"]), ("idle", [])):
         assert broker.must("GET", f"persistent/public/default/{topic}-partition-0/subscriptions").json() == expected
+
+
+def restore_after_a_stop(broker):
+    """Returns the report, with the broker running again."""
+    assert broker.stop() == 0
+    put_back(broker, "metadata")
+    done = run_restore(broker)
+    assert done.returncode == 0, done.stdout + done.stderr
+    broker.start()
+    return done.stdout
+
+
+@pytest.mark.parametrize("then", ["nothing", "restart", "reload", "unload"])
+def test_acknowledgements_survive_a_clean_stop_and_a_restore(broker, then):
+    broker.ctl("topics", "create-subscription", "t", "-s", "old")
+    broker.ctl("produce", "t", stdin="read\n" * 100)
+    back_up(broker)
+    broker.ctl("topics", "create-subscription", "t", "-s", "new", "--messageId", "earliest")
+    for name in ("old", "new"):
+        assert broker.ctl("consume", "t", "--subscription", name).stdout == "read\n" * 100
+    broker.ctl("produce", "t", stdin="unread\n")
+    if then == "restart":
+        broker.restart()
+    elif then != "nothing":
+        broker.ctl("topics", "unload", "t")
+    if then != "unload":
+        broker.stats("t")
+    report = restore_after_a_stop(broker)
+    assert ("redeliver: 1 subscriptions" in report) == (then == "unload")
+    if then != "unload":
+        assert broker.stats("t")["subscriptions"].keys() >= {"old", "new"}
+        for name in ("old", "new"):
+            assert broker.ctl("consume", "t", "--subscription", name).stdout == "unread\n"
+
+
+def test_unused_partitions_are_restored(broker):
+    back_up(broker)
+    admin = AdminClient({"bootstrap.servers": broker.bootstrap})
+    admin.create_topics([NewTopic("kafka", 8)])["kafka"].result(90)
+    broker.must("PUT", "persistent/public/default/pulsar/partitions", "8")
+    broker.must("POST", "persistent/public/default/k/partitions", "8")
+    for partition in ("kafka-partition-1", "pulsar-partition-1", "k-partition-0"):
+        broker.ctl("produce", partition, stdin="1\n")
+    restore_after_a_stop(broker)
+    for topic in ("kafka", "pulsar", "k"):
+        assert broker.must("GET", f"persistent/public/default/{topic}/partitions").json()["partitions"] == 8, topic
+        broker.ctl("produce", f"{topic}-partition-7", stdin="7\n")
+        assert broker.ctl("consume", f"{topic}-partition-7").stdout == "7\n"
+
+
+def test_the_hold_stays_while_nothing_else_keeps_the_recovered_messages(broker):
+    back_up(broker)
+    subscribe = "topics", "create-subscription", "t", "-s", "s", "--messageId", "earliest"
+    broker.ctl(*subscribe)
+    broker.ctl("produce", "t", stdin="unread\n")
+    restore_after_a_stop(broker)
+    release = "namespaces", "unsubscribe", "public/default", "--sub", "oxbow-restore"
+    assert "t has no other subscription" in broker.ctl(*release, status=1).stderr
+    broker.ctl(*subscribe)
+    broker.ctl(*release)
+    assert broker.ctl("consume", "t", "--subscription", "s").stdout == "unread\n"
+
+
+def test_a_registration_says_what_backups_need(broker):
+    said = broker.ctl("storage", "register", "two", "--uri", f"embedded:{broker.folder}/two").stdout
+    assert f"backups include {broker.folder}/two" in said and "Take a new backup" in said

@@ -94,11 +94,15 @@ def test_a_former_bucket_may_be_named_by_production_only(new_broker, staging, po
     assert bucket.keys() == objects
     for key in bucket.keys("former/"):
         bucket.delete(key)
-    restore(production, url, former, status=0)
+    assert "takeover:" not in restore(production, url, former, status=0)
     shutil.rmtree(production.data)
     assert ctl(production.start(), "consume orders") == ["kept\n"]
+    assert production.events("oxbowd.storage_url.ignored")
     production.stop()
-    restore(staging, copy, bucket.uri(endpoint=bucket.store.url.replace("127.0.0.1", "localhost")), status=0)
+    active = bucket.uri(endpoint=bucket.store.url.replace("127.0.0.1", "localhost"))
+    assert "takeover:" in restore(staging, copy, active, status=0)
+    restore(production, url, former, status=0)  # as that line advises
+    assert ctl(production.start(), "consume orders") == ["kept\n"]
 
 
 def furnish(production, peer, bucket, folder):

@@ -1,6 +1,7 @@
 // bookie_clusters.c - oxbowctl bookie-clusters: the verbs that are more than one request.
-#include "bucket/scheme.h"
 #include "oxbowctl/verbs/bookie_clusters.h"
+#include "base/text.h"
+#include "bucket/scheme.h"
 
 #include <string.h>
 
@@ -40,6 +41,15 @@ static void register_show_again(const json_t *before, const json_t *after)
         ctl_print_line("%s: already registered at this address%s%s", name, reason ? "; " : "", reason ? reason : "");
 }
 
+static void register_show_new(const char *name, const char *uri)
+{
+    ctl_print_line("%s: registered; 'oxbowctl storage precheck' tells whether it can take over", name);
+    if (ox_starts_with(uri, "embedded:"))
+        ctl_print_line("Make sure that your backups include %s, which will hold messages.",
+                       ox_skip_prefix(uri, "embedded:"));
+    ctl_print_line("Take a new backup now: a restore searches only the storages that its backup knows.");
+}
+
 // The response has no body, so the list shows what has changed.
 int ctl_clusters_register(struct ctl *ctl)
 {
@@ -54,8 +64,7 @@ int ctl_clusters_register(struct ctl *ctl)
     if (status == CTL_DONE && after)
         register_show_again(before, after);
     else if (status == CTL_DONE)
-        ctl_print_line("%s: registered; 'oxbowctl storage precheck' tells whether it can take over",
-                       ctl_text(ctl, "NAME"));
+        register_show_new(ctl_text(ctl, "NAME"), ctl_text(ctl, "--metadata-service-uri"));
     return status;
 }
 

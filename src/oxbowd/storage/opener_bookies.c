@@ -1,4 +1,6 @@
 // opener_bookies.c - opens a BookKeeper cluster: first a ZooKeeper session of its own, then the client.
+#include <string.h>
+
 #include "metastore/zookeeper/zookeeper.h"
 #include "oxbowd/storage/opener.h"
 #include "oxbowd/storage/store_settings.h"
@@ -62,9 +64,27 @@ static ox_step join_connected(struct ox_seq *s)
     return OX_WAIT(s, join_opened);
 }
 
+// The parser of BookKeeper's URIs gives both lists of servers the same form.
+static bool join_shares_zookeeper(const struct joining *j)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("metadata-store:%s", j->opener->config->metadataStoreUrl);
+    struct ox_bk_uri own = {0};
+    char why[sizeof j->open.why];
+    if (ox_bk_uri_parse(text, &own, why) != OX_OK)
+        return false;
+    bool is_shared = strcmp(own.servers, j->uri.servers) == 0;
+    ox_bk_uri_fini(&own);
+    return is_shared;
+}
+
 static ox_step join_opened(struct ox_seq *s)
 {
     struct joining *j = join_of(s);
+    if (s->err == OX_OK && join_shares_zookeeper(j))
+        ox_warn(s->loop->log, "oxbowd.zookeeper.shared", "storage=%s hint=" OX_LOG_Q, j->name,
+                "BookKeeper uses the brokers' ZooKeeper, so restoring a backup of that loses all newer ledgers; "
+                "`oxbowctl metadata move` can separate them");
     if (s->err == OX_OK)
         *j->ret = j->open.place;
     else

@@ -54,6 +54,16 @@ static ox_step check_refuse(struct ox_seq *s)
     return OX_FINISH(s, OX_E_CONFLICT);
 }
 
+static ox_step check_ignore(struct ox_seq *s)
+{
+    const struct check *c = check_of(s);
+    ox_warn(s->loop->log, "oxbowd.storage_url.ignored", "configured=" OX_LOG_Q " active=" OX_LOG_Q " hint=" OX_LOG_Q,
+            c->uri, ox_json_text(c->entry, ENTRY_URI),
+            "storageUrl is not a registered address, and the broker uses the active storage instead; "
+            "set it to that, or create a second cluster's metadata with oxbowd --copy-settings-to");
+    return OX_FINISH(s, OX_OK);
+}
+
 // A bucket that does not answer may be a registered one at its former endpoint.
 static bool check_found_foreign(const struct check *c, enum ox_err err)
 {
@@ -69,7 +79,7 @@ static ox_step check_opened(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     }
     if (s->err != OX_OK)
-        return c->taking_over || check_found_foreign(c, s->err) ? OX_GOTO(s, check_refuse) : OX_FINISH(s, OX_OK);
+        return c->taking_over || check_found_foreign(c, s->err) ? OX_GOTO(s, check_refuse) : OX_GOTO(s, check_ignore);
     bool passes = !c->taking_over || ox_json_text_is(c->entry, "identity", c->place->identity);
     ox_seq_bind(s, &c->op, "storage_url.close");
     ox_place_close(c->place, &c->op);
@@ -91,7 +101,7 @@ static ox_step check_buckets_listed(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     for (size_t i = 0; i < c->buckets.count; i++)
         if (strcmp(c->buckets.names[i], "claims") != 0 && !check_is_registered(c, "identity", c->buckets.names[i]))
-            return OX_FINISH(s, OX_OK);
+            return OX_GOTO(s, check_ignore);
     return OX_GOTO(s, check_open);
 }
 

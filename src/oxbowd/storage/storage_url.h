@@ -8,7 +8,7 @@
 #include "oxbowd/storage/opener.h"
 
 // Fails if `uri`, the canonical storageUrl, is a bucket that the cluster has never used. If the cluster has
-// unregistered a bucket, any address may have been that one's, and passes.
+// unregistered a bucket, any address may have been that one's, and passes with a warning.
 //
 // `taking_over` is for an operator's restore of shared metadata that the data directory has never run on. If the active
 // storage is a bucket, `uri` must then lead to it.
