@@ -1,6 +1,4 @@
 // seek.c - moving a subscription's cursor, and removing a subscription: consumers first, then reads, then the cursor.
-#include <stdio.h>
-
 #include "base/mem.h"
 #include "broker/format/entry.h"
 #include "broker/subscription/txn_acks_int.h"
