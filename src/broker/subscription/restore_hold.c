@@ -88,7 +88,7 @@ bool restore_hold_is_needed(const struct ox_subscription *s, char *why, size_t w
             why, why_bytes,
             "%.128s has no other subscription and no retention, so its recovered messages would be deleted unread: "
             "run `topics create-subscription --messageId earliest` or set a retention first, or `topics "
-            "unsubscribe --force` if nobody needs them",
+            "unsubscribe --force` to give them up",
             s->topic->name.local);
     return is_needed;
 }
