@@ -4,8 +4,10 @@ import contextlib
 import shutil
 
 import pytest
+from binaries import BUILD
 from confluent_kafka import ShareConsumer
 from mirroring import Log, until
+from release_build import release_build
 from rest import topic_path
 from test_failback_restore import restore_metadata
 from test_topic_rules import OF_PULSAR, create
@@ -60,3 +62,15 @@ def test_a_topic_that_a_restore_brings_back_keeps_its_groups(broker, tmp_path):
         assert log.committed() == 3
     restore_metadata(broker, tmp_path / "backup")
     assert [log.committed() for log in logs] == [3, 3]
+
+
+@pytest.mark.soak
+def test_offsets_survive_a_coordinator_that_notes_no_creation_time(broker):
+    logs = [create(broker, kind, kind).write(range(5)) for kind in OF_PULSAR]
+    for offset, build in enumerate((release_build("22623385"), BUILD), 1):
+        for log in logs:
+            log.commit(offset)
+            assert log.committed() == offset
+        broker.build = build
+        broker.restart()
+        assert [log.committed() for log in logs] == [offset, offset]

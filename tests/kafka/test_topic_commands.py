@@ -122,10 +122,11 @@ def test_a_created_topic_keeps_its_messages_unless_a_retention_was_set(new_broke
         until(lambda: any(f"/{name}" in line for line in broker.events("topic.inactive")), f"the deletion of {name}")
 
     eager = "brokerDeleteInactiveTopicsFrequencySeconds=1", "brokerDeleteInactiveTopicsMaxInactiveDurationSeconds=1"
-    broker = new_broker.start(*SMALL, *eager, "managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0")
+    broker = new_broker.start(*SMALL, "managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0")
     created = broker.ctl("topics", "create", "kept")
     fill("kept")
-    broker.restart().must("POST", f"{topic_path('kept')}/trim")
+    broker.stop()
+    broker.start(*broker.settings, *eager).must("POST", f"{topic_path('kept')}/trim")
     broker.must("PUT", topic_path("by-pulsar"))
     fill("by-pulsar")
     await_deletion("by-pulsar")
