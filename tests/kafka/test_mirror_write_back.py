@@ -48,7 +48,7 @@ def total(brokers, metric):
 def test_a_group_continues_at_kafka_after_oxbow_is_lost(brokers, kafka, topic):
     source = Log(kafka, topic).create(PARTITIONS).write(range(5))
     mirror, copy = promote(brokers[0], kafka, source)
-    with MixedLoad(copy.bootstrap, topic) as load:
+    with MixedLoad(source, copy) as load:
         load.advance()
         assert mirror.rest("POST", "/rescue", {}).ok().json() == {"complete": True, "partitions": []}
     assert_same_records(source, copy)
@@ -96,7 +96,7 @@ def test_new_partitions_and_selected_topics_go_back_too(brokers, kafka, topic):
 @pytest.mark.soak
 def test_the_only_broker_is_killed_at_each_step(broker, kafka, topic):
     mirror, copy = promote(broker, kafka.gated, source := Log(kafka, topic).create(PARTITIONS))
-    with MixedLoad(copy.bootstrap, topic) as load:
+    with MixedLoad(source, copy) as load:
         for api, replies in STEPS:
             with kafka.gated.hold(api, replies) as gate:
                 gate.wait()
@@ -109,12 +109,17 @@ def test_the_only_broker_is_killed_at_each_step(broker, kafka, topic):
 
 def strike(owner, fault, load):
     """Another broker has the partitions, and has served the producers, when this returns."""
+
+    def leaders():
+        return {p.leader_id for p in load.copy.metadata().topics[0].partitions}
+
     if fault == "freeze":
+        former = next(b.node_id for b in load.copy.metadata().brokers if f"{b.host}:{b.port}" == owner.bootstrap)
         with owner.frozen():
-            load.advance()
+            until(lambda: not leaders() & {former, -1}, "the takeover")
     else:
         (owner.kill if fault == "kill" else owner.stop)()
-        load.advance()
+    load.advance()
 
 
 @pytest.mark.soak
@@ -124,7 +129,7 @@ def test_the_owner_changes_at_each_step(kafka, topic, tmp_path, fault):
     with brokers_on_a_bucket(tmp_path, 2) as cluster:
         survivor, owner = cluster.members
         mirror, copy = promote(survivor, kafka.gated, source := Log(kafka, topic).create(PARTITIONS))
-        with MixedLoad(copy.bootstrap, topic) as load:
+        with MixedLoad(source, copy) as load:
             for api, replies in STEPS:
                 for p in range(PARTITIONS):
                     cluster.move(f"{topic}-partition-{p}", owner)
@@ -166,9 +171,10 @@ def test_a_rolling_restart_and_a_crash_of_kafka_shift_no_offset(brokers, tmp_pat
         nodes = three_brokers(peers, release)
         source = Log(nodes[0], "t")
         until(lambda: len(source.metadata().brokers) == 3, "all brokers")
-        source.create(PARTITIONS, {"min.insync.replicas": 2}, replication_factor=3).commit(0)
+        source.create(PARTITIONS, {"min.insync.replicas": 2}, replication_factor=3)
+        assert source.committed() < 0  # creates the topic of the offsets while all brokers run
         mirror, copy = promote(brokers[0], nodes[0], source)
-        with MixedLoad(copy.bootstrap, "t") as load:
+        with MixedLoad(source, copy) as load:
             for offset, node in enumerate(nodes, 1):
                 load.advance()
                 wait_until_written_back(source, copy)

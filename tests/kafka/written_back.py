@@ -16,7 +16,7 @@ from object_stores import MinIO, use_dummy_credentials
 from peers import Peers
 from records import DEADLINE, client_config, read
 
-PARTITIONS = 3
+PARTITIONS, BACKLOG_OFFSETS = 3, 100
 
 
 @contextlib.contextmanager
@@ -33,21 +33,27 @@ def brokers_on_a_bucket(folder: Path, count: int) -> Iterator[Brokers]:
 
 
 class MixedLoad:
-    """A plain, an idempotent and two transactional producers, which abort every third transaction."""
+    """A plain, an idempotent and two transactional producers, which abort every third transaction.
 
-    def __init__(self, bootstrap: str, topic: str) -> None:
-        self.bootstrap, self.topic, self.stop = bootstrap, topic, threading.Event()
+    They take turns in each partition, so nearly every batch costs the write-back a round trip. To keep a slow machine
+    from falling ever further behind, they pause while the source lacks more than a few rounds, except for `advance`.
+    """
+
+    def __init__(self, source: Log, copy: Log) -> None:
+        self.source, self.copy, self.has_room = source, copy, False
+        self.bootstrap, self.topic, self.stop = copy.bootstrap, copy.name, threading.Event()
         self.kinds: list[dict[str, Any]] = [
             {"compression_type": "lz4"},
             {"compression_type": "gzip", "enable_idempotence": True},
-            {"compression_type": "zstd", "transactional_id": f"{topic}-1", "transaction_timeout_ms": 120000},
-            {"transactional_id": f"{topic}-2", "transaction_timeout_ms": 120000},
+            {"compression_type": "zstd", "transactional_id": f"{copy.name}-1", "transaction_timeout_ms": 120000},
+            {"transactional_id": f"{copy.name}-2", "transaction_timeout_ms": 120000},
         ]
-        self.rounds = [0] * len(self.kinds)
+        self.rounds, self.wanted = [0] * len(self.kinds), [0] * len(self.kinds)
 
     def __enter__(self) -> "MixedLoad":
-        self.pool = ThreadPoolExecutor()
+        self.pool = ThreadPoolExecutor(len(self.kinds) + 1)
         self.futures = [self.pool.submit(self.produce, index) for index in range(len(self.kinds))]
+        self.futures.append(self.pool.submit(self.pace))
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -56,12 +62,20 @@ class MixedLoad:
             for future in self.futures:
                 future.result()
 
+    def pace(self) -> None:
+        while not self.stop.wait(0.1):
+            self.has_room = False
+            with contextlib.suppress(OSError):
+                self.has_room = self.copy.offset() - self.source.offset() < BACKLOG_OFFSETS
+
     def produce(self, index: int) -> None:
         producer = Producer(client_config(self.bootstrap, **self.kinds[index]))
         if transactional := "transactional_id" in self.kinds[index]:
             producer.init_transactions(DEADLINE)
         producer.list_topics(self.topic, DEADLINE)
         while not self.stop.wait(0.02):
+            if not self.has_room and self.rounds[index] >= self.wanted[index]:
+                continue
             if transactional:
                 producer.begin_transaction()
             try:
@@ -81,11 +95,11 @@ class MixedLoad:
 
     def advance(self) -> None:
         """Waits until every producer has completed a commit and an abort that began after this call."""
-        wanted = [count + 4 for count in self.rounds]
+        self.wanted = [count + 4 for count in self.rounds]
 
         def has_advanced() -> bool:
             assert not [future.result() for future in self.futures if future.done()]
-            return all(count >= least for count, least in zip(self.rounds, wanted, strict=True))
+            return all(count >= least for count, least in zip(self.rounds, self.wanted, strict=True))
 
         until(has_advanced, "the producers' progress")
 

@@ -101,6 +101,20 @@ def test_silent_source_ends_the_wait_and_does_not_hold_up_a_stop(broker, link, m
         assert broker.stop() == 0
 
 
+def test_a_new_schema_is_written_back_before_its_record(broker, source, link, old, mirror):
+    orders = Log(source, "orders").create()
+    copy = mirror.add_and_forward(orders)
+    mirror.forward(old.log)
+    mirror.promote(writeBack=True, force=True)
+    with link.hold("Produce") as gate:
+        broker.register("orders-value", schema("newer"))
+        copy.write(["uses it"])
+        gate.wait()
+        until(lambda: any("topic _schemas" in line for line in broker.events("mirror.partition.failed")), "the wait")
+    until(lambda: orders.offset() == 1, "the record at the source")
+    assert any(b"newer" in batch for batch in old.log.batches())
+
+
 def test_ready_objects_and_rescued_records_get_their_schemas(broker, source, link, old):
     orders, mirror = Log(source, "orders").create(), Cutover(broker).create(link)
     mirror.add_and_forward(orders)

@@ -186,7 +186,11 @@ static ox_step following_survey(struct ox_seq *s)
     f->run = t ? t->run : 0;
     f->id = local ? local->id : (struct ox_kafka_uuid){0};
     f->partitions = local ? local->partitions : 0;
-    if (!local || (t && !ox_kafka_uuid_equal(t->id, f->id)))
+    bool is_deleted = t && !ox_kafka_uuid_equal(t->id, f->id);
+    if (is_deleted)
+        ox_warn(f->mirror->all->log, "mirror.write_back.topic_deleted", "mirror=%s topic=%s reason=" OX_LOG_Q,
+                f->mirror->name, f->name, "it stays at the source, and a new topic of this name is not written back");
+    if (!local || is_deleted)
         return OX_GOTO(s, following_record);
     survey_want(&f->ends.survey, f->name);
     ox_seq_bind(s, &f->ends.op, "mirror.back.survey");

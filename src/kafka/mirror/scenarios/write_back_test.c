@@ -339,13 +339,6 @@ static void test_streams_purges_only_what_has_been_written_back(void **state)
     assert_int_equal(p->start, 1);
 }
 
-static enum ox_err plan_end_write_back(struct registry_update *u, struct plan *plan)
-{
-    (void)u;
-    plan_find(plan, "t")->writes_back = false;
-    return OX_OK;
-}
-
 static void test_a_write_in_flight_at_the_end_is_not_left_behind(void **state)
 {
     PAIR;
@@ -353,10 +346,7 @@ static void test_a_write_in_flight_at_the_end_is_not_left_behind(void **state)
     cut(a, true);
     SEND(b, 0, NULL, "a=1");
     pass(b, 100);
-    struct registry_update update = {.name = "m", .edit = plan_end_write_back};
-    rig_op(&b->rig, &update.op);
-    registry_update(b->kafka.mirrors, &update);
-    assert_err(rig_wait(&b->rig, &update.op), OK);
+    DO(b, DETACH);
     SEND(b, 0, NULL, "b=1");
     cut(a, false);
     pass(b, 60000);
@@ -364,6 +354,30 @@ static void test_a_write_in_flight_at_the_end_is_not_left_behind(void **state)
     assert_int_equal(progress(b).row.write_back, BACK_ENDED);
     assert_int_equal(progress(b).row.last_mirrored_offset, 1);
     DO(b, DELETE);
+}
+
+// The applications have continued at the source, while this cluster was lost with one record of lag.
+static void test_a_cluster_that_returns_sets_only_its_lag_aside(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    write_all_kinds(b);
+    assert_level(a);
+    cut(a, true);
+    kafka_world_restart(b);
+    SEND(b, 0, NULL, "g=1");
+    SEND(a, 0, NULL, "h=1 i=1");
+    cut(a, false);
+    assert_stopped(b, "the last equal offset is 9");
+    DO(b, DETACH);
+    DO(b, ADD, .truncate = true);
+    for (int i = 0; i < 2; i++) {
+        pass(b, 20000);
+        await_state(b, "MIRRORING");
+        assert_int_equal(shown(b, 0, "divergentRecords").number, 1);
+        assert_keys(b, "abcxydef--hi");
+        kafka_world_restart(b);
+    }
 }
 
 // ---- groups, schemas and topics
@@ -443,6 +457,7 @@ int main(int argc, char **argv)
         PAIR_TEST(test_retention_waits_for_a_day_and_then_stops_the_write_back),
         PAIR_TEST(test_streams_purges_only_what_has_been_written_back),
         PAIR_TEST(test_a_write_in_flight_at_the_end_is_not_left_behind),
+        PAIR_TEST(test_a_cluster_that_returns_sets_only_its_lag_aside),
         PAIR_TEST(test_offsets_wait_for_the_earlier_records_of_all_topics),
         PAIR_TEST(test_records_wait_for_the_earlier_schemas),
         PAIR_TEST(test_a_deleted_topic_holds_no_offsets_up_and_stays_at_the_source),
