@@ -54,6 +54,13 @@ static enum ox_kafka_error command_check_home(const struct txn_command *c, const
     return outcome.changed || outcome.error ? error : OX_KAFKA_NONE;
 }
 
+// Another broker may have taken the log over, and given the producer its epoch. The refusal is fatal for the producer,
+// so a write must first show that the log is still this broker's.
+static bool command_is_ahead(const struct txn_command *c, const struct txn *t)
+{
+    return c->error == OX_KAFKA_PRODUCER_FENCED && c->input.producer.epoch > t->status.current.epoch;
+}
+
 static void command_apply(struct txn_command *c)
 {
     struct ox_kafka_txns *txns = c->task.server->txns;
@@ -79,6 +86,8 @@ static void command_apply(struct txn_command *c)
     if (command_check_partitions(c, t) || outcome.changed) {
         t = txn_change(c->task.log, &record);
         txn_advance(t);
+    } else if (t && command_is_ahead(c, t)) {
+        txn_change(c->task.log, &(struct oxk_transaction_record){c->id, t->status, NULL, 0});
     }
     bool awaits_markers = c->error ? c->error == OX_KAFKA_CONCURRENT_TRANSACTIONS : c->input.verb == TXN_END;
     if (t && t->marking && awaits_markers) {

@@ -62,6 +62,20 @@ static void test_the_timeout_keeps_running_across_restarts(void **state)
     assert_int_equal(commit(w, id, 0)->error_code, OX_KAFKA_PRODUCER_FENCED);
 }
 
+static void test_a_newer_epoch_is_fenced_only_after_a_write_to_the_log(void **state)
+{
+    struct kafka_world *w = *state;
+    int64_t id = begin(w);
+    const struct ox_mledger *ml = loaded(w)->log->topic->ml;
+    uint64_t before = ml->total_entries;
+    assert_int_equal(add(w, id, 1), OX_KAFKA_PRODUCER_FENCED);
+    assert_int_equal(ml->total_entries, before + 1);
+    kafka_world_restart(w);
+    run_for_seconds(w, 10);
+    assert_int_equal(ox_map_count(&loaded(w)->partitions), 2);
+    assert_int_equal(commit(w, id, 0)->error_code, OX_KAFKA_NONE);
+}
+
 // The signal precedes the loss, so a review in between finds nothing.
 static void test_a_refused_commit_does_not_use_up_the_signal_of_a_loss(void **state)
 {
@@ -196,6 +210,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         KAFKA_TEST(test_the_timeout_keeps_running_across_restarts),
+        KAFKA_TEST(test_a_newer_epoch_is_fenced_only_after_a_write_to_the_log),
         KAFKA_TEST(test_a_refused_commit_does_not_use_up_the_signal_of_a_loss),
         KAFKA_TEST(test_a_log_loads_again_without_a_request),
         KAFKA_TEST(test_only_an_idle_id_expires),
