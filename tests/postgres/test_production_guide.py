@@ -1,12 +1,14 @@
 """Follows docs/start/production.md on local servers, and compares each answer of its checklist with the guide's."""
 
 import contextlib
+import functools
 import os
 import re
 import subprocess
 from pathlib import Path
 
 from binaries import BUILD
+from brokers import UNHURRIED
 from certificates import Authority
 from object_stores import ROOT
 from ports import free_port
@@ -14,7 +16,8 @@ from postgres import program
 from waiting import wait_for
 
 GUIDE = (Path(__file__).resolve().parents[2] / "docs/start/production.md").read_text()
-READ = re.search(r"oxbowctl consume .*", GUIDE)[0]
+# A reader types these some seconds after a start or a failure.
+AFTER_A_MOMENT = "oxbowctl brokers list", "oxbowctl status", "oxbowctl consume"
 DEADLINE = 120  # seconds
 
 
@@ -52,7 +55,7 @@ def start_broker(running, data, settings):
     config, log = data.with_suffix(".conf"), data.with_suffix(".log")
     config.write_text(settings)
     with log.open("w") as file:
-        command = ["oxbowd", "--config", config, "--data", data]
+        command = ["oxbowd", "--config", config, "--data", data, "--set", UNHURRIED]
         process = running.enter_context(subprocess.Popen(command, stderr=file, env=environment()))
     running.callback(process.kill)
     wait_for(lambda: "oxbowd.ready" in log.read_text() or process.poll() is not None, "the start", DEADLINE)
@@ -60,15 +63,20 @@ def start_broker(running, data, settings):
     return process
 
 
+def answers(folder, script, expected):
+    # oxbowctl takes brokers that share a loopback address for a port mapping.
+    printed = re.sub(r"oxbowctl: warning: .* is mapped to .*\n", "", shell(folder, script))
+    print(printed)
+    return re.fullmatch(".*".join(map(re.escape, expected.split("..."))), printed, re.S)
+
+
 def check(folder, login, block):
     for command, expected in re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n)*)", block, re.M):
-        # oxbowctl takes brokers that share a loopback address for a port mapping.
-        printed = re.sub(r"oxbowctl: warning: .* is mapped to .*\n", "", shell(folder, login + command))
-        assert re.fullmatch(".*".join(map(re.escape, expected.split("..."))), printed, re.S), f"{command}\n{printed}"
-
-
-def wait_until_printed(folder, script, text):
-    wait_for(lambda: text in shell(folder, script), text, DEADLINE, 0.2)
+        passes = functools.partial(answers, folder, login + command, expected)
+        if command.startswith(AFTER_A_MOMENT):
+            wait_for(passes, command, DEADLINE, 0.2)
+        else:
+            assert passes(), command
 
 
 def test_the_guide_leads_to_a_cluster_that_passes_its_checklist(tmp_path, new_pair, bucket):
@@ -88,13 +96,10 @@ def test_the_guide_leads_to_a_cluster_that_passes_its_checklist(tmp_path, new_pa
     shell(tmp_path, keys)
     with contextlib.ExitStack() as running:
         brokers = [start_broker(running, tmp_path / f"broker-{n}", text) for n, text in enumerate(settings)]
-        wait_until_printed(tmp_path, login + "oxbowctl brokers list | wc -l", "3\n")
-        wait_until_printed(tmp_path, login + "oxbowctl status", "Needs attention: nothing")
         for block in blocks("console", machines[0]):
             if "consume" in block:
                 brokers[2].kill()
-                wait_until_printed(tmp_path, login + READ, "1000\n")
+                check(tmp_path, login, block)
                 primary.kill()
                 standby.promote()
-                wait_until_printed(tmp_path, login + READ, "1000\n")
             check(tmp_path, login, block)

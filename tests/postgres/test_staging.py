@@ -94,13 +94,13 @@ def test_a_former_bucket_may_be_named_by_production_only(new_broker, staging, po
     assert bucket.keys() == objects
     for key in bucket.keys("former/"):
         bucket.delete(key)
-    assert "takeover:" not in restore(production, url, former, status=0)
+    assert "replaces:" not in restore(production, url, former, status=0)
     shutil.rmtree(production.data)
     assert ctl(production.start(), "consume orders") == ["kept\n"]
     assert production.events("oxbowd.storage_url.ignored")
     production.stop()
     active = bucket.uri(endpoint=bucket.store.url.replace("127.0.0.1", "localhost"))
-    assert "takeover:" in restore(staging, copy, active, status=0)
+    assert "replaces:" in restore(staging, copy, active, status=0)
     restore(production, url, former, status=0)  # as that line advises
     assert ctl(production.start(), "consume orders") == ["kept\n"]
 

@@ -253,7 +253,7 @@ static void report_warnings(const struct report *r, const struct restore_plan *p
 {
     struct ox_str line = {0};
     if (r->request->is_elsewhere) {
-        ox_str_adds(&line, "takeover: this data directory has not run on this metadata store. If that is a copy, the "
+        ox_str_adds(&line, "replaces: this data directory has not run on this metadata store. If that is a copy, the "
                            "restore takes the storages from the original cluster, whose brokers no longer start. For a "
                            "second cluster, use --copy-settings-to. To undo this, start no broker here, and run "
                            "--restore-metadata on the original");
