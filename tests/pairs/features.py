@@ -50,6 +50,8 @@ class Feature:
 
 def configure(cell, configs):
     """A mirrored topic follows its source, and refuses a change of its own. A forwarded one passes the change on."""
+    if back := cell.find(WriteBack):  # configs are not written back
+        back.source.set_configs(configs)
     if cell.subject is cell.origin or cell.find(Forwarding):
         cell.subject.set_configs(configs)
         return
@@ -68,7 +70,7 @@ class Retention(Feature):
 
     def __init__(self, cell):
         super().__init__(cell)
-        self.copy, self.expired, self.ballast, self.old_ledgers = cell.origin, set(), set(), {}
+        self.copy, self.expired, self.ballast, self.old_ledgers = cell.copies[0], set(), set(), {}
         if cell.kind is KAFKA:
             limit = {"retention.bytes": KAFKA.retained_bytes, "cleanup.policy": cleanup_policy(cell, "delete")}
             configure(cell, limit)
@@ -92,6 +94,9 @@ class Retention(Feature):
             until(lambda copy=copy, old=old: not old & copy.ledgers(), f"the expiry of the ledgers {old} of {copy}")
 
     def judge(self, copy, fate):
+        back = self.cell.find(WriteBack)
+        if back and copy is back.copy and self.cell.kind is not KAFKA and not back.was_demoted:
+            return
         if self.applies_to(copy):
             fate.unread |= self.expired
             fate.freed |= self.expired
@@ -256,6 +261,9 @@ class Mirror(Feature):
     def __init__(self, cell):
         super().__init__(cell)
         self.mirror = Cutover(cell.clusters["home"], cell.name)
+        if cell.find(WriteBack):
+            assert "is written back" in self.mirror.refusal(409, "add", self.copy, truncate=True)
+            raise Refused
         config = {"bootstrap.servers": cell.origin.cluster.bootstrap, "mirror.metadata.refresh.interval.ms": "1000"}
         config["mirror.groups.include"] = cell.name  # or else seventy mirrors would read all groups every second
         self.mirror.rest("PUT", body={"config": config}).ok()
@@ -290,6 +298,9 @@ class Forwarding(Feature):
             reason = Cutover(cell.clusters["home"], cell.name).refusal(404, "forward", cell.origin)
             assert "no mirror has this name" in reason
             raise Refused
+        if back := cell.find(WriteBack):
+            assert "promoted" in back.mirror.refusal(409, "forward", back.copy)
+            raise Refused
         self.mirrored = cell.find(Mirror) or Mirror(cell)
         super().__init__(cell)
         self.mirror, self.forwarded = self.mirrored.mirror, {}  # the last count of each broker
@@ -314,6 +325,55 @@ class Forwarding(Feature):
         self.mirrored.await_effect()
         self.mirror.promote(self.copy)
         self.mirrored.await_independence()
+
+
+class WriteBack(Feature):
+    """The topic is promoted at once, and "source" gets what "home" stores. It is later demoted for one round."""
+
+    needs_source = True
+
+    def __init__(self, cell):
+        self.source, self.was_demoted = cell.origin, False
+        if not cell.find(Forwarding):
+            cell.features.append(self.forward(cell))
+        super().__init__(cell)
+        self.mirror = cell.find(Forwarding).mirror
+        if cell.find(ShareGroup):
+            self.mirror.wait_for_syncs()
+            assert "share group" in self.mirror.refusal(409, "promote", self.copy, writeBack=True)
+            raise Refused
+        self.promote()
+
+    def forward(self, cell):
+        return Forwarding(cell)
+
+    def lead(self, leader, follower):
+        self.cell.origin, leader.upstream, follower.upstream = leader, None, leader
+
+    def promote(self):
+        self.mirror.promote(self.copy, writeBack=True)
+        self.mirror.wait(self.copy, state="STOPPED")
+        self.lead(self.copy, self.source)
+
+    def await_effect(self):
+        if self.source.upstream:
+            self.mirror.wait_for_topic(self.copy, writeBack={"lag": 0, "lagMs": 0, "stopped": False})
+
+    def take_over(self):
+        self.await_effect()
+        if self.cell.find(ShareGroup):
+            assert "share group" in self.mirror.refusal(409, "demote", self.copy)
+            return
+        if self.cell.find(Retention) and self.cell.kind is not KAFKA:  # the source's policy is not copied
+            assert "would delete records" in self.mirror.refusal(409, "demote", self.copy)
+            self.copy.set_configs({"retention.bytes": 1 << 20})
+        self.mirror.demote(self.copy)
+        self.cell.find(Forwarding).forwarded.clear()  # the brokers have restarted
+        self.was_demoted = True
+        self.lead(self.source, self.copy)
+        self.cell.play()
+        self.cell.find(Forwarding).mirrored.await_effect()
+        self.promote()
 
 
 class Replication(Feature):

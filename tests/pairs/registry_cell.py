@@ -7,7 +7,16 @@ import pytest
 from cell import Cell, Fate, Refused
 from clusters import Cluster
 from confluent_kafka import KafkaException
-from features import Compaction, Deduplication, Feature, Forwarding, PulsarTransactions, Retention, Transactions
+from features import (
+    Compaction,
+    Deduplication,
+    Feature,
+    Forwarding,
+    PulsarTransactions,
+    Retention,
+    Transactions,
+    WriteBack,
+)
 from registry import RegistryBroker
 from topics import KAFKA, until
 
@@ -56,6 +65,19 @@ class ForwardingAlone(Forwarding):
         self.mirrored.await_effect()
 
 
+class RefusedWriteBack(WriteBack):
+    """The source's registry lets no other writer in. tests/registry goes back to one that does."""
+
+    def forward(self, cell):
+        return ForwardingAlone(cell)
+
+    def promote(self):
+        assert "while its own registry is on" in self.mirror.promote(self.copy, writeBack=True)["warning"]
+        self.mirror.post("detach", self.copy).ok()
+        self.cell.find(Forwarding).mirrored.await_independence()
+        raise Refused
+
+
 # Any other feature acts as it does on every topic.
 VARIANTS = {
     Retention: RefusedRetention,
@@ -63,6 +85,7 @@ VARIANTS = {
     PulsarTransactions: RefusedPulsarTransactions,
     Deduplication: DeduplicationAlone,
     Forwarding: ForwardingAlone,
+    WriteBack: RefusedWriteBack,
 }
 
 

@@ -129,7 +129,9 @@ class PulsarTopic:
     def read(self, copy, compacted):
         reader = copy.cluster.client.create_reader(copy.log, pulsar.MessageId.earliest, is_read_compacted=compacted)
         with contextlib.closing(reader):
-            return labels(reader.read_next(SECONDS * 1000).data() for _ in iter(reader.has_message_available, False))
+            values = [reader.read_next(SECONDS * 1000).data() for _ in iter(reader.has_message_available, False)]
+        # This client delivers an empty message for one that compaction has removed from its batch.
+        return labels(value for value in values if value or not compacted)
 
 
 KAFKA, PULSAR = KINDS = KafkaTopic(), PulsarTopic()
