@@ -38,6 +38,7 @@ OTHERWISE = {
     r" set-offload-policies ": "by the names that hold for every driver",
     r"^topics expire-messages-all-subscriptions ": "nothing to expire is no failure of this broker (docs/reference/admin.md)",
     r"^topics stats .* -sbs": "switched on by its option, which pulsar-admin's switches off",
+    r"^topics truncate ": "it then asks what the topic has kept",
 }
 # What pulsar-admin asks beside the thing itself: it looks a default up that the broker knows.
 BESIDE = re.compile(r"/admin/v2/brokers/configuration/runtime$")

@@ -2,7 +2,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/kafka/handlers.h"
 #include "admin/namespace/replication.h"
 #include "admin/rest/access.h"
 #include "admin/rest/each.h"
