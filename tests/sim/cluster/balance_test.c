@@ -257,6 +257,32 @@ static void test_broker_without_a_zone_gets_an_even_share(void **state)
     scenario_end(s);
 }
 
+static bool zoned_source_would_shed(struct scenario *s, double usage)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("/oxbow/load/%s", s->source->id);
+    OX_CLEANUP(ox_free_ptr)
+    char *report = ox_asprintf("{\"usage\":%f,\"bytesPerSecond\":400,\"reportedAt\":1e15,\"heaviest\":"
+                               "[{\"bundle\":\"" RIG_NS "/0x00000000_0x40000000\",\"bytesPerSecond\":100}]}",
+                               usage);
+    rig_put(s->rig, path, report);
+    rig_run(s->rig, 100 * OX_MS);
+    return scenario_ask(s, "GET", "ownership/balance", NULL, "destination");
+}
+
+static void test_only_a_heavy_load_is_shed_to_another_zone(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    rig_set(s->rig, "defaultNumberOfNamespaceBundles", "4");
+    for (size_t i = 0; i < s->rig->count; i++)
+        zoned_start_broker(s, &s->rig->brokers[i]);
+    scenario_start(s, 1);
+    assert_false(zoned_source_would_shed(s, 0.4));
+    assert_true(zoned_source_would_shed(s, 0.6));
+    scenario_end(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -268,6 +294,7 @@ int main(void)
         cmocka_unit_test(test_broker_that_has_yielded_gets_its_share_back),
         cmocka_unit_test(test_partitions_return_to_their_zones_after_each_change_of_the_brokers),
         cmocka_unit_test(test_broker_without_a_zone_gets_an_even_share),
+        cmocka_unit_test(test_only_a_heavy_load_is_shed_to_another_zone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
