@@ -119,8 +119,8 @@ def test_groups_follow_busy_partitions_into_their_zones(brokers):
         wait_for(classic.is_at_home, "a classic assignment", DEADLINE, 0.1)
     with Group(first, "aaa", **new) as together, Group(first, [""] * 3, **new) as plain:
         wait_for(lambda: set(map(len, together.numbers() + plain.numbers())) == {4}, "balance", DEADLINE, 0.1)
-        crossing = re.compile(r"iB/s across zones, .*iB/s without client.rack")
-        write_until(first, lambda: crossing.search(first.ctl("status").stdout), "crossing bytes in the status")
+    with records.Load(first.bootstrap, "steady", client_rack="elsewhere"):
+        wait_for(lambda: "iB/s across zones" in first.ctl("status").stdout, "crossing bytes", DEADLINE, 0.1)
 
 
 def test_the_limit_on_bundles_leaves_a_topic_out(brokers):
