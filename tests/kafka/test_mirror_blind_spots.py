@@ -62,8 +62,10 @@ def test_hidden_groups_are_not_taken_for_none(secured, admin, broker, readable):
     assert "Describe on the cluster" in said and "--accept hiddenGroups\n" in said
     assert "may hide groups" in mirror.ctl("describe") and len(broker.events("mirror.source.hides")) == 1
     assert not findings(mirror, "problems", "--accept", "hiddenGroups")
+    assert "can lose or skip" in mirror.ctl("ready", "--watch", 0, "--accept", "hiddenGroups")
     admin.set_acls(*reader(readable), acl("bob", "DESCRIBE", "group", "*"))
     assert not findings(mirror) and "hides single groups" in findings(mirror, "warnings")["permissions"]
+    assert "lose no record" in mirror.ctl("ready", "--watch", 0, "--accept", "hiddenGroups")
     assert Log(broker, readable).committed() == 0 and "may hide groups" not in mirror.ctl("describe")
     admin.set_acls(*reader(readable), CLUSTER)
     assert list(findings(mirror)) == ["groups"]
@@ -174,6 +176,16 @@ def test_an_exclusion_asks_at_a_terminal_before_it_fails_topics_over(shared_brok
         assert mirror.topic(source)["state"] == "MIRRORING"
         with on_terminal(broker, "mirrors", "update", mirror.name, "--exclude", "test.*") as (process, reply):
             assert source.name in reply("Fail them over?", text) and process.wait() == status
+    mirror.wait(source, state="STOPPED")
+
+
+@pytest.mark.parametrize("name", ["mirror.topics.exclude", "topics.exclude"])
+def test_an_exclusion_through_rest_names_the_topics_that_fail_over(shared_broker, broker, source, name):
+    mirror = Cutover(broker).create(shared_broker)
+    mirror.add(source)
+    for pattern, warning in (("other", None), ("test.*", f"the exclusion starts a failover of {source.name}")):
+        answer = mirror.rest("POST", body={"config": {name: pattern}})
+        assert (answer.status, answer.headers.get("X-Oxbow-Warning")) == (204, warning)
     mirror.wait(source, state="STOPPED")
 
 

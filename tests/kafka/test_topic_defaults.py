@@ -175,6 +175,17 @@ def test_status_names_a_topic_that_does_not_follow_and_one_command_makes_it(new_
     assert limits(broker, "old")[0] == "-1"
 
 
+def test_a_lowered_default_warns_of_the_pulsar_topics_that_have_stored_none(broker):
+    broker.ctl("topics", "create", "created")
+    for name in ("following", "other"):
+        broker.must("PUT", f"persistent/public/default/{name}/partitions", "1")
+        Log(broker, name).write(["a"])
+    broker.ctl("topics", "follow-defaults", "following")
+    answer = set_default(broker, "kafkaLogRetentionMs", 60000)
+    assert [limits(broker, name)[0] for name in ("created", "following", "other")] == [WEEK, WEEK, "60000"]
+    assert "also follow a lower one" in answer.headers["X-Oxbow-Warning"]
+
+
 def test_status_names_a_topic_that_an_earlier_cleanup_policy_expires(broker):
     log = Log(broker, "t").create()
     assert "only to new topics" in set_default(broker, "kafkaLogCleanupPolicy", "compact").headers["X-Oxbow-Warning"]

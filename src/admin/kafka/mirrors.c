@@ -1,10 +1,12 @@
 // mirrors.c - /admin/v2/mirrors.
 #include "admin/kafka/job.h"
+#include "admin/rest/warning.h"
 #include "gen/rest_routes.h"
 #include "kafka/mirror/api/description.h"
 
 #define PROPERTIES_MAX 1000u
 #define PATTERNS_MAX 100u
+#define NAMED_MAX 10u // topics in a warning
 #define QUESTION(name) (&(const enum verdict_question){ASK_##name})
 #define VERB(name) (&(const enum ox_mirror_verb){OX_MIRROR_##name}) // a route's argument
 
@@ -113,6 +115,27 @@ static const char *change_read_forward(struct mirror_job *job)
     return mirror_job_read_topics(job, topics, all);
 }
 
+// The warning is dropped if the change fails.
+static void change_warn_about_exclusion(const struct mirror_job *job)
+{
+    const struct mirror *mirror = registry_find(job->server->mirrors, job->name);
+    const char *list = ox_kv_find(&job->config, OX_MIRROR_TOPICS_EXCLUDE);
+    OX_CLEANUP(ox_patterns_fini)
+    struct ox_patterns patterns;
+    if (!ox_patterns_init(&patterns, list ? list : ox_kv_find(&job->config, "topics.exclude")) || !mirror)
+        return;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    size_t count = 0;
+    PLAN_EACH(&mirror->plan, t)
+        if (t->phase < PHASE_STOPPING && ox_patterns_match(&patterns, t->name) && ++count <= NAMED_MAX)
+            ox_str_addf(&text, "%s%s", text.len ? ", " : "the exclusion starts a failover of ", t->name);
+    if (count > NAMED_MAX)
+        ox_str_addf(&text, " and %zu more", count - NAMED_MAX);
+    if (count)
+        admin_warn(job->r, text.data);
+}
+
 static ox_step change_answer(struct ox_seq *s)
 {
     admin_empty(mirror_job_of(s)->r, HTTP_NO_CONTENT);
@@ -133,6 +156,8 @@ static ox_step change_start(struct ox_seq *s)
         wrong = verb == OX_MIRROR_FORWARD ? change_read_forward(job) : change_read_topics(job);
     if (wrong)
         return mirror_job_fail(job, OX_E_INVALID, wrong);
+    if (verb == OX_MIRROR_CONFIGURE)
+        change_warn_about_exclusion(job);
     ox_seq_bind(s, &job->change.op, "admin.mirror.change");
     ox_mirror_change(job->server->mirrors, &job->change);
     return OX_THEN(s, change_answer);

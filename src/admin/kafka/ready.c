@@ -19,6 +19,15 @@ static struct verdict ready_judge(struct mirror_job *job)
     return mirror ? verdict_judge(&job->evidence) : (struct verdict){.unsettled = true};
 }
 
+// The operator's list of accepted kinds if the verdict has a finding of one, or else NULL.
+static const char *ready_find_accepted(const struct mirror_job *job, const struct verdict *v)
+{
+    for (size_t i = 0; i < v->n_findings; i++)
+        if (verdict_kinds_have(job->evidence.accepted, v->findings[i].kind))
+            return job->evidence.accepted;
+    return NULL;
+}
+
 static ox_step ready_answer(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
@@ -40,10 +49,10 @@ static ox_step ready_answer(struct ox_seq *s)
     OX_CLEANUP(ox_str_fini)
     struct ox_str kinds = {0};
     bool acceptable = verdict_name_acceptable(&v, &kinds);
-    return mirror_job_answer(job, json_pack("{s:b, s:O, s:O, s:O, s:o?, s:s*}", "ready", !v.problems, "topics", rows,
-                                            "problems", problems, "warnings", warnings, "groups",
+    return mirror_job_answer(job, json_pack("{s:b, s:O, s:O, s:O, s:o?, s:s*, s:s*}", "ready", !v.problems, "topics",
+                                            rows, "problems", problems, "warnings", warnings, "groups",
                                             groups_report_encode(&job->after.listed.status.groups), "acceptable",
-                                            acceptable ? kinds.data : NULL));
+                                            acceptable ? kinds.data : NULL, "accepted", ready_find_accepted(job, &v)));
 }
 
 // A topic that has failed over only since it was described has not been searched.

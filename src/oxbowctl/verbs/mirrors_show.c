@@ -264,7 +264,10 @@ void ctl_show_mirror_ready(const json_t *answer)
     findings_print(json_object_get(answer, "problems"), "problem");
     if (ox_json_text(answer, "acceptable"))
         ctl_print_line("to accept these problems, add --accept %s", ox_json_text(answer, "acceptable"));
-    puts(ox_json_true(answer, "ready") ? "ready: a failover now would lose no record" : "not ready");
+    if (ox_json_true(answer, "ready") && ox_json_text(answer, "accepted"))
+        puts("ready, but the accepted problems can lose or skip records");
+    else
+        puts(ox_json_true(answer, "ready") ? "ready: a failover now would lose no record" : "not ready");
 }
 
 void ctl_show_mirror_verify(const json_t *answer)
