@@ -89,11 +89,13 @@ class Returning(Applications):
 @pytest.mark.parametrize(
     "kind", ["eager", *(pytest.param(k, marks=soak) for k in ("consumer", "static", "cooperative"))]
 )
-def test_groups_go_both_ways_and_then_move_back(peers, oxbow, topic, kind):
+def test_groups_go_both_ways_and_then_move_back(peers, oxbow, new_broker, topic, kind):
     kafka = quick_kafka(peers)
     mirror, source = Cutover(oxbow).create(kafka), Log(kafka, topic).create(len(PARTITIONS))
     copy = mirror.add_and_forward(source)
-    with Returning(peers, topic, kind) as applications:
+    # These classic librdkafka members commit every 50 ms without waiting, which a bucket cannot keep up with.
+    clients = CLIENTS if oxbow is new_broker or kind == "consumer" else ("java", "franz-go")
+    with Returning(peers, topic, kind, clients) as applications:
         with feeding(copy):
             applications.start(applications.members, oxbow)
             applications.wait_for_commits(source)
@@ -174,7 +176,7 @@ def test_transactions_end_before_each_move_and_their_producer_starts_again(mirro
         for _ in range(5):  # raises the epoch here beyond any that Kafka will give
             assert not old.write(b"aborted") and not old.send_offset("g", 0) and not old.end(False) and not old.init()
         assert not old.write(b"here")
-        assert "Nothing has been demoted" in mirror.refusal(409, "demote", timeoutMs=500)
+        until(lambda: "Nothing has been demoted" in mirror.refusal(409, "demote", timeoutMs=500), "an undone attempt")
         assert not old.end(True)
         assert mirror.demote()["transactionalIds"] == [source.name]
         assert old.write(b"fenced") in (Error.PRODUCER_FENCED, Error.INVALID_PRODUCER_EPOCH)

@@ -24,6 +24,7 @@ struct returning {
     struct routed_call call;
     struct oxk_leave_group_request leave; // of the members that the promotion has left at the source
     bool has_direct_members;
+    struct ox_map local_members; // notes, of which only the names count: the ids of the groups' members here
 };
 
 static ox_step group_start(struct ox_seq *s);
@@ -134,6 +135,8 @@ static void group_add(struct promotion_request *q, const struct plan *plan, stru
     struct returning *r = q->returning;
     struct returned *out = OX_APPEND(r->groups, r->count, r->cap);
     *out = (struct returned){{text_keep(r, g->r.group_id), -1, "", .retention_time_ms = -1}, group_size(g) > 0};
+    OX_MAP_EACH_OF(&g->members, const struct member, by_id, m)
+        notes_add(&r->local_members, m->id, "");
     if (q->verb != VERB_RETURN_OFFSETS)
         return;
     membership_stop(g); // a member that waits in a rebalance here asks again, and is held
@@ -265,11 +268,13 @@ static ox_step group_committed(struct ox_seq *s)
 }
 
 // The source keeps the members that were relayed before the promotion for one session, and takes no other commit meanwhile.
+// They have the mirror's client id, except for a static member that has replaced a direct one.
 static void member_note(struct promotion_request *q, const char *id, const char *instance, const char *client)
 {
     struct returning *r = q->returning;
     const struct mirror *mirror = registry_find(q->all, q->mirror);
-    if (mirror && mirror->source && strcmp(client, ox_source_client_id(mirror->source)) == 0)
+    if (notes_last(&r->local_members, id) ||
+        (mirror && mirror->source && strcmp(client, ox_source_client_id(mirror->source)) == 0))
         *OX_KAFKA_APPEND(&r->arena, &r->leave, members) =
             (struct oxk_leave_group_request_member){text_keep(r, id), text_keep(r, instance), NULL};
     else
@@ -352,6 +357,7 @@ void returning_free(struct returning *r)
         return;
     ox_kafka_call_fini(&r->call.call.call);
     ox_arena_fini(&r->arena);
+    notes_fini(&r->local_members);
     ox_free(r->groups);
     ox_free(r);
 }
