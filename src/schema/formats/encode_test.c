@@ -95,6 +95,8 @@ static void test_avro_chooses_branches_and_names_fields(void **state)
         {"['bytes','double','string']", "'NaN'", "{'string':'NaN'}"},
         {"['float','double','long']", "0.1", "{'double':0.1}"},
         {"['double','int','long']", "9007199254740993", "{'long':9007199254740993}"},
+        {"['float','int']", "16777217", "{'int':16777217}"},
+        {"['double','int']", "3000000000", "{'double':3.0E9}"},
         {"['int','long']", "{'long':1}", NULL},
         {"['int','long']", "true", "!union (int, long), but found true"},
         {"'float'", "1e39", "!the type float"},

@@ -190,7 +190,8 @@ static bool branch_is_candidate(const struct avro_type *type, enum avro_kind kin
         return kind == AVRO_RECORD || kind == AVRO_MAP;
     if (json_is_string(value) && avro_member_find(type, "string"))
         return !is_real && kind != AVRO_BYTES && kind != AVRO_FIXED;
-    if (json_is_integer(value) && avro_member_find(type, "long"))
+    bool fits_int = json_integer_value(value) >= INT32_MIN && json_integer_value(value) <= INT32_MAX;
+    if (json_is_integer(value) && (avro_member_find(type, "long") || (fits_int && avro_member_find(type, "int"))))
         return !is_real;
     return kind != AVRO_FLOAT || !avro_member_find(type, "double");
 }
