@@ -74,6 +74,7 @@ def test_check_says_that_a_subject_does_not_exist(ctl):
         assert said in ctl("check", typed, "-", stdin='"string"').stderr
         failed = ctl("check", typed, "-", "--require-subject", stdin='"string"', status=1)
         assert said in failed.stderr and not failed.stdout
+    assert ctl("check", "payments", "-", stdin='"string"').stdout.startswith("not compared: ")
     assert ctl("check", "payments-value", "-", "--require-subject", stdin='"long"').output == "compatible\n"
 
 

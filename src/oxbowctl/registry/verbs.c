@@ -30,7 +30,7 @@ int ctl_registry_show(struct ctl *ctl)
     return status;
 }
 
-int ctl_registry_send(struct ctl *ctl)
+static int schema_send(struct ctl *ctl, json_t **ret)
 {
     OX_CLEANUP(ctl_request_fini)
     struct ctl_request request = {0};
@@ -38,7 +38,14 @@ int ctl_registry_send(struct ctl *ctl)
     request.body = json_object();
     if (status == CTL_DONE)
         status = ctl_schema_file_read(ctl, request.body);
-    return status == CTL_DONE ? ctl_request_run(ctl, &request) : status;
+    return status == CTL_DONE ? ctl_request_send(ctl, &request, ret) : status;
+}
+
+int ctl_registry_send(struct ctl *ctl)
+{
+    json_auto_t *answer = NULL;
+    int status = schema_send(ctl, &answer);
+    return answer ? ctl_row_show(ctl, answer) : status;
 }
 
 // The usual mistake is to give the topic's name.
@@ -54,6 +61,17 @@ char *ctl_registry_dup_hint(struct ctl_registry *r, const char *subject)
     OX_JSON_MEMBERS(subjects, name, value)
         ctl_nearest_look(&nearest, name, '\0');
     return ctl_nearest_hint(&nearest);
+}
+
+// A new subject's first schema is compatible. For the name of a topic that has a schema, that word would mislead.
+static int check_without_subject(struct ctl *ctl, struct ctl_registry *r, const char *subject)
+{
+    json_auto_t *of_values = ctl_registry_get(r, subject, "/subjects/{}-value/versions"), *answer = NULL;
+    int status = schema_send(ctl, &answer);
+    if (!of_values || ctl->json || !ox_json_true(answer, "is_compatible"))
+        return answer ? ctl_row_show(ctl, answer) : status;
+    ctl_print_line("not compared: the topic's subject is '%s-value'", subject);
+    return CTL_DONE;
 }
 
 int ctl_registry_check(struct ctl *ctl)
@@ -73,7 +91,7 @@ int ctl_registry_check(struct ctl *ctl)
     if (is_required)
         return ctl_fail("the subject '%s' does not exist%s", subject, hint);
     ctl_warn("the subject '%s' does not exist%s, so any valid schema passes; --require-subject fails instead", subject, hint);
-    return ctl_registry_send(ctl);
+    return check_without_subject(ctl, &r, subject);
 }
 
 void ctl_show_registry_id(const json_t *answer)
