@@ -181,6 +181,15 @@ def test_plain_text_is_warned_of_and_a_schema_can_be_chosen(broker, topic):
     ]
 
 
+def test_a_repaired_record_is_encoded(broker, topic):
+    number = broker.register(f"{topic}-value", avro_record("Order", "item"))
+    broker.ctl("produce", topic, "-p", 0, "-m", '{"item":"tea"}')
+    line = json.loads(broker.ctl("consume", topic, "--readable", status=1).stdout)
+    line["payload"] = json.loads(line["payload"])
+    broker.ctl("produce", topic, "-p", 0, "--input", "json", "--encode", stdin=json.dumps(line))
+    assert stored(broker, topic)[1].value() == number.to_bytes(5) + b"\6tea"
+
+
 def test_rules_that_are_not_run_are_warned_of(broker, topic):
     rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT", "tags": ["PII"]}
     broker.register(f"{topic}-value", '"string"', ruleSet={"domainRules": [rule]})
@@ -190,7 +199,8 @@ def test_rules_that_are_not_run_are_warned_of(broker, topic):
 @pytest.mark.parametrize("reader", [(), ("--offset", 0)], ids=["pulsar", "rest"])
 def test_the_output_of_consume_can_be_sent_again(broker, topic, reader):
     samples = [None, b"", b"\0", "é\n\r".encode(), bytes(range(256))]
-    headers = [("h", each) for each in samples if reader or each is not None] + [("x.kafka-null", b"")]
+    headers = [("h", each) for each in samples if reader or each is not None]
+    headers += [("x.kafka-null", b""), ("x.base64", b"dGVh")]
     records = [{"key": key, "value": value, "headers": headers} for key in samples for value in samples]
     write(broker.bootstrap, topic, [record | {"partition": i % 3} for i, record in enumerate(records)])
     assert_copies(broker, topic, *reader)
@@ -223,6 +233,8 @@ def test_a_bad_line_is_named_and_not_stored(broker, topic):
     for line, cause in {
         '{"key":"a"}': "'payload' is missing",
         '{"value":"a"}': "unknown member 'value'",
+        '{"payload":null,"payloadBase64":"/w=="}': "payload and payloadBase64 differ",
+        '{"payload":"a","key":"edited","keyBase64":"/w=="}': "key and keyBase64 differ",
         '{"payloadBase64":"?"}': "not a string in base64",
         '{"payload":"a","headers":[{"name":"x"}]}': "unknown member 'name'",
         '{"payload":"a","partition":3}': "has no partition 3",

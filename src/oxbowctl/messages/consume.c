@@ -181,7 +181,7 @@ static void consume_add_headers(struct ox_str *headers, struct ox_property_iter 
         OX_CLEANUP(ox_str_fini)
         struct ox_str bytes = {0};
         if (is_kafkas && key.len > suffix && memcmp(key.data + key.len - suffix, ".base64", suffix) == 0 &&
-            ox_base64_decode(&bytes, value.data, value.len)) {
+            ox_base64_decode(&bytes, value.data, value.len) && !ox_span_is_text(ox_span_of_str(&bytes))) {
             key.len -= suffix;
             value = ox_span_of_str(&bytes);
         }

@@ -130,13 +130,26 @@ static bool member_has_bytes(const json_t *object, const char *name)
     return member_find(object, name, "Base64") || (value && !json_is_null(value));
 }
 
-// Appends NAMEBase64, or else a string's content or another value's JSON.
+// True if `consume` prints these bytes as this value.
+static bool value_shows_bytes(const json_t *value, const struct ox_str *bytes)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    ctl_json_string(&text, ox_str_get(bytes), bytes->len);
+    json_auto_t *shown = json_loadb(text.data, text.len, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+    return json_equal(value, shown);
+}
+
+// Fills the empty `out` from NAMEBase64, or else with a string's content or another value's JSON.
 static bool member_add_bytes(struct reading *r, const json_t *object, const char *name, struct ox_str *out)
 {
     const json_t *value = json_object_get(object, name), *base64 = member_find(object, name, "Base64");
-    if (base64)
-        return (json_is_string(base64) && ox_base64_decode(out, json_string_value(base64), json_string_length(base64))) ||
-               reading_fail(r, "%sBase64 is not a string in base64", name);
+    if (base64) {
+        if (!json_is_string(base64) || !ox_base64_decode(out, json_string_value(base64), json_string_length(base64)))
+            return reading_fail(r, "%sBase64 is not a string in base64", name);
+        return !value || json_equal(value, base64) || value_shows_bytes(value, out) ||
+               reading_fail(r, "%s and %sBase64 differ; remove the one that should not be sent", name, name);
+    }
     if (json_is_string(value))
         ox_str_add(out, json_string_value(value), json_string_length(value));
     else if (member_has_bytes(object, name))
@@ -174,14 +187,15 @@ static bool line_encode_field(struct reading *r, enum ctl_field field)
     return schema && field_encode(r, field, schema, (int32_t)id, value);
 }
 
-// Stored bytes are never encoded a second time.
+// Stored bytes are never encoded a second time. Those that could not be decoded are a string, unless they were repaired.
 static bool line_read_field(struct reading *r, enum ctl_field field)
 {
     const char *name = ctl_fields[field].member;
     const json_t *value = json_object_get(r->line, name);
     bool was_decoded = member_find(r->line, name, "SchemaId") || member_find(r->line, name, "SchemaGuid");
     int32_t id;
-    bool is_stored = member_find(r->line, name, "Base64") || member_find(r->line, name, "Error") ||
+    bool is_stored = member_find(r->line, name, "Base64") ||
+                     (member_find(r->line, name, "Error") && (json_is_string(value) || json_is_null(value))) ||
                      (!was_decoded && ox_format_find_id(json_string_value(value), json_string_length(value), &id));
     r->record->has[field] = member_has_bytes(r->line, name);
     if (value && !is_stored && (was_decoded || (r->record->has[field] && r->in->encodings[field].schema)))
