@@ -79,7 +79,7 @@ def schema() -> Schema:
     postgresql = "postgres(ql)?://.*"  # a template checks the rest, because Helm's error would quote a password
     parameters = "endpoint|region|addressing|profile|encryption|kmsKey|account"
     values = record(
-        *("global", "enabled", "fullnameOverride", "service", "networkPolicy", "podManagementPolicy"),
+        *("global", "enabled", "fullnameOverride", "service", "networkPolicy", "podManagementPolicy", "zoneLabel"),
         *("extraVolumes", "extraVolumeMounts", "bucket", "postgresql", "restore", "schemaRegistry", "serviceAccount"),
         **{"global": anything},  # Helm adds it to the values of a subchart
         enabled=flag,

@@ -220,9 +220,9 @@ def test_a_template_can_be_applied_to_what_an_earlier_release_installed(helm):
 def test_an_upgrade_can_reuse_values_that_lack_the_newer_ones(helm):
     newer = "enabled fullnameOverride service networkPolicy podManagementPolicy extraVolumes extraVolumeMounts"
     newer += " bucket persistence.existingClaim outside.labels outside.loadBalancerClass"
-    newer += " outside.externalTrafficPolicy postgresql restore schemaRegistry serviceAccount"
+    newer += " outside.externalTrafficPolicy postgresql restore schemaRegistry serviceAccount zoneLabel"
     absent = merge(*(value(path, None) for path in newer.split()))
-    values = SETUPS["secure"] | {"podManagementPolicy": "", "schemaRegistry": {"enabled": False}}
+    values = SETUPS["secure"] | {"podManagementPolicy": "", "schemaRegistry": {"enabled": False}, "zoneLabel": ""}
     assert render(helm, merge(values, absent)) == render(helm, values)
 
 
