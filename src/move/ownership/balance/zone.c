@@ -159,14 +159,14 @@ static bool bundle_is_at_home(const struct share_bundle *b)
     return b->home && strcmp(b->owner->zone, b->home) == 0;
 }
 
-// The broker of the bundle's home with the fewest placed partitions, or NULL.
-static struct share_broker *zone_find_taker(const struct zoning *z, const struct share_bundle *b, double usage_max)
+// The broker of a zone with the fewest placed partitions, or NULL.
+static struct share_broker *zone_find_taker(const struct zoning *z, const char *zone, double usage_max)
 {
     struct share_broker *best = NULL;
     for (struct share_broker *to = z->share->brokers; to < z->share->brokers + z->share->broker_count; to++)
-        if (strcmp(to->zone, b->home) == 0 && !to->is_full && to->usage <= usage_max && (!best || to->placed < best->placed))
+        if (strcmp(to->zone, zone) == 0 && !to->is_full && to->usage <= usage_max && (!best || to->placed < best->placed))
             best = to;
-    return b->stays ? NULL : best;
+    return best;
 }
 
 static void zone_move(struct share *s, struct share_bundle *b, struct share_broker *to)
@@ -186,11 +186,20 @@ static bool zone_bring_home(struct zoning *z)
         if (!b->home || bundle_is_at_home(b))
             continue;
         were_at_home = false;
-        struct share_broker *to = zone_find_taker(z, b, z->overloaded);
+        struct share_broker *to = b->stays ? NULL : zone_find_taker(z, b->home, z->overloaded);
         if (to)
             zone_move(z->share, b, to);
     }
     return were_at_home;
+}
+
+// A placed bundle that can leave the broker, or NULL.
+static struct share_bundle *zone_find_movable(const struct share *s, const struct share_broker *owner)
+{
+    for (struct share_bundle *b = s->bundles; b < s->bundles + s->bundle_count; b++)
+        if (b->owner == owner && !b->stays && bundle_is_at_home(b))
+            return b;
+    return NULL;
 }
 
 // Each move narrows the gap between two brokers of a zone. Returns true if there was one.
@@ -199,11 +208,12 @@ static bool zone_even_out(struct zoning *z)
     struct share_bundle *best = NULL;
     struct share_broker *taker = NULL;
     size_t widest = 1;
-    for (struct share_bundle *b = z->share->bundles; b < z->share->bundles + z->share->bundle_count; b++) {
-        struct share_broker *to = bundle_is_at_home(b) ? zone_find_taker(z, b, b->owner->usage + z->share->margin) : NULL;
-        if (!to || b->owner->placed <= to->placed + widest)
+    for (struct share_broker *from = z->share->brokers; from < z->share->brokers + z->share->broker_count; from++) {
+        struct share_broker *to = zone_find_taker(z, from->zone, from->usage + z->share->margin);
+        struct share_bundle *b = to && from->placed > to->placed + widest ? zone_find_movable(z->share, from) : NULL;
+        if (!b)
             continue;
-        widest = b->owner->placed - to->placed;
+        widest = from->placed - to->placed;
         best = b;
         taker = to;
     }
