@@ -178,6 +178,7 @@ def new(site: Site, report: Report, args: argparse.Namespace) -> None:
 
 
 def restart(site: Site, report: Report, args: argparse.Namespace) -> None:
+    site.start_client("first", ZONES[0], TWO, {"group.id": "first"})  # placement needs a consumer with a rack
     wait_for(site.is_placed, "the placement", args.patience, 2)
     site.start_groups()
     site.measure(10)

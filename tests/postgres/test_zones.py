@@ -52,6 +52,12 @@ def write_until(broker, condition, what):
     wait_for(step, what, DEADLINE, 0.1)
 
 
+def read_all(broker, rack):
+    write_until(broker, lambda: True, "a record in each partition")
+    for topic in TOPICS:
+        assert records.read(broker.bootstrap, topic, PARTITIONS, client_rack=rack)
+
+
 def create_topics(broker):
     admin = AdminClient(records.client_config(broker.bootstrap))
     for created in admin.create_topics([NewTopic(topic, PARTITIONS, 3) for topic in TOPICS]).values():
@@ -123,9 +129,23 @@ def test_groups_follow_busy_partitions_into_their_zones(brokers):
         wait_for(lambda: "iB/s across zones" in first.ctl("status").stdout, "crossing bytes", DEADLINE, 0.1)
 
 
+def test_nothing_is_placed_until_a_consumer_states_its_zone(brokers):
+    def plan():
+        return first.must("GET", "ownership/balance").json()
+
+    first, *_ = start(brokers, "ab", *QUICK, "loadBalancerSheddingEnabled=false")
+    create_topics(first)
+    read_all(first, "")
+    write_until(first, lambda: sum(each["bytesPerSecond"] for each in plan()["brokers"]) > 10_000, "load reports")
+    assert not plan().get("boundaries")
+    read_all(first, "a")
+    write_until(first, lambda: plan().get("boundaries"), "a plan to split")
+
+
 def test_the_limit_on_bundles_leaves_a_topic_out(brokers):
     first, *_ = start(brokers, "abc", *QUICK, "loadBalancerZoneMaximumBundles=5")
     create_topics(first)
+    read_all(first, "a")
     write_until(first, lambda: re.search("loadBalancerZoneMaximumBundles.*topics=[12]", first.log()), "the warning")
     assert "HomeZone" not in first.must("GET", "ownership/moves").text
     first.must("POST", "brokers/configuration/loadBalancerZoneMaximumBundles/100")
@@ -136,7 +156,7 @@ def test_the_limit_on_bundles_leaves_a_topic_out(brokers):
 def test_a_zone_dies_and_returns_under_load(brokers):
     members = start(brokers, "abcabc", *QUICK)
     witness, victims = members[1], members[::3]  # the leader is among them
-    with records.Load(witness.bootstrap, "orders") as load:
+    with records.Load(witness.bootstrap, "orders", client_rack="a") as load:
         wait_for(lambda: is_at_home(witness, "orders"), "the placement", DEADLINE, 0.2)
         for victim in victims:
             victim.kill()
@@ -151,7 +171,7 @@ def test_a_zone_dies_and_returns_under_load(brokers):
 @pytest.mark.soak
 def test_a_broker_of_release_0_4_0_works_beside_zones(brokers):
     first, *_ = start(brokers, "abc", *QUICK)
-    with records.Load(first.bootstrap, "orders") as load:
+    with records.Load(first.bootstrap, "orders", client_rack="a") as load:
         wait_for(lambda: is_at_home(first, "orders"), "the placement", DEADLINE, 0.2)
         brokers.new_member = type("Released", (Member,), {"build": release_build("22623385")})
         (old,) = brokers.start(1)

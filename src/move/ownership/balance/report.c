@@ -73,6 +73,9 @@ static void report_add_zone(const struct ox_balancer *b, json_t *report)
                         json_pack("{s:I, s:I, s:I}", "sameZone", llround(fetched[OX_CLIENT_ZONE_SAME]), "otherZone",
                                   llround(fetched[OX_CLIENT_ZONE_OTHER]), "unknownZone",
                                   llround(fetched[OX_CLIENT_ZONE_UNKNOWN])));
+    // Placement costs bundles for good, and helps only consumers that state their zone.
+    if (!b->report.fetched[OX_CLIENT_ZONE_SAME] && !b->report.fetched[OX_CLIENT_ZONE_OTHER])
+        return;
     double least = fmax(ox_json_number(report, "bytesPerSecond") / BUSY_TOPICS_MAX, ZONE_BUSY_BYTES_PER_S);
     OX_JSON_MEMBERS(b->report.topics, topic, bytes)
         if (json_real_value(bytes) >= least)
