@@ -15,7 +15,7 @@ static const struct {
     {"oxbow_mirror_write_back_fillers_total", "Offsets of markers and aborted records that were filled at the source."},
     {"oxbow_mirror_write_back_lag_records", "Offsets that the source lacks, in the partitions that this broker leads."},
     {"oxbow_mirror_write_back_lag_seconds",
-     "Longest wait of a committed record for a write-back that has not stopped."},
+     "Longest wait of a committed record, or duration of an error, in a write-back that has not stopped."},
     {"oxbow_mirror_write_back_stopped_partitions",
      "Partitions that this broker leads and whose write-back has stopped."},
 };
@@ -73,6 +73,8 @@ static void task_done(struct ox_op *op)
         back_task_fail(task, "cannot %s: %s", op->name, ox_err_text(op->err));
     ox_free(task->error);
     task->error = task->trouble.len ? ox_printable_dup(task->trouble.data) : NULL;
+    if (!task->error || !task->troubled_ns)
+        task->troubled_ns = task->error ? ox_now_ns(op->loop) : 0;
     task->due_ns = ox_now_ns(op->loop) + (task->error ? TASK_RETRY_NS : TASK_PAUSE_NS);
     ox_str_fini(&task->trouble);
     worker_release(task->back->worker);
@@ -93,8 +95,10 @@ static void back_coordinate(struct worker *w)
         is_wanted |= plan_writes_back(t);
     if (!is_wanted || !w->mirror->coordinator || !ox_state_find(&w->all->logs, ox_state_partition(w->mirror->name))) {
         status_set_text(&w->mirror->status.write_back_error, NULL);
-        if (w->back)
+        if (w->back) {
             notes_fini(&w->back->committed);
+            w->back->groups.troubled_ns = w->back->topics.troubled_ns = 0;
+        }
         return;
     }
     struct back *b = back_get(w);
@@ -105,6 +109,13 @@ static void back_coordinate(struct worker *w)
 
 // ---- the life cycle
 
+// An error counts as lag, because what the source lacks need not be a record that a writer knows of.
+static void back_count_trouble(struct back *b, uint64_t since_ns)
+{
+    int64_t seconds = since_ns ? (int64_t)((ox_now_ns(b->worker->all->loop) - since_ns) / OX_SEC) : 0;
+    b->metrics[BACK_LAG_SECONDS].value = OX_MAX(b->metrics[BACK_LAG_SECONDS].value, seconds);
+}
+
 static void back_take_stock(struct worker *w)
 {
     back_coordinate(w);
@@ -113,14 +124,18 @@ static void back_take_stock(struct worker *w)
     struct ox_metric *all = w->back->metrics;
     int64_t now_ms = (int64_t)ox_wall_ms(w->all->loop);
     all[BACK_LAG].value = all[BACK_LAG_SECONDS].value = all[BACK_STOPPED_PARTITIONS].value = 0;
+    back_count_trouble(w->back, w->back->groups.troubled_ns);
+    back_count_trouble(w->back, w->back->topics.troubled_ns);
     OX_MAP_EACH_OF(&w->copies, const struct copy, node, c) {
         if (!c->writer || !plan_writes_back(c->planned))
             continue;
         all[BACK_LAG].value += back_lag(&c->row);
-        if (back_has_stopped(&c->row))
+        if (back_has_stopped(&c->row)) {
             all[BACK_STOPPED_PARTITIONS].value += copy_is_stored(c);
-        else
+        } else {
             all[BACK_LAG_SECONDS].value = OX_MAX(all[BACK_LAG_SECONDS].value, back_lag_ms(&c->row, now_ms) / 1000);
+            back_count_trouble(w->back, c->troubled_ns);
+        }
     }
 }
 

@@ -15,6 +15,7 @@ struct back_task {
     struct ox_op op;
     struct back *back;
     uint64_t due_ns;
+    uint64_t troubled_ns;  // since when all runs have failed, or 0
     struct ox_str trouble; // what the current run could not do
     char *error;           // likewise for the last one, or NULL
 };
@@ -58,6 +59,7 @@ struct exchange {
     int32_t attempt;               // in, for fillers
     int16_t error;                 // result: Kafka's. Among several fillers, it may be that of any
     int64_t offset;                // result: of the batch, the end or the start
+    bool has_append_time;          // result of the last batch: the source has set its timestamps, or has had it already
     char why[400];                 // result
     bool is_answered;              // private
 };
@@ -70,6 +72,8 @@ void exchanges_free(struct back *b);
 void writer_advance(struct copy *c);
 void writer_measure(struct copy *c);
 void writer_drop(struct copy *c);
+// True if the source's log ended at the position when the writer last heard from it.
+bool writer_is_in_step(const struct writer *w);
 
 // groups.c
 // Commits at the source the offsets that groups have here now, once it has the records that were written before them.

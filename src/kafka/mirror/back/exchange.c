@@ -40,15 +40,17 @@ static int exchange_compare(const void *left, const void *right)
     return order ? order : (a->partition > b->partition) - (a->partition < b->partition);
 }
 
-static void queue_answer(struct queue *q, const char *topic, int32_t partition, int16_t error, int64_t offset)
+// Returns the exchange that has taken the answer, or NULL.
+static struct exchange *queue_answer(struct queue *q, const char *topic, int32_t partition, int16_t error, int64_t offset)
 {
     const struct exchange *key = &(struct exchange){.topic = topic, .partition = partition};
     struct exchange **found = bsearch(&key, q->sent, q->count, sizeof(struct exchange *), exchange_compare);
     if (!found || (*found)->error || (!error && offset < 0))
-        return;
+        return NULL;
     (*found)->is_answered = true;
     (*found)->error = error;
     (*found)->offset = offset;
+    return *found;
 }
 
 // ---- the APIs
@@ -70,7 +72,9 @@ static void produce_take(struct queue *q)
     for (size_t t = 0; t < r->n_responses; t++)
         for (size_t i = 0; i < r->responses[t].n_partition_responses; i++) {
             const struct oxk_produce_response_partition *p = &r->responses[t].partition_responses[i];
-            queue_answer(q, r->responses[t].name, p->index, p->error_code, p->base_offset);
+            struct exchange *e = queue_answer(q, r->responses[t].name, p->index, p->error_code, p->base_offset);
+            if (e)
+                e->has_append_time = p->log_append_time_ms >= 0;
         }
 }
 

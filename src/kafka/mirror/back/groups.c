@@ -59,10 +59,11 @@ static char *partition_dup_name(const struct planned_topic *t, int32_t partition
     return ox_asprintf("%s-%d", t->name, partition);
 }
 
+// A stored position is no evidence: the applications may have continued at the source while this cluster was down.
 static void worker_list_positions(const struct worker *w, json_t *partitions)
 {
     OX_MAP_EACH_OF(&w->copies, const struct copy, node, c) {
-        if (!c->writer)
+        if (!c->writer || !(writer_is_in_step(c->writer) || back_has_stopped(&c->row)))
             continue;
         OX_CLEANUP(ox_free_ptr)
         char *name = partition_dup_name(c->planned, c->row.partition);
@@ -124,7 +125,8 @@ static const char *commit_error_text(int16_t error)
 {
     switch (error) {
     case OX_KAFKA_UNKNOWN_MEMBER_ID:
-        return "it has members there. Those that were promoted leave after their session timeout";
+        return "it has members there. Those that were promoted leave after their session timeout. If the group has "
+               "moved back, list it in " OX_MIRROR_GROUPS_EXCLUDE;
     case OX_KAFKA_GROUP_AUTHORIZATION_FAILED: return "the mirror's user needs Read on the group";
     default: return ox_kafka_error_name(error);
     }
@@ -190,7 +192,7 @@ static ox_step groups_commit_next(struct ox_seq *s)
     return OX_WAIT(s, groups_committed);
 }
 
-// `reports` is by name. A partition that nobody reports on is between two owners.
+// `reports` is by name. A partition that nobody reports on is between two owners, or its logs are being compared.
 static bool partition_has_arrived(struct group_copy *g, const json_t *reports, const struct planned_topic *t, int32_t partition)
 {
     OX_CLEANUP(ox_free_ptr)
@@ -200,11 +202,10 @@ static bool partition_has_arrived(struct group_copy *g, const json_t *reports, c
         return false;
     if (!json_object_get(g->ends, name))
         json_object_set(g->ends, name, json_object_get(report, "end"));
-    bool has_arrived = ox_json_int(report, "position") >= ox_json_int(g->ends, name);
-    if (!has_arrived && ox_json_true(report, "stopped"))
-        back_task_fail(g->task, "the offsets of groups no longer go to the source, because it lacks records of %s, whose write-back has stopped",
-                       name);
-    return has_arrived;
+    if (ox_json_true(report, "stopped"))
+        back_task_fail(g->task,
+                       "the offsets of groups no longer go to the source, because the write-back of %s has stopped", name);
+    return ox_json_int(report, "position") >= ox_json_int(g->ends, name);
 }
 
 static ox_step groups_ask_positions(struct ox_seq *s);

@@ -36,6 +36,17 @@ static bool topic_is_followed(const struct planned_topic *t)
     return plan_writes_back(t) && t->phase == PHASE_STOPPED && !t->demoting;
 }
 
+// True if the mirror selects the topic, and its plan has at most a deleted topic of that name, which was written back.
+static bool topic_is_new(const struct plan *plan, const char *name, struct ox_kafka_uuid id)
+{
+    const struct planned_topic *t = plan_find(plan, name);
+    if (!t)
+        return plan_selects(plan, name);
+    return t->phase == PHASE_STOPPED && t->written_back && !t->writes_back && !ox_kafka_uuid_equal(t->id, id) &&
+           ox_patterns_match(&plan->filters.topics_include, name) &&
+           !ox_patterns_match(&plan->filters.topics_exclude, name);
+}
+
 // When the oldest write-back began, or INT64_MAX.
 static int64_t plan_written_since_ms(const struct plan *plan)
 {
@@ -77,7 +88,7 @@ static enum ox_err following_edit(struct registry_update *u, struct plan *plan)
         t->partitions = OX_MAX(t->partitions, f->partitions);
     else if (is_same_run)
         t->writes_back = false;
-    else if (!f->run && f->partitions && plan_selects(plan, f->name) && plan_written_since_ms(plan) < INT64_MAX)
+    else if (!f->run && f->partitions && topic_is_new(plan, f->name, f->id) && plan_written_since_ms(plan) < INT64_MAX)
         following_add_topic(f, plan);
     return OX_OK;
 }
@@ -183,13 +194,17 @@ static ox_step following_survey(struct ox_seq *s)
     const struct planned_topic *t = plan_find(&f->mirror->plan, f->name);
     if (!local && s->err != OX_E_TOPIC_NOT_FOUND)
         return OX_GOTO(s, following_next);
+    if (local && topic_is_new(&f->mirror->plan, f->name, local->id))
+        t = NULL;
     f->run = t ? t->run : 0;
     f->id = local ? local->id : (struct ox_kafka_uuid){0};
     f->partitions = local ? local->partitions : 0;
     bool is_deleted = t && !ox_kafka_uuid_equal(t->id, f->id);
     if (is_deleted)
         ox_warn(f->mirror->all->log, "mirror.write_back.topic_deleted", "mirror=%s topic=%s reason=" OX_LOG_Q,
-                f->mirror->name, f->name, "it stays at the source, and a new topic of this name is not written back");
+                f->mirror->name, f->name,
+                "it stays at the source, and a new topic of this name is written back only if " OX_MIRROR_TOPICS_INCLUDE
+                " selects it");
     if (!local || is_deleted)
         return OX_GOTO(s, following_record);
     survey_want(&f->ends.survey, f->name);
@@ -224,7 +239,8 @@ static void following_list(struct following *f)
     }
     int64_t since_ms = plan_written_since_ms(plan);
     for (const struct ox_kafka_topic *local = NULL; (local = ox_kafka_topic_next(k, local));)
-        if (local->native && !local->mirror.run && (int64_t)local->created_ms >= since_ms && plan_selects(plan, local->name))
+        if (local->native && !local->mirror.run && (int64_t)local->created_ms >= since_ms &&
+            topic_is_new(plan, local->name, local->id))
             ox_kv_add(&f->names, local->name, "");
 }
 

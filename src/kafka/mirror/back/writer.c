@@ -16,6 +16,7 @@
     "the source has records that were not written here. Move their producer to this cluster, and bring them over " \
     "with "                                                                                                        \
     "`oxbowctl mirrors rescue`"
+#define APPEND_TIME_TEXT "the source has changed the timestamps, because message.timestamp.type is LogAppendTime there"
 
 enum writer_state {
     WRITER_UNSURE,    // waits for the source's end
@@ -39,8 +40,9 @@ struct writer {
     struct ox_partition_watch watch;
     struct ox_timer wake;
 
-    int64_t source_end;            // as last listed
-    int64_t asked_to, cleared_to;  // the source has the schemas of the records below `cleared_to`
+    int64_t source_end;           // as last listed
+    int64_t asked_to, cleared_to; // the source has the schemas of the records below `cleared_to`
+    bool is_in_step;
     bool has_attempt;              // no filler of the row's attempt can be at the position, or on its way there
     int32_t needed_epoch;          // the state epoch of the row that must be durable before the next step
     int64_t sample_end, sample_ms; // the last stable offset at some time, for the lag
@@ -83,6 +85,11 @@ void writer_measure(struct copy *c)
     c->row.current_ms = c->row.end >= c->partition->stable ? now_ms : OX_MAX(c->row.current_ms, w->sample_ms);
     w->sample_end = c->partition->stable;
     w->sample_ms = now_ms;
+}
+
+bool writer_is_in_step(const struct writer *w)
+{
+    return w->is_in_step;
 }
 
 // The next multiple of the interval, so that all writers share one request.
@@ -215,7 +222,7 @@ static void writer_compared(struct writer *w, enum ox_err err)
     }
     writer_set_position(w, OX_MAX(w->copy->row.end, a->comparison.next));
     if (a->comparison.difference)
-        writer_stop(w, DIRECT_TEXT);
+        writer_stop(w, w->exchange.has_append_time ? APPEND_TIME_TEXT : DIRECT_TEXT);
     else if (a->finished)
         writer_set_state(w, WRITER_UNSURE);
 }
@@ -267,9 +274,10 @@ static void writer_took_end(struct writer *w, enum ox_err err)
         w->has_attempt = true;
         writer_confirm_piece(w, BACK_FILLERS);
     }
+    w->is_in_step = w->source_end == c->row.end;
     if (back_has_stopped(&c->row))
         c->row.source_end = OX_MAX(c->row.source_end, w->source_end);
-    else if (w->source_end == c->row.end)
+    else if (w->is_in_step)
         writer_set_state(w, WRITER_READY);
     else if (w->source_end < c->row.end)
         writer_go_back(w, w->source_end);
@@ -289,12 +297,12 @@ static void writer_sent_batch(struct writer *w, enum ox_err err)
     if (writer_take_failure(w, err, "write a batch"))
         return;
     OX_CRASHPOINT(w->wake.loop, "mirror.back.after_batch");
-    if (e->offset == e->piece.offset) {
+    if (e->offset == e->piece.offset && !e->has_append_time) {
         writer_confirm_piece(w, BACK_RECORDS);
         return;
     }
     writer_set_position(w, OX_MIN(e->offset, e->piece.offset));
-    writer_retry(w, "write a batch", "the source has answered with another offset");
+    writer_retry(w, "write a batch", "the source has answered with another offset or timestamp");
 }
 
 // These refusals can last, and must not use the attempts up. Kafka gives them only if it has appended nothing.

@@ -22,7 +22,7 @@ bool seal_partition(const struct mirror *mirror, const struct planned_topic *t, 
 
 // A partition, for a demotion. It is borrowed until the caller returns to the loop.
 struct led {
-    const struct ox_partition *partition;    // NULL unless this broker leads it
+    struct ox_partition *partition;          // NULL unless this broker leads it
     const struct oxk_mirror_record_row *row; // likewise
     bool is_starting;                        // it is to be forwarded by this broker, which has yet to reach the source
 };

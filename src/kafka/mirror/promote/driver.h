@@ -89,6 +89,11 @@ void groups_serve(struct promotion_request *q, struct ox_op *op);
 // The first steps of the verbs that have way_back_args.
 ox_step return_serve_partitions(struct ox_seq *s);
 ox_step return_serve_ids(struct ox_seq *s);
+
+// return_starts.c
+// Takes "starts": [{"topic", "partition", "offset", "sinceMs", "bytes"}], the source's log starts and the retention here.
+// Adds {"checkedStart": index} for each that this broker leads, and a problem if it has unexpired records before it.
+ox_step return_serve_starts(struct ox_seq *s);
 ox_step return_serve_groups(struct ox_seq *s);
 // Frees the state of the last one; NULL is allowed.
 void returning_free(struct returning *r);
@@ -117,6 +122,7 @@ struct way_back {
     struct ox_arena arena;
     int64_t run;    // that a demotion is to begin
     json_t *epochs; // see marks_set
+    json_t *starts; // see return_serve_starts
 };
 
 struct driver {

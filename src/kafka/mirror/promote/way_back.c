@@ -12,6 +12,8 @@
 #include "kafka/txn/txn.h"
 
 #define CHECK_NS (10 * OX_SEC) // for the answers of the brokers
+#define CLOCK_SKEW_MS 60000
+#define PURGED_SUFFIX "-repartition"
 
 static bool driver_demotes(const struct driver *d)
 {
@@ -26,16 +28,21 @@ json_t *way_back_args(const struct driver *d, enum promotion_verb verb)
     return args;
 }
 
-ox_step way_back_survey(struct driver *d, ox_step_fn next)
+static ox_step way_back_list_offsets(struct driver *d, struct source_offsets wanted, ox_step_fn next)
 {
     struct source_offsets *ends = &d->ends;
     survey_fini(&ends->survey);
-    *ends = (struct source_offsets){.survey = {.configs = !d->id, .permissions = !d->id}};
+    *ends = wanted;
     OX_MAP_EACH_OF(&d->promote->moved_topics, const struct note, node, topic)
         survey_want(&ends->survey, topic->name);
     ox_seq_bind(&d->seq, &ends->op, "mirror.way_back.ends");
     source_offsets_start(ends, ox_source_ref(d->source));
     return OX_WAIT(&d->seq, next);
+}
+
+ox_step way_back_survey(struct driver *d, ox_step_fn next)
+{
+    return way_back_list_offsets(d, (struct source_offsets){.survey = {.configs = !d->id, .permissions = !d->id}}, next);
 }
 
 __attribute__((format(printf, 2, 3))) static void problem_add(struct driver *d, const char *format, ...)
@@ -62,7 +69,7 @@ static long long config_limit(const struct ox_kv *configs, const char *name)
     return applies && limit >= 0 ? limit : INT64_MAX;
 }
 
-static void topic_check_writing(struct driver *d, const struct surveyed_topic *source, const struct ox_kv *local)
+static void topic_check_writing(struct driver *d, const struct surveyed_topic *source)
 {
     static const char *const ages[] = {"message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"};
     if (strcmp(config_text(&source->configs, "message.timestamp.type"), "LogAppendTime") == 0)
@@ -81,9 +88,6 @@ static void topic_check_writing(struct driver *d, const struct surveyed_topic *s
         driver_warn(d, "the source is Oxbow, and refuses the write-back of " SCHEMAS_TOPIC
                        " while its own registry is on. "
                        "All later records would wait for it");
-    if (config_limit(&source->configs, "max.message.bytes") < config_limit(local, "max.message.bytes"))
-        problem_add(d, "%s: max.message.bytes is lower at the source. Raise it to %lld there", source->name,
-                    config_limit(local, "max.message.bytes"));
 }
 
 // A copy takes the source's configs again, and deletes what the source has deleted.
@@ -130,15 +134,51 @@ static void topic_check(struct driver *d, const struct surveyed_topic *source)
         problem_add(d, "%s: the mirror's user needs the permission Read on the topic at the source", t->name);
     if (mirror_configs_compact(&source->configs) && !mirror_configs_compact(&local->configs))
         problem_add(d, "%s: only the source compacts the topic. Give it the same cleanup.policy on both clusters", t->name);
+    if (config_limit(&source->configs, "max.message.bytes") < config_limit(&local->configs, "max.message.bytes"))
+        problem_add(d, "%s: max.message.bytes is lower at the source. Raise it to %lld there", source->name,
+                    config_limit(&local->configs, "max.message.bytes"));
     if (driver_demotes(d))
         topic_check_demotion(d, t, source, local);
     else
-        topic_check_writing(d, source, &local->configs);
+        topic_check_writing(d, source);
+}
+
+// Kafka Streams deletes the records of its repartition topics when it has processed them.
+static void topic_list_starts(struct driver *d, const struct planned_topic *t)
+{
+    const struct ox_kafka_topic *local = ox_kafka_topic_find_id(d->all->server, t->id);
+    const char *suffix = strrchr(t->name, '-');
+    if (!local || (suffix && strcmp(suffix, PURGED_SUFFIX) == 0))
+        return;
+    json_int_t since_ms = (int64_t)ox_wall_ms(d->seq.loop) + CLOCK_SKEW_MS - config_limit(&local->configs, "retention.ms");
+    for (int32_t i = 0; i < t->partitions; i++) {
+        json_int_t start = source_offsets_find(&d->ends, t->name, i);
+        if (start < 0)
+            problem_add(d, "%s: the source does not tell the start of partition %d", t->name, i);
+        else if (start > 0)
+            json_array_append_new(d->back.starts, json_pack("{s:s, s:i, s:I, s:I, s:I}", "topic", t->name, "partition",
+                                                            i, "offset", start, "sinceMs", OX_MAX(since_ms, 0), "bytes",
+                                                            config_limit(&local->configs, "retention.bytes")));
+    }
+}
+
+static void mirror_warn_of_staying(struct driver *d)
+{
+    const char *example = NULL;
+    size_t count = 0;
+    PLAN_EACH(&d->plan, t)
+        if (t->phase == PHASE_STOPPED && !t->demoting && ox_kafka_topic_find(d->all->server, t->name) && count++ == 0)
+            example = t->name;
+    if (example)
+        driver_warn(d, "topics that are not written back stay here, and so must their clients: %s (%zu in all)",
+                    example, count);
 }
 
 static void mirror_check(struct driver *d)
 {
     const struct planned_topic *schemas = plan_find(&d->plan, SCHEMAS_TOPIC);
+    if (driver_demotes(d) && d->promote->n_topics == 0)
+        mirror_warn_of_staying(d);
     if (d->promote->fence)
         problem_add(d,
                     "--fence denies writes at the source to everyone, including the write-back. Leave it out, and take "
@@ -188,12 +228,16 @@ static ox_step way_back_find_groups(struct ox_seq *s)
 static ox_step way_back_judge_brokers(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
-    json_auto_t *able = json_object(), *producers = json_object();
+    json_auto_t *able = json_object(), *producers = json_object(), *starts = json_object();
     struct ox_broker_info broker;
     OX_JSON_EACH(d->answers, answer) {
         json_object_set_new(able, ox_json_text_or(answer, "broker", ""), json_true());
         json_object_update(producers, json_object_get(answer, "producers"));
+        if (ox_json_text(answer, "checkedStart"))
+            json_object_set_new(starts, ox_json_text(answer, "checkedStart"), json_true());
     }
+    if (json_object_size(starts) < json_array_size(d->back.starts))
+        problem_add(d, "a partition has no leader here at the moment: run the demotion again");
     for (size_t i = 0; ox_owners_broker_at(&d->all->shard->owners, i, &broker); i++)
         if (!json_object_get(able, broker.id))
             return driver_fail(d, OX_E_CONFLICT,
@@ -212,7 +256,20 @@ static ox_step way_back_ask_brokers(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     d->deadline_ns = ox_now_ns(s->loop) + CHECK_NS;
-    return driver_ask_all(d, way_back_args(d, VERB_CHECK_GROUPS), way_back_judge_brokers);
+    json_t *args = way_back_args(d, VERB_CHECK_GROUPS);
+    json_object_set(args, "starts", d->back.starts);
+    return driver_ask_all(d, args, way_back_judge_brokers);
+}
+
+static ox_step way_back_take_starts(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    if (s->err)
+        return driver_fail(d, s->err, "%s", d->ends.why);
+    PLAN_EACH(&d->plan, t)
+        if (t->demoting)
+            topic_list_starts(d, t);
+    return OX_GOTO(s, way_back_ask_brokers);
 }
 
 static ox_step way_back_judge_marker(struct ox_seq *s)
@@ -256,7 +313,9 @@ static ox_step way_back_take_versions(struct ox_seq *s)
     d->plan.homes.from_oxbow = versions_have(all, OX_KAFKA_API_LIST_MIRRORS, 0);
     if (ox_map_count(&d->promote->patterns) && !versions_have(all, OX_KAFKA_API_DESCRIBE_TRANSACTIONS, 0))
         driver_warn(d, "the source is older than Kafka 3.0, so these transactional ids cannot be promoted again");
-    return OX_GOTO(s, way_back_ask_brokers);
+    if (d->plan.filters.archives) // the copies will keep what the source has deleted
+        return OX_GOTO(s, way_back_ask_brokers);
+    return way_back_list_offsets(d, (struct source_offsets){.starts = true}, way_back_take_starts);
 }
 
 static ox_step way_back_judge_topics(struct ox_seq *s)
@@ -280,6 +339,7 @@ ox_step way_back_check(struct driver *d, ox_step_fn next)
 {
     d->back.checked = next;
     d->back.problems = json_array();
+    d->back.starts = json_array();
     ox_arena_init(&d->back.arena, SIZE_MAX);
     return way_back_survey(d, way_back_judge_topics);
 }
@@ -288,6 +348,7 @@ void way_back_fini(struct way_back *b)
 {
     json_decref(b->problems);
     json_decref(b->epochs);
+    json_decref(b->starts);
     ox_kafka_call_fini(&b->call.call);
     ox_arena_fini(&b->arena);
 }

@@ -1,4 +1,6 @@
 // write_back_test.c - the write-back from `b` to its source `a`, where it needs exact timing or hours of it.
+#include <stdlib.h>
+
 #include "kafka/mirror/back/piece.h"
 #include "kafka/mirror/back/progress.h"
 #include "kafka/mirror/promote/promotion.h"
@@ -441,6 +443,173 @@ static void test_a_deleted_topic_holds_no_offsets_up_and_stays_at_the_source(voi
     assert_int_equal(partition_named(a, "u", 0)->end, 0);
 }
 
+// The applications have continued at the source, while this cluster was lost without any lag.
+static void test_a_cluster_that_returns_rewinds_no_group_at_the_source(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    pass(b, 20000);
+    fill(b, 1);
+    commit_offset(b, 1);
+    assert_level(a);
+    cut(a, true);
+    kafka_world_restart(b);
+    fill(a, 2);
+    commit_offset(a, 3);
+    pass(b, 5000);
+    cut(a, false);
+    assert_stopped(b, "the last equal offset is 0");
+    assert_int_equal(committed_offset(a), 3);
+}
+
+static void test_a_source_that_changes_the_timestamps_stops_it(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    assert_int_equal(set_config(a, "message.timestamp.type", "LogAppendTime"), 0);
+    cut(a, true);
+    fill(b, 1);
+    pass(b, 1000);
+    cut(a, false);
+    assert_stopped(b, "LogAppendTime");
+}
+
+static void test_a_selected_topic_that_is_created_again_goes_back(void **state)
+{
+    PAIR;
+    forward(a, "u", NULL, NULL);
+    begin(a, NULL, NULL);
+    fill(b, 3);
+    assert_level(a);
+    struct oxk_delete_topics_request_topic topic = {.name = "t"};
+    for (struct kafka_world *w = a; w <= b; w++)
+        kafka_ask(w, OX_KAFKA_API_DELETE_TOPICS, 6, &(struct oxk_delete_topics_request){&topic, 1, .timeout_ms = 5000});
+    kafka_create_topic(b, "t", 1, NULL);
+    SEND(b, 0, NULL, "n=1");
+    pass(b, 10000);
+    struct ox_mirror_promote p = {.mirror = "m", .timeout_ms = OX_DEMOTION_MS, .dry_run = true};
+    rig_op(&b->rig, &p.op);
+    ox_mirror_demote(b->kafka.mirrors, &p);
+    assert_err(rig_wait(&b->rig, &p.op), OK);
+    assert_non_null(strstr(ox_str_get(&p.warning), "their clients: t (1 in all)"));
+    ox_mirror_promote_fini(&p);
+    configure(b, OX_MIRROR_TOPICS_INCLUDE, "t");
+    assert_level(a);
+    assert_keys(a, "n");
+}
+
+// ---- the alert
+
+static long lag_seconds_after_two_minutes(struct kafka_world *w)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str page = {0};
+    pass(w, 120000);
+    ox_metrics_print(w->rig.shard.metrics, &page);
+    const char *line = strstr(ox_str_get(&page), "\noxbow_mirror_write_back_lag_seconds{");
+    assert_non_null(line);
+    return strtol(strchr(line, '}') + 1, NULL, 10);
+}
+
+static void test_a_new_topic_that_cannot_go_back_counts_as_lag(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    kafka_create_topic(a, "u", 1, NULL);
+    append(a, partition_named(a, "u", 0), OX_FROM_PRODUCER, batch_of(&a->rig, NULL, "a=1"));
+    kafka_create_topic(b, "u", 1, NULL);
+    configure(b, OX_MIRROR_TOPICS_INCLUDE, "u");
+    assert_in_range(lag_seconds_after_two_minutes(b), 61, 120);
+    configure(b, OX_MIRROR_TOPICS_EXCLUDE, "u");
+    assert_int_equal(lag_seconds_after_two_minutes(b), 0);
+}
+
+static void test_an_idle_topic_that_the_source_has_lost_counts_as_lag(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    fill(b, 1);
+    assert_int_equal(lag_seconds_after_two_minutes(b), 0);
+    struct oxk_delete_topics_request_topic topic = {.name = "t"};
+    kafka_ask(a, OX_KAFKA_API_DELETE_TOPICS, 6, &(struct oxk_delete_topics_request){&topic, 1, .timeout_ms = 5000});
+    assert_in_range(lag_seconds_after_two_minutes(b), 61, 120);
+}
+
+// ---- the demotion
+
+// `refusal` is a part of the expected reason, or NULL for success.
+static void demote(struct kafka_world *w, const char *refusal)
+{
+    struct ox_mirror_promote p = {.mirror = "m", .timeout_ms = OX_DEMOTION_MS};
+    rig_op(&w->rig, &p.op);
+    ox_mirror_demote(w->kafka.mirrors, &p);
+    enum ox_err err = rig_wait(&w->rig, &p.op);
+    if (refusal ? !strstr(ox_str_get(&p.why), refusal) : err != OX_OK)
+        fail_msg("%s: %s", ox_err_name(err), ox_str_get(&p.why));
+    ox_mirror_promote_fini(&p);
+    pass(w, 10000);
+}
+
+// Both clusters have the same retention by now, but the source has deleted the first of three records.
+static void begin_with_shorter_source(struct kafka_world *a, const char *config, const char *value)
+{
+    begin(a, config, value);
+    fill(a + 1, 3);
+    assert_level(a);
+    delete_before(a, 1);
+}
+
+static void test_a_demotion_deletes_no_record_that_only_this_cluster_has(void **state)
+{
+    PAIR;
+    begin_with_shorter_source(a, "retention.ms", "-1");
+    demote(b, "deleted the records before offset 1");
+    configure(b, OX_MIRROR_CONFIGS_EXCLUDE, "retention.ms");
+    demote(b, NULL);
+    assert_int_equal(PART(b, 0)->start, 0);
+}
+
+static void test_a_demotion_goes_ahead_once_those_records_are_deleted_here(void **state)
+{
+    PAIR;
+    begin_with_shorter_source(a, "retention.bytes", "1000000");
+    demote(b, "deleted the records before offset 1");
+    delete_before(b, 1);
+    demote(b, NULL);
+}
+
+static void test_records_beyond_the_retention_size_prevent_no_demotion(void **state)
+{
+    PAIR;
+    begin_with_shorter_source(a, "retention.bytes", "100");
+    assert_int_equal(PART(b, 0)->start, 0);
+    demote(b, NULL);
+}
+
+static void test_records_beyond_the_retention_time_prevent_no_demotion(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    fill(b, 1);
+    pass(b, HOUR_MS / 4);
+    fill(b, 1);
+    assert_level(a);
+    delete_before(a, 1);
+    assert_int_equal(set_config(b, "retention.ms", "600000"), 0);
+    assert_int_equal(PART(b, 0)->start, 0);
+    demote(b, NULL);
+}
+
+static void test_a_demotion_needs_the_source_to_take_batches_of_the_same_size(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    assert_int_equal(set_config(b, "max.message.bytes", "3000000"), 0);
+    demote(b, "Raise it to 3000000");
+    assert_int_equal(set_config(a, "max.message.bytes", "3000000"), 0);
+    demote(b, NULL);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -461,6 +630,16 @@ int main(int argc, char **argv)
         PAIR_TEST(test_offsets_wait_for_the_earlier_records_of_all_topics),
         PAIR_TEST(test_records_wait_for_the_earlier_schemas),
         PAIR_TEST(test_a_deleted_topic_holds_no_offsets_up_and_stays_at_the_source),
+        PAIR_TEST(test_a_cluster_that_returns_rewinds_no_group_at_the_source),
+        PAIR_TEST(test_a_source_that_changes_the_timestamps_stops_it),
+        PAIR_TEST(test_a_selected_topic_that_is_created_again_goes_back),
+        PAIR_TEST(test_a_new_topic_that_cannot_go_back_counts_as_lag),
+        PAIR_TEST(test_an_idle_topic_that_the_source_has_lost_counts_as_lag),
+        PAIR_TEST(test_a_demotion_deletes_no_record_that_only_this_cluster_has),
+        PAIR_TEST(test_a_demotion_goes_ahead_once_those_records_are_deleted_here),
+        PAIR_TEST(test_records_beyond_the_retention_size_prevent_no_demotion),
+        PAIR_TEST(test_records_beyond_the_retention_time_prevent_no_demotion),
+        PAIR_TEST(test_a_demotion_needs_the_source_to_take_batches_of_the_same_size),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
