@@ -76,6 +76,12 @@ def test_records_are_deleted_before_an_offset_or_a_time(shared_broker, topic):
     assert offsets(shared_broker, topic) == [[], []]
 
 
+def test_a_new_record_without_a_timestamp_is_not_old(shared_broker, topic):
+    write(shared_broker.bootstrap, topic, [{"value": b"v", "timestamp": -1}])
+    shared_broker.ctl("topics", "delete-records", topic, "--older-than", "1h", "--execute")
+    assert offsets(shared_broker, topic, 1) == [[0]]
+
+
 def test_a_refused_deletion_names_its_cause(shared_broker, topic):
     fill(shared_broker, topic)
     fill(shared_broker, f"{topic}-keyed", "-c", "cleanup.policy=compact")
@@ -85,6 +91,7 @@ def test_a_refused_deletion_names_its_cause(shared_broker, topic):
         (topic, ["--before-offset", 6, "--partition", 0], "beyond its end"),
         (topic, ["--all", "--partition", 2], "no partition 2"),
         (topic, ["--before-datetime", "yesterday"], "must look like"),
+        (topic, ["--before-datetime", "2999-01-01T00:00:00"], "in the future"),
         (f"{topic}-keyed", ["--all"], "cleanup.policy"),
         (f"{topic}-pulsar", ["--all"], "Kafka clients do not use it"),
         (f"{topic}-missing", ["--all"], "not found"),

@@ -48,6 +48,7 @@ static ox_step deletion_run(struct admin_each *e)
     if (!e->flag)
         e->number = json_object_get(e->notes, "offset") ? ox_json_int(e->notes, "offset") : p->high;
     if (time_ms >= 0 && !e->flag) {
+        e->number = ox_partition_first_undated(p, time_ms);
         e->u.search = (struct ox_partition_search){.timestamp = time_ms, .limit = e->number};
         each_bind(e, &e->u.search.op);
         ox_partition_search(p, &e->u.search);
@@ -63,7 +64,7 @@ static ox_step deletion_run(struct admin_each *e)
     return each_wait(e);
 }
 
-// If no record is that recent, the new start is the end at which the search began.
+// If no record is that recent, the new start is the limit of the search.
 static bool deletion_has_searched(struct admin_each *e)
 {
     e->flag = !e->flag && deletion_selects(e) && body_time_ms(e->notes) >= 0;
@@ -84,7 +85,7 @@ static const struct admin_verb deletion_verb = {.name = "admin.topic.delete_reco
                                                 .merge = deletion_merge};
 
 // What is wrong with the body, or NULL.
-static const char *body_check(json_t *body)
+static const char *body_check(json_t *body, int64_t now_ms)
 {
     json_int_t offset = 0, timestamp = 0, partition = 0;
     const char *datetime = NULL;
@@ -99,13 +100,15 @@ static const char *body_check(json_t *body)
         return "give exactly one of offset, timestamp, datetime and all";
     if (has_offset && !json_object_get(body, "partition"))
         return "an offset belongs to one partition: name it with --partition";
+    if (body_time_ms(body) > now_ms)
+        return "the time is in the future (without a zone it is UTC); --all deletes every record";
     return datetime && body_time_ms(body) < 0 ? "the time must look like 2026-01-31T08:00:00Z" : NULL;
 }
 
 void admin_delete_records(struct admin_request *r)
 {
     json_t *body = admin_body_object(r, "the body must be a JSON object");
-    const char *wrong = body ? body_check(body) : NULL;
+    const char *wrong = body ? body_check(body, (int64_t)ox_wall_ms(r->admin->shard->loop)) : NULL;
     if (wrong)
         admin_fail(r, HTTP_BAD_REQUEST, "%s", wrong);
     if (!body || wrong)

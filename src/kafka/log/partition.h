@@ -183,6 +183,9 @@ struct ox_partition_search {
     int64_t offset;    // result: -1 if there is no such record
 };
 void ox_partition_search(struct ox_partition *p, struct ox_partition_search *s);
+// The first offset that a search for `time_ms` passes over although retention counts it as younger, or else the high
+// watermark. Such records have no timestamp, or a Pulsar event time in any unit, and age from when they were written.
+int64_t ox_partition_first_undated(const struct ox_partition *p, int64_t time_ms);
 
 #define OX_PARTITION_LOCATED 2048u
 // Finds the first offset of a stored entry, for a caller that walks the log by position. Zero it before its first use,

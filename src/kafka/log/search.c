@@ -210,6 +210,17 @@ void ox_partition_expect_search(struct ox_partition *p, int64_t timestamp)
         ox_partition_expect_read(p, spans->items[at].offset);
 }
 
+int64_t ox_partition_first_undated(const struct ox_partition *p, int64_t time_ms)
+{
+    const struct log_state *state = &PARTITION_OF(p)->state;
+    for (size_t i = 0; i < state->spans.count; i++) {
+        const struct span *span = &state->spans.items[i];
+        if (log_state_span_offset(state, i + 1) > p->start && span->max_timestamp < time_ms && span_time_ms(span) >= time_ms)
+            return OX_MIN(span->offset, p->high);
+    }
+    return p->high;
+}
+
 // ---- by position
 //
 // A Pulsar entry does not store its offset, so that is counted from the start of its span.
