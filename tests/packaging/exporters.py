@@ -40,10 +40,14 @@ def clustered(folder, source):
         postgres = peers.postgres()
         postgres.sql("CREATE PUBLICATION everything FOR ALL TABLES")
         (broker,) = brokers.start(1, f"metadataStoreUrl={postgres.url()}", f"storageUrl={bucket.uri()}")
-        Mirror(broker).create(source).add(source)
+        mirror = Mirror(broker).create(source)
+        mirror.add(source)
         page = page_with(broker, "oxbow_mirror_left_behind_records", "oxbow_fast_writes_fallback")
         assert "oxbow_disk_" not in page
         yield page
+        mirror.ctl("forward", "--all-topics", "--wait")
+        mirror.ctl("promote", "--all-topics", "--write-back", "--force", "--wait")
+        yield page_with(broker, "oxbow_mirror_write_back_stopped_partitions")
         brokers.stop()
 
 
