@@ -294,3 +294,13 @@ def test_a_broker_of_release_0_4_0_prevents_a_write_back(kafka, source, tmp_path
         copy.write(["here"])
         mirror.demote()
         assert_equal_logs(mirror, source)
+
+
+def test_a_stray_commit_and_a_deleted_group_leave_no_offset_at_kafka(mirror, source, copy):
+    copy.commit(3)
+    until(lambda: source.committed() == 3, "the offset at Kafka")
+    source.commit(8)
+    until(lambda: source.committed() == 3, "the offset at Kafka again")
+    assert not copy.call("DeleteGroups", 2, groups_names=[copy.name]).results[0].error_code
+    mirror.ctl("demote", "--all-topics", "--wait")
+    assert source.committed() == copy.committed() == -1

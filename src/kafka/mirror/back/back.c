@@ -85,6 +85,7 @@ static void task_start_if_due(struct back_task *task, void (*start)(struct back_
     if (ox_op_pending(&task->op) || ox_now_ns(task->op.loop) < task->due_ns)
         return;
     worker_hold(task->back->worker);
+    task->began_ns = ox_now_ns(task->op.loop);
     start(task);
 }
 
@@ -96,7 +97,8 @@ static void back_coordinate(struct worker *w)
     if (!is_wanted || !w->mirror->coordinator || !ox_state_find(&w->all->logs, ox_state_partition(w->mirror->name))) {
         status_set_text(&w->mirror->status.write_back_error, NULL);
         if (w->back) {
-            notes_fini(&w->back->committed);
+            if (!ox_op_pending(&w->back->groups.op))
+                tracked_fini(&w->back->tracked);
             w->back->groups.troubled_ns = w->back->topics.troubled_ns = 0;
         }
         return;
@@ -105,6 +107,23 @@ static void back_coordinate(struct worker *w)
     status_set_text(&w->mirror->status.write_back_error, b->topics.error ? b->topics.error : b->groups.error);
     task_start_if_due(&b->topics, back_follow_topics);
     task_start_if_due(&b->groups, back_copy_groups);
+}
+
+const char *back_await_deletions(const struct mirror *mirror, const char *topic, uint64_t since_ns)
+{
+    struct back *b = mirror->worker ? mirror->worker->back : NULL;
+    if (!b || ox_map_count(&b->tracked) == 0)
+        return NULL;
+    if (b->groups.began_ns < since_ns) {
+        b->wanted_ns = since_ns;
+        b->groups.due_ns = 0;
+        task_start_if_due(&b->groups, back_copy_groups);
+    }
+    OX_MAP_EACH_OF(&b->tracked, const struct tracked_group, node, g)
+        OX_MAP_EACH_OF(&g->offsets, const struct tracked_offset, node, o)
+            if ((g->listed_ns < since_ns || o->here == NO_OFFSET) && strcmp(o->topic, topic) == 0)
+                return g->id;
+    return NULL;
 }
 
 // ---- the life cycle
@@ -165,7 +184,7 @@ static void back_free(struct back *b)
     for (size_t i = 0; i < BACK_METRICS; i++)
         ox_metric_fini(&b->metrics[i]);
     exchanges_free(b);
-    notes_fini(&b->committed);
+    tracked_fini(&b->tracked);
     ox_free(b->groups.error);
     ox_free(b->topics.error);
     ox_free(b);

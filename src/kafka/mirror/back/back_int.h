@@ -4,6 +4,7 @@
 
 #include "kafka/mirror/back/piece.h"
 #include "kafka/mirror/back/progress.h"
+#include "kafka/mirror/back/tracked.h"
 #include "kafka/mirror/copy/copy.h"
 
 #define BACK_TIMEOUT_MS 25000 // for the source's replicas and its controller
@@ -14,7 +15,7 @@ enum back_metric { BACK_RECORDS, BACK_FILLERS, BACK_LAG, BACK_LAG_SECONDS, BACK_
 struct back_task {
     struct ox_op op;
     struct back *back;
-    uint64_t due_ns;
+    uint64_t began_ns, due_ns;
     uint64_t troubled_ns;  // since when all runs have failed, or 0
     struct ox_str trouble; // what the current run could not do
     char *error;           // likewise for the last one, or NULL
@@ -30,8 +31,8 @@ struct back {
         struct ox_list waiting, asked; // operations, for the next request and for this one
     } schemas;
     struct back_task groups, topics;
-    struct ox_map committed; // notes: a digest of the offsets that the source has, by group
-    uint64_t renewal_ns;     // when all offsets are committed again
+    struct ox_map tracked; // of struct tracked_group. While `groups` runs, nothing else changes it
+    uint64_t wanted_ns;    // a demotion waits for a listing of the offsets that is no older
     bool is_committing;
     struct ox_metric metrics[BACK_METRICS];
 };

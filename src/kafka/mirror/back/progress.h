@@ -1,8 +1,8 @@
-// progress.h - what a partition's row says about its write-back. No I/O.
+// progress.h - what a partition's row says about its write-back, and what a demotion waits for.
 //
 // The write-back raises the row's `end` and `last_mirrored_offset`. They are its position: the first offset that is not
 // known to be equal in both logs. `local_end` is the end of the log here. `error` says why the write-back has stopped,
-// or why it has made no progress for five seconds.
+// which record the source refuses, or why it has made no progress for five seconds.
 #ifndef KAFKA_MIRROR_BACK_PROGRESS_H
 #define KAFKA_MIRROR_BACK_PROGRESS_H
 
@@ -28,5 +28,8 @@ bool back_is_level(const struct oxk_mirror_record_row *row);
 bool back_may_be_ahead(const struct planned_topic *t, const struct oxk_mirror_record_row *row);
 // True while this broker waits for the source to store a group's offsets. The end wakes `progress_waiters`.
 bool back_is_committing(const struct mirror *mirror);
+// NULL once the source has lost the offsets in a topic that were deleted here before `since_ns`. Until then it hurries
+// the write-back, and returns a group that may still have one. Borrowed.
+const char *back_await_deletions(const struct mirror *mirror, const char *topic, uint64_t since_ns);
 
 #endif

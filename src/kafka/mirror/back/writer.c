@@ -11,7 +11,7 @@
 #define READ_BYTES_MAX (1u << 20)
 #define POLL_NS (5 * OX_SEC)        // how often an idle writer looks for direct writes
 #define CHECKPOINT_NS (10 * OX_SEC) // a new owner compares what was written since the last one
-#define SINGLE_NS (60 * OX_SEC)     // for which no batches are joined after one was too large
+#define SINGLE_NS (60 * OX_SEC)     // for which no batches are joined after one was refused
 #define DIRECT_TEXT                                                                                                \
     "the source has records that were not written here. Move their producer to this cluster, and bring them over " \
     "with "                                                                                                        \
@@ -198,7 +198,6 @@ static const char *exchange_error_text(const struct exchange *e)
     switch (e->error) {
     case OX_KAFKA_TOPIC_AUTHORIZATION_FAILED: return "the mirror's user needs Write on the topic at the source";
     case OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED: return "the mirror's user needs ClusterAction on the source cluster";
-    case OX_KAFKA_MESSAGE_TOO_LARGE: return "it exceeds max.message.bytes at the source. Raise that config";
     default: return survey_error_text(e->error);
     }
 }
@@ -289,11 +288,43 @@ static void writer_took_end(struct writer *w, enum ox_err err)
 
 // ---- writing
 
+// The cause and the remedy if the source refuses a batch until an operator acts, or NULL.
+static const char *batch_refusal_text(int16_t error)
+{
+    switch (error) {
+    case OX_KAFKA_MESSAGE_TOO_LARGE: return "it exceeds max.message.bytes at the source. Raise that config";
+    case OX_KAFKA_RECORD_LIST_TOO_LARGE: return "it exceeds segment.bytes at the source. Raise that config";
+    case OX_KAFKA_INVALID_TIMESTAMP:
+        return "the source refuses a timestamp. Raise message.timestamp.after.max.ms and "
+               "message.timestamp.before.max.ms "
+               "there, or message.timestamp.difference.max.ms before Kafka 3.6";
+    case OX_KAFKA_INVALID_RECORD:
+        return "the source finds a record invalid, as it does one without a key in a compacted topic. Until it has the "
+               "record, set retention.ms=-1, retention.bytes=-1 and cleanup.policy=delete there";
+    default: return NULL;
+    }
+}
+
+// Joined batches are tried again one by one, which finds the one at fault.
+static void writer_take_refusal(struct writer *w, const char *why)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("the write-back cannot write the batch at offset %lld of partition %d: %s",
+                             (long long)w->exchange.piece.offset, w->exchange.partition, why);
+    w->single_until_ns = ox_now_ns(w->wake.loop) + SINGLE_NS;
+    writer_set_state(w, WRITER_UNSURE);
+    copy_trouble(w->copy, text);
+    if (w->exchange.piece.is_single)
+        copy_show(w->copy, text);
+}
+
 static void writer_sent_batch(struct writer *w, enum ox_err err)
 {
     const struct exchange *e = &w->exchange;
-    if (e->error == OX_KAFKA_MESSAGE_TOO_LARGE)
-        w->single_until_ns = ox_now_ns(w->wake.loop) + SINGLE_NS;
+    if (batch_refusal_text(e->error)) {
+        writer_take_refusal(w, batch_refusal_text(e->error));
+        return;
+    }
     if (writer_take_failure(w, err, "write a batch"))
         return;
     OX_CRASHPOINT(w->wake.loop, "mirror.back.after_batch");

@@ -68,7 +68,7 @@ void copy_measure(struct copy *c)
 
 // ---- failures
 
-static void copy_show(struct copy *c, const char *why)
+void copy_show(struct copy *c, const char *why)
 {
     if (strcmp(c->row.error, why) != 0)
         ox_warn(c->worker->all->log, "mirror.partition.failed", "mirror=%s topic=%s partition=%d retrying=%d reason=" OX_LOG_Q,

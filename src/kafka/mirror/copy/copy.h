@@ -255,6 +255,8 @@ void copy_measure(struct copy *c);
 void copy_trouble(struct copy *c, const char *why);
 // Shows the text if the trouble lasts, but goes on fetching.
 void copy_note_trouble(struct copy *c, const char *why);
+// Puts the reason into the row at once, and logs it if it is new.
+void copy_show(struct copy *c, const char *why);
 // Ends the trouble.
 void copy_recovered(struct copy *c);
 // Stops fetching until the operator recovers the partition or fails it over.

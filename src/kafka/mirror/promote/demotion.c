@@ -276,6 +276,30 @@ static ox_step demotion_begin(struct ox_seq *s)
 
 // ---- choosing the set
 
+static ox_step demotion_connect(struct driver *d);
+
+// The source takes no offsets from the write-back for a group that has members there, so its topics go back together.
+static ox_step demotion_widen(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    bool has_grown = false;
+    size_t staying = 0;
+    OX_JSON_EACH(d->answers, answer) {
+        struct planned_topic *t = plan_find(&d->plan, ox_json_text_or(answer, "tied", ""));
+        if (plan_writes_back(t) && !t->demoting)
+            t->demoting = has_grown = true;
+        else if (t && !t->demoting && staying++ < PROBLEMS_NAMED_MAX)
+            driver_warn(d, "group '%.200s' also reads %s, which is not written back, so its consumers must stay here",
+                        ox_json_text_or(answer, "by", ""), t->name);
+    }
+    if (!has_grown)
+        return demotion_begin(s);
+    way_back_fini(&d->back);
+    notes_fini(&d->promote->groups);
+    ox_str_fini(&d->promote->warning);
+    return demotion_connect(d);
+}
+
 static ox_step demotion_connect(struct driver *d)
 {
     struct ox_mirror_promote *p = d->promote;
@@ -298,9 +322,9 @@ static ox_step demotion_connect(struct driver *d)
             notes_add(&p->patterns, pattern->name, "");
     if (ox_map_count(&p->moved_topics) == 0)
         return OX_FINISH(&d->seq, OX_OK);
-    if (ox_source_new(d->all->server, &d->plan.config, d->plan.cluster_id, &d->source, &p->why))
+    if (!d->source && ox_source_new(d->all->server, &d->plan.config, d->plan.cluster_id, &d->source, &p->why))
         return OX_FINISH(&d->seq, OX_E_INVALID);
-    return way_back_check(d, demotion_begin);
+    return way_back_check(d, demotion_widen);
 }
 
 static ox_step demotion_choose(struct ox_seq *s)

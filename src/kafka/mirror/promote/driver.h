@@ -36,7 +36,7 @@ enum promotion_verb {
     // These have the arguments of way_back_args. With those, VERB_CHECK_GROUPS goes to all, and gives {"broker"} and
     // {"producers": {id: true}}, the transactional ones. Release 0.4.0 gives nothing.
     VERB_FIND_IDS,         // to each transaction log: {"producers"} gives {"id"}
-    VERB_FIND_GROUPS,      // to each group log: gives {"group", "topics"}
+    VERB_FIND_GROUPS,      // to each group log: gives {"group", "topics"}, and {"tied": topic, "by": group}
     VERB_RELEASE_GROUPS,   // likewise: gives {"group"} for those whose members still have partitions
     VERB_END_TRANSACTIONS, // to each transaction log: waits for them
     VERB_SETTLE,           // to all: waits until no write and no transaction is unfinished
@@ -53,7 +53,7 @@ struct promotion_request {
     const json_t *args;
     const char *mirror;
     enum promotion_verb verb;
-    uint64_t deadline_ns;
+    uint64_t began_ns, deadline_ns;
     json_t *result;
     struct ox_op step;
     struct ox_kafka_task task;
@@ -203,7 +203,7 @@ ox_step way_back_check(struct driver *d, ox_step_fn next);
 json_t *way_back_args(const struct driver *d, enum promotion_verb verb);
 // Lists the source's ends of the set's topics in d->ends. `next` gets any error.
 ox_step way_back_survey(struct driver *d, ox_step_fn next);
-// Frees its members.
+// Frees and zeroes its members.
 void way_back_fini(struct way_back *b);
 
 // ties.c

@@ -259,6 +259,7 @@ static void serve_request(void *server, struct ox_peer_request *request, const j
                                     .args = args,
                                     .mirror = ox_json_text_or(args, "mirror", ""),
                                     .verb = (enum promotion_verb)ox_json_int(args, "verb"),
+                                    .began_ns = ox_now_ns(m->loop),
                                     .deadline_ns = ox_now_ns(m->loop) + (uint64_t)timeout_ms * OX_MS,
                                     .result = json_array()};
     ox_kafka_hold(m->server);

@@ -148,6 +148,13 @@ static void group_add(struct promotion_request *q, const struct plan *plan, stru
     }
 }
 
+static void group_list_ties(struct promotion_request *q, const struct plan *plan, const struct group *g)
+{
+    PLAN_EACH(plan, t)
+        if (t->phase > PHASE_COPYING && group_uses(g, t->name))
+            json_array_append_new(q->result, json_pack("{s:s, s:s}", "tied", t->name, "by", g->r.group_id));
+}
+
 static void groups_find(struct ox_kafka_task *task)
 {
     struct promotion_request *q = CONTAINER_OF(task, struct promotion_request, task);
@@ -164,8 +171,10 @@ static void groups_find(struct ox_kafka_task *task)
         if (json_array_size(used) == 0 || !group_check(q, &mirror->plan, g, json_string_value(json_array_get(used, 0))))
             continue;
         group_add(q, &mirror->plan, g);
-        if (q->verb == VERB_FIND_GROUPS)
-            json_array_append_new(q->result, json_pack("{s:s, s:O}", "group", id, "topics", used));
+        if (q->verb != VERB_FIND_GROUPS)
+            continue;
+        json_array_append_new(q->result, json_pack("{s:s, s:O}", "group", id, "topics", used));
+        group_list_ties(q, &mirror->plan, g);
     }
 }
 

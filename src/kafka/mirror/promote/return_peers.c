@@ -8,7 +8,8 @@
 #include "kafka/mirror/promote/driver.h"
 #include "kafka/txn/txn.h"
 
-#define RECHECK_NS (5 * OX_MS) // neither the end of a local append nor that of a transaction wakes the mirrors
+#define RECHECK_NS (5 * OX_MS)    // neither the end of a local append nor that of a transaction wakes the mirrors
+#define DELETIONS_NS (5 * OX_SEC) // for which the checks wait for deleted offsets to reach the source
 
 struct number_key {
     char text[24];
@@ -26,17 +27,18 @@ static struct number_key number_key(int64_t number)
 // Each of these takes a partition that this broker leads, and returns false if the request must wait for it.
 typedef bool partition_fn(struct promotion_request *q, const struct led *led, json_t *answer);
 
-static bool partition_has_stopped(struct promotion_request *q, const struct oxk_mirror_record_row *row)
+static bool partition_is_stuck(struct promotion_request *q, const struct oxk_mirror_record_row *row)
 {
-    if (back_has_stopped(row))
+    bool is_stuck = back_has_stopped(row) || (back_lag(row) > 0 && *row->error);
+    if (is_stuck)
         request_note_problem(q, "partition %d of %s: %s", row->partition, row->topic, row->error);
-    return back_has_stopped(row);
+    return is_stuck;
 }
 
 static bool partition_inspect(struct promotion_request *q, const struct led *led, json_t *answer)
 {
     const struct oxk_mirror_record_row *row = led->row;
-    if (!ox_json_true(q->args, "demotes") || partition_has_stopped(q, row))
+    if (!ox_json_true(q->args, "demotes") || partition_is_stuck(q, row))
         return true;
     int64_t lag_ms = back_lag_ms(row, (int64_t)ox_wall_ms(q->all->loop));
     if (lag_ms > ox_json_int(q->args, "patienceMs") && row->end < led->partition->stable)
@@ -61,7 +63,7 @@ static bool partition_settle(struct promotion_request *q, const struct led *led,
 static bool partition_level(struct promotion_request *q, const struct led *led, json_t *answer)
 {
     struct ox_mirror_mark mark = ox_partition_mark(led->partition);
-    if (partition_has_stopped(q, led->row))
+    if (partition_is_stuck(q, led->row))
         return true;
     if (!mark.read_only || mark.run != registry_find(q->all, q->mirror)->plan.homes.promotion.run ||
         ox_owners_may_be_stale(&q->all->shard->owners))
@@ -86,6 +88,19 @@ static bool topic_visit(struct promotion_request *q, const struct mirror *mirror
     return true;
 }
 
+// The demotion's own commits carry only the offsets that exist.
+static bool topic_check_deletions(struct promotion_request *q, const struct mirror *mirror, const char *topic)
+{
+    if (q->verb != VERB_CHECK_GROUPS || !ox_json_true(q->args, "demotes"))
+        return true;
+    const char *group = back_await_deletions(mirror, topic, q->began_ns), *why = mirror->status.write_back_error;
+    if (!group || ox_now_ns(q->all->loop) < q->began_ns + DELETIONS_NS)
+        return !group;
+    request_note_problem(q, "the source may still have offsets of group '%.200s' in %s that were deleted here: %s",
+                         group, topic, why ? why : "let it catch up");
+    return true;
+}
+
 // A periodic commit of the write-back could overtake the last one, which the demotion makes.
 ox_step return_serve_partitions(struct ox_seq *s)
 {
@@ -97,7 +112,7 @@ ox_step return_serve_partitions(struct ox_seq *s)
     json_array_clear(q->result);
     OX_JSON_EACH(json_object_get(q->args, "wayBack"), name) {
         const struct planned_topic *t = json_is_string(name) ? plan_find(&mirror->plan, json_string_value(name)) : NULL;
-        done = done && (!t || topic_visit(q, mirror, t));
+        done = done && (!t || (topic_check_deletions(q, mirror, t->name) && topic_visit(q, mirror, t)));
     }
     if (!done)
         return OX_SLEEP(s, RECHECK_NS, return_serve_partitions);

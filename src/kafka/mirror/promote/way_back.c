@@ -272,6 +272,72 @@ static ox_step way_back_take_starts(struct ox_seq *s)
     return OX_GOTO(s, way_back_ask_brokers);
 }
 
+static ox_step way_back_ask_controller(struct driver *d, enum ox_kafka_api_key key, int16_t version,
+                                       const void *request, ox_step_fn next)
+{
+    ox_kafka_call_fini(&d->back.call.call);
+    d->back.call = (struct ox_source_call){
+        .key = key, .version_min = version, .version_max = version, .node = d->ends.survey.listing->controller_id};
+    ox_seq_bind(&d->seq, &d->back.call.op, "mirror.way_back.permission");
+    ox_source_call(d->source, &d->back.call, request);
+    return OX_WAIT(&d->seq, next);
+}
+
+static ox_step way_back_judge_creating(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    const struct oxk_create_topics_response *r = d->back.call.call.response;
+    if (!s->err && r->n_topics && r->topics->error_code == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED)
+        driver_warn(d,
+                    "the mirror's user lacks the permission Create on topics such as %.249s at the source, so a new "
+                    "topic is written back only once you create it there too",
+                    r->topics->name);
+    return OX_GOTO(s, way_back_ask_brokers);
+}
+
+// A topic that the mirror's patterns select stands for those to come.
+static ox_step way_back_try_creating(struct driver *d)
+{
+    OX_MAP_EACH_OF(&d->promote->moved_topics, const struct note, node, topic) {
+        if (!ox_patterns_match(&d->plan.filters.topics_include, topic->name))
+            continue;
+        struct oxk_create_topics_request *r = ox_kafka_values(&d->back.arena, NULL, sizeof *r, 1);
+        *r = (struct oxk_create_topics_request){.timeout_ms = CHECK_NS / OX_MS, .validate_only = true};
+        *OX_KAFKA_APPEND(&d->back.arena, r, topics) =
+            (struct oxk_create_topics_request_topic){.name = topic->name, .num_partitions = 1, .replication_factor = -1};
+        return way_back_ask_controller(d, OX_KAFKA_API_CREATE_TOPICS, 4, r, way_back_judge_creating);
+    }
+    return OX_GOTO(&d->seq, way_back_ask_brokers);
+}
+
+static ox_step way_back_judge_growing(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    const struct oxk_create_partitions_response *r = d->back.call.call.response;
+    const char *example = NULL;
+    size_t count = 0;
+    for (size_t i = 0; !s->err && i < r->n_results; i++)
+        if (r->results[i].error_code == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED && count++ == 0)
+            example = r->results[i].name;
+    if (example)
+        driver_warn(d,
+                    "the mirror's user lacks the permission Alter on %.249s (%zu in all) at the source, so a new "
+                    "partition is written back only once you add it there too",
+                    example, count);
+    return way_back_try_creating(d);
+}
+
+// Kafka checks the permission before it finds that there is nothing to add.
+static ox_step way_back_try_growing(struct driver *d)
+{
+    struct oxk_create_partitions_request *r = ox_kafka_values(&d->back.arena, NULL, sizeof *r, 1);
+    *r = (struct oxk_create_partitions_request){.timeout_ms = CHECK_NS / OX_MS, .validate_only = true};
+    OX_MAP_EACH_OF(&d->promote->moved_topics, const struct note, node, topic)
+        *OX_KAFKA_APPEND(&d->back.arena, r, topics) =
+            (struct oxk_create_partitions_request_topic){.name = topic->name, .count = 1};
+    return way_back_ask_controller(d, OX_KAFKA_API_CREATE_PARTITIONS, 1, r, way_back_judge_growing);
+}
+
 static ox_step way_back_judge_marker(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
@@ -285,7 +351,7 @@ static ox_step way_back_judge_marker(struct ox_seq *s)
              r->markers->topics->partitions->error_code == OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED)
         problem_add(d, "the mirror's user needs the permission ClusterAction on the cluster at the source, to fill the "
                        "offsets of transaction markers");
-    return OX_GOTO(s, way_back_ask_brokers);
+    return way_back_try_growing(d);
 }
 
 // A marker for a partition that cannot exist shows the permission, and writes nothing.
@@ -351,4 +417,5 @@ void way_back_fini(struct way_back *b)
     json_decref(b->starts);
     ox_kafka_call_fini(&b->call.call);
     ox_arena_fini(&b->arena);
+    *b = (struct way_back){0};
 }

@@ -610,6 +610,171 @@ static void test_a_demotion_needs_the_source_to_take_batches_of_the_same_size(vo
     demote(b, NULL);
 }
 
+static void test_a_refused_record_is_named_and_no_demotion_begins(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    fill(b, 2);
+    assert_level(a);
+    assert_int_equal(set_config(a, "message.timestamp.before.max.ms", "1"), 0);
+    struct ox_buf late = batch_of(&b->rig, NULL, "a=1");
+    pass(b, 1000);
+    append(b, PART(b, 0), OX_FROM_PRODUCER, late);
+    pass(b, 1000);
+    demote(b, "offset 2 of partition 0: the source refuses a timestamp. Raise message.timestamp.");
+    assert_int_equal(registry_find(b->kafka.mirrors, "m")->plan.homes.promotion.run, 0);
+    assert_non_null(strstr(shown(b, -1, "error").text, "offset 2 of partition 0: the source refuses a timestamp"));
+    assert_int_equal(set_config(a, "message.timestamp.before.max.ms", NULL), 0);
+    assert_level(a);
+    demote(b, NULL);
+}
+
+static void test_the_topics_of_a_group_are_demoted_together(void **state)
+{
+    PAIR;
+    forward(a, "u", NULL, NULL);
+    forward(a, "unread", NULL, NULL);
+    forward(a, "detached", NULL, NULL);
+    begin(a, NULL, NULL);
+    DO(b, DETACH, ONLY("detached"));
+    struct oxk_offset_commit_request_partition first = {0, 0, -1, ""};
+    struct oxk_offset_commit_request_topic topics[] = {{.name = "t", .partitions = &first, .n_partitions = 1},
+                                                       {.name = "u", .partitions = &first, .n_partitions = 1},
+                                                       {.name = "detached", .partitions = &first, .n_partitions = 1}};
+    kafka_ask(b, OX_KAFKA_API_OFFSET_COMMIT, 8,
+              &(struct oxk_offset_commit_request){"g", -1, "", .retention_time_ms = -1, .topics = topics, .n_topics = 3});
+    for (size_t i = 0; i < 2; i++) {
+        struct ox_mirror_promote p = {.mirror = "m", .timeout_ms = OX_DEMOTION_MS, ONLY(topics[i].name), .n_topics = 1};
+        rig_op(&b->rig, &p.op);
+        ox_mirror_demote(b->kafka.mirrors, &p);
+        assert_err(rig_wait(&b->rig, &p.op), OK);
+        assert_true(i > 0 || strstr(ox_str_get(&p.warning), "group 'g' also reads detached"));
+        ox_mirror_promote_fini(&p);
+    }
+    const struct plan *plan = &registry_find(b->kafka.mirrors, "m")->plan;
+    assert_true(plan_forwards(plan_find(plan, "u")));
+    assert_true(plan_writes_back(plan_find(plan, "unread")));
+}
+
+// ---- offsets that differ between the clusters
+
+static void begin_with_offset_2_of_9(struct kafka_world *a)
+{
+    begin(a, NULL, NULL);
+    fill(a + 1, 9);
+    commit_offset(a + 1, 2);
+    pass(a + 1, 10000);
+    assert_int_equal(committed_offset(a), 2);
+}
+
+static void delete_group(struct kafka_world *w)
+{
+    struct ox_kafka_group_change group = {.group_id = "g", .delete = true};
+    rig_op(&w->rig, &group.op);
+    ox_kafka_group_change(&w->kafka, &group);
+    assert_err(rig_wait(&w->rig, &group.op), OK);
+}
+
+static void test_a_deleted_group_loses_its_offset_at_the_source(void **state)
+{
+    PAIR;
+    begin_with_offset_2_of_9(a);
+    delete_group(b);
+    pass(b, 5000);
+    assert_int_equal(committed_offset(a), -1);
+}
+
+static void test_a_demotion_brings_no_deleted_offset_back(void **state)
+{
+    PAIR;
+    begin_with_offset_2_of_9(a);
+    delete_group(b);
+    demote(b, NULL);
+    assert_int_equal(committed_offset(a), -1);
+    assert_int_equal(committed_offset(b), -1);
+}
+
+static void test_a_deletion_spares_a_group_that_has_continued_at_the_source(void **state)
+{
+    PAIR;
+    begin_with_offset_2_of_9(a);
+    delete_group(b);
+    commit_offset(a, 5);
+    demote(b, NULL);
+    assert_int_equal(committed_offset(a), 5);
+}
+
+static void test_a_stray_commit_at_the_source_is_undone(void **state)
+{
+    PAIR;
+    begin_with_offset_2_of_9(a);
+    commit_offset(a, 5);
+    pass(b, 15000);
+    assert_int_equal(committed_offset(a), 2);
+}
+
+static void test_a_group_that_keeps_committing_at_the_source_is_named_and_left_alone(void **state)
+{
+    PAIR;
+    begin_with_offset_2_of_9(a);
+    commit_offset(a, 5);
+    pass(b, 15000);
+    commit_offset(a, 6);
+    pass(b, HOUR_MS + 60000);
+    assert_int_equal(committed_offset(a), 6);
+    const struct ox_mirror_status *status = &registry_find(b->kafka.mirrors, "m")->status;
+    assert_non_null(strstr(status->write_back_error, "group g: it commits there"));
+    commit_offset(b, 3);
+    pass(b, 10000);
+    assert_int_equal(committed_offset(a), 3);
+    assert_null(status->write_back_error);
+}
+
+// ---- permissions
+
+static void deny_creation(struct ox_kafka_request *r)
+{
+    struct oxk_create_topics_response *created = r->response;
+    struct oxk_create_partitions_response *grown = r->response;
+    if (r->api->key == OX_KAFKA_API_CREATE_TOPICS) {
+        OX_KAFKA_APPEND(&r->arena, created, topics)->name = "t";
+        created->topics->error_code = OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    } else {
+        OX_KAFKA_APPEND(&r->arena, grown, results)->name = "t";
+        grown->results->error_code = OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    }
+    ox_kafka_reply(r);
+}
+
+static bool promotion_warns(struct kafka_world *w, const char *text)
+{
+    struct ox_mirror_promote p = {.mirror = "m", .timeout_ms = OX_PROMOTION_MS, .write_back = true};
+    pass(w, 1000);
+    rig_op(&w->rig, &p.op);
+    ox_mirror_promote(w->kafka.mirrors, &p);
+    assert_err(rig_wait(&w->rig, &p.op), OK);
+    bool warns = strstr(ox_str_get(&p.warning), text);
+    ox_mirror_promote_fini(&p);
+    pass(w, 3000);
+    demote(w, NULL);
+    return warns;
+}
+
+static void test_a_promotion_warns_that_new_partitions_and_topics_could_not_go_back(void **state)
+{
+    static const struct ox_kafka_handler denying[] = {{.key = OX_KAFKA_API_CREATE_TOPICS, .handle = deny_creation},
+                                                      {.key = OX_KAFKA_API_CREATE_PARTITIONS, .handle = deny_creation}};
+    PAIR;
+    forward(a, "t", NULL, NULL);
+    assert_false(promotion_warns(b, "permission"));
+    override(a, &denying[0]);
+    override(a, &denying[1]);
+    assert_true(promotion_warns(b, "permission Alter on t"));
+    assert_false(promotion_warns(b, "permission Create"));
+    configure(b, OX_MIRROR_TOPICS_INCLUDE, "t.*");
+    assert_true(promotion_warns(b, "permission Create"));
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -640,6 +805,14 @@ int main(int argc, char **argv)
         PAIR_TEST(test_records_beyond_the_retention_size_prevent_no_demotion),
         PAIR_TEST(test_records_beyond_the_retention_time_prevent_no_demotion),
         PAIR_TEST(test_a_demotion_needs_the_source_to_take_batches_of_the_same_size),
+        PAIR_TEST(test_a_refused_record_is_named_and_no_demotion_begins),
+        PAIR_TEST(test_the_topics_of_a_group_are_demoted_together),
+        PAIR_TEST(test_a_deleted_group_loses_its_offset_at_the_source),
+        PAIR_TEST(test_a_demotion_brings_no_deleted_offset_back),
+        PAIR_TEST(test_a_deletion_spares_a_group_that_has_continued_at_the_source),
+        PAIR_TEST(test_a_stray_commit_at_the_source_is_undone),
+        PAIR_TEST(test_a_group_that_keeps_committing_at_the_source_is_named_and_left_alone),
+        PAIR_TEST(test_a_promotion_warns_that_new_partitions_and_topics_could_not_go_back),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
