@@ -217,7 +217,7 @@ def test_scenario_19_a_client_cannot_write_with_the_rights_of_the_mirror(kafka, 
 
 
 def test_the_way_back_names_the_rights_that_the_mirror_lacks(kafka, here, source):
-    grant(source, bob="ALL")
+    grant(source, bob="READ WRITE DESCRIBE_CONFIGS")
     mirror = SecuredCutover(here.broker)
     copy = mirror_as_bob(mirror, kafka, source)
     mirror.forward(source)
@@ -231,7 +231,7 @@ def test_the_way_back_names_the_rights_that_the_mirror_lacks(kafka, here, source
         try:
             assert "ClusterAction" in mirror.refusal(409, "promote", writeBack=True, force=True)
             allow(acl("bob", "CLUSTER_ACTION", "cluster"), acl("bob", "DESCRIBE", "group", copy.name))
-            mirror.promote(writeBack=True, force=True)
+            assert "permission Alter" in mirror.promote(writeBack=True, force=True)["warning"]
             with here.connect("admin") as local:
                 commit = {
                     "group_id": copy.name,
