@@ -40,6 +40,22 @@ def test_a_group_reads_all_of_the_new_topic(broker, kind, coordinator):
     assert log.committed() == 150
 
 
+@pytest.mark.parametrize("kind", OF_PULSAR)
+def test_oxbowctl_continues_only_in_the_same_topic(broker, kind):
+    def produce_and_consume(count):
+        lines = "".join(f"{i}\n" for i in range(count))
+        broker.ctl("produce", "t", stdin=lines)
+        assert broker.ctl("consume", "t", "-g", "g").stdout == lines
+
+    create(broker, "t", kind)
+    produce_and_consume(5)
+    for count in (10, 15, 20):  # the periodic pruning may come first in one round
+        create_again(broker, kind)
+        produce_and_consume(count)
+    broker.restart("kill")
+    produce_and_consume(3)
+
+
 def test_a_share_group_does_not_start_at_a_reset_in_the_former_topic(broker):
     log = create(broker, "t", "plain").write(range(100))
     broker.ctl("groups", "reset-offsets", "g", "--share", "--topic", "t", "--to-latest", "--execute")

@@ -13,6 +13,7 @@
 #include "kafka/topics/catalog.h"
 
 #define REPORT_TURN_ROWS 1024U
+#define REPORT_PRUNINGS_MAX 3U // one that is under way may have begun before the topic was created again
 
 const struct ox_topic_name *ox_kafka_group_log(const struct ox_kafka *k, const char *group_id)
 {
@@ -135,13 +136,51 @@ static void report_collect(struct ox_kafka_task *t)
         report_group(part, group_find(table, id));
 }
 
-static void report_run(struct ox_kafka_task *t)
+// True if the group, which may be NULL, may have offsets of a deleted topic. A share group's survey prunes those itself.
+static bool report_doubts(const struct group *g)
 {
-    const struct ox_kafka_groups_report *report = CONTAINER_OF(t, struct ox_kafka_report_part, task)->report;
-    if (report->detailed && report->shares != OX_SHARES_CACHED)
-        share_survey(t, report->group_id, report_collect);
+    if (!g || g->ops->shares)
+        return false;
+    OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic) {
+        const struct ox_kafka_topic *present = ox_kafka_topic_find_id(g->table->server, topic->id);
+        if (present && cleanup_doubts(topic, present))
+            return true;
+    }
+    return false;
+}
+
+// Readers and resets continue from the offsets in the report on one group, so it waits for a pruning as OffsetFetch does.
+static void report_prune(struct ox_op *op)
+{
+    struct ox_kafka_groups_report *report = CONTAINER_OF(op, struct ox_kafka_groups_report, pruned);
+    struct ox_kafka_task *t = &report->parts[ox_state_partition(report->group_id)].task;
+    struct group_table *table = t->log->state;
+    bool doubts = report_doubts(group_find(table, report->group_id));
+    if (doubts && ox_state_is_open(t->log) && report->prunings++ < REPORT_PRUNINGS_MAX) {
+        table->pruned_generation = 0;
+        ox_op_init(op, table->loop, report_prune, "kafka.groups.report.prune");
+        if (cleanup_prune(table, op))
+            return;
+    }
+    if (doubts)
+        report->err = OX_E_TOPIC_FENCED;
     else
         report_collect(t);
+    ox_kafka_task_resume(t);
+}
+
+static void report_run(struct ox_kafka_task *t)
+{
+    struct ox_kafka_groups_report *report = CONTAINER_OF(t, struct ox_kafka_report_part, task)->report;
+    if (report->group_id && report_doubts(group_find(t->log->state, report->group_id))) {
+        t->parked = true;
+        report->prunings = 0;
+        report_prune(&report->pruned);
+    } else if (report->detailed && report->shares != OX_SHARES_CACHED) {
+        share_survey(t, report->group_id, report_collect);
+    } else {
+        report_collect(t);
+    }
 }
 
 static void report_done(struct ox_kafka_task *t, enum ox_kafka_error error)

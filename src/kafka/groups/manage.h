@@ -10,7 +10,8 @@
 const struct ox_topic_name *ox_kafka_group_log(const struct ox_kafka *k, const char *group_id);
 
 // Describes groups as JSON objects (docs/reference/admin.md), without log end offsets and lag. Errors: TOPIC_FENCED (a
-// state log is moving or cannot be loaded; the groups of the other logs are still reported).
+// state log is moving or cannot be loaded; the groups of the other logs are still reported; or it cannot be
+// decided whether the offsets of `group_id` are those of a deleted topic).
 // A partition of a share group has "offset" (its start), "lag", "inFlight" and "exhausted" from its owner, or
 // "unavailable". It has "memberCount" instead of "member".
 struct ox_kafka_groups_report {
@@ -29,6 +30,8 @@ struct ox_kafka_groups_report {
         json_t *groups;
     } parts[OX_STATE_PARTITIONS]; // private
     struct ox_kafka *server;      // private
+    struct ox_op pruned;          // private
+    unsigned prunings;            // private: those that it has waited for
     struct ox_timer pause;        // private: before the next part starts
     size_t rows;                  // private: groups and partitions reported since the last pause
     int32_t next, end;            // private: the parts that have yet to start
