@@ -49,6 +49,7 @@ def restore_metadata(broker, backup):
     done = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
     assert done.returncode == 0 and "lost: " not in done.stdout, done.stdout + done.stderr
     broker.start()
+    return done.stdout
 
 
 # A broker that stops leaves a Kafka snapshot that covers the divergent records, and one that is killed does not.

@@ -99,6 +99,7 @@ struct evidence {
     struct ox_map holders;
     bool ends_unknown; // any topic may have gone on in ledgers that could not be listed
     enum evidence_settings settings;
+    const struct json_t *lost_changes; // as in recovery/changes/record.h, or NULL; borrowed while a plan is made
     uint64_t now_ms;
     int64_t highest_id; // of all ledgers, also of other instances
 };

@@ -25,6 +25,8 @@ struct pass {
     bool failed;
     const struct evidence *evidence;
     const struct restore_plan *plan;
+    const struct change *changes; // that the workers are writing
+    size_t change_count;
     size_t change; // that is written next
     struct ox_op step;
     struct worker workers[NODES_WORKERS];
@@ -46,14 +48,14 @@ static struct pass *pass_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct pass, seq);
 }
 
-static ox_step pass_run_workers(struct pass *p, ox_step_fn first)
+static ox_step pass_run_workers(struct pass *p, ox_step_fn first, ox_step_fn then)
 {
     for (struct worker *w = p->workers; w < p->workers + NODES_WORKERS; w++) {
         w->pass = p;
         ox_seq_fork(&p->seq, &w->op, "restore.nodes");
         ox_seq_start_op(&w->seq, p->seq.loop, &w->op, "restore.worker", first, worker_done);
     }
-    return OX_JOIN(&p->seq, ox_seq_end);
+    return OX_JOIN(&p->seq, then);
 }
 
 static void pass_done(struct ox_seq *s)
@@ -109,7 +111,7 @@ static ox_step read_holder(struct ox_seq *s)
 
 static ox_step read_all(struct ox_seq *s)
 {
-    return pass_run_workers(pass_of(s), read_holder);
+    return pass_run_workers(pass_of(s), read_holder, ox_seq_end);
 }
 
 void nodes_read(struct evidence *e, struct ox_op *op, bool with_cursors)
@@ -144,11 +146,26 @@ static ox_step write_change(struct ox_seq *s)
 {
     struct worker *w = worker_of(s);
     struct pass *p = w->pass;
-    if (p->change == p->plan->change_count || p->failed)
+    if (p->change == p->change_count || p->failed)
         return OX_FINISH(s, OX_OK);
     w->at = 0;
-    w->change = &p->plan->changes[p->change++];
+    w->change = &p->changes[p->change++];
     return OX_GOTO(s, write_node);
+}
+
+static ox_step pass_write(struct pass *p, const struct change *changes, size_t count, ox_step_fn then)
+{
+    p->changes = changes;
+    p->change_count = count;
+    p->change = 0;
+    return pass_run_workers(p, write_change, then);
+}
+
+// These come last. Once they are stored, a repeated restore cannot tell which partitions and subscriptions are newer.
+static ox_step write_topics(struct ox_seq *s)
+{
+    struct pass *p = pass_of(s);
+    return s->err != OX_OK ? OX_FINISH(s, s->err) : pass_write(p, p->plan->changes, p->plan->change_count, ox_seq_end);
 }
 
 // The partitions of a topic share the node with their count, so these updates run one at a time.
@@ -163,8 +180,7 @@ static ox_step write_counts(struct ox_seq *s)
         partitions_include(p->meta, &p->step, c);
         return OX_THEN(s, write_counts);
     }
-    p->change = 0;
-    return pass_run_workers(p, write_change);
+    return pass_write(p, p->plan->subscribed, p->plan->subscribed_count, write_topics);
 }
 
 static ox_step write_intents(struct ox_seq *s)

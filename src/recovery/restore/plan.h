@@ -19,6 +19,8 @@ struct change {
 struct restore_plan {
     struct change *changes;
     size_t change_count, change_cap;
+    struct change *subscribed; // the subscriptions that partitions get from their siblings; written before `changes`
+    size_t subscribed_count, subscribed_cap;
     struct losses losses;
     struct ox_ranges needless; // physical ids of topics' ledgers that no reader needs, so that damage in them is no loss
     size_t adopted;            // data ledgers with entries that were created after the backup

@@ -20,6 +20,11 @@ static struct ox_buf cursors_new_node(struct ox_pos mark_delete, Mldata__LongPro
     return ox_cursor_encode(&info, OX_RECORD_PLAIN);
 }
 
+struct ox_buf cursors_new_earliest(void)
+{
+    return cursors_new_node(OX_POS_EARLIEST, NULL, 0);
+}
+
 int64_t cursors_named_compacted(const struct held *l)
 {
     if (l->last_entry.len == 0 || strcmp(l->label, ML_COMPACTION_CURSOR) != 0)
@@ -38,7 +43,7 @@ static void cursors_follow(struct draft *d, const struct held *l)
     const struct ox_ml_factory *f = d->evidence->factory;
     const struct ox_buf *stored = d->recreated ? NULL : nodes_find(&d->holder->stored, l->label);
     OX_CLEANUP(ox_buf_unref)
-    struct ox_buf node = stored ? ox_buf_ref(*stored) : cursors_new_node(OX_POS_EARLIEST, NULL, 0);
+    struct ox_buf node = stored ? ox_buf_ref(*stored) : cursors_new_earliest();
     struct ox_location known = OX_NOWHERE;
     struct ox_buf moved;
     if (strcmp(l->label, ML_COMPACTION_CURSOR) == 0 && (d->in_use < 0 || cursors_named_compacted(l) != d->in_use))
@@ -106,7 +111,7 @@ static void cursors_plan_compaction(struct draft *d)
     if (!d->compaction_changed || nodes_find(writes, ML_COMPACTION_CURSOR))
         return;
     if (d->in_use < 0) // the cursor would bring the reference back
-        nodes_set(writes, ML_COMPACTION_CURSOR, cursors_new_node(OX_POS_EARLIEST, NULL, 0));
+        nodes_set(writes, ML_COMPACTION_CURSOR, cursors_new_earliest());
     else if (d->compacted && d->compacted->horizon.ledger >= 0)
         nodes_set(writes, ML_COMPACTION_CURSOR, cursors_new_compaction(d));
 }
@@ -142,7 +147,7 @@ void cursors_plan(struct draft *d)
     // The former topic's cursors would bring back its compacted ledger, and the sequence ids of its producers.
     for (size_t i = 0; d->recreated && i < h->stored.count; i++)
         if (h->stored.items[i].cursor && !nodes_find(writes, h->stored.items[i].cursor))
-            nodes_set(writes, h->stored.items[i].cursor, cursors_new_node(OX_POS_EARLIEST, NULL, 0));
+            nodes_set(writes, h->stored.items[i].cursor, cursors_new_earliest());
     enum evidence_settings settings = d->evidence->settings;
     bool at_risk = settings == SETTINGS_OUTDATED || (settings == SETTINGS_UNKNOWN && d->gained);
     d->change.gained = d->gained;

@@ -90,5 +90,9 @@ void log_stamp(struct draft *d, int64_t id, const struct held *l);
 void log_check_horizon(struct draft *d, struct ox_pos horizon);
 // plan_cursors.c: the compacted ledger that the last position in a cursor ledger names, or -1.
 int64_t cursors_named_compacted(const struct held *l);
+// plan_cursors.c: the node of a cursor that has acknowledged nothing; the caller owns one reference.
+struct ox_buf cursors_new_earliest(void);
+// plan_siblings.c: fills p->subscribed, once all topics are planned. Unused partitions get a holder.
+void siblings_plan(struct restore_plan *p, struct evidence *e);
 
 #endif

@@ -713,6 +713,23 @@ static void test_plan_adopts_ten_thousand_ledgers(void **state)
     bench_fini(&b);
 }
 
+static void test_plan_leaves_a_recorded_subscription_to_its_record(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_init(&b);
+    nodes_set(&evidence_get(&b.evidence, "a/b/persistent/t-partition-0", false)->stored, "s", ox_buf_empty());
+    b.holder = evidence_get(&b.evidence, "a/b/persistent/t-partition-2", false);
+    bench_hold(&b, 10, (struct ox_chain_end){.entries = -1});
+    json_auto_t *lost = json_pack("[{s:s, s:s}]", "path", LOGS_ROOT "a/b/persistent/t-partition-1/s", "value", "");
+    b.evidence.lost_changes = lost;
+    restore_plan_all(&b.plan, &b.evidence);
+    assert_int_equal(b.plan.subscribed_count, 1);
+    assert_ptr_equal(b.plan.subscribed->holder, b.holder);
+    assert_non_null(nodes_find(&b.plan.subscribed->writes, "s"));
+    bench_fini(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -737,6 +754,7 @@ int main(void)
         cmocka_unit_test(test_plan_takes_the_time_of_a_loss_from_a_link),
         cmocka_unit_test(test_plan_marks_a_trim_in_every_log_but_that_of_policies),
         cmocka_unit_test(test_plan_replaces_a_schema_version_only_if_its_ledger_is_gone),
+        cmocka_unit_test(test_plan_leaves_a_recorded_subscription_to_its_record),
         cmocka_unit_test(test_plan_of_every_small_log),
         cmocka_unit_test(test_plan_takes_the_mark_of_transactions_from_a_link),
     };

@@ -268,6 +268,20 @@ static void report_warnings(const struct report *r, const struct restore_plan *p
     }
 }
 
+static void report_subscribed(const struct report *r, const struct change *c)
+{
+    for (size_t i = 0; i < c->writes.count; i++) {
+        if (!c->writes.items[i].cursor)
+            continue;
+        struct ox_str line = {0};
+        ox_str_adds(&line, "subscribe: ");
+        line_add_holder(&line, c->holder->path);
+        ox_str_addf(&line, "%s exists on another partition, and starts here at the earliest message",
+                    c->writes.items[i].cursor);
+        report_say(r, &line);
+    }
+}
+
 void report_plan(const struct report *r, const struct restore_plan *p)
 {
     struct ox_str line = {0};
@@ -282,6 +296,8 @@ void report_plan(const struct report *r, const struct restore_plan *p)
                                       : "the messages that were written after the backup");
         report_say(r, &line);
     }
+    for (size_t i = 0; i < p->subscribed_count && !r->request->automatic; i++)
+        report_subscribed(r, &p->subscribed[i]);
     const struct ox_str *lost = &r->request->changes->lost;
     for (size_t at = 0, len; at < lost->len; at += len + 1) {
         len = strcspn(lost->data + at, "\n");

@@ -364,6 +364,7 @@ static ox_step run_plan(struct ox_seq *s)
     dropped_mark(&u->evidence, u->request->changes->all_lost);
     run_list_unsearched(u);
     run_list_unmoved(u);
+    u->evidence.lost_changes = u->request->changes->all_lost;
     restore_plan_all(&u->plan, &u->evidence);
     return u->plan.losses.count > 0 && run_has_quick_plan(u) ? OX_GOTO(s, run_widen) : OX_GOTO(s, run_decide);
 }

@@ -1,0 +1,49 @@
+"""After a restore of the metadata, a subscription skips nothing on the partitions where it has left no position."""
+
+import shutil
+
+import pytest
+from rest import topic_path
+from test_failback_restore import restore_metadata
+
+
+def back_up(broker, folder):
+    broker.stop()
+    shutil.copytree(broker.data / "metadata", folder / "backup")
+    broker.start()
+    return folder / "backup"
+
+
+def produce(broker, *partitions):
+    for partition in partitions:
+        broker.ctl("produce", f"t-partition-{partition}", stdin=f"{partition}\n")
+
+
+def consume(broker, topic="t"):
+    return sorted(map(int, broker.ctl("consume", topic, "-s", "s", "--from", "latest").stdout.split()))
+
+
+@pytest.mark.parametrize("verb", ["create", "create-partitioned-topic"])
+def test_added_partitions_get_the_subscriptions_of_the_backup(broker, tmp_path, verb):
+    broker.ctl("topics", verb, "t", "-p", "1")
+    broker.ctl("topics", "create-subscription", "t", "-s", "s")
+    backup = back_up(broker, tmp_path)
+    broker.ctl("topics", "update-partitioned-topic", "t", "-p", "4")
+    produce(broker, 0, 2)
+    plan = restore_metadata(broker, backup)
+    produce(broker, 1, 3)
+    assert consume(broker) == [0, 1, 2, 3]
+    assert "subscribe: persistent://public/default/t-partition-2: s " in plan
+
+
+def test_a_newer_subscription_returns_on_every_partition(broker, tmp_path):
+    broker.ctl("topics", "create", "t", "-p", "3")
+    broker.ctl("topics", "create-subscription", "t-partition-0", "-s", "single")
+    produce(broker, 1)
+    backup = back_up(broker, tmp_path)
+    broker.ctl("topics", "create-subscription", "t", "-s", "s", "--messageId", "earliest")
+    produce(broker, 0, 2)
+    assert consume(broker, "t-partition-0") == [0]
+    restore_metadata(broker, backup)
+    assert consume(broker) == [1, 2]
+    assert "single" not in broker.must("GET", f"{topic_path('t-partition-1')}/subscriptions").json()
