@@ -321,7 +321,7 @@ static struct ox_kverdict forward_check(struct forward *f)
 static const struct planned_topic *copy_find_successor(const struct copy *c)
 {
     const struct planned_topic *t = c->planned ? NULL : plan_find(&c->worker->mirror->plan, c->row.topic);
-    return plan_forwards(t) && t->demoted && c->worker->all->running && ox_kafka_uuid_equal(t->id, c->key.id) ? t : NULL;
+    return t && t->demoted && plan_forwards(t) && c->worker->all->running && ox_kafka_uuid_equal(t->id, c->key.id) ? t : NULL;
 }
 
 static bool copy_awaits_demotion(const struct copy *c)
