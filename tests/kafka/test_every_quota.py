@@ -9,7 +9,7 @@ from kafka_security import acl
 from protocol import Connection, Error
 
 USER, CLIENT, IP = "user", "client-id", "ip"
-BYTE_RATES = Refused(f"It enforces {PRODUCE} and {FETCH}")
+BYTE_RATES = Refused(f"Oxbow enforces {PRODUCE} and {FETCH}")
 ENTITIES = [
     u | c for u in ({USER: "alice"}, {USER: None}, {}) for c in ({CLIENT: "test"}, {CLIENT: None}, {}) if u or c
 ]

@@ -33,6 +33,7 @@ SIMULATOR_MODES = {
     "mirror": (["--mirror"], 50),
     "cutover": (["--cutover"], 50),
     "demotion": (["--demotion"], 50),
+    "write_back": (["--write-back"], 50),
     "guest": (["--guest"], 50),
     "metadata": (["--metadata"], 50),
     "replication": (["--replication"], 50),

@@ -147,7 +147,7 @@ def test_every_fuzz_target_is_run(explore):
 
 
 def test_every_simulator_mode_gets_fixed_and_new_seeds(soak):
-    modes = re.findall(r"--\w+", re.search(r"\[--\w+ \|[^]]+\]", (TOP / "tests/sim/oxsim.c").read_text())[0])
+    modes = re.findall(r"--[\w-]+", re.search(r"\[--\w+ \|[^]]+\]", (TOP / "tests/sim/oxsim.c").read_text())[0])
     wanted = [[], *sorted([mode] for mode in modes)]
     assert sorted(options for options, _ in long_suites.SIMULATOR_MODES.values()) == wanted
     fixed = (suite.command for suite in soak if Path(suite.command[0]).name == "oxsim")
