@@ -58,6 +58,7 @@ def configure(cell, configs):
     with pytest.raises(KafkaException, match="POLICY_VIOLATION.*mirror"):
         cell.subject.set_configs(configs)
     cell.origin.set_configs(configs)
+    until(lambda: cell.subject.has_configs(configs), f"the source's configs reach {cell.subject}")
 
 
 def cleanup_policy(cell, new):
@@ -87,7 +88,11 @@ class Retention(Feature):
         size = self.cell.kind.retained_bytes // (4 * LEDGER_ENTRIES)
         ballast = [self.cell.record(f"ballast-{n}", padding=size) for n in range(5 * LEDGER_ENTRIES + 1)]
         self.ballast = set(ballast[: -2 * LEDGER_ENTRIES])  # the others take half of the limit, so they must stay
-        self.cell.write(ballast)
+        self.cell.write(ballast[:LEDGER_ENTRIES])
+        # During a slow rollover a full ledger takes further entries, and too much ballast would keep it from expiring.
+        for copy, old in self.old_ledgers.items():
+            until(lambda copy=copy, old=old: copy.last_ledger() not in old, f"a rollover of {copy}")
+        self.cell.write(ballast[LEDGER_ENTRIES:])
 
     def await_storage(self):
         for copy, old in self.old_ledgers.items():

@@ -58,6 +58,13 @@ class Copy:
         *closed, current = stats["ledgers"]
         return {ledger["ledgerId"] for ledger in closed + [current] * bool(stats["currentLedgerEntries"])}
 
+    def last_ledger(self):
+        return self.internals()["ledgers"][-1]["ledgerId"]
+
+    def has_configs(self, configs):
+        shown = self.cluster.must("GET", f"{topic_path(self.name)}/kafka").json()["configs"]
+        return all(str(configs[each["name"]]) == each["value"] for each in shown if each["name"] in configs)
+
     def has_passed_all(self, cursor):
         stats = self.internals()
         positions = stats["cursors"].get(cursor, {}).get("markDeletePosition", "-1:-1"), stats["lastConfirmedEntry"]
