@@ -19,10 +19,10 @@ TOPICS = [f"order-{n}" for n in range(12)]
 
 
 @contextlib.contextmanager
-def traffic(broker, size=1000):
+def traffic(broker, size=1000, topics=TOPICS):
     """Publishes equally to all topics. Every send must succeed."""
     client, stop, results = pulsar.Client(broker.url), threading.Event(), set()
-    producers = [client.create_producer(topic) for topic in TOPICS]
+    producers = [client.create_producer(topic) for topic in topics]
 
     def publish():
         while not stop.wait(0.1):
@@ -53,7 +53,7 @@ def owners(brokers, namespace):
 def test_hot_broker_sheds_to_a_new_one_after_three_cycles(brokers):
     settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", "loadBalancerSheddingEnabled=false"
     (hot,) = brokers.start(1, *settings)
-    with traffic(hot):
+    with traffic(hot, 4000, TOPICS[:3]):  # in three bundles, and too few to be shared by their number
         (new,) = brokers.start(1, *settings)
         wait_for(
             lambda: f"from {hot.id} to {new.id}" in new.ctl("brokers", "balance", "--plan", status=None).stdout,
@@ -67,7 +67,7 @@ def test_hot_broker_sheds_to_a_new_one_after_three_cycles(brokers):
         wait_for(lambda: moves(hot), "a move", 60, 0.1)
         assert "cycles=4" in hot.log()
         assert moves(hot)[0]["reason"] in ("Overloaded", "Underloaded")
-        assert owners(brokers, "public/default") == {hot, new}
+        assert {brokers.owner(topic) for topic in TOPICS[:3]} == {hot, new}
         assert {b["skipped"] for b in hot.must("GET", "ownership/balance").json()["brokers"]} == {"CoolDown"}
 
 

@@ -134,6 +134,7 @@ static void rig_set(struct rig *r, const char *name, const char *value)
 // What the parts of the broker use.
 struct snapshot {
     struct ox_broker_config broker;
+    bool excludes_topics;
     struct ox_ml_settings logs;
     struct ox_storage_config storage;
     struct ox_store_config store;
@@ -152,6 +153,8 @@ static void snapshot_take(struct rig *r, struct snapshot *s)
     struct oxbowd *b = &r->broker;
     memset(s, 0, sizeof *s);
     memcpy(&s->broker, &b->shard.config, sizeof s->broker);
+    s->excludes_topics = *s->broker.topics_without_rows != 0;
+    s->broker.topics_without_rows = NULL; // its address says nothing
     memcpy(&s->logs, &b->backend.mledgers.settings, sizeof s->logs);
     memcpy(&s->storage, &b->backend.storage->p.config, sizeof s->storage);
     memcpy(&s->store, &store_of(ox_router_place(&b->backend.router, 0))->cfg, sizeof s->store);
