@@ -41,8 +41,7 @@ static ox_step demotion_await_forwarding(struct ox_seq *s)
 
 static bool demotion_is_committed(const struct driver *d, const struct plan *plan)
 {
-    DEMOTING_EACH(&d->plan, ours)
-    {
+    DEMOTING_EACH(&d->plan, ours) {
         const struct planned_topic *t = plan_find(plan, ours->name);
         if (t && t->run == d->back.run)
             return true;
@@ -76,8 +75,7 @@ static enum ox_err edit_begin(struct driver *d, struct plan *plan)
     if (h->promotion.step != PROMOTION_NONE || h->promotion.id != d->plan.homes.promotion.id)
         return OX_E_BUSY;
     d->back.run = OX_MAX((int64_t)ox_wall_ms(d->seq.loop), h->promotion.run + 2); // see plan_begin_deletion
-    DEMOTING_EACH(&d->plan, ours)
-    {
+    DEMOTING_EACH(&d->plan, ours) {
         struct planned_topic *t = plan_find(plan, ours->name);
         if (!plan_writes_back(t) || t->run != ours->run)
             return OX_E_BUSY;
@@ -104,8 +102,7 @@ static enum ox_err edit_begin(struct driver *d, struct plan *plan)
 
 static enum ox_err edit_commit(struct driver *d, struct plan *plan)
 {
-    DEMOTING_EACH(&d->plan, ours)
-    {
+    DEMOTING_EACH(&d->plan, ours) {
         struct planned_topic *t = plan_find(plan, ours->name);
         if (!plan_writes_back(t) || !t->demoting || t->partitions != ours->partitions)
             return OX_E_BUSY;
@@ -167,17 +164,17 @@ static ox_step demotion_compare_ends(struct ox_seq *s)
         json_object_update(ox_json_object_at(ends, ox_json_text_or(answer, "topic", "")),
                            json_object_get(answer, "ends"));
     DEMOTING_EACH(&d->plan, t)
-    for (int32_t i = 0; i < t->partitions; i++) {
-        int64_t here = ends_find(ends, t->name, i), there = source_offsets_find(&d->ends, t->name, i);
-        if (here < 0 || there < here)
-            return OX_SLEEP(s, RETRY_NS, demotion_level);
-        if (there > here)
-            return driver_fail(
-                d, OX_E_CONFLICT,
-                "partition %d of %s ends at offset %lld here and at %lld at the source, so a producer has "
-                "written there directly: see `oxbowctl mirrors describe`",
-                i, t->name, (long long)here, (long long)there);
-    }
+        for (int32_t i = 0; i < t->partitions; i++) {
+            int64_t here = ends_find(ends, t->name, i), there = source_offsets_find(&d->ends, t->name, i);
+            if (here < 0 || there < here)
+                return OX_SLEEP(s, RETRY_NS, demotion_level);
+            if (there > here)
+                return driver_fail(
+                    d, OX_E_CONFLICT,
+                    "partition %d of %s ends at offset %lld here and at %lld at the source, so a producer has "
+                    "written there directly: see `oxbowctl mirrors describe`",
+                    i, t->name, (long long)here, (long long)there);
+        }
     OX_CRASHPOINT(s->loop, "mirror.demotion.after_level");
     d->waiting = "the offsets of the groups were being committed at the source";
     return driver_ask_logs(d, &d->all->server->groups->coordinator, way_back_args(d, VERB_RETURN_OFFSETS), demotion_commit);
@@ -226,8 +223,7 @@ static ox_step demotion_hold_writes(struct ox_seq *s)
     struct driver *d = driver_of(s);
     OX_CRASHPOINT(s->loop, "mirror.demotion.after_transactions");
     d->back.epochs = json_object();
-    DEMOTING_EACH(&d->plan, t)
-    {
+    DEMOTING_EACH(&d->plan, t) {
         const struct ox_kafka_topic *local = ox_kafka_topic_find(d->all->server, t->name);
         json_object_set_new(d->back.epochs, t->name, json_integer(local ? local->mirror.epoch : -1));
     }
@@ -316,7 +312,7 @@ static ox_step demotion_connect(struct driver *d)
     }
     homes_connect_demotion(&d->plan);
     DEMOTING_EACH(&d->plan, t)
-    notes_add(&p->moved_topics, t->name, "");
+        notes_add(&p->moved_topics, t->name, "");
     OX_MAP_EACH_OF(&h->patterns, const struct relayed, node, pattern)
         if (pattern->demoting)
             notes_add(&p->patterns, pattern->name, "");

@@ -211,7 +211,7 @@ void homes_end_demotion(struct plan *p, bool committed)
         bool is_new = pattern->demoting && ox_map_count(&pattern->topics) == 0;
         if (pattern->demoting && committed && !relayed_uses(p, pattern, topic_is_demoting))
             DEMOTING_EACH(p, t)
-        notes_add(&pattern->topics, t->name, "");
+                notes_add(&pattern->topics, t->name, "");
         pattern->promoted &= !(pattern->demoting && committed);
         pattern->demoting = false;
         if (is_new && !committed)
