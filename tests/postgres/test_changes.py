@@ -286,10 +286,12 @@ def test_an_unrecorded_change_is_ruled_out(brokers, new_pair, bucket, case):
         second.kill()
     primary.kill()
     standby.promote()
-    for member in {"one-died": [], "killed": [first, second]}.get(case, [second]):
-        member.launch()
-    starts = len(second.events("oxbowd.ready"))
-    wait_for(lambda: len(second.events("oxbowd.ready")) > starts, "the recovery", 2 * DEADLINE, 0.1)
+    members = [first, second] if case == "killed" else [second]
+    if case != "one-died":
+        for member in members:
+            member.launch()
+    for member in members:
+        wait_until_recovered(member)
     assert [message.value() for message in read(second.bootstrap, "orders")] == [b"kept"]
 
 
