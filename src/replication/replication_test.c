@@ -17,6 +17,7 @@
 #include "wire/message_build.h"
 
 #define TOPIC "persistent://public/default/t"
+#define ALPHABET "abcdefghijklmnopqrstuvwxyz"
 #define BOTH "{\"replication_clusters\":[\"east\",\"west\"]}"
 #define EAST_ALONE "{\"replication_clusters\":[\"east\"]}"
 #define WEST_URL "{\"brokerServiceUrl\":\"pulsar://west:6650\"}"
@@ -368,25 +369,70 @@ static void test_nothing_overtakes_a_refused_message(void **state)
     expect_west(w, "aBc");
 }
 
-static void test_lost_receipts_of_a_backlog_from_many_loads_cause_no_duplicates(void **state)
+// Leaves a backlog in which each message has its own load id.
+static void publish_in_many_loads(struct world *w)
 {
-    struct world *w = *state;
-    const char *letters = "abcdefghijklmnopqrstuvwxyz";
     rig_policies(&w->west.rig, "{\"deduplicationEnabled\":true}");
     set_west(w, DEAD_URL);
-    for (const char *letter = letters; *letter; letter++) {
+    for (const char *letter = ALPHABET; *letter; letter++) {
         publish(&w->east, (char[]){*letter, 0});
         unload(&w->east);
     }
     expect_west(w, "");
+}
+
+static void await_west(struct world *w, uint64_t entries)
+{
+    for (int i = 0; ox_topic_find(&w->west.rig.shard, TOPIC)->ml->total_entries < entries; i++) {
+        assert_true(i < 60000);
+        ox_sim_run_for(w->east.rig.sim, OX_MS);
+    }
+}
+
+static void test_lost_receipts_of_a_backlog_from_many_loads_cause_no_duplicates(void **state)
+{
+    struct world *w = *state;
+    publish_in_many_loads(w);
     ox_sim_net_set_delay(w->east.rig.sim, 500 * OX_MS, 500 * OX_MS);
     set_west(w, WEST_URL);
-    for (int i = 0; i < 6000 && ox_topic_find(&w->west.rig.shard, TOPIC)->ml->total_entries < 20; i++)
-        ox_sim_run_for(w->east.rig.sim, 10 * OX_MS);
+    await_west(w, 20);
     assert_true(stats(w).pending_entries > 0);
     ox_sim_net_reset(w->east.rig.node, w->west.rig.node);
     ox_sim_net_set_delay(w->east.rig.sim, OX_MS, OX_MS);
-    expect_west(w, letters);
+    expect_west(w, ALPHABET);
+}
+
+// Seed 531 of `oxsim --replication` found this.
+static void test_a_crash_in_a_backlog_from_many_loads_causes_no_duplicates(void **state)
+{
+    struct world *w = *state;
+    publish_in_many_loads(w);
+    ox_sim_net_set_delay(w->east.rig.sim, 5 * OX_MS, 5 * OX_MS);
+    set_west(w, WEST_URL);
+    await_west(w, strlen(ALPHABET));
+    site_crash(&w->east);
+    expect_west(w, ALPHABET);
+}
+
+static void refuse_cursor(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)f;
+    if (write && strstr(path, "/t/pulsar.repl.west"))
+        fault->outcome = OX_META_FAIL_BEFORE;
+}
+
+static void test_an_unstored_cursor_stops_at_the_loads_that_the_target_remembers(void **state)
+{
+    struct world *w = *state;
+    publish_in_many_loads(w);
+    struct ox_meta_memory_faults usual = w->east.rig.meta_faults;
+    w->east.rig.meta_faults.choose = refuse_cursor;
+    set_west(w, WEST_URL);
+    expect_west(w, "abcdefgh");
+    site_crash(&w->east);
+    expect_stuck(w, strlen(ALPHABET) - DEDUP_LOADS_MAX, "cursor cannot be stored");
+    w->east.rig.meta_faults = usual;
+    expect_west(w, ALPHABET);
 }
 
 // Leaves both sides as they are when a Pulsar target has refused B and C, and has stored d.
@@ -432,6 +478,21 @@ static void delay_cursor(struct ox_meta_memory_faults *f, bool write, const char
     (void)f;
     if (write && strstr(path, "/t/pulsar.repl.west"))
         fault->before_ns = 5 * OX_SEC;
+}
+
+static void test_a_close_waits_for_the_cursor_between_loads(void **state)
+{
+    struct world *w = *state;
+    publish_in_many_loads(w);
+    struct ox_meta_memory_faults usual = w->east.rig.meta_faults;
+    w->east.rig.meta_faults.choose = delay_cursor;
+    set_west(w, WEST_URL);
+    await_west(w, DEDUP_LOADS_MAX);
+    run(w, 1);
+    expect_in(&w->west, TOPIC, "abcdefgh");
+    w->east.rig.meta_faults = usual;
+    unload(&w->east);
+    expect_west(w, ALPHABET);
 }
 
 // Lists west for a loaded topic, and sends "b" while the cursor is being written.
@@ -807,6 +868,9 @@ int main(void)
         TEST(test_a_backlog_from_pulsar_is_sent_without_its_aborted_messages),
         TEST(test_nothing_overtakes_a_refused_message),
         TEST(test_lost_receipts_of_a_backlog_from_many_loads_cause_no_duplicates),
+        TEST(test_a_crash_in_a_backlog_from_many_loads_causes_no_duplicates),
+        TEST(test_an_unstored_cursor_stops_at_the_loads_that_the_target_remembers),
+        TEST(test_a_close_waits_for_the_cursor_between_loads),
         TEST(test_overtaken_messages_never_pass_for_duplicates),
         TEST(test_a_message_waits_for_the_cursor_of_a_new_cluster),
         TEST(test_a_crash_leaves_no_message_before_the_cursor),

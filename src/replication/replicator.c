@@ -381,7 +381,7 @@ static bool replicator_quiesce(struct replicator *r)
     replicator_disconnect(r);
     if (r->public.state == OX_REPLICATOR_CLOSING)
         replicator_store(r);
-    if (sender_is_reading(&r->sender) || ox_op_pending(&r->store.op) || ox_op_pending(&r->sender.wake))
+    if (sender_is_busy(&r->sender) || ox_op_pending(&r->store.op) || ox_op_pending(&r->sender.wake))
         return false;
     ox_timer_stop(&r->timer);
     sender_fini(&r->sender);

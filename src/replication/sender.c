@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "broker/compaction/compaction.h"
+#include "broker/producer/dedup_source.h"
 #include "broker/producer/producer.h"
 #include "broker/subscription/replicated.h"
 #include "mledger/load_id.h"
@@ -133,6 +134,21 @@ static int64_t sender_previous_load_id(const struct sender *s)
     return sent.ledger == s->previous.ledger ? OX_MAX(sent.entry, 0) : 0;
 }
 
+// The target recognises a resend only for its last DEDUP_LOADS_MAX load ids. A crash takes the sender back to its stored
+// cursor, so it must never be more loads ahead of that. False if it has to wait for receipts or for the cursor.
+static bool sender_begin_load(struct sender *s, int64_t load_id)
+{
+    if (s->uplink->forwarder->pending)
+        return false;
+    if (s->load_count == DEDUP_LOADS_MAX) {
+        ox_cursor_delete(sender_sub(s)->cursor, &s->store, NULL, 0);
+        return false;
+    }
+    s->load_count++;
+    s->load_id = load_id;
+    return true;
+}
+
 static enum outcome sender_send(struct sender *s, struct ox_pos pos, const struct ox_entry_view *view, bool is_batch)
 {
     struct ox_subscription *sub = sender_sub(s);
@@ -140,11 +156,10 @@ static enum outcome sender_send(struct sender *s, struct ox_pos pos, const struc
     int64_t load_id = ox_ml_load_id(sub->topic->ml, pos.ledger);
     struct ox_entry_origin origin = {
         sub->topic->shard->config.cluster, pos, -1, &s->previous, is_batch, load_id, false, 0};
-    if (load_id != s->load_id && f->pending) { // the target recognises a resend only for its last few load ids
+    if (load_id != s->load_id && !sender_begin_load(s, load_id)) {
         s->next.goes_alone = true;
         return OUTCOME_STOPPED;
     }
-    s->load_id = load_id;
     int64_t version = s->next.schema_version;
     if (version >= 0 && !uplink_find_schema(s->uplink, version, &origin.schema_version)) {
         s->next.goes_alone = true; // a refusal ends the uplink, and what is pending would be sent twice
@@ -316,11 +331,11 @@ static void sender_handle_batch(struct sender *s)
     sender_wake(s); // the owner settles what was passed, and sees an error, before the next read
 }
 
-static void sender_read_failed(struct sender *s, enum ox_err err)
+static void sender_fail(struct sender *s, const char *what, enum ox_err err)
 {
     struct ox_topic *t = sender_sub(s)->topic;
     if (!s->error.len)
-        ox_str_addf(&s->error, "the backlog cannot be read: %s", ox_err_text(err));
+        ox_str_addf(&s->error, "%s: %s", what, ox_err_text(err));
     if (ox_err_class(err) == OX_CLASS_FENCED || err == OX_E_SHUTDOWN)
         ox_topic_fail(t, err);
     else
@@ -335,8 +350,18 @@ static void sender_read_done(struct ox_op *op)
     if (s->batch.is_stale)
         ox_cursor_rewind(sender_sub(s)->cursor);
     else if (op->err)
-        sender_read_failed(s, op->err);
+        sender_fail(s, "the backlog cannot be read", op->err);
     s->batch.is_stale = false;
+    sender_wake(s);
+}
+
+static void sender_stored(struct ox_op *op)
+{
+    struct sender *s = CONTAINER_OF(op, struct sender, store.op);
+    if (op->err)
+        sender_fail(s, "its cursor cannot be stored", op->err);
+    else
+        s->load_count = 0;
     sender_wake(s);
 }
 
@@ -360,7 +385,7 @@ static size_t sender_appetite(struct sender *s)
 void sender_run(struct sender *s)
 {
     struct sender_batch *b = &s->batch;
-    if (sender_is_reading(s) || converter_busy(&b->converter) || s->error.len)
+    if (sender_is_busy(s) || converter_busy(&b->converter) || s->error.len)
         return;
     if (b->read.count) {
         sender_handle_batch(s);
@@ -462,7 +487,7 @@ void sender_reset(struct sender *s)
     s->batch.entries_max = 1;
     ox_str_fini(&s->error);
     converter_reset(&s->batch.converter);
-    s->batch.is_stale = sender_is_reading(s);
+    s->batch.is_stale = ox_op_pending(&s->batch.read.op);
     if (s->batch.is_stale) {
         ox_op_cancel(&s->batch.read.op);
     } else if (sender_sub(s)->cursor) {
@@ -471,9 +496,9 @@ void sender_reset(struct sender *s)
     }
 }
 
-bool sender_is_reading(const struct sender *s)
+bool sender_is_busy(const struct sender *s)
 {
-    return ox_op_pending(&s->batch.read.op);
+    return ox_op_pending(&s->batch.read.op) || ox_op_pending(&s->store.op);
 }
 
 bool sender_is_idle(const struct sender *s)
@@ -498,11 +523,12 @@ void sender_init(struct sender *s, struct ox_loop *loop)
     s->batch.entries_max = 1;
     s->batch.converter.resume = sender_converted;
     ox_op_init(&s->batch.read.op, loop, sender_read_done, "replication.read");
+    ox_op_init(&s->store.op, loop, sender_stored, "replication.load.store");
     ox_timer_init(&s->pause, loop, sender_resume);
 }
 
 void sender_fini(struct sender *s)
 {
-    OX_ASSERT(!s->uplink && !sender_is_reading(s) && !ox_op_pending(&s->wake));
+    OX_ASSERT(!s->uplink && !sender_is_busy(s) && !ox_op_pending(&s->wake));
     ox_timer_stop(&s->pause);
 }

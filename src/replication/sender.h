@@ -57,6 +57,8 @@ struct sender {
     struct ox_pos dropped;  // the last one that was dropped
     struct ox_pos received; // a new value for OX_BOOKMARK_RECEIVED, or OX_POS_EARLIEST
     int64_t load_id;        // of all pending entries
+    uint32_t load_count;    // how many loads it has begun to send since `store` last succeeded
+    struct ox_cursor_ack store;
     uint64_t pending_bytes;
     uint64_t warned_ns;
     bool has_skipped_copy; // of a mirror
@@ -66,7 +68,7 @@ struct sender {
 
 // Prepares a zeroed sender.
 void sender_init(struct sender *s, struct ox_loop *loop);
-// Frees one that was reset, and is not reading.
+// Frees one that was reset, and is not busy.
 void sender_fini(struct sender *s);
 // Completes `wake`, unless that is pending. The argument is the sender.
 void sender_wake(void *sender);
@@ -76,8 +78,8 @@ bool sender_settle(struct sender *s);
 void sender_run(struct sender *s);
 // Forgets the uplink, the error and all that was read or sent. The next run starts at the first unacknowledged entry.
 void sender_reset(struct sender *s);
-// True while a read is in flight or waits for entries. After a reset, `wake` follows when it has ended.
-bool sender_is_reading(const struct sender *s);
+// True while it reads, waits for entries or stores its cursor. After a reset, `wake` follows when that has ended.
+bool sender_is_busy(const struct sender *s);
 // True if nothing is pending, and nothing can be read.
 bool sender_is_idle(const struct sender *s);
 // The oldest entry that has no receipt, or NULL.
