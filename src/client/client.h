@@ -139,6 +139,7 @@ struct ox_received {
     bool is_null_value, is_key_base64;
     const struct ox_message_meta *meta;         // of the entry
     const struct ox_broker_entry *broker_entry; // has_... false where the server sends none
+    struct ox_buf metadata;                     // the bytes of `meta`
 };
 
 struct ox_client_consumer_events {

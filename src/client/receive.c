@@ -59,8 +59,11 @@ static bool receive_is_outstanding(const struct receive *r, int32_t index)
 
 static struct ox_received receive_common(const struct receive *r)
 {
-    return (struct ox_received){
-        .id = r->id, .redelivery_count = r->redelivery_count, .meta = &r->meta, .broker_entry = &r->view.broker_entry};
+    return (struct ox_received){.id = r->id,
+                                .redelivery_count = r->redelivery_count,
+                                .meta = &r->meta,
+                                .broker_entry = &r->view.broker_entry,
+                                .metadata = r->view.metadata};
 }
 
 static void receive_single(struct receive *r)

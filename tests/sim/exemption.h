@@ -63,6 +63,7 @@ enum oracle {
     X(REPLICATION, ERASED, "a cluster lacks a message that a restore erased there or in its source")          \
     X(REPLICATION, ERASED_ORDER, "a message that a restore erased has returned after a later one")            \
     X(REPLICATION, RESTORED_TWICE, "a message that a restore erased in its source is stored twice")           \
+    X(REPLICATION, RESTORED_LOADS, "a restored source repeats a message from more than eight loads ago")      \
     X(REPLICATION, RESTORED_POSITION, "a position has not passed a message from before a restore of storage") \
     X(REPLICATION, EXPIRED, "a delivery skips a message in the cluster whose backlog has expired")            \
     X(REPLICATION, EXPIRED_POSITION, "a position has not followed after a backlog expired")                   \

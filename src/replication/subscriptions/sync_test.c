@@ -705,6 +705,26 @@ static void test_sync_passes_the_messages_of_a_third_cluster_that_only_reloaded(
     world_free(w);
 }
 
+// Until an entry of north's new load arrives, west cannot tell the reload from a restore.
+static void test_sync_next_update_passes_a_third_cluster_whose_new_load_was_late(void **state)
+{
+    (void)state;
+    struct world *w = world_new(3);
+    struct rig_consumer c;
+    world_consume(w, EAST, &c);
+    world_send(w, NORTH);
+    w->sites[NORTH].is_cut[WEST] = true;
+    site_reload(w, NORTH);
+    world_send(w, EAST);
+    world_ack(w, &c, 1);
+    expect_failover(w, WEST, "m0", 1);
+    w->sites[NORTH].is_cut[WEST] = false;
+    world_send(w, EAST);
+    world_ack(w, &c, 2);
+    assert_int_equal(ox_cursor_backlog(site_cursor(&w->sites[WEST])), 0);
+    world_free(w);
+}
+
 static void test_sync_copy_drops_a_late_message_from_before_its_founder(void **state)
 {
     (void)state;
@@ -983,6 +1003,7 @@ int main(void)
         cmocka_unit_test(test_sync_keeps_a_lost_message_without_a_load_id),
         cmocka_unit_test(test_sync_finds_no_gap_after_an_audit_without_load_ids),
         cmocka_unit_test(test_sync_passes_the_messages_of_a_third_cluster_that_only_reloaded),
+        cmocka_unit_test(test_sync_next_update_passes_a_third_cluster_whose_new_load_was_late),
         cmocka_unit_test(test_sync_copy_drops_a_late_message_from_before_its_founder),
         cmocka_unit_test(test_sync_copy_in_a_compacted_log_reports_its_start),
         cmocka_unit_test(test_sync_lost_entries_do_not_extend_an_update),

@@ -2,7 +2,10 @@
 #include <string.h>
 
 #include "mesh.h"
+#include "wire/replicated_entry.h"
 #include "workload.h"
+
+#define REMEMBERED_LOADS 8U // of each source, as docs/start/guarantees.md promises
 
 static bool auditor_has_seen(const struct auditor_progress *a, const struct ox_message_id *id)
 {
@@ -19,6 +22,17 @@ static void auditor_check_route(const struct site *s, const struct message *mess
         message_violation(message, s, "arrived although its replicateTo omits this cluster");
 }
 
+static void auditor_note_load(struct site *s, struct message *message, int64_t load_id)
+{
+    struct auditor_progress *a = &s->auditor.progress;
+    uint32_t source = message->producer->site->index;
+    a->loads[source] += load_id != a->load_id[source];
+    a->load_id[source] = load_id;
+    message->last_load[s->index] = a->loads[source];
+    if (!message->copies[s->index])
+        message->first_load[s->index] = a->loads[source];
+}
+
 static void auditor_receive(struct ox_client_consumer *c, const struct ox_received *r)
 {
     struct site *s = ox_client_consumer_owner(c);
@@ -28,6 +42,7 @@ static void auditor_receive(struct ox_client_consumer *c, const struct ox_receiv
         return;
     s->auditor.progress.last = r->id;
     auditor_check_route(s, message, r->meta->replicated_from);
+    auditor_note_load(s, message, ox_message_load_id(r->metadata));
     if (message->copies[s->index]++ > 0)
         return;
     uint32_t *next = &s->auditor.progress.next[message->producer - s->mesh->producers];
@@ -71,7 +86,9 @@ static void auditor_check_message(const struct site *s, const struct message *me
         message_violation(message, s, "is missing");
     if (message->copies[s->index] && !message->copies[source->index] && !message->is_erased[source->index])
         message_violation(message, s, "is not stored in its own cluster");
-    if (s->deduplicates && message->copies[s->index] > copies_max && !exempt(EXEMPT_RESTORED_TWICE, message->is_forgotten))
+    uint32_t loads_apart = message->last_load[s->index] - message->first_load[s->index];
+    if (s->deduplicates && message->copies[s->index] > copies_max && !exempt(EXEMPT_RESTORED_TWICE, message->is_forgotten) &&
+        !exempt(EXEMPT_RESTORED_LOADS, message->may_be_resent && loads_apart > REMEMBERED_LOADS))
         message_violation(message, s, "is stored twice despite deduplication");
 }
 

@@ -39,6 +39,13 @@ static void backup_mark_messages(struct site *s)
     }
 }
 
+static void backup_mark_resends(struct site *s)
+{
+    for (struct producer *p = s->mesh->producers; p < s->mesh->producers + MESH_PRODUCERS; p++)
+        for (struct message *message = p->messages; message < p->messages + p->sent; message++)
+            message->may_be_resent |= p->site == s;
+}
+
 // The consumers close, because they would otherwise acknowledge message ids that the cluster is about to use again.
 static void backup_stop_site(struct site *s)
 {
@@ -70,6 +77,7 @@ void backup_restore(struct mesh *m, bool with_storage)
     backup_stop_site(s);
     mesh_note(s, with_storage ? "is restored" : "gets its metadata restored");
     ox_meta_memory_tree_copy(s->world->tree, b->tree);
+    backup_mark_resends(s);
     if (with_storage)
         backup_restore_storage(b);
     else

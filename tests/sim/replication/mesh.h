@@ -32,6 +32,10 @@ struct message {
     bool precedes_restore;      // it was sent before a cluster was restored with its storage
     bool is_erased[MESH_SITES]; // the restore of that cluster's storage may have lost it
     bool is_forgotten;          // likewise in its own cluster, even if it had no receipt yet and is sent again
+
+    bool may_be_resent;              // a restore of its own cluster may have taken the replicators back before it
+    uint32_t first_load[MESH_SITES]; // auditor_progress.loads at its first copy in that cluster
+    uint32_t last_load[MESH_SITES];  // likewise at its last copy
 };
 
 struct producer {
@@ -53,6 +57,8 @@ struct attachment {
 struct auditor_progress {
     struct ox_message_id last;
     uint32_t next[MESH_PRODUCERS]; // one more than the highest number found
+    int64_t load_id[MESH_SITES];   // of the last message from that cluster
+    uint32_t loads[MESH_SITES];    // how often that id has changed
 };
 
 // Reads all that one cluster stores, through a subscription that is not replicated.

@@ -205,9 +205,25 @@ static void check_nothing_is_skipped(struct mesh *m)
         check_visit(s);
 }
 
-// Only new messages start a snapshot, so each producer sends one more.
+// A cluster for which this one's statistics show no drained replicator, or NULL.
+static const struct site *check_find_backlog(struct site *s)
+{
+    json_auto_t *stats = site_get(s, MESH_TOPIC_PATH "/stats");
+    for (struct site *remote = s->mesh->sites; remote < s->mesh->sites + MESH_SITES; remote++) {
+        const json_t *replicator = json_object_get(json_object_get(stats, "replication"), remote->name);
+        const json_t *backlog = json_object_get(replicator, "replicationBacklog");
+        if (remote != s && (!backlog || json_integer_value(backlog) != 0))
+            return remote;
+    }
+    return NULL;
+}
+
+// Only new messages start a snapshot, so each producer sends one more. A replicator can still be reconnecting after the
+// faults have ended, and an update that overtakes it leaves its cluster's messages to the next update.
 static void check_position_follows(struct mesh *m)
 {
+    for (struct site *s = m->sites; s < m->sites + MESH_SITES; s++)
+        MESH_AWAIT(m, !check_find_backlog(s));
     check_visit(&m->sites[mesh_roll(m, MESH_SITES)]);
     m->failover.pace = UINT32_MAX;
     for (uint32_t i = 0; i < MESH_PRODUCERS; i++)
@@ -231,17 +247,6 @@ static json_int_t check_count_entries(struct site *s)
     return json_integer_value(count);
 }
 
-static void check_no_backlog(struct site *s)
-{
-    json_auto_t *stats = site_get(s, MESH_TOPIC_PATH "/stats");
-    for (struct site *remote = s->mesh->sites; remote < s->mesh->sites + MESH_SITES; remote++) {
-        const json_t *replicator = json_object_get(json_object_get(stats, "replication"), remote->name);
-        const json_t *backlog = json_object_get(replicator, "replicationBacklog");
-        if (remote != s && (!backlog || json_integer_value(backlog) != 0))
-            world_violation(s->world, "the statistics show no drained replicator to %s", remote->name);
-    }
-}
-
 static void check_idle(struct mesh *m)
 {
     json_int_t before[MESH_SITES];
@@ -253,7 +258,9 @@ static void check_idle(struct mesh *m)
     for (struct site *s = m->sites; s < m->sites + MESH_SITES; s++) {
         if (check_count_entries(s) != before[s->index])
             world_violation(s->world, "the idle topic keeps growing");
-        check_no_backlog(s);
+        const struct site *remote = check_find_backlog(s);
+        if (remote)
+            world_violation(s->world, "the statistics show no drained replicator to %s", remote->name);
         auditor_check_copies(s);
     }
 }
