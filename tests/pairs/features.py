@@ -86,13 +86,19 @@ class Retention(Feature):
         self.old_ledgers = {copy: copy.ledgers() for copy in self.cell.copies if self.applies_to(copy)}
         self.expired = set(self.copy.records)
         size = self.cell.kind.retained_bytes // (4 * LEDGER_ENTRIES)
-        ballast = [self.cell.record(f"ballast-{n}", padding=size) for n in range(5 * LEDGER_ENTRIES + 1)]
+        ballast = [self.cell.record(f"ballast-{n}", padding=size) for n in range(6 * LEDGER_ENTRIES + 1)]
         self.ballast = set(ballast[: -2 * LEDGER_ENTRIES])  # the others take half of the limit, so they must stay
-        self.cell.write(ballast[:LEDGER_ENTRIES])
-        # During a slow rollover a full ledger takes further entries, and too much ballast would keep it from expiring.
-        for copy, old in self.old_ledgers.items():
+        # Twice, because a mirror's old ledger can end later than its source's, and then expires with the source's next.
+        self.roll_over(ballast[:LEDGER_ENTRIES])
+        self.roll_over(ballast[LEDGER_ENTRIES : 2 * LEDGER_ENTRIES])
+        self.cell.write(ballast[2 * LEDGER_ENTRIES :])
+
+    def roll_over(self, ballast):
+        """During a slow rollover a full ledger takes further entries, and too many would keep it from expiring."""
+        ledgers = {copy: copy.ledgers() for copy in self.old_ledgers}
+        self.cell.write(ballast)
+        for copy, old in ledgers.items():
             until(lambda copy=copy, old=old: copy.last_ledger() not in old, f"a rollover of {copy}")
-        self.cell.write(ballast[LEDGER_ENTRIES:])
 
     def await_storage(self):
         for copy, old in self.old_ledgers.items():

@@ -41,13 +41,14 @@ bool ml_keeps_everything(const struct ox_mledger *ml)
 }
 
 // True if retention lets a consumed ledger go; `kept` are the bytes of the log without those that go before it.
+// The later ledgers alone must fill the retention size, or else this one has messages that are within it.
 static bool trim_is_expired(const struct ox_mledger *ml, const struct ox_ml_ledger *l, uint64_t kept)
 {
     int64_t time_ms = trim_retention_ms(ml), bytes = trim_retention_bytes(ml);
     uint64_t now = ox_age_now_ms(ml->factory->loop);
     uint64_t closed = l->closed_ms ? l->closed_ms : now; // an unknown time is not the year 1970
     bool old = time_ms == 0 || (time_ms > 0 && now > closed && now - closed > (uint64_t)time_ms);
-    bool big = bytes == 0 || (bytes > 0 && kept > (uint64_t)bytes);
+    bool big = bytes == 0 || (bytes > 0 && kept >= l->bytes + (uint64_t)bytes);
     return old || big;
 }
 

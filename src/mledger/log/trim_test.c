@@ -214,13 +214,34 @@ static void test_trim_keeps_what_fits_the_retention_size(void **state)
     struct trim_rig r;
     rig_init(&r);
     r.w.factory.settings.retention_ms = -1;
-    r.w.factory.settings.retention_bytes = 45; // ledgers of 20 bytes
+    r.w.factory.settings.retention_bytes = 41; // ledgers of 20 bytes
     rig_ack(&r, 2, 9);
+    assert_int_equal(r.ml->ledger_count, 4);
+    r.w.factory.settings.retention_bytes = 40;
+    ox_mledger_trim(r.ml);
+    world_settle(&r.w);
     assert_int_equal(r.ml->ledger_count, 3);
     r.w.factory.settings.retention_bytes = -1;
     ox_mledger_trim(r.ml);
     world_settle(&r.w);
     assert_int_equal(r.ml->ledger_count, 3);
+    rig_fini(&r);
+}
+
+static void test_trim_keeps_a_ledger_larger_than_the_retention_size(void **state)
+{
+    (void)state;
+    struct trim_rig r;
+    rig_init(&r);
+    ox_mledger_set_retention(r.ml, -1, 6); // three entries
+    rig_ack(&r, 2, 9);
+    assert_int_equal(r.ml->total_entries, 10);
+    world_fill(&r.w, r.ml, 10, 2);
+    world_sleep(&r.w, 2 * ML_TRIM_CHECK_NS);
+    assert_int_equal(r.ml->total_entries, 12);
+    world_fill(&r.w, r.ml, 10, 1);
+    world_sleep(&r.w, 2 * ML_TRIM_CHECK_NS);
+    assert_int_equal(r.ml->total_entries, 3);
     rig_fini(&r);
 }
 
@@ -429,6 +450,7 @@ int main(void)
         cmocka_unit_test(test_trim_waits_for_retention_time),
         cmocka_unit_test(test_trim_ledgers_expire_one_after_another),
         cmocka_unit_test(test_trim_keeps_what_fits_the_retention_size),
+        cmocka_unit_test(test_trim_keeps_a_ledger_larger_than_the_retention_size),
         cmocka_unit_test(test_trim_unknown_close_time_is_not_1970),
         cmocka_unit_test(test_trim_failed_delete_is_tried_again),
         cmocka_unit_test(test_trim_never_deletes_a_strangers_ledger),
