@@ -300,6 +300,31 @@ static void test_quota_evicts_the_oldest(void **state)
     rig_fini(&r);
 }
 
+static void test_quota_spares_small_messages_after_a_large_one(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct rig_producer p;
+    struct ox_op roll;
+    char large[20000] = "";
+    memset(large, 'x', sizeof large - 1);
+    rig_init(&r);
+    rig_policies(&r, "{\"backlog_quota_map\":{\"destination_storage\":{\"limitSize\":5000,\"policy\":\"consumer_"
+                     "backlog_eviction\"}}}");
+    struct ox_topic *t = subscribed(&r, &p, "s");
+    rig_send(&p, 0, large);
+    rig_settle(&r);
+    rig_op(&r, &roll);
+    ox_mledger_roll(t->ml, &roll);
+    assert_int_equal(rig_wait(&r, &roll), OX_OK);
+    send_old(&p, 1, 20, 0);
+    assert_int_equal(backlog(t, "s"), 21);
+    ox_sim_run_for(r.sim, MINUTES(2));
+    assert_int_equal(backlog(t, "s"), 20);
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
 static void test_quota_of_age_evicts_what_is_old(void **state)
 {
     (void)state;
@@ -678,6 +703,7 @@ int main(void)
         cmocka_unit_test(test_quota_holds_producers_until_there_is_room),
         cmocka_unit_test(test_quota_of_age_refuses_producers),
         cmocka_unit_test(test_quota_evicts_the_oldest),
+        cmocka_unit_test(test_quota_spares_small_messages_after_a_large_one),
         cmocka_unit_test(test_quota_of_age_evicts_what_is_old),
         cmocka_unit_test(test_quota_of_age_zero_evicts_nothing),
         cmocka_unit_test(test_inactive_topic_is_deleted),

@@ -25,36 +25,36 @@ static void quota_apply(struct ox_topic *t)
 
 // ---- eviction
 
-// Like expiry, eviction stops at an open Pulsar transaction.
-static void subscription_skip_readable(struct ox_subscription *s, uint64_t entries)
+// The last entry that does not fit into the newest `bytes` of the log. A ledger's entries count with their average size.
+static struct ox_pos quota_last_excess(const struct ox_mledger *ml, uint64_t bytes)
 {
-    struct ox_pos readable = ox_ml_last_readable(s->topic->ml, OX_READ_UNCOMMITTED);
-    uint64_t held = ox_ml_count(s->topic->ml, readable, s->topic->ml->last);
-    if (held > 0 && entries + held >= ox_cursor_backlog(s->cursor))
-        ox_cursor_mark_delete(s->cursor, NULL, readable);
-    else
-        ox_cursor_skip(s->cursor, NULL, entries);
+    for (size_t i = ml->ledger_count; i > 0; i--) {
+        const struct ox_ml_ledger *l = ml->ledgers[i - 1];
+        if (l->bytes > bytes) {
+            int64_t kept = (int64_t)((double)l->entries * (double)bytes / (double)l->bytes);
+            return (struct ox_pos){l->where.id, l->entries - kept - 1};
+        }
+        bytes -= l->bytes;
+    }
+    return OX_POS_EARLIEST;
 }
 
-// Entries are taken to be of equal size, so once may not be enough; each time at least one goes.
+// Like expiry, eviction stops at an open Pulsar transaction.
 static void subscription_evict(struct ox_subscription *s, uint64_t target)
 {
-    uint64_t bytes = subscription_bytes(s), before = ox_cursor_backlog(s->cursor), active = s->cursor->last_active_ms;
-    while (bytes > target && ox_cursor_backlog(s->cursor) > 0) {
-        double part = (double)(bytes - target) / (double)bytes;
-        struct ox_pos mark = s->cursor->mark_delete;
-        subscription_skip_readable(s, OX_MAX((uint64_t)((double)ox_cursor_backlog(s->cursor) * part), 1u));
-        if (ox_pos_equal(mark, s->cursor->mark_delete))
-            break;
+    const struct ox_mledger *ml = s->topic->ml;
+    uint64_t before = ox_cursor_backlog(s->cursor), active = s->cursor->last_active_ms;
+    struct ox_pos mark = s->cursor->mark_delete, readable = ox_ml_last_readable(ml, OX_READ_UNCOMMITTED);
+    struct ox_pos excess = quota_last_excess(ml, target);
+    ox_cursor_mark_delete(s->cursor, NULL, ox_pos_cmp(excess, readable) < 0 ? excess : readable);
+    if (!ox_pos_equal(mark, s->cursor->mark_delete))
         ox_subscription_note_gap(s, s->cursor->mark_delete);
-        bytes = subscription_bytes(s);
-    }
     uint64_t evicted = before - ox_cursor_backlog(s->cursor);
     s->cursor->last_active_ms = active;
     if (!evicted)
         return;
     ox_info(s->topic->shard->log, "subscription.evicted", "topic=%s entries=%llu backlog_bytes=%llu",
-            s->topic->name.full, (unsigned long long)evicted, (unsigned long long)bytes);
+            s->topic->name.full, (unsigned long long)evicted, (unsigned long long)subscription_bytes(s));
     if (s->dispatcher && s->dispatcher->body->skipped)
         s->dispatcher->body->skipped(s->dispatcher);
 }
