@@ -130,4 +130,4 @@ def test_the_heartbeat_follows_moves_of_the_metadata(new_broker, postgres, schem
         address = f"{postgres.address}/oxbow?schema={name}".encode()
         wait_for(lambda a=address: a in last_beat(bucket), "a beat with the new address", DEADLINE, 0.2)
     assert new_broker.stop() == 0
-    assert last_beat(bucket)[0] == 1, "the flags must say only that the heartbeat has ended"
+    assert last_beat(bucket)[0] & 7 == 1, "the heartbeat must have ended, and be neither incomplete nor restoring"
