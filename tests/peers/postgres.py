@@ -164,10 +164,14 @@ class Postgres(_Unprivileged):
         self.start().sql(f"CREATE ROLE {ROLE} LOGIN", f"CREATE DATABASE {DATABASE} OWNER {ROLE}", database="postgres")
         return self
 
-    def follow(self, primary: "Postgres", synchronous: bool = True) -> Self:
-        """Discards this server's data and starts it as a standby. This also brings back a former primary."""
+    def discard(self) -> None:
+        """Kills this server and deletes its data. Its log stays."""
         self.kill()
         shutil.rmtree(self.data, ignore_errors=True)
+
+    def follow(self, primary: "Postgres", synchronous: bool = True) -> Self:
+        """Discards this server's data and starts it as a standby. This also brings back a former primary."""
+        self.discard()
         self.password, self.version = primary.password, primary.version
         source = primary.url(user=SUPERUSER)
         self._run_as_owner("pg_basebackup", "-wN", "-cfast", "-Xfetch", "-d", source, "-D", self.data)

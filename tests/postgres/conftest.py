@@ -78,7 +78,7 @@ def new_pair(peers):
 
     yield start_pair
     for server in servers:
-        server.kill()
+        server.discard()
 
 
 @pytest.fixture

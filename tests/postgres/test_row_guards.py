@@ -94,7 +94,7 @@ def server(peers):
     """A server for this test alone, with an archive."""
     started = peers.postgres(archive_mode="on", archive_command="true", wal_level="logical")
     yield started
-    started.kill()
+    started.discard()
 
 
 @pytest.fixture(params=["store", pytest.param("broker", marks=pytest.mark.soak)])
