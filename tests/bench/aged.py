@@ -25,14 +25,13 @@ from pathlib import Path
 sys.path[:0] = [
     str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")
 ]
-from aged_cluster import SETTINGS, Costs, Embedded, OnBucket  # noqa: E402
+from aged_cluster import GROUPS, OLD_GROUPS, PARTITIONS, ROUNDS, SETTINGS, SLOW_PARTITIONS, Costs, Embedded, OnBucket  # noqa: E402
 from aged_operations import AGE_RATIO, GROWTH_MAX, NOISE, OPERATIONS, measure, outgrown  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
 from report import Report  # noqa: E402
 from server import announce  # noqa: E402
 
-OLD_GROUPS = 8
 COLUMNS = (*NOISE, "seconds")
 # Operation, stage, figure, and the limit that it must stay below.
 TARGETS = (
@@ -113,10 +112,10 @@ def main() -> int:
     parser.add_argument("--stores", nargs="+", choices=("bucket", "embedded"), default=("bucket", "embedded"))
     parser.add_argument("--stages", nargs="+", choices=("young", "old", "wide"), default=("young", "old", "wide"))
     parser.add_argument("--operations", nargs="+", choices=OPERATIONS, default=list(OPERATIONS))
-    parser.add_argument("--rounds", type=int, default=1100, help="ledgers of each slow partition in the old cluster")
-    parser.add_argument("--slow", type=int, default=4, help="partitions that keep their history")
-    parser.add_argument("--partitions", type=int, default=5000)
-    parser.add_argument("--groups", type=int, default=300)
+    parser.add_argument("--rounds", type=int, default=ROUNDS, help="ledgers of each slow partition in the old cluster")
+    parser.add_argument("--slow", type=int, default=SLOW_PARTITIONS, help="partitions that keep their history")
+    parser.add_argument("--partitions", type=int, default=PARTITIONS)
+    parser.add_argument("--groups", type=int, default=GROUPS)
     parser.add_argument("--ledgers", type=int, default=30_000, help="of the operation long-list")
     parser.add_argument("--windows", type=int, default=30, help="of the operation objects; each takes a second")
     parser.add_argument("--keep", type=Path, help="a new folder in which the data and the logs stay")

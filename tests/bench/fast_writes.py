@@ -17,6 +17,9 @@ Cases:
   pulsar-ack   its acknowledgements with a receipt, one at a time
   1, 16        the loop of kafka-producer-perf-test on that many partitions
 
+With --aged, the side oxbow is the stage `wide` of aged.py: six months of ledgers, 5,000 idle partitions, 300 groups,
+and 1 ms to PostgreSQL. The topics of all sides then roll over in every minute, and retention deletes their old records.
+
 One JVM runs all clients. A second table shows what each case costs. For a quick look at a setting, use
 `--parts compare --sides oxbow --rounds 1 --set NAME=VALUE`. The exit status is 1 if a target is missed.
 """
@@ -35,9 +38,12 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import NamedTuple
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
+sys.path[:0] = [
+    str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")
+]
 import jvm  # noqa: E402
 import shipped  # noqa: E402
+from aged_cluster import GROUPS, OLD_GROUPS, PARTITIONS, ROUNDS, SLOW_PARTITIONS, OnBucket  # noqa: E402
 from beside_kafka import KafkaSide, write_to_each  # noqa: E402
 from beside_pulsar import SCRATCH, TICK, Bench, Medians, Results, cpu_seconds, resident_mb  # noqa: E402
 from binaries import BUILD  # noqa: E402
@@ -73,6 +79,9 @@ class Case(NamedTuple):
     def is_pulsar(self) -> bool:
         return self.load.startswith("pulsar")
 
+    def seconds(self, wanted: float) -> float:
+        return wanted if self.load.startswith("stream") else min(wanted, LOOP_SECONDS_MAX)
+
 
 TOPICS = {"narrow": 1, "wide": 16}  # and their partitions
 UNITS = {"rate": "per second", "p50": "p50, ms", "p99": "p99, ms"}
@@ -85,16 +94,19 @@ CASES = {
     "pulsar-send": Case("Pulsar's synchronous send", "sent", "pulsar-send", (Figure("p50"),)),
     "pulsar-ack": Case("Pulsar's acknowledgement with a receipt", "acknowledged", "pulsar-ack", (Figure("p50"),)),
     "1": Case("records to 1 partition", "narrow", "stream 0 1", (Figure("rate", least=1),)),
-    "16": Case("records to 16 partitions", "wide", "stream 0 1", (Figure("rate", least=1),)),
+    "16": Case("records to 16 partitions", "wide", "stream 0 1", (Figure("rate", least=1), Figure("p99"))),
 }
 SMALL_REQUESTS = Case("small requests", "narrow", "stream 0 2 batch.size=2200 linger.ms=0 buffer.memory=100000")
 PROCESSES = ("client", "brokers", "primary", "standby", "bucket")
-COSTS = ("rate", *PROCESSES, "PUTs/s", "WAL bytes each", "WAL/row bytes", "KiB/row", "by rows, %", "throttled, ms")
+ROW_COSTS = ("WAL/row bytes", "KiB/row", "by rows, %", "throttled, ms")
+COSTS = ("rate", *PROCESSES, "PUTs/s", "rollovers", "WAL bytes each", *ROW_COSTS)
 # The bucket is in memory, so the part `sustained` keeps little. Data still outlives its window, and is repacked.
 SUSTAINED_SETTINGS = CACHE, "bucketRepackWindowSizeMB=512"
 SUSTAINED_CONFIGS = {"retention.bytes": str(160 << 20), "segment.bytes": str(128 << 20)}
+AGED_CONFIGS = SUSTAINED_CONFIGS | {"segment.ms": "60000"}
 LARGE_BATCHES = "batch.size=1000000 linger.ms=100"
 SAMPLES = 60
+LOOP_SECONDS_MAX = 10  # of the cases that do one operation at a time
 
 
 def family_cpu_seconds(pid: int) -> float:
@@ -153,7 +165,7 @@ class OxbowCluster(Cluster):
     def totals(self) -> Results:
         totals = {"wal": float(self.primary.sql("SELECT pg_current_wal_lsn() - '0/0'"))}
         for name, value in (sample for member in self.members for sample in member.metrics().items()):
-            if (key := name.removeprefix("oxbow_fast_writes_")) != name:
+            if (key := name.removeprefix("oxbow_fast_writes_").removeprefix("oxbow_ml_")) != name:
                 totals[key] = totals.get(key, 0) + value
         return totals
 
@@ -172,7 +184,7 @@ class OxbowCluster(Cluster):
 
 
 def database_costs(grown: Results, operations: float) -> Results:
-    costs = {"WAL bytes each": grown["wal"] / operations} if grown else {}
+    costs = {"WAL bytes each": grown["wal"] / operations, "rollovers": grown["rollovers_total"]} if grown else {}
     if "rows_total" not in grown:
         return costs
     by_rows, by_objects = (grown[f'entries_total{{by="{what}"}}'] for what in ("row", "object"))
@@ -209,7 +221,7 @@ class Clients(subprocess.Popen[str]):
             return side.usage() | {"client": cpu_seconds(self.pid)}
 
         totals, address = side.totals(), side.pulsar_url if case.is_pulsar else side.bootstrap
-        print(address, case.topic, seconds, case.load, file=self.stdin, flush=True)
+        print(address, case.topic, case.seconds(seconds), case.load, file=self.stdin, flush=True)
         self.next_line()
         before = usage()
         results = json.loads(self.next_line())
@@ -219,8 +231,22 @@ class Clients(subprocess.Popen[str]):
         return database_costs(growth(totals, side.totals()), results.pop("total")) | results
 
 
+def start_aged(stack: contextlib.ExitStack, peers: Peers, settings: list[str]) -> OxbowCluster:
+    """New brokers take over the history, so that none of the settings that have sped it up remains."""
+    history = stack.enter_context(OnBucket(peers.directory / "history", peers))
+    progress("writing the history")
+    history.age(ROUNDS, SLOW_PARTITIONS, OLD_GROUPS)
+    history.widen(PARTITIONS, GROUPS)
+    history.stop()
+    pair = [history.postgres, peers.postgres_standby(history.postgres)]
+    brokers = stack.enter_context(Brokers(peers.directory / "oxbow", *history.connect(aging=False), *settings))
+    stack.callback(print_warnings, brokers)
+    history.distribute(brokers.start(3))  # otherwise the balancer does it during the rounds
+    return OxbowCluster("oxbow", brokers, history.bucket, pair)
+
+
 @contextlib.contextmanager
-def clusters(names: list[str], *settings: str) -> Iterator[list[Cluster]]:
+def clusters(names: list[str], *settings: str, aged: bool = False) -> Iterator[list[Cluster]]:
     """The sides oxbow and off have a bucket each, and a schema each in the same PostgreSQL."""
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="oxbow-fast-writes-", dir=SCRATCH)))
@@ -238,6 +264,8 @@ def clusters(names: list[str], *settings: str) -> Iterator[list[Cluster]]:
                 return Cluster(name, nodes[0].bootstrap, [node.process.pid for node in nodes])
             changed = [*settings, *(["fastWritesInNewCluster=false"] if name == "off" else [])]
             announce(f"Oxbow, side {name}", dict(setting.split("=", 1) for setting in changed))
+            if aged and name == "oxbow":
+                return start_aged(stack, peers, changed)
             bucket = stack.enter_context(MemoryBucket(DELAYS))
             pair = start_pair(NEWEST if name == "upgraded" else None)
             stores = f"metadataStoreUrl={pair[0].url(pair[1], schema=name)}", f"storageUrl={bucket.uri}"
@@ -315,9 +343,10 @@ def compare(bench: Bench, clients: Clients) -> None:
         got = {name: clients.measure(side, case, args.seconds) for name, case in cases.items() if side.serves(case)}
         return {f"{name}/{key}": value for name, results in got.items() for key, value in results.items()}
 
-    with clusters(args.sides, *args.set) as sides:
+    announce("The topics", configs := AGED_CONFIGS if args.aged else {})
+    with clusters(args.sides, *args.set, aged=args.aged) as sides:
         for side in sides:
-            side.create_topics({})
+            side.create_topics(configs)
             if side.name == "upgraded":
                 upgrade(clients, side)
             if seconds := {"oxbow": args.client_warmup, "kafka": args.warmup}.get(side.name):
@@ -363,7 +392,8 @@ def main() -> None:
     parser.add_argument("--sides", nargs="+", choices=[*sides, "upgraded"], default=sides)
     parser.add_argument("--cases", nargs="+", choices=CASES, default=list(CASES))
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=float, default=2, help="length of one measurement")
+    parser.add_argument("--seconds", type=float, default=2, help=f"of one case; {LOOP_SECONDS_MAX} at most for a loop")
+    parser.add_argument("--aged", action="store_true", help="compare with an old cluster, as described above")
     parser.add_argument("--warmup", type=float, default=120, help="seconds of load for Kafka's JIT compilers")
     parser.add_argument("--client-warmup", type=float, default=15, help="the same for the clients', against Oxbow")
     parser.add_argument("--wait", action="store_true", help="wait for Enter between the warm-up and the rounds")

@@ -162,7 +162,7 @@ def cold_catch_up(bench: Bench, side: Cluster, records: int) -> Results:
     with backlog(side, "cold", records) as (topic, _):
         side.drop_page_cache()
         results = catch_up(side, topic, records, what := "cold catch-up")
-    ms = round(0.9 * (records * 2 / 3 if Tool.is_fresh else records) / results[f"{what}: records/s"] * 1000)
+    ms = round(0.9 * records / results[f"{what}: records/s"] * 1000)
     with backlog(side, "cold", records) as (topic, _), side.topics(1, 1) as prefix:
         write_to_each(side.bootstrap, [f"{prefix}-0"], 1)
         side.drop_page_cache()
@@ -305,7 +305,7 @@ def compare_small(bench: Bench, sides: list[Cluster], part: str, in_flight: int)
 
 def compare_latency(bench: Bench, sides: list[Cluster], part: str) -> None:
     for side in sides:
-        latency(side, bench.args.seconds)
+        latency(side, min(10, bench.args.seconds))  # warms the JVMs up
     medians = bench.turns(f"{part}, latency", sides, lambda side: latency(side, bench.args.seconds))
     bench.ratio(f"{part}, produce to consume: p50, ms", medians, "p50")
     bench.ratio(f"{part}, produce to consume: p99, ms", medians, "p99", most=LATENCY_TARGET[part])
@@ -323,14 +323,17 @@ def warm_up(bench: Bench, side: Cluster, records: int, seconds: float) -> None:
                 catch_up(side, topic, records // 2, "")
 
 
-def measure(bench: Bench, sides: list[Cluster], part: str) -> None:
-    args = bench.args
-    records, seconds = args.records or RECORDS[part], args.warmup or WARMUP_SECONDS[part]
-    Tool.is_fresh = False
+def warm_up_all(bench: Bench, sides: list[Cluster], part: str) -> None:
+    records, seconds = RECORDS[part], bench.args.warmup or WARMUP_SECONDS[part]
     if part == "three":
         warm_up(bench, sides[0], records, seconds / 4)  # bookies have much less code than Kafka
     warm_up(bench, sides[1], records, seconds)
-    Tool.is_fresh = args.new_jvms
+
+
+def measure(bench: Bench, sides: list[Cluster], part: str) -> None:
+    args = bench.args
+    records = args.records or RECORDS[part]
+    warm_up_all(bench, sides, part)
     for case in args.cases:
         if case == "latency":
             compare_latency(bench, sides[:2], part)
@@ -361,7 +364,6 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=4, help="length of one measurement of small and latency")
     parser.add_argument("--age", type=float, default=60, help="least seconds between writing and reading a backlog")
     parser.add_argument("--small-cache", action="store_true", help=f"adds an Oxbow with {SMALL_CACHE_MB} MiB of cache")
-    parser.add_argument("--new-jvms", action="store_true", help="starts Kafka's tools anew for each measurement")
     parser.add_argument("--tuned", action="store_true", help="the bookie settings of docs/operate/bookkeeper.md")
     bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
     announce("Kafka's perf tools", {"batch.size": f"{CASES['large'][1]} (case large)"}, shipped.KAFKA_TOOL_JVM)

@@ -20,8 +20,6 @@ PROGRESS = "--show-detailed-stats --reporting-interval 20 --hide-header --date-f
 class Tool:
     """The JVM of one tool. It starts with its first use, and ends with this program."""
 
-    is_fresh = False  # each measurement gets a new JVM, as it does from Kafka's scripts
-
     def __init__(self, name: str) -> None:
         self.name, self.cpu_seconds = name, 0.0  # of the last run
         self.jvm: subprocess.Popen[str] | None = None
@@ -31,16 +29,13 @@ class Tool:
         *java, _ = tool_command(f"{self.name}-perf-test", benchmark=True)
         at = java.index("-cp") + 1
         sources = (Path(__file__).with_name(name) for name in ("PerfTools.java", "ShareLatency.java"))
-        if self.jvm:
-            self.jvm.communicate()
-        else:
-            subprocess.check_call(["javac", "-proc:none", "-cp", java[at], "-d", self.classes.name, *sources])
+        subprocess.check_call(["javac", "-proc:none", "-cp", java[at], "-d", self.classes.name, *sources])
         java[at] += f":{self.classes.name}"
         return subprocess.Popen([*java, "PerfTools"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def run(self, bootstrap: str, topic: str, records: int, options: str, program: str = "") -> Iterator[str]:
         """Yields the lines of the output of the tool, or of another program of PerfTools.java."""
-        jvm = self.jvm = self.jvm if self.jvm and not self.is_fresh else self.start()
+        jvm = self.jvm = self.jvm or self.start()
         before, common = cpu_seconds(jvm.pid), f"--bootstrap-server {bootstrap} --topic {topic} --num-records {records}"
         print(program or self.name, common, options, file=jvm.stdin, flush=True)
         for line in jvm.stdout or ():
@@ -74,10 +69,7 @@ def produce_rate(bootstrap: str, topic: str, records: int, batch_bytes: int) -> 
 
 @contextmanager
 def consuming(bootstrap: str, topic: str, records: int) -> Iterator[Results]:
-    """Reads with a new group, and enters when records arrive. On exit, it fills in the rate from then on.
-
-    A new JVM first reads a third of the records, during which it loads classes and interprets them.
-    """
+    """Reads with a new group, and enters when records arrive. On exit, it fills in the rate from then on."""
 
     def progress() -> Iterator[tuple[float, int]]:
         for line in CONSUMER.run(bootstrap, topic, records, PROGRESS):
@@ -86,7 +78,7 @@ def consuming(bootstrap: str, topic: str, records: int) -> Iterator[Results]:
             yield seconds_of(clock), int(count)
 
     lines, read = progress(), {}
-    began, first = next(line for line in lines if line[1] > (records // 3 if Tool.is_fresh else 0))
+    began, first = next(line for line in lines if line[1] > 0)
     yield read
     *_, (ended, last) = lines
     read["rate"] = (last - first) / ((ended - began) % 86400)
