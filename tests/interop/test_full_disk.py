@@ -95,3 +95,18 @@ def test_producers_return_when_the_backlog_is_gone(broker, how):
                 assert broker.rest("POST", f"persistent/public/default/{topic}/subscription/s/skip_all").status == 204
         wait_for(lambda: send(broker, "probe", 1), "a producer is accepted", 25, 0.1)  # below the trim delay of 30 s
     consume(broker, "kept", 5)
+
+
+def test_a_full_disk_keeps_the_retention_size_until_retention_is_turned_off(broker):
+    def entries():
+        return broker.must("GET", "persistent/public/default/t/internalStats").json()["numberOfEntries"]
+
+    broker.ctl("namespaces", "set-retention", "public/default", "--time", "-1", "--size", "1M")
+    stored = send(broker, "t", 1000)
+    assert 200 < stored < 1000
+    broker.restart()  # closes the ledger
+    broker.must("POST", "persistent/public/default/t/trim")
+    assert entries() >= stored
+    broker.ctl("namespaces", "set-retention", "public/default", "--time", "0", "--size", "0")
+    wait_for(lambda: entries() == 0, "the ledger is deleted", 60, 0.1)
+    wait_for(lambda: send(broker, "probe", 1), "a producer is accepted", 60, 0.1)
