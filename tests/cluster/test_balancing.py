@@ -129,6 +129,11 @@ def await_plan(broker, condition, what):
     wait_for(lambda: condition(broker.must("GET", "ownership/balance").json()), what, 60, 0.1)
 
 
+def shedding(plan):
+    """The moves that the load calls for. Those that even out the numbers of topics are planned without any load."""
+    return plan["moves"] if plan["decision"] in ("Overloaded", "Underloaded") else []
+
+
 @pytest.mark.soak
 def test_settings_of_load_reports(brokers):
     def await_report(condition, **settings):
@@ -155,7 +160,7 @@ def test_settings_of_shedding(brokers):
     (hot,) = brokers.start(1, *settings, "loadBalancerMaxNumberOfBundlesInBundleLoadReport=1")
     with traffic(hot):
         brokers.start(1, *settings)
-        await_plan(hot, lambda plan: len(plan["moves"]) == 1, "a move of the only reported bundle")
+        await_plan(hot, lambda plan: len(shedding(plan)) == 1, "a move of the only reported bundle")
         assert moves(hot) == []
         change(hot, loadBalancerSheddingConditionHitCountThreshold=0, loadBalancerEnabled="true")
         wait_for(lambda: moves(hot), "a move", 60, 0.1)
@@ -211,7 +216,7 @@ def test_a_cycle_splits_a_limited_number_of_bundles_and_may_move_a_half(brokers,
 def test_shedding_spares_bundles_that_have_just_moved_or_have_policies(brokers):
     def await_moves(wanted, **settings):
         change(hot, **settings)
-        await_plan(hot, lambda plan: bool(plan["moves"]) == wanted, str(settings))
+        await_plan(hot, lambda plan: shedding(plan) if wanted else not plan["moves"], str(settings))
 
     settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", "loadBalancerSheddingEnabled=false"
     hot, idle = brokers.start(2, *settings, "loadBalanceSheddingDelayInSeconds=0")
@@ -238,7 +243,8 @@ def test_new_bundles_go_to_a_broker_that_is_idle_by_the_margin(brokers):
     (hot,) = brokers.start(1, *settings)
     with traffic(hot):
         (idle,) = brokers.start(1, *settings)
-        await_plan(hot, lambda plan: plan["moves"], "both load reports")
+        for broker in (hot, idle):
+            await_plan(broker, shedding, "load reports that show the traffic")
         assert owners_with(0) == {idle}
         assert hot in owners_with(100)  # it has fewer bundles
 
