@@ -26,6 +26,7 @@ from waiting import wait_for
 SOAK = pytest.mark.soak
 OXBOW_CLUSTERS = ("oxbow", "third")
 SNAPSHOT_MS = 200
+REQUEST_MARKER, SNAPSHOT_MARKER = "10", "12"
 SETTINGS = {"replicatedSubscriptionsSnapshotFrequencyMillis": SNAPSHOT_MS, "brokerDeleteInactiveTopicsEnabled": "false"}
 
 
@@ -289,20 +290,54 @@ def test_scenario_5_nothing_is_skipped_while_the_target_is_above_its_backlog_quo
 # ---- replicated subscriptions
 
 
-def send_with_snapshot(source, topic, values, cluster_count):
-    """A snapshot has one round for two clusters, and two for more. Each stores a request and the responses."""
-    markers = 1 + cluster_count * (1 if cluster_count == 2 else 2)
-    goal = entries(source, topic) + len(values) + markers
+def entry(site, topic, number):
+    """The entry with this number, counted from 1. It may be a marker."""
+    return site.must("GET", f"{topic_path(topic)}/examinemessage?initialPosition=earliest&messagePosition={number}")
+
+
+def send_with_snapshot(source, topic, values):
+    """Sends values, and waits until the source has stored a snapshot that it began after them.
+
+    Counting markers would not do: other clusters take snapshots too, and an earlier one may still be under way.
+    """
+
+    def is_covered():
+        log.extend(entry(source, topic, n + 1) for n in range(start + len(log), entries(source, topic)))
+        requests = []
+        for each in log:
+            kind = each.headers["X-Pulsar-marker-type"]
+            if kind is None:
+                requests.clear()
+            elif kind == REQUEST_MARKER:
+                requests.append(snapshot_id(each))
+        snapshots = [snapshot_id(each) for each in log if each.headers["X-Pulsar-marker-type"] == SNAPSHOT_MARKER]
+        return any(requests.count(snapshot) >= rounds for snapshot in snapshots)
+
+    # With several remote clusters a snapshot has two rounds. Pulsar uses the snapshot's id for both requests.
+    rounds = min(len(source.stats(topic)["replication"]), 2) if isinstance(source, PulsarSite) else 1
+    start, log = entries(source, topic), []
     source.send(topic, [value.encode() for value in values])
-    wait_for(lambda: entries(source, topic) >= goal, "a snapshot", SECONDS, 0.1)
+    wait_for(is_covered, "a snapshot", SECONDS, 0.1)
     return values
 
 
-def await_moved(site, topic, client):
+def snapshot_id(marker):
+    """The first field of a request or a snapshot."""
+    return marker.body[2 : 2 + marker.body[1]]
+
+
+def await_moved(site, topic, client, count):
+    """Waits until the subscription has passed `count` messages. An early update may pass only markers."""
+
     def moved():
         cursor = site.must("GET", f"{topic_path(topic)}/internalStats").json()["cursors"].get(client.name)
-        return cursor and not cursor["markDeletePosition"].endswith(":-1")
+        return cursor and tuple(map(int, cursor["markDeletePosition"].split(":"))) >= (
+            last.ledger_id(),
+            last.entry_id(),
+        )
 
+    with contextlib.closing(site.client.create_reader(topic, MessageId.earliest)) as reader:
+        last = [reader.read_next(SECONDS * 1000) for _ in range(count)][-1].message_id()
     wait_for(moved, f"the subscription has moved in {site.name}", SECONDS, 0.1)
 
 
@@ -321,12 +356,12 @@ def test_scenario_7_a_consumer_fails_over_and_skips_nothing(clusters, direction,
     if source is not clusters[0]:  # only Oxbow announces a subscription
         wait_for(lambda: client.name in target.stats(topic)["subscriptions"], "the subscription", SECONDS, 0.1)
     for number in range(4):
-        values += send_with_snapshot(source, topic, numbered(number, 3), count)
+        values += send_with_snapshot(source, topic, numbered(number, 3))
     assert client.consume(source, topic, values[7]) == values[:8]
     for site in (target, *clusters[2:count]):
-        await_moved(site, topic, client)
+        await_moved(site, topic, client, 3)
     settle(topic, *clusters[:count])
-    assert 0 < fail_over(client, target, topic, values) <= 8
+    assert 3 <= fail_over(client, target, topic, values) <= 8
 
 
 @SOAK
@@ -337,12 +372,12 @@ def test_scenario_7_a_consumer_that_is_minutes_behind_fails_over_and_skips_nothi
         client.consume(source, topic)
     end = time.monotonic() + 150
     while time.monotonic() < end or len(values) < 100:
-        values += send_with_snapshot(source, topic, [f"m-{len(values)}"], 3)
+        values += send_with_snapshot(source, topic, [f"m-{len(values)}"])
     done = len(values) // 5
     for client in clients:
         assert client.consume(source, topic, values[done - 1]) == values[:done]
         if source is not clusters[0]:  # Pulsar keeps only the last ten snapshots, so its position may not move
-            await_moved(target, topic, client)
+            await_moved(target, topic, client, done // 2)
     await_constant(lambda: entries(source, topic), "the number of entries")
     settle(topic, *clusters)
     for client in clients:
@@ -355,7 +390,7 @@ def test_scenario_8_an_idle_topic_stops_growing_and_readers_reach_its_end(cluste
     topic = connected_topic(*sites)
     for client, site in itertools.product(clients, sites):
         client.consume(site, topic)
-    streams = [send_with_snapshot(site, topic, numbered(site.name, 2), count) for site in sites]
+    streams = [send_with_snapshot(site, topic, numbered(site.name, 2)) for site in sites]
     for client, site in zip(clients, sites, strict=False):
         client.consume(site, topic, *itertools.chain(*streams))
     await_constant(lambda: [entries(site, topic) for site in sites], "the number of entries")
