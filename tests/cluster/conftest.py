@@ -42,6 +42,9 @@ def shared_standalone(peers):
         brokerDeleteInactiveTopicsEnabled=False,
         acknowledgmentAtBatchIndexLevelEnabled=True,
         defaultNumberOfNamespaceBundles=1,
+        # Key_Shared can stall when Pulsar looks ahead at the end of a topic (apache/pulsar#26236). With this limit, it
+        # retries the messages that wait instead.
+        keySharedLookAheadMsgInReplayThresholdPerSubscription=1,
     )
 
 
