@@ -46,6 +46,9 @@ def oxbow(tmp_path_factory):
 @pytest.fixture(scope="module")
 def pulsar(peers):
     standalone = peers.standalone(**SETTINGS)
+    # A standalone creates this topic only after it has begun to serve clients.
+    url = f"{standalone.web_url}/admin/v2/{topic_path(COORDINATORS)}/partitions"
+    wait_for(lambda: (got := request("GET", url)).status == 200 and got.json()["partitions"], "coordinators", 60, 0.1)
     yield standalone
     standalone.kill()
 
