@@ -22,7 +22,8 @@ const struct bp_extent *bp_draft_find_extent(const struct bp_draft *d, int64_t e
 // A ledger that had entries before the backup, and has no node in it, had been deleted.
 static bool trace_is_alive(const struct bp_trace *trace, const struct bp_node *stored)
 {
-    if (trace->key_count == 0 && !trace->index && (trace->amendment == 0 || trace->deleted))
+    bool has_entries = trace->index || (trace->key_count > 0 && trace->keys[0].kind == BP_KEY_CHUNK);
+    if (!has_entries && (trace->deleted || (trace->key_count == 0 && trace->amendment == 0)))
         return false;
     return trace->ledger.nonce == stored->nonce ? stored->state != BP_DELETING : !trace->predates;
 }

@@ -408,6 +408,81 @@ static void test_an_amendment_that_a_delete_overtakes_leaves_nothing(void **stat
     assert_int_equal(ox_sim_bucket_count(r->bucket, "c/"), 0);
 }
 
+#define LATE_NS (10 * WINDOW_NS)
+
+// The next upload below c/ that has *ctx in its key fails, and takes effect long after its retry.
+static void delay_put(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    const char **part = (const char **)ctx;
+    if (!*part || call->request.verb != OX_BUCKET_PUT || call->key[0] != 'c' || !strstr(call->key, *part))
+        return;
+    *fate = (struct ox_sim_bucket_fate){.effect_ns = LATE_NS, .err = OX_E_BUCKET_UNAVAILABLE, .effect = true};
+    *part = NULL;
+}
+
+// Closes ledger 1, and deletes it once it has a single chunk. The delayed uploads then arrive.
+static void delete_before_late_puts(struct rig *r, struct ox_ledger *l, size_t notes, size_t late)
+{
+    assert_int_equal(rig_close(r, l), OX_OK);
+    rig_lead(r, 0, 3 * WINDOW_NS);
+    r->faults->choose = NULL;
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "c/"), 1 + notes);
+    assert_int_equal(rig_delete(r, 0, 1), OX_OK);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "c/"), 0);
+    ox_sim_run_for(r->sim, LATE_NS);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "c/"), late);
+    go_back(r, back_up(r));
+}
+
+static void expect_deleted_despite_late_notes(struct rig *r, bool has_end, bool has_amendment)
+{
+    const char *part = "/custom-";
+    enum ox_ledger_state found;
+    r->faults->choose = delay_put;
+    r->faults->ctx = (void *)&part;
+    if (has_end)
+        ox_kv_set(&r->owner, "pulsar/compactedTo", "1:1");
+    struct ox_ledger *l = rig_write(r, 0, 1, 0);
+    assert_int_equal(rig_append(r, l, 1), OX_OK);
+    if (has_amendment)
+        amend_twice(r, l);
+    part = "/end-";
+    size_t notes = (size_t)has_end + has_amendment;
+    delete_before_late_puts(r, l, notes, notes);
+    rebuild(r, "");
+    assert_int_equal(state_of(r, 1, &found), OX_E_NO_LEDGER);
+}
+
+static void test_a_late_end_note_of_a_deleted_ledger_is_no_loss(void **state)
+{
+    expect_deleted_despite_late_notes(*state, true, false);
+}
+
+static void test_a_late_amendment_brings_no_deleted_ledger_back(void **state)
+{
+    expect_deleted_despite_late_notes(*state, false, true);
+}
+
+static void test_both_late_notes_bring_no_deleted_ledger_back(void **state)
+{
+    expect_deleted_despite_late_notes(*state, true, true);
+}
+
+// After the merge, the node does not show that the entries 10 to 19 had a chunk of their own.
+static void test_a_late_chunk_of_a_deleted_ledger_is_no_loss(void **state)
+{
+    struct rig *r = *state;
+    const char *part = "/10-";
+    r->params.config.merge_chunks = 2;
+    r->faults->choose = delay_put;
+    r->faults->ctx = (void *)&part;
+    struct ox_ledger *l = rig_write(r, 0, 1, 1);
+    ox_sim_run_for(r->sim, WINDOW_NS);
+    assert_int_equal(rig_append(r, l, 10), OX_OK);
+    delete_before_late_puts(r, l, 0, 1);
+    rebuild(r, "damaged 1;");
+}
+
 // The backup knows all entries of the ledgers 1 to 3, although it has 2 and 3 open and lacks the chunk of 3.
 static void test_only_ledgers_with_newer_entries_have_grown(void **state)
 {
@@ -886,6 +961,10 @@ int main(void)
         RIG_TEST(test_the_rest_of_a_deleted_ledger_is_no_finding),
         RIG_TEST(test_amendments_are_found_and_deleted_with_their_ledger),
         RIG_TEST(test_an_amendment_that_a_delete_overtakes_leaves_nothing),
+        RIG_TEST(test_a_late_end_note_of_a_deleted_ledger_is_no_loss),
+        RIG_TEST(test_a_late_amendment_brings_no_deleted_ledger_back),
+        RIG_TEST(test_both_late_notes_bring_no_deleted_ledger_back),
+        RIG_TEST(test_a_late_chunk_of_a_deleted_ledger_is_no_loss),
         RIG_TEST(test_only_ledgers_with_newer_entries_have_grown),
         RIG_TEST(test_the_note_of_a_trim_is_bounded_and_keeps_idle_ledgers_out),
         RIG_TEST(test_a_delete_works_without_its_note),

@@ -97,8 +97,17 @@ static ox_step deletion_noted(struct ox_seq *s)
     return d->is_noted || bp_is_refusal(s->err) ? OX_GOTO(s, deletion_list_strays) : OX_FINISH(s, s->err);
 }
 
-// A ledger with entries in several objects disappears piece by piece, and a restore would take the rest for damage. The
-// note may be refused, because deletes must work in a bucket that is full.
+// True if an object may hold only a part of the ledger. Its node does not show all of them: an upload that has failed
+// can still take effect after the delete, even that of a chunk which has been merged since.
+static bool deletion_may_leave_part(const struct deletion *d)
+{
+    const struct bp_node *node = &d->edit.node;
+    return d->was_open || node->last_entry > 0 || bp_node_end(node) > node->last_entry + 1 ||
+           bp_end_is_noted(&node->custom) || bp_amendment_number(&node->custom) > 0;
+}
+
+// A ledger with several objects disappears piece by piece, and a restore would take the rest for damage. The note may be
+// refused, because deletes must work in a bucket that is full.
 static ox_step deletion_note(struct ox_seq *s)
 {
     struct deletion *d = bp_job_of(s);
@@ -110,9 +119,7 @@ static ox_step deletion_note(struct ox_seq *s)
         return OX_FINISH(s, OX_E_CONFLICT);
     OX_CRASHPOINT(s->loop, "bucket.delete.after_mark");
     d->ledger.nonce = node->nonce;
-    bool in_one_object = node->packed.count == 1 ? bp_node_end(node) == node->last_entry + 1
-                                                 : node->packed.count == 0 && node->last_entry <= 0;
-    if ((in_one_object && !d->was_open) || bp_writable(p, NULL) != OX_OK || ox_bucket_retry_outage(p->bucket))
+    if (!deletion_may_leave_part(d) || bp_writable(p, NULL) != OX_OK || ox_bucket_retry_outage(p->bucket))
         return OX_GOTO(s, deletion_list_strays);
     ox_seq_bind(s, &d->step, "bucket.delete.note");
     bp_note(p, &d->step, (struct bp_key){BP_KEY_DELETED, .ledger = d->ledger});
