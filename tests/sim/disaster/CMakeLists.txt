@@ -10,10 +10,6 @@ endforeach()
 ox_test(NAME sim.disasters LABELS release TIMEOUT 300 COMMAND test_sim_disaster_coverage)
 # 3983 commits a transaction whose state has lost a partition. 3985 restores two histories of the topic policies.
 ox_test(NAME sim.disasters.regressions LABELS release TIMEOUT 300 COMMAND oxsim --disasters --seeds 3983-3985 --once)
-# The primary's site stops while a cleanup waits for a topic that is loading.
-ox_test(NAME sim.disasters.busy_cleanup LABELS release TIMEOUT 300 COMMAND oxsim --disasters --seeds 3756 --once)
-# A broker stops while the cold tier waits for a rollover in a bucket that is down.
-ox_test(NAME sim.disasters.stop LABELS release TIMEOUT 300 COMMAND oxsim --disasters --seeds 1698 --once)
 ox_test(NAME sim.disasters.soak LABELS release soak TIMEOUT 1800 COMMAND oxsim --disasters --seeds 1-500 --jobs 2)
 ox_test(NAME sim.disasters.buckets.soak LABELS release soak TIMEOUT 3600
     COMMAND oxsim --disasters --seeds 1000-1999 --jobs 2)

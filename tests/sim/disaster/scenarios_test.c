@@ -553,6 +553,38 @@ static void test_give_up_answers_while_the_active_bucket_denies_access(void **st
     run_free(run);
 }
 
+// The tier does not wait for a rollover that a failed append has begun.
+static void expect_no_repair(void *ctx, const struct rig_broker *b, const char *line)
+{
+    (void)ctx, (void)b;
+    assert_null(strstr(line, "mledger.roll.repair"));
+}
+
+// The tier asks for the rollover while an append is in flight. That append fails, and no new ledger can take it.
+static void test_a_broker_stops_while_the_cold_tier_waits_for_a_rollover(void **state)
+{
+    (void)state;
+    struct run *run = run_new(SEED_BUCKET);
+    struct rig *r = run->rig;
+    rig_set(r, "bucketWriteTimeoutSeconds", "2");
+    r->logged = expect_no_repair;
+    rig_set(r, "managedLedgerMaxEntriesPerLedger", "100");
+    rig_start_all(r);
+    clients_prepare(run);
+    register_two(run);
+    assert_true(clients_write(run, ITEM_MESSAGE));
+    assert_true(rest_call(run, "PUT", "bookie-clusters/topics/" RIG_NS "/messages/tier",
+                          "{\"storage\":\"two\",\"afterMs\":0}", NULL));
+    rig_run(r, OX_SEC);
+    ox_sim_bucket_faults(r->bucket)->down = true;
+    assert_false(clients_write(run, ITEM_MESSAGE));
+    rig_run(r, 30 * OX_SEC);
+    const struct ox_topic *topic = ox_topic_find(&rig_serving(r->brokers)->shard, "persistent://" RIG_NS "/messages");
+    assert_int_equal(topic->ml->state, OX_ML_ROLLING);
+    assert_true(rig_stop_all(r));
+    run_free(run);
+}
+
 static void test_a_loss_excuses_only_the_unreadable_items_of_its_ledger(void **state)
 {
     static const struct {
@@ -666,6 +698,7 @@ int main(void)
         cmocka_unit_test(test_restore_does_not_use_the_offsets_after_a_horizon_again),
         cmocka_unit_test(test_give_up_leaves_the_ledgers_of_a_storage_that_is_only_behind),
         cmocka_unit_test(test_give_up_answers_while_the_active_bucket_denies_access),
+        cmocka_unit_test(test_a_broker_stops_while_the_cold_tier_waits_for_a_rollover),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -22,6 +22,7 @@ struct scene {
     bool reads_fail;      // as when the bookies are dead and their ZooKeeper is not
     enum ox_err read_err; // of all reads, unless reads_fail is set
     uint64_t read_ns;
+    uint64_t stall_ns; // of the next call that is no read
     unsigned reads;
     struct ox_storage_call call; // the last one
 };
@@ -33,8 +34,11 @@ static void on_place(struct world *w, enum ox_sim_place_call call, int64_t ledge
 {
     struct scene *s = CONTAINER_OF(w, struct scene, r.w);
     (void)ledger, (void)entry;
-    if (call != OX_SIM_CALL_READ)
+    if (call != OX_SIM_CALL_READ) {
+        fault->before_ns += s->stall_ns;
+        s->stall_ns = 0;
         return;
+    }
     s->reads++;
     fault->before_ns = s->read_ns;
     fault->err = s->reads_fail ? OX_E_BOOKIES_UNAVAILABLE : s->read_err;
@@ -208,6 +212,31 @@ static void test_cleanup_keeps_the_copy_of_a_primary_that_is_not_intact(void **s
         assert_false(is_safe(&s, "default"));
         scene_fini(&s);
     }
+}
+
+// The log is loading, so the cleanup has to wait after it has found the primary intact.
+static void test_cleanup_reads_the_primary_again_after_a_wait(void **state)
+{
+    struct scene s;
+    struct ox_ml_open load = {0};
+    struct ox_cleanup_order order = {.source = "default", .force = true};
+    scene_init_moved(&s, state);
+    s.stall_ns = 4 * DATA_BUSY_NS;
+    world_op(&s.r.w, &load.op);
+    ox_mledger_open(&s.r.w.factory, &load, LOG, false);
+    ox_sim_run_for(s.r.w.sim, DATA_BUSY_NS);
+    assert_true(ox_op_pending(&load.op));
+    s.reads = 0;
+    ox_storage_cleanup_order(&s.r.st, call(&s), &order);
+    ox_sim_run_for(s.r.w.sim, DATA_BUSY_NS / 2);
+    assert_true(s.reads > 0 && ox_op_pending(&s.call.op));
+    harm(&s, NEW, HARM_LOST);
+    assert_int_equal(world_wait(&s.r.w, &load.op), OX_OK);
+    assert_int_equal(rig_wait(&s.r, &s.call), OX_OK);
+    assert_true(ox_sim_store_has(store(&s, OLD), s.id));
+    assert_true(rig_number(&s.call, "deleted") == 0 && says(&s, "in storage other"));
+    assert_int_equal(world_close(&s.r.w, load.ml), OX_OK);
+    scene_fini(&s);
 }
 
 static void test_cached_entries_are_no_evidence(void **state)
@@ -560,6 +589,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         ALL(test_a_move_retains_verifies_and_cleans_up),
         ALL(test_cleanup_keeps_the_copy_of_a_primary_that_is_not_intact),
+        ALL(test_cleanup_reads_the_primary_again_after_a_wait),
         ALL(test_cleanup_lists_due_copies_that_it_cannot_delete),
         ALL(test_accept_loss_lists_what_it_gives_up),
         ALL(test_safe_to_release_reads_the_data_that_has_left),
