@@ -553,6 +553,30 @@ static void test_give_up_answers_while_the_active_bucket_denies_access(void **st
     run_free(run);
 }
 
+// The broker dies before the new storage has its first generation, so that storage looks as if it had been restored too.
+static void test_restore_may_doubt_a_storage_that_was_just_registered(void **state)
+{
+    (void)state;
+    struct run *run = start_table(SEED_BUCKET);
+    register_two(run);
+    run->model.may_lose = false;
+    strike_save_metadata(run);
+    assert_true(clients_write(run, ITEM_SCHEMA));
+    rig_run(run->rig, 100 * OX_MS); // the metadata records the new generation of the bucket
+    rig_kill(run->rig->brokers);
+    json_auto_t *steps = run->counts = json_object();
+    do {
+        json_object_clear(steps);
+        run->strikes_left = 1;
+        run->must_restore = false;
+        strike_metadata(run);
+    } while (json_object_get(steps, "put the current metadata back"));
+    operator_restore_metadata(run);
+    assert_non_null(strstr(ox_str_get(&run->listed), "storage two is no newer than the metadata"));
+    assert_string_equal(run->rig->violation, "");
+    run_free(run);
+}
+
 // The tier does not wait for a rollover that a failed append has begun.
 static void expect_no_repair(void *ctx, const struct rig_broker *b, const char *line)
 {
@@ -698,6 +722,7 @@ int main(void)
         cmocka_unit_test(test_restore_does_not_use_the_offsets_after_a_horizon_again),
         cmocka_unit_test(test_give_up_leaves_the_ledgers_of_a_storage_that_is_only_behind),
         cmocka_unit_test(test_give_up_answers_while_the_active_bucket_denies_access),
+        cmocka_unit_test(test_restore_may_doubt_a_storage_that_was_just_registered),
         cmocka_unit_test(test_a_broker_stops_while_the_cold_tier_waits_for_a_rollover),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

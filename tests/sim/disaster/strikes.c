@@ -227,6 +227,23 @@ static bool backup_is_outdated(const struct run *run)
     return generations_of(run->rig->tree).previous > generations_of(run->saved_metadata).current;
 }
 
+static void generations_count(void *ctx, const char *path, struct ox_buf value)
+{
+    (void)value;
+    *(size_t *)ctx += ox_starts_with(path, OX_GENERATION_NODE_PREFIX);
+}
+
+// True if only one site's generation has passed the backup. A site that has just been registered has none yet.
+static bool backup_is_partly_outdated(const struct run *run)
+{
+    size_t generations = 0, sites = 0;
+    ox_meta_memory_tree_visit(run->rig->tree, generations_count, &generations);
+    for (size_t i = 0; i < SITES; i++)
+        sites += run->saved_registered[i];
+    return (generations < sites || !backup_is_outdated(run)) &&
+           generations_of(run->rig->tree).current > generations_of(run->saved_metadata).current;
+}
+
 // True if the subscription's position is in an intact ledger that a restore of the backup will find.
 static bool cursor_is_recoverable(struct run *run)
 {
@@ -249,8 +266,7 @@ void strike_metadata(struct run *run)
     bool keeps_cursor = cursor_is_recoverable(run);
     struct ox_meta_memory_tree *current = ox_meta_memory_tree_new();
     ox_meta_memory_tree_copy(current, r->tree);
-    run->model.partly_outdated =
-        !backup_is_outdated(run) && generations_of(current).current > generations_of(run->saved_metadata).current;
+    run->model.partly_outdated = backup_is_partly_outdated(run);
     strike_rewind_metadata(run);
     run_start_brokers(run);
     rig_run(r, 3 * OX_SEC);
