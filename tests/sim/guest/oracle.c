@@ -192,6 +192,7 @@ void oracle_bundle_changed(struct cluster *c, const struct bundle *before, struc
 void oracle_split(struct cluster *c, const struct bundle *whole, struct bundle *part)
 {
     bool arriving = whole->record.state == OX_BUNDLE_ASSIGNING && !whole->record.source;
+    part->excused_ns = OX_MAX(part->excused_ns, whole->excused_ns); // a seizure's deadline holds for all of its hashes
     if (c->finished || (whole->held && !arriving))
         bundle_excuse(c, part);
 }

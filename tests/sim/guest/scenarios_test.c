@@ -315,6 +315,47 @@ static void test_guest_accepts_nothing_outside_pulsars_registry_extensible(void 
     scenario_end(c);
 }
 
+// The destination of a transfer fails, so Pulsar seizes the bundle from a frozen source whose session is alive. Pulsar
+// then splits it twice. The source must stop serving the parts, of which it has never heard.
+static void test_guest_stops_serving_the_parts_of_a_seized_bundle_extensible(void **state)
+{
+    *state = "extensible";
+    struct cluster *c = scenario_begin(state, 2);
+    struct rig *r = c->rig;
+    cluster_start_traffic(c);
+    traffic_await_progress(c->traffic);
+    struct bundle *b = scenario_events_bundle(c);
+    struct rig_broker *source = oracle_server(c, b), *destination = &r->brokers[source == r->brokers];
+    uint64_t session = destination->process->session;
+    rig_kill(destination);
+    rig_transfer(source, &c->chaos.requests[0], b->range, destination->id);
+    EXPECT(c, b->record.state == OX_BUNDLE_RELEASING);
+    rig_freeze(source, true);
+    ox_meta_memory_expire(r->tree, session);
+    for (int splits = 0; splits < 2; splits++) {
+        EXPECT(c, pulsar_owner(c, b));
+        pulsar_split(c, b);
+        EXPECT(c, b->record.state == OX_BUNDLE_DELETED);
+        b = scenario_events_bundle(c);
+    }
+    rig_freeze(source, false);
+    assert_ptr_equal(oracle_server(c, b), source);
+    oracle_check_serving(c);
+    scenario_check(c);
+    PULSARS_EACH(c, p) // so that the parts stay Pulsar's
+        p->close_ns = 5 * OX_SEC;
+    rig_run(r, 100 * OX_MS);
+    assert_null(oracle_server(c, b));
+    rig_run(r, 4 * OX_SEC);
+    assert_true(pulsar_owner(c, b) && b->excused_ns < ox_sim_now(r->sim));
+    oracle_check_serving(c);
+    assert_int_equal(source->starts, 1);
+    PULSARS_EACH(c, p)
+        p->close_ns = 0;
+    rig_start_all(r);
+    scenario_end(c);
+}
+
 // ---- the finish
 
 static void test_scenario_18_finish_waits_for_pulsar_and_restarts_nothing(void **state)
@@ -529,6 +570,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_late_transfer_leaves_pulsars_lock_alone),
         cmocka_unit_test(test_outdated_view_leaves_pulsars_lock_alone),
         cmocka_unit_test(test_guest_accepts_nothing_outside_pulsars_registry_extensible),
+        cmocka_unit_test(test_guest_stops_serving_the_parts_of_a_seized_bundle_extensible),
         BOTH_MANAGERS(test_finish_outlasts_the_session_of_a_dead_guest),
         cmocka_unit_test(test_finish_waits_for_the_locks_of_a_stopping_pulsar_broker),
         cmocka_unit_test(test_finish_sees_a_pulsar_broker_whose_watch_is_late),
