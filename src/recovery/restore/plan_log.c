@@ -168,11 +168,36 @@ static void log_note_unseen_trims(struct draft *d)
     ox_record_set_property(d->record, OX_PROPERTY_STATE_LOG, STATE_LOG_WITHOUT_SNAPSHOT);
 }
 
+// A state log loads only if it has its published snapshot, or a gap from there on. A link can leave the snapshot out:
+// a ledger that was open at the backup, and was given up later, looks like an empty one that the log has passed over.
+static void log_check_snapshot(struct draft *d)
+{
+    const char *text = ox_record_find_property(d->record, OX_PROPERTY_STATE_LOG);
+    struct ox_pos snapshot;
+    if (!text || !ox_snapshot_position_parse(text, &snapshot) || snapshot.ledger < 0)
+        return;
+    OX_CLEANUP(ox_gaps_fini)
+    struct ox_gaps gaps = draft_gaps(d);
+    size_t at = ox_record_at(d->record, snapshot.ledger);
+    bool is_listed = at < ox_record_count(d->record);
+    int64_t entries = is_listed ? ox_record_get(d->record, at).entries : 0;
+    bool is_open = is_listed && entries == 0;
+    if (is_open || snapshot.entry < entries || ox_gaps_from(&gaps, snapshot) ||
+        !log_give_up(d, (struct ox_gap){snapshot.ledger, entries, OX_GAP_UNCOUNTED}, true))
+        return;
+    draft_lose(d, (struct loss){.kind = is_listed ? LOSS_ENTRIES : LOSS_LEDGER_MISSING,
+                                .ledger = snapshot.ledger,
+                                .count = is_listed ? snapshot.entry + 1 : 0,
+                                .first = entries,
+                                .last = snapshot.entry});
+}
+
 void log_locate(struct draft *d)
 {
     for (size_t left = ox_record_count(d->record); left > 0; left--)
         log_locate_ledger(d, ox_record_count(d->record) - left);
     log_note_unseen_trims(d);
+    log_check_snapshot(d);
 }
 
 // Without a gap there, the cursor would move back, and readers would skip the compacted ledger's later entries.

@@ -12,6 +12,7 @@
 #include "broker/core/restore_hold.h"
 #include "mledger/format/compacted_record.h"
 #include "mledger/format/loss_time.h"
+#include "mledger/format/observed.h"
 #include "mledger/format/replication.h"
 #include "recovery/restore/dropped.h"
 #include "recovery/restore/plan.h"
@@ -552,6 +553,39 @@ static void test_plan_passes_over_only_empty_ledgers_after_a_gap(void **state)
     bench_expect(&b, "10:4 30:4 40:4", true);
 }
 
+// The backup has the ledgers 10 and 20. Ledger 30 continues after the first entries of 20, or passes over it.
+static void expect_snapshot(const char *snapshot, int64_t entries, bool after_gap, size_t losses)
+{
+    struct bench b;
+    struct ox_pos pos;
+    OX_CLEANUP(ox_gaps_fini)
+    struct ox_gaps gaps = {0};
+    bench_begin(&b);
+    bench_back_up(&b, 20);
+    ox_record_set_property(b.record, OX_PROPERTY_STATE_LOG, snapshot);
+    if (entries > 0)
+        bench_hold(&b, 20, loaded_after_10)->entries = entries;
+    bench_hold(&b, 30, entries > 0 ? (struct ox_chain_end){20, entries, 0} : loaded_after_10)->link.after_gap = after_gap;
+    assert_true(bench_plan(&b));
+    assert_true(ox_snapshot_position_parse(snapshot, &pos));
+    assert_int_equal(ox_gaps_parse(&gaps, ox_record_find_property(b.record, OX_PROPERTY_LOST)), OX_OK);
+    assert_int_equal(ox_gaps_from(&gaps, pos) != NULL, after_gap || losses > 0);
+    assert_int_equal(b.plan.losses.count, losses);
+    bench_fini(&b);
+}
+
+static void test_plan_gives_up_a_snapshot_that_a_link_leaves_out(void **state)
+{
+    (void)state;
+    expect_snapshot("20:0", 0, true, 1);
+    expect_snapshot("20:0", 0, false, 1);
+    expect_snapshot("20:2", 2, false, 1);
+    expect_snapshot("20:2", 2, true, 0);
+    expect_snapshot("20:1", 2, false, 0);
+    expect_snapshot("10:3", 0, false, 0);
+    expect_snapshot("-1:-1", 0, false, 0);
+}
+
 // Without the date, a transaction that is open across the gap could commit, although its records count as aborted.
 static void test_plan_dates_the_gap_of_a_link(void **state)
 {
@@ -750,6 +784,7 @@ int main(void)
         cmocka_unit_test(test_plan_excuses_damage_only_if_a_copy_is_intact),
         cmocka_unit_test(test_plan_adopts_what_pulsar_has_written_in_between),
         cmocka_unit_test(test_plan_passes_over_only_empty_ledgers_after_a_gap),
+        cmocka_unit_test(test_plan_gives_up_a_snapshot_that_a_link_leaves_out),
         cmocka_unit_test(test_plan_dates_the_gap_of_a_link),
         cmocka_unit_test(test_plan_takes_the_time_of_a_loss_from_a_link),
         cmocka_unit_test(test_plan_marks_a_trim_in_every_log_but_that_of_policies),
