@@ -383,8 +383,25 @@ static void model_drop_unknown(struct model *m)
     }
 }
 
+static bool model_expects_records(const struct model *m)
+{
+    for (const struct item *item = m->items; item < m->items + m->count; item++)
+        if (item->kind == ITEM_RECORD && item->acknowledged && !item->given_up)
+            return true;
+    return false;
+}
+
+// Offsets belong to a topic's id. If a topic was created again, and a restore reaches none of its records, the former
+// topic can come back, and must not get those offsets.
+static void model_give_up_offsets(struct model *m)
+{
+    for (struct item *item = m->items; item < m->items + m->count; item++)
+        item->given_up = item->given_up || exempt(EXEMPT_OUT_OF_REACH, item->kind == ITEM_OFFSET);
+}
+
 void model_check_orphans(struct model *m, const json_t *lost)
 {
+    bool had_new_topic = m->was_deleted[ITEM_RECORD] && model_expects_records(m);
     if (lost)
         model_drop_unknown(m);
     for (struct item *item = m->items; item < m->items + m->count; item++) {
@@ -401,6 +418,8 @@ void model_check_orphans(struct model *m, const json_t *lost)
                           lost ? "the metadata is restored" : "a broker serves", item->marker, item_topic(item->kind));
         item->given_up = exempt(in_reach ? EXEMPT_CONSENT_BUCKET : EXEMPT_OUT_OF_REACH, lost != NULL);
     }
+    if (had_new_topic && !model_expects_records(m))
+        model_give_up_offsets(m);
 }
 
 void model_check_safe(struct model *m, const struct site *site, const char *what)
