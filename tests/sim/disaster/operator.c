@@ -430,6 +430,8 @@ bool operator_retire(struct run *run)
     operator_run(run, "safe-to-release", source);
     if (!operator_run(run, "unregister", source) && !operator_run(run, "unregister --accept-loss", source)) {
         verb_run(run, &whole_ledgers, &run->sites[source]); // as advised for a copy whose primary is damaged too
+        rig_run(run->rig, 6 * OX_SEC); // brokers retry pending deletes every 5 s, and the caller is about to restart them
+        model_audit(&run->model, CAUSE_BROKER, "the pending deletes");
         return false;
     }
     if (rig_roll(run->rig, 2)) // it needs a finished move, which verbs in random order seldom leave
