@@ -28,18 +28,31 @@ static bool trace_is_alive(const struct bp_trace *trace, const struct bp_node *s
     return trace->ledger.nonce == stored->nonce ? stored->state != BP_DELETING : !trace->predates;
 }
 
-// The backup's ledger is preferred, and then the one with the most chunks. The others are reported.
+enum claim { CLAIM_DELETED, CLAIM_FOUND, CLAIM_STORED }; // to an id, from weak to strong
+
+// A closed node outweighs the note of a delete, because an earlier restore may have brought the ledger back.
+static enum claim trace_claim(const struct bp_trace *trace, const struct bp_node *stored)
+{
+    if (trace->ledger.nonce == stored->nonce && (!trace->deleted || stored->state == BP_CLOSED))
+        return CLAIM_STORED;
+    return trace->deleted ? CLAIM_DELETED : CLAIM_FOUND;
+}
+
+// The strongest claim wins, and then the ledger with the most chunks. The others are reported unless they were deleted.
 static const struct bp_trace *draft_choose(const struct bp_draft *d, const struct bp_node *stored)
 {
     const struct bp_trace *best = NULL;
+    enum claim best_claim = CLAIM_DELETED;
     for (const struct bp_trace *t = d->traces; t < d->traces + d->trace_count; t++) {
         if (!trace_is_alive(t, stored))
             continue;
-        if (best)
+        enum claim claim = trace_claim(t, stored);
+        if (claim != CLAIM_DELETED && best_claim != CLAIM_DELETED)
             draft_lose(d, LOSS_NODE_CONTESTED);
-        if (!best || t->ledger.nonce == stored->nonce ||
-            (best->ledger.nonce != stored->nonce && t->key_count > best->key_count))
+        if (!best || claim > best_claim || (claim == best_claim && t->key_count > best->key_count)) {
             best = t;
+            best_claim = claim;
+        }
     }
     return best;
 }

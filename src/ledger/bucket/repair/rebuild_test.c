@@ -564,6 +564,56 @@ static void test_an_id_that_was_used_again_gets_the_newer_ledger(void **state)
     expect_entries(r, 1, 30);
 }
 
+enum backup_time { BACKUP_BEFORE, BACKUP_DURING, BACKUP_AFTER };
+
+// A copy of one entry is deleted and made again, with three. The chunk of the first attempt arrives after that.
+static void redo_copy(struct rig *r, bool finished, enum backup_time backup_at)
+{
+    const char *part = "/0-";
+    struct ox_ledger *l;
+    struct ox_meta_memory_tree *backup = backup_at == BACKUP_BEFORE ? back_up(r) : NULL;
+    r->faults->choose = delay_put;
+    r->faults->ctx = (void *)&part;
+    assert_int_equal(rig_create(r, 0, 1, true, &l), OX_OK);
+    struct ox_meta_memory_tree *unfinished = back_up(r);
+    backup = backup_at == BACKUP_DURING ? back_up(r) : backup;
+    assert_int_equal(rig_append(r, l, 1), OX_OK);
+    assert_int_equal(rig_close(r, l), OX_OK);
+    ox_ledger_release(l);
+    r->faults->choose = NULL;
+    if (finished)
+        ox_meta_memory_tree_free(unfinished);
+    else
+        go_back(r, unfinished); // as if its writer had died before it recorded the chunk
+    assert_int_equal(rig_delete(r, 0, 1), OX_OK);
+    rig_write_bulk(r, 0, 1, 3);
+    ox_sim_run_for(r->sim, LATE_NS);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "c/"), 2);
+    go_back(r, backup ? backup : back_up(r));
+    rebuild(r, "");
+    expect_entries(r, 1, 3);
+}
+
+static void test_a_copy_that_was_redone_after_the_backup_is_no_loss(void **state)
+{
+    redo_copy(*state, false, BACKUP_BEFORE);
+}
+
+static void test_a_redone_copy_replaces_the_unfinished_one_of_the_backup(void **state)
+{
+    redo_copy(*state, false, BACKUP_DURING);
+}
+
+static void test_a_copy_that_was_redone_before_the_backup_is_no_loss(void **state)
+{
+    redo_copy(*state, false, BACKUP_AFTER);
+}
+
+static void test_a_late_chunk_of_a_finished_copy_is_no_loss(void **state)
+{
+    redo_copy(*state, true, BACKUP_AFTER);
+}
+
 static void test_a_node_that_the_plan_has_not_seen_is_not_removed(void **state)
 {
     struct rig *r = *state;
@@ -969,6 +1019,10 @@ int main(void)
         RIG_TEST(test_the_note_of_a_trim_is_bounded_and_keeps_idle_ledgers_out),
         RIG_TEST(test_a_delete_works_without_its_note),
         RIG_TEST(test_an_id_that_was_used_again_gets_the_newer_ledger),
+        RIG_TEST(test_a_copy_that_was_redone_after_the_backup_is_no_loss),
+        RIG_TEST(test_a_redone_copy_replaces_the_unfinished_one_of_the_backup),
+        RIG_TEST(test_a_copy_that_was_redone_before_the_backup_is_no_loss),
+        RIG_TEST(test_a_late_chunk_of_a_finished_copy_is_no_loss),
         RIG_TEST(test_a_node_that_the_plan_has_not_seen_is_not_removed),
         RIG_TEST(test_only_its_own_process_sees_a_plan),
         RIG_TEST(test_a_ledger_of_the_backup_keeps_its_id),

@@ -98,11 +98,12 @@ static ox_step deletion_noted(struct ox_seq *s)
 }
 
 // True if an object may hold only a part of the ledger. Its node does not show all of them: an upload that has failed
-// can still take effect after the delete, even that of a chunk which has been merged since.
-static bool deletion_may_leave_part(const struct deletion *d)
+// can still take effect after the delete, even that of a chunk which has been merged since. Also true for
+// a bulk ledger: the next attempt at a copy has the same id, and a restore must know which of the two was deleted.
+static bool deletion_needs_note(const struct deletion *d)
 {
     const struct bp_node *node = &d->edit.node;
-    return d->was_open || node->last_entry > 0 || bp_node_end(node) > node->last_entry + 1 ||
+    return d->was_open || node->journal == 0 || node->last_entry > 0 || bp_node_end(node) > node->last_entry + 1 ||
            bp_end_is_noted(&node->custom) || bp_amendment_number(&node->custom) > 0;
 }
 
@@ -119,7 +120,7 @@ static ox_step deletion_note(struct ox_seq *s)
         return OX_FINISH(s, OX_E_CONFLICT);
     OX_CRASHPOINT(s->loop, "bucket.delete.after_mark");
     d->ledger.nonce = node->nonce;
-    if (!deletion_may_leave_part(d) || bp_writable(p, NULL) != OX_OK || ox_bucket_retry_outage(p->bucket))
+    if (!deletion_needs_note(d) || bp_writable(p, NULL) != OX_OK || ox_bucket_retry_outage(p->bucket))
         return OX_GOTO(s, deletion_list_strays);
     ox_seq_bind(s, &d->step, "bucket.delete.note");
     bp_note(p, &d->step, (struct bp_key){BP_KEY_DELETED, .ledger = d->ledger});
@@ -165,7 +166,7 @@ static ox_step deletion_fence(struct ox_seq *s)
     if (node->state == BP_OPEN && bp_writer_find(p, node->nonce))
         return OX_FINISH(s, OX_E_BUSY);
     d->ledger.nonce = node->nonce;
-    d->was_open = node->state != BP_CLOSED && node->journal != 0;
+    d->was_open = node->state != BP_CLOSED;
     if (node->state != BP_OPEN || node->journal == 0 || bp_journal_is_current(p, node->journal)) // no writer to fence
         return OX_GOTO(s, deletion_mark);
     struct bp_index *index = bp_index_ref(p, node->journal);
