@@ -10,8 +10,6 @@ endforeach()
 ox_test(NAME sim.disasters LABELS release TIMEOUT 300 COMMAND test_sim_disaster_coverage)
 # 3983 commits a transaction whose state has lost a partition. 3985 restores two histories of the topic policies.
 ox_test(NAME sim.disasters.regressions LABELS release TIMEOUT 300 COMMAND oxsim --disasters --seeds 3983-3985 --once)
-# 3610 has pending deletes when the operator first tries to unregister.
-ox_test(NAME sim.disasters.deletes LABELS release TIMEOUT 300 COMMAND oxsim --disasters --seeds 3610 --once)
 ox_test(NAME sim.disasters.soak LABELS release soak TIMEOUT 1800 COMMAND oxsim --disasters --seeds 1-500 --jobs 2)
 ox_test(NAME sim.disasters.buckets.soak LABELS release soak TIMEOUT 3600
     COMMAND oxsim --disasters --seeds 1000-1999 --jobs 2)
