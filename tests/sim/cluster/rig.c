@@ -584,6 +584,7 @@ bool rig_stop_all(struct rig *r)
 
 void rig_free(struct rig *r)
 {
+    OX_ASSERT(r->violation[0] || ox_list_empty(&r->processes)); // rig_stop_all frees them
     struct ox_op op;
     ox_op_init(&op, r->meta->loop, ox_sim_done, "rig.close");
     subtree_close(&r->channel, &op);

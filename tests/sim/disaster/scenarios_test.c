@@ -574,6 +574,7 @@ static void test_restore_may_doubt_a_storage_that_was_just_registered(void **sta
     operator_restore_metadata(run);
     assert_non_null(strstr(ox_str_get(&run->listed), "storage two is no newer than the metadata"));
     assert_string_equal(run->rig->violation, "");
+    assert_true(rig_stop_all(run->rig));
     run_free(run);
 }
 
