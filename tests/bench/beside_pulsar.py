@@ -42,6 +42,8 @@ TICK = os.sysconf("SC_CLK_TCK")
 SCRATCH = os.environ.get("TMPDIR", "/var/tmp")
 CASES = ("latency", "consume", "publish", "catchup", "fanout", "perf", "memory")
 BATCHES = (1, 1000)
+BATCHED_SECONDS_MAX = 20  # a minute of batched messages can fill 60 GB
+FLOOR_SECONDS_MAX = 5  # of the bare loop of syncs
 Results = dict[str, float]
 Medians = dict[str, Results]  # by side
 
@@ -209,7 +211,8 @@ def throughput(bench: Bench, sides: list[Side], batch: int, topics: int, consume
     def publish(side: Side) -> Results:
         if side.name == "null":
             return bench.publish(side, batch, topics, 0, seconds=2)
-        return bench.publish(side, batch, topics, consumers)
+        seconds = min(bench.args.seconds, BATCHED_SECONDS_MAX) if batch > 1 else bench.args.seconds
+        return bench.publish(side, batch, topics, consumers, seconds=seconds)
 
     what = name(batch, topics, consumers)
     medians = bench.turns(what, sides, publish)
@@ -223,7 +226,8 @@ def latency(bench: Bench, sides: list[Side]) -> None:
     def publish(side: Side) -> Results:
         if side.name != "disk":
             return bench.publish(side, 1, 1, 0, rate=2000, seconds=2 if side.name == "null" else 0)
-        load = f"--size 4k --rate 2000 --duration {round(bench.args.seconds * 1000)}ms --warmup 500ms"
+        ms = round(min(bench.args.seconds, FLOOR_SECONDS_MAX) * 1000)
+        load = f"--size 4k --rate 2000 --duration {ms}ms --warmup 500ms"
         got = bench.bench("disk", side, "--dir", SCRATCH, *load.split())
         return {key: got["latencyUs"][key] / 1e3 for key in ("p50", "p99")}
 
@@ -305,7 +309,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--cases", nargs="+", choices=CASES, default=CASES)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=float, default=4, help="length of one measurement")
+    parser.add_argument("--seconds", type=float, default=4, help=f"of one round; {BATCHED_SECONDS_MAX} at most if batched")
     parser.add_argument("--warmup", type=float, default=30, help="seconds of load for Pulsar's JIT compiler")
     args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
     with (
