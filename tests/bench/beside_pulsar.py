@@ -309,7 +309,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--cases", nargs="+", choices=CASES, default=CASES)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=float, default=4, help=f"of one round; {BATCHED_SECONDS_MAX} at most if batched")
+    parser.add_argument("--seconds", type=float, default=4, help=f"of a round; if batched, up to {BATCHED_SECONDS_MAX}")
     parser.add_argument("--warmup", type=float, default=30, help="seconds of load for Pulsar's JIT compiler")
     args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
     with (

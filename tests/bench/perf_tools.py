@@ -6,6 +6,7 @@ In a new JVM, the JIT compiler takes one of two cores for as long as a measureme
 import re
 import subprocess
 import tempfile
+import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -72,7 +73,8 @@ def consuming(bootstrap: str, topic: str, records: int) -> Iterator[Results]:
     """Reads with a new group, and enters when records arrive. On exit, it fills in the rate from then on."""
 
     def progress() -> Iterator[tuple[float, int]]:
-        for line in CONSUMER.run(bootstrap, topic, records, PROGRESS):
+        # The tool would pick one of 100,000 names, and a group that it has used before has nothing left to read.
+        for line in CONSUMER.run(bootstrap, topic, records, f"{PROGRESS} --group {uuid.uuid4()}"):
             assert not line.startswith("WARNING"), line
             clock, _, _, _, count, *_ = line.split(", ")
             yield seconds_of(clock), int(count)
