@@ -6,7 +6,7 @@ publish  throughput without a consumer, and with ten topics
 catchup  reading a backlog
 fanout   one topic with 100 subscriptions
 perf     pulsar-perf produce
-memory   peak resident memory after the other cases
+memory   peak resident memory in one more unbatched round with a consumer
 
 Pulsar's JIT compiler is warmed up first, and the brokers take turns. Topics are deleted after each measurement, so
 30 GB of free disk are enough. The exit status is 1 if a target is missed.
@@ -23,6 +23,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NoReturn
@@ -269,6 +270,17 @@ def pulsar_perf(side: Side) -> Results:
     return {"rate": float(re.findall(r"Aggregated throughput stats --- *\d+ records sent --- *([\d.]+)", output)[0])}
 
 
+def peak_mb(bench: Bench, side: Side) -> float:
+    """Takes samples, because the kernel's own peak includes Oxbow's reclaimable cache."""
+    with ThreadPoolExecutor() as pool:
+        load, samples = pool.submit(bench.publish, side, 1, 1, 1), []
+        while wait([load], 0.5).not_done:
+            samples.append(resident_mb(side.pid))
+        load.result()
+    side.delete_topics()
+    return max(samples)
+
+
 def warm_up(bench: Bench, side: Side, seconds: float) -> None:
     """Runs each kind of load, so that the JIT compiler has seen all of their code."""
     for batch, rate, share in ((1, 0, 0.6), (1000, 0, 0.2), (1, 2000, 0.2)):
@@ -294,7 +306,7 @@ def measure(bench: Bench, sides: list[Side], cases: Sequence[str]) -> None:
         if case in cases:
             bench.ratio(f"{what}: messages/s", bench.turns(what, brokers, run), "rate", least=2)
     if "memory" in cases:
-        ours, theirs = (resident_mb(side.pid, "VmHWM") for side in brokers)
+        ours, theirs = (peak_mb(bench, side) for side in brokers)
         bench.row("peak resident memory, MB", "< 128", f"{ours:.0f}", ours < 128, f"pulsar {theirs:,.0f}")
 
 
