@@ -9,21 +9,27 @@ from typing import NamedTuple
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
 ONE, THREE, PULSAR = "Beside Kafka, one broker", "Beside Kafka, three copies", "Beside Pulsar standalone"
+BUCKET = "Beside Kafka, on a bucket"
 # Each panel has a title. Each of its rows has a label, a section of the page, and the start of a table row there.
 PANELS = {
-    "Throughput in thousand messages/s (longer is better)": [
-        ("One broker: produce", ONE, "produce, 16 partitions, thousand"),
-        ("One broker: 100 producers, 1 in flight", ONE, "100 producers with `linger.ms=0` and one"),
-        ("One broker: catch up", ONE, "catch up, 16"),
-        ("Three copies: catch up", THREE, "catch up, 16"),
-        ("Three copies: produce", THREE, "produce, 16 partitions, thousand"),
-        ("Three copies: batches of 256 KiB", THREE, "produce, 16 partitions, 256 KiB"),
+    "Producing, in thousand messages/s (longer is better)": [
+        ("One broker", ONE, "produce, thousand"),
+        ("Bucket: 16 partitions", BUCKET, "produce to 16 "),
+        ("Bucket: 1 partition", BUCKET, "produce to 1 "),
+        ("Three bookies", THREE, "produce, thousand"),
+        ("Three bookies: batches of 256 KiB", THREE, "produce with"),
         ("One broker: Pulsar, unbatched", PULSAR, "unbatched, thousand"),
     ],
-    "p99 latency at a light load in ms (shorter is better)": [
-        ("One broker: produce to consume", ONE, "the same, p99"),
-        ("Three copies: produce to consume", THREE, "the same, p99"),
-        ("One broker: Pulsar publish", PULSAR, "publish p99"),
+    "Reading, in thousand messages/s (longer is better)": [
+        ("One broker: a minute's backlog", ONE, "read the minute"),
+        ("One broker: the same data again", ONE, "read the same"),
+        ("Three bookies: a minute's backlog", THREE, "read the minute"),
+    ],
+    "Median latency at a light load, in ms (shorter is better)": [
+        ("One broker: produce to consume", ONE, "from produce to consume"),
+        ("Bucket: produce", BUCKET, "1,000 records/s"),
+        ("Three bookies: produce to consume", THREE, "from produce to consume"),
+        ("One broker: Pulsar publish", PULSAR, "publish p50"),
     ],
 }
 WIDTH, BARS_LEFT, BARS_WIDTH, BAR_HEIGHT = 760, 280, 370, 14

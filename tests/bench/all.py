@@ -1,6 +1,6 @@
 """Runs every command that the pages with results give, and writes their output and the plots to build/bench.
 
-This takes about three hours and 60 GB of disk. The exit status is 1 if a benchmark fails or misses a target.
+This takes several hours and 60 GB of disk. The exit status is 1 if a benchmark fails or misses a target.
 """
 
 import argparse
