@@ -6,7 +6,7 @@ publish  throughput without a consumer, and with ten topics
 catchup  reading a backlog
 fanout   one topic with 100 subscriptions
 perf     pulsar-perf produce
-memory   peak resident memory in one more unbatched round with a consumer
+memory   peak resident memory in one more round of consume, catchup and fanout
 
 Pulsar's JIT compiler is warmed up first, and the brokers take turns. Topics are deleted after each measurement, so
 30 GB of free disk are enough. The exit status is 1 if a target is missed.
@@ -43,7 +43,7 @@ TICK = os.sysconf("SC_CLK_TCK")
 SCRATCH = os.environ.get("TMPDIR", "/var/tmp")
 CASES = ("latency", "consume", "publish", "catchup", "fanout", "perf", "memory")
 BATCHES = (1, 1000)
-BATCHED_SECONDS_MAX = 20  # a minute of batched messages can fill 60 GB
+BATCHED_SECONDS_MAX = 20  # a minute of batched messages can fill more than 30 GB
 FLOOR_SECONDS_MAX = 5  # of the bare loop of syncs
 Results = dict[str, float]
 Medians = dict[str, Results]  # by side
@@ -270,15 +270,27 @@ def pulsar_perf(side: Side) -> Results:
     return {"rate": float(re.findall(r"Aggregated throughput stats --- *\d+ records sent --- *([\d.]+)", output)[0])}
 
 
-def peak_mb(bench: Bench, side: Side) -> float:
+def peak_mb(side: Side, run: Callable[[Side], Results]) -> float:
     """Takes samples, because the kernel's own peak includes Oxbow's reclaimable cache."""
     with ThreadPoolExecutor() as pool:
-        load, samples = pool.submit(bench.publish, side, 1, 1, 1), []
-        while wait([load], 0.5).not_done:
+        load, samples = pool.submit(run, side), []
+        while wait([load], 0.1).not_done:
             samples.append(resident_mb(side.pid))
         load.result()
     side.delete_topics()
     return max(samples)
+
+
+def memory(bench: Bench, brokers: list[Side]) -> None:
+    loads: dict[str, Callable[[Side], Results]] = {
+        "unbatched": lambda side: bench.publish(side, 1, 1, 1),
+        "batched": lambda side: bench.publish(side, 1000, 1, 1, seconds=min(bench.args.seconds, BATCHED_SECONDS_MAX)),
+        "catch-up reads": lambda side: catch_up(bench, side, 1000),
+        "100 subscriptions": lambda side: fan_out(bench, side),
+    }
+    for what, run in loads.items():
+        ours, theirs = (peak_mb(side, run) for side in brokers)
+        bench.row(f"{what}: peak resident memory, MiB", "< 128", f"{ours:.0f}", ours < 128, f"pulsar {theirs:,.0f}")
 
 
 def warm_up(bench: Bench, side: Side, seconds: float) -> None:
@@ -306,8 +318,7 @@ def measure(bench: Bench, sides: list[Side], cases: Sequence[str]) -> None:
         if case in cases:
             bench.ratio(f"{what}: messages/s", bench.turns(what, brokers, run), "rate", least=2)
     if "memory" in cases:
-        ours, theirs = (peak_mb(bench, side) for side in brokers)
-        bench.row("peak resident memory, MB", "< 128", f"{ours:.0f}", ours < 128, f"pulsar {theirs:,.0f}")
+        memory(bench, brokers)
 
 
 def fresh_standalone(peers: Peers) -> Side:
