@@ -29,6 +29,7 @@ struct chain {
     size_t count, cap;
     int64_t start_offset;
     int64_t truncated; // as in the backup
+    int64_t loss_ms;   // likewise
     bool proven;       // the ledger that is being followed, or a later one in the log, has entries
 };
 
@@ -265,6 +266,22 @@ static void chain_find_forks(struct chain *c)
     }
 }
 
+// The operator has accepted a loss somewhere between a ledger and the predecessor in its link. A snapshot in the backup
+// can end in any ledger between the two, and sees only later gaps, so each gets one. A loss that the backup already has
+// must not make the offsets jump again.
+static void chain_store_gaps(const struct chain *c, const struct member *successor)
+{
+    struct draft *d = c->draft;
+    const struct member *first = &c->members[chain_seek(c, successor->link.after.id)];
+    bool is_in_backup = c->loss_ms > 0 && successor->link.lost_until_ms == c->loss_ms;
+    for (const struct member *m = first; m < (is_in_backup ? first + 1 : successor); m++) {
+        struct ox_gap given_up = {m->id, OX_GAP_UNCOUNTED, OX_GAP_UNCOUNTED};
+        draft_count_edit(d);
+        draft_check(d, loss_note(d->record, &(struct ox_gaps){&given_up, 1}, false));
+        ox_record_date_loss(d->record, given_up, d->evidence->now_ms);
+    }
+}
+
 static void chain_store(const struct chain *c, const struct member *m)
 {
     struct draft *d = c->draft;
@@ -285,11 +302,8 @@ static void chain_store(const struct chain *c, const struct member *m)
         ox_record_set_load_id(d->record, m->link.load_id);
     if (!m->recorded && m->ledger)
         log_stamp(d, m->id, m->ledger);
-    struct ox_gap given_up = {m->link.after.id, OX_GAP_UNCOUNTED, OX_GAP_UNCOUNTED};
-    if (!m->recorded && m->link.after_gap && given_up.ledger >= 0) { // the operator has accepted that loss before
-        draft_check(d, loss_note(d->record, &(struct ox_gaps){&given_up, 1}, false));
-        ox_record_date_loss(d->record, given_up, d->evidence->now_ms);
-    }
+    if (!m->recorded && m->link.after_gap && m->link.after.id >= 0)
+        chain_store_gaps(c, m);
     if (m->sealed || m->entries < 0)
         return;
     d->gained |= m->ledger && m->ledger->may_be_new;
@@ -312,6 +326,7 @@ void chain_follow(struct draft *d)
 {
     chain_choose_topic(d);
     struct chain c = {.draft = d, .start_offset = -1, .truncated = ox_record_get_number(d->record, OX_PROPERTY_TRUNCATED)};
+    c.loss_ms = ox_record_loss_ms(d->record);
     chain_collect(&c);
     chain_walk(&c);
     if (holder_is_internal(d->holder) && !holder_is_state_log(d->holder) && !ox_ml_is_hosted(holder_log(d->holder)))

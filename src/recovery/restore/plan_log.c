@@ -169,7 +169,7 @@ static void log_note_unseen_trims(struct draft *d)
 }
 
 // A state log loads only if it has its published snapshot, or a gap from there on. A link can leave the snapshot out:
-// a ledger that was open at the backup, and was given up later, looks like an empty one that the log has passed over.
+// a ledger that was open at the backup, and has lost its entries unnoticed, is passed over as empty.
 static void log_check_snapshot(struct draft *d)
 {
     const char *text = ox_record_find_property(d->record, OX_PROPERTY_STATE_LOG);

@@ -577,13 +577,44 @@ static void expect_snapshot(const char *snapshot, int64_t entries, bool after_ga
 static void test_plan_gives_up_a_snapshot_that_a_link_leaves_out(void **state)
 {
     (void)state;
-    expect_snapshot("20:0", 0, true, 1);
+    expect_snapshot("20:0", 0, true, 0);
     expect_snapshot("20:0", 0, false, 1);
     expect_snapshot("20:2", 2, false, 1);
     expect_snapshot("20:2", 2, true, 0);
     expect_snapshot("20:1", 2, false, 0);
     expect_snapshot("10:3", 0, false, 0);
     expect_snapshot("-1:-1", 0, false, 0);
+}
+
+// The backup has given up ledger 15, at time 50. Its open ledger 20 stayed empty, or was given up too and may be back.
+static void expect_gap_after_open_ledger(int64_t lost_until_ms, bool is_back, bool has_gap)
+{
+    struct bench b;
+    OX_CLEANUP(ox_gaps_fini)
+    struct ox_gaps gaps = {0};
+    bench_begin(&b);
+    bench_back_up(&b, 20);
+    ox_record_set_property(b.record, OX_PROPERTY_LOST, "15:0:3");
+    ox_record_set_number(b.record, OX_PROPERTY_LOST_UNTIL, 50);
+    if (is_back)
+        bench_hold(&b, 20, loaded_after_10);
+    struct ox_chain_link *link = &bench_hold(&b, 30, loaded_after_10)->link;
+    link->after_gap = true;
+    link->lost_until_ms = lost_until_ms;
+    assert_true(bench_plan(&b));
+    assert_int_equal(ox_gaps_parse(&gaps, ox_record_find_property(b.record, OX_PROPERTY_LOST)), OX_OK);
+    assert_int_equal(ox_gaps_between(&gaps, (struct ox_pos){20, 0}, (struct ox_pos){30, 0}), has_gap);
+    assert_null(ox_gaps_find(&gaps, (struct ox_pos){20, 0}));
+    bench_fini(&b);
+}
+
+static void test_plan_puts_a_newer_loss_after_the_open_ledger_of_the_backup(void **state)
+{
+    (void)state;
+    expect_gap_after_open_ledger(50, false, false);
+    expect_gap_after_open_ledger(60, false, true);
+    expect_gap_after_open_ledger(60, true, true);
+    expect_gap_after_open_ledger(0, false, true);
 }
 
 // Without the date, a transaction that is open across the gap could commit, although its records count as aborted.
@@ -785,6 +816,7 @@ int main(void)
         cmocka_unit_test(test_plan_adopts_what_pulsar_has_written_in_between),
         cmocka_unit_test(test_plan_passes_over_only_empty_ledgers_after_a_gap),
         cmocka_unit_test(test_plan_gives_up_a_snapshot_that_a_link_leaves_out),
+        cmocka_unit_test(test_plan_puts_a_newer_loss_after_the_open_ledger_of_the_backup),
         cmocka_unit_test(test_plan_dates_the_gap_of_a_link),
         cmocka_unit_test(test_plan_takes_the_time_of_a_loss_from_a_link),
         cmocka_unit_test(test_plan_marks_a_trim_in_every_log_but_that_of_policies),

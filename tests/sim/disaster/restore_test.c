@@ -262,6 +262,48 @@ static void test_a_transaction_cannot_commit_after_an_interrupted_give_up(void *
     finish(run, LEDGER_ENTRIES + 1);
 }
 
+// The topic then loads, which links an empty ledger to the one before the loss.
+static void give_up_open_ledger_of(struct run *run, const struct item *item)
+{
+    crash(run);
+    remove_ledger_of(run, item);
+    assert_true(run_start_brokers(run));
+    ask(run, "POST", "bookie-clusters/give-up/default?acceptLoss=true", NULL);
+    ask(run, "GET", TOPICS "records-partition-0/stats", NULL);
+}
+
+// After a rollover, the partition's snapshot in the backup ends in the ledger that is lost.
+static void test_offsets_stay_skipped_with_a_backup_from_before_a_give_up(void **state)
+{
+    for (int rollovers = 0; rollovers < 2; rollovers++) {
+        struct run *run = start(state);
+        write_items(run, ITEM_RECORD, rollovers * LEDGER_ENTRIES + 1);
+        rig_run(run->rig, OX_SEC);
+        strike_save_metadata(run);
+        const struct item *lost = write_items(run, ITEM_RECORD, 2);
+        give_up_open_ledger_of(run, lost);
+        assert_string_equal(restore_backup(run), "");
+        expect_next_offset_after(run, &lost[1]);
+        finish(run, 3);
+    }
+}
+
+// The transaction's record survives, but its abort marker is lost.
+static void test_a_transaction_stays_aborted_with_a_backup_from_before_a_give_up(void **state)
+{
+    struct run *run = start(state);
+    assert_true(transaction_begin(run));
+    const struct item *lost = &write_items(run, ITEM_RECORD, LEDGER_ENTRIES)[LEDGER_ENTRIES - 1];
+    rig_run(run->rig, OX_SEC);
+    assert_true(transaction_end(run, false));
+    rig_run(run->rig, OX_SEC);
+    strike_save_metadata(run);
+    give_up_open_ledger_of(run, lost);
+    write_items(run, ITEM_RECORD, 1);
+    assert_string_equal(restore_backup(run), "");
+    finish(run, 3);
+}
+
 static void test_a_salvage_keeps_a_key_before_a_lost_ledger(void **state)
 {
     struct run *run = start(state);
@@ -635,6 +677,8 @@ int main(int argc, char **argv)
         ON(bookies, test_a_missing_ledger_between_newer_ones_is_listed),
         ON(bookies, test_offsets_are_skipped_if_only_the_disks_of_bookies_went_back),
         ON(bookies, test_a_transaction_cannot_commit_after_an_interrupted_give_up),
+        ON(bookies, test_offsets_stay_skipped_with_a_backup_from_before_a_give_up),
+        ON(bookies, test_a_transaction_stays_aborted_with_a_backup_from_before_a_give_up),
         ON(bookies, test_a_salvage_keeps_a_key_before_a_lost_ledger),
         ON(bookies_and_store, test_a_start_without_any_storage_advises_the_restore_of_the_other),
         ON(bucket, test_damaged_footers_lose_no_entry_of_a_closed_ledger),
