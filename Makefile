@@ -27,7 +27,7 @@ demo-grow: build ## ... and watch one broker grow into a cluster on a bucket and
 demo-pulsar: build ## ... and watch Oxbow take over a running Pulsar cluster and replace its bookies (installs Java)
 	@exec scripts/demo from_pulsar $(ARGS)
 
-bench: ## every benchmark, into build/bench (about three hours; ARGS=NAME selects some)
+bench: ## every benchmark, into build/bench (several hours; ARGS=NAME selects some)
 	@exec scripts/bench all $(ARGS)
 
 cluster: build ## ... and run ZooKeeper, two BookKeeper clusters and two brokers on this machine until Ctrl-C

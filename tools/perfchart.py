@@ -14,8 +14,8 @@ BUCKET = "Beside Kafka, on a bucket"
 PANELS = {
     "Producing, in thousand messages/s (longer is better)": [
         ("One broker", ONE, "produce, thousand"),
-        ("Bucket: 16 partitions", BUCKET, "produce to 16 "),
-        ("Bucket: 1 partition", BUCKET, "produce to 1 "),
+        ("Simulated bucket: 16 partitions", BUCKET, "produce to 16 "),
+        ("Simulated bucket: 1 partition", BUCKET, "produce to 1 "),
         ("Three bookies", THREE, "produce, thousand"),
         ("Three bookies: batches of 256 KiB", THREE, "produce with"),
         ("One broker: Pulsar, unbatched", PULSAR, "unbatched, thousand"),
@@ -27,7 +27,7 @@ PANELS = {
     ],
     "Median latency at a light load, in ms (shorter is better)": [
         ("One broker: produce to consume", ONE, "from produce to consume"),
-        ("Bucket: produce", BUCKET, "1,000 records/s"),
+        ("Simulated bucket: produce", BUCKET, "1,000 records/s"),
         ("Three bookies: produce to consume", THREE, "from produce to consume"),
         ("One broker: Pulsar publish", PULSAR, "publish p50"),
     ],
