@@ -30,6 +30,7 @@ from peers import Peers  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
 from report import Report  # noqa: E402
 from schemas import Topic, avro  # noqa: E402
+from server import announce  # noqa: E402
 from waiting import wait_for  # noqa: E402
 
 KEEP = ("defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1", "brokerDeleteInactiveTopicsEnabled=false")
@@ -43,6 +44,7 @@ class Move:
         self.operator, self.names = Operator(self.broker), ["default", "two"]  # the active one comes first
         self.uris = list(uris) or [f"embedded:{self.broker.folder / name}" for name in self.names]
         store = [f"metadataStoreUrl=zk:{zookeeper}/{self.broker.folder.name}"] if zookeeper else []
+        announce("Oxbow", dict(setting.split("=") for setting in KEEP))
         self.broker.start(*KEEP, *store, f"bookkeeperMetadataServiceUri={self.uris[0]}")
         self.timed("register", "two", "--metadata-service-uri", self.uris[1])
 
