@@ -65,6 +65,17 @@ static ox_step mender_node_read(struct ox_seq *s)
     return d->found->request->is_quick ? OX_GOTO(s, mender_find_keys) : OX_GOTO(s, mender_begin_draft);
 }
 
+// True if the node has missed its ledger's delete, or the repack of its tail. A rebuild leaves such a node as it is if no
+// entry is left, and the note that has named the ledger as touched does not count for the next rebuild.
+static bool mender_node_is_stale(const struct mender *m, const struct bp_found_journal *j)
+{
+    const struct bp_node *node = &m->edit.node;
+    for (size_t i = 0; i < m->draft.trace_count; i++)
+        if (m->draft.traces[i].deleted && m->draft.traces[i].ledger.nonce == node->nonce)
+            return true;
+    return node->tail.count > 0 && (!j || node->tail.items[0].object <= j->index->trimmed);
+}
+
 // True if the ledger may have other objects than its node says. A bulk or compacted ledger is finished without a further
 // note. A lost repack has its note, but missing it would cut the ledger short, so the journal's trim counts too.
 static bool mender_must_list(const struct mender *m)
@@ -77,7 +88,11 @@ static bool mender_must_list(const struct mender *m)
     for (size_t i = 0; i < d->trace_count; i++)
         if (d->traces[i].index && d->traces[i].ledger.nonce != node->nonce)
             return true;
-    if (!m->edit.exists || node->state == BP_DELETING || (node->state == BP_CLOSED && node->tail.count == 0))
+    if (!m->edit.exists || node->state == BP_DELETING)
+        return false;
+    if (mender_node_is_stale(m, j))
+        return true;
+    if (node->state == BP_CLOSED && node->tail.count == 0)
         return false;
     return node->journal == 0 || bp_end_is_noted(&node->custom) || (j && ox_ranges_has(&j->written, d->traces->ledger.id));
 }
