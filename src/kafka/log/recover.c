@@ -1,6 +1,7 @@
 // recover.c - reads the snapshot and applies the entries after it. A log without a snapshot is read from its start.
 #include "broker/compaction/compaction.h"
 #include "kafka/log/partition_int.h"
+#include "mledger/anchor.h"
 #include "mledger/format/chain.h"
 #include "mledger/format/txn_open.h"
 #include "mledger/scan.h"
@@ -19,6 +20,7 @@ struct recovery {
     struct ox_op step;
     struct ox_ml_read read;
     struct ox_ml_scan scan;
+    struct ox_ml_property anchor;
     bool damaged; // the snapshot or entries after it are missing, so the state needs a new one
     // The newest spans, if their offsets were counted from an end that no record batch has confirmed yet.
     struct guess {
@@ -45,7 +47,9 @@ static ox_step recovery_count(struct ox_seq *s);
 static ox_step recovery_attach(struct ox_seq *s);
 static ox_step recovery_locate(struct ox_seq *s);
 static ox_step recovery_save(struct ox_seq *s);
+static ox_step recovery_anchor(struct ox_seq *s);
 
+static void recovery_check_guess(struct recovery *r, int64_t base_offset);
 static void recovery_pass_compacted(struct recovery *r);
 static enum ox_err recovery_apply(struct ox_ml_scan *scan, const struct ox_entry *entry);
 
@@ -267,15 +271,16 @@ static void recovery_end_transaction(struct partition *p, const struct kproducer
     kproducers_apply(&p->state.producers, &marker, pos, open->written_ms);
 }
 
-// Jumps past the offsets that missing entries can have had. A later record batch takes the jump back.
-static void recovery_jump(struct recovery *r)
+// Jumps past the offsets that missing entries can have had, from `reached` if the state ends before that. A later record
+// batch takes the jump back.
+static void recovery_jump(struct recovery *r, int64_t reached)
 {
     struct partition *p = r->partition;
     ox_warn(p->pub.topic->ml->factory->log, "partition.offsets.skipped", "topic=%s from=%lld hint=" OX_LOG_Q,
             p->pub.topic->name.full, (long long)p->state.end, "the offsets of lost entries are not used again");
     if (!r->guess.pending)
         r->guess = (struct guess){.pending = true, .after = p->state.last, .end = p->state.end};
-    p->state.end += OX_GAP_MESSAGES;
+    p->state.end = OX_MAX(p->state.end, reached) + OX_GAP_MESSAGES;
 }
 
 // A snapshot from a backup can be older than a compaction whose originals have been trimmed. One span then stands for
@@ -306,7 +311,7 @@ static void recovery_pass_compacted(struct recovery *r)
     p->state.last = p->state.last_decided = p->state.last_visible = horizon;
     r->damaged = true;
     if (p->cleaned.derived == END_AT_LEAST)
-        recovery_jump(r);
+        recovery_jump(r, 0);
 }
 
 // The markers of the open transactions may be among the missing entries. Left open, they would block consumers for ever
@@ -333,7 +338,32 @@ static bool recovery_find_start(const struct partition *p, struct ox_pos before,
            !ox_gaps_between(&ml->lost, start, before);
 }
 
-// Passes the missing entries before a position. A record batch carries its offsets; anything else gets new ones.
+// The newest anchor up to a ledger. A truncation voids the earlier ones, because it takes the offsets back.
+static struct ox_anchor recovery_find_anchor(const struct ox_mledger *ml, int64_t upto)
+{
+    struct ox_anchor anchor = ox_anchor_find(ox_kv_find(&ml->properties, OX_PROPERTY_ANCHORS), upto);
+    const char *text = ox_kv_find(&ml->properties, OX_PROPERTY_TRUNCATED);
+    int64_t truncated = 0;
+    bool is_void = text && ox_parse_i64(text, 0, INT64_MAX, &truncated) == OX_OK && anchor.ledger <= truncated;
+    return is_void ? (struct ox_anchor){0} : anchor;
+}
+
+// Finds the offset of a position after a gap. An anchor there is as good as a record batch. An earlier one is a lower bound.
+static void recovery_resume(struct recovery *r, struct ox_pos at)
+{
+    struct partition *p = r->partition;
+    const struct ox_mledger *ml = p->pub.topic->ml;
+    struct ox_anchor anchor = recovery_find_anchor(ml, at.ledger);
+    bool is_exact = anchor.ledger > 0 && ox_pos_equal(at, (struct ox_pos){anchor.ledger, 0});
+    if (is_exact)
+        recovery_check_guess(r, anchor.offset);
+    if (is_exact && p->state.end <= anchor.offset)
+        p->state.end = anchor.offset;
+    else if (anchor.ledger > 0 || ox_ml_find_observer_state(ml))
+        recovery_jump(r, anchor.offset);
+}
+
+// Passes the missing entries before a position. A record batch carries its offsets.
 static void recovery_pass_gap(struct recovery *r, struct ox_pos before, bool has_offsets)
 {
     struct partition *p = r->partition;
@@ -350,8 +380,8 @@ static void recovery_pass_gap(struct recovery *r, struct ox_pos before, bool has
         p->state.end = OX_MAX(p->state.end, start);
         if (p->state.spans.count == 0)
             p->state.start = p->state.end;
-    } else if (!has_offsets && ox_ml_find_observer_state(ml)) {
-        recovery_jump(r);
+    } else if (!has_offsets) {
+        recovery_resume(r, before);
     }
 }
 
@@ -505,7 +535,7 @@ static ox_step recovery_locate(struct ox_seq *s)
     const struct ox_ml_txns *txns = p->pub.topic->ml->txns;
     const struct ox_ml_txn *txn = txns ? recovery_find_unlocated(txns) : NULL;
     if (!txn)
-        return r->damaged || p->use == USE_BEGUN ? OX_GOTO(s, recovery_save) : OX_FINISH(s, OX_OK);
+        return r->damaged || p->use == USE_BEGUN ? OX_GOTO(s, recovery_save) : OX_GOTO(s, recovery_anchor);
     struct locating *l = r->locating = r->locating ? r->locating : ox_malloc(sizeof *l);
     l->id = txn->id;
     l->first.pos = txn->first;
@@ -520,7 +550,38 @@ static ox_step recovery_save(struct ox_seq *s)
     struct recovery *r = recovery_of(s);
     ox_seq_bind(s, &r->step, "partition.save");
     checkpoint_save(r->partition, &r->step);
-    return OX_WAIT(s, ox_seq_end);
+    return OX_THEN(s, recovery_anchor);
+}
+
+static ox_step recovery_anchored(struct ox_seq *s)
+{
+    ox_ml_observer_ready(recovery_of(s)->partition->pub.topic->ml);
+    return OX_FINISH(s, OX_OK);
+}
+
+// True if the open ledger is empty, and follows a gap or a jump that has no anchor.
+static bool recovery_needs_anchor(const struct partition *p)
+{
+    const struct ox_mledger *ml = p->pub.topic->ml;
+    const struct ox_ml_ledger *open = ml->ledger_count > 0 ? ml->ledgers[ml->ledger_count - 1] : NULL;
+    if (ml->lost.count == 0 || !open || open->sealed || open->entries > 0 || p->config.mirror.read_only)
+        return false;
+    return ox_gaps_from(&ml->lost, ml->last) || p->state.end - recovery_find_anchor(ml, INT64_MAX).offset >= OX_GAP_MESSAGES;
+}
+
+// A restore takes the snapshot back, so the ledgers must state each offset that cannot be counted from their entries.
+// The snapshot now covers the older anchors.
+static ox_step recovery_anchor(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct ox_mledger *ml = r->partition->pub.topic->ml;
+    if (!recovery_needs_anchor(r->partition))
+        return OX_FINISH(s, OX_OK);
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_anchor_text((struct ox_anchor){ml->ledgers[ml->ledger_count - 1]->where.id, r->partition->state.end});
+    ox_seq_bind(s, &r->anchor.op, "partition.anchor");
+    ox_mledger_set_property(ml, &r->anchor, OX_PROPERTY_ANCHORS, text);
+    return OX_THEN(s, recovery_anchored);
 }
 
 static void recovery_done(struct ox_seq *s, enum ox_err err)

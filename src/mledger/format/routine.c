@@ -25,6 +25,7 @@ static bool property_is_routine(const char *key)
         OX_PROPERTY_TRANSACTIONS_STATE,
         OX_PROPERTY_TRANSACTIONS_THROUGH,
         OX_PROPERTY_TRANSACTIONS_ABORTED,
+        "oxbow.anchors",      // mledger/anchor.h
         "oxbow.policies",     // where the last rewrite of the topic policies is in their log
         "pulsar.topic.epoch", // rises with each exclusive producer
     };

@@ -1,4 +1,5 @@
 // chain.c - links each data ledger to the ones before it (mledger/format/chain.h).
+#include "mledger/anchor.h"
 #include "mledger/format/compacted_record.h"
 #include "mledger/format/hosted_name.h"
 #include "mledger/format/loss_time.h"
@@ -52,6 +53,16 @@ static struct ox_chain_link chain_link_at(const struct ox_mledger *ml, size_t at
         .incarnation = ox_record_is_new(impl->record) ? OX_CHAIN_NONE : ox_ml_incarnation(ml)};
 }
 
+static void chain_add_anchor(const struct ox_mledger *ml, struct ox_kv *custom)
+{
+    struct ox_anchor anchor = ox_record_anchor(ml_impl(ml)->record);
+    if (anchor.ledger == 0)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_anchor_text(anchor);
+    ox_kv_set(custom, OX_ANCHOR_KEY, text);
+}
+
 void ml_chain_describe(const struct ox_mledger *ml, const struct ox_chain_end *end, struct ox_kv *ret)
 {
     struct ox_chain_link link = chain_link_at(ml, ml->ledger_count);
@@ -62,6 +73,7 @@ void ml_chain_describe(const struct ox_mledger *ml, const struct ox_chain_end *e
         link.after = *end;
     ox_kv_copy(ret, &ml_impl(ml)->owner);
     ox_chain_encode(&link, ret);
+    chain_add_anchor(ml, ret);
     if (ml_impl(ml)->topic_id)
         ox_kv_set(ret, OX_TOPIC_ID_KEY, ml_impl(ml)->topic_id);
     const char *host = ml->hosted ? ox_kv_find(&ml->properties, OX_PROPERTY_HOST) : NULL;
@@ -153,6 +165,7 @@ void ml_chain_amend(struct ox_mledger *ml)
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv pairs = {0};
     ox_chain_encode(&link, &pairs);
+    chain_add_anchor(ml, &pairs);
     ox_ledger_amend(current->handle, chain_begin_amendment(ml), &pairs);
 }
 
@@ -201,6 +214,9 @@ bool ml_chain_is_busy(const struct ox_mledger *ml)
 // A log from an earlier release may stay idle for long, and a restore would then have to skip offsets in it.
 void ox_ml_observer_ready(struct ox_mledger *ml)
 {
-    if (ml_impl(ml)->start_offset < 0 && ml->total_entries == 0)
+    const struct mledger_impl *impl = ml_impl(ml);
+    int64_t anchored = ox_record_anchor(impl->record).ledger;
+    bool has_new_anchor = anchored > 0 && impl->current && impl->current->where.id == anchored;
+    if (has_new_anchor || (impl->start_offset < 0 && ml->total_entries == 0))
         ml_chain_amend(ml);
 }

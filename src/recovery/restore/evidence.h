@@ -3,6 +3,7 @@
 #define OX_RECOVERY_RESTORE_EVIDENCE_H
 
 #include "ledger/bucket/rebuild.h"
+#include "mledger/anchor.h"
 #include "mledger/format/chain.h"
 #include "mledger/format/hosted_name.h"
 #include "mledger/places.h"
@@ -24,6 +25,7 @@ struct held {
     int64_t entries;      // final once it is closed
     uint64_t bytes;
     struct ox_chain_link link;
+    struct ox_anchor anchor;
     int64_t first_offset;     // Kafka's, of its first entry; -1: unknown
     int64_t end_offset;       // likewise, the offset after its last entry, or after a compacted ledger's horizon
     struct ox_pos horizon;    // of a compacted ledger

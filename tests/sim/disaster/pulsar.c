@@ -34,7 +34,7 @@ static struct session *session_new(struct run *run, enum item_kind kind)
     s->run = run;
     s->kind = kind;
     snprintf(s->topic, sizeof s->topic, "persistent://" RIG_NS "/%s%s", item_topic(kind),
-             kind == ITEM_COMPACTED_RECORD ? "-partition-0" : "");
+             kind == ITEM_RECORD || kind == ITEM_COMPACTED_RECORD ? "-partition-0" : "");
     struct ox_client_config config = {.net = ox_sim_net(run->rig->outside),
                                       .service_url = ox_sim_node_name(b->node),
                                       .timeout_ns = run->client_timeout_ns};

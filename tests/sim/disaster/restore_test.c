@@ -10,10 +10,11 @@
 
 #include <cmocka.h>
 
-#include "disaster_int.h"
+#include "caller.h"
 #include "ledger/bucket/core/place_int.h"
 #include "ledger/bucket/rebuild.h"
 #include "mledger/format/loss_time.h"
+#include "wire/records/batch.h"
 
 #define TOPICS "persistent/" RIG_NS "/"
 #define LEDGER_ENTRIES 5
@@ -285,6 +286,103 @@ static void test_offsets_stay_skipped_with_a_backup_from_before_a_give_up(void *
         assert_string_equal(restore_backup(run), "");
         expect_next_offset_after(run, &lost[1]);
         finish(run, 3);
+    }
+}
+
+// The offset at which a Kafka consumer gets an item of the topic "records".
+static int64_t fetch_offset_of(struct run *run, const struct item *item)
+{
+    struct caller c = {.run = run};
+    struct oxk_list_offsets_request_topic listed = {"records", &(struct oxk_list_offsets_request_partition){0, -1, -2}, 1};
+    const struct oxk_list_offsets_response *earliest =
+        caller_ask(&c, OX_KAFKA_API_LIST_OFFSETS, 7, &(struct oxk_list_offsets_request){-1, 0, &listed, 1, 0});
+    assert_non_null(earliest);
+    struct oxk_fetch_request_partition position = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
+    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
+    request.topics = &(struct oxk_fetch_request_topic){.topic = "records", .partitions = &position, .n_partitions = 1};
+    request.n_topics = 1;
+    position.fetch_offset = earliest->topics->partitions->offset;
+    position.partition_max_bytes = 1;
+    struct ox_kbatch b;
+    do {
+        const struct oxk_fetch_response *response = caller_ask(&c, OX_KAFKA_API_FETCH, 12, &request);
+        OX_ASSERT(response && response->responses->partitions->records.parts);
+        assert_int_equal(ox_kbatch_parse(ox_span_of_buf(response->responses->partitions->records.parts[0]), &b), OX_OK);
+        position.fetch_offset = ox_kbatch_end(&b);
+    } while (!memmem(b.records.data, b.records.len, item->marker, strlen(item->marker)));
+    caller_disconnect(&c);
+    return b.base_offset;
+}
+
+// Writes a Pulsar message to that topic. Its position is its Kafka offset.
+static const struct item *write_message_among_records(struct run *run)
+{
+    struct item *item = model_add(&run->model, ITEM_RECORD);
+    pulsar_write(run, item, 1);
+    assert_true(item->acknowledged);
+    model_audit(&run->model, CAUSE_BROKER, "a write");
+    item->position[0] = fetch_offset_of(run, item);
+    item->position[1] = -1;
+    return item;
+}
+
+// The lost ledger begins with a record that a snapshot covers, so only that snapshot knows from where the offsets jump.
+static void test_pulsar_messages_after_give_ups_keep_their_offsets(void **state)
+{
+    for (int reloads = 0; reloads < 2; reloads++) {
+        struct run *run = start(state);
+        const struct item *kept[2];
+        write_items(run, ITEM_RECORD, 1);
+        strike_save_metadata(run);
+        for (size_t i = 0; i < OX_COUNT(kept); i++) {
+            for (int entries = 1; entries < LEDGER_ENTRIES; entries++)
+                write_message_among_records(run);
+            const struct item *lost = write_items(run, ITEM_RECORD, 1);
+            rig_run(run->rig, OX_SEC);
+            give_up_open_ledger_of(run, lost);
+            if (reloads)
+                unload(run);
+            kept[i] = write_message_among_records(run);
+        }
+        assert_string_equal(restore_backup(run), "");
+        assert_true(run_start_brokers(run));
+        for (size_t i = 0; i < OX_COUNT(kept); i++)
+            assert_int_equal(fetch_offset_of(run, kept[i]), kept[i]->position[0]);
+        finish(run, 2);
+    }
+}
+
+static void test_offsets_stay_skipped_after_two_give_ups_in_a_row(void **state)
+{
+    for (int rollovers = 0; rollovers < 2; rollovers++) {
+        struct run *run = start(state);
+        write_items(run, ITEM_RECORD, rollovers * LEDGER_ENTRIES + 1);
+        strike_save_metadata(run);
+        give_up_open_ledger_of(run, write_items(run, ITEM_RECORD, 1));
+        const struct item *lost = &write_items(run, ITEM_RECORD, 3)[2];
+        give_up_open_ledger_of(run, lost);
+        assert_string_equal(restore_backup(run), "");
+        expect_next_offset_after(run, lost);
+        finish(run, 5);
+    }
+}
+
+// The restore itself finds the second loss, and only the next ledger is left to show the first jump.
+static void test_offsets_do_not_fall_if_the_ledger_after_a_jump_is_lost(void **state)
+{
+    for (int rollovers = 0; rollovers < 2; rollovers++) {
+        struct run *run = start(state);
+        write_items(run, ITEM_RECORD, rollovers * LEDGER_ENTRIES + 1);
+        strike_save_metadata(run);
+        give_up_open_ledger_of(run, write_items(run, ITEM_RECORD, 1));
+        const struct item *lost = write_items(run, ITEM_RECORD, LEDGER_ENTRIES);
+        const struct item *kept = write_message_among_records(run);
+        stop(run);
+        remove_ledger_of(run, lost);
+        assert_non_null(strstr(restore_backup(run), "written after the backup, is not in its storage"));
+        assert_true(run_start_brokers(run));
+        assert_true(fetch_offset_of(run, kept) >= kept->position[0]);
+        finish(run, LEDGER_ENTRIES + 2);
     }
 }
 
@@ -678,6 +776,9 @@ int main(int argc, char **argv)
         ON(bookies, test_offsets_are_skipped_if_only_the_disks_of_bookies_went_back),
         ON(bookies, test_a_transaction_cannot_commit_after_an_interrupted_give_up),
         ON(bookies, test_offsets_stay_skipped_with_a_backup_from_before_a_give_up),
+        ON(bookies, test_pulsar_messages_after_give_ups_keep_their_offsets),
+        ON(bookies, test_offsets_stay_skipped_after_two_give_ups_in_a_row),
+        ON(bookies, test_offsets_do_not_fall_if_the_ledger_after_a_jump_is_lost),
         ON(bookies, test_a_transaction_stays_aborted_with_a_backup_from_before_a_give_up),
         ON(bookies, test_a_salvage_keeps_a_key_before_a_lost_ledger),
         ON(bookies_and_store, test_a_start_without_any_storage_advises_the_restore_of_the_other),
