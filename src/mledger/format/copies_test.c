@@ -1,5 +1,6 @@
 // copies_test.c - the text of a ledger's copies, and what edits of them do to a record's bytes.
 #include "mledger/fixture.h"
+#include "mledger/format/compacted_record.h"
 
 #include <string.h>
 
@@ -124,6 +125,22 @@ static void test_copies_of_a_record_come_and_go(void **state)
     ox_record_free(r);
 }
 
+// The sweep for orphans asks this if a compacted ledger is the first of its log that a storage lists.
+static void test_copies_of_a_compacted_ledger_and_its_primary_are_named(void **state)
+{
+    (void)state;
+    struct ox_record *r = ox_record_new();
+    struct ox_compacted_list list = {0};
+    struct ox_compacted *compacted = ox_compacted_list_add(&list, "default", 12);
+    ox_copies_add(&compacted->copies, "other", 40, 78);
+    ox_record_put_compacted(r, compacted);
+    assert_true(names(r, "default", 12));
+    assert_true(names(r, "other", 40));
+    assert_false(names(r, "other", 12));
+    ox_compacted_list_fini(&list);
+    ox_record_free(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -132,6 +149,7 @@ int main(void)
         cmocka_unit_test(test_copies_have_a_limit),
         cmocka_unit_test(test_copies_are_added_and_taken_out),
         cmocka_unit_test(test_copies_of_a_record_come_and_go),
+        cmocka_unit_test(test_copies_of_a_compacted_ledger_and_its_primary_are_named),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
