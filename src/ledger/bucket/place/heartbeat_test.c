@@ -386,6 +386,22 @@ static void test_no_lease_outlasts_a_takeover(void **state)
                 race_run((struct race){.kind = kind, .begins_in = begin, .ends_in = end == 10 ? INT64_MAX : end});
 }
 
+// A takeover counts from the last beat that it sees, and the next beat may fail.
+static void test_a_renewal_between_two_beats_counts_from_the_first(void **state)
+{
+    struct world *w = *state;
+    struct bp_place *p = bp_place_of(w->rig.places[FIRST]);
+    for (uint64_t passed = 0; passed < BP_LEASE_NS; passed += OX_SEC) {
+        struct ox_op renewal;
+        ox_op_init(&renewal, p->place.loop, ox_sim_done, "renewal");
+        bp_lease_await(p, &renewal);
+        assert_int_equal(ox_sim_wait(w->rig.sim, &renewal), OX_OK);
+        assert_true(bp_lease_lasts(p, 0));
+        assert_true(p->lease.ns <= p->heartbeat.expiry.ns);
+        ox_sim_run_for(w->rig.sim, OX_SEC);
+    }
+}
+
 #define WORLD_TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -403,6 +419,7 @@ int main(void)
         WORLD_TEST(test_the_end_waits_for_the_bucket_and_for_owed_records),
         WORLD_TEST(test_a_prefix_that_has_lost_its_identity_gets_no_beats),
         cmocka_unit_test(test_no_lease_outlasts_a_takeover),
+        WORLD_TEST(test_a_renewal_between_two_beats_counts_from_the_first),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
