@@ -80,6 +80,36 @@ def test_a_topic_that_a_restore_brings_back_keeps_its_groups(broker, tmp_path):
     assert [log.committed() for log in logs] == [3, 3]
 
 
+def test_a_restore_gives_a_new_topic_no_config_of_the_former_one(broker, tmp_path):
+    month, configs = 30 * 86_400_000, {"retention.ms": "3600000"}
+    kinds = [(old, new) for old in ("kafka", "partitioned") for new in ("kafka", "partitioned")]
+    logs = [create(broker, f"{old}-{new}", old).write(["old"]) for old, new in kinds]
+    for log in logs:
+        log.configure(configs)
+    pairs = [{"name": key, "value": value} for key, value in configs.items()]
+    idle = [{"name": n, "num_partitions": 1, "replication_factor": 1, "configs": pairs} for n in ("unused", "same")]
+    logs[0].call("CreateTopics", 4, topics=idle)
+    broker.stop()
+    shutil.copytree(broker.data / "metadata", tmp_path / "backup")
+    broker.start(*broker.settings, f"kafkaLogRetentionMs={month}")
+    logs.append(Log(broker, "unused"))
+    for log, kind in zip(logs, [new for _, new in kinds] + ["kafka"], strict=True):
+        assert not log.delete()
+        create(broker, log.name, kind).write(["new"])
+    logs.append(create(broker, "newer", "kafka").write(["new"]))
+    same = Log(broker, "same").write(["new"])
+    ids = [log.metadata(12).topics[0].topic_id for log in logs]
+    report = restore_metadata(broker, tmp_path / "backup")
+    assert {log.name: log.configs() for log in [*logs, same] if log.configs()} == {"same": configs}
+    assert [log.metadata(12).topics[0].topic_id for log in logs] == ids
+    for log in logs:
+        assert f"/{log.name}-partition-0: created after the backup" in report
+    for name in ("kafka-kafka", "partitioned-kafka", "unused", "newer"):
+        asked = [{"resource_type": 2, "resource_name": name, "configuration_keys": ["retention.ms"]}]
+        [result] = same.call("DescribeConfigs", 2, resources=asked).results
+        assert [config.value for config in result.configs] == [str(month)], result
+
+
 @pytest.mark.soak
 def test_offsets_survive_a_coordinator_that_notes_no_creation_time(broker):
     logs = [create(broker, kind, kind).write(range(5)) for kind in OF_PULSAR]

@@ -71,6 +71,31 @@ def assert_only_the_intact_one_commits(broker, transfer, intact):
     assert not values(broker, "credit")
 
 
+def test_a_topic_that_was_created_again_has_nothing_of_the_former_one(brokers, postgres, schema, tmp_path):
+    (broker,) = brokers.start(1, SESSION, "bucketRepackIntervalSeconds=600")
+    path = "persistent/public/default/again"
+    for topic in ("again", "deleted"):
+        broker.ctl("topics", "create", topic, "--partitions", "2", "--config", "cleanup.policy=compact")
+        write(broker.bootstrap, topic, [{"key": "k", "value": "old", "partition": p} for p in (0, 1)])
+    broker.must("POST", f"{path}/messageTTL?messageTTL=3600")
+    postgres.tool("pg_dump", "-Fc", "-n", schema, "-f", tmp_path / "dump", user="oxbow")
+    for topic in ("again", "deleted"):
+        broker.ctl("topics", "delete", "--force", topic)
+    create(broker.bootstrap, "again", 2)
+    write(broker.bootstrap, "again", [{"key": "k", "value": "new"}])
+    brokers.stop()
+    postgres.tool("pg_restore", "--clean", "--single-transaction", tmp_path / "dump", user="oxbow")
+    report = restore(broker)
+    assert "former: " not in restore(broker)
+    broker.start()
+    assert broker.ctl("consume", "again").stdout == "new\n"
+    assert "compact" not in broker.must("GET", f"{path}/properties").text
+    assert "3600" not in broker.must("GET", f"{path}/messageTTL").text
+    named = sorted(line.split(": ")[1] for line in report.splitlines() if line.startswith("former: "))
+    assert named == [f"persistent://public/default/deleted-partition-{p}" for p in (0, 1)]
+    broker.ctl("topics", "delete", "deleted")
+
+
 class Lagging:
     """One broker on a primary with an asynchronous standby."""
 

@@ -184,20 +184,30 @@ void records_list_lost(const json_t *records, json_int_t receipt, json_int_t las
         json_array_append_new(changes, json_object());
 }
 
+// The records of different brokers have no order, so a line for each verb would suggest a wrong one.
+static void node_describe(const char *path, json_t *verbs, struct ox_str *lines)
+{
+    size_t count = 0;
+    ox_str_adds(lines, path);
+    OX_JSON_MEMBERS(verbs, verb, unused)
+        ox_str_addf(lines, " %s %s", count++ ? "and" : "was", verb);
+    ox_str_adds(lines, count > 1 ? ", in an unknown order\n" : "\n");
+}
+
 void records_describe(const json_t *changes, struct ox_str *lines)
 {
-    json_auto_t *seen = json_object();
+    json_auto_t *nodes = json_object();
     OX_JSON_EACH(changes, change) {
         if (json_object_get(change, "housekeeping") || records_allow_repeat(changes, change))
             continue;
-        const char *path = ox_json_text(change, "path");
-        OX_CLEANUP(ox_free_ptr)
-        char *line = path ? ox_asprintf("%s was %s\n", path, ox_json_text_or(change, "verb", "changed"))
-                          : ox_strdup("there were changes whose names the bucket does not have\n");
-        if (!json_object_get(seen, line))
-            ox_str_adds(lines, line);
-        json_object_set_new(seen, line, json_null());
+        json_t *verbs = ox_json_object_at(nodes, ox_json_text_or(change, "path", ""));
+        json_object_set_new(verbs, ox_json_text_or(change, "verb", "changed"), json_null());
     }
+    OX_JSON_MEMBERS(nodes, path, verbs)
+        if (*path)
+            node_describe(path, verbs, lines);
+    if (json_object_get(nodes, ""))
+        ox_str_adds(lines, "there were changes whose names the bucket does not have\n");
 }
 
 struct ox_meta_dropped record_dropped(const json_t *change)

@@ -41,7 +41,7 @@ void series_raise(json_t *numbers, const char *series, json_int_t number);
 // Appends the changes of the batches after `receipt`, up to `last`, to an array. `records` is an array of records of
 // one series, in any order. Batches that none of them names give one change without a path.
 void records_list_lost(const json_t *records, json_int_t receipt, json_int_t last, json_t *changes);
-// Appends a line for each distinct change that needs an operator.
+// Appends a line for each node with a change that needs an operator.
 void records_describe(const json_t *changes, struct ox_str *lines);
 // The ledgers that a change of the broker's housekeeping has dropped. Both ids are 0 for any other change.
 struct ox_meta_dropped record_dropped(const json_t *change);

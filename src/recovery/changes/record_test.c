@@ -78,6 +78,15 @@ static void test_record_names_what_follows_the_receipt_and_notices_pruned_batche
     assert_lost(pruned, 1, LOG "/s was created\nthere were changes whose names the bucket does not have\n");
 }
 
+static void test_record_gives_the_changes_of_a_node_one_line(void **state)
+{
+    (void)state;
+    json_auto_t *changes = json_pack("[{s:s, s:s}, {s:s}, {s:s, s:s}]", "path", LOG, "verb", "created", "path",
+                                     "/admin/x", "path", LOG, "verb", "deleted");
+    json_auto_t *records = json_pack("[o]", record_new(NULL, 3, changes));
+    assert_lost(records, 2, LOG " was created and deleted, in an unknown order\n/admin/x was changed\n");
+}
+
 static void test_record_repeats_no_subscription_over_an_existing_one(void **state)
 {
     (void)state;
@@ -187,6 +196,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_record_counts_unknown_paths_and_keeps_no_secret),
         cmocka_unit_test(test_record_names_what_follows_the_receipt_and_notices_pruned_batches),
+        cmocka_unit_test(test_record_gives_the_changes_of_a_node_one_line),
         cmocka_unit_test(test_record_repeats_no_subscription_over_an_existing_one),
         cmocka_unit_test(test_record_repeats_a_creation_unless_it_may_have_been_deleted),
         cmocka_unit_test(test_record_housekeeping_needs_an_incarnation_and_a_known_outcome),

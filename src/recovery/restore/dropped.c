@@ -59,6 +59,13 @@ void dropped_mark(struct evidence *e, const json_t *changes)
         (void)holders_mark(e, changes, true);
 }
 
+void dropped_mark_before(const struct evidence *e, struct holder *h, int64_t id)
+{
+    struct ox_meta_dropped earlier = {1, id - 1};
+    if (id > 1 && !holder_goes_on(e, h, earlier))
+        holder_mark(h, earlier);
+}
+
 // ---- the intents
 
 struct intending {

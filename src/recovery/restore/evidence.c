@@ -80,6 +80,7 @@ static void holder_free(struct holder *h)
     nodes_fini(&h->stored);
     ox_ranges_fini(&h->dropped);
     ox_free(h->ledgers);
+    ox_free(h->topic_id);
     ox_free(h->path);
     ox_free(h);
 }

@@ -65,7 +65,8 @@ struct holder {
     char *path; // of its node
     bool schema;
     struct nodes stored;      // as in the backup
-    struct ox_ranges dropped; // the logical ids that lost housekeeping has dropped (dropped.h)
+    char *topic_id;           // the backup's Kafka id or "", if it is a partition that was first used since; else NULL
+    struct ox_ranges dropped; // the logical ids that lost commits have dropped (dropped.h)
     struct held *ledgers;     // by logical id, originals before copies
     size_t count, cap;
 };

@@ -1,4 +1,6 @@
 // nodes.c - reads the nodes of topics, cursors and schemas, and writes those of a plan.
+#include "broker/format/partitions_node.h"
+#include "broker/model/topic_name.h"
 #include "recovery/restore/dropped.h"
 #include "recovery/restore/restore_int.h"
 
@@ -67,6 +69,35 @@ static void pass_done(struct ox_seq *s)
 
 static ox_step read_holder(struct ox_seq *s);
 
+static ox_step read_topic_id_answered(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    if (s->err != OX_OK)
+        return s->err == OX_E_NOT_FOUND ? OX_GOTO(s, read_holder) : OX_FINISH(s, s->err);
+    char *id = ox_partitions_dup_kafka_id(w->get.value);
+    w->holder->topic_id = id ? id : ox_strdup("");
+    ox_buf_unref(&w->get.value);
+    return OX_GOTO(s, read_holder);
+}
+
+// An unused partition has no incarnation, so only the id shows whether its ledgers are those of another topic.
+static ox_step read_topic_id(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    const struct holder *h = w->holder;
+    const struct ox_buf *record = w->pass->with_cursors && !h->schema ? nodes_find(&h->stored, NULL) : NULL;
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name = {0};
+    if (!record || record->len > 0 || h->count == 0 || ox_topic_name_from_storage(&name, holder_log(h)) != OX_OK ||
+        name.partition < 0)
+        return OX_GOTO(s, read_holder);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_topic_name_partitions_path(&name);
+    ox_seq_bind(s, &w->get.op, "restore.topic_id");
+    ox_meta_get(w->pass->meta, &w->get, path);
+    return OX_WAIT(s, read_topic_id_answered);
+}
+
 // Takes the holder's own node, and then that of each cursor.
 static ox_step read_answered(struct ox_seq *s)
 {
@@ -76,7 +107,7 @@ static ox_step read_answered(struct ox_seq *s)
     else if (s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
     if (w->at == w->cursors.count)
-        return OX_GOTO(s, read_holder);
+        return OX_GOTO(s, read_topic_id);
     ox_seq_bind(s, &w->get.op, "restore.cursor");
     ox_meta_getf(w->pass->meta, &w->get, "%s/%s", w->holder->path, w->cursors.names[w->at++]);
     return OX_WAIT(s, read_answered);

@@ -28,6 +28,7 @@ void restore_plan_fini(struct restore_plan *p)
     for (size_t i = 0; i < p->subscribed_count; i++)
         nodes_fini(&p->subscribed[i].writes);
     ox_free(p->subscribed);
+    ox_free(p->former);
     ox_free(p->losses.items);
     ox_ranges_fini(&p->needless);
     *p = (struct restore_plan){0};
@@ -194,10 +195,16 @@ void restore_plan_all(struct restore_plan *p, struct evidence *e)
     e->ends_unknown = p->losses.count > 0;
     if (e->ends_unknown)
         losses_add(&p->losses, (struct loss){.kind = LOSS_ENDS_UNKNOWN});
+    struct former former;
+    bool may_lack_changes = e->settings != SETTINGS_CURRENT;
+    if (may_lack_changes)
+        former_begin(&former, e);
     OX_MAP_EACH_OF(&e->holders, const struct holder, by_path, h)
         (h->schema ? restore_plan_schema : restore_plan_topic)(p, e, h);
-    if (e->settings != SETTINGS_CURRENT)
+    if (may_lack_changes) {
+        former_finish(&former, p, e);
         siblings_plan(p, e);
+    }
     for (uint32_t place = 0; place < e->factory->router->count; place++)
         plan_list_bucket(p, e, place, false);
     OX_ASSERT(p->change_count <= ox_map_count(&e->holders));

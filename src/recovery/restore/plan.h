@@ -10,6 +10,7 @@ struct change {
     struct nodes writes;  // in the order in which they must be stored; none equals the stored node
     bool created;         // the topic was created after the backup, perhaps in place of a former one
     const char *topic_id; // of such a topic, as Kafka knows it; or NULL
+    bool replaces_topic;  // it has no such id, and the backup's partitioned topic is a former one
     uint32_t partitions;  // its topic's count, if a ledger states one that may be newer than the backup's; or 0
     bool gained;          // it has messages that were written after the backup
     bool needs_hold;      // its settings may be out of date, so it gets a subscription that holds its messages
@@ -21,6 +22,8 @@ struct restore_plan {
     size_t change_count, change_cap;
     struct change *subscribed; // the subscriptions that partitions get from their siblings; written before `changes`
     size_t subscribed_count, subscribed_cap;
+    const char **former; // the paths of the logs whose entries may be those of a deleted topic
+    size_t former_count, former_cap;
     struct losses losses;
     struct ox_ranges needless; // physical ids of topics' ledgers that no reader needs, so that damage in them is no loss
     size_t adopted;            // data ledgers with entries that were created after the backup

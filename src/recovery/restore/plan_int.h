@@ -95,4 +95,16 @@ struct ox_buf cursors_new_earliest(void);
 // plan_siblings.c: fills p->subscribed, once all topics are planned. Unused partitions get a holder.
 void siblings_plan(struct restore_plan *p, struct evidence *e);
 
+// ---- plan_former.c
+
+// What is known about deleted topics while a plan is made. Its members are private.
+struct former {
+    struct ox_map lineages;
+    struct json_t *deleted; // its keys are the nodes that users have deleted in lost commits
+};
+// Before the topics are planned: marks the ledgers that are proven to be a former topic's as dropped.
+void former_begin(struct former *f, struct evidence *e);
+// Afterwards: says in the changes which topic they belong to, fills p->former, and frees `f`.
+void former_finish(struct former *f, struct restore_plan *p, const struct evidence *e);
+
 #endif

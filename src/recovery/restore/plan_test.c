@@ -795,6 +795,76 @@ static void test_plan_leaves_a_recorded_subscription_to_its_record(void **state)
     bench_fini(&b);
 }
 
+// Adds a partition that the backup has with ledger 10, and whose only ledger now is `id`.
+static struct holder *bench_add_partition(struct bench *b, const char *log, int64_t id, const char *topic_id)
+{
+    if (ox_record_is_new(b->record))
+        bench_back_up(b, 10);
+    b->holder = evidence_get(&b->evidence, log, false);
+    nodes_set(&b->holder->stored, NULL, ox_record_encode(b->record, false, NULL));
+    struct held *l = bench_hold(b, id, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
+    l->link.start = l->link.incarnation = id;
+    l->link.partitions = 2;
+    l->label = topic_id ? ox_strdup(topic_id) : NULL;
+    return b->holder;
+}
+
+// The restore is interrupted after it has stored the new partition, and runs again.
+static void test_plan_drops_a_former_partition_only_with_a_record_and_another_id(void **state)
+{
+    static const struct {
+        const char *old_id, *new_id;
+        bool is_recorded, drops, names, replaces;
+    } cases[] = {
+        {"a", "b", true, .drops = true},
+        {"a", "b", false, .names = true},
+        {"a", "a", true, .names = true},
+        {"a", "a", false, .names = false},
+        {NULL, "b", true, .drops = true},
+        {NULL, NULL, true, .names = true},
+        {"a", NULL, false, .names = true, .replaces = true},
+    };
+    (void)state;
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        struct bench b;
+        bench_init(&b);
+        struct holder *used = bench_add_partition(&b, "a/b/persistent/t-partition-0", 20, cases[i].new_id);
+        const struct holder *idle = bench_add_partition(&b, "a/b/persistent/t-partition-1", 10, cases[i].old_id);
+        json_auto_t *lost = json_pack("[{s:s, s:s}, {s:s, s:s}]", "path", used->path, "verb", "deleted", "path",
+                                      idle->path, "verb", "deleted");
+        b.evidence.lost_changes = cases[i].is_recorded ? lost : NULL;
+        for (int run = 0; run < 2; run++) {
+            ox_ranges_fini(&b.holder->dropped);
+            restore_plan_all(&b.plan, &b.evidence);
+            const struct change *first = b.plan.changes, *last = first + b.plan.change_count - 1;
+            assert_true(last->holder == idle && !used->ledgers->is_dropped && b.plan.losses.count == 0);
+            assert_int_equal(nodes_find(&last->writes, NULL)->len == 0, cases[i].drops);
+            assert_int_equal(idle->ledgers->is_dropped, cases[i].drops);
+            assert_int_equal(b.plan.former_count, cases[i].names);
+            assert_int_equal(first->replaces_topic, run == 0 && cases[i].replaces);
+            for (size_t k = 0; first->holder == used && k < first->writes.count; k++)
+                nodes_set(&used->stored, first->writes.items[k].cursor, ox_buf_ref(first->writes.items[k].value));
+            restore_plan_fini(&b.plan);
+        }
+        bench_fini(&b);
+    }
+}
+
+static void test_plan_takes_the_id_of_the_last_of_several_topics(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_init(&b);
+    bench_add_partition(&b, "a/b/persistent/t-partition-0", 30, "third");
+    bench_add_partition(&b, "a/b/persistent/t-partition-1", 20, "second");
+    restore_plan_all(&b.plan, &b.evidence);
+    assert_true(b.plan.change_count == 2 && b.plan.former_count == 1);
+    assert_string_equal(b.plan.changes[0].topic_id, "third");
+    assert_string_equal(b.plan.changes[1].topic_id, "third");
+    assert_string_equal(b.plan.former[0], b.holder->path);
+    bench_fini(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -822,6 +892,8 @@ int main(void)
         cmocka_unit_test(test_plan_marks_a_trim_in_every_log_but_that_of_policies),
         cmocka_unit_test(test_plan_replaces_a_schema_version_only_if_its_ledger_is_gone),
         cmocka_unit_test(test_plan_leaves_a_recorded_subscription_to_its_record),
+        cmocka_unit_test(test_plan_drops_a_former_partition_only_with_a_record_and_another_id),
+        cmocka_unit_test(test_plan_takes_the_id_of_the_last_of_several_topics),
         cmocka_unit_test(test_plan_of_every_small_log),
         cmocka_unit_test(test_plan_takes_the_mark_of_transactions_from_a_link),
     };

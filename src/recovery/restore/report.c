@@ -282,6 +282,23 @@ static void report_subscribed(const struct report *r, const struct change *c)
     }
 }
 
+static void report_former(const struct report *r, const struct restore_plan *p)
+{
+    struct ox_str line = {0};
+    for (size_t i = 0; i < p->former_count; i++) {
+        ox_str_adds(&line, "former: ");
+        line_add_holder(&line, p->former[i]);
+        ox_str_adds(&line, "its messages and configs may be those of a topic that was deleted");
+        report_say(r, &line);
+    }
+    if (p->former_count == 0)
+        return;
+    ox_str_adds(&line, "Check these before clients connect. Delete such a topic again. If other partitions have a new "
+                       "topic's messages, check its configs instead, and run `oxbowctl topics delete-records TOPIC "
+                       "--partition N --all`, or `clear-backlog` on that partition for Pulsar's subscriptions.");
+    report_say(r, &line);
+}
+
 void report_plan(const struct report *r, const struct restore_plan *p)
 {
     struct ox_str line = {0};
@@ -298,6 +315,7 @@ void report_plan(const struct report *r, const struct restore_plan *p)
     }
     for (size_t i = 0; i < p->subscribed_count && !r->request->automatic; i++)
         report_subscribed(r, &p->subscribed[i]);
+    report_former(r, p);
     const struct ox_str *lost = &r->request->changes->lost;
     for (size_t at = 0, len; at < lost->len; at += len + 1) {
         len = strcspn(lost->data + at, "\n");

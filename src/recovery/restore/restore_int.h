@@ -26,14 +26,15 @@ void probe_all(struct evidence *e, struct ox_storage *st, struct ox_op *op, enum
 
 // ---- nodes.c
 
-// Reads the node of each holder, and if asked those of its cursors.
+// Reads the node of each holder, and if asked those of its cursors and its `topic_id`.
 void nodes_read(struct evidence *e, struct ox_op *op, bool with_cursors);
 // Stores the plan's nodes.
 void nodes_write(struct evidence *e, struct ox_op *op, const struct restore_plan *plan);
 
 // ---- partitions.c
 
-// For a partition, raises its topic's count to include it, and to what its ledgers state. A new topic gets its Kafka id.
+// For a partition, raises its topic's count to include it, and to what its ledgers state. A new topic gets its Kafka id,
+// and no config of a former one. The change is borrowed until done.
 void partitions_include(struct ox_meta *meta, struct ox_op *op, const struct change *change);
 
 // ---- epochs.c
