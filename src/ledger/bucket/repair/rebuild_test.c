@@ -1,6 +1,7 @@
 // rebuild_test.c - the nodes of ledgers are rebuilt after the metadata has gone back.
 #include <string.h>
 
+#include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/format/key.h"
 #include "ledger/bucket/rig.h"
 
@@ -928,6 +929,27 @@ static void test_a_writer_on_other_metadata_deletes_no_chunk(void **state)
     ox_meta_memory_tree_free(current);
 }
 
+// The takeover comes after a delete has stored its note, so only the lease protects the chunk.
+static void test_a_delete_that_has_begun_stops_at_a_takeover(void **state)
+{
+    struct rig *r = *state;
+    struct ox_rebuild op = {.takes_over = true};
+    struct ox_ledger *l;
+    struct ox_op deletion;
+    struct bp_keys keys = {.is_final = true};
+    rig_write_bulk(r, 1, 7, 10);
+    bp_keys_add(&keys, rig_key(r, "c/", 0));
+    struct ox_meta_memory_tree *current = rebuild_beside(r, &op, &l);
+    assert_int_equal(rig_await_rebuild(r, &op), OX_OK);
+    ox_rebuild_fini(&op);
+    ox_op_init(&deletion, r->places[1]->loop, ox_sim_done, "deletion");
+    bp_delete_objects(bp_place_of(r->places[1]), &deletion, &keys);
+    assert_int_equal(ox_sim_wait(r->sim, &deletion), OX_E_PLACE_CHANGED);
+    assert_int_equal(rig_verify(r, 2, 7), 10);
+    rig_disconnect(r, 1);
+    ox_meta_memory_tree_free(current);
+}
+
 // Writers and a repacking leader work under faults, and the backup and the end come at random moments.
 static void run_seed(uint64_t seed)
 {
@@ -1038,6 +1060,7 @@ int main(void)
         cmocka_unit_test(test_a_rebuild_fences_an_idle_writer_on_other_metadata),
         RIG_TEST(test_an_idle_writer_on_other_metadata_deletes_nothing),
         RIG_TEST(test_a_writer_on_other_metadata_deletes_no_chunk),
+        RIG_TEST(test_a_delete_that_has_begun_stops_at_a_takeover),
         RIG_TEST(test_footers_are_read_while_a_lease_runs_out),
         cmocka_unit_test(test_random_histories_are_rebuilt),
     };
