@@ -169,10 +169,12 @@ void ml_chain_amend(struct ox_mledger *ml)
     ox_ledger_amend(current->handle, chain_begin_amendment(ml), &pairs);
 }
 
+// A log that was opened without its topic's node lacks the Kafka id. With a count, a restore would take it for a partition
+// of another topic, which was created through Pulsar.
 void ox_mledger_note_partitions(struct ox_mledger *ml, uint32_t count)
 {
     struct mledger_impl *impl = ml_impl(ml);
-    if (count <= impl->partitions || impl->ending || impl->fail_err != OX_OK)
+    if (impl->partitions == 0 || count <= impl->partitions || impl->ending || impl->fail_err != OX_OK)
         return;
     impl->partitions = count;
     ml_chain_amend(ml);

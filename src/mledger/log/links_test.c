@@ -220,6 +220,13 @@ static void test_links_recreated_log_has_a_higher_incarnation(void **state)
     assert_true(rig_expect(r, OX_CHAIN_NONE, r->ids[0]).incarnation > r->ids[1]);
 }
 
+static void test_links_state_no_count_if_the_log_was_opened_without_its_topic(void **state)
+{
+    struct links_rig *r = *state;
+    ox_mledger_note_partitions(r->ml, 2);
+    assert_true(rig_expect(r, r->ids[1], r->ids[0]).partitions <= 0);
+}
+
 #define LINKS_TEST(test) cmocka_unit_test_setup_teardown(test, rig_setup, rig_teardown)
 
 int main(void)
@@ -236,6 +243,7 @@ int main(void)
         LINKS_TEST(test_links_say_that_the_last_entry_was_given_up),
         LINKS_TEST(test_links_date_the_loss_of_the_first_ledger),
         LINKS_TEST(test_links_recreated_log_has_a_higher_incarnation),
+        LINKS_TEST(test_links_state_no_count_if_the_log_was_opened_without_its_topic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
