@@ -110,6 +110,21 @@ def test_a_restore_gives_a_new_topic_no_config_of_the_former_one(broker, tmp_pat
         assert [config.value for config in result.configs] == [str(month)], result
 
 
+def test_a_restore_names_an_empty_new_topic_and_gives_it_the_default_retention(broker, tmp_path):
+    log = Log(broker, "t").create(configs={"retention.ms": -1}).write(["old"])
+    broker.stop()
+    shutil.copytree(broker.data / "metadata", tmp_path / "backup")
+    broker.start(*broker.settings, "kafkaLogRetentionMs=-1")
+    assert not log.delete()
+    log.create(configs={"retention.ms": -1})
+    broker.restart("kill")
+    report = restore_metadata(broker, tmp_path / "backup")
+    asked = [{"resource_type": 2, "resource_name": "t", "configuration_keys": ["retention.ms"]}]
+    [config] = log.call("DescribeConfigs", 2, resources=asked).results[0].configs
+    assert config.value == "-1", report
+    assert "/t-partition-0: created after the backup" in report
+
+
 @pytest.mark.soak
 def test_offsets_survive_a_coordinator_that_notes_no_creation_time(broker):
     logs = [create(broker, kind, kind).write(range(5)) for kind in OF_PULSAR]

@@ -25,7 +25,7 @@ static void node_set_topic(json_t *root, const struct change *c)
     if (!c->topic_id)
         return;
     json_object_set_new(properties, OX_PARTITION_ID_PROPERTY, ox_json_string(c->topic_id));
-    if (c->needs_hold && json_object_size(properties) == 1)
+    if ((c->needs_hold || c->lacks_configs) && json_object_size(properties) == 1)
         json_object_set_new(properties, OX_CONFIG_FOLLOWED_PREFIX "retention.ms", json_string("0"));
 }
 

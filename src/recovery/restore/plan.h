@@ -11,6 +11,7 @@ struct change {
     bool created;         // the topic was created after the backup, perhaps in place of a former one
     const char *topic_id; // of such a topic, as Kafka knows it; or NULL
     bool replaces_topic;  // it has no such id, and the backup's partitioned topic is a former one
+    bool lacks_configs;   // it has such an id, and the configs that it was created with may be lost
     uint32_t partitions;  // its topic's count, if a ledger states one that may be newer than the backup's; or 0
     bool gained;          // it has messages that were written after the backup
     bool needs_hold;      // its settings may be out of date, so it gets a subscription that holds its messages

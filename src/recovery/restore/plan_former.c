@@ -105,15 +105,19 @@ void former_begin(struct former *f, struct evidence *e)
 
 // ---- afterwards
 
-// The newest data ledger that has entries and is not about to be deleted, or NULL.
+// The newest data ledger that has entries and is not about to be deleted; or else such a compacted ledger, or NULL.
 static const struct held *holder_last_used(const struct holder *h)
 {
+    const struct held *compacted = NULL;
     for (size_t i = h->count; i-- > 0;) {
         const struct held *l = &h->ledgers[i];
-        if (l->kind == OX_ML_KIND_DATA && !l->has_intent && l->state != HELD_GONE && (l->entries > 0 || !l->closed))
+        bool is_used = !l->has_intent && l->state != HELD_GONE && (l->entries > 0 || !l->closed);
+        if (is_used && l->kind == OX_ML_KIND_DATA)
             return l;
+        if (is_used && l->kind == OX_ML_KIND_COMPACTED)
+            compacted = l;
     }
-    return NULL;
+    return compacted;
 }
 
 // A log that has the hold may be a new one, which an interrupted restore has stored.
@@ -141,6 +145,7 @@ static void former_identify(struct former *f, struct change *c)
     if (!id)
         return;
     c->topic_id = t->newest->label;
+    c->lacks_configs = c->topic_id != NULL;
     c->replaces_topic = !*id && t->has_new_log && (!t->has_old_log || json_object_get(f->deleted, t->path));
 }
 

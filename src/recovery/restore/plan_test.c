@@ -865,6 +865,23 @@ static void test_plan_takes_the_id_of_the_last_of_several_topics(void **state)
     bench_fini(&b);
 }
 
+// Only the first partition was deleted. The other has gained nothing, so no hold would protect it from default configs.
+static void test_plan_keeps_the_configs_of_a_partition_that_is_all_compacted(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_init(&b);
+    bench_add_partition(&b, "a/b/persistent/t-partition-0", 20, NULL)->ledgers->may_be_new = true;
+    bench_add_partition(&b, "a/b/persistent/t-partition-1", 10, NULL)->ledgers->entries = 0;
+    struct held *l = bench_hold(&b, 11, (struct ox_chain_end){OX_CHAIN_UNKNOWN, 0, 0});
+    l->kind = OX_ML_KIND_COMPACTED;
+    l->finished = true;
+    restore_plan_all(&b.plan, &b.evidence);
+    assert_true(b.plan.changes->created && b.plan.changes->gained);
+    assert_false(b.plan.changes->replaces_topic);
+    bench_fini(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -894,6 +911,7 @@ int main(void)
         cmocka_unit_test(test_plan_leaves_a_recorded_subscription_to_its_record),
         cmocka_unit_test(test_plan_drops_a_former_partition_only_with_a_record_and_another_id),
         cmocka_unit_test(test_plan_takes_the_id_of_the_last_of_several_topics),
+        cmocka_unit_test(test_plan_keeps_the_configs_of_a_partition_that_is_all_compacted),
         cmocka_unit_test(test_plan_of_every_small_log),
         cmocka_unit_test(test_plan_takes_the_mark_of_transactions_from_a_link),
     };

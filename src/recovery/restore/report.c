@@ -305,7 +305,8 @@ void report_plan(const struct report *r, const struct restore_plan *p)
     report_warnings(r, p);
     for (size_t i = 0; i < p->change_count; i++) {
         const struct change *c = &p->changes[i];
-        if (!c->needs_hold || !c->gained || r->request->automatic)
+        bool loses_configs = c->lacks_configs && nodes_find(&c->holder->stored, NULL); // even if it is still empty
+        if (!(loses_configs || (c->needs_hold && c->gained)) || r->request->automatic)
             continue;
         ox_str_adds(&line, "recover: ");
         line_add_holder(&line, c->holder->path);
