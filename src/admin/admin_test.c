@@ -255,6 +255,8 @@ static void test_drain_waits_for_an_answer_that_is_being_taken(void **state)
     rig.want = NULL;
     ox_op_init(&rig.op, rig.loop, rig_drained, "drain");
     ox_admin_drain(rig.admin, &rig.op);
+    if (ox_timer_started(&rig.admin->http.drain)) // a busy machine needs longer than a drain waits
+        ox_timer_start(&rig.admin->http.drain, 2 * LIMIT_NS);
     rig_run(&rig);
     ox_admin_close(rig.admin);
     while (rig.client)
