@@ -68,7 +68,7 @@ def vary_text(chance, text):
         if chance.random() < 0.5:
             words[at] = chance.choice([b"", *(word for word in words if word.isalpha() == words[at].isalpha())])
         else:
-            at = chance.choice([n for n, word in enumerate(words) if word.endswith(b";")])
+            at = chance.choice([n for n, word in enumerate(words) if word.endswith(b";")] or [at])
             words[at] = chance.choice([b"[%s];", b"; option %s;"]) % option
     return b" ".join(words)
 
@@ -81,7 +81,8 @@ def vary_descriptor(chance, descriptor):
 
 def main():
     plugin = Plugin.in_dll(ctypes.CDLL(sys.argv[1]), "ox_protobuf_plugin_3")
-    descriptors = [plugin.outcome(text, [SERIALIZED])["texts"][0] for text in SCHEMAS]
+    outcomes = [plugin.outcome(text, [SERIALIZED]) for text in SCHEMAS]  # the corpus also has invalid schemas
+    descriptors = [outcome["texts"][0] for outcome in outcomes if "texts" in outcome]
     for seed in range(int(sys.argv[2])):
         chance = random.Random(seed)
         vary, originals = (vary_text, SCHEMAS) if seed % 2 else (vary_descriptor, descriptors)

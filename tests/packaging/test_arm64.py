@@ -48,7 +48,7 @@ def cross_build(private_mounts):
 
 def test_unit_tests():
     options = ["--output-on-failure", "--no-tests=error", f"-j{len(os.sched_getaffinity(0))}"]
-    environment = os.environ | {"QEMU_SET_ENV": f"LD_PRELOAD={PRELOADED}"}
+    environment = os.environ | {"QEMU_SET_ENV": f"LD_PRELOAD={PRELOADED}", "OX_TEST_SMALL_MAPS": "1"}
     subprocess.run(["ctest", "--test-dir", BUILD, "-L", "unit", *options], env=environment, check=True)
 
 

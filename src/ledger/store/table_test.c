@@ -252,6 +252,8 @@ static void test_the_map_grows_with_the_table(void **state)
     struct rig rig;
     char path[64];
     uint64_t meta_page[5]; // its last word is the size of the map
+    if (getenv("OX_TEST_SMALL_MAPS")) // tests/packaging/emulated.c limits them
+        skip();
     rig_start(&rig, true);
     for (int64_t id = 1; id <= 100; id++)
         rig_create(&rig, OX_MIN(id, 96)); // the last ones need no new page
