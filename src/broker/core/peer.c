@@ -188,8 +188,9 @@ static ox_step peer_served_here(struct ox_seq *s)
 static ox_step peer_serve_here(struct ox_seq *s)
 {
     struct peer *p = peer_of(s);
+    // Without the lease, the caller cannot do the work either, and would call again at once.
     if (!p->service)
-        return OX_FINISH(s, OX_E_EXISTS);
+        return OX_FINISH(s, ox_owners_may_be_stale(&p->shard->owners) ? OX_E_NOT_OWNER : OX_E_EXISTS);
     p->local.result = NULL;
     ox_seq_bind(s, &p->local.op, p->name);
     ox_op_begin(&p->local.op);

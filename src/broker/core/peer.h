@@ -39,7 +39,7 @@ struct ox_peer_service {
 
 // Asks the owner of a topic, and follows the topic if it moves. `name` is static. Further errors: those of the owner
 // lookup, EXISTS if this broker is or becomes the owner, so that the caller must do the work itself, and TOPIC_FENCED
-// if the owner is a Pulsar broker, which is never sent a request.
+// if the owner is a Pulsar broker, which is never sent a request. An owner without its lease gets NOT_OWNER.
 void ox_peer_call_owner(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
                         const char *name, struct json_t *take_args);
 // Like ox_peer_call_owner, but if this broker is the owner or is alone, `service` (static) serves the request here.

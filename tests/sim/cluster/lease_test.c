@@ -445,6 +445,25 @@ static void test_no_answer_is_stale_under_random_outages(void **state)
     world_end(&w);
 }
 
+// A lookup names this broker, which may not load the topic. If the deletion went back and forth between the two, the event
+// loop would never turn again, and so never renew the lease.
+static void test_the_deletion_of_an_unloaded_topic_fails_without_the_lease(void **state)
+{
+    struct world w = world_begin(state);
+    struct ox_shard *shard = &w.s->source->process->oxbowd.shard;
+    struct ox_topic_delete deletion = {0};
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name = {0};
+    assert_int_equal(ox_topic_name_parse(&name, "persistent://" RIG_NS "/unloaded"), OX_OK);
+    rig_cut_all(w.rig, true);
+    AWAIT(w.s, lease_of(w.s->source) == OX_LEASE_EXPIRED);
+    assert_int_equal(ox_owner_check(&shard->owners, &name).state, OX_OWNER_LOCAL);
+    ox_op_init(&deletion.op, shard->loop, ox_sim_done, "deletion");
+    ox_topic_delete(shard, &deletion, &name);
+    assert_int_equal(rig_wait(w.rig, &deletion.op), OX_E_NOT_OWNER);
+    world_end(&w);
+}
+
 #define ON_BOTH(test)                                  \
     cmocka_unit_test(test),                            \
     {                                                  \
@@ -464,6 +483,7 @@ int main(int argc, char **argv)
         ON_BOTH(test_a_doubt_about_the_metadata_ends_the_reads),
         ON_BOTH(test_a_broker_stops_while_appends_wait),
         ON_BOTH(test_no_answer_is_stale_under_random_outages),
+        ON_BOTH(test_the_deletion_of_an_unloaded_topic_fails_without_the_lease),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
