@@ -19,6 +19,8 @@ CMAKE, PROTOBUF = "cmake=4.4.4", "libprotobuf=7.35.1"
 PLUGIN = "lib/oxbow/protobuf.so"
 # What only a current libprotobuf refuses, as its protoc does.
 STRICTER = re.compile("edition|JSON name|json_name|unverified_lazy|Extension declaration|Reserved range end")
+# A changed byte in a descriptor can give an option, or a number for extensions, that only a current libprotobuf has.
+NEWER_OPTION = re.compile("deprecated_legacy_json_field_conflicts|option number 99[0-8] ")
 
 
 def libraries(package):
@@ -52,7 +54,8 @@ def test_both_releases_of_protobuf_print_the_same_texts(current):
 
     accepted = [(old, new) for old, new in zip(outcomes(BUILD), outcomes(current), strict=True) if "texts" in old]
     assert len(accepted) > 2000
-    assert not [(old, new) for old, new in accepted if old != new and not STRICTER.search(new.get("refused", ""))]
+    different = [(old, new) for old, new in accepted if old != new and not STRICTER.search(new.get("refused", ""))]
+    assert not [(old, new) for old, new in different if not NEWER_OPTION.search(str(new))]
 
 
 @pytest.mark.parametrize("node", ["nodejs=18.9.0", "nodejs=26.10.0"])
