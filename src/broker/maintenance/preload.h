@@ -10,7 +10,7 @@
 
 // Schedules the preload, if config.preload is set. sh->maintenance.preload is not NULL until it is over.
 void preload_start(struct ox_shard *sh);
-// Schedules another preload, because this broker has taken a bundle over.
+// Schedules another preload, because this broker has taken a bundle over or regained its lease.
 void ox_preload_again(struct ox_shard *sh);
 // Ends it. The shard's stop waits for the operations in flight.
 void preload_stop(struct ox_shard *sh);

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/maintenance/preload.h"
 #include "client/http/call.h"
 #include "client/kafka/client.h"
 #include "scenario.h"
@@ -464,6 +465,54 @@ static void test_the_deletion_of_an_unloaded_topic_fails_without_the_lease(void 
     world_end(&w);
 }
 
+// Runs the preload that follows the source's start, and shortens the delay of later ones. Returns the source's shard.
+static struct ox_shard *finish_preload(struct world *w)
+{
+    struct ox_shard *shard = &w->s->source->process->oxbowd.shard;
+    shard->config.preload_delay_ns = OX_SEC;
+    ox_preload_hurry(shard);
+    AWAIT(w->s, !shard->maintenance.preload);
+    return shard;
+}
+
+static bool is_open(struct ox_shard *shard, const char *topic)
+{
+    const struct ox_topic *t = ox_topic_find(shard, topic);
+    return t && t->state == OX_TOPIC_OPEN;
+}
+
+// Retention applies only to loaded partitions.
+static void test_a_background_load_is_repeated_after_the_outage(void **state)
+{
+    static const char topic[] = "persistent://" RIG_NS "/log-partition-0";
+    struct world w = world_begin(state);
+    struct ox_shard *shard = finish_preload(&w);
+    struct ox_op unload;
+    ox_topic_unload(shard, rig_op(w.s->source, &unload), topic);
+    assert_int_equal(rig_wait(w.rig, &unload), OX_OK);
+    rig_cut_all(w.rig, true);
+    rig_run(w.rig, 3 * RIG_SESSION_NS);
+    assert_null(ox_topic_find(shard, topic));
+    rig_cut_all(w.rig, false);
+    AWAIT(w.s, is_open(shard, topic));
+    world_end(&w);
+}
+
+// Only loaded topics report their backlog and expire messages.
+static void test_idle_topics_are_loaded_again_after_a_long_outage(void **state)
+{
+    static const char topic[] = "persistent://" RIG_NS "/idle";
+    struct world w = world_begin(state);
+    struct ox_shard *shard = finish_preload(&w);
+    assert_true(scenario_ask(w.s, "PUT", "persistent/" RIG_NS "/idle/subscription/s", NULL, ""));
+    rig_cut_all(w.rig, true);
+    AWAIT(w.s, lease_of(w.s->source) == OX_LEASE_LOST);
+    assert_false(is_open(shard, topic));
+    rig_cut_all(w.rig, false);
+    AWAIT(w.s, is_open(shard, topic));
+    world_end(&w);
+}
+
 #define ON_BOTH(test)                                  \
     cmocka_unit_test(test),                            \
     {                                                  \
@@ -484,6 +533,8 @@ int main(int argc, char **argv)
         ON_BOTH(test_a_broker_stops_while_appends_wait),
         ON_BOTH(test_no_answer_is_stale_under_random_outages),
         ON_BOTH(test_the_deletion_of_an_unloaded_topic_fails_without_the_lease),
+        ON_BOTH(test_a_background_load_is_repeated_after_the_outage),
+        ON_BOTH(test_idle_topics_are_loaded_again_after_a_long_outage),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

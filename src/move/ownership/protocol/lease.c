@@ -7,6 +7,7 @@
 // Even that does not restart the leader's timer: a follower reports active sessions only when the leader pings it,
 // twice a tick. So a committed renewal shows only that the one before it has been reported, and the lease runs from
 // that one. The margin covers pings that are rarer than renewals, if the session timeout is at least four ticks.
+#include "broker/maintenance/preload.h"
 #include "mledger/pause.h"
 #include "move/ownership/protocol/protocol.h"
 
@@ -140,6 +141,8 @@ static void lease_set_state(struct lease *l, enum lease_state state, const char 
     o->shard->owners.lease = !o->suspended ? OX_LEASE_HELD : state == LEASE_CLOSED ? OX_LEASE_LOST : OX_LEASE_EXPIRED;
     o->shard->router->awaits_metadata = o->keeps_topics; // a topic that closes must not wait for its appends for ever
     ox_ml_pause_all(o->shard->mledgers, o->suspended);
+    if (state == LEASE_HELD) // background loads have given up with NOT_OWNER, and topics may have closed
+        ox_preload_again(o->shard);
 }
 
 // A broker without peers keeps serving through an outage of the store. If one has joined unseen, it fences the ledgers.
