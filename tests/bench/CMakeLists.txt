@@ -1,6 +1,4 @@
 # Benchmarks of parts; the load generator for brokers is src/bench.
-add_executable(oxbow-bench-engine engine.c)
-target_link_libraries(oxbow-bench-engine PRIVATE ox_ledger_store ox_io_posix ox_strict)
 add_executable(oxbow-bench-move move.c)
 target_link_libraries(oxbow-bench-move PRIVATE ox_move_storage ox_ledger_store ox_io_posix ox_strict)
 add_executable(oxbow-bench-calls calls.c)
