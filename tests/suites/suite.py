@@ -338,26 +338,14 @@ def reason_of(name, table):
 
 
 def outcomes(suite, tests, plan):
-    """Runs the tests. What fails is tried again after all others: once must do for a test that fails sometimes, on a real Pulsar too; any other must
-    then pass twice, and is named: the suites have tests that race with themselves on a busy machine."""
-    again, doubtful = [], []
+    """Runs the tests. Only one that the plan lists as failing sometimes is tried again, after all others."""
+    again = []
     for one in suite.run(tests):
-        known = reason_of(one[0], plan["fails"]) or ""
-        final = reason_of(one[0], plan.get("never_retry", {}))
-        if one[1] != "FAIL" or final or (known and not known.startswith("sometimes")):
-            yield one
-        else:
+        if one[1] == "FAIL" and (reason_of(one[0], plan["fails"]) or "").startswith("sometimes"):
             print(f"{one[0]} failed and will be tried again:\n{one[2][-3000:]}", flush=True)
-            (again if known else doubtful).append(one)
-    for name, *_ in doubtful:
-        for _ in range(2):
-            _, how, output, seconds = list(suite.run([name]))[-1]
-            if how != "PASS":
-                how = "FAIL"
-                break
+            again.append(one)
         else:
-            print(f"{name} failed once and passed twice when tried again", flush=True)
-        yield name, how, output, seconds
+            yield one
     for name, *_ in again:
         for _ in range(TRIES):
             last = list(suite.run([name]))[-1]
