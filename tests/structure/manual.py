@@ -17,7 +17,7 @@ SENTENCE_WORDS_MAX = 50
 GENERATED = {"admin.md", "configuration.md", "metrics.md", "oxbowctl.md"}
 # Readers look things up in these pages and in those named *-reference.md. Every other page counts as a guide.
 REFERENCES = {"changelog.md", "guarantees.md", "limits.md", "performance.md", "troubleshooting.md"}
-ABOUT_RELEASES = {"upgrading.md", "changelog.md"}
+ABOUT_RELEASES = {"upgrading.md", "upgrading-older.md", "changelog.md"}
 
 EARLIER_RELEASE = re.compile(
     r"(?<![\d.])0\.[123]\.0(?!\.?\d)|\b(a10c61c|fe65db3|64116136|aa7580b1)|\b(earlier|older|previous)\s+releases?\b",
@@ -77,7 +77,7 @@ def main():
     tree.report(
         found,
         f"a sentence has at most {SENTENCE_WORDS_MAX} words and a guide {GUIDE_WORDS_MAX}, "
-        "and only upgrading.md, changelog.md and SECURITY.md speak of earlier releases",
+        "and only upgrading*.md, changelog.md and SECURITY.md speak of earlier releases",
     )
 
 
