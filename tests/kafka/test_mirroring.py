@@ -361,8 +361,11 @@ def test_the_commands_of_the_guide_work(broker, shop, sections):
     script = script.replace(" && ", "\n").replace("oxbowctl ", f"oxbowctl --url {broker.web_url} ")
     script = script.replace("promote old", "promote old --quiet-time 0")  # the records have only just been written
     subprocess.run(["sh", "-exc", script], env=os.environ | {"PATH": f"{BUILD}:/bin"}, check=True, timeout=DEADLINE)
-    log = Log(broker, "orders")
-    assert (log.write([5]).offset(), log.committed(), Log(shop, "orders").offset()) == (6, 2, 5)
+    log, source = Log(broker, "orders"), Log(shop, "orders")
+    end = source.offset()  # the cases share the source
+    assert (log.write([end]).offset(), log.committed()) == (end + 1, 2)
+    written_back = 0 if "Failing" in sections else 1
+    until(lambda: source.offset() == end + written_back, "the source has the record, except after a failover")
 
 
 @contextlib.contextmanager
