@@ -6,6 +6,7 @@ import math
 import pytest
 import records
 import test_switch
+from load import KafkaLoad
 from waiting import wait_for
 
 DEADLINE = 120  # seconds
@@ -76,7 +77,7 @@ class Loads(contextlib.ExitStack):
     def __enter__(self):
         self.pulsar = self.pulsar_load(self.enter_context(test_switch.connect(self.broker)), "busy")
         self.callback(self.pulsar.stopping.set)
-        self.kafka = self.enter_context(records.Load(self.broker.bootstrap, "load"))
+        self.kafka = self.enter_context(KafkaLoad(self.broker.bootstrap, "load"))
         self.push(self._finish)
         return self.advance()
 

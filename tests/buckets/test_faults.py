@@ -5,7 +5,8 @@ import shutil
 import pytest
 from aftermath import load_everything
 from bucket_proxy import FAULTS
-from records import Load, read
+from load import KafkaLoad
+from records import read
 from stores import DEADLINE, SETTINGS, Loads, on_both_in_soak, on_garage, storage, wait_until_repacked
 from test_switch import lines
 from waiting import wait_for
@@ -29,7 +30,7 @@ def wait_until_down(broker):
 @pytest.mark.parametrize("kills", [2, pytest.param(20, marks=pytest.mark.soak)])
 def test_scenario_02_and_04_a_killed_broker_loses_nothing(broker, bucket, proxy, kills):
     proxy.delays["PUT"] = 0.05  # most kills then come between an upload and its commit
-    with Load(broker.bootstrap, "load") as load:
+    with KafkaLoad(broker.bootstrap, "load") as load:
         for n in range(kills):
             load.advance()
             broker.ctl("produce", "numbers", stdin=lines(range(100 * n, 100 * n + 100)))
@@ -43,7 +44,7 @@ def test_scenario_02_and_04_a_killed_broker_loses_nothing(broker, bucket, proxy,
 @on_both_in_soak
 def test_scenario_04_brokers_of_a_cluster_need_no_data_folder(brokers, bucket):
     first, second = brokers.start(2)
-    with Load(f"{first.bootstrap},{second.bootstrap}", "load") as load:
+    with KafkaLoad(f"{first.bootstrap},{second.bootstrap}", "load") as load:
         for destination in (second, first):
             load.advance()
             brokers.move(PARTITION, destination)
@@ -64,7 +65,7 @@ def test_scenario_04_brokers_of_a_cluster_need_no_data_folder(brokers, bucket):
 @on_garage
 def test_scenario_02_and_05_a_frozen_owner_is_fenced_without_conditional_requests(brokers, bucket, proxy):
     first, second = brokers.start(2)
-    with Load(f"{first.bootstrap},{second.bootstrap}", "load") as load:
+    with KafkaLoad(f"{first.bootstrap},{second.bootstrap}", "load") as load:
         load.advance()
         brokers.move(PARTITION, second)
         proxy.delays["PUT"] = 0.2
@@ -81,7 +82,7 @@ def test_scenario_02_and_05_a_frozen_owner_is_fenced_without_conditional_request
 
 @pytest.mark.parametrize("rounds", [1, pytest.param(10, marks=pytest.mark.soak)])
 def test_scenario_08_a_third_of_the_requests_fail(broker, bucket, proxy, rounds):
-    with proxy.faults(0.3), Load(broker.bootstrap, "load") as load:
+    with proxy.faults(0.3), KafkaLoad(broker.bootstrap, "load") as load:
         wait_for(lambda: set(proxy.injected) >= set(FAULTS) - {"garbage"}, "every fault", DEADLINE)
         for _ in range(rounds):
             load.advance()
@@ -134,7 +135,7 @@ def test_scenario_09_writes_are_switched_away_from_a_bucket_that_is_down(broker,
 
 @pytest.mark.parametrize("silent", [pytest.param(False, marks=pytest.mark.soak), True], ids=["resets", "silence"])
 def test_a_broker_stops_while_its_bucket_is_down(broker, proxy, silent):
-    with Load(broker.bootstrap, "load") as load:
+    with KafkaLoad(broker.bootstrap, "load") as load:
         load.advance()
         with proxy.outage(silent):
             wait_until_down(broker)

@@ -14,10 +14,11 @@ import pytest
 from browser import MARKUP, shell
 from confluent_kafka import Producer
 from kafka_security import DENY, PREFIXED, Client, acl
+from load import KafkaLoad
 from mirroring import Log, Mirror
 from oxbowd import SMALL
 from playwright.sync_api import expect
-from records import Load, client_config, write
+from records import client_config, write
 from rest import topic_path
 from secured import Caller, settings, token
 from share_requests import RELEASE, Queue, make_holes
@@ -698,7 +699,7 @@ def test_large_figures_long_names_and_long_keys_are_not_clipped(kafka, alone, co
 def test_zones_show_the_bytes_that_cross_them(brokers, console):
     for zone in "eu-west-1a", "eu-west-1b":
         (broker,) = brokers.start(1, f"brokerZone={zone}", "loadBalancerReportUpdateMinIntervalMillis=500")
-    with Load(broker.bootstrap, "orders", client_rack="eu-west-1a"):
+    with KafkaLoad(broker.bootstrap, "orders", client_rack="eu-west-1a"):
         brokers.move("orders-partition-0", broker)
         console.open(broker.web_url, "brokers")
         console.shows("eu-west-1b", console.card(broker.id))

@@ -1,7 +1,7 @@
 """Kafka clients on BookKeeper, while partitions change their owner and their bookie cluster and a broker is killed."""
 
+from load import KafkaLoad
 from protocol import Connection, Error
-from records import Load
 from share_requests import ACCEPT, Queue, make_holes
 from test_switch import move, register
 
@@ -10,7 +10,7 @@ PARTITION = "load-partition-0"
 
 def test_load_survives_transfers_a_switch_and_a_kill(brokers, cluster_b):
     first, second = brokers.start(2, "metadataStoreSessionTimeoutMillis=6000")
-    with Load(f"{first.bootstrap},{second.bootstrap}", "load") as load:
+    with KafkaLoad(f"{first.bootstrap},{second.bootstrap}", "load") as load:
         for destination in (first, second, first):
             load.advance()
             brokers.move(PARTITION, destination)

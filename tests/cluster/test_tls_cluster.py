@@ -9,6 +9,7 @@ import records
 from brokers import Member
 from certificates import Authority
 from confluent_kafka import Producer
+from load import KafkaLoad
 from peers import quorums
 from rawpulsar import Connection
 from test_kafka_transactions import PARTITIONS, spread
@@ -80,7 +81,7 @@ def test_transfers_and_a_switch_lose_and_repeat_nothing(pair, bookies, authority
         programs = (Workload(name, first.url, name, authority.certificate, ROOT_TOKEN) for name in ("java", "python"))
         workloads = [stack.enter_context(contextlib.closing(program)) for program in programs]
         advance(workloads)
-        load = stack.enter_context(records.Load(first.bootstrap, "load", **first.kafka_options))
+        load = stack.enter_context(KafkaLoad(first.bootstrap, "load", **first.kafka_options))
         before = lookups(*pair)
         for destination in (first, second, first):
             move_all(destination)

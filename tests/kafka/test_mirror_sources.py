@@ -6,10 +6,11 @@ import pytest
 from confluent_kafka import ShareConsumer
 from group_requests import set_configs
 from kafka_variants import KafkaBroker, MirrorMaker, OldKafka, start
+from load import KafkaLoad
 from mirroring import Log, Mirror, converge, until
 from peers import Peers
 from protocol import Connection, Error
-from records import CODECS, Load, read
+from records import CODECS, read
 from toolchain import need
 from transactor import Transactor
 
@@ -38,7 +39,7 @@ def placement(log):
 def test_the_copy_follows_leader_moves_and_outlives_the_source(broker, pair):
     source, copy, mirror = Log(pair[0], "t"), Log(broker, "t"), Mirror(broker).create(pair[0])
     groups = [f"group-{n}" for n in range(8)]  # some on each broker
-    with Load(source.bootstrap, "t"):
+    with KafkaLoad(source.bootstrap, "t"):
         mirror.ctl("add", "--topics", "t")
         for node in (1, 0) * 3:
             topics = [{"name": "t", "partitions": [{"replicas": [node]}]}]

@@ -8,9 +8,10 @@ import subprocess
 import pytest
 from binaries import BUILD
 from confluent_kafka import KafkaError, Producer, TopicPartition
+from load import KafkaLoad
 from mirroring import EARLIEST, Log, Mirror, converge, until
 from protocol import TOP, Connection, Error
-from records import CODECS, DEADLINE, Load, client_config, read, write
+from records import CODECS, DEADLINE, client_config, read, write
 from transactor import Transactor
 
 
@@ -191,7 +192,7 @@ def test_group_offsets_of_a_stopped_topic_are_left_alone(mirror, kafka, source):
 
 def test_the_logs_converge_after_cut_connections_and_a_kill(mirror, kafka, link, topic):
     source, copy = Log(kafka, topic), Log(mirror.broker, topic)
-    with Load(kafka.bootstrap, topic) as load:
+    with KafkaLoad(kafka.bootstrap, topic) as load:
         mirror.ctl("add", "--topics", topic)
         until(copy.offset, "the first records")
         link.budget, cuts = 20000, link.cuts

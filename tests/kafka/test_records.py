@@ -7,9 +7,10 @@ import pulsar
 import pytest
 from confluent_kafka import Producer
 from aftermath import restart_without
+from load import KafkaLoad
 from moving import Operator
 from protocol import Connection
-from records import CODECS, DEADLINE, Load, client_config, read, write
+from records import CODECS, DEADLINE, client_config, read, write
 from rest import topic_path
 from waiting import wait_for
 
@@ -199,7 +200,7 @@ def test_load_survives_kill_and_a_storage_switch(broker, tmp_path):
     operator = Operator(broker)
     create(broker, "table", COMPACTED)
     write(broker.bootstrap, "table", [{"key": "k", "value": value} for value in "ab"])
-    with Load(broker.bootstrap, "load") as load:
+    with KafkaLoad(broker.bootstrap, "load") as load:
         load.advance()
         broker.restart("kill")
         load.advance()

@@ -5,6 +5,7 @@ import os
 import signal
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 from oxbowd import Broker
 from rest import Answer, topic_path
@@ -22,7 +23,7 @@ class Member(Broker):
 
     @property
     def id(self) -> str:
-        return f"127.0.0.1:{self.web_port}"
+        return f"{self.host}:{self.web_port}"
 
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
@@ -42,14 +43,22 @@ class Brokers(contextlib.ExitStack):
         self.members: list[Member] = []
         self.new_member: Callable[[Path], Member] = Member
 
-    def start(self, count: int, *settings: str, crash_point: str | None = None) -> list[Member]:
+    def add(self) -> Member:
+        """Adds a broker that is not started yet."""
+        self.members.append(self.enter_context(self.new_member(self.folder / f"broker-{len(self.members)}")))
+        return self.members[-1]
+
+    def start(self, count: int, *settings: str, **options: Any) -> list[Member]:
         """Adds brokers, and waits until all running brokers know each other."""
         settings = *self.settings, *settings
-        if "PYTEST_CURRENT_TEST" in os.environ and any(each.startswith(SHARED_STORES) for each in settings):
+        if (
+            type(self) is Brokers
+            and "PYTEST_CURRENT_TEST" in os.environ
+            and any(each.startswith(SHARED_STORES) for each in settings)
+        ):
             settings = UNHURRIED, *settings
         for _ in range(count):
-            self.members.append(self.enter_context(self.new_member(self.folder / f"broker-{len(self.members)}")))
-            self.members[-1].start(*settings, crash_point=crash_point)
+            self.add().start(*settings, **options)
         ids = {member.id for member in self.running()}
         wait_for(
             lambda: all(ids <= set(m.must("GET", "brokers").json()) for m in self.running()), "all have joined", 60
@@ -73,8 +82,10 @@ class Brokers(contextlib.ExitStack):
 
     def owner(self, topic: str) -> Member:
         """The topic's owner. If it has none, one is assigned."""
-        url = self.lookup(topic).json()["httpUrl"]
-        return next(member for member in self.members if member.web_url == url)
+        found = self.lookup(topic).json()
+        return next(
+            member for member in self.members if member.web_url in (found.get("httpUrl"), found.get("httpUrlTls"))
+        )
 
     def bundle(self, topic: str) -> str:
         """The topic's bundle as TENANT/NAMESPACE/RANGE."""

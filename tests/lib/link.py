@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from ports import free_port
+from ports import HOST, free_port
 
 # Gets the bytes that pass, and whether they are a reply. Returns the bytes to pass on, or None to end the connection.
 Tap = Callable[[bytes, bool], bytes | None]
@@ -23,7 +23,10 @@ class Link(contextlib.AbstractContextManager):
 
     framed = False  # whether a tap gets whole frames, each with its four-byte size, as Kafka and Pulsar send them
 
-    def __init__(self, target_port: int | Callable[[], int], host: str = "127.0.0.1", port: int = 0) -> None:
+    def __init__(
+        self, target_port: int | Callable[[], int], host: str = HOST, port: int = 0, origin: str = HOST
+    ) -> None:
+        self.origin = origin  # the address from which the server sees the connections come
         self.delay = 0.0  # of each reply, in seconds
         self.drop_requests = self.drop_replies = False  # also hides that the sender has closed the connection
         self.refuse = False
@@ -70,6 +73,8 @@ class Link(contextlib.AbstractContextManager):
     def _join(self, client: socket.socket) -> None:
         server, tap = socket.socket(), self.new_tap()
         port = self.target_port() if callable(self.target_port) else self.target_port
+        if self.origin != HOST:
+            server.bind((self.origin, 0))
         if self.refuse or server.connect_ex(("127.0.0.1", port)):
             server.close()
             client.close()
@@ -114,3 +119,21 @@ class Link(contextlib.AbstractContextManager):
                     sink.sendall(data)
                 else:
                     self._end(sink)
+
+
+class KafkaLink(Link):
+    """Keeps Kafka clients on the links that share `ports`, by replacing the nodes' addresses in each reply."""
+
+    framed = True
+
+    def __init__(self, target_port: int, ports: dict[int, int]) -> None:
+        super().__init__(target_port)
+        self.ports, ports[target_port] = ports, self.port
+
+    def new_tap(self) -> Tap:
+        def tap(frame: bytes, reply: bool) -> bytes:
+            for pair in self.ports.items() if reply else ():
+                frame = frame.replace(*(HOST.encode() + port.to_bytes(4) for port in pair))
+            return frame
+
+        return tap

@@ -24,9 +24,11 @@ class Broker:
     """One broker process and its data folder; the ports stay the same over restarts."""
 
     build = BUILD  # where its oxbowd is
+    host = "127.0.0.1"
     ready_seconds = 20
     http_seconds = 20
     login = ()  # options for oxbowctl
+    headers, tls_context = {}, None  # of each HTTP request
 
     def __init__(self, folder, data=None):
         self.folder = pathlib.Path(folder)
@@ -43,20 +45,22 @@ class Broker:
 
     @property
     def url(self):
-        return f"pulsar://127.0.0.1:{self.port}"
+        return f"pulsar://{self.host}:{self.port}"
 
     @property
     def web_url(self):
-        return f"http://127.0.0.1:{self.web_port}"
+        return f"http://{self.host}:{self.web_port}"
 
     @property
     def bootstrap(self):
-        return f"127.0.0.1:{self.kafka_port}"
+        return f"{self.host}:{self.kafka_port}"
+
+    def port_settings(self):
+        kafka = {"kafkaServicePort": self.kafka_port if self.port else 0} if self.kafka_port else {}
+        return kafka | {"brokerServicePort": self.port, "webServicePort": self.web_port}
 
     def command(self, *settings):
-        pairs = [f"brokerServicePort={self.port}", f"webServicePort={self.web_port}", *settings]
-        if self.kafka_port:
-            pairs.insert(0, f"kafkaServicePort={self.kafka_port if self.port else 0}")
+        pairs = [*(f"{name}={port}" for name, port in self.port_settings().items()), *settings]
         options = [word for pair in pairs for word in ("--set", pair)]
         return [str(self.build / "oxbowd"), "--data", str(self.data), *options]
 
@@ -168,7 +172,8 @@ class Broker:
 
     def http(self, method, path, body=None, headers=None):
         """A request of any path. It follows redirects; errors are answers too."""
-        return request(method, self.web_url + path, body, headers, timeout=self.http_seconds)
+        headers = self.headers | (headers or {})
+        return request(method, self.web_url + path, body, headers, timeout=self.http_seconds, tls=self.tls_context)
 
     def rest(self, method, path, body=None):
         """A request below /admin/v2/. A body is JSON text."""

@@ -9,7 +9,8 @@ import pulsar
 import pytest
 from cloud import PARTITIONS, TOPIC, PulsarLoad, await_writes
 from hosts import Hosts
-from records import DEADLINE, Load
+from load import KafkaLoad
+from records import DEADLINE
 from release_build import release_build
 from rereaders import rereader
 from waiting import wait_for
@@ -31,7 +32,7 @@ def released():
 @contextlib.contextmanager
 def running_clients(cloud):
     """Yields a function that waits for the progress of fresh clients, and of running ones of both protocols."""
-    with Load(cloud.bootstrap, "load") as load, PulsarLoad(cloud.url, "pulsar") as messages:
+    with KafkaLoad(cloud.bootstrap, "load") as load, PulsarLoad(cloud.url, "pulsar") as messages:
 
         def advance():
             began = time.monotonic()

@@ -6,7 +6,8 @@ import time
 
 import pytest
 from cloud import PulsarLoad
-from records import DEADLINE, Load, create, read, write
+from load import KafkaLoad
+from records import DEADLINE, create, read, write
 from release_build import release_build
 from waiting import wait_for
 
@@ -48,7 +49,7 @@ def fallbacks(cloud):
 @pytest.mark.soak
 def test_rows_carry_the_clients_through_a_slow_bucket_and_a_minute_of_503(cloud):
     cloud.start()
-    with Load(cloud.bootstrap, "load") as load, PulsarLoad(cloud.url, "pulsar") as messages:
+    with KafkaLoad(cloud.bootstrap, "load") as load, PulsarLoad(cloud.url, "pulsar") as messages:
         keep_advancing(3, messages)
         await_rows(cloud, load.advance)
         leaders = cloud.leaders("load")
@@ -92,7 +93,7 @@ def test_rows_up_to_their_limit_are_rescued(cloud, rescuers):
 
 @pytest.mark.soak
 def test_brokers_keep_their_connections_when_another_application_takes_all_others(cloud):
-    with Load(cloud.start().bootstrap, "load") as load, contextlib.ExitStack() as held:
+    with KafkaLoad(cloud.start().bootstrap, "load") as load, contextlib.ExitStack() as held:
         for broker in cloud.brokers:
             await_status(broker, state="active")
         for _ in range(5):
@@ -104,7 +105,7 @@ def test_brokers_keep_their_connections_when_another_application_takes_all_other
 
 def test_health_names_a_lost_standby_and_the_operator_can_keep_the_pace(cloud):
     broker = cloud.start().brokers[0]
-    with Load(cloud.bootstrap, "load") as load:
+    with KafkaLoad(cloud.bootstrap, "load") as load:
         await_rows(cloud, load.advance)
         with cloud.vanished(cloud.standby):
             await_health(broker, "commits wait for a synchronous standby")

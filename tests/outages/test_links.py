@@ -6,8 +6,9 @@ import time
 import pytest
 from cloud import PARTITIONS, TOPIC, PulsarLoad, await_writes
 from confluent_kafka import Producer
+from load import KafkaLoad
 from pulsar_transactions import OXBOW_SETTINGS, Driver, Pipeline
-from records import DEADLINE, Load, client_config, read
+from records import DEADLINE, client_config, read
 from release_build import release_build
 from toolchain import need
 from waiting import wait_for
@@ -51,7 +52,7 @@ def yielded(cloud, victim, *lost):
     """Cuts the links under load. The body runs once all clients have made progress without the victim."""
     producer = Producer(client_config(cloud.bootstrap, transactional_id="links"))
     producer.init_transactions(DEADLINE)
-    with Load(cloud.bootstrap, "load") as load, PulsarLoad(cloud.url, "pulsar") as messages:
+    with KafkaLoad(cloud.bootstrap, "load") as load, PulsarLoad(cloud.url, "pulsar") as messages:
         assert give_pulsar_topic(victim)
         commit(cloud, producer, b"before")
         load.advance()
@@ -116,7 +117,7 @@ def old_build():
 @pytest.mark.soak
 def test_nothing_moves_if_all_lose_the_bucket(cloud):
     before = cloud.start(NO_BALANCER).leaders()
-    with Load(cloud.bootstrap, "load") as load:
+    with KafkaLoad(cloud.bootstrap, "load") as load:
         load.advance()
         with cloud.cut_off(cloud.bucket, *cloud.brokers):
             wait_for(lambda: all("switch NAME" in b.health() for b in cloud.brokers), "all know it", PATIENCE, 0.5)

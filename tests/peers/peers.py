@@ -13,6 +13,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 import jvm
 import shipped
 from kafka_server import Kafka
+from object_stores import MinIO, use_dummy_credentials
 from ports import HOST, free_port
 from postgres import PgBouncer, Postgres
 from rest import request
@@ -303,6 +304,12 @@ class Peers:
     def postgres_standby(self, primary: Postgres, synchronous: bool = True, **settings: object) -> Postgres:
         standby = Postgres(self._directory("postgres-standby"), self.benchmark)
         return self._add(standby, primary.settings | settings).follow(primary, synchronous)
+
+    def minio(self) -> MinIO:
+        """Also gives its dummy credentials to the programs that this process starts."""
+        server = self._add(MinIO(self._directory("minio"), self.benchmark), {}).start()
+        use_dummy_credentials()  # after the download, which may need the user's proxy
+        return server
 
     def pgbouncer(self, server: Postgres, pool_mode: str = "transaction", **settings: object) -> PgBouncer:
         return self._add(PgBouncer(self._directory("pgbouncer"), server), {"pool_mode": pool_mode} | settings).start()

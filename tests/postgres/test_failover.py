@@ -4,9 +4,10 @@ import time
 
 import pytest
 from link import Link
+from load import KafkaLoad
 from mirroring import Log
 from producers import PARTITIONS, stream
-from records import Load, read, write
+from records import read, write
 from stores import DEADLINE, Loads, data_objects
 from test_backup import must, refusal, run_guide
 from test_switch import lines
@@ -144,7 +145,7 @@ def test_scenario_20_connections_break_and_notifications_are_dropped(brokers, po
     with Unnotified(postgres.port) as link:
         relayed = url.replace(postgres.address, link.address) + "&sslmode=disable&gssencmode=disable"
         first, second = brokers.start(2, f"metadataStoreUrl={relayed}")
-        with Load(first.bootstrap, "load") as load:
+        with KafkaLoad(first.bootstrap, "load") as load:
             for destination in (first, second):
                 brokers.move("load-partition-0", destination)
                 load.advance()
@@ -184,7 +185,7 @@ def test_scenario_20_a_cancelled_commit_is_not_acknowledged(brokers, new_pair):
 @pytest.mark.parametrize("fault", ["kill", "freeze"])
 def test_brokers_outlast_an_outage_that_is_longer_than_their_sessions(brokers, postgres, fault):
     first, second = brokers.start(2, SESSION)
-    with Load(f"{first.bootstrap},{second.bootstrap}", "load") as load:
+    with KafkaLoad(f"{first.bootstrap},{second.bootstrap}", "load") as load:
         load.advance()
         getattr(postgres, fault)()
         wait_for(lambda: first.rest("GET", "brokers/health").status == 503, "the outage shows", DEADLINE, 0.1)

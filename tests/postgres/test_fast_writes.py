@@ -6,8 +6,9 @@ import pytest
 from binaries import BUILD, run
 from bucket_proxy import BucketProxy
 from confluent_kafka import Producer
+from load import KafkaLoad
 from object_stores import ROOT
-from records import Load, client_config, read, write
+from records import client_config, read, write
 from release_build import release_build
 from stores import DEADLINE, storage
 from test_move import Barrier, failed_start, move, outcome
@@ -74,7 +75,7 @@ def count_rows(postgres, schema):
 
 def test_a_new_cluster_is_fast_and_is_switched_off_and_on_under_load(brokers, postgres, schema):
     first, second = brokers.start(2, *CALM)
-    with Load(first.bootstrap, "load") as load:
+    with KafkaLoad(first.bootstrap, "load") as load:
         brokers.move(PARTITION, second)
         assert_fast(second, load.advance)
         assert status(first)["journalsNeedingRows"] > 0
@@ -173,7 +174,7 @@ def test_an_asynchronous_standby_or_an_untrusted_quorum_means_a_fall_back(broker
 def test_metadata_moves_under_load(brokers, postgres, schema, zookeeper):
     first, second = brokers.start(2, *CALM)
     target = postgres.url(schema=f"{schema}_target")
-    with Load(first.bootstrap, "load") as load:
+    with KafkaLoad(first.bootstrap, "load") as load:
         brokers.move(PARTITION, second)
         assert_fast(second, load.advance)
         with Barrier(postgres, target) as barrier, barrier.stopped_move(first) as command:

@@ -9,8 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import test_store
+from load import KafkaLoad
 from postgres import program
-from records import Load, create, read, write
+from records import create, read, write
 from test_rows import before_insert, break_guard, call, connections, expect_advice, open_writer, transaction
 from test_store import PATIENCE
 from waiting import wait_for
@@ -56,15 +57,15 @@ class BrokerWriter(contextlib.ExitStack):
     def start(self, url):
         (self.broker,) = self.brokers.start(1, f"metadataStoreUrl={url}", "bucketFlushIntervalMs=250")
         create(self.broker.bootstrap, "bulk", 1)
-        self.load = Load(self.broker.bootstrap, "load")
+        self.load = KafkaLoad(self.broker.bootstrap, "load")
         self.callback(self.crash)
         self.enter_context(self.load)
         self.expect_rows()
 
     def crash(self):
         assert not self.broker.events("postgres.expired")
-        stored = read(self.broker.restart("kill").bootstrap, "load", Load.PARTITIONS)
-        assert Load.streams(stored) == Load.streams(self.load.consumed)
+        stored = read(self.broker.restart("kill").bootstrap, "load", KafkaLoad.PARTITIONS)
+        assert KafkaLoad.streams(stored) == KafkaLoad.streams(self.load.consumed)
 
     def write(self, kib=1):
         write(self.broker.bootstrap, "bulk", [{"value": os.urandom(1024)}] * kib)

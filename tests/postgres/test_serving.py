@@ -7,9 +7,10 @@ import pytest
 import test_balancing
 import test_clients
 from bucket_proxy import BucketProxy
+from load import KafkaLoad
 from mirroring import Log
 from producers import PARTITIONS, stream
-from records import Load, create, read, write
+from records import create, read, write
 from stores import DEADLINE, Loads, storage, wait_until_repacked
 from toolchain import need
 from waiting import wait_for
@@ -56,7 +57,7 @@ def test_scenario_03_three_brokers_serve_a_thousand_partitions(brokers):
 @pytest.mark.soak
 def test_scenario_04_a_killed_owner_loses_nothing(brokers):
     (first,), (second,) = brokers.start(1), brokers.start(1, "bucketRepackIntervalSeconds=600")
-    with Load(first.bootstrap, "load") as load:
+    with KafkaLoad(first.bootstrap, "load") as load:
         brokers.move(PARTITION, second)
         load.advance()
         second.kill()
@@ -69,7 +70,7 @@ def test_scenario_05_a_frozen_owner_is_fenced_and_joins_again(brokers, bucket):
     with BucketProxy(bucket.store.port) as proxy:
         slow = f"storageUrl={bucket.uri(endpoint=proxy.url)}"
         (first,), (second,) = brokers.start(1, slow), brokers.start(1, slow, SHORT_SESSION)
-        with Load(first.bootstrap, "load") as load:
+        with KafkaLoad(first.bootstrap, "load") as load:
             brokers.move(PARTITION, second)
             proxy.delays["PUT"] = 0.2  # the freeze then comes between an upload and its commit
             load.advance()

@@ -5,7 +5,8 @@ import socket
 
 import pytest
 import test_store
-from records import Load, create, write
+from load import KafkaLoad
+from records import create, write
 from stores import DEADLINE
 from test_serving import PARTITION, assert_stored
 from test_store import PATIENCE, disconnect, wait_for_renewals
@@ -56,7 +57,7 @@ def test_killed_broker_is_replaced_and_its_idle_topics_are_loaded(brokers, victi
     assert leader.must("GET", "brokers/leaderBroker").json()["brokerId"] == leader.id
     killed, survivor = (leader, follower) if victim == "leader" else (follower, leader)
     create(survivor.bootstrap, "idle", 1)
-    with Load(survivor.bootstrap, "load") as load:
+    with KafkaLoad(survivor.bootstrap, "load") as load:
         for topic in ("idle-partition-0", PARTITION):
             brokers.move(topic, killed)
         write(survivor.bootstrap, "idle", [{"value": "x"}])
@@ -70,7 +71,7 @@ def test_killed_broker_is_replaced_and_its_idle_topics_are_loaded(brokers, victi
 def test_broker_that_is_killed_together_with_the_primary_is_replaced(brokers, new_pair):
     primary, standby = new_pair(synchronous=True)
     killed, survivor = brokers.start(2, LONG_SESSION, f"metadataStoreUrl={primary.url(standby)}")
-    with Load(survivor.bootstrap, "load") as load:
+    with KafkaLoad(survivor.bootstrap, "load") as load:
         brokers.move(PARTITION, killed)
         load.advance()
         primary.kill()
@@ -83,7 +84,7 @@ def test_broker_that_is_killed_together_with_the_primary_is_replaced(brokers, ne
 @pytest.mark.soak
 def test_broker_that_is_restarted_at_once_keeps_its_new_session(brokers):
     restarted, other = brokers.start(2, LONG_SESSION)
-    with Load(other.bootstrap, "load") as load:
+    with KafkaLoad(other.bootstrap, "load") as load:
         for _ in range(3):
             brokers.move(PARTITION, restarted)
             load.advance()
@@ -102,7 +103,7 @@ def test_wrongly_ended_session_loses_nothing(brokers, postgres, schema, frozen):
         "SELECT oxbow_record(oxbow_end_session(session, -1)) FROM oxbow_nodes "
         f"WHERE path = '/loadbalance/brokers/{victim.id}'"
     )
-    with Load(other.bootstrap, "load") as load:
+    with KafkaLoad(other.bootstrap, "load") as load:
         brokers.move(PARTITION, victim)
         load.advance()
         with victim.frozen() if frozen else contextlib.nullcontext():

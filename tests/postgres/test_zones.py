@@ -9,6 +9,7 @@ import records
 from brokers import Member
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
+from load import KafkaLoad
 from protocol import Connection
 from release_build import release_build
 from stores import DEADLINE
@@ -125,7 +126,7 @@ def test_groups_follow_busy_partitions_into_their_zones(brokers):
         wait_for(classic.is_at_home, "a classic assignment", DEADLINE, 0.1)
     with Group(first, "aaa", **new) as together, Group(first, [""] * 3, **new) as plain:
         wait_for(lambda: set(map(len, together.numbers() + plain.numbers())) == {4}, "balance", DEADLINE, 0.1)
-    with records.Load(first.bootstrap, "steady", client_rack="elsewhere"):
+    with KafkaLoad(first.bootstrap, "steady", client_rack="elsewhere"):
         wait_for(lambda: "iB/s across zones" in first.ctl("status").stdout, "crossing bytes", DEADLINE, 0.1)
 
 
@@ -156,7 +157,7 @@ def test_the_limit_on_bundles_leaves_a_topic_out(brokers):
 def test_a_zone_dies_and_returns_under_load(brokers):
     members = start(brokers, "abcabc", *QUICK)
     witness, victims = members[1], members[::3]  # the leader is among them
-    with records.Load(witness.bootstrap, "orders", client_rack="a") as load:
+    with KafkaLoad(witness.bootstrap, "orders", client_rack="a") as load:
         wait_for(lambda: is_at_home(witness, "orders"), "the placement", DEADLINE, 0.2)
         for victim in victims:
             victim.kill()
@@ -171,7 +172,7 @@ def test_a_zone_dies_and_returns_under_load(brokers):
 @pytest.mark.soak
 def test_a_broker_of_release_0_4_0_works_beside_zones(brokers):
     first, *_ = start(brokers, "abc", *QUICK)
-    with records.Load(first.bootstrap, "orders", client_rack="a") as load:
+    with KafkaLoad(first.bootstrap, "orders", client_rack="a") as load:
         wait_for(lambda: is_at_home(first, "orders"), "the placement", DEADLINE, 0.2)
         brokers.new_member = type("Released", (Member,), {"build": release_build("22623385")})
         (old,) = brokers.start(1)

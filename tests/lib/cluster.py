@@ -1,0 +1,197 @@
+"""Builds a cluster with the settings that ship, by default on PostgreSQL and a bucket. README.md has examples."""
+
+import contextlib
+import dataclasses
+import itertools
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Self
+
+from brokers import Brokers, Member
+from bucket_proxy import BucketProxy
+from certificates import Authority
+from deviations import require_reasons
+from link import KafkaLink, Link
+from object_stores import Bucket
+from peers import Peers
+from ports import HOST, free_port
+from postgres import Postgres
+from security import LOGINS, SUPERUSER, Access, token
+
+_schemas = itertools.count(1)
+
+
+class Node(Member):
+    """A broker of a Cluster. With TLS it has no other ports. Its REST calls and `ctl` act as the superuser."""
+
+    ready_seconds = 60
+    access = Access()
+    own: Mapping[str, object] = {}  # settings that apply to each of its starts
+    relays: Mapping[str, tuple[Link, Link]] = {}  # Kafka's and Pulsar's, by the address that their clients seem to have
+
+    def secure(self, access: Access) -> None:
+        self.access, self.login = access, access.ctl_options
+        self.headers = {"Authorization": f"Bearer {token(access.user)}"} if access.user else {}
+        self.tls_context = access.authority and access.authority.client_context()
+        self.certificates = access.authority.broker_settings(self.folder.name) if access.authority else {}
+        self.own = self.certificates | (LOGINS if access.user else {})
+
+    @property
+    def scheme(self) -> str:
+        return "pulsar+ssl" if self.access.authority else "pulsar"
+
+    def addresses(self, client: str = HOST) -> list[str]:
+        """Where a client on that host finds Kafka's port and Pulsar's."""
+        if self.relays or client != HOST:
+            return [link.address for link in self.relays[client]]
+        return [f"{self.host}:{self.kafka_port}", f"{self.host}:{self.port}"]
+
+    @property
+    def bootstrap(self) -> str:
+        return self.addresses()[0]
+
+    @property
+    def url(self) -> str:
+        return f"{self.scheme}://{self.addresses()[1]}"
+
+    @property
+    def web_url(self) -> str:
+        return f"{'https' if self.access.authority else 'http'}://{self.id}"
+
+    def port_settings(self) -> dict[str, object]:
+        ports = super().port_settings()
+        if self.relays:
+            del ports["kafkaServicePort"]
+        if self.access.authority:
+            ports = {"brokerServicePort": "", "webServicePort": ""} | {f"{name}Tls": n for name, n in ports.items()}
+        return ports | (self._listeners() if self.relays else {})
+
+    def _listeners(self) -> dict[str, object]:
+        """Each relay has a listener, so that its clients stay on relays. Brokers reach each other without one."""
+        named = {f"CLIENTS{n}": pair for n, pair in enumerate(self.relays.values())}
+        ports = {"BROKERS": self.kafka_port} | {name: kafka.target_port for name, (kafka, _) in named.items()}
+        return {
+            "kafkaListeners": ",".join(f"{name}://:{port}" for name, port in ports.items()),
+            "kafkaListenerSecurityProtocolMap": ",".join(f"{name}:{self.access.protocol}" for name in ports),
+            "kafkaInterBrokerListenerName": "BROKERS",
+            "kafkaAdvertisedListeners": ",".join(f"{name}://{link.address}" for name, (link, _) in named.items()),
+            "advertisedListeners": ",".join(f"{n}:{self.scheme}://{link.address}" for n, (_, link) in named.items()),
+        }
+
+    def command(self, *settings: str) -> list[str]:
+        return super().command(*(f"{name}={value}" for name, value in self.own.items()), *settings)
+
+    def launch(self, *settings: str, **options: Any) -> Self:
+        require_reasons(*(settings or self.settings))
+        return super().launch(*settings, **options)
+
+
+class Cluster(Brokers):
+    """Starts the stores at once, and brokers with `start`. Leaving the context without an error checks `stop`.
+
+    metadata      a shared server, on which it takes a new schema, or a URL; by default it starts `postgres`
+    storage       a bucket or a URL; by default it starts a MinIO for `bucket`. With "", either is left to the settings
+    standby       gives its own PostgreSQL a synchronous `standby`
+    delays        seconds added to each round trip of "clients", "database", "bucket" or "source"; 0 allows `delay`
+    tls, logins   logins include authorization, so a user other than the superuser needs ACLs or permissions
+    zones         the brokers take them in turn
+    client_hosts  further loopback addresses from which a `client` can come
+    benchmark     its own servers run as they ship
+    """
+
+    def __init__(
+        self,
+        folder: Path,
+        *settings: str,
+        metadata: Postgres | str | None = None,
+        storage: Bucket | str | None = None,
+        standby: bool = False,
+        delays: Mapping[str, float] | None = None,
+        tls: bool = False,
+        logins: bool = False,
+        zones: Sequence[str] = (),
+        client_hosts: Sequence[str] = (),
+        benchmark: bool = False,
+    ) -> None:
+        require_reasons(*settings)
+        super().__init__(folder)
+        self.new_member, self.zones, self.delays = Node, zones, dict(delays or {})
+        self.links: dict[str, list[Link]] = {kind: [] for kind in ("clients", "database", "bucket", "source")}
+        self.client_hosts = [HOST, *client_hosts] if client_hosts or "clients" in self.delays else []
+        self.access = Access(Authority(folder / "certificates") if tls else None, SUPERUSER if logins else None)
+        with contextlib.ExitStack() as on_failure:
+            on_failure.callback(self.close)
+            self.peers = self.enter_context(Peers(folder / "stores", benchmark))
+            stores = {"metadataStoreUrl": self._metadata(metadata, standby), "storageUrl": self._storage(storage)}
+            self.settings = *(f"{name}={url}" for name, url in stores.items() if url), *settings
+            self.delay(**self.delays)
+            on_failure.pop_all()
+
+    def __exit__(self, *failure: Any) -> bool:
+        if not failure[0]:
+            self.callback(self.stop)
+        return super().__exit__(*failure)
+
+    def _metadata(self, given: Postgres | str | None, standby: bool) -> str:
+        assert given is None or not standby, "only the cluster's own PostgreSQL can get a standby"
+        if isinstance(given, str):
+            assert "database" not in self.delays, "a delay needs the server, not its URL"
+            return given
+        self.postgres, self.schema = given or self.peers.postgres(), f"built_{next(_schemas)}" if given else "oxbow"
+        self.standby = self.peers.postgres_standby(self.postgres) if standby else None
+        servers = [self.postgres, *[self.standby] * standby]
+        url = self.postgres.url(*servers[1:], schema=self.schema)
+        for server in servers if "database" in self.delays else ():
+            url = url.replace(server.address, self._link("database", Link(server.port)).address)
+        return url
+
+    def _storage(self, given: Bucket | str | None) -> str:
+        if isinstance(given, str):
+            assert "bucket" not in self.delays, "a delay needs the bucket, not its URL"
+            return given
+        self.bucket = given or self.peers.minio().new_bucket()
+        self.proxy = self.enter_context(BucketProxy(self.bucket.store.port)) if "bucket" in self.delays else None
+        return self.bucket.uri(endpoint=(self.proxy or self.bucket.store).url)
+
+    def _link(self, kind: str, link: Link) -> Link:
+        link.delay = self.delays.get(kind, 0)
+        self.links[kind].append(self.enter_context(link))
+        return link
+
+    def delay(self, **delays: float) -> None:
+        """Changes delays at once, also on open connections."""
+        for kind, seconds in delays.items():
+            assert kind in self.delays, f"build the cluster with delays={{'{kind}': 0}}"
+            self.delays[kind] = seconds
+            for link in self.links[kind]:
+                link.delay = seconds
+        if "bucket" in delays:
+            self.proxy.delays = dict.fromkeys(("PUT", "GET", "HEAD", "DELETE", "LIST"), delays["bucket"])
+
+    def add(self) -> Member:
+        node = super().add()
+        if self.access != Access():
+            node.secure(self.access)
+        if self.zones:
+            node.own = node.own | {"brokerZone": self.zones[(len(self.members) - 1) % len(self.zones)]}
+        node.relays = {
+            host: tuple(self._link("clients", Link(port, origin=host)) for port in (free_port(node), lambda: node.port))
+            for host in self.client_hosts
+        }
+        return node
+
+    def start(self, count: int, *settings: str, **options: Any) -> list[Member]:
+        require_reasons(*settings)  # `new_member` may be no Node
+        return super().start(count, *settings, **options)
+
+    def client(self, user: str = SUPERUSER, host: str = HOST) -> Access:
+        """How that user on that host reaches all brokers."""
+        kafka, pulsar = (",".join(each) for each in zip(*(m.addresses(host) for m in self.members), strict=True))
+        listener = None if host == HOST else f"CLIENTS{self.client_hosts.index(host)}"
+        where = {"bootstrap": kafka, "url": f"{self.members[0].scheme}://{pulsar}", "listener": listener}
+        return dataclasses.replace(self.access, user=self.access.user and user, **where)
+
+    def source(self, *nodes: Any) -> Link:
+        """The way to a mirror's source, given all its nodes. They may be Kafka or Oxbow, without TLS."""
+        ports: dict[int, int] = {}
+        return [self._link("source", KafkaLink(int(node.bootstrap.split(":")[1]), ports)) for node in nodes][0]
