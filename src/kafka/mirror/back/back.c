@@ -210,7 +210,7 @@ static int64_t back_needed_from(void *mirrors, const struct ox_partition *p)
     char *topic = partition_dup_topic(name);
     OX_MAP_EACH_OF(&m->mirrors, const struct mirror, node, mirror) {
         const struct planned_topic *t = plan_find(&mirror->plan, topic);
-        if (!t || !t->writes_back)
+        if (!plan_will_write_back(&mirror->plan, t))
             continue;
         const struct copy *c = mirror->worker ? worker_find(mirror->worker, t->id, name->partition) : NULL;
         return !c || !c->writer ? 0 : back_has_stopped(&c->row) ? INT64_MAX : c->row.end;

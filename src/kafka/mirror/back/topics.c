@@ -33,7 +33,7 @@ static struct following *following_of(struct ox_seq *s)
 
 static bool topic_is_followed(const struct planned_topic *t)
 {
-    return plan_writes_back(t) && t->phase == PHASE_STOPPED && !t->demoting;
+    return t && t->state == TOPIC_WRITTEN_BACK && t->phase == PHASE_STOPPED;
 }
 
 // True if the mirror selects the topic, and its plan has at most a deleted topic of that name, which was written back.
@@ -42,8 +42,8 @@ static bool topic_is_new(const struct plan *plan, const char *name, struct ox_ka
     const struct planned_topic *t = plan_find(plan, name);
     if (!t)
         return plan_selects(plan, name);
-    return t->phase == PHASE_STOPPED && t->written_back && !t->writes_back && !ox_kafka_uuid_equal(t->id, id) &&
-           ox_patterns_match(&plan->filters.topics_include, name) &&
+    return t->phase == PHASE_STOPPED && t->history.written_back && !plan_writes_back(t) &&
+           !ox_kafka_uuid_equal(t->id, id) && ox_patterns_match(&plan->filters.topics_include, name) &&
            !ox_patterns_match(&plan->filters.topics_exclude, name);
 }
 
@@ -72,11 +72,11 @@ static ox_step following_fail(struct following *f, const char *why)
 static void following_add_topic(const struct following *f, struct plan *plan)
 {
     struct planned_topic *t = plan_add(plan, f->name);
+    plan_set_state(t, TOPIC_WRITTEN_BACK);
     t->id = f->id;
     t->partitions = f->partitions;
     t->run = t->failed_over_ms = (int64_t)ox_wall_ms(f->seq.loop);
     t->phase = PHASE_STOPPED;
-    t->forwarding = t->promoted = t->writes_back = true;
 }
 
 static enum ox_err following_edit(struct registry_update *u, struct plan *plan)
@@ -87,7 +87,7 @@ static enum ox_err following_edit(struct registry_update *u, struct plan *plan)
     if (is_same_run && ox_kafka_uuid_equal(t->id, f->id))
         t->partitions = OX_MAX(t->partitions, f->partitions);
     else if (is_same_run)
-        t->writes_back = false;
+        plan_set_state(t, TOPIC_PROMOTED);
     else if (!f->run && f->partitions && topic_is_new(plan, f->name, f->id) && plan_written_since_ms(plan) < INT64_MAX)
         following_add_topic(f, plan);
     return OX_OK;

@@ -128,7 +128,7 @@ bool tracked_is_due(const struct tracked_group *g, uint64_t interval_ns)
 static bool offset_may_go(const struct tracked_offset *o, const struct plan *plan)
 {
     const struct planned_topic *t = plan_find(plan, o->topic);
-    return plan_writes_back(t) && !t->demoting && t->run == o->run;
+    return t && t->state == TOPIC_WRITTEN_BACK && t->run == o->run;
 }
 
 static void group_drop_needless_deletions(struct tracked_group *g)

@@ -109,7 +109,7 @@ static void writer_set_position(struct writer *w, int64_t offset)
         w->checkpoint_ns = writer_next_ns(w, CHECKPOINT_NS);
         copy_store_row(c);
     }
-    if (c->planned->demoting && back_is_level(&c->row))
+    if (c->planned->state == TOPIC_DEMOTING && back_is_level(&c->row))
         ox_op_finish_all(&c->worker->all->progress_waiters, OX_OK);
 }
 

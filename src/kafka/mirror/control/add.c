@@ -128,7 +128,7 @@ static void plan_take(struct adding *a, struct plan *plan, const struct candidat
     t->id = ox_kafka_uuid_is_zero(c->local.id) ? ox_kafka_uuid_make(high, ox_loop_random(loop)) : c->local.id;
     t->partitions = c->source->n_partitions;
     t->run = OX_MAX(a->run, earlier_run + 1);
-    t->forwarding = forwards;
+    plan_set_state(t, forwards ? TOPIC_FORWARDED : TOPIC_MIRRORED);
     t->truncates = c->fails_back || a->change->truncate;
     t->keep = c->keep ? ox_memdup(c->keep, (size_t)c->n_keep * sizeof *c->keep) : NULL;
     t->n_keep = c->n_keep;
@@ -264,7 +264,7 @@ static void add_check_home(const struct adding *a, const struct candidate *c, st
 {
     const struct mirror *mirror = registry_find(a->all, a->change->mirror);
     const struct planned_topic *earlier = mirror ? plan_find(&mirror->plan, item->name) : NULL;
-    bool undoes_failover = earlier && earlier->run == c->local.mark.run && !earlier->promoted;
+    bool undoes_failover = earlier && earlier->run == c->local.mark.run && !plan_is_promoted(earlier);
     if (!item->err && c->local.mark.run && !c->fails_back && !undoes_failover && !a->change->truncate)
         REFUSE(item, OX_E_EXISTS,
                "the local topic has been promoted or has failed over. To keep it, name it in `oxbowctl mirrors update "

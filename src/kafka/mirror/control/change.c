@@ -99,9 +99,9 @@ static const char *edit_topic(const struct ox_mirror_change *change, struct plan
     if (verb == OX_MIRROR_REMOVE) {
         topic_stop(t);
     } else if (verb == OX_MIRROR_DETACH) {
-        if (!t->promoted || t->demoting)
-            return t->demoting ? "the topic is being demoted" : "the topic has not been promoted";
-        t->writes_back = false;
+        if (!plan_is_promoted(t) || t->state == TOPIC_DEMOTING)
+            return t->state == TOPIC_DEMOTING ? "the topic is being demoted" : "the topic has not been promoted";
+        plan_set_state(t, TOPIC_PROMOTED);
     } else if (verb == OX_MIRROR_FORGET) {
         if (plan_writes_back(t))
             return WRITTEN_BACK_TEXT;
@@ -113,7 +113,7 @@ static const char *edit_topic(const struct ox_mirror_change *change, struct plan
     } else if (verb == OX_MIRROR_RECOVER) {
         t->attempt++;
         t->recopies = change->truncate;
-    } else if (verb == OX_MIRROR_PAUSE && t->forwarding) {
+    } else if (verb == OX_MIRROR_PAUSE && t->state != TOPIC_MIRRORED) {
         return "the topic is forwarded, and its producers wait for the copy. Stop that first, with `oxbowctl mirrors "
                "forward --stop`";
     } else {
@@ -126,8 +126,9 @@ static enum ox_err edit_topics(struct ox_mirror_change *change, struct plan *pla
 {
     if (change->n_topics == 0)
         OX_MAP_EACH_OF(&plan->topics, struct planned_topic, node, topic) {
-            bool must_suit = change->verb == OX_MIRROR_PAUSE ? plan_forwards(topic)
-                                                             : change->verb == OX_MIRROR_DETACH && topic->demoting;
+            bool must_suit = change->verb == OX_MIRROR_PAUSE
+                                 ? plan_forwards(topic)
+                                 : change->verb == OX_MIRROR_DETACH && topic->state == TOPIC_DEMOTING;
             const char *wrong = edit_topic(change, plan, topic);
             if (wrong && must_suit) {
                 EXPLAIN(change, "%s: %s", topic->name, wrong);

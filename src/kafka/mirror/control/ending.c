@@ -141,7 +141,7 @@ static enum ox_err ending_edit(struct registry_update *u, struct plan *plan)
     e->needs = NULL;
     notes_fini(&e->ended);
     PLAN_EACH(plan, t)
-        if (plan_forwards(t) && !(t->promoting && plan->homes.promotion.step == PROMOTION_COMMITTED))
+        if (plan_forwards(t) && !(t->state == TOPIC_PROMOTING && plan->homes.promotion.step == PROMOTION_COMMITTED))
             notes_add(&e->ended, t->name, "");
     enum ox_err err = e->asked->edit(e->asked, plan);
     PLAN_EACH(plan, t)

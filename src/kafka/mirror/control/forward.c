@@ -46,7 +46,7 @@ static bool pattern_revive(const struct plan *plan, struct relayed *pattern)
     if (!pattern->promoted)
         return true;
     OX_MAP_EACH_OF(&pattern->topics, const struct note, node, used)
-        if (plan_find(plan, used->name) && plan_find(plan, used->name)->promoted)
+        if (plan_is_promoted(plan_find(plan, used->name)))
             return false;
     notes_fini(&pattern->topics);
     notes_fini(&pattern->groups);
@@ -102,11 +102,11 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
             EXPLAIN(f->change, "%s: the fence of a promotion has yet to be removed at the source", t->name);
             return OX_E_CONFLICT;
         }
-        t->forwarding = starts;
+        plan_set_state(t, starts ? TOPIC_FORWARDED : TOPIC_MIRRORED);
     }
     PLAN_EACH(plan, t) // the rounds check those that are new, like all that follow them
         if (f->change->n_topics == 0 && t->phase <= PHASE_COPYING && (!starts || topic_is_new(t)))
-            t->forwarding = starts;
+            plan_set_state(t, starts ? TOPIC_FORWARDED : TOPIC_MIRRORED);
     if (f->change->n_topics == 0 && !starts)
         notes_fini(&plan->deleted);
     plan->homes.old_producer_ids = OX_MAX(plan->homes.old_producer_ids, f->old_producer_ids);

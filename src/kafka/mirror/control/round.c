@@ -122,13 +122,14 @@ static void task_init(struct task *k, struct round *r, struct planned_topic *t)
     r->advanced |= task_is_set_aside(k);
     if (t->phase <= PHASE_STOPPING)
         notes_remove(&r->coordinator->mirror->status.stale_groups, t->name);
-    if (t->promoted)
+    if (plan_is_promoted(t))
         status_forget_groups(&r->coordinator->mirror->status.groups, t->name);
-    bool overdue = t->promoted ? (int64_t)ox_wall_ms(r->all->loop) - t->failed_over_ms > PROMOTED_NOTICE_MS
-                               : ox_now_ns(r->all->loop) - r->coordinator->released_ns > NOTICE_NS;
+    bool overdue = plan_is_promoted(t) ? (int64_t)ox_wall_ms(r->all->loop) - t->failed_over_ms > PROMOTED_NOTICE_MS
+                                       : ox_now_ns(r->all->loop) - r->coordinator->released_ns > NOTICE_NS;
     if (t->phase == PHASE_RELEASED && (k->stage == STAGE_STOPPED || overdue))
         task_set_phase(k, PHASE_STOPPED);
-    if (t->phase < PHASE_STOPPING && !t->promoting && ox_patterns_match(&r->plan.filters.topics_exclude, t->name))
+    if (t->phase < PHASE_STOPPING && t->state != TOPIC_PROMOTING &&
+        ox_patterns_match(&r->plan.filters.topics_exclude, t->name))
         task_set_phase(k, PHASE_STOPPING);
 }
 
@@ -228,7 +229,7 @@ static void task_edit(struct task *k)
                                            : t->phase == PHASE_STOPPING;
     if (t->deletion == DELETION_DISCARDING && !r->releasing)
         task_discard(k);
-    if (t->promoting || t->deletion == DELETION_DISCARDING || (r->releasing ? !task_is_sealed(k) : !due))
+    if (t->state == TOPIC_PROMOTING || t->deletion == DELETION_DISCARDING || (r->releasing ? !task_is_sealed(k) : !due))
         return;
     k->edit = (struct ox_mirror_topic_edit){
         .name = t->name,
@@ -365,7 +366,7 @@ static void task_check_deletion(struct task *k, const struct surveyed_topic *t)
     bool replaced = !t->error;
     bool unknown =
         t->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION && t->configs_error == t->error && r->survey.listing->n_brokers;
-    if (!(replaced || unknown) || !plan_claims(&r->plan, t->name) || k->planned->deletion || k->planned->promoting)
+    if (!(replaced || unknown) || !plan_claims(&r->plan, t->name) || k->planned->deletion || k->planned->state == TOPIC_PROMOTING)
         return;
     uint64_t now = ox_now_ns(r->all->loop);
     const char *noted = notes_last(&c->missing, t->name);
@@ -383,7 +384,7 @@ static void task_check_forwarding(const struct task *k)
 {
     const struct planned_topic *t = k->planned;
     const char *obstacle = survey_explain_unwritable(k->source);
-    if (obstacle && plan_forwards(t) && !t->promoting && !t->fence)
+    if (obstacle && plan_forwards(t) && t->state != TOPIC_PROMOTING && !t->fence)
         notes_add(&k->round->errors, t->name, obstacle);
 }
 
@@ -492,7 +493,7 @@ static enum ox_err round_merge(struct registry_update *u, struct plan *plan)
         struct planned_topic *t = plan_find(plan, ours->name);
         if (!t || t->run != ours->run)
             continue;
-        if (t->phase == PHASE_COPYING && !t->promoting)
+        if (t->phase == PHASE_COPYING && t->state != TOPIC_PROMOTING)
             t->partitions = OX_MAX(t->partitions, ours->partitions);
         if (!t->failed_over_ms)
             t->failed_over_ms = ours->failed_over_ms;

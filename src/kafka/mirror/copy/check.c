@@ -252,7 +252,7 @@ static void check_start(struct copy *c, enum check_reason reason)
     a->owner = k;
     a->scope = reason == CHECK_TRANSACTIONS ? OX_AUDIT_TRANSACTIONS : OX_AUDIT_ALL;
     a->compacted = copy_may_be_compacted(c);
-    a->written_back = c->planned->written_back;
+    a->written_back = c->planned->history.written_back;
     a->from = OX_MAX(c->fetch.seen_start, reason == CHECK_TRANSACTIONS ? c->partition->stable : 0);
     ox_op_init(&a->op, c->op.loop, check_stepped, "mirror.check");
     if (reason == CHECK_RECENT) { // too frequent for the log

@@ -180,8 +180,8 @@ static void copy_loaded(struct ox_op *op)
 {
     struct copy *c = CONTAINER_OF(op, struct copy, get.op);
     c->partition = c->get.partition;
-    c->is_retired =
-        op->err == OX_E_TOPIC_NOT_FOUND && c->planned && c->planned->phase == PHASE_STOPPED && !c->planned->writes_back;
+    c->is_retired = op->err == OX_E_TOPIC_NOT_FOUND && c->planned && c->planned->phase == PHASE_STOPPED &&
+                    !plan_writes_back(c->planned);
     ox_op_finish(&c->op, op->err);
 }
 
@@ -296,7 +296,7 @@ static void failover_advance(struct copy *c)
         copy_abort_transactions(c, ox_partition_epoch(c->partition));
         // A producer that was forwarded has been told of every batch that the copy lacks, so its sequence continues.
         if (!c->fetch.appends)
-            (c->planned->forwarding ? ox_partition_adopt_producers : ox_partition_inherit_producers)(
+            (plan_keeps_producers(c->planned) ? ox_partition_adopt_producers : ox_partition_inherit_producers)(
                 c->partition, copy_wait(c, "reset the producers", failover_sealed));
     } else if (row->stage == STAGE_SEALED && c->planned->phase == PHASE_RELEASED) {
         copy_set_stage(c, STAGE_STOPPED);
@@ -378,7 +378,7 @@ static void copy_start_fetching(struct copy *c)
     c->fetch.tail = p->end;
     c->fetch.next = OX_MAX(p->end, c->row.source_start);
     c->fetch.last_epoch = continues && !batch_hides_epochs(&c->fetch.last) ? ox_partition_epoch_at(p, p->end - 1) : -1;
-    if (c->planned->written_back) { // see epoch_min
+    if (c->planned->history.written_back) { // see epoch_min
         c->fetch.last_epoch = -1;
         c->fetch.epoch_min = OX_MAX(ox_partition_epoch_at(p, p->end - 1), 0);
         c->row.source_epoch = OX_MAX(c->row.source_epoch, c->fetch.epoch_min);

@@ -69,8 +69,7 @@ struct copy_key {
 };
 
 // A copy has one part for each of its jobs. The parts are zeroed when it loses the partition, so they hold only what a
-// new leader can find out again. Each state has one setter, which asserts the transition with this.
-#define FROM(state) (1u << (state))
+// new leader can find out again. Each state has one setter, which asserts the transition with FROM.
 
 // The row's way to the coordinator.
 struct copy_claim {

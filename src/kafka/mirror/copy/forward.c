@@ -254,7 +254,7 @@ static bool copy_is_linked(struct copy *c, const struct relayed *pattern)
     struct worker *w = c->worker;
     if (notes_last(&pattern->topics, c->row.topic))
         return true;
-    if (ox_op_pending(&w->link.update.op) || pattern->promoting || c->planned->promoting)
+    if (ox_op_pending(&w->link.update.op) || pattern->promoting || c->planned->state == TOPIC_PROMOTING)
         return false;
     row_set_text(&w->link.pattern, pattern->name);
     notes_add(&w->link.topics, c->row.topic, "");
@@ -266,8 +266,8 @@ static bool copy_is_linked(struct copy *c, const struct relayed *pattern)
 
 static bool copy_may_forward(const struct copy *c)
 {
-    bool frozen = c->planned->promoting ? c->worker->mirror->plan.homes.promotion.step >= PROMOTION_WRITES
-                                        : plan_is_fenced(c->planned);
+    bool frozen = c->planned->state == TOPIC_PROMOTING ? c->worker->mirror->plan.homes.promotion.step >= PROMOTION_WRITES
+                                                       : plan_is_fenced(c->planned);
     return plan_forwards(c->planned) && !frozen && copy_is_proven(c) && !c->row.promotion && c->worker->mirror->source;
 }
 
@@ -321,12 +321,14 @@ static struct ox_kverdict forward_check(struct forward *f)
 static const struct planned_topic *copy_find_successor(const struct copy *c)
 {
     const struct planned_topic *t = c->planned ? NULL : plan_find(&c->worker->mirror->plan, c->row.topic);
-    return t && t->demoted && plan_forwards(t) && c->worker->all->running && ox_kafka_uuid_equal(t->id, c->key.id) ? t : NULL;
+    return t && t->history.demoted && plan_forwards(t) && c->worker->all->running && ox_kafka_uuid_equal(t->id, c->key.id)
+               ? t
+               : NULL;
 }
 
 static bool copy_awaits_demotion(const struct copy *c)
 {
-    return c->planned ? c->planned->demoting && c->worker->mirror->plan.homes.promotion.step >= DEMOTION_WRITES
+    return c->planned ? c->planned->state == TOPIC_DEMOTING && c->worker->mirror->plan.homes.promotion.step >= DEMOTION_WRITES
                       : copy_find_successor(c) != NULL;
 }
 
@@ -340,7 +342,7 @@ static bool forward_advance_held(struct forward *f, bool blocked)
     if (!ox_partition_mark(p).read_only) {
         forward_reply(f, NULL);
         forward_free(f);
-    } else if (p->topic->state != OX_TOPIC_OPEN || !c->planned || !c->planned->forwarding) {
+    } else if (p->topic->state != OX_TOPIC_OPEN || !c->planned || !plan_keeps_producers(c->planned)) {
         forward_guard_order(f);
         forward_drop(f, OX_KAFKA_NOT_LEADER_OR_FOLLOWER, "the partition is no longer forwarded by this broker");
     } else if (f->verdict.code) {
@@ -455,7 +457,9 @@ static bool plan_is_ahead_of_copy(const struct plan *plan, const struct ox_kafka
 {
     const struct planned_topic *t = plan_find(plan, client->topic);
     struct ox_mirror_mark mark = ox_partition_mark(client->partition);
-    return t && mark.read_only && (t->writes_back || (t->forwarding && (mark.run == t->run || plan_claims(plan, t->name))));
+    return t && mark.read_only &&
+           (plan_will_write_back(plan, t) ||
+            (plan_keeps_producers(t) && (mark.run == t->run || plan_claims(plan, t->name))));
 }
 
 // Even in a partition that has become writable, a batch waits behind those that are held.
@@ -463,7 +467,7 @@ bool worker_forward(struct ox_kafka_forward *client, int32_t index)
 {
     OX_MAP_EACH_OF(&client->r->server->mirrors->mirrors, const struct mirror, node, mirror) {
         struct copy *c = mirror->worker ? worker_find(mirror->worker, client->topic_id, index) : NULL;
-        bool forwards = c && c->planned && c->planned->forwarding && ox_partition_mark(client->partition).read_only;
+        bool forwards = c && c->planned && plan_keeps_producers(c->planned) && ox_partition_mark(client->partition).read_only;
         if (forwards || (c && (!ox_list_empty(&c->forwards) || copy_awaits_demotion(c)))) {
             forward_start(c, client);
             return true;

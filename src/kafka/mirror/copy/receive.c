@@ -110,7 +110,7 @@ static void receive_new(struct copy *c, const struct ox_kbatch *b, struct ox_buf
     c->fetch.next = ox_kbatch_end(b);
     c->fetch.has_last = true;
     c->fetch.last_epoch =
-        batch_hides_epochs(b) || c->planned->written_back ? -1 : OX_MAX(c->fetch.last_epoch, b->leader_epoch);
+        batch_hides_epochs(b) || c->planned->history.written_back ? -1 : OX_MAX(c->fetch.last_epoch, b->leader_epoch);
     c->fetch.last = *b;
     c->fetch.last.records = (struct ox_span){0};
     if ((b->attributes & (OX_KBATCH_TRANSACTIONAL | OX_KBATCH_CONTROL)) == OX_KBATCH_TRANSACTIONAL)
@@ -222,7 +222,7 @@ static void receive_shorter(struct copy *c, int64_t source_end)
 // That would bring back the records that were deleted here before a demotion.
 static bool copy_is_empty_beyond(const struct copy *c, int64_t source_start)
 {
-    return !copy_is_proven(c) && !c->planned->written_back && c->fetch.tail == c->partition->start &&
+    return !copy_is_proven(c) && !c->planned->history.written_back && c->fetch.tail == c->partition->start &&
            source_start >= 0 && source_start < c->fetch.tail;
 }
 

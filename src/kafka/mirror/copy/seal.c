@@ -15,7 +15,7 @@ static struct copy *copy_led(const struct mirror *mirror, const struct planned_t
 
 static bool promotion_is_running(const struct copy *c, int64_t id)
 {
-    return c->planned->promoting && c->worker->mirror->plan.homes.promotion.id == id;
+    return c->planned->state == TOPIC_PROMOTING && c->worker->mirror->plan.homes.promotion.id == id;
 }
 
 static void seal_set_state(struct copy *c, enum seal_state state)
@@ -44,7 +44,7 @@ static void seal_store(struct copy *c)
 // The view of the plan is current now.
 static void seal_undo(struct copy *c)
 {
-    if (!c->planned || c->planned->promoted || promotion_is_running(c, c->row.promotion))
+    if (!c->planned || plan_is_promoted(c->planned) || promotion_is_running(c, c->row.promotion))
         return;
     c->row.promotion = c->row.markers = 0;
     c->row.last_mirrored_offset = c->row.last_mirrored_epoch = -1;
@@ -67,7 +67,7 @@ static void seal_await_outcome(struct copy *c)
 {
     if (promotion_is_running(c, c->row.promotion))
         return;
-    if (!c->planned->promoted)
+    if (!plan_is_promoted(c->planned))
         registry_sync(c->worker->all, copy_wait(c, "read the mirror's plan", seal_undo));
     else if (ox_partition_mark(c->partition).read_only)
         ox_partition_refresh(c->partition, copy_wait(c, "read the topic's properties", copy_refreshed));
@@ -79,7 +79,7 @@ static void seal_await_outcome(struct copy *c)
 bool seal_advance(struct copy *c)
 {
     if (c->row.stage >= STAGE_STOPPING)
-        return c->planned->promoted;
+        return plan_is_promoted(c->planned);
     if (c->row.promotion) {
         seal_await_outcome(c);
         return true;
@@ -106,7 +106,7 @@ bool seal_is_drained(const struct mirror *mirror)
 {
     if (mirror->worker)
         OX_MAP_EACH_OF(&mirror->worker->copies, struct copy, node, c)
-            if (c->planned && c->planned->promoting && !forwards_are_drained(c))
+            if (c->planned && c->planned->state == TOPIC_PROMOTING && !forwards_are_drained(c))
                 return false;
     return true;
 }

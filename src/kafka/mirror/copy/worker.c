@@ -320,7 +320,8 @@ static void worker_free(struct worker *w)
 
 static bool worker_wants(const struct worker *w, const struct planned_topic *t)
 {
-    return w->all->running && t->phase > PHASE_ADDING && (t->phase < PHASE_STOPPED || (t->promoted && t->written_back));
+    return w->all->running && t->phase > PHASE_ADDING &&
+           (t->phase < PHASE_STOPPED || (plan_is_promoted(t) && t->history.written_back));
 }
 
 // The copy of an earlier run must end before its successor can be added.

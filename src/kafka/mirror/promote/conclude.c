@@ -99,7 +99,7 @@ static ox_step committed_release(struct ox_seq *s)
     }
     for (const struct planned_topic *t; c->n_releases < MARKS_AT_ONCE && (t = plan_next(&c->plan, c->released));
          c->released = t) {
-        if (!t->promoting)
+        if (t->state != TOPIC_PROMOTING)
             continue;
         struct release *r = &c->releases[c->n_releases++];
         *r = (struct release){{.name = t->name, .id = t->id, .edit = release_mark}, t->run};

@@ -79,7 +79,7 @@ static enum ox_err edit_begin(struct driver *d, struct plan *plan)
         struct planned_topic *t = plan_find(plan, ours->name);
         if (!plan_writes_back(t) || t->run != ours->run)
             return OX_E_BUSY;
-        t->demoting = true;
+        plan_set_state(t, TOPIC_DEMOTING);
         d->back.run = OX_MAX(d->back.run, t->run + 2);
     }
     OX_MAP_EACH_OF(&d->promote->groups, const struct note, node, found) {
@@ -104,7 +104,7 @@ static enum ox_err edit_commit(struct driver *d, struct plan *plan)
 {
     DEMOTING_EACH(&d->plan, ours) {
         struct planned_topic *t = plan_find(plan, ours->name);
-        if (!plan_writes_back(t) || !t->demoting || t->partitions != ours->partitions)
+        if (!t || t->state != TOPIC_DEMOTING || t->partitions != ours->partitions)
             return OX_E_BUSY;
         plan_demote(t, d->back.run);
         for (int32_t i = 0; i < t->partitions; i++)
@@ -282,11 +282,13 @@ static ox_step demotion_widen(struct ox_seq *s)
     size_t staying = 0;
     OX_JSON_EACH(d->answers, answer) {
         struct planned_topic *t = plan_find(&d->plan, ox_json_text_or(answer, "tied", ""));
-        if (plan_writes_back(t) && !t->demoting)
-            t->demoting = has_grown = true;
-        else if (t && !t->demoting && staying++ < PROBLEMS_NAMED_MAX)
+        if (t && t->state == TOPIC_WRITTEN_BACK) {
+            plan_set_state(t, TOPIC_DEMOTING);
+            has_grown = true;
+        } else if (t && t->state != TOPIC_DEMOTING && staying++ < PROBLEMS_NAMED_MAX) {
             driver_warn(d, "group '%.200s' also reads %s, which is not written back, so its consumers must stay here",
                         ox_json_text_or(answer, "by", ""), t->name);
+        }
     }
     if (!has_grown)
         return demotion_begin(s);
@@ -329,8 +331,9 @@ static ox_step demotion_choose(struct ox_seq *s)
     const struct ox_mirror_promote *p = d->promote;
     bool suits = p->n_topics > 0;
     PLAN_EACH(&d->plan, t) {
-        t->demoting = p->n_topics == 0 && plan_writes_back(t);
-        suits |= t->demoting || (t->demoted && plan_forwards(t));
+        if (p->n_topics == 0 && plan_writes_back(t))
+            plan_set_state(t, TOPIC_DEMOTING);
+        suits |= t->state == TOPIC_DEMOTING || (t->history.demoted && plan_forwards(t));
     }
     if (!suits)
         return driver_fail(d, OX_E_CONFLICT, "no topic is written back. Only a promotion with --write-back can be reversed");
@@ -338,11 +341,12 @@ static ox_step demotion_choose(struct ox_seq *s)
         struct planned_topic *t = plan_find(&d->plan, item->name);
         if (!t)
             return driver_fail(d, OX_E_TOPIC_NOT_FOUND, "%.249s: the topic is not in this mirror", item->name);
-        if (!plan_writes_back(t) && !(t->demoted && plan_forwards(t)))
+        if (!plan_writes_back(t) && !(t->history.demoted && plan_forwards(t)))
             return driver_fail(d, OX_E_CONFLICT,
                                "%s: the topic is not written back. Only a promotion with --write-back can be reversed",
                                t->name);
-        t->demoting = plan_writes_back(t);
+        if (plan_writes_back(t))
+            plan_set_state(t, TOPIC_DEMOTING);
     }
     return demotion_connect(d);
 }

@@ -21,7 +21,7 @@
 
 #define PROMOTING_EACH(plan, t) \
     PLAN_EACH(plan, t)          \
-        if (t->promoting)
+        if (t->state == TOPIC_PROMOTING)
 
 // A request is {"verb", "mirror", "promotion", "timeoutMs", ...}. The numbers are sent. The broker first brings its view of
 // the plans up to date. The result is an array of objects, and {"problem": TEXT} among them fails the promotion.

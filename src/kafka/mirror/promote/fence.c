@@ -38,12 +38,13 @@ static struct fencing *fencing_of(struct ox_seq *s)
 
 bool fence_is_left_over(const struct planned_topic *t)
 {
-    return t->fence && !t->promoting && t->phase == PHASE_COPYING;
+    return t->fence && t->state != TOPIC_PROMOTING && t->phase == PHASE_COPYING;
 }
 
 static bool fencing_concerns(const struct fencing *f, const struct planned_topic *t)
 {
-    return f->verb == FENCE_LOWER ? fence_is_left_over(t) : t->promoting && (t->fence || f->verb == FENCE_PLAN);
+    return f->verb == FENCE_LOWER ? fence_is_left_over(t)
+                                  : t->state == TOPIC_PROMOTING && (t->fence || f->verb == FENCE_PLAN);
 }
 
 static ox_step fencing_fail(struct fencing *f, enum ox_err err, const char *why)

@@ -47,7 +47,7 @@ static ox_step marking_next(struct ox_seq *s)
         if (marked_outcome(&k->topics[k->count - 1]))
             return OX_FINISH(s, marked_outcome(&k->topics[k->count - 1]));
     for (const struct planned_topic *t; k->count < MARKS_AT_ONCE && (t = plan_next(k->plan, k->last)); k->last = t) {
-        if (!t->demoting)
+        if (t->state != TOPIC_DEMOTING)
             continue;
         struct marked *m = &k->topics[k->count++];
         *m = (struct marked){{.name = t->name, .id = t->id, .edit = marked_edit}, k, t};

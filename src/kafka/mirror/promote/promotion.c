@@ -18,7 +18,7 @@ static bool driver_sees_all(const struct driver *d, const struct plan *plan, boo
 {
     PROMOTING_EACH(&d->plan, ours) {
         const struct planned_topic *t = plan ? plan_find(plan, ours->name) : NULL;
-        if (!t || t->run != ours->run || !(promoted ? t->promoted : plan_forwards(t)))
+        if (!t || t->run != ours->run || !(promoted ? plan_is_promoted(t) : plan_forwards(t)))
             return false;
     }
     return true;
@@ -29,7 +29,7 @@ static bool driver_sees_stopping(const struct driver *d)
     const struct mirror *mirror = registry_find(d->all, d->promote->mirror);
     PLAN_EACH(&d->plan, ours) {
         const struct planned_topic *t = mirror ? plan_find(&mirror->plan, ours->name) : NULL;
-        if ((ours->promoting || ours->promoted) && t && t->run == ours->run && t->phase != PHASE_STOPPED)
+        if ((ours->state == TOPIC_PROMOTING || plan_is_promoted(ours)) && t && t->run == ours->run && t->phase != PHASE_STOPPED)
             return true;
     }
     return false;
@@ -284,8 +284,8 @@ static bool driver_has_same_topics(const struct driver *d, const struct plan *pl
 {
     PLAN_EACH(plan, t) {
         const struct planned_topic *ours = plan_find(&d->plan, t->name);
-        bool wanted = ours && ours->promoting;
-        if (t->promoting != wanted || (wanted && (ours->run != t->run || ours->partitions != t->partitions)))
+        bool wanted = ours && ours->state == TOPIC_PROMOTING;
+        if ((t->state == TOPIC_PROMOTING) != wanted || (wanted && (ours->run != t->run || ours->partitions != t->partitions)))
             return false;
     }
     return true;
@@ -298,10 +298,9 @@ static enum ox_err edit_begin(struct driver *d, struct plan *plan)
         return OX_E_BUSY;
     PROMOTING_EACH(&d->plan, ours) {
         struct planned_topic *t = plan_find(plan, ours->name);
-        if (!plan_forwards(t) || plan_is_fenced(t))
+        if (!plan_forwards(t) || plan_is_fenced(t) || t->deletion)
             return OX_E_BUSY;
-        t->promoting = true;
-        t->writes_back = d->promote->write_back;
+        plan_set_state(t, TOPIC_PROMOTING);
     }
     homes_connect(plan);
     driver_list_set(d, plan);
@@ -631,8 +630,9 @@ static ox_step driver_choose(struct ox_seq *s)
     struct ox_mirror_promote *p = d->promote;
     bool any_promoted = false;
     PLAN_EACH(&d->plan, t) {
-        t->promoting = p->n_topics == 0 && plan_forwards(t);
-        any_promoted |= t->promoted && (t->writes_back || !p->write_back);
+        if (p->n_topics == 0 && plan_forwards(t))
+            plan_set_state(t, TOPIC_PROMOTING);
+        any_promoted |= p->write_back ? plan_writes_back(t) : plan_is_promoted(t);
     }
     if (p->n_topics == 0 && !d->plan.forwards && !any_promoted)
         return driver_fail(d, OX_E_CONFLICT, "no topic is forwarded: run `oxbowctl mirrors forward` first");
@@ -640,13 +640,14 @@ static ox_step driver_choose(struct ox_seq *s)
         struct planned_topic *t = plan_find(&d->plan, item->name);
         if (!t)
             return driver_fail(d, OX_E_TOPIC_NOT_FOUND, "%.249s: the topic is not in this mirror", item->name);
-        if (!plan_forwards(t) && !t->promoted)
+        if (!plan_forwards(t) && !plan_is_promoted(t))
             return driver_fail(d, OX_E_CONFLICT, "%s: the topic is not forwarded%s", t->name,
                                t->phase < PHASE_STOPPING ? ": run `oxbowctl mirrors forward` first" : ", and has failed over");
-        if (p->write_back && t->promoted && !t->writes_back)
+        if (p->write_back && t->state == TOPIC_PROMOTED)
             return driver_fail(d, OX_E_CONFLICT,
                                "%s: the topic has been promoted already, and a write-back cannot begin later", t->name);
-        t->promoting = !t->promoted;
+        if (plan_forwards(t))
+            plan_set_state(t, TOPIC_PROMOTING);
     }
     homes_connect(&d->plan);
     driver_list_set(d, &d->plan);

@@ -143,7 +143,7 @@ static void group_add(struct promotion_request *q, const struct plan *plan, stru
     membership_start(g);
     OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic) {
         const struct planned_topic *t = plan_find(plan, topic->name);
-        if (t && ox_kafka_uuid_equal(t->id, topic->id) && (t->demoting || t->phase == PHASE_COPYING))
+        if (t && ox_kafka_uuid_equal(t->id, topic->id) && (t->state == TOPIC_DEMOTING || t->phase == PHASE_COPYING))
             group_list_offsets(q, topic, out);
     }
 }

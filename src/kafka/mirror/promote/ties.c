@@ -67,7 +67,7 @@ ox_step ties_start(struct driver *d, ox_step_fn next)
 {
     bool partial = false;
     PLAN_EACH(&d->plan, t)
-        partial |= plan_forwards(t) && !t->promoting;
+        partial |= plan_forwards(t) && t->state != TOPIC_PROMOTING;
     if (!partial || d->promote->force)
         return next(&d->seq);
     d->next = next;

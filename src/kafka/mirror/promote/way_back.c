@@ -167,7 +167,8 @@ static void mirror_warn_of_staying(struct driver *d)
     const char *example = NULL;
     size_t count = 0;
     PLAN_EACH(&d->plan, t)
-        if (t->phase == PHASE_STOPPED && !t->demoting && ox_kafka_topic_find(d->all->server, t->name) && count++ == 0)
+        if (t->phase == PHASE_STOPPED && t->state != TOPIC_DEMOTING && ox_kafka_topic_find(d->all->server, t->name) &&
+            count++ == 0)
             example = t->name;
     if (example)
         driver_warn(d, "topics that are not written back stay here, and so must their clients: %s (%zu in all)",
@@ -185,7 +186,7 @@ static void mirror_check(struct driver *d)
                     "the permission Write from the applications there instead");
     if (d->plan.logs_in && !ox_auth_authorizes(d->all->shard->auth))
         problem_add(d, MIRROR_UNAUTHORIZED_TEXT);
-    if (schemas && schemas->phase > PHASE_COPYING && !schemas->writes_back)
+    if (schemas && schemas->phase > PHASE_COPYING && !plan_writes_back(schemas))
         driver_warn(d, "the topic " SCHEMAS_TOPIC
                        " is not written back, so the source lacks the schemas that are registered here");
 }
@@ -267,7 +268,7 @@ static ox_step way_back_take_starts(struct ox_seq *s)
     if (s->err)
         return driver_fail(d, s->err, "%s", d->ends.why);
     PLAN_EACH(&d->plan, t)
-        if (t->demoting)
+        if (t->state == TOPIC_DEMOTING)
             topic_list_starts(d, t);
     return OX_GOTO(s, way_back_ask_brokers);
 }

@@ -224,7 +224,8 @@ static bool alter_take(struct errand *e, const void *answer)
 static bool alter_is_shown(const struct errand *e, const struct ox_kafka_topic *local, const struct planned_topic *planned)
 {
     bool changed = local && (local->configs.count != e->configs.count || !ox_kv_contains(&local->configs, &e->configs));
-    return e->syncs >= (changed ? 1 : CONFIG_SYNCS) && !(planned && (planned->promoting || planned->promoted));
+    return e->syncs >= (changed ? 1 : CONFIG_SYNCS) &&
+           !(planned && (planned->state == TOPIC_PROMOTING || plan_is_promoted(planned)));
 }
 
 // ---- deleting records
@@ -410,7 +411,8 @@ static ox_step errand_judge(struct ox_seq *s)
     if (errand_is_late(e))
         return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT,
                            "this cluster does not show it as the source does yet. See `oxbowctl mirrors describe`");
-    if (e->client->partition || (planned && (planned->promoting || plan_is_fenced(planned) || planned->deletion)))
+    if (e->client->partition ||
+        (planned && (planned->state == TOPIC_PROMOTING || plan_is_fenced(planned) || planned->deletion)))
         return OX_PARK(s, &e->all->progress_waiters, LOOK_NS, errand_look);
     if (e->api->key == OX_KAFKA_API_DELETE_TOPICS && planned && planned->run == e->run && !e->update.name) {
         e->update = (struct registry_update){.name = e->mirror, .edit = delete_edit};
@@ -459,7 +461,7 @@ static ox_step errand_send(struct ox_seq *s)
     const struct ox_kafka_topic *local = ox_kafka_topic_find(e->all->server, e->client->topic);
     if (s->err)
         return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT, e->survey.why);
-    if (!mirror || !mirror_claims(mirror, e->client->topic) || (planned && planned->promoting))
+    if (!mirror || !mirror_claims(mirror, e->client->topic) || (planned && planned->state == TOPIC_PROMOTING))
         return OX_GOTO(s, errand_survey);
     int32_t controller = e->survey.listing->controller_id;
     e->id = survey_find(&e->survey, e->client->topic)->id;
@@ -487,7 +489,7 @@ static ox_step errand_survey(struct ox_seq *s)
     if (errand_is_late(e) || !mirror->source)
         return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT, "this broker cannot reach it now");
     const struct planned_topic *planned = plan_find(&mirror->plan, e->client->topic);
-    if (planned && planned->promoting)
+    if (planned && planned->state == TOPIC_PROMOTING)
         return OX_PARK(s, &e->all->plan_waiters, e->deadline_ns - ox_now_ns(s->loop), errand_survey);
     if (!e->client->asked_ns)
         e->client->asked_ns = ox_now_ns(s->loop);

@@ -84,7 +84,7 @@ static bool returning_is_late(const struct relay *v)
     OX_MAP_EACH_OF(&v->all->mirrors, const struct mirror, node, mirror)
         OX_MAP_EACH_OF(&v->named, const struct note, node, named) {
             const struct planned_topic *t = plan_find(&mirror->plan, named->name);
-            if (t && t->demoting && mirror->plan.homes.promotion.step != DEMOTION_UNDOING &&
+            if (t && t->state == TOPIC_DEMOTING && mirror->plan.homes.promotion.step != DEMOTION_UNDOING &&
                 plan_filters_group(&mirror->plan.filters, v->group->group_id))
                 return true;
         }

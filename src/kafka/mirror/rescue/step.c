@@ -408,7 +408,7 @@ static ox_step step_choose_offset(struct ox_seq *s)
                          *v->starts.why ? v->starts.why : survey_error_text(source->error));
     if (plan_is_replaced(t, source->id))
         return STEP_FAIL(v, "the topic has been deleted and created again at the source");
-    g->run = t->written_back ? t->run : 0;
+    g->run = t->history.written_back ? t->run : 0;
     int64_t scanned = ox_json_int(v->carried, "scanned");
     v->scanning = OX_MAX(scanned, v->stored.next) < g->copy_end;
     g->next = OX_MAX(v->stored.next, v->scanning ? scanned : gather_first_offset(g));

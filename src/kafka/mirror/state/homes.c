@@ -97,7 +97,7 @@ static bool relayed_uses_forwarded(const struct plan *p, const struct relayed *r
 {
     OX_MAP_EACH_OF(&r->topics, const struct note, node, used) {
         const struct planned_topic *t = plan_find(p, used->name);
-        if (promoting_only ? plan_forwards(t) && t->promoting : plan_claims(p, used->name))
+        if (promoting_only ? plan_forwards(t) && t->state == TOPIC_PROMOTING : plan_claims(p, used->name))
             return true;
     }
     return false;
@@ -119,7 +119,7 @@ static void pattern_spread(struct plan *p, struct relayed *pattern)
     OX_MAP_EACH_OF(&pattern->topics, const struct note, node, used) {
         struct planned_topic *t = plan_find(p, used->name);
         if (plan_forwards(t))
-            t->promoting = true;
+            plan_set_state(t, TOPIC_PROMOTING);
     }
     OX_MAP_EACH_OF(&pattern->groups, const struct note, node, used) {
         struct relayed *group = relayed_find(&p->homes.groups, used->name);
@@ -155,13 +155,13 @@ void homes_end_promotion(struct plan *p, int64_t now_ms)
     struct homes *h = &p->homes;
     bool committed = h->promotion.step == PROMOTION_COMMITTED;
     PLAN_EACH(p, t) {
-        if (t->promoting && committed) {
-            t->promoted = true;
+        if (t->state == TOPIC_PROMOTING && committed) {
+            plan_set_state(t, h->promotion.writes_back ? TOPIC_WRITTEN_BACK : TOPIC_PROMOTED);
             t->phase = PHASE_RELEASED;
             t->failed_over_ms = now_ms;
+        } else if (t->state == TOPIC_PROMOTING) {
+            plan_set_state(t, TOPIC_FORWARDED);
         }
-        t->writes_back &= t->promoted;
-        t->promoting = false;
     }
     relayed_end_promotion(&h->groups, committed);
     relayed_end_promotion(&h->patterns, committed);
@@ -179,12 +179,12 @@ static bool relayed_uses(const struct plan *p, const struct relayed *r, bool (*s
 
 static bool topic_is_demoting(const struct planned_topic *t)
 {
-    return t && t->demoting;
+    return t && t->state == TOPIC_DEMOTING;
 }
 
 static bool topic_is_demoted(const struct planned_topic *t)
 {
-    return t && t->demoted;
+    return t && t->history.demoted;
 }
 
 void homes_connect_demotion(struct plan *p)
@@ -195,8 +195,10 @@ void homes_connect_demotion(struct plan *p)
             pattern->demoting |= pattern->promoted && relayed_uses(p, pattern, topic_is_demoting);
             OX_MAP_EACH_OF(&pattern->topics, const struct note, node, used) {
                 struct planned_topic *t = plan_find(p, used->name);
-                if (pattern->demoting && plan_writes_back(t) && !t->demoting)
-                    t->demoting = grown = true;
+                if (pattern->demoting && t && t->state == TOPIC_WRITTEN_BACK) {
+                    plan_set_state(t, TOPIC_DEMOTING);
+                    grown = true;
+                }
             }
         }
     }
@@ -223,8 +225,8 @@ void homes_end_demotion(struct plan *p, bool committed)
         if (group->promoted && committed && relayed_uses(p, group, topic_is_demoting))
             relayed_remove(&h->groups, group);
     }
-    PLAN_EACH(p, t)
-        t->demoting = false;
+    DEMOTING_EACH(p, t)
+        plan_set_state(t, committed ? TOPIC_FORWARDED : TOPIC_WRITTEN_BACK);
     h->promotion.step = PROMOTION_NONE;
 }
 
@@ -242,15 +244,25 @@ static bool group_is_in_transactions(const struct homes *h, const struct relayed
     return false;
 }
 
+// A failover comes too late for a promotion that is committed, and for a copy that is being discarded (see plan_tidy).
+static void topic_settle_failover(struct plan *p, struct planned_topic *t)
+{
+    if (t->state == TOPIC_PROMOTING && p->homes.promotion.step == PROMOTION_COMMITTED) {
+        t->phase = PHASE_COPYING;
+        return;
+    }
+    if (t->state == TOPIC_PROMOTING)
+        homes_end_promotion(p, 0);
+    if (t->deletion != DELETION_DISCARDING)
+        plan_set_state(t, TOPIC_FAILED_OVER);
+}
+
 void homes_tidy(struct plan *p)
 {
     struct homes *h = &p->homes;
-    PLAN_EACH(p, t) {
-        if (t->promoting && h->promotion.step == PROMOTION_COMMITTED)
-            t->phase = PHASE_COPYING;
-        else if (t->promoting && !plan_forwards(t))
-            homes_end_promotion(p, 0);
-    }
+    PLAN_EACH(p, t)
+        if (t->phase >= PHASE_STOPPING && !plan_is_promoted(t))
+            topic_settle_failover(p, t);
     bool split = p->forwards = homes_are_split(p);
     OX_MAP_EACH_OF(&h->patterns, struct relayed, node, pattern) {
         pattern->promoted |= !relayed_uses_forwarded(p, pattern, false);

@@ -79,7 +79,7 @@ void homes_connect(struct plan *p);
 void homes_end_promotion(struct plan *p, int64_t now_ms);
 // Marks the patterns that have used a topic that is marked as demoting, and their other written-back topics.
 void homes_connect_demotion(struct plan *p);
-// Ends the demotion. If it is committed, the groups and patterns that it marks are relayed again.
+// Ends the demotion. If it is committed, its topics are forwarded, and the groups and patterns that it marks are relayed.
 void homes_end_demotion(struct plan *p, bool committed);
 // True if a transactional id is relayed together with a demoted topic. A producer that has begun here is then fenced.
 bool homes_have_returned(const struct plan *p, const char *id);

@@ -43,7 +43,7 @@ enum link_state link_check(const struct plan *plan, const struct link *l)
     OX_MAP_EACH_OF(&l->topics, const struct note, node, used) {
         const struct planned_topic *t = plan_find(plan, used->name);
         missing |= !user || !notes_last(&user->topics, used->name);
-        blocked |= t && t->promoting;
+        blocked |= t && t->state == TOPIC_PROMOTING;
     }
     return !missing ? LINK_RECORDED : blocked ? LINK_BLOCKED : LINK_MISSING;
 }

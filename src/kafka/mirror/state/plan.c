@@ -24,7 +24,7 @@ struct planned_topic *plan_add(struct plan *p, const char *name)
 {
     struct planned_topic *t = ox_malloc(sizeof *t), *old = plan_find(p, name);
     t->name = ox_strdup(name);
-    t->written_back = old && old->written_back;
+    t->history.written_back = old && old->history.written_back;
     if (old)
         plan_remove(p, old);
     ox_map_put_str(&p->topics, &t->node, t->name);
@@ -40,28 +40,67 @@ void plan_remove(struct plan *p, struct planned_topic *t)
     ox_free(t);
 }
 
+static bool state_forwards(enum topic_state state)
+{
+    return state == TOPIC_FORWARDED || state == TOPIC_PROMOTING;
+}
+
+// A command that is repeated, or that names a topic twice, enters the same state again.
+void plan_set_state(struct planned_topic *t, enum topic_state state)
+{
+    static const unsigned allowed[] = {
+        [TOPIC_MIRRORED] = FROM(TOPIC_FORWARDED),
+        [TOPIC_FORWARDED] = FROM(TOPIC_MIRRORED) | FROM(TOPIC_PROMOTING) | FROM(TOPIC_DEMOTING),
+        [TOPIC_PROMOTING] = FROM(TOPIC_FORWARDED),
+        [TOPIC_PROMOTED] = FROM(TOPIC_PROMOTING) | FROM(TOPIC_WRITTEN_BACK),
+        [TOPIC_WRITTEN_BACK] = FROM(TOPIC_PROMOTING) | FROM(TOPIC_DEMOTING),
+        [TOPIC_DEMOTING] = FROM(TOPIC_WRITTEN_BACK),
+        [TOPIC_FAILED_OVER] = FROM(TOPIC_MIRRORED) | FROM(TOPIC_FORWARDED),
+    };
+    bool was_created_here = !t->run && state == TOPIC_WRITTEN_BACK;
+    OX_ASSERT(state == t->state || was_created_here || allowed[state] & FROM(t->state));
+    t->history.failed_over_forwarded |= t->state == TOPIC_FORWARDED && state == TOPIC_FAILED_OVER;
+    t->history.written_back |= state == TOPIC_WRITTEN_BACK;
+    t->history.demoted |= t->state == TOPIC_DEMOTING && state == TOPIC_FORWARDED;
+    t->state = state;
+}
+
 bool plan_forwards(const struct planned_topic *t)
 {
-    return t && t->forwarding && t->phase == PHASE_COPYING;
+    return t && state_forwards(t->state) && t->phase == PHASE_COPYING;
 }
 
 bool plan_writes_back(const struct planned_topic *t)
 {
-    return t && t->writes_back && t->promoted;
+    return t && (t->state == TOPIC_WRITTEN_BACK || t->state == TOPIC_DEMOTING);
+}
+
+bool plan_will_write_back(const struct plan *p, const struct planned_topic *t)
+{
+    return plan_writes_back(t) || (t && t->state == TOPIC_PROMOTING && p->homes.promotion.writes_back);
+}
+
+bool plan_is_promoted(const struct planned_topic *t)
+{
+    return plan_writes_back(t) || (t && t->state == TOPIC_PROMOTED);
+}
+
+bool plan_keeps_producers(const struct planned_topic *t)
+{
+    return t->state == TOPIC_FAILED_OVER ? t->history.failed_over_forwarded : t->state != TOPIC_MIRRORED;
 }
 
 int64_t plan_rewritten_to(const struct planned_topic *t, int32_t partition)
 {
-    return t->written_back && partition < t->n_keep ? t->keep[partition] : 0;
+    return t->history.written_back && partition < t->n_keep ? t->keep[partition] : 0;
 }
 
 void plan_demote(struct planned_topic *t, int64_t run)
 {
-    OX_ASSERT(plan_writes_back(t) && run > t->run);
+    OX_ASSERT(t->state == TOPIC_DEMOTING && run > t->run);
     t->run = run;
     t->phase = PHASE_COPYING;
-    t->forwarding = t->demoted = true;
-    t->promoted = t->writes_back = t->truncates = t->recopies = t->recreated = false;
+    t->truncates = t->recopies = t->recreated = false;
     t->failed_over_ms = t->added = 0;
     ox_free(t->rescued.items);
     t->rescued = (struct rescued_list){0};
@@ -72,7 +111,7 @@ void plan_demote(struct planned_topic *t, int64_t run)
 
 static bool topic_is_claimed(const struct planned_topic *t)
 {
-    return t->forwarding && t->phase <= PHASE_COPYING;
+    return state_forwards(t->state) && t->phase <= PHASE_COPYING;
 }
 
 bool plan_is_replaced(const struct planned_topic *t, struct ox_kafka_uuid source_id)
@@ -123,7 +162,7 @@ bool plan_claims(const struct plan *p, const char *name)
 // No leader has copied anything of a topic that is being added.
 void plan_begin_deletion(struct planned_topic *t, bool keeps)
 {
-    if (!topic_is_claimed(t) || t->promoting || plan_is_fenced(t) || t->deletion)
+    if (!topic_is_claimed(t) || t->state == TOPIC_PROMOTING || plan_is_fenced(t) || t->deletion)
         return;
     t->deletion = keeps && t->phase == PHASE_COPYING ? DELETION_KEEPING : DELETION_DISCARDING;
     if (t->deletion == DELETION_DISCARDING)
@@ -137,7 +176,7 @@ void plan_begin_deletion(struct planned_topic *t, bool keeps)
 void plan_end_deletion(struct plan *p, struct planned_topic *t)
 {
     OX_ASSERT(t->deletion == DELETION_DISCARDING);
-    if (t->forwarding)
+    if (plan_keeps_producers(t))
         notes_add(&p->deleted, t->name, "");
     plan_remove(p, t);
 }
@@ -148,7 +187,6 @@ void plan_tidy(struct plan *p, bool released)
     PLAN_EACH(p, t) {
         if (t->deletion == DELETION_DISCARDING)
             t->phase = OX_MIN(t->phase, PHASE_COPYING);
-        t->written_back |= plan_writes_back(t);
         t->paused |= t->deletion && t->phase <= PHASE_COPYING;
     }
     bool others = plan_has_forwarded(p);
@@ -345,6 +383,19 @@ static void keep_decode(struct planned_topic *t, const json_t *in)
         t->keep[t->n_keep++] = json_is_integer(offset) ? json_integer_value(offset) : INT64_MAX;
 }
 
+static enum topic_state state_decode(const json_t *in, enum topic_phase phase)
+{
+    if (ox_json_true(in, "promoted") && ox_json_true(in, "writesBack"))
+        return ox_json_true(in, "demoting") ? TOPIC_DEMOTING : TOPIC_WRITTEN_BACK;
+    if (ox_json_true(in, "promoted"))
+        return TOPIC_PROMOTED;
+    if (phase >= PHASE_STOPPING)
+        return TOPIC_FAILED_OVER;
+    if (ox_json_true(in, "forwarding"))
+        return ox_json_true(in, "promoting") ? TOPIC_PROMOTING : TOPIC_FORWARDED;
+    return TOPIC_MIRRORED;
+}
+
 static bool topic_decode(struct planned_topic *t, json_t *in)
 {
     const char *id;
@@ -364,13 +415,11 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
     t->recopies = ox_json_true(in, "recopies");
     t->added = OX_MAX(ox_json_int(in, "added"), 0);
     t->recreated = ox_json_true(in, "recreated");
-    t->forwarding = ox_json_true(in, "forwarding");
-    t->promoting = ox_json_true(in, "promoting");
-    t->promoted = ox_json_true(in, "promoted");
-    t->writes_back = ox_json_true(in, "writesBack");
-    t->written_back = ox_json_true(in, "writtenBack");
-    t->demoting = ox_json_true(in, "demoting");
-    t->demoted = ox_json_true(in, "demoted");
+    t->state = state_decode(in, t->phase);
+    t->history =
+        (struct topic_history){.failed_over_forwarded = t->state == TOPIC_FAILED_OVER && ox_json_true(in, "forwarding"),
+                               .written_back = ox_json_true(in, "writtenBack"),
+                               .demoted = ox_json_true(in, "demoted")};
     t->unfenced_ms = ox_json_int(in, "unfencedMs");
     t->fence = (enum topic_fence)OX_MIN(OX_MAX(ox_json_int(in, "fence"), FENCE_NONE), FENCE_ALLOW);
     json_int_t deletion = ox_json_int(in, "deletion");
@@ -438,18 +487,19 @@ struct ox_buf plan_encode(const struct plan *p)
             json_object_set_new(out, "deletion", json_integer(t->deletion));
         if (t->added)
             json_object_update_new(out, json_pack("{s:I, s:b}", "added", (json_int_t)t->added, "recreated", t->recreated));
-        if (t->forwarding || t->fence)
-            json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:i, s:I}", "forwarding", t->forwarding, "promoting",
-                                                  t->promoting, "promoted", t->promoted, "fence", t->fence,
-                                                  "unfencedMs", (json_int_t)t->unfenced_ms));
+        if (plan_keeps_producers(t) || t->fence)
+            json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:i, s:I}", "forwarding", plan_keeps_producers(t),
+                                                  "promoting", t->state == TOPIC_PROMOTING, "promoted", plan_is_promoted(t),
+                                                  "fence", t->fence, "unfencedMs", (json_int_t)t->unfenced_ms));
         if (t->rescued.count)
             json_object_set_new(out, "rescued", rescued_encode(&t->rescued));
-        if (t->writes_back || t->written_back) {
-            json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:b}", "writesBack", t->writes_back, "writtenBack",
-                                                  t->written_back, "demoting", t->demoting, "demoted", t->demoted));
+        if (plan_will_write_back(p, t) || t->history.written_back) {
+            json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:b}", "writesBack", plan_will_write_back(p, t),
+                                                  "writtenBack", t->history.written_back, "demoting",
+                                                  t->state == TOPIC_DEMOTING, "demoted", t->history.demoted));
             format = 5;
         }
-        format = OX_MAX(format, t->rescued.count ? 3 : t->forwarding && t->phase < PHASE_STOPPED ? 2 : 1);
+        format = OX_MAX(format, t->rescued.count ? 3 : plan_keeps_producers(t) && t->phase < PHASE_STOPPED ? 2 : 1);
         json_object_set_new(topics, t->name, out);
     }
     json_auto_t *root = json_pack("{s:i, s:s, s:o, s:o, s:o*}", "format", format, "clusterId", p->cluster_id, "config",

@@ -1,6 +1,7 @@
 // plan.h - what the operator has asked of a mirror, and how far each of its topics has come. No I/O.
 //
-// It is stored as JSON, whose members are named like those of the structs. A change of meaning needs a new "format".
+// It is stored as JSON, whose members are named like those of the structs, except that a topic's state and history are
+// stored as seven booleans. A change of meaning needs a new "format".
 // Format 2 is written only while a topic is forwarded, because release 0.1.0 would drop the homes. Release 0.2.0
 // drops "deleted" and "deletion". That loses no record: the topic stays paused until its deletion is noticed again.
 // It also drops "added" and "recreated", which the next answer of the source restores.
@@ -17,7 +18,28 @@
 #include "kafka/mirror/state/homes.h"
 #include "kafka/mirror/state/rescued.h"
 
-// The numbers are stored. Within a run, the phase only rises.
+// For the table in the setter of a state, which lists the states from which each one can be entered.
+#define FROM(state) (1u << (state))
+
+// Which cluster leads a topic, and where its writes go. state/README.md shows the transitions.
+enum topic_state {
+    TOPIC_MIRRORED,     // the source leads, and writes are refused here
+    TOPIC_FORWARDED,    // the source leads, and writes are passed on to it
+    TOPIC_PROMOTING,    // likewise; waits for the promotion to be completed or undone
+    TOPIC_PROMOTED,     // this cluster leads, for good
+    TOPIC_WRITTEN_BACK, // this cluster leads, and its records go to the source too
+    TOPIC_DEMOTING,     // likewise; waits for the demotion to be committed or undone
+    TOPIC_FAILED_OVER,  // this cluster leads without the source's consent, from PHASE_RELEASED on
+};
+
+// What a topic's earlier states have left behind. Only plan_set_state adds to it.
+struct topic_history {
+    bool failed_over_forwarded; // it was forwarded when its failover began
+    bool written_back;          // in any run, so the two logs may have the same records in other batches
+    bool demoted;               // the run began with a demotion; see plan_rewritten_to
+};
+
+// How far the local topic has followed the state. The numbers are stored. Within a run, the phase only rises.
 enum topic_phase {
     PHASE_ADDING,   // waits for the coordinator to create the topic or make it read-only
     PHASE_COPYING,  // waits for the operator
@@ -47,6 +69,8 @@ struct planned_topic {
     bool shares_id; // the source has topic ids
     int32_t partitions;
     int64_t run;
+    enum topic_state state;       // read-only: see plan_set_state
+    struct topic_history history; // read-only
     enum topic_phase phase;
     int64_t failed_over_ms; // when it became writable; 0 before
     bool paused;
@@ -59,14 +83,8 @@ struct planned_topic {
     int32_t n_keep;
     struct rescued_list rescued;
     // What the source was last seen to have after the failover, in partitions for which there are no rows.
-    int64_t added;   // offsets, including those that have been rescued
-    bool recreated;  // they belong to another topic of this name
-    bool forwarding; // it stays set after the topic has become writable; see plan_forwards
-    bool promoting, promoted;
-    bool writes_back;  // set when its promotion begins; see plan_writes_back
-    bool written_back; // in this run or an earlier one, so the two logs may have the same records in other batches
-    bool demoting;     // it is still written back, until the demotion is committed
-    bool demoted;      // the run began with a demotion; see plan_rewritten_to
+    int64_t added;  // offsets, including those that have been rescued
+    bool recreated; // they belong to another topic of this name
     enum topic_deletion deletion;
     enum topic_fence fence; // set before the ACLs are created, and cleared a minute after they have been deleted
     int64_t unfenced_ms;    // when they were, or 0. A request that creates them may still be on its way
@@ -97,24 +115,32 @@ struct plan {
 
 #define DEMOTING_EACH(plan, t) \
     PLAN_EACH(plan, t)         \
-        if (t->demoting)
+        if (t->state == TOPIC_DEMOTING)
 
 // The topic after `t`, the first for NULL, and NULL after the last.
 struct planned_topic *plan_next(const struct plan *p, const struct planned_topic *t);
 // The topic of a name, or NULL.
 struct planned_topic *plan_find(const struct plan *p, const char *name);
-// Adds a zeroed topic, in place of any that has the name.
+// Adds a zeroed topic, in place of any that has the name. Until it has a run, it can enter TOPIC_WRITTEN_BACK directly.
 struct planned_topic *plan_add(struct plan *p, const char *name);
 // Removes and frees a topic.
 void plan_remove(struct plan *p, struct planned_topic *t);
+// The setter of a topic's state. It asserts the transition. A failover only raises the phase, and homes_tidy calls this.
+void plan_set_state(struct planned_topic *t, enum topic_state state);
 // True if the topic, which may be NULL, takes writes and is at home at the source.
 bool plan_forwards(const struct planned_topic *t);
 // True if the topic, which may be NULL, has been promoted and its new records are to go to the source too.
 bool plan_writes_back(const struct planned_topic *t);
+// Likewise, or if the promotion that is under way will make it so.
+bool plan_will_write_back(const struct plan *p, const struct planned_topic *t);
+// True if this cluster leads the topic, which may be NULL, after a promotion with or without a write-back.
+bool plan_is_promoted(const struct planned_topic *t);
+// True if the topic is forwarded, or was until this cluster took the lead. Its producers then carry on without an error.
+bool plan_keeps_producers(const struct planned_topic *t);
 // Below this offset, the records of a partition may have been written back in an earlier run. The source has the same
 // committed records there, but other batch headers, and abort markers in place of all markers and aborted records.
 int64_t plan_rewritten_to(const struct planned_topic *t, int32_t partition);
-// Makes a written-back topic a forwarded one, in a new run. The caller fills in `keep`.
+// Begins the new run of a topic that is being demoted. The caller fills in `keep`, and then calls homes_end_demotion.
 void plan_demote(struct planned_topic *t, int64_t run);
 // True if the id that the source gives for the topic's name, which may be zero, shows that it is another topic.
 bool plan_is_replaced(const struct planned_topic *t, struct ox_kafka_uuid source_id);

@@ -121,9 +121,9 @@ static void tie(struct world *w, bool input, bool output)
     struct planned_topic *out = plan_add(&w->plan, "out");
     struct relayed *pattern = homes_add_pattern(&w->plan.homes, "g-.*");
     out->phase = PHASE_COPYING;
-    out->forwarding = w->t->forwarding = true;
-    out->promoting = pattern->promoting = output;
-    w->t->promoting = input;
+    out->state = output ? TOPIC_PROMOTING : TOPIC_FORWARDED;
+    w->t->state = input ? TOPIC_PROMOTING : TOPIC_FORWARDED;
+    pattern->promoting = output;
     notes_add(&pattern->topics, "out", "");
     notes_add(&w->names, "g", "g-1");
     notes_add(&w->tied_topics, "g", "t");
@@ -259,7 +259,7 @@ static struct planned_topic *copied_schemas(struct world *w, bool served, int64_
     X(accepted,              "",     "behind?",       GROUP(BEHIND); w->e.accepted = "limits,behind") \
     X(another_accepted,      "RP",   "behind? hiddenGroups", GROUP(BEHIND); HIDDEN(GROUPS); w->e.accepted = "behind") \
     X(not_acceptable,        "RCPFW", "state",         w->after.error = "broken"; w->e.accepted = "state") \
-    X(forwarded,             "",     "forwarded?",    w->t->forwarding = true) \
+    X(forwarded,             "",     "forwarded?",    w->t->state = TOPIC_FORWARDED) \
     X(throttled,             "",     "throttled?",    w->after.throttled = true) \
     X(gap,                   "",     "gap?",          w->after.gap_records = 3) \
     X(message_size,          "",     "messageSize?",  notes_add(&w->status->topic_warnings, "t", "x")) \

@@ -405,8 +405,8 @@ static void judge_tie(struct judge *j, const char *name, const char *id)
     const char *missing = moves ? pattern_find_topic(plan, pattern) : NULL;
     for (size_t i = 0; !missing && i < topics->count; i++) {
         const struct planned_topic *t = plan_find(plan, topics->texts[i]);
-        if (plan_forwards(t) && t->promoting != pattern->promoting)
-            missing = t->promoting ? pattern_find_topic(plan, pattern) : t->name;
+        if (plan_forwards(t) && (t->state == TOPIC_PROMOTING) != pattern->promoting)
+            missing = t->state == TOPIC_PROMOTING ? pattern_find_topic(plan, pattern) : t->name;
     }
     judge_if(j, missing, ASK_PROMOTE, "split",
              "group '%.200s' seems to commit in the transactions of the id '%.200s', which would abort while only one "

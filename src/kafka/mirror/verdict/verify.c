@@ -71,7 +71,7 @@ static struct ox_audit *slice_new_audit(const struct slice *v)
     a->compacted = ox_partition_is_compacted(v->target.partition);
     const struct mirror *mirror = registry_find(v->all, v->asked.mirror);
     const struct planned_topic *t = mirror ? plan_find(&mirror->plan, v->asked.topic) : NULL;
-    a->written_back = t && t->written_back;
+    a->written_back = t && t->history.written_back;
     a->stopped = !ox_partition_mark(v->target.partition).read_only;
     a->from = a->compacted && v->asked.begun ? v->asked.from : v->asked.next;
     a->to = v->asked.to;
