@@ -4,7 +4,7 @@
 #include "kafka/admin/handlers.h"
 
 static const struct ox_kafka_handler handlers[] = {
-    {OX_KAFKA_API_METADATA, .handle = kafka_handle_metadata},
+    {OX_KAFKA_API_METADATA, .handle = kafka_handle_metadata, .overlap = OX_KAFKA_LOOKUPS},
     {OX_KAFKA_API_DESCRIBE_TOPIC_PARTITIONS, .handle = kafka_handle_describe_topic_partitions},
     {OX_KAFKA_API_DESCRIBE_CLUSTER, .handle = kafka_handle_describe_cluster},
     {OX_KAFKA_API_CREATE_TOPICS, .handle = kafka_handle_create_topics},

@@ -30,12 +30,12 @@ static void data_fini(struct ox_kafka *k)
 }
 
 static const struct ox_kafka_handler handlers[] = {
-    {OX_KAFKA_API_PRODUCE, kafka_handle_produce, true},
-    {OX_KAFKA_API_FETCH, kafka_handle_fetch, false},
-    {OX_KAFKA_API_LIST_OFFSETS, kafka_handle_list_offsets, false},
-    {OX_KAFKA_API_OFFSET_FOR_LEADER_EPOCH, kafka_handle_offset_for_leader_epoch, false},
-    {OX_KAFKA_API_DELETE_RECORDS, kafka_handle_delete_records, false},
-    {OX_KAFKA_API_DESCRIBE_PRODUCERS, kafka_handle_describe_producers, false},
+    {OX_KAFKA_API_PRODUCE, kafka_handle_produce, OX_KAFKA_APPENDS},
+    {OX_KAFKA_API_FETCH, kafka_handle_fetch, OX_KAFKA_ALONE},
+    {OX_KAFKA_API_LIST_OFFSETS, kafka_handle_list_offsets, OX_KAFKA_POSITIONS},
+    {OX_KAFKA_API_OFFSET_FOR_LEADER_EPOCH, kafka_handle_offset_for_leader_epoch, OX_KAFKA_POSITIONS},
+    {OX_KAFKA_API_DELETE_RECORDS, kafka_handle_delete_records, OX_KAFKA_ALONE},
+    {OX_KAFKA_API_DESCRIBE_PRODUCERS, kafka_handle_describe_producers, OX_KAFKA_ALONE},
 };
 
 const struct ox_kafka_service ox_kafka_data_service = {

@@ -44,6 +44,12 @@ struct searches {
     size_t running;
 };
 
+// Such a partition blocks the connection's next request, so that SEARCHES_MAX also holds for the connection.
+static bool listing_may_search(const struct oxk_list_offsets_request_partition *in)
+{
+    return in->timestamp != LATEST && in->timestamp != EARLIEST;
+}
+
 static void listing_finish(struct listing *l, int64_t offset, int64_t timestamp)
 {
     struct oxk_list_offsets_response_partition *out = l->item.out;
@@ -52,6 +58,8 @@ static void listing_finish(struct listing *l, int64_t offset, int64_t timestamp)
     out->timestamp = timestamp;
     const struct ox_partition *p = l->item.target.partition;
     out->leader_epoch = offset < 0 || !p ? -1 : ox_partition_epoch_at(p, offset);
+    if (listing_may_search(l->item.in))
+        ox_kafka_unblock(l->item.r);
     kafka_item_finish(&l->item);
 }
 
@@ -139,6 +147,10 @@ void kafka_handle_list_offsets(struct ox_kafka_request *r)
     struct oxk_list_offsets_response *response = r->response;
     struct searches *all = r->state = ox_kafka_alloc(r, 1, sizeof *all);
     ox_list_init(&all->waiting);
+    for (size_t i = 0; i < request->n_topics; i++)
+        for (size_t j = 0; j < request->topics[i].n_partitions; j++)
+            if (listing_may_search(&request->topics[i].partitions[j]))
+                ox_kafka_block(r);
     START_ITEMS(r, request, response, name, partition_index, listing_ready, struct listing, true);
     ox_kafka_set_timeout(r, request->timeout_ms, listing_overdue);
     ox_kafka_reply(r);

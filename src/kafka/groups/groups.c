@@ -155,20 +155,21 @@ static void groups_fini(struct ox_kafka *k)
     ox_free(k->groups);
 }
 
+// A handler of the kind OX_KAFKA_GROUPS starts all its work with group_call_start, which keeps the order.
 static const struct ox_kafka_handler handlers[] = {
-    {OX_KAFKA_API_JOIN_GROUP, .handle = groups_handle_join},
-    {OX_KAFKA_API_SYNC_GROUP, .handle = groups_handle_sync},
-    {OX_KAFKA_API_HEARTBEAT, .handle = groups_handle_heartbeat},
-    {OX_KAFKA_API_LEAVE_GROUP, .handle = groups_handle_leave},
-    {OX_KAFKA_API_CONSUMER_GROUP_HEARTBEAT, .handle = groups_handle_consumer_heartbeat},
-    {OX_KAFKA_API_OFFSET_COMMIT, .handle = groups_handle_offset_commit},
-    {OX_KAFKA_API_TXN_OFFSET_COMMIT, .handle = groups_handle_txn_offset_commit},
-    {OX_KAFKA_API_OFFSET_FETCH, .handle = groups_handle_offset_fetch},
-    {OX_KAFKA_API_OFFSET_DELETE, .handle = groups_handle_offset_delete},
-    {OX_KAFKA_API_LIST_GROUPS, .handle = groups_handle_list},
-    {OX_KAFKA_API_DESCRIBE_GROUPS, .handle = groups_handle_describe},
-    {OX_KAFKA_API_CONSUMER_GROUP_DESCRIBE, .handle = groups_handle_consumer_describe},
-    {OX_KAFKA_API_DELETE_GROUPS, .handle = groups_handle_delete},
+    {OX_KAFKA_API_JOIN_GROUP, groups_handle_join, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_SYNC_GROUP, groups_handle_sync, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_HEARTBEAT, groups_handle_heartbeat, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_LEAVE_GROUP, groups_handle_leave, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_CONSUMER_GROUP_HEARTBEAT, groups_handle_consumer_heartbeat, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_OFFSET_COMMIT, groups_handle_offset_commit, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_TXN_OFFSET_COMMIT, groups_handle_txn_offset_commit, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_OFFSET_FETCH, groups_handle_offset_fetch, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_OFFSET_DELETE, groups_handle_offset_delete, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_LIST_GROUPS, groups_handle_list, OX_KAFKA_ALONE},
+    {OX_KAFKA_API_DESCRIBE_GROUPS, groups_handle_describe, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_CONSUMER_GROUP_DESCRIBE, groups_handle_consumer_describe, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_DELETE_GROUPS, groups_handle_delete, OX_KAFKA_GROUPS},
 };
 
 const struct ox_kafka_service ox_kafka_groups_service = {
@@ -184,11 +185,11 @@ const struct ox_kafka_service ox_kafka_groups_service = {
 };
 
 static const struct ox_kafka_handler share_handlers[] = {
-    {OX_KAFKA_API_SHARE_GROUP_HEARTBEAT, .handle = groups_handle_share_heartbeat},
-    {OX_KAFKA_API_SHARE_GROUP_DESCRIBE, .handle = groups_handle_share_describe},
-    {OX_KAFKA_API_DESCRIBE_SHARE_GROUP_OFFSETS, .handle = groups_handle_describe_share_offsets},
-    {OX_KAFKA_API_ALTER_SHARE_GROUP_OFFSETS, .handle = groups_handle_alter_share_offsets},
-    {OX_KAFKA_API_DELETE_SHARE_GROUP_OFFSETS, .handle = groups_handle_delete_share_offsets},
+    {OX_KAFKA_API_SHARE_GROUP_HEARTBEAT, groups_handle_share_heartbeat, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_SHARE_GROUP_DESCRIBE, groups_handle_share_describe, OX_KAFKA_GROUPS},
+    {OX_KAFKA_API_DESCRIBE_SHARE_GROUP_OFFSETS, groups_handle_describe_share_offsets, OX_KAFKA_ALONE},
+    {OX_KAFKA_API_ALTER_SHARE_GROUP_OFFSETS, groups_handle_alter_share_offsets, OX_KAFKA_ALONE},
+    {OX_KAFKA_API_DELETE_SHARE_GROUP_OFFSETS, groups_handle_delete_share_offsets, OX_KAFKA_ALONE},
 };
 
 const struct ox_kafka_service ox_kafka_share_groups_service = {

@@ -18,10 +18,24 @@ static struct ox_kafka_route *request_find_route(struct ox_kafka *k, struct ox_b
     return api && k->routes[api - ox_kafka_apis].handler ? &k->routes[api - ox_kafka_apis] : NULL;
 }
 
-bool kafka_request_is_pipelined(struct ox_kafka *k, struct ox_buf bytes)
+enum ox_kafka_overlap kafka_request_overlap(struct ox_kafka *k, struct ox_buf bytes)
 {
     const struct ox_kafka_route *route = request_find_route(k, bytes);
-    return route && route->handler->pipelined;
+    return route ? route->handler->overlap : OX_KAFKA_ALONE;
+}
+
+static void request_set_overlap_bytes(struct ox_kafka_request *r, size_t bytes)
+{
+    r->session->overlap_bytes = r->session->overlap_bytes - r->overlap_bytes + bytes;
+    r->server->overlap_bytes = r->server->overlap_bytes - r->overlap_bytes + bytes;
+    r->overlap_bytes = bytes;
+}
+
+// A small request can have a large response, which stays in memory until all earlier requests are answered.
+static void request_measure(struct ox_kafka_request *r)
+{
+    if (r->overlap != OX_KAFKA_ALONE && r->overlap != OX_KAFKA_APPENDS)
+        request_set_overlap_bytes(r, sizeof *r + r->bytes.len + r->arena.used + r->frame.bytes);
 }
 
 static void request_count(struct ox_kafka_request *r, struct ox_metric *requests)
@@ -51,14 +65,16 @@ static struct ox_kafka_request *request_new(struct kafka_session *s, struct ox_k
         .bytes = bytes,
         .started_ns = ox_now_ns(k->shard->loop),
         .replies_due = 1,
-        .pipelined = route->handler->pipelined,
+        .overlap = route->handler->overlap,
     };
     ox_arena_init(&r->arena, DECODED_BYTES_MAX);
     ox_arena_reserve(&r->arena, ARENA_FIRST_BYTES);
     r->response = ox_kafka_values(&r->arena, r->api->response, r->api->response->size, 1);
+    if (ox_list_empty(&s->requests) || r->overlap != OX_KAFKA_LOOKUPS)
+        s->overlap = r->overlap;
     ox_list_push_back(&s->requests, &r->link);
     s->request_bytes += bytes.len;
-    k->pipelined_bytes += r->pipelined ? bytes.len : 0;
+    k->pipelined_bytes += r->overlap == OX_KAFKA_APPENDS ? bytes.len : 0;
     request_count(r, &route->requests);
     return r;
 }
@@ -68,11 +84,12 @@ void kafka_request_free(struct ox_kafka_request *r)
     ox_list_remove(r->written ? &r->session->overdue : &r->session->requests, &r->link);
     r->session->request_bytes -= r->bytes.len;
     r->server->waiting_bytes -= r->waiting_bytes;
+    request_set_overlap_bytes(r, 0);
     if (r->reservation) {
         ox_outlet_count(&r->session->outlet, 0); // the response takes the place of the reservation
         ox_reservation_release(r->reservation);
     }
-    if (r->pipelined) {
+    if (r->overlap == OX_KAFKA_APPENDS) {
         r->server->pipelined_bytes -= r->bytes.len;
         ox_kafka_wake(r->server);
     }
@@ -106,7 +123,7 @@ static void request_limit_waiting(struct ox_kafka_request *r)
 {
     struct ox_kafka *k = r->server;
     size_t bytes = r->bytes.len + r->arena.used + r->state_bytes;
-    if (r->pipelined || !r->replies_due || bytes <= OX_SLAB_BYTES)
+    if (r->overlap == OX_KAFKA_APPENDS || !r->replies_due || bytes <= OX_SLAB_BYTES)
         return;
     if (k->waiting_bytes + bytes > WAITING_BYTES_MAX) {
         ox_log_limit(k->shard->log, "kafkaWaitingRequestBytes", WAITING_BYTES_MAX, "peer=%s", r->peer);
@@ -139,6 +156,7 @@ void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes)
         ox_kafka_reply(r);
     } else if (!err) {
         route->handler->handle(r);
+        request_measure(r);
         request_limit_waiting(r);
     } else if (err == OX_E_UNSUPPORTED && r->api->key == OX_KAFKA_API_API_VERSIONS) {
         kafka_versions_unsupported(r);
@@ -154,12 +172,27 @@ void ox_kafka_defer(struct ox_kafka_request *r)
     r->replies_due++;
 }
 
+void ox_kafka_block(struct ox_kafka_request *r)
+{
+    r->blocks++;
+}
+
+void ox_kafka_unblock(struct ox_kafka_request *r)
+{
+    OX_ASSERT(r->blocks > 0 && r->replies_due > 0);
+    if (--r->blocks || !r->session)
+        return;
+    request_measure(r);
+    kafka_session_schedule(r->session);
+}
+
 static void request_encode(struct ox_kafka_request *r, const void *response)
 {
     kafka_outcomes_add(r, response);
     if (r->silent || r->disconnect || r->session->ended)
         return;
     enum ox_err err = ox_kafka_frame_response(r->api, r->version, r->correlation_id, response, &r->frame);
+    request_measure(r);
     if (err) {
         ox_warn(r->server->shard->log, "kafka.response.failed", "peer=%s api=%s error=%s", r->peer, r->api->name,
                 ox_err_name(err));
@@ -172,6 +205,7 @@ void ox_kafka_reply(struct ox_kafka_request *r)
     OX_ASSERT(r->replies_due > 0);
     if (--r->replies_due)
         return;
+    OX_ASSERT(r->blocks == 0);
     if (!r->session) {
         ox_op_finish(&CONTAINER_OF(r, struct ox_kafka_local, request)->op, OX_OK);
         return;

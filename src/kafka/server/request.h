@@ -58,7 +58,9 @@ struct ox_kafka_request {
     ox_kafka_overdue_fn overdue;
     bool written;         // it is in its session's `overdue` list
     size_t waiting_bytes; // its share of the server's
-    bool pipelined;
+    size_t overlap_bytes; // likewise
+    enum ox_kafka_overlap overlap;
+    size_t blocks;                      // see ox_kafka_block
     struct ox_reservation *reservation; // public: for the response's records, or NULL; released with the request
 };
 
@@ -66,6 +68,11 @@ struct ox_kafka_request {
 void ox_kafka_reply(struct ox_kafka_request *r);
 // Requires one more ox_kafka_reply before the response is encoded: call it once for each part that runs in parallel.
 void ox_kafka_defer(struct ox_kafka_request *r);
+// Keeps the connection's next request from starting. Call it before the handler returns, once for each part that a later
+// request could overtake.
+void ox_kafka_block(struct ox_kafka_request *r);
+// Ends one ox_kafka_block, at the latest before the last reply. The next request starts from the loop.
+void ox_kafka_unblock(struct ox_kafka_request *r);
 // Honours the timeout in a request: unless the handler has replied by then, the client gets the response that `overdue`
 // returns, and its later requests go ahead. The handler must still reply. A timeout counts as at least one second, since
 // even a healthy write takes time here, and one that is not positive as none. Call it before the last reply.

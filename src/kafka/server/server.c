@@ -191,6 +191,7 @@ void ox_kafka_close(struct ox_kafka *k, struct ox_op *op)
 void ox_kafka_fini(struct ox_kafka *k)
 {
     OX_ASSERT(k->holds == 0 && k->buffered_bytes == 0 && k->pipelined_bytes == 0 && k->waiting_bytes == 0);
+    OX_ASSERT(k->overlap_bytes == 0);
     for (size_t i = server_count_services(k); i--;)
         if (k->services[i]->fini)
             k->services[i]->fini(k);

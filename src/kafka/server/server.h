@@ -47,13 +47,21 @@ struct ox_kafka_settings {
     } topic_defaults[6];    // kafkaLog*; see topics/defaults.h
 };
 
+// Which requests of a connection run at the same time. They start in arrival order, and only beside those of the same
+// kind. An OffsetCommit therefore does not start before an earlier Produce is stored.
+enum ox_kafka_overlap {
+    OX_KAFKA_ALONE,     // none, as in Kafka
+    OX_KAFKA_APPENDS,   // the handler keeps their order where it matters; they count against the publish buffer
+    OX_KAFKA_GROUPS,    // the handler keeps their order with ox_kafka_block
+    OX_KAFKA_POSITIONS, // they only read the offsets of partitions
+    OX_KAFKA_LOOKUPS,   // beside any of those three kinds; the next request waits until the handler has replied
+};
+
 // One API. It is served and advertised in every stable version of its schema.
 struct ox_kafka_handler {
     enum ox_kafka_api_key key;
     void (*handle)(struct ox_kafka_request *r);
-    // A connection runs one request at a time, as in Kafka. Consecutive pipelined requests overlap: they start in
-    // arrival order, and the handler must keep that order where it matters.
-    bool pipelined;
+    enum ox_kafka_overlap overlap;
 };
 
 // A group of APIs with their state. kafka/kafka.c lists them. Every function is optional.
@@ -112,8 +120,9 @@ struct ox_kafka {
     struct ox_list receiving;        // sessions that buffer a large request, oldest first
     struct ox_pool spare_requests;   // memory for struct ox_kafka_request
     uint64_t buffered_bytes;         // received for requests that have not started
-    uint64_t pipelined_bytes;        // of running pipelined requests
-    uint64_t waiting_bytes;          // of the other large requests that may wait
+    uint64_t pipelined_bytes;        // of running requests of the kind OX_KAFKA_APPENDS
+    uint64_t overlap_bytes;          // the memory of the other kinds that overlap, with their responses
+    uint64_t waiting_bytes;          // of large requests that may wait, except appends
     size_t positions;                // of position.h, in all sessions
     struct ox_shard_listener owners; // on the shard's list while the server is serving
     size_t holds;

@@ -4,7 +4,10 @@
 
 #include <stdio.h>
 
-#define PIPELINE_DEPTH_MAX 1000u // running requests of one connection
+#define PIPELINE_DEPTH_MAX 1000u             // running requests of one connection
+#define OVERLAP_TOTAL_BYTES_MAX (128u << 20) // of ox_kafka.overlap_bytes
+#define OVERLAP_BYTES_MAX (16u << 20)        // one connection's share of them
+#define OVERLAP_BYTES_MIN (128u << 10)       // its share while they are used up
 #define SMALL_REQUEST_BYTES 4096u
 #define IDLE_CHECK_NS (30 * OX_SEC)  // a connection that was silent for so long gives its read buffer back
 #define STALLED_NS_MAX (30 * OX_SEC) // of silence in the middle of a large request, which others may be waiting for
@@ -39,8 +42,7 @@ static void session_set_receiving(struct kafka_session *s, bool receiving)
 static void session_hurry_oldest(struct ox_kafka *k)
 {
     struct kafka_session *oldest = CONTAINER_OF(ox_list_first(&k->receiving), struct kafka_session, receiving);
-    struct ox_link *running = ox_list_last(&oldest->requests);
-    if (running && !CONTAINER_OF(running, struct ox_kafka_request, link)->pipelined)
+    if (!ox_list_empty(&oldest->requests) && oldest->overlap != OX_KAFKA_APPENDS)
         kafka_session_cancel(oldest);
 }
 
@@ -77,22 +79,38 @@ static void session_hurry_for_lookup(struct kafka_session *s, struct ox_kafka_re
         running->hurry(running);
 }
 
+static bool session_may_overlap(const struct kafka_session *s, const struct ox_kafka_request *last, enum ox_kafka_overlap next)
+{
+    if (s->overlap == OX_KAFKA_ALONE || last->blocks || (last->overlap == OX_KAFKA_LOOKUPS && last->replies_due))
+        return false;
+    if (next != s->overlap && next != OX_KAFKA_LOOKUPS)
+        return false;
+    return s->overlap_bytes < (s->server->overlap_bytes < OVERLAP_TOTAL_BYTES_MAX ? OVERLAP_BYTES_MAX : OVERLAP_BYTES_MIN);
+}
+
+// Only memory limits the requests of groups. A consumer may commit thousands of times during one upload to a bucket.
+static bool session_is_full(const struct kafka_session *s)
+{
+    size_t depth = s->overdue.count + (s->overlap == OX_KAFKA_GROUPS ? 0 : s->requests.count);
+    return s->stream->above_high || depth >= PIPELINE_DEPTH_MAX ||
+           s->request_bytes > s->server->shard->config.topic_inflight_bytes;
+}
+
 static bool session_may_start(struct kafka_session *s)
 {
     struct ox_kafka *k = s->server;
-    bool pipelined = kafka_request_is_pipelined(k, s->next);
-    struct ox_link *last = ox_list_last(&s->requests);
+    enum ox_kafka_overlap next = kafka_request_overlap(k, s->next);
+    struct ox_kafka_request *last = CONTAINER_OR_NULL(ox_list_last(&s->requests), struct ox_kafka_request, link);
     if (s->mute.all)
         return false;
-    if (last && !(pipelined && CONTAINER_OF(last, struct ox_kafka_request, link)->pipelined)) {
-        session_hurry_for_lookup(s, CONTAINER_OF(last, struct ox_kafka_request, link));
+    if (last && !session_may_overlap(s, last, next)) {
+        session_hurry_for_lookup(s, last);
         return false;
     }
-    if (s->stream->above_high || s->requests.count + s->overdue.count >= PIPELINE_DEPTH_MAX ||
-        s->request_bytes > k->shard->config.topic_inflight_bytes)
+    if (session_is_full(s))
         return false;
     // The requests in flight may be waiting for a small one from another broker.
-    bool exempt = !pipelined || (!last && s->next.len <= SMALL_REQUEST_BYTES);
+    bool exempt = next != OX_KAFKA_APPENDS || (!last && s->next.len <= SMALL_REQUEST_BYTES);
     if (session_server_is_ready(k) && (exempt || k->pipelined_bytes <= k->shard->config.total_inflight_bytes))
         return true;
     session_starve(s);

@@ -32,11 +32,13 @@ struct kafka_session {
     size_t buffered_bytes;   // in `reader` and `next`
     struct ox_outlet outlet; // counts its unsent responses
     size_t request_bytes;    // in `requests` and `overdue`
+    size_t overlap_bytes;    // its share of the server's
     struct ox_kv forwarded;  // only the keys count: see ox_kafka_note_forwarder
     struct ox_map positions; // of position.h, by partition
     struct ox_list ties;     // of tie.h
     bool paused, ended;
-    bool librdkafka; // according to its ApiVersions request
+    enum ox_kafka_overlap overlap; // the kind of `requests`, apart from lookups among them
+    bool librdkafka;               // according to its ApiVersions request
     struct ox_op resume;
     struct ox_timer idle;
     uint64_t active_ns;
@@ -63,8 +65,8 @@ void kafka_session_reject(struct kafka_session *s, const char *format, ...) __at
 // Frees the positions of a session.
 void kafka_positions_free(struct kafka_session *s);
 
-// True if the request in these bytes may overlap with others of its kind.
-bool kafka_request_is_pipelined(struct ox_kafka *k, struct ox_buf bytes);
+// The kind of the request in these bytes.
+enum ox_kafka_overlap kafka_request_overlap(struct ox_kafka *k, struct ox_buf bytes);
 // Decodes a request, adds it to the session and calls its handler, or rejects it.
 void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes);
 // Takes an answered request out of its session and frees it.

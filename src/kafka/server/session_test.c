@@ -44,9 +44,11 @@ static void handle_with_200_kib(struct ox_kafka_request *r)
 static int setup(void **state)
 {
     static const struct ox_kafka_handler handlers[] = {
-        {OX_KAFKA_API_PRODUCE, handle_later, true},
-        {OX_KAFKA_API_HEARTBEAT, handle_later, false},
-        {OX_KAFKA_API_SYNC_GROUP, handle_with_200_kib, false},
+        {OX_KAFKA_API_PRODUCE, handle_later, OX_KAFKA_APPENDS},
+        {OX_KAFKA_API_HEARTBEAT, handle_later, OX_KAFKA_ALONE},
+        {OX_KAFKA_API_OFFSET_COMMIT, handle_later, OX_KAFKA_GROUPS},
+        {OX_KAFKA_API_METADATA, handle_later, OX_KAFKA_LOOKUPS},
+        {OX_KAFKA_API_SYNC_GROUP, handle_with_200_kib, OX_KAFKA_ALONE},
     };
     static const struct ox_kafka_service service = {.handlers = handlers, .n_handlers = OX_COUNT(handlers)};
     static const struct ox_kafka_service *const services[] = {&ox_kafka_versions_service, &service, NULL};
@@ -93,6 +95,39 @@ static void test_only_pipelined_requests_overlap_and_responses_keep_their_order(
     assert_int_equal(t->count, 3);
     answer(t, 2);
     assert_int_equal(t->count, 4);
+}
+
+static void send_commit(struct world *t, size_t client)
+{
+    kafka_send(&t->w, client, OX_KAFKA_API_OFFSET_COMMIT, 8, &OX_KAFKA_DEFAULTS(oxk_offset_commit_request));
+    rig_settle(&t->w.rig);
+}
+
+static void test_a_lookup_does_not_wait_for_appends_but_a_commit_does(void **state)
+{
+    struct world *t = *state;
+    send_produce(t, 0, 10);
+    kafka_send(&t->w, 0, OX_KAFKA_API_METADATA, 9, &OX_KAFKA_DEFAULTS(oxk_metadata_request));
+    send_produce(t, 0, 10);
+    kafka_send(&t->w, 0, OX_KAFKA_API_METADATA, 9, &OX_KAFKA_DEFAULTS(oxk_metadata_request));
+    send_commit(t, 0);
+    assert_int_equal(t->count, 2); // the lookup may be creating the topic of the second batch
+    answer(t, 1);
+    answer(t, 3);
+    answer(t, 2);
+    assert_int_equal(t->count, 4);
+    answer(t, 0);
+    assert_int_equal(t->count, 5);
+}
+
+static void test_commits_overlap_while_the_publish_buffer_is_full(void **state)
+{
+    struct world *t = *state;
+    t->w.rig.shard.config.total_inflight_bytes = 100 * KIB;
+    send_produce(t, 1, 200 * KIB);
+    send_commit(t, 0);
+    send_commit(t, 0);
+    assert_int_equal(t->count, 3);
 }
 
 static void test_a_disconnect_follows_the_earlier_responses(void **state)
@@ -201,7 +236,7 @@ static void test_only_idle_connections_expire(void **state)
     struct ox_kafka_call *waiting = send_heartbeat(t, 1);
     const struct oxk_api_versions_response *versions =
         kafka_ask(&t->w, OX_KAFKA_API_API_VERSIONS, 0, &(struct oxk_api_versions_request){0});
-    assert_int_equal(versions->n_api_keys, 4);
+    assert_int_equal(versions->n_api_keys, 6);
     ox_sim_run_for(t->w.rig.sim, 590 * OX_SEC);
     assert_int_equal(t->w.kafka.connections.value, 2);
     ox_sim_run_for(t->w.rig.sim, 60 * OX_SEC);
@@ -224,6 +259,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_only_pipelined_requests_overlap_and_responses_keep_their_order),
+        TEST(test_a_lookup_does_not_wait_for_appends_but_a_commit_does),
+        TEST(test_commits_overlap_while_the_publish_buffer_is_full),
         TEST(test_a_disconnect_follows_the_earlier_responses),
         TEST(test_memory_is_bounded_and_small_requests_pass),
         TEST(test_one_connection_cannot_take_all_memory),

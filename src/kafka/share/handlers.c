@@ -245,8 +245,8 @@ static void service_fini(struct ox_kafka *k)
 }
 
 static const struct ox_kafka_handler handlers[] = {
-    {OX_KAFKA_API_SHARE_FETCH, handle_share_fetch, false},
-    {OX_KAFKA_API_SHARE_ACKNOWLEDGE, handle_share_acknowledge, false},
+    {OX_KAFKA_API_SHARE_FETCH, handle_share_fetch, OX_KAFKA_ALONE},
+    {OX_KAFKA_API_SHARE_ACKNOWLEDGE, handle_share_acknowledge, OX_KAFKA_ALONE},
 };
 
 const struct ox_kafka_service ox_kafka_share_service = {

@@ -66,7 +66,9 @@ static void task_run(struct ox_kafka_task *t)
         return;
     }
     t->run(t);
-    if (!t->parked)
+    if (t->skips_sync)
+        task_finish(t, OX_KAFKA_NONE);
+    else if (!t->parked)
         ox_kafka_task_resume(t);
 }
 
@@ -88,7 +90,7 @@ void ox_kafka_task_start(struct ox_kafka_coordinator *c, struct ox_kafka_task *t
 {
     ox_kafka_hold(c->server);
     t->server = c->server;
-    t->parked = false;
+    t->parked = t->skips_sync = false;
     t->get = (struct ox_state_get){.existing = t->optional};
     t->log = ox_state_find(&c->logs, partition);
     if (t->log) {

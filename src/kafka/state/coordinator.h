@@ -28,8 +28,9 @@ struct ox_kafka_task {
     // in: called once, possibly inside ox_kafka_task_start; it may free the task. After an error (NOT_COORDINATOR,
     // COORDINATOR_NOT_AVAILABLE or COORDINATOR_LOAD_IN_PROGRESS), what `run` found or changed must not be shown.
     void (*done)(struct ox_kafka_task *t, enum ox_kafka_error error);
-    bool optional;            // in: succeed without `run` if the topic does not exist or another broker has the log
-    bool parked;              // public: `run` sets it to make the task wait for ox_kafka_task_resume
+    bool optional;   // in: succeed without `run` if the topic does not exist or another broker has the log
+    bool parked;     // public: `run` sets it to make the task wait for ox_kafka_task_resume
+    bool skips_sync; // public: `run` sets it if it has changed nothing, and nothing that it found will be shown
     struct ox_state_log *log; // read-only: from `run` until `done` returns; NULL if it could not be loaded
     struct ox_kafka *server;  // read-only
     struct ox_state_get get;  // private

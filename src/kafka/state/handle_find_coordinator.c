@@ -90,6 +90,6 @@ static void handle_find_coordinator(struct ox_kafka_request *r)
     ox_kafka_each(r, sizeof(struct finding), response->n_coordinators, finding_look_up);
 }
 
-static const struct ox_kafka_handler handler = {.key = OX_KAFKA_API_FIND_COORDINATOR, .handle = handle_find_coordinator};
+static const struct ox_kafka_handler handler = {OX_KAFKA_API_FIND_COORDINATOR, handle_find_coordinator, OX_KAFKA_LOOKUPS};
 
 const struct ox_kafka_service ox_kafka_coordinator_service = {.handlers = &handler, .n_handlers = 1};

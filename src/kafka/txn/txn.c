@@ -84,13 +84,13 @@ static void service_route_end(struct ox_kafka_request *r)
     service_route(r, ((const struct oxk_end_txn_request *)r->body)->transactional_id, txn_handle_end);
 }
 
-// The two APIs that brokers send each other are pipelined, so that many transactions share one sync.
+// The two APIs that brokers send each other overlap, so that many transactions share one sync.
 static const struct ox_kafka_handler handlers[] = {
     {OX_KAFKA_API_INIT_PRODUCER_ID, .handle = service_route_init},
-    {OX_KAFKA_API_ADD_PARTITIONS_TO_TXN, .handle = service_route_add_partitions, .pipelined = true},
+    {OX_KAFKA_API_ADD_PARTITIONS_TO_TXN, .handle = service_route_add_partitions, .overlap = OX_KAFKA_APPENDS},
     {OX_KAFKA_API_ADD_OFFSETS_TO_TXN, .handle = service_route_add_offsets},
     {OX_KAFKA_API_END_TXN, .handle = service_route_end},
-    {OX_KAFKA_API_WRITE_TXN_MARKERS, .handle = txn_handle_write_markers, .pipelined = true},
+    {OX_KAFKA_API_WRITE_TXN_MARKERS, .handle = txn_handle_write_markers, .overlap = OX_KAFKA_APPENDS},
     {OX_KAFKA_API_DESCRIBE_TRANSACTIONS, .handle = txn_handle_describe},
     {OX_KAFKA_API_LIST_TRANSACTIONS, .handle = txn_handle_list},
 };

@@ -16,14 +16,23 @@ bool group_call_is_too_large(const struct group_call *c)
     return true;
 }
 
+void group_call_unblock(struct group_call *c)
+{
+    if (c->blocks)
+        ox_kafka_unblock(c->r);
+    c->blocks = false;
+}
+
 static void call_run(struct ox_kafka_task *t)
 {
     struct group_call *c = CONTAINER_OF(t, struct group_call, task);
     c->table = t->log->state;
     c->group = group_find(c->table, c->group_id);
     enum ox_kafka_error error = group_call_is_too_large(c) ? OX_KAFKA_INVALID_REQUEST : c->run(c);
-    if (!t->parked)
-        c->error = error;
+    if (t->parked)
+        return;
+    c->error = error;
+    group_call_unblock(c);
 }
 
 static void call_done(struct ox_kafka_task *t, enum ox_kafka_error error)
@@ -35,6 +44,7 @@ static void call_done(struct ox_kafka_task *t, enum ox_kafka_error error)
         *c->error_code = c->error;
     if (c->finish)
         c->finish(c);
+    group_call_unblock(c);
     ox_kafka_reply(c->r);
 }
 
@@ -43,6 +53,8 @@ void group_call_start(struct ox_kafka_request *r, struct group_call call)
     struct group_call *c = ox_kafka_alloc(r, 1, sizeof *c);
     *c = call;
     c->r = r;
+    c->blocks = true;
+    ox_kafka_block(r);
     c->task = (struct ox_kafka_task){.run = call_run, .done = call_done};
     if (!c->error)
         c->error = ox_kafka_permit(r, OX_ACL_GROUP, c->group_id);
@@ -86,6 +98,7 @@ void group_call_answer(struct group_call *c, enum ox_kafka_error error)
         *c->slot = NULL;
     c->r->cancel = NULL;
     c->error = error;
+    group_call_unblock(c);
     ox_kafka_task_resume(&c->task);
 }
 

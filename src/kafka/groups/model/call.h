@@ -2,6 +2,9 @@
 //
 // The response is encoded once the log is durable, and the group may have changed by then. A handler must therefore copy
 // whatever it takes from the group into the request's arena.
+//
+// The connection's next request starts once the call has run on the log, without waiting until that is durable. So commits
+// share a write, but none overtakes a call that waits for a load, is parked or is being relayed.
 #ifndef KAFKA_GROUPS_MODEL_CALL_H
 #define KAFKA_GROUPS_MODEL_CALL_H
 
@@ -20,6 +23,7 @@ struct group_call {
     enum ox_kafka_error error;                        // in: a refusal that skips `run`; then read-only
     struct ox_kafka_task task; // `run` may set task.parked, and then group_call_answer must follow
     struct group_call **slot;  // private
+    bool blocks;               // private: the connection's next request waits for it
 };
 
 // Starts a call with the `in` members of `call`, if the client is permitted to use the group.
@@ -29,6 +33,8 @@ void group_call_start(struct ox_kafka_request *r, struct group_call call);
 void group_call_run(struct group_call *c);
 // Likewise: ends it without `run`.
 void group_call_end(struct group_call *c, enum ox_kafka_error error);
+// Likewise: lets the connection's next request start, because that can no longer overtake the call. It may be repeated.
+void group_call_unblock(struct group_call *c);
 // Parks a request's only call in *slot, which is cleared when the call is answered or its connection closes.
 void group_call_park(struct group_call *c, struct group_call **slot);
 // Ends a parked call; NULL is allowed. Store the changes that the answer reveals first.

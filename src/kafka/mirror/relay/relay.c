@@ -160,6 +160,9 @@ static void task_look(struct ox_kafka_task *t)
     if (homeless && !v->used_here && v->api->recall)
         v->api->recall(v, g);
     returning_look(v, g);
+    // Waiting here would make each commit wait for the write of the previous one. It is needed only if the group may get
+    // a new home, or the request takes part in a demotion.
+    t->skips_sync = v->group && (v->used_here || link_find_group(v->all, relay_key(v)).entry) && !v->revokes && !v->released;
 }
 
 // Members here are left over from a promotion that was not committed, or had no topic when they joined.
