@@ -124,7 +124,7 @@ static bool commits_screen(struct relay *v)
             continue;
         bool relayed = record_is_relayed(v, r);
         enum incarnation found =
-            relayed ? incarnations_compare(&v->topics, relay_plan(v), r->topic, r->topic_id) : INCARNATION_SAME;
+            relayed ? incarnations_compare(pipeline_topics(v), relay_plan(v), r->topic, r->topic_id) : INCARNATION_SAME;
         bool gone = incarnation_is_gone(found) || commit_is_outdated(v, r->topic);
         for (size_t i = 0; i < r->n_commits; i++, codes++) {
             **codes = gone ? refusal : relayed ? OX_KAFKA_UNKNOWN_SERVER_ERROR : OX_KAFKA_NONE;
@@ -422,7 +422,7 @@ static void delete_store(struct relay *v, struct ox_state_log *log)
 
 const struct relay_api relay_offset_apis[] = {
     {OX_KAFKA_API_OFFSET_COMMIT, PROMOTION_GROUPS, true, commit_name, commit_prepare, commit_take, commit_check,
-     .store = commit_store},
+     .confirm = pipeline_store, .store = commit_store, .overlaps = true},
     {OX_KAFKA_API_TXN_OFFSET_COMMIT, PROMOTION_OFFSETS, true, commit_name, txn_commit_prepare, txn_commit_take,
      commit_check, .confirm = relay_confirm_home, .store = commit_store},
     {OX_KAFKA_API_OFFSET_FETCH, PROMOTION_GROUPS, false, fetch_name, fetch_prepare, .take = fetch_take,

@@ -174,6 +174,7 @@ static void task_store(struct ox_kafka_task *t)
     if (home.entry ? home.entry->promoting && home.mirror->plan.homes.promotion.step == PROMOTION_COMMITTED
                    : !v->visited || (g && !group_find_origin(v->all, g))) {
         v->error = OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS; // the source's answer no longer counts
+        t->skips_sync = true;
         return;
     }
     if (g && home.entry && !home.entry->promoting)
@@ -184,6 +185,9 @@ static void task_store(struct ox_kafka_task *t)
         seen_touch(v->all->relays, v->r, SEEN_TRANSACTIONS, v->transactional_id);
     if (v->api->store)
         v->api->store(v, t->log);
+    pipeline_leave(v);
+    if (v->group)
+        group_call_unblock(v->group);
 }
 
 // ---- the steps, last to first
@@ -257,7 +261,7 @@ ox_step relay_identify(struct relay *v, ox_step_fn next)
     return OX_WAIT(&v->seq, next);
 }
 
-static ox_step relay_call(struct ox_seq *s)
+ox_step relay_call(struct ox_seq *s)
 {
     struct relay *v = relay_of(s);
     if (s->err)
@@ -285,7 +289,7 @@ static ox_step relay_send(struct relay *v, const struct mirror *mirror)
         return OX_FINISH(&v->seq, OX_OK);
     v->sent = true;
     worker_count_relayed(mirror);
-    return relay_identify(v, relay_call);
+    return v->api->overlaps ? pipeline_join(v) : relay_identify(v, relay_call);
 }
 
 static ox_step relay_hold(struct relay *v)
@@ -365,6 +369,9 @@ static ox_step relay_route(struct ox_seq *s)
     struct mirror *mirror = home.entry || !v->group ? home.mirror : relay_adopter(v, pattern);
     if (s->err || !v->all->running)
         return relay_fail(v, OX_KAFKA_NOT_COORDINATOR);
+    struct ox_list *waiters = pipeline_find_waiters(v, mirror);
+    if (waiters)
+        return OX_PARK(s, waiters, OX_FOREVER, relay_look);
     if (v->revokes)
         return relay_fail(v, returning_revoke(v));
     if (relay_is_held(v, home) || (v->group && returning_is_held(v)))
@@ -417,6 +424,7 @@ static void relay_done(struct ox_seq *s, enum ox_err err)
 {
     struct relay *v = relay_of(s);
     (void)err;
+    pipeline_leave(v);
     ox_list_remove(&v->all->relays->active, &v->link);
     ox_op_finish_all(&v->all->progress_waiters, OX_OK);
     ox_kafka_call_fini(&v->routed.call.call);

@@ -36,6 +36,8 @@ struct relay_api {
     bool administers;
     // Like `name`, for what the request takes from its local group, which has yet to use a topic.
     void (*recall)(struct relay *v, const struct group *g);
+    // Consecutive requests of a connection go through a pipeline. `confirm` must be pipeline_store.
+    bool overlaps;
 };
 
 // It lives in the request's arena.
@@ -61,6 +63,8 @@ struct relay {
     struct link use;
     struct incarnations topics;
     struct routed_call routed;
+    struct pipeline *pipeline;       // or NULL
+    struct ox_link unsent, unstored; // in that
     struct ox_op step;
     struct ox_peer_call peers;
     struct txn_logs logs; // of a commit, on all brokers
@@ -96,11 +100,26 @@ ox_step relay_fail(struct relay *v, enum ox_kafka_error error);
 ox_step relay_confirm_home(struct ox_seq *s);
 // Asks the source for the topics that v->topics wants. `next` gets any error.
 ox_step relay_identify(struct relay *v, ox_step_fn next);
+// The step that sends the request, once its topics are identified.
+ox_step relay_call(struct ox_seq *s);
 // The last step of a relayed request.
 ox_step relay_store(struct ox_seq *s);
 
 // The APIs, each list ended by an entry without `take`.
 extern const struct relay_api relay_membership_apis[], relay_offset_apis[], relay_transaction_apis[];
+
+// pipeline.c
+// The list on which the request must wait until its connection's relayed commits have ended, or NULL if it need not.
+// `mirror` is where it is going, or NULL.
+struct ox_list *pipeline_find_waiters(const struct relay *v, const struct mirror *mirror);
+// Queues a commit, lets its connection's next request start, and continues with relay_call.
+ox_step pipeline_join(struct relay *v);
+// During `prepare`: the source's answer about the request's topics, also outside a pipeline.
+const struct incarnations *pipeline_topics(const struct relay *v);
+// A `confirm` step that waits until the earlier commits are in the local log or have failed.
+ox_step pipeline_store(struct ox_seq *s);
+// Takes the request out of its pipeline, if it is in one.
+void pipeline_leave(struct relay *v);
 
 // peers.c
 // A `confirm` step that waits until the copy has the markers of the commit, and then its groups have its offsets.

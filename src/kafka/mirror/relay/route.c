@@ -40,6 +40,8 @@ static ox_step route_send(struct ox_seq *s)
     struct routed_call *c = routed_of(s);
     ox_seq_bind(s, &c->call.op, "mirror.relay.call");
     ox_source_call(c->source, &c->call, c->request);
+    if (c->queued)
+        c->queued(c);
     return OX_WAIT(s, ox_seq_end);
 }
 
@@ -103,14 +105,13 @@ static void route_done(struct ox_seq *s)
     struct routed_call *c = routed_of(s);
     if (s->err && s->err != OX_E_UNSUPPORTED)
         route_forget(c);
-    c->all->relays->lanes[c->call.lane - LANE_RELAY]--;
+    route_release_lane(c->all->relays, c->call.lane);
     ox_kafka_call_fini(&c->lookup.call);
     ox_source_unref(c->source);
     c->source = NULL;
 }
 
-// A shared lane with the fewest calls, or a free one after those.
-static size_t lane_take(struct relays *all, bool alone)
+unsigned route_take_lane(struct relays *all, bool alone)
 {
     size_t lane = alone ? SHARED_LANES : 0;
     while (alone && lane < all->n_lanes && all->lanes[lane])
@@ -120,13 +121,19 @@ static size_t lane_take(struct relays *all, bool alone)
     for (size_t i = 0; !alone && i < SHARED_LANES; i++)
         lane = all->lanes[i] < all->lanes[lane] ? i : lane;
     all->lanes[lane]++;
-    return lane;
+    return LANE_RELAY + (unsigned)lane;
+}
+
+void route_release_lane(struct relays *all, unsigned lane)
+{
+    all->lanes[lane - LANE_RELAY]--;
 }
 
 void route_call(struct ox_mirrors *m, struct routed_call *routed)
 {
-    size_t lane = lane_take(m->relays, routed->alone);
+    if (routed->lane)
+        m->relays->lanes[routed->lane - LANE_RELAY]++;
     routed->all = m;
-    routed->call.lane = LANE_RELAY + (unsigned)lane;
+    routed->call.lane = routed->lane ? routed->lane : route_take_lane(m->relays, routed->alone);
     ox_seq_start_op(&routed->seq, m->loop, &routed->op, "mirror.route", route_start, route_done);
 }

@@ -1,0 +1,152 @@
+// pipeline.c - lets the consecutive commits of a connection be on their way to the source together.
+//
+// They leave in order on one connection, and are stored here in the same order. Each needs a Metadata call that began
+// after it arrived (incarnations.h). For example, commit 1 makes its own call while 2 and 3 arrive. Once 1 has left, 2 makes
+// one call for itself and 3, and both leave without waiting for the answer to 1.
+#include <string.h>
+
+#include "kafka/mirror/relay/request.h"
+
+// It exists while it has commits.
+struct pipeline {
+    struct ox_map_node by_peer;
+    char *peer;
+    struct ox_list unsent;   // only the first is running
+    struct ox_list unstored; // includes those
+    struct ox_list waiters;  // other requests of the connection
+    struct incarnations topics;
+    size_t covered; // how many of `unsent` that call was made for
+    unsigned lane;  // 0 before the first commit leaves
+};
+
+static struct pipeline *pipeline_find(const struct relay *v)
+{
+    return CONTAINER_OR_NULL(ox_map_find_str(&v->all->relays->pipelines, v->r->peer), struct pipeline, by_peer);
+}
+
+static struct relay *pipeline_oldest(struct pipeline *p)
+{
+    return CONTAINER_OR_NULL(ox_list_first(&p->unstored), struct relay, unstored);
+}
+
+struct ox_list *pipeline_find_waiters(const struct relay *v, const struct mirror *mirror)
+{
+    struct pipeline *p = pipeline_find(v);
+    if (!p)
+        return NULL;
+    const struct relay *oldest = pipeline_oldest(p);
+    bool may_join = v->api->overlaps && mirror && strcmp(mirror->name, oldest->routed.mirror) == 0 &&
+                    strcmp(v->group->group_id, oldest->group->group_id) == 0;
+    return may_join ? NULL : &p->waiters;
+}
+
+const struct incarnations *pipeline_topics(const struct relay *v)
+{
+    return v->pipeline ? &v->pipeline->topics : &v->topics;
+}
+
+// ---- sending
+
+static void pipeline_start_next(struct routed_call *routed)
+{
+    struct relay *v = CONTAINER_OF(routed, struct relay, routed);
+    struct pipeline *p = v->pipeline;
+    OX_ASSERT(ox_list_first(&p->unsent) == &v->unsent && p->covered > 0);
+    ox_list_remove(&p->unsent, &v->unsent);
+    p->covered--;
+    if (!ox_list_empty(&p->unsent))
+        ox_seq_wake(&CONTAINER_OF(ox_list_first(&p->unsent), struct relay, unsent)->seq, OX_OK);
+}
+
+static ox_step pipeline_send(struct ox_seq *s)
+{
+    struct relay *v = relay_of(s);
+    struct pipeline *p = v->pipeline;
+    if (p->topics.routed.op.err)
+        return relay_fail(v, OX_KAFKA_COORDINATOR_NOT_AVAILABLE);
+    if (!p->lane)
+        p->lane = route_take_lane(v->all->relays, false);
+    v->routed.lane = p->lane;
+    v->routed.queued = pipeline_start_next;
+    return OX_GOTO(s, relay_call);
+}
+
+static ox_step pipeline_identify(struct ox_seq *s)
+{
+    struct relay *v = relay_of(s);
+    struct pipeline *p = v->pipeline;
+    if (ox_list_first(&p->unsent) != &v->unsent)
+        return OX_SLEEP(s, OX_FOREVER, pipeline_identify);
+    if (p->covered)
+        return OX_GOTO(s, pipeline_send);
+    OX_CLEANUP(notes_fini)
+    struct ox_map wanted = {0};
+    incarnations_fini(&p->topics);
+    OX_LIST_EACH_OF(&p->unsent, const struct relay, unsent, each)
+        OX_MAP_EACH_OF(&each->named, const struct note, node, topic) {
+            if (notes_last(&wanted, topic->name) || notes_last(&each->here, topic->name))
+                continue;
+            notes_add(&wanted, topic->name, "");
+            incarnations_want(&p->topics, &v->r->arena, topic->name);
+        }
+    p->covered = p->unsent.count;
+    ox_seq_bind(s, &p->topics.routed.op, "mirror.relay.topics");
+    incarnations_ask(v->all, &p->topics, v->routed.mirror, v->group->group_id);
+    return OX_WAIT(s, pipeline_send);
+}
+
+ox_step pipeline_join(struct relay *v)
+{
+    struct pipeline *p = pipeline_find(v);
+    if (!p) {
+        p = ox_malloc(sizeof *p);
+        p->peer = ox_strdup(v->r->peer);
+        ox_list_init(&p->unsent);
+        ox_list_init(&p->unstored);
+        ox_list_init(&p->waiters);
+        ox_map_put_str(&v->all->relays->pipelines, &p->by_peer, p->peer);
+    }
+    v->pipeline = p;
+    ox_list_push_back(&p->unsent, &v->unsent);
+    ox_list_push_back(&p->unstored, &v->unstored);
+    group_call_unblock(v->group);
+    return OX_GOTO(&v->seq, pipeline_identify);
+}
+
+// ---- storing
+
+ox_step pipeline_store(struct ox_seq *s)
+{
+    struct relay *v = relay_of(s);
+    return pipeline_oldest(v->pipeline) == v ? OX_GOTO(s, relay_store) : OX_SLEEP(s, OX_FOREVER, pipeline_store);
+}
+
+static void pipeline_free(struct relays *all, struct pipeline *p)
+{
+    ox_op_finish_all(&p->waiters, OX_OK);
+    if (p->lane)
+        route_release_lane(all, p->lane);
+    ox_map_remove(&all->pipelines, &p->by_peer);
+    incarnations_fini(&p->topics);
+    ox_free(p->peer);
+    ox_free(p);
+}
+
+void pipeline_leave(struct relay *v)
+{
+    struct pipeline *p = v->pipeline;
+    if (!p)
+        return;
+    if (ox_link_linked(&v->unsent)) {
+        pipeline_start_next(&v->routed);
+        // It has not found the coordinator. The rest try that together, so that they do not time out one by one.
+        if (!p->topics.routed.op.err)
+            p->covered = 0;
+    }
+    v->pipeline = NULL;
+    ox_list_remove(&p->unstored, &v->unstored);
+    if (ox_list_empty(&p->unstored))
+        pipeline_free(v->all->relays, p);
+    else
+        ox_seq_wake(&pipeline_oldest(p)->seq, OX_OK);
+}

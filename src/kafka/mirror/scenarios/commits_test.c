@@ -1,0 +1,174 @@
+// commits_test.c - a consumer commits in every millisecond, with 30 ms to the source and a storage as slow as a bucket.
+#include "kafka/groups/model/offsets.h"
+#include "kafka/groups/rig_test.h"
+#include "kafka/mirror/promote/promotion.h"
+#include "kafka/mirror/scenarios/pair_test.h"
+
+enum { COMMITS = 1000, BETWEEN_FETCHES = 400 };
+
+// Each commit has a lower offset than the one before, and the last has 1.
+struct stream {
+    struct ox_kafka_call *commits[COMMITS], *fetches[COMMITS];
+    int count;
+};
+
+static void slow_appends(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                         struct ox_sim_place_fault *fault)
+{
+    (void)r;
+    (void)ledger;
+    (void)entry;
+    fault->before_ns = call == OX_SIM_CALL_APPEND ? 250 * OX_MS : 0;
+}
+
+static struct ox_kafka_call *commit(struct kafka_world *w, const char *topic, int64_t offset)
+{
+    return send_commit(w, 0, "", -1, topic, (struct oxk_offset_commit_request_partition){.committed_offset = offset});
+}
+
+static int16_t error_of(struct kafka_world *w, struct ox_kafka_call *call)
+{
+    const struct oxk_offset_commit_response *response = kafka_wait(w, call);
+    return response->topics->partitions->error_code;
+}
+
+static void begin(struct kafka_world *a, struct kafka_world *b)
+{
+    start(a, b, 1, COMMITS);
+    kafka_create_topic(a, "u", 1, NULL);
+    DO(b, ADD, ONLY("u"));
+    pass(b, 5000);
+    DO(b, FORWARD, .config = &(struct ox_kv){0});
+    pass(b, 1000);
+    assert_int_equal(error_of(b, commit(b, "t", 0)), OX_KAFKA_NONE);
+    b->rig.on_place = slow_appends;
+    ox_sim_net_set_delay(b->rig.sim, 10 * OX_MS, 20 * OX_MS);
+}
+
+static void stream_until(struct kafka_world *w, struct stream *s, int count)
+{
+    for (; s->count < count; s->count++) {
+        s->commits[s->count] = commit(w, "t", COMMITS - s->count);
+        if (s->count % BETWEEN_FETCHES == 0)
+            s->fetches[s->count] = send_fetch(w, 0, "t", 0, false);
+        pass(w, 1);
+    }
+}
+
+// Sends the rest, which must be answered in time. Returns how many commits have failed.
+static int stream_finish(struct kafka_world *w, struct stream *s, uint64_t within_ms)
+{
+    int failed = 0;
+    stream_until(w, s, COMMITS);
+    pass(w, within_ms);
+    assert_non_null(s->commits[COMMITS - 1]->response);
+    for (int i = 0; i < COMMITS; i++) {
+        const struct oxk_offset_fetch_response *fetched = s->fetches[i] ? s->fetches[i]->response : NULL;
+        if (error_of(w, s->commits[i]))
+            failed++;
+        else if (fetched && !fetched->error_code)
+            assert_int_equal(fetched->topics->partitions->committed_offset, COMMITS - i);
+    }
+    return failed;
+}
+
+static int64_t stored_offset(const struct kafka_world *w, const char *topic)
+{
+    return offset_committed(offset_partition_find(offset_topic_find(group_find(find_log(w)->state, "g"), topic), 0))->offset;
+}
+
+static int64_t metadata_calls(const struct kafka_world *w)
+{
+    return (int64_t)w->kafka.routes[ox_kafka_api_find(OX_KAFKA_API_METADATA) - ox_kafka_apis].requests.value;
+}
+
+static void test_relayed_commits_overlap_in_order_and_share_their_metadata_calls(void **state)
+{
+    PAIR;
+    begin(a, b);
+    int64_t before = metadata_calls(a);
+    assert_int_equal(stream_finish(b, &(struct stream){0}, 700), 0);
+    assert_in_range(metadata_calls(a) - before, 5, 60);
+    assert_int_equal(stored_offset(a, "t"), 1);
+    assert_int_equal(stored_offset(b, "t"), 1);
+}
+
+static void test_a_shared_metadata_call_has_the_topics_of_all_its_commits(void **state)
+{
+    PAIR;
+    struct ox_kafka_call *calls[20];
+    begin(a, b);
+    for (int i = 0; i < 20; i++)
+        calls[i] = commit(b, i % 2 ? "t" : "u", i);
+    for (int i = 0; i < 20; i++)
+        assert_int_equal(error_of(b, calls[i]), OX_KAFKA_NONE);
+    assert_int_equal(stored_offset(a, "u"), 18);
+    assert_int_equal(stored_offset(a, "t"), 19);
+}
+
+static void test_a_broken_link_fails_only_the_commits_under_way(void **state)
+{
+    PAIR;
+    struct stream s = {0};
+    begin(a, b);
+    stream_until(b, &s, 350);
+    ox_sim_net_reset(a->rig.node, b->rig.node);
+    assert_in_range(stream_finish(b, &s, 1000), 1, 350);
+    assert_int_equal(stored_offset(a, "t"), 1);
+    assert_int_equal(stored_offset(b, "t"), 1);
+}
+
+static void test_commits_for_a_silent_source_time_out_together(void **state)
+{
+    PAIR;
+    struct stream s = {0};
+    begin(a, b);
+    stream_until(b, &s, 900);
+    pass(b, 1000);
+    ox_sim_net_partition(a->rig.node, b->rig.node, true);
+    assert_int_equal(stream_finish(b, &s, 90000), 100);
+    assert_int_equal(stored_offset(b, "t"), 101);
+}
+
+static void test_a_broker_stops_with_commits_under_way(void **state)
+{
+    PAIR;
+    begin(a, b);
+    stream_until(b, &(struct stream){0}, 450);
+    kafka_world_restart(b);
+    assert_int_equal(stream_finish(b, &(struct stream){0}, 3000), 0);
+    assert_int_equal(stored_offset(a, "t"), 1);
+}
+
+// While a demotion is possible, each commit still asks the relay for its home.
+static void test_commits_keep_their_order_through_a_promotion_and_overlap_after_it(void **state)
+{
+    PAIR;
+    struct stream s = {0};
+    struct ox_mirror_promote p = {.mirror = "m", .timeout_ms = OX_PROMOTION_MS, .write_back = true};
+    begin(a, b);
+    rig_op(&b->rig, &p.op);
+    ox_mirror_promote(b->kafka.mirrors, &p);
+    while (ox_op_pending(&p.op) && s.count < COMMITS - 1) {
+        stream_until(b, &s, s.count + 1);
+        pass(b, 15);
+    }
+    assert_false(ox_op_pending(&p.op));
+    assert_err(p.op.err, OK);
+    ox_mirror_promote_fini(&p);
+    assert_int_equal(stream_finish(b, &s, 400), 0);
+    assert_int_equal(stored_offset(b, "t"), 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        PAIR_TEST(test_relayed_commits_overlap_in_order_and_share_their_metadata_calls),
+        PAIR_TEST(test_a_shared_metadata_call_has_the_topics_of_all_its_commits),
+        PAIR_TEST(test_a_broken_link_fails_only_the_commits_under_way),
+        PAIR_TEST(test_commits_for_a_silent_source_time_out_together),
+        PAIR_TEST(test_a_broker_stops_with_commits_under_way),
+        PAIR_TEST(test_commits_keep_their_order_through_a_promotion_and_overlap_after_it),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
