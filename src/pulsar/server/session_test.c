@@ -217,6 +217,41 @@ static void test_publishing_beyond_the_limit_stops_reading_and_goes_on(void **st
     door_fini(&d);
 }
 
+static void test_acks_with_receipts_share_their_writes_and_hold_up_no_ping(void **state)
+{
+    (void)state;
+    struct door d;
+    struct peer p;
+    struct ox_message_id ids[200];
+    door_init(&d);
+    peer_connect(&d, &p);
+    peer_open_producer(&p, 1, T);
+    peer_open_consumer(&p, 1, T, "s");
+    for (size_t i = 0; i < OX_COUNT(ids); i++)
+        peer_frame(&p, peer_send_frame(1, i, "m"));
+    expect_receipts(&p, 0, OX_COUNT(ids));
+    peer_flow(&p, 1, OX_COUNT(ids));
+    for (size_t i = 0; i < OX_COUNT(ids); i++)
+        ids[i] = peer_expect_message(&p, "m");
+    d.rig.on_place = slow_appends;
+    uint64_t began_ns = ox_now_ns(d.rig.loop);
+    for (size_t i = 0; i < OX_COUNT(ids); i++) {
+        peer_ack(&p, 1, ids[i], false, 100 + i);
+        ox_sim_run_for(d.rig.sim, OX_MS);
+    }
+    Oxpb__CommandPing ping = OXPB__COMMAND_PING__INIT;
+    peer_command(&p, OXPB__BASE_COMMAND__TYPE__PING, &ping.base);
+    peer_next(&p, OXPB__BASE_COMMAND__TYPE__PONG);
+    for (size_t i = 0; i < OX_COUNT(ids); i++) {
+        const Oxpb__CommandAckResponse *receipt = peer_next(&p, OXPB__BASE_COMMAND__TYPE__ACK_RESPONSE)->ack_response;
+        assert_true(receipt->request_id == 100 + i && !receipt->has_error);
+    }
+    assert_in_range(ox_now_ns(d.rig.loop) - began_ns, OX_SEC / 4, OX_SEC);
+    d.rig.on_place = NULL;
+    peer_fini(&p);
+    door_fini(&d);
+}
+
 static void test_deaf_consumer_stops_dispatch_and_gets_all_later(void **state)
 {
     (void)state;
@@ -566,6 +601,7 @@ int main(void)
         cmocka_unit_test(test_crash_and_resend_store_each_message_once),
         cmocka_unit_test(test_unload_closes_producers_and_consumers_and_keeps_the_connection),
         cmocka_unit_test(test_publishing_beyond_the_limit_stops_reading_and_goes_on),
+        cmocka_unit_test(test_acks_with_receipts_share_their_writes_and_hold_up_no_ping),
         cmocka_unit_test(test_deaf_consumer_stops_dispatch_and_gets_all_later),
         cmocka_unit_test(test_old_client_gets_messages_without_checksum),
         cmocka_unit_test(test_client_that_leaves_while_its_requests_are_open),
