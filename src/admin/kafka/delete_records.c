@@ -36,6 +36,15 @@ static const char *deletion_obstacle(const struct admin_each *e, const struct ox
     return ox_json_int(e->notes, "offset") > p->high ? "the offset is beyond its end" : NULL;
 }
 
+static ox_step deletion_ran(struct ox_seq *s)
+{
+    struct admin_each *e = CONTAINER_OF(s, struct admin_each, seq);
+    if (s->err == OX_E_BUSY)
+        return each_refuse(
+            e, HTTP_CONFLICT, "a mirror has yet to write these records back; see 'oxbowctl mirrors describe', and try again");
+    return each_ran(e, s->err);
+}
+
 static ox_step deletion_run(struct admin_each *e)
 {
     if (!deletion_selects(e))
@@ -61,7 +70,7 @@ static ox_step deletion_run(struct admin_each *e)
         return each_ran(e, OX_OK);
     each_bind(e, &e->u.op);
     ox_partition_delete_before(p, &e->u.op, e->number);
-    return each_wait(e);
+    return OX_WAIT(&e->seq, deletion_ran);
 }
 
 // If no record is that recent, the new start is the limit of the search.

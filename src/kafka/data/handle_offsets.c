@@ -203,7 +203,10 @@ static void deletion_finish(struct deletion *d, int error)
 static void deletion_stored(struct ox_op *op)
 {
     struct deletion *d = CONTAINER_OF(op, struct deletion, op);
-    deletion_finish(d, op->err == OX_E_INVALID ? OX_KAFKA_OFFSET_OUT_OF_RANGE : ox_kafka_partition_error(op->err));
+    if (op->err == OX_E_BUSY) // as Kafka answers when a replica is behind
+        deletion_finish(d, OX_KAFKA_REQUEST_TIMED_OUT);
+    else
+        deletion_finish(d, op->err == OX_E_INVALID ? OX_KAFKA_OFFSET_OUT_OF_RANGE : ox_kafka_partition_error(op->err));
 }
 
 static void deletion_serve(struct deletion *d)

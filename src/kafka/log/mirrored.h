@@ -36,7 +36,10 @@ void ox_partition_allow_expiry(struct ox_partition *p, int64_t before);
 // Returns the first offset of a partition that has yet to be written back, or INT64_MAX.
 typedef int64_t (*ox_partition_needed_fn)(void *context, const struct ox_partition *p);
 // Makes retention and compaction spare those records in all partitions, for up to a day and 10 GiB each. NULL ends that.
+// ox_partition_delete_before waits for them, and fails with BUSY after ten seconds.
 void ox_partitions_await_write_back(struct ox_shard *sh, ox_partition_needed_fn needed_from, void *context);
+// Call it when that offset may have risen.
+void ox_partition_resume_deletions(struct ox_partition *p);
 // The offset from which no record has been deleted or compacted.
 int64_t ox_partition_whole_from(const struct ox_partition *p);
 

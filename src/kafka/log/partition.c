@@ -316,6 +316,7 @@ static void hook_closing(struct ox_topic *t)
     if (!p)
         return;
     ahead_drop(p);
+    ox_partition_resume_deletions(&p->pub);
     if (!ox_list_empty(&p->writes.waiting)) // some may be waiting for the guard
         writes_pump(p);
     partition_publish(p);

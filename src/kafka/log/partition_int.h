@@ -101,12 +101,13 @@ struct partition {
     struct {
         struct ox_timer timer;
         struct ox_op step;
-        int64_t active_since_ms; // when the ledger that takes appends got its first entry
-        int64_t first_timestamp; // of that entry; 0: unknown
-        int64_t configured_ms;   // when the configs were last read
-        uint64_t confirmed_ns;   // when it was loaded, or last saw that all sources had confirmed their configs
-        int64_t expirable_end;   // of the records that retention may delete while the partition is read-only
-        bool soon;               // the timer is at its shortest interval
+        int64_t active_since_ms;  // when the ledger that takes appends got its first entry
+        int64_t first_timestamp;  // of that entry; 0: unknown
+        int64_t configured_ms;    // when the configs were last read
+        uint64_t confirmed_ns;    // when it was loaded, or last saw that all sources had confirmed their configs
+        int64_t expirable_end;    // of the records that retention may delete while the partition is read-only
+        struct ox_list deletions; // sequences that wait for a write-back
+        bool soon;                // the timer is at its shortest interval
     } upkeep;
     struct {
         struct ox_cleaner cleaner;

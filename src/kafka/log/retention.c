@@ -14,6 +14,7 @@
 #define CHECK_MS_MIN 1000
 #define CHECK_MS_MAX 300000 // Kafka's log.retention.check.interval.ms
 #define SOURCES_WAIT_NS (3600 * OX_SEC)
+#define DELETION_WAIT_NS (10 * OX_SEC)
 #define SPARED_MS_MAX (INT64_C(24) * 3600 * 1000)
 #define SPARED_BYTES_MAX (INT64_C(10) << 30)
 
@@ -122,22 +123,75 @@ static bool retention_deletion_recurs(const struct ox_partition *pub)
     return !ox_partition_may_delete(pub) || strstr(pub->topic->name.full, "-repartition-partition-");
 }
 
-void ox_partition_delete_before(struct ox_partition *pub, struct ox_op *op, int64_t offset)
+static void retention_raise_start(struct partition *p, struct ox_op *op, int64_t offset)
 {
-    struct partition *p = PARTITION_OF(pub);
-    enum ox_err err = !partition_is_open(p)             ? OX_E_TOPIC_FENCED
-                      : offset < 0 || offset > pub->end ? OX_E_INVALID
-                                                        : OX_OK;
-    if (!err && ox_partition_may_delete(pub) && retention_deletion_recurs(pub))
-        offset = OX_MIN(offset, retention_spared_from(p));
-    if (err || offset <= pub->start) {
-        ox_op_complete(op, err);
+    if (offset <= p->pub.start) {
+        ox_op_complete(op, OX_OK);
         return;
     }
     p->state.start = OX_MAX(p->state.start, offset);
-    p->saved.deletes |= !retention_deletion_recurs(pub);
+    p->saved.deletes |= !retention_deletion_recurs(&p->pub);
     checkpoint_save(p, op);
     retention_check_soon(p);
+}
+
+// A deletion of records that have yet to be written back.
+struct deletion {
+    struct ox_seq seq;
+    struct ox_op step;
+    struct partition *partition;
+    int64_t offset;
+    uint64_t deadline_ns;
+};
+
+// A demotion may have made the partition a copy meanwhile. The client's retry then goes to the source.
+static ox_step deletion_try(struct ox_seq *s)
+{
+    struct deletion *d = CONTAINER_OF(s, struct deletion, seq);
+    struct partition *p = d->partition;
+    uint64_t now = ox_now_ns(s->loop);
+    if (!partition_is_open(p) || !ox_partition_may_delete(&p->pub))
+        return OX_FINISH(s, OX_E_TOPIC_FENCED);
+    if (d->offset > retention_spared_from(p))
+        return now < d->deadline_ns ? OX_PARK(s, &p->upkeep.deletions, d->deadline_ns - now, deletion_try)
+                                    : OX_FINISH(s, OX_E_BUSY);
+    ox_seq_bind(s, &d->step, "partition.deletion.store");
+    retention_raise_start(p, &d->step, d->offset);
+    return OX_WAIT(s, ox_seq_end);
+}
+
+static void deletion_done(struct ox_seq *s)
+{
+    struct deletion *d = CONTAINER_OF(s, struct deletion, seq);
+    ox_topic_unpin(d->partition->pub.topic);
+    ox_free(d);
+}
+
+static void deletion_start(struct partition *p, struct ox_op *op, int64_t offset)
+{
+    struct deletion *d = ox_malloc_raw(sizeof *d);
+    *d = (struct deletion){.partition = p, .offset = offset, .deadline_ns = ox_now_ns(op->loop) + DELETION_WAIT_NS};
+    ox_topic_pin(p->pub.topic);
+    ox_seq_start_op(&d->seq, op->loop, op, "partition.deletion", deletion_try, deletion_done);
+}
+
+void ox_partition_resume_deletions(struct ox_partition *p)
+{
+    ox_op_finish_all(&PARTITION_OF(p)->upkeep.deletions, OX_OK);
+}
+
+void ox_partition_delete_before(struct ox_partition *pub, struct ox_op *op, int64_t offset)
+{
+    struct partition *p = PARTITION_OF(pub);
+    if (!partition_is_open(p) || offset < 0 || offset > pub->end) {
+        ox_op_complete(op, partition_is_open(p) ? OX_E_INVALID : OX_E_TOPIC_FENCED);
+        return;
+    }
+    int64_t limit = ox_partition_may_delete(pub) ? OX_MAX(retention_spared_from(p), pub->start) : INT64_MAX;
+    if (offset <= limit || retention_deletion_recurs(pub))
+        retention_raise_start(p, op, OX_MIN(offset, limit));
+    else
+        deletion_start(p, op, offset);
 }
 
 // ---- waiting for the clusters whose configs the topic follows (kafka/topics/replicated.h)
@@ -432,5 +486,6 @@ void retention_init(struct partition *p)
     p->observer.first_offset = retention_first_offset;
     p->upkeep.configured_ms = partition_now_ms(p);
     p->upkeep.confirmed_ns = ox_now_ns(partition_loop(p));
+    ox_list_init(&p->upkeep.deletions);
     ox_timer_init(&p->upkeep.timer, partition_loop(p), check_start);
 }

@@ -209,6 +209,8 @@ static int64_t back_needed_from(void *mirrors, const struct ox_partition *p)
     OX_CLEANUP(ox_free_ptr)
     char *topic = partition_dup_topic(name);
     OX_MAP_EACH_OF(&m->mirrors, const struct mirror, node, mirror) {
+        if (back_awaits_topic(mirror, topic))
+            return 0;
         const struct planned_topic *t = plan_find(&mirror->plan, topic);
         if (!plan_will_write_back(&mirror->plan, t))
             continue;

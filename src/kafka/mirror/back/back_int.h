@@ -83,5 +83,7 @@ void back_copy_groups(struct back_task *task);
 // topics.c
 // Creates new topics and partitions at the source, and adds them to the plan.
 void back_follow_topics(struct back_task *task);
+// True if that has yet to add this topic.
+bool back_awaits_topic(const struct mirror *mirror, const char *name);
 
 #endif

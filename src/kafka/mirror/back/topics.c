@@ -57,6 +57,20 @@ static int64_t plan_written_since_ms(const struct plan *plan)
     return since_ms;
 }
 
+static bool topic_is_awaited(const struct plan *plan, const struct ox_kafka_topic *local, int64_t since_ms)
+{
+    return local->native && !local->mirror.run && (int64_t)local->created_ms >= since_ms &&
+           topic_is_new(plan, local->name, local->id);
+}
+
+// The first test saves a pass over the plan for almost all topics.
+bool back_awaits_topic(const struct mirror *mirror, const char *name)
+{
+    const struct plan *plan = &mirror->plan;
+    const struct ox_kafka_topic *local = ox_kafka_topic_find(mirror->all->server, name);
+    return local && topic_is_awaited(plan, local, 0) && topic_is_awaited(plan, local, plan_written_since_ms(plan));
+}
+
 // ---- one topic, last step first
 
 static ox_step following_next(struct ox_seq *s);
@@ -239,8 +253,7 @@ static void following_list(struct following *f)
     }
     int64_t since_ms = plan_written_since_ms(plan);
     for (const struct ox_kafka_topic *local = NULL; (local = ox_kafka_topic_next(k, local));)
-        if (local->native && !local->mirror.run && (int64_t)local->created_ms >= since_ms &&
-            topic_is_new(plan, local->name, local->id))
+        if (topic_is_awaited(plan, local, since_ms))
             ox_kv_add(&f->names, local->name, "");
 }
 

@@ -105,6 +105,7 @@ static void writer_set_position(struct writer *w, int64_t offset)
         w->has_attempt = false;
     c->row.end = c->row.stable = c->row.source_end = c->row.last_mirrored_offset = offset;
     writer_measure(c);
+    ox_partition_resume_deletions(c->partition);
     if (ox_now_ns(w->wake.loop) >= w->checkpoint_ns) {
         w->checkpoint_ns = writer_next_ns(w, CHECKPOINT_NS);
         copy_store_row(c);

@@ -341,6 +341,67 @@ static void test_streams_purges_only_what_has_been_written_back(void **state)
     assert_int_equal(p->start, 1);
 }
 
+static struct ox_kafka_call *deletion_send(struct kafka_world *w, int64_t offset)
+{
+    struct oxk_delete_records_request_topic topic = {"t", &(struct oxk_delete_records_request_partition){0, offset}, 1};
+    return kafka_send(w, 1, OX_KAFKA_API_DELETE_RECORDS, 2, &(struct oxk_delete_records_request){&topic, 1, 30000});
+}
+
+static int16_t deletion_wait(struct kafka_world *w, struct ox_kafka_call *call)
+{
+    const struct oxk_delete_records_response *response = kafka_wait(w, call);
+    assert_non_null(response);
+    return response->topics->partitions->error_code;
+}
+
+static void test_a_deletion_waits_until_the_source_has_the_records(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    cut(a, true);
+    fill(b, 3);
+    assert_int_equal(deletion_wait(b, deletion_send(b, 3)), OX_KAFKA_REQUEST_TIMED_OUT);
+    struct ox_kafka_call *call = deletion_send(b, 3);
+    pass(b, 1000);
+    assert_int_equal(PART(b, 0)->start, 0);
+    cut(a, false);
+    pass(b, 1000);
+    assert_int_equal(PART(b, 0)->start, 3);
+    assert_int_equal(deletion_wait(b, call), 0);
+    kafka_world_crash(b); // the stored position is below the log start
+    SEND(b, 0, NULL, "a=1");
+    pass(b, 40000);
+    assert_keys(a, "kkka");
+}
+
+static void test_a_waiting_deletion_does_not_delay_a_stop(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    SEND(b, 0, TRANSACTION(8), "a=1");
+    struct ox_kafka_call *call = deletion_send(b, 1);
+    pass(b, 100);
+    uint64_t began_ns = ox_now_ns(a->rig.loop);
+    kafka_world_restart(b);
+    kafka_wait(b, call);
+    pass(b, 1);
+    assert_in_range((ox_now_ns(a->rig.loop) - began_ns) / OX_MS, 0, 7000);
+    assert_int_equal(PART(b, 0)->start, 0);
+}
+
+static void test_a_deletion_in_a_new_topic_waits_for_its_write_back_to_begin(void **state)
+{
+    PAIR;
+    forward(a, "u", NULL, NULL);
+    promote(b);
+    configure(b, OX_MIRROR_TOPICS_INCLUDE, "t");
+    kafka_create_topic(b, "t", 1, NULL);
+    fill(b, 2);
+    assert_int_equal(deletion_wait(b, deletion_send(b, 2)), 0);
+    pass(b, 10000);
+    assert_keys(a, "kk");
+}
+
 static void test_a_write_in_flight_at_the_end_is_not_left_behind(void **state)
 {
     PAIR;
@@ -790,6 +851,9 @@ int main(int argc, char **argv)
         PAIR_TEST(test_compaction_waits_for_a_source_that_is_down_for_an_hour),
         PAIR_TEST(test_retention_waits_for_a_day_and_then_stops_the_write_back),
         PAIR_TEST(test_streams_purges_only_what_has_been_written_back),
+        PAIR_TEST(test_a_deletion_waits_until_the_source_has_the_records),
+        PAIR_TEST(test_a_waiting_deletion_does_not_delay_a_stop),
+        PAIR_TEST(test_a_deletion_in_a_new_topic_waits_for_its_write_back_to_begin),
         PAIR_TEST(test_a_write_in_flight_at_the_end_is_not_left_behind),
         PAIR_TEST(test_a_cluster_that_returns_sets_only_its_lag_aside),
         PAIR_TEST(test_offsets_wait_for_the_earlier_records_of_all_topics),
