@@ -63,9 +63,12 @@ struct exchange {
     bool has_append_time;          // result of the last batch: the source has set its timestamps, or has had it already
     char why[400];                 // result
     bool is_answered;              // private
+    struct queue *queue;           // private: in which it waits, or NULL
 };
 // Starts the operation. The caller holds the worker.
 void exchange_start(struct back *b, struct exchange *e);
+// Ends the operation with CANCELED if it waits to be sent.
+void exchange_withdraw(struct exchange *e);
 // Frees the queues, which must be idle.
 void exchanges_free(struct back *b);
 

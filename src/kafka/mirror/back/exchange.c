@@ -1,4 +1,7 @@
 // exchange.c - gathers the writers' exchanges into requests. Each queue has one request in flight.
+//
+// A queue sends nothing while the source throttles it. Kafka would leave the request in the socket, and serve it after
+// the writer has given up and sent it again. If the timestamps are old, it may have forgotten the producer by then.
 #include <stdio.h>
 
 #include "kafka/mirror/back/back_int.h"
@@ -14,6 +17,7 @@ struct queue {
     const struct exchange_api *api;
     struct ox_list waiting; // by op.link
     struct ox_timer flush;
+    uint64_t throttled_ns;  // until when the source reads no request of its connection
     struct exchange **sent; // by topic and partition
     size_t count, cap;
     struct ox_source_call call;
@@ -69,6 +73,7 @@ static void produce_add(struct queue *q, struct exchange *e, bool begins_topic)
 static void produce_take(struct queue *q)
 {
     const struct oxk_produce_response *r = q->call.call.response;
+    q->throttled_ns = ox_now_ns(q->flush.loop) + (uint64_t)OX_MAX(r->throttle_time_ms, 0) * OX_MS;
     for (size_t t = 0; t < r->n_responses; t++)
         for (size_t i = 0; i < r->responses[t].n_partition_responses; i++) {
             const struct oxk_produce_response_partition *p = &r->responses[t].partition_responses[i];
@@ -131,6 +136,15 @@ static const struct exchange_api apis[EXCHANGE_KINDS] = {
 
 // ---- queues
 
+static void queue_schedule(struct queue *q)
+{
+    uint64_t now = ox_now_ns(q->flush.loop);
+    if (ox_list_empty(&q->waiting))
+        ox_timer_stop(&q->flush);
+    else if (q->count == 0 && !ox_timer_started(&q->flush))
+        ox_timer_start(&q->flush, OX_MAX(q->throttled_ns, now) - now);
+}
+
 static void queue_answered(struct ox_op *op)
 {
     struct queue *q = CONTAINER_OF(op, struct queue, call.op);
@@ -145,28 +159,20 @@ static void queue_answered(struct ox_op *op)
     q->count = 0;
     ox_kafka_call_fini(&q->call.call);
     ox_arena_fini(&q->arena);
-    if (!ox_list_empty(&q->waiting))
-        ox_timer_start(&q->flush, 0);
+    queue_schedule(q);
 }
 
-// A writer that has lost its partition may still be in the queue with its successor, whose answer it must not share.
-static bool queue_has_sent(const struct queue *q, const struct exchange *e)
-{
-    for (size_t i = 0; i < q->count; i++)
-        if (q->sent[i]->partition == e->partition && strcmp(q->sent[i]->topic, e->topic) == 0)
-            return true;
-    return false;
-}
-
+// No partition waits twice, because a writer that loses it withdraws its exchange.
 static void queue_choose(struct queue *q)
 {
     size_t bytes = 0;
     OX_LIST_EACH_OF(&q->waiting, struct exchange, op.link, e) {
-        if (bytes >= REQUEST_BYTES || q->count == REQUEST_ROWS_MAX || queue_has_sent(q, e))
+        if (bytes >= REQUEST_BYTES || q->count == REQUEST_ROWS_MAX)
             break;
         bytes += e->kind == EXCHANGE_FILLERS ? (size_t)(e->piece.end - e->piece.offset) * FILLER_COST_BYTES
                                              : e->piece.batch.len;
         ox_list_remove(&q->waiting, &e->op.link);
+        e->queue = NULL;
         *OX_APPEND(q->sent, q->count, q->cap) = e;
     }
     qsort(q->sent, q->count, sizeof(struct exchange *), exchange_compare);
@@ -214,8 +220,18 @@ void exchange_start(struct back *b, struct exchange *e)
     e->error = 0;
     ox_op_begin(&e->op);
     ox_list_push_back(&q->waiting, &e->op.link);
-    if (q->count == 0 && !ox_timer_started(&q->flush))
-        ox_timer_start(&q->flush, 0);
+    e->queue = q;
+    queue_schedule(q);
+}
+
+void exchange_withdraw(struct exchange *e)
+{
+    if (!e->queue)
+        return;
+    ox_list_remove(&e->queue->waiting, &e->op.link);
+    queue_schedule(e->queue);
+    e->queue = NULL;
+    ox_op_finish(&e->op, OX_E_CANCELED);
 }
 
 void exchanges_free(struct back *b)

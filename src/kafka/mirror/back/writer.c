@@ -548,6 +548,7 @@ void writer_drop(struct copy *c)
     struct writer *w = c->writer;
     ox_partition_unwatch(c->partition, &w->watch);
     ox_timer_stop(&w->wake);
+    exchange_withdraw(&w->exchange);
     w->back->writers--;
     w->copy = NULL;
     c->writer = NULL;

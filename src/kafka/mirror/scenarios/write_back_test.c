@@ -402,6 +402,50 @@ static void test_a_deletion_in_a_new_topic_waits_for_its_write_back_to_begin(voi
     assert_keys(a, "kk");
 }
 
+// Refuses the batch of partition 0 without storing it, and asks for a pause of 100 s.
+static void produce_throttled(struct ox_kafka_request *r)
+{
+    struct oxk_produce_response *response = r->response;
+    struct oxk_produce_response_topic *topic = OX_KAFKA_APPEND(&r->arena, response, responses);
+    topic->name = "t";
+    OX_KAFKA_APPEND(&r->arena, topic, partition_responses)->error_code = OX_KAFKA_NOT_ENOUGH_REPLICAS;
+    response->throttle_time_ms = 100000;
+    ox_kafka_reply(r);
+}
+
+// The source would serve a request at once afterwards, so its log shows whether one was sent.
+static void begin_throttled(struct kafka_world *a)
+{
+    const struct ox_kafka_handler *usual = a->kafka.routes[ox_kafka_api_find(OX_KAFKA_API_PRODUCE) - ox_kafka_apis].handler;
+    static const struct ox_kafka_handler throttling = {.key = OX_KAFKA_API_PRODUCE, .handle = produce_throttled};
+    begin(a, NULL, NULL);
+    override(a, &throttling);
+    SEND(a + 1, 0, NULL, "a=1");
+    pass(a + 1, 1000);
+    override(a, usual);
+}
+
+static void test_nothing_is_sent_while_the_source_throttles(void **state)
+{
+    PAIR;
+    begin_throttled(a);
+    pass(b, 95000);
+    assert_keys(a, "");
+    assert_level(a);
+    assert_keys(a, "a");
+}
+
+static void test_a_throttled_batch_ends_with_its_owner(void **state)
+{
+    PAIR;
+    begin_throttled(a);
+    uint64_t began_ns = ox_now_ns(a->rig.loop);
+    kafka_world_restart(b);
+    assert_level(a);
+    assert_in_range((ox_now_ns(a->rig.loop) - began_ns) / OX_SEC, 0, 60);
+    assert_keys(a, "a");
+}
+
 static void test_a_write_in_flight_at_the_end_is_not_left_behind(void **state)
 {
     PAIR;
@@ -854,6 +898,8 @@ int main(int argc, char **argv)
         PAIR_TEST(test_a_deletion_waits_until_the_source_has_the_records),
         PAIR_TEST(test_a_waiting_deletion_does_not_delay_a_stop),
         PAIR_TEST(test_a_deletion_in_a_new_topic_waits_for_its_write_back_to_begin),
+        PAIR_TEST(test_nothing_is_sent_while_the_source_throttles),
+        PAIR_TEST(test_a_throttled_batch_ends_with_its_owner),
         PAIR_TEST(test_a_write_in_flight_at_the_end_is_not_left_behind),
         PAIR_TEST(test_a_cluster_that_returns_sets_only_its_lag_aside),
         PAIR_TEST(test_offsets_wait_for_the_earlier_records_of_all_topics),
