@@ -39,6 +39,11 @@ SHOWN = {
     "sync.client.quotas.enabled": ShownBy(
         "tests/kafka/test_quotas.py", "test_a_mirror_changes_only_the_quotas_that_it_has_copied", "--copy-quotas"
     ),
+    "write.back.released.groups": ShownBy(
+        "src/kafka/mirror/scenarios/write_back_test.c",
+        "test_only_released_groups_pass_a_stopped_partition",
+        "RELEASED_GROUPS",
+    ),
 }
 
 # Each way connects, and fails with a wrong value for any one of its properties. The fixture `values` fills in $NAMES.

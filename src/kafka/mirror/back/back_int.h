@@ -33,7 +33,7 @@ struct back {
     struct back_task groups, topics;
     struct ox_map tracked; // of struct tracked_group. While `groups` runs, nothing else changes it
     uint64_t wanted_ns;    // a demotion waits for a listing of the offsets that is no older
-    bool is_committing;
+    size_t commits;        // of groups' offsets, which the source has yet to answer
     struct ox_metric metrics[BACK_METRICS];
 };
 

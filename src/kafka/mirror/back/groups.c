@@ -1,6 +1,9 @@
 // groups.c - reads the offsets of groups, then the ends of all written-back partitions, and commits the offsets at the
 // source once it has reached those ends. An application that continues there thus finds the output for all input that
 // it has committed.
+//
+// A partition that has stopped reaches no end, and nothing shows which groups write their output to it. So only those
+// that the operator has released pass it.
 #include "kafka/groups/model/offsets.h"
 #include "kafka/mirror/back/back.h"
 #include "kafka/mirror/back/back_int.h"
@@ -10,6 +13,7 @@
 #define POSITIONS_NS (500 * OX_MS)    // between two questions for the positions
 #define COMPARE_NS (10 * OX_SEC)      // between two comparisons of an idle group with the source
 #define COMPARE_EACH_NS (100 * OX_MS) // likewise for each group, if that is longer in all
+#define COMMITTERS 64                 // groups that are in hand at once
 #define MOVED_TEXT "If the group has moved back, list it in " OX_MIRROR_GROUPS_EXCLUDE
 
 // ---- on each broker
@@ -77,19 +81,33 @@ const struct ox_peer_service ox_mirror_back_service = {"mirror-write-back", back
 
 // ---- on the mirror's coordinator, last step first
 
+// Takes one due group after another, compares it with the source, and commits it.
+struct committer {
+    struct ox_seq seq;
+    struct ox_op op;
+    struct group_copy *run;
+    struct tracked_group *group; // in hand
+    struct oxk_offset_commit_request request;
+    struct oxk_offset_fetch_request fetch;
+    struct routed_call call;
+};
+
 struct group_copy {
     struct ox_seq seq;
     struct back_task *task;
     struct mirror *mirror;
     struct ox_peer_call brokers;
-    json_t *topics;              // the ids of those that are written back, by name
-    json_t *ends;                // by the partition's name: the end that its owner told first
-    struct tracked_group *group; // in hand
+    json_t *topics;           // the ids of those that are written back, by name
+    json_t *ends;             // by the partition's name: the end that its owner told first
+    json_t *stops;            // likewise the position at which its write-back has stopped
+    struct ox_map_node *next; // the first tracked group that has been neither taken nor passed over
     struct ox_arena arena;
-    struct oxk_offset_commit_request request;
-    struct oxk_offset_fetch_request fetch;
-    struct routed_call call;
 };
+
+static struct committer *committer_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct committer, seq);
+}
 
 static struct group_copy *group_copy_of(struct ox_seq *s)
 {
@@ -124,67 +142,69 @@ static const char *commit_error_text(int16_t error)
 
 static ox_step groups_commit_next(struct ox_seq *s);
 
-static ox_step group_fail(struct group_copy *g, const char *why)
+static ox_step group_fail(struct committer *c, const char *why)
 {
-    back_task_fail(g->task, "the source has not stored the offsets of group %.300s: %s", g->group->id, why);
-    return OX_GOTO(&g->seq, groups_commit_next);
+    back_task_fail(c->run->task, "the source has not stored the offsets of group %.300s: %s", c->group->id, why);
+    return OX_GOTO(&c->seq, groups_commit_next);
 }
 
-static ox_step group_fail_call(struct group_copy *g, int16_t error)
+static ox_step group_fail_call(struct committer *c, int16_t error)
 {
-    route_note_error(&g->call, error);
-    return group_fail(g, error ? commit_error_text(error) : g->call.call.why);
+    route_note_error(&c->call, error);
+    return group_fail(c, error ? commit_error_text(error) : c->call.call.why);
 }
 
-static ox_step group_call(struct group_copy *g, enum ox_kafka_api_key key, const void *request, ox_step_fn next)
+static ox_step group_call(struct committer *c, enum ox_kafka_api_key key, const void *request, ox_step_fn next)
 {
-    ox_kafka_call_fini(&g->call.call.call);
-    g->call = (struct routed_call){.mirror = g->mirror->name,
-                                   .key = g->group->id,
+    ox_kafka_call_fini(&c->call.call.call);
+    c->call = (struct routed_call){.mirror = c->run->mirror->name,
+                                   .key = c->group->id,
                                    .call = {.key = key, .version_min = 2, .version_max = 7},
                                    .request = request};
-    ox_seq_bind(&g->seq, &g->call.op, "mirror.back.group");
-    route_call(g->mirror->all, &g->call);
-    return OX_WAIT(&g->seq, next);
+    ox_seq_bind(&c->seq, &c->call.op, "mirror.back.group");
+    route_call(c->run->mirror->all, &c->call);
+    return OX_WAIT(&c->seq, next);
 }
 
 static ox_step group_committed(struct ox_seq *s)
 {
-    struct group_copy *g = group_copy_of(s);
-    int16_t error = (int16_t)(s->err ? 0 : commit_find_error(g->call.call.call.response));
-    g->task->back->is_committing = false;
-    ox_op_finish_all(&g->mirror->all->progress_waiters, OX_OK);
+    struct committer *c = committer_of(s);
+    int16_t error = (int16_t)(s->err ? 0 : commit_find_error(c->call.call.call.response));
+    c->run->task->back->commits--;
+    ox_op_finish_all(&c->run->mirror->all->progress_waiters, OX_OK);
     if (s->err || error)
-        return group_fail_call(g, error);
-    tracked_confirm(g->group);
+        return group_fail_call(c, error);
+    tracked_confirm(c->group);
     return OX_GOTO(s, groups_commit_next);
 }
 
-// The leader epochs of this cluster mean nothing at the source, so the commits have none.
-static void commit_add(struct group_copy *g, const struct tracked_offset *o)
+// The leader epochs of this cluster mean nothing at the source, so the commits have none. Beyond a stop, the
+// source has other records, which the group has not read.
+static void commit_add(struct committer *c, const struct tracked_offset *o)
 {
+    int64_t offset = OX_MIN(o->here, ox_json_int_or(c->run->stops, o->name, INT64_MAX));
     size_t i = 0;
-    while (i < g->request.n_topics && strcmp(g->request.topics[i].name, o->topic) != 0)
+    while (i < c->request.n_topics && strcmp(c->request.topics[i].name, o->topic) != 0)
         i++;
-    if (i == g->request.n_topics)
-        OX_KAFKA_APPEND(&g->arena, &g->request, topics)->name = o->topic;
-    *OX_KAFKA_APPEND(&g->arena, &g->request.topics[i], partitions) =
-        (struct oxk_offset_commit_request_partition){o->partition, o->here, -1, o->metadata};
+    if (i == c->request.n_topics)
+        OX_KAFKA_APPEND(&c->run->arena, &c->request, topics)->name = o->topic;
+    *OX_KAFKA_APPEND(&c->run->arena, &c->request.topics[i], partitions) =
+        (struct oxk_offset_commit_request_partition){o->partition, offset, -1, o->metadata};
 }
 
 // Returns the first error of the response.
-static int16_t group_take_fetched(struct group_copy *g, const struct oxk_offset_fetch_response *r)
+static int16_t group_take_fetched(struct committer *c, const struct oxk_offset_fetch_response *r)
 {
-    OX_MAP_EACH_OF(&g->group->offsets, struct tracked_offset, node, o) {
+    OX_MAP_EACH_OF(&c->group->offsets, struct tracked_offset, node, o) {
         o->there = NO_OFFSET;
-        o->end = ox_json_int(g->ends, o->name);
+        o->end = ox_json_int(c->run->ends, o->name);
     }
     for (size_t t = 0; t < r->n_topics; t++)
         for (size_t i = 0; i < r->topics[t].n_partitions; i++) {
             const struct oxk_offset_fetch_response_partition *p = &r->topics[t].partitions[i];
             OX_CLEANUP(ox_free_ptr)
             char *name = partition_dup_name(r->topics[t].name, p->partition_index);
-            struct ox_map_node *found = ox_map_find_str(&g->group->offsets, name);
+            struct ox_map_node *found = ox_map_find_str(&c->group->offsets, name);
             if (found && p->error_code)
                 return p->error_code;
             if (found)
@@ -195,49 +215,80 @@ static int16_t group_take_fetched(struct group_copy *g, const struct oxk_offset_
 
 static ox_step group_fetched(struct ox_seq *s)
 {
-    struct group_copy *g = group_copy_of(s);
-    int16_t error = (int16_t)(s->err ? 0 : group_take_fetched(g, g->call.call.call.response));
-    if (!groups_are_ours(g))
+    struct committer *c = committer_of(s);
+    int16_t error = (int16_t)(s->err ? 0 : group_take_fetched(c, c->call.call.call.response));
+    if (!groups_are_ours(c->run))
         return OX_FINISH(s, OX_OK);
     if (s->err || error)
-        return group_fail_call(g, error);
-    if (!tracked_decide(g->group, &g->mirror->plan))
-        return group_fail(g,
+        return group_fail_call(c, error);
+    if (!tracked_decide(c->group, &c->run->mirror->plan))
+        return group_fail(c,
                           "it commits there itself, and is ahead. " MOVED_TEXT ". Otherwise reset its offsets there");
-    g->request = OX_KAFKA_DEFAULTS(oxk_offset_commit_request);
-    g->request.group_id = g->group->id;
-    OX_MAP_EACH_OF(&g->group->offsets, const struct tracked_offset, node, o)
+    c->request = OX_KAFKA_DEFAULTS(oxk_offset_commit_request);
+    c->request.group_id = c->group->id;
+    OX_MAP_EACH_OF(&c->group->offsets, const struct tracked_offset, node, o)
         if (o->is_sent)
-            commit_add(g, o);
-    if (g->request.n_topics == 0) {
-        tracked_confirm(g->group);
+            commit_add(c, o);
+    if (c->request.n_topics == 0) {
+        tracked_confirm(c->group);
         return OX_GOTO(s, groups_commit_next);
     }
-    g->task->back->is_committing = true;
-    return group_call(g, OX_KAFKA_API_OFFSET_COMMIT, &g->request, group_committed);
+    c->run->task->back->commits++;
+    return group_call(c, OX_KAFKA_API_OFFSET_COMMIT, &c->request, group_committed);
 }
 
-// The next one after the group in hand, or NULL.
-static struct tracked_group *groups_find_due(const struct group_copy *g)
+// True if a stopped partition holds the group up, which fails the run.
+static bool group_check_held(const struct group_copy *g, const struct tracked_group *group)
 {
-    const struct ox_map *all = &g->task->back->tracked;
-    uint64_t interval_ns = OX_MAX(COMPARE_NS, ox_map_count(all) * COMPARE_EACH_NS);
-    for (struct ox_map_node *n = g->group ? ox_map_next(&g->group->node) : ox_map_first(all); n; n = ox_map_next(n)) {
-        struct tracked_group *group = CONTAINER_OF(n, struct tracked_group, node);
-        if (group->listed_ns == g->task->began_ns && tracked_is_due(group, interval_ns))
-            return group;
+    if (json_object_size(g->stops) == 0 || ox_patterns_match(&g->mirror->plan.filters.groups_released, group->id))
+        return false;
+    back_task_fail(
+        g->task,
+        "the offsets of groups no longer go to the source, because the write-back of %s has stopped. List the "
+        "groups that write no output there in " OX_MIRROR_RELEASED_GROUPS ". One that waits is %.300s",
+        json_object_iter_key(json_object_iter(g->stops)), group->id);
+    return true;
+}
+
+// Advances g->next to a group that is due and may go. False if none is left.
+static bool groups_seek_due(struct group_copy *g)
+{
+    uint64_t interval_ns = OX_MAX(COMPARE_NS, ox_map_count(&g->task->back->tracked) * COMPARE_EACH_NS);
+    for (; g->next; g->next = ox_map_next(g->next)) {
+        const struct tracked_group *group = CONTAINER_OF(g->next, struct tracked_group, node);
+        if (group->listed_ns == g->task->began_ns && tracked_is_due(group, interval_ns) && !group_check_held(g, group))
+            return true;
     }
-    return NULL;
+    return false;
 }
 
 static ox_step groups_commit_next(struct ox_seq *s)
 {
-    struct group_copy *g = group_copy_of(s);
-    g->group = groups_find_due(g);
-    if (!g->group || !groups_are_ours(g))
+    struct committer *c = committer_of(s);
+    if (!groups_are_ours(c->run) || !groups_seek_due(c->run))
         return OX_FINISH(s, OX_OK);
-    g->fetch = (struct oxk_offset_fetch_request){.group_id = g->group->id};
-    return group_call(g, OX_KAFKA_API_OFFSET_FETCH, &g->fetch, group_fetched);
+    c->group = CONTAINER_OF(c->run->next, struct tracked_group, node);
+    c->run->next = ox_map_next(c->run->next);
+    c->fetch = (struct oxk_offset_fetch_request){.group_id = c->group->id};
+    return group_call(c, OX_KAFKA_API_OFFSET_FETCH, &c->fetch, group_fetched);
+}
+
+static void committer_done(struct ox_seq *s)
+{
+    ox_kafka_call_fini(&committer_of(s)->call.call.call);
+}
+
+static ox_step groups_commit(struct ox_seq *s)
+{
+    struct group_copy *g = group_copy_of(s);
+    size_t count = OX_MIN(ox_map_count(&g->task->back->tracked), (size_t)COMMITTERS);
+    struct committer *all = ox_kafka_values(&g->arena, NULL, sizeof *all, count);
+    for (struct committer *c = all; c < all + count; c++) {
+        *c = (struct committer){.run = g};
+        ox_seq_fork(s, &c->op, "mirror.back.commits");
+        ox_seq_start_op(&c->seq, s->loop, &c->op, "mirror.back.committer", groups_commit_next, committer_done);
+    }
+    return OX_JOIN(s, ox_seq_end);
 }
 
 // `reports` is by name. A partition that nobody reports on is between two owners, or its logs are being compared.
@@ -251,9 +302,8 @@ static bool partition_has_arrived(struct group_copy *g, const json_t *reports, c
     if (!json_object_get(g->ends, name))
         json_object_set(g->ends, name, json_object_get(report, "end"));
     if (ox_json_true(report, "stopped"))
-        back_task_fail(g->task,
-                       "the offsets of groups no longer go to the source, because the write-back of %s has stopped", name);
-    return ox_json_int(report, "position") >= ox_json_int(g->ends, name);
+        json_object_set(g->stops, name, json_object_get(report, "position"));
+    return ox_json_true(report, "stopped") || ox_json_int(report, "position") >= ox_json_int(g->ends, name);
 }
 
 static ox_step groups_ask_positions(struct ox_seq *s);
@@ -274,9 +324,9 @@ static ox_step groups_take_positions(struct ox_seq *s)
         for (int32_t i = 0; plan_writes_back(t) && i < OX_MAX(t->partitions, local ? local->partitions : 0); i++)
             have_arrived &= partition_has_arrived(g, reports, t, i);
     }
-    if (g->task->trouble.len || !groups_are_ours(g))
+    if (!groups_are_ours(g) || !groups_seek_due(g))
         return OX_FINISH(s, OX_OK);
-    return have_arrived ? OX_GOTO(s, groups_commit_next)
+    return have_arrived ? OX_GOTO(s, groups_commit)
                         : OX_PARK(s, &g->mirror->all->plan_waiters, POSITIONS_NS, groups_ask_positions);
 }
 
@@ -302,7 +352,8 @@ static ox_step groups_take_offsets(struct ox_seq *s)
     struct group_copy *g = group_copy_of(s);
     json_auto_t *listed = g->brokers.result;
     tracked_update(&g->task->back->tracked, &g->mirror->plan, g->topics, listed, g->task->began_ns);
-    return groups_find_due(g) ? OX_GOTO(s, groups_ask_positions) : OX_FINISH(s, OX_OK);
+    g->next = ox_map_first(&g->task->back->tracked);
+    return groups_seek_due(g) ? OX_GOTO(s, groups_ask_positions) : OX_FINISH(s, OX_OK);
 }
 
 static ox_step groups_ask_offsets(struct ox_seq *s)
@@ -317,9 +368,9 @@ static ox_step groups_ask_offsets(struct ox_seq *s)
 static void groups_done(struct ox_seq *s)
 {
     struct group_copy *g = group_copy_of(s);
-    ox_kafka_call_fini(&g->call.call.call);
     json_decref(g->topics);
     json_decref(g->ends);
+    json_decref(g->stops);
     ox_arena_fini(&g->arena);
     ox_free(g);
 }
@@ -327,8 +378,11 @@ static void groups_done(struct ox_seq *s)
 void back_copy_groups(struct back_task *task)
 {
     struct group_copy *g = ox_malloc_raw(sizeof *g);
-    *g = (struct group_copy){
-        .task = task, .mirror = task->back->worker->mirror, .topics = json_object(), .ends = json_object()};
+    *g = (struct group_copy){.task = task,
+                             .mirror = task->back->worker->mirror,
+                             .topics = json_object(),
+                             .ends = json_object(),
+                             .stops = json_object()};
     ox_arena_init(&g->arena, SIZE_MAX);
     ox_seq_start_op(&g->seq, task->op.loop, &task->op, "mirror.back.groups", groups_ask_offsets, groups_done);
 }

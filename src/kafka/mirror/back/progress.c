@@ -30,5 +30,5 @@ bool back_may_be_ahead(const struct planned_topic *t, const struct oxk_mirror_re
 
 bool back_is_committing(const struct mirror *mirror)
 {
-    return mirror->worker && mirror->worker->back && mirror->worker->back->is_committing;
+    return mirror->worker && mirror->worker->back && mirror->worker->back->commits > 0;
 }

@@ -30,6 +30,7 @@ static const char *const used[] = {
     OX_MIRROR_FAIL_ON_GAP,
     OX_MIRROR_COPY_QUOTAS,
     OX_MIRROR_PRINCIPAL,
+    OX_MIRROR_RELEASED_GROUPS,
     "config.providers",
     "security.protocol",
     "sasl.mechanism",

@@ -521,6 +521,83 @@ static void test_offsets_wait_for_the_earlier_records_of_all_topics(void **state
     assert_int_equal(committed_offset(a), 1);
 }
 
+// In partition 0 of "t".
+static void group_commit(struct kafka_world *w, const char *group, int64_t offset)
+{
+    struct oxk_offset_commit_request_partition first = {0, offset, -1, ""};
+    struct oxk_offset_commit_request_topic topic = {.name = "t", .partitions = &first, .n_partitions = 1};
+    struct oxk_offset_commit_request request = {group,        -1, "", .retention_time_ms = -1, .topics = &topic,
+                                                .n_topics = 1};
+    const struct oxk_offset_commit_response *response = kafka_ask(w, OX_KAFKA_API_OFFSET_COMMIT, 8, &request);
+    assert_int_equal(response->topics->partitions->error_code, 0);
+}
+
+static int64_t group_offset(struct kafka_world *w, const char *group)
+{
+    const struct oxk_offset_fetch_response *response =
+        kafka_ask(w, OX_KAFKA_API_OFFSET_FETCH, 7, &(struct oxk_offset_fetch_request){.group_id = group});
+    return response->n_topics ? response->topics->partitions->committed_offset : -1;
+}
+
+static void test_only_released_groups_pass_a_stopped_partition(void **state)
+{
+    PAIR;
+    forward(a, "stopped", NULL, NULL);
+    struct ox_partition *output = begin_with_held_topic(a, "u");
+    for (struct kafka_world *w = a; w <= b; w++) {
+        append(w, partition_named(w, "stopped", 0), OX_FROM_PRODUCER, batch_of(&w->rig, NULL, "x=1"));
+        pass(b, 20000);
+    }
+    fill(b, 3);
+    group_commit(b, "g", 2);
+    group_commit(b, "other", 2);
+    configure(b, OX_MIRROR_RELEASED_GROUPS, "g");
+    pass(b, 10000);
+    assert_int_equal(group_offset(a, "g"), -1);
+    release_held_topic(b, output);
+    assert_int_equal(group_offset(a, "g"), 2);
+    assert_int_equal(group_offset(a, "other"), -1);
+    const struct ox_mirror_status *status = &registry_find(b->kafka.mirrors, "m")->status;
+    assert_non_null(strstr(status->write_back_error, OX_MIRROR_RELEASED_GROUPS));
+    configure(b, OX_MIRROR_RELEASED_GROUPS, ".*");
+    pass(b, 10000);
+    assert_int_equal(group_offset(a, "other"), 2);
+    assert_null(status->write_back_error);
+}
+
+static void test_a_released_group_skips_no_record_of_a_stopped_partition(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    configure(b, OX_MIRROR_RELEASED_GROUPS, "g");
+    fill(b, 2);
+    assert_level(a);
+    fill(a, 3);
+    assert_stopped(b, "the last equal offset is 1");
+    fill(b, 3);
+    commit_offset(b, 4);
+    pass(b, 10000);
+    assert_int_equal(committed_offset(a), 2);
+}
+
+static void test_the_offsets_of_200_groups_arrive_within_3_s_at_30_ms(void **state)
+{
+    PAIR;
+    char groups[200][8];
+    struct ox_partition *output = begin_with_held_topic(a, "u");
+    fill(b, 1);
+    for (size_t i = 0; i < OX_COUNT(groups); i++) {
+        snprintf(groups[i], sizeof groups[i], "g%zu", i);
+        group_commit(b, groups[i], 1);
+    }
+    ox_sim_net_set_delay(a->rig.sim, 15 * OX_MS, 15 * OX_MS);
+    append(b, output, OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){8, 0, 0, true}, 0));
+    pass(b, 3000);
+    cut(a, true);
+    for (size_t i = 0; i < OX_COUNT(groups); i++)
+        assert_int_equal(group_offset(a, groups[i]), 1);
+}
+
 static void test_records_wait_for_the_earlier_schemas(void **state)
 {
     PAIR;
@@ -903,6 +980,9 @@ int main(int argc, char **argv)
         PAIR_TEST(test_a_write_in_flight_at_the_end_is_not_left_behind),
         PAIR_TEST(test_a_cluster_that_returns_sets_only_its_lag_aside),
         PAIR_TEST(test_offsets_wait_for_the_earlier_records_of_all_topics),
+        PAIR_TEST(test_only_released_groups_pass_a_stopped_partition),
+        PAIR_TEST(test_a_released_group_skips_no_record_of_a_stopped_partition),
+        PAIR_TEST(test_the_offsets_of_200_groups_arrive_within_3_s_at_30_ms),
         PAIR_TEST(test_records_wait_for_the_earlier_schemas),
         PAIR_TEST(test_a_deleted_topic_holds_no_offsets_up_and_stays_at_the_source),
         PAIR_TEST(test_a_cluster_that_returns_rewinds_no_group_at_the_source),

@@ -238,6 +238,7 @@ static void filters_fini(struct plan_filters *f)
     ox_patterns_fini(&f->configs_exclude);
     ox_patterns_fini(&f->groups_include);
     ox_patterns_fini(&f->groups_exclude);
+    ox_patterns_fini(&f->groups_released);
     ox_acl_rules_fini(&f->acls);
     ox_acl_rules_fini(&f->acls_exclude);
     *f = (struct plan_filters){0};
@@ -260,7 +261,7 @@ void plan_fini(struct plan *p)
 static bool property_is_ours(const char *key)
 {
     return strncmp(key, PREFIX, strlen(PREFIX)) == 0 || strcmp(key, OX_MIRROR_COPY_QUOTAS) == 0 ||
-           strcmp(key, OX_MIRROR_PRINCIPAL) == 0;
+           strcmp(key, OX_MIRROR_PRINCIPAL) == 0 || strcmp(key, OX_MIRROR_RELEASED_GROUPS) == 0;
 }
 
 static const char *flag_parse(const char *value, bool *ret)
@@ -281,6 +282,7 @@ static const char *property_parse(struct plan *p, const char *key, const char *v
         {OX_MIRROR_CONFIGS_EXCLUDE, &p->filters.configs_exclude},
         {OX_MIRROR_GROUPS_INCLUDE, &p->filters.groups_include},
         {OX_MIRROR_GROUPS_EXCLUDE, &p->filters.groups_exclude},
+        {OX_MIRROR_RELEASED_GROUPS, &p->filters.groups_released},
     };
     for (size_t i = 0; i < OX_COUNT(lists); i++)
         if (strcmp(key, lists[i].key) == 0)

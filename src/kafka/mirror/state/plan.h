@@ -105,6 +105,7 @@ struct plan {
     bool logs_in; // with SASL or a client certificate
     struct plan_filters {
         struct ox_patterns topics_include, topics_exclude, configs_exclude, groups_include, groups_exclude;
+        struct ox_patterns groups_released;
         struct ox_acl_rules acls, acls_exclude;
         // A bit for each excluded config that decides on deletion. With any, the copies are archives: they keep what
         // the source has deleted, until their own rules delete it too. The bits are stored in the topics.
