@@ -315,11 +315,11 @@ groups:
           runbook: docs/operate/troubleshooting.md#a-mirror-or-a-replicator-falls-behind
 
       - alert: OxbowWriteBackLagging
-        expr: oxbow_mirror_write_back_lag_seconds > 60
+        expr: oxbow_mirror_write_back_lag_seconds > 10
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The write-back is more than a minute behind. See oxbowctl mirrors describe."
+          summary: "The write-back stays more than 10 s behind. See oxbowctl mirrors describe."
           runbook: docs/operate/troubleshooting.md#a-mirror-or-a-replicator-falls-behind
 
       - alert: OxbowMirrorLagging

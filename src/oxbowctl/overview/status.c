@@ -244,11 +244,14 @@ static void status_add_shortfalls(const struct status *s)
 static void status_add_write_back(const struct status *s, const json_t *mirror)
 {
     const char *name = ox_json_text(mirror, "name");
-    size_t topics = 0;
+    const char *example = NULL;
+    size_t topics = 0, lagging = 0;
     long long records = 0;
     OX_JSON_EACH(json_object_get(mirror, "topics"), topic) {
         const json_t *back = json_object_get(topic, "writeBack");
         topics += back != NULL;
+        if (ox_json_true(back, "lagging") && lagging++ == 0)
+            example = ctl_text_of(topic, "name");
         records = records < 0 || ox_json_int(back, "lag") < 0 ? -1 : records + ox_json_int(back, "lag");
     }
     char lag[24] = "?";
@@ -257,6 +260,9 @@ static void status_add_write_back(const struct status *s, const json_t *mirror)
     if (topics)
         rows_add(s->moves, "write-back", name, "to %s, topics: %zu, lag: %s", ctl_text_of(mirror, "bootstrapServers"),
                  topics, lag);
+    if (example)
+        rows_add(s->attention, "write-back", name,
+                 "the source is far behind in %s (%zu in all): see 'oxbowctl mirrors describe %s'", example, lagging, name);
     if (ox_json_text(mirror, "writeBackError"))
         rows_add(s->attention, "write-back", name, "%s", ox_json_text(mirror, "writeBackError"));
 }

@@ -51,7 +51,7 @@ static json_t *partition_encode(const struct ox_mirror_partition_view *p)
 static void write_back_encode(const struct ox_mirror_topic_view *t, json_t *out)
 {
     json_t *whole = ox_json_object_at(out, "writeBack");
-    bool has_stopped = false;
+    bool has_stopped = false, is_lagging = false;
     if (!t->partitions)
         return;
     OX_JSON_EACH(json_object_get(out, "partitions"), partition) {
@@ -62,9 +62,11 @@ static void write_back_encode(const struct ox_mirror_topic_view *t, json_t *out)
         lag_encode(part, p->source_lag);
         json_object_set_new(partition, "writeBack", part);
         has_stopped |= back_has_stopped(&p->row);
+        is_lagging |= back_is_lagging(&p->row, p->source_lag.ms);
     }
     lag_encode(whole, t->source_lag);
     json_object_set_new(whole, "stopped", json_boolean(has_stopped));
+    json_object_set_new(whole, "lagging", json_boolean(is_lagging));
 }
 
 static json_t *topic_encode(const struct ox_mirror_topic_view *t)

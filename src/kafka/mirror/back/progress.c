@@ -3,6 +3,8 @@
 
 #include "kafka/mirror/back/back_int.h"
 
+#define LAGGING_MS 10000 // as in the alert OxbowWriteBackLagging
+
 int64_t back_lag(const struct oxk_mirror_record_row *row)
 {
     return row->write_back == BACK_NONE ? -1 : OX_MAX(row->local_end - row->last_mirrored_offset, 0);
@@ -11,6 +13,11 @@ int64_t back_lag(const struct oxk_mirror_record_row *row)
 int64_t back_lag_ms(const struct oxk_mirror_record_row *row, int64_t now_ms)
 {
     return back_lag(row) <= 0 ? back_lag(row) : OX_MAX(now_ms - row->current_ms, 0);
+}
+
+bool back_is_lagging(const struct oxk_mirror_record_row *row, int64_t lag_ms)
+{
+    return row->write_back == BACK_RUNNING && lag_ms > LAGGING_MS;
 }
 
 bool back_has_stopped(const struct oxk_mirror_record_row *row)

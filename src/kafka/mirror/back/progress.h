@@ -20,6 +20,8 @@ enum back_state {
 int64_t back_lag(const struct oxk_mirror_record_row *row);
 // For how long the oldest committed record among them has been waiting at most, or -1 likewise.
 int64_t back_lag_ms(const struct oxk_mirror_record_row *row, int64_t now_ms);
+// True if it runs, and this result of back_lag_ms needs the operator's attention.
+bool back_is_lagging(const struct oxk_mirror_record_row *row, int64_t lag_ms);
 // True if it has stopped for good.
 bool back_has_stopped(const struct oxk_mirror_record_row *row);
 // True if the source has every offset of the log here. A direct write may have made the source's log longer.

@@ -110,6 +110,25 @@ static void warning_add_uncompared(struct ox_str *warning, const struct ox_mirro
         ox_str_addf(warning, ", and those of %zu more partitions in the brokers' logs", count - UNCOMPARED_MAX);
 }
 
+// Names the worst partition among those whose lag no error explains.
+static void warning_add_lagging(struct ox_str *warning, const struct ox_mirror_topic_view *view)
+{
+    const struct ox_mirror_partition_view *worst = NULL;
+    for (int32_t i = 0; view->partitions && i < view->n_partitions; i++) {
+        const struct ox_mirror_partition_view *p = &view->partitions[i];
+        if (!p->error && back_is_lagging(&p->row, p->source_lag.ms) && (!worst || p->source_lag.ms > worst->source_lag.ms))
+            worst = p;
+    }
+    if (!worst)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *text =
+        ox_asprintf("the write-back is up to %lld s behind in partition %td. If that grows, check the mirror's "
+                    "quota at the source, or let the producers send fewer batches and transactions",
+                    (long long)worst->source_lag.ms / 1000, worst - view->partitions);
+    warning_add(warning, "", text);
+}
+
 static void view_add_topic(const struct describing *d, const struct mirror *mirror, const struct planned_topic *t,
                            struct ox_mirror_view *whole)
 {
@@ -148,6 +167,8 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
     if (!d->describe->brief)
         topic_add_partitions(d, mirror, t, &whole->status, view);
     warning_add_uncompared(&warning, view);
+    if (plan_writes_back(t))
+        warning_add_lagging(&warning, view);
     view->warning = text_keep(arena, warning.data);
     if (view->state != OX_MIRROR_STOPPED)
         lag_add(&whole->lag, view->lag);

@@ -693,6 +693,34 @@ static long lag_seconds_after_two_minutes(struct kafka_world *w)
     return strtol(strchr(line, '}') + 1, NULL, 10);
 }
 
+static bool is_shown_as_lagging(struct kafka_world *w)
+{
+    json_auto_t *mirror = described(w);
+    const json_t *topic = json_array_get(json_object_get(mirror, "topics"), 0);
+    return ox_json_true(json_object_get(topic, "writeBack"), "lagging");
+}
+
+// Each batch costs a round trip of 200 ms, and 20 arrive in a second.
+static void test_a_lag_that_grows_without_an_error_is_reported(void **state)
+{
+    PAIR;
+    struct sender producers[] = {{.id = 7}, {.id = 8}};
+    begin(a, NULL, NULL);
+    ox_sim_net_set_delay(a->rig.sim, 100 * OX_MS, 100 * OX_MS);
+    for (int i = 0; i < 400; i++) {
+        SEND(b, 0, &producers[i % 2], "a=1");
+        pass(b, 50);
+    }
+    assert_true(is_shown_as_lagging(b));
+    assert_non_null(strstr(shown(b, -1, "warning").text, "behind in partition 0"));
+    ox_sim_net_set_delay(a->rig.sim, OX_MS, OX_MS);
+    assert_level(a);
+    SEND(b, 0, TRANSACTION(9), "x=1"); // an open transaction is no lag
+    pass(b, 30000);
+    assert_false(is_shown_as_lagging(b));
+    assert_string_equal(shown(b, -1, "warning").text, "");
+}
+
 static void test_a_new_topic_that_cannot_go_back_counts_as_lag(void **state)
 {
     PAIR;
@@ -988,6 +1016,7 @@ int main(int argc, char **argv)
         PAIR_TEST(test_a_cluster_that_returns_rewinds_no_group_at_the_source),
         PAIR_TEST(test_a_source_that_changes_the_timestamps_stops_it),
         PAIR_TEST(test_a_selected_topic_that_is_created_again_goes_back),
+        PAIR_TEST(test_a_lag_that_grows_without_an_error_is_reported),
         PAIR_TEST(test_a_new_topic_that_cannot_go_back_counts_as_lag),
         PAIR_TEST(test_an_idle_topic_that_the_source_has_lost_counts_as_lag),
         PAIR_TEST(test_a_demotion_deletes_no_record_that_only_this_cluster_has),
