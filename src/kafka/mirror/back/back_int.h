@@ -59,7 +59,7 @@ struct exchange {
     struct piece piece;            // in, for a write
     int32_t attempt;               // in, for fillers
     int16_t error;                 // result: Kafka's. Among several fillers, it may be that of any
-    int64_t offset;                // result: of the batch, the end or the start
+    int64_t offset;                // result: of the batch, the end or the start. After fillers the end, or else 0
     bool has_append_time;          // result of the last batch: the source has set its timestamps, or has had it already
     char why[400];                 // result
     bool is_answered;              // private

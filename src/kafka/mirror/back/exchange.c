@@ -27,6 +27,9 @@ struct queue {
         struct oxk_write_txn_markers_request markers;
         struct oxk_list_offsets_request list;
     } request;
+    struct ox_source_call ends; // follows fillers on their connection, where Kafka serves it after them
+    struct oxk_list_offsets_request ends_request;
+    unsigned calls; // of these two, that are not done
 };
 
 struct exchange_api {
@@ -44,17 +47,23 @@ static int exchange_compare(const void *left, const void *right)
     return order ? order : (a->partition > b->partition) - (a->partition < b->partition);
 }
 
-// Returns the exchange that has taken the answer, or NULL.
-static struct exchange *queue_answer(struct queue *q, const char *topic, int32_t partition, int16_t error, int64_t offset)
+static struct exchange *queue_find(const struct queue *q, const char *topic, int32_t partition)
 {
     const struct exchange *key = &(struct exchange){.topic = topic, .partition = partition};
     struct exchange **found = bsearch(&key, q->sent, q->count, sizeof(struct exchange *), exchange_compare);
-    if (!found || (*found)->error || (!error && offset < 0))
+    return found ? *found : NULL;
+}
+
+// Returns the exchange that has taken the answer, or NULL.
+static struct exchange *queue_answer(struct queue *q, const char *topic, int32_t partition, int16_t error, int64_t offset)
+{
+    struct exchange *e = queue_find(q, topic, partition);
+    if (!e || e->error || (!error && offset < 0))
         return NULL;
-    (*found)->is_answered = true;
-    (*found)->error = error;
-    (*found)->offset = offset;
-    return *found;
+    e->is_answered = true;
+    e->error = error;
+    e->offset = offset;
+    return e;
 }
 
 // ---- the APIs
@@ -83,9 +92,19 @@ static void produce_take(struct queue *q)
         }
 }
 
+static void list_add(struct queue *q, struct exchange *e, bool begins_topic)
+{
+    struct oxk_list_offsets_request *r = e->kind == EXCHANGE_FILLERS ? &q->ends_request : &q->request.list;
+    r->replica_id = -1;
+    if (begins_topic)
+        OX_KAFKA_APPEND(&q->arena, r, topics)->name = e->topic;
+    *OX_KAFKA_APPEND(&q->arena, &r->topics[r->n_topics - 1], partitions) = (struct oxk_list_offsets_request_partition){
+        e->partition, e->leader.epoch, e->kind == EXCHANGE_START ? TIMESTAMP_EARLIEST : TIMESTAMP_LATEST};
+}
+
 static void markers_add(struct queue *q, struct exchange *e, bool begins_topic)
 {
-    (void)begins_topic;
+    list_add(q, e, begins_topic);
     for (int64_t offset = e->piece.offset; offset < e->piece.end; offset++) {
         struct ox_kmarker filler = piece_filler(e->piece.run, offset, e->attempt);
         struct oxk_write_txn_markers_request_marker *m = OX_KAFKA_APPEND(&q->arena, &q->request.markers, markers);
@@ -94,6 +113,18 @@ static void markers_add(struct queue *q, struct exchange *e, bool begins_topic)
         m->coordinator_epoch = filler.coordinator_epoch;
         *OX_KAFKA_APPEND(&q->arena, m, topics) = (struct oxk_write_txn_markers_request_topic){e->topic, &e->partition, 1};
     }
+}
+
+static void markers_take_ends(struct queue *q)
+{
+    const struct oxk_list_offsets_response *r = q->ends.call.response;
+    for (size_t t = 0; t < r->n_topics; t++)
+        for (size_t i = 0; i < r->topics[t].n_partitions; i++) {
+            const struct oxk_list_offsets_response_partition *p = &r->topics[t].partitions[i];
+            struct exchange *e = queue_find(q, r->topics[t].name, p->partition_index);
+            if (e && !p->error_code)
+                e->offset = p->offset;
+        }
 }
 
 static void markers_take(struct queue *q)
@@ -105,16 +136,8 @@ static void markers_take(struct queue *q)
             for (size_t i = 0; i < topic->n_partitions; i++)
                 queue_answer(q, topic->name, topic->partitions[i].partition_index, topic->partitions[i].error_code, 0);
         }
-}
-
-static void list_add(struct queue *q, struct exchange *e, bool begins_topic)
-{
-    struct oxk_list_offsets_request *r = &q->request.list;
-    r->replica_id = -1;
-    if (begins_topic)
-        OX_KAFKA_APPEND(&q->arena, r, topics)->name = e->topic;
-    *OX_KAFKA_APPEND(&q->arena, &r->topics[r->n_topics - 1], partitions) = (struct oxk_list_offsets_request_partition){
-        e->partition, e->leader.epoch, e->kind == EXCHANGE_END ? TIMESTAMP_LATEST : TIMESTAMP_EARLIEST};
+    if (!q->ends.op.err)
+        markers_take_ends(q);
 }
 
 static void list_take(struct queue *q)
@@ -145,9 +168,11 @@ static void queue_schedule(struct queue *q)
         ox_timer_start(&q->flush, OX_MAX(q->throttled_ns, now) - now);
 }
 
-static void queue_answered(struct ox_op *op)
+static void queue_end_call(struct queue *q)
 {
-    struct queue *q = CONTAINER_OF(op, struct queue, call.op);
+    const struct ox_op *op = &q->call.op;
+    if (--q->calls > 0)
+        return;
     if (!op->err)
         q->api->take(q);
     for (size_t i = 0; i < q->count; i++) {
@@ -158,8 +183,29 @@ static void queue_answered(struct ox_op *op)
     }
     q->count = 0;
     ox_kafka_call_fini(&q->call.call);
+    ox_kafka_call_fini(&q->ends.call);
     ox_arena_fini(&q->arena);
     queue_schedule(q);
+}
+
+static void queue_answered(struct ox_op *op)
+{
+    queue_end_call(CONTAINER_OF(op, struct queue, call.op));
+}
+
+static void queue_ends_answered(struct ox_op *op)
+{
+    queue_end_call(CONTAINER_OF(op, struct queue, ends.op));
+}
+
+static void queue_call(struct queue *q, struct ox_source_call *call, const void *request)
+{
+    struct ox_source *source = q->back->worker->mirror->source;
+    q->calls++;
+    if (source)
+        ox_source_call(source, call, request);
+    else
+        ox_op_complete(&call->op, OX_E_SHUTDOWN);
 }
 
 // No partition waits twice, because a writer that loses it withdraws its exchange.
@@ -181,16 +227,21 @@ static void queue_choose(struct queue *q)
 static void queue_send(struct ox_timer *timer)
 {
     struct queue *q = CONTAINER_OF(timer, struct queue, flush);
-    struct ox_source *source = q->back->worker->mirror->source;
     queue_choose(q);
     ox_arena_init(&q->arena, SIZE_MAX);
     memset(&q->request, 0, sizeof q->request);
+    q->ends_request = (struct oxk_list_offsets_request){0};
     for (size_t i = 0; i < q->count; i++)
         q->api->add(q, q->sent[i], i == 0 || strcmp(q->sent[i - 1]->topic, q->sent[i]->topic) != 0);
-    if (source)
-        ox_source_call(source, &q->call, &q->request);
-    else
-        ox_op_complete(&q->call.op, OX_E_SHUTDOWN);
+    queue_call(q, &q->call, &q->request);
+    if (q->ends_request.n_topics)
+        queue_call(q, &q->ends, &q->ends_request);
+}
+
+static struct ox_source_call api_call(const struct exchange_api *api, int32_t node, unsigned lane)
+{
+    return (struct ox_source_call){
+        .key = api->key, .version_min = api->version_min, .version_max = api->version_max, .node = node, .lane = lane};
 }
 
 static struct queue *queue_get(struct back *b, const struct exchange *e)
@@ -204,11 +255,12 @@ static struct queue *queue_get(struct back *b, const struct exchange *e)
     q = ox_malloc(sizeof *q);
     q->back = b;
     q->api = api;
-    q->call = (struct ox_source_call){
-        .key = api->key, .version_min = api->version_min, .version_max = api->version_max, .node = e->leader.node, .lane = lane};
+    q->call = api_call(api, e->leader.node, lane);
+    q->ends = api_call(&apis[EXCHANGE_END], e->leader.node, lane);
     ox_list_init(&q->waiting);
     ox_timer_init(&q->flush, e->op.loop, queue_send);
     ox_op_init(&q->call.op, e->op.loop, queue_answered, "mirror.back.request");
+    ox_op_init(&q->ends.op, e->op.loop, queue_ends_answered, "mirror.back.ends");
     ox_map_put_u64(&b->queues, &q->node, key);
     return q;
 }

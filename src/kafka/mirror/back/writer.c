@@ -349,8 +349,11 @@ static void writer_sent_fillers(struct writer *w, enum ox_err err)
 {
     OX_CRASHPOINT(w->wake.loop, "mirror.back.after_fillers");
     w->has_attempt = filler_was_refused(&w->exchange);
-    if (!writer_take_failure(w, err, "write a filler"))
-        writer_set_state(w, WRITER_FILLED);
+    if (writer_take_failure(w, err, "write a filler"))
+        return;
+    writer_set_state(w, WRITER_FILLED);
+    if (w->exchange.offset == w->exchange.piece.end) // any other end is asked for again
+        writer_took_end(w, OX_OK);
 }
 
 // Rule 3: the number of an attempt is durable before it is used, so no other owner has the same.

@@ -147,6 +147,22 @@ static void test_only_markers_and_aborted_records_become_fillers(void **state)
     assert_keys(a, ALL_KINDS);
 }
 
+static void test_a_transaction_takes_two_round_trips(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    SEND(b, 0, TRANSACTION(8), "a=1");
+    for (int id = 100; id < 150; id++) {
+        SEND(b, 0, TRANSACTION(id), "b=1");
+        COMMIT(b, 0, id);
+    }
+    ox_sim_net_set_delay(a->rig.sim, 100 * OX_MS, 100 * OX_MS);
+    COMMIT(b, 0, 8);
+    pass(b, 25000); // two and a half for each
+    assert_int_equal(PART(a, 0)->end, PART(b, 0)->end);
+    assert_level(a);
+}
+
 static void test_a_crash_at_each_step_changes_nothing(void **state)
 {
     static const char *const points[] = {"mirror.back.before_piece", "mirror.back.after_batch",
@@ -989,6 +1005,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_only_markers_and_aborted_records_become_fillers),
+        PAIR_TEST(test_a_transaction_takes_two_round_trips),
         PAIR_TEST(test_a_crash_at_each_step_changes_nothing),
         PAIR_TEST(test_of_two_attempts_to_fill_an_offset_only_the_first_to_arrive_is_stored),
         PAIR_TEST(test_a_filler_above_the_high_watermark_is_not_written_again),
