@@ -123,6 +123,8 @@ struct way_back {
     int64_t run;    // that a demotion is to begin
     json_t *epochs; // see marks_set
     json_t *starts; // see return_serve_starts
+    unsigned pings; // calls that have been sent to time the source
+    uint64_t pinged_ns, round_trip_ns;
 };
 
 struct driver {

@@ -13,6 +13,8 @@
 
 #define CHECK_NS (10 * OX_SEC) // for the answers of the brokers
 #define CLOCK_SKEW_MS 60000
+#define PINGS 3                // the fastest one counts
+#define DISTANT_NS (2 * OX_MS) // a round trip from which a promotion names the ceiling
 #define PURGED_SUFFIX "-repartition"
 
 static bool driver_demotes(const struct driver *d)
@@ -370,6 +372,52 @@ static ox_step way_back_try_marker(struct driver *d)
     return OX_WAIT(&d->seq, way_back_judge_marker);
 }
 
+static ox_step way_back_ask_versions(struct driver *d, ox_step_fn next)
+{
+    static const struct oxk_api_versions_request request = {"oxbow", "1"};
+    d->back.call = (struct ox_source_call){.key = OX_KAFKA_API_API_VERSIONS, .version_max = 3, .node = OX_SOURCE_ANY};
+    ox_seq_bind(&d->seq, &d->back.call.op, "mirror.way_back.versions");
+    ox_source_call(d->source, &d->back.call, &request);
+    return OX_WAIT(&d->seq, next);
+}
+
+static void way_back_warn_of_ceiling(struct driver *d)
+{
+    double seconds = (double)d->back.round_trip_ns / OX_SEC;
+    if (d->back.round_trip_ns >= DISTANT_NS)
+        driver_warn(
+            d,
+            "a round trip to the source takes %.0f ms. So in each partition and second, the write-back carries at "
+            "most %.0f batches of idempotent producers that take turns, or %.0f transactions. With more, it falls "
+            "ever further behind: raise linger.ms, or commit less often",
+            seconds * 1000, 1 / seconds, 0.5 / seconds);
+}
+
+static ox_step way_back_ping(struct ox_seq *s);
+
+static ox_step way_back_pinged(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    struct way_back *b = &d->back;
+    uint64_t taken_ns = ox_now_ns(s->loop) - b->pinged_ns;
+    if (s->err)
+        return driver_fail(d, s->err, "%s", b->call.why);
+    ox_kafka_call_fini(&b->call.call);
+    b->round_trip_ns = b->pings == 1 ? taken_ns : OX_MIN(b->round_trip_ns, taken_ns);
+    if (b->pings < PINGS)
+        return OX_GOTO(s, way_back_ping);
+    way_back_warn_of_ceiling(d);
+    return way_back_try_marker(d);
+}
+
+static ox_step way_back_ping(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    d->back.pings++;
+    d->back.pinged_ns = ox_now_ns(s->loop);
+    return way_back_ask_versions(d, way_back_pinged);
+}
+
 static ox_step way_back_take_versions(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
@@ -387,19 +435,13 @@ static ox_step way_back_take_versions(struct ox_seq *s)
 
 static ox_step way_back_judge_topics(struct ox_seq *s)
 {
-    static const struct oxk_api_versions_request request = {"oxbow", "1"};
     struct driver *d = driver_of(s);
     if (s->err)
         return driver_fail(d, s->err, "%s", d->ends.why);
     mirror_check(d);
     OX_MAP_EACH_OF(&d->ends.survey.topics, const struct surveyed_topic, node, source)
         topic_check(d, source);
-    if (!driver_demotes(d))
-        return way_back_try_marker(d);
-    d->back.call = (struct ox_source_call){.key = OX_KAFKA_API_API_VERSIONS, .version_max = 3, .node = OX_SOURCE_ANY};
-    ox_seq_bind(s, &d->back.call.op, "mirror.way_back.versions");
-    ox_source_call(d->source, &d->back.call, &request);
-    return OX_WAIT(s, way_back_take_versions);
+    return driver_demotes(d) ? way_back_ask_versions(d, way_back_take_versions) : OX_GOTO(s, way_back_ping);
 }
 
 ox_step way_back_check(struct driver *d, ox_step_fn next)

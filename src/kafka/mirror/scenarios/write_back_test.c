@@ -986,6 +986,16 @@ static bool promotion_warns(struct kafka_world *w, const char *text)
     return warns;
 }
 
+static void test_a_promotion_names_the_ceiling_of_a_distant_source(void **state)
+{
+    PAIR;
+    forward(a, "t", NULL, NULL);
+    ox_sim_net_set_delay(a->rig.sim, OX_MS / 20, OX_MS / 20);
+    assert_false(promotion_warns(b, "round trip"));
+    ox_sim_net_set_delay(a->rig.sim, 15 * OX_MS, 15 * OX_MS);
+    assert_true(promotion_warns(b, "at most 33 batches"));
+}
+
 static void test_a_promotion_warns_that_new_partitions_and_topics_could_not_go_back(void **state)
 {
     static const struct ox_kafka_handler denying[] = {{.key = OX_KAFKA_API_CREATE_TOPICS, .handle = deny_creation},
@@ -1048,6 +1058,7 @@ int main(int argc, char **argv)
         PAIR_TEST(test_a_deletion_spares_a_group_that_has_continued_at_the_source),
         PAIR_TEST(test_a_stray_commit_at_the_source_is_undone),
         PAIR_TEST(test_a_group_that_keeps_committing_at_the_source_is_named_and_left_alone),
+        PAIR_TEST(test_a_promotion_names_the_ceiling_of_a_distant_source),
         PAIR_TEST(test_a_promotion_warns_that_new_partitions_and_topics_could_not_go_back),
     };
     if (argc > 1)
