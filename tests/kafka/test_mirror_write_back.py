@@ -1,5 +1,7 @@
 """After `promote --write-back`, a real Kafka gets every committed record at the offset that it has in Oxbow."""
 
+import time
+
 import pytest
 from confluent_kafka import Producer
 from cutover import Cutover
@@ -208,6 +210,33 @@ def test_compaction_and_retention_wait_while_kafka_is_down(brokers, kafka, topic
     wait_until_written_back(source, copy)
     assert records_of(source) == kept
     until(lambda: copy.offset(EARLIEST) == 100, "the retention")
+
+
+@pytest.mark.soak
+def test_a_throttled_backfill_is_written_once_and_its_lag_is_reported(broker, tmp_path):
+    """Kafka forgets the producer of old records at once, and mutes the connection for longer than a request waits."""
+    need("java", "mvn")
+    with Peers(tmp_path / "peers") as peers:
+        kafka = peers.kafka({"producer.id.expiration.check.interval.ms": 500})
+        mirror, copy = promote(broker, kafka, source := Log(kafka, "t").create())
+        quota = {
+            "entity": [{"entity_type": "client-id", "entity_name": "oxbow-mirror"}],
+            "ops": [{"key": "producer_byte_rate", "value": 10000}],
+        }
+        assert not source.call("AlterClientQuotas", 1, entries=[quota]).entries[0].error_code
+        until(lambda: source.call("DescribeClientQuotas", 1, components=[]).entries, "the quota")
+        old = {"timestamp": int(time.time() - 3 * 86400) * 1000}
+        write(copy.bootstrap, "t", [old | {"value": "x" * 500000}])
+        wait_until_written_back(source, copy)
+        write(copy.bootstrap, "t", [old | {"value": "waits"}])
+        until(lambda: "s behind in partition 0" in mirror.ctl("describe"), "the warning")
+        assert "the source is far behind in t " in broker.ctl("status").output
+        deletion = "topics", "delete-records", "t", "--all", "--execute"
+        assert "has yet to write these records back" in broker.ctl(*deletion, status=1).output
+        assert_same_records(source, copy)
+        assert total([broker], "oxbow_mirror_errors_total") == 0, "a request has timed out, and may still be served"
+        broker.ctl(*deletion)
+        wait_until_written_back(source, copy.write(["after"]))
 
 
 def test_a_direct_write_stops_it_and_is_rescued_alone(brokers, kafka, topic):
