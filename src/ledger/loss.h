@@ -30,6 +30,7 @@ enum loss_kind {
     LOSS_LEDGER_SHORT,     // it was open, and rows of its journal may be lost
     LOSS_LEDGER_TAIL,      // it is open, and its last entry is damaged
     LOSS_LEDGER_BYPASSED,  // it fits nowhere in the record
+    LOSS_LEDGER_REPLACED,  // a newer log has the topic's name, and no deletion names this ledger; also of a schema
     LOSS_NEWER_MISSING,    // a ledger that was written after the backup
     LOSS_NEWER_UNRECOVERED,
     LOSS_NEWER_OVERLAPS, // it uses Kafka offsets again

@@ -93,6 +93,9 @@ def test_a_topic_that_was_created_again_has_nothing_of_the_former_one(brokers, p
     assert "3600" not in broker.must("GET", f"{path}/messageTTL").text
     named = sorted(line.split(": ")[1] for line in report.splitlines() if line.startswith("former: "))
     assert named == [f"persistent://public/default/deleted-partition-{p}" for p in (0, 1)]
+    dropped = sorted(line.split(": ")[1] for line in report.splitlines() if "Kafka offsets 0 to 0): a recorded" in line)
+    assert dropped == [f"persistent://public/default/again-partition-{p}" for p in (0, 1)], report
+    assert "loses no message" not in report
     broker.ctl("topics", "delete", "deleted")
 
 

@@ -172,7 +172,7 @@ static void change_write(struct journal_change *c)
     struct ox_ml_factory *f = c->factory;
     if (c->err != OX_OK) {
         change_finish(c, c->err);
-    } else if (c->result && c->step.flags != OX_META_HOUSEKEEPING) {
+    } else if (c->result && c->step.dropped.last == 0) { // only a step can name the dropped ledgers
         ox_op_init(&c->put.op, f->loop, change_put_done, "mledger.journal.put");
         ox_meta_put(f->meta, &c->put, c->path, c->step.value, c->step.expected, c->step.flags);
     } else {

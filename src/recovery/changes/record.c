@@ -35,6 +35,12 @@ static enum ox_tree_loss path_loss(const char *path, const char *storage_root)
     return ox_layout_loss(declared);
 }
 
+// The deletion of a log or schema first takes the ledgers out of its node, and then deletes the node.
+static bool edit_deletes(const struct ox_meta_edit *e)
+{
+    return e->kind == OX_META_DELETE || e->dropped.last > 0;
+}
+
 static enum change_kind edit_classify_log(const struct ox_meta_edit *e)
 {
     unsigned depth = ox_path_depth(e->path);
@@ -43,7 +49,7 @@ static enum change_kind edit_classify_log(const struct ox_meta_edit *e)
         return CHANGE_ROUTINE;
     if (strcmp(cursor, "pulsar.dedup") == 0) // a load would create it at the log's end, and learn no sequence id
         return e->kind == OX_META_PUT && e->expected == OX_META_ABSENT ? CHANGE_CREATION : CHANGE_ROUTINE;
-    if (e->kind == OX_META_DELETE || e->purpose != 0)
+    if (edit_deletes(e) || e->purpose != 0)
         return CHANGE_DECISION;
     if (e->expected != OX_META_ABSENT)
         return CHANGE_ROUTINE;
@@ -60,25 +66,31 @@ static enum change_kind edit_classify(const struct ox_meta_edit *e, const char *
     case OX_TREE_OWNERSHIP: return CHANGE_ROUTINE;
     case OX_TREE_LOG: return edit_classify_log(e);
     case OX_TREE_PARTITIONS: return e->expected == OX_META_ABSENT ? CHANGE_CREATION : CHANGE_DECISION;
-    case OX_TREE_SCHEMA: return e->kind == OX_META_PUT && e->purpose == 0 ? CHANGE_ROUTINE : CHANGE_DECISION;
+    case OX_TREE_SCHEMA: return edit_deletes(e) || e->purpose != 0 ? CHANGE_DECISION : CHANGE_ROUTINE;
     }
     return CHANGE_DECISION;
 }
 
-// A restore deletes the ledgers that such a record names. So the write must have taken effect for certain, and a log
-// must have an incarnation.
-static bool edit_is_housekeeping(const struct ox_meta_edit *e, enum ox_err outcome)
+// A restore deletes the ledgers that a record names. So the write must have taken effect for certain, and a log must
+// have an incarnation.
+static bool edit_names_ledgers(const struct ox_meta_edit *e, enum ox_err outcome)
 {
-    return e->purpose == OX_META_HOUSEKEEPING && (e->dropped.last == 0 || (e->dropped.first > 0 && outcome == OX_OK));
+    return e->dropped.first > 0 && outcome == OX_OK;
 }
 
-static json_t *change_new(const struct ox_meta_edit *e, enum change_kind kind)
+static bool edit_is_housekeeping(const struct ox_meta_edit *e, enum ox_err outcome)
 {
-    const char *verb = e->kind == OX_META_DELETE ? "deleted" : e->expected == OX_META_ABSENT ? "created" : "changed";
+    return e->purpose == OX_META_HOUSEKEEPING && (e->dropped.last == 0 || edit_names_ledgers(e, outcome));
+}
+
+static json_t *change_new(const struct ox_meta_edit *e, enum change_kind kind, enum ox_err outcome)
+{
+    bool deletes = e->purpose == OX_META_HOUSEKEEPING ? e->kind == OX_META_DELETE : edit_deletes(e);
+    const char *verb = deletes ? "deleted" : e->expected == OX_META_ABSENT ? "created" : "changed";
     json_t *change = json_pack("{s:s, s:o}", "verb", verb, "path", ox_json_string(e->path));
-    if (kind == CHANGE_HOUSEKEEPING) {
+    if (kind == CHANGE_HOUSEKEEPING || edit_names_ledgers(e, outcome)) {
         json_object_set_new(
-            change, "housekeeping",
+            change, kind == CHANGE_HOUSEKEEPING ? "housekeeping" : "ledgers",
             json_pack("{s:I, s:I}", "first", (json_int_t)e->dropped.first, "last", (json_int_t)e->dropped.last));
     } else if (kind != CHANGE_DECISION) {
         struct ox_str value = {0};
@@ -100,7 +112,7 @@ bool record_add_changes(json_t *changes, const struct ox_meta_request *write, co
         if (kind == CHANGE_DECISION && edit_is_housekeeping(&write->edits[i], write->err))
             kind = CHANGE_HOUSEKEEPING;
         if (kind != CHANGE_ROUTINE)
-            json_array_append_new(changes, change_new(&write->edits[i], kind));
+            json_array_append_new(changes, change_new(&write->edits[i], kind, write->err));
         waits |= kind != CHANGE_ROUTINE && kind != CHANGE_EMPTY_TOPIC;
     }
     return waits;
@@ -210,10 +222,18 @@ void records_describe(const json_t *changes, struct ox_str *lines)
         ox_str_adds(lines, "there were changes whose names the bucket does not have\n");
 }
 
-struct ox_meta_dropped record_dropped(const json_t *change)
+struct deletion record_deletion(const json_t *change)
 {
-    const json_t *ledgers = json_object_get(change, "housekeeping");
-    return (struct ox_meta_dropped){ox_json_int(ledgers, "first"), ox_json_int(ledgers, "last")};
+    const json_t *housekeeping = json_object_get(change, "housekeeping");
+    const json_t *ledgers = housekeeping ? housekeeping : json_object_get(change, "ledgers");
+    struct ox_meta_dropped ids = {ox_json_int(ledgers, "first"), ox_json_int(ledgers, "last")};
+    struct deletion d = {.path = ox_json_text_or(change, "path", "")};
+    if (!housekeeping && !ox_json_text_is(change, "verb", "deleted"))
+        return d;
+    d.by = housekeeping ? DELETED_BY_BROKER : DELETED_BY_USER;
+    if (ids.first > 0 && ids.first <= ids.last)
+        d.ledgers = ids;
+    return d;
 }
 
 // The same for the log and the partition count of one topic, and different for each subscription.

@@ -6,7 +6,8 @@
 //
 // It ends with batch `last`, and names each batch whole or not at all. Only the creation of a topic or subscription also has a
 // "value", the new node in base64. A change with OX_META_HOUSEKEEPING has "housekeeping": {"first": 12, "last": 40},
-// as in struct ox_meta_dropped. Readers ignore unknown members, so release 0.4.0 takes such a change for an operator's.
+// as in struct ox_meta_dropped. A user's deletion of a log or schema has such ids in "ledgers". Readers ignore unknown
+// members, so release 0.4.0 takes housekeeping for an operator's change, and 0.5.0 sees a user's deletion without ids.
 #ifndef OX_RECOVERY_CHANGES_RECORD_H
 #define OX_RECOVERY_CHANGES_RECORD_H
 
@@ -43,8 +44,14 @@ void series_raise(json_t *numbers, const char *series, json_int_t number);
 void records_list_lost(const json_t *records, json_int_t receipt, json_int_t last, json_t *changes);
 // Appends a line for each node with a change that needs an operator.
 void records_describe(const json_t *changes, struct ox_str *lines);
-// The ledgers that a change of the broker's housekeeping has dropped. Both ids are 0 for any other change.
-struct ox_meta_dropped record_dropped(const json_t *change);
+// What a change has deleted.
+struct deletion {
+    enum { DELETED_NOTHING, DELETED_BY_USER, DELETED_BY_BROKER } by;
+    const char *path;               // of the node; borrowed from the change
+    struct ox_meta_dropped ledgers; // both ids are 0 if the record names none
+};
+// Decodes a change of any kind.
+struct deletion record_deletion(const json_t *change);
 // True if `change`, one of the lost `changes`, creates a node that none of them may have deleted.
 bool records_allow_repeat(const json_t *changes, const json_t *change);
 // Decides whether a change with a value must be written again, over `present` (NULL: no node). The caller owns *ret.

@@ -111,19 +111,23 @@ static void test_record_repeats_a_creation_unless_it_may_have_been_deleted(void 
     assert_false(records_allow_repeat(lost, creation));
 }
 
-static void test_record_housekeeping_needs_an_incarnation_and_a_known_outcome(void **state)
+static void test_record_names_ledgers_only_with_an_incarnation_and_a_known_outcome(void **state)
 {
     (void)state;
     static const struct {
         int purpose;
         enum ox_err outcome;
         int64_t incarnation;
-        bool is_housekeeping;
+        bool names_ledgers;
+        const char *lost;
     } cases[] = {
-        {OX_META_HOUSEKEEPING, OX_OK, 5, true},
-        {OX_META_HOUSEKEEPING, OX_OK, 0, false},
-        {OX_META_HOUSEKEEPING, OX_E_UNKNOWN_OUTCOME, 5, false},
-        {OX_META_ADMINISTRATIVE, OX_OK, 5, false},
+        {OX_META_HOUSEKEEPING, OX_OK, 5, true, ""},
+        {OX_META_HOUSEKEEPING, OX_OK, 0, false, LOG " was changed\n"},
+        {OX_META_HOUSEKEEPING, OX_E_UNKNOWN_OUTCOME, 5, false, LOG " was changed\n"},
+        {OX_META_ADMINISTRATIVE, OX_OK, 5, true, LOG " was deleted\n"},
+        {0, OX_OK, 5, true, LOG " was deleted\n"},
+        {0, OX_OK, 0, false, LOG " was deleted\n"},
+        {0, OX_E_UNKNOWN_OUTCOME, 5, false, LOG " was deleted\n"},
     };
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
         char path[] = LOG;
@@ -132,10 +136,10 @@ static void test_record_housekeeping_needs_an_incarnation_and_a_known_outcome(vo
         struct ox_meta_request write = {.edits = &edit, .edit_count = 1, .err = cases[i].outcome};
         json_auto_t *changes = json_array();
         assert_true(record_add_changes(changes, &write, "/storage")); // no ledger is deleted before the record is safe
-        assert_int_equal(record_dropped(json_array_get(changes, 0)).first, cases[i].is_housekeeping ? 5 : 0);
+        assert_int_equal(record_deletion(json_array_get(changes, 0)).ledgers.last, cases[i].names_ledgers ? 9 : 0);
         assert_null(ox_json_text(json_array_get(changes, 0), "value")); // release 0.4.0 would repeat it
         json_auto_t *records = json_pack("[o]", record_new(NULL, 3, changes));
-        assert_lost(records, 2, cases[i].is_housekeeping ? "" : LOG " was changed\n");
+        assert_lost(records, 2, cases[i].lost);
     }
 }
 
@@ -199,7 +203,7 @@ int main(void)
         cmocka_unit_test(test_record_gives_the_changes_of_a_node_one_line),
         cmocka_unit_test(test_record_repeats_no_subscription_over_an_existing_one),
         cmocka_unit_test(test_record_repeats_a_creation_unless_it_may_have_been_deleted),
-        cmocka_unit_test(test_record_housekeeping_needs_an_incarnation_and_a_known_outcome),
+        cmocka_unit_test(test_record_names_ledgers_only_with_an_incarnation_and_a_known_outcome),
         cmocka_unit_test(test_record_repeats_no_creation_whose_name_housekeeping_has_freed),
         cmocka_unit_test(test_record_newest_of_each_series_never_expires),
         cmocka_unit_test(test_record_witness_must_be_cleared_and_outlive_the_process),

@@ -1,4 +1,4 @@
-// dropped.c - applies the records of lost housekeeping to the evidence, and stores the intents that follow from them.
+// dropped.c - applies the records of lost deletions to the evidence, and stores the intents that follow from them.
 #include "recovery/restore/dropped.h"
 
 #include "mledger/compacted.h"
@@ -14,7 +14,7 @@ static bool holder_goes_on(const struct evidence *e, const struct holder *h, str
         const struct held *l = &h->ledgers[i];
         if (l->kind == OX_ML_KIND_DATA && l->where.id > ids.last && l->link.incarnation <= ids.last)
             return true;
-        bool has_entries = l->kind != OX_ML_KIND_CURSOR && l->state != HELD_GONE && (l->entries > 0 || !l->closed);
+        bool has_entries = l->kind != OX_ML_KIND_CURSOR && held_may_have_entries(l);
         if (has_entries && l->where.id <= ids.last && e->storages[l->where.place].went_back)
             return true;
     }
@@ -22,14 +22,31 @@ static bool holder_goes_on(const struct evidence *e, const struct holder *h, str
 }
 
 // A compacted ledger can be newer than all data ledgers, so its horizon counts.
-static void holder_mark(struct holder *h, struct ox_meta_dropped ids)
+static bool held_is_in(const struct held *l, struct ox_meta_dropped ids)
+{
+    int64_t id = l->kind == OX_ML_KIND_COMPACTED ? l->horizon.ledger : l->where.id;
+    return l->kind != OX_ML_KIND_CURSOR && id >= ids.first && id <= ids.last;
+}
+
+// Brokers on another copy of the metadata may have written a log of the same name, with ids in between.
+static void holder_note_deleted(struct holder *h, struct ox_meta_dropped ids)
 {
     OX_ASSERT(ids.first > 0 && ids.first <= ids.last);
+    ox_ranges_add(&h->deleted, ids.first, ids.last);
+    for (size_t i = 0; i < h->count; i++) {
+        struct held *l = &h->ledgers[i];
+        bool is_of_another_log = l->link.incarnation > 0 && l->link.incarnation != ids.first;
+        l->was_deleted |= held_is_in(l, ids) && !(is_of_another_log && held_may_have_entries(l));
+    }
+}
+
+static void holder_drop(struct holder *h, struct ox_meta_dropped ids)
+{
+    OX_ASSERT(ox_ranges_has(&h->deleted, ids.first) && ox_ranges_has(&h->deleted, ids.last));
     ox_ranges_add(&h->dropped, ids.first, ids.last);
     for (size_t i = 0; i < h->count; i++) {
         struct held *l = &h->ledgers[i];
-        int64_t id = l->kind == OX_ML_KIND_COMPACTED ? l->horizon.ledger : l->where.id;
-        if (l->ours && l->kind != OX_ML_KIND_CURSOR && ox_ranges_has(&h->dropped, id))
+        if (l->ours && l->was_deleted && held_is_in(l, ids))
             l->is_dropped = l->has_intent = true;
     }
 }
@@ -39,15 +56,20 @@ static bool holders_mark(struct evidence *e, const json_t *changes, bool schemas
 {
     bool all_ended = true;
     OX_JSON_EACH(changes, change) {
-        struct ox_meta_dropped ids = record_dropped(change);
-        struct ox_map_node *node = ox_map_find_str(&e->holders, ox_json_text_or(change, "path", ""));
-        struct holder *h = CONTAINER_OR_NULL(node, struct holder, by_path);
-        if (!h || h->schema != schemas || ids.first <= 0 || ids.first > ids.last)
+        struct deletion deletion = record_deletion(change);
+        struct holder *h = CONTAINER_OR_NULL(ox_map_find_str(&e->holders, deletion.path), struct holder, by_path);
+        if (!h || h->schema != schemas)
             continue;
-        if (holder_goes_on(e, h, ids))
+        h->user_has_deleted |= deletion.by == DELETED_BY_USER;
+        if (deletion.ledgers.last == 0)
+            continue;
+        if (holder_goes_on(e, h, deletion.ledgers)) {
             all_ended = false;
-        else
-            holder_mark(h, ids);
+            continue;
+        }
+        holder_note_deleted(h, deletion.ledgers);
+        if (deletion.by == DELETED_BY_BROKER)
+            holder_drop(h, deletion.ledgers);
     }
     return all_ended;
 }
@@ -59,11 +81,10 @@ void dropped_mark(struct evidence *e, const json_t *changes)
         (void)holders_mark(e, changes, true);
 }
 
-void dropped_mark_before(const struct evidence *e, struct holder *h, int64_t id)
+void dropped_repeat_deletions(struct holder *h, int64_t id)
 {
-    struct ox_meta_dropped earlier = {1, id - 1};
-    if (id > 1 && !holder_goes_on(e, h, earlier))
-        holder_mark(h, earlier);
+    for (size_t i = 0; i < h->deleted.count && h->deleted.items[i].first <= id; i++)
+        holder_drop(h, (struct ox_meta_dropped){h->deleted.items[i].first, h->deleted.items[i].last});
 }
 
 // ---- the intents
@@ -79,6 +100,7 @@ struct intending {
 
 static void intending_put(struct intending *n, const struct holder *h, const struct held *l)
 {
+    OX_ASSERT(l->was_deleted && l->ours);
     const char *place = ox_router_name(n->factory->router, l->where.place);
     if (h->schema) {
         struct intent *i = intent_new(h->path + sizeof OX_SCHEMAS_ROOT, place, l->where.physical, NULL);

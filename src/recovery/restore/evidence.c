@@ -42,6 +42,11 @@ void nodes_fini(struct nodes *all)
     *all = (struct nodes){0};
 }
 
+bool held_may_have_entries(const struct held *l)
+{
+    return l->state != HELD_GONE && (l->entries > 0 || !l->closed);
+}
+
 size_t holder_seek(const struct holder *h, int64_t id)
 {
     return OX_LOWER_BOUND(i, h->count, h->ledgers[i].where.id < id);
@@ -73,11 +78,15 @@ bool holder_is_state_log(const struct holder *h)
 static void holder_free(struct holder *h)
 {
     for (size_t i = 0; i < h->count; i++) {
-        ox_free(h->ledgers[i].label);
+        ox_free(h->ledgers[i].topic_id);
+        ox_free(h->ledgers[i].host);
+        ox_free(h->ledgers[i].cursor);
+        ox_free(h->ledgers[i].schema_version);
         ox_gaps_fini(&h->ledgers[i].holes);
         ox_buf_unref(&h->ledgers[i].last_entry);
     }
     nodes_fini(&h->stored);
+    ox_ranges_fini(&h->deleted);
     ox_ranges_fini(&h->dropped);
     ox_free(h->ledgers);
     ox_free(h->topic_id);

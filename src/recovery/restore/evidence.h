@@ -29,18 +29,24 @@ struct held {
     int64_t first_offset;     // Kafka's, of its first entry; -1: unknown
     int64_t end_offset;       // likewise, the offset after its last entry, or after a compacted ledger's horizon
     struct ox_pos horizon;    // of a compacted ledger
-    char *label;              // a cursor's encoded name, OX_SCHEMA_VERSION_KEY, OX_TOPIC_ID_KEY, OX_HOST_KEY or NULL
+    char *topic_id;           // of a data ledger: OX_TOPIC_ID_KEY, or NULL
+    char *host;               // of a data ledger: OX_HOST_KEY, or NULL
+    char *cursor;             // of a cursor ledger: the encoded name
+    char *schema_version;     // of a schema's ledger: OX_SCHEMA_VERSION_KEY, or NULL
     struct ox_buf last_entry; // of a cursor ledger; empty if it could not be read
     bool ours;                // it carries this instance's id
     bool copy, closed;
     bool finished;     // of a compacted ledger: its compaction is known to have written all of it
     bool has_intent;   // the metadata plans to delete it
-    bool is_dropped;   // a lost commit had planned that (dropped.h), so the restore stores the intent
+    bool was_deleted;  // the record of a lost deletion names it (dropped.h)
+    bool is_dropped;   // the restore repeats that deletion, and stores the intent
     bool is_short;     // its last entries may have been in rows that are lost
     bool has_bad_tail; // its last entry is damaged, so only a recovery can find its end
     bool is_believed;  // it is old history that a quick recovery does not read
     bool may_be_new;   // it may have got entries after the backup
 };
+// False if the ledger is known to be empty or gone.
+bool held_may_have_entries(const struct held *l);
 
 // The node of a topic, a schema or a cursor.
 struct node {
@@ -66,7 +72,9 @@ struct holder {
     bool schema;
     struct nodes stored;      // as in the backup
     char *topic_id;           // the backup's Kafka id or "", if it is a partition that was first used since; else NULL
-    struct ox_ranges dropped; // the logical ids that lost commits have dropped (dropped.h)
+    bool user_has_deleted;    // a node of this name, in a lost commit
+    struct ox_ranges deleted; // the logical ids that the records of lost deletions name (dropped.h)
+    struct ox_ranges dropped; // those of the deletions that the restore repeats
     struct held *ledgers;     // by logical id, originals before copies
     size_t count, cap;
 };

@@ -43,6 +43,12 @@ static void held_describe_copy(struct held *l, const struct ox_kv *custom)
         l->state = HELD_GONE;
 }
 
+static char *custom_dup(const struct ox_ledger_info *info, const char *key)
+{
+    const char *value = ox_kv_find(&info->custom, key);
+    return value ? ox_strdup(value) : NULL;
+}
+
 static struct held held_describe(uint32_t place, const struct ox_ledger_info *info)
 {
     struct held l = {.where = {place, info->id, info->id},
@@ -54,11 +60,11 @@ static struct held held_describe(uint32_t place, const struct ox_ledger_info *in
                      .bytes = info->length,
                      .ours = ox_kv_find(&info->custom, OX_INSTANCE_KEY) != NULL,
                      .closed = info->state == OX_LEDGER_CLOSED};
-    const char *data_key = ox_kv_find(&info->custom, OX_HOST_KEY) ? OX_HOST_KEY : OX_TOPIC_ID_KEY;
-    const char *key = l.kind == OX_ML_KIND_DATA ? data_key : OX_SCHEMA_VERSION_KEY;
-    const char *label = ox_kv_find(&info->custom, l.kind == OX_ML_KIND_CURSOR ? "pulsar/cursor" : key);
     const char *end = ox_kv_find(&info->custom, OX_COMPACTION_END);
-    l.label = label ? ox_strdup(label) : NULL;
+    l.topic_id = custom_dup(info, OX_TOPIC_ID_KEY);
+    l.host = custom_dup(info, OX_HOST_KEY);
+    l.cursor = custom_dup(info, "pulsar/cursor");
+    l.schema_version = custom_dup(info, OX_SCHEMA_VERSION_KEY);
     (void)ox_chain_parse_pair(ox_kv_find(&info->custom, "pulsar/compactedTo"), &l.horizon.ledger, &l.horizon.entry);
     if (!end || ox_parse_i64(end, 0, INT64_MAX, &l.end_offset) != OX_OK)
         l.end_offset = -1;

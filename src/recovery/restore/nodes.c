@@ -205,7 +205,7 @@ static ox_step write_counts(struct ox_seq *s)
     struct pass *p = pass_of(s);
     while (p->change < p->plan->change_count) {
         const struct change *c = &p->plan->changes[p->change++];
-        if (!c->created && c->partitions == 0)
+        if (c->origin == ORIGIN_BACKUP && c->partitions == 0)
             continue;
         ox_seq_bind(s, &p->step, "restore.partitions");
         partitions_include(p->meta, &p->step, c);

@@ -17,6 +17,7 @@ struct counting {
 // the broker's default is longer, which a topic with unknown configs therefore follows.
 static void node_set_topic(json_t *root, const struct change *c)
 {
+    OX_ASSERT(c->origin != ORIGIN_BACKUP && (c->origin == ORIGIN_NEW_PULSAR_TOPIC) == !c->topic_id);
     json_t *properties = ox_json_object_at(root, "properties");
     if (!c->topic_id && !json_object_get(properties, OX_PARTITION_ID_PROPERTY))
         json_object_del(properties, OX_CONFIGS_PROPERTY);
@@ -25,7 +26,7 @@ static void node_set_topic(json_t *root, const struct change *c)
     if (!c->topic_id)
         return;
     json_object_set_new(properties, OX_PARTITION_ID_PROPERTY, ox_json_string(c->topic_id));
-    if ((c->needs_hold || c->lacks_configs) && json_object_size(properties) == 1)
+    if ((c->needs_hold || c->origin == ORIGIN_NEW_KAFKA_TOPIC) && json_object_size(properties) == 1)
         json_object_set_new(properties, OX_CONFIG_FOLLOWED_PREFIX "retention.ms", json_string("0"));
 }
 
@@ -37,12 +38,12 @@ static enum ox_err counting_raise(struct ox_meta_update *u)
     bool deleted = false;
     if (u->exists && ox_partitions_decode(u->value, &count, &deleted) != OX_OK)
         return OX_OK;
-    if (!c->change->created && (!u->exists || deleted || count >= c->count_min))
+    if (c->change->origin == ORIGIN_BACKUP && (!u->exists || deleted || count >= c->count_min))
         return OX_OK;
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf node = ox_partitions_encode(u->value, OX_MAX(count, c->count_min), false);
     json_auto_t *root = ox_json_parse(node);
-    if (c->change->topic_id || c->change->replaces_topic)
+    if (c->change->topic_id || c->change->origin == ORIGIN_NEW_PULSAR_TOPIC)
         node_set_topic(root, c->change);
     return ox_meta_update_put(u, ox_json_encode(root, 0));
 }

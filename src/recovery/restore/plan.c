@@ -29,6 +29,7 @@ void restore_plan_fini(struct restore_plan *p)
         nodes_fini(&p->subscribed[i].writes);
     ox_free(p->subscribed);
     ox_free(p->former);
+    ox_free(p->drops);
     ox_free(p->losses.items);
     ox_ranges_fini(&p->needless);
     *p = (struct restore_plan){0};
@@ -94,14 +95,19 @@ static bool draft_owns(const struct draft *d, const struct held *l)
     return l->kind == OX_ML_KIND_DATA && l->link.incarnation == d->incarnation && is_current;
 }
 
-static const char *draft_find_label(const struct draft *d)
+// The newest ledger that states a host or a Kafka id decides.
+static void draft_identify(struct draft *d)
 {
     for (size_t i = d->holder->count; i-- > 0;) {
         const struct held *l = &d->holder->ledgers[i];
-        if (l->label && draft_owns(d, l))
-            return l->label;
+        if (!(l->host || l->topic_id) || !draft_owns(d, l))
+            continue;
+        if (l->host)
+            ox_record_set_property(d->record, OX_PROPERTY_HOST, l->host);
+        else if (d->change.origin != ORIGIN_BACKUP)
+            d->change.topic_id = l->topic_id;
+        return;
     }
-    return NULL;
 }
 
 static uint32_t draft_count_partitions(const struct draft *d)
@@ -128,14 +134,10 @@ static void draft_plan(struct draft *d)
     for (size_t i = 0; i + 1 < ox_record_count(d->record); i++)
         OX_ASSERT(ox_record_get(d->record, i).entries > 0); // only the last ledger may be open
     cursors_plan(d);
-    d->change.created = d->recreated || !nodes_find(&d->holder->stored, NULL);
-    if (d->change.created || d->evidence->settings != SETTINGS_CURRENT)
+    d->change.origin = d->recreated || !nodes_find(&d->holder->stored, NULL) ? ORIGIN_NEW_LOG : ORIGIN_BACKUP;
+    if (d->change.origin != ORIGIN_BACKUP || d->evidence->settings != SETTINGS_CURRENT)
         d->change.partitions = draft_count_partitions(d);
-    const char *label = draft_find_label(d);
-    if (label && ox_ml_is_hosted(holder_log(d->holder)))
-        ox_record_set_property(d->record, OX_PROPERTY_HOST, label);
-    else if (d->change.created)
-        d->change.topic_id = label;
+    draft_identify(d);
     struct ox_buf value =
         ox_record_encode(d->record, f->settings.guarded_records, ox_router_name(f->router, f->pulsar_place));
     nodes_set(&d->change.writes, NULL, ox_record_fit(value, f->meta->write_bytes_max));
@@ -158,15 +160,21 @@ void restore_plan_topic(struct restore_plan *p, const struct evidence *e, const 
 {
     OX_ASSERT(!h->schema);
     const struct ox_buf *stored = nodes_find(&h->stored, NULL);
-    if (!stored && !topic_is_alive(h))
-        return;
     struct draft d = {.plan = p, .evidence = e, .holder = h, .record = ox_record_new(), .change.holder = h};
     draft_decode(&d, stored ? *stored : ox_buf_empty());
-    if (d.err == OX_OK && !ox_record_is_offloaded(d.record))
-        draft_plan(&d);
+    if (d.err == OX_OK && !ox_record_is_offloaded(d.record)) {
+        struct ox_record *backup = ox_record_new();
+        ox_record_copy(backup, d.record);
+        if (stored || topic_is_alive(h))
+            draft_plan(&d);
+        if (d.err == OX_OK)
+            drops_audit(&d, backup);
+        ox_record_free(backup);
+    }
     if (d.err != OX_OK)
         draft_lose(&d, (struct loss){.kind = LOSS_RECORD_UNUSABLE});
     ox_gaps_fini(&d.silent);
+    ox_ranges_fini(&d.unlinked);
     ox_record_free(d.record);
 }
 

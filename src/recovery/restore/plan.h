@@ -4,17 +4,38 @@
 
 #include "recovery/restore/evidence.h"
 
+// Where a log comes from, which decides what becomes of its partitioned topic's configs.
+enum origin {
+    ORIGIN_BACKUP,           // it continues the backup's log
+    ORIGIN_NEW_LOG,          // it was created after the backup, perhaps in place of a former log
+    ORIGIN_NEW_KAFKA_TOPIC,  // likewise, with a Kafka id; the configs that its topic was created with may be lost
+    ORIGIN_NEW_PULSAR_TOPIC, // likewise, without a Kafka id; the backup's configs are those of a former topic
+};
+
 // What is to be done about one topic or schema.
 struct change {
     const struct holder *holder;
-    struct nodes writes;  // in the order in which they must be stored; none equals the stored node
-    bool created;         // the topic was created after the backup, perhaps in place of a former one
-    const char *topic_id; // of such a topic, as Kafka knows it; or NULL
-    bool replaces_topic;  // it has no such id, and the backup's partitioned topic is a former one
-    bool lacks_configs;   // it has such an id, and the configs that it was created with may be lost
+    struct nodes writes; // in the order in which they must be stored; none equals the stored node
+    enum origin origin;
+    const char *topic_id; // of a new log's topic, as Kafka knows it; or NULL
     uint32_t partitions;  // its topic's count, if a ledger states one that may be newer than the backup's; or 0
     bool gained;          // it has messages that were written after the backup
     bool needs_hold;      // its settings may be out of date, so it gets a subscription that holds its messages
+};
+
+// The evidence that a broker had removed entries, so that a plan needs no consent to leave them out.
+enum drop_reason {
+    DROP_DELETED,  // the record of a deletion names the ledger
+    DROP_UNLINKED, // a later ledger's link leaves them out, because they were truncated or never acknowledged
+    DROP_TRIMMED,  // a link shows that the log starts after the ledger, or the backup has a later compacted ledger
+};
+
+// Entries that a storage still has, and that the plan leaves out.
+struct drop {
+    enum drop_reason reason;
+    const struct holder *holder;
+    const struct held *ledger;
+    int64_t first; // entry; all later ones are dropped too
 };
 
 // It borrows from the evidence. Zeroed memory is an empty plan.
@@ -25,6 +46,8 @@ struct restore_plan {
     size_t subscribed_count, subscribed_cap;
     const char **former; // the paths of the logs whose entries may be those of a deleted topic
     size_t former_count, former_cap;
+    struct drop *drops; // those that need consent are among the losses instead
+    size_t drop_count, drop_cap;
     struct losses losses;
     struct ox_ranges needless; // physical ids of topics' ledgers that no reader needs, so that damage in them is no loss
     size_t adopted;            // data ledgers with entries that were created after the backup

@@ -63,10 +63,22 @@ static int64_t chain_find_incarnation(const struct draft *d)
         if (l->has_intent || l->kind == OX_ML_KIND_CURSOR)
             continue;
         any = OX_MAX(any, l->link.incarnation);
-        if (l->state != HELD_GONE && (l->entries > 0 || !l->closed))
+        if (held_may_have_entries(l))
             used = OX_MAX(used, l->link.incarnation);
     }
     return used >= 0 ? used : any;
+}
+
+// True if the backup's log has entries that no deletion names, although its ids may lie between those of deleted ledgers.
+static bool chain_outlives_deletion(const struct draft *d)
+{
+    for (size_t i = 0; i < d->holder->count; i++) {
+        const struct held *l = &d->holder->ledgers[i];
+        if (l->kind == OX_ML_KIND_DATA && l->link.incarnation == d->incarnation && !l->was_deleted &&
+            held_may_have_entries(l))
+            return true;
+    }
+    return false;
 }
 
 static void chain_choose_topic(struct draft *d)
@@ -78,10 +90,11 @@ static void chain_choose_topic(struct draft *d)
     d->known_until = OX_MAX(ox_gaps_newest(&gaps), count ? ox_record_get(d->record, count - 1).id : -1);
     d->plan->highest_id = OX_MAX(d->plan->highest_id, d->known_until);
     d->incarnation = ox_record_incarnation(d->record);
+    d->backup_until = OX_MAX(d->incarnation, d->known_until);
     const struct ox_ranges *dropped = &d->holder->dropped;
-    bool was_deleted =
-        ox_ranges_has(dropped, d->incarnation) && (d->known_until < 0 || ox_ranges_has(dropped, d->known_until));
-    if (!was_deleted && found <= OX_MAX(d->incarnation, d->known_until))
+    bool was_deleted = !chain_outlives_deletion(d) && ox_ranges_has(dropped, d->incarnation) &&
+                       (d->known_until < 0 || ox_ranges_has(dropped, d->known_until));
+    if (!was_deleted && found <= d->backup_until)
         return;
     d->recreated = !ox_record_is_new(d->record);
     d->incarnation = found;
@@ -291,6 +304,7 @@ static void chain_store(const struct chain *c, const struct member *m)
     struct ox_pos end;
     ox_record_add_anchor(d->record, m->anchor);
     if (!m->in_log || m->entries == 0) {
+        ox_ranges_add(&d->unlinked, m->id, m->id);
         ox_record_drop(d->record, m->id);
         return;
     }

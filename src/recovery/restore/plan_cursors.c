@@ -27,7 +27,7 @@ struct ox_buf cursors_new_earliest(void)
 
 int64_t cursors_named_compacted(const struct held *l)
 {
-    if (l->last_entry.len == 0 || strcmp(l->label, ML_COMPACTION_CURSOR) != 0)
+    if (l->last_entry.len == 0 || strcmp(l->cursor, ML_COMPACTION_CURSOR) != 0)
         return -1;
     OX_CLEANUP(ox_arena_fini)
     struct ox_arena arena;
@@ -41,20 +41,20 @@ int64_t cursors_named_compacted(const struct held *l)
 static void cursors_follow(struct draft *d, const struct held *l)
 {
     const struct ox_ml_factory *f = d->evidence->factory;
-    const struct ox_buf *stored = d->recreated ? NULL : nodes_find(&d->holder->stored, l->label);
+    const struct ox_buf *stored = d->recreated ? NULL : nodes_find(&d->holder->stored, l->cursor);
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf node = stored ? ox_buf_ref(*stored) : cursors_new_earliest();
     struct ox_location known = OX_NOWHERE;
     struct ox_buf moved;
-    if (strcmp(l->label, ML_COMPACTION_CURSOR) == 0 && (d->in_use < 0 || cursors_named_compacted(l) != d->in_use))
+    if (strcmp(l->cursor, ML_COMPACTION_CURSOR) == 0 && (d->in_use < 0 || cursors_named_compacted(l) != d->in_use))
         return;
     if (cursor_node_find(f, node, &known) != OX_OK)
         return;
     if (known.id == l->where.id)
-        nodes_set(&d->change.writes, l->label, ox_buf_ref(node));
+        nodes_set(&d->change.writes, l->cursor, ox_buf_ref(node));
     else if (l->where.id > OX_MAX(known.id, OX_MAX(d->known_until, d->incarnation)) &&
              cursor_node_move(f, node, l->last_entry, l->where, &moved) == OX_OK)
-        nodes_set(&d->change.writes, l->label, moved);
+        nodes_set(&d->change.writes, l->cursor, moved);
 }
 
 // A cursor that closes moves its position into its node, and deletes its ledger. A bucket's ledger then still opens with
@@ -62,16 +62,16 @@ static void cursors_follow(struct draft *d, const struct held *l)
 static void cursors_detach(struct draft *d, const struct held *l)
 {
     const struct ox_ml_factory *f = d->evidence->factory;
-    const struct ox_buf *stored = nodes_find(&d->holder->stored, l->label);
+    const struct ox_buf *stored = nodes_find(&d->holder->stored, l->cursor);
     struct ox_location known;
     struct ox_buf moved;
     if (!stored || cursor_node_find(f, *stored, &known) != OX_OK || known.place != l->where.place ||
         known.physical != l->where.physical)
         return;
-    if (strcmp(l->label, ML_COMPACTION_CURSOR) == 0)
+    if (strcmp(l->cursor, ML_COMPACTION_CURSOR) == 0)
         d->compaction_changed = true;
     else if (cursor_node_move(f, *stored, ox_buf_empty(), OX_NOWHERE, &moved) == OX_OK)
-        nodes_set(&d->change.writes, l->label, moved);
+        nodes_set(&d->change.writes, l->cursor, moved);
 }
 
 // Without an end offset, the partition derives it from the ledger's entries.
@@ -135,9 +135,9 @@ void cursors_plan(struct draft *d)
     struct nodes *writes = &d->change.writes;
     for (size_t i = h->count; i-- > 0;) {
         const struct held *l = &h->ledgers[i];
-        if (l->last_entry.len > 0 && !l->has_intent && !nodes_find(writes, l->label))
+        if (l->last_entry.len > 0 && !l->has_intent && !nodes_find(writes, l->cursor))
             cursors_follow(d, l);
-        else if (l->kind == OX_ML_KIND_CURSOR && !d->recreated && !nodes_find(writes, l->label) &&
+        else if (l->kind == OX_ML_KIND_CURSOR && !d->recreated && !nodes_find(writes, l->cursor) &&
                  ox_ranges_has(&d->evidence->storages[l->where.place].rebuild.gone, l->where.physical))
             cursors_detach(d, l);
     }

@@ -18,9 +18,11 @@ struct draft {
     bool recreated;       // the backup's topic was deleted, and this one has only its name
     int64_t incarnation;  // older ledgers belong to a former topic
     int64_t known_until;  // the newest ledger that the backup has, or has given up; or -1
+    int64_t backup_until; // likewise, or its incarnation, even if that log is replaced
     int64_t start;        // older ledgers have been trimmed; -1: no link says
     int64_t compacted_id; // the newest compacted ledger that a link names, or -1
     bool restarted;       // the log has been truncated, and begins at Kafka offset 0: nothing before `start` counts
+    struct ox_ranges unlinked; // the data ledgers that the links leave out
 
     // From plan_log.c.
     bool trimmed;          // entries that the backup would expect are gone because of a trim
@@ -83,7 +85,11 @@ void compacted_locate(struct draft *d);
 void log_guard_end(struct draft *d);
 // plan_cursors.c: adds the cursors' nodes to d->change.
 void cursors_plan(struct draft *d);
+// plan_drops.c: lists the stored entries that d->record leaves out, although `backup` has them or is older than they are.
+void drops_audit(const struct draft *d, const struct ox_record *backup);
 
+// plan_drops.c: lists a former topic's ledger that the plan leaves out. It is a loss unless a deletion's record names it.
+void drops_add_former(struct restore_plan *p, const struct holder *h, const struct held *l);
 // plan_log.c: stamps a ledger of the record with a location.
 void log_stamp(struct draft *d, int64_t id, const struct held *l);
 // plan_log.c: a compacted ledger's horizon is an entry that the log has had, so it is given up if it is not there.
@@ -99,10 +105,9 @@ void siblings_plan(struct restore_plan *p, struct evidence *e);
 
 // What is known about deleted topics while a plan is made. Its members are private.
 struct former {
-    struct ox_map lineages;
-    struct json_t *deleted; // its keys are the nodes that users have deleted in lost commits
+    struct ox_map names;
 };
-// Before the topics are planned: marks the ledgers that are proven to be a former topic's as dropped.
+// Before the topics are planned: repeats the recorded deletions of partitions whose topic has been created again.
 void former_begin(struct former *f, struct evidence *e);
 // Afterwards: says in the changes which topic they belong to, fills p->former, and frees `f`.
 void former_finish(struct former *f, struct restore_plan *p, const struct evidence *e);

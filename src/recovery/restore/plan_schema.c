@@ -5,6 +5,7 @@
 #include "schema/store/store.h"
 
 struct versions {
+    struct restore_plan *plan;
     const struct evidence *evidence;
     const struct holder *holder;
     struct ox_locator locator;
@@ -47,15 +48,28 @@ static bool versions_locate(struct versions *v, struct ox_locator_item *item)
     return !lost;
 }
 
+// The plan names a former topic's version if its ledger is still there, unless `next` has the same number and contents.
+static void versions_note_former(struct versions *v, struct ox_locator_item *item, const struct ox_locator_item *next)
+{
+    const struct held *l = NULL;
+    bool is_repeated = item->version == next->version && memcmp(item->hash, next->hash, sizeof item->hash) == 0;
+    if (!is_repeated && !item->lost && versions_locate(v, item) &&
+        evidence_look_up(v->evidence, v->holder, item->place, item->physical, &l) && l && !l->is_dropped)
+        drops_add_former(v->plan, v->holder, l);
+}
+
 // A version number is used again after its ledger was given up. Numbering restarts at 0 after the schema or its topic
 // was deleted.
-static void versions_make_room(struct versions *v, int64_t version)
+static void versions_make_room(struct versions *v, const struct ox_locator_item *next)
 {
+    int64_t version = next->version;
     for (size_t i = v->locator.count; i-- > 0;) {
         struct ox_locator_item *item = &v->locator.items[i];
         if (version != 0 && item->version != version)
             continue;
         bool of_former_topic = version == 0 && v->topic && item->ledger < v->topic->link.incarnation;
+        if (of_former_topic)
+            versions_note_former(v, item, next);
         if (of_former_topic || (item->lost ? item->version == version : !versions_locate(v, item)))
             ox_locator_remove(&v->locator, i, 1);
     }
@@ -66,7 +80,7 @@ static void versions_make_room(struct versions *v, int64_t version)
 static void versions_adopt(struct versions *v, const struct held *l, struct ox_locator_item item, int64_t known_until)
 {
     struct ox_locator *all = &v->locator;
-    versions_make_room(v, item.version);
+    versions_make_room(v, &item);
     for (size_t i = 0; i < all->count; i++) {
         if (all->items[i].version != item.version)
             continue;
@@ -101,7 +115,7 @@ static void versions_add_newer(struct versions *v)
             ox_locator_references(&v->locator, bootstrap, locations_refer(v->evidence, l).place, l->where.physical))
             continue;
         newest = l->where.id;
-        if (l->ours && ox_locator_item_parse_label(&item, l->label))
+        if (l->ours && ox_locator_item_parse_label(&item, l->schema_version))
             versions_adopt(v, l, item, known_until);
         else
             v->unknown += l->state != HELD_GONE && (known_until >= 0 || v->topic);
@@ -110,6 +124,11 @@ static void versions_add_newer(struct versions *v)
 
 static void versions_remove_dropped(struct versions *v)
 {
+    for (size_t i = 0; i < v->holder->count; i++) {
+        const struct held *l = &v->holder->ledgers[i];
+        if (l->was_deleted && ox_ranges_has(&v->holder->dropped, l->where.id) && held_may_have_entries(l))
+            drops_add_former(v->plan, v->holder, l);
+    }
     for (size_t i = v->locator.count; i-- > 0;) {
         if (ox_ranges_has(&v->holder->dropped, v->locator.items[i].ledger)) {
             ox_locator_remove(&v->locator, i, 1);
@@ -134,7 +153,7 @@ static bool versions_need_guard(const struct versions *v)
 void restore_plan_schema(struct restore_plan *p, const struct evidence *e, const struct holder *h)
 {
     OX_ASSERT(h->schema);
-    struct versions v = {.evidence = e, .holder = h, .topic = versions_find_topic(e, h)};
+    struct versions v = {.plan = p, .evidence = e, .holder = h, .topic = versions_find_topic(e, h)};
     const struct ox_buf *stored = nodes_find(&h->stored, NULL);
     if (stored && ox_locator_decode(&v.locator, *stored) != OX_OK) {
         losses_add(&p->losses, (struct loss){.kind = LOSS_SCHEMA_UNDECODABLE, .holder = h->path});

@@ -117,7 +117,7 @@ void siblings_plan(struct restore_plan *p, struct evidence *e)
         if (!s)
             continue;
         s->count = OX_MAX(s->count, c->partitions);
-        s->is_partitioned |= c->created || c->partitions > 0;
+        s->is_partitioned |= c->origin != ORIGIN_BACKUP || c->partitions > 0;
         siblings_note(s, c->holder, &c->writes);
         ox_map_put_str(&changes, &by_path[i], c->holder->path);
     }

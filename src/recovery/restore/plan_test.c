@@ -1,7 +1,7 @@
 // plan_test.c - plans every small log, and compares the result with what the evidence shows.
 //
 // A log's history is a part of "data, compacted, data, compacted, data", and the backup knows the start of it. Each
-// ledger has four entries, and a compacted ledger covers the data ledgers before it.
+// ledger has four entries, and a compacted ledger covers the data ledgers before it. The topic may then be created again.
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -29,6 +29,9 @@
 
 enum condition { INTACT, DAMAGED, SHORT, MISSING, UNREACHABLE, CONDITIONS };
 
+// What the bucket has recorded of the log's deletion.
+enum recorded { NO_RECORD, NO_LEDGERS, EARLIER_LOG, THESE_LEDGERS, HOUSEKEEPING, RECORDS };
+
 struct world {
     const char *history; // a letter for each ledger
     int count, in_backup;
@@ -37,6 +40,9 @@ struct world {
     bool copy_damaged; // in entry 2
     bool ends_stated;  // loads have created the ledgers, not rollovers
     bool trimmed;      // the first ledger was, at the very end. What is left of it has the condition of any other
+    // Only for a topic that is created again after this history:
+    enum recorded recorded;
+    bool in_sibling; // the new topic has used only another partition
 };
 
 struct bench {
@@ -110,6 +116,31 @@ static bool bench_plan(struct bench *b)
     bool is_stable = again.change_count == 0;
     restore_plan_fini(&again);
     return is_stable;
+}
+
+// Plans all topics after these lost changes. b->record gets the result for b->holder.
+static void bench_plan_all(struct bench *b, const json_t *changes)
+{
+    b->evidence.lost_changes = changes;
+    dropped_mark(&b->evidence, changes);
+    restore_plan_all(&b->plan, &b->evidence);
+    for (size_t i = 0; i < b->plan.change_count; i++) {
+        const struct ox_buf *record = nodes_find(&b->plan.changes[i].writes, NULL);
+        if (record && b->plan.changes[i].holder == b->holder)
+            assert_int_equal(ox_record_decode(b->record, *record), OX_OK);
+    }
+}
+
+static json_t *housekeeping_of(const struct holder *h, json_int_t first, json_int_t last)
+{
+    return json_pack("{s:s, s:{s:I, s:I}}", "path", h->path, "housekeeping", "first", first, "last", last);
+}
+
+// A user's deletion. If the ids are 0, its record names no ledger.
+static json_t *deletion_of(const struct holder *h, json_int_t first, json_int_t last)
+{
+    json_t *ledgers = last ? json_pack("{s:I, s:I}", "first", first, "last", last) : NULL;
+    return json_pack("{s:s, s:s, s:o*}", "path", h->path, "verb", "deleted", "ledgers", ledgers);
 }
 
 // ---- the world
@@ -221,9 +252,10 @@ static void require(const struct world *w, bool holds, const char *what)
 {
     const enum condition *c = w->conditions;
     if (!holds)
-        fail_msg("%s: %s, %d in the backup, conditions %d%d%d%d%d, copy of %d (damaged %d), ends %d, trimmed %d", what,
-                 w->history, w->in_backup, c[0], c[1], c[2], c[3], c[4], w->copied, w->copy_damaged, w->ends_stated,
-                 w->trimmed);
+        fail_msg("%s: %s, %d in the backup, conditions %d%d%d%d%d, copy of %d (damaged %d), ends %d, trimmed %d, "
+                 "record %d, sibling %d",
+                 what, w->history, w->in_backup, c[0], c[1], c[2], c[3], c[4], w->copied, w->copy_damaged,
+                 w->ends_stated, w->trimmed, w->recorded, w->in_sibling);
 }
 
 static unsigned listed(const struct bench *b, int i)
@@ -235,6 +267,16 @@ static unsigned listed(const struct bench *b, int i)
         if (l->ledger == id_of(i))
             set |= has_range ? (2U << l->last) - (1U << l->first) : ALL;
     }
+    return set;
+}
+
+// The entries that the plan says it drops without consent.
+static unsigned dropped(const struct bench *b, int i)
+{
+    unsigned set = 0;
+    for (size_t k = 0; k < b->plan.drop_count; k++)
+        if (b->plan.drops[k].ledger->where.id == id_of(i))
+            set |= ALL & (ALL << b->plan.drops[k].first);
     return set;
 }
 
@@ -267,6 +309,7 @@ static void check_data(const struct world *w, const struct bench *b, const struc
         skipped |= (unsigned)(gap && (l.id == pos.ledger || gap->ledger < l.id)) << e;
     }
     bool superseded = i == 0 && shows_trim(w);
+    REQUIRE(w, (readable(w, i) & ~(in_log | dropped(b, i))) == 0 && (superseded || dropped(b, i) == 0));
     unsigned lost = superseded ? 0 : unreadable(w, i);
     REQUIRE(w, superseded || (in_log & referenced(w, b, i)) == readable(w, i));
     REQUIRE(w, superseded || w->conditions[i] != UNREACHABLE || (in_log == ALL && is_named(b, "default", i)));
@@ -326,6 +369,82 @@ static void check_world(const struct world *w)
     bench_fini(&b);
 }
 
+// Gives the history's ledgers one Kafka id, and adds the first ledger of a topic with another.
+static void world_recreate(const struct world *w, struct bench *b)
+{
+    struct holder *log = b->holder;
+    for (size_t i = 0; i < log->count; i++)
+        log->ledgers[i].topic_id = log->ledgers[i].kind == OX_ML_KIND_DATA ? ox_strdup("former") : NULL;
+    if (w->in_sibling)
+        b->holder = evidence_get(&b->evidence, "a/b/persistent/t-partition-1", false);
+    struct held *l = bench_hold(b, id_of(w->count), (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
+    l->link.start = l->link.incarnation = l->where.id;
+    l->topic_id = ox_strdup("new");
+    b->holder = log;
+}
+
+static json_t *world_record_deletion(const struct world *w, const struct holder *log)
+{
+    int64_t last = id_of(neighbour(w, w->count, -1, 'd'));
+    switch (w->recorded) {
+    case NO_LEDGERS: return json_pack("[o]", deletion_of(log, 0, 0));
+    case EARLIER_LOG: return json_pack("[o]", deletion_of(log, 3, 7));
+    case THESE_LEDGERS: return json_pack("[o]", deletion_of(log, 10, last));
+    case HOUSEKEEPING: return json_pack("[o]", housekeeping_of(log, 10, last));
+    case NO_RECORD:
+    case RECORDS: break;
+    }
+    return NULL;
+}
+
+// Every readable entry stays or is named, and only a record of these very ledgers replaces the operator's consent.
+static void check_former(const struct world *w, const struct bench *b)
+{
+    bool is_proven = w->recorded == THESE_LEDGERS || w->recorded == HOUSEKEEPING, shows_id = false;
+    for (int i = 0; i < w->count; i++)
+        shows_id |= w->history[i] == 'd' && is_visible(w, i);
+    bool is_replaced = !w->in_sibling || w->recorded == HOUSEKEEPING || (is_proven && shows_id);
+    for (int i = 0; i < w->count; i++) {
+        unsigned stored = is_visible(w, i) ? ALL : 0;
+        if (is_replaced) {
+            REQUIRE(w, referenced(w, b, i) == 0);
+            REQUIRE(w, dropped(b, i) == (is_proven ? stored : 0) && listed(b, i) == (is_proven ? 0 : stored));
+        } else if (i > 0 || !shows_trim(w)) {
+            REQUIRE(w, referenced(w, b, i) == readable(w, i) && dropped(b, i) == 0);
+        }
+    }
+    for (size_t i = 0; i < b->holder->count; i++)
+        REQUIRE(w, !b->holder->ledgers[i].is_dropped || (is_proven && b->holder->ledgers[i].where.id < id_of(w->count)));
+    REQUIRE(w, w->in_sibling || is_named(b, "default", w->count));
+    REQUIRE(w, !shows_id || b->plan.former_count == !is_replaced);
+}
+
+static void check_recreation(const struct world *w)
+{
+    struct bench b;
+    bench_init(&b);
+    b.holder = evidence_get(&b.evidence, "a/b/persistent/t-partition-0", false);
+    world_build(w, &b);
+    world_recreate(w, &b);
+    if (w->in_backup > 0)
+        nodes_set(&b.holder->stored, NULL, ox_record_encode(b.record, false, NULL));
+    json_auto_t *changes = world_record_deletion(w, b.holder);
+    bench_plan_all(&b, changes);
+    check_former(w, &b);
+    bench_fini(&b);
+}
+
+// Short histories get every kind of re-creation. Of the longer ones, each world gets at most one.
+static void check_recreations(struct world *w, unsigned number)
+{
+    for (unsigned kind = 0; kind < 2 * RECORDS; kind++) {
+        w->recorded = (enum recorded)(kind / 2);
+        w->in_sibling = kind % 2;
+        if (w->count < 3 || number % (w->count < LEDGERS_MAX ? 11 : 101) == kind)
+            check_recreation(w);
+    }
+}
+
 // The three flags take all their values for short histories, and change from one world to the next for the longest.
 static void check_conditions(struct world *w, unsigned *flags)
 {
@@ -336,6 +455,7 @@ static void check_conditions(struct world *w, unsigned *flags)
                 w->ends_stated = *flags & 2U;
                 w->trimmed = (*flags & 4U) && neighbour(w, 0, 1, 'd') >= 0;
                 check_world(w);
+                check_recreations(w, *flags);
             }
         }
     }
@@ -381,7 +501,7 @@ static void bench_begin(struct bench *b)
     bench_hold(b, 10, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
 }
 
-// Requires a plan without losses, whose log is "id:entries" for each ledger.
+// Requires a plan without losses, whose log is "id:entries" for each ledger. "-id:entry" follows for each drop.
 static void bench_expect(struct bench *b, const char *log, bool is_held)
 {
     OX_CLEANUP(ox_str_fini)
@@ -391,6 +511,8 @@ static void bench_expect(struct bench *b, const char *log, bool is_held)
         struct ox_record_ledger l = ox_record_get(b->record, i);
         ox_str_addf(&text, "%s%lld:%lld", i ? " " : "", (long long)l.id, (long long)l.entries);
     }
+    for (size_t i = 0; i < b->plan.drop_count; i++)
+        ox_str_addf(&text, " -%lld:%lld", (long long)b->plan.drops[i].ledger->where.id, (long long)b->plan.drops[i].first);
     assert_string_equal(ox_str_get(&text), log);
     assert_int_equal(b->plan.losses.count, 0);
     assert_int_equal(nodes_find(&b->holder->stored, RESTORE_SUBSCRIPTION) != NULL, is_held);
@@ -406,7 +528,7 @@ static void test_plan_passes_over_the_ledger_of_an_interrupted_rollover(void **s
     bench_begin(&b);
     bench_hold(&b, 20, rolled_after_10);
     bench_hold(&b, 30, loaded_after_10);
-    bench_expect(&b, "10:4 30:4", true);
+    bench_expect(&b, "10:4 30:4 -20:0", true);
 }
 
 static void test_plan_does_not_let_a_former_owner_pass_over_its_successor(void **state)
@@ -442,7 +564,7 @@ static void test_plan_repeats_a_truncation(void **state)
     struct held *l = bench_hold(&b, 40, (struct ox_chain_end){10, 2, 0});
     l->link.truncated = 30;
     l->entries = 0;
-    bench_expect(&b, "10:2 40:0", false);
+    bench_expect(&b, "10:2 40:0 -10:2 -20:0", false);
 }
 
 static void test_plan_takes_only_a_used_incarnation_for_a_new_topic(void **state)
@@ -454,7 +576,9 @@ static void test_plan_takes_only_a_used_incarnation_for_a_new_topic(void **state
         struct held *l = bench_hold(&b, 20, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
         l->link.start = l->link.incarnation = 20;
         l->entries = entries;
-        bench_expect(&b, entries ? "20:1" : "10:4 20:0", entries > 0);
+        json_auto_t *changes = json_pack("[o]", deletion_of(b.holder, 10, 10));
+        dropped_mark(&b.evidence, changes);
+        bench_expect(&b, entries ? "20:1 -10:0" : "10:4 20:0", entries > 0);
     }
 }
 
@@ -477,7 +601,7 @@ static void test_plan_leaves_void_entries_out_of_trimmed_ledgers(void **state)
     bench_begin(&b);
     bench_hold(&b, 20, rolled_after_10);
     bench_hold(&b, 30, (struct ox_chain_end){10, 2, 0})->link.start = 30;
-    bench_expect(&b, "10:2 30:4", true);
+    bench_expect(&b, "10:2 30:4 -10:2 -20:0", true);
 }
 
 static void test_plan_ignores_the_empty_ledger_of_an_interrupted_load(void **state)
@@ -659,6 +783,15 @@ static void test_plan_marks_a_trim_in_every_log_but_that_of_policies(void **stat
     }
 }
 
+// Adds a ledger with version 0 of a schema.
+static void bench_add_version(struct bench *b, int64_t id, uint8_t hash)
+{
+    struct held *l = bench_hold(b, id, rolled_after_10);
+    l->kind = OX_ML_KIND_SCHEMA;
+    l->schema_version = ox_malloc(OX_SCHEMA_LABEL_BYTES);
+    ox_locator_item_label(&(struct ox_locator_item){.hash = {hash}}, l->schema_version);
+}
+
 // The second ledger is from a broker that lost the race for version 0, or replaces one that was deleted.
 static void test_plan_replaces_a_schema_version_only_if_its_ledger_is_gone(void **state)
 {
@@ -669,13 +802,8 @@ static void test_plan_replaces_a_schema_version_only_if_its_ledger_is_gone(void 
         bench_init(&b);
         b.holder = evidence_get(&b.evidence, "public/default/t", true);
         nodes_set(&b.holder->stored, NULL, ox_locator_encode(&(struct ox_locator){.items = &item, .count = 1}, false));
-        for (int64_t id = is_gone ? 20 : 10; id <= 20; id += 10) {
-            struct held *l = bench_hold(&b, id, rolled_after_10);
-            l->kind = OX_ML_KIND_SCHEMA;
-            l->label = ox_malloc(OX_SCHEMA_LABEL_BYTES);
-            item.hash[0] = id == 20;
-            ox_locator_item_label(&item, l->label);
-        }
+        for (int64_t id = is_gone ? 20 : 10; id <= 20; id += 10)
+            bench_add_version(&b, id, id == 20);
         restore_plan_schema(&b.plan, &b.evidence, b.holder);
         assert_int_equal(b.plan.change_count, is_gone);
         assert_int_equal(b.plan.losses.count, !is_gone);
@@ -683,9 +811,27 @@ static void test_plan_replaces_a_schema_version_only_if_its_ledger_is_gone(void 
     }
 }
 
-static json_t *housekeeping_of(const struct holder *h, int first, int last)
+// Ledger 10 has the former topic's version 0, and ledger 30 that of the new topic, which begins with ledger 20.
+static void test_plan_names_the_schema_of_a_former_topic(void **state)
 {
-    return json_pack("{s:s, s:{s:i, s:i}}", "path", h->path, "housekeeping", "first", first, "last", last);
+    (void)state;
+    for (int is_recorded = 0; is_recorded < 2; is_recorded++) {
+        struct bench b;
+        struct ox_locator_item item = {.ledger = 10, .physical = 10};
+        bench_init(&b);
+        bench_hold(&b, 20, rolled_after_10)->link.incarnation = 20;
+        b.holder = evidence_get(&b.evidence, "public/default/t", true);
+        nodes_set(&b.holder->stored, NULL, ox_locator_encode(&(struct ox_locator){.items = &item, .count = 1}, false));
+        bench_add_version(&b, 10, 0);
+        bench_add_version(&b, 30, 1);
+        json_auto_t *changes = json_pack("[o]", deletion_of(b.holder, 10, 10));
+        dropped_mark(&b.evidence, is_recorded ? changes : NULL);
+        restore_plan_schema(&b.plan, &b.evidence, b.holder);
+        assert_int_equal(b.plan.change_count, 1);
+        assert_int_equal(dropped(&b, 0), is_recorded ? ALL : 0);
+        assert_int_equal(listed(&b, 0), is_recorded ? 0 : ALL);
+        bench_fini(&b);
+    }
 }
 
 // The backup has the ledgers 10 and 20 of incarnation 10. Both are missing.
@@ -731,7 +877,7 @@ static void test_plan_repeats_housekeeping_unless_the_topic_went_on(void **state
         assert_int_equal(b.plan.change_count, !went_on);
         assert_int_equal(b.plan.losses.count, went_on);
         restore_plan_fini(&b.plan);
-        bench_expect(&b, went_on ? "10:4 20:4" : "20:4", false);
+        bench_expect(&b, went_on ? "10:4 20:4" : "20:4 -10:0", false);
     }
 }
 
@@ -805,7 +951,7 @@ static struct holder *bench_add_partition(struct bench *b, const char *log, int6
     struct held *l = bench_hold(b, id, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
     l->link.start = l->link.incarnation = id;
     l->link.partitions = 2;
-    l->label = topic_id ? ox_strdup(topic_id) : NULL;
+    l->topic_id = topic_id ? ox_strdup(topic_id) : NULL;
     return b->holder;
 }
 
@@ -830,24 +976,57 @@ static void test_plan_drops_a_former_partition_only_with_a_record_and_another_id
         bench_init(&b);
         struct holder *used = bench_add_partition(&b, "a/b/persistent/t-partition-0", 20, cases[i].new_id);
         const struct holder *idle = bench_add_partition(&b, "a/b/persistent/t-partition-1", 10, cases[i].old_id);
-        json_auto_t *lost = json_pack("[{s:s, s:s}, {s:s, s:s}]", "path", used->path, "verb", "deleted", "path",
-                                      idle->path, "verb", "deleted");
+        json_auto_t *lost = json_pack("[o, o]", deletion_of(used, 10, 10), deletion_of(idle, 10, 10));
         b.evidence.lost_changes = cases[i].is_recorded ? lost : NULL;
         for (int run = 0; run < 2; run++) {
             ox_ranges_fini(&b.holder->dropped);
+            dropped_mark(&b.evidence, b.evidence.lost_changes);
             restore_plan_all(&b.plan, &b.evidence);
             const struct change *first = b.plan.changes, *last = first + b.plan.change_count - 1;
             assert_true(last->holder == idle && !used->ledgers->is_dropped && b.plan.losses.count == 0);
             assert_int_equal(nodes_find(&last->writes, NULL)->len == 0, cases[i].drops);
             assert_int_equal(idle->ledgers->is_dropped, cases[i].drops);
             assert_int_equal(b.plan.former_count, cases[i].names);
-            assert_int_equal(first->replaces_topic, run == 0 && cases[i].replaces);
+            assert_int_equal(first->origin == ORIGIN_NEW_PULSAR_TOPIC, run == 0 && cases[i].replaces);
             for (size_t k = 0; first->holder == used && k < first->writes.count; k++)
                 nodes_set(&used->stored, first->writes.items[k].cursor, ox_buf_ref(first->writes.items[k].value));
             restore_plan_fini(&b.plan);
         }
         bench_fini(&b);
     }
+}
+
+// The deleted topic had the id "a" and ledger 10. Ledger 20 is the new topic's, but its broker has stated the stale id.
+static void test_plan_keeps_a_live_partition_with_a_stale_topic_id(void **state)
+{
+    (void)state;
+    for (int named = 0; named <= 10; named += 10) {
+        struct bench b;
+        bench_init(&b);
+        bench_add_partition(&b, "a/b/persistent/t-partition-0", 30, "b");
+        const struct holder *live = bench_add_partition(&b, "a/b/persistent/t-partition-1", 20, "a");
+        json_auto_t *changes = json_pack("[o]", deletion_of(live, named, named));
+        bench_plan_all(&b, changes);
+        assert_false(live->ledgers->is_dropped);
+        assert_true(ox_record_count(b.record) == 1 && ox_record_get(b.record, 0).id == 20);
+        assert_true(b.plan.losses.count == 0 && b.plan.former_count == 1);
+        bench_fini(&b);
+    }
+}
+
+// Housekeeping has deleted the log of the ledgers 10 and 30. Brokers on another copy of the metadata have written 20.
+static void test_plan_keeps_another_log_between_deleted_ledgers(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    struct held *other = bench_hold(&b, 20, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
+    other->link.start = other->link.incarnation = 20;
+    bench_hold(&b, 30, loaded_after_10);
+    json_auto_t *changes = json_pack("[o]", housekeeping_of(b.holder, 10, 30));
+    dropped_mark(&b.evidence, changes);
+    assert_false(b.holder->ledgers[1].is_dropped);
+    bench_expect(&b, "20:4 -10:0 -30:0", true);
 }
 
 static void test_plan_takes_the_id_of_the_last_of_several_topics(void **state)
@@ -877,8 +1056,7 @@ static void test_plan_keeps_the_configs_of_a_partition_that_is_all_compacted(voi
     l->kind = OX_ML_KIND_COMPACTED;
     l->finished = true;
     restore_plan_all(&b.plan, &b.evidence);
-    assert_true(b.plan.changes->created && b.plan.changes->gained);
-    assert_false(b.plan.changes->replaces_topic);
+    assert_true(b.plan.changes->origin == ORIGIN_NEW_LOG && b.plan.changes->gained);
     bench_fini(&b);
 }
 
@@ -912,6 +1090,9 @@ int main(void)
         cmocka_unit_test(test_plan_drops_a_former_partition_only_with_a_record_and_another_id),
         cmocka_unit_test(test_plan_takes_the_id_of_the_last_of_several_topics),
         cmocka_unit_test(test_plan_keeps_the_configs_of_a_partition_that_is_all_compacted),
+        cmocka_unit_test(test_plan_keeps_a_live_partition_with_a_stale_topic_id),
+        cmocka_unit_test(test_plan_keeps_another_log_between_deleted_ledgers),
+        cmocka_unit_test(test_plan_names_the_schema_of_a_former_topic),
         cmocka_unit_test(test_plan_of_every_small_log),
         cmocka_unit_test(test_plan_takes_the_mark_of_transactions_from_a_link),
     };

@@ -31,6 +31,15 @@ static void line_add_entries(struct ox_str *line, const struct loss *l)
                 l->ledger, l->last - l->first + 1, l->count, l->first);
 }
 
+// The Kafka offsets are negative if they are not known.
+static void line_add_ledger(struct ox_str *line, int64_t id, int64_t entries, struct ox_range offsets)
+{
+    ox_str_addf(line, "ledger %" PRId64 " (%" PRId64 " entries", id, entries);
+    if (offsets.first >= 0 && offsets.last >= 0)
+        ox_str_addf(line, ", Kafka offsets %" PRId64 " to %" PRId64, offsets.first, offsets.last);
+    ox_str_adds(line, ")");
+}
+
 static const char *const bucket_causes[] = {
     [LOSS_JOURNAL_OBJECT] = "this journal object is missing, or its footer is damaged",
     [LOSS_JOURNAL_ROWS] =
@@ -68,7 +77,7 @@ static const char *report_part(const struct ox_place *place)
     return place->caps.remote ? "its bucket" : "its directory";
 }
 
-static void line_add_loss(struct ox_str *line, const struct loss *l, const struct ox_router *router)
+static void line_add_storage_loss(struct ox_str *line, const struct loss *l, const struct ox_router *router)
 {
     const char *cluster = ox_router_name(router, l->place);
     switch ((int)l->kind) {
@@ -96,6 +105,14 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
             line,
             "any topic may therefore lack messages; Kafka offsets jump ahead, and open transactions cannot commit");
         break;
+    default: line_add_bucket_loss(line, l, cluster); break;
+    }
+}
+
+static void line_add_loss(struct ox_str *line, const struct loss *l, const struct ox_router *router)
+{
+    const char *cluster = ox_router_name(router, l->place);
+    switch ((int)l->kind) {
     case LOSS_RECORD_UNUSABLE:
         ox_str_adds(line, "its metadata cannot be decoded or has too many gaps, and is left as it is");
         break;
@@ -122,6 +139,11 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
                     "ledger %" PRId64 " (%" PRId64 " entries) is in storage %s, but the topic has continued "
                     "without it; brokers may delete it",
                     l->ledger, l->count, cluster);
+        break;
+    case LOSS_LEDGER_REPLACED:
+        line_add_ledger(line, l->ledger, l->count, (struct ox_range){l->first, l->last});
+        ox_str_adds(line, " is still stored, but is dropped because a newer topic has this name. No recorded deletion "
+                          "names it; accept this if the topic was deleted and created again");
         break;
     case LOSS_NEWER_MISSING:
     case LOSS_NEWER_UNRECOVERED:
@@ -161,7 +183,7 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
         ox_str_addf(line, "%" PRId64 " schema versions were registered after the backup; upload them again, in order",
                     l->count);
         break;
-    default: line_add_bucket_loss(line, l, cluster); break;
+    default: line_add_storage_loss(line, l, router); break;
     }
 }
 
@@ -220,8 +242,37 @@ size_t report_losses(struct report *r, const struct evidence *e, const struct re
     return count;
 }
 
+static const char *const drop_causes[] = {
+    [DROP_DELETED] = "a recorded deletion names it",
+    [DROP_UNLINKED] = "a later ledger shows that these entries were truncated or never acknowledged",
+    [DROP_TRIMMED] = "a trim or a compaction has removed it",
+};
+
+void report_drops(struct report *r, const struct restore_plan *p)
+{
+    if (!r->drops)
+        r->drops = json_object();
+    for (size_t i = 0; i < p->drop_count; i++) {
+        const struct drop *drop = &p->drops[i];
+        const struct held *l = drop->ledger;
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str line = {0};
+        ox_str_adds(&line, "drop: ");
+        line_add_holder(&line, drop->holder->path);
+        line_add_ledger(&line, l->where.id, l->entries, (struct ox_range){l->first_offset, l->end_offset - 1});
+        if (drop->first > 0)
+            ox_str_addf(&line, ", from entry %" PRId64 " on", drop->first);
+        ox_str_addf(&line, ": %s", drop_causes[drop->reason]);
+        if (json_object_get(r->drops, ox_str_get(&line)))
+            continue;
+        json_object_set_nocheck(r->drops, ox_str_get(&line), json_true());
+        report_say(r, &line);
+    }
+}
+
 void report_fini(struct report *r)
 {
+    json_decref(r->drops);
     json_decref(r->shown);
 }
 
@@ -229,7 +280,7 @@ void report_fini(struct report *r)
 // that has taken the name. True if it has printed that.
 static bool report_hidden(const struct report *r, const struct change *c)
 {
-    if (!c->created || !c->gained)
+    if (c->origin == ORIGIN_BACKUP || !c->gained)
         return false;
     OX_CLEANUP(ox_free_ptr)
     char *count = ox_asprintf("/admin/partitioned-topics/%s", holder_log(c->holder));
@@ -305,13 +356,14 @@ void report_plan(const struct report *r, const struct restore_plan *p)
     report_warnings(r, p);
     for (size_t i = 0; i < p->change_count; i++) {
         const struct change *c = &p->changes[i];
-        bool loses_configs = c->lacks_configs && nodes_find(&c->holder->stored, NULL); // even if it is still empty
+        bool loses_configs = c->origin == ORIGIN_NEW_KAFKA_TOPIC && nodes_find(&c->holder->stored, NULL); // even if empty
         if (!(loses_configs || (c->needs_hold && c->gained)) || r->request->automatic)
             continue;
         ox_str_adds(&line, "recover: ");
         line_add_holder(&line, c->holder->path);
-        ox_str_adds(&line, c->created ? "created after the backup; its messages come back, but not its settings"
-                                      : "the messages that were written after the backup");
+        ox_str_adds(&line, c->origin != ORIGIN_BACKUP
+                               ? "created after the backup; its messages come back, but not its settings"
+                               : "the messages that were written after the backup");
         report_say(r, &line);
     }
     for (size_t i = 0; i < p->subscribed_count && !r->request->automatic; i++)
@@ -324,6 +376,9 @@ void report_plan(const struct report *r, const struct restore_plan *p)
         report_say(r, &line);
     }
     const char *lossless = lost->len ? "loses no message. Repeat the lost changes afterwards." : "loses nothing.";
+    if (p->drop_count > 0)
+        lossless = lost->len ? "drops only the entries below. Repeat the lost changes afterwards."
+                             : "drops only the entries below.";
     for (size_t i = 0; i < p->change_count; i++)
         if (report_hidden(r, &p->changes[i]))
             lossless = "may leave messages hidden. Follow the advice above, and repeat the lost changes afterwards.";

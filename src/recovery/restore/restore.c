@@ -410,6 +410,7 @@ static ox_step run_decide(struct ox_seq *s)
         report_plan(&u->report, &u->plan);
     u->shown_changes = q->changes->lost.len;
     size_t listed = report_losses(&u->report, &u->evidence, &u->plan);
+    report_drops(&u->report, &u->plan);
     bool accepted = q->accept_loss && (!q->list_id || strcmp(q->list_id, u->report.list_id) == 0);
     if (q->automatic && (listed > 0 || u->evidence.settings != SETTINGS_CURRENT || q->automatic->refusal == TRIAGE_LOSSY))
         return run_leave_to_operator(u);

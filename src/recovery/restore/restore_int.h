@@ -50,11 +50,14 @@ void epochs_advance(struct ox_meta *meta, struct ox_op *op);
 struct report {
     const struct restore_request *request;
     json_t *shown;                         // private: its keys are the lines, and the ledgers that were listed whole
+    json_t *drops;                         // private: its keys are the lines of report_drops
     size_t count;                          // read-only: lines
     char list_id[RESTORE_LIST_ID_LEN + 1]; // read-only: a digest of them
 };
 // Prints the losses of a plan that the lines so far do not include, and returns their number.
 size_t report_losses(struct report *r, const struct evidence *e, const struct restore_plan *p);
+// Prints the drops that need no consent, except those that it has printed for an earlier plan.
+void report_drops(struct report *r, const struct restore_plan *p);
 // Prints what the plan would write.
 void report_plan(const struct report *r, const struct restore_plan *p);
 // Prints what has been restored, or that a dry run has ended.
