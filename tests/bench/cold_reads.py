@@ -23,10 +23,11 @@ sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in 
 import jvm  # noqa: E402
 import shipped  # noqa: E402
 from beside_pulsar import SCRATCH, Bench, Results  # noqa: E402
-from brokers import Brokers, Member  # noqa: E402
+from brokers import Member  # noqa: E402
 from buckets import DELAYS  # noqa: E402
+from cluster import Cluster  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
-from link import Link  # noqa: E402
+from deviations import Needed  # noqa: E402
 from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
@@ -47,13 +48,12 @@ class Site(contextlib.ExitStack):
         super().__init__()
         self.java = java
         self.bucket = self.enter_context(MemoryBucket(dict.fromkeys(DELAYS, 0.0)))
-        self.link = self.enter_context(Link(postgres.port))
-        url = postgres.url(schema=folder.name).replace(postgres.address, self.link.address)
-        stores = f"metadataStoreUrl={url}", f"storageUrl={self.bucket.uri}"
-        self.brokers = self.enter_context(Brokers(folder, *stores, *settings))
+        stores = {"metadata": postgres, "storage": self.bucket.uri}
+        self.brokers = self.enter_context(Cluster(folder, *settings, **stores, delays={"database": 0}, benchmark=True))
 
     def slow_down(self) -> None:
-        self.bucket.delays, self.link.delay = DELAYS, 0.001
+        self.bucket.delays = DELAYS
+        self.brokers.delay(database=0.001)
 
     def create_topic(self, partitions: int) -> None:
         admin = AdminClient({"bootstrap.servers": self.brokers.running()[0].bootstrap})
@@ -128,7 +128,9 @@ def search(bench: Bench, site: Site, count: int) -> None:
 
 def lagging(bench: Bench, site: Site, count: int) -> None:
     records = 5_000_000 // RECORD_BYTES
-    site.start_writer(count, "fastWritesInNewCluster=false")
+    site.start_writer(
+        count, Needed("fastWritesInNewCluster=false", "it measures only reads, of what uploads have written")
+    )
     site.run("write", records, RECORD_BYTES, 1_000_000)
     site.repack_and_restart()
     got = site.run("read", records)
@@ -153,7 +155,7 @@ def main() -> None:
         postgres = stack.enter_context(Peers(folder, benchmark=True)).postgres()
         for name in bench.args.parts:
             measure, count = parts[name]
-            with Site(folder / name, postgres, java, bench.args.set) as site:
+            with Site(folder / name, postgres, java, [Needed(each, "--set") for each in bench.args.set]) as site:
                 measure(bench, site, round(count * bench.args.scale))
     bench.report()
 

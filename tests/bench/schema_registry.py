@@ -23,11 +23,9 @@ TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")]
 import records  # noqa: E402
 import steal  # noqa: E402
-from brokers import Brokers  # noqa: E402
+from cluster import Cluster  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
-from kafka_variants import start  # noqa: E402
-from object_stores import MinIO, use_dummy_credentials  # noqa: E402
-from peers import Peers  # noqa: E402
+from deviations import fixed_owners  # noqa: E402
 from registry import RegistryBroker, avro_record, checked_registry  # noqa: E402
 from report import Median, Report  # noqa: E402
 
@@ -98,7 +96,7 @@ def resident_mb(broker: RegistryBroker) -> float:
     return int(re.search(r"VmRSS:\s*(\d+)", Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
 
 
-def work_done(brokers: Brokers, asked: RegistryBroker) -> tuple[float, float]:
+def work_done(brokers: Cluster, asked: RegistryBroker) -> tuple[float, float]:
     """The brokers' CPU seconds, and the requests that one of them has answered."""
     seconds = sum(member.metrics()["process_cpu_seconds_total"] for member in brokers.members)
     return seconds, asked.metrics()['oxbow_schema_registry_requests_total{status="2xx"}']
@@ -120,7 +118,7 @@ def alone(folder: Path, args: argparse.Namespace, report: Report) -> None:
         report.line("memory with the port off", resident_mb(broker.restart()), "MB")
 
 
-def clustered(brokers: Brokers, args: argparse.Namespace, report: Report) -> None:
+def clustered(brokers: Cluster, args: argparse.Namespace, report: Report) -> None:
     def other() -> RegistryBroker:
         return next(member for member in brokers.members if member is not brokers.owner(PARTITION))
 
@@ -154,13 +152,10 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only-relayed", action="store_true", help="only the look-ups through another broker")
     args, report = parser.parse_args(), Report()
-    use_dummy_credentials()
-    with tempfile.TemporaryDirectory() as work, Peers(Path(work, "peers"), benchmark=True) as peers:
+    with tempfile.TemporaryDirectory() as work:
         if not args.only_relayed:
             alone(Path(work, "alone"), args, report)
-        bucket = start(peers, MinIO(peers.directory / "minio")).new_bucket()
-        stores = f"metadataStoreUrl={peers.postgres().url()}", f"storageUrl={bucket.uri()}"
-        with Brokers(Path(work), *stores, "loadBalancerEnabled=false") as brokers:
+        with Cluster(Path(work), fixed_owners("it measures relayed calls"), benchmark=True) as brokers:
             clustered(brokers, args, report)
     sys.exit(1 if report.missed else 0)
 

@@ -22,10 +22,11 @@ from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import jvm  # noqa: E402
-from brokers import Brokers  # noqa: E402
 from buckets import DELAYS  # noqa: E402
+from cluster import Cluster  # noqa: E402
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, TopicPartition  # noqa: E402
 from confluent_kafka.admin import NewTopic, OffsetSpec  # noqa: E402
+from deviations import Needed  # noqa: E402
 from link import Link, Tap  # noqa: E402
 from many_partitions import admin_of, new_peers  # noqa: E402
 from memory_bucket import MemoryBucket  # noqa: E402
@@ -77,13 +78,12 @@ class Meter(Link):
 class Site(contextlib.ExitStack):
     def start_brokers(self, args: argparse.Namespace) -> None:
         peers, bucket = self.enter_context(new_peers()), self.enter_context(MemoryBucket(DELAYS))
-        stores = f"metadataStoreUrl={peers.postgres().url()}", f"storageUrl={bucket.uri}"
-        self.brokers = self.enter_context(Brokers(peers.directory / "oxbow", *stores))
+        self.brokers = self.enter_context(Cluster(peers.directory, storage=bucket.uri, zones=ZONES, benchmark=True))
         self.callback(print_warnings, self.brokers)
         self.meters = [self.enter_context(Meter(zone)) for zone in ZONES * args.brokers_per_zone]
         for meter in self.meters:
-            own = f"brokerZone={meter.zone}", f"kafkaAdvertisedAddress={meter.address}"
-            meter.target_port = self.brokers.start(1, *own, *args.set)[0].kafka_port
+            own = f"kafkaAdvertisedAddress={meter.address}", *(Needed(each, "--set") for each in args.set)
+            meter.target_port = self.brokers.start(1, *own)[0].kafka_port
         self.partitions = args.partitions
         self.bootstrap = ",".join(meter.address for meter in self.meters)
         admin = admin_of(self.bootstrap)

@@ -3,10 +3,11 @@
 import itertools
 
 import pytest
-from brokers import Brokers
 from bucket_proxy import BucketProxy
+from cluster import Cluster
+from deviations import settings_of
 from kafka_variants import start
-from object_stores import Garage, MinIO, use_dummy_credentials
+from object_stores import Garage, use_dummy_credentials
 from oxbowd import checked_broker
 from peers import Peers
 from stores import SETTINGS
@@ -24,7 +25,7 @@ def peers(tmp_path_factory):
 
 @pytest.fixture(scope="session")
 def minio(peers):
-    return start(peers, MinIO(peers.directory / "minio"))
+    return peers.minio()
 
 
 @pytest.fixture(scope="session")
@@ -77,8 +78,6 @@ def broker(new_broker, uri):
 @pytest.fixture
 def brokers(zookeeper, uri, tmp_path):
     """A cluster on ZooKeeper and the bucket that has no broker yet: `first, second = brokers.start(2)`."""
-    metadata = f"metadataStoreUrl=zk:{zookeeper.address}/broker-{next(chroots)}"
-    quick = "metadataStoreSessionTimeoutMillis=6000", "loadBalancerCPUResourceWeight=0"
-    with Brokers(tmp_path, *SETTINGS, *quick, metadata, f"storageUrl={uri}") as cluster:
+    metadata = f"zk:{zookeeper.address}/broker-{next(chroots)}"
+    with Cluster(tmp_path, *SETTINGS, *settings_of("buckets/zookeeper"), metadata=metadata, storage=uri) as cluster:
         yield cluster
-        cluster.stop()

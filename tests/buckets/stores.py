@@ -4,9 +4,9 @@ import contextlib
 import math
 
 import pytest
-import records
-import test_switch
-from load import KafkaLoad
+from deviations import settings_of
+from load import KafkaLoad, PulsarLoad, assert_intact
+from security import connect
 from waiting import wait_for
 
 DEADLINE = 120  # seconds
@@ -16,13 +16,7 @@ on_both_in_soak = pytest.mark.parametrize(
     "store", ["minio", pytest.param("garage", marks=pytest.mark.soak)], indirect=True
 )
 
-# Every test sees rollovers and repacking.
-SETTINGS = (
-    *test_switch.SETTINGS,
-    "bucketFlushIntervalMs=20",
-    "bucketRepackIntervalSeconds=2",
-    "kafkaGroupInitialRebalanceDelayMs=0",
-)
+SETTINGS = settings_of("buckets")
 
 
 def storage(broker, *words, status=0):
@@ -56,27 +50,16 @@ def wait_until_repacked(bucket):
     assert bucket.keys("oxbow/c/")
 
 
-class ReconnectingLoad(test_switch.Load):
-    """A consumer that reconnects gets its unacknowledged messages again. The log must still have each only once."""
-
-    def receive(self, consumer, message):
-        number = int(message.data())
-        if number >= len(self.received):
-            super().receive(consumer, message)
-        elif number % 10:
-            consumer.acknowledge(message)
-
-
 class Loads(contextlib.ExitStack):
     """Kafka and Pulsar clients that run until the context is left, and must see each record once and in order."""
 
-    def __init__(self, broker, pulsar_load=test_switch.Load):
+    def __init__(self, broker, redeliveries=False):
         super().__init__()
-        self.broker, self.pulsar_load = broker, pulsar_load
+        self.broker, self.redeliveries = broker, redeliveries
 
     def __enter__(self):
-        self.pulsar = self.pulsar_load(self.enter_context(test_switch.connect(self.broker)), "busy")
-        self.callback(self.pulsar.stopping.set)
+        client = self.enter_context(connect(self.broker))
+        self.pulsar = self.enter_context(PulsarLoad(client, "busy", self.redeliveries))
         self.kafka = self.enter_context(KafkaLoad(self.broker.bootstrap, "load"))
         self.push(self._finish)
         return self.advance()
@@ -92,6 +75,5 @@ class Loads(contextlib.ExitStack):
 
     def assert_stored(self):
         """After a restart, which empties the caches: every record is there, at the offset that was acknowledged."""
-        test_switch.assert_intact(self.broker, "busy", self.pulsar.sent)
-        stored = records.read(self.broker.bootstrap, "load", self.kafka.PARTITIONS)
-        assert self.kafka.streams(stored) == self.kafka.streams(self.kafka.consumed)
+        assert_intact(self.broker, "busy", self.pulsar.sent)
+        self.kafka.assert_stored(self.broker.bootstrap)

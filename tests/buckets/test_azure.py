@@ -14,12 +14,13 @@ from azure_blob import ACCOUNT, KEY, Azurite, sas_token
 from certificates import Authority
 from cloud_services import SUBJECT, CloudServices, Handler, Listener
 from kafka_variants import start
+from load import lines
 from oxbowd import checked_broker
 from ports import HOST, free_port
-from stores import DEADLINE, SETTINGS, Loads, ReconnectingLoad, data_objects, storage
+from stores import DEADLINE, SETTINGS, Loads, data_objects, storage
 from test_credentials import assert_kept, assert_no_append_failed
 from test_s3_port import drive, prepare_files
-from test_switch import empty, lines, move
+from test_switch import empty, move
 from toolchain import need
 from waiting import wait_for
 
@@ -159,7 +160,7 @@ def test_streams_move_from_s3_to_azure_and_back_across_kills(azurite, request, n
     fewer = "bucketFlushIntervalMs=500", "bucketRepackIntervalSeconds=10", "managedLedgerMaxEntriesPerLedger=5000"
     new_broker.http_seconds = DEADLINE
     broker = new_broker.start(*SETTINGS, *fewer, "brokerDeduplicationEnabled=true", f"storageUrl={uri}")
-    with Loads(broker, ReconnectingLoad) as loads:
+    with Loads(broker, redeliveries=True) as loads:
         storage(broker, "register", "azure", "--uri", container.uri())
         for source, target, objects in (("default", "azure", container), ("azure", "default", bucket)):
             storage(broker, "switch", target, "--wait")

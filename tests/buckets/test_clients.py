@@ -6,12 +6,12 @@ import pytest
 from confluent_kafka import Producer, TopicPartition
 from cutover import Cutover
 from kafka_server import tool
+from load import lines
 from mirroring import Log, until
 from producers import PARTITIONS, Application, move, stream
 from records import assigned, client_config, read, write
 from rest import topic_path
 from stores import DEADLINE, wait_until_repacked
-from test_switch import lines
 from toolchain import need
 from word_count import Text, WordCount
 from workloads import Workload

@@ -5,10 +5,8 @@ import shutil
 import pytest
 from aftermath import load_everything
 from bucket_proxy import FAULTS
-from load import KafkaLoad
-from records import read
+from load import KafkaLoad, lines
 from stores import DEADLINE, SETTINGS, Loads, on_both_in_soak, on_garage, storage, wait_until_repacked
-from test_switch import lines
 from waiting import wait_for
 
 PARTITION = "load-partition-0"
@@ -16,7 +14,7 @@ PARTITION = "load-partition-0"
 
 def assert_stored(broker, load):
     load_everything(broker)
-    assert load.streams(read(broker.bootstrap, load.topic, load.PARTITIONS)) == load.streams(load.consumed)
+    load.assert_stored(broker.bootstrap)
 
 
 def wait_until_down(broker):

@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 from aftermath import restart_without
 from binaries import BUILD
+from load import lines
 from moving import Operator
 from stores import DEADLINE, SETTINGS, Loads, data_objects, on_both_in_soak, storage
-from test_switch import empty, lines, move
+from test_switch import empty, move
 from waiting import wait_for
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/operate/buckets.md"

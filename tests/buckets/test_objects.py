@@ -6,10 +6,11 @@ import subprocess
 import time
 
 import pytest
+from load import lines
 from moving import Operator
 from stores import DEADLINE, SETTINGS, data_objects, journal, storage, wait_until_repacked
 from test_backup import fetch, produce
-from test_switch import lines, move
+from test_switch import move
 from waiting import wait_for
 
 NUMBERS = lines(range(1000))

@@ -1,6 +1,7 @@
 """On shared storage, every Kafka API reports the replication factor that was asked for."""
 
 import pytest
+from deviations import fixed_owners
 from kafka_server import tool
 from mirroring import Log, Mirror, until
 from oxbowd import SMALL, checked_broker
@@ -21,7 +22,7 @@ def reassign(connection, name, ids):
 
 
 def test_all_apis_agree_on_the_replicas(brokers):
-    members = brokers.start(3)
+    members = brokers.start(3, fixed_owners("it compares successive lists of replicas"))
     for factor in (1, 2, 3, 5):
         name = f"factor-{factor}"
         with Connection(members[0].bootstrap) as connection:

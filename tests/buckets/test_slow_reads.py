@@ -2,10 +2,10 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
+from load import lines
 from mirroring import Log
 from records import write
 from stores import wait_until_repacked
-from test_switch import lines
 from waiting import wait_for
 
 

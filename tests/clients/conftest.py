@@ -4,7 +4,8 @@ import itertools
 
 import programs
 import pytest
-from oxbowd import Broker
+from deviations import settings_of
+from oxbowd import checked_broker
 from peers import Peers
 from toolchain import missing, need
 
@@ -13,10 +14,8 @@ numbers = itertools.count(1)
 
 @pytest.fixture(scope="session")
 def oxbow(tmp_path_factory):
-    with Broker(tmp_path_factory.mktemp("broker")) as broker:
-        yield broker.start("kafkaGroupInitialRebalanceDelayMs=0")
-        assert broker.stop() == 0, broker.log()[-4000:]
-        assert broker.trouble() is None, broker.trouble()
+    with checked_broker(tmp_path_factory.mktemp("broker")) as broker:
+        yield broker.start(*settings_of("clients"))
 
 
 @pytest.fixture(scope="session")

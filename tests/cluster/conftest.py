@@ -4,8 +4,9 @@ import contextlib
 import itertools
 
 import pytest
-from brokers import Brokers
 from browser import Console, chromium
+from cluster import Cluster
+from deviations import settings_of
 from oxbowd import checked_broker
 from peers import Peers
 from toolchain import need
@@ -96,10 +97,9 @@ def broker(zookeeper, chroot, cluster_a, new_broker):
 @pytest.fixture
 def brokers(zookeeper, chroot, cluster_a, tmp_path):
     """A cluster on ZooKeeper and cluster A that has no broker yet: `first, second = brokers.start(2)`."""
-    stores = f"metadataStoreUrl=zk:{zookeeper.address}{chroot}", f"bookkeeperMetadataServiceUri={cluster_a.uri}"
-    with Brokers(tmp_path, *stores, "loadBalancerCPUResourceWeight=0") as cluster:
+    settings = *settings_of("cluster"), f"bookkeeperMetadataServiceUri={cluster_a.uri}"
+    with Cluster(tmp_path, *settings, metadata=f"zk:{zookeeper.address}{chroot}", storage="") as cluster:
         yield cluster
-        cluster.stop()
 
 
 @pytest.fixture(scope="module")

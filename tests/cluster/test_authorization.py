@@ -9,6 +9,7 @@ import verdicts
 from binaries import BUILD
 from brokers import Member
 from certificates import Authority
+from deviations import fixed_owners
 from oxbowd import SMALL
 from peers import Pulsar
 from ports import free_port
@@ -23,11 +24,8 @@ PROVIDER = "org.apache.pulsar.broker.authentication.AuthenticationProvider"
 @pytest.fixture
 def pair(brokers, monkeypatch):
     """Two brokers. The first owns TOPIC, and the cluster's own REST calls are a superuser's."""
-    plain, login = Member.http, {"Authorization": f"Bearer {token('root')}"}
-    monkeypatch.setattr(
-        Member, "http", lambda self, method, path, body=None, _=None: plain(self, method, path, body, login)
-    )
-    first, second = brokers.start(2, *settings(loadBalancerEnabled=False))
+    monkeypatch.setattr(Member, "headers", {"Authorization": f"Bearer {token('root')}"})
+    first, second = brokers.start(2, *settings(), fixed_owners("raw connections go to the owner"))
     verdicts.prepare(first)
     wait_for(lambda: caller(second, "reader").call("GET", f"{NAMESPACE_PATH}/topics").status == 200, "the grants", 60)
     brokers.move(TOPIC, first)

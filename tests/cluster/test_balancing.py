@@ -7,6 +7,7 @@ import time
 
 import pulsar
 import pytest
+from deviations import Needed, fixed_owners
 from waiting import wait_for
 
 QUICK = (
@@ -15,6 +16,8 @@ QUICK = (
     "loadBalancerSheddingIntervalMinutes=0.003",
     "loadBalancerSplitIntervalMinutes=0.003",
 )
+PLANS_ONLY = fixed_owners("the test reads plans before they are carried out")
+NO_SPLITS_YET = Needed("loadBalancerAutoBundleSplitEnabled=false", "the test switches them on")
 TOPICS = [f"order-{n}" for n in range(12)]
 
 
@@ -51,7 +54,7 @@ def owners(brokers, namespace):
 
 
 def test_hot_broker_sheds_to_a_new_one_after_three_cycles(brokers):
-    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", "loadBalancerSheddingEnabled=false"
+    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", PLANS_ONLY
     (hot,) = brokers.start(1, *settings)
     with traffic(hot, 4000, TOPICS[:3]):  # in three bundles, and too few to be shared by their number
         (new,) = brokers.start(1, *settings)
@@ -156,7 +159,11 @@ def test_settings_of_load_reports(brokers):
 
 @pytest.mark.soak
 def test_settings_of_shedding(brokers):
-    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", "loadBalancerEnabled=false"
+    settings = (
+        *QUICK,
+        "loadBalancerOverrideBrokerNicSpeedGbps=0.001",
+        Needed("loadBalancerEnabled=false", "the test switches it on"),
+    )
     (hot,) = brokers.start(1, *settings, "loadBalancerMaxNumberOfBundlesInBundleLoadReport=1")
     with traffic(hot):
         brokers.start(1, *settings)
@@ -180,7 +187,7 @@ def test_settings_of_shedding(brokers):
 )
 def test_each_limit_splits_a_bundle(brokers, limit, size):
     settings = (
-        "loadBalancerAutoBundleSplitEnabled=false",
+        NO_SPLITS_YET,
         "loadBalancerNamespaceBundleSplitConditionHitCountThreshold=0",
     )
     (broker,) = brokers.start(1, *QUICK, *settings, f"{limit}=1")
@@ -199,11 +206,11 @@ def test_a_cycle_splits_a_limited_number_of_bundles_and_may_move_a_half(brokers,
         "loadBalancerNamespaceBundleSplitConditionHitCountThreshold=0",
         "loadBalancerMaxNumberOfBundlesToSplitPerCycle=1",
         "loadBalancerSplitIntervalMinutes=0.05",
-        f"loadBalancerAutoUnloadSplitBundlesEnabled={transfers}",
+        Needed(f"loadBalancerAutoUnloadSplitBundlesEnabled={transfers}", "it is under test"),
     )
-    (broker,) = brokers.start(1, *QUICK, *settings, "loadBalancerAutoBundleSplitEnabled=false")
+    (broker,) = brokers.start(1, *QUICK, *settings, NO_SPLITS_YET)
     with traffic(broker):
-        brokers.start(1, "loadBalancerSplitIntervalMinutes=1000")
+        brokers.start(1, Needed("loadBalancerSplitIntervalMinutes=1000", "only the first broker may split"))
         await_plan(broker, lambda plan: any(b.get("bytesPerSecond") for b in plan["brokers"]), "a load report")
         start = time.monotonic()
         change(broker, loadBalancerAutoBundleSplitEnabled="true")
@@ -218,7 +225,7 @@ def test_shedding_spares_bundles_that_have_just_moved_or_have_policies(brokers):
         change(hot, **settings)
         await_plan(hot, lambda plan: shedding(plan) if wanted else not plan["moves"], str(settings))
 
-    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", "loadBalancerSheddingEnabled=false"
+    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", PLANS_ONLY
     hot, idle = brokers.start(2, *settings, "loadBalanceSheddingDelayInSeconds=0")
     for destination in (idle, hot):
         for topic in TOPICS:
@@ -239,7 +246,7 @@ def test_new_bundles_go_to_a_broker_that_is_idle_by_the_margin(brokers):
         hot.must("PUT", f"namespaces/public/m{margin}", json.dumps({"bundles": {"numBundles": 64}}))
         return owners(brokers, f"public/m{margin}")
 
-    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", "loadBalancerSheddingEnabled=false"
+    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", PLANS_ONLY
     (hot,) = brokers.start(1, *settings)
     with traffic(hot):
         (idle,) = brokers.start(1, *settings)

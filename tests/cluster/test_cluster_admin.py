@@ -8,12 +8,14 @@ import pulsar
 import pulsar_admin
 import pytest
 from binaries import BUILD
+from deviations import Needed, fixed_owners
 from mirroring import EARLIEST, Log, until
 from rest import request, topic_path
 from test_pulsar_admin import GOLDEN, lacks
 from waiting import wait_for
 
 NS = "namespaces/public/default"
+PLACED = fixed_owners("the test deals out the bundles, and expects answers from their owners")
 EVENTS = "__change_events"
 KEEP = '{"retentionTimeInMinutes": -1, "retentionSizeInMB": -1}'
 
@@ -69,7 +71,7 @@ def test_requests_reach_the_owner(brokers):
 
 
 def test_partitioned_topics_and_namespaces_fan_out(brokers):
-    a, b = brokers.start(2)
+    a, b = brokers.start(2, PLACED)
     topic = "p q+r"
     parts, path = spread(brokers, topic), topic_path(topic)
     remote = next(part for part in parts if brokers.owner(part) is b)
@@ -99,7 +101,7 @@ def test_partitioned_topics_and_namespaces_fan_out(brokers):
 
 
 def test_deletes_see_clients_of_other_brokers(brokers):
-    a, b = brokers.start(2, "forceDeleteNamespaceAllowed=true")
+    a, b = brokers.start(2, "forceDeleteNamespaceAllowed=true", PLACED)
     parts, path = spread(brokers, "p"), topic_path("p")
     a.must("POST", f"{path}/retention", KEEP)
     brokers.move(EVENTS, b)
@@ -166,7 +168,7 @@ def test_policy_changes_during_transfers_are_not_lost(brokers):
 
 @pytest.mark.soak
 def test_a_silent_broker_fails_deletes_and_policy_changes(brokers):
-    a, b = brokers.start(2)
+    a, b = brokers.start(2, PLACED)
     spread(brokers, "p")
     topic = apart_from_events(brokers, a, b)
     with b.frozen(), ThreadPoolExecutor() as pool:
@@ -241,7 +243,7 @@ def test_a_broker_on_embedded_metadata_refuses_cluster_requests(new_broker):
 
 
 def test_pulsar_admin_works_through_a_broker_that_is_not_the_owner(brokers):
-    a, b = brokers.start(2)
+    a, b = brokers.start(2, PLACED)
     spread(brokers, "p")
     with pulsar_admin.Run(pulsar_admin.fetch_jars(BUILD / "java-admin"), a.web_url, a.url, "public") as run:
 
@@ -265,7 +267,7 @@ def test_pulsar_admin_works_through_a_broker_that_is_not_the_owner(brokers):
 
 @pytest.mark.soak
 def test_pulsar_admin_gets_the_answers_of_pulsar_from_a_broker_that_owns_nothing(brokers):
-    front, _ = brokers.start(2, "brokerDeleteInactiveTopicsEnabled=false")
+    front, _ = brokers.start(2, Needed("brokerDeleteInactiveTopicsEnabled=false", "the recording has idle topics"))
     assert front.ctl("brokers", "drain", front.id, "--wait").returncode == 0
     jars, wrong, redirects = pulsar_admin.fetch_jars(BUILD / "java-admin"), [], 0
     with pulsar_admin.Run(jars, front.web_url, front.url, "recorded") as run:
@@ -293,7 +295,7 @@ def test_oxbowctl_names_the_dead_owner_and_not_the_broker_that_it_asked(brokers)
 
 
 def test_kafka_configs_of_a_pulsar_topic_reach_its_owner(brokers):
-    a, b = brokers.start(2, "loadBalancerEnabled=false", "kafkaServicePort=0")
+    a, b = brokers.start(2, PLACED, "kafkaServicePort=0")
     plain = apart_from_events(brokers, a, b)
     parts = spread(brokers, "parts", 4)
     brokers.move(plain, b)

@@ -17,6 +17,7 @@ import bulk
 import pulsar
 import pytest
 from brokers import Member
+from deviations import fixed_owners
 from kafka_security import DENY, PREFIXED, Client, acl
 from mirroring import Log, until
 from oxbowd import SMALL, Broker
@@ -204,7 +205,9 @@ def test_every_broker_shows_a_role_only_its_own_groups_topics_and_namespaces(bro
     rules = settings(**BROKER_LOGIN, authorizationGroupsClaim="groups")
     in_group = token("ann", groups=[*(f"{number:060}" for number in range(150)), "clerk"])
     for broker in brokers.members:
-        broker.start(*brokers.settings, *rules, "loadBalancerEnabled=false", "kafkaServicePort=0")
+        broker.start(
+            *brokers.settings, *rules, fixed_owners("it asks the broker that is not the owner"), "kafkaServicePort=0"
+        )
     root = Caller(first, token("root"))
     until(lambda: len(root.must("GET", "brokers").json()) == 2, "both brokers")
     root.must("PUT", "tenants/shop", {"adminRoles": ["owner"], "allowedClusters": ["standalone"]})
@@ -267,7 +270,7 @@ def test_only_a_call_between_brokers_may_have_a_large_body(new_broker):
 
 @pytest.mark.soak
 def test_every_broker_finds_the_lag_of_a_group_whose_topic_names_exceed_a_megabyte(brokers):
-    first, second = brokers.start(2, "loadBalancerEnabled=false", "kafkaServicePort=0")
+    first, second = brokers.start(2, fixed_owners("it asks the broker that is not the owner"), "kafkaServicePort=0")
     names = [f"{number:0240}" for number in range(4500)]
     log = Log(first, "written").create().write(range(3))
     log.commit(1, "all")

@@ -4,10 +4,12 @@ import json
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
+from deviations import fixed_owners
+from load import lines
 from records import DEADLINE, assigned, client_config, create, read, write
 from test_placement import post, set_rack
 from aftermath import restart_without
-from test_switch import clusters, lines, move, register, settings
+from test_switch import clusters, move, register, settings
 from waiting import wait_for
 
 ONE_COPY = tuple(f"managedLedgerDefault{name}=1" for name in ("EnsembleSize", "WriteQuorum", "AckQuorum"))
@@ -33,8 +35,14 @@ def commit_in_transaction(bootstrap, value, offset):
 
 def test_topics_serve_again_after_their_ensemble_is_given_up(brokers, cluster_a):
     doomed, *others = cluster_a.bookies
-    members = brokers.start(2, *ONE_COPY, "metadataStoreSessionTimeoutMillis=6000", "defaultRetentionTimeInMinutes=-1",
-                            "defaultRetentionSizeInMB=-1")  # fmt: skip
+    members = brokers.start(
+        2,
+        *ONE_COPY,
+        "metadataStoreSessionTimeoutMillis=6000",
+        "defaultRetentionTimeInMinutes=-1",
+        "defaultRetentionSizeInMB=-1",
+        fixed_owners("a transfer would roll ledgers over"),
+    )
     first = members[0]
     set_rack(first, doomed, "/r", "doomed")
     for bookie in others:

@@ -7,6 +7,7 @@ import time
 import pytest
 from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient, NewTopic
+from deviations import fixed_owners
 from group_clients import DEADLINE, Readers, produce
 from mirroring import Log
 from records import client_config, write
@@ -15,6 +16,7 @@ from waiting import wait_for
 PARTITIONS = 8
 LOG = f"__consumer_offsets-partition-{ord('t') % 16}"  # of the group "t"
 LAG = 'oxbow_kafka_group_lag{group="t"}'
+PLACED = fixed_owners("the tests choose the coordinator of each group")
 
 
 def describe(broker):
@@ -23,9 +25,7 @@ def describe(broker):
 
 @pytest.mark.parametrize("protocol", ["classic", pytest.param("consumer", marks=pytest.mark.soak)])
 def test_a_group_survives_a_transfer_and_kill_9_without_a_rebalance(brokers, protocol):
-    a, b = brokers.start(
-        2, "kafkaGroupInitialRebalanceDelayMs=0", "loadBalancerEnabled=false", "metadataStoreSessionTimeoutMillis=8000"
-    )
+    a, b = brokers.start(2, "kafkaGroupInitialRebalanceDelayMs=0", PLACED, "metadataStoreSessionTimeoutMillis=8000")
     admin = AdminClient({"bootstrap.servers": a.bootstrap, "log_level": 0})
     admin.create_topics([NewTopic("t", PARTITIONS)])["t"].result(DEADLINE)
     with Readers(a.bootstrap, "t", PARTITIONS) as readers:
@@ -62,7 +62,7 @@ def test_a_group_survives_a_transfer_and_kill_9_without_a_rebalance(brokers, pro
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_a_consumer_starts_if_its_coordinator_moves_before_it_has_read_its_offsets(brokers, protocol):
-    a, b = brokers.start(2, "kafkaGroupInitialRebalanceDelayMs=0", "loadBalancerEnabled=false")
+    a, b = brokers.start(2, "kafkaGroupInitialRebalanceDelayMs=0", PLACED)
     write(a.bootstrap, "t", [{"value": b"first"}])
     brokers.move(LOG, a)
     config = client_config(a.bootstrap, group_id="t", group_protocol=protocol, auto_offset_reset="earliest")
@@ -73,7 +73,7 @@ def test_a_consumer_starts_if_its_coordinator_moves_before_it_has_read_its_offse
 
 
 def test_the_coordinator_warns_of_records_that_expire_on_another_broker(brokers):
-    a, b = brokers.start(2, "loadBalancerEnabled=false")
+    a, b = brokers.start(2, PLACED)
     log = Log(a, "t").create(PARTITIONS)
     index = next(i for i in range(PARTITIONS) if brokers.bundle(f"t-partition-{i}") != brokers.bundle(LOG))
     six_days_ago_ms = int(time.time() - 6 * 86400) * 1000
@@ -92,7 +92,7 @@ def test_the_coordinator_warns_of_records_that_expire_on_another_broker(brokers)
 
 @pytest.mark.soak
 def test_any_broker_shows_a_share_group_and_a_silent_owner_hides_only_its_figures(brokers):
-    (a,) = brokers.start(1, "loadBalancerEnabled=false")
+    (a,) = brokers.start(1, PLACED)
     Log(a, "first").create().commit(0)
     names = {brokers.bundle(f"q{i}-partition-0"): f"q{i}" for i in range(40)}
     near = names.pop(brokers.bundle(LOG))
@@ -100,7 +100,7 @@ def test_any_broker_shows_a_share_group_and_a_silent_owner_hides_only_its_figure
     for name, group in (near, ["d"]), (far, ["t", "--share"]):  # both groups are in LOG
         Log(a, name).create().write(range(5))
         a.ctl("groups", "reset-offsets", *group, "--topic", name, "--to-offset", 1, "--execute")
-    b = brokers.start(1, "loadBalancerEnabled=false")[-1]
+    b = brokers.start(1, PLACED)[-1]
     brokers.move(f"{far}-partition-0", b)
     assert [(g["lag"], g["inFlight"], g["coordinator"]) for g in (describe(a), describe(b))] == [(4, 0, a.id)] * 2
     altered = a.ctl("groups", "alter", "t", "--config", "share.delivery.count.limit=3")

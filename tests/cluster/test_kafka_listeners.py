@@ -5,6 +5,7 @@ import kafka_server
 import pytest
 from brokers import Member
 from confluent_kafka import Producer
+from deviations import fixed_owners
 from kafka_security import jaas, oxbow_settings, sasl
 from link import Link
 from ports import free_port
@@ -30,6 +31,7 @@ def start(brokers, protocols, *settings):
         "kafkaListenerSecurityProtocolMap=" + ",".join(f"{name}:{each}" for name, each in protocols.items()),
         f"kafkaInterBrokerListenerName={list(protocols)[-1]}",
         "kafkaGroupInitialRebalanceDelayMs=0",
+        fixed_owners("the tests ask about a partition of a certain broker"),
         *settings,
     )
     member.links = links
@@ -134,8 +136,7 @@ def test_a_broker_does_not_call_another_without_the_tls_of_its_listener(brokers,
 
 
 class Secured(Member):
-    def http(self, method, path, body=None, headers=None):
-        return super().http(method, path, body, {"Authorization": f"Bearer {token('admin')}", **(headers or {})})
+    headers = {"Authorization": f"Bearer {token('admin')}"}
 
 
 @pytest.mark.soak

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import TopicPartition
+from deviations import fixed_owners
 from kafka_variants import KafkaBroker, start
 from peers import Peers
 from protocol import Connection
@@ -79,7 +80,7 @@ def create_topics(server):
 @pytest.fixture
 def pair(brokers):
     """Two brokers that share the bundles of the topics and of both kinds of coordinator."""
-    started = brokers.start(2, "loadBalancerEnabled=false", "metadataStoreSessionTimeoutMillis=8000")
+    started = brokers.start(2, fixed_owners("it chooses the coordinator"), "metadataStoreSessionTimeoutMillis=8000")
     create_topics(started[0])
     by_bundle = {brokers.bundle(name): name for name in (f"out-partition-{i}" for i in range(PARTITIONS))}
     for number, name in enumerate(by_bundle.values()):

@@ -3,6 +3,7 @@
 import pytest
 from confluent_kafka import TopicPartition
 from cutover import Cutover
+from deviations import fixed_owners
 from mirroring import Log, Mirror, converge, until
 from protocol import Connection, Error
 from records import DEADLINE, read, write
@@ -46,7 +47,7 @@ def test_mirroring_continues_through_transfers_and_a_storage_switch(brokers, clu
 @pytest.mark.soak
 @pytest.mark.parametrize("owner", [0, 1])
 def test_a_share_group_moves_to_two_brokers_and_back(brokers, new_broker, owner):
-    members = brokers.start(2)
+    members = brokers.start(2, fixed_owners("raw requests go to the owner"))
     with Queue(new_broker.start(), "t", 20) as queue:
         unfinished, source = make_holes(queue, queue.member()), Log(new_broker, "t")
         topics = [{"topic_name": "t", "partitions": [{"partition_index": 0, "start_offset": 4}]}]
@@ -91,7 +92,7 @@ def test_the_offsets_of_a_relayed_transaction_outlast_their_coordinator(brokers,
 
         return Connection(until(found, "a coordinator"))
 
-    first, second = brokers.start(2)
+    first, second = brokers.start(2, fixed_owners("raw requests go to the owner"))
     if "release" in fault:
         second.build = release_build("aa7580b1")
         second.restart()

@@ -1,5 +1,6 @@
 """Kafka clients on BookKeeper, while partitions change their owner and their bookie cluster and a broker is killed."""
 
+from deviations import fixed_owners
 from load import KafkaLoad
 from protocol import Connection, Error
 from share_requests import ACCEPT, Queue, make_holes
@@ -29,7 +30,7 @@ def test_load_survives_transfers_a_switch_and_a_kill(brokers, cluster_b):
 
 
 def test_transfers_use_up_no_delivery_and_pass_acknowledgements_on(brokers):
-    first, second = brokers.start(2)
+    first, second = brokers.start(2, fixed_owners("raw requests go to the owner"))
     with Queue(first, "load") as queue:
         brokers.move(PARTITION, first)
         member = queue.member()

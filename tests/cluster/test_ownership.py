@@ -6,6 +6,7 @@ import json
 import pulsar
 import pytest
 from brokers import Member
+from deviations import Needed
 from rawpulsar import Closed, Connection, publish
 from waiting import wait_for
 
@@ -58,7 +59,7 @@ def test_topics_of_a_killed_leader_are_taken_over(brokers, stored):
 
 def test_owner_frozen_past_its_session_acknowledges_nothing_on_waking(brokers, stored):
     """Nobody loads the topic meanwhile, so the old owner's ledger is not fenced."""
-    (new,) = brokers.start(1, *KEEP, "topicPreloadDelaySeconds=-1")
+    (new,) = brokers.start(1, *KEEP, Needed("topicPreloadDelaySeconds=-1", "a load would fence the ledger"))
     (old,) = brokers.start(1, *KEEP, SHORT_SESSION)
     brokers.move(TOPIC, old)
     record = f"/service_unit_state/{brokers.bundle(TOPIC)}"

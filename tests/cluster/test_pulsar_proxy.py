@@ -9,6 +9,7 @@ import pulsar
 import pytest
 import websocket
 from brokers import Member
+from deviations import fixed_owners
 from rest import JSON, request, topic_path
 from secured import BROKER_LOGIN, SETTINGS, Caller, settings, token
 from verdicts import NAMESPACE_PATH, TOPIC, TOPIC_PATH, caller, prepare
@@ -18,7 +19,8 @@ pytestmark = pytest.mark.soak
 
 SECONDS = 60
 EARLIEST = pulsar.InitialPosition.Earliest
-FIXED = {"loadBalancerEnabled": False, "defaultRetentionTimeInMinutes": -1, "defaultRetentionSizeInMB": -1}
+PLACED = fixed_owners("the tests check which broker the proxy reaches")
+KEEP = {"defaultRetentionTimeInMinutes": -1, "defaultRetentionSizeInMB": -1}
 
 
 @pytest.fixture
@@ -36,10 +38,7 @@ def start_proxy(peers):
 @pytest.fixture
 def as_root(monkeypatch):
     """Makes the REST calls of `brokers` those of a superuser."""
-    plain, login = Member.http, {"Authorization": f"Bearer {token('root')}"}
-    monkeypatch.setattr(
-        Member, "http", lambda self, method, path, body=None, _=None: plain(self, method, path, body, login)
-    )
+    monkeypatch.setattr(Member, "headers", {"Authorization": f"Bearer {token('root')}"})
 
 
 def connect(proxy, role=None):
@@ -116,7 +115,7 @@ def check_websockets_follow_their_topic(brokers, proxy):
 
 
 def test_clients_admin_requests_and_websockets(brokers, start_proxy):
-    first, _ = brokers.start(2, *(f"{name}={value}" for name, value in FIXED.items()))
+    first, _ = brokers.start(2, PLACED, *(f"{name}={value}" for name, value in KEEP.items()))
     proxy = start_proxy(first)
     check_clients_follow_their_topic(brokers, proxy)
     check_admin_requests_reach_the_owner(brokers, proxy)
@@ -132,7 +131,9 @@ def secured_proxy(role, **more):
 @pytest.mark.parametrize("forward", [False, True], ids=["name", "token"])
 def test_the_proxy_and_its_client_both_need_the_permission(brokers, start_proxy, as_root, forward):
     """The proxy passes on either the client's name or its token."""
-    first, second = brokers.start(2, *settings(proxyRoles="proxy", authenticateOriginalAuthData=forward, **FIXED))
+    first, second = brokers.start(
+        2, PLACED, *settings(proxyRoles="proxy", authenticateOriginalAuthData=forward, **KEEP)
+    )
     prepare(first)
     brokers.move(TOPIC, second)
     proxy = start_proxy(first, **secured_proxy("proxy", forwardAuthorizationCredentials=forward))
@@ -155,7 +156,7 @@ def test_the_proxy_and_its_client_both_need_the_permission(brokers, start_proxy,
 
 def test_the_websocket_service_reads_oxbows_permissions(brokers, start_proxy, as_root, zookeeper, chroot):
     """The service checks its clients itself, and does not name them to the brokers."""
-    first, second = brokers.start(2, *settings(**FIXED))
+    first, second = brokers.start(2, PLACED, *settings(**KEEP))
     prepare(first)
     brokers.move(TOPIC, second)
     store = f"zk:{zookeeper.address}{chroot}"

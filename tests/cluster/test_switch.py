@@ -1,21 +1,21 @@
 """Switches between real bookie clusters: under load, away from a dead cluster, with bad input, and by the guide."""
 
-import contextlib
 import os
 import re
 import shlex
 import subprocess
-import threading
 from pathlib import Path
 
-import pulsar
 import pytest
 from aftermath import restart_without
 from binaries import BUILD
+from deviations import Needed
+from load import PulsarLoad, assert_intact, lines
 from moving import Operator
 from oxbowd import SMALL, Broker
 from ports import free_port
 from rest import topic_path
+from security import connect
 from waiting import wait_for
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/move/switching-storage.md"
@@ -25,7 +25,7 @@ SETTINGS = (
     "managedLedgerMaxEntriesPerLedger=500",
     "managedLedgerMinLedgerRolloverTimeMinutes=0",
     "managedLedgerMaxUnackedRangesToPersistInMetadataStore=3",  # so that holes need a cursor ledger
-    "topicPreloadDelaySeconds=-1",
+    Needed("topicPreloadDelaySeconds=-1", "a move must also find the topics that are not loaded"),
     "defaultRetentionTimeInMinutes=-1",
     "defaultRetentionSizeInMB=-1",
 )
@@ -55,71 +55,8 @@ def empty(broker, name):
     wait_for(lambda: Operator(broker).ask("GET", f"/safe-to-release/{name}")["safe"], f"{name} empty", DEADLINE, 0.1)
 
 
-def connect(broker):
-    return contextlib.closing(pulsar.Client(broker.url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)))
-
-
-def subscribe(client, topic, name, **options):
-    return client.subscribe(topic, name, initial_position=pulsar.InitialPosition.Earliest, **options)
-
-
-def lines(numbers):
-    return "".join(f"{number}\n" for number in numbers)
-
-
-def backlog(broker, topic):
-    return broker.stats(topic)["subscriptions"]["holes"]["msgBacklog"]
-
-
-def assert_intact(broker, topic, count):
-    """The topic holds 0, 1, 2 ... once each and in order, and its subscription is owed exactly every tenth."""
-    assert broker.ctl("consume", topic, direct=True).stdout == lines(range(count))
-    owed = range(0, count, 10)
-    assert backlog(broker, topic) == len(owed)
-    assert broker.ctl("consume", topic, "-s", "holes", "-n", str(len(owed)), direct=True).stdout == lines(owed)
-
-
-class Load:
-    """Publishes numbers until it is stopped, while a subscription acknowledges all but every tenth."""
-
-    def __init__(self, client, topic):
-        self.topic, self.sent, self.receipts, self.received = topic, 0, [], []
-        self.consumer = subscribe(client, topic, "holes", message_listener=self.receive)
-        self.producer = client.create_producer(topic, batching_enabled=False, send_timeout_millis=0)
-        self.stopping, self.thread = threading.Event(), threading.Thread(target=self.publish, daemon=True)
-        self.thread.start()
-
-    def publish(self):
-        while not self.stopping.wait(0.002):
-            if self.sent - len(self.receipts) < 500:
-                self.producer.send_async(b"%d" % self.sent, lambda result, _: self.receipts.append(result))
-                self.sent += 1
-
-    def receive(self, consumer, message):
-        self.received.append(int(message.data()))
-        if self.received[-1] % 10:
-            consumer.acknowledge(message)
-
-    def advance(self, count=600):
-        wanted = self.sent + count
-        wait_for(lambda: len(self.received) >= wanted, "more messages", DEADLINE)
-        return self
-
-    def finish(self, broker):
-        """Stops, checks what the clients saw, and returns the number of messages."""
-        self.stopping.set()
-        self.thread.join()
-        wait_for(lambda: min(len(self.receipts), len(self.received)) >= self.sent, "the last messages", DEADLINE)
-        assert set(self.receipts) == {pulsar.Result.Ok}
-        assert self.received == list(range(self.sent))
-        wait_for(lambda: backlog(broker, self.topic) == len(range(0, self.sent, 10)), "the last acks", DEADLINE)
-        self.producer.close()
-        self.consumer.close()
-        return self.sent
-
-
 def fill_and_unload(broker, client, topic):
-    count = Load(client, topic).advance(100).finish(broker)
+    count = PulsarLoad(client, topic).advance(100).finish(broker)
     assert broker.rest("PUT", f"{topic_path(topic)}/unload").status == 204
     return count
 
@@ -149,17 +86,17 @@ def test_round_trip_under_load(zookeeper, chroot, cluster_a, cluster_b, new_brok
     bookies = {"a": cluster_a, "b": cluster_b}
     foreign = {name: cluster.ledgers().keys() for name, cluster in bookies.items()}
     with connect(broker) as client:
-        idle, load = fill_and_unload(broker, client, "idle"), Load(client, "busy")
+        idle, load = fill_and_unload(broker, client, "idle"), PulsarLoad(client, "busy")
         for name, cluster in bookies.items():
             register(broker, name, cluster.uri)
         for source, target in (("default", "a"), ("a", "b"), ("b", "a"), ("a", "default")):
-            load.advance()
+            load.advance(600)
             assert Operator(broker).place(source)["cursorLedgers"] == 2
             move(broker, target)
             empty(broker, source)
             if source in bookies:
                 assert bookies[source].ledgers().keys() == foreign[source]
-        busy = load.advance().finish(broker)
+        busy = load.advance(600).finish(broker)
     for name in bookies:
         clusters(broker, "unregister", name)
     restart_without("b", broker)
@@ -172,14 +109,14 @@ def test_round_trip_under_load(zookeeper, chroot, cluster_a, cluster_b, new_brok
 def test_switch_away_from_a_dead_cluster(zookeeper, chroot, cluster_a, cluster_b, new_broker, survivor):
     broker = new_broker.start(*settings(zookeeper, chroot, cluster_b.uri))
     with connect(broker) as client:
-        idle, load = fill_and_unload(broker, client, "idle"), Load(client, "busy").advance()
+        idle, load = fill_and_unload(broker, client, "idle"), PulsarLoad(client, "busy").advance(600)
         if survivor != "bookies":
             cluster_b.kill()
         if survivor != "zk":
             cluster_b.zookeeper.kill()
         register(broker, "a", cluster_a.uri)
         clusters(broker, "switch", "a", "--wait", status=1)
-        load.advance()
+        load.advance(600)
         failures = Operator(broker).ask("GET", "/failures")
         assert [(f["topic"], f["cursor"]) for f in failures] == [("public/default/persistent/idle", "holes")]
         assert Operator(broker).place("a")["cursorLedgers"] == 1

@@ -6,9 +6,9 @@ import signal
 
 import pytest
 import records
-from brokers import Member
 from certificates import Authority
 from confluent_kafka import Producer
+from deviations import Needed, fixed_owners
 from load import KafkaLoad
 from peers import quorums
 from rawpulsar import Connection
@@ -17,12 +17,6 @@ from test_transfers import PATIENT, advance, lookups, move_all, stored
 from tls_broker import ROOT_TOKEN, TlsBroker
 from waiting import wait_for
 from workloads import DEADLINE, Workload
-
-
-class TlsMember(TlsBroker, Member):
-    @property
-    def id(self):
-        return f"localhost:{self.web_port}"
 
 
 @pytest.fixture(scope="module")
@@ -67,7 +61,7 @@ def bookie_settings(authority, cluster):
 @pytest.fixture
 def pair(bookies, brokers, authority):
     """Two brokers. The first logs in to the other with a token, and the second with its certificate."""
-    brokers.new_member = lambda folder: TlsMember(folder, authority)
+    brokers.new_member = lambda folder: TlsBroker(folder, authority)
     shared = (*PATIENT, *bookie_settings(authority, bookies[0]), "authenticationProviders=token,tls")
     shared += ("superUserRoles=root,broker-1",)
     brokers.start(1, *shared)
@@ -151,7 +145,12 @@ def test_a_broker_checks_the_host_name_of_another_unless_told_not_to(brokers, au
     settings = [f"{name}={value}" for name, value in tls.items()]
     (owner,) = brokers.start(1, *settings)
     owner.must("PUT", "persistent/public/default/t")
-    (other,) = brokers.start(1, *settings, "brokerClientTlsEnabled=true", f"tlsHostnameVerificationEnabled={verifies}")
+    (other,) = brokers.start(
+        1,
+        *settings,
+        "brokerClientTlsEnabled=true",
+        Needed(f"tlsHostnameVerificationEnabled={verifies}", "it is under test"),
+    )
     answer = other.http("GET", "/admin/v2/persistent/public/default/t/stats", None, {"Prefer": "no-redirect"})
     assert (answer.status != 200) == verifies, answer.text
 
@@ -208,8 +207,8 @@ def test_a_broker_does_not_start_on_plain_or_untrusted_bookies(brokers, bookies,
 @pytest.mark.soak
 def test_pulsar_transactions_follow_their_coordinator(brokers, authority):
     """Decisions, a Go client's requests and the question about an orphan each go to the other broker."""
-    brokers.new_member = lambda folder: TlsMember(folder, authority)
-    first, second = brokers.start(2, "transactionCoordinatorEnabled=true", "loadBalancerEnabled=false")
+    brokers.new_member = lambda folder: TlsBroker(folder, authority)
+    first, second = brokers.start(2, "transactionCoordinatorEnabled=true", fixed_owners("a call must cross brokers"))
     host = "persistent://pulsar/system/transaction_coordinator_assign-partition-0"
     brokers.move("t", first)
     brokers.move(host, first)

@@ -2,6 +2,7 @@
 
 import pytest
 from brokers import Member
+from deviations import fixed_owners
 from secured import SECRET, Caller, settings, token
 from waiting import wait_for
 
@@ -10,12 +11,9 @@ NEW_SECRET = b"the secret after the rotation...."
 
 @pytest.mark.soak
 def test_brokers_sign_their_own_tokens_again(brokers, tmp_path, monkeypatch):
-    plain, login = Member.http, {"Authorization": f"Bearer {token('root')}"}
-    monkeypatch.setattr(
-        Member, "http", lambda self, method, path, body=None, _=None: plain(self, method, path, body, login)
-    )
+    monkeypatch.setattr(Member, "headers", login := {"Authorization": f"Bearer {token('root')}"})
     (path := tmp_path / "secret.key").write_bytes(SECRET)
-    first, second = brokers.start(2, *settings(tokenSecretKey=path, loadBalancerEnabled=False))
+    first, second = brokers.start(2, *settings(tokenSecretKey=path), fixed_owners("a call must cross brokers"))
     (tmp_path / "new.key").write_bytes(NEW_SECRET)
     (tmp_path / "new.key").rename(path)
     wait_for(lambda: all(broker.events("auth.token_key.reloaded") for broker in (first, second)), "the new key", 30)

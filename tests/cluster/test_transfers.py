@@ -11,9 +11,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pulsar
 import pytest
 from aftermath import restart_without
+from deviations import fixed_owners
 from proxy import Proxy
 from rawpulsar import Connection
 from rest import topic_path
+from security import connect
 from toolchain import need
 from waiting import wait_for
 from workloads import DEADLINE, Workload
@@ -21,8 +23,9 @@ from workloads import DEADLINE, Workload
 TOPIC = "persistent://public/default/t"
 PATIENCE = "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis"
 KEEP = ("defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1")
+COUNTED = fixed_owners("the tests count the lookups and redeliveries of their own transfers")
 # Long waits make the outcome independent of the machine's speed.
-PATIENT = (*KEEP, f"{PATIENCE}=60000", "bundleTransferAckWaitMillis=10000")
+PATIENT = (*KEEP, f"{PATIENCE}=60000", "bundleTransferAckWaitMillis=10000", COUNTED)
 OLD_PYTHON = pytest.mark.skipif(sys.version_info >= (3, 13), reason="pulsar-client 3.5 needs Python 3.12 or older")
 
 
@@ -30,10 +33,6 @@ def lookups(*members):
     pages = [member.metrics() for member in members]
     kinds = ("answers", "redirects", "failures")
     return sum(page[f"pulsar_broker_lookup_{kind}_total"] for page in pages for kind in kinds)
-
-
-def connect(member):
-    return contextlib.closing(pulsar.Client(member.url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)))
 
 
 def stored(member, topic=TOPIC):

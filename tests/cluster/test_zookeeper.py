@@ -14,6 +14,7 @@ from binaries import BUILD
 from oxbowd import SMALL, Broker
 from peers import ZooKeeper
 from ports import free_port
+from security import connect
 from waiting import wait_for
 
 BROKERS = "/loadbalance/brokers"
@@ -64,10 +65,6 @@ def new_broker(brokers):
 
 def name(broker):
     return f"127.0.0.1:{broker.web_port}"
-
-
-def connect(broker):
-    return contextlib.closing(pulsar.Client(broker.url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)))
 
 
 def send(broker, payload):

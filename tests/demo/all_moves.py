@@ -9,7 +9,7 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "cluster", "../tools")]
 from aftermath import restart_without  # noqa: E402
-from brokers import Brokers  # noqa: E402
+from cluster import Cluster  # noqa: E402
 from mirroring import Log, until  # noqa: E402
 from peers import Peers  # noqa: E402
 from presenter import present, show_ctl  # noqa: E402
@@ -24,11 +24,8 @@ class Demo:
     def __init__(self, peers: Peers, running: contextlib.ExitStack, rest: float) -> None:
         zookeeper = peers.zookeeper()
         self.old_bookies = peers.bookkeeper(zookeeper, "old", 2)
-        stores = (
-            f"metadataStoreUrl=zk:{zookeeper.address}/oxbow",
-            f"bookkeeperMetadataServiceUri={self.old_bookies.uri}",
-        )
-        self.brokers = running.enter_context(Brokers(peers.directory, *stores, "loadBalancerSheddingEnabled=false"))
+        stores = {"metadata": f"zk:{zookeeper.address}/oxbow", "storage": self.old_bookies.uri}
+        self.brokers = running.enter_context(Cluster(peers.directory, **stores))
         self.first, self.second = self.brokers.start(2, "kafkaGroupInitialRebalanceDelayMs=0")
         print(f"Watch the moves at {self.first.web_url}/console/\n\n== Starting Kafka and a second bookie cluster")
         self.new_bookies, self.kafka = peers.bookkeeper(zookeeper, "new", 2), peers.kafka()

@@ -7,7 +7,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka")]
-from brokers import Brokers, Member  # noqa: E402
+from cluster import Cluster  # noqa: E402
 from local_postgres import start_stores  # noqa: E402
 from peers import Peers  # noqa: E402
 from presenter import present, show_ctl  # noqa: E402
@@ -19,7 +19,6 @@ KAFKA_TOPIC, PULSAR_TOPIC = "orders", "payments"
 RATE = 100  # records per second, which Pulsar's Python client sustains also on a busy machine
 SETTINGS = (
     "brokerDeduplicationEnabled=true",  # Pulsar's counterpart of an idempotent producer
-    "loadBalancerSheddingEnabled=false",  # the first broker must still own the topics when it is killed
     "kafkaGroupInitialRebalanceDelayMs=0",
 )
 
@@ -27,10 +26,9 @@ SETTINGS = (
 class Demo:
     def __init__(self, peers: Peers, running: contextlib.ExitStack, rest: float) -> None:
         self.metadata, self.storage = start_stores(peers)
-        self.brokers, self.rest = running.enter_context(Brokers(peers.directory)), rest
-        for number in (1, 2, 3):
-            self.brokers.members.append(broker := running.enter_context(Member(peers.directory / f"broker-{number}")))
-            broker.reserve_ports()
+        self.brokers, self.rest = running.enter_context(Cluster(peers.directory, metadata="", storage="")), rest
+        for _ in range(3):
+            self.brokers.add().reserve_ports()
         self.first, self.second, self.third = self.brokers.members
         self.clients = running.enter_context(contextlib.ExitStack())
         self.streams: dict[str, Stream] = {}
@@ -57,13 +55,12 @@ class Demo:
         self.first.ctl("topics", "create-subscription", PULSAR_TOPIC, "--subscription", "audit")
         print(f"A Kafka and a Pulsar application each write and read {RATE} records a second, until the end.")
         print("Their settings also list the addresses of the two brokers that do not run yet.")
-        bootstrap = ",".join(broker.bootstrap for broker in self.brokers.members)
-        url = "pulsar://" + ",".join(broker.url.removeprefix("pulsar://") for broker in self.brokers.members)
+        client = self.brokers.client()
         self.streams = {"Kafka": Stream(KAFKA_TOPIC, RATE), "Pulsar": Stream(PULSAR_TOPIC, RATE)}
         # By default, librdkafka's consumer can wait 30 seconds before it asks for a dead leader's successor.
         refresh = {"topic_metadata_refresh_interval_ms": 2000}
-        self.clients.enter_context(self.streams["Kafka"].kafka_clients(bootstrap, **refresh))
-        self.clients.enter_context(self.streams["Pulsar"].pulsar_clients(url, reader=True))
+        self.clients.enter_context(self.streams["Kafka"].kafka_clients(client.bootstrap, **refresh))
+        self.clients.enter_context(self.streams["Pulsar"].pulsar_clients(client.url, reader=True))
         self.flow()
 
     def grow(self) -> None:
@@ -86,7 +83,8 @@ class Demo:
             show_ctl(self.third, "brokers status", lines=4)
 
     def crash(self) -> None:
-        assert {self.brokers.owner(topic) for topic in (f"{KAFKA_TOPIC}-partition-0", PULSAR_TOPIC)} == {self.first}
+        for topic in (f"{KAFKA_TOPIC}-partition-0", PULSAR_TOPIC):
+            self.brokers.move(topic, self.first)  # in case the balancer has given it to a new broker
         assert len(self.first.events("oxbowd.ready")) == 1, "the first broker has restarted itself"
         with self.step("Kill the first broker, which owns both topics"):
             print(f"$ kill -9 {self.first.process.pid}")

@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pulsar
 from confluent_kafka import Consumer, Producer
+from load import count_losses
 from records import DEADLINE, client_config
 from waiting import wait_for
 
@@ -130,12 +131,7 @@ class Stream:
         return first
 
     def faults(self) -> dict[str, int]:
-        first = self.first_arrivals()
-        return {
-            "lost": self.sent - len(first),
-            "duplicated": len(self.arrivals) - len(first),
-            "reordered": sum(a > b for a, b in itertools.pairwise(first)),
-        }
+        return count_losses(range(self.sent), [number for number, _ in self.arrivals])._asdict()
 
     def pause_ms(self, start: float, end: float) -> float:
         """The longest time without a new record that overlaps this period."""

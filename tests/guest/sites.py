@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from brokers import Brokers, Member
+from deviations import settings_of
 from kazoo.exceptions import NoNodeError
 from peers import BookieCluster, Peers, Pulsar, quorums
 from ports import free_port
@@ -28,13 +29,7 @@ EXTENSIBLE = {
 OXBOW_SETTINGS = {
     key["name"] for key in json.loads((Path(__file__).parents[2] / "spec/config.json").read_text())["keys"]
 }
-GUEST = {
-    "pulsarGuestMode": True,
-    "kafkaServicePort": 0,
-    "metadataStoreSessionTimeoutMillis": 10000,
-    "loadBalancerCPUResourceWeight": 0,
-    "acknowledgmentAtBatchIndexLevelEnabled": False,  # Pulsar's default
-}
+GUEST = dict(setting.split("=") for setting in settings_of("guest"))
 numbers = itertools.count(1)
 
 

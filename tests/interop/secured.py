@@ -1,36 +1,17 @@
-"""A broker that requires tokens, and callers with a role. The tokens are made here, independently of the product."""
+"""A broker that requires tokens, and callers with a role."""
 
-import base64
-import hmac
 import json
 from typing import Protocol
 
 from rawpulsar import Connection
 from rest import JSON, Answer, request
-
-SECRET = b"a secret that only the tests use"
-SETTINGS = {
-    "authenticationEnabled": "true",
-    "authenticationProviders": "org.apache.pulsar.broker.authentication.AuthenticationProviderToken",
-    "tokenSecretKey": "data:;base64," + base64.b64encode(SECRET).decode(),
-    "authorizationEnabled": "true",
-    "superUserRoles": "root",
-}
+from security import LOGINS as SETTINGS
+from security import SECRET, encode, token  # noqa: F401 - tests import them from here
 
 
 class Server(Protocol):
     port: int
     web_port: int
-
-
-def encode(data: bytes) -> str:
-    return base64.urlsafe_b64encode(data).decode().rstrip("=")
-
-
-def token(role: object, key: bytes = SECRET, algorithm: str = "HS256", **claims: object) -> str:
-    """A token whose signature is HMAC-SHA256, whichever algorithm it names."""
-    signed = ".".join(encode(json.dumps(part).encode()) for part in ({"alg": algorithm}, {"sub": role, **claims}))
-    return f"{signed}.{encode(hmac.digest(key, signed.encode(), 'sha256'))}"
 
 
 BROKER_LOGIN = {

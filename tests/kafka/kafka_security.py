@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import certificates
+from deviations import settings_of
 from peers import Peers
 from protocol import Connection, Error
 from secured import Caller, settings, token
@@ -134,8 +135,10 @@ class SecuredOxbow(Secured):
     def __init__(self, broker: Broker, *more: str) -> None:
         super().__init__(broker.folder)
         tls = self.authority.broker_settings() | {"kafkaServicePortTls": self.ssl.rpartition(":")[2]}
-        own = [f"{key}={value}" for key, value in (tls | {"kafkaGroupInitialRebalanceDelayMs": 0}).items()]
-        self.broker = broker.start(*broker.settings, *oxbow_settings(broker.folder), *own, *more)
+        own = [f"{key}={value}" for key, value in tls.items()]
+        self.broker = broker.start(
+            *broker.settings, *oxbow_settings(broker.folder), *own, *settings_of("kafka/secured"), *more
+        )
         self.bootstrap, self.sasl_ssl = broker.bootstrap, self.ssl
 
     def rest(self, method: str, path: str, body: object = None) -> str:

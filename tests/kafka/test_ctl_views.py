@@ -9,8 +9,8 @@ import rawpulsar
 from mirroring import Log, Mirror, until
 from records import create, read, write
 from rest import JSON, topic_path
+from security import connect
 from test_ctl_plain import configured, delete_before
-from test_dead_storage import connect
 from transactor import batch
 
 TIME_MS = 1_700_000_000_120

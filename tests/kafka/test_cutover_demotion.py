@@ -4,6 +4,7 @@ import contextlib
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from cluster import Cluster
 from cutover import Cutover, Writer, assert_forwarded, assert_promoted
 from members import HEARTBEAT_MS, PARTITIONS, Applications, feeding, quick_kafka
 from mirroring import LATEST, Log, until
@@ -13,7 +14,7 @@ from protocol import Connection, Error
 from release_build import release_build
 from transactor import Transactor
 from word_count import Text, WordCount
-from written_back import brokers_on_a_bucket, records_of, wait_until_written_back
+from written_back import records_of, wait_until_written_back
 
 soak = pytest.mark.soak
 
@@ -24,8 +25,8 @@ def oxbow(request, new_broker, tmp_path):
     if request.param == "one broker":
         yield new_broker.start(*new_broker.settings, f"kafkaGroupConsumerHeartbeatIntervalMs={HEARTBEAT_MS}")
     else:
-        with brokers_on_a_bucket(tmp_path, 2) as cluster:
-            yield cluster.members[0]
+        with Cluster(tmp_path) as cluster:
+            yield cluster.start(2)[0]
 
 
 @pytest.fixture
@@ -278,7 +279,7 @@ def test_one_refusal_names_all_that_is_in_the_way_of_a_write_back(kafka, mirror,
 
 @soak
 def test_a_broker_of_release_0_4_0_prevents_a_write_back(kafka, source, tmp_path):
-    with brokers_on_a_bucket(tmp_path, 0) as brokers:
+    with Cluster(tmp_path) as brokers:
         current = brokers.new_member
         brokers.new_member = type("Released", (current,), {"build": release_build("22623385")})
         old, new = brokers.start(2)

@@ -1,6 +1,5 @@
 """An embedded store dies or is damaged during a move, and the operator answers with oxbowctl."""
 
-import contextlib
 import json
 import shutil
 import subprocess
@@ -14,6 +13,7 @@ from records import read, write
 from aftermath import restart_without
 from oxbowd import SMALL
 from rest import topic_path
+from security import connect
 from waiting import wait_for
 
 DEADLINE = 120  # seconds
@@ -23,10 +23,6 @@ VALUES = [b"record-%02d" % number for number in range(50)]
 
 def clusters(broker, *words, status=0):
     return broker.ctl("bookie-clusters", *words, status=status).output
-
-
-def connect(broker):
-    return contextlib.closing(pulsar.Client(broker.url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)))
 
 
 def status_of(broker):

@@ -3,6 +3,7 @@
 import time
 
 import pytest
+from cluster import Cluster
 from confluent_kafka import Producer
 from cutover import Cutover
 from kafka_variants import KafkaBroker, OldKafka, start
@@ -14,7 +15,6 @@ from written_back import (
     PARTITIONS,
     MixedLoad,
     assert_same_records,
-    brokers_on_a_bucket,
     records_of,
     wait_until_written_back,
 )
@@ -32,8 +32,8 @@ def brokers(request, tmp_path):
     if request.param == "one broker":
         yield [request.getfixturevalue("broker")]
     else:
-        with brokers_on_a_bucket(tmp_path, 2) as cluster:
-            yield cluster.members
+        with Cluster(tmp_path) as cluster:
+            yield cluster.start(2)
 
 
 def promote(broker, address, source, *words):
@@ -128,8 +128,8 @@ def strike(owner, fault, load):
 @pytest.mark.parametrize("fault", ["kill", "freeze", "drain"])
 def test_the_owner_changes_at_each_step(kafka, topic, tmp_path, fault):
     """The gate releases the writes of the former owner and of its successor together."""
-    with brokers_on_a_bucket(tmp_path, 2) as cluster:
-        survivor, owner = cluster.members
+    with Cluster(tmp_path) as cluster:
+        survivor, owner = cluster.start(2)
         mirror, copy = promote(survivor, kafka.gated, source := Log(kafka, topic).create(PARTITIONS))
         with MixedLoad(source, copy) as load:
             for api, replies in STEPS:

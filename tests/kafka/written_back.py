@@ -3,33 +3,14 @@
 import contextlib
 import itertools
 import threading
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
-from brokers import Brokers
 from confluent_kafka import KafkaException, Producer
-from kafka_variants import start
 from mirroring import Log, until
-from object_stores import MinIO, use_dummy_credentials
-from peers import Peers
 from records import DEADLINE, client_config, read
 
 PARTITIONS, BACKLOG_OFFSETS = 3, 100
-
-
-@contextlib.contextmanager
-def brokers_on_a_bucket(folder: Path, count: int) -> Iterator[Brokers]:
-    """Running brokers with their metadata in PostgreSQL."""
-    use_dummy_credentials()
-    with Peers(folder / "stores") as peers:
-        bucket = start(peers, MinIO(peers.directory / "minio")).new_bucket()
-        stores = f"metadataStoreUrl={peers.postgres().url()}", f"storageUrl={bucket.uri()}"
-        with Brokers(folder, *stores, "loadBalancerSheddingEnabled=false") as brokers:
-            brokers.start(count)
-            yield brokers
-            brokers.stop()
 
 
 class MixedLoad:

@@ -1,7 +1,6 @@
-"""Several oxbowd processes that form one cluster."""
+"""Several oxbowd processes that form one cluster. cluster.py builds on it, and adds the stores."""
 
 import contextlib
-import os
 import signal
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -11,9 +10,7 @@ from oxbowd import Broker
 from rest import Answer, topic_path
 from waiting import wait_for
 
-# A test that is slow for once must not find its topics on other brokers. Benchmarks and demos keep the default.
-UNHURRIED = "loadBalancerSheddingIntervalMinutes=60"
-SHARED_STORES = "metadataStoreUrl=zk:", "metadataStoreUrl=postgres"  # with any other, the broker warns of that setting
+RACES = "came first", "already owns", "Invalid bundle range"  # the balancer has just moved or split the bundle
 
 
 class Member(Broker):
@@ -50,15 +47,8 @@ class Brokers(contextlib.ExitStack):
 
     def start(self, count: int, *settings: str, **options: Any) -> list[Member]:
         """Adds brokers, and waits until all running brokers know each other."""
-        settings = *self.settings, *settings
-        if (
-            type(self) is Brokers
-            and "PYTEST_CURRENT_TEST" in os.environ
-            and any(each.startswith(SHARED_STORES) for each in settings)
-        ):
-            settings = UNHURRIED, *settings
         for _ in range(count):
-            self.add().start(*settings, **options)
+            self.add().start(*self.settings, *settings, **options)
         ids = {member.id for member in self.running()}
         wait_for(
             lambda: all(ids <= set(m.must("GET", "brokers").json()) for m in self.running()), "all have joined", 60
@@ -93,5 +83,12 @@ class Brokers(contextlib.ExitStack):
 
     def move(self, topic: str, destination: Member) -> None:
         """Transfers the topic's bundle, unless the destination owns it already."""
-        if self.owner(topic) is not destination:
-            self.running()[0].must("PUT", f"namespaces/{self.bundle(topic)}/unload?destinationBroker={destination.id}")
+
+        def has_moved() -> bool:
+            if self.owner(topic) is destination:
+                return True
+            path = f"namespaces/{self.bundle(topic)}/unload?destinationBroker={destination.id}"
+            answer = self.running()[0].rest("PUT", path)
+            return not any(text in answer.text for text in RACES) and bool(answer.ok())
+
+        wait_for(has_moved, f"the transfer of {topic}", 60, 0.1)

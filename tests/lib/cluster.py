@@ -96,7 +96,7 @@ class Cluster(Brokers):
     tls, logins   logins include authorization, so a user other than the superuser needs ACLs or permissions
     zones         the brokers take them in turn
     client_hosts  further loopback addresses from which a `client` can come
-    benchmark     its own servers run as they ship
+    benchmark     its own servers run as they ship, and its brokers are killed in the end
     """
 
     def __init__(
@@ -120,15 +120,15 @@ class Cluster(Brokers):
         self.client_hosts = [HOST, *client_hosts] if client_hosts or "clients" in self.delays else []
         self.access = Access(Authority(folder / "certificates") if tls else None, SUPERUSER if logins else None)
         with contextlib.ExitStack() as on_failure:
-            on_failure.callback(self.close)
             self.peers = self.enter_context(Peers(folder / "stores", benchmark))
+            on_failure.callback(self.close)
             stores = {"metadataStoreUrl": self._metadata(metadata, standby), "storageUrl": self._storage(storage)}
             self.settings = *(f"{name}={url}" for name, url in stores.items() if url), *settings
             self.delay(**self.delays)
             on_failure.pop_all()
 
     def __exit__(self, *failure: Any) -> bool:
-        if not failure[0]:
+        if not failure[0] and not self.peers.benchmark:
             self.callback(self.stop)
         return super().__exit__(*failure)
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 SPEC = json.loads((Path(__file__).resolve().parents[2] / "spec/config.json").read_text())
 DEFAULTS = {key["name"]: key["default"] for key in SPEC["keys"]}
-TIMER = re.compile("Interval|Frequency|Delay|GracePeriod|InactiveDuration")
+TIMER = re.compile("Interval|Frequency|Delay|GracePeriod")
 OFF_AT_ZERO = re.compile("ResourceWeight|MaximumBundles|PerCycle|OutageRead")
 
 
@@ -25,7 +25,7 @@ def switches_off(setting: str) -> bool:
         return default and value.lower() == "false"
     if not isinstance(default, int | float) or not re.fullmatch(r"-?[\d.]+", value):
         return False
-    if TIMER.search(name):
+    if TIMER.search(name) and default > 0:
         return not 0 <= float(value) <= default
     return bool(OFF_AT_ZERO.search(name)) and float(value) == 0
 
@@ -43,7 +43,7 @@ def fixed_owners(reason: str) -> Needed:
 
 # Each setting in which a shared fixture differs from what ships: the folders whose fixtures have it, and the reason.
 FIXTURES = {
-    "storeSegmentSizeMB=16": ("buckets postgres pairs", "an embedded store is quick to create"),
+    "storeSegmentSizeMB=16": ("buckets postgres pairs", "it is quick to create; also the default of a single Broker"),
     "defaultRetentionTimeInMinutes=-1": ("buckets postgres pairs", "tests read acknowledged messages again"),
     "defaultRetentionSizeInMB=-1": ("buckets postgres pairs", "tests read acknowledged messages again"),
     "managedLedgerMinLedgerRolloverTimeMinutes=0": ("buckets postgres pairs", "every test sees rollovers"),
@@ -51,9 +51,13 @@ FIXTURES = {
     "managedLedgerMaxUnackedRangesToPersistInMetadataStore=3": ("buckets postgres", "holes need a cursor ledger"),
     "bucketRepackIntervalSeconds=2": ("buckets postgres", "every test sees repacking"),
     "bucketFlushIntervalMs=20": ("buckets postgres replication", "tests wait for many uploads in a row"),
-    "kafkaGroupInitialRebalanceDelayMs=0": ("buckets postgres kafka/secured", "a new group forms at once"),
+    "kafkaGroupInitialRebalanceDelayMs=0": ("buckets postgres clients kafka/secured", "a new group forms at once"),
     "metadataStoreSessionTimeoutMillis=6000": ("buckets/zookeeper", "a dead broker is replaced sooner"),
-    "loadBalancerCPUResourceWeight=0": ("cluster", "each broker must get bundles, however busy the shared machine is"),
+    "loadBalancerCPUResourceWeight=0": ("cluster guest", "each broker must get bundles, however busy the machine is"),
+    "pulsarGuestMode=true": ("guest", "it is under test"),
+    "kafkaServicePort=0": ("guest", "several guests share the machine"),
+    "metadataStoreSessionTimeoutMillis=10000": ("guest", "a dead guest is replaced sooner"),
+    "acknowledgmentAtBatchIndexLevelEnabled=false": ("guest", "a guest must agree with Pulsar's default"),
     "transactionCoordinatorEnabled=true": ("pairs", "Pulsar's transactions are among the features"),
     "replicationStartAt=earliest": ("pairs", "a new replicator sends what the topic already holds"),
     "kafkaGroupShareRecordLockDurationMs=600000": ("pairs", "no lock ends on a slow machine"),

@@ -68,10 +68,18 @@ class Access:
         trust = ("--tls-trust-cert-path", self.authority.certificate) if self.authority else ()
         return *trust, *(("--token", token(self.user)) if self.user else ())
 
-    def pulsar(self, url: str | None = None, **options: Any) -> contextlib.closing[pulsar.Client]:
+    def new_pulsar(self, url: str | None = None, **options: Any) -> pulsar.Client:
         if self.authority:
             options |= {"tls_trust_certs_file_path": str(self.authority.certificate), "tls_validate_hostname": True}
         if self.user:
             options["authentication"] = pulsar.AuthenticationToken(token(self.user))
         logger = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
-        return contextlib.closing(pulsar.Client(url or self.url, logger=logger, listener_name=self.listener, **options))
+        return pulsar.Client(url or self.url, logger=logger, listener_name=self.listener, **options)
+
+    def pulsar(self, url: str | None = None, **options: Any) -> contextlib.closing[pulsar.Client]:
+        return contextlib.closing(self.new_pulsar(url, **options))
+
+
+def connect(server: Any) -> contextlib.closing[pulsar.Client]:
+    """A Pulsar client without TLS or a login."""
+    return Access().pulsar(server.url)

@@ -7,16 +7,16 @@ import time
 from pathlib import Path
 
 import conda
-import pulsar
 from bucket_proxy import BucketProxy
+from cluster import Cluster, Node
 from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient
+from load import PulsarLoad
 from network import Network, inside
 from object_stores import MinIO, use_dummy_credentials
-from oxbowd import Broker
 from postgres import Postgres
 from records import DEADLINE, client_config, create
-from waiting import wait_for
+from security import connect
 
 TOPIC, PARTITIONS = "spread", 24
 
@@ -56,34 +56,16 @@ class Site(Network):
         return self._dropping(itertools.product(servers, self.host_of))
 
 
-class Machine(Broker):
+class Machine(Node):
     """A broker on a host of its own. Its REST calls come from that host, so no cut affects them."""
-
-    ready_seconds = 60
 
     def __init__(self, folder, site):
         super().__init__(folder)
         self.namespace = site.host_of[site.place(self, folder.name)].namespace
-
-    @property
-    def id(self):
-        return f"{self.host}:{self.web_port}"
-
-    @property
-    def url(self):
-        return f"pulsar://{self.host}:{self.port}"
-
-    @property
-    def web_url(self):
-        return f"http://{self.id}"
-
-    @property
-    def bootstrap(self):
-        return f"{self.host}:{self.kafka_port}"
+        self.own = {"bindAddress": self.host, "advertisedAddress": self.host}
 
     def command(self, *settings):
-        own = f"bindAddress={self.host}", f"advertisedAddress={self.host}"
-        return ["setpriv", "--pdeathsig", "KILL", *self.prefix, *super().command(*own, *settings)]
+        return ["setpriv", "--pdeathsig", "KILL", *self.prefix, *super().command(*settings)]
 
     def http(self, *arguments):
         with inside(self.namespace):
@@ -112,7 +94,10 @@ class Cloud(Site):
         self.primary, self.standby = (self.place(Postgres(self.folder / n, False), n) for n in ("primary", "standby"))
         self.standby.follow(self.primary.create())
         self._open_bucket()
-        self.brokers = [Machine(self.folder / f"broker-{n}", self) for n in (1, 2, 3)]
+        stores = {"metadata": self.primary.url(self.standby), "storage": self.storage_url}
+        self.cluster = self.enter_context(Cluster(self.folder, **stores))
+        self.cluster.new_member = lambda folder: Machine(folder, self)
+        self.brokers = [self.cluster.add() for _ in range(3)]
         return self
 
     def _open_bucket(self):
@@ -126,21 +111,13 @@ class Cloud(Site):
 
     def start(self, *settings, env=None):
         """Starts the brokers, with defaults but for `settings`. Returns once each partition of TOPIC has a record."""
-        stores = f"metadataStoreUrl={self.primary.url(self.standby)}", f"storageUrl={self.storage_url}"
         for broker in self.brokers:
-            broker.start(*stores, *settings, env=env)
-        wait_for(lambda: all(len(b.must("GET", "brokers").json()) == 3 for b in self.brokers), "all have joined", 60)
+            broker.start(*self.cluster.settings, *settings, env=env)
+        self.cluster.start(0)
+        self.bootstrap, self.url = self.cluster.client().bootstrap, self.cluster.client().url
         create(self.bootstrap, TOPIC, PARTITIONS)
         await_writes(self.bootstrap)
         return self
-
-    @property
-    def bootstrap(self):
-        return ",".join(broker.bootstrap for broker in self.brokers)
-
-    @property
-    def url(self):
-        return "pulsar://" + ",".join(f"{broker.host}:{broker.port}" for broker in self.brokers)
 
     def others(self, broker):
         return [other for other in self.brokers if other is not broker]
@@ -182,41 +159,7 @@ def await_writes(bootstrap, seconds=DEADLINE):
     return successes[0]
 
 
-class PulsarLoad(contextlib.ExitStack):
-    """A Pulsar producer and consumer of an unpartitioned topic. The consumer must get each message, in order.
-
-    Repeats are allowed, because a topic does not deduplicate by default.
-    """
-
-    def __init__(self, url, topic):
-        super().__init__()
-        self.client = pulsar.Client(url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))
-        self.callback(self.client.shutdown)
-        self.sent, self.results, self.received, self.stop = 0, [], {}, threading.Event()
-        self.consumer = self.client.subscribe(topic, "load", message_listener=self._receive)
-        self.producer = self.client.create_producer(topic, send_timeout_millis=0, max_pending_messages=0)
-        self.writer = threading.Thread(target=self._send, daemon=True)
-        self.writer.start()
-        self.push(self._finish)
-
-    def _receive(self, consumer, message):
-        self.received.setdefault(int(message.data()))
-        consumer.acknowledge(message)
-
-    def _send(self):
-        while not self.stop.wait(0.05):
-            self.producer.send_async(b"%d" % self.sent, lambda result, _: self.results.append(result))
-            self.sent += 1
-
-    def advance(self):
-        """Waits until the consumer has a message that was sent after this call."""
-        wanted = self.sent + 1
-        wait_for(lambda: wanted in self.received, "progress of Pulsar's clients", DEADLINE, 0.05)
-
-    def _finish(self, failure, *_):
-        self.stop.set()
-        self.writer.join()
-        if not failure:
-            wait_for(lambda: len(self.results) == len(self.received) == self.sent, "all messages", DEADLINE, 0.05)
-            assert set(self.results) == {pulsar.Result.Ok}
-            assert list(self.received) == list(range(self.sent))
+@contextlib.contextmanager
+def pulsar_load(cloud):
+    with connect(cloud) as client, PulsarLoad(client, "pulsar", redeliveries=True, pause=0.05) as load:
+        yield load

@@ -12,5 +12,3 @@ def cloud(tmp_path):
         pytest.skip(reason)
     with Cloud(tmp_path) as opened:
         yield opened.open()
-        for broker in opened.brokers:
-            assert broker.trouble() is None, broker.trouble()

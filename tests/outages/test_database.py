@@ -7,7 +7,7 @@ import time
 import jvm
 import pulsar
 import pytest
-from cloud import PARTITIONS, TOPIC, PulsarLoad, await_writes
+from cloud import PARTITIONS, TOPIC, await_writes, pulsar_load
 from hosts import Hosts
 from load import KafkaLoad
 from records import DEADLINE
@@ -32,7 +32,7 @@ def released():
 @contextlib.contextmanager
 def running_clients(cloud):
     """Yields a function that waits for the progress of fresh clients, and of running ones of both protocols."""
-    with KafkaLoad(cloud.bootstrap, "load") as load, PulsarLoad(cloud.url, "pulsar") as messages:
+    with KafkaLoad(cloud.bootstrap, "load") as load, pulsar_load(cloud) as messages:
 
         def advance():
             began = time.monotonic()
@@ -43,11 +43,6 @@ def running_clients(cloud):
         load.advance()
         messages.advance()
         yield advance
-
-
-def pulsar_owner(cloud):
-    url = cloud.brokers[0].http("GET", "/lookup/v2/topic/persistent/public/default/pulsar").json()["brokerUrl"]
-    return next(broker for broker in cloud.brokers if broker.url == url)
 
 
 def await_event(broker, name, count=1):
@@ -62,7 +57,7 @@ def assert_undisturbed(brokers):
 def test_a_broker_without_the_database_turns_its_clients_away(cloud):
     assert cloud.start().primary.sql(TIMEOUTS).split() == ["9000"] * 3
     with running_clients(cloud) as advance:
-        victim = pulsar_owner(cloud)
+        victim = cloud.cluster.owner("pulsar")
         idle = socket.create_connection((victim.host, victim.kafka_port), DEADLINE)
         with idle, cloud.cut_off(victim, cloud.primary, cloud.standby):
             advance()
@@ -74,7 +69,7 @@ def test_a_broker_without_the_database_turns_its_clients_away(cloud):
 
 @pytest.mark.soak
 def test_a_machine_vanishes(cloud):
-    with running_clients(cloud.start()) as advance, cloud.vanished(victim := pulsar_owner(cloud)):
+    with running_clients(cloud.start()) as advance, cloud.vanished(victim := cloud.cluster.owner("pulsar")):
         backends = f"SELECT count(*) FROM pg_stat_activity WHERE client_addr = '{victim.host}'"
         assert cloud.primary.sql(backends) != "0"
         advance()
@@ -125,7 +120,7 @@ def test_the_database_is_away_for_a_minute(java, cloud):
             for protocol in ("classic", "consumer")
         }
         await_rereads(consumers)
-        owner = pulsar_owner(cloud)
+        owner = cloud.cluster.owner("pulsar")
         with cloud.cut_off(cloud.primary, *cloud.brokers):  # a standby that was cut off too would reconnect late
             end = time.monotonic() + 60
             while time.monotonic() < end:

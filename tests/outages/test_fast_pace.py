@@ -5,7 +5,8 @@ import os
 import time
 
 import pytest
-from cloud import PulsarLoad
+from cloud import pulsar_load
+from deviations import fixed_owners
 from load import KafkaLoad
 from records import DEADLINE, create, read, write
 from release_build import release_build
@@ -49,7 +50,7 @@ def fallbacks(cloud):
 @pytest.mark.soak
 def test_rows_carry_the_clients_through_a_slow_bucket_and_a_minute_of_503(cloud):
     cloud.start()
-    with KafkaLoad(cloud.bootstrap, "load") as load, PulsarLoad(cloud.url, "pulsar") as messages:
+    with KafkaLoad(cloud.bootstrap, "load") as load, pulsar_load(cloud) as messages:
         keep_advancing(3, messages)
         await_rows(cloud, load.advance)
         leaders = cloud.leaders("load")
@@ -70,7 +71,7 @@ def test_rows_up_to_their_limit_are_rescued(cloud, rescuers):
     writer, *others = cloud.brokers
     for other in others if rescuers == "0.4.0" else ():
         other.build = release_build("22623385")
-    create(cloud.start("loadBalancerSheddingEnabled=false").bootstrap, "large", 1)
+    create(cloud.start(fixed_owners("one broker must collect all rows")).bootstrap, "large", 1)
     values = []
 
     def send(size=100):
@@ -78,9 +79,7 @@ def test_rows_up_to_their_limit_are_rescued(cloud, rescuers):
         write(writer.bootstrap, "large", [{"value": values[-1]}])
 
     send()
-    if cloud.leaders("large") != [writer]:
-        bundle = writer.http("GET", "/lookup/v2/topic/persistent/public/default/large-partition-0/bundle").text
-        writer.must("PUT", f"namespaces/public/default/{bundle}/unload?destinationBroker={writer.id}")
+    cloud.cluster.move("large-partition-0", writer)
     await_rows(cloud, send, "large")
     with cloud.bucket.faults(1, "503"):
         while writer.metrics()[PENDING] < 128 << 20:

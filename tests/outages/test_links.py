@@ -4,8 +4,9 @@ import contextlib
 import time
 
 import pytest
-from cloud import PARTITIONS, TOPIC, PulsarLoad, await_writes
+from cloud import PARTITIONS, TOPIC, await_writes, pulsar_load
 from confluent_kafka import Producer
+from deviations import fixed_owners
 from load import KafkaLoad
 from pulsar_transactions import OXBOW_SETTINGS, Driver, Pipeline
 from records import DEADLINE, client_config, read
@@ -13,7 +14,6 @@ from release_build import release_build
 from toolchain import need
 from waiting import wait_for
 
-NO_BALANCER = "loadBalancerSheddingEnabled=false"
 PULSAR_TOPIC = "persistent/public/default/pulsar"
 PATIENCE = 120
 
@@ -52,8 +52,8 @@ def yielded(cloud, victim, *lost):
     """Cuts the links under load. The body runs once all clients have made progress without the victim."""
     producer = Producer(client_config(cloud.bootstrap, transactional_id="links"))
     producer.init_transactions(DEADLINE)
-    with KafkaLoad(cloud.bootstrap, "load") as load, PulsarLoad(cloud.url, "pulsar") as messages:
-        assert give_pulsar_topic(victim)
+    with KafkaLoad(cloud.bootstrap, "load") as load, pulsar_load(cloud) as messages:
+        cloud.cluster.move("pulsar", victim)
         commit(cloud, producer, b"before")
         load.advance()
         messages.advance()
@@ -77,7 +77,7 @@ def check_return(cloud, victim):
 
 
 def test_a_broker_without_the_bucket_yields(cloud):
-    victim = cloud.start(NO_BALANCER).busiest()
+    victim = cloud.start().busiest()
     link = f"{victim.id} cannot write to the storage default"
     with yielded(cloud, victim, cloud.bucket):
         assert all(link in broker.health() for broker in cloud.brokers)
@@ -87,7 +87,7 @@ def test_a_broker_without_the_bucket_yields(cloud):
 
 @pytest.mark.soak
 def test_a_broker_without_its_peers_yields_and_returns(cloud):
-    victim = cloud.start(NO_BALANCER).busiest()
+    victim = cloud.start().busiest()
     with yielded(cloud, victim, *cloud.others(victim)):
         assert victim.metrics()["oxbow_cluster_unreachable_brokers"] == 2
         for other in cloud.others(victim):
@@ -103,7 +103,7 @@ def test_it_yields_to_brokers_of_0_4_0(old_build, cloud, lost):
     victim, *old = cloud.brokers
     for broker in old:
         broker.build = old_build
-    cloud.start(NO_BALANCER)
+    cloud.start()
     with yielded(cloud, victim, *(old if lost == "peers" else [cloud.bucket])):
         assert old[0].must("GET", "ownership/brokers").json()[victim.id]["draining"]
     check_return(cloud, victim)
@@ -116,7 +116,7 @@ def old_build():
 
 @pytest.mark.soak
 def test_nothing_moves_if_all_lose_the_bucket(cloud):
-    before = cloud.start(NO_BALANCER).leaders()
+    before = cloud.start(fixed_owners("the leaders must be the same afterwards")).leaders()
     with KafkaLoad(cloud.bootstrap, "load") as load:
         load.advance()
         with cloud.cut_off(cloud.bucket, *cloud.brokers):
@@ -140,7 +140,7 @@ def java(tmp_path_factory):
 @pytest.mark.soak
 @pytest.mark.parametrize("lost", ["bucket", "peers"])
 def test_pulsar_transactions_stay_exact(java, cloud, tmp_path, lost):
-    victim = cloud.start(NO_BALANCER, *OXBOW_SETTINGS).busiest()
+    victim = cloud.start(*OXBOW_SETTINGS).busiest()
     for topic in ("in", "out"):
         victim.must("PUT", f"persistent/public/default/{topic}/partitions", "8")
     with Driver(tmp_path) as driver, driver.client(cloud.url) as client:

@@ -2,14 +2,11 @@
 
 import json
 
-from brokers import Brokers
 from certificates import Authority
+from cluster import Cluster
 from issuers import Issuer, Key, openid_settings
-from kafka_variants import start
 from mirroring import Log, Mirror, until
-from object_stores import MinIO, use_dummy_credentials
 from oxbowd import SMALL, checked_broker
-from peers import Peers
 from ports import free_port
 from protocol import Connection, Error
 from transactor import Transactor
@@ -34,12 +31,9 @@ def secured(folder):
 
 def clustered(folder, source):
     """On PostgreSQL and a bucket, with a mirror. A publication makes the fast writes fall back."""
-    use_dummy_credentials()
-    with Peers(folder / "peers") as peers, Brokers(folder, "loadBalancerEnabled=false") as brokers:
-        bucket = start(peers, MinIO(peers.directory / "minio")).new_bucket()
-        postgres = peers.postgres()
-        postgres.sql("CREATE PUBLICATION everything FOR ALL TABLES")
-        (broker,) = brokers.start(1, f"metadataStoreUrl={postgres.url()}", f"storageUrl={bucket.uri()}")
+    with Cluster(folder) as cluster:
+        cluster.postgres.sql("CREATE PUBLICATION everything FOR ALL TABLES")
+        (broker,) = cluster.start(1)
         mirror = Mirror(broker).create(source)
         mirror.add(source)
         page = page_with(broker, "oxbow_mirror_left_behind_records", "oxbow_fast_writes_fallback")
@@ -48,7 +42,6 @@ def clustered(folder, source):
         mirror.ctl("forward", "--all-topics", "--wait")
         mirror.ctl("promote", "--all-topics", "--write-back", "--force", "--wait")
         yield page_with(broker, "oxbow_mirror_write_back_stopped_partitions")
-        brokers.stop()
 
 
 def replicating(broker):

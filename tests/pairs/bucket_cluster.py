@@ -2,12 +2,11 @@
 
 import contextlib
 
+import cluster
 from binaries import run
 from clusters import COLD, HOT, LABEL, Cluster
-from kafka_variants import start
-from object_stores import MinIO, use_dummy_credentials
+from deviations import settings_of
 from oxbowd import end
-from peers import Peers
 from postgres import ROLE
 from sites import SECONDS, Site
 from stores import journal, wait_until_repacked
@@ -19,17 +18,11 @@ BY_ROWS = 'oxbow_fast_writes_entries_total{by="row"}'
 class BucketCluster(Cluster):
     """Clients know only its first broker. The second runs from the transfer until the kill."""
 
-    def __init__(self, folder, name, postgres, bucket):
+    def __init__(self, folder, name, built):
         super().__init__(folder, name)
-        self.postgres, self.bucket, self.backup = postgres, bucket, self.folder / "backup"
+        self.postgres, self.bucket, self.backup = built.postgres, built.bucket, self.folder / "backup"
         self.second = Site(self.folder / "second", name)
-        self.settings = (
-            *self.settings,
-            f"metadataStoreUrl={postgres.url()}",
-            f"storageUrl={bucket.uri()}",
-            "bucketFlushIntervalMs=100",
-            "loadBalancerSheddingEnabled=false",
-        )
+        self.settings += built.settings
 
     def open(self):
         super().open()
@@ -41,7 +34,7 @@ class BucketCluster(Cluster):
             end(self.second.kill())
             self.owner = self
             # Not earlier, because a repack that is killed leaves objects with records until the next sweep.
-            self.settings += ("bucketRepackIntervalSeconds=1",)
+            self.settings += settings_of("pairs/repacking")
         super().close(kill)
 
     def register_cold_storage(self):
@@ -50,7 +43,7 @@ class BucketCluster(Cluster):
     def transfer(self):
         self.owner = self.second.start(*self.settings)
         until(lambda: len(self.must("GET", "brokers").json()) == 2, "the second broker")
-        self.ctl("brokers", "drain", f"127.0.0.1:{self.web_port}", "--wait", timeout=2 * SECONDS)
+        self.ctl("brokers", "drain", self.id, "--wait", timeout=2 * SECONDS)
 
     def back_up(self):
         """Only a stopped broker has all states of share groups in the metadata."""
@@ -78,8 +71,6 @@ class BucketCluster(Cluster):
 
 @contextlib.contextmanager
 def bucket_cluster(folder, name):
-    use_dummy_credentials()
-    with Peers(folder) as peers:
-        bucket = start(peers, MinIO(folder / "minio")).new_bucket()
-        with BucketCluster(folder, name, peers.postgres(), bucket) as cluster, cluster.second:
-            yield cluster
+    with cluster.Cluster(folder, *settings_of("pairs/bucket")) as built:
+        with BucketCluster(folder, name, built) as home, home.second:
+            yield home

@@ -4,33 +4,18 @@ import json
 import re
 import threading
 
-import pulsar
 from binaries import run
 from confluent_kafka import Producer
-from oxbowd import SMALL, end
+from deviations import settings_of
+from oxbowd import end
 from records import client_config
 from sites import SECONDS, Site
 from waiting import wait_for
 
 HOT, COLD = "default", "cold"  # the storages of each cluster
 LABEL = re.compile(rb"<[\w-]+ [\w-]+>")  # how each record's value begins
-LEDGER_ENTRIES = 4
-SETTINGS = (
-    *SMALL,
-    "transactionCoordinatorEnabled=true",
-    # Nothing expires unless a cell has retention, and a new replicator sends what the topic already holds.
-    "defaultRetentionTimeInMinutes=-1",
-    "defaultRetentionSizeInMB=-1",
-    "replicationStartAt=earliest",
-    "kafkaGroupShareRecordLockDurationMs=600000",  # no lock ends on a slow machine
-    # What takes minutes by default happens at once.
-    f"managedLedgerMaxEntriesPerLedger={LEDGER_ENTRIES}",
-    "managedLedgerMinLedgerRolloverTimeMinutes=0",
-    "managedLedgerTrimDelaySeconds=0",
-    "producerResendWindowSeconds=0",
-    "brokerDeduplicationSnapshotIntervalSeconds=1",
-    "brokerServiceCompactionMonitorIntervalInSeconds=1",
-)
+SETTINGS = settings_of("pairs")
+LEDGER_ENTRIES = int(dict(each.split("=") for each in SETTINGS)["managedLedgerMaxEntriesPerLedger"])
 
 
 class Cluster(Site):
@@ -47,8 +32,7 @@ class Cluster(Site):
 
     def open(self):
         self.start()
-        logger = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
-        self.client = pulsar.Client(self.url, operation_timeout_seconds=SECONDS, logger=logger)
+        self.client = self.access.new_pulsar(self.url, operation_timeout_seconds=SECONDS)
         self.producer = Producer(client_config(self.bootstrap, enable_idempotence=True, linger_ms=0))
 
     def close(self, kill=False):

@@ -11,9 +11,8 @@ from pathlib import Path
 
 sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop")]
 from binaries import BUILD
-from kafka_variants import start
 from local_cluster import ctl_command, main, start_brokers
-from object_stores import ROOT, MinIO, use_dummy_credentials
+from object_stores import ROOT
 from peers import Peers
 
 INSTRUCTIONS = """
@@ -50,8 +49,7 @@ Ctrl-C stops everything and deletes the data.
 def start_stores(peers: Peers) -> tuple[str, str]:
     """Returns the URLs of an empty database and an empty bucket, which this process's later children can use."""
     print("== Starting PostgreSQL and the S3 server MinIO, which the first run downloads", flush=True)
-    minio = start(peers, MinIO(peers.directory / "minio"))
-    use_dummy_credentials()  # after the download, which may need the user's proxy
+    minio = peers.minio()
     for name in [name for name in os.environ if name.startswith("PG")]:
         del os.environ[name]
     return peers.postgres().url(), minio.new_bucket().uri()

@@ -225,15 +225,6 @@ class Postgres(_Unprivileged):
         self.configure(primary_conninfo=self._upstream)
         return self.wait_for("SELECT status = 'streaming' FROM pg_stat_wal_receiver")
 
-    def pause_replay(self) -> Self:
-        """This standby still receives and confirms commits, so a promotion loses none."""
-        self.sql("SELECT pg_wal_replay_pause()")
-        return self.wait_for("SELECT pg_get_wal_replay_pause_state() = 'paused'")
-
-    def resume_replay(self) -> Self:
-        self.sql("SELECT pg_wal_replay_resume()")
-        return self
-
     def configure(self, **settings: object) -> Self:
         """Changes settings of the running server, and waits until it has reloaded them."""
         self.settings |= settings

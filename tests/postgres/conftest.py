@@ -6,13 +6,12 @@ import os
 
 import conda
 import pytest
-from brokers import Brokers
-from kafka_variants import start
-from object_stores import MinIO, use_dummy_credentials
+from cluster import Cluster
+from deviations import settings_of
+from object_stores import use_dummy_credentials
 from oxbowd import checked_broker
 from peers import Peers
 from postgres import NEWEST
-from stores import SETTINGS
 from toolchain import need
 
 numbers = itertools.count(1)
@@ -51,7 +50,7 @@ def shared_postgres(peers):
 
 @pytest.fixture(scope="session")
 def minio(peers):
-    return start(peers, MinIO(peers.directory / "minio"))
+    return peers.minio()
 
 
 @pytest.fixture(scope="session")
@@ -107,7 +106,5 @@ def new_broker(tmp_path, new_pair):
 @pytest.fixture
 def brokers(url, bucket, tmp_path, new_pair):
     """A cluster on `url` and `bucket` that has no broker yet. The settings of `brokers.start` can override both."""
-    stores = f"metadataStoreUrl={url}", f"storageUrl={bucket.uri()}"
-    with Brokers(tmp_path, *SETTINGS, "loadBalancerCPUResourceWeight=0", *stores) as cluster:
+    with Cluster(tmp_path, *settings_of("postgres"), metadata=url, storage=bucket) as cluster:
         yield cluster
-        cluster.stop()

@@ -129,7 +129,7 @@ def test_each_kind_of_change_is_recorded_before_its_answer(brokers, bucket):
 @pytest.mark.soak
 def test_clients_transfers_splits_and_crashes_record_nothing_that_needs_a_person(brokers, bucket):
     first, second = brokers.start(2, SESSION, "brokerDeduplicationEnabled=true")
-    with Loads(first):
+    with Loads(first, redeliveries=True):
         before = record_keys(bucket)
         first.must("POST", f"{TOPICS}/busy/maxProducers", "50")
         first.must("PUT", f"{TOPICS}/busy/compaction")

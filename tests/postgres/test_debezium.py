@@ -10,7 +10,7 @@ import pytest
 from connect_worker import start_worker
 from postgres import DATABASE, SUPERUSER
 from records import assigned, create, read
-from test_fast_writes import BY_ROWS, wait_status
+from test_fast_writes import BY_ROWS, WATCHED, wait_status
 from toolchain import need
 from waiting import wait_for
 
@@ -85,7 +85,7 @@ def note(operations, messages):
 @pytest.mark.soak
 def test_each_change_arrives_once_through_a_kill_and_a_drain(brokers, database, tmp_path):
     need("java", "mvn")
-    members = brokers.start(3)
+    members = brokers.start(3, WATCHED)
     bootstrap = ",".join(member.bootstrap for member in members)
     create(bootstrap, TOPIC, PARTITIONS)
     wait_status(members[0], state="active")

@@ -3,14 +3,14 @@
 import time
 
 import pytest
+from deviations import fixed_owners
 from link import Link
-from load import KafkaLoad
+from load import KafkaLoad, lines
 from mirroring import Log
 from producers import PARTITIONS, stream
 from records import read, write
 from stores import DEADLINE, Loads, data_objects
 from test_backup import must, refusal, run_guide
-from test_switch import lines
 from waiting import wait_for
 
 SESSION = "metadataStoreSessionTimeoutMillis=6000"
@@ -61,7 +61,9 @@ def test_scenario_18_a_synchronous_standby_takes_over_under_load(brokers, new_pa
     primary, standby = new_pair(synchronous=True)
     read_only = f"metadataStoreUrl={standby.url()}", "metadataStoreSessionTimeoutMillis=2000"
     assert "read-only" in refusal(new_broker, *brokers.settings, *read_only)
-    first, _ = brokers.start(2, f"metadataStoreUrl={primary.url(standby)}", LONG_SESSION)
+    first, _ = brokers.start(
+        2, f"metadataStoreUrl={primary.url(standby)}", LONG_SESSION, fixed_owners("the failover must change no owner")
+    )
     assert first.ctl("brokers", "health").output == "ok\n" and warning(first) == 0
     topics = ["busy", *(f"{name}-partition-{n}" for name in ("load", "java") for n in range(PARTITIONS))]
     with stream(Log(first, "java").create(PARTITIONS), "java"), Loads(first) as loads:
@@ -166,7 +168,9 @@ def test_scenario_20_connections_break_and_notifications_are_dropped(brokers, po
 def test_scenario_20_a_cancelled_commit_is_not_acknowledged(brokers, new_pair):
     """The cancelled commits are visible on the primary, and the promotion then loses them."""
     primary, standby = new_pair(synchronous=True)
-    first, _ = brokers.start(2, f"metadataStoreUrl={primary.url(standby)}", LONG_SESSION)
+    first, _ = brokers.start(
+        2, f"metadataStoreUrl={primary.url(standby)}", LONG_SESSION, fixed_owners("no client may reconnect")
+    )
     with Loads(first) as loads:
         standby.pause_shipping()
         for _ in range(10):

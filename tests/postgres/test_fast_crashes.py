@@ -6,13 +6,16 @@ from pathlib import Path
 
 import pytest
 from bucket_proxy import BucketProxy
+from deviations import Needed, fixed_owners
 from oxbowd import CRASH_STATUS
 from records import read, write
-from stores import DEADLINE, Loads, ReconnectingLoad, wait_until_repacked
+from stores import DEADLINE, Loads, wait_until_repacked
 from waiting import wait_for
 
 TOPICS = "busy", *(f"load-partition-{n}" for n in range(3))
 SETTINGS = "brokerDeduplicationEnabled=true", "bucketFlushIntervalMs=100", "defaultNumberOfNamespaceBundles=1"
+AT_FIRST_OFF = Needed("fastWritesInNewCluster=false", "they begin once the writer owns the topics")
+ONE_WRITER = fixed_owners("each fault must strike the broker that writes all topics")
 SHORT_SESSION = "metadataStoreSessionTimeoutMillis=6000"
 BY_ROWS = 'oxbow_fast_writes_entries_total{by="row"}'
 THROTTLED = "oxbow_fast_writes_throttled_ms_total"
@@ -47,11 +50,11 @@ class Cluster:
     def under_load(self, *settings, heir_point=None, writer_point=None):
         """Fast writes begin once the writer owns the topics. In the end, every record is read with empty caches."""
         storage = f"storageUrl={self.bucket.uri(endpoint=self.proxy.url)}"
-        settings = *SETTINGS, storage, "fastWritesInNewCluster=false", *settings
+        settings = *SETTINGS, storage, AT_FIRST_OFF, ONE_WRITER, *settings
         (self.heir,) = self.brokers.start(1, *settings, crash_point=heir_point)
         (self.writer,) = self.brokers.start(1, *settings, crash_point=writer_point)
         self.brokers.move("busy", self.writer)
-        with Loads(self.heir, ReconnectingLoad) as loads:
+        with Loads(self.heir, redeliveries=True) as loads:
             assert {self.brokers.owner(topic) for topic in TOPICS} == {self.writer}
             self.heir.must("PUT", "fast-writes")
             yield loads

@@ -5,6 +5,7 @@ import os
 import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+from deviations import Needed
 from records import client_config, read, write
 from stores import DEADLINE
 from test_fast_writes import CALM, assert_fast
@@ -56,7 +57,12 @@ def test_an_excluded_topic_stays_out_of_the_wal(brokers, postgres):
 @pytest.mark.parametrize("commits", [True, pytest.param(False, marks=pytest.mark.soak)])
 def test_a_transaction_over_both_kinds_is_atomic_through_a_kill(brokers, commits):
     """With uploads two seconds apart, the kill comes when only the quick topic has its marker or its record."""
-    settings = *CALM, SHORT_SESSION, "bucketFlushIntervalMs=2000", f"{SETTING}=bulk"
+    settings = (
+        *CALM,
+        SHORT_SESSION,
+        Needed("bucketFlushIntervalMs=2000", "the kill must precede an upload"),
+        f"{SETTING}=bulk",
+    )
     [broker] = brokers.start(1, *settings)
     assert_fast(broker)
 

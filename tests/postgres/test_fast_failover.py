@@ -6,6 +6,7 @@ import subprocess
 import pytest
 from bucket_proxy import BucketProxy
 from confluent_kafka import KafkaException, Producer
+from deviations import fixed_owners
 from records import client_config, create, read, write
 from stores import DEADLINE, data_objects, journal
 from test_backup import refusal
@@ -212,7 +213,7 @@ def test_a_living_writer_uploads_the_rows_that_a_failover_has_lost(fast, new_tri
 
 @pytest.mark.soak
 def test_brokers_halt_if_commits_and_their_writer_are_both_lost(fast, new_trio):
-    fast.start_on(new_trio("quorum")[:2], 2, TRUST)
+    fast.start_on(new_trio("quorum")[:2], 2, TRUST, fixed_owners("the writer must own k when it dies"))
     transfer = begin(fast.first, "transfer", ACCOUNTS)
     fast.fall_behind()
     fast.send_object()

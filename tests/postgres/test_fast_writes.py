@@ -6,6 +6,7 @@ import pytest
 from binaries import BUILD, run
 from bucket_proxy import BucketProxy
 from confluent_kafka import Producer
+from deviations import Needed, fixed_owners
 from load import KafkaLoad
 from object_stores import ROOT
 from records import client_config, read, write
@@ -15,14 +16,14 @@ from test_move import Barrier, failed_start, move, outcome
 from test_serving import PARTITION, SHORT_SESSION, assert_stored
 from waiting import wait_for
 
-OFF = "fastWritesInNewCluster=false"
+OFF = Needed("fastWritesInNewCluster=false", "it is under test")
 # No ledger rolls over, and a row has time to overtake its object.
 CALM = (
     "managedLedgerMaxEntriesPerLedger=1000000",
     "bucketFlushIntervalMs=250",
     "bucketRepackIntervalSeconds=600",
-    "loadBalancerSheddingEnabled=false",
 )
+WATCHED = fixed_owners("the test reads the counters of a partition's owner")
 BY_ROWS = 'oxbow_fast_writes_entries_total{by="row"}'
 NO_WAY_BACK = "no longer go back to release 0.3.0"
 
@@ -74,7 +75,7 @@ def count_rows(postgres, schema):
 
 
 def test_a_new_cluster_is_fast_and_is_switched_off_and_on_under_load(brokers, postgres, schema):
-    first, second = brokers.start(2, *CALM)
+    first, second = brokers.start(2, *CALM, WATCHED)
     with KafkaLoad(first.bootstrap, "load") as load:
         brokers.move(PARTITION, second)
         assert_fast(second, load.advance)
@@ -172,7 +173,7 @@ def test_an_asynchronous_standby_or_an_untrusted_quorum_means_a_fall_back(broker
 
 @pytest.mark.soak
 def test_metadata_moves_under_load(brokers, postgres, schema, zookeeper):
-    first, second = brokers.start(2, *CALM)
+    first, second = brokers.start(2, *CALM, WATCHED)
     target = postgres.url(schema=f"{schema}_target")
     with KafkaLoad(first.bootstrap, "load") as load:
         brokers.move(PARTITION, second)
@@ -195,7 +196,7 @@ def test_metadata_moves_under_load(brokers, postgres, schema, zookeeper):
         second.restart("kill")
         load.advance()
     brokers.stop()
-    assert load.streams(read(first.start().bootstrap, "load", load.PARTITIONS)) == load.streams(load.consumed)
+    load.assert_stored(first.start().bootstrap)
 
 
 # ---- a bucket that is down

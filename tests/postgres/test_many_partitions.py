@@ -7,6 +7,7 @@ import pytest
 import records
 from brokers import Member
 from confluent_kafka.admin import AdminClient
+from deviations import BY_NUMBER, fixed_owners
 from metadata_link import MetadataLink
 from release_build import release_build
 from stores import DEADLINE
@@ -14,6 +15,8 @@ from waiting import wait_for
 
 TOPIC, PARTITIONS = "wide", 600
 SETTINGS = (
+    fixed_owners("the tests begin each move themselves, and count its cost"),
+    BY_NUMBER,
     "defaultNumberOfNamespaceBundles=1",
     "loadBalancerReportUpdateMinIntervalMillis=200",
     "bucketRepackIntervalSeconds=600",

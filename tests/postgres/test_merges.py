@@ -44,9 +44,8 @@ def test_a_quick_recovery_finds_a_lost_merge(brokers, new_pair, bucket):
 
 @pytest.mark.soak
 def test_chunks_of_release_040_are_merged_after_the_upgrade_and_it_reads_them(brokers, bucket):
-    old = brokers.enter_context(brokers.new_member(brokers.folder / "old"))
+    old = brokers.add()
     old.build = release_build("22623385")
-    brokers.members.append(old)
     prefix = write_chunks(old.start(*brokers.settings, WINDOW), bucket)
     (new,) = brokers.start(1, WINDOW)
     brokers.move("slow-partition-0", new)

@@ -9,6 +9,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from deviations import BY_NUMBER, fixed_owners
 from release_build import release_build
 from kazoo.security import make_acl
 from binaries import BUILD
@@ -22,7 +23,7 @@ from test_backup import must, run_guide
 from waiting import wait_for
 
 PATIENT = "--hold-timeout", "10s"
-STEADY = "loadBalancerSheddingEnabled=false", "bucketRepackIntervalSeconds=600"
+STEADY = fixed_owners("no client may reconnect"), "bucketRepackIntervalSeconds=600"
 FOLLOWED = "oxbowd.metadata.followed"
 
 
@@ -163,7 +164,7 @@ def failed_start(broker, *settings):
 
 
 def test_cluster_moves_to_postgresql_and_on_to_zookeeper_under_load(brokers, postgres, url, zookeeper, zk_url):
-    first, second = members = brokers.start(2, f"metadataStoreUrl={zk_url}", *STEADY)
+    first, second = members = brokers.start(2, f"metadataStoreUrl={zk_url}", *STEADY, BY_NUMBER)
     targets = [brokers.enter_context(Barrier(*target)) for target in ((postgres, url), (zookeeper, f"{zk_url}-next"))]
     brokers.move("busy", second)
     with Loads(first) as loads, Changes(members) as changes:

@@ -4,7 +4,7 @@ import pytest
 from mirroring import Log
 from patroni import Patroni
 from producers import PARTITIONS, stream
-from stores import Loads, ReconnectingLoad
+from stores import Loads
 from test_failover import Acknowledged
 from toolchain import need
 
@@ -37,7 +37,7 @@ def test_a_switchover_and_a_failover_under_load(new_member, brokers, standby_rol
     first = new_member(synchronous).create()
     second = new_member(synchronous).start().await_role(standby_role)
     survivor, victim = brokers.start(2, f"metadataStoreUrl={first.url(second)}", "brokerDeduplicationEnabled=true")
-    with stream(Log(survivor, "java").create(PARTITIONS), "java") as java, Loads(survivor, ReconnectingLoad) as loads:
+    with stream(Log(survivor, "java").create(PARTITIONS), "java") as java, Loads(survivor, redeliveries=True) as loads:
         first.switch_over(second)
         java.advance()
         loads.advance()

@@ -8,7 +8,6 @@ import subprocess
 from pathlib import Path
 
 from binaries import BUILD
-from brokers import UNHURRIED
 from certificates import Authority
 from object_stores import ROOT
 from ports import free_port
@@ -55,7 +54,7 @@ def start_broker(running, data, settings):
     config, log = data.with_suffix(".conf"), data.with_suffix(".log")
     config.write_text(settings)
     with log.open("w") as file:
-        command = ["oxbowd", "--config", config, "--data", data, "--set", UNHURRIED]
+        command = ["oxbowd", "--config", config, "--data", data]
         process = running.enter_context(subprocess.Popen(command, stderr=file, env=environment()))
     running.callback(process.kill)
     wait_for(lambda: "oxbowd.ready" in log.read_text() or process.poll() is not None, "the start", DEADLINE)

@@ -11,7 +11,7 @@ import pytest
 import test_store
 from load import KafkaLoad
 from postgres import program
-from records import create, read, write
+from records import create, write
 from test_rows import before_insert, break_guard, call, connections, expect_advice, open_writer, transaction
 from test_store import PATIENCE
 from waiting import wait_for
@@ -64,8 +64,7 @@ class BrokerWriter(contextlib.ExitStack):
 
     def crash(self):
         assert not self.broker.events("postgres.expired")
-        stored = read(self.broker.restart("kill").bootstrap, "load", KafkaLoad.PARTITIONS)
-        assert KafkaLoad.streams(stored) == KafkaLoad.streams(self.load.consumed)
+        self.load.assert_stored(self.broker.restart("kill").bootstrap)
 
     def write(self, kib=1):
         write(self.broker.bootstrap, "bulk", [{"value": os.urandom(1024)}] * kib)

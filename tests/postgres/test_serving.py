@@ -7,6 +7,7 @@ import pytest
 import test_balancing
 import test_clients
 from bucket_proxy import BucketProxy
+from deviations import BY_NUMBER, Needed, fixed_owners
 from load import KafkaLoad
 from mirroring import Log
 from producers import PARTITIONS, stream
@@ -25,8 +26,7 @@ def assert_stored(brokers, load):
     brokers.stop()
     for member in brokers.members:
         shutil.rmtree(member.data)
-    stored = read(brokers.members[0].start().bootstrap, load.topic, load.PARTITIONS)
-    assert load.streams(stored) == load.streams(load.consumed)
+    load.assert_stored(brokers.members[0].start().bootstrap)
 
 
 def test_scenario_03_java_clients_follow_transfers_between_three_brokers(brokers):
@@ -45,7 +45,7 @@ def test_scenario_03_java_clients_follow_transfers_between_three_brokers(brokers
 
 @pytest.mark.soak
 def test_scenario_03_three_brokers_serve_a_thousand_partitions(brokers):
-    members = brokers.start(3, "bucketRepackIntervalSeconds=600")
+    members = brokers.start(3, "bucketRepackIntervalSeconds=600", BY_NUMBER)
     create(members[0].bootstrap, "wide", 1000)
     records = ({"partition": n % 1000, "value": f"{n:01000}"} for n in range(10000))
     write(members[1].bootstrap, "wide", records, enable_idempotence=True)
@@ -86,6 +86,7 @@ def test_scenario_05_a_frozen_owner_is_fenced_and_joins_again(brokers, bucket):
 
 @pytest.mark.soak
 def test_a_hot_broker_sheds_load(brokers):
+    brokers.settings += (Needed("loadBalancerCPUResourceWeight=0", "only traffic may make a broker hot"),)
     test_balancing.test_hot_broker_sheds_to_a_new_one_after_three_cycles(brokers)
 
 
@@ -101,7 +102,11 @@ def test_a_mirror_is_copied_forwarded_and_promoted(peers, brokers, bucket):
 
 @pytest.mark.soak
 def test_bookkeeper_is_the_storage_until_a_switch_to_the_bucket(peers, zookeeper, brokers, bucket):
-    first, second = brokers.start(2, f"storageUrl={peers.bookkeeper(zookeeper, 'beside-postgres', 3).uri}")
+    first, second = brokers.start(
+        2,
+        f"storageUrl={peers.bookkeeper(zookeeper, 'beside-postgres', 3).uri}",
+        fixed_owners("no Pulsar client may reconnect"),
+    )
     with Loads(first) as loads:
         for destination in (first, second):
             brokers.move(PARTITION, destination)

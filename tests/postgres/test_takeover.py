@@ -5,6 +5,7 @@ import socket
 
 import pytest
 import test_store
+from deviations import Needed
 from load import KafkaLoad
 from records import create, write
 from stores import DEADLINE
@@ -53,7 +54,9 @@ def port():
 
 @pytest.mark.parametrize("victim", ["leader", pytest.param("follower", marks=pytest.mark.soak)])
 def test_killed_broker_is_replaced_and_its_idle_topics_are_loaded(brokers, victim):
-    leader, follower = brokers.start(2, LONG_SESSION, "topicPreloadDelaySeconds=3600")
+    leader, follower = brokers.start(
+        2, LONG_SESSION, Needed("topicPreloadDelaySeconds=3600", "only the takeover may load topics")
+    )
     assert leader.must("GET", "brokers/leaderBroker").json()["brokerId"] == leader.id
     killed, survivor = (leader, follower) if victim == "leader" else (follower, leader)
     create(survivor.bootstrap, "idle", 1)

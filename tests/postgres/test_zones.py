@@ -9,6 +9,7 @@ import records
 from brokers import Member
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
+from deviations import BY_NUMBER, fixed_owners
 from load import KafkaLoad
 from protocol import Connection
 from release_build import release_build
@@ -134,7 +135,7 @@ def test_nothing_is_placed_until_a_consumer_states_its_zone(brokers):
     def plan():
         return first.must("GET", "ownership/balance").json()
 
-    first, *_ = start(brokers, "ab", *QUICK, "loadBalancerSheddingEnabled=false")
+    first, *_ = start(brokers, "ab", *QUICK, fixed_owners("the test reads plans that must not be carried out"))
     create_topics(first)
     read_all(first, "")
     write_until(first, lambda: sum(each["bytesPerSecond"] for each in plan()["brokers"]) > 10_000, "load reports")
@@ -193,8 +194,8 @@ def test_without_zones_shares_are_even_from_two_to_twelve_brokers(brokers):
         count = len(brokers.members)
         return -1 not in shares and len(shares) == count and all(0.8 <= n * count / 144 <= 1.2 for n in shares.values())
 
-    (first,) = brokers.start(1)
+    (first,) = brokers.start(1, BY_NUMBER)
     records.create(first.bootstrap, "wide", 144)
     while len(brokers.members) < 12:
-        brokers.start(1)
+        brokers.start(1, BY_NUMBER)
         wait_for(is_even, f"even shares of {len(brokers.members)} brokers", DEADLINE, 0.3)

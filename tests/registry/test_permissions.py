@@ -6,14 +6,12 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import Brokers
 from certificates import Authority
+from cluster import Cluster
 from confluent_kafka import KafkaError, Producer
+from deviations import fixed_owners
 from issuers import Issuer, Key, openid_settings
 from kafka_security import PASSWORD, oxbow_settings, sasl
-from kafka_variants import start
-from object_stores import MinIO, use_dummy_credentials
-from peers import Peers
 from ports import free_port
 from records import client_config
 from registry import MEDIA_TYPE, RegistryBroker, avro_record, checked_registry, quoted
@@ -116,23 +114,17 @@ def test_every_route_needs_its_permission(secured):
 
 @pytest.fixture
 def brokers(tmp_path):
-    use_dummy_credentials()
-    with Peers(tmp_path / "peers") as peers:
-        bucket = start(peers, MinIO(peers.directory / "minio")).new_bucket()
-        stores = f"metadataStoreUrl={peers.postgres().url()}", f"storageUrl={bucket.uri()}"
-        with Brokers(tmp_path, *stores, "loadBalancerEnabled=false") as cluster:
-            cluster.new_member = RegistryBroker
-            yield cluster
-            cluster.stop()
+    with Cluster(tmp_path) as cluster:
+        cluster.new_member = RegistryBroker
+        yield cluster
 
 
 @pytest.mark.soak
 def test_a_broker_that_is_not_the_owner_checks_the_same(brokers, monkeypatch):
-    plain = RegistryBroker.http
-    monkeypatch.setattr(
-        RegistryBroker, "http", lambda b, m, p, body=None, _=None: plain(b, m, p, body, bearer("admin"))
+    monkeypatch.setattr(RegistryBroker, "headers", bearer("admin"))
+    owner, other = brokers.start(
+        2, *settings(superUserRoles="admin"), fixed_owners("it asks the broker that is not the owner")
     )
-    owner, other = brokers.start(2, *settings(superUserRoles="admin"))
     prepare(other)
     brokers.move("_schemas-partition-0", owner)
     check_every_route(other)

@@ -3,9 +3,9 @@
 import contextlib
 
 import pytest
-from brokers import Brokers, Member
-from kafka_variants import start
-from object_stores import MinIO, use_dummy_credentials
+from cluster import Cluster
+from deviations import settings_of
+from object_stores import use_dummy_credentials
 from peers import Peers
 from sites import Site, introduce, running
 
@@ -67,18 +67,11 @@ def peers(tmp_path_factory):
         yield started
 
 
-class SiteMember(Site, Member):
-    pass
-
-
 @pytest.fixture
-def large_east(peers, tmp_path):
+def large_east(tmp_path):
     """Three brokers on PostgreSQL and a bucket."""
-    bucket = start(peers, MinIO(tmp_path / "minio")).new_bucket()
-    stores = f"metadataStoreUrl={peers.postgres().url(schema='east')}", f"storageUrl={bucket.uri()}"
-    with Brokers(tmp_path, *stores, "bucketFlushIntervalMs=20", "loadBalancerCPUResourceWeight=0") as cluster:
-        cluster.new_member = lambda folder: SiteMember(folder, "east")
+    with Cluster(tmp_path, *settings_of("replication")) as cluster:
+        cluster.new_member = lambda folder: Site(folder, "east")
         cluster.start(3)
         yield cluster
         cluster.members[0].close_client()
-        cluster.stop()

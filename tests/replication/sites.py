@@ -6,7 +6,8 @@ import itertools
 import json
 
 import pulsar
-from oxbowd import SMALL, Broker, end
+from cluster import Node
+from oxbowd import SMALL, end
 from waiting import wait_for
 
 TENANT = "geo"
@@ -14,11 +15,10 @@ SECONDS = 90  # the limit of every wait
 numbers = itertools.count(1)
 
 
-class Site(Broker):
+class Site(Node):
     """A broker of the cluster `name`."""
 
     ready_seconds = http_seconds = SECONDS
-    client_options = {}
 
     def __init__(self, folder, name):
         super().__init__(folder)
@@ -29,8 +29,7 @@ class Site(Broker):
 
     @functools.cached_property
     def client(self):
-        logger = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
-        return pulsar.Client(self.url, operation_timeout_seconds=SECONDS, logger=logger, **self.client_options)
+        return self.access.new_pulsar(self.url, operation_timeout_seconds=SECONDS)
 
     def close_client(self):
         if client := vars(self).pop("client", None):

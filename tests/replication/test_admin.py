@@ -10,11 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pulsar
 import pytest
-from brokers import Brokers, Member
+from cluster import Cluster
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
-from kafka_variants import start
-from object_stores import MinIO
 from rest import topic_path
 from secured import Caller, settings, token
 from sites import SECONDS, TENANT, Site, new_namespace, new_topic, numbered, running
@@ -299,16 +297,10 @@ def test_roles_see_no_token_and_consumers_skip_no_replicator(start_site, down):
     wait_for(lambda: re.search(f"{re.escape(summed)} [23]", root.must("GET", "/metrics").text), "the sum", SECONDS)
 
 
-class SiteMember(Site, Member):
-    pass
-
-
 @pytest.mark.soak
-def test_the_backlog_of_another_broker_counts(peers, tmp_path, down):
-    bucket = start(peers, MinIO(tmp_path / "minio")).new_bucket()
-    stores = f"metadataStoreUrl={peers.postgres().url(schema='removal')}", f"storageUrl={bucket.uri()}"
-    with Brokers(tmp_path, *stores, *SETTINGS, "loadBalancerCPUResourceWeight=0") as cluster:
-        cluster.new_member = lambda folder: SiteMember(folder, "here")
+def test_the_backlog_of_another_broker_counts(tmp_path, down):
+    with Cluster(tmp_path, *SETTINGS) as cluster:
+        cluster.new_member = lambda folder: Site(folder, "here")
         asked, owner = cluster.start(2)
         asked.register(down)
         asked.ctl("tenants", "create", TENANT)
@@ -321,4 +313,3 @@ def test_the_backlog_of_another_broker_counts(peers, tmp_path, down):
             path = f"{topic_path(topic)}/stats"
             wait_for(lambda path=path: "replicationBacklog" not in owner.rest("GET", path).text, command, SECONDS)
         asked.close_client()
-        cluster.stop()

@@ -5,7 +5,6 @@ import json
 import re
 import time
 
-import pulsar
 import pytest
 import secured
 from certificates import Authority
@@ -102,10 +101,6 @@ class SecureSite(Site, TlsBroker):
     def __init__(self, folder, name):
         TlsBroker.__init__(self, folder, Authority(folder / "authority"))
         self.name = name
-        self.client_options = {
-            "authentication": pulsar.AuthenticationToken(ROOT_TOKEN),
-            "tls_trust_certs_file_path": str(self.authority.certificate),
-        }
 
     def register(self, other, **members):
         record = {

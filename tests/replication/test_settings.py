@@ -4,6 +4,7 @@ import signal
 import time
 
 import pytest
+from deviations import Needed
 from sites import SECONDS, new_namespace, new_topic, numbered
 from waiting import wait_for
 
@@ -47,7 +48,7 @@ def test_the_queue_limits_messages_without_a_receipt(new_sites):
 
 
 def test_partitions_are_not_created(new_sites):
-    east, west = new_sites(2, "createTopicToRemoteClusterForReplication=false")
+    east, west = new_sites(2, Needed("createTopicToRemoteClusterForReplication=false", "it is under test"))
     topic = new_topic(east, west)
     east.ctl("topics", "create-partitioned-topic", topic, "-p", 1)
     east.send(topic, [b"m"])
@@ -64,7 +65,11 @@ def test_tls_is_required(new_sites):
 @pytest.mark.parametrize("enabled", [True, False])
 def test_metrics_and_subscriptions_can_be_turned_off(new_sites, enabled):
     value = str(enabled).lower()
-    east, west = new_sites(2, f"replicationMetricsEnabled={value}", f"enableReplicatedSubscriptions={value}")
+    east, west = new_sites(
+        2,
+        Needed(f"replicationMetricsEnabled={value}", "it is under test"),
+        Needed(f"enableReplicatedSubscriptions={value}", "it is under test"),
+    )
     topic = new_topic(east, west)
     west.ctl("topics", "create", topic)
     east.ctl("topics", "create-subscription", topic, "-s", "s", "--replicated")
@@ -78,7 +83,9 @@ def test_snapshots_follow_their_interval_and_timeout(new_sites):
     """With an hour between snapshots, west begins none in the time in which two of east's time out."""
     east, west, north = new_sites(3, timeout := "replicatedSubscriptionsSnapshotTimeoutSeconds=1")
     west.stop()
-    west.start(timeout, "replicatedSubscriptionsSnapshotFrequencyMillis=3600000")
+    west.start(
+        timeout, Needed("replicatedSubscriptionsSnapshotFrequencyMillis=3600000", "only east may begin snapshots")
+    )
     topic = new_topic(east, west, north)
     north.stop()
     for site in (west, east):

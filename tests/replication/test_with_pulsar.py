@@ -10,6 +10,7 @@ import time
 
 import pytest
 import secured
+from deviations import Needed
 from link import Link
 from mirroring import Log
 from peers import Pulsar
@@ -58,7 +59,8 @@ def clusters(clients, peers, tmp_path_factory):
         sites = [PulsarSite(peers.standalone(**SETTINGS))]
         for name in OXBOW_CLUSTERS:
             site = Site(tmp_path_factory.mktemp(name), name)
-            sites.append(stack.enter_context(running(site, *(f"{key}={value}" for key, value in SETTINGS.items()))))
+            settings = (Needed(f"{key}={value}", "it is compared with this Pulsar") for key, value in SETTINGS.items())
+            sites.append(stack.enter_context(running(site, *settings)))
         introduce(*sites)
         yield sites
         sites[0].close_client()

@@ -1,0 +1,28 @@
+#!/usr/bin/env python3
+"""No setting reaches a test unseen: helpers import no test file, and shared fixtures take theirs from one table."""
+
+import json
+import re
+
+import tree
+
+TESTS = tree.TOP / "tests"
+SETTINGS = {key["name"] for key in json.loads((tree.TOP / "spec/config.json").read_text())["keys"]}
+IMPORT = re.compile(r"^ *(?:from|import) (\w+)", re.MULTILINE)
+LITERAL = re.compile(r'"([\w.]+)=[-\w.]+"')
+MAY_IMPORT_TESTS = {"bench/limits.py"}  # it times the steps of one test, and nothing imports it
+
+
+def findings():
+    for path in sorted(TESTS.glob("*/*.py")):
+        name = str(path.relative_to(TESTS))
+        modules = IMPORT.findall(path.read_text())
+        if not path.name.startswith("test_") and name not in MAY_IMPORT_TESTS:
+            yield from (f"tests/{name}: imports {module}" for module in modules if module.startswith("test_"))
+        if path.name == "conftest.py":
+            for file in (each for each in path.parent.glob("*.py") if each == path or each.stem in modules):
+                for setting in sorted(SETTINGS.intersection(LITERAL.findall(file.read_text()))):
+                    yield f"{file.relative_to(tree.TOP)}: sets {setting}"
+
+
+tree.report(list(findings()), "helpers import no test file, and fixtures take settings from tests/lib/deviations.py")
