@@ -8,12 +8,15 @@ import jvm
 
 TOP = Path(__file__).resolve().parents[2]
 BUILD_SECONDS = 3600
+# The commit of each release. Two releases print 0.1.0, and tests build only the later one.
+COMMITS = {"0.1.0": "fe65db3", "0.2.0": "64116136", "0.3.0": "aa7580b1", "0.4.0": "22623385", "0.5.0": "b764260f"}
 
 
-def release_build(commit: str) -> Path:
-    """The build folder, or $OX_RELEASE_BUILD if that is set. Raises PeerError if the release cannot be built."""
+def release_build(release: str) -> Path:
+    """The build folder of a version or a commit, or $OX_RELEASE_BUILD. Raises PeerError if it cannot be built."""
     if named := os.environ.get("OX_RELEASE_BUILD"):
         return Path(named)
+    commit = COMMITS.get(release, release)
     tree = TOP / "build" / f"release-{commit}"
     tree.mkdir(parents=True, exist_ok=True)
     with (tree / "lock").open("w") as lock:

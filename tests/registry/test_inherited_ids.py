@@ -37,7 +37,7 @@ def follow_advice(broker, subject, message):
 @pytest.mark.soak
 def test_an_id_that_was_imported_into_release_0_4_decodes_as_before(new_broker):
     broker, current = new_broker, new_broker.build
-    broker.build = release_build("22623385")
+    broker.build = release_build("0.4.0")
     old = store(broker.start(), "orders-value", FOREIGN)
     record = produce(broker, "orders", PAID, paid="yes")
     broker.stop()

@@ -26,13 +26,11 @@ from forwarding import FIRST_RECORD, Forwarding
 from guest_upgrade import GuestUpgrade
 from layouts import PostgresBed, ZooKeeperBed
 from network import Host
-from release_build import release_build
+from release_build import COMMITS, release_build
 from row_counts import RowCounts
 from runner import SKIP_STATUS
 from testbed import NotYet, require
 
-# What each release's programs print.
-VERSIONS = {"fe65db3": "0.1.0", "64116136": "0.2.0", "aa7580b1": "0.3.0", "22623385": "0.4.0"}
 LIMIT_SECONDS = 3600
 KILLED = "old brokers killed"
 BY_ROWS, RESCUES = "entries acknowledged by rows", "rescues of rows"
@@ -229,23 +227,24 @@ RUNS = {
     "0.2.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade},
     "0.3.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": BucketUpgradeFrom030},
     "0.4.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": FastUpgrade},
+    "0.5.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": FastUpgrade},
 }
 # The arguments of each suite, by the end of its name.
 UPGRADES = {
-    commit if layout == "zookeeper" else f"{commit}.{layout}": [commit, f"--layout={layout}"]
-    for commit, version in VERSIONS.items()
+    version if layout == "zookeeper" else f"{version}.{layout}": [version, f"--layout={layout}"]
+    for version in COMMITS
     for layout in RUNS[version]
 }
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("commit", choices=VERSIONS, help="the release to upgrade from")
+    parser.add_argument("version", choices=COMMITS, help="the release to upgrade from")
     parser.add_argument("--layout", default="zookeeper", help="zookeeper (default), guests or postgresql")
     options = parser.parse_args()
-    commit, layout, runs = options.commit, options.layout, RUNS[VERSIONS[options.commit]]
+    version, layout, runs = options.version, options.layout, RUNS[options.version]
     if layout not in runs:
-        parser.error(f"{commit} has no layout {layout}; choose from {', '.join(runs)}")
+        parser.error(f"{version} has no layout {layout}; choose from {', '.join(runs)}")
 
     def job(folder):
         compile_java(folder)
@@ -254,14 +253,14 @@ def main():
     try:
         if missing := missing_program(layout):
             raise jvm.PeerError(missing)
-        release = release_build(commit)
+        release = release_build(version)
     except (jvm.PeerError, OSError, subprocess.TimeoutExpired) as error:
         print(f"{error}\nrolling upgrade: skipped: {str(error).splitlines()[0]}")
         sys.exit(SKIP_STATUS)
     printed = subprocess.check_output([release / "oxbowd", "--version"], text=True).split()[-1]
-    if printed != VERSIONS[commit]:
-        sys.exit(f"{release} is a build of {printed}, but {commit} prints {VERSIONS[commit]}; check OX_RELEASE_BUILD")
-    conduct(f"rolling upgrade from {commit} with the layout {layout}", job, LIMIT_SECONDS)
+    if printed != version:
+        sys.exit(f"{release} is a build of {printed}, not of {version}; check OX_RELEASE_BUILD")
+    conduct(f"rolling upgrade from {version} with the layout {layout}", job, LIMIT_SECONDS)
 
 
 if __name__ == "__main__":
