@@ -8,11 +8,12 @@ CHECKOUT is a built checkout of the release. The output folder gets:
 - data.tar.xz, a data directory whose broker was killed half-way through a storage switch;
 - embedded.tar.xz and cluster.tar.xz, the installations of release_sites.py, unless they are there already;
 - guest.tar.xz, the Pulsar cluster of release_guest.py, unless it is there already;
-- buckets.tar.xz and rows.tar.xz, those of release_bucket.py and release_rows.py, unless they are there already;
+- buckets.tar.xz, rows.tar.xz and history.tar.xz, those of release_bucket.py, release_rows.py and release_history.py,
+  unless they are there already;
 - interface.txt, one line for each name that programs may depend on;
-- guest-interface.txt, buckets-interface.txt and rows-interface.txt, the same for the answers of those installations.
+- guest-interface.txt and the like, the same for the answers of the last four installations.
 
-VERSION is what the release's programs print. This script needs 0.4.0 or later.
+VERSION is what the release's programs print. This script needs 0.5.0 or later.
 """
 
 import contextlib
@@ -33,6 +34,7 @@ import release_replication
 import release_rescue
 import release_shares
 import release_transactions
+import release_write_back
 import restgen
 from binaries import BUILD
 from mirroring import Log
@@ -41,6 +43,7 @@ from oxbowd import CRASH_STATUS, Broker
 from protocol import MESSAGES, Connection
 from release_bucket import Buckets
 from release_guest import WHOLE, Guest
+from release_history import History
 from release_pulsar import ORDERS, PARTS, PRICES, SETTINGS, call, connect, fill, publish_orders
 from release_rows import Rows
 from release_sites import HERE
@@ -90,6 +93,11 @@ ROWS_ANSWERS = [
     *("fast-writes", "transactions", "metadata/restore-holds", "kafka/groups"),
     *(f"kafka/groups/{release_shares.NAME}{path}" for path in ("", "/configs")),
 ]
+HISTORY_ANSWERS = ["mirrors/old", "mirrors?details=true", "ownership/balance", "kafka/shortfalls"]
+HISTORY_POSTS = {
+    "mirrors/old/demote": {"topics": [release_write_back.PROMOTED], "dryRun": True},
+    "mirrors/old/verify": None,
+}
 BROKER_ID = re.compile(r"127\.0\.0\.1:\d+")
 PROGRAMS = ("oxbowd", "oxbowctl", "oxbow-bench", "oxbow-inspect")
 
@@ -222,6 +230,12 @@ def offered_with_rows(site):
     return merged(rows)
 
 
+def offered_with_history(site):
+    """Like `offered`, for the installation of release_history.py once its write-back has caught up."""
+    release_sites.Mirror(site.east).wait_for_syncs()
+    return merged(answers("history-answer", site.east, HISTORY_ANSWERS, HISTORY_POSTS))
+
+
 def write_interface(file, found):
     lines = [f"{kind}\t{name}\t{' '.join(sorted(details))}".strip() for (kind, name), details in sorted(found.items())]
     file.write_text("\n".join(lines) + "\n")
@@ -246,7 +260,7 @@ def scratch():
 
 def main(checkout, out):
     out.mkdir(parents=True, exist_ok=True)
-    for kind in (release_sites.Embedded, release_sites.Cluster, Guest, Buckets, Rows):
+    for kind in (release_sites.Embedded, release_sites.Cluster, Guest, Buckets, Rows, History):
         if not (out / kind.archive).exists():
             with scratch() as folder, kind(folder) as site:
                 site.record(out)
@@ -262,6 +276,8 @@ def main(checkout, out):
         write_interface(out / "buckets-interface.txt", offered_on_buckets(site))
     with scratch() as folder, Rows(folder) as site:
         write_interface(out / "rows-interface.txt", offered_with_rows(site.open(out)))
+    with scratch() as folder, History(folder) as site:
+        write_interface(out / "history-interface.txt", offered_with_history(site.open(out)))
 
 
 if __name__ == "__main__":

@@ -39,6 +39,7 @@ SETTINGS = (
     "managedLedgerMaxUnackedRangesToPersistInMetadataStore=2",  # the cursor of JOBS needs a ledger
     "defaultRetentionTimeInMinutes=-1",
     "defaultRetentionSizeInMB=-1",
+    f"kafkaOffsetsRetentionMinutes={2**31 - 1}",
     "bucketFlushIntervalMs=10",
     "replicatedSubscriptionsSnapshotFrequencyMillis=50",
 )

@@ -46,7 +46,7 @@ class Rows(Servers):
         until(lambda: probe.write(["probe"]) and self.broker.metrics()[BY_ROWS] > before, "a write by a row")
 
     def fill(self):
-        broker = self.start(self.broker, *self.settings)
+        broker = self.start(self.broker, *self.settings, "transactionMaxTimeoutMs=0")
         Log(broker, "probe").create(1, CONFIGS)
         Log(broker, "events").create(1, CONFIGS).write(records("journal"))
         for feature in FEATURES:

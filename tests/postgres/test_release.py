@@ -4,6 +4,7 @@ import pytest
 import release
 from oxbowd import end
 from release_bucket import Buckets
+from release_history import History
 from release_rows import POLICY_NODE, Rows
 from release_sites import recordings
 
@@ -29,3 +30,22 @@ def test_a_restore_names_the_change_that_the_backup_lacks(recorded, tmp_path):
     with Rows(tmp_path) as site:
         done = site.restore_backup(recorded)
     assert done.returncode == 1 and POLICY_NODE in done.stdout, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("recorded", recordings(History.archive))
+def test_a_write_back_a_demoted_topic_and_long_histories_go_on(recorded, tmp_path):
+    with History(tmp_path) as site:
+        today = release.offered_with_history(site.open(recorded))
+        release.assert_still_offered(recorded / "history-interface.txt", today)
+        site.resume()
+        site.stop()
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("recorded", recordings(History.archive))
+def test_a_restore_finds_the_anchor_and_the_merged_chunk(recorded, tmp_path):
+    with History(tmp_path) as site:
+        site.restore_backup(recorded)
+        site.assert_anchored()
+        site.assert_merged_records()
+        site.stop()

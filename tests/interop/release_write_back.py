@@ -1,0 +1,67 @@
+"""A running write-back and a demoted topic, as stored from 0.5.0 on. After the upgrade, the topics swap their roles."""
+
+import json
+
+from cutover import Cutover
+from mirroring import Log, until
+from release_kafka import CONFIGS, messages
+
+PLAN = "/oxbow/mirrors/old"
+PROMOTED, DEMOTED = "payments", "refunds"  # each has a group of its name
+
+
+def assert_log(broker, topic, count):
+    """Each record's value is its offset."""
+    assert [(m.offset(), int(m.value())) for m in messages(broker, topic)] == [(n, n) for n in range(count)]
+
+
+def await_both(broker, source, topic, count, committed):
+    for server in (broker, source):
+        log = Log(server, topic)
+        until(lambda log=log: (log.offset(), log.committed()) == (count, committed), f"the offsets of {topic}")
+        assert_log(server, topic, count)
+
+
+def fill(broker, source):
+    """Kills the source before the records 10 to 14 of PROMOTED, and before its group's last commit."""
+    mirror = Cutover(broker).create(source)
+    for topic in (PROMOTED, DEMOTED):
+        copy = mirror.add_and_forward(Log(source, topic).create(1, CONFIGS).write(range(5)))
+        mirror.promote(copy, writeBack=True)
+        copy.write(range(5, 10)).commit(7)
+        await_both(broker, source, topic, 10, 7)
+    mirror.demote(Log(broker, DEMOTED))
+    Log(broker, DEMOTED).write(range(10, 15)).commit(12)
+    source.kill()
+    Log(broker, PROMOTED).write(range(10, 15)).commit(12)
+
+
+def assert_stored(node):
+    plan = json.loads(node)
+    flags = "forwarding", "promoted", "writesBack", "demoted"
+    states = {name: {flag for flag in flags if topic.get(flag)} for name, topic in plan["topics"].items()}
+    assert plan["format"] == 5
+    assert states == {PROMOTED: {"forwarding", "promoted", "writesBack"}, DEMOTED: {"forwarding", "demoted"}}, plan
+
+
+def assert_behind(source):
+    """The mirror's broker has not started yet."""
+    assert_log(source, PROMOTED, 10)
+    assert Log(source, PROMOTED).committed() == 7
+
+
+def assert_whole(broker, source, resumed):
+    for topic in (PROMOTED, DEMOTED):
+        await_both(broker, source, topic, *((25, 22) if resumed else (15, 12)))
+    assert Cutover(broker).json("verify")["equal"]
+
+
+def resume(broker, source):
+    mirror, promoted, demoted = Cutover(broker), Log(broker, PROMOTED), Log(broker, DEMOTED)
+    for log in (promoted, demoted):
+        log.write(range(15, 20))
+    assert Log(source, DEMOTED).offset() == 20, "a forwarded record was acknowledged before the source had it"
+    assert mirror.demote(promoted)["topics"] == [PROMOTED]
+    assert mirror.promote(demoted, writeBack=True)["topics"] == [DEMOTED]
+    for log in (promoted, demoted):
+        log.write(range(20, 25)).commit(22)
