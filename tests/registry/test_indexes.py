@@ -258,3 +258,20 @@ def test_a_reader_finds_the_version_of_an_ambiguous_id(shared_broker, topic):
     assert [version_of(reprinted(text)) for text in texts] == [1, 2]
     assert version_of(as_text(order_file())) is None and version_of(encoded(order_file())) is None
     assert post(shared_broker, topic, reprinted(AMBIGUOUS))["error_code"] == 40403
+
+
+@pytest.mark.parametrize("seeds", [range(3), pytest.param(range(3, 40), marks=pytest.mark.soak)])
+def test_every_client_finds_a_schema_whose_records_are_top_level_messages(shared_broker, seeds):
+    for seed, spells_entries, has_custom in itertools.product(seeds, (True, False), (True, False)):
+        file, subject = generate(seed), f"top-{seed}-{spells_entries}-{has_custom}"
+        number = store(shared_broker, subject, as_text(file, spells_entries, has_custom))
+        shared_broker.registry("PUT", f"/config/{subject}", {"topLevelMessagesOnly": True}).ok()
+        for request, _ in writers(file):
+            if has_custom or " " not in request[0]:
+                assert post(shared_broker, subject, *request).get("id") == number, (subject, request)
+
+
+def test_an_ambiguous_id_is_given_to_producers_of_top_level_messages(shared_broker, topic):
+    old = store(shared_broker, topic, AMBIGUOUS)
+    shared_broker.ctl("registry", "set-top-level-only", topic, "--enable")
+    assert {post(shared_broker, topic, *request)["id"] for request, _ in writers(order_file())} == {old}

@@ -11,6 +11,9 @@
 
 #define GLOBAL_CONTEXT ":.__GLOBAL:" // its config and mode are the fallback for all contexts
 
+// A member of a config: the operator states that no Protobuf record of the subject is a nested message.
+#define CONFIG_TOP_LEVEL_ONLY "topLevelMessagesOnly"
+
 // Confluent's error codes. The first three digits are the HTTP status.
 enum decision_error {
     ERROR_BAD_REQUEST = 400,
@@ -193,8 +196,13 @@ struct match {
     int32_t stated_version; // the request's own, as opposed to an inherited one
     bool with_deleted;
     bool is_latest_only;
-    bool can_store; // so a schema with more options than one that was registered here is another schema
+    bool is_top_level_only; // the sender writes no nested message with the id, so their indexes may differ
+    bool can_store;         // so a schema with more options than one that was registered here is another schema
 };
+
+// True if a schema imports the subject under its own name, which ends in ".proto". Serializers need only the version of
+// such a subject, and write no record with its id.
+bool decision_is_import(struct catalog_subject *s);
 
 // The subject's version with the same schema in any layout. NULL if there is none, or if the decision is settled.
 struct catalog_version *decision_match(struct ox_registry_decision *d, const struct match *match);

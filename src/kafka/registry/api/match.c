@@ -117,21 +117,40 @@ bool decision_is_ambiguous(struct ox_registry_decision *d, struct catalog_schema
     return match_ambiguity(d, schema) >= OX_FORMAT_UNREADABLE;
 }
 
+// A copy of the schema, as if a sender with this way of counting had sent it.
+static struct catalog_schema *match_dup_counted(const struct ox_registry_decision *d,
+                                                const struct catalog_schema *schema, enum ox_format_counting counting)
+{
+    json_auto_t *value = catalog_schema_dup_members(schema);
+    json_object_set_new(value, "schemaType", json_string(schema->type));
+    json_object_set_new(value, "schema", json_stringn_nocheck(schema->text, schema->text_len));
+    struct catalog_schema *copy = catalog_schema_new(d->name, value);
+    if (copy)
+        copy->counting = counting;
+    return copy;
+}
+
+static enum ox_format_style match_identity(const struct match *m)
+{
+    return m->style == OX_FORMAT_NORMALIZED ? OX_FORMAT_IDENTITY_NORMALIZED : OX_FORMAT_IDENTITY;
+}
+
+static enum ox_format_style match_reduced(const struct match *m)
+{
+    return m->style == OX_FORMAT_NORMALIZED ? OX_FORMAT_REDUCED_NORMALIZED : OX_FORMAT_REDUCED;
+}
+
 // True if the schema is a version's text as a sender with this way of counting means it.
 static bool match_counted(struct ox_registry_decision *d, const struct match *m, const struct catalog_version *v,
                           enum ox_format_counting counting)
 {
-    enum ox_format_style identity = m->style == OX_FORMAT_NORMALIZED ? OX_FORMAT_IDENTITY_NORMALIZED : OX_FORMAT_IDENTITY;
-    json_auto_t *value = decision_describe(v);
+    enum ox_format_style identity = match_identity(m);
     OX_CLEANUP(catalog_schema_unref)
-    struct catalog_schema *copy = catalog_schema_new(d->name, value);
-    if (copy)
-        copy->counting = counting;
+    struct catalog_schema *copy = match_dup_counted(d, v->schema, counting);
     return copy && match_prints_alike(d, m, identity, &(struct catalog_version){.schema = copy}, identity);
 }
 
-// Serializers name the subject of an import after its file. They need only its version, and write no record with its id.
-static bool subject_is_import(struct catalog_subject *s)
+bool decision_is_import(struct catalog_subject *s)
 {
     OX_LIST_EACH_OF(&s->referrers, struct catalog_reference, link, r)
         if (ox_ends_with(r->name, ".proto") && strcmp(r->name, s->name + catalog_context_len(s->name)) == 0)
@@ -142,7 +161,7 @@ static bool subject_is_import(struct catalog_subject *s)
 // The answer of release 0.4.0, where it cannot make a reader take a record for another type.
 static struct catalog_version *match_harmless(struct ox_registry_decision *d, const struct match *m)
 {
-    bool is_import = subject_is_import(d->subject);
+    bool is_import = decision_is_import(d->subject);
     struct catalog_version *found = NULL;
     for (size_t i = 0; (is_import || !m->can_store) && i < d->subject->count; i++) {
         struct catalog_version *v = d->subject->versions[i];
@@ -160,9 +179,7 @@ static struct catalog_version *match_harmless(struct ox_registry_decision *d, co
 
 static struct catalog_version *match_stored(struct ox_registry_decision *d, const struct match *m, bool is_reduced)
 {
-    bool normalizes = m->style == OX_FORMAT_NORMALIZED;
-    enum ox_format_style identity = normalizes ? OX_FORMAT_IDENTITY_NORMALIZED : OX_FORMAT_IDENTITY;
-    enum ox_format_style reduced = normalizes ? OX_FORMAT_REDUCED_NORMALIZED : OX_FORMAT_REDUCED;
+    enum ox_format_style identity = match_identity(m), reduced = match_reduced(m);
     struct catalog_version *found = NULL;
     for (size_t i = 0; i < d->subject->count; i++) {
         struct catalog_version *v = d->subject->versions[i];
@@ -175,6 +192,30 @@ static struct catalog_version *match_stored(struct ox_registry_decision *d, cons
     return decision_is_settled(d) ? NULL : found;
 }
 
+// The version that would match if neither side counted the entries of maps. Those change no index of a top-level message.
+static struct catalog_version *match_top_level(struct ox_registry_decision *d, const struct match *m)
+{
+    OX_CLEANUP(catalog_schema_unref)
+    struct catalog_schema *sent = match_dup_counted(d, m->schema, OX_FORMAT_COUNTS_NONE);
+    const struct match uncounted = {.schema = sent};
+    struct catalog_version *whole = NULL, *reduced = NULL;
+    for (size_t i = 0; sent && i < d->subject->count; i++) {
+        struct catalog_version *v = d->subject->versions[i];
+        if (!match_is_candidate(m, v) || !match_prints_alike(d, m, OX_FORMAT_OUTLINE, v, OX_FORMAT_OUTLINE))
+            continue;
+        OX_CLEANUP(catalog_schema_unref)
+        struct catalog_schema *stored = match_dup_counted(d, v->schema, OX_FORMAT_COUNTS_NONE);
+        const struct catalog_version copy = {.schema = stored};
+        if (stored && match_prints_alike(d, &uncounted, match_identity(m), &copy, match_identity(m)))
+            whole = v;
+        else if (stored && match_prints_alike(d, &uncounted, match_reduced(m), &copy, match_identity(m)))
+            reduced = v;
+    }
+    if (decision_is_settled(d))
+        return NULL;
+    return whole ? whole : reduced;
+}
+
 static bool match_is_protobuf(const struct match *m)
 {
     return strcmp(m->schema->type, "PROTOBUF") == 0;
@@ -184,7 +225,11 @@ static bool match_is_protobuf(const struct match *m)
 static struct catalog_version *match_loosely(struct ox_registry_decision *d, const struct match *m)
 {
     struct catalog_version *v = match_harmless(d, m);
-    return v || decision_is_settled(d) ? v : match_stored(d, m, true);
+    if (!v && !decision_is_settled(d))
+        v = match_stored(d, m, true);
+    if (!v && !decision_is_settled(d) && m->is_top_level_only)
+        v = match_top_level(d, m);
+    return v;
 }
 
 struct catalog_version *decision_match(struct ox_registry_decision *d, const struct match *m)
@@ -239,7 +284,7 @@ const struct catalog_version *decision_match_outline(struct ox_registry_decision
 
 bool decision_lacks_successor(struct ox_registry_decision *d, const struct catalog_version *v)
 {
-    if (v->is_deleted || subject_is_import(v->subject))
+    if (v->is_deleted || decision_is_import(v->subject))
         return false;
     const struct match m = {.schema = v->schema};
     for (size_t i = v->subject->count; v->subject->versions[--i] != v;) {

@@ -220,7 +220,9 @@ void decide_look_up(struct ox_registry_decision *d)
     bool with_deleted = decision_flag(d, "deleted");
     if (!decision_need_subject(d, with_deleted) || !proposal_init(d, &p))
         return;
-    decision_answer_version(d, proposal_match(d, &p, (struct match){.with_deleted = with_deleted}, true));
+    bool has_no_nested_records = ox_json_true(p.config, CONFIG_TOP_LEVEL_ONLY) || decision_is_import(d->subject);
+    struct match wanted = {.with_deleted = with_deleted, .is_top_level_only = has_no_nested_records && !with_deleted};
+    decision_answer_version(d, proposal_match(d, &p, wanted, true));
     if (decision_is_settled(d) || !decision_task_succeeded(d, decision_print(d, p.schema, p.style, false)))
         return;
     struct match m = {p.schema, .stated_version = p.schema->stated_version, .with_deleted = with_deleted};
@@ -236,6 +238,9 @@ void decide_look_up(struct ox_registry_decision *d)
                     "could take a record for another type; ",
                     near->number, near->schema->id);
         decision_add_remedy(&cause, near, decision_is_ambiguous(d, near->schema));
+        if (!has_no_nested_records)
+            ox_str_adds(&cause, ". If no record of this subject is a nested message, you can instead run: "
+                                "oxbowctl registry set-top-level-only SUBJECT --enable");
     }
     if (!decision_is_settled(d))
         decision_fail(d, ERROR_NO_SCHEMA, "Schema not found%s", ox_str_get(&cause));

@@ -71,7 +71,7 @@ static json_t *config_dup(json_t *stored)
 
 json_t *decision_dup_config(const struct ox_catalog *c, const char *subject)
 {
-    static const char *const merged[] = {"normalize", "compatibilityGroup", "validateNewSchemas"};
+    static const char *const merged[] = {"normalize", "compatibilityGroup", "validateNewSchemas", CONFIG_TOP_LEVEL_ONLY};
     json_t *own = setting_find_own(c, subject, CATALOG_CONFIG), *global = setting_find_own(c, "", CATALOG_CONFIG);
     json_t *config = config_dup(own ? own : setting_find_inherited(c, subject, CATALOG_CONFIG));
     for (size_t i = 0; own && i < OX_COUNT(merged); i++)
@@ -146,6 +146,8 @@ static bool config_check_member(struct ox_registry_decision *d, const char *name
         return decision_need_valid_contract(d, NULL, value);
     if (strcmp(name, "compatibilityGroup") == 0 && json_is_string(value))
         return true;
+    if (strcmp(name, CONFIG_TOP_LEVEL_ONLY) == 0 && json_is_boolean(value))
+        return true;
     OX_CLEANUP(ox_str_fini)
     struct ox_str pair = {0};
     ox_str_addf(&pair, "%s=", name);
@@ -169,10 +171,17 @@ static bool config_update(struct ox_registry_decision *d, json_t *config, const 
     return !decision_is_settled(d);
 }
 
+// As with Confluent, a subject's first config replaces the inherited one. That must not come as a side effect of Oxbow's
+// own member: a subject would go from the registry's FULL to BACKWARD, and lose its default rules.
+static json_t *config_new_first(const struct ox_registry_decision *d)
+{
+    return catalog_member(d->body, CONFIG_TOP_LEVEL_ONLY) ? decision_dup_config(d->catalog, d->name) : json_object();
+}
+
 void decide_put_config(struct ox_registry_decision *d)
 {
     json_t *old = setting_find_own(d->catalog, d->name, CATALOG_CONFIG);
-    json_auto_t *config = old ? json_copy(old) : json_object();
+    json_auto_t *config = old ? json_copy(old) : config_new_first(d);
     // If a client returns what it has read with a new `compatibility`, then that one counts.
     bool has_new_level = catalog_member(d->body, "compatibility") != NULL;
     OX_JSON_MEMBERS(d->body, name, value)
