@@ -227,7 +227,7 @@ def test_a_held_write_succeeds_at_its_first_attempt(kafka, mirror, source, copy,
 
 def test_the_commands_show_the_write_back_and_reverse_it(broker, mirror, source, copy):
     copy.commit(7, metadata="note")
-    mirror.wait_for_topic(copy, writeBack={"lag": 0, "lagMs": 0, "stopped": False})
+    mirror.wait_for_topic(copy, writeBack={"lag": 0, "lagMs": 0, "stopped": False, "lagging": False})
     assert f"{copy.name} 0 10 10 0 0.0 WRITING-BACK" in " ".join(mirror.ctl("describe").split())
     assert "write-back old: to" in " ".join(broker.ctl("status", status=None).output.split())
     for words in (["delete"], ["delete", "--force"], ["add", "--topics", copy.name, "--truncate"]):

@@ -368,7 +368,7 @@ class WriteBack(Feature):
 
     def await_effect(self):
         if self.source.upstream:
-            self.mirror.wait_for_topic(self.copy, writeBack={"lag": 0, "lagMs": 0, "stopped": False})
+            self.mirror.wait_for_topic(self.copy, writeBack={"lag": 0, "lagMs": 0, "stopped": False, "lagging": False})
 
     def take_over(self):
         self.await_effect()
