@@ -8,6 +8,7 @@ Sides:
 Parts:
   compare    the sides take turns at the cases below
   sustained  four producers with batches of 1 MB send 50 MB/s to the side oxbow; this needs 10 GB of memory
+  commits    a librdkafka member of each group protocol commits 1,000 times a second to the side off, without waiting
 Cases:
   commit       commitSync in a loop
   send         send().get() in a loop
@@ -49,6 +50,7 @@ from beside_pulsar import SCRATCH, TICK, Bench, Medians, Results, cpu_seconds, r
 from binaries import BUILD  # noqa: E402
 from brokers import Brokers, Member  # noqa: E402
 from buckets import CACHE, DELAYS  # noqa: E402
+from committers import HeartbeatWaits, commit_each  # noqa: E402
 from confluent_kafka.admin import NewTopic  # noqa: E402
 from kafka_as_shipped import start_kafka_cluster  # noqa: E402
 from memory_bucket import MemoryBucket  # noqa: E402
@@ -56,6 +58,7 @@ from object_stores import use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
 from perf_tools import PAYLOAD  # noqa: E402
 from postgres import NEWEST, Postgres  # noqa: E402
+from records import create, write  # noqa: E402
 from release_build import release_build  # noqa: E402
 from server import announce  # noqa: E402
 from transfers import print_warnings, progress  # noqa: E402
@@ -106,6 +109,7 @@ SUSTAINED_CONFIGS = {"retention.bytes": str(160 << 20), "segment.bytes": str(128
 AGED_CONFIGS = SUSTAINED_CONFIGS | {"segment.ms": "60000"}
 LARGE_BATCHES = "batch.size=1000000 linger.ms=100"
 SAMPLES = 60
+COMMIT_RATE, HEARTBEAT_MS_MAX = 1000, 1000
 LOOP_SECONDS_MAX = 10  # of the cases that do one operation at a time
 
 
@@ -385,8 +389,23 @@ def sustained(bench: Bench, clients: Clients) -> None:
     print_costs({"sustained, oxbow": results})
 
 
+def commits(bench: Bench, _: Clients) -> None:
+    count = bench.args.commits
+    with clusters(["off"], *bench.args.set) as (side,):
+        create(side.bootstrap, "read", 1)
+        write(side.bootstrap, "read", [{"value": b"x"}] * count)
+        for kind in ("classic", "consumer"):
+            waits, what = HeartbeatWaits(), f"{COMMIT_RATE:,} commits/s with group.protocol={kind}"
+            got = commit_each(side.bootstrap, "read", kind, count, COMMIT_RATE, group_protocol=kind, **waits.options)
+            holds, detail = len(got.offsets) == count and not got.errors, f"in {got.seconds:.1f} s"
+            bench.row(f"{what}: succeeded", f"{count:,}", f"{len(got.offsets):,}", holds, detail)
+            ms, target = max(waits.ms), f"<= {HEARTBEAT_MS_MAX:,}"
+            detail = f"median {statistics.median(waits.ms):.0f} of {len(waits.ms)}"
+            bench.row(f"{what}: longest heartbeat, ms", target, f"{ms:.0f}", ms <= HEARTBEAT_MS_MAX, detail)
+
+
 def main() -> None:
-    parts, sides = {"compare": compare, "sustained": sustained}, ["oxbow", "kafka", "off"]
+    parts, sides = {"compare": compare, "sustained": sustained, "commits": commits}, ["oxbow", "kafka", "off"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
     parser.add_argument("--sides", nargs="+", choices=[*sides, "upgraded"], default=sides)
@@ -399,6 +418,7 @@ def main() -> None:
     parser.add_argument("--wait", action="store_true", help="wait for Enter between the warm-up and the rounds")
     parser.add_argument("--minutes", type=float, default=10, help="length of the part sustained")
     parser.add_argument("--mb-per-second", type=float, default=50, help="load of the part sustained")
+    parser.add_argument("--commits", type=int, default=20_000, help="of each member in the part commits")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of Oxbow's brokers")
     bench = Bench(parser.parse_args())
     announce("The clients", {}, shipped.KAFKA_TOOL_JVM)

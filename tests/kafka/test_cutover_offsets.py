@@ -7,6 +7,7 @@ import struct
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from committers import commit_each
 from confluent_kafka import Producer
 from cutover import Cutover
 from mirroring import Log, until
@@ -186,3 +187,12 @@ def test_a_group_with_a_member_on_each_cluster_skips_no_record_of_the_new_topic(
         assert 121 not in {source.committed(partition=p) for p in (0, 1)}
         mirror.ctl("update", "--config", "mirror.metadata.refresh.interval.ms=200")
         until(lambda: poll() and new <= read, "all new records")
+
+
+def test_a_member_that_commits_after_each_record_keeps_its_partitions(broker, kafka, topic, monkeypatch):
+    """One commit after another would take 20 seconds."""
+    source = Log(kafka, topic).create().write(range(100))
+    Cutover(broker).create(kafka.link).add_and_forward(source)
+    monkeypatch.setattr(kafka.link, "delay", 0.1)
+    got = commit_each(broker.bootstrap, topic, topic, 100, 200, session_timeout_ms=6000, heartbeat_interval_ms=500)
+    assert (got.errors, got.offsets, source.committed()) == ([], list(range(1, 101)), 100)

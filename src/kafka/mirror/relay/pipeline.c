@@ -1,11 +1,13 @@
 // pipeline.c - lets the consecutive commits of a connection be on their way to the source together.
 //
-// They leave in order on one connection, and are stored here in the same order. Each needs a Metadata call that began
+// They reach it in order, and are stored here in the same order. Each needs a Metadata call that began
 // after it arrived (incarnations.h). For example, commit 1 makes its own call while 2 and 3 arrive. Once 1 has left, 2 makes
-// one call for itself and 3, and both leave without waiting for the answer to 1.
+// one call for itself and 3, and they leave together.
 #include <string.h>
 
 #include "kafka/mirror/relay/request.h"
+
+#define COMMITS_MAX 512u // of one pipeline; a promotion has to wait until the source has served them
 
 // It exists while it has commits.
 struct pipeline {
@@ -16,7 +18,8 @@ struct pipeline {
     struct ox_list waiters;  // other requests of the connection
     struct incarnations topics;
     size_t covered; // how many of `unsent` that call was made for
-    unsigned lane;  // 0 before the first commit leaves
+    unsigned lane;  // 0 before the second commit leaves
+    bool has_sent;
 };
 
 static struct pipeline *pipeline_find(const struct relay *v)
@@ -58,14 +61,20 @@ static void pipeline_start_next(struct routed_call *routed)
         ox_seq_wake(&CONTAINER_OF(ox_list_first(&p->unsent), struct relay, unsent)->seq, OX_OK);
 }
 
+// Kafka serves one request at a time on a connection, so a stream of commits gets its own, as it would without the relay.
+// Most commits come alone, so the first takes a shared one, and the second waits for its answer.
 static ox_step pipeline_send(struct ox_seq *s)
 {
     struct relay *v = relay_of(s);
     struct pipeline *p = v->pipeline;
     if (p->topics.routed.op.err)
         return relay_fail(v, OX_KAFKA_COORDINATOR_NOT_AVAILABLE);
-    if (!p->lane)
-        p->lane = route_take_lane(v->all->relays, false);
+    if (p->has_sent && !p->lane) {
+        if (pipeline_oldest(p) != v)
+            return OX_SLEEP(s, OX_FOREVER, pipeline_send);
+        p->lane = route_take_lane(v->all->relays, true);
+    }
+    p->has_sent = true;
     v->routed.lane = p->lane;
     v->routed.queued = pipeline_start_next;
     return OX_GOTO(s, relay_call);
@@ -109,7 +118,8 @@ ox_step pipeline_join(struct relay *v)
     v->pipeline = p;
     ox_list_push_back(&p->unsent, &v->unsent);
     ox_list_push_back(&p->unstored, &v->unstored);
-    group_call_unblock(v->group);
+    if (p->unstored.count < COMMITS_MAX)
+        group_call_unblock(v->group);
     return OX_GOTO(&v->seq, pipeline_identify);
 }
 
@@ -145,8 +155,10 @@ void pipeline_leave(struct relay *v)
     }
     v->pipeline = NULL;
     ox_list_remove(&p->unstored, &v->unstored);
-    if (ox_list_empty(&p->unstored))
+    if (ox_list_empty(&p->unstored)) {
         pipeline_free(v->all->relays, p);
-    else
-        ox_seq_wake(&pipeline_oldest(p)->seq, OX_OK);
+        return;
+    }
+    ox_seq_wake(&pipeline_oldest(p)->seq, OX_OK);
+    group_call_unblock(CONTAINER_OF(ox_list_last(&p->unstored), struct relay, unstored)->group);
 }

@@ -1,7 +1,8 @@
 // commits_test.c - a consumer commits in every millisecond, with 30 ms to the source and a storage as slow as a bucket.
-#include "kafka/groups/model/offsets.h"
+#include "kafka/groups/offsets/handlers.h"
 #include "kafka/groups/rig_test.h"
 #include "kafka/mirror/promote/promotion.h"
+#include "kafka/mirror/relay/route.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 
 enum { COMMITS = 1000, BETWEEN_FETCHES = 400 };
@@ -106,6 +107,46 @@ static void test_a_shared_metadata_call_has_the_topics_of_all_its_commits(void *
     assert_int_equal(stored_offset(a, "t"), 19);
 }
 
+static void test_streams_of_commits_hold_up_no_other_client_at_the_source(void **state)
+{
+    PAIR;
+    static const struct ox_kafka_handler as_in_kafka = {OX_KAFKA_API_OFFSET_COMMIT, groups_handle_offset_commit,
+                                                        OX_KAFKA_ALONE};
+    begin(a, b);
+    override(a, &as_in_kafka);
+    a->rig.on_place = slow_appends;
+    for (size_t client = 0; client < KAFKA_CLIENTS; client++)
+        for (int i = 0; i < 40; i++)
+            send_commit(b, client, "", -1, "t", (struct oxk_offset_commit_request_partition){0});
+    pass(b, 2000);
+    struct routed_call other = {.mirror = "m",
+                                .key = "g",
+                                .call.key = OX_KAFKA_API_API_VERSIONS,
+                                .request = &OX_KAFKA_DEFAULTS(oxk_api_versions_request)};
+    uint64_t began_ns = ox_now_ns(b->rig.loop);
+    rig_op(&b->rig, &other.op);
+    route_call(b->kafka.mirrors, &other);
+    assert_err(rig_wait(&b->rig, &other.op), OK);
+    ox_kafka_call_fini(&other.call.call);
+    assert_in_range(ox_now_ns(b->rig.loop) - began_ns, 0, 200 * OX_MS);
+}
+
+static void test_a_burst_waits_in_its_connection(void **state)
+{
+    PAIR;
+    struct ox_kafka_call *last = NULL;
+    size_t most = 0;
+    begin(a, b);
+    b->rig.on_place = NULL;
+    a->rig.on_place = slow_appends;
+    for (int i = 2000; i > 0; i--)
+        last = commit(b, "t", i);
+    for (; ox_op_pending(&last->op); pass(b, 10))
+        most = OX_MAX(most, b->kafka.mirrors->relays->active.count);
+    assert_in_range(most, 512, 600);
+    assert_int_equal(stored_offset(a, "t"), 1);
+}
+
 static void test_a_broken_link_fails_only_the_commits_under_way(void **state)
 {
     PAIR;
@@ -165,6 +206,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_relayed_commits_overlap_in_order_and_share_their_metadata_calls),
         PAIR_TEST(test_a_shared_metadata_call_has_the_topics_of_all_its_commits),
+        PAIR_TEST(test_streams_of_commits_hold_up_no_other_client_at_the_source),
+        PAIR_TEST(test_a_burst_waits_in_its_connection),
         PAIR_TEST(test_a_broken_link_fails_only_the_commits_under_way),
         PAIR_TEST(test_commits_for_a_silent_source_time_out_together),
         PAIR_TEST(test_a_broker_stops_with_commits_under_way),
