@@ -206,7 +206,7 @@ def main() -> None:
     parser.add_argument("--partitions", type=int, default=100, help="size of the smaller promotion")
     parser.add_argument("--seconds", type=float, default=8, help="of load before a measurement, and of one of latency")
     parser.add_argument("--records", type=int, default=750_000, help="of one measurement of throughput")
-    parser.add_argument("--commits", type=int, default=5000, help="of one measurement of commits")
+    parser.add_argument("--commits", type=int, default=3000, help="of one measurement of commits")
     parser.add_argument("--warmup", type=float, default=25, help="seconds of load for Kafka's JIT compiler; 0: none")
     bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
     work = tempfile.TemporaryDirectory(dir=SCRATCH)

@@ -11,6 +11,8 @@
 struct world {
     struct kafka_world w;
     uint64_t write_ms, open_ms;
+    bool unloads; // in the middle of stream_commits
+    struct ox_op unload;
     enum ox_err next_write;
     struct ox_kafka_txn_check *check;
     const char *member;
@@ -158,6 +160,11 @@ static size_t stream_commits(struct world *t)
     for (int i = 0; i < 1000; i++) {
         commits[i] = commit(t, i + 1);
         fetches[i] = fetch(t);
+        if (t->unloads && i == 300) {
+            rig_op(&t->w.rig, &t->unload);
+            ox_topic_unload(&t->w.rig.shard, &t->unload,
+                            t->w.kafka.groups->coordinator.logs.names[ox_state_partition("g")].full);
+        }
         pass_ms(t, 1);
     }
     pass_ms(t, 5000);
@@ -178,6 +185,14 @@ static void test_commits_keep_their_order_while_the_log_loads(void **state)
     struct world *t = *state;
     t->open_ms = 50;
     kafka_world_crash(&t->w);
+    assert_int_equal(stream_commits(t), 0);
+}
+
+static void test_commits_keep_their_order_while_the_log_is_unloaded(void **state)
+{
+    struct world *t = *state;
+    t->open_ms = 50;
+    t->unloads = true;
     assert_int_equal(stream_commits(t), 0);
 }
 
@@ -275,6 +290,7 @@ int main(void)
         TEST(test_the_requests_of_a_member_with_epochs_overlap),
         TEST(test_each_commit_is_checked_at_its_place_in_the_order),
         TEST(test_commits_keep_their_order_while_the_log_loads),
+        TEST(test_commits_keep_their_order_while_the_log_is_unloaded),
         TEST(test_a_failed_write_fails_the_commits_in_flight_and_no_later_one),
         TEST(test_commits_outlive_their_connection),
         TEST(test_no_commit_overtakes_one_that_waits_for_its_transaction_coordinator),
