@@ -11,11 +11,10 @@
 
 // It exists while it has commits.
 struct pipeline {
-    struct ox_map_node by_peer;
-    char *peer;
-    struct ox_list unsent;   // only the first is running
-    struct ox_list unstored; // includes those
-    struct ox_list waiters;  // other requests of the connection
+    struct ox_map_node by_session; // a peer's address can be used again while its closed connection still has commits
+    struct ox_list unsent;         // only the first is running
+    struct ox_list unstored;       // includes those
+    struct ox_list waiters;        // see pipeline_find_waiters
     struct incarnations topics;
     size_t covered; // how many of `unsent` that call was made for
     unsigned lane;  // 0 before the second commit leaves
@@ -24,7 +23,8 @@ struct pipeline {
 
 static struct pipeline *pipeline_find(const struct relay *v)
 {
-    return CONTAINER_OR_NULL(ox_map_find_str(&v->all->relays->pipelines, v->r->peer), struct pipeline, by_peer);
+    return CONTAINER_OR_NULL(ox_map_find_u64(&v->all->relays->pipelines, (uintptr_t)v->r->session), struct pipeline,
+                             by_session);
 }
 
 static struct relay *pipeline_oldest(struct pipeline *p)
@@ -32,11 +32,32 @@ static struct relay *pipeline_oldest(struct pipeline *p)
     return CONTAINER_OR_NULL(ox_list_first(&p->unstored), struct relay, unstored);
 }
 
+static const char *commit_member(const struct relay *v)
+{
+    return ((const struct oxk_offset_commit_request *)v->r->body)->member_id;
+}
+
+// After a reconnect, the source may still be serving the client's earlier commits, which would take the offset back. A
+// connection that is not being read shows its end late, so the member's id counts too.
+static struct pipeline *pipeline_find_former(const struct relay *v)
+{
+    OX_MAP_EACH_OF(&v->all->relays->pipelines, struct pipeline, by_session, p) {
+        const struct relay *oldest = pipeline_oldest(p);
+        if (strcmp(v->group->group_id, oldest->group->group_id) != 0)
+            continue;
+        if (oldest->r->canceled || (*commit_member(v) && strcmp(commit_member(v), commit_member(oldest)) == 0))
+            return p;
+    }
+    return NULL;
+}
+
 struct ox_list *pipeline_find_waiters(const struct relay *v, const struct mirror *mirror)
 {
     struct pipeline *p = pipeline_find(v);
-    if (!p)
-        return NULL;
+    if (!p) {
+        p = v->api->overlaps && mirror ? pipeline_find_former(v) : NULL;
+        return p ? &p->waiters : NULL;
+    }
     const struct relay *oldest = pipeline_oldest(p);
     bool may_join = v->api->overlaps && mirror && strcmp(mirror->name, oldest->routed.mirror) == 0 &&
                     strcmp(v->group->group_id, oldest->group->group_id) == 0;
@@ -54,9 +75,9 @@ static void pipeline_start_next(struct routed_call *routed)
 {
     struct relay *v = CONTAINER_OF(routed, struct relay, routed);
     struct pipeline *p = v->pipeline;
-    OX_ASSERT(ox_list_first(&p->unsent) == &v->unsent && p->covered > 0);
+    OX_ASSERT(ox_list_first(&p->unsent) == &v->unsent);
     ox_list_remove(&p->unsent, &v->unsent);
-    p->covered--;
+    p->covered -= p->covered > 0;
     if (!ox_list_empty(&p->unsent))
         ox_seq_wake(&CONTAINER_OF(ox_list_first(&p->unsent), struct relay, unsent)->seq, OX_OK);
 }
@@ -67,7 +88,7 @@ static ox_step pipeline_send(struct ox_seq *s)
 {
     struct relay *v = relay_of(s);
     struct pipeline *p = v->pipeline;
-    if (p->topics.routed.op.err)
+    if (p->topics.routed.op.err || v->r->canceled)
         return relay_fail(v, OX_KAFKA_COORDINATOR_NOT_AVAILABLE);
     if (p->has_sent && !p->lane) {
         if (pipeline_oldest(p) != v)
@@ -86,7 +107,7 @@ static ox_step pipeline_identify(struct ox_seq *s)
     struct pipeline *p = v->pipeline;
     if (ox_list_first(&p->unsent) != &v->unsent)
         return OX_SLEEP(s, OX_FOREVER, pipeline_identify);
-    if (p->covered)
+    if (p->covered || v->r->canceled)
         return OX_GOTO(s, pipeline_send);
     OX_CLEANUP(notes_fini)
     struct ox_map wanted = {0};
@@ -109,11 +130,10 @@ ox_step pipeline_join(struct relay *v)
     struct pipeline *p = pipeline_find(v);
     if (!p) {
         p = ox_malloc(sizeof *p);
-        p->peer = ox_strdup(v->r->peer);
         ox_list_init(&p->unsent);
         ox_list_init(&p->unstored);
         ox_list_init(&p->waiters);
-        ox_map_put_str(&v->all->relays->pipelines, &p->by_peer, p->peer);
+        ox_map_put_u64(&v->all->relays->pipelines, &p->by_session, (uintptr_t)v->r->session);
     }
     v->pipeline = p;
     ox_list_push_back(&p->unsent, &v->unsent);
@@ -136,9 +156,8 @@ static void pipeline_free(struct relays *all, struct pipeline *p)
     ox_op_finish_all(&p->waiters, OX_OK);
     if (p->lane)
         route_release_lane(all, p->lane);
-    ox_map_remove(&all->pipelines, &p->by_peer);
+    ox_map_remove(&all->pipelines, &p->by_session);
     incarnations_fini(&p->topics);
-    ox_free(p->peer);
     ox_free(p);
 }
 
@@ -149,7 +168,7 @@ void pipeline_leave(struct relay *v)
         return;
     if (ox_link_linked(&v->unsent)) {
         pipeline_start_next(&v->routed);
-        // It has not found the coordinator. The rest try that together, so that they do not time out one by one.
+        // It may have failed to find the coordinator. The rest try that together, so that they do not time out one by one.
         if (!p->topics.routed.op.err)
             p->covered = 0;
     }

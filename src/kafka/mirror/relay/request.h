@@ -36,7 +36,7 @@ struct relay_api {
     bool administers;
     // Like `name`, for what the request takes from its local group, which has yet to use a topic.
     void (*recall)(struct relay *v, const struct group *g);
-    // Consecutive requests of a connection go through a pipeline. `confirm` must be pipeline_store.
+    // Only for OffsetCommit: the requests of a connection go through a pipeline. `confirm` must be pipeline_store.
     bool overlaps;
 };
 
@@ -109,7 +109,7 @@ ox_step relay_store(struct ox_seq *s);
 extern const struct relay_api relay_membership_apis[], relay_offset_apis[], relay_transaction_apis[];
 
 // pipeline.c
-// The list on which the request must wait until its connection's relayed commits have ended, or NULL if it need not.
+// The list on which the request must wait until its client's relayed commits have ended, or NULL if it need not.
 // `mirror` is where it is going, or NULL.
 struct ox_list *pipeline_find_waiters(const struct relay *v, const struct mirror *mirror);
 // Queues a commit, lets its connection's next request start, and continues with relay_call.

@@ -103,7 +103,7 @@ static ox_step route_start(struct ox_seq *s)
 static void route_done(struct ox_seq *s)
 {
     struct routed_call *c = routed_of(s);
-    if (s->err && s->err != OX_E_UNSUPPORTED)
+    if (s->err && s->err != OX_E_UNSUPPORTED && s->err != OX_E_CANCELED)
         route_forget(c);
     route_release_lane(c->all->relays, c->call.lane);
     ox_kafka_call_fini(&c->lookup.call);

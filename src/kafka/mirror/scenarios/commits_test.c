@@ -107,14 +107,50 @@ static void test_a_shared_metadata_call_has_the_topics_of_all_its_commits(void *
     assert_int_equal(stored_offset(a, "t"), 19);
 }
 
-static void test_streams_of_commits_hold_up_no_other_client_at_the_source(void **state)
+static void begin_with_slow_source(struct kafka_world *a, struct kafka_world *b)
 {
-    PAIR;
     static const struct ox_kafka_handler as_in_kafka = {OX_KAFKA_API_OFFSET_COMMIT, groups_handle_offset_commit,
                                                         OX_KAFKA_ALONE};
     begin(a, b);
     override(a, &as_in_kafka);
     a->rig.on_place = slow_appends;
+}
+
+// The client sends commits, disconnects after that time, and sends one more.
+static void assert_last_commit_wins(struct kafka_world *a, struct kafka_world *b, int count, uint64_t after_ms,
+                                    uint64_t within_ms)
+{
+    for (int i = 0; i < count; i++)
+        commit(b, "t", i);
+    pass(b, after_ms);
+    ox_sim_net_reset(b->client_node, b->rig.node);
+    pass(b, 50);
+    struct ox_kafka_call *last = commit(b, "t", COMMITS);
+    pass(b, within_ms);
+    assert_int_equal(b->kafka.mirrors->relays->active.count, 0);
+    assert_int_equal(error_of(b, last), OX_KAFKA_NONE);
+    assert_int_equal(stored_offset(a, "t"), COMMITS);
+    assert_int_equal(stored_offset(b, "t"), COMMITS);
+}
+
+static void test_a_commit_does_not_overtake_those_of_a_closed_connection(void **state)
+{
+    PAIR;
+    begin_with_slow_source(a, b);
+    assert_last_commit_wins(a, b, 20, 1000, 10000);
+}
+
+static void test_the_unsent_commits_of_a_closed_connection_end_at_once(void **state)
+{
+    PAIR;
+    begin_with_slow_source(a, b);
+    assert_last_commit_wins(a, b, 400, 200, 1500);
+}
+
+static void test_streams_of_commits_hold_up_no_other_client_at_the_source(void **state)
+{
+    PAIR;
+    begin_with_slow_source(a, b);
     for (size_t client = 0; client < KAFKA_CLIENTS; client++)
         for (int i = 0; i < 40; i++)
             send_commit(b, client, "", -1, "t", (struct oxk_offset_commit_request_partition){0});
@@ -206,6 +242,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_relayed_commits_overlap_in_order_and_share_their_metadata_calls),
         PAIR_TEST(test_a_shared_metadata_call_has_the_topics_of_all_its_commits),
+        PAIR_TEST(test_a_commit_does_not_overtake_those_of_a_closed_connection),
+        PAIR_TEST(test_the_unsent_commits_of_a_closed_connection_end_at_once),
         PAIR_TEST(test_streams_of_commits_hold_up_no_other_client_at_the_source),
         PAIR_TEST(test_a_burst_waits_in_its_connection),
         PAIR_TEST(test_a_broken_link_fails_only_the_commits_under_way),
