@@ -9,7 +9,7 @@ import records
 from brokers import Member
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
-from deviations import BY_NUMBER, fixed_owners
+from deviations import BY_NUMBER, Needed, fixed_owners
 from load import KafkaLoad
 from protocol import Connection
 from release_build import release_build
@@ -17,6 +17,7 @@ from stores import DEADLINE
 from waiting import wait_for
 
 QUICK = (
+    Needed("loadBalancerCPUResourceWeight=0", "a bundle that is shed for its load stays there for half an hour"),
     "statsUpdateFrequencyInSecs=1",
     "loadBalancerReportUpdateMinIntervalMillis=200",
     "loadBalancerSheddingIntervalMinutes=0.01",
