@@ -8,11 +8,16 @@
 #include "metastore/postgres/postgres.h"
 #include "oxbowd/broker.h"
 
-#define FIRST_VERSION_WITH_HEARTBEATS "Oxbow 0.4"
-#define FIRST_VERSION_WITH_MERGES "Oxbow 0.5"
+#define FIRST_VERSION_WITH_HEARTBEATS "0.4"
+#define FIRST_VERSION_WITH_MERGES "0.5"
 
-static bool presence_all_since(const struct ox_ownership *ownership, const char *version)
+bool presence_all_since(const void *broker, const char *release)
 {
+    const struct ox_ownership *ownership = ((const struct oxbowd *)broker)->ownership;
+    if (!ownership)
+        return true;
+    char version[32];
+    snprintf(version, sizeof version, "Oxbow %s", release);
     size_t count, recent = 0;
     struct ox_broker_view *brokers = ox_ownership_members(ownership, &count);
     for (size_t i = 0; i < count; i++)
@@ -36,13 +41,12 @@ void presence_describe(struct ox_bucket_user *user, struct ox_bucket_user_info *
     info->broker = be->broker->broker_id;
     info->restoring = be->restore != NULL;
     info->serving = be->broker->running;
-    info->all_merge =
-        info->serving && !info->restoring && (!ownership || presence_all_since(ownership, FIRST_VERSION_WITH_MERGES));
+    info->all_merge = info->serving && !info->restoring && presence_all_since(be->broker, FIRST_VERSION_WITH_MERGES);
     if (!ox_meta_pg_is_url(be->metadata_url))
         return;
     OX_CLEANUP(ox_free_ptr)
     char *address = ox_meta_pg_url_dup_address(be->metadata_url);
     snprintf(info->address, sizeof info->address, "%s", address);
     info->directory = presence_directory(be);
-    info->all_beat = be->broker->running && ownership && presence_all_since(ownership, FIRST_VERSION_WITH_HEARTBEATS);
+    info->all_beat = be->broker->running && ownership && presence_all_since(be->broker, FIRST_VERSION_WITH_HEARTBEATS);
 }

@@ -63,6 +63,23 @@ def test_calls_to_and_from_release_0_4(brokers):
 
 
 @pytest.mark.soak
+def test_a_config_of_release_0_6_waits_for_the_last_upgrade(brokers):
+    def configure(broker):
+        return broker.registry("PUT", "/config/orders", {"topLevelMessagesOnly": True})
+
+    (new,) = brokers.start(1)
+    add(new, 0)
+    brokers.new_member = type("Released", (RegistryBroker,), {"build": release_build("0.5.0")})
+    (old,) = brokers.start(1)
+    for owner, cause in ((old, "is not supported"), (new, "upgrade all brokers first")):
+        brokers.move(PARTITION, owner)
+        assert cause in configure(old).text and cause in configure(new).text
+    assert new.registry("GET", "/config/orders").status == 404
+    old.build = new.build
+    assert configure(old.restart()).ok().json()["topLevelMessagesOnly"]
+
+
+@pytest.mark.soak
 def test_an_owner_without_the_port_serves_large_answers(brokers):
     front, owner = brokers.start(2)
     owner.registry_on = False

@@ -68,6 +68,8 @@ def test_the_operator_lifts_the_refusal_for_one_subject(broker):
     lift(broker, "orders", "--disable")
     assert "indexes count maps" in refusal(broker, "orders")
     assert broker.registry("PUT", "/config/orders-value", {"topLevelMessagesOnly": "yes"}).status == 422
+    for scope in ("", "/:.eu:", "/:.__GLOBAL:"):
+        assert "Name that subject" in broker.registry("PUT", f"/config{scope}", {"topLevelMessagesOnly": True}).text
 
 
 @pytest.mark.parametrize("change", [("int32", "int64"), ("message Order", "message First {} message Order")])

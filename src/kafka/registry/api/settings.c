@@ -71,7 +71,7 @@ static json_t *config_dup(json_t *stored)
 
 json_t *decision_dup_config(const struct ox_catalog *c, const char *subject)
 {
-    static const char *const merged[] = {"normalize", "compatibilityGroup", "validateNewSchemas", CONFIG_TOP_LEVEL_ONLY};
+    static const char *const merged[] = {"normalize", "compatibilityGroup", "validateNewSchemas"};
     json_t *own = setting_find_own(c, subject, CATALOG_CONFIG), *global = setting_find_own(c, "", CATALOG_CONFIG);
     json_t *config = config_dup(own ? own : setting_find_inherited(c, subject, CATALOG_CONFIG));
     for (size_t i = 0; own && i < OX_COUNT(merged); i++)
@@ -129,6 +129,17 @@ void decide_get_config(struct ox_registry_decision *d)
         decision_fail(d, ERROR_NO_CONFIG, "Subject '%s' does not have subject-level compatibility configured", d->name);
 }
 
+static bool config_check_top_level_only(struct ox_registry_decision *d, bool is_on)
+{
+    if (!d->name[catalog_context_len(d->name)])
+        return decision_fail(d, ERROR_NOT_PERMITTED,
+                             "The config " CONFIG_TOP_LEVEL_ONLY
+                             " describes the records of one subject. Name that subject.");
+    if (is_on)
+        d->outcome.needs_release = "0.6";
+    return true;
+}
+
 // A member that is not implemented may only have the value that describes what the registry does anyway.
 static bool config_check_member(struct ox_registry_decision *d, const char *name, const json_t *value)
 {
@@ -147,7 +158,7 @@ static bool config_check_member(struct ox_registry_decision *d, const char *name
     if (strcmp(name, "compatibilityGroup") == 0 && json_is_string(value))
         return true;
     if (strcmp(name, CONFIG_TOP_LEVEL_ONLY) == 0 && json_is_boolean(value))
-        return true;
+        return config_check_top_level_only(d, json_is_true(value));
     OX_CLEANUP(ox_str_fini)
     struct ox_str pair = {0};
     ox_str_addf(&pair, "%s=", name);
