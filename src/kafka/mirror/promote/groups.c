@@ -283,11 +283,13 @@ static struct oxk_member_record_set consumer_set(struct moving *g,
                                                  const struct oxk_consumer_group_describe_response_assignment *in)
 {
     struct oxk_member_record_set set = {0};
-    for (size_t t = 0; t < in->n_topic_partitions; t++)
+    const struct mirror *mirror = request_mirror(g->q);
+    for (size_t t = 0; t < in->n_topic_partitions; t++) {
+        struct ox_kafka_uuid id = incarnations_local_id(mirror ? &mirror->plan : NULL, in->topic_partitions[t].topic_name,
+                                                        in->topic_partitions[t].topic_id);
         for (size_t i = 0; i < in->topic_partitions[t].n_partitions; i++)
-            set_add(&g->arena, &set,
-                    (struct oxk_member_record_partition){in->topic_partitions[t].topic_id,
-                                                         in->topic_partitions[t].partitions[i], 0});
+            set_add(&g->arena, &set, (struct oxk_member_record_partition){id, in->topic_partitions[t].partitions[i], 0});
+    }
     set_sort(&set);
     return set;
 }

@@ -53,7 +53,7 @@ static bool group_uses(const struct group *g, const char *topic)
            (strcmp(g->r.protocol_type, GROUP_CONSUMER_PROTOCOL) == 0 && membership_subscribes(g, topic));
 }
 
-// A relayed group can use only the mirror's topics. The consumer protocol also needs their ids to be the source's.
+// A relayed group can use only the mirror's topics.
 static const char *group_find_outsider(const struct group *g, const struct plan *plan)
 {
     OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic)
@@ -65,7 +65,7 @@ static const char *group_find_outsider(const struct group *g, const struct plan 
                 return m->r->topics[i];
         for (size_t i = 0; !member_is_classic(m) && i < m->r->target.n_items; i++) {
             const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(g->table->server, m->r->target.items[i].topic_id);
-            if (topic && !(plan_find(plan, topic->name) && plan_find(plan, topic->name)->shares_id))
+            if (topic && !plan_find(plan, topic->name))
                 return topic->name;
         }
     }

@@ -37,6 +37,23 @@ enum incarnation incarnations_compare(const struct incarnations *all, const stru
     return INCARNATION_ABSENT;
 }
 
+struct ox_kafka_uuid incarnations_local_id(const struct plan *plan, const char *topic, struct ox_kafka_uuid id)
+{
+    const struct planned_topic *planned = plan ? plan_find(plan, topic) : NULL;
+    return planned && !planned->shares_id ? planned->id : id;
+}
+
+struct ox_kafka_uuid incarnations_source_id(const struct incarnations *all, const char *topic, struct ox_kafka_uuid id)
+{
+    const struct oxk_metadata_response *response = all->routed.call.call.response;
+    for (size_t i = 0; response && i < response->n_topics; i++) {
+        const struct oxk_metadata_response_topic *t = &response->topics[i];
+        if (t->name && strcmp(t->name, topic) == 0 && !ox_kafka_uuid_is_zero(t->topic_id))
+            return t->topic_id;
+    }
+    return id;
+}
+
 void incarnations_fini(struct incarnations *all)
 {
     ox_kafka_call_fini(&all->routed.call.call);

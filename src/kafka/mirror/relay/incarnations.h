@@ -27,6 +27,12 @@ enum incarnation {
 // Compares the answer with the id of the local topic. The plan may be NULL.
 enum incarnation incarnations_compare(const struct incarnations *all, const struct plan *plan, const char *topic,
                                       struct ox_kafka_uuid id);
+// A topic that was created here during a write-back has another id at the source. Clients know only the local one, so
+// the assignments of consumer groups are translated. Both functions return `id` for any other topic.
+// The local id of a topic that has `id` at the source. The plan may be NULL.
+struct ox_kafka_uuid incarnations_local_id(const struct plan *plan, const char *topic, struct ox_kafka_uuid id);
+// The source's id, according to the answer, of a topic that has `id` here.
+struct ox_kafka_uuid incarnations_source_id(const struct incarnations *all, const char *topic, struct ox_kafka_uuid id);
 // Frees the answer, and zeroes the struct.
 void incarnations_fini(struct incarnations *all);
 

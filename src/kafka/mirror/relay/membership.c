@@ -170,13 +170,64 @@ static void beat_recall(struct relay *v, const struct group *g)
         }
 }
 
+// The name of a local topic that has another id at the source, or NULL.
+static const char *beat_find_translated(const struct relay *v, struct ox_kafka_uuid id)
+{
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(v->r->server, id);
+    const struct planned_topic *planned = topic && relay_plan(v) ? plan_find(relay_plan(v), topic->name) : NULL;
+    return planned && !planned->shares_id ? planned->name : NULL;
+}
+
+static enum ox_kafka_error beat_check(struct relay *v)
+{
+    const struct oxk_consumer_group_heartbeat_request *request = v->r->body;
+    for (size_t i = 0; i < request->n_topic_partitions; i++) {
+        const char *name = beat_find_translated(v, request->topic_partitions[i].topic_id);
+        if (name)
+            incarnations_want(&v->topics, &v->r->arena, ox_kafka_strdup(v->r, name));
+    }
+    return OX_KAFKA_NONE;
+}
+
+// Under the local id, the source would take a partition for revoked while the member still reads it.
+static void beat_prepare(struct relay *v)
+{
+    const struct oxk_consumer_group_heartbeat_request *in = v->r->body;
+    if (!in->n_topic_partitions)
+        return;
+    struct oxk_consumer_group_heartbeat_request *out = ox_kafka_alloc(v->r, 1, sizeof *out);
+    *out = *in;
+    out->topic_partitions = ox_kafka_alloc(v->r, in->n_topic_partitions, sizeof *out->topic_partitions);
+    for (size_t i = 0; i < in->n_topic_partitions; i++) {
+        struct oxk_consumer_group_heartbeat_request_topic *owned = &out->topic_partitions[i];
+        *owned = in->topic_partitions[i];
+        const char *name = beat_find_translated(v, owned->topic_id);
+        if (name)
+            owned->topic_id = incarnations_source_id(&v->topics, name, owned->topic_id);
+    }
+    v->routed.request = out;
+}
+
+static void beat_translate_assigned(struct relay *v, const struct oxk_metadata_response_topic *t)
+{
+    const struct oxk_consumer_group_heartbeat_response *response = v->r->response;
+    const struct oxk_consumer_group_heartbeat_response_assignment *a = response->assignment;
+    for (size_t i = 0; i < a->n_topic_partitions; i++)
+        if (ox_kafka_uuid_equal(a->topic_partitions[i].topic_id, t->topic_id))
+            a->topic_partitions[i].topic_id = incarnations_local_id(relay_plan(v), t->name, t->topic_id);
+}
+
 static ox_step beat_check_unknown(struct ox_seq *s)
 {
     struct relay *v = relay_of(s);
     const struct oxk_metadata_response *response = v->routed.call.call.response;
-    for (size_t i = 0; !s->err && i < response->n_topics; i++)
-        if (!response->topics[i].error_code && response->topics[i].name && !relay_may_use(v, response->topics[i].name))
-            return relay_fail(v, relay_refuse_topic(v, response->topics[i].name));
+    for (size_t i = 0; !s->err && i < response->n_topics; i++) {
+        const struct oxk_metadata_response_topic *t = &response->topics[i];
+        if (!t->error_code && t->name && !relay_may_use(v, t->name))
+            return relay_fail(v, relay_refuse_topic(v, t->name));
+        if (t->name)
+            beat_translate_assigned(v, t);
+    }
     return OX_GOTO(s, relay_store);
 }
 
@@ -269,6 +320,13 @@ static bool assignment_is_hidden(const struct relay *v, const struct oxk_consume
     return false;
 }
 
+static void assignment_translate(const struct relay *v, struct oxk_consumer_group_describe_response_assignment *a)
+{
+    for (size_t i = 0; i < a->n_topic_partitions; i++)
+        a->topic_partitions[i].topic_id =
+            incarnations_local_id(relay_plan(v), a->topic_partitions[i].topic_name, a->topic_partitions[i].topic_id);
+}
+
 static enum ox_kafka_error consumer_describe_take(struct relay *v, void *answer)
 {
     const struct oxk_consumer_group_describe_request *request = v->r->body;
@@ -276,10 +334,13 @@ static enum ox_kafka_error consumer_describe_take(struct relay *v, void *answer)
     struct oxk_consumer_group_describe_response_group *out = v->group->out;
     if (response->n_groups != 1)
         return OX_KAFKA_UNKNOWN_SERVER_ERROR;
-    for (size_t i = 0; i < response->groups->n_members; i++)
-        if (assignment_is_hidden(v, &response->groups->members[i].assignment) ||
-            assignment_is_hidden(v, &response->groups->members[i].target_assignment))
+    for (size_t i = 0; i < response->groups->n_members; i++) {
+        struct oxk_consumer_group_describe_response_member *m = &response->groups->members[i];
+        if (assignment_is_hidden(v, &m->assignment) || assignment_is_hidden(v, &m->target_assignment))
             return OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
+        assignment_translate(v, &m->assignment);
+        assignment_translate(v, &m->target_assignment);
+    }
     *out = *response->groups;
     if (request->include_authorized_operations)
         out->authorized_operations = ox_kafka_operations(v->r, OX_ACL_GROUP, v->group->group_id);
@@ -310,8 +371,8 @@ const struct relay_api relay_membership_apis[] = {
     {OX_KAFKA_API_SYNC_GROUP, PROMOTION_GROUPS, .prepare = sync_prepare, .take = sync_take},
     {OX_KAFKA_API_HEARTBEAT, PROMOTION_GROUPS, .take = heartbeat_take},
     {OX_KAFKA_API_LEAVE_GROUP, PROMOTION_GROUPS, .prepare = leave_prepare, .take = leave_take},
-    {OX_KAFKA_API_CONSUMER_GROUP_HEARTBEAT, PROMOTION_GROUPS, true, beat_name, .take = beat_take,
-     .confirm = beat_check_assignment, .recall = beat_recall},
+    {OX_KAFKA_API_CONSUMER_GROUP_HEARTBEAT, PROMOTION_GROUPS, true, beat_name, beat_prepare, .take = beat_take,
+     .check = beat_check, .confirm = beat_check_assignment, .recall = beat_recall},
     {OX_KAFKA_API_DESCRIBE_GROUPS, PROMOTION_GROUPS, .prepare = describe_prepare, .take = describe_take, .administers = true},
     {OX_KAFKA_API_CONSUMER_GROUP_DESCRIBE, PROMOTION_GROUPS, .prepare = consumer_describe_prepare,
      .take = consumer_describe_take, .administers = true},
