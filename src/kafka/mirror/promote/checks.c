@@ -101,6 +101,7 @@ static ox_step checks_list_members(struct ox_seq *s)
         return driver_fail(d, s->err, "the mirror's coordinator has not synced the groups: %s", ox_err_text(s->err));
     d->clients.mirror = d->promote->mirror;
     d->clients.status = &d->rows.status;
+    d->clients.awaited = &d->promote->groups;
     d->clients.since_ms = (int64_t)ox_wall_ms(s->loop) - d->promote->quiet_ms;
     ox_seq_bind(s, &d->clients.op, "mirror.promotion.members");
     ox_mirror_list_clients(d->all, &d->clients);

@@ -105,6 +105,12 @@ static ox_step census_fail_call(struct census *c, const struct ox_source_call *c
                         : census_fail(c, OX_E_DISCONNECTED, ox_kafka_error_name(error));
 }
 
+static bool census_awaits(const struct census *c, const struct ox_mirror_member *m)
+{
+    return c->clients->awaited && *m->id && notes_last(c->clients->awaited, m->group) &&
+           strcmp(m->client, ox_source_client_id(c->source)) == 0;
+}
+
 // ---- the steps, last to first
 
 static ox_step census_subtract(struct ox_seq *s)
@@ -124,7 +130,7 @@ static ox_step census_subtract(struct ox_seq *s)
             json_object_set_new(ox_json_object_at(relayed, group), id, json_true());
     }
     for (struct ox_mirror_member *m = out->members; m < out->members + out->n_members; m++)
-        if (json_object_get(json_object_get(relayed, m->group), m->id))
+        if (json_object_get(json_object_get(relayed, m->group), m->id) || census_awaits(c, m))
             member_fini(m);
         else
             out->members[kept++] = *m;

@@ -12,6 +12,9 @@ struct ox_mirror_clients {
     const char *mirror;                    // in: borrowed until done
     const struct ox_mirror_status *status; // in: likewise
     int64_t since_ms; // in: a group without members counts if it has committed directly after this wall time
+    // in, may be NULL: notes that name groups. Their members are left out if they have joined through this cluster, even
+    // if no broker remembers that, because the caller goes on to wait for their next request.
+    const struct ox_map *awaited;
     struct ox_mirror_member *members; // result
     size_t n_members, members_cap;    // result
     struct ox_map unmirrored;         // result: notes, of which only the names count

@@ -12,6 +12,7 @@
 #include "kafka/mirror/promote/driver.h"
 #include "kafka/mirror/relay/incarnations.h"
 #include "kafka/mirror/relay/members.h"
+#include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/state/link.h"
 
 #define UNSTABLE_NS (5 * OX_MS)
@@ -29,6 +30,8 @@ struct moving {
     struct oxk_member_record *members;
     size_t n_members, members_cap;
     bool incomplete; // members at the source are left out
+    bool has_asked_peers;
+    struct ox_peer_call peers;
     struct ox_kafka_task task;
     struct ox_op stored;
 };
@@ -236,12 +239,36 @@ static void member_set_protocol(struct moving *g, struct oxk_member_record *m, c
     m->session_timeout_ms = seen->session_ms;
 }
 
+// The group is described again, whether or not all brokers have answered.
+static ox_step group_take_peers(struct ox_seq *s)
+{
+    struct moving *g = moving_of(s);
+    json_auto_t *members = g->peers.result;
+    seen_import(g->q->all->relays, ox_now_ns(s->loop), members);
+    g->at--;
+    return OX_GOTO(s, group_next);
+}
+
+// If the log has just moved here, only its former owner knows the members, and the promotion may hold their heartbeats.
+static ox_step group_ask_peers(struct moving *g)
+{
+    struct ox_mirrors *m = g->q->all;
+    g->has_asked_peers = true;
+    ox_seq_bind(&g->seq, &g->peers.op, "mirror.promotion.peers");
+    ox_peer_call_everywhere(m->shard, &g->peers, &ox_mirror_relay_service, m->server,
+                            json_pack("{s:O}", "groups", json_object_get(g->q->args, "groups")));
+    return OX_WAIT(&g->seq, group_take_peers);
+}
+
 static ox_step group_described(struct moving *g, const char *state)
 {
     if (strcmp(state, "Stable") != 0 && strcmp(state, "Empty") != 0 && strcmp(state, "Dead") != 0)
         return group_refuse(g, "is rebalancing. Try again when it is stable; its state is ", state);
+    if (g->incomplete && !g->has_asked_peers)
+        return group_ask_peers(g);
     if (g->incomplete && !ox_json_true(g->q->args, "force"))
-        return group_refuse(g, "has a member that uses the source directly: see `oxbowctl mirrors clients`", "");
+        return group_refuse(g, "has a member that uses the source directly, or has been silent since a broker here restarted: ",
+                            "see `oxbowctl mirrors clients`");
     return g->q->verb == VERB_CHECK_GROUPS ? OX_GOTO(&g->seq, group_next) : OX_GOTO(&g->seq, offsets_fetch);
 }
 

@@ -116,6 +116,73 @@ void seen_list(const struct relays *all, uint64_t now_ns, json_t *out)
             json_array_append_new(out, json_pack("[oo]", ox_json_string(m->key), ox_json_string(strchr(m->key, 0) + 1)));
 }
 
+static json_t *text_encode(const char *text)
+{
+    return text ? ox_json_string(text) : NULL;
+}
+
+static json_t *member_encode(const struct seen_member *m, uint64_t now_ns)
+{
+    json_t *out = json_pack("{s:i, s:i, s:i, s:i, s:i, s:I}", "generation", m->generation, "previousEpoch",
+                            m->previous_epoch, "ledGeneration", m->led_generation, "sessionMs", m->session_ms,
+                            "rebalanceMs", m->rebalance_ms, "silentMs", (json_int_t)((now_ns - m->seen_ns) / OX_MS));
+    json_object_update_new(out, json_pack("{s:o, s:o, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*}", "group",
+                                          text_encode(m->key), "member", text_encode(strchr(m->key, 0) + 1), "client",
+                                          text_encode(m->client_id), "host", text_encode(m->host), "role",
+                                          text_encode(m->role), "subject", text_encode(m->subject), "userGroups",
+                                          ox_user_groups_to_json(m->groups), "assignor", text_encode(m->assignor),
+                                          "protocol", text_encode(m->protocol)));
+    return out;
+}
+
+void seen_export(const struct relays *all, uint64_t now_ns, const json_t *groups, json_t *out)
+{
+    json_auto_t *wanted = json_object();
+    OX_JSON_EACH(groups, group)
+        json_object_set_new(wanted, json_string_value(group), json_true());
+    OX_MAP_EACH_OF(&all->members, const struct seen_member, node, m)
+        if (member_is_alive(m, now_ns) && json_object_get(wanted, m->key))
+            json_array_append_new(out, member_encode(m, now_ns));
+}
+
+static struct seen_member *member_decode(const json_t *in, uint64_t now_ns)
+{
+    struct seen_member *m = ox_malloc(sizeof *m);
+    m->generation = (int32_t)ox_json_int(in, "generation");
+    m->previous_epoch = (int32_t)ox_json_int(in, "previousEpoch");
+    m->led_generation = (int32_t)ox_json_int(in, "ledGeneration");
+    m->session_ms = (int32_t)ox_json_int(in, "sessionMs");
+    m->rebalance_ms = (int32_t)ox_json_int(in, "rebalanceMs");
+    m->seen_ns = now_ns - OX_MIN((uint64_t)ox_json_int(in, "silentMs") * OX_MS, now_ns);
+    m->groups = ox_user_groups_from_json(json_object_get(in, "userGroups"));
+    status_set_text(&m->client_id, ox_json_text_or(in, "client", ""));
+    status_set_text(&m->host, ox_json_text_or(in, "host", ""));
+    status_set_text(&m->role, ox_json_text(in, "role"));
+    status_set_text(&m->subject, ox_json_text(in, "subject"));
+    status_set_text(&m->assignor, ox_json_text(in, "assignor"));
+    status_set_text(&m->protocol, ox_json_text(in, "protocol"));
+    return m;
+}
+
+void seen_import(struct relays *all, uint64_t now_ns, const json_t *members)
+{
+    OX_JSON_EACH(members, in) {
+        const char *group = ox_json_text(in, "group"), *id = ox_json_text(in, "member");
+        if (!group || !id)
+            continue;
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str key = {0};
+        struct seen_member *m = member_lookup(all, group, id, &key);
+        if (m && member_is_alive(m, now_ns) && m->generation >= ox_json_int(in, "generation"))
+            continue;
+        if (m)
+            member_free(all, m);
+        m = member_decode(in, now_ns);
+        m->key = ox_memdup(key.data, key.len + 1);
+        ox_map_put(&all->members, &m->node, m->key, key.len);
+    }
+}
+
 void seen_clear(struct relays *all)
 {
     OX_MAP_EACH_OF(&all->members, struct seen_member, node, member)

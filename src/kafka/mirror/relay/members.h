@@ -1,6 +1,7 @@
 // members.h - the group members whose requests this broker has relayed, and what the source does not tell about them.
 //
 // It is kept only in memory. After a change of coordinator, the members' next heartbeats restore all but the timeouts.
+// A promotion cannot wait for those, so it asks the former coordinators.
 #ifndef KAFKA_MIRROR_RELAY_MEMBERS_H
 #define KAFKA_MIRROR_RELAY_MEMBERS_H
 
@@ -41,6 +42,10 @@ bool seen_has_group(const struct relays *all, uint64_t now_ns, const char *group
 void seen_forget(struct relays *all, const char *group, const char *id);
 // Appends [group, id] for each of the members that seen_find would return.
 void seen_list(const struct relays *all, uint64_t now_ns, json_t *out);
+// Appends an object for each such member of the groups that `groups` names, for another broker's seen_import.
+void seen_export(const struct relays *all, uint64_t now_ns, const json_t *groups, json_t *out);
+// Adds the members in the array that are not known here, or only in an earlier generation. It ignores other elements.
+void seen_import(struct relays *all, uint64_t now_ns, const json_t *members);
 // Forgets all members.
 void seen_clear(struct relays *all);
 

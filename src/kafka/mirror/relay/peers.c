@@ -13,7 +13,8 @@
 #define MOVING_NS (50 * OX_MS) // before asking again if a partition had no leader
 
 // ---- serving. The arguments are {} for the members, {"mirror", "pattern", "producer"} for the markers, and
-// {"producer", "logs"} to store the offsets. Releases up to 0.3.0 neither send nor read "logs".
+// {"producer", "logs"} to store the offsets. Releases up to 0.3.0 neither send nor read "logs". {"groups"} asks for
+// seen_export, and releases up to 0.5.0 answer it like {}.
 
 struct serving {
     struct ox_seq seq;
@@ -67,6 +68,11 @@ static ox_step serve_start(struct ox_seq *s)
     struct serving *v = serving_of(s);
     if (json_object_get(v->args, "pattern"))
         return OX_GOTO(s, serve_markers);
+    if (json_object_get(v->args, "groups")) {
+        v->request->result = json_array();
+        seen_export(v->all->relays, ox_now_ns(s->loop), json_object_get(v->args, "groups"), v->request->result);
+        return OX_FINISH(s, OX_OK);
+    }
     if (json_object_get(v->args, "producer")) {
         int64_t producer_id = ox_json_int(v->args, "producer");
         json_int_t logs = ox_json_int_or(v->args, "logs", txn_offsets_locate(v->all, producer_id).waiting);
