@@ -41,6 +41,11 @@ struct ox_topic_hooks {
     // For state that `load` rebuilds from the log. Both run only for an OPEN topic that has a log (checkpoint.h).
     bool (*checkpoint_due)(const struct ox_topic *t); // the next load would read entries outside the log's target
     ox_topic_step_fn checkpoint; // stores the state so that the next load reads no ledger that is sealed now
+
+    // The bundle is about to be transferred, and its topics still serve. For writes that a close would leave with an
+    // unknown outcome: begins no more of them before `until_ns`. Returns NULL if none is unfinished, and otherwise a list
+    // for OX_PARK that is woken when it should be called again.
+    struct ox_list *(*settle)(struct ox_shard *sh, const char *ns, struct ox_bundle bundle, uint64_t until_ns);
 };
 
 // Registers a feature for the life of the shard, after ox_shard_init. `hooks` is static.

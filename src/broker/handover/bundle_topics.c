@@ -1,9 +1,12 @@
 // bundle_topics.c - finds and closes the loaded topics of a bundle.
 #include "broker/handover/bundle_topics.h"
 
+#include "broker/core/hooks.h"
 #include "broker/core/topic_int.h"
 
 #define UNUSED_CLOSES_MAX 16U // at once
+#define SETTLE_NS (10 * OX_SEC)
+#define HOLD_NS (2 * OX_SEC) // renewed during that wait, so that writes resume soon after a transfer that has failed
 
 struct topic_closing {
     struct ox_op op;
@@ -26,6 +29,43 @@ struct ox_topic *ox_bundle_next_topic(struct ox_shard *sh, const char *ns, struc
     while (l && !ox_bundle_holds(bundle, CONTAINER_OF(l, struct ox_topic, in_scope)->hash))
         l = ox_list_next(&scope->topics, l);
     return l ? CONTAINER_OF(l, struct ox_topic, in_scope) : NULL;
+}
+
+static ox_step settle_ask(struct ox_seq *s)
+{
+    struct ox_bundle_settle *op = CONTAINER_OF(s, struct ox_bundle_settle, seq);
+    uint64_t now_ns = ox_now_ns(s->loop);
+    for (size_t i = 0; i < OX_RANK_COUNT && now_ns < op->deadline_ns; i++) {
+        const struct ox_topic_hooks *hooks = op->shard->features[i].hooks;
+        struct ox_list *waiters =
+            hooks && hooks->settle ? hooks->settle(op->shard, op->ns, op->bundle, now_ns + HOLD_NS) : NULL;
+        if (waiters)
+            return OX_PARK(s, waiters, OX_MIN(op->deadline_ns - now_ns, HOLD_NS / 2), settle_ask);
+    }
+    if (op->deadline_ns && now_ns >= op->deadline_ns)
+        ox_warn(op->shard->log, "bundle.unsettled", "namespace=%s hint=" OX_LOG_Q, op->ns,
+                "a bundle moves with forwarded writes in flight, so producers without idempotence may repeat them");
+    return OX_FINISH(s, OX_OK);
+}
+
+static void settle_done(struct ox_seq *s, enum ox_err err)
+{
+    ox_op_finish(&CONTAINER_OF(s, struct ox_bundle_settle, seq)->op, err);
+}
+
+static void settle_cancel(struct ox_op *op)
+{
+    struct ox_bundle_settle *settle = CONTAINER_OF(op, struct ox_bundle_settle, op);
+    settle->deadline_ns = 0;
+    ox_seq_wake(&settle->seq, OX_OK);
+}
+
+void ox_bundle_settle(struct ox_bundle_settle *op)
+{
+    ox_op_begin(&op->op);
+    op->op.cancel = settle_cancel;
+    op->deadline_ns = ox_now_ns(op->shard->loop) + SETTLE_NS;
+    ox_seq_start(&op->seq, op->shard->loop, "bundle.settle", settle_ask, settle_done);
 }
 
 static bool topic_is_unused(const struct ox_topic *t)

@@ -173,6 +173,12 @@ static struct ox_kverdict produce_check(const struct produce *p, const struct ox
     return (struct ox_kverdict){.code = p->item.target.error};
 }
 
+// True if an earlier batch of the producer may have gone to a former leader. See refusals.h.
+static bool produce_may_overtake(const struct produce *p, const struct ox_kbatch *b)
+{
+    return ox_owners_clustered(&p->item.r->server->shard->owners) && !refusals_is_retry(&p->item.target, b);
+}
+
 static void produce_append(struct produce *p)
 {
     const struct pause *pause = p->item.r->state;
@@ -181,8 +187,7 @@ static void produce_append(struct produce *p)
         b = ox_kbatch_blank(0);
     p->append.request = pause->number;
     p->append.from_zero = refusals_have(&p->item.target, &b);
-    p->append.may_overtake =
-        ox_owners_clustered(&p->item.r->server->shard->owners) && !refusals_is_retry(&p->item.target, &b);
+    p->append.may_overtake = produce_may_overtake(p, &b);
     p->was_writable = !ox_partition_mark(p->item.target.partition).read_only;
     p->append.verify = produce_verify;
     p->append.errors = &p->errors;
@@ -220,8 +225,10 @@ static bool produce_forward(struct produce *p, const struct ox_kbatch *b)
     const struct ox_kafka_topic *topic = ox_partition_mark(t->partition).run ? ox_kafka_target_topic(t) : NULL;
     if (!topic || !t->server->relay)
         return false;
-    p->forward = (struct ox_kafka_forward){p->item.r,       topic->name,         topic->id,        t->partition,
-                                           p->append.batch, refusals_have(t, b), produce_forwarded};
+    p->forward =
+        (struct ox_kafka_forward){p->item.r,        topic->name,     topic->id,
+                                  t->partition,     p->append.batch, refusals_have(t, b) || produce_may_overtake(p, b),
+                                  produce_forwarded};
     struct ox_kafka_request *r = p->item.r;
     bool taken = t->server->relay->produce(&p->forward, t->index);
     if (taken)

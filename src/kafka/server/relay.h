@@ -18,7 +18,7 @@ struct ox_kafka_forward {
     struct ox_kafka_uuid topic_id;  // in
     struct ox_partition *partition; // in: held by the caller
     struct ox_buf batch;            // in
-    bool from_zero;                 // in: the first batch of its producer was refused, and has to come first
+    bool may_overtake;              // in: its producer's first batch may have been refused, and has to come first
     // in: called once, possibly from within `produce`. With `answer` NULL the partition has become writable, and the
     // caller must append the batch before it returns. Otherwise the answer is borrowed for the call.
     void (*done)(struct ox_kafka_forward *f, const struct oxk_produce_response_partition *answer);

@@ -159,6 +159,25 @@ static bool prepare_advance(struct transfer *x)
     return !ox_op_pending(&x->close.op) && (x->err || !x->warm_up.conn || transfer_due(&x->timer, x->step_ns + WARM_UP_NS));
 }
 
+static void settle_ended(struct ox_op *op)
+{
+    transfer_wake(CONTAINER_OF(op, struct transfer, settle.op));
+}
+
+// It follows the warm-up, because the writes that it holds back wait from now on.
+static bool settle_advance(struct transfer *x)
+{
+    const struct ox_handover *h = x->handover;
+    if (x->err) {
+        ox_op_cancel(&x->settle.op);
+    } else if (!x->settle.shard) {
+        x->settle = (struct ox_bundle_settle){.shard = h->shard, .ns = h->ns, .bundle = h->bundle};
+        ox_op_init(&x->settle.op, x->loop, settle_ended, "transfer.settle");
+        ox_bundle_settle(&x->settle);
+    }
+    return !ox_op_pending(&x->settle.op);
+}
+
 static bool release_advance(struct transfer *x)
 {
     if (x->err)
@@ -207,7 +226,7 @@ static bool outcome_advance(struct transfer *x)
 static bool step_advance(struct transfer *x)
 {
     if (x->phase == TRANSFER_PREPARING)
-        return prepare_advance(x);
+        return prepare_advance(x) && settle_advance(x);
     return x->phase == TRANSFER_HOLDING ? release_advance(x) : outcome_advance(x);
 }
 

@@ -45,6 +45,7 @@ struct transfer {
     struct link link;
     struct ox_bundle_close close;
     struct client_request warm_up;
+    struct ox_bundle_settle settle; // zeroed until the warm-up is over
     bool warm_up_sent;
     bool relink; // the link must be opened again before relaying
     uint64_t step_ns, fenced_ns;

@@ -72,6 +72,7 @@ struct batch {
 struct producer {
     struct client client;
     bool idempotent, version_2;
+    bool is_hasty;                // like Java's, it sends more batches before its first is acknowledged
     const char *transactional_id; // or NULL
     int64_t id;                   // -1: none
     int16_t epoch;

@@ -45,12 +45,12 @@ static struct ox_buf batch_encode(const struct cutover *run, const struct batch 
 
 // A batch is repeated only when it is the oldest. The first one goes alone, because a partition accepts any sequence
 // number from a producer that it does not know.
-static struct batch *queue_next(const struct queue *q)
+static struct batch *queue_next(const struct queue *q, bool is_hasty)
 {
     for (size_t i = 0; i < q->count; i++) {
         struct batch *b = q->batches[i];
         if (!b->in_flight && !b->acknowledged_ns)
-            return i == 0 || (!b->attempts && q->batches[0]->header.base_sequence != 0) ? b : NULL;
+            return i == 0 || (!b->attempts && (is_hasty || q->batches[0]->header.base_sequence != 0)) ? b : NULL;
     }
     return NULL;
 }
@@ -61,7 +61,7 @@ static bool send_fill(struct send *s)
     struct producer *p = s->producer;
     s->broker = NULL;
     for (int i = 0; i < PARTITIONS; i++) {
-        struct batch *b = queue_next(&p->queues[i]);
+        struct batch *b = queue_next(&p->queues[i], p->is_hasty);
         const struct rig_broker *leader = b ? client_route(&p->client, i) : NULL;
         s->broker = s->broker ? s->broker : leader;
         s->batches[i] = leader && leader == s->broker ? b : NULL;

@@ -227,6 +227,143 @@ static void test_only_one_of_two_equal_changes_of_a_topic_succeeds(void **state)
     scenario_end(run);
 }
 
+// ---- planned moves during forwarding
+
+static struct cutover *scenario_begin_without_transactions(void)
+{
+    struct cutover *run = cutover_new(1, 3, getenv("OX_SIM_VERBOSE") != NULL);
+    run->transactions = false;
+    cutover_forward(run);
+    rig_run(run->rig, SYNC_NS);
+    return run;
+}
+
+static void scenario_transfer(struct cutover *run, int role)
+{
+    faults_transfer(run, role);
+    assert_int_equal(rig_wait(run->rig, &run->transfer.op), OX_OK);
+}
+
+// Stops the producers, and returns how many records partition 0 has beyond those that they have sent.
+static int64_t scenario_count_repeated(struct cutover *run)
+{
+    run->finishing = true;
+    for (int i = 0; i < PRODUCERS; i++)
+        RIG_UNTIL(run->rig, producer_is_idle(&run->producers[i]));
+    run->finishing = false;
+    int64_t count = run->ends[0];
+    for (const struct batch *b = run->batches; b < run->batches + run->n_batches; b++)
+        count -= b->partition == 0 ? b->records : 0;
+    return count;
+}
+
+// Begins to move partition 0 while a batch without idempotence waits on the link to the source, which stays cut.
+static void scenario_transfer_under_a_batch(struct cutover *run)
+{
+    struct producer *plain = &run->producers[PRODUCERS - 1];
+    plain->client.timeout_ns = RIG_LIMIT_NS;
+    RIG_UNTIL(run->rig, producer_is_idle(plain) && plain->client.routes[0]);
+    ox_sim_net_partition(faults_find(run, 0)->node, run->source->node, true);
+    producer_add(plain, 0, -1);
+    producer_flush(plain);
+    rig_run(run->rig, 20 * OX_MS);
+    faults_transfer(run, 0);
+}
+
+static void test_move_repeats_no_forwarded_record_and_shows_no_direct_producer(void **state)
+{
+    (void)state;
+    struct cutover *run = scenario_begin_without_transactions();
+    rig_run(run->rig, 2 * SYNC_NS); // until the real direct producer no longer counts
+    scenario_transfer_under_a_batch(run);
+    rig_run(run->rig, 4 * OX_SEC);
+    ox_sim_net_heal(run->rig->sim);
+    assert_int_equal(rig_wait(run->rig, &run->transfer.op), OX_OK);
+    cutover_await_progress(run);
+    assert_int_equal(scenario_count_repeated(run), 0);
+    operator_move(run, "mirrors/" MIRROR "/promote", "{\"topics\":[\"a\"]}", NULL, OX_SIM_CRASH_NONE);
+    assert_int_equal(operator_await(run, 0), 200);
+    scenario_end(run);
+}
+
+static void test_move_stops_waiting_for_a_silent_source(void **state)
+{
+    (void)state;
+    struct cutover *run = scenario_begin_without_transactions();
+    scenario_transfer_under_a_batch(run);
+    uint64_t began_ns = cutover_now(run);
+    assert_int_equal(rig_wait(run->rig, &run->transfer.op), OX_OK);
+    assert_in_range(cutover_now(run) - began_ns, 10 * OX_SEC, 11 * OX_SEC);
+    scenario_end(run);
+}
+
+// As with Java's producer, the first batch is at the former leader when the second reaches the new one.
+static void test_move_lets_no_batch_overtake_the_first_of_its_producer(void **state)
+{
+    (void)state;
+    struct cutover *run = scenario_begin_without_transactions();
+    struct producer *p = &run->producers[0];
+    struct rig_broker *former = faults_find(run, 0);
+    run->finishing = true;
+    RIG_UNTIL(run->rig, producer_is_idle(p));
+    scenario_transfer(run, 0);
+    rig_run(run->rig, OX_SEC);
+    producer_reset(p, p->id + 500, 0);
+    p->is_hasty = true;
+    ox_sim_net_partition(former->node, run->rig->outside, true);
+    for (int i = 0; i < 2; i++) {
+        p->client.routes[0] = i == 0 ? former : faults_find(run, 0);
+        producer_add(p, 0, -1);
+        producer_flush(p);
+    }
+    const struct batch *first = p->queues[0].batches[0], *second = p->queues[0].batches[1];
+    assert_true(first->in_flight && second->in_flight);
+    RIG_UNTIL(run->rig, !second->in_flight);
+    assert_false(second->acknowledged_ns);
+    ox_sim_net_heal(run->rig->sim);
+    RIG_UNTIL(run->rig, producer_is_idle(p));
+    assert_true(first->acknowledged_ns && first->offset < second->offset);
+    run->finishing = false;
+    scenario_end(run);
+}
+
+// The members send their next request after `silence_ns`.
+static void scenario_promote_at_new_coordinator(bool restarts, uint64_t silence_ns, unsigned timeout_ms)
+{
+    struct cutover *run = scenario_begin_without_transactions();
+    struct rig_broker *former = faults_find(run, ROLE_GROUP);
+    int32_t generation = run->members[0].generation;
+    uint64_t silent_until_ns = cutover_now(run) + silence_ns;
+    for (int i = 0; i < MEMBERS; i++)
+        ox_timer_start(&run->members[i].client.pace, silence_ns);
+    rig_run(run->rig, 100 * OX_MS);
+    scenario_transfer(run, ROLE_GROUP);
+    if (restarts) {
+        faults_strike(run, former, FAULT_RESTART, 0);
+        RIG_UNTIL(run->rig, !former->process);
+        faults_heal(run);
+    }
+    assert_true(cutover_now(run) + 2 * OX_SEC < silent_until_ns);
+    operator_promote(run, 0, timeout_ms, NULL, OX_SIM_CRASH_NONE);
+    if (operator_await(run, 0) != 200)
+        fail_msg("%s", ox_str_get(&run->rest.body));
+    cutover_await_progress(run);
+    assert_int_equal(run->members[0].generation, generation);
+    scenario_end(run);
+}
+
+static void test_move_of_a_coordinator_does_not_make_a_promotion_wait_for_heartbeats(void **state)
+{
+    (void)state;
+    scenario_promote_at_new_coordinator(false, 4 * OX_SEC, 1000);
+}
+
+static void test_move_by_a_restart_makes_no_member_count_as_direct(void **state)
+{
+    (void)state;
+    scenario_promote_at_new_coordinator(true, 3 * OX_SEC, 15000);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -236,6 +373,11 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_relayed_request_is_not_sent_after_its_client_has_gone),
         cmocka_unit_test(test_delayed_group_sync_does_not_lower_a_relayed_offset),
         cmocka_unit_test(test_only_one_of_two_equal_changes_of_a_topic_succeeds),
+        cmocka_unit_test(test_move_repeats_no_forwarded_record_and_shows_no_direct_producer),
+        cmocka_unit_test(test_move_stops_waiting_for_a_silent_source),
+        cmocka_unit_test(test_move_lets_no_batch_overtake_the_first_of_its_producer),
+        cmocka_unit_test(test_move_of_a_coordinator_does_not_make_a_promotion_wait_for_heartbeats),
+        cmocka_unit_test(test_move_by_a_restart_makes_no_member_count_as_direct),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

@@ -61,7 +61,18 @@ static void mirrors_topic_closing(struct ox_topic *t)
     mirrors_wake(ox_topic_hooks_ctx(t->shard, &hooks));
 }
 
-static const struct ox_topic_hooks hooks = {.rank = OX_RANK_MIRRORS, .closing = mirrors_topic_closing};
+static struct ox_list *mirrors_settle(struct ox_shard *sh, const char *ns, struct ox_bundle bundle, uint64_t until_ns)
+{
+    struct ox_mirrors *m = ox_topic_hooks_ctx(sh, &hooks);
+    bool is_settled = true;
+    if (!m->running || strcmp(ns, OX_KAFKA_NAMESPACE) != 0)
+        return NULL;
+    OX_MAP_EACH_OF(&m->mirrors, const struct mirror, node, mirror)
+        is_settled &= worker_settle(mirror, bundle, until_ns);
+    return is_settled ? NULL : &m->progress_waiters;
+}
+
+static const struct ox_topic_hooks hooks = {.rank = OX_RANK_MIRRORS, .closing = mirrors_topic_closing, .settle = mirrors_settle};
 
 // An excluded config belongs to the copy, also while it is read-only.
 static bool mirrors_override(const struct ox_kafka *k, const char *topic, const struct ox_kafka_config *config)

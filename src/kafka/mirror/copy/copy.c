@@ -191,7 +191,7 @@ static void copy_load(struct copy *c)
     struct ox_mirrors *m = c->worker->all;
     enum ox_owner_state owner = ox_owner_check_hash(&m->shard->owners, m->logs.base.ns, c->hash).state;
     if (owner != OX_OWNER_LOCAL && owner != OX_OWNER_NONE) {
-        c->troubled_ns = 0;
+        c->troubled_ns = c->leaving_until_ns = 0;
         return;
     }
     OX_CLEANUP(ox_topic_name_fini)

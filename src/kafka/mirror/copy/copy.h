@@ -174,12 +174,14 @@ struct copy {
     const struct planned_topic *planned; // NULL once the run has ended
     uint32_t hash;                       // of the partition's name
     struct oxk_mirror_record_row row;
-    uint64_t retry_ns;       // nothing is tried before this time
-    uint64_t troubled_ns;    // since when it has made no progress; 0: it has
-    int64_t attempt;         // the topic's count of recoveries, as last seen
-    bool recopies;           // the operator has asked to set aside what made the partition fail
-    struct ox_list forwards; // in the order of their requests
-    struct ox_link awake;    // in the worker's list
+    uint64_t retry_ns;            // nothing is tried before this time
+    uint64_t troubled_ns;         // since when it has made no progress; 0: it has
+    int64_t attempt;              // the topic's count of recoveries, as last seen
+    bool recopies;                // the operator has asked to set aside what made the partition fail
+    struct ox_list forwards;      // in the order of their requests
+    struct ox_link awake;         // in the worker's list
+    uint64_t leaving_until_ns;    // see worker_settle
+    unsigned sent[PRODUCE_LANES]; // how many of the forwards are SENT, by lane
 
     struct ox_partition *partition;  // held
     struct ox_partition_watch watch; // only while it waits for the log, because a watch counts as a reader

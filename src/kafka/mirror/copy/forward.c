@@ -82,6 +82,13 @@ static void forward_lose(struct forward *f, int16_t code, const char *why)
     ox_timer_start(&f->deadline, LOST_NS);
 }
 
+static void forward_hold(struct forward *f)
+{
+    if (f->state == FORWARD_QUEUED)
+        sender_remove(f);
+    forward_set_state(f, FORWARD_HELD);
+}
+
 // A source accepts any sequence number from a producer that it does not know, so its first batch must not be overtaken.
 static void forward_guard_order(const struct forward *failed)
 {
@@ -92,10 +99,8 @@ static void forward_guard_order(const struct forward *failed)
         struct forward *later = CONTAINER_OF(l, struct forward, in_copy);
         if (later->batch.producer_id != failed->batch.producer_id || later->state > FORWARD_QUEUED)
             continue;
-        if (later->state == FORWARD_QUEUED)
-            sender_remove(later);
-        forward_set_state(later, FORWARD_HELD);
-        later->client->from_zero = true;
+        forward_hold(later);
+        later->client->may_overtake = true;
     }
 }
 
@@ -180,6 +185,7 @@ void forward_answered(struct forward *f, const struct oxk_produce_response_parti
         forward_free(f);
         return;
     }
+    c->sent[f->lane]--;
     struct oxk_produce_response_partition reviewed;
     if (answer) {
         reviewed = forward_review_order(f, *answer);
@@ -226,7 +232,7 @@ static const char *forward_transactional_id(const struct forward *f)
 static bool forward_would_overtake(const struct forward *f)
 {
     const struct ox_list *all = &f->copy->forwards;
-    if (!f->client->from_zero || f->batch.base_sequence == 0 ||
+    if (!f->client->may_overtake || f->batch.producer_id < 0 || f->batch.base_sequence == 0 ||
         ox_partition_find_producer(f->client->partition, f->batch.producer_id))
         return false;
     for (const struct ox_link *l = f->in_copy.prev; l != &all->head; l = l->prev) {
@@ -276,7 +282,10 @@ static bool forward_offer(struct forward *f)
 {
     struct copy *c = f->copy;
     struct mirror *mirror = c->worker->mirror;
-    if (!copy_may_forward(c))
+    bool is_leaving = ox_now_ns(mirror->all->loop) < c->leaving_until_ns;
+    if (is_leaving)
+        mirrors_wake_at(mirror->all, c->leaving_until_ns);
+    if (is_leaving || !copy_may_forward(c))
         return false;
     const struct relayed *pattern = NULL;
     if (forward_is_transactional(f))
@@ -373,6 +382,7 @@ static void forward_abandon(struct forward *f)
     }
     ox_timer_stop(&f->deadline);
     ox_list_remove(&f->copy->forwards, &f->in_copy);
+    f->copy->sent[f->lane]--;
     f->copy = NULL;
 }
 
@@ -428,6 +438,27 @@ bool forwards_are_drained(struct copy *c)
         if (f->state != FORWARD_HELD && f->state != FORWARD_LOST && f->client)
             return false;
     return true;
+}
+
+// A producer without idempotence would send an abandoned batch again, and the source would store it twice. The next
+// leader would also take the first one for a direct write.
+bool worker_settle(const struct mirror *mirror, struct ox_bundle bundle, uint64_t until_ns)
+{
+    bool is_settled = true;
+    if (!mirror->worker)
+        return true;
+    OX_MAP_EACH_OF(&mirror->worker->copies, struct copy, node, c) {
+        if (!ox_bundle_holds(bundle, c->hash))
+            continue;
+        c->leaving_until_ns = until_ns;
+        OX_LIST_EACH_OF(&c->forwards, struct forward, in_copy, f)
+            if (f->state == FORWARD_QUEUED) {
+                forward_hold(f);
+                forwards_wake(c);
+            }
+        is_settled &= forwards_are_drained(c);
+    }
+    return is_settled;
 }
 
 // ---- taking a batch

@@ -23,6 +23,7 @@ struct forward {
     struct copy *copy;               // NULL once that has lost the partition
     struct ox_link in_copy, in_sender;
     struct sender *sender; // while it is QUEUED
+    unsigned lane;         // of that sender
     enum forward_state state;
     struct ox_kbatch batch;     // the header, with the source's base offset once it is ANSWERED
     struct ox_kverdict verdict; // why it must not go to the source

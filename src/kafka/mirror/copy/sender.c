@@ -7,7 +7,9 @@
 #include "base/encoding/crc32c.h"
 #include "kafka/mirror/copy/forward.h"
 
-#define CALLS_MAX 5u // in flight; further batches wait, and then share a request
+#define FLIGHT_BYTES_MAX 5000000u // no request leaves while those in flight have this many
+#define SHARE_AFTER_CALLS 5u      // see sender_is_due
+#define PROMPT_NS OX_SEC          // see sender_adapt
 // Batches share a request only up to this size. Azure Event Hubs closes the connection above 1,046,528 bytes.
 #define REQUEST_BYTES_MAX 1000000u
 #define BATCH_OVERHEAD_BYTES 20u // in a request, besides the name of its topic
@@ -19,6 +21,8 @@ struct sender {
     struct worker *worker;
     int32_t broker;
     unsigned lane, calls;
+    unsigned window; // the most calls at once
+    size_t bytes;    // of the calls
     struct ox_list queue;
 };
 
@@ -33,7 +37,8 @@ struct sending {
         const char *topic;
         int32_t partition;
     } * items;
-    size_t count, cap;
+    size_t count, cap, bytes;
+    uint64_t sent_ns;
 };
 
 static const struct oxk_produce_request *forward_request(const struct forward *f)
@@ -72,6 +77,16 @@ static void sending_take(struct sending *s, const struct oxk_produce_response_to
     }
 }
 
+// A distant source needs many requests in flight. At an overloaded one they only queue, and a partition cannot move until
+// they are answered. So the window doubles with each round trip while batches wait, and shrinks while answers are late.
+static void sender_adapt(struct sender *sender, bool is_prompt)
+{
+    if (is_prompt && sender->calls + sender->queue.count > sender->window)
+        sender->window++;
+    else if (!is_prompt && sender->window > SHARE_AFTER_CALLS)
+        sender->window--;
+}
+
 static void sending_answered(struct ox_op *op)
 {
     struct sending *s = CONTAINER_OF(op, struct sending, call.op);
@@ -84,7 +99,9 @@ static void sending_answered(struct ox_op *op)
             forward_answered(s->items[i].forward, NULL, op->err ? s->call.why : "the source left the partition out");
         ox_buf_unref(&s->items[i].batch);
     }
+    sender_adapt(s->sender, !op->err && ox_now_ns(op->loop) - s->sent_ns < PROMPT_NS);
     s->sender->calls--;
+    s->sender->bytes -= s->bytes;
     if (!ox_timer_started(&w->forwarding))
         ox_timer_start(&w->forwarding, 0);
     ox_kafka_call_fini(&s->call.call);
@@ -102,6 +119,7 @@ static void sending_add(struct sending *s, struct forward *f)
     *OX_APPEND(s->items, s->count, s->cap) = (struct sent){f, ox_buf_ref(f->client->batch), topic, f->copy->key.partition};
     sender_remove(f);
     forward_set_state(f, FORWARD_SENT);
+    f->copy->sent[f->lane]++;
 }
 
 // A request has at most one batch of a partition, which must be its oldest.
@@ -110,7 +128,7 @@ static void sending_fill(struct sending *s)
     struct sender *sender = s->sender;
     const char *id = s->request.transactional_id;
     uint64_t number = ++sender->worker->sendings;
-    size_t scanned = 0, bytes = 0;
+    size_t scanned = 0;
     OX_LIST_EACH_OF(&sender->queue, struct forward, in_sender, f) {
         const char *its = forward_transaction(f);
         bool oldest = f->copy->forwarding.sending != number, same_id = id && its ? strcmp(id, its) == 0 : id == its;
@@ -119,9 +137,10 @@ static void sending_fill(struct sending *s)
             break;
         if (!oldest || !same_id || forward_version(f) != s->call.version_max)
             continue;
-        bytes += f->client->batch.len + strlen(f->copy->row.topic) + BATCH_OVERHEAD_BYTES;
+        size_t bytes = s->bytes + f->client->batch.len + strlen(f->copy->row.topic) + BATCH_OVERHEAD_BYTES;
         if (s->count && bytes > REQUEST_BYTES_MAX)
             break;
+        s->bytes = bytes;
         sending_add(s, f);
     }
 }
@@ -157,16 +176,32 @@ static void sender_send(struct sender *sender)
     s->request.transactional_id = id ? ox_arena_strndup(&s->arena, id, strlen(id)) : NULL;
     sending_fill(s);
     sending_list(s);
+    s->sent_ns = ox_now_ns(sender->worker->all->loop);
     sender->calls++;
+    sender->bytes += s->bytes;
     worker_hold(sender->worker);
     ox_op_init(&s->call.op, sender->worker->all->loop, sending_answered, "mirror.forward");
     ox_source_call(sender->worker->mirror->source, &s->call, &s->request);
 }
 
+// Behind a few requests, batches wait and then share one, which saves the source a replication for each. But the batches
+// of one partition can never share, so the requests that carry that partition do not count. For example, 100 batches for
+// one partition can be in flight together, and 100 batches for 100 partitions need at most 6.
+static bool sender_is_due(struct sender *sender)
+{
+    size_t scanned = 0;
+    if (sender->bytes >= FLIGHT_BYTES_MAX || sender->calls >= sender->window)
+        return false;
+    OX_LIST_EACH_OF(&sender->queue, const struct forward, in_sender, f)
+        if (sender->calls < SHARE_AFTER_CALLS + f->copy->sent[f->lane] || ++scanned == SCAN_MAX)
+            return true;
+    return false;
+}
+
 void senders_flush(struct worker *w)
 {
     OX_MAP_EACH_OF(&w->senders, struct sender, node, sender)
-        while (!ox_list_empty(&sender->queue) && sender->calls < CALLS_MAX && w->mirror->source)
+        while (w->mirror->source && sender_is_due(sender))
             sender_send(sender);
 }
 
@@ -175,12 +210,12 @@ void sender_add(struct forward *f)
     struct worker *w = f->copy->worker;
     const char *peer = f->client->r->peer;
     int32_t broker = f->copy->fetch.leader.node;
-    unsigned lane = ox_crc32c(0, peer, strlen(peer)) % PRODUCE_LANES;
+    unsigned lane = f->lane = ox_crc32c(0, peer, strlen(peer)) % PRODUCE_LANES;
     uint64_t key = (uint64_t)broker * PRODUCE_LANES + lane;
     f->sender = CONTAINER_OR_NULL(ox_map_find_u64(&w->senders, key), struct sender, node);
     if (!f->sender) {
         f->sender = ox_malloc_raw(sizeof *f->sender);
-        *f->sender = (struct sender){.worker = w, .broker = broker, .lane = lane};
+        *f->sender = (struct sender){.worker = w, .broker = broker, .lane = lane, .window = SHARE_AFTER_CALLS};
         ox_list_init(&f->sender->queue);
         ox_map_put_u64(&w->senders, &f->sender->node, key);
     }

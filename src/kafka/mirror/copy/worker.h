@@ -20,6 +20,9 @@ void ox_mirror_take_difference(struct ox_mirrors *m, const char *mirror, const c
 
 // ox_kafka_relay.produce.
 bool worker_forward(struct ox_kafka_forward *client, int32_t index);
+// Holds new batches for the bundle's partitions until those have moved, or else until the given time. True if no client
+// waits for a batch that has left for the source.
+bool worker_settle(const struct mirror *mirror, struct ox_bundle bundle, uint64_t until_ns);
 // Counts a request of a group or a transactional id that goes to the source.
 void worker_count_relayed(const struct mirror *mirror);
 

@@ -1,4 +1,5 @@
 // forwarding_test.c - the guards of forwarding and promotion that need exact timing.
+#include "kafka/mirror/copy/copy.h"
 #include "kafka/mirror/promote/promotion.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 #include "kafka/mirror/verdict/reports.h"
@@ -15,15 +16,21 @@ static void forward(struct kafka_world *w, const char *pattern)
     pass(w, 1000);
 }
 
-// Sends one record on a connection, without waiting. Without a producer, `id` is -1.
-static struct ox_kafka_call *produce(struct kafka_world *w, size_t client, int64_t id, int32_t sequence)
+static struct ox_kafka_call *produce_batch(struct kafka_world *w, size_t client, int32_t index, struct ox_buf give_batch)
 {
     OX_CLEANUP(ox_buf_unref)
-    struct ox_buf batch = batch_of(&w->rig, id < 0 ? NULL : &(struct sender){.id = id, .sequence = sequence}, "k=v");
-    struct oxk_produce_request_partition partition = {0, {&batch, 1}};
+    struct ox_buf batch = give_batch;
+    struct oxk_produce_request_partition partition = {index, {&batch, 1}};
     struct oxk_produce_request_topic topic = {.name = "t", .partition_data = &partition, .n_partition_data = 1};
     struct oxk_produce_request request = {.acks = -1, .timeout_ms = 20000, .topic_data = &topic, .n_topic_data = 1};
     return kafka_send(w, client, OX_KAFKA_API_PRODUCE, 9, &request);
+}
+
+// Sends one record on a connection, without waiting. Without a producer, `id` is -1.
+static struct ox_kafka_call *produce(struct kafka_world *w, size_t client, int64_t id, int32_t sequence)
+{
+    return produce_batch(w, client, 0,
+                         batch_of(&w->rig, id < 0 ? NULL : &(struct sender){.id = id, .sequence = sequence}, "k=v"));
 }
 
 // The offset, or the negated error.
@@ -88,6 +95,78 @@ static void test_a_batch_is_acknowledged_only_when_it_has_been_copied(void **sta
     override(a, fetch);
     assert_int_equal(outcome(b, call), 3);
     assert_int_equal(shown(b, 0, "directRecords").number, 0);
+}
+
+// Sends 100 batches for partition 0 at once, and returns how many round trips they take.
+static uint64_t burst(struct kafka_world *w, uint64_t round_trip_ns)
+{
+    struct ox_kafka_call *calls[100];
+    int64_t next = outcome(w, produce(w, 1, -1, 0)) + 1;
+    ox_sim_net_set_delay(w->rig.sim, round_trip_ns / 2, round_trip_ns / 2);
+    uint64_t began_ns = ox_sim_now(w->rig.sim);
+    for (size_t i = 0; i < OX_COUNT(calls); i++)
+        calls[i] = produce(w, 1, -1, 0);
+    for (size_t i = 0; i < OX_COUNT(calls); i++)
+        assert_int_equal(outcome(w, calls[i]), next++);
+    ox_sim_net_set_delay(w->rig.sim, OX_MS / 20, OX_MS / 2);
+    return (ox_sim_now(w->rig.sim) - began_ns) / round_trip_ns;
+}
+
+// Forwards the topic, and lets the window of connection 1 grow.
+static void start_with_bursts(struct kafka_world *a, int partitions)
+{
+    start(a, a + 1, partitions, 0);
+    forward(a + 1, NULL);
+    for (int i = 0; i < 3; i++)
+        burst(a + 1, 30 * OX_MS);
+}
+
+// With five requests in flight, they would need 20 round trips to the source.
+static void test_the_batches_of_one_partition_do_not_wait_for_each_other(void **state)
+{
+    PAIR;
+    start_with_bursts(a, 1);
+    assert_in_range(burst(b, 200 * OX_MS), 2, 6);
+}
+
+// Sends a batch every millisecond to a source that is cut off, and returns how many requests have left for it.
+static uint64_t count_requests_in_flight(struct kafka_world *a, int batches, int partitions, int value_bytes)
+{
+    struct kafka_world *b = a + 1;
+    OX_CLEANUP(ox_free_ptr)
+    char *spec = ox_asprintf("k=%0*d", value_bytes, 0);
+    struct ox_kafka_call *last = NULL;
+    const struct worker *worker = registry_find(b->kafka.mirrors, "m")->worker;
+    uint64_t before = worker->sendings;
+    ox_sim_net_partition(a->rig.node, b->rig.node, true);
+    for (int i = 0; i < batches; i++) {
+        last = produce_batch(b, 1, i % partitions, batch_of(&b->rig, NULL, spec));
+        pass(b, 1);
+    }
+    pass(b, 2000);
+    uint64_t requests = worker->sendings - before;
+    ox_sim_net_heal(b->rig.sim);
+    assert_true(outcome(b, last) >= 0);
+    return requests;
+}
+
+static void test_the_batches_of_different_partitions_wait_to_share_a_request(void **state)
+{
+    start_with_bursts(*state, 20);
+    assert_int_equal(count_requests_in_flight(*state, 20, 20, 1), 5);
+}
+
+static void test_the_bytes_in_flight_to_the_source_are_limited(void **state)
+{
+    start_with_bursts(*state, 1);
+    assert_int_equal(count_requests_in_flight(*state, 60, 1, 100000), 50);
+}
+
+static void test_a_source_that_answers_late_gets_fewer_requests_at_once(void **state)
+{
+    start_with_bursts(*state, 1);
+    assert_int_equal(count_requests_in_flight(*state, 60, 1, 1), 60);
+    assert_in_range(count_requests_in_flight(*state, 60, 1, 1), 5, 40);
 }
 
 static void test_a_copy_that_lacks_records_is_not_forwarded(void **state)
@@ -425,6 +504,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_a_batch_is_acknowledged_only_when_it_has_been_copied),
+        PAIR_TEST(test_the_batches_of_one_partition_do_not_wait_for_each_other),
+        PAIR_TEST(test_the_batches_of_different_partitions_wait_to_share_a_request),
+        PAIR_TEST(test_the_bytes_in_flight_to_the_source_are_limited),
+        PAIR_TEST(test_a_source_that_answers_late_gets_fewer_requests_at_once),
         PAIR_TEST(test_a_copy_that_lacks_records_is_not_forwarded),
         PAIR_TEST(test_an_offset_at_which_the_copy_has_another_batch_is_not_acknowledged),
         PAIR_TEST(test_a_first_batch_that_was_lost_is_not_overtaken),
