@@ -119,6 +119,35 @@ def test_groups_go_both_ways_and_then_move_back(peers, oxbow, new_broker, topic,
 
 
 @soak
+def test_the_consumer_protocol_reads_a_topic_that_was_created_after_the_promotion(mirror, kafka, copy):
+    new = Log(mirror.broker, f"{copy.name}-new")
+    mirror.ctl("update", "--config", f"mirror.topics.include={new.name}")
+    new.create()
+    until(lambda: new.name in [topic["name"] for topic in mirror.describe()["topics"]], "its write-back")
+    wait_until_written_back(Log(kafka, new.name), new.write(range(3)))
+    mirror.demote(new)
+    with (
+        new.consumer(group_protocol="consumer", auto_offset_reset="earliest") as consumer,
+        ThreadPoolExecutor() as pool,
+    ):
+
+        def read_a_new_record():
+            end = new.write(range(1)).offset()
+            until(lambda: any(m.offset() == end - 1 for m in consumer.consume(10, 0.1)), "the new record")
+            consumer.commit(asynchronous=False)
+            assert new.committed(new.name, 0) == end
+
+        consumer.subscribe([new.name])
+        read_a_new_record()
+        assert mirror.promote(new, writeBack=True)["groups"] == [new.name]
+        read_a_new_record()
+        demotion = pool.submit(mirror.demote, new)
+        until(lambda: consumer.poll(0.1) is None and demotion.done(), "the demotion")
+        assert demotion.result()["groups"] == [new.name]
+        read_a_new_record()
+
+
+@soak
 def test_a_streams_application_goes_both_ways_twice_and_counts_exactly(peers, oxbow, tmp_path, request):
     def progress(server):
         for name in ("lines", "count-words-repartition"):
