@@ -405,7 +405,7 @@ static ox_step start_shard(struct ox_seq *s)
                                     .opened_ms = ox_wall_ms(b->loop)};
     file.id = metadata_file_id(b->backend.home.url, &file.born_ms);
     ox_registry_set_file(b->registry, file);
-    ox_registry_set_releases(b->registry, (struct ox_registry_releases){presence_all_since, b});
+    b->shard.releases = (struct ox_releases){presence_all_since, b};
     start_addresses(b);
     b->shard.config.service_url = b->service_url;
     b->shard.config.web_url = b->web_url;

@@ -62,6 +62,12 @@ struct ox_shard_listener {
     struct ox_link link;
 };
 
+// Implements ox_shard_all_since. Without the function, all brokers count as current.
+struct ox_releases {
+    bool (*all_since)(const void *ctx, const char *release);
+    const void *ctx; // borrowed until the shard has stopped
+};
+
 // A broker's loop. Zero it, set the public members, then ox_shard_init.
 struct ox_shard {
     struct ox_loop *loop;           // public
@@ -73,6 +79,7 @@ struct ox_shard {
     struct ox_auth *auth;           // public: NULL without authentication
     struct ox_broker_config config; // public
     struct ox_owners owners;        // public after ox_shard_init
+    struct ox_releases releases;    // public after ox_shard_init
     void *handover_ctx;             // public: for the implementation of handover.h
     struct ox_list listeners;       // public after ox_shard_init: of struct ox_shard_listener
 
@@ -129,6 +136,12 @@ struct ox_shard {
     struct shard_maintenance_part maintenance;
     struct shard_stats_part stats;
 };
+
+// True if every live broker has at least a release such as "0.6". A new stored format or rule must wait for that.
+static inline bool ox_shard_all_since(const struct ox_shard *sh, const char *release)
+{
+    return !sh->releases.all_since || sh->releases.all_since(sh->releases.ctx, release);
+}
 
 // Prepares a shard: registers metrics, makes maps.
 void ox_shard_init(struct ox_shard *sh);

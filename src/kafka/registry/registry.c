@@ -193,11 +193,6 @@ static void registry_start(struct ox_shard_listener *listener)
     history_read(&registry->history, sh->meta, registry->file, "");
 }
 
-void ox_registry_set_releases(struct ox_registry *registry, struct ox_registry_releases releases)
-{
-    registry->releases = releases;
-}
-
 void ox_registry_set_file(struct ox_registry *registry, struct ox_registry_file file)
 {
     registry->file = file;

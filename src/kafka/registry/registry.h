@@ -23,13 +23,6 @@ struct ox_registry_file {
 };
 // Names that file, before the shard starts.
 void ox_registry_set_file(struct ox_registry *registry, struct ox_registry_file file);
-// Tells whether every live broker has at least a release such as "0.6".
-struct ox_registry_releases {
-    bool (*all_since)(const void *ctx, const char *release);
-    const void *ctx; // borrowed until the shard has stopped
-};
-// Installs that check, before the shard starts. Without it, all brokers count as current.
-void ox_registry_set_releases(struct ox_registry *registry, struct ox_registry_releases releases);
 // Frees it, once the shard has stopped. NULL is allowed.
 void ox_registry_free(struct ox_registry *registry);
 // The registry of a shard, or NULL.

@@ -20,7 +20,6 @@ struct ox_registry {
     struct ox_shard *shard;
     bool is_on;
     struct ox_registry_file file;
-    struct ox_registry_releases releases;
     struct ox_topic_name name; // of the partition
     struct ox_topic_guard guard;
     struct ox_shard_listener start;  // until the shard runs

@@ -309,9 +309,7 @@ static ox_step request_decide_api(struct request *r, enum view_role role)
     ox_catalog_free(empty);
     if (o->next == OX_REGISTRY_WORK)
         return request_work(r, o->is_check);
-    const struct ox_registry_releases *releases = &r->registry->releases;
-    if (o->next == OX_REGISTRY_APPEND && o->needs_release && releases->all_since &&
-        !releases->all_since(releases->ctx, o->needs_release))
+    if (o->next == OX_REGISTRY_APPEND && o->needs_release && !ox_shard_all_since(r->registry->shard, o->needs_release))
         return request_end(r, message_error(REGISTRY_REFUSED,
                                             "a broker is older than release %s and would ignore this change; "
                                             "upgrade all brokers first",
