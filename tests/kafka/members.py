@@ -111,6 +111,8 @@ class Member:
 class Applications(contextlib.AbstractContextManager):
     """For each client, a group whose members "a" and "b" read the topic. A copier's output has its group's name."""
 
+    failures = "error", "aborted", "lost"  # the events that end a `wait`
+
     def __init__(self, peers, topic, kind, clients=CLIENTS):
         self.groups = {}
         for client in clients:
@@ -127,7 +129,7 @@ class Applications(contextlib.AbstractContextManager):
 
     def wait(self, condition, what):
         def check():
-            failures = [(m.name, e) for m in self.members for e in m.events if e[0] in ("error", "aborted", "lost")]
+            failures = [(m.name, e) for m in self.members for e in m.events if e[0] in self.failures]
             assert not failures, failures
             return condition()
 

@@ -77,14 +77,16 @@ def test_producers_go_both_ways_twice_and_then_move_back(oxbow, kafka, topic):
 
 
 class Returning(Applications):
-    """A member that joins at Kafka with its old id may report its partitions as lost."""
-
-    def wait(self, condition, what):
-        def check():
-            assert not [(m.name, event) for m in self.members for event in m.events if event[0] == "error"]
-            return condition()
-
-        until(check, what)
+    @contextlib.contextmanager
+    def moving_back(self):
+        """Only now may a member report its partitions as lost, because it joins at Kafka with its old id."""
+        self.wait(lambda: True, "no failure so far")
+        self.failures = "error", "aborted"
+        yield
+        for member in self.members:
+            for event in [event for event in member.events if event[0] == "lost"]:
+                member.events.remove(event)
+        del self.failures
 
 
 @pytest.mark.parametrize(
@@ -103,12 +105,13 @@ def test_groups_go_both_ways_and_then_move_back(peers, oxbow, new_broker, topic,
             mirror.promote(copy, writeBack=True)
             applications.wait_for_commits(copy)
             committed = {(group, p): copy.committed(group, p) for group in applications.groups for p in PARTITIONS}
-            demoted = mirror.demote(copy)
-            assert sorted(demoted["groups"]) == sorted(applications.groups) and "warning" not in demoted
-            applications.wait_for_commits(source)
-            for members in (applications.a, applications.b):
-                applications.start(members, kafka)
+            with applications.moving_back():
+                demoted = mirror.demote(copy)
+                assert sorted(demoted["groups"]) == sorted(applications.groups) and "warning" not in demoted
                 applications.wait_for_commits(source)
+                for members in (applications.a, applications.b):
+                    applications.start(members, kafka)
+                    applications.wait_for_commits(source)
         applications.finish(source)
         if kind != "cooperative":  # such a member goes on reading while its join is held, and cannot commit that
             applications.check_records(source)
