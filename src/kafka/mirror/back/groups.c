@@ -55,7 +55,8 @@ static void logs_list_offsets(const struct ox_mirrors *m, const json_t *topics, 
 static void worker_list_positions(const struct worker *w, json_t *partitions)
 {
     OX_MAP_EACH_OF(&w->copies, const struct copy, node, c) {
-        if (!c->writer || !(writer_is_in_step(c->writer) || back_has_stopped(&c->row)))
+        bool is_stored = copy_is_stored(c) && !c->claim.fenced; // see writer_stop
+        if (!c->writer || !(back_has_stopped(&c->row) ? is_stored : writer_is_in_step(c->writer)))
             continue;
         OX_CLEANUP(ox_free_ptr)
         char *name = partition_dup_name(c->row.topic, c->row.partition);
