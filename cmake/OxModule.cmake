@@ -328,7 +328,6 @@ endfunction()
 # ox_test_code(TARGET MODULE...): a unit test or its fixtures, which use these modules.
 function(ox_test_code target)
     ox_test_program(${target})
-    target_compile_definitions(${target} PRIVATE OX_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
     foreach(use ${ARGN})
         ox_target_name(used ${use})
         target_link_libraries(${target} PRIVATE ${used})

@@ -20,3 +20,7 @@ add_custom_target(ox_oxbowctl_commands DEPENDS ${OX_GEN}/gen/ctl_commands.h)
 add_dependencies(ox_oxbowctl ox_oxbowctl_commands)
 
 ox_fuzz(NAME status_metrics SOURCE overview/status_metrics_fuzz.c USES oxbowctl)
+
+# A file that is given this path cannot come from the compiler cache of another checkout.
+set_source_files_properties(table_test.c DIRECTORY ${CMAKE_SOURCE_DIR}
+    PROPERTIES COMPILE_DEFINITIONS OX_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
