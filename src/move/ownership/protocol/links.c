@@ -4,12 +4,14 @@
 // that its writer runs and has the storage, even if no other link to it works.
 #include "move/ownership/protocol/links.h"
 
+#include "client/http/call.h"
 #include "ledger/router.h"
 
 #define SILENT_TICKS (3 * TICKS_PER_SEC)
 #define CUT_TICKS (2 * TICKS_PER_SEC)    // of further silence after an answer
 #define CALM_TICKS TICKS_PER_SEC         // an overloaded broker gives no answer, because its load explains its silence
 #define SETTLE_TICKS (6 * TICKS_PER_SEC) // brokers notice the end of a common outage at different times
+#define TLS_STUCK_TICKS (30 * TICKS_PER_SEC) // no load explains such a wait for the thread of TLS handshakes
 #define RETEST_NS (3 * OX_SEC)
 #define OLD_HEALTHY_TICKS (4 * TICKS_PER_SEC) // an idle broker notices its start up to a heartbeat later
 #define OLD_SESSION_NS (30 * OX_SEC)          // the default of release 0.4.0
@@ -139,6 +141,34 @@ static bool links_are_watched(const struct ox_ownership *o)
            self->view.yielding;
 }
 
+static void tls_check_run(struct ox_job *job)
+{
+    (void)job;
+}
+
+static void tls_check_done(struct ox_op *op)
+{
+    struct ox_ownership *o = CONTAINER_OF(op, struct links, tls_check.op)->ownership;
+    o->probes--;
+    if (o->closing)
+        ownership_wake(o);
+}
+
+// Probes need TLS handshakes, whose thread has a lower priority. On a busy machine it falls behind while the timers are
+// still punctual. True if it has not finished the empty job of an earlier tick.
+static bool links_tls_is_late(struct links *l)
+{
+    struct ox_ownership *o = l->ownership;
+    if (ox_op_pending(&l->tls_check.op))
+        return ++l->tls_late_ticks < TLS_STUCK_TICKS;
+    l->tls_late_ticks = 0;
+    if (ox_credentials_secure(o->shard->owners.credentials)) {
+        o->probes++;
+        ox_job_submit(o->loop, &l->tls_check);
+    }
+    return false;
+}
+
 static void links_tick(struct ox_timer *timer)
 {
     struct links *l = CONTAINER_OF(timer, struct links, tick);
@@ -146,10 +176,11 @@ static void links_tick(struct ox_timer *timer)
     if (!links_are_watched(o))
         return;
     uint64_t now_ns = ox_now_ns(o->loop);
-    l->calm_ticks = now_ns - l->ticked_ns < 2 * TICK_NS ? l->calm_ticks + 1 : 0;
+    bool tls_is_late = links_tls_is_late(l);
+    l->calm_ticks = !tls_is_late && now_ns - l->ticked_ns < 2 * TICK_NS ? l->calm_ticks + 1 : 0;
     l->ticked_ns = now_ns;
     ox_timer_start(timer, TICK_NS);
-    probes_tick(o);
+    probes_tick(o, tls_is_late);
     links_check_storage(l);
     if (!o->guest.active && !o->suspended && o->config.meta->session == OX_META_CONNECTED)
         links_publish(l, members_find(o, o->self));
@@ -163,6 +194,8 @@ void links_open(struct ox_ownership *o)
 {
     struct links *l = o->links = ox_malloc(sizeof *l);
     l->ownership = o;
+    l->tls_check = (struct ox_job){.run = tls_check_run, .lane = OX_LANE_TLS};
+    ox_op_init(&l->tls_check.op, o->loop, tls_check_done, "ownership.tls_check");
     ox_timer_init(&l->tick, o->loop, links_tick);
     ox_metric_init(&l->yielding, o->shard->metrics, OX_METRIC_GAUGE, "oxbow_cluster_yielding",
                    "1 while this broker leaves its bundles to others, because it has lost the storage or its peers.", NULL);

@@ -9,11 +9,13 @@ struct links {
     struct ox_ownership *ownership;
     struct ox_timer tick;
     uint64_t ticked_ns;
-    uint64_t calm_ticks;    // since a tick last came late
-    uint64_t lost_ticks;    // since the storage was lost, or 0
-    uint64_t settle_ticks;  // until a storage that has returned counts as evidence against other brokers
-    int64_t number;         // of the last report
-    struct write_slot slot; // of the registration
+    uint64_t calm_ticks;     // since a tick last came late
+    uint64_t lost_ticks;     // since the storage was lost, or 0
+    uint64_t settle_ticks;   // until a storage that has returned counts as evidence against other brokers
+    int64_t number;          // of the last report
+    struct write_slot slot;  // of the registration
+    struct ox_job tls_check; // an empty job for the thread of TLS handshakes
+    uint64_t tls_late_ticks; // for which that job has waited
     struct ox_metric yielding, cuts;
 
     struct {

@@ -76,11 +76,11 @@ static void probe_start(struct ox_ownership *o, struct member *m)
     ox_owners_http_call(&anonymous, &m->view.info, &p->http, "GET", p->asks_health ? HEALTH_PATH : PROBE_PATH, NULL);
 }
 
-void probes_tick(struct ox_ownership *o)
+void probes_tick(struct ox_ownership *o, bool tls_is_late)
 {
     OX_MAP_EACH_OF(&o->members, struct member, by_id, m) {
         struct peer_link *link = &m->link;
-        if (ownership_is_self(o, m->id))
+        if (ownership_is_self(o, m->id) || (link->probe && tls_is_late))
             continue;
         link->probe_ticks++;
         if (link->probe && link->probe_ticks >= PROBE_TIMEOUT_TICKS)

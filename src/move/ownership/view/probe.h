@@ -26,8 +26,9 @@ struct peer_link {
     bool doubted;         // this broker is unfit, and has no evidence that the other is better off
 };
 
-// Advances the clock of all links by one tick, and starts and ends the requests that are due.
-void probes_tick(struct ox_ownership *o);
+// Advances the clock of all links by one tick, and starts and ends the requests that are due. While this broker's own
+// TLS handshakes are late, the clock of a request in flight stands still.
+void probes_tick(struct ox_ownership *o, bool tls_is_late);
 // Cancels the request in flight and zeroes the link.
 void peer_link_reset(struct peer_link *link);
 // The latest time, on this broker's clock, at which another broker's session is known to have been confirmed by the
