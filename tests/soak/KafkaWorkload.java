@@ -1,23 +1,26 @@
 import java.time.Duration;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The workload of kafka_workload.py with the Java client. Its group uses the classic protocol. */
+/** The workload of kafka_workload.py with the Java client. Its group uses the classic protocol and auto-commit. */
 public class KafkaWorkload {
     static final int PARTITIONS = 3;
     static final long PAUSE_MS = Long.parseLong(System.getenv("WORKLOAD_PAUSE_MS"));
     static final CountDownLatch stopped = new CountDownLatch(1);
     static volatile boolean closed;
-    static String bootstrap;
+    static final Map<String, Object> common = new HashMap<>();
 
     interface Job {
         void run() throws Exception;
@@ -37,7 +40,8 @@ public class KafkaWorkload {
     }
 
     static KafkaProducer<String, String> producer(String key, Object value) {
-        var config = new HashMap<String, Object>(Map.of("bootstrap.servers", bootstrap, "max.block.ms", 600_000));
+        var config = new HashMap<>(common);
+        config.put("max.block.ms", 600_000);
         config.put(key, value);
         return new KafkaProducer<>(config, new StringSerializer(), new StringSerializer());
     }
@@ -92,11 +96,25 @@ public class KafkaWorkload {
         System.out.println("total " + (next - first));
     }
 
+    static class Rebalances implements ConsumerRebalanceListener {
+        public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
+            partitions.forEach(each -> System.out.println("assigned " + each.partition()));
+        }
+
+        public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
+            partitions.forEach(each -> System.out.println("revoked " + each.partition()));
+        }
+
+        public void onPartitionsLost(Collection<TopicPartition> partitions) {
+            partitions.forEach(each -> System.out.println("lost " + each.partition()));
+        }
+    }
+
     static void consume(String topic) {
-        Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "group.id", topic,
-                "auto.offset.reset", "earliest", "isolation.level", "read_committed");
+        var config = new HashMap<>(common);
+        config.putAll(Map.of("group.id", topic, "auto.offset.reset", "earliest", "isolation.level", "read_committed"));
         try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
-            consumer.subscribe(List.of(topic, topic + "-txn"));
+            consumer.subscribe(List.of(topic, topic + "-txn"), new Rebalances());
             while (!closed) {
                 for (var record : consumer.poll(Duration.ofMillis(200))) {
                     System.out.println((record.topic().equals(topic) ? "group " : "isolated ") + record.value());
@@ -106,7 +124,11 @@ public class KafkaWorkload {
     }
 
     public static void main(String[] arguments) throws Exception {
-        bootstrap = arguments[0];
+        common.put("bootstrap.servers", arguments[0]);
+        for (int i = 3; i < arguments.length; i++) {
+            String[] property = arguments[i].split("=", 2);
+            common.put(property[0], property[1]);
+        }
         start(() -> produce(arguments[1], Integer.parseInt(arguments[2])));
         start(() -> consume(arguments[1]));
         System.in.read();

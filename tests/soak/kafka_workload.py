@@ -1,11 +1,15 @@
-"""The Kafka workload with librdkafka. Usage: kafka_workload.py BOOTSTRAP TOPIC FIRST
+"""The Kafka workload with librdkafka. Usage: kafka_workload.py BOOTSTRAP TOPIC FIRST [PROPERTY=VALUE]...
 
 Until a line arrives on its input, an idempotent producer writes FIRST, FIRST + 1 ... to the three partitions of TOPIC
 in turn. A transactional producer does the same in TOPIC-txn, three records to a transaction, and aborts every fourth. A
 group reads both topics until the input ends. The program prints "EVENT NUMBER" lines:
 
 - receipt, failed and group for the records of TOPIC, and total for their count once both producers have stopped;
-- committed, uncertain and isolated (read by the group) for those of TOPIC-txn.
+- committed, uncertain and isolated (read by the group) for those of TOPIC-txn;
+- assigned, revoked and lost for the group's partitions.
+
+All clients get the properties. With enable.auto.commit=false, the group commits asynchronously after each record, and
+prints saved or unsaved with the offset of each answer.
 """
 
 import itertools
@@ -64,20 +68,35 @@ def produce(config, topic, first):
     report("total", number - first)
 
 
+def rebalanced(event):
+    return lambda _, partitions: [report(event, each.partition) for each in partitions]
+
+
+def commit_answered(error, partitions):
+    for each in partitions:
+        report("unsaved" if error or each.error else "saved", each.offset)
+
+
 def consume(config, topic):
-    consumer = Consumer(config | {"group.id": topic, "group.protocol": "consumer", "auto.offset.reset": "earliest"})
-    consumer.subscribe([topic, f"{topic}-txn"])
+    commits_each = config.get("enable.auto.commit") == "false"
+    defaults = {"group.id": topic, "group.protocol": "consumer", "auto.offset.reset": "earliest"}
+    consumer = Consumer(defaults | config | ({"on_commit": commit_answered} if commits_each else {}))
+    listeners = {"on_assign": rebalanced("assigned"), "on_revoke": rebalanced("revoked"), "on_lost": rebalanced("lost")}
+    consumer.subscribe([topic, f"{topic}-txn"], **listeners)
     while not closed.is_set():
-        for message in consumer.consume(100, 0.2):
+        for message in consumer.consume(1 if commits_each else 100, 0.2):
             if message.error():
                 print(message.error(), file=sys.stderr, flush=True)
-            else:
-                report("group" if message.topic() == topic else "isolated", int(message.value()))
+                continue
+            report("group" if message.topic() == topic else "isolated", int(message.value()))
+            if commits_each:
+                consumer.commit(message, asynchronous=True)
     consumer.close()
 
 
-def main(bootstrap, topic, first):
+def main(bootstrap, topic, first, *properties):
     config = {"bootstrap.servers": bootstrap, "reconnect.backoff.max.ms": 1000}
+    config |= dict(each.split("=", 1) for each in properties)
     threading.excepthook = lambda failure: (threading.__excepthook__(failure), os._exit(1))
     threading.Thread(target=produce, args=(config, topic, int(first))).start()
     threading.Thread(target=consume, args=(config, topic)).start()
