@@ -8,6 +8,7 @@
 #include "broker/subscription/subscription_int.h"
 #include "io/age.h"
 #include "mledger/format/txn_open.h"
+#include "mledger/nodes/named.h"
 #include "mledger/observer.h"
 
 // ---- topics
@@ -17,8 +18,21 @@ static bool topic_has_backlog(const struct ox_topic *t)
     return t->ml && !ox_pos_equal(topic_oldest(t, NULL, false), OX_POS_LATEST);
 }
 
+// As in Pulsar, the cursor of compaction counts as a subscription. A threshold is about to create that cursor.
+static bool topic_is_kept_by_compaction(const struct ox_topic *t)
+{
+    if (!t->ml)
+        return false;
+    const struct ox_cursor *cursor = ox_cursor_find(t->ml, ML_COMPACTION_CURSOR);
+    if (!cursor)
+        return t->policies.compaction_threshold > 0;
+    return t->policies.inactive_mode == OX_INACTIVE_NO_SUBSCRIPTIONS || ox_cursor_backlog(cursor) > 0;
+}
+
 static bool topic_is_subscribed(const struct ox_topic *t)
 {
+    if (topic_is_kept_by_compaction(t))
+        return true;
     bool any_counts = t->policies.inactive_mode == OX_INACTIVE_NO_SUBSCRIPTIONS || !t->ml;
     return (any_counts && ox_map_count(&t->subscriptions) > 0) || topic_has_backlog(t);
 }

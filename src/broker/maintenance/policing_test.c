@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "broker/catalog/partitions.h"
+#include "broker/compaction/compaction.h"
 #include "broker/core/restore_hold.h"
 #include "broker/fixture.h"
 #include "wire/message_build.h"
@@ -417,6 +418,27 @@ static void test_inactive_topic_stays_with_a_subscription_or_retention(void **st
     rig_fini(&r);
 }
 
+static void test_inactive_topic_stays_if_it_is_compacted(void **state)
+{
+    (void)state;
+    for (int has_threshold = 0; has_threshold < 2; has_threshold++) {
+        struct rig r;
+        struct rig_producer p;
+        rig_init(&r);
+        rig_policies(&r, has_threshold ? "{" DELETE_UNUSED ",\"compaction_threshold\":1000000}" : "{" DELETE_UNUSED "}");
+        struct ox_topic *t = rig_topic(&r, "t");
+        assert_int_equal(rig_produce(&r, &p, t, "me", false), OX_OK);
+        send_old(&p, 0, 1, 0);
+        if (!has_threshold)
+            assert_int_equal(ox_compaction_start(t, NULL), OX_OK);
+        ox_producer_close(p.producer);
+        ox_topic_put(t);
+        ox_sim_run_for(r.sim, MINUTES(5));
+        assert_true(loaded(&r));
+        rig_fini(&r);
+    }
+}
+
 static void test_inactive_topic_is_deleted_once_it_is_consumed(void **state)
 {
     (void)state;
@@ -708,6 +730,7 @@ int main(void)
         cmocka_unit_test(test_quota_of_age_zero_evicts_nothing),
         cmocka_unit_test(test_inactive_topic_is_deleted),
         cmocka_unit_test(test_inactive_topic_stays_with_a_subscription_or_retention),
+        cmocka_unit_test(test_inactive_topic_stays_if_it_is_compacted),
         cmocka_unit_test(test_inactive_topic_is_deleted_once_it_is_consumed),
         cmocka_unit_test(test_inactive_partitions_take_their_count_with_them),
         cmocka_unit_test(test_inactive_subscription_is_deleted),
