@@ -67,6 +67,19 @@ static void log_end_short_ledger(struct draft *d, const struct held *l, bool is_
         draft_lose(d, (struct loss){.kind = LOSS_LEDGER_SHORT, .ledger = l->where.id});
 }
 
+// Suppose that a ledger's last batch ends with offset 27, and its successor begins at 28. Then nothing is missing between
+// them. A gap there would abort a committed transaction whose record is at 27 and whose marker is at 28.
+static bool log_continues_after(const struct draft *d, const struct held *l)
+{
+    size_t at = ox_record_at(d->record, l->where.id) + 1;
+    const struct held *next = NULL;
+    if (l->end_offset < 0 || at >= ox_record_count(d->record))
+        return false;
+    struct ox_record_ledger listed = ox_record_get(d->record, at);
+    return evidence_look_up(d->evidence, d->holder, listed.place, listed.physical, &next) && next &&
+           next->link.after.id == l->where.id && next->first_offset == l->end_offset;
+}
+
 // Neither the backup nor a link says where this ledger ends, so its storage decides. Only a finished ledger is copied,
 // but an original may have grown after its storage was backed up.
 static void log_end_open_ledger(struct draft *d, int64_t id, const struct located *found, bool is_last)
@@ -79,7 +92,7 @@ static void log_end_open_ledger(struct draft *d, int64_t id, const struct locate
         log_give_up(d, (struct ox_gap){id, found->entries, OX_GAP_UNCOUNTED}, true))
         draft_lose(d, (struct loss){
                           .kind = LOSS_LEDGER_WENT_BACK, .ledger = id, .count = found->entries, .place = l->where.place});
-    if (l->is_short && !l->copy && l->entries == found->entries)
+    if (l->is_short && !l->copy && l->entries == found->entries && !log_continues_after(d, l))
         log_end_short_ledger(d, l, is_last);
     d->gained |= found->entries > 0 && l->may_be_new;
     if (found->entries > 0)
