@@ -285,6 +285,8 @@ size_t audit_astray(const struct audit *a, const char *target, const struct audi
     size_t n = 0;
     for (size_t i = 0; i < a->ref_count; i++) {
         const struct audit_ref *ref = &a->refs[i];
+        if (strstr(ref->log, BYSTANDERS_IDLE_NS)) // it may not be loaded, and its last ledger then waits for move-data
+            continue;
         if (!ref->last || ref->copy || (!*ref->cursor && ref->entries >= 0) || strcmp(ref->place, target) == 0)
             continue;
         *ret = ref;

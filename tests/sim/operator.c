@@ -180,6 +180,8 @@ static void order_register(struct world_operator *o, struct order_call *c)
 {
     char uri[80];
     snprintf(uri, sizeof uri, "embedded:/%s", strcmp(c->place, "default") ? c->place : "data/store");
+    if (o->world->bucket && strcmp(c->place, "default") == 0)
+        snprintf(uri, sizeof uri, "%s", VARIANT_BUCKET_URI);
     const char *bookies = bookies_uri(o->world->bookies, c->place);
     ox_storage_register(operator_storage(o), &c->call, c->place, bookies ? bookies : uri, "STANDBY");
 }

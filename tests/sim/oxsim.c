@@ -19,6 +19,7 @@
 #include "replication/replication_run.h"
 #include "shares/shares_run.h"
 #include "transactions/transactions_run.h"
+#include "variant.h"
 #include "workload.h"
 
 #define CONVERGE_NS (300 * OX_SEC) // virtual time in which a healed world must have settled
@@ -33,9 +34,12 @@ struct options {
 
 static const char usage[] =
     "usage: oxsim [--seeds FIRST-LAST] [--jobs N] [--once] [--verbose] [--keep-going]\n"
+    "             [--with OPTIONS] [--without OPTIONS]\n"
     "             [--bookies | --cluster | --disasters | --mirror | --cutover | --write-back | --demotion | --guest |\n"
     "              --metadata | --replication | --shares | --transactions | --failover | --cuts]\n"
     "  Runs each seed twice (unless --once is given) and requires the same event hash.\n"
+    "  A seed draws the options bucket, fast-writes, balancer, zones and idle-deletion. --with and --without fix\n"
+    "  a comma-separated list of them, or all. The last mention of an option counts.\n"
     "  If an invariant is violated, prints the seed and exits with status 1.\n";
 
 static void log_stderr(void *ctx, const char *line, unsigned len)
@@ -198,6 +202,9 @@ static int run_share(const struct options *o, unsigned offset)
     for (uint64_t seed = o->first + offset; seed <= o->last; seed += o->jobs) {
         snprintf(crash_text, sizeof crash_text, "seed %llu: crashed\n", (unsigned long long)seed);
         bool held = run_seed_twice(seed, o, counts);
+        variants_count_seed();
+        if (!held || o->verbose)
+            variant_print(seed);
         fflush(stdout);
         failed |= !held;
         if (!held && !o->keep_going)
@@ -243,7 +250,9 @@ static int run_all(const struct options *o)
 
 static unsigned oracles_of(const struct options *o)
 {
-    if (o->cluster || o->transactions || o->failover || o->cuts)
+    if (o->failover)
+        return ORACLE_RIG | ORACLE_FAILOVER;
+    if (o->cluster || o->transactions || o->cuts)
         return ORACLE_RIG;
     if (o->disasters)
         return ORACLE_RIG | ORACLE_DISASTER;
@@ -269,10 +278,17 @@ static bool parse_seeds(const char *text, struct options *o)
     return *text && *end == 0 && o->first <= o->last;
 }
 
+static bool parse_variant(const char *flag, const char *names)
+{
+    bool is_on = strcmp(flag, "--with") == 0;
+    return (is_on || strcmp(flag, "--without") == 0) && variant_fix(names, is_on);
+}
+
 static bool parse(int argc, char **argv, struct options *o)
 {
     for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--seeds") == 0 && i + 1 < argc && parse_seeds(argv[i + 1], o))
+        if (i + 1 < argc &&
+            (strcmp(argv[i], "--seeds") == 0 ? parse_seeds(argv[i + 1], o) : parse_variant(argv[i], argv[i + 1])))
             i++;
         else if (strcmp(argv[i], "--jobs") == 0 && i + 1 < argc && atoi(argv[i + 1]) > 0)
             o->jobs = (unsigned)atoi(argv[++i]);
@@ -324,7 +340,8 @@ int main(int argc, char **argv)
         return 2;
     }
     exemptions_start();
+    variants_start();
     int failed = run_all(&o);
     exemptions_print(oracles_of(&o));
-    return failed;
+    return !variants_report() || failed;
 }

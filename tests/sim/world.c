@@ -135,7 +135,6 @@ static void world_configure(struct world *w)
     world_set(c, "managedLedgerCursorMaxEntriesPerLedger", world_chance(w, 500) ? "5" : "50");
     world_set(c, "managedLedgerMaxUnackedRangesToPersistInMetadataStore", world_chance(w, 300) ? "2" : "1000");
     world_set(c, "storeReserveMB", "0");
-    world_set(c, "brokerDeleteInactiveTopicsEnabled", "false"); // the oracle wants back what was stored, whoever is away
     world_set(c, "managedLedgerTrimDelaySeconds", w->plan.early_trim ? "0" : "30");
     world_set(c, "statsUpdateFrequencyInSecs", w->plan.early_trim ? "1" : "60");
     world_set(c, "keepAliveIntervalSeconds", world_chance(w, 300) ? "1" : "30");
@@ -188,8 +187,11 @@ static void world_broker_ended(struct oxbowd *b, enum ox_err err)
     (void)err;
     if (b->restore && b->trouble.len)
         world_violation(life->world, "the restore fails: %s", b->trouble.data);
+    if (b->trouble.len)
+        ox_info(&life->world->watch, "world.exit", "why=" OX_LOG_Q, b->trouble.data);
     ox_str_fini(&b->trouble);
     life->ended = true;
+    variant_note_end(b);
 }
 
 static void world_start(struct world *w)
@@ -213,6 +215,7 @@ static void world_start(struct world *w)
     b->cwd = "/";
     b->ended = world_broker_ended;
     b->owner = life;
+    variant_use_bucket(w->bucket, b, &w->config);
     w->now = life;
     w->lives++;
     w->swept_ns = UINT64_MAX;
@@ -234,12 +237,14 @@ static void world_log_line(void *ctx, const char *line, unsigned len)
     struct world *w = ctx;
     if (w->log)
         w->log->write(w->log->ctx, line, len);
+    variant_note_line(line, len);
     for (size_t i = 0; i < OX_COUNT(world_forbidden); i++)
         if (memmem(line, len, world_forbidden[i], strlen(world_forbidden[i])))
             world_violation(w, "the broker says: %.*s", (int)len - 1, line);
     if (world_says(line, len, "cursor.ledger.missing") && !exempt(EXEMPT_OLD_CURSOR, w->has_old_metadata))
         world_violation(w, "the broker says: %.*s", (int)len - 1, line);
-    if (world_says(line, len, "mledger.sweep.kept") && !exempt(EXEMPT_UNSWEPT, w->plan.deletions && w->unswept))
+    bool is_deleted = w->plan.deletions || world_says(line, len, BYSTANDERS_IDLE_NS);
+    if (world_says(line, len, "mledger.sweep.kept") && !exempt(EXEMPT_UNSWEPT, is_deleted && w->unswept))
         world_violation(w, "the broker says: %.*s", (int)len - 1, line);
     if (world_says(line, len, "topic.resend.damaged") && !exempt(EXEMPT_RESEND_TRIMMED, w->plan.early_trim))
         world_violation(w, "the broker says: %.*s", (int)len - 1, line);
@@ -275,13 +280,23 @@ static struct world *world_prepare(struct ox_sim *sim, uint64_t seed, const char
     return w;
 }
 
-struct world *world_new_cluster(struct ox_sim *sim, struct ox_sim_node *clients, const char *cluster, struct ox_log *log)
+static void world_use_variant(struct world *w, unsigned variant)
+{
+    w->variant = variant;
+    w->bucket = variant_new_bucket(variant, w->sim, w->tree);
+    w->bystanders = bystanders_new((struct bystanders_config){variant, w->sim, w->client_node, w->tree, w->cluster});
+    variant_configure(variant, &w->config, 0);
+}
+
+struct world *world_new_cluster(struct ox_sim *sim, struct ox_sim_node *clients, const char *cluster, unsigned variant,
+                                struct ox_log *log)
 {
     struct world *w = world_prepare(sim, ox_random_next(ox_sim_random(sim)), cluster, log);
     w->cluster = cluster;
     w->client_node = clients;
     w->healed = true;
     world_set(&w->config, "clusterName", cluster);
+    world_use_variant(w, variant);
     world_start(w);
     return w;
 }
@@ -291,6 +306,7 @@ struct world *world_new(uint64_t seed, bool bookies, struct ox_log *log)
     struct world *w = world_prepare(ox_sim_new(seed, log), seed, "broker", log);
     w->client_node = ox_sim_node_new(w->sim, "client");
     w->bookies = bookies ? bookies_new(w) : NULL;
+    world_use_variant(w, variant_draw(seed, bookies ? VARIANT_IDLE_DELETION : VARIANT_ONE_BROKER, 0));
     if (w->plan.slow_moves) // what is made before a switch is recorded after it
         *ox_sim_faults(w->sim) = (struct ox_sim_faults){.slow_disk = 30000, .slow_job = 5000};
     if (w->plan.slow)
@@ -319,6 +335,9 @@ static void world_free(struct world *w)
 {
     world_bury(w);
     OX_ASSERT(ox_list_empty(&w->graves) && !w->now);
+    bystanders_free(w->bystanders);
+    if (w->bucket)
+        ox_sim_bucket_free(w->bucket);
     if (w->bookies)
         bookies_free(w->bookies);
     ox_meta_memory_tree_free(w->tree);
@@ -478,8 +497,10 @@ void world_tick(struct world *w)
 {
     world_bury(w);
     world_adjust(w);
-    if (w->now && w->now->broker.running)
+    if (w->now && w->now->broker.running) {
         w->swept_ns = OX_MIN(w->swept_ns, ox_sim_now(w->sim) + WORLD_SWEEP_NS);
+        bystanders_add_broker(w->bystanders, w->broker_node);
+    }
     if (w->bookies)
         bookies_tick(w->bookies);
     if (w->now && !ox_sim_node_alive(w->broker_node)) {
@@ -513,11 +534,19 @@ static bool world_has_ended(void *w)
     return world_stopped(w);
 }
 
+static void world_log_plan(void *ctx, const char *line)
+{
+    struct world *w = ctx;
+    w->doubts_rows |= strstr(line, "ended during fast writes") != NULL;
+    ox_info(&w->watch, "world.plan", "line=" OX_LOG_Q, line);
+}
+
 void world_restore_metadata(struct world *w)
 {
-    struct restore_request request = {.accept_loss = true};
+    struct restore_request request = {.accept_loss = true, .say = world_log_plan, .ctx = w};
     OX_ASSERT(!w->now);
     w->has_old_metadata = true;
+    w->doubts_rows = false;
     ox_sim_node_restart(w->broker_node);
     world_mend_node(w);
     world_start(w);
@@ -529,6 +558,7 @@ void world_heal(struct world *w)
 {
     w->healed = true;
     world_mend_node(w);
+    bystanders_stop(w->bystanders);
     memset(ox_sim_faults(w->sim), 0, sizeof *ox_sim_faults(w->sim));
     ox_sim_net_heal(w->sim);
     if (w->bookies)

@@ -2,11 +2,12 @@
 #ifndef TESTS_SIM_WORLD_H
 #define TESTS_SIM_WORLD_H
 
+#include "bystanders.h"
 #include "exemption.h"
 #include "ledger/store/table_memory.h"
 #include "metastore/memory.h"
 #include "oxbowd/broker.h"
-#include "sim/sim.h"
+#include "sim/bucket/sim_bucket.h"
 
 #define WORLD_URL "pulsar://broker:6650"
 
@@ -60,6 +61,9 @@ struct world {
     uint64_t seed;
     const char *cluster; // its name if it shares the simulator with other worlds, else NULL
     struct world_plan plan;
+    unsigned variant;
+    struct bystanders *bystanders;
+    struct ox_sim_bucket *bucket; // the storage "default", or NULL
     struct ox_log *log;           // or NULL: of the caller
     struct ox_log watch;          // what the broker logs: lines that must not be
     struct ox_random random;      // of the plan and the chaos
@@ -79,6 +83,7 @@ struct world {
     uint32_t lives;          // processes started
     bool stays_down;         // no process is started
     bool has_old_metadata;   // the metadata was restored without the storage
+    bool doubts_rows;        // the last such restore has listed the rows of a killed broker
     bool healed;             // no more faults
     bool unswept;            // a fault may have cut a start's sweep short, so an orphan ledger can outlive its topic
     uint64_t swept_ns;       // when the present process has had the time for that sweep
@@ -90,7 +95,8 @@ struct world {
 struct world *world_new(uint64_t seed, bool bookies, struct ox_log *log);
 // Like world_new, for one of several clusters in a simulator. Its broker serves REST on a host named `cluster`, and
 // has no faults until the caller clears `healed`. All pointers are borrowed.
-struct world *world_new_cluster(struct ox_sim *sim, struct ox_sim_node *clients, const char *cluster, struct ox_log *log);
+struct world *world_new_cluster(struct ox_sim *sim, struct ox_sim_node *clients, const char *cluster, unsigned variant,
+                                struct ox_log *log);
 // Sets a configuration key; the value must be valid.
 void world_set(struct ox_config *c, const char *key, const char *value);
 // Stops the broker and frees the world. False, with a violation, if the broker does not stop.

@@ -385,3 +385,11 @@ struct ox_sim_bucket_counts *ox_sim_bucket_counts(struct ox_sim_bucket *server)
 {
     return &server->counts;
 }
+
+void ox_sim_bucket_copy(struct ox_sim_bucket *to, const struct ox_sim_bucket *from)
+{
+    const char *key;
+    ox_sim_bucket_empty(to);
+    for (size_t i = 0; (key = ox_sim_bucket_key(from, "", i)); i++)
+        ox_sim_bucket_store(to, key, *ox_sim_bucket_find(from, key));
+}

@@ -81,5 +81,7 @@ void ox_sim_bucket_damage(struct ox_sim_bucket *server, const char *key, size_t 
 bool ox_sim_bucket_lose(struct ox_sim_bucket *server, const char *key);
 // Loses all objects.
 void ox_sim_bucket_empty(struct ox_sim_bucket *server);
+// Replaces all objects of `to` by those of `from`: a backup, or its restoration.
+void ox_sim_bucket_copy(struct ox_sim_bucket *to, const struct ox_sim_bucket *from);
 
 #endif

@@ -191,21 +191,10 @@ void chaos_tick(struct chaos *c)
     rig_run(r, RIG_TICK_NS);
 }
 
-static void chaos_use_fast_writes(struct rig *r)
-{
-    rig_add_bucket(r);
-    rig_advise_rows(r->tree, 100);
-    rig_set(r, "bookkeeperMetadataServiceUri", "");
-    rig_set(r, "storageUrl", RIG_BUCKET_URI);
-    rig_set(r, "bucketRepackIntervalSeconds", "3");
-    ox_sim_bucket_faults(r->bucket)->put_ns = 40 * OX_MS;
-}
-
 void chaos_begin(struct chaos *c, uint64_t seed)
 {
     struct rig *r = c->rig;
-    if (seed % 5 == 0)
-        chaos_use_fast_writes(r);
+    rig_use_variant(r, variant_draw(seed, VARIANT_ALL, 0));
     c->enabled = rig_roll(r, 1U << OX_COUNT(actions)) | 1U;
     rig_set(r, "brokerDeduplicationEnabled", rig_roll(r, 2) ? "true" : "false");
     rig_set(r, "defaultNumberOfNamespaceBundles", rig_roll(r, 2) ? "1" : "4");

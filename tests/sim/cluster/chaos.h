@@ -17,7 +17,7 @@ struct chaos {
     struct ox_storage_call storage;
 };
 
-// Chooses the actions, the storage and some settings, and starts the brokers.
+// Chooses the actions, the variant and some settings, and starts the brokers.
 void chaos_begin(struct chaos *c, uint64_t seed);
 // A random broker.
 struct rig_broker *chaos_broker(struct chaos *c);

@@ -32,18 +32,28 @@ struct producer {
     enum request request;
     int64_t id;
     int16_t epoch;
-    int32_t number; // of the record or transaction in hand
+    int32_t number;   // of the record or transaction in hand
+    int32_t first;    // the number that has the sequence 0
+    bool may_restart; // the brokers may have lost a part of its state
     int32_t leader_epoch;
     int error; // of the last request; -1: it got no answer
+};
+
+struct receipt {
+    int64_t offset;
+    uint64_t at_ns;
+    uint8_t broker;
+    bool may_be_lost;
 };
 
 struct records {
     struct connection reader;
     struct producer producers[LEFT + 1];
-    int64_t offsets[TOPICS][RECORDS_MAX];
-    int64_t deleted; // the start of TRIMMED that has been asked for
+    struct receipt receipts[TOPICS][RECORDS_MAX];
+    int32_t sure_transactions; // no allowed loss has touched those before this number
+    int64_t deleted;           // the start of TRIMMED that has been asked for
     uint64_t pause_ns;
-    bool stopping, keeps_all;
+    bool stopping, keeps_all, offsets_may_differ;
 };
 
 static void connection_call(struct connection *c, enum ox_kafka_api_key key, int16_t version, const void *request)
@@ -102,7 +112,7 @@ static void producer_send_record(struct producer *p, const char *transactional_i
     header.attributes |= transactional_id ? OX_KBATCH_TRANSACTIONAL : 0;
     header.producer_id = p->id;
     header.producer_epoch = p->epoch;
-    header.base_sequence = p->number;
+    header.base_sequence = p->number - p->first;
     ox_krecord_add(&header, &plain,
                    &(struct ox_krecord){.timestamp = (int64_t)ox_wall_ms(p->pause.loop),
                                         .key = {(const uint8_t *)&key, sizeof key},
@@ -166,8 +176,10 @@ static int producer_take_offset(struct producer *p, const struct oxk_produce_res
     int error = response->responses->partition_responses->error_code;
     int64_t offset = response->responses->partition_responses->base_offset;
     OX_ASSERT(p->number < RECORDS_MAX);
-    p->all->offsets[producer_target(p)][p->number] = offset;
-    if (!error && p->topic != LEFT && offset != p->number)
+    if (!error)
+        p->all->receipts[producer_target(p)][p->number] =
+            (struct receipt){offset, ox_now_ns(p->pause.loop), (uint8_t)p->connection.broker, false};
+    if (!error && p->topic != LEFT && offset != p->number && !p->all->offsets_may_differ)
         rig_violation(p->connection.rig, "%s: record %d got offset %" PRId64, names[p->topic], p->number, offset);
     return error;
 }
@@ -211,6 +223,19 @@ static enum request producer_advance(struct producer *p)
     return p->topic == LEFT && p->request != END ? p->request + 1 : METADATA;
 }
 
+// Like an application after a fatal error, it continues with a new id or epoch.
+static void producer_restart_after_loss(struct producer *p)
+{
+    bool is_fatal = p->error == OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER || p->error == OX_KAFKA_UNKNOWN_PRODUCER_ID ||
+                    p->error == OX_KAFKA_INVALID_TXN_STATE || p->error == OX_KAFKA_TRANSACTION_ABORTABLE ||
+                    p->error == OX_KAFKA_PRODUCER_FENCED || p->error == OX_KAFKA_INVALID_PRODUCER_EPOCH;
+    if (!is_fatal || !exempt(EXEMPT_ROW_PRODUCER, p->may_restart))
+        return;
+    p->may_restart = p->topic == LEFT; // a new coordinator also aborts a transaction that began shortly after the loss
+    p->first = p->number;
+    p->request = INIT;
+}
+
 static void producer_answered(struct ox_op *op)
 {
     struct producer *p = CONTAINER_OF(op, struct producer, connection.call.op);
@@ -218,6 +243,7 @@ static void producer_answered(struct ox_op *op)
     if (p->all->stopping)
         return;
     p->error = op->err == OX_OK ? producer_take(p, c->call.response) : -1;
+    producer_restart_after_loss(p);
     if (p->error)
         c->broker = (c->broker + 1) % c->rig->count;
     else
@@ -245,12 +271,21 @@ static bool batch_is_hidden(const struct oxk_fetch_response_partition *p, const 
     return hidden;
 }
 
+static bool reader_may_skip(const struct reader *r, int32_t found)
+{
+    if (r->topic >= COMPACTED && !record_lasts(r->next) && (r->topic != COMPACTED || found != r->next))
+        return true;
+    return found > r->next && exempt(EXEMPT_ROW_LOST, r->all->receipts[r->topic][r->next].may_be_lost);
+}
+
 static void reader_see(struct reader *r, int32_t number, int64_t offset)
 {
-    r->next += r->topic >= COMPACTED && !record_lasts(r->next) && (r->topic != COMPACTED || number != r->next);
-    if (r->next < r->end && (number != r->next || offset != r->all->offsets[r->topic][number]))
+    while (reader_may_skip(r, number))
+        r->next++;
+    int64_t acknowledged = r->all->receipts[r->topic][r->next].offset;
+    if (r->next < r->end && (number != r->next || offset != acknowledged))
         rig_violation(r->all->reader.rig, "%s: offset %" PRId64 " has record %d, but %d was acknowledged at %" PRId64,
-                      names[r->topic], offset, number, r->next, r->all->offsets[r->topic][r->next]);
+                      names[r->topic], offset, number, r->next, acknowledged);
     r->next++;
 }
 
@@ -275,14 +310,16 @@ static void records_read(struct records *all, enum topic_id id)
                        OX_KAFKA_DEFAULTS(oxk_fetch_request_partition)};
     struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
     struct oxk_fetch_request_topic topic = {.topic = names[id], .partitions = &r.position, .n_partitions = 1};
+    if (id >= LEFT && exempt(EXEMPT_ROW_TRANSACTIONS, all->sure_transactions < r.end))
+        r.end = all->sure_transactions - !record_lasts(all->sure_transactions - 1);
     r.position.partition_max_bytes = 1 << 20;
     request.topics = &topic;
     request.n_topics = 1;
     request.isolation_level = READ_COMMITTED;
     RIG_UNTIL(all->reader.rig, r.next >= r.end)
     {
-        if (id == TRIMMED)
-            r.position.fetch_offset = r.next = OX_MAX(r.next, (int32_t)all->deleted);
+        if (id == TRIMMED && r.next < all->deleted)
+            r.position.fetch_offset = r.next = (int32_t)all->deleted;
         const struct oxk_fetch_response *response = connection_ask(&all->reader, OX_KAFKA_API_FETCH, 12, &request);
         if (response && response->responses->partitions->records.parts)
             reader_take(&r, response->responses->partitions);
@@ -330,6 +367,7 @@ struct records *records_start(struct rig *r, uint64_t pause_ns)
     struct records *all = ox_malloc(sizeof *all);
     all->reader.rig = r;
     all->pause_ns = pause_ns;
+    all->sure_transactions = RECORDS_MAX;
     ox_op_init(&all->reader.call.op, loop, ox_sim_done, "records.read");
     records_create_topics(all);
     for (enum topic_id id = 0; id <= LEFT; id++) {
@@ -345,6 +383,32 @@ struct records *records_start(struct rig *r, uint64_t pause_ns)
 void records_keep_all(struct records *all)
 {
     all->keeps_all = true;
+}
+
+// A transaction also rests on its coordinator's log and on its markers, which are written until the next one begins.
+static void records_doubt_transactions(struct records *all, uint64_t since_ns)
+{
+    const struct receipt *receipts = all->receipts[LEFT];
+    int32_t number = all->producers[LEFT].number;
+    while (number > 0 && (!receipts[number].at_ns || receipts[number].at_ns >= since_ns))
+        number--;
+    all->sure_transactions = OX_MIN(all->sure_transactions, number);
+    all->producers[LEFT].may_restart = true;
+}
+
+void records_allow_jump(struct records *all)
+{
+    all->offsets_may_differ = true;
+    records_doubt_transactions(all, ox_sim_now(all->reader.rig->sim));
+}
+
+void records_allow_loss(struct records *all, unsigned brokers, uint64_t since_ns)
+{
+    for (struct producer *p = all->producers; p < all->producers + LEFT; p++)
+        for (struct receipt *r = all->receipts[p->topic]; r <= &all->receipts[p->topic][p->number]; r++)
+            if (r->at_ns >= since_ns && (brokers >> r->broker & 1U))
+                r->may_be_lost = p->may_restart = all->offsets_may_differ = true;
+    records_doubt_transactions(all, since_ns);
 }
 
 void records_free(struct records *all)

@@ -14,6 +14,11 @@ struct records;
 struct records *records_start(struct rig *r, uint64_t pause_ns);
 // Ends the deletions of records. Each is an administrative change, whose loss from PostgreSQL halts the brokers.
 void records_keep_all(struct records *all);
+// Allows the loss of what these brokers, a bit for each, have acknowledged from `since_ns` until now. The offsets may
+// then jump or be used again. Transactions from that time on must complete, but their records are no longer read.
+void records_allow_loss(struct records *all, unsigned brokers, uint64_t since_ns);
+// Allows the offsets to jump and the open transaction to fail, as after a restore that lists lost rows.
+void records_allow_jump(struct records *all);
 // Waits until every producer has completed a record or a transaction that it began after this call.
 void records_await_progress(struct records *all);
 // Waits until every producer has made progress, and then compares the topics with the acknowledgements. No leader

@@ -52,7 +52,10 @@ static void observed_changed(struct subtree *t, const char *key, const struct ox
     struct observed now = {0};
     if (!ox_bundle_parse(key, &now.range) || (node && bundle_record_decode(node->value, &now.record) != OX_OK))
         return;
-    ox_str_addf(&r->trace, "%s ", ox_bundle_state_name(now.record.state));
+    const struct observed *latest = !node && found ? OBSERVED_OF(found) : &now;
+    bool is_outcome = now.record.state == OX_BUNDLE_OWNED; // after a split or a rollback, it has no reason
+    if (!(r->variant & VARIANT_BALANCER) || !(is_outcome || variant_is_balancing(latest->record.reason)))
+        ox_str_addf(&r->trace, "%s ", ox_bundle_state_name(now.record.state));
     if (found) {
         const struct bundle_record *before = &OBSERVED_OF(found)->record;
         bool skipped = now.record.version > before->version + 1;
@@ -125,9 +128,14 @@ static bool broker_claims(const struct rig_broker *b, uint32_t hash)
     const struct rig_process *p = b->process;
     if (!p || b->frozen || p->oxbowd.loop->dead || !p->oxbowd.shard_made || p->oxbowd.shard.state != OX_SHARD_RUNNING)
         return false;
-    const struct ox_shard *sh = &p->oxbowd.shard;
-    bool only_reads = ox_owners_may_be_stale(&sh->owners) && sh->mledgers->is_paused; // lease_test.c checks its answers
-    return !only_reads && ox_owner_check_hash(&sh->owners, RIG_NS, hash).state == OX_OWNER_LOCAL;
+    return ox_owner_check_hash(&p->oxbowd.shard.owners, RIG_NS, hash).state == OX_OWNER_LOCAL;
+}
+
+// A broker whose lease has run out may go on serving reads. lease_test.c checks its answers.
+static bool broker_only_reads(const struct rig_broker *b)
+{
+    const struct ox_shard *sh = &b->process->oxbowd.shard;
+    return b->process->expired && ox_owners_may_be_stale(&sh->owners) && sh->mledgers->is_paused;
 }
 
 // A broker that knows of no peer keeps serving without its session; only fencing stops it.
@@ -146,9 +154,10 @@ static void rig_check_owners(struct rig *r)
         for (const struct rig_broker *b = r->brokers; b < r->brokers + r->count; b++) {
             if (!broker_claims(b, OBSERVED_OF(node)->range.low))
                 continue;
-            if (first && !exempt(EXEMPT_LONE_BROKER, broker_is_lone(first) || broker_is_lone(b)))
+            if (first && !exempt(EXEMPT_READ_ONLY_OWNER, broker_only_reads(first) || broker_only_reads(b)) &&
+                !exempt(EXEMPT_LONE_BROKER, broker_is_lone(first) || broker_is_lone(b)))
                 rig_violation(r, "%s and %s both serve %s", first->id, b->id, OBSERVED_OF(node)->key);
-            if (!first || broker_is_lone(first))
+            if (!first || broker_only_reads(first) || (broker_is_lone(first) && !broker_only_reads(b)))
                 first = b;
         }
     }
@@ -163,6 +172,7 @@ static void broker_log(void *ctx, const char *line, unsigned len)
     struct rig_broker *b = ctx;
     if (b->rig->verbose)
         fprintf(stderr, "%s %.*s", ox_sim_node_name(b->node), (int)len, line);
+    variant_note_line(line, len);
     OX_CLEANUP(ox_free_ptr)
     char *text = b->rig->logged ? ox_strndup(line, len) : NULL;
     if (text)
@@ -230,6 +240,7 @@ static void process_ended(struct oxbowd *oxbowd, enum ox_err err)
     (void)err;
     struct rig_process *p = oxbowd->owner;
     p->ended = true;
+    variant_note_end(oxbowd);
     ox_str_fini(&p->broker->trouble);
     p->broker->trouble = oxbowd->trouble;
 }
@@ -257,11 +268,15 @@ static void process_configure(struct rig_process *p)
     if (broker_opens_store(p->broker))
         rig_set(r, "metadataStoreUrl", p->broker->metadata_url);
     ox_config_init(&p->config);
+    if (r->bystanders && !broker_is_standalone(p->broker))
+        variant_configure(r->variant, &p->config, (unsigned)(p->broker - r->brokers));
     for (void *at = json_object_iter(r->settings); at; at = json_object_iter_next(r->settings, at))
         if (ox_config_set(&p->config, json_object_iter_key(at), json_string_value(json_object_iter_value(at)), &error))
             rig_violation(r, "%s", ox_str_get(&error));
     if (broker_is_standalone(p->broker))
         OX_ASSERT(ox_config_set(&p->config, "bookkeeperMetadataServiceUri", "", &error) == OX_OK);
+    if (broker_is_standalone(p->broker) && (r->variant & VARIANT_BUCKET))
+        OX_ASSERT(ox_config_set(&p->config, "storageUrl", "", &error) == OX_OK);
     ox_str_fini(&error);
 }
 
@@ -269,7 +284,7 @@ void rig_start(struct rig_broker *b)
 {
     struct rig *r = b->rig;
     OX_ASSERT(!b->process);
-    b->log.level = r->verbose ? OX_LOG_DEBUG : r->logged ? OX_LOG_INFO : OX_LOG_WARN;
+    b->log.level = r->verbose ? OX_LOG_DEBUG : r->logged || r->variant ? OX_LOG_INFO : OX_LOG_WARN;
     broker_note(b, "start");
     OX_LIST_EACH(&r->processes, link) {
         const struct rig_process *old = CONTAINER_OF(link, struct rig_process, link);
@@ -425,6 +440,8 @@ static void process_tick(struct rig_process *p)
     struct rig_broker *b = p->broker;
     if (!p->serves_ns && p->oxbowd.running)
         p->serves_ns = ox_sim_now(b->rig->sim);
+    if (b->rig->bystanders && p->oxbowd.running && !broker_is_standalone(b))
+        bystanders_add_broker(b->rig->bystanders, b->node);
     if (!p->expired)
         p->had_peer = process_has_peer(p);
     if (b->process == p && (p->ended || p->oxbowd.loop->dead)) {
@@ -486,7 +503,6 @@ static void rig_set_defaults(struct rig *r)
     rig_set(r, "bookkeeperClientTimeoutInSeconds", "2");
     rig_set(r, "metadataStoreSessionTimeoutMillis", "4000");
     rig_set(r, "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis", "1000");
-    rig_set(r, "brokerDeleteInactiveTopicsEnabled", "false");
     rig_set(r, "defaultRetentionTimeInMinutes", "-1");
     rig_set(r, "defaultRetentionSizeInMB", "-1");
     rig_set(r, "managedLedgerMinLedgerRolloverTimeMinutes", "0");
@@ -528,6 +544,19 @@ void rig_advise_rows(struct ox_meta_memory_tree *tree, uint32_t percent)
 {
     struct ox_rows_advice obstacle = {.obstacle = "async_standby", .why = "the simulated standby is asynchronous"};
     ox_meta_memory_tree_set_rows(tree, percent ? (struct ox_rows_advice){.budget_percent = percent} : obstacle);
+}
+
+void rig_use_variant(struct rig *r, unsigned variant)
+{
+    OX_ASSERT(!r->bystanders && ox_list_empty(&r->processes));
+    r->variant = variant;
+    r->bystanders = bystanders_new((struct bystanders_config){variant, r->sim, r->outside, r->tree, NULL});
+    if (!(variant & VARIANT_BUCKET) || r->bucket)
+        return;
+    r->bucket = variant_new_bucket(variant, r->sim, r->tree);
+    rig_set(r, "bookkeeperMetadataServiceUri", "");
+    rig_set(r, "storageUrl", RIG_BUCKET_URI);
+    rig_set(r, "bucketRepackIntervalSeconds", "3");
 }
 
 static void note_needed_rows(void *ctx, const char *path, struct ox_buf value)
@@ -585,6 +614,8 @@ bool rig_stop_all(struct rig *r)
 void rig_free(struct rig *r)
 {
     OX_ASSERT(r->violation[0] || ox_list_empty(&r->processes)); // rig_stop_all frees them
+    if (r->bystanders)
+        bystanders_free(r->bystanders);
     struct ox_op op;
     ox_op_init(&op, r->meta->loop, ox_sim_done, "rig.close");
     subtree_close(&r->channel, &op);

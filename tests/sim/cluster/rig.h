@@ -5,6 +5,7 @@
 #ifndef TESTS_SIM_CLUSTER_RIG_H
 #define TESTS_SIM_CLUSTER_RIG_H
 
+#include "../bystanders.h"
 #include "../exemption.h"
 #include "ledger/store/table_memory.h"
 #include "metastore/subtree.h"
@@ -20,7 +21,7 @@
 #define RIG_TICK_NS (20 * OX_MS)
 #define RIG_LIMIT_NS (300 * OX_SEC)
 #define RIG_URI(name) "zk+hierarchical://" name ":2181" OX_SIM_LEDGER_ROOT // "default" or "two"
-#define RIG_BUCKET_URI "s3://streams/oxbow?endpoint=http://s3.test"        // after rig_add_bucket
+#define RIG_BUCKET_URI VARIANT_BUCKET_URI                                  // after rig_add_bucket
 
 // One life of a broker.
 struct rig_process {
@@ -80,8 +81,10 @@ struct rig {
     struct rig_broker brokers[RIG_BROKERS_MAX];
     size_t count;
     struct ox_str trace; // the states of RIG_NS's records as they were written, such as "Releasing Assigning Owned "
+    unsigned variant;    // after rig_use_variant. With its balancer, the trace omits that one's moves, and all "Owned"
 
     json_t *settings;
+    struct bystanders *bystanders; // NULL without a variant
     struct ox_list processes;
     struct subtree channel;
     struct ox_op meta_close;
@@ -97,6 +100,9 @@ struct rig *rig_new(uint64_t seed, size_t brokers);
 struct rig_broker *rig_add_broker(struct rig *r);
 // Adds a broker that is a cluster of its own, with embedded storage. It is brokers[count], and has not been started.
 struct rig_broker *rig_add_standalone(struct rig *r, const char *name);
+// Gives the cluster the options of a variant (variant.h), and their bystanders. Call it before any broker starts. The
+// variant's bucket becomes the storage, unless the caller has already set a bucket and its rows up.
+void rig_use_variant(struct rig *r, unsigned variant);
 // Adds the bucket that RIG_BUCKET_URI names.
 void rig_add_bucket(struct rig *r);
 // Gives a tree the table of fast writes, which takes this share of the brokers' budget. With 0, they must fall back.

@@ -11,8 +11,8 @@ struct message {
     struct ox_client_call ack;
     struct traffic_topic *topic;
     uint32_t number;
-    uint64_t sent_ns, confirmed_ns;
-    bool delivered;
+    uint64_t sent_ns, stored_ns, confirmed_ns;
+    bool delivered, may_be_lost, may_move;
     struct ox_message_id delivered_id;
 };
 
@@ -55,6 +55,7 @@ static void message_stored(struct ox_op *op)
     if (m->number != m->topic->receipts++)
         topic_violation(m->topic, m->number, "its receipt is out of order");
     t->receipts++;
+    m->stored_ns = ox_now_ns(op->loop);
     t->longest_send_ns = OX_MAX(t->longest_send_ns, ox_now_ns(op->loop) - m->sent_ns);
 }
 
@@ -101,9 +102,11 @@ static void consumer_received(struct ox_client_consumer *c, const struct ox_rece
     struct message *m = message_find(topic, received);
     if (!m)
         return;
+    while (topic->delivered < m->number && topic->messages[topic->delivered]->may_be_lost)
+        topic->delivered++; // if it is stored after all, the last reader finds that it was never delivered
     if (m->number > topic->delivered && topic->type != OXPB__COMMAND_SUBSCRIBE__SUB_TYPE__Shared)
         topic_violation(topic, m->number, "it was delivered before its predecessor");
-    if (m->delivered && !same_entry(&m->delivered_id, &received->id))
+    if (m->delivered && !m->may_move && !same_entry(&m->delivered_id, &received->id))
         topic_violation(topic, m->number, "it was delivered under two ids");
     if (m->confirmed_ns && m->confirmed_ns < ox_client_consumer_since_ns(c))
         topic_violation(topic, m->number, "it was delivered again after a confirmed acknowledgement");
@@ -136,6 +139,8 @@ static void reader_received(struct ox_client_consumer *c, const struct ox_receiv
     const struct message *m = message_find(topic, received);
     if (!m)
         return;
+    while (topic->reread < m->number && exempt(EXEMPT_ROW_LOST, topic->messages[topic->reread]->may_be_lost))
+        topic->reread++;
     if (m->number != topic->reread++)
         topic_violation(topic, topic->reread - 1, "another message is stored in its position");
     if (!same_entry(&m->delivered_id, &received->id) || (m->send.id.entry >= 0 && !same_entry(&m->send.id, &received->id)))
@@ -206,6 +211,16 @@ static void traffic_await(struct traffic *t, uint32_t more)
             if (ox_sim_now(t->rig->sim) > deadline_ns)
                 rig_violation(t->rig, "%s is stuck: %u sent, %u receipts, %u delivered", topic->name, topic->sent,
                               topic->receipts, topic->delivered);
+    }
+}
+
+void traffic_allow_loss(struct traffic *t, uint64_t since_ns)
+{
+    for (const struct traffic_topic *topic = t->topics; topic < t->topics + t->count; topic++) {
+        for (uint32_t i = 0; i < topic->sent; i++) {
+            topic->messages[i]->may_be_lost |= topic->messages[i]->stored_ns >= since_ns;
+            topic->messages[i]->may_move |= i >= topic->receipts;
+        }
     }
 }
 

@@ -26,6 +26,8 @@ struct traffic {
 // Subscribes to the topics t0, t1, ... of RIG_NS, each with a client of its own and the subscription types in rotation.
 // Then it sends a message to one of them every `pace_ns`. Lookups go to `entry`, or (NULL) to all brokers in rotation.
 struct traffic *traffic_start(struct rig *r, size_t topics, uint64_t pace_ns, const struct rig_broker *entry);
+// Allows the loss of the messages that were stored from `since_ns` until now. One without a receipt may get a new id.
+void traffic_allow_loss(struct traffic *t, uint64_t since_ns);
 // Waits until every topic has stored and delivered a message that was sent after this call.
 void traffic_await_progress(struct traffic *t);
 // Stops sending, waits for all receipts and deliveries, and compares each topic with them. Frees `t` unless the rig

@@ -49,7 +49,7 @@ void cuts_mend(struct cuts *c);
 void cuts_expect_progress(struct cuts *c, uint64_t bound_ns);
 // Requires a status and (unless NULL) some words from a route below /admin/v2/brokers.
 void cuts_expect_answer(struct cuts *c, const struct rig_broker *b, const char *route, unsigned status, const char *words);
-// Transfers a bundle, and returns whether that broker then owns it.
+// Transfers a bundle, or its first part after a split, and returns whether that broker then owns it.
 bool cuts_give(struct cuts *c, uint32_t bundle, struct rig_broker *to);
 // Restores all links, requires that every broker takes bundles again, and checks the Kafka topics.
 void cuts_expect_recovery(struct cuts *c);

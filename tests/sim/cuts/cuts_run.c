@@ -21,18 +21,14 @@ static void cuts_configure(struct cuts *c, uint64_t seed)
     rig_set(r, "defaultNumberOfNamespaceBundles", "4");
     rig_set(r, "bookkeeperClientTimeoutInSeconds", "30");
     rig_set(r, "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis", "5000");
-    rig_set(r, "loadBalancerSheddingEnabled", "false");
     rig_set(r, "brokerDeduplicationEnabled", rig_roll(r, 2) ? "true" : "false");
     rig_set(r, "managedLedgerMaxEntriesPerLedger", rig_roll(r, 2) ? "20" : "5000");
-    if (seed % 4 == 0)
+    rig_use_variant(r, variant_draw(seed, VARIANT_ALL, 0));
+    if (!r->bucket)
         return;
-    rig_add_bucket(r);
-    if (seed % 4 != 3)
+    if (r->variant & VARIANT_FAST_WRITES)
         ox_meta_memory_tree_set_rows(r->tree, (struct ox_rows_advice){.budget_percent = 100, .is_replicated = seed % 8 < 4});
-    rig_set(r, "bookkeeperMetadataServiceUri", "");
-    rig_set(r, "storageUrl", RIG_BUCKET_URI);
     rig_set(r, "bucketRepackIntervalSeconds", rig_roll(r, 2) ? "10" : "600");
-    ox_sim_bucket_faults(r->bucket)->put_ns = 40 * OX_MS;
     ox_sim_bucket_faults(r->bucket)->choose = cuts_choose_fate;
     ox_sim_bucket_faults(r->bucket)->ctx = c;
 }

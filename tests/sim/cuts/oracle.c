@@ -11,16 +11,18 @@ static uint32_t bundle_hash(uint32_t bundle)
     return bundle * (UINT32_MAX / CUTS_BUNDLES + 1);
 }
 
+// The balancer may have split the bundles.
 static bool owners_can_serve(struct cuts *c)
 {
-    size_t owners[CUTS_BUNDLES];
-    for (uint32_t i = 0; i < CUTS_BUNDLES; i++) {
-        const struct rig_broker *b = rig_owner(c->rig, bundle_hash(i));
+    bool owns[RIG_BROKERS_MAX] = {0};
+    for (struct ox_bundle range = {0}; range.high != UINT32_MAX;) {
+        const struct rig_broker *b = rig_owner(c->rig, range.high);
         if (!b || !rig_serving(b) || b->cut || c->lacks_storage[cuts_index(b)])
             return false;
-        owners[i] = cuts_index(b);
-        for (uint32_t j = 0; j < i; j++)
-            if (c->blocked[owners[i]][owners[j]] || c->blocked[owners[j]][owners[i]])
+        rig_record(c->rig, range.high, &range);
+        owns[cuts_index(b)] = true;
+        for (size_t i = 0; i < c->rig->count; i++)
+            if (owns[i] && (c->blocked[i][cuts_index(b)] || c->blocked[cuts_index(b)][i]))
                 return false;
     }
     return true;
@@ -63,6 +65,7 @@ bool cuts_give(struct cuts *c, uint32_t bundle, struct rig_broker *to)
     struct ox_bundle range = {bundle_hash(bundle), bundle + 1 < CUTS_BUNDLES ? bundle_hash(bundle + 1) : UINT32_MAX};
     if (c->rig->violation[0])
         return false;
+    rig_record(c->rig, range.low, &range);
     rig_transfer(c->entry, &c->request, range, to->id);
     enum ox_err err = rig_wait(c->rig, &c->request.op);
     return err == OX_OK || err == OX_E_EXISTS;

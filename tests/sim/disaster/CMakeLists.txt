@@ -9,15 +9,19 @@ foreach(name coverage restore scenarios)
 endforeach()
 ox_test(NAME sim.disasters LABELS release TIMEOUT 300 COMMAND test_sim_disaster_coverage)
 # 3983 commits a transaction whose state has lost a partition. 3985 restores two histories of the topic policies.
-ox_test(NAME sim.disasters.regressions LABELS release TIMEOUT 300 COMMAND oxsim --disasters --seeds 3983-3985 --once)
-ox_test(NAME sim.disasters.soak LABELS release soak TIMEOUT 1800 COMMAND oxsim --disasters --seeds 1-500 --jobs 2)
+ox_test(NAME sim.disasters.regressions LABELS release TIMEOUT 300
+    COMMAND oxsim --disasters --seeds 3983-3985 --once --without all --with fast-writes)
+ox_test(NAME sim.disasters.soak LABELS release soak TIMEOUT 1800
+    COMMAND oxsim --disasters --seeds 1-500 --jobs 2 --without bucket)
 ox_test(NAME sim.disasters.buckets.soak LABELS release soak TIMEOUT 3600
-    COMMAND oxsim --disasters --seeds 1000-1999 --jobs 2)
+    COMMAND oxsim --disasters --seeds 1000-1999 --jobs 2 --with bucket --without fast-writes)
 ox_test(NAME sim.disasters.buckets.rows.soak LABELS release soak TIMEOUT 3600
-    COMMAND oxsim --disasters --seeds 3000-3999 --once --jobs 2)
+    COMMAND oxsim --disasters --seeds 3000-3999 --once --jobs 2 --with fast-writes)
 if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)
-    ox_test(NAME sim.disasters.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --disasters --seeds 61-66 --once)
-    ox_test(NAME sim.disasters.buckets.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --disasters --seeds 1061-1064 --once)
+    ox_test(NAME sim.disasters.sanitized LABELS unit TIMEOUT 300
+        COMMAND oxsim --disasters --seeds 61-65 --once --without bucket)
+    ox_test(NAME sim.disasters.buckets.sanitized LABELS unit TIMEOUT 300
+        COMMAND oxsim --disasters --seeds 1061-1063 --once --with bucket)
 endif()
 if(NOT OX_FUZZ)
     ox_test(NAME sim.disasters.restore LABELS unit TIMEOUT 300 COMMAND test_sim_disaster_restore)

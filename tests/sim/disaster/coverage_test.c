@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "../exemption.h"
+#include "../variant.h"
 #include "disaster.h"
 
 #define SEEDS 60U
@@ -15,10 +16,11 @@
 #define SEEDS_MAX 200U
 
 // Any change of the product reshuffles the runs, so further seeds follow while a rare step has not been reached.
-static void expect_steps(uint64_t first, uint64_t seeds, const char *const *steps, size_t count)
+static void expect_steps(const char *options, uint64_t first, uint64_t seeds, const char *const *steps, size_t count)
 {
     json_t *counts = json_object();
     uint64_t hash, done = 0;
+    assert_true(variant_fix("all", false) && variant_fix(options, true));
     for (size_t i = 0; i < count; i++) {
         while (done < seeds || (done < SEEDS_MAX && !json_object_get(counts, steps[i])))
             assert_true(disaster_run(first + done++, false, counts, &hash));
@@ -72,7 +74,7 @@ static void test_seeds_reach_every_step(void **state)
         "abort a transaction: done",
     };
     (void)state;
-    expect_steps(1, SEEDS, steps, sizeof steps / sizeof *steps);
+    expect_steps("", 1, SEEDS, steps, sizeof steps / sizeof *steps);
 }
 
 static void test_seeds_reach_every_fault_of_a_bucket(void **state)
@@ -98,7 +100,7 @@ static void test_seeds_reach_every_fault_of_a_bucket(void **state)
         "--restore-metadata --accept-loss: done",
     };
     (void)state;
-    expect_steps(DISASTER_BUCKET_SEEDS, BUCKET_SEEDS, steps, sizeof steps / sizeof *steps);
+    expect_steps("bucket", DISASTER_BUCKET_SEEDS, BUCKET_SEEDS, steps, sizeof steps / sizeof *steps);
 }
 
 static void test_seeds_use_and_rescue_rows(void **state)
@@ -106,7 +108,7 @@ static void test_seeds_use_and_rescue_rows(void **state)
     static const char *const steps[] = {"a row acknowledges", "a row fails", "a row waits for the budget",
                                         "rows are rescued", "fast-writes off: done"};
     (void)state;
-    expect_steps(DISASTER_ROW_SEEDS, ROW_SEEDS, steps, sizeof steps / sizeof *steps);
+    expect_steps("fast-writes", DISASTER_ROW_SEEDS, ROW_SEEDS, steps, sizeof steps / sizeof *steps);
 }
 
 int main(void)

@@ -259,12 +259,13 @@ static void run_configure(struct run *run)
     r->channel.changed = bundle_ignore;
 }
 
-struct run *run_new(uint64_t seed)
+// Only the storage options of the variant count here.
+static struct run *run_new_on(uint64_t seed, unsigned variant)
 {
     static const char *const names[SITES] = {"default", "two"};
     struct run *run = ox_malloc(sizeof *run);
     uint64_t embedded = seed % 6 < 3 ? 0 : seed % 6 - 2; // a bit for each site
-    size_t bucket = seed / DISASTER_BUCKET_SEEDS % 2 ? seed / 6 % SITES : SITES;
+    size_t bucket = variant & VARIANT_BUCKET ? seed / 6 % SITES : SITES;
     if (bucket < SITES && embedded == 1U << bucket) // no embedded store is left
         run->rig = rig_new(seed, 3);
     else
@@ -286,9 +287,15 @@ struct run *run_new(uint64_t seed)
     run_configure(run);
     if (run->rig->bucket)
         requests_configure(run);
-    if (seed % (DISASTER_ROW_SEEDS + DISASTER_BUCKET_SEEDS) >= DISASTER_ROW_SEEDS)
+    if (variant & VARIANT_FAST_WRITES)
         rows_configure(run);
     return run;
+}
+
+struct run *run_new(uint64_t seed)
+{
+    static const unsigned storages[] = {0, VARIANT_BUCKET, 0, VARIANT_BUCKET | VARIANT_FAST_WRITES};
+    return run_new_on(seed, storages[seed / DISASTER_BUCKET_SEEDS % OX_COUNT(storages)]);
 }
 
 void run_free(struct run *run)
@@ -305,8 +312,9 @@ void run_free(struct run *run)
 
 bool disaster_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_hash)
 {
-    struct run *run = run_new(seed);
+    struct run *run = run_new_on(seed, variant_peek(seed, VARIANT_ALL, 0));
     struct rig *r = run->rig;
+    rig_use_variant(r, variant_draw(seed, r->count > 1 ? VARIANT_ALL : VARIANT_ONE_BROKER, 0));
     r->verbose = verbose;
     r->expects_losses = run->model.may_lose = false; // until the model has seen a disaster
     run->counts = counts;

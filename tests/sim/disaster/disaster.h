@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+// The seeds of named scenarios choose their storage by these ranges. Those of oxsim draw it.
 #define DISASTER_BUCKET_SEEDS 1000U // this many seeds have no bucket, the next as many have one, and so on
 #define DISASTER_ROW_SEEDS 3000U    // the first with fast writes, which every second thousand with a bucket has
 

@@ -320,9 +320,9 @@ static void model_give_up_row(struct model *m, const json_t *row, bool whole_led
         if (item->given_up || item_is_undecided(item))
             continue;
         bool stays = whole_ledgers ? item->copies.whole : item_is_in_reach(m, item, 0) || item_is_in_reach(m, item, 1);
-        item->given_up =
-            exempt(EXEMPT_CONSENT, (!stays && item_is_listed(item, row)) || item_may_be_replaced(m, item, row)) ||
-            exempt(EXEMPT_LOST_MARKER, item_may_lack_marker(m, item, row));
+        item->given_up = exempt(EXEMPT_CONSENT, !stays && item_is_listed(item, row)) ||
+                         exempt(EXEMPT_REPLACED_KEY, item_may_be_replaced(m, item, row)) ||
+                         exempt(EXEMPT_LOST_MARKER, item_may_lack_marker(m, item, row));
     }
 }
 
@@ -396,7 +396,7 @@ static bool model_expects_records(const struct model *m)
 static void model_give_up_offsets(struct model *m)
 {
     for (struct item *item = m->items; item < m->items + m->count; item++)
-        item->given_up = item->given_up || exempt(EXEMPT_OUT_OF_REACH, item->kind == ITEM_OFFSET);
+        item->given_up = item->given_up || exempt(EXEMPT_FORMER_OFFSETS, item->kind == ITEM_OFFSET);
 }
 
 void model_check_orphans(struct model *m, const json_t *lost)

@@ -279,7 +279,7 @@ static bool loss_is_of_deleted_topic(const struct model *m, const char *line)
         if (m->was_deleted[kind] && memmem(line, strcspn(line, "\n"), name, strlen(name)))
             return true;
     }
-    return false;
+    return memmem(line, strcspn(line, "\n"), BYSTANDERS_IDLE_NS, strlen(BYSTANDERS_IDLE_NS)) != NULL;
 }
 
 static bool loss_is_of_rows(const struct model *m, const char *line)

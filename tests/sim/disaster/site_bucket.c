@@ -287,22 +287,14 @@ static void bucket_damage(struct site *s, const struct stored_ledger *ledger, si
     OX_ASSERT(ledger->in_rows > 0);
 }
 
-static void bucket_copy(struct ox_sim_bucket *to, const struct ox_sim_bucket *from)
-{
-    const char *key;
-    ox_sim_bucket_empty(to);
-    for (size_t i = 0; (key = ox_sim_bucket_key(from, "", i)); i++)
-        ox_sim_bucket_store(to, key, *ox_sim_bucket_find(from, key));
-}
-
 static void bucket_save(struct site *s)
 {
-    bucket_copy(s->saved_bucket, s->bucket);
+    ox_sim_bucket_copy(s->saved_bucket, s->bucket);
 }
 
 static void bucket_restore(struct site *s)
 {
-    bucket_copy(s->bucket, s->saved_bucket);
+    ox_sim_bucket_copy(s->bucket, s->saved_bucket);
 }
 
 static void bucket_fini(struct site *s)

@@ -68,7 +68,6 @@ static void audit_copy(struct audit *a)
 {
     const struct rig *from = a->original;
     struct rig *r = a->copy = rig_new(1, 1);
-    const char *key;
     a->server = server_new(r, true);
     r->tick = audit_tick;
     r->tick_ctx = a;
@@ -77,8 +76,7 @@ static void audit_copy(struct audit *a)
     ox_meta_memory_tree_copy(r->tree, from->tree);
     ox_meta_memory_tree_observe(r->tree, audit_watch_node, a);
     rig_add_bucket(r);
-    for (size_t i = 0; (key = ox_sim_bucket_key(from->bucket, "", i)); i++)
-        ox_sim_bucket_store(r->bucket, key, *ox_sim_bucket_find(from->bucket, key));
+    ox_sim_bucket_copy(r->bucket, from->bucket);
 }
 
 void audit_recovery(struct rig *r)

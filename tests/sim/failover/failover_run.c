@@ -16,6 +16,7 @@
 #define SEEDS_FOR_ALL_CASES 300
 #define CALM_NS (2 * OX_SEC) // of service, after which the brokers count as having accepted the metadata
 #define AWAITED "only these brokers can know"
+#define UPLOAD_NS OX_SEC // within which a working bucket has what a row has acknowledged
 #define SETTLE_NS (100 * OX_SEC)
 
 // The gravest thing that a promotion has lost.
@@ -34,6 +35,7 @@ static const char *const event_names[] = {"seeds",
                                           "restored by itself",
                                           "halted for a lost decision",
                                           "halted for a decision under way",
+                                          "halted for lost rows",
                                           "quick recovery audited",
                                           "merge lost",
                                           "record deferred",
@@ -46,6 +48,9 @@ struct failover {
     enum strike strike;
     bool lags, may_decide, bucket_fails, dead_stay_away;
     bool risks_decision; // one was under way while the standby lagged, so a halt may be right
+    bool has_lost_commits, has_listed_rows;
+    unsigned dead;    // a bit for each broker that has ended without uploading its rows
+    uint64_t rows_ns; // what rows acknowledged before then is on the standby or in the bucket
     bool has_restarted, has_restored, has_deferred, has_awaited;
     bool is_quick;   // the last recovery
     bool has_merged; // since the standby has caught up
@@ -64,7 +69,7 @@ struct run {
     uint64_t back_ns[RIG_BROKERS_MAX]; // from then on, the broker is started or thawed
     uint64_t bucket_back_ns;
     uint64_t unready_ns; // when a broker was last seen not to serve
-    bool has_rows, is_editing, is_supervised;
+    bool has_rows, has_killed, is_editing, is_supervised;
 };
 
 static void run_count(const struct run *run, const char *name, bool has_happened)
@@ -86,6 +91,13 @@ static uint64_t run_roll_ns(struct run *run, size_t bits)
     return OX_MS << rig_roll(run->rig, bits);
 }
 
+// As the manual says, rows are lost only if the standby lacks them and their broker dies before it has uploaded them.
+// A restore also doubts the rows of a broker that died in an earlier failover, until they are rescued.
+static bool run_risks_rows(const struct run *run)
+{
+    return run->has_rows && run->now.has_lost_commits && run->has_killed;
+}
+
 // ---- what goes on all the time
 
 static void run_read_log(void *ctx, const struct rig_broker *b, const char *line)
@@ -98,7 +110,7 @@ static void run_read_log(void *ctx, const struct rig_broker *b, const char *line
     f->has_merged |= strstr(line, "bucket.merge.done") != NULL;
     if (strstr(line, "bucket.rebuild.scope"))
         f->is_quick = strstr(line, "scope=quick") != NULL;
-    if (strstr(line, "oxbowd.recovery.widened"))
+    if (strstr(line, "oxbowd.recovery.widened") && !exempt(EXEMPT_ROWS_LISTED, run_risks_rows(ctx)))
         rig_violation(b->rig, "a quick recovery has missed a change: %s", line);
     if (f->is_quick && audit_is_due(line)) {
         run_count(ctx, "quick recovery audited", true);
@@ -148,25 +160,29 @@ static void run_tick(void *ctx)
 
 // ---- one failover
 
-// A lagging standby loses the rows of a broker that dies, as the manual says. With rows, only one of the two happens.
 static void run_choose(struct run *run)
 {
     struct rig *r = run->rig;
     struct failover *f = &run->now;
-    *f = (struct failover){.lags = rig_roll(r, run->has_rows ? 2 : 6) != 0, .strike = STRIKE_NONE};
+    *f = (struct failover){.lags = rig_roll(r, run->has_rows ? 3 : 6) != 0, .strike = STRIKE_NONE};
     f->may_decide = rig_roll(r, 2);
-    if (run->has_rows && f->lags)
-        return;
     f->killed = (enum killed)rig_roll(r, KILLS);
     if (f->killed == KILLED_SOME && r->count == 1)
         f->killed = KILLED_ALL;
-    if (run->has_rows)
-        return;
     f->bucket_fails = rig_roll(r, 6) == 0;
     if (rig_roll(r, 3) == 0)
         f->strike = (enum strike)rig_roll(r, STRIKE_NONE);
     else
         f->dead_stay_away = f->killed == KILLED_SOME && !f->bucket_fails && rig_roll(r, 2);
+}
+
+static void run_allow_loss(struct run *run)
+{
+    if (!run_risks_rows(run) || !run->now.lags || !run->now.dead)
+        return;
+    rig_run(run->rig, 2 * OX_MS); // for the last answers of the dead
+    records_allow_loss(run->records, run->now.dead, run->now.rows_ns);
+    traffic_allow_loss(run->traffic, run->now.rows_ns);
 }
 
 static void run_replicate(struct run *run)
@@ -185,6 +201,8 @@ static void run_kill_writers(struct run *run)
         count = 1 + rig_roll(r, r->count - 1);
     for (size_t i = first; i < first + count; i++) {
         rig_kill(&r->brokers[i % r->count]);
+        run->has_killed = true;
+        run->now.dead |= 1U << i % r->count;
         run->back_ns[i % r->count] = run->now.dead_stay_away ? OX_FOREVER : ox_sim_now(r->sim) + 4 * run_roll_ns(run, 13);
     }
 }
@@ -195,15 +213,18 @@ static void run_lag(struct run *run)
     run->is_editing = true;
     rig_run(r, rig_roll(r, 1000) * OX_MS);
     run_replicate(run);
+    run->now.rows_ns = ox_sim_now(r->sim);
     if (run->now.bucket_fails) { // for long enough that a change is answered without its record
         run->bucket_back_ns = ox_sim_now(r->sim) + 4 * OX_SEC + rig_roll(r, 4000) * OX_MS;
         rig_run(r, 3500 * OX_MS);
     }
     rig_run(r, 16 * run_roll_ns(run, 8));
-    if (!run->has_rows && rig_roll(r, 4) == 0) { // for long enough that a repack and a merge are lost
+    if (rig_roll(r, 4) == 0) { // for long enough that a repack and a merge are lost
         run->is_editing = false;
         rig_run(r, 5 * OX_SEC);
     }
+    if (!run->now.bucket_fails)
+        run->now.rows_ns = OX_MAX(run->now.rows_ns, ox_sim_now(r->sim) - UPLOAD_NS);
     run_kill_writers(run);
     rig_run(r, rig_roll(r, 2) ? run_roll_ns(run, 11) : 0);
     run->is_editing = false;
@@ -218,7 +239,7 @@ static void run_promote(struct run *run)
     f->risks_decision = lost != LOST_NOTHING && edits_risk_a_decision(&run->edits);
     run_count(run, "merge lost", f->has_merged);
     run_count(run, "rows at the promotion", ox_meta_memory_tree_count_rows(run->rig->tree) > 0);
-    server_promote(run->server, run_roll_ns(run, run->has_rows && f->lags ? 10 : 14));
+    server_promote(run->server, run_roll_ns(run, 14));
     if (edits_find_missing(&run->edits, true))
         lost = LOST_DECISION;
     else if (edits_find_missing(&run->edits, false))
@@ -226,6 +247,8 @@ static void run_promote(struct run *run)
     char *name = case_name_dup(lost, f->killed);
     run_count(run, name, true);
     ox_free(name);
+    f->has_lost_commits = f->lags;
+    run_allow_loss(run);
 }
 
 static void run_strike(struct run *run, size_t index)
@@ -236,6 +259,7 @@ static void run_strike(struct run *run, size_t index)
         run_replicate(run);
         rig_run(r, run_roll_ns(run, 11));
         server_promote(run->server, run_roll_ns(run, 11));
+        run->now.has_lost_commits = true;
     } else if (strike == STRIKE_FREEZE) {
         rig_freeze(&r->brokers[index], true);
     } else {
@@ -266,24 +290,26 @@ static void run_read_plan(void *ctx, const char *line)
     struct run *run = ctx;
     if (run->rig->verbose)
         fprintf(stderr, "=== plan: %s\n", line);
-    if (ox_starts_with(line, "lost:"))
-        rig_violation(run->rig, "the operator's restore says: %s", line);
     edits_excuse(&run->edits, line);
+    if (!ox_starts_with(line, "lost:"))
+        return;
+    if (!exempt(EXEMPT_ROWS_LISTED,
+                run_risks_rows(run) && (strstr(line, "fast writes") || ox_starts_with(line, "lost: any topic"))))
+        rig_violation(run->rig, "the operator's restore says: %s", line);
+    run->now.has_listed_rows = true;
+    records_allow_jump(run->records);
 }
 
 static void run_restore_by_hand(struct run *run)
 {
     struct rig *r = run->rig;
     struct rig_broker *b = &r->brokers[rig_roll(r, r->count)];
-    if (!run->now.risks_decision || strstr(run->now.halt, AWAITED))
-        rig_violation(r, "a broker halts without a lost decision: %s", run->now.halt);
     run->is_supervised = false;
     rig_run(r, RIG_SESSION_NS);
     if (!rig_stop_all(r))
         return;
-    run_count(run, edits_find_missing(&run->edits, true) ? "halted for a lost decision" : "halted for a decision under way",
-              true);
-    run->restore = (struct restore_request){.say = run_read_plan, .ctx = run};
+    bool lacks_decision = edits_find_missing(&run->edits, true);
+    run->restore = (struct restore_request){.accept_loss = run_risks_rows(run), .say = run_read_plan, .ctx = run};
     rig_start(b);
     b->process->oxbowd.restore = &run->restore;
     RIG_UNTIL(r, !b->process)
@@ -291,6 +317,11 @@ static void run_restore_by_hand(struct run *run)
     }
     if (b->trouble.len > 0)
         rig_violation(r, "the operator's restore fails: %s", b->trouble.data);
+    if (!(run->now.risks_decision || run->now.has_listed_rows) || strstr(run->now.halt, AWAITED))
+        rig_violation(r, "a broker halts without a lost decision or row: %s", run->now.halt);
+    run_count(run, "halted for lost rows", run->now.has_listed_rows);
+    run_count(run, "halted for a lost decision", lacks_decision);
+    run_count(run, "halted for a decision under way", !lacks_decision && !run->now.has_listed_rows);
     for (size_t i = 0; i < r->count; i++)
         ox_str_fini(&r->brokers[i].trouble);
     *run->now.halt = '\0';
@@ -337,18 +368,16 @@ static void run_fail_over(struct run *run)
 
 // ---- one seed
 
-static void run_start(struct run *run)
+static void run_start(struct run *run, uint64_t seed)
 {
     struct rig *r = run->edits.rig = run->rig;
     r->tick = run_tick;
     r->logged = run_read_log;
     r->tick_ctx = run;
-    run->server = server_new(r, rig_roll(r, 3) == 0 || run->has_rows);
-    rig_add_bucket(r);
-    if (run->has_rows)
-        rig_advise_rows(r->tree, 100);
-    rig_set(r, "bookkeeperMetadataServiceUri", "");
-    rig_set(r, "storageUrl", RIG_BUCKET_URI);
+    unsigned variant = variant_draw(seed, r->count > 1 ? VARIANT_ALL : VARIANT_ONE_BROKER, VARIANT_BUCKET);
+    run->has_rows = variant & VARIANT_FAST_WRITES;
+    run->server = server_new(r, rig_roll(r, 3) == 0 || run->has_rows); // rows need a synchronous standby
+    rig_use_variant(r, variant);
     rig_set(r, "defaultNumberOfNamespaceBundles", "2");
     rig_set(r, "bucketFlushIntervalMs", rig_roll(r, 2) ? "10" : "100");
     rig_set(r, "bucketRepackIntervalSeconds", rig_roll(r, 2) ? "1" : "8");
@@ -369,10 +398,10 @@ static void run_start(struct run *run)
 bool failover_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_hash)
 {
     struct run *run = ox_malloc(sizeof *run);
-    *run = (struct run){.rig = rig_new(seed, 1 + seed % 3), .counts = counts, .has_rows = seed % 5 == 0};
+    *run = (struct run){.rig = rig_new(seed, 1 + seed % 3), .counts = counts};
     struct rig *r = run->rig;
     r->verbose = verbose;
-    run_start(run);
+    run_start(run, seed);
     run_count(run, "seeds", true);
     for (int i = 0; i < FAILOVERS && !r->violation[0]; i++)
         run_fail_over(run);

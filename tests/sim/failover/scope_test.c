@@ -206,9 +206,43 @@ static void test_only_a_full_examination_reports_a_loss(void **state)
     world_finish(&w);
 }
 
+static void count_short_ledgers(void *ctx, const char *line)
+{
+    *(unsigned *)ctx += strstr(line, "/left-partition-0: ") && strstr(line, "may have lost its last entries");
+}
+
+// The ledgers that have rolled over since the standby stopped are whole, although their journal may have lost rows.
+// A gap after one of them would abort a committed transaction. Only the last two can lack a successor with entries.
+static void test_lost_rows_leave_no_gap_after_a_whole_ledger(void **state)
+{
+    (void)state;
+    struct world w;
+    unsigned listed = 0;
+    struct restore_request restore = {.accept_loss = true, .say = count_short_ledgers, .ctx = &listed};
+    world_start(&w, 100 * OX_MS);
+    struct rig *r = w.rig;
+    rig_advise_rows(r->tree, 100);
+    rig_run(r, 2 * OX_SEC);
+    server_replicate(w.server);
+    rig_run(r, 6 * OX_SEC);
+    assert_true(rig_needs_rows(r->tree));
+    rig_kill(r->brokers);
+    server_promote(w.server, 0);
+    rig_run(r, RIG_TICK_NS);
+    records_allow_loss(w.records, 1, ox_sim_now(r->sim) - OX_SEC);
+    records_allow_jump(w.records);
+    r->logged = NULL;
+    rig_start(r->brokers);
+    r->brokers->process->oxbowd.restore = &restore;
+    rig_start_all(r);
+    assert_in_range(listed, 1, 2);
+    world_finish(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_lost_rows_leave_no_gap_after_a_whole_ledger),
         cmocka_unit_test(test_ten_times_the_history_costs_no_more_requests),
         cmocka_unit_test(test_an_old_broker_counts_after_its_beats_are_deleted),
         cmocka_unit_test(test_metadata_that_is_older_than_the_notes_is_examined_whole),

@@ -267,6 +267,7 @@ bool guest_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_hash)
     struct seed s = {.cluster = c, .pulsars = 1 + rig_roll(r, PULSARS)};
     c->counts = counts;
     cluster_count(c, "seeds");
+    rig_use_variant(r, variant_draw(seed, r->count > 1 ? VARIANT_BALANCER : 0, 0));
     rig_set(r, "brokerDeduplicationEnabled", rig_roll(r, 2) ? "true" : "false");
     rig_set(r, "keepAliveIntervalSeconds", rig_roll(r, 2) ? "2" : "30");
     GUESTS_EACH(c, g)

@@ -10,7 +10,7 @@
 #define STRIDE 37U         // shares no factor with the numbers of strikes, and makes neighbouring seeds differ
 #define CHAOS_TRANSFERS 3U // the first two actions of chaos.c
 
-static void run_configure(struct site *s)
+static void run_configure(struct site *s, uint64_t seed)
 {
     struct rig *r = s->rig;
     rig_set(r, "brokerDeduplicationEnabled", rig_roll(r, 2) ? "true" : "false");
@@ -19,16 +19,14 @@ static void run_configure(struct site *s)
         ox_sim_node_skew(r->brokers[i].node, rig_roll(r, 2000));
     for (struct store *store = s->stores.all; store < s->stores.all + STORES_MAX; store++)
         store->delay_max_ns = rig_roll(r, 3) ? 0 : 20 * OX_MS;
-    if (rig_roll(r, 2))
+    unsigned variant = variant_draw(seed, VARIANT_ALL, 0);
+    rig_use_variant(r, s->home->store->embedded ? variant & ~(unsigned)VARIANT_FAST_WRITES : variant); // that store has no rows
+    if (!r->bucket)
         return;
-    rig_add_bucket(r);
-    rig_set(r, "bookkeeperMetadataServiceUri", "");
-    rig_set(r, "storageUrl", RIG_BUCKET_URI);
     rig_set(r, "bucketFlushIntervalMs", "40");
-    rig_set(r, "bucketRepackIntervalSeconds", "3");
-    site_count(s, "seeds on a bucket");
-    for (struct store *store = s->stores.all; store < s->stores.all + STORES_MAX; store++)
-        if (!store->embedded && rig_roll(r, 3))
+    ox_sim_bucket_faults(r->bucket)->put_ns = 2 * OX_MS;
+    for (struct store *store = s->stores.all + 1; store < s->stores.all + STORES_MAX; store++)
+        if ((variant & VARIANT_FAST_WRITES) && rig_roll(r, 3)) // the others stand for ZooKeeper
             rig_advise_rows(store->tree, 100);
 }
 
@@ -108,7 +106,7 @@ bool metadata_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_has
     struct site *s = site_new(seed, embedded ? 1 : 2 + (seed % 3 > 0), embedded, verbose);
     s->counts = counts;
     site_count(s, "seeds");
-    run_configure(s);
+    run_configure(s, seed);
     site_start(s);
     if (embedded)
         run_leave_embedded_store(s, seed / 5 * 2 + seed % 5);

@@ -110,6 +110,16 @@ static const char *shadow_judge(const struct shadow *w, const char *path, const 
     return node && node->stat.version != strtoll(before, NULL, 10) + 1 ? "a late copy has overwritten it" : NULL;
 }
 
+static void site_note_balancing(struct site *s, const char *path, struct ox_buf value)
+{
+    struct bundle_record record = {0};
+    if (!path_begins(path, "/service_unit_state/" RIG_NS "/") || bundle_record_decode(value, &record) != OX_OK)
+        return;
+    if ((s->rig->variant & VARIANT_BALANCER) && variant_is_balancing(record.reason))
+        s->balanced_ns = ox_sim_now(s->rig->sim);
+    bundle_record_fini(&record);
+}
+
 static void shadow_changed(void *ctx, const char *path, const struct ox_meta_get *node, uint64_t writer)
 {
     struct shadow *w = ctx;
@@ -121,6 +131,8 @@ static void shadow_changed(void *ctx, const char *path, const struct ox_meta_get
         shadow_violation(w, path, wrong);
     if (w->role == STORE_HOME)
         json_object_set_new(w->site->history, key, json_null());
+    if (node && w->role == STORE_HOME)
+        site_note_balancing(w->site, path, node->value);
     if (node)
         json_object_set(w->nodes, path, state);
     else

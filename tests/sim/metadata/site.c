@@ -65,7 +65,6 @@ struct site *site_new(uint64_t seed, size_t brokers, bool embedded, bool verbose
     r->check = site_check;
     r->tick_ctx = s;
     rig_set(r, "defaultNumberOfNamespaceBundles", "4");
-    rig_set(r, "loadBalancerSheddingEnabled", "false");
     rig_set(r, "keepAliveIntervalSeconds", "2");
     stores_init(&s->stores, r, embedded);
     oracle_init(s);
@@ -190,27 +189,26 @@ void site_settle(struct site *s)
     traffic_await_progress(s->traffic);
 }
 
-// It rises when a broker restarts or a consumer attaches again.
-static uint64_t site_count_disturbances(const struct site *s)
+static uint64_t site_count_starts(const struct site *s)
 {
-    uint64_t count = s->traffic->reattachments;
+    uint64_t count = 0;
     for (size_t i = 0; i < s->rig->count; i++)
         count += s->rig->brokers[i].starts;
     return count;
 }
 
-static void site_require_same_owners(struct site *s, const json_t *nodes_before)
+static void site_require_same_nodes(struct site *s, const json_t *nodes_before, const char *part)
 {
     OX_JSON_MEMBERS(nodes_before, path, state)
-        if ((strstr(path, "/service_unit_state/") || strstr(path, "/loadbalance/leader")) &&
-            !json_equal(state, json_object_get(s->home->nodes, path)))
+        if (strstr(path, part) && !json_equal(state, json_object_get(s->home->nodes, path)))
             rig_violation(s->rig, "a move without faults has changed %s", path);
 }
 
 void site_move_calmly(struct site *s, struct store *target)
 {
     struct rig *r = s->rig;
-    uint64_t disturbances = site_count_disturbances(s);
+    uint64_t starts = site_count_starts(s), reattachments = s->traffic->reattachments;
+    uint64_t began_ns = ox_sim_now(r->sim);
     json_auto_t *nodes = json_copy(s->home->nodes);
     s->calm = true;
     struct ox_mover_request *q = site_begin(s, chaos_broker(&s->chaos), target, 0);
@@ -220,9 +218,14 @@ void site_move_calmly(struct site *s, struct store *target)
     s->calm = false;
     if (s->home->store != target)
         rig_violation(r, "a move without faults has failed: %s", ox_json_text_or(s->home->record, "error", ""));
-    if (site_count_disturbances(s) != disturbances)
-        rig_violation(r, "a move without faults has restarted a broker or disconnected a client");
-    site_require_same_owners(s, nodes);
+    if (site_count_starts(s) != starts)
+        rig_violation(r, "a move without faults has restarted a broker");
+    site_require_same_nodes(s, nodes, "/loadbalance/leader");
+    if (exempt(EXEMPT_BALANCED, s->balanced_ns && s->balanced_ns + OX_SEC > began_ns)) // clients follow a little later
+        return;
+    if (s->traffic->reattachments != reattachments)
+        rig_violation(r, "a move without faults has disconnected a client");
+    site_require_same_nodes(s, nodes, "/service_unit_state/" RIG_NS);
 }
 
 // ---- the end

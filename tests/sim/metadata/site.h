@@ -69,6 +69,7 @@ struct site {
 
     // the oracle's
     struct shadow shadows[STORES_MAX], *home;
+    uint64_t balanced_ns;             // when a move of the balancer last wrote a record of RIG_NS, or 0
     json_t *history;                  // a key for each state that a node has had in a home, and each producer epoch
     unsigned served[RIG_BROKERS_MAX]; // the last of each broker's starts that has led to serving
 };

@@ -179,6 +179,7 @@ static struct pair *pair_new(uint64_t seed, bool verbose)
     struct pair *p = ox_malloc(sizeof *p);
     p->sim = ox_sim_new(seed, NULL);
     p->verbose = verbose;
+    p->variant = variant_draw(seed, VARIANT_ONE_BROKER, 0);
     p->outside = ox_sim_node_new(p->sim, "outside");
     ox_random_seed(&p->random, seed * UINT64_C(0x9e3779b97f4a7c15) + 11);
     p->partitions = 1 + (int32_t)pair_roll(p, PAIR_PARTITIONS_MAX);

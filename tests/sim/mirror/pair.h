@@ -6,11 +6,12 @@
 
 #include <jansson.h>
 
+#include "../bystanders.h"
 #include "kafka/log/partition.h"
 #include "ledger/store/table_memory.h"
 #include "metastore/memory.h"
 #include "oxbowd/broker.h"
-#include "sim/sim.h"
+#include "sim/bucket/sim_bucket.h"
 
 #define PAIR_PARTITIONS_MAX 2
 #define PAIR_RECORDS_MAX 1024
@@ -45,6 +46,7 @@ struct storage {
     struct ox_meta_memory_tree *tree;
     struct ox_memory_table *table;
     const char *dir;
+    struct ox_sim_bucket *bucket; // NULL: the ledgers are in the directory
 };
 
 struct site {
@@ -53,6 +55,7 @@ struct site {
     struct ox_sim_node *node;
     struct ox_log log;
     struct storage live, backup;
+    struct bystanders *bystanders;
     struct site_process *process; // NULL while it is down
     uint64_t down_until_ns, throttled_until_ns;
     bool has_backup, damaged;
@@ -73,6 +76,7 @@ struct pair {
     struct ox_random random;
     struct ox_sim_node *outside;
     struct site sites[2];
+    unsigned variant; // of both clusters
     bool verbose;
     int32_t partitions;
     bool compacted, deletes; // the topic's cleanup.policy

@@ -1,4 +1,4 @@
-// site.c - one broker with embedded storage.
+// site.c - one broker with embedded storage or a bucket.
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,6 +46,7 @@ static void site_log(void *ctx, const char *line, unsigned len)
     if (s->pair->verbose)
         fprintf(stderr, "%s %.*s", s->name, (int)len, line);
     site_note_uncompared(s, line, len);
+    variant_note_line(line, len);
     if (!aside)
         return;
     aside += strlen(label);
@@ -77,12 +78,15 @@ static void process_ready(struct oxbowd *b)
 {
     static const struct ox_kafka_handler fetch = {.key = OX_KAFKA_API_FETCH, .handle = process_fetch};
     b->kafka.routes[ox_kafka_api_find(OX_KAFKA_API_FETCH) - ox_kafka_apis].handler = &fetch;
+    const struct site *s = CONTAINER_OF(b, struct site_process, oxbowd)->site;
+    bystanders_add_broker(s->bystanders, s->node);
 }
 
 static void process_ended(struct oxbowd *b, enum ox_err err)
 {
     (void)err;
     CONTAINER_OF(b, struct site_process, oxbowd)->ended = true;
+    variant_note_end(b);
     ox_str_fini(&b->trouble);
 }
 
@@ -92,13 +96,14 @@ static void process_configure(struct site_process *process)
         {"bindAddress", "0.0.0.0"},
         {"advertisedAddress", process->site->name},
         {"storeReserveMB", "0"},
-        {"brokerDeleteInactiveTopicsEnabled", "false"},
         {"managedLedgerMinLedgerRolloverTimeMinutes", "0"},
         {"managedLedgerMaxEntriesPerLedger", "17"},
         {"managedLedgerTrimDelaySeconds", "0"},
     };
     struct ox_str error = {0};
     ox_config_init(&process->config);
+    variant_configure(process->site->pair->variant, &process->config, 0);
+    variant_use_bucket(process->site->live.bucket, &process->oxbowd, &process->config);
     for (size_t i = 0; i < OX_COUNT(settings); i++)
         OX_ASSERT(ox_config_set(&process->config, settings[i][0], settings[i][1], &error) == OX_OK);
 }
@@ -176,6 +181,20 @@ void site_stop(struct site *s, bool cleanly, uint64_t ns)
 
 // ---- storage
 
+static void storage_init(struct storage *storage, const struct pair *p, const char *dir)
+{
+    *storage = (struct storage){.tree = ox_meta_memory_tree_new(), .table = ox_memory_table_new(), .dir = dir};
+    storage->bucket = variant_new_bucket(p->variant, p->sim, storage->tree);
+}
+
+static void storage_fini(const struct storage *storage)
+{
+    if (storage->bucket)
+        ox_sim_bucket_free(storage->bucket);
+    ox_meta_memory_tree_free(storage->tree);
+    ox_memory_table_free(storage->table);
+}
+
 static void storage_copy(struct site *s, const struct storage *to, const struct storage *from)
 {
     site_stop(s, true, OX_SEC / 2);
@@ -184,6 +203,8 @@ static void storage_copy(struct site *s, const struct storage *to, const struct 
     ox_meta_memory_tree_copy(to->tree, from->tree);
     ox_memory_table_copy(to->table, from->table);
     ox_sim_disk_copy(s->node, to->dir, s->node, from->dir);
+    if (to->bucket)
+        ox_sim_bucket_copy(to->bucket, from->bucket);
 }
 
 void site_back_up(struct site *s)
@@ -201,11 +222,26 @@ void site_restore(struct site *s)
         s->views[i].count = 0;
 }
 
+static void bucket_damage(struct ox_sim_bucket *bucket, const char *text)
+{
+    const char *key;
+    for (size_t i = 0; (key = ox_sim_bucket_key(bucket, "", i)); i++) {
+        const struct ox_buf *object = ox_sim_bucket_find(bucket, key);
+        const uint8_t *found = object->len ? memmem(object->data, object->len, text, strlen(text)) : NULL;
+        if (found)
+            ox_sim_bucket_damage(bucket, key, (size_t)(found - object->data));
+    }
+}
+
 void site_damage(struct site *s, int32_t serial)
 {
     char text[32];
     site_stop(s, true, OX_SEC / 2);
-    ox_sim_disk_damage(s->node, s->live.dir, text, (size_t)snprintf(text, sizeof text, PAIR_SERIAL_FORMAT, serial));
+    snprintf(text, sizeof text, PAIR_SERIAL_FORMAT, serial);
+    if (s->live.bucket)
+        bucket_damage(s->live.bucket, text);
+    else
+        ox_sim_disk_damage(s->node, s->live.dir, text, strlen(text));
     s->damaged = true;
 }
 
@@ -246,17 +282,16 @@ void site_init(struct site *s, struct pair *p, const char *name)
     s->pair = p;
     s->name = name;
     s->node = ox_sim_node_new(p->sim, name);
-    s->log = (struct ox_log){
-        .level = p->verbose ? OX_LOG_INFO : OX_LOG_WARN, .write = site_log, .wall_ms = site_log_ms, .ctx = s};
-    s->live = (struct storage){ox_meta_memory_tree_new(), ox_memory_table_new(), "/data"};
-    s->backup = (struct storage){ox_meta_memory_tree_new(), ox_memory_table_new(), "/backup"};
+    s->log = (struct ox_log){.level = OX_LOG_INFO, .write = site_log, .wall_ms = site_log_ms, .ctx = s};
+    storage_init(&s->live, p, "/data");
+    storage_init(&s->backup, p, "/backup");
+    s->bystanders = bystanders_new((struct bystanders_config){p->variant, p->sim, p->outside, s->live.tree, NULL});
 }
 
 void site_fini(struct site *s)
 {
-    ox_meta_memory_tree_free(s->live.tree);
-    ox_meta_memory_tree_free(s->backup.tree);
-    ox_memory_table_free(s->live.table);
-    ox_memory_table_free(s->backup.table);
+    bystanders_free(s->bystanders);
+    storage_fini(&s->live);
+    storage_fini(&s->backup);
     ox_kv_fini(&s->asides);
 }

@@ -1,4 +1,5 @@
 // backup.c - takes a backup of one cluster, restores it, and notes which messages that may have erased.
+#include "cluster/rig.h"
 #include "mesh.h"
 #include "sim/sim_disk.h"
 
@@ -10,12 +11,16 @@ void backup_take(struct site *s)
 {
     struct mesh *m = s->mesh;
     struct backup *b = &m->backup;
-    OX_ASSERT(!b->tree && s->world->store_count == 1);
+    OX_ASSERT(!b->tree && s->world->store_count == (s->world->bucket ? 0 : 1));
     mesh_note(s, "is backed up");
     *b = (struct backup){.site = s, .tree = ox_meta_memory_tree_new(), .table = ox_memory_table_new()};
     b->progress = s->auditor.progress;
     ox_meta_memory_tree_copy(b->tree, s->world->tree);
-    ox_memory_table_copy(b->table, s->world->stores[0].table);
+    b->bucket = variant_new_bucket(m->variant, m->sim, b->tree);
+    if (b->bucket)
+        ox_sim_bucket_copy(b->bucket, s->world->bucket);
+    else
+        ox_memory_table_copy(b->table, s->world->stores[0].table);
     ox_sim_disk_copy(m->clients, DATA_DIR, s->world->broker_node, DATA_DIR);
     for (struct producer *p = m->producers; p < m->producers + MESH_PRODUCERS; p++) {
         for (struct message *message = p->messages; message < p->messages + p->sent; message++) {
@@ -46,6 +51,25 @@ static void backup_mark_resends(struct site *s)
             message->may_be_resent |= p->site == s;
 }
 
+// A broker can die before the bucket knows that its rows are uploaded. The restore then leaves a gap, and no update of a
+// position passes the messages before that.
+static void backup_mark_gap(struct mesh *m)
+{
+    for (struct producer *p = m->producers; p < m->producers + MESH_PRODUCERS; p++)
+        for (struct message *message = p->messages; message < p->messages + p->sent; message++)
+            message->precedes_gap = true;
+}
+
+// Old metadata lacks the last rows of a killed broker, so fast writes fall back first. The failover mode has that loss.
+static void backup_upload_rows(struct site *s)
+{
+    bool was_healed = s->world->healed;
+    s->world->healed = true;
+    rig_advise_rows(s->world->tree, 0);
+    MESH_AWAIT(s->mesh, !rig_needs_rows(s->world->tree));
+    s->world->healed = was_healed;
+}
+
 // The consumers close, because they would otherwise acknowledge message ids that the cluster is about to use again.
 static void backup_stop_site(struct site *s)
 {
@@ -63,7 +87,10 @@ static void backup_stop_site(struct site *s)
 static void backup_restore_storage(const struct backup *b)
 {
     struct site *s = b->site;
-    ox_memory_table_copy(s->world->stores[0].table, b->table);
+    if (b->bucket)
+        ox_sim_bucket_copy(s->world->bucket, b->bucket);
+    else
+        ox_memory_table_copy(s->world->stores[0].table, b->table);
     ox_sim_disk_copy(s->world->broker_node, DATA_DIR, s->mesh->clients, DATA_DIR);
     s->auditor.progress = b->progress;
     backup_mark_messages(s);
@@ -74,7 +101,12 @@ void backup_restore(struct mesh *m, bool with_storage)
     struct backup *b = &m->backup;
     struct site *s = b->site;
     bool was_audited = s->auditor.enabled;
+    bool has_rows = m->variant & VARIANT_FAST_WRITES;
+    if (has_rows && !with_storage)
+        backup_upload_rows(s);
     backup_stop_site(s);
+    if (has_rows)
+        rig_advise_rows(s->world->tree, 100);
     mesh_note(s, with_storage ? "is restored" : "gets its metadata restored");
     ox_meta_memory_tree_copy(s->world->tree, b->tree);
     backup_mark_resends(s);
@@ -82,8 +114,12 @@ void backup_restore(struct mesh *m, bool with_storage)
         backup_restore_storage(b);
     else
         world_restore_metadata(s->world);
+    if (has_rows && !with_storage && s->world->doubts_rows)
+        backup_mark_gap(m);
     ox_meta_memory_tree_free(b->tree);
     ox_memory_table_free(b->table);
+    if (b->bucket)
+        ox_sim_bucket_free(b->bucket);
     b->tree = NULL;
     s->world->stays_down = false;
     s->auditor.enabled = was_audited;

@@ -97,7 +97,8 @@ void failover_check_position(const struct site *s)
         const struct message *message = delivery->message;
         if (!message->producer->only_to && message->number + 1 < message->producer->sent &&
             !exempt(EXEMPT_EXPIRED_POSITION, s->mesh->expired != NULL) &&
-            !exempt(EXEMPT_RESTORED_POSITION, message->precedes_restore))
+            !exempt(EXEMPT_RESTORED_POSITION, message->precedes_restore) &&
+            !exempt(EXEMPT_GAP_POSITION, message->precedes_gap))
             message_violation(message, s, "is delivered long after it was acknowledged in another cluster");
     }
 }

@@ -30,6 +30,7 @@ struct message {
     uint32_t saved_copies;      // that the auditor had found when its cluster was backed up
     bool is_saved;              // the backup certainly holds it
     bool precedes_restore;      // it was sent before a cluster was restored with its storage
+    bool precedes_gap;          // it was sent before a restore that has listed rows as lost
     bool is_erased[MESH_SITES]; // the restore of that cluster's storage may have lost it
     bool is_forgotten;          // likewise in its own cluster, even if it had no receipt yet and is sent again
 
@@ -97,7 +98,8 @@ struct failover {
 struct backup {
     struct site *site; // NULL: none was taken
     struct ox_meta_memory_tree *tree;
-    struct ox_memory_table *table;
+    struct ox_memory_table *table; // of an embedded store
+    struct ox_sim_bucket *bucket;  // or NULL
     struct auditor_progress progress;
 };
 
@@ -109,6 +111,7 @@ struct mesh {
     struct producer producers[MESH_PRODUCERS];
     struct failover failover;
     struct backup backup;
+    unsigned variant; // of all clusters
     bool verbose;
 
     const struct site *expired; // where the backlog of the replicated subscription has expired, or NULL

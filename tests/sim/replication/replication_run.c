@@ -310,6 +310,7 @@ bool replication_run(uint64_t seed, bool verbose, uint64_t *ret_hash)
     struct mesh *m = ox_malloc(sizeof *m);
     m->sim = ox_sim_new(seed, NULL);
     m->verbose = verbose;
+    m->variant = variant_draw(seed, VARIANT_ONE_BROKER, 0);
     ox_random_seed(&m->random, ~seed);
     for (size_t i = 0; i < OX_COUNT(phases); i++) {
         phases[i](m);

@@ -72,8 +72,8 @@ void site_launch(struct mesh *m, uint32_t index)
     struct site *s = &m->sites[index];
     *s = (struct site){.mesh = m, .index = index, .name = site_names[index], .deduplicates = mesh_roll(m, 3) > 0};
     s->auditor = (struct auditor){.enabled = mesh_roll(m, 2), .progress.last = OX_MESSAGE_ID_NONE};
-    s->log = (struct ox_log){.level = m->verbose ? OX_LOG_DEBUG : OX_LOG_WARN, .write = site_log, .ctx = s};
-    s->world = world_new_cluster(m->sim, m->clients, s->name, &s->log);
+    s->log = (struct ox_log){.level = m->verbose ? OX_LOG_DEBUG : OX_LOG_INFO, .write = site_log, .ctx = s};
+    s->world = world_new_cluster(m->sim, m->clients, s->name, m->variant, &s->log);
     struct ox_client_config config = {
         .net = ox_sim_net(m->clients), .service_url = s->name, .timeout_ns = 5 * OX_SEC, .patient = true};
     OX_ASSERT(ox_client_new(&config, &s->client) == OX_OK);

@@ -28,8 +28,6 @@ static void run_start_brokers(struct run *run, uint64_t seed)
         rig_set(r, "brokerDeduplicationEntriesInterval", "7");
     }
     chaos_begin(&run->chaos, seed);
-    if (seed % 10 == 0) // a bucket without fast writes
-        rig_advise_rows(r->tree, 0);
     if (seed % 3 != 0)
         run->chaos.enabled = seed % 3 == 1 ? 0 : CHAOS_SWITCH;
     rig_put(r, COORDINATORS_PATH, "{\"partitions\":2}");
