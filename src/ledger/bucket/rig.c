@@ -14,7 +14,6 @@ void rig_init(struct rig *r, uint64_t seed)
         .sim = ox_sim_new(seed, NULL),
         .tree = ox_meta_memory_tree_new(),
         .params = {.name = "cloud", .uri = "s3://sim/test", .create = true, .config = ox_bucket_place_config_default()}};
-    r->params.config.merge_chunks = 0; // most tests count the chunks of a repack
     r->bucket = ox_sim_bucket_new(r->sim, "s3");
     r->faults = ox_sim_bucket_faults(r->bucket);
     r->counts = ox_sim_bucket_counts(r->bucket);
