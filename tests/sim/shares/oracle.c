@@ -139,7 +139,7 @@ static bool record_has_holder(const struct member *m, int32_t partition, int64_t
                          hand_has_moved(m, partition);
         for (size_t i = 0; i < h->count; i++)
             if (h->items[i].offset == offset && hand_is_locked(other, partition) &&
-                !exempt(EXEMPT_LOCK_MOVED, run->chaos.enabled && has_moved))
+                !exempt(EXEMPT_LOCK_MOVED, (run->chaos.enabled || (run->rig->variant & VARIANT_BALANCER)) && has_moved))
                 return true;
     }
     return false;

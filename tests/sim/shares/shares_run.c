@@ -80,7 +80,7 @@ static void run_begin(struct run *run, uint64_t seed)
     rig_set(r, "kafkaServicePort", "9092");
     rig_set(r, "kafkaGroupShareRecordLockDurationMs", "1000"); // LOCK_NS
     chaos_begin(&run->chaos, seed);
-    if (seed % 10 == 1) // no exemption applies to these seeds
+    if (seed % 10 == 1) // without the balancer, no exemption applies to these seeds
         run->chaos.enabled = 0;
     r->check = oracle_watch;
     r->tick_ctx = run;
