@@ -125,6 +125,7 @@ static void judge_failure(struct order_call *c)
 }
 
 // A place that is not open says nothing of what is in it, nor do bookies that are down.
+// A bucket's ledgers cannot be opened without the metadata store.
 static void judge_verify(const struct order_call *c, const json_t *bad)
 {
     struct world_operator *o = c->oper;
@@ -134,6 +135,8 @@ static void judge_verify(const struct order_call *c, const json_t *bad)
     {
         const char *reason = text_of(item, "reason");
         bool silent = o->world->bookies && strstr(reason, ox_err_text(OX_E_BOOKIES_UNAVAILABLE));
+        bool loses_metadata = o->world->plan.meta_faults || o->world->plan.meta_outages;
+        silent |= o->world->bucket && loses_metadata && strstr(reason, ox_err_text(OX_E_DISCONNECTED));
         silent |= strcmp(reason, ox_err_text(OX_E_PLACE_CLOSED)) == 0;
         if (!exempt(EXEMPT_UNREACHABLE, silent && c->amid_faults) && !exempt(EXEMPT_DISK_FAULT, o->world->plan.disk_faults))
             world_violation(o->world, "verify %s: %s of ledger %lld", c->place, reason,
