@@ -5,6 +5,7 @@ While the versions are mixed, bundles move both ways, and the storage is switche
 From 0.2.0 on, the cluster also has quotas and forwarded topics, and the mirror's source has packs.
 The layout "guests" upgrades the guests of a Pulsar cluster instead. With "postgresql", the cluster runs on PostgreSQL
 and buckets, and one broker of the release is killed. From 0.4.0 on, that cluster has fast writes throughout.
+From 0.5.0 on, the cluster on ZooKeeper writes back, and brokers of each version demote and promote topics.
 $OX_RELEASE_BUILD names a build folder of the release. Without it, the release is built from the git history.
 """
 
@@ -30,6 +31,7 @@ from release_build import COMMITS, release_build
 from row_counts import RowCounts
 from runner import SKIP_STATUS
 from testbed import NotYet, require
+from write_back import WriteBack
 
 LIMIT_SECONDS = 3600
 KILLED = "old brokers killed"
@@ -221,13 +223,40 @@ class FastUpgrade(BucketUpgrade):
         super().summarize()
 
 
+class UpgradeFrom050(UpgradeFrom020):
+    """Adds a write-back and a demoted topic, which swap their roles whenever one version has got all bundles."""
+
+    def __init__(self, folder, release):
+        super().__init__(folder, release)
+        self.write_back = WriteBack(self.bed)
+
+    def start_clients(self):
+        super().start_clients()
+        self.say("one topic is written back, and another is demoted")
+        self.write_back.start()
+
+    def restart(self, *arguments):
+        super().restart(*arguments)
+        self.attend(self.write_back.advance)
+
+    def move_all(self, build):
+        moved = super().move_all(build)
+        self.step(
+            f"a demotion and a promotion, with owners of {build}", self.write_back.swap, self.brokers_of(build)[0]
+        )
+        return moved
+
+    def use_new_features(self):
+        self.step("a demotion and a promotion, after the upgrade", self.write_back.swap, self.bed.brokers[0])
+
+
 # By the release's version, and then by the layout.
 RUNS = {
     "0.1.0": {"zookeeper": UpgradeFrom010},
     "0.2.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade},
     "0.3.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": BucketUpgradeFrom030},
     "0.4.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": FastUpgrade},
-    "0.5.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": FastUpgrade},
+    "0.5.0": {"zookeeper": UpgradeFrom050, "guests": GuestUpgrade, "postgresql": FastUpgrade},
 }
 # The arguments of each suite, by the end of its name.
 UPGRADES = {
