@@ -47,3 +47,17 @@ def test_a_newer_subscription_returns_on_every_partition(broker, tmp_path):
     restore_metadata(broker, backup)
     assert consume(broker) == [1, 2]
     assert "single" not in broker.must("GET", f"{topic_path('t-partition-1')}/subscriptions").json()
+
+
+@pytest.mark.parametrize("verb", ["create", "create-partitioned-topic"])
+def test_the_plan_names_a_new_topic_that_former_partitions_hide(broker, tmp_path, verb):
+    broker.ctl("topics", verb, "t", "-p", "2")
+    backup = back_up(broker, tmp_path)
+    broker.ctl("topics", "delete-partitioned-topic", "t", "--force")
+    for topic in ("t", "other"):
+        broker.ctl("topics", "create", topic)
+        broker.ctl("produce", topic, stdin="new\n")
+    plan = restore_metadata(broker, backup)
+    assert plan.count("hidden: ") == 1 and "hidden: persistent://public/default/t: " in plan
+    broker.ctl("topics", "delete-partitioned-topic", "t", "--force")
+    assert broker.ctl("consume", "t", "--from", "earliest").stdout == "new\n"

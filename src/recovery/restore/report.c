@@ -350,7 +350,25 @@ static void report_former(const struct report *r, const struct restore_plan *p)
     report_say(r, &line);
 }
 
-void report_plan(const struct report *r, const struct restore_plan *p)
+// The backup has the partitioned topic "t", which was then deleted and created again without partitions. Both return, and
+// clients that ask for "t" are sent to the partitions.
+static void report_shadowed(const struct report *r, const struct evidence *e, const struct holder *h)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("%s-partition-0", h->path);
+    const struct holder *partition = CONTAINER_OR_NULL(ox_map_find_str(&e->holders, path), struct holder, by_path);
+    if (h->schema || nodes_find(&h->stored, NULL) || !partition || !nodes_find(&partition->stored, NULL))
+        return;
+    struct ox_str line = {0};
+    ox_str_adds(&line, "hidden: ");
+    line_add_holder(&line, h->path);
+    ox_str_adds(&line,
+                "the backup has a partitioned topic of this name, which clients get instead. If that one had "
+                "been deleted, run `oxbowctl topics delete-partitioned-topic TOPIC --force` before clients connect");
+    report_say(r, &line);
+}
+
+void report_plan(const struct report *r, const struct evidence *e, const struct restore_plan *p)
 {
     struct ox_str line = {0};
     report_warnings(r, p);
@@ -369,6 +387,8 @@ void report_plan(const struct report *r, const struct restore_plan *p)
     for (size_t i = 0; i < p->subscribed_count && !r->request->automatic; i++)
         report_subscribed(r, &p->subscribed[i]);
     report_former(r, p);
+    for (size_t i = 0; i < p->change_count; i++)
+        report_shadowed(r, e, p->changes[i].holder);
     const struct ox_str *lost = &r->request->changes->lost;
     for (size_t at = 0, len; at < lost->len; at += len + 1) {
         len = strcspn(lost->data + at, "\n");

@@ -407,7 +407,7 @@ static ox_step run_decide(struct ox_seq *s)
     struct run *u = run_of(s);
     const struct restore_request *q = u->request;
     if (!*u->report.list_id || q->changes->lost.len != u->shown_changes)
-        report_plan(&u->report, &u->plan);
+        report_plan(&u->report, &u->evidence, &u->plan);
     u->shown_changes = q->changes->lost.len;
     size_t listed = report_losses(&u->report, &u->evidence, &u->plan);
     report_drops(&u->report, &u->plan);

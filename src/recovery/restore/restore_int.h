@@ -59,7 +59,7 @@ size_t report_losses(struct report *r, const struct evidence *e, const struct re
 // Prints the drops that need no consent, except those that it has printed for an earlier plan.
 void report_drops(struct report *r, const struct restore_plan *p);
 // Prints what the plan would write.
-void report_plan(const struct report *r, const struct restore_plan *p);
+void report_plan(const struct report *r, const struct evidence *e, const struct restore_plan *p);
 // Prints what has been restored, or that a dry run has ended.
 void report_outcome(const struct report *r, const struct evidence *e, const struct restore_plan *p);
 // Frees it.
