@@ -360,7 +360,7 @@ static void report_shadowed(const struct report *r, const struct evidence *e, co
     if (h->schema || nodes_find(&h->stored, NULL) || !partition || !nodes_find(&partition->stored, NULL))
         return;
     struct ox_str line = {0};
-    ox_str_adds(&line, "hidden: ");
+    ox_str_adds(&line, "shadowed: ");
     line_add_holder(&line, h->path);
     ox_str_adds(&line,
                 "the backup has a partitioned topic of this name, which clients get instead. If that one had "
