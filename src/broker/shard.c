@@ -246,7 +246,8 @@ static ox_step stop_topic(struct ox_seq *s);
 static ox_step stop_topic_closed(struct ox_seq *s)
 {
     struct ox_shard *sh = CONTAINER_OF(s, struct ox_shard, seq);
-    if (s->err && !sh->stop_err)
+    // SHUTDOWN comes from a deletion that this stop has interrupted. Its caller gets that error, and the topic remains.
+    if (s->err && s->err != OX_E_SHUTDOWN && !sh->stop_err)
         sh->stop_err = s->err;
     return OX_GOTO(s, stop_topic);
 }

@@ -391,6 +391,26 @@ static void test_inactive_topic_is_deleted(void **state)
     rig_fini(&r);
 }
 
+static void test_a_stop_during_a_deletion_is_clean(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct ox_op stop;
+    struct ox_topic_delete d = {.force = true};
+    rig_init(&r);
+    struct ox_topic *t = rig_topic(&r, "t");
+    rig_op(&r, &d.op);
+    ox_topic_delete(&r.shard, &d, &t->name);
+    while (t->state != OX_TOPIC_DELETING && ox_op_pending(&d.op))
+        ox_sim_step(r.sim);
+    rig_op(&r, &stop);
+    ox_shard_stop(&r.shard, &stop);
+    assert_int_equal(rig_wait(&r, &stop), OX_OK);
+    assert_int_equal(rig_wait(&r, &d.op), OX_E_SHUTDOWN);
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
 static void test_inactive_topic_stays_with_a_subscription_or_retention(void **state)
 {
     (void)state;
@@ -729,6 +749,7 @@ int main(void)
         cmocka_unit_test(test_quota_of_age_evicts_what_is_old),
         cmocka_unit_test(test_quota_of_age_zero_evicts_nothing),
         cmocka_unit_test(test_inactive_topic_is_deleted),
+        cmocka_unit_test(test_a_stop_during_a_deletion_is_clean),
         cmocka_unit_test(test_inactive_topic_stays_with_a_subscription_or_retention),
         cmocka_unit_test(test_inactive_topic_stays_if_it_is_compacted),
         cmocka_unit_test(test_inactive_topic_is_deleted_once_it_is_consumed),
