@@ -340,7 +340,7 @@ static void scenario_promote_at_new_coordinator(bool restarts, uint64_t silence_
     scenario_transfer(run, ROLE_GROUP);
     if (restarts) {
         faults_strike(run, former, FAULT_RESTART, 0);
-        RIG_UNTIL(run->rig, !former->process);
+        RIG_UNTIL(run->rig, !former->process) continue;
         faults_heal(run);
     }
     assert_true(cutover_now(run) + 2 * OX_SEC < silent_until_ns);
