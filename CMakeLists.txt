@@ -48,3 +48,10 @@ if(TEST unit.base.redact.sanitized)
     # The release build runs all seeds.
     set_tests_properties(unit.ledger.store.store_sim.sanitized PROPERTIES ENVIRONMENT_MODIFICATION OX_STORE_SEEDS=set:1-4)
 endif()
+
+# These unit tests take too long for `make test`.
+foreach(name unit.recovery.plan unit.kafka.write_back unit.kafka.write_back.sanitized)
+    if(TEST ${name})
+        set_tests_properties(${name} PROPERTIES LABELS "unit;extended" TIMEOUT 3000)
+    endif()
+endforeach()

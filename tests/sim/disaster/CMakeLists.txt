@@ -7,7 +7,7 @@ foreach(name coverage restore scenarios)
     ox_test_program(test_sim_disaster_${name})
     target_link_libraries(test_sim_disaster_${name} PRIVATE sim_disaster ox_strict ox_pkg_cmocka)
 endforeach()
-ox_test(NAME sim.disasters LABELS release TIMEOUT 300 COMMAND test_sim_disaster_coverage)
+ox_test(NAME sim.disasters LABELS release extended TIMEOUT 900 COMMAND test_sim_disaster_coverage)
 # 3983 commits a transaction whose state has lost a partition. 3985 restores two histories of the topic policies.
 ox_test(NAME sim.disasters.regressions LABELS release TIMEOUT 300
     COMMAND oxsim --disasters --seeds 3983-3985 --once --without all --with fast-writes)
