@@ -13,6 +13,7 @@ import pytest
 from cluster import Cluster
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
+from deviations import Needed
 from rest import topic_path
 from secured import Caller, settings, token
 from sites import SECONDS, TENANT, Site, new_namespace, new_topic, numbered, running
@@ -272,7 +273,8 @@ def test_a_dispatch_rate_holds_the_backlog_back(east, west):
 
 
 def test_roles_see_no_token_and_consumers_skip_no_replicator(start_site, down):
-    site = start_site("here", *settings(exposeTopicLevelMetricsInPrometheus="false"))
+    by_namespace = Needed("exposeTopicLevelMetricsInPrometheus=false", "it checks the sums of a namespace")
+    site = start_site("here", *settings(), by_namespace)
     root, owner, reader = (Caller(site, token(role)) for role in ("root", "owner", "reader"))
     secret, path = token("replicator"), "persistent/acme/n/t"
     login = {
