@@ -96,7 +96,7 @@ def test_the_guide_leads_to_a_cluster_that_passes_its_checklist(tmp_path, new_pa
     with contextlib.ExitStack() as running:
         brokers = [start_broker(running, tmp_path / f"broker-{n}", text) for n, text in enumerate(settings)]
         for block in blocks("console", machines[0]):
-            if "consume" in block:
+            if "oxbowctl consume" in block:
                 brokers[2].kill()
                 check(tmp_path, login, block)
                 primary.kill()
