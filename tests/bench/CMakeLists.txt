@@ -9,5 +9,7 @@ add_executable(oxbow-bench-bookies bookies.c)
 target_link_libraries(oxbow-bench-bookies PRIVATE ox_ledger_bookkeeper ox_metastore_zookeeper ox_io_posix ox_strict)
 add_executable(oxbow-bench-metadata metadata.c)
 target_link_libraries(oxbow-bench-metadata PRIVATE ox_metastore_postgres ox_metastore_zookeeper ox_strict)
+add_executable(oxbow-bench-production production.c)
+target_link_libraries(oxbow-bench-production PRIVATE ox_client_kafka ox_wire_records ox_io_posix ox_strict)
 
 ox_pytest(NAME bench.tools PATH ${CMAKE_CURRENT_SOURCE_DIR} TIMEOUT 60 OPTIONS -q)
