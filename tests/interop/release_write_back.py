@@ -40,7 +40,7 @@ def assert_stored(node):
     plan = json.loads(node)
     flags = "forwarding", "promoted", "writesBack", "demoted"
     states = {name: {flag for flag in flags if topic.get(flag)} for name, topic in plan["topics"].items()}
-    assert plan["format"] == 5
+    assert plan["format"] == (6 if plan["topics"][PROMOTED].get("joinsProducers") else 5)
     assert states == {PROMOTED: {"forwarding", "promoted", "writesBack"}, DEMOTED: {"forwarding", "demoted"}}, plan
 
 

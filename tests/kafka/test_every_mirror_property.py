@@ -39,6 +39,11 @@ SHOWN = {
     "sync.client.quotas.enabled": ShownBy(
         "tests/kafka/test_quotas.py", "test_a_mirror_changes_only_the_quotas_that_it_has_copied", "--copy-quotas"
     ),
+    "write.back.keep.producer.ids": ShownBy(
+        "src/kafka/mirror/scenarios/write_back_test.c",
+        "test_only_markers_and_aborted_records_become_fillers",
+        "KEEP_PRODUCERS",
+    ),
     "write.back.released.groups": ShownBy(
         "src/kafka/mirror/scenarios/write_back_test.c",
         "test_only_released_groups_pass_a_stopped_partition",

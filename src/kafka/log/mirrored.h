@@ -51,6 +51,8 @@ void ox_partition_inherit_producers(struct ox_partition *p, struct ox_op *op);
 void ox_partition_adopt_producers(struct ox_partition *p, struct ox_op *op);
 // The state of a producer, or NULL. Borrowed until the caller returns to the loop.
 const struct ox_partition_producer *ox_partition_find_producer(const struct ox_partition *p, int64_t id);
+// The offset of a producer's last batch, or -1.
+int64_t ox_partition_find_last_batch(const struct ox_partition *p, int64_t id);
 // The offset of the stored batch that `b` repeats, or -1.
 int64_t ox_partition_find_original(const struct ox_partition *p, const struct ox_kbatch *b);
 // True if `b` is one of its producer's last batches here, with the same timestamp. The log may no longer have it.

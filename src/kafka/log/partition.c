@@ -250,6 +250,12 @@ const struct ox_partition_producer *ox_partition_find_producer(const struct ox_p
     return known ? &known->info : NULL;
 }
 
+int64_t ox_partition_find_last_batch(const struct ox_partition *p, int64_t id)
+{
+    const struct kproducer *known = kproducers_find(&PARTITION_OF(p)->state.producers, id);
+    return known && known->batch_count > 0 ? known->batches[0].offset : -1;
+}
+
 static const struct stored_batch *partition_find_repeated(const struct ox_partition *p, const struct ox_kbatch *b)
 {
     const struct kproducer *known = kproducers_find(&PARTITION_OF(p)->state.producers, b->producer_id);

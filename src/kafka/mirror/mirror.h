@@ -54,6 +54,8 @@ const char *ox_mirror_state_name(int state);
 #define OX_MIRROR_PRINCIPAL "source.principal"
 // Patterns of the groups whose offsets go back although the write-back of a partition has stopped.
 #define OX_MIRROR_RELEASED_GROUPS "write.back.released.groups"
+// true: a write-back that begins keeps the ids of idempotent producers, at one round trip for each change of producer.
+#define OX_MIRROR_KEEP_PRODUCERS "write.back.keep.producer.ids"
 
 // Every verb but CREATE fails with NOT_FOUND for an unknown mirror. All can fail with SHUTDOWN and the errors of the
 // metadata store. CREATE, ADD and a CONFIGURE of connection properties also have the errors of source/source.h, and

@@ -39,9 +39,9 @@ struct ox_kmarker piece_filler(int64_t run, int64_t offset, int32_t attempt)
 }
 
 // Such a batch keeps its producer, who can then continue its sequence at the source after a demotion.
-static bool batch_is_idempotent(const struct ox_kbatch *b)
+static bool piece_keeps_producer(const struct piece *piece, const struct ox_kbatch *b)
 {
-    return b->producer_id >= 0 && !(b->attributes & OX_KBATCH_TRANSACTIONAL);
+    return !piece->joins_producers && b->producer_id >= 0 && !(b->attributes & OX_KBATCH_TRANSACTIONAL);
 }
 
 // The header of a piece that begins in `first`, as far as it does not depend on the records.
@@ -49,7 +49,7 @@ static struct ox_kbatch piece_header(const struct piece *piece, const struct ox_
 {
     struct ox_kbatch b = ox_kbatch_blank(0);
     b.attributes = first->attributes & OX_KBATCH_CODEC;
-    if (batch_is_idempotent(first)) {
+    if (piece_keeps_producer(piece, first)) {
         b.producer_id = first->producer_id;
         b.producer_epoch = first->producer_epoch;
         b.base_sequence = (int32_t)((first->base_sequence + piece->offset - first->base_offset) & INT32_MAX);
@@ -109,10 +109,12 @@ static bool piece_may_join(const struct piece *piece, const struct backlog *log,
 {
     const struct ox_kbatch *next = b + 1;
     if (piece->is_single || next == log->batches + log->count || next->base_offset != ox_kbatch_end(b) ||
-        b->records.len + next->records.len > JOINED_BYTES_MAX / 2 || batch_is_idempotent(b) != batch_is_idempotent(next))
+        b->records.len + next->records.len > JOINED_BYTES_MAX / 2 ||
+        piece_keeps_producer(piece, b) != piece_keeps_producer(piece, next))
         return false;
-    return !batch_is_idempotent(b) || (next->producer_id == b->producer_id && next->producer_epoch == b->producer_epoch &&
-                                       next->base_sequence == (int64_t)ox_kbatch_last_sequence(b) + 1);
+    return !piece_keeps_producer(piece, b) ||
+           (next->producer_id == b->producer_id && next->producer_epoch == b->producer_epoch &&
+            next->base_sequence == (int64_t)ox_kbatch_last_sequence(b) + 1);
 }
 
 static void piece_take_whole(struct piece *piece, const struct ox_kbatch *whole)

@@ -10,6 +10,8 @@
 // | other committed records | run, 0, offset / 2^15 | offset % 2^15  | 0                                             |
 // | filler                  | run, 1, offset / 2^16 | attempt        | offset % 2^16 * 2^15 + (2^15 - 1 - attempt)   |
 //
+// The first row does not apply to a topic that joins producers (plan.h).
+//
 // Kafka refuses a marker if either of its epochs is lower than in the producer's last one. Of two attempts to fill one
 // offset, each has one lower epoch, so the second to arrive is refused. An attempt must never send a filler twice.
 #ifndef KAFKA_MIRROR_BACK_PIECE_H
@@ -29,11 +31,12 @@ struct backlog {
 
 // One write: either a batch or fillers.
 struct piece {
-    int64_t run;         // in
-    int64_t offset;      // in: within the backlog's read, and not below that of an earlier piece from it
-    bool is_single;      // in: it joins no batches, and has at most one filler
-    int64_t end;         // result: the offset after it
-    struct ox_buf batch; // result: empty for fillers. The caller releases it
+    int64_t run;          // in
+    int64_t offset;       // in: within the backlog's read, and not below that of an earlier piece from it
+    bool joins_producers; // in
+    bool is_single;       // in: it joins no batches, and has at most one filler
+    int64_t end;          // result: the offset after it
+    struct ox_buf batch;  // result: empty for fillers. The caller releases it
 };
 
 // Call it when the read has succeeded. Errors: those of ox_kbatch_parse.

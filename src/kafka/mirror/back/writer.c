@@ -377,7 +377,7 @@ static void writer_send(struct writer *w)
 {
     const struct copy *c = w->copy;
     struct piece *piece = &w->exchange.piece;
-    *piece = (struct piece){.run = c->row.run, .offset = c->row.end};
+    *piece = (struct piece){.run = c->row.run, .offset = c->row.end, .joins_producers = c->planned->joins_producers};
     piece->is_single = c->troubled_ns || ox_now_ns(w->wake.loop) < w->single_until_ns;
     OX_CRASHPOINT(w->wake.loop, "mirror.back.before_piece");
     enum ox_err err = piece_build(piece, &w->backlog);

@@ -31,6 +31,7 @@ static const char *const used[] = {
     OX_MIRROR_COPY_QUOTAS,
     OX_MIRROR_PRINCIPAL,
     OX_MIRROR_RELEASED_GROUPS,
+    OX_MIRROR_KEEP_PRODUCERS,
     "config.providers",
     "security.protocol",
     "sasl.mechanism",

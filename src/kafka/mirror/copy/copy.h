@@ -179,6 +179,7 @@ struct copy {
     int64_t attempt;              // the topic's count of recoveries, as last seen
     bool recopies;                // the operator has asked to set aside what made the partition fail
     struct ox_list forwards;      // in the order of their requests
+    struct ox_map aliased;        // of bare nodes, by the ids from Kafka whose aliases the source is known to have
     struct ox_link awake;         // in the worker's list
     uint64_t leaving_until_ns;    // see worker_settle
     unsigned sent[PRODUCE_LANES]; // how many of the forwards are SENT, by lane

@@ -6,9 +6,11 @@
 
 #include "auth/auth.h"
 #include "kafka/log/mirrored.h"
+#include "kafka/mirror/copy/alias.h"
 
 #define WAIT_MS_MIN 1000
 #define WAIT_MS_MAX 30000
+#define ALIASED_MAX 10000u // further producers have one batch at the source at a time
 #define LOST_NS (30 * OX_SEC)
 
 static bool forward_is_transactional(const struct forward *f)
@@ -207,6 +209,13 @@ void forward_answered(struct forward *f, const struct oxk_produce_response_parti
         forward_lose(f, OX_KAFKA_NOT_ENOUGH_REPLICAS_AFTER_APPEND, why);
 }
 
+// A producer whose id is from Kafka may have written there directly, so its batches in the copy prove no alias.
+static bool forward_doubts_alias(const struct forward *f)
+{
+    int64_t id = f->batch.producer_id;
+    return f->alias != id && id < OUR_PRODUCER_IDS && !ox_map_find_u64(&f->copy->aliased, (uint64_t)id);
+}
+
 // Another batch at its offset means that the source's log has changed, so the outcome is as unknown as without an answer.
 static void forward_confirm(struct forward *f)
 {
@@ -215,6 +224,8 @@ static void forward_confirm(struct forward *f)
         forward_lose(f, OX_KAFKA_NOT_ENOUGH_REPLICAS_AFTER_APPEND, "the copy has another batch at the source's offset");
         return;
     }
+    if (forward_doubts_alias(f) && ox_map_count(&c->aliased) < ALIASED_MAX)
+        ox_map_put_u64(&c->aliased, ox_malloc(sizeof(struct ox_map_node)), (uint64_t)f->batch.producer_id);
     c->worker->metrics[METRIC_FORWARDED].value += f->batch.count;
     if (f->client)
         forward_reply(f, &(struct oxk_produce_response_partition){.base_offset = f->batch.base_offset,
@@ -229,16 +240,50 @@ static const char *forward_transactional_id(const struct forward *f)
     return ((const struct oxk_produce_request *)f->client->r->body)->transactional_id;
 }
 
-static bool forward_would_overtake(const struct forward *f)
+// True if an earlier batch of its producer waits for its answer.
+static bool forward_has_predecessor(const struct forward *f)
 {
     const struct ox_list *all = &f->copy->forwards;
-    if (!f->client->may_overtake || f->batch.producer_id < 0 || f->batch.base_sequence == 0 ||
-        ox_partition_find_producer(f->client->partition, f->batch.producer_id))
-        return false;
     for (const struct ox_link *l = f->in_copy.prev; l != &all->head; l = l->prev) {
         const struct forward *earlier = CONTAINER_OF(l, struct forward, in_copy);
         if (earlier->batch.producer_id == f->batch.producer_id && earlier->client)
-            return false;
+            return true;
+    }
+    return false;
+}
+
+static bool forward_would_overtake(const struct forward *f)
+{
+    return f->client->may_overtake && f->batch.producer_id >= 0 && f->batch.base_sequence != 0 &&
+           !ox_partition_find_producer(f->client->partition, f->batch.producer_id) && !forward_has_predecessor(f);
+}
+
+// The source would store any batch under an alias that it does not know: a repeat, or one behind a gap. So until the
+// copy has got a batch of the producer in this run, only the next one in its sequence may go.
+static bool forward_would_misstart_alias(const struct forward *f)
+{
+    const struct ox_kbatch *b = &f->batch;
+    int64_t last = f->alias == b->producer_id ? -1 : ox_partition_find_last_batch(f->client->partition, b->producer_id);
+    if (last < 0)
+        return false;
+    if (last >= plan_rewritten_to(f->copy->planned, f->copy->key.partition) && !forward_doubts_alias(f))
+        return false;
+    const struct ox_partition_producer *known = ox_partition_find_producer(f->client->partition, b->producer_id);
+    int64_t expected = b->producer_epoch == known->epoch ? ((int64_t)known->last_sequence + 1) & INT32_MAX : 0;
+    return b->producer_epoch < known->epoch || b->base_sequence != expected;
+}
+
+// Returns false if it stays held. A gap is retriable, because the missing batch may be on its way back from the source.
+static bool forward_answer_from_copy(struct forward *f)
+{
+    int64_t original = ox_partition_find_original(f->client->partition, &f->batch);
+    if (original >= 0) {
+        forward_reply(f, &(struct oxk_produce_response_partition){.base_offset = original, .log_append_time_ms = -1});
+        forward_free(f);
+    } else if (forward_has_predecessor(f)) {
+        return false;
+    } else {
+        forward_drop(f, OX_KAFKA_NOT_ENOUGH_REPLICAS, "the batch does not follow the producer's last one");
     }
     return true;
 }
@@ -287,6 +332,9 @@ static bool forward_offer(struct forward *f)
         mirrors_wake_at(mirror->all, c->leaving_until_ns);
     if (is_leaving || !copy_may_forward(c))
         return false;
+    f->alias = alias_at_source(alias_mask(c->planned), &f->batch);
+    if (forward_would_misstart_alias(f))
+        return forward_answer_from_copy(f);
     const struct relayed *pattern = NULL;
     if (forward_is_transactional(f))
         pattern = homes_match_producer(&mirror->plan.homes, forward_transactional_id(f), f->batch.producer_id);
@@ -428,6 +476,10 @@ void forwards_end(struct copy *c)
         forwards_hand_over(c, copy_find_successor(c));
     OX_LIST_EACH_OF(&c->forwards, struct forward, in_copy, forward)
         forward_abandon(forward);
+    for (struct ox_map_node *node; (node = ox_map_first(&c->aliased));) {
+        ox_map_remove(&c->aliased, node);
+        ox_free(node);
+    }
     if (ox_link_linked(&c->awake))
         ox_list_remove(&c->worker->awake, &c->awake);
 }

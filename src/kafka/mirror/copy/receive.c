@@ -1,4 +1,5 @@
 // receive.c - what a copy does with the source's answers. Batches are stored from the buffer that they arrived in.
+#include "kafka/mirror/copy/alias.h"
 #include "kafka/mirror/copy/copy.h"
 #include "wire/records/legacy.h"
 
@@ -142,6 +143,16 @@ static void receive_batch(struct copy *c, const struct ox_kbatch *b, struct ox_b
     }
 }
 
+static void receive_resolved(struct copy *c, struct ox_kbatch b, struct ox_buf bytes, struct arrival arrival)
+{
+    int64_t mask = b.base_offset < plan_rewritten_to(c->planned, c->key.partition) ? 0 : alias_mask(c->planned);
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf resolved = alias_apply(bytes, &b, alias_resolve(mask, &b));
+    enum ox_err err = resolved.data == bytes.data ? OX_OK : ox_kbatch_parse(ox_span_of_buf(resolved), &b);
+    OX_ASSERT(!err);
+    receive_batch(c, &b, resolved, arrival);
+}
+
 // Only a message that the source's connection could not convert is still in an old format.
 static void receive_unconverted(struct copy *c, struct ox_span message)
 {
@@ -178,7 +189,7 @@ static void receive_batches(struct copy *c, struct ox_buf rest)
         if (err)
             return;
         size_t len = OX_KBATCH_HEADER_BYTES + b.records.len;
-        receive_batch(c, &b, (struct ox_buf){rest.slab, rest.data, len}, arrival);
+        receive_resolved(c, b, (struct ox_buf){rest.slab, rest.data, len}, arrival);
         rest.data += len;
         rest.len -= len;
     }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/encoding/crc32c.h"
+#include "kafka/mirror/copy/alias.h"
 #include "kafka/mirror/copy/forward.h"
 
 #define FLIGHT_BYTES_MAX 5000000u // no request leaves while those in flight have this many
@@ -116,7 +117,8 @@ static void sending_add(struct sending *s, struct forward *f)
     const char *topic = f->copy->row.topic;
     bool repeats = s->count && strcmp(s->items[s->count - 1].topic, topic) == 0;
     topic = repeats ? s->items[s->count - 1].topic : ox_arena_strndup(&s->arena, topic, strlen(topic));
-    *OX_APPEND(s->items, s->count, s->cap) = (struct sent){f, ox_buf_ref(f->client->batch), topic, f->copy->key.partition};
+    *OX_APPEND(s->items, s->count, s->cap) =
+        (struct sent){f, alias_apply(f->client->batch, &f->batch, f->alias), topic, f->copy->key.partition};
     sender_remove(f);
     forward_set_state(f, FORWARD_SENT);
     f->copy->sent[f->lane]++;

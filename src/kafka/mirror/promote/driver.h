@@ -125,6 +125,7 @@ struct way_back {
     json_t *starts; // see return_serve_starts
     unsigned pings; // calls that have been sent to time the source
     uint64_t pinged_ns, round_trip_ns;
+    bool joins_producers; // every broker can, and the operator has not ruled it out
 };
 
 struct driver {

@@ -306,8 +306,12 @@ static enum ox_err edit_begin(struct driver *d, struct plan *plan)
     driver_list_set(d, plan);
     homes_fini(&d->plan.homes);
     homes_copy(&d->plan.homes, &plan->homes);
-    plan->homes.promotion = (struct promotion){d->id, PROMOTION_OFFSETS, d->promote->timeout_ms,
-                                               .writes_back = d->promote->write_back, .run = plan->homes.promotion.run};
+    plan->homes.promotion = (struct promotion){d->id,
+                                               PROMOTION_OFFSETS,
+                                               d->promote->timeout_ms,
+                                               .writes_back = d->promote->write_back,
+                                               .joins_producers = d->back.joins_producers,
+                                               .run = plan->homes.promotion.run};
     return OX_OK;
 }
 

@@ -227,6 +227,34 @@ static ox_step way_back_find_groups(struct ox_seq *s)
     return driver_ask_logs(d, &d->all->server->groups->coordinator, way_back_args(d, VERB_FIND_GROUPS), way_back_judge);
 }
 
+static void way_back_warn_of_ceiling(struct driver *d)
+{
+    double seconds = (double)d->back.round_trip_ns / OX_SEC;
+    if (d->back.round_trip_ns < DISTANT_NS)
+        return;
+    driver_warn(d, "a round trip to the source takes %.0f ms, so the write-back falls behind in a partition with more than %.0f transactions a second",
+                seconds * 1000, 0.5 / seconds);
+    if (!d->back.joins_producers)
+        driver_warn(d, "it also carries at most %.0f batches a second of idempotent producers that take turns, because %s",
+                    1 / seconds,
+                    d->plan.keeps_producer_ids ? OX_MIRROR_KEEP_PRODUCERS " is set" : "a broker runs an earlier release");
+}
+
+// Once a topic's producers have been joined, the source would refuse their own sequence numbers.
+static void way_back_choose_joining(struct driver *d)
+{
+    const char *example = NULL;
+    d->back.joins_producers = !d->plan.keeps_producer_ids;
+    OX_JSON_EACH(d->answers, answer)
+        d->back.joins_producers &= !ox_json_text(answer, "broker") || ox_json_true(answer, "joinsProducers");
+    PROMOTING_EACH(&d->plan, t)
+        example = t->joins_producers ? t->name : example;
+    if (example && d->plan.keeps_producer_ids)
+        driver_warn(d, OX_MIRROR_KEEP_PRODUCERS " has no effect on topics that were written back without it before, such as %s",
+                    example);
+    way_back_warn_of_ceiling(d);
+}
+
 // Release 0.4.0 answers with nothing. It could not read the plan any more, and would stop serving the mirror.
 static ox_step way_back_judge_brokers(struct ox_seq *s)
 {
@@ -247,6 +275,8 @@ static ox_step way_back_judge_brokers(struct ox_seq *s)
                                "broker %.200s runs an earlier release, which cannot write back, or has only just "
                                "started. Upgrade every broker first",
                                broker.id);
+    if (!driver_demotes(d))
+        way_back_choose_joining(d);
     json_array_extend(d->back.problems, d->answers);
     if (json_object_size(producers) == 0)
         return OX_GOTO(s, way_back_find_groups);
@@ -381,18 +411,6 @@ static ox_step way_back_ask_versions(struct driver *d, ox_step_fn next)
     return OX_WAIT(&d->seq, next);
 }
 
-static void way_back_warn_of_ceiling(struct driver *d)
-{
-    double seconds = (double)d->back.round_trip_ns / OX_SEC;
-    if (d->back.round_trip_ns >= DISTANT_NS)
-        driver_warn(
-            d,
-            "a round trip to the source takes %.0f ms. So in each partition and second, the write-back carries at "
-            "most %.0f batches of idempotent producers that take turns, or %.0f transactions. With more, it falls "
-            "ever further behind: raise linger.ms, or commit less often",
-            seconds * 1000, 1 / seconds, 0.5 / seconds);
-}
-
 static ox_step way_back_ping(struct ox_seq *s);
 
 static ox_step way_back_pinged(struct ox_seq *s)
@@ -406,7 +424,6 @@ static ox_step way_back_pinged(struct ox_seq *s)
     b->round_trip_ns = b->pings == 1 ? taken_ns : OX_MIN(b->round_trip_ns, taken_ns);
     if (b->pings < PINGS)
         return OX_GOTO(s, way_back_ping);
-    way_back_warn_of_ceiling(d);
     return way_back_try_marker(d);
 }
 

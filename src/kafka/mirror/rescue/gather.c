@@ -5,6 +5,7 @@
 
 #include "kafka/log/partition.h"
 #include "kafka/mirror/back/piece.h"
+#include "kafka/mirror/copy/alias.h"
 #include "wire/records/check.h"
 
 struct producer_key {
@@ -144,6 +145,7 @@ void gather_records(struct gather *g, const struct oxk_fetch_response_partition 
          g->next = OX_MAX(g->next, ox_kbatch_end(&b))) {
         if (!batch_is_committed(&b, fetched) || !batch_is_missing(g, &b) || ox_kbatch_end(&b) <= g->next)
             continue;
+        b.producer_id = alias_resolve(g->aliases, &b);
         if (batch_is_doubted(g, &b))
             g->doubted = b;
         if (g->doubted.count || !gather_batch(g, &b, &z))

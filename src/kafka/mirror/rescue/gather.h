@@ -13,6 +13,7 @@ struct gather {
     int64_t next;     // in: the first offset to read. Result: the first offset that was neither taken nor skipped
     int64_t copy_end; // in: the mirror copied the offsets below this one
     int64_t run;      // in: of the topic, if it has been written back; else 0
+    int64_t aliases;  // in: its alias_mask
     json_t *open;     // in and out: the transactions that are open at copy_end, as {producer id: first offset}
     int64_t limit;    // in: gathering stops before a batch that starts at this offset or later
     // in: stop before any transactional batch. An exactly-once application may have produced the same records again

@@ -8,6 +8,7 @@
 #include "kafka/data/target.h"
 #include "kafka/log/mirrored.h"
 #include "kafka/log/rules/stored.h"
+#include "kafka/mirror/copy/alias.h"
 #include "kafka/mirror/rescue/gather.h"
 #include "kafka/mirror/source/offsets.h"
 #include "kafka/mirror/state/registry.h"
@@ -409,6 +410,7 @@ static ox_step step_choose_offset(struct ox_seq *s)
     if (plan_is_replaced(t, source->id))
         return STEP_FAIL(v, "the topic has been deleted and created again at the source");
     g->run = t->history.written_back ? t->run : 0;
+    g->aliases = alias_mask(t);
     int64_t scanned = ox_json_int(v->carried, "scanned");
     v->scanning = OX_MAX(scanned, v->stored.next) < g->copy_end;
     g->next = OX_MAX(v->stored.next, v->scanning ? scanned : gather_first_offset(g));

@@ -2,122 +2,12 @@
 #include <stdlib.h>
 
 #include "kafka/mirror/back/piece.h"
-#include "kafka/mirror/back/progress.h"
-#include "kafka/mirror/promote/promotion.h"
-#include "kafka/mirror/rescue/rescue.h"
-#include "kafka/mirror/scenarios/pair_test.h"
-#include "kafka/mirror/state/request.h"
+#include "kafka/mirror/scenarios/written_back_test.h"
 
 #define HOUR_MS UINT64_C(3600000)
 #define RUN 5
-#define TRANSACTION(producer) (&(struct sender){.id = (producer), .attributes = OX_KBATCH_TRANSACTIONAL})
 #define ABORT(w, id) \
     append(w, PART(w, 0), OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){id, 0, 0, false}, 0))
-
-// Promotes all forwarded topics.
-static void promote(struct kafka_world *w)
-{
-    struct ox_mirror_promote p = {.mirror = "m", .timeout_ms = OX_PROMOTION_MS, .write_back = true};
-    pass(w, 1000);
-    rig_op(&w->rig, &p.op);
-    ox_mirror_promote(w->kafka.mirrors, &p);
-    if (rig_wait(&w->rig, &p.op))
-        fail_msg("%s", ox_str_get(&p.why));
-    ox_mirror_promote_fini(&p);
-    pass(w, 1000);
-}
-
-// Creates a topic with one config at the source, and forwards it.
-static void forward(struct kafka_world *a, const char *topic, const char *config, const char *value)
-{
-    kafka_create_topic(a, topic, 1, config, value, NULL);
-    DO(a + 1, ADD, ONLY(topic));
-    pass(a + 1, 3000);
-    DO(a + 1, FORWARD, ONLY(topic), .config = &(struct ox_kv){0});
-}
-
-static void begin(struct kafka_world *a, const char *config, const char *value)
-{
-    forward(a, "t", config, value);
-    promote(a + 1);
-}
-
-static void cut(struct kafka_world *a, bool is_cut)
-{
-    ox_sim_net_partition(a->rig.node, a[1].rig.node, is_cut);
-}
-
-struct progress {
-    struct oxk_mirror_record_row row; // without its strings
-    char error[512];
-};
-
-// The row of partition 0, as its coordinator has it.
-static struct progress progress(struct kafka_world *w)
-{
-    struct mirror_request rows = {0};
-    rig_op(&w->rig, &rows.op);
-    mirror_request(w->kafka.mirrors, &rows, REQUEST_LIST, &(struct oxk_mirror_record){.mirror_name = "m"});
-    assert_err(rig_wait(&w->rig, &rows.op), OK);
-    struct progress out = {.row = *mirror_request_get(&rows, plan_find(&registry_find(w->kafka.mirrors, "m")->plan, "t"), 0)};
-    snprintf(out.error, sizeof out.error, "%s", out.row.error);
-    mirror_request_fini(&rows);
-    return out;
-}
-
-// `expected` has the first letter of the key at each offset of partition 0, and '-' for a marker.
-static void assert_keys(struct kafka_world *w, const char *expected)
-{
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str bytes = log_bytes(w, PART(w, 0), 0), keys = {0};
-    struct ox_span rest = ox_span_of_str(&bytes);
-    for (struct ox_kbatch b; ox_kbatch_parse(rest, &b) == OX_OK;) {
-        rest = (struct ox_span){b.records.data + b.records.len, rest.len - OX_KBATCH_HEADER_BYTES - b.records.len};
-        for (struct ox_krecord r; ox_krecord_next(&b, &b.records, &r);)
-            ox_str_addf(&keys, "%c", b.attributes & OX_KBATCH_CONTROL ? '-' : *r.key.data);
-    }
-    assert_string_equal(ox_str_get(&keys), expected);
-}
-
-static void assert_level(struct kafka_world *a)
-{
-    pass(a + 1, 40000);
-    struct progress p = progress(a + 1);
-    assert_string_equal(p.error, "");
-    assert_true(back_is_level(&p.row));
-    assert_int_equal(PART(a, 0)->end, PART(a + 1, 0)->end);
-    assert_int_equal(shown(a + 1, 0, "lag").number, 0);
-    struct ox_mirror_verification v = verification_from(PART(a, 0)->start);
-    do
-        verify_slice(a + 1, &v);
-    while (v.ticket);
-    assert_null(v.difference);
-    assert_int_equal(v.next, p.row.end);
-    ox_mirror_verification_fini(&v);
-}
-
-static void assert_stopped(struct kafka_world *w, const char *reason)
-{
-    pass(w, 40000);
-    struct progress p = progress(w);
-    if (!back_has_stopped(&p.row) || !strstr(p.error, reason))
-        fail_msg("state %d: %s", p.row.write_back, p.error);
-}
-
-static int64_t rescue(struct kafka_world *a)
-{
-    struct progress p = progress(a + 1);
-    struct ox_mirror_rescue r = {"m", "t", 0, &p.row, .to = PART(a, 0)->end};
-    while (!r.finished) {
-        struct ox_op op;
-        rig_op(&a[1].rig, &op);
-        ox_mirror_rescue_advance(a[1].kafka.mirrors, &op, &r);
-        assert_err(rig_wait(&a[1].rig, &op), OK);
-    }
-    assert_null(r.error);
-    ox_mirror_rescue_fini(&r);
-    return r.records;
-}
 
 // ---- records
 
@@ -137,6 +27,7 @@ static void write_all_kinds(struct kafka_world *w)
 static void test_only_markers_and_aborted_records_become_fillers(void **state)
 {
     PAIR;
+    configure(b, OX_MIRROR_KEEP_PRODUCERS, "true");
     begin(a, NULL, NULL);
     write_all_kinds(b);
     assert_level(a);
@@ -283,7 +174,9 @@ static void test_a_direct_write_is_rescued_without_the_plain_batch_behind_it(voi
 
 static void test_a_direct_write_is_rescued_without_the_idempotent_batch_behind_it(void **state)
 {
-    direct_write_is_rescued_alone(*state, &(struct sender){.id = 7});
+    PAIR;
+    configure(b, OX_MIRROR_KEEP_PRODUCERS, "true");
+    direct_write_is_rescued_alone(a, &(struct sender){.id = 7});
 }
 
 static void test_a_new_owner_finds_a_direct_write_in_a_log_of_the_right_length(void **state)
@@ -720,6 +613,7 @@ static bool is_shown_as_lagging(struct kafka_world *w)
 static void test_a_lag_that_grows_without_an_error_is_reported(void **state)
 {
     PAIR;
+    configure(b, OX_MIRROR_KEEP_PRODUCERS, "true");
     struct sender producers[] = {{.id = 7}, {.id = 8}};
     begin(a, NULL, NULL);
     ox_sim_net_set_delay(a->rig.sim, 100 * OX_MS, 100 * OX_MS);
@@ -762,19 +656,6 @@ static void test_an_idle_topic_that_the_source_has_lost_counts_as_lag(void **sta
 }
 
 // ---- the demotion
-
-// `refusal` is a part of the expected reason, or NULL for success.
-static void demote(struct kafka_world *w, const char *refusal)
-{
-    struct ox_mirror_promote p = {.mirror = "m", .timeout_ms = OX_DEMOTION_MS};
-    rig_op(&w->rig, &p.op);
-    ox_mirror_demote(w->kafka.mirrors, &p);
-    enum ox_err err = rig_wait(&w->rig, &p.op);
-    if (refusal ? !strstr(ox_str_get(&p.why), refusal) : err != OX_OK)
-        fail_msg("%s: %s", ox_err_name(err), ox_str_get(&p.why));
-    ox_mirror_promote_fini(&p);
-    pass(w, 10000);
-}
 
 // Both clusters have the same retention by now, but the source has deleted the first of three records.
 static void begin_with_shorter_source(struct kafka_world *a, const char *config, const char *value)
@@ -989,11 +870,17 @@ static bool promotion_warns(struct kafka_world *w, const char *text)
 static void test_a_promotion_names_the_ceiling_of_a_distant_source(void **state)
 {
     PAIR;
+    configure(b, OX_MIRROR_KEEP_PRODUCERS, "true");
     forward(a, "t", NULL, NULL);
     ox_sim_net_set_delay(a->rig.sim, OX_MS / 20, OX_MS / 20);
     assert_false(promotion_warns(b, "round trip"));
     ox_sim_net_set_delay(a->rig.sim, 15 * OX_MS, 15 * OX_MS);
     assert_true(promotion_warns(b, "at most 33 batches"));
+    configure(b, OX_MIRROR_KEEP_PRODUCERS, "false");
+    assert_false(promotion_warns(b, "batches"));
+    assert_true(promotion_warns(b, "17 transactions"));
+    configure(b, OX_MIRROR_KEEP_PRODUCERS, "true");
+    assert_true(promotion_warns(b, "has no effect"));
 }
 
 static void test_a_promotion_warns_that_new_partitions_and_topics_could_not_go_back(void **state)

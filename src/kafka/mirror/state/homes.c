@@ -157,6 +157,7 @@ void homes_end_promotion(struct plan *p, int64_t now_ms)
     PLAN_EACH(p, t) {
         if (t->state == TOPIC_PROMOTING && committed) {
             plan_set_state(t, h->promotion.writes_back ? TOPIC_WRITTEN_BACK : TOPIC_PROMOTED);
+            t->joins_producers |= h->promotion.joins_producers;
             t->phase = PHASE_RELEASED;
             t->failed_over_ms = now_ms;
         } else if (t->state == TOPIC_PROMOTING) {
@@ -296,12 +297,12 @@ json_t *homes_encode(const struct homes *h)
     const struct promotion *p = &h->promotion;
     if (!p->id && !h->old_producer_ids && ox_map_count(&h->groups) + ox_map_count(&h->patterns) == 0)
         return NULL;
-    return json_pack("{s:b, s:o, s:o, s:i, s:I, s:{s:I, s:i, s:I, s:s*, s:o*, s:o*}}", "fromOxbow", h->from_oxbow,
+    return json_pack("{s:b, s:o, s:o, s:i, s:I, s:{s:I, s:i, s:I, s:s*, s:o*, s:o*, s:o*}}", "fromOxbow", h->from_oxbow,
                      "groups", relayed_encode(&h->groups), "patterns", relayed_encode(&h->patterns),
                      "transactionVersion", h->transaction_version, "oldProducerIds", (json_int_t)h->old_producer_ids,
                      "promotion", "id", (json_int_t)p->id, "step", p->step, "timeoutMs", (json_int_t)p->timeout_ms,
                      "transactions", p->transactions, "writesBack", p->writes_back ? json_true() : NULL, "run",
-                     p->run ? json_integer(p->run) : NULL);
+                     p->run ? json_integer(p->run) : NULL, "joinsProducers", p->joins_producers ? json_true() : NULL);
 }
 
 static bool names_decode(struct ox_map *names, const json_t *in)
@@ -339,7 +340,8 @@ bool homes_decode(struct homes *h, const json_t *in)
                                       .timeout_ms = ox_json_int(promotion, "timeoutMs"),
                                       .transactions = transactions ? ox_strdup(transactions) : NULL,
                                       .writes_back = ox_json_true(promotion, "writesBack"),
-                                      .run = ox_json_int(promotion, "run")};
+                                      .run = ox_json_int(promotion, "run"),
+                                      .joins_producers = ox_json_true(promotion, "joinsProducers")};
     OX_JSON_MEMBERS(json_object_get(in, "groups"), name, group)
         valid &= relayed_decode(homes_add_group(h, name), group);
     OX_JSON_MEMBERS(json_object_get(in, "patterns"), name, pattern)

@@ -46,9 +46,10 @@ struct homes {
         int64_t id; // of the last one that began; it only rises
         enum promotion_step step;
         int64_t timeout_ms;
-        char *transactions; // once it is committed: see promote/transactions.h. May be NULL
-        bool writes_back;   // its first step then holds the answers to EndTxn instead, and waits for all transactions
-        int64_t run;        // that the topics of the last demotion were to begin; it only rises
+        char *transactions;   // once it is committed: see promote/transactions.h. May be NULL
+        bool writes_back;     // its first step then holds the answers to EndTxn instead, and waits for all transactions
+        int64_t run;          // that the topics of the last demotion were to begin; it only rises
+        bool joins_producers; // in the write-back that it begins
     } promotion;
 };
 

@@ -6,7 +6,7 @@
 #include "broker/catalog/partitions.h"
 #include "client/kafka/security.h"
 
-#define FORMAT 5
+#define FORMAT 6
 #define PREFIX "mirror."
 #define REFRESH_MS 3000
 
@@ -25,6 +25,7 @@ struct planned_topic *plan_add(struct plan *p, const char *name)
     struct planned_topic *t = ox_malloc(sizeof *t), *old = plan_find(p, name);
     t->name = ox_strdup(name);
     t->history.written_back = old && old->history.written_back;
+    t->joins_producers = t->history.aliased = old && old->joins_producers;
     if (old)
         plan_remove(p, old);
     ox_map_put_str(&p->topics, &t->node, t->name);
@@ -62,6 +63,7 @@ void plan_set_state(struct planned_topic *t, enum topic_state state)
     t->history.failed_over_forwarded |= t->state == TOPIC_FORWARDED && state == TOPIC_FAILED_OVER;
     t->history.written_back |= state == TOPIC_WRITTEN_BACK;
     t->history.demoted |= t->state == TOPIC_DEMOTING && state == TOPIC_FORWARDED;
+    t->history.aliased |= t->state == TOPIC_DEMOTING && state == TOPIC_FORWARDED && t->joins_producers;
     t->state = state;
 }
 
@@ -261,7 +263,8 @@ void plan_fini(struct plan *p)
 static bool property_is_ours(const char *key)
 {
     return strncmp(key, PREFIX, strlen(PREFIX)) == 0 || strcmp(key, OX_MIRROR_COPY_QUOTAS) == 0 ||
-           strcmp(key, OX_MIRROR_PRINCIPAL) == 0 || strcmp(key, OX_MIRROR_RELEASED_GROUPS) == 0;
+           strcmp(key, OX_MIRROR_PRINCIPAL) == 0 || strcmp(key, OX_MIRROR_RELEASED_GROUPS) == 0 ||
+           strcmp(key, OX_MIRROR_KEEP_PRODUCERS) == 0;
 }
 
 static const char *flag_parse(const char *value, bool *ret)
@@ -300,6 +303,8 @@ static const char *property_parse(struct plan *p, const char *key, const char *v
         return flag_parse(value, &p->fail_on_gap);
     if (strcmp(key, OX_MIRROR_COPY_QUOTAS) == 0)
         return flag_parse(value, &p->copies_quotas);
+    if (strcmp(key, OX_MIRROR_KEEP_PRODUCERS) == 0)
+        return flag_parse(value, &p->keeps_producer_ids);
     if (strcmp(key, OX_MIRROR_PRINCIPAL) == 0)
         return strchr(value, ':') && strcmp(strchr(value, ':'), ":*") != 0 ? NULL : "must be one principal, such as User:mirror";
     if (strcmp(key, OX_MIRROR_REFRESH_MS) == 0) {
@@ -421,7 +426,9 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
     t->history =
         (struct topic_history){.failed_over_forwarded = t->state == TOPIC_FAILED_OVER && ox_json_true(in, "forwarding"),
                                .written_back = ox_json_true(in, "writtenBack"),
-                               .demoted = ox_json_true(in, "demoted")};
+                               .demoted = ox_json_true(in, "demoted"),
+                               .aliased = ox_json_true(in, "aliased")};
+    t->joins_producers = ox_json_true(in, "joinsProducers");
     t->unfenced_ms = ox_json_int(in, "unfencedMs");
     t->fence = (enum topic_fence)OX_MIN(OX_MAX(ox_json_int(in, "fence"), FENCE_NONE), FENCE_ALLOW);
     json_int_t deletion = ox_json_int(in, "deletion");
@@ -499,8 +506,12 @@ struct ox_buf plan_encode(const struct plan *p)
             json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:b}", "writesBack", plan_will_write_back(p, t),
                                                   "writtenBack", t->history.written_back, "demoting",
                                                   t->state == TOPIC_DEMOTING, "demoted", t->history.demoted));
-            format = 5;
+            format = OX_MAX(format, 5);
         }
+        if (t->joins_producers)
+            json_object_update_new(out, json_pack("{s:b, s:b}", "joinsProducers", true, "aliased", t->history.aliased));
+        if (t->joins_producers || (t->state == TOPIC_PROMOTING && p->homes.promotion.joins_producers))
+            format = 6;
         format = OX_MAX(format, t->rescued.count ? 3 : plan_keeps_producers(t) && t->phase < PHASE_STOPPED ? 2 : 1);
         json_object_set_new(topics, t->name, out);
     }

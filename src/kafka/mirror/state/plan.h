@@ -8,6 +8,7 @@
 // Format 3 is written only once records have been rescued, because release 0.2.0 would forget that.
 // Format 4 is written only while ACLs are excluded, because release 0.3.0 would take that property for damage.
 // Format 5 is written only once a topic is or has been written back, because release 0.4.0 would forget that.
+// Format 6 is written only once a write-back joins producers, because release 0.5.0 would use other producer ids.
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
 
@@ -37,6 +38,7 @@ struct topic_history {
     bool failed_over_forwarded; // it was forwarded when its failover began
     bool written_back;          // in any run, so the two logs may have the same records in other batches
     bool demoted;               // the run began with a demotion; see plan_rewritten_to
+    bool aliased;               // the run follows a write-back that joined producers; see copy/alias.h
 };
 
 // How far the local topic has followed the state. The numbers are stored. Within a run, the phase only rises.
@@ -71,6 +73,7 @@ struct planned_topic {
     int64_t run;
     enum topic_state state;       // read-only: see plan_set_state
     struct topic_history history; // read-only
+    bool joins_producers;         // its write-backs use the mirror's ids for all records. Set when one begins, for good
     enum topic_phase phase;
     int64_t failed_over_ms; // when it became writable; 0 before
     bool paused;
@@ -101,7 +104,7 @@ struct plan {
     bool may_demote;       // a topic was written back when the plan was decoded
     // Parsed from `config` by plan_configure.
     uint64_t throttle, refresh_ns;
-    bool unclean, fail_on_gap, copies_quotas;
+    bool unclean, fail_on_gap, copies_quotas, keeps_producer_ids;
     bool logs_in; // with SASL or a client certificate
     struct plan_filters {
         struct ox_patterns topics_include, topics_exclude, configs_exclude, groups_include, groups_exclude;

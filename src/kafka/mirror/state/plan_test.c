@@ -15,6 +15,7 @@
 #define PROMOTED FORWARDING(true, false, true, 0)
 #define BACK(writes, written, demoting, demoted) \
     ",'writesBack':" #writes ",'writtenBack':" #written ",'demoting':" #demoting ",'demoted':" #demoted
+#define JOINS(aliased) ",'joinsProducers':true,'aliased':" #aliased
 #define HOMES(more)                                                                                    \
     ",'homes':{'fromOxbow':false,'groups':{},'patterns':{},'transactionVersion':0,'oldProducerIds':0," \
     "'promotion':{'id':1,'step':1,'timeoutMs':5000" more "}}"
@@ -41,6 +42,10 @@ static const struct row {
     {TOPIC_WRITTEN_BACK, 5, PHASE_STOPPED, PROMOTED BACK(true, true, false, false), ""},
     {TOPIC_WRITTEN_BACK, 5, PHASE_RELEASED, PROMOTED BACK(true, true, false, true), ""},
     {TOPIC_DEMOTING, 5, PHASE_STOPPED, PROMOTED BACK(true, true, true, false), ""},
+    {TOPIC_PROMOTING, 6, PHASE_COPYING, PROMOTING BACK(true, false, false, false),
+     HOMES(",'writesBack':true,'joinsProducers':true")},
+    {TOPIC_WRITTEN_BACK, 6, PHASE_STOPPED, PROMOTED BACK(true, true, false, false) JOINS(false), ""},
+    {TOPIC_FORWARDED, 6, PHASE_COPYING, FORWARDED BACK(false, true, false, true) JOINS(true), ""},
     {TOPIC_FAILED_OVER, 1, PHASE_STOPPING, "", ""},
     {TOPIC_FAILED_OVER, 2, PHASE_STOPPING, FORWARDED, ""},
     {TOPIC_FAILED_OVER, 1, PHASE_STOPPED, FORWARDED, ""},
