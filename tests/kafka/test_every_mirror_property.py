@@ -39,6 +39,11 @@ SHOWN = {
     "sync.client.quotas.enabled": ShownBy(
         "tests/kafka/test_quotas.py", "test_a_mirror_changes_only_the_quotas_that_it_has_copied", "--copy-quotas"
     ),
+    "write.back.commit.interval.ms": ShownBy(
+        "src/kafka/mirror/scenarios/joining_test.c",
+        "test_a_commit_interval_lets_transactions_share_round_trips",
+        "COMMIT_INTERVAL",
+    ),
     "write.back.keep.producer.ids": ShownBy(
         "src/kafka/mirror/scenarios/write_back_test.c",
         "test_only_markers_and_aborted_records_become_fillers",

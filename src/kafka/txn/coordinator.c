@@ -132,6 +132,7 @@ void txn_command_start(struct ox_kafka *k, struct txn_command *c)
 struct ending {
     struct txn *txn;
     struct ox_op sync;
+    struct ox_timer delay;
     size_t pending;
     bool abandoned; // the log has closed; whoever loads it next starts again
     struct txn_marker markers[];
@@ -182,13 +183,12 @@ static void ending_marked(struct txn_marker *m)
     ending_count(m->owner, m->error != OX_KAFKA_NONE);
 }
 
-static void ending_write_markers(struct ox_op *op)
+static void ending_write_markers(struct ox_timer *delay)
 {
-    struct ending *e = CONTAINER_OF(op, struct ending, sync);
+    struct ending *e = CONTAINER_OF(delay, struct ending, delay);
     const struct txn *t = e->txn;
-    OX_CRASHPOINT(op->loop, "kafka.txn.after_prepare");
     struct oxk_transaction_record_partition *partitions = txn_dup_partitions(t);
-    for (size_t i = 0; !op->err && i < ox_map_count(&t->partitions); i++) {
+    for (size_t i = 0; !e->sync.err && i < ox_map_count(&t->partitions); i++) {
         e->markers[i] = (struct txn_marker){
             .topic = partitions[i].topic,
             .partition = partitions[i].index,
@@ -201,7 +201,31 @@ static void ending_write_markers(struct ox_op *op)
         txn_marker_deliver(t->server, &e->markers[i], t->log);
     }
     ox_free(partitions);
-    ending_count(e, op->err != OX_OK);
+    ending_count(e, e->sync.err != OX_OK);
+}
+
+// Adjacent markers go back to a mirror's source in one round trip.
+static int64_t txn_commit_interval_ms(const struct txn *t)
+{
+    const struct ox_kafka *k = t->server;
+    struct oxk_transaction_record_partition *partitions = txn_dup_partitions(t);
+    int64_t interval_ms = 0;
+    for (size_t i = 0; k->relay && !interval_ms && i < ox_map_count(&t->partitions); i++)
+        interval_ms = k->relay->commit_interval_ms(k, partitions[i].topic);
+    ox_free(partitions);
+    return interval_ms;
+}
+
+static void ending_prepared(struct ox_op *op)
+{
+    struct ending *e = CONTAINER_OF(op, struct ending, sync);
+    OX_CRASHPOINT(op->loop, "kafka.txn.after_prepare");
+    uint64_t interval_ms = op->err ? 0 : (uint64_t)txn_commit_interval_ms(e->txn);
+    ox_timer_init(&e->delay, op->loop, ending_write_markers);
+    if (interval_ms)
+        ox_timer_start(&e->delay, (interval_ms - ox_wall_ms(op->loop) % interval_ms) * OX_MS);
+    else
+        ending_write_markers(&e->delay);
 }
 
 // No marker is written before the decision is durable.
@@ -213,7 +237,7 @@ static void ending_start(struct txn *t)
     t->marking = true;
     ox_kafka_hold(t->server);
     ox_topic_hold(t->log->topic);
-    ox_op_init(&e->sync, t->server->shard->loop, ending_write_markers, "kafka.txn.prepare");
+    ox_op_init(&e->sync, t->server->shard->loop, ending_prepared, "kafka.txn.prepare");
     ox_state_sync(t->log, &e->sync);
 }
 

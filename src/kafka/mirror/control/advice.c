@@ -32,6 +32,7 @@ static const char *const used[] = {
     OX_MIRROR_PRINCIPAL,
     OX_MIRROR_RELEASED_GROUPS,
     OX_MIRROR_KEEP_PRODUCERS,
+    OX_MIRROR_COMMIT_INTERVAL,
     "config.providers",
     "security.protocol",
     "sasl.mechanism",

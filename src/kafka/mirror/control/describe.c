@@ -122,10 +122,10 @@ static void warning_add_lagging(struct ox_str *warning, const struct ox_mirror_t
     if (!worst)
         return;
     OX_CLEANUP(ox_free_ptr)
-    char *text =
-        ox_asprintf("the write-back is up to %lld s behind in partition %td. If that grows, check the mirror's "
-                    "quota at the source, or let the producers send fewer batches and transactions",
-                    (long long)worst->source_lag.ms / 1000, worst - view->partitions);
+    char *text = ox_asprintf(
+        "the write-back is up to %lld s behind in partition %td. If that grows, check the mirror's "
+        "quota at the source, let the producers send fewer batches and transactions, or set " OX_MIRROR_COMMIT_INTERVAL,
+        (long long)worst->source_lag.ms / 1000, worst - view->partitions);
     warning_add(warning, "", text);
 }
 

@@ -11,6 +11,7 @@
 #define WAIT_MS_MIN 1000
 #define WAIT_MS_MAX 30000
 #define ALIASED_MAX 10000u // further producers have one batch at the source at a time
+#define GAP_MS 1000        // longer than a fetch response takes to get here
 #define LOST_NS (30 * OX_SEC)
 
 static bool forward_is_transactional(const struct forward *f)
@@ -273,19 +274,29 @@ static bool forward_would_misstart_alias(const struct forward *f)
     return b->producer_epoch < known->epoch || b->base_sequence != expected;
 }
 
-// Returns false if it stays held. A gap is retriable, because the missing batch may be on its way back from the source.
-static bool forward_answer_from_copy(struct forward *f)
+// True while the batch that is missing before this one may be on its way from the source, where its producer wrote it.
+static bool forward_awaits_direct_batch(const struct forward *f)
 {
+    const struct copy *c = f->copy;
+    return f->batch.producer_id < OUR_PRODUCER_IDS &&
+           (c->partition->end < c->row.source_end || fetcher_answered_ms(c->fetch.fetcher) < f->taken_ms + GAP_MS);
+}
+
+// Answers as a source that knew the producer would. While the gap may close, it stays held and lets other batches pass.
+static void forward_answer_from_copy(struct forward *f)
+{
+    struct ox_mirrors *all = f->copy->worker->all;
     int64_t original = ox_partition_find_original(f->client->partition, &f->batch);
     if (original >= 0) {
         forward_reply(f, &(struct oxk_produce_response_partition){.base_offset = original, .log_append_time_ms = -1});
         forward_free(f);
-    } else if (forward_has_predecessor(f)) {
-        return false;
+    } else if (f->batch.producer_epoch < ox_partition_find_producer(f->client->partition, f->batch.producer_id)->epoch) {
+        forward_drop(f, OX_KAFKA_INVALID_PRODUCER_EPOCH, "the producer has a newer epoch");
+    } else if (forward_has_predecessor(f) || forward_awaits_direct_batch(f)) {
+        mirrors_wake_at(all, ox_now_ns(all->loop) + GAP_MS * OX_MS);
     } else {
-        forward_drop(f, OX_KAFKA_NOT_ENOUGH_REPLICAS, "the batch does not follow the producer's last one");
+        forward_drop(f, OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER, "the batch does not follow the producer's last one");
     }
-    return true;
 }
 
 static void link_recorded(struct ox_op *op)
@@ -322,7 +333,7 @@ static bool copy_may_forward(const struct copy *c)
     return plan_forwards(c->planned) && !frozen && copy_is_proven(c) && !c->row.promotion && c->worker->mirror->source;
 }
 
-// Returns false if it stays held, and the later ones with it.
+// Returns false if the later ones must stay held behind it.
 static bool forward_offer(struct forward *f)
 {
     struct copy *c = f->copy;
@@ -333,8 +344,10 @@ static bool forward_offer(struct forward *f)
     if (is_leaving || !copy_may_forward(c))
         return false;
     f->alias = alias_at_source(alias_mask(c->planned), &f->batch);
-    if (forward_would_misstart_alias(f))
-        return forward_answer_from_copy(f);
+    if (forward_would_misstart_alias(f)) {
+        forward_answer_from_copy(f);
+        return true;
+    }
     const struct relayed *pattern = NULL;
     if (forward_is_transactional(f))
         pattern = homes_match_producer(&mirror->plan.homes, forward_transactional_id(f), f->batch.producer_id);
@@ -389,7 +402,7 @@ static bool copy_awaits_demotion(const struct copy *c)
                       : copy_find_successor(c) != NULL;
 }
 
-// Returns false if it stays held.
+// Returns as forward_offer does.
 static bool forward_advance_held(struct forward *f, bool blocked)
 {
     const struct ox_partition *p = f->client->partition;
@@ -526,6 +539,7 @@ static void forward_start(struct copy *c, struct ox_kafka_forward *client)
     struct forward *f = ox_malloc_raw(sizeof *f);
     *f = (struct forward){.client = client, .copy = c, .watch.changed = forward_log_changed};
     f->verdict = forward_check(f);
+    f->taken_ms = (int64_t)ox_wall_ms(client->r->loop);
     timeout_ms = timeout_ms > 0 ? OX_MIN(OX_MAX(timeout_ms, WAIT_MS_MIN), WAIT_MS_MAX) : WAIT_MS_MAX;
     ox_timer_init(&f->deadline, client->r->loop, forward_expired);
     ox_timer_start(&f->deadline, (uint64_t)timeout_ms * OX_MS);

@@ -232,10 +232,14 @@ static void way_back_warn_of_ceiling(struct driver *d)
     double seconds = (double)d->back.round_trip_ns / OX_SEC;
     if (d->back.round_trip_ns < DISTANT_NS)
         return;
-    driver_warn(d, "a round trip to the source takes %.0f ms, so the write-back falls behind in a partition with more than %.0f transactions a second",
-                seconds * 1000, 0.5 / seconds);
+    if (!d->plan.commit_interval_ms)
+        driver_warn(d,
+                    "a round trip to the source takes %.0f ms, so the write-back falls behind in a partition with "
+                    "more than %.0f transactions a second. With " OX_MIRROR_COMMIT_INTERVAL
+                    "=%.0f it keeps up, and each commit waits for up to that long",
+                    seconds * 1000, 0.5 / seconds, OX_MIN(seconds * 5000, (double)OX_MIRROR_COMMIT_INTERVAL_MAX));
     if (!d->back.joins_producers)
-        driver_warn(d, "it also carries at most %.0f batches a second of idempotent producers that take turns, because %s",
+        driver_warn(d, "in each partition, the write-back carries at most %.0f batches a second of idempotent producers that take turns, because %s",
                     1 / seconds,
                     d->plan.keeps_producer_ids ? OX_MIRROR_KEEP_PRODUCERS " is set" : "a broker runs an earlier release");
 }

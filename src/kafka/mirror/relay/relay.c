@@ -524,6 +524,14 @@ bool relays_are_drained(const struct mirror *mirror)
     return true;
 }
 
+static int64_t relay_commit_interval_ms(const struct ox_kafka *k, const char *topic)
+{
+    OX_MAP_EACH_OF(&k->mirrors->mirrors, const struct mirror, node, mirror)
+        if (mirror->plan.commit_interval_ms && plan_writes_back(plan_find(&mirror->plan, topic)))
+            return mirror->plan.commit_interval_ms;
+    return 0;
+}
+
 void relays_init(struct ox_mirrors *m)
 {
     static const struct ox_kafka_relay relay = {
@@ -536,6 +544,7 @@ void relays_init(struct ox_mirrors *m)
         .has_group = relay_has_group,
         .splits = relay_splits,
         .check_transaction = returning_check_transaction,
+        .commit_interval_ms = relay_commit_interval_ms,
         .transaction_version = relay_transaction_version,
         .check_creation = relay_check_creation,
         .administer = relay_administer,

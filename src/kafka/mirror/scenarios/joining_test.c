@@ -103,9 +103,9 @@ static void test_no_batch_overtakes_the_first_one_of_an_alias(void **state)
     PAIR;
     begin_with_two_records(a, OUR_ID);
     demote(b, NULL);
-    assert_int_equal(outcome(b, PRODUCE(b, OUR_ID, 3)), -OX_KAFKA_NOT_ENOUGH_REPLICAS);
+    assert_int_equal(outcome(b, PRODUCE(b, OUR_ID, 3)), -OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER);
     assert_int_equal(outcome(b, produce(b, (struct sender){.id = OUR_ID, .epoch = 1, .sequence = 2})),
-                     -OX_KAFKA_NOT_ENOUGH_REPLICAS);
+                     -OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER);
     struct ox_kafka_call *first = PRODUCE(b, OUR_ID, 2), *second = PRODUCE(b, OUR_ID, 3);
     assert_int_equal(outcome(b, first), 2);
     assert_int_equal(outcome(b, second), 3);
@@ -140,9 +140,64 @@ static void test_a_direct_producer_keeps_its_id_in_the_copy(void **state)
     pass(b, 3000);
     assert_non_null(ox_partition_find_producer(PART(b, 0), KAFKAS_ID));
     assert_int_equal(outcome(b, PRODUCE(b, KAFKAS_ID, 0)), 2);
-    assert_int_equal(outcome(b, PRODUCE(b, KAFKAS_ID, 2)), -OX_KAFKA_NOT_ENOUGH_REPLICAS);
+    assert_int_equal(outcome(b, PRODUCE(b, KAFKAS_ID, 2)), -OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER);
     assert_int_equal(outcome(b, PRODUCE(b, KAFKAS_ID, 1)), 3);
     assert_int_equal(outcome(b, PRODUCE(b, KAFKAS_ID, 0)), 2);
+}
+
+static void test_a_gap_waits_for_a_direct_batch_and_holds_up_no_other_producer(void **state)
+{
+    PAIR;
+    begin_with_two_records(a, OUR_ID);
+    demote(b, NULL);
+    assert_int_equal(outcome(a, PRODUCE(a, KAFKAS_ID, 0)), 2);
+    pass(b, 3000);
+    struct ox_kafka_call *early = PRODUCE(b, KAFKAS_ID, 2), *other = PRODUCE(b, OUR_ID, 2);
+    pass(b, 500);
+    assert_int_equal(outcome(a, PRODUCE(a, KAFKAS_ID, 1)), 4);
+    assert_int_equal(outcome(b, early), 5);
+    assert_int_equal(outcome(b, other), 3);
+}
+
+// Three producers each write one record and commit, 30 ms apart. Returns the offsets that the source lacks in the end.
+static int64_t lag_after_transactions(struct kafka_world *a)
+{
+    struct kafka_world *b = a + 1;
+    struct oxk_end_txn_request ends[] = {{.transactional_id = "x"}, {.transactional_id = "y"}, {.transactional_id = "z"}};
+    struct ox_kafka_call *commits[OX_COUNT(ends)];
+    for (size_t i = 0; i < OX_COUNT(ends); i++) {
+        struct oxk_init_producer_id_request init = {ends[i].transactional_id, 60000, -1, -1, false, false};
+        const struct oxk_init_producer_id_response *id = kafka_ask(b, OX_KAFKA_API_INIT_PRODUCER_ID, 4, &init);
+        ends[i] = (struct oxk_end_txn_request){init.transactional_id, id->producer_id, id->producer_epoch, true};
+    }
+    ox_sim_net_set_delay(a->rig.sim, 15 * OX_MS, 15 * OX_MS);
+    for (int32_t round = 0; round < 30; round++) {
+        for (size_t i = 0; i < OX_COUNT(ends); i++) {
+            const struct oxk_end_txn_request *e = &ends[i];
+            struct oxk_add_partitions_to_txn_request_topic topic = {"t", &(int32_t){0}, 1};
+            struct oxk_add_partitions_to_txn_request add = {
+                NULL, 0, e->transactional_id, e->producer_id, e->producer_epoch, &topic, 1};
+            kafka_wait(b, kafka_send(b, i, OX_KAFKA_API_ADD_PARTITIONS_TO_TXN, 3, &add));
+            struct sender from = {
+                .id = e->producer_id, .epoch = e->producer_epoch, .sequence = round, .attributes = OX_KBATCH_TRANSACTIONAL};
+            assert_true(SEND(b, 0, &from, "a=1") >= 0);
+            commits[i] = kafka_send(b, i, OX_KAFKA_API_END_TXN, 3, e);
+        }
+        for (size_t i = 0; i < OX_COUNT(ends); i++)
+            assert_int_equal(((const struct oxk_end_txn_response *)kafka_wait(b, commits[i]))->error_code, 0);
+    }
+    return PART(b, 0)->end - PART(a, 0)->end;
+}
+
+static void test_a_commit_interval_lets_transactions_share_round_trips(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    assert_in_range(lag_after_transactions(a), 30, 180);
+    assert_level(a);
+    configure(b, OX_MIRROR_COMMIT_INTERVAL, "150");
+    assert_in_range(lag_after_transactions(a), 0, 6);
+    assert_level(a);
 }
 
 static void test_a_batch_with_an_alias_is_not_rescued_if_it_was_sent_again_here(void **state)
@@ -195,6 +250,8 @@ int main(int argc, char **argv)
         PAIR_TEST(test_an_alias_may_begin_with_a_new_epoch),
         PAIR_TEST(test_the_source_acknowledges_no_record_that_it_lacks),
         PAIR_TEST(test_a_direct_producer_keeps_its_id_in_the_copy),
+        PAIR_TEST(test_a_gap_waits_for_a_direct_batch_and_holds_up_no_other_producer),
+        PAIR_TEST(test_a_commit_interval_lets_transactions_share_round_trips),
         PAIR_TEST(test_a_batch_with_an_alias_is_not_rescued_if_it_was_sent_again_here),
         PAIR_TEST(test_a_topic_that_is_added_again_has_aliases_too),
         PAIR_TEST(test_an_alias_hides_no_damage),

@@ -264,7 +264,7 @@ static bool property_is_ours(const char *key)
 {
     return strncmp(key, PREFIX, strlen(PREFIX)) == 0 || strcmp(key, OX_MIRROR_COPY_QUOTAS) == 0 ||
            strcmp(key, OX_MIRROR_PRINCIPAL) == 0 || strcmp(key, OX_MIRROR_RELEASED_GROUPS) == 0 ||
-           strcmp(key, OX_MIRROR_KEEP_PRODUCERS) == 0;
+           strcmp(key, OX_MIRROR_KEEP_PRODUCERS) == 0 || strcmp(key, OX_MIRROR_COMMIT_INTERVAL) == 0;
 }
 
 static const char *flag_parse(const char *value, bool *ret)
@@ -305,6 +305,10 @@ static const char *property_parse(struct plan *p, const char *key, const char *v
         return flag_parse(value, &p->copies_quotas);
     if (strcmp(key, OX_MIRROR_KEEP_PRODUCERS) == 0)
         return flag_parse(value, &p->keeps_producer_ids);
+    if (strcmp(key, OX_MIRROR_COMMIT_INTERVAL) == 0)
+        return ox_parse_i64(value, 0, OX_MIRROR_COMMIT_INTERVAL_MAX, &p->commit_interval_ms)
+                   ? "must be 0 to 900 milliseconds"
+                   : NULL;
     if (strcmp(key, OX_MIRROR_PRINCIPAL) == 0)
         return strchr(value, ':') && strcmp(strchr(value, ':'), ":*") != 0 ? NULL : "must be one principal, such as User:mirror";
     if (strcmp(key, OX_MIRROR_REFRESH_MS) == 0) {

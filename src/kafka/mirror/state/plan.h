@@ -104,6 +104,7 @@ struct plan {
     bool may_demote;       // a topic was written back when the plan was decoded
     // Parsed from `config` by plan_configure.
     uint64_t throttle, refresh_ns;
+    int64_t commit_interval_ms;
     bool unclean, fail_on_gap, copies_quotas, keeps_producer_ids;
     bool logs_in; // with SASL or a client certificate
     struct plan_filters {
