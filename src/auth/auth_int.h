@@ -21,6 +21,7 @@ struct ox_auth {
     json_t *permissions;
     struct subtree tenants, namespaces; // followed only if authorization is on
 
+    uint64_t generation; // see ox_auth_generation
     struct ox_list listeners;
     struct ox_turn_hook announce;
 

@@ -17,7 +17,13 @@ static void auth_announce(struct ox_turn_hook *hook)
 
 void ox_auth_changed(struct ox_auth *auth)
 {
+    auth->generation++;
     ox_turn_end(auth->loop, &auth->announce);
+}
+
+uint64_t ox_auth_generation(const struct ox_auth *auth)
+{
+    return auth->generation;
 }
 
 void ox_auth_listen(struct ox_auth *auth, struct ox_auth_listener *listener)
@@ -37,6 +43,7 @@ void ox_auth_unlisten(struct ox_auth *auth, struct ox_auth_listener *listener)
 void ox_auth_set_acls(struct ox_auth *auth, const struct ox_auth_acls *acls)
 {
     auth->acls = acls;
+    auth->generation++;
 }
 
 static void roles_parse(json_t *roles, const char *list)
@@ -124,6 +131,7 @@ struct ox_auth *ox_auth_new(struct ox_loop *loop, const struct ox_auth_config *g
         .permissions = json_object(),
         .tenants = {.path = POLICIES_PATH, .depth = 1, .changed = tenant_changed},
         .namespaces = {.path = POLICIES_PATH, .depth = 2, .changed = namespace_changed},
+        .generation = 1,
         .announce.run = auth_announce,
     };
     ox_list_init(&auth->listeners);

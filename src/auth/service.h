@@ -38,6 +38,8 @@ void ox_auth_set_token_key(struct ox_auth *auth, struct ox_token_key *give_key);
 void ox_auth_set_roles(struct ox_auth *auth, const char *superusers, const char *proxies);
 // True if proxyRoles names the role.
 bool ox_auth_is_proxy(const struct ox_auth *auth, const char *role);
+// A positive number that rises in the very call that changes a rule, before the listeners are told.
+uint64_t ox_auth_generation(const struct ox_auth *auth);
 // Reads the permissions of all tenants and namespaces, and follows them from then on. Errors: the metadata store's.
 void ox_auth_start(struct ox_auth *auth, struct ox_meta *meta, struct ox_op *op);
 // Waits for the reads in flight and frees `auth`. No start, sync or login may be pending, and no listener left.

@@ -199,3 +199,11 @@ const struct oxk_access_record_acl *ox_acls_find_denial(const struct oxk_access_
     }
     return NULL;
 }
+
+void ox_acls_print_by_host(const struct oxk_access_record *record, const char *role, const char *peer, struct ox_str *out)
+{
+    size_t end = acls_lower_bound(record, &(struct oxk_access_record_acl){role, .resource = OX_ACL_RESOURCES});
+    for (size_t i = acls_lower_bound(record, &(struct oxk_access_record_acl){.principal = role}); i < end; i++)
+        if (strcmp(record->acls[i].host, OX_ACL_WILDCARD) != 0 && ox_acl_host_matches(record->acls[i].host, peer))
+            ox_str_addf(out, "%zu,", i);
+}

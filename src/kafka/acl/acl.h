@@ -74,5 +74,7 @@ const struct oxk_access_record_acl *ox_acls_find(const struct oxk_access_record 
 // The first ACL of "User:ROLE" that denies the action's operation on any resource of its type, or NULL.
 const struct oxk_access_record_acl *ox_acls_find_denial(const struct oxk_access_record *record, const char *role,
                                                         const char *peer, struct ox_acl_action action);
+// Appends the positions in a sorted record of those ACLs of "User:ROLE" that name a host and cover `peer`.
+void ox_acls_print_by_host(const struct oxk_access_record *record, const char *role, const char *peer, struct ox_str *out);
 
 #endif

@@ -84,18 +84,11 @@ static void access_node_changed(struct subtree *tree, const char *key, const str
                 "its users are refused until the node is restored or deleted");
 }
 
-static void access_rules_changed(struct ox_auth_listener *listener)
-{
-    CONTAINER_OF(listener, struct ox_access, listener)->generation++;
-}
-
 void ox_access_open(struct ox_access *a, struct ox_op *op, struct ox_meta *meta, struct ox_auth *auth)
 {
     a->auth = auth;
-    a->listener.changed = access_rules_changed;
     a->tree = (struct subtree){.meta = meta, .path = ACCESS_PATH, .depth = 1, .changed = access_node_changed};
     ox_list_init(&a->edits);
-    ox_auth_listen(auth, &a->listener);
     ox_auth_set_acls(auth, &a->acls);
     subtree_sync(&a->tree, op, "");
 }
@@ -104,7 +97,6 @@ void ox_access_close(struct ox_access *a, struct ox_op *op)
 {
     OX_ASSERT(ox_list_empty(&a->edits));
     ox_auth_set_acls(a->auth, NULL);
-    ox_auth_unlisten(a->auth, &a->listener);
     subtree_close(&a->tree, op);
     for (size_t i = 0; i < OX_ACCESS_NODES; i++)
         node_clear(&a->nodes[i]);

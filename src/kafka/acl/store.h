@@ -16,7 +16,6 @@
 
 struct ox_access {
     struct ox_auth_acls acls; // public: set it before ox_access_open
-    uint64_t generation;      // read-only: rises when any permission changes, also one of Pulsar's
     struct ox_access_node {
         struct oxk_access_record record; // read-only: sorted; borrowed until control returns to the loop
         bool damaged;                    // read-only: the record is empty, and its real contents are unknown
@@ -26,7 +25,6 @@ struct ox_access {
 
     // private
     struct ox_auth *auth;
-    struct ox_auth_listener listener;
     struct subtree tree;
     struct ox_list edits; // the first one is running
 };

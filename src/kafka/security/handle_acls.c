@@ -1,6 +1,7 @@
 // handle_acls.c - DescribeAcls, CreateAcls and DeleteAcls. Clients see an ACL once, however many origins it has.
 #include <stdlib.h>
 
+#include "kafka/security/decisions.h"
 #include "kafka/security/doubt.h"
 #include "kafka/security/permit.h"
 #include "kafka/security/security.h"
@@ -279,6 +280,7 @@ static void handle_delete_acls(struct ox_kafka_request *r)
 static void acls_init(struct ox_kafka *k)
 {
     k->admit = ox_kafka_permit_request;
+    kafka_decisions_init(k);
 }
 
 static const struct ox_kafka_handler handlers[] = {
@@ -287,4 +289,5 @@ static const struct ox_kafka_handler handlers[] = {
     {OX_KAFKA_API_DELETE_ACLS, .handle = handle_delete_acls},
 };
 
-const struct ox_kafka_service ox_kafka_acls_service = {handlers, OX_COUNT(handlers), .init = acls_init};
+const struct ox_kafka_service ox_kafka_acls_service = {handlers, OX_COUNT(handlers), .init = acls_init,
+                                                       .fini = kafka_decisions_fini};

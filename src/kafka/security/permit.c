@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "auth/service.h"
+#include "kafka/security/decisions.h"
 #include "kafka/security/security.h"
 #include "kafka/topics/catalog.h"
 
@@ -112,6 +114,11 @@ static bool permit_check(struct ox_kafka_request *r, const struct question *q)
                                          ox_acl_resource_name((int)q->action.resource), q->action.name));
 }
 
+static bool request_may(const struct ox_kafka_request *r, struct ox_acl_action action)
+{
+    return ox_kafka_identity_may(r->server, ox_kafka_request_identity(r), r->who, action);
+}
+
 static bool permit_is_waived(const struct ox_kafka_request *r)
 {
     enum ox_acl_operation instead = permissions[r->api - ox_kafka_apis].instead;
@@ -122,11 +129,14 @@ static int16_t permit_action(struct ox_kafka_request *r, struct ox_acl_action ac
 {
     if (!r->server->shard->auth)
         return OX_KAFKA_NONE;
+    bool is_audited = 1 << action.operation & CHANGES;
+    if (!is_audited && r->who->role && request_may(r, action))
+        return OX_KAFKA_NONE;
     struct question q;
     question_init(&q, action);
     if (!permit_is_waived(r) && !permit_check(r, &q))
         return resources[action.resource].refusal;
-    if (1 << action.operation & CHANGES)
+    if (is_audited)
         ox_auth_audit(r->server->shard->auth, r->who, r->api->name, q.action.name, "permitted");
     return OX_KAFKA_NONE;
 }
@@ -155,13 +165,13 @@ int16_t ox_kafka_permit_topic(struct ox_kafka_request *r, const char *name, stru
 
 bool ox_kafka_permits(const struct ox_kafka_request *r, enum ox_acl_resource resource, const char *name)
 {
-    return permit_is_waived(r) || ox_kafka_principal_may(r->server, r->who, action_declared(r, resource, name));
+    return permit_is_waived(r) || request_may(r, action_declared(r, resource, name));
 }
 
 bool ox_kafka_may(const struct ox_kafka_request *r, enum ox_acl_operation operation, enum ox_acl_resource resource,
                   const char *name)
 {
-    return ox_kafka_principal_may(r->server, r->who, (struct ox_acl_action){operation, resource, name});
+    return request_may(r, (struct ox_acl_action){operation, resource, name});
 }
 
 bool ox_kafka_may_create_implicitly(struct ox_kafka_request *r, const char *topic)
@@ -194,7 +204,7 @@ bool ox_kafka_operation_is_needed(enum ox_acl_operation operation, enum ox_acl_r
 
 uint64_t ox_kafka_permit_generation(const struct ox_kafka *k)
 {
-    return k->access ? k->access->generation : 0;
+    return k->shard->auth ? ox_auth_generation(k->shard->auth) : 0;
 }
 
 bool ox_kafka_permit_request(struct ox_kafka_request *r)

@@ -5,6 +5,7 @@
 #include "kafka/fixture.h"
 #include "kafka/log/rig_test.h"
 #include "kafka/quotas/quotas.h"
+#include "kafka/security/decisions.h"
 
 #define USERS "me:$apr1$salt$dIQSC7CZVMfwYUarWFsjy0\nyou:$apr1$salt$dIQSC7CZVMfwYUarWFsjy0\n" // the password is "pw"
 
@@ -30,10 +31,13 @@ static void access_close(struct rig *rig, struct ox_access *access)
     rig_wait(rig, &op);
 }
 
+// *state is the anonymous role, or NULL.
 static int setup(void **state)
 {
+    const char *anonymous = *state;
     struct secured *t = *state = ox_malloc(sizeof *t);
     struct ox_auth_config config = {.passwords = ox_passwords_new(USERS, strlen(USERS), NULL), .authorize = true};
+    config.anonymous_role = anonymous ? ox_strdup(anonymous) : NULL;
     kafka_world_init(&t->w);
     t->w.rig.shard.auth = ox_auth_new(t->w.rig.loop, &config);
     t->w.kafka.access = &t->access;
@@ -308,6 +312,78 @@ static void test_a_fetch_that_waits_for_memory_obeys_a_new_denial(void **state)
     assert_int_equal(response->responses->partitions->error_code, OX_KAFKA_TOPIC_AUTHORIZATION_FAILED);
 }
 
+// ---- cached decisions
+
+static bool is_described(struct kafka_world *w)
+{
+    struct oxk_metadata_request request = {.topics = &(struct oxk_metadata_request_topic){.name = "t"}, .n_topics = 1};
+    const struct oxk_metadata_response *response = kafka_ask(w, OX_KAFKA_API_METADATA, 12, &request);
+    return response->topics->error_code != OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
+}
+
+static bool may_write(struct secured *t, struct ox_principal who)
+{
+    const struct ox_kafka *k = &t->w.kafka;
+    return ox_kafka_identity_may(k, ox_kafka_identity_of(k, &who), &who,
+                                 (struct ox_acl_action){OX_ACL_WRITE, OX_ACL_TOPIC, "t"});
+}
+
+static void test_a_decision_is_made_once_until_an_acl_changes(void **state)
+{
+    struct secured *t = *state;
+    log_in(&t->w, "me");
+    assert_false(is_described(&t->w));
+    add_acl(t, OX_ACL_READ, OX_ACL_ALLOW);
+    assert_true(is_described(&t->w));
+    uint64_t missed = ox_kafka_decisions_missed(&t->w.kafka);
+    for (int i = 0; i < 10; i++)
+        assert_true(is_described(&t->w));
+    assert_int_equal(ox_kafka_decisions_missed(&t->w.kafka), missed);
+    add_acl(t, OX_ACL_DESCRIBE, OX_ACL_DENY);
+    assert_false(is_described(&t->w));
+}
+
+static void test_a_decision_ends_before_the_loop_runs_again(void **state)
+{
+    struct secured *t = *state;
+    struct ox_principal me = {.role = (char[]){"me"}};
+    ox_auth_set_roles(t->w.rig.shard.auth, "me", "");
+    assert_true(may_write(t, me));
+    ox_auth_set_roles(t->w.rig.shard.auth, "", "");
+    assert_false(may_write(t, me));
+}
+
+static void test_a_login_ends_the_decisions_of_its_connection(void **state)
+{
+    struct secured *t = *state;
+    add_acl(t, OX_ACL_READ, OX_ACL_ALLOW);
+    assert_true(is_described(&t->w));
+    assert_int_equal(log_in(&t->w, "you")->error_code, OX_KAFKA_NONE);
+    assert_false(is_described(&t->w));
+}
+
+static void test_only_clients_that_no_rule_tells_apart_share_decisions(void **state)
+{
+    struct secured *t = *state;
+    struct addition addition;
+    char me[] = "me";
+    char you[] = "you";
+    addition_start(&t->w.rig, &t->access, &addition, "10.0.0.0/24");
+    assert_int_equal(addition_wait(&t->w.rig, &addition), OX_OK);
+    rig_settle(&t->w.rig);
+    assert_true(may_write(t, (struct ox_principal){me, .peer = "10.0.0.1:5"}));
+    assert_false(may_write(t, (struct ox_principal){me, .peer = "10.0.1.1:5"}));
+    assert_true(may_write(t, (struct ox_principal){me, .peer = "10.0.0.2:5"}));
+    assert_false(may_write(t, (struct ox_principal){me, .peer = "10.0.1.2:5"}));
+    assert_int_equal(ox_kafka_decisions_missed(&t->w.kafka), 2);
+    struct ox_user_groups groups = {(const char *[]){me}, 1};
+    assert_false(may_write(t, (struct ox_principal){you, .peer = "10.0.0.1:5"}));
+    assert_true(may_write(t, (struct ox_principal){you, .peer = "10.0.0.1:5", .groups = groups}));
+    assert_false(may_write(t, (struct ox_principal){you, .peer = "10.0.1.1:5", .groups = groups}));
+    assert_true(may_write(t, (struct ox_principal){you, .peer = "10.0.0.1:5", .certificate.user = me}));
+    assert_false(may_write(t, (struct ox_principal){me, you, .peer = "10.0.0.1:5"}));
+}
+
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -322,6 +398,11 @@ int main(void)
         TEST(test_divergent_records_inherit_only_denials),
         TEST(test_a_damaged_node_denies_and_is_not_overwritten),
         TEST(test_a_fetch_that_waits_for_memory_obeys_a_new_denial),
+        TEST(test_a_decision_is_made_once_until_an_acl_changes),
+        TEST(test_a_decision_ends_before_the_loop_runs_again),
+        cmocka_unit_test_prestate_setup_teardown(test_a_login_ends_the_decisions_of_its_connection, setup, teardown,
+                                                 (char[]){"me"}),
+        TEST(test_only_clients_that_no_rule_tells_apart_share_decisions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

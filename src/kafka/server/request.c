@@ -55,6 +55,7 @@ static struct ox_kafka_request *request_new(struct kafka_session *s, struct ox_k
         .server = k,
         .loop = k->shard->loop,
         .who = &s->who,
+        .identity = &s->identity,
         .api = &ox_kafka_apis[route - k->routes],
         .version = (int16_t)ox_get_be16(bytes.data + 2),
         .correlation_id = (int32_t)ox_get_be32(bytes.data + 4),

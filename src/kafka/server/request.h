@@ -16,6 +16,11 @@ struct ox_kafka_request;
 // Returns the response for a request that has reached its deadline, or NULL to let it wait. It may be r->response.
 typedef const void *(*ox_kafka_overdue_fn)(struct ox_kafka_request *r);
 
+// What kafka/security remembers about a connection's client. Each login zeroes it.
+struct ox_kafka_identity {
+    uint64_t number, generation;
+};
+
 // A request and all that it points to live until its last ox_kafka_reply has returned to the loop, even if the
 // connection closes earlier.
 struct ox_kafka_request {
@@ -46,8 +51,11 @@ struct ox_kafka_request {
     bool last;       // public: close the connection after responding
     bool refused;    // public: a missing permission has been logged
 
+    struct ox_kafka_identity *identity; // read-only: its connection's; NULL without a connection
+
     // private
     struct kafka_session *session;
+    struct ox_gate *gate; // against which its work counts
     struct ox_link link;
     struct ox_buf bytes;
     struct ox_kafka_frame frame;

@@ -102,12 +102,15 @@ struct ox_kafka {
     struct ox_kafka_group_configs *group_configs;
     struct ox_kafka_quotas *quotas;
     struct ox_kafka_txns *txns;
+    struct ox_kafka_decisions *decisions;
     struct ox_mirrors *mirrors;
     void (*txn_check)(struct ox_kafka *k, struct ox_kafka_txn_check *check); // see txn_check.h
     const struct ox_kafka_relay *relay;                                      // see relay.h; NULL without mirrors
     // True if a local value of this config would not hold while the topic is mirrored.
     bool (*mirror_overrides)(const struct ox_kafka *k, const char *topic, const struct ox_kafka_config *config);
     bool (*admit)(struct ox_kafka_request *r); // false: the response is a refusal, and the handler must not run
+    // Charges time of the main thread to the request's client. Returns for how many ms it has muted the connection.
+    int32_t (*charge)(struct ox_kafka_request *r, uint64_t time_ns);
 
     // private
     struct ox_kafka_route {
@@ -115,6 +118,7 @@ struct ox_kafka {
         struct ox_metric requests;              // registered with the first request
         struct kafka_outcomes *outcomes;        // NULL before the first response
     } routes[OX_KAFKA_APIS];                    // in the order of ox_kafka_apis
+    struct kafka_pacing *pacing;
     struct ox_list sessions;
     struct ox_list starved;          // sessions that wait for ox_kafka_wake
     struct ox_list receiving;        // sessions that buffer a large request, oldest first

@@ -24,6 +24,7 @@ struct kafka_session {
     const struct ox_kafka_listener *listener;
     char peer[64], local[OX_IP_TEXT_BYTES];
     struct ox_principal who;
+    struct ox_kafka_identity identity;
     struct kafka_session_login login;
     struct ox_frame_reader reader;
     struct ox_buf next;      // a whole request that has not started
