@@ -145,7 +145,8 @@ enum ox_err ox_message_meta_count(const void *metadata, size_t len, uint32_t *re
 
 uint64_t ox_message_meta_last_sequence(const struct ox_message_meta *m)
 {
-    return m->has_highest && m->highest_sequence_id > m->sequence_id ? m->highest_sequence_id : m->sequence_id;
+    bool is_range = m->has_highest && m->highest_sequence_id && (int64_t)m->highest_sequence_id > (int64_t)m->sequence_id;
+    return is_range ? m->highest_sequence_id : m->sequence_id;
 }
 
 struct ox_property_iter ox_property_iter(const void *metadata, size_t len, uint32_t field)

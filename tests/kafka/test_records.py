@@ -10,6 +10,7 @@ from aftermath import restart_without
 from load import KafkaLoad
 from moving import Operator
 from protocol import Connection
+from rawpulsar import publish
 from records import CODECS, DEADLINE, client_config, read, write
 from rest import topic_path
 from waiting import wait_for
@@ -183,6 +184,11 @@ def test_kafka_reads_pulsar_messages(shared_broker, client, topic, batching):
         (m.offset(), m.key(), m.value(), m.headers(), m.timestamp()[1]) for m in read(shared_broker.bootstrap, topic)
     ]
     assert got == [*sent, (len(sent), None, b"kafka", None, NOW)]
+
+
+def test_an_event_time_before_1970_gives_way_to_the_publish_time(shared_broker, topic):
+    publish(shared_broker, topic, (b"v", {"publish_time": NOW, "event_time": -1000}))
+    assert [m.timestamp()[1] for m in read(shared_broker.bootstrap, topic)] == [NOW]
 
 
 def test_pulsar_compaction_sees_kafka_keys(shared_broker, client, topic):

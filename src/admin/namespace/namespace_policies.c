@@ -270,6 +270,8 @@ static bool ns_policy_change(struct admin_node *n)
         ns_retention_check(n->request, n->value);
     if (p->shape == &policy_retention || p->shape == &policy_inactive)
         admin_warn_about_namespace_retained(n->request, n->value);
+    if (p->shape == &policy_retention || p->shape == &policy_quota)
+        admin_warn_about_namespace_backlog(n->request, n->value);
     return true;
 }
 

@@ -216,6 +216,7 @@ static void ns_create_warn(struct admin_request *r, const json_t *body)
         admin_warn(r, "the list of clusters lacks this one, so what is published here is not replicated: add it");
     admin_warn_about_namespace_policies(r, body);
     admin_warn_about_namespace_retained(r, body);
+    admin_warn_about_namespace_backlog(r, body);
 }
 
 static void ns_create_checked(struct admin_request *r)

@@ -98,6 +98,14 @@ void admin_warn_about_retained(struct admin_request *r, const struct ox_policies
                       "maxInactiveDurationSeconds; shorten that time with a retention policy");
 }
 
+void admin_warn_about_backlog(struct admin_request *r, const struct ox_policies *p)
+{
+    if ((p->retention_bytes > 0 && p->quota_bytes >= p->retention_bytes) ||
+        (p->retention_ms > 0 && p->quota_s >= p->retention_ms / 1000))
+        admin_warn(r, "the backlog quota is not below the retention, which deletes only acknowledged messages; lower "
+                      "the quota to keep a topic within its retention");
+}
+
 // ---- topics
 
 uint32_t admin_warn_about_topic_policy(struct admin_request *r, const char *name, const json_t *set, const char *subscription)
@@ -139,6 +147,13 @@ void admin_warn_about_namespace_retained(struct admin_request *r, const json_t *
     p.retention_ms = sh->mledgers->settings.retention_ms;
     ox_policies_apply_namespace(&p, policies, sh->config.cluster);
     admin_warn_about_retained(r, &p, json_is_object(json_object_get(policies, "inactive_topic_policies")));
+}
+
+void admin_warn_about_namespace_backlog(struct admin_request *r, const json_t *policies)
+{
+    struct ox_policies p = nothing;
+    ox_policies_apply_namespace(&p, policies, r->admin->shard->config.cluster);
+    admin_warn_about_backlog(r, &p);
 }
 
 void admin_warn_about_namespace_policies(struct admin_request *r, const json_t *set)

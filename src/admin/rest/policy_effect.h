@@ -14,6 +14,10 @@ uint32_t admin_warn_about_topic_policy(struct admin_request *r, const char *name
 void admin_warn_about_retained(struct admin_request *r, const struct ox_policies *p, bool asked);
 // Likewise for all the policies of a namespace, in their stored form.
 void admin_warn_about_namespace_retained(struct admin_request *r, const json_t *policies);
+// Warns if a backlog quota in `p` lets a topic outgrow its retention.
+void admin_warn_about_backlog(struct admin_request *r, const struct ox_policies *p);
+// Likewise for all the policies of a namespace, in their stored form.
+void admin_warn_about_namespace_backlog(struct admin_request *r, const json_t *policies);
 // Warns if Kafka clients use this cluster, and ignore the policy that the broker's setting of this name now asks for.
 void admin_warn_about_setting(struct admin_request *r, const char *name);
 // Adds the warning of each ignored policy whose bit is set.

@@ -167,6 +167,15 @@ bool admin_refuse_early(struct admin_request *r)
     return r->answered;
 }
 
+static bool route_is_version_1(const struct admin_request *r)
+{
+    static const char groups[] =
+        "brokers broker-stats clusters namespaces non-persistent persistent properties resource-quotas schemas";
+    if (r->count > 1 && strcmp(r->segments[0], "admin") == 0)
+        return ox_words_have(groups, " ", r->segments[1], strlen(r->segments[1]));
+    return ox_starts_with(r->head.path, "/lookup/v2/destination/");
+}
+
 void admin_dispatch(struct admin_request *r)
 {
     const char *method = r->head.method;
@@ -187,6 +196,10 @@ void admin_dispatch(struct admin_request *r)
         route_options(r);
     else if (path_known)
         route_refuse_method(r, method, "this resource");
+    else if (route_is_version_1(r))
+        admin_fail(r, HTTP_NOT_FOUND,
+                   "no such resource: Oxbow lacks version 1 of the REST API, which clients use for old-style names "
+                   "(tenant/cluster/namespace); use /admin/v2, and names without a cluster");
     else if (ox_starts_with(r->head.path, "/admin/v3/transactions/"))
         admin_fail(r, HTTP_NOT_FOUND, "no such resource: Oxbow lacks the internal statistics of transactions, positionStatsInPendingAck and transactionCoordinator/replicas; see `oxbowctl transactions list`");
     else

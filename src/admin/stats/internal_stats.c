@@ -88,7 +88,7 @@ static json_t *internal_cursor(const struct ox_topic *t, const struct ox_cursor 
     put(o, "readPosition", stats_position(c->read));
     put(o, "cursorLedger", json_integer((json_int_t)c->cursor_ledger));
     put(o, "individuallyDeletedMessages", internal_holes(c));
-    put(o, "state", json_string(states[c->state]));
+    put(o, "state", json_string(states[c->durable ? c->state : OX_CURSOR_OPEN]));
     internal_reading(o, t, c);
     put(o, "properties", internal_longs(&c->position_properties));
     return o;

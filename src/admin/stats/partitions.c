@@ -4,6 +4,7 @@
 #include "admin/rest/access.h"
 #include "admin/rest/node.h"
 #include "admin/stats/stats_int.h"
+#include "base/text.h"
 
 static json_t *sum_of(const json_t *a, const json_t *b)
 {
@@ -27,30 +28,82 @@ static bool sum_time(json_t *sum, const char *name, const json_t *had, const jso
     return true;
 }
 
-// Publishers and consumers of all partitions stand in one list; subscriptions are added up by name.
+static void sum_object(json_t *sum, json_t *part);
+
 static void sum_member(json_t *sum, const char *name, json_t *value)
 {
-    static const char *const levels[] = {"backlogQuotaLimitSize", "backlogQuotaLimitTime", "producerId", "averageMsgSize"};
+    static const char *const levels[] = {"backlogQuotaLimitSize", "backlogQuotaLimitTime", "producerId",
+                                         "averageMsgSize",        "avgMessagesPerEntry",   "keyHashRangeArrays"};
     json_t *had = json_object_get(sum, name);
     bool level = false;
     for (size_t i = 0; i < OX_COUNT(levels); i++)
         level |= strcmp(levels[i], name) == 0;
     if (!had || (json_is_false(value) && strcmp(name, "connected") == 0)) // only if all partitions are
         put(sum, name, json_deep_copy(value));
+    else if (json_is_true(value) && ox_starts_with(name, "blocked"))
+        put(sum, name, json_true());
     else if (json_is_integer(value) && json_is_integer(had) && sum_time(sum, name, had, value))
         return;
     else if (json_is_number(value) && json_is_number(had) && !level)
         put(sum, name, sum_of(had, value));
-    else if (json_is_array(value) && json_is_array(had))
+    else if (json_is_array(value) && json_is_array(had) && !level)
         json_array_extend(had, value);
     else if (json_is_object(value) && json_is_object(had))
-        stats_sum_into(had, value);
+        sum_object(had, value);
 }
 
-void stats_sum_into(json_t *sum, json_t *part)
+static void sum_object(json_t *sum, json_t *part)
 {
     OX_JSON_MEMBERS(part, name, value)
         sum_member(sum, name, value);
+}
+
+// Turns a list of clients into an object, so that a client has the same key in each partition. Clients of one name are
+// told apart by their order. So are those with names that the broker generated, which differ between partitions.
+static void clients_index(json_t *holder, const char *list, const char *name_member, const char *generated)
+{
+    json_t *by_key = json_object();
+    json_auto_t *counts = json_object();
+    OX_JSON_EACH(json_object_get(holder, list), client) {
+        const char *name = ox_json_text_or(client, name_member, "");
+        const char *rest = generated && ox_starts_with(name, generated) ? name + strlen(generated) : "";
+        if (*rest == '-' && !rest[strspn(rest, "-0123456789")])
+            name = "";
+        json_int_t earlier = ox_json_int(counts, name);
+        put(counts, name, json_integer(earlier + 1));
+        OX_CLEANUP(ox_free_ptr)
+        char *key = ox_asprintf("%lld %s", (long long)earlier, name);
+        json_object_set(by_key, key, client);
+    }
+    put(holder, list, by_key);
+}
+
+static void clients_list(json_t *holder, const char *list)
+{
+    json_t *clients = json_array();
+    OX_JSON_MEMBERS(json_object_get(holder, list), key, client)
+        json_array_append(clients, client);
+    put(holder, list, clients);
+}
+
+void stats_sum_into(json_t *sum, json_t *part, const char *cluster)
+{
+    clients_index(part, "publishers", "producerName", cluster);
+    OX_JSON_MEMBERS(json_object_get(part, "subscriptions"), name, subscription)
+        clients_index(subscription, "consumers", "consumerName", NULL);
+    sum_object(sum, part);
+}
+
+void stats_sum_finish(json_t *sum)
+{
+    clients_list(sum, "publishers");
+    OX_JSON_MEMBERS(json_object_get(sum, "subscriptions"), name, subscription) {
+        clients_list(subscription, "consumers");
+        OX_JSON_EACH(json_object_get(subscription, "consumers"), c) {
+            put_time(c, "lastAckedTime", (uint64_t)ox_json_int(c, "lastAckedTimestamp"));
+            put_time(c, "lastConsumedTime", (uint64_t)ox_json_int(c, "lastConsumedTimestamp"));
+        }
+    }
 }
 
 static void metadata_read(struct admin_node *n)

@@ -97,11 +97,12 @@ static void partitioned_merge(struct admin_each *e, json_t *one)
     const char *wanted = admin_query(e->request, "perPartition");
     if (!wanted || strcasecmp(wanted, "false") != 0)
         admin_add_member(e->request, e->at == 0, e->name.full, one);
-    stats_sum_into(e->result, one);
+    stats_sum_into(e->result, one, e->request->admin->shard->config.cluster);
 }
 
 static void partitioned_answer(struct admin_each *e)
 {
+    stats_sum_finish(e->result);
     json_object_del(e->result, "ownerBroker");
     json_object_del(e->result, "deduplicationStatus");
     json_object_del(e->result, "oldestBacklogMessageSubscriptionName");

@@ -21,8 +21,10 @@ json_t *stats_replication(const struct ox_topic *t);
 // For ox_gauges.add_replicators.
 void stats_replication_gauges(struct ox_gauges *g, const struct ox_topic *t);
 
-// Adds the statistics of a partition to a sum.
-void stats_sum_into(json_t *sum, json_t *part);
+// Adds the statistics of a partition to a sum, and changes them on the way. `cluster` is the name of this cluster.
+void stats_sum_into(json_t *sum, json_t *part, const char *cluster);
+// Gives a sum the form of a topic's statistics, after its last partition.
+void stats_sum_finish(json_t *sum);
 // Ends an answer with what the topic's node says: how many partitions, which properties.
 void stats_metadata_answer(struct admin_each *e);
 // Answers 404 for a topic that is not partitioned.

@@ -11,7 +11,7 @@
 static void header_number(struct ox_kv *headers, const char *name, uint64_t value)
 {
     char text[24];
-    snprintf(text, sizeof text, "%llu", (unsigned long long)value);
+    snprintf(text, sizeof text, "%lld", (long long)value); // Java parses a signed number
     ox_kv_set(headers, name, text);
 }
 
@@ -55,7 +55,7 @@ void admin_message_headers(struct ox_kv *headers, struct ox_pos pos, const struc
     snprintf(id, sizeof id, OX_POS_FMT, OX_POS_ARG(pos));
     ox_kv_set(headers, "X-Pulsar-Message-ID", id);
     header_time(headers, "X-Pulsar-publish-time", meta->publish_time_ms);
-    if (meta->event_time_ms)
+    if ((int64_t)meta->event_time_ms > 0)
         header_time(headers, "X-Pulsar-event-time", meta->event_time_ms);
     if (meta->has_deliver_at && meta->deliver_at_ms >= 0)
         header_time(headers, "X-Pulsar-deliver-at-time", (uint64_t)meta->deliver_at_ms);

@@ -566,7 +566,10 @@ static ox_step tp_retained_got(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
     if (!s->err) {
-        admin_warn_about_retained(c->request, &c->get.applied, c->policy->shape == &policy_inactive);
+        if (c->policy->shape != &policy_quota)
+            admin_warn_about_retained(c->request, &c->get.applied, c->policy->shape == &policy_inactive);
+        if (c->policy->shape != &policy_inactive)
+            admin_warn_about_backlog(c->request, &c->get.applied);
         json_decref(c->get.own);
     }
     return OX_GOTO(s, tp_conclude);
@@ -610,7 +613,8 @@ static ox_step tp_updated(struct ox_seq *s)
     if (!c->value)
         return OX_GOTO(s, tp_conclude);
     c->ignored = tp_warn(c);
-    bool may_retain = c->policy->shape == &policy_retention || c->policy->shape == &policy_inactive;
+    const struct policy_shape *shape = c->policy->shape;
+    bool may_retain = shape == &policy_retention || shape == &policy_inactive || shape == &policy_quota;
     return may_retain ? OX_GOTO(s, tp_retained_get) : OX_GOTO(s, tp_conclude);
 }
 

@@ -1,6 +1,7 @@
 // routes.c - Pulsar's routes about the transactions in one topic or subscription, and the folder's table.
 #include "admin/rest/each.h"
 #include "admin/rest/op.h"
+#include "admin/rest/warning.h"
 #include "admin/transactions/job.h"
 #include "broker/subscription/txn_acks.h"
 #include "gen/rest_routes.h"
@@ -14,8 +15,15 @@ static json_t *position_json(struct ox_pos pos)
     return json_sprintf(OX_POS_FMT, OX_POS_ARG(pos));
 }
 
+static void details_warn(struct admin_request *r)
+{
+    if (admin_query_true(r, "lowWaterMarks") || admin_query_true(r, "segmentStats"))
+        admin_warn(r, "lowWaterMarks and segmentStats have no effect; coordinatorStats has the low-water marks");
+}
+
 static ox_step buffer_run(struct admin_each *e)
 {
+    details_warn(e->request);
     const struct ox_ml_txns *txns = e->topic->ml->txns;
     e->result = json_pack("{s:s, s:o, s:I, s:I}", "state", txns ? "Ready" : "NoSnapshot", "maxReadPosition",
                           position_json(ox_ml_last_readable(e->topic->ml, OX_READ_COMMITTED)), "ongoingTxnSize",
@@ -40,6 +48,7 @@ static ox_step acks_run(struct admin_each *e)
     size_t count = 0;
     if (!s)
         return each_refuse(e, HTTP_NOT_FOUND, "Subscription not found");
+    details_warn(e->request);
     struct ox_txn_acks_held *held = ox_txn_acks_list(s, &count);
     e->result = e->flag ? json_object() : json_pack("{s:s, s:I}", "state", "Ready", "ongoingTxnSize", (json_int_t)count);
     for (size_t i = 0; e->flag && i < count; i++)

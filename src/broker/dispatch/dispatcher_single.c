@@ -1,6 +1,8 @@
 // dispatcher_single.c - one active consumer gets all entries in order: read a batch, write it, read the next while the former leaves. Failover has others in wait.
 #include "broker/compaction/compaction.h"
 #include "broker/dispatch/pump.h"
+#include "broker/dispatch/selector.h"
+#include "broker/format/key_hash.h"
 #include "broker/subscription/limits.h"
 #include "broker/subscription/replicated.h"
 #include "broker/subscription/txn_acks_int.h"
@@ -17,6 +19,7 @@ struct single {
     struct ox_pos hidden_upto; // the tombstones of `read` up to here are not delivered
     struct ox_pos oversized;   // too large for the active consumer, so delivery stops there; or OX_POS_EARLIEST
     double mean_messages;      // of an entry, lately
+    struct ox_selector *keys;  // Exclusive: the key hashes that the consumer asked for, or NULL for all
 };
 
 static struct single *single_of(struct ox_dispatcher *d)
@@ -51,6 +54,11 @@ static bool single_stops_at(const struct single *d, struct ox_pos pos)
     return single_awaits_txn(d, pos) || (ox_pos_equal(pos, d->oversized) && !ox_cursor_is_deleted(s->cursor, pos));
 }
 
+static bool single_takes_key(const struct single *d, const struct dispatch_view *view)
+{
+    return !d->keys || ox_selector_find(d->keys, view->parsed ? ox_key_hash(&view->entry.meta) : 1);
+}
+
 // False if the entry has to wait for the converter, or is oversized.
 static bool single_deliver_one(struct single *d, const struct ox_entry *entry)
 {
@@ -64,6 +72,11 @@ static bool single_deliver_one(struct single *d, const struct ox_entry *entry)
     }
     if (view.is_held)
         return true;
+    if (!single_takes_key(d, &view)) {
+        if (!s->durable) // a durable subscription's next consumer may ask for other keys
+            subscription_pass(s, entry->pos);
+        return true;
+    }
     view.out.redelivery_count = 0;
     view.out.consumer_epoch = d->active->epoch;
     enum dispatch_outcome outcome = dispatch_send(d->active, &view, &d->pump.converter);
@@ -272,11 +285,23 @@ static void single_activate(struct single *d, struct ox_consumer *c)
 
 // ---- the body
 
+static enum ox_err single_check_ranges(struct ox_subscribe *o, struct ox_consumer **ret_holder)
+{
+    struct ox_selector *empty = ox_selector_new(OX_KEY_STICKY, 0);
+    enum ox_err err = ox_selector_check(empty, &o->keys, ret_holder);
+    ox_selector_free(empty);
+    if (err)
+        o->why = "key hash ranges must lie between 0 and 65535, and must not overlap";
+    return err;
+}
+
 static enum ox_err single_admit(struct ox_dispatcher *base, struct ox_subscribe *o, struct ox_consumer **ret_holder)
 {
     struct single *d = single_of(base);
-    if (base->body->type == OX_SUB_FAILOVER || !d->active)
+    if (base->body->type == OX_SUB_FAILOVER)
         return OX_OK;
+    if (!d->active)
+        return o->keys.range_count ? single_check_ranges(o, ret_holder) : OX_OK;
     *ret_holder = d->active;
     o->why = "Exclusive consumer is already connected";
     return OX_E_CONSUMER_BUSY;
@@ -284,10 +309,13 @@ static enum ox_err single_admit(struct ox_dispatcher *base, struct ox_subscribe 
 
 static void single_attached(struct ox_dispatcher *base, struct ox_consumer *c, const struct ox_subscribe *o)
 {
-    (void)o;
     struct single *d = single_of(base);
     if (base->body->type == OX_SUB_EXCLUSIVE) {
         OX_ASSERT(!d->active);
+        if (o->keys.range_count) {
+            d->keys = ox_selector_new(OX_KEY_STICKY, 0);
+            ox_selector_add(d->keys, c, &o->keys);
+        }
         single_activate(d, c);
         return;
     }
@@ -302,6 +330,8 @@ static void single_detached(struct ox_dispatcher *base, struct ox_consumer *c)
     struct single *d = single_of(base);
     if (base->body->type == OX_SUB_EXCLUSIVE)
         OX_ASSERT(d->active == c);
+    ox_selector_free(d->keys);
+    d->keys = NULL;
     single_activate(d, failover_choose(single_sub(d), c));
 }
 

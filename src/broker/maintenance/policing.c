@@ -9,6 +9,9 @@
 #include "broker/subscription/subscription_int.h"
 #include "io/age.h"
 
+#define CHANGED_TOPICS_MAX 16u // more are left to a scan, which limits its concurrent reads
+#define CHANGE_SETTLES_NS (50 * OX_MS)
+
 // ---- changed policies
 
 static void policing_retention(struct ox_topic *t)
@@ -86,6 +89,32 @@ void ox_policing_check_quotas(struct ox_shard *sh)
         topic_round_start(r);
 }
 
+static void policing_settled(struct ox_timer *timer)
+{
+    struct ox_policing *p = CONTAINER_OF(timer, struct ox_policing, settled);
+    struct topic_round *r = &p->rounds[POLICING_TTL];
+    if (r->interval_ns && p->changed.count > CHANGED_TOPICS_MAX)
+        topic_round_start(r);
+    for (size_t i = 0; r->interval_ns && i < p->changed.count; i++) {
+        struct ox_topic *t = ox_topic_find(p->shard, p->changed.pairs[i].key);
+        if (t)
+            policing_visit(r, t);
+    }
+    ox_kv_fini(&p->changed);
+}
+
+// A new TTL does not wait for the periodic scan. It does wait for the caller, which may yet put the policies in doubt.
+static void policing_changed(struct ox_topic *t)
+{
+    struct ox_policing *p = t->shard->maintenance.policing;
+    policing_retention(t);
+    if (t->state != OX_TOPIC_OPEN || t->policies.ttl_s <= 0 || p->changed.count > CHANGED_TOPICS_MAX)
+        return;
+    if (!p->changed.count)
+        ox_timer_start(&p->settled, CHANGE_SETTLES_NS);
+    ox_kv_set(&p->changed, t->name.full, "");
+}
+
 static void policing_opened(struct ox_topic *t)
 {
     t->maintenance.active_ns = t->maintenance.local_ns = ox_now_ns(t->shard->loop);
@@ -93,7 +122,7 @@ static void policing_opened(struct ox_topic *t)
 
 const struct ox_topic_hooks policing_hooks = {
     .rank = OX_RANK_POLICING,
-    .policies_changed = policing_retention,
+    .policies_changed = policing_changed,
     .opened = policing_opened,
 };
 
@@ -102,6 +131,7 @@ struct ox_policing *policing_new(struct ox_shard *sh)
     struct ox_policing *p = ox_malloc(sizeof *p);
     p->shard = sh;
     p->clock = clock_check_new(sh);
+    ox_timer_init(&p->settled, sh->loop, policing_settled);
     for (size_t i = 0; i < POLICING_COUNT; i++)
         p->rounds[i] = (struct topic_round){.shard = sh, .visit = policing_visit};
     return p;
@@ -134,5 +164,7 @@ void policing_stop(struct ox_policing *p)
 {
     for (size_t i = 0; i < POLICING_COUNT; i++)
         topic_round_stop(&p->rounds[i]);
+    ox_timer_stop(&p->settled);
+    ox_kv_fini(&p->changed);
     clock_check_stop(p->clock);
 }

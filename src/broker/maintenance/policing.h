@@ -22,6 +22,8 @@ struct ox_policing {
     struct ox_shard *shard;
     struct clock_check *clock;
     struct topic_round rounds[POLICING_COUNT];
+    struct ox_kv changed;    // the names of topics with a TTL whose policies have just changed
+    struct ox_timer settled; // until their messages expire
 };
 
 // Made with the shard; freed when no operation is under way.

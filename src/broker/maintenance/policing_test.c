@@ -102,6 +102,23 @@ static void test_a_subscription_that_starts_at_the_end_keeps_the_hold_of_a_resto
 
 // ---- TTL
 
+static void test_a_new_ttl_applies_at_once(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct rig_producer p;
+    rig_init(&r);
+    struct ox_topic *t = subscribed(&r, &p, "s");
+    send_old(&p, 0, 3, 0);
+    ox_sim_run_for(r.sim, 20 * OX_SEC);
+    send_old(&p, 3, 2, 0);
+    rig_policies(&r, "{\"message_ttl_in_seconds\":10}");
+    ox_sim_run_for(r.sim, OX_SEC);
+    assert_int_equal(backlog(t, "s"), 2);
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
 // fault: P09
 static void test_ttl_keeps_what_is_not_old_however_often_it_looks(void **state)
 {
@@ -735,6 +752,7 @@ static void test_settings_of_rates_shorten_a_long_wait(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_new_ttl_applies_at_once),
         cmocka_unit_test(test_ttl_keeps_what_is_not_old_however_often_it_looks),
         cmocka_unit_test(test_ttl_takes_all_that_is_old_at_once_past_an_empty_ledger),
         cmocka_unit_test(test_no_policy_ends_the_hold_of_a_restore),

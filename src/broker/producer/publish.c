@@ -38,7 +38,8 @@ static struct publish *publish_take(struct ox_shard *sh)
 static struct dedup_send publish_seen(const struct ox_producer *p, const struct ox_send *send)
 {
     const struct ox_message_meta *m = send->meta;
-    struct dedup_send seen = {send->sequence_id, OX_MAX(send->highest_sequence_id, send->sequence_id), false};
+    bool is_range = send->highest_sequence_id && (int64_t)send->highest_sequence_id > (int64_t)send->sequence_id;
+    struct dedup_send seen = {send->sequence_id, is_range ? send->highest_sequence_id : send->sequence_id, false};
     if (m && p->replicator) // it cannot split a batch, so one that is new in part counts as new
         seen.first = seen.last = ox_message_meta_last_sequence(m);
     seen.open_chunk = m && m->is_chunk && m->chunk_id < m->num_chunks - 1;

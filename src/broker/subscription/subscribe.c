@@ -270,9 +270,10 @@ static ox_step subscribe_admit(struct ox_seq *q)
     }
     struct ox_consumer *holder = NULL;
     enum ox_err err = s->dispatcher->body->admit(s->dispatcher, o, &holder);
-    if (err)
+    if (err && holder)
         return subscribe_probe(o, holder, err);
-    err = subscribe_too_many(o);
+    if (!err)
+        err = subscribe_too_many(o);
     if (err) {
         subscription_abandon(s);
         return OX_FINISH(q, err);

@@ -181,6 +181,8 @@ static ox_step creation_check(struct ox_seq *s)
             "The topic is marked for deletion. If the deletion was interrupted, delete it again.");
     if (s->err != OX_E_TOPIC_NOT_FOUND)
         return OX_FINISH(s, s->err ? s->err : OX_E_EXISTS);
+    if (strcmp(c->topic->name, "__cluster_metadata") == 0)
+        return kafka_admin_refuse(&c->job, OX_KAFKA_INVALID_REQUEST, ox_kafka_name_check_new(c->topic->name));
     if (ox_kafka_name_check_new(c->topic->name))
         return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
     c->job.refusal = creation_prepare(c);

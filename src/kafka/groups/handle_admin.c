@@ -173,7 +173,7 @@ static struct oxk_consumer_group_describe_response_member consumer_describe_memb
         .subscribed_topic_names = topics,
         .n_subscribed_topic_names = m->r->n_topics,
         .subscribed_topic_regex = ox_kafka_strdup(r, m->r->regex),
-        .assignment = consumer_describe_set(r, m->r->assigned),
+        .assignment = consumer_describe_set(r, m->group->ops->assigned(&r->arena, m)),
         .target_assignment = consumer_describe_set(r, m->r->target),
         .member_type = member_is_classic(m) ? GROUP_CLASSIC : GROUP_CONSUMER,
     };
@@ -197,7 +197,8 @@ static enum ox_kafka_error consumer_describe_check(struct group_call *c, enum gr
         return OX_KAFKA_GROUP_ID_NOT_FOUND;
     OX_MAP_EACH_OF(&g->members, struct member, by_id, member) {
         const struct oxk_member_record *m = member->r;
-        if (consumer_set_is_hidden(c->r, m->assigned) || consumer_set_is_hidden(c->r, m->target))
+        if (consumer_set_is_hidden(c->r, m->assigned) || consumer_set_is_hidden(c->r, m->target) ||
+            consumer_set_is_hidden(c->r, m->revoking))
             return OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
     }
     return OX_KAFKA_NONE;

@@ -165,8 +165,8 @@ static void producing_fill(struct producing *p, const Oxpb__CommandProducer *c)
     p->name = c->producer_name && *c->producer_name ? ox_strdup(c->producer_name) : NULL;
     p->open.name = p->name;
     p->open.user_named = p->name && c->user_provided_producer_name;
-    p->open.reconnect = (p->name && !s->is_relay) || c->epoch > 0;
-    p->open.epoch = c->epoch;
+    p->open.epoch = field_at_least_zero(c->epoch);
+    p->open.reconnect = (p->name && !s->is_relay) || p->open.epoch > 0;
     p->open.id = c->producer_id;
     p->open.connection = s;
     p->open.mode = (enum ox_access_mode)c->producer_access_mode;

@@ -13,6 +13,7 @@ enum ox_err handle_redeliver(struct session *s, const void *command)
         return OX_E_TOO_BIG;
     for (size_t i = 0; i < c->n_message_ids; i++)
         positions[i] = (struct ox_pos){(int64_t)c->message_ids[i]->ledger_id, (int64_t)c->message_ids[i]->entry_id};
-    ox_consumer_redeliver(consumer, c->has_consumer_epoch, c->consumer_epoch, positions, c->n_message_ids);
+    bool has_epoch = c->has_consumer_epoch && c->consumer_epoch <= INT64_MAX;
+    ox_consumer_redeliver(consumer, has_epoch, c->consumer_epoch, positions, c->n_message_ids);
     return OX_OK;
 }

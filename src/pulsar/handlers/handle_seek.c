@@ -17,7 +17,7 @@ static void seek_done(struct ox_op *op)
 static void seek_fill(struct ox_seek *seek, const Oxpb__CommandSeek *c)
 {
     seek->by_time = !c->message_id;
-    seek->time_ms = c->message_publish_time;
+    seek->time_ms = field_at_least_zero(c->message_publish_time);
     if (!c->message_id)
         return;
     seek->pos = (struct ox_pos){(int64_t)c->message_id->ledger_id, (int64_t)c->message_id->entry_id};

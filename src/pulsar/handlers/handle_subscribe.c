@@ -115,17 +115,18 @@ static void subscribing_fill(struct subscribing *b, const Oxpb__CommandSubscribe
 {
     struct session *s = b->base.request.session;
     struct ox_subscribe *o = &b->open;
+    uint64_t rollback_s = field_at_least_zero(c->start_message_rollback_duration_sec);
     subscribing_copy(b, c);
     *o = (struct ox_subscribe){.subscription = b->subscription,
                                .name = b->name,
                                .type = subscribing_type(c->sub_type),
                                .durable = c->durable,
                                .from_earliest = c->initial_position == OXPB__COMMAND_SUBSCRIBE__INITIAL_POSITION__Earliest,
-                               .rollback_ms = OX_MIN(c->start_message_rollback_duration_sec, UINT64_MAX / 1000) * 1000,
+                               .rollback_ms = OX_MIN(rollback_s, UINT64_MAX / 1000) * 1000,
                                .priority = c->priority_level,
                                .read_compacted = c->read_compacted,
                                .replicated = c->replicate_subscription_state,
-                               .epoch = c->consumer_epoch,
+                               .epoch = field_at_least_zero(c->consumer_epoch),
                                .id = c->consumer_id,
                                .connection = s,
                                .peer = s->peer,
@@ -180,7 +181,7 @@ enum ox_err handle_subscribe(struct session *s, const void *command)
         return OX_OK;
     b->sc = session_add_consumer(s, c->consumer_id);
     b->sc->partition = b->base.request.name.partition;
-    b->sc->has_epoch = c->has_consumer_epoch;
+    b->sc->has_epoch = c->has_consumer_epoch && c->consumer_epoch <= INT64_MAX;
     b->sc->command = ox_proto_pack(&c->base);
     subscribing_fill(b, c);
     b->base.admission.consumer = true;

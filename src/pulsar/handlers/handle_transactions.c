@@ -167,7 +167,7 @@ enum ox_err handle_new_txn(struct session *s, const void *command)
     struct ox_txn_id id = {.most = (int64_t)m->tc_id};
     struct txn_command *c = command_new(s, m->request_id, TYPE(NEW_TXN_RESPONSE), id, true);
     if (c)
-        c->txn.timeout_ms = m->txn_ttl_seconds; // clients send milliseconds, despite the name
+        c->txn.timeout_ms = field_at_least_zero(m->txn_ttl_seconds); // clients send milliseconds, despite the name
     return command_submit(c, OX_TXN_BEGIN);
 }
 

@@ -19,6 +19,12 @@ void login_await(struct session *s);
 
 // ---- the handlers
 
+// The protocol declares times and counters as unsigned, but Java's are signed. Returns 0 for a negative one.
+static inline uint64_t field_at_least_zero(uint64_t value)
+{
+    return value > INT64_MAX ? 0 : value;
+}
+
 // The hot ones: sub is the command's bytes, body what follows the command. Errors: the connection ends.
 enum ox_err handle_send(struct session *s, struct ox_buf sub, struct ox_buf body) OX_CHECKED;
 enum ox_err handle_ack(struct session *s, struct ox_buf sub, struct ox_buf body) OX_CHECKED;

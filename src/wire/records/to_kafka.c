@@ -25,9 +25,10 @@ static struct ox_span span_not_null(struct ox_span s)
     return s.data ? s : span_of_text("");
 }
 
+// Kafka has no timestamps before 1970.
 static int64_t translate_time(const struct translation *t, uint64_t event_ms)
 {
-    return (int64_t)((event_ms ? event_ms : t->entry->published_ms) & INT64_MAX);
+    return (int64_t)event_ms > 0 ? (int64_t)event_ms : (int64_t)(t->entry->published_ms & INT64_MAX);
 }
 
 static struct ox_span translate_key(struct translation *t, const struct ox_batch_message *m)

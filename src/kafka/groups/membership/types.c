@@ -54,10 +54,16 @@ static enum group_phase consumer_phase(const struct group *g)
     return PHASE_STABLE;
 }
 
+// A member still reads a revoked partition until it confirms that it has stopped.
 static struct oxk_member_record_set consumer_assigned(struct ox_arena *arena, const struct member *m)
 {
-    (void)arena;
-    return m->r->assigned;
+    if (!m->r->revoking.n_items)
+        return m->r->assigned;
+    struct oxk_member_record_set held = set_minus(arena, m->r->assigned, m->r->revoking);
+    for (size_t i = 0; i < m->r->revoking.n_items; i++)
+        set_add(arena, &held, m->r->revoking.items[i]);
+    set_sort(&held);
+    return held;
 }
 
 static void consumer_rebalance(struct group *g)
