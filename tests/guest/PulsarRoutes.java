@@ -4,10 +4,11 @@ import java.util.TreeSet;
 import java.util.jar.JarFile;
 import javax.ws.rs.HttpMethod;
 import javax.ws.rs.Path;
+import javax.ws.rs.QueryParam;
 import org.apache.pulsar.broker.PulsarService;
 import org.apache.pulsar.broker.service.ServerCnx;
 
-/** Prints the REST routes of Pulsar's broker as "ROUTE METHOD PATH", and its command handlers as "HANDLER NAME". */
+/** Prints what Pulsar's broker serves, as "ROUTE METHOD PATH", "QUERY NAME METHOD PATH" and "HANDLER NAME". */
 public class PulsarRoutes {
     /** Where the broker mounts the resources of each package. */
     static final Map<String, String> MOUNTS = Map.of("admin.v1", "/admin", "admin.v2", "/admin/v2", "admin.v3",
@@ -43,7 +44,13 @@ public class PulsarRoutes {
                 for (var annotation : method.getAnnotations()) {
                     HttpMethod verb = annotation.annotationType().getAnnotation(HttpMethod.class);
                     if (verb != null) {
-                        lines.add("ROUTE " + verb.value() + " " + path.replaceAll("/+", "/").replaceAll("/$", ""));
+                        String route = verb.value() + " " + path.replaceAll("/+", "/").replaceAll("/$", "");
+                        lines.add("ROUTE " + route);
+                        for (var parameter : method.getParameters()) {
+                            if (parameter.isAnnotationPresent(QueryParam.class)) {
+                                lines.add("QUERY " + parameter.getAnnotation(QueryParam.class).value() + " " + route);
+                            }
+                        }
                     }
                 }
             }

@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from fnmatch import fnmatch
 from pathlib import Path
 
 import jvm
@@ -23,6 +24,10 @@ def test_the_tables_have_every_route_and_command_of_pulsar(peers):
     found = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     listed = {f"{method} {path}" for path, methods in TABLE["routes"].items() for method in methods.split()}
     assert set(re.findall(r"ROUTE (.*)", found)) == listed
+    lacking = [path for group in TABLE["unsupported"] for path in group["paths"]]
+    queries = re.findall(r"QUERY (\S+) \w+ (.*)", found)
+    parameters = {name for name, path in queries if not any(fnmatch(path, pattern) for pattern in lacking)}
+    assert parameters == set(json.loads((SPEC.parent / "tests/structure/fields.json").read_text())["parameters"])
     found = found.replace("LookupTopic", "Lookup").replace("TopicMetadata", "Metadata")
     handled = {re.sub(r"\B([A-Z])", r"_\1", name).upper() for name in re.findall(r"HANDLER Command(.*)", found)}
     known = set(json.loads((SPEC / "pulsar_commands.json").read_text())["commands"])
