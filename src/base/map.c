@@ -18,6 +18,8 @@
 #define HASH_INITIAL_NUM_BUCKETS 4U
 #define HASH_INITIAL_NUM_BUCKETS_LOG2 2U
 
+#define SPREAD_BUCKETS_MAX 16384U
+
 static inline int map_differ(const void *a, const void *b, size_t len)
 {
     uint64_t x, y;
@@ -48,12 +50,21 @@ static inline unsigned map_hash(const void *key, size_t len)
     return (unsigned)(len ? map_mix(map_mix(hash) ^ rest) : hash);
 }
 
+// uthash grows a table only when a chain has ten nodes, and each node on a look-up's way is a cache miss. Large tables
+// keep that rule, because their growth holds up the loop.
+static void map_spread(UT_hash_table *table)
+{
+    if (table->num_items > table->num_buckets && table->num_buckets < SPREAD_BUCKETS_MAX)
+        HASH_EXPAND_BUCKETS(hh, table, 0);
+}
+
 void ox_map_put(struct ox_map *map, struct ox_map_node *node, const void *key, size_t key_len)
 {
     OX_ASSERT(ox_map_find(map, key, key_len) == NULL);
     node->key = key;
     node->key_len = key_len;
     HASH_ADD_KEYPTR(hh, map->head, key, (unsigned)key_len, node);
+    map_spread(node->hh.tbl);
 }
 
 void ox_map_put_str(struct ox_map *map, struct ox_map_node *node, const char *key)
