@@ -5,6 +5,7 @@ compressed, and count what the producers send. production.c has the clients.
 
 Sides:
   oxbow, 0.5.0          this build and that release, on the embedded store
+  threads               this build with tlsIoThreads=1
   kafka                 as it ships, so it does not sync
   bucket, bucket-0.5.0  on PostgreSQL, and a bucket in memory that takes 100 ms for a PUT and 30 ms for a GET
 Parts:
@@ -42,13 +43,21 @@ class Load(NamedTuple):
     light_rate: int  # produces in a second
     rate: str  # the key of its throughput
     cost: str  # and the unit of its CPU time
-    main_most: float  # the target for the main thread's CPU time, as a share of the release's
-    kafka_least: float = 0  # the target for the throughput, as a multiple of Kafka's
+    targets: dict[tuple[str, str, str], dict[str, float]]  # at full load, for the ratio of two sides in one result
 
 
+SMALL_TARGETS = {("oxbow", RELEASE, "main thread"): {"most": 2 / 3}}
+FULL_TARGETS = {
+    ("oxbow", RELEASE, "main thread"): {"most": 0.7},
+    ("oxbow", "kafka", "MB/s"): {"least": 1.75},
+    ("threads", RELEASE, "main thread"): {"most": 0.5},
+    ("threads", "oxbow", "main thread"): {"most": 2 / 3},
+    ("threads", "oxbow", "all threads"): {"most": 1.15},
+}
+PAIRS = [*dict.fromkeys(key[:2] for key in FULL_TARGETS), ("bucket", f"bucket-{RELEASE}")]
 LOADS = {
-    "small": Load("batches of 3 records", 200, 3, 1, 2000, "produces/s", "us/produce", 2 / 3),
-    "full": Load("full batches", 24, 280, 5, 500, "MB/s", "ms/MB", 0.7, 1.75),
+    "small": Load("batches of 3 records", 200, 3, 1, 2000, "produces/s", "us/produce", SMALL_TARGETS),
+    "full": Load("full batches", 24, 280, 5, 500, "MB/s", "ms/MB", FULL_TARGETS),
 }
 
 
@@ -74,14 +83,13 @@ def run(side: Side, load: Load, rate: int, seconds: float, groups: int) -> Resul
 
 
 def report(bench: Bench, what: str, load: Load, medians: Medians, has_targets: bool) -> None:
-    targets = {(RELEASE, "main thread"): {"most": load.main_most}, ("kafka", load.rate): {"least": load.kafka_least}}
     for key in (load.rate, "main thread", "all threads"):
         title = f"{what}: {key}" if key == load.rate else f"{what}: CPU of {key}, {load.cost}"
         sides = {side: results for side, results in medians.items() if key in results}
         alone = set(sides)
-        for ours, theirs in (("oxbow", RELEASE), ("oxbow", "kafka"), ("bucket", f"bucket-{RELEASE}")):
+        for ours, theirs in PAIRS:
             if {ours, theirs} <= sides.keys():
-                target = targets.get((theirs, key), {}) if has_targets else {}
+                target = load.targets.get((ours, theirs, key), {}) if has_targets else {}
                 bench.ratio(title, {ours: sides[ours], theirs: sides[theirs]}, key, **target)
                 alone -= {ours, theirs}
         for side in sorted(alone):

@@ -18,6 +18,7 @@ from certificates import PASSWORD, Authority, openssl
 from confluent_kafka import Producer
 from oxbowd import SMALL, end
 from rawpulsar import Connection
+from records import write
 from tls_broker import ROOT_TOKEN, TlsBroker
 from waiting import wait_for
 
@@ -178,6 +179,25 @@ def test_certificates_reload_without_dropping_clients(own_broker, authority, int
         assert own_broker.stats("t")["publishers"][0]["address"] == address
     expiry = own_broker.metrics()['oxbow_tls_certificate_expiry_timestamp_seconds{endpoint="clients"}']
     assert round((expiry - time.time()) / 86400) == 90
+
+
+def test_io_threads_carry_the_bytes_of_both_protocols(own_broker, new_broker):
+    def read_by_loop():
+        pid = own_broker.process.pid
+        return int(Path(f"/proc/{pid}/task/{pid}/io").read_text().split()[1])
+
+    own_broker.start(*SMALL, "tlsIoThreads=2")
+    values, before = [random.randbytes(200_000) for _ in range(20)], read_by_loop()
+    with own_broker.client() as client:
+        consumer, producer = client.subscribe("t", "s"), client.create_producer("t")
+        for value in values[:10]:
+            producer.send(value)
+        write(own_broker.bootstrap, "t", [{"value": value} for value in values[10:]], **own_broker.kafka_options)
+        assert [consumer.receive(DEADLINE * 1000).data() for _ in values] == values
+        assert read_by_loop() - before < 1_000_000
+        assert own_broker.stop() == 0  # with open connections
+    refused = run("oxbowd", *new_broker.command("tlsIoThreads=2")[1:], "--check-config", status=2)
+    assert "tlsIoThreads needs a TLS port" in refused.stderr
 
 
 def test_unusable_settings_stop_the_start(own_broker, authority, tmp_path):

@@ -114,7 +114,7 @@ void posix_submit(struct ox_loop *loop, struct ox_job *job)
 {
     struct posix_loop *p = posix_of(loop);
     struct posix_lane *lane = &p->lanes[job->lane];
-    lane_start(lane, 1); // unless it has them already
+    lane_start(lane, job->lane == OX_LANE_UPLOAD ? 2 : 1); // unless it has them already
     if (lane->journal && p->journal_jobs++ == 0)
         lane_journal_step(p);
     uv_mutex_lock(&lane->mutex);
@@ -147,6 +147,12 @@ static bool lane_is_journal(int lane)
 void posix_lanes_start(struct posix_loop *p)
 {
     static const int threads[OX_LANES] = {[OX_LANE_JOURNAL] = 1, [OX_LANE_META] = 1, [OX_LANE_POOL] = 2};
+    for (int i = 0; i < OX_LANES; i++)
+        lane_start(&p->lanes[i], threads[i]);
+}
+
+void posix_lanes_init(struct posix_loop *p)
+{
     ox_list_init(&p->done);
     OX_ASSERT(uv_mutex_init(&p->done_mutex) == 0);
     OX_ASSERT(uv_async_init(&p->uv, &p->jobs_done, lanes_finished) == 0);
@@ -157,7 +163,6 @@ void posix_lanes_start(struct posix_loop *p)
         lane->journal = lane_is_journal(i);
         ox_list_init(&lane->jobs);
         OX_ASSERT(uv_mutex_init(&lane->mutex) == 0 && uv_cond_init(&lane->wake) == 0);
-        lane_start(lane, threads[i]);
     }
 }
 

@@ -103,7 +103,7 @@ static void timer_fired(uv_timer_t *timer)
     uv_stop(&p->uv);
 }
 
-struct ox_loop *ox_posix_loop_new(struct ox_log *log)
+struct ox_loop *posix_loop_new_bare(struct ox_log *log)
 {
     struct posix_loop *p = ox_malloc(sizeof(*p));
     ox_loop_init(&p->loop, &posix_body, log);
@@ -112,12 +112,19 @@ struct ox_loop *ox_posix_loop_new(struct ox_log *log)
     p->timer_due_ns = UINT64_MAX;
     ox_list_init(&p->connects);
     ox_list_init(&p->spare);
-    signal(SIGPIPE, SIG_IGN);
-    posix_file_limit(p);
     OX_ASSERT(uv_loop_init(&p->uv) == 0);
     OX_ASSERT(uv_loop_configure(&p->uv, UV_METRICS_IDLE_TIME) == 0);
     OX_ASSERT(uv_timer_init(&p->uv, &p->timer) == 0);
     p->timer.data = p;
+    posix_lanes_init(p);
+    return &p->loop;
+}
+
+struct ox_loop *ox_posix_loop_new(struct ox_log *log)
+{
+    struct posix_loop *p = posix_of(posix_loop_new_bare(log));
+    signal(SIGPIPE, SIG_IGN);
+    posix_file_limit(p);
     posix_lanes_start(p);
     posix_arm_crash(p);
     return &p->loop;
@@ -210,6 +217,7 @@ static void handle_close(uv_handle_t *handle, void *arg)
 void ox_posix_loop_free(struct ox_loop *loop)
 {
     struct posix_loop *p = posix_of(loop);
+    posix_threads_stop(p->threads);
     posix_lanes_stop(p);
     posix_pages_fini(p);
     uv_run(&p->uv, UV_RUN_NOWAIT);
@@ -218,6 +226,7 @@ void ox_posix_loop_free(struct ox_loop *loop)
     uv_run(&p->uv, UV_RUN_DEFAULT);
     OX_ASSERT(uv_loop_close(&p->uv) == 0);
     uv_mutex_destroy(&p->done_mutex);
+    posix_threads_free(p->threads);
     posix_file_fini(p);
     ox_loop_fini(loop);
     ox_free(p->scratch);

@@ -4,6 +4,18 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "io/posix/threads.h"
+
+static bool on_threads; // accepted streams move to an I/O thread
+
+static int threads_toggle(void **state)
+{
+    (void)state;
+    on_threads = !on_threads;
+    return 0;
+}
+#define ON_THREADS(test) cmocka_unit_test_setup_teardown(test, threads_toggle, threads_toggle)
+
 struct peer {
     struct ox_stream *stream; // NULL once closed
     struct ox_loop *loop;
@@ -74,9 +86,16 @@ static void peer_adopt(struct peer *p, struct ox_stream *s)
     s->events = &peer_events;
 }
 
+static struct ox_stream *wrap_nothing(void *ctx, struct ox_stream *give_socket)
+{
+    (void)ctx;
+    return give_socket;
+}
+
 static void server_accept(struct ox_listener *l, struct ox_stream *give_s)
 {
-    peer_adopt(l->owner, give_s);
+    struct ox_offload *threads = on_threads ? ox_posix_threads_start(give_s->loop, 2) : NULL;
+    peer_adopt(l->owner, threads ? threads->move(threads, give_s, wrap_nothing, NULL) : give_s);
 }
 
 struct pair {
@@ -403,6 +422,12 @@ int main(void)
         cmocka_unit_test(test_posix_connect_refused_and_by_name),
         cmocka_unit_test(test_posix_connect_cancel_ends_it),
         cmocka_unit_test(test_posix_stream_may_be_paused_closed_or_aborted_when_asked_for_space),
+        ON_THREADS(test_posix_stream_echoes_megabytes_in_order),
+        ON_THREADS(test_posix_stream_without_space_holds_the_peer_back),
+        ON_THREADS(test_posix_stream_close_delivers_everything_first),
+        ON_THREADS(test_posix_stream_tells_a_paused_owner_that_its_peer_has_ended),
+        ON_THREADS(test_posix_stream_abort_reports_its_error_once),
+        ON_THREADS(test_posix_stream_may_be_paused_closed_or_aborted_when_asked_for_space),
         cmocka_unit_test(test_posix_listener_leaves_descriptors_for_files),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

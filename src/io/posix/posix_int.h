@@ -55,8 +55,9 @@ struct posix_loop {
     int64_t *stalled_ms;       // see ox_posix_count_stalls; may be NULL
     bool stopping;
     struct posix_lane lanes[OX_LANES];
-    bool busy_wait;         // see ox_posix_journal_busy_wait
-    unsigned journal_jobs;  // of all journal lanes, from submission until they have come back
+    struct posix_threads *threads; // or NULL
+    bool busy_wait;                // see ox_posix_journal_busy_wait
+    unsigned journal_jobs;         // of all journal lanes, from submission until they have come back
     uint64_t look_until_ns; // with busy_wait: until then the loop looks for the end of a journal job instead of sleeping
     bool journal_slow;      // the last one has not ended by then
     uv_mutex_t done_mutex;
@@ -84,6 +85,16 @@ static inline enum ox_err posix_err(int status)
     return ox_err_from_errno(-status);
 }
 
+// A loop that has started no thread and has changed nothing in the process.
+struct ox_loop *posix_loop_new_bare(struct ox_log *log);
+// Ends the I/O threads and their streams. `all` may be NULL.
+void posix_threads_stop(struct posix_threads *all);
+// Frees them, once the handles of the main loop are closed. `all` may be NULL.
+void posix_threads_free(struct posix_threads *all);
+
+// Prepares the lanes without threads.
+void posix_lanes_init(struct posix_loop *p);
+// Starts the threads that nearly every program needs.
 void posix_lanes_start(struct posix_loop *p);
 // Runs what is queued, then ends the threads.
 void posix_lanes_stop(struct posix_loop *p);

@@ -1,10 +1,12 @@
 // stream.c - a TCP stream: reads straight into the owner's space, vectored writes at the turn's end, an orderly close.
 #include "io/posix/stream.h"
 
+#include <fcntl.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
+#include <unistd.h>
 
 #include "base/assert.h"
 #include "io/posix/posix_int.h"
@@ -286,24 +288,34 @@ static void stream_abort(struct ox_stream *stream, enum ox_err err)
     posix_stream_kill(stream_of(stream), err);
 }
 
+bool posix_socket_peer_ended(int fd)
+{
+    struct pollfd look = {.fd = fd, .events = POLLRDHUP};
+    return poll(&look, 1, 0) > 0;
+}
+
+size_t posix_socket_kernel_bytes(int fd)
+{
+    int bytes;
+    return ioctl(fd, TIOCOUTQ, &bytes) == 0 ? (size_t)bytes : 0;
+}
+
 static bool stream_peer_ended(struct ox_stream *stream)
 {
     struct posix_stream *s = stream_of(stream);
     uv_os_fd_t fd;
     if (s->state != STREAM_OPEN || uv_fileno((const uv_handle_t *)&s->tcp, &fd) != 0)
         return true;
-    struct pollfd look = {.fd = fd, .events = POLLRDHUP};
-    return poll(&look, 1, 0) > 0;
+    return posix_socket_peer_ended(fd);
 }
 
 static size_t stream_kernel_bytes(struct ox_stream *stream)
 {
     struct posix_stream *s = stream_of(stream);
     uv_os_fd_t fd;
-    int bytes;
-    if (s->state != STREAM_OPEN || uv_fileno((const uv_handle_t *)&s->tcp, &fd) != 0 || ioctl(fd, TIOCOUTQ, &bytes) != 0)
+    if (s->state != STREAM_OPEN || uv_fileno((const uv_handle_t *)&s->tcp, &fd) != 0)
         return 0;
-    return (size_t)bytes;
+    return posix_socket_kernel_bytes(fd);
 }
 
 static void stream_lingered(struct ox_timer *timer)
@@ -384,4 +396,36 @@ void posix_stream_connected(struct posix_stream *s)
     stream_set_peer(s);
     stream_set_local(s);
     ox_turn_end(s->stream.loop, &s->turn);
+}
+
+int posix_stream_detach(struct ox_stream *stream)
+{
+    struct posix_stream *s = stream_of(stream);
+    uv_os_fd_t fd;
+    OX_ASSERT(stream->body == &posix_stream_body);
+    if (s->state != STREAM_OPEN || s->writing || uv_fileno((uv_handle_t *)&s->tcp, &fd) != 0)
+        return -1;
+    if (s->out.bytes)
+        stream_write_early(s);
+    int copy = s->out.bytes ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    if (copy >= posix_of(stream->loop)->accept_fd_end) { // the descriptors from there on are for files
+        close(copy);
+        return -1;
+    }
+    if (copy >= 0) {
+        s->told = true;
+        posix_stream_kill(s, OX_OK);
+    }
+    return copy;
+}
+
+struct ox_stream *posix_stream_adopt(struct ox_loop *loop, int give_fd)
+{
+    struct posix_stream *s = posix_stream_new(loop);
+    ox_turn_end(loop, &s->turn);
+    if (uv_tcp_open(&s->tcp, give_fd) != 0) {
+        close(give_fd);
+        posix_stream_kill(s, OX_E_DISCONNECTED);
+    }
+    return &s->stream;
 }

@@ -39,5 +39,14 @@ struct posix_stream *posix_stream_new(struct ox_loop *loop);
 void posix_stream_connected(struct posix_stream *s);
 // Closes at once; `closed` (if it has not been told) and the end of the memory follow.
 void posix_stream_kill(struct posix_stream *s, enum ox_err err);
+// Ends a stream without an event, and returns a descriptor of its connection. The stream's memory lasts until the next
+// poll. -1: it has unwritten bytes or is closing, or no descriptor is free; nothing has changed.
+int posix_stream_detach(struct ox_stream *stream);
+// A stream for such a descriptor. If that fails, the stream reports `closed`.
+struct ox_stream *posix_stream_adopt(struct ox_loop *loop, int give_fd);
+// As ox_stream_peer_ended, on any thread.
+bool posix_socket_peer_ended(int fd);
+// As ox_stream_kernel_bytes, on any thread.
+size_t posix_socket_kernel_bytes(int fd);
 
 #endif

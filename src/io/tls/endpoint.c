@@ -161,6 +161,7 @@ void tls_unref(struct ox_tls *tls)
     ox_free(tls->recipe.protocols);
     ox_free(tls->recipe.ciphers);
     SSL_CTX_free(tls->context);
+    ox_free(tls->spare_input);
     BIO_meth_free(tls->transport);
     ox_free(tls);
 }

@@ -63,7 +63,8 @@ static void listener_turn(struct ox_turn_hook *hook)
     while (!l->held && !ox_list_empty(&l->ready)) {
         struct tls_stream *s = listener_oldest(&l->ready);
         tls_listener_remove(s);
-        tls_stream_open(s);
+        if (!tls_offload_stream(s))
+            tls_stream_open(s);
         l->listener.accept(&l->listener, &s->stream);
     }
 }

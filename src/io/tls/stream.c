@@ -94,7 +94,10 @@ void tls_stream_end(struct tls_stream *s, enum ox_err err, bool orderly)
 
 void tls_stream_fail(struct tls_stream *s, const char *reason)
 {
-    tls_report(s->tls, s->stream.peer, reason);
+    if (s->tls)
+        tls_report(s->tls, s->stream.peer, reason);
+    else if (!s->front->refusal)
+        s->front->refusal = ox_strdup(reason);
     tls_stream_end(s, OX_E_TLS, true); // an alert may be waiting to tell the peer
 }
 
@@ -103,7 +106,8 @@ void tls_stream_free(struct tls_stream *s)
     ox_turn_end_cancel(s->stream.loop, &s->turn);
     SSL_free(s->ssl);
     SSL_CTX_free(s->context);
-    tls_unref(s->tls);
+    if (s->tls)
+        tls_unref(s->tls);
     ox_outq_fini(&s->out);
     ox_str_fini(&s->flight);
     ox_free(s->in);
@@ -167,7 +171,7 @@ static void stream_flush(struct tls_stream *s)
 
 static bool stream_has_input(const struct tls_stream *s)
 {
-    return s->in_at < s->in_end || SSL_pending(s->ssl) > 0;
+    return s->in_at < s->in_end || s->has_plaintext;
 }
 
 // Fills the owner's space from as many records as fit. What precedes an error is still delivered.
@@ -183,6 +187,7 @@ static void stream_decrypt(struct tls_stream *s, uint8_t *to, size_t room)
             len += got;
         else
             error = SSL_get_error(s->ssl, 0);
+        s->has_plaintext = SSL_pending(s->ssl) > 0;
     }
     bool broken = error != SSL_ERROR_NONE && error != SSL_ERROR_WANT_READ && error != SSL_ERROR_ZERO_RETURN;
     OX_CLEANUP(ox_free_ptr)
@@ -214,6 +219,18 @@ static void stream_deliver(struct tls_stream *s)
     }
 }
 
+// The endpoint's streams take turns with one buffer, which so stays in the processor's cache.
+static void stream_release_input(struct tls_stream *s)
+{
+    if (!s->in || s->in_at < s->in_end)
+        return;
+    if (s->tls && !s->tls->spare_input)
+        s->tls->spare_input = s->in;
+    else
+        ox_free(s->in);
+    s->in = NULL;
+}
+
 static void stream_turn(struct ox_turn_hook *hook)
 {
     struct tls_stream *s = CONTAINER_OF(hook, struct tls_stream, turn);
@@ -224,10 +241,7 @@ static void stream_turn(struct ox_turn_hook *hook)
     }
     stream_deliver(s);
     stream_flush(s);
-    if (s->in_at == s->in_end) {
-        ox_free(s->in);
-        s->in = NULL;
-    }
+    stream_release_input(s);
     if (!s->ending && !s->paused && s->inner_paused) {
         s->inner_paused = false;
         ox_stream_resume(s->inner);
@@ -243,6 +257,10 @@ static void inner_space(struct ox_stream *inner, uint8_t **ret_data, size_t *ret
     s->inner_paused = s->paused || (s->open && (s->peer_closed || stream_has_input(s)));
     if (s->inner_paused)
         return;
+    if (!s->in && s->tls) {
+        s->in = s->tls->spare_input;
+        s->tls->spare_input = NULL;
+    }
     if (!s->in)
         s->in = ox_malloc_raw(READ_BYTES);
     *ret_data = s->in;
@@ -256,10 +274,12 @@ static void inner_filled(struct ox_stream *inner, size_t n)
     struct tls_stream *s = inner->owner;
     s->in_at = 0;
     s->in_end = n;
-    if (s->open)
+    if (s->open) {
         stream_deliver(s);
-    else
+        stream_release_input(s);
+    } else {
         tls_handshake_received(s);
+    }
     if (s->paused && !s->ending) {
         s->inner_paused = true;
         ox_stream_pause(inner);
@@ -340,15 +360,21 @@ static size_t stream_kernel_bytes(struct ox_stream *stream)
     return s->ending ? 0 : ox_stream_kernel_bytes(s->inner);
 }
 
-struct tls_stream *tls_stream_new(struct ox_tls *tls)
+struct tls_stream *tls_stream_new_bare(struct ox_loop *loop)
 {
     static const struct ox_stream_body body = {stream_write, stream_pause,      stream_resume,      stream_close,
                                                stream_abort, stream_peer_ended, stream_kernel_bytes};
     struct tls_stream *s = ox_malloc(sizeof *s);
-    ox_stream_init(&s->stream, &body, tls->net.loop);
+    ox_stream_init(&s->stream, &body, loop);
     s->stream.secure = true;
     s->turn.run = stream_turn;
     ox_list_init(&s->caller);
+    return s;
+}
+
+struct tls_stream *tls_stream_new(struct ox_tls *tls)
+{
+    struct tls_stream *s = tls_stream_new_bare(tls->net.loop);
     s->tls = tls;
     tls->refs++;
     s->context = tls->context;
@@ -371,6 +397,7 @@ void tls_stream_attach(struct tls_stream *s, struct ox_stream *give_inner)
 void tls_stream_open(struct tls_stream *s)
 {
     s->open = true;
+    s->has_plaintext = SSL_pending(s->ssl) > 0;
     stream_resume(&s->stream);
 }
 

@@ -48,11 +48,13 @@ const char *tls_error_take(void);
 struct ox_tls {
     struct ox_net net;
     struct ox_net *inner;
+    struct ox_offload *threads; // or NULL
     unsigned reloads;
     size_t refs; // the creator, listeners, streams and a running reload
     struct tls_recipe recipe;
     SSL_CTX *context;
     BIO_METHOD *transport;
+    uint8_t *spare_input; // or NULL: the `in` of the next stream that reads
 
     uint64_t refresh_ns;
     struct ox_timer refresh;
@@ -76,16 +78,18 @@ void tls_report(struct ox_tls *tls, const char *peer, const char *reason);
 
 struct tls_stream {
     struct ox_stream stream;
-    struct ox_tls *tls;
-    struct ox_stream *inner; // NULL before it has connected and after it has closed
+    struct ox_tls *tls;       // NULL on an I/O thread
+    struct tls_stream *front; // there instead: see offload.c
+    struct ox_stream *inner;  // NULL before it has connected and after it has closed
     SSL *ssl;
-    bool open;         // it has been handed to its owner
-    bool ending;       // `inner` has been closed or aborted
-    bool paused;       // the owner does not read, or the handshake needs no bytes now
-    bool inner_paused; // the socket is not being read
-    bool peer_closed;  // close_notify has arrived
-    enum ox_err err;   // why it ends
-    uint8_t *in;       // received ciphertext; OpenSSL has yet to take the bytes from in_at to in_end
+    bool open;          // it has been handed to its owner
+    bool ending;        // `inner` has been closed or aborted
+    bool paused;        // the owner does not read, or the handshake needs no bytes now
+    bool inner_paused;  // the socket is not being read
+    bool has_plaintext; // OpenSSL holds the rest of a record; asking it would be several cache misses
+    bool peer_closed;   // close_notify has arrived
+    enum ox_err err;    // why it ends
+    uint8_t *in;        // received ciphertext; OpenSSL has yet to take the bytes from in_at to in_end
     size_t in_at, in_end;
     struct ox_outq out;    // plaintext
     struct ox_slab *batch; // collects records for one write to the socket; NULL except while encrypting
@@ -96,7 +100,7 @@ struct tls_stream {
     struct ox_job job;
     SSL_CTX *context;     // the endpoint's when the connection began
     struct ox_str flight; // what the job wants to send
-    char *refusal;        // why the job failed, or NULL
+    char *refusal;        // why the job or the I/O thread failed, or NULL
     size_t handshake_bytes;
     struct ox_timer deadline;
     struct tls_listener *listener; // of a server, until the stream is open or ending
@@ -111,6 +115,8 @@ struct tls_stream {
 BIO_METHOD *tls_transport_new(void);
 // A stream without a socket.
 struct tls_stream *tls_stream_new(struct ox_tls *tls);
+// The same without an endpoint.
+struct tls_stream *tls_stream_new_bare(struct ox_loop *loop);
 // Takes over the socket.
 void tls_stream_attach(struct tls_stream *s, struct ox_stream *give_inner);
 // Starts delivering data from the end of this loop iteration.
@@ -134,6 +140,11 @@ void tls_handshake_closed(struct tls_stream *s);
 char *tls_failure_dup(const struct tls_stream *s);
 // The endpoint's ox_net_connect.
 void tls_connect(struct ox_net *net, struct ox_op *op, const char *host, uint16_t port, struct ox_stream **ret);
+
+// ---- offload.c
+
+// Instead of tls_stream_open: moves the stream to an I/O thread. False if it stays on the loop.
+bool tls_offload_stream(struct tls_stream *s);
 
 // ---- subject.c
 

@@ -2,6 +2,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "io/posix/threads.h"
+#include "io/tls/offload.h"
 #include "oxbowd/config/auth.h"
 #include "oxbowd/network/network.h"
 
@@ -57,6 +59,9 @@ static bool open_servers(struct network *n, struct ox_str *why)
     const struct ox_config *c = n->config;
     struct ox_tls_config config = server_config(c);
     bool binary = c->brokerServicePortTls >= 0 || kafka_has_listener(n, true);
+    if (!binary && c->tlsIoThreads > 0)
+        return endpoint_refuse(why,
+                               "tlsIoThreads needs a TLS port for Pulsar or Kafka clients; add one, or set it to 0");
     if (!binary && !network_has_https(c))
         return !(c->tlsEnabled || c->tlsEnabledWithKeyStore || config.require_certificate) ||
                endpoint_refuse(why,
@@ -71,6 +76,8 @@ static bool open_servers(struct network *n, struct ox_str *why)
                                "tlsRequireTrustedClientCertOnConnect needs tlsTrustCertsFilePath or tlsTrustStore");
     if (binary && !endpoint_open(n, "clients", &config, why, &n->binary))
         return false;
+    if (c->tlsIoThreads > 0)
+        ox_tls_offload(n->binary, ox_posix_threads_start(n->net->loop, (size_t)c->tlsIoThreads));
     if (*c->webServiceTlsProtocols)
         config.protocols = c->webServiceTlsProtocols;
     if (*c->webServiceTlsCiphers)

@@ -1,0 +1,152 @@
+// threads.c - the life of the threads, their mailboxes, and the move of a socket.
+#include "io/posix/stream.h"
+#include "io/posix/threads_int.h"
+
+struct posix_threads {
+    struct ox_offload offload;
+    bool is_stopped;
+    size_t count;
+    struct io_thread items[];
+};
+
+// ---- mailboxes
+
+void mailbox_post(struct mailbox *box, struct message m)
+{
+    *OX_APPEND(box->posted.items, box->posted.count, box->posted.cap) = m;
+    ox_turn_end(box->from, &box->turn);
+}
+
+static void mailbox_send(struct ox_turn_hook *hook)
+{
+    struct mailbox *box = CONTAINER_OF(hook, struct mailbox, turn);
+    uv_mutex_lock(&box->mutex);
+    bool is_first = box->sent.count == 0;
+    for (size_t i = 0; i < box->posted.count; i++)
+        *OX_APPEND(box->sent.items, box->sent.count, box->sent.cap) = box->posted.items[i];
+    uv_mutex_unlock(&box->mutex);
+    box->posted.count = 0;
+    if (is_first)
+        uv_async_send(&box->wake);
+}
+
+static void mailbox_receive(uv_async_t *wake)
+{
+    struct mailbox *box = CONTAINER_OF(wake, struct mailbox, wake);
+    struct messages empty = {box->taken.items, 0, box->taken.cap};
+    uv_mutex_lock(&box->mutex);
+    box->taken = box->sent;
+    box->sent = empty;
+    uv_mutex_unlock(&box->mutex);
+    for (size_t i = 0; i < box->taken.count; i++)
+        box->taken.items[i].run(&box->taken.items[i]);
+}
+
+static void mailbox_init(struct mailbox *box, struct ox_loop *from, struct ox_loop *to)
+{
+    *box = (struct mailbox){.from = from, .turn.run = mailbox_send};
+    OX_ASSERT(uv_mutex_init(&box->mutex) == 0 && uv_async_init(&posix_of(to)->uv, &box->wake, mailbox_receive) == 0);
+}
+
+static void mailbox_fini(struct mailbox *box)
+{
+    uv_mutex_destroy(&box->mutex);
+    ox_free(box->posted.items);
+    ox_free(box->sent.items);
+    ox_free(box->taken.items);
+}
+
+// ---- threads
+
+static void thread_run(void *arg)
+{
+    struct io_thread *t = arg;
+    void *stack = posix_crash_stack_new();
+    ox_posix_run(t->loop);
+    posix_crash_stack_free(stack);
+}
+
+static void thread_leave(const struct message *m)
+{
+    ox_posix_stop(m->connection->thread->loop);
+}
+
+// The main loop does not run any more, so this carries its messages itself.
+static void thread_end_streams(struct io_thread *t)
+{
+    OX_LIST_EACH_OF(&t->proxies, struct proxy, link, p)
+        ox_stream_abort(&p->stream, OX_E_SHUTDOWN);
+    while (!ox_list_empty(&t->proxies)) {
+        mailbox_send(&t->down.turn);
+        uv_sleep(1);
+        mailbox_receive(&t->up.wake);
+        OX_LIST_EACH_OF(&t->proxies, struct connection, proxy.link, c)
+            if (c->proxy.is_remote_closed)
+                proxy_finish(c);
+    }
+}
+
+static void thread_stop(struct io_thread *t)
+{
+    struct connection none = {.thread = t};
+    thread_end_streams(t);
+    mailbox_post(&t->down, (struct message){.run = thread_leave, .connection = &none});
+    ox_turn_end_cancel(t->down.from, &t->down.turn);
+    mailbox_send(&t->down.turn);
+    uv_thread_join(&t->thread);
+    ox_posix_loop_free(t->loop);
+    if (t->input)
+        ox_slab_unref(t->input);
+}
+
+static struct ox_stream *threads_move(struct ox_offload *o, struct ox_stream *give_socket, ox_offload_wrap_fn wrap, void *ctx)
+{
+    struct posix_threads *all = CONTAINER_OF(o, struct posix_threads, offload);
+    int fd = all->is_stopped ? -1 : posix_stream_detach(give_socket);
+    if (fd < 0)
+        return NULL;
+    struct connection *c = ox_malloc(sizeof *c);
+    *c = (struct connection){.thread = all->items, .wrap = wrap, .ctx = ctx, .fd = fd};
+    for (size_t i = 1; i < all->count; i++)
+        if (all->items[i].proxies.count < c->thread->proxies.count)
+            c->thread = &all->items[i];
+    proxy_init(c, give_socket);
+    mailbox_post(&c->thread->down, (struct message){.run = remote_open, .connection = c});
+    return &c->proxy.stream;
+}
+
+struct ox_offload *ox_posix_threads_start(struct ox_loop *loop, size_t count)
+{
+    OX_ASSERT(count > 0);
+    if (posix_of(loop)->threads)
+        return &posix_of(loop)->threads->offload;
+    struct posix_threads *all = posix_of(loop)->threads = ox_malloc(sizeof *all + count * sizeof *all->items);
+    all->offload.move = threads_move;
+    all->count = count;
+    for (struct io_thread *t = all->items; t < all->items + count; t++) {
+        t->loop = posix_loop_new_bare(NULL);
+        ox_list_init(&t->proxies);
+        mailbox_init(&t->down, loop, t->loop);
+        mailbox_init(&t->up, t->loop, loop);
+        OX_ASSERT(uv_thread_create(&t->thread, thread_run, t) == 0);
+    }
+    return &all->offload;
+}
+
+void posix_threads_stop(struct posix_threads *all)
+{
+    if (!all)
+        return;
+    all->is_stopped = true;
+    for (size_t i = 0; i < all->count; i++)
+        thread_stop(&all->items[i]);
+}
+
+void posix_threads_free(struct posix_threads *all)
+{
+    for (size_t i = 0; all && i < all->count; i++) {
+        mailbox_fini(&all->items[i].down);
+        mailbox_fini(&all->items[i].up);
+    }
+    ox_free(all);
+}
