@@ -1,6 +1,6 @@
 # A topic's log as a Kafka partition. A module of its own, because a broker needs it even without the Kafka front end.
 ox_module(NAME kafka/log LEVEL 6 USES base io wire wire/records mledger broker
-    FOLDERS rules .
+    FOLDERS rules validation .
     PACKAGES jansson
     TEST_SOURCES ../../broker/fixture.c
     TEST_USES sim sim/place)

@@ -149,6 +149,27 @@ static void test_reads_ahead_count_with_the_memory_that_they_hold(void **state)
     world_fini(&w);
 }
 
+// Some batches have a timestamp that the topic refuses. Others expand too far for the job that they start in.
+static void test_a_burst_of_compressed_batches_is_validated_off_the_loop_in_order(void **state)
+{
+    (void)state;
+    enum { BURST = 1000 };
+    struct world w;
+    struct ox_partition_append *appends = ox_calloc(BURST, sizeof *appends);
+    world_init(&w, NATIVE SET("message.timestamp.before.max.ms", "60000"));
+    for (int i = 0; i < BURST; i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *spec = ox_asprintf("k=%0*d%s", i % 100 == 99 ? 500 * i : 100, i, i % 7 == 6 && i > 200 ? "@1" : "");
+        appends[i].batch = batch_of(&w.rig, &(struct sender){.id = -1, .attributes = (uint16_t)(1 + i % 4)}, spec);
+        world_send(&w, &appends[i]);
+    }
+    assert_in_range(w.rig.shard.turn_decoded, 1, 16384);
+    for (int i = 0, stored = 0; i < BURST; i++)
+        assert_int_equal(world_wait(&w, &appends[i]), i % 7 == 6 && i > 200 ? -OX_KREFUSAL_TIMESTAMP : stored++);
+    ox_free(appends);
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -156,6 +177,7 @@ int main(void)
         cmocka_unit_test(test_a_consumer_that_leaves_during_a_conversion_loses_nothing),
         cmocka_unit_test(test_compressed_pulsar_batches_are_read_and_found_by_time),
         cmocka_unit_test(test_reads_ahead_count_with_the_memory_that_they_hold),
+        cmocka_unit_test(test_a_burst_of_compressed_batches_is_validated_off_the_loop_in_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,7 @@
 #include "kafka/log/partition_int.h"
 #include "kafka/log/rules/ignored.h"
 #include "kafka/log/rules/stored.h"
+#include "kafka/log/validation/validation.h"
 #include "mledger/checkpoint.h"
 #include "mledger/format/txn_open.h"
 
@@ -24,11 +25,6 @@ static struct partition *partition_of_topic(const struct ox_topic *t)
 struct partition_feature *partition_feature_of(const struct ox_shard *sh)
 {
     return ox_topic_hooks_ctx(sh, &hooks);
-}
-
-struct ox_inflater *partition_inflater(const struct partition *p)
-{
-    return &partition_feature_of(p->pub.topic->shard)->inflater;
 }
 
 void partition_publish(struct partition *p)
@@ -391,6 +387,7 @@ void partition_feature_init(struct ox_shard *sh)
 {
     struct partition_feature *f = ox_malloc(sizeof *f);
     f->shard = sh;
+    f->validator = ox_validator_new(sh);
     late_loads_init(f);
     ox_topic_hooks_add(sh, &hooks, f);
 }
@@ -399,7 +396,7 @@ void partition_feature_fini(struct ox_shard *sh)
 {
     struct partition_feature *f = partition_feature_of(sh);
     late_loads_fini(f);
-    ox_inflater_fini(&f->inflater);
+    ox_validator_free(f->validator);
     ox_pool_fini(&f->writes);
     ox_free(f);
 }

@@ -22,7 +22,7 @@ struct bookmark {
 // What the partitions of a shard share.
 struct partition_feature {
     struct ox_shard *shard;
-    struct ox_inflater inflater;
+    struct ox_validator *validator;
     struct ox_pool writes;
     struct ox_map unloaded; // the queue of partition_load_later
     struct ox_timer pause;
@@ -168,8 +168,6 @@ void partition_feature_init(struct ox_shard *sh);
 void partition_feature_fini(struct ox_shard *sh);
 // The shard's shared state.
 struct partition_feature *partition_feature_of(const struct ox_shard *sh);
-// The inflater that the partitions of a shard share on the loop thread.
-struct ox_inflater *partition_inflater(const struct partition *p);
 // Brings the public offsets up to date with the state, and tells the watches.
 void partition_publish(struct partition *p);
 // What follows from the configs and the topic's policies.

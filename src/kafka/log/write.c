@@ -2,10 +2,10 @@
 //
 // The state holds acknowledged entries only. A batch is checked against its producer's newest batch in flight, if there
 // is one, so that a pipeline of batches shares one sync. A failed append closes the topic, so nothing is ever undone.
-#include "broker/core/decoding.h"
 #include "broker/core/guard.h"
 #include "broker/producer/append.h"
 #include "kafka/log/partition_int.h"
+#include "kafka/log/validation/validation.h"
 #include "mledger/format/txn_open.h"
 #include "mledger/history.h"
 
@@ -24,9 +24,7 @@ struct write {
     enum write_stage stage;
     bool overtaken; // a marker of its producer was written after the coordinator had been asked
     struct ox_kbatch batch;
-    struct ox_buf rewritten; // replaces the caller's bytes unless it is empty
-    struct ox_krules rules;
-    struct ox_decoding check;
+    struct ox_validation check;
     struct ox_partition_producer after; // its producer once it is stored
     int64_t gap, sent_ms;
     struct ox_list repeats; // that came while it was in flight
@@ -40,7 +38,7 @@ static void write_finish(struct write *w, enum ox_err err)
 {
     struct ox_topic *t = w->partition->pub.topic;
     ox_op_finish(&w->caller->op, err);
-    ox_buf_unref(&w->rewritten);
+    ox_buf_unref(&w->check.rewritten);
     ox_pool_free(&partition_feature_of(t->shard)->writes, w);
     ox_topic_put(t);
 }
@@ -74,29 +72,13 @@ static struct ox_krules write_rules(const struct partition *p)
                               .keyed = c->compacts};
 }
 
-static bool check_records(struct ox_decoding *d, size_t *budget)
-{
-    struct write *w = CONTAINER_OF(d, struct write, check);
-    struct ox_partition_append *a = w->caller;
-    int codec = w->batch.attributes & OX_KBATCH_CODEC;
-    bool recompresses = w->rules.codec >= 0 && w->rules.codec != codec;
-    if ((recompresses && d->on_loop) || (codec && a->batch.len > *budget / 2))
-        return false;
-    OX_CLEANUP(ox_inflater_fini)
-    struct ox_inflater own = {0};
-    struct ox_inflater *z = d->on_loop ? partition_inflater(w->partition) : &own;
-    w->rules.plain_bytes_max = OX_MIN(*budget, OX_KBATCH_PLAIN_BYTES_MAX);
-    a->verdict = ox_kbatch_check(&w->batch, &w->rules, z, a->errors, &w->rewritten);
-    if (codec)
-        *budget -= a->verdict.code ? w->rules.plain_bytes_max : z->plain.len;
-    return a->verdict.code != OX_KREFUSAL_TOO_LARGE || w->rules.plain_bytes_max == OX_KBATCH_PLAIN_BYTES_MAX;
-}
-
 static void check_done(struct ox_op *op)
 {
     struct write *w = CONTAINER_OF(op, struct write, check.op);
     if (op->err)
         ox_topic_fail(w->partition->pub.topic, op->err);
+    else
+        w->caller->verdict = w->check.verdict;
     w->stage = WRITE_CHECKED;
     writes_pump(w->partition);
 }
@@ -106,14 +88,17 @@ static void write_check(struct write *w)
     struct ox_partition_append *a = w->caller;
     bool produced = a->origin == OX_FROM_PRODUCER;
     w->stage = WRITE_CHECKED;
-    w->rules = write_rules(w->partition);
-    size_t bytes_max = produced ? w->rules.bytes_max : w->partition->pub.topic->shard->config.message_bytes_max;
+    w->check.rules = write_rules(w->partition);
+    size_t bytes_max = produced ? w->check.rules.bytes_max : w->partition->pub.topic->shard->config.message_bytes_max;
     a->verdict = ox_kbatch_check_frame(ox_span_of_buf(a->batch), bytes_max, &w->batch);
     if (a->verdict.code || !produced)
         return;
-    w->check.run = check_records;
+    w->check.batch = &w->batch;
+    w->check.errors = a->errors;
     ox_op_init(&w->check.op, partition_loop(w->partition), check_done, "partition.check");
-    if (!ox_decode(w->partition->pub.topic->shard, &w->check))
+    if (ox_validate(partition_feature_of(w->partition->pub.topic->shard)->validator, &w->check))
+        a->verdict = w->check.verdict;
+    else
         w->stage = WRITE_CHECKING;
 }
 
@@ -209,7 +194,7 @@ static void write_send(struct write *w)
     ox_list_remove(&p->writes.waiting, &w->link);
     ox_list_push_back(&p->writes.sent, &w->link);
 
-    struct ox_buf bytes = w->rewritten.len ? w->rewritten : w->caller->batch;
+    struct ox_buf bytes = w->check.rewritten.len ? w->check.rewritten : w->caller->batch;
     struct ox_ml_append *entry = &w->append.entry;
     entry->messages = (uint32_t)b->last_offset_delta + 1;
     w->sent_ms = partition_stamp_ms(p);
@@ -361,7 +346,7 @@ static enum ox_err write_refused_by(const struct write *w)
         return OX_OK; // an open transaction would hold consumers back, also in other partitions
     if (w->batch.attributes & OX_KBATCH_CONTROL)
         return err == OX_E_PRODUCER_BUSY || err == OX_E_QUOTA_HOLD || err == OX_E_QUOTA_EXCEPTION ? OX_OK : err;
-    if (!err && !ox_topic_append_fits(t, w->rewritten.len ? w->rewritten.len : w->caller->batch.len))
+    if (!err && !ox_topic_append_fits(t, w->check.rewritten.len ? w->check.rewritten.len : w->caller->batch.len))
         return OX_E_TOO_BIG;
     return !err && t->policies.encryption_required ? OX_E_ENCRYPTION_REQUIRED : err;
 }
@@ -410,8 +395,8 @@ static void write_advance(struct write *w)
         write_refuse_read_only(w);
         return;
     }
-    if (w->rewritten.len)
-        OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(w->rewritten), &w->batch) == OX_OK);
+    if (w->check.rewritten.len)
+        OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(w->check.rewritten), &w->batch) == OX_OK);
     enum ox_err err = write_refused_by(w);
     bool may_repeat = w->caller->origin == OX_FROM_PRODUCER && !w->caller->verdict.code && w->batch.producer_id >= 0;
     if (err && may_repeat && partition_is_open(w->partition) && write_join_original(w))
