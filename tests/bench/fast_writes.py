@@ -4,6 +4,7 @@ Sides:
   oxbow      PostgreSQL with a synchronous standby, and a bucket that takes 100 ms for a PUT and 30 ms for a GET
   kafka      three copies, and min.insync.replicas=2
   off        like oxbow, without fast writes
+  0.5.0      only on request: like oxbow, with that release
   upgraded   only on request: like oxbow, but on the newest PostgreSQL, and upgraded from release 0.4.0 under load
 Parts:
   compare    the sides take turns at the cases below
@@ -53,6 +54,7 @@ from buckets import CACHE, DELAYS  # noqa: E402
 from committers import HeartbeatWaits, commit_each  # noqa: E402
 from confluent_kafka.admin import NewTopic  # noqa: E402
 from kafka_as_shipped import start_kafka_cluster  # noqa: E402
+from link import Link  # noqa: E402
 from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
@@ -96,7 +98,7 @@ CASES = {
     "latency": Case("1,000 records/s", "wide", "stream 1000 1", (Figure("p50", most=2), Figure("p99", most=2))),
     "pulsar-send": Case("Pulsar's synchronous send", "sent", "pulsar-send", (Figure("p50"),)),
     "pulsar-ack": Case("Pulsar's acknowledgement with a receipt", "acknowledged", "pulsar-ack", (Figure("p50"),)),
-    "1": Case("records to 1 partition", "narrow", "stream 0 1", (Figure("rate", least=1),)),
+    "1": Case("records to 1 partition", "narrow", "stream 0 1", (Figure("rate", least=1.1),)),
     "16": Case("records to 16 partitions", "wide", "stream 0 1", (Figure("rate", least=1), Figure("p99"))),
 }
 SMALL_REQUESTS = Case("small requests", "narrow", "stream 0 2 batch.size=2200 linger.ms=0 buffer.memory=100000")
@@ -250,7 +252,7 @@ def start_aged(stack: contextlib.ExitStack, peers: Peers, settings: list[str]) -
 
 
 @contextlib.contextmanager
-def clusters(names: list[str], *settings: str, aged: bool = False) -> Iterator[list[Cluster]]:
+def clusters(names: list[str], *settings: str, aged: bool = False, delay: float = 0) -> Iterator[list[Cluster]]:
     """The sides oxbow and off have a bucket each, and a schema each in the same PostgreSQL."""
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="oxbow-fast-writes-", dir=SCRATCH)))
@@ -272,11 +274,15 @@ def clusters(names: list[str], *settings: str, aged: bool = False) -> Iterator[l
                 return start_aged(stack, peers, changed)
             bucket = stack.enter_context(MemoryBucket(DELAYS))
             pair = start_pair(NEWEST if name == "upgraded" else None)
-            stores = f"metadataStoreUrl={pair[0].url(pair[1], schema=name)}", f"storageUrl={bucket.uri}"
+            url = pair[0].url(pair[1], schema="released" if name == "0.5.0" else name)
+            if delay:
+                link = stack.enter_context(Link(pair[0].port))
+                link.delay, url = delay, url.replace(pair[0].address, link.address)
+            stores = f"metadataStoreUrl={url}", f"storageUrl={bucket.uri}"
             brokers = stack.enter_context(Brokers(folder / name, *stores, *changed))
             stack.callback(print_warnings, brokers)
-            if name == "upgraded":
-                brokers.new_member = type("Released", (Member,), {"build": release_build("22623385")})
+            if release := {"upgraded": "0.4.0", "0.5.0": "0.5.0"}.get(name):
+                brokers.new_member = type("Released", (Member,), {"build": release_build(release)})
             brokers.start(3)
             return OxbowCluster(name, brokers, bucket, pair)
 
@@ -348,7 +354,7 @@ def compare(bench: Bench, clients: Clients) -> None:
         return {f"{name}/{key}": value for name, results in got.items() for key, value in results.items()}
 
     announce("The topics", configs := AGED_CONFIGS if args.aged else {})
-    with clusters(args.sides, *args.set, aged=args.aged) as sides:
+    with clusters(args.sides, *args.set, aged=args.aged, delay=args.database_ms / 1000) as sides:
         for side in sides:
             side.create_topics(configs)
             if side.name == "upgraded":
@@ -408,11 +414,12 @@ def main() -> None:
     parts, sides = {"compare": compare, "sustained": sustained, "commits": commits}, ["oxbow", "kafka", "off"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
-    parser.add_argument("--sides", nargs="+", choices=[*sides, "upgraded"], default=sides)
+    parser.add_argument("--sides", nargs="+", choices=[*sides, "0.5.0", "upgraded"], default=sides)
     parser.add_argument("--cases", nargs="+", choices=CASES, default=list(CASES))
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=2, help=f"of one case; {LOOP_SECONDS_MAX} at most for a loop")
     parser.add_argument("--aged", action="store_true", help="compare with an old cluster, as described above")
+    parser.add_argument("--database-ms", type=float, default=0, help="added to each round trip of a new cluster")
     parser.add_argument("--warmup", type=float, default=120, help="seconds of load for Kafka's JIT compilers")
     parser.add_argument("--client-warmup", type=float, default=15, help="the same for the clients', against Oxbow")
     parser.add_argument("--wait", action="store_true", help="wait for Enter between the warm-up and the rounds")

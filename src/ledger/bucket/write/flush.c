@@ -271,6 +271,7 @@ void bp_journal_notify(struct bp_writer *w, uint32_t record_bytes)
         ox_list_push_back(&j->unanswered, &w->unanswered);
     if (fills || !ox_timer_started(&j->flush))
         bp_flush_schedule(j);
+    bp_gather_arrived(&j->gather);
     if (j->writes_rows)
         bp_phases_wake(j);
 }

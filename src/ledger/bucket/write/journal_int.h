@@ -3,6 +3,7 @@
 #define LEDGER_BUCKET_WRITE_JOURNAL_INT_H
 
 #include "ledger/bucket/core/lease.h"
+#include "ledger/bucket/write/gather.h"
 #include "ledger/bucket/write/share.h"
 
 #define BP_SEALED_WHY "another broker has sealed it, because this one had lost its metadata session or did not commit"
@@ -61,6 +62,7 @@ struct bp_journal {
     struct ox_list unanswered; // struct bp_writer with pending appends
     struct bp_shares staged;   // the entries of the next object that are in rows
     uint32_t needed;           // the last object of any row that may be stored
+    struct bp_gather gather;
 
     // pending.c: the committed rows of each object after the head, by its number modulo the size
     struct bp_pending {
@@ -135,8 +137,8 @@ struct bp_row {
 
 // Builds the next row from about `room` bytes of pending appends. Returns false if none can go into a row now.
 bool bp_row_build(struct bp_row *row, struct bp_journal *j, uint64_t room);
-// Acknowledges the appends of a committed row, unless their writer has stopped.
-void bp_row_acknowledge(const struct bp_row *row, struct bp_place *p);
+// Acknowledges the appends of a committed row, unless their writer has stopped. Returns their number.
+uint32_t bp_row_acknowledge(const struct bp_row *row, struct bp_place *p);
 // Frees the row's contents, and keeps its number.
 void bp_row_clear(struct bp_row *row);
 

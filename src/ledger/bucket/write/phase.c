@@ -35,6 +35,7 @@ struct bp_phases {
     struct ox_token_bucket budget;
     uint64_t budget_per_s, throttled_until_ns;
     struct bp_row row;
+    uint64_t sent_ns; // of that row
     struct ox_rows_call append, trim;
     uint32_t trimmed; // no row of the objects up to this one is left, once `trim` has succeeded
 };
@@ -215,7 +216,8 @@ static ox_step phase_appended(struct ox_seq *s)
     bp_pending_add(f->journal, &f->row);
     p->fast->rows++;
     p->fast->row_bytes += f->row.value.len;
-    bp_row_acknowledge(&f->row, p);
+    uint64_t now_ns = ox_now_ns(s->loop);
+    bp_gather_answered(&f->journal->gather, bp_row_acknowledge(&f->row, p), now_ns - f->sent_ns, now_ns);
     bp_row_clear(&f->row);
     return OX_SLEEP(s, 0, phase_write); // the answers leave first
 }
@@ -230,6 +232,7 @@ static ox_step phase_append(struct ox_seq *s)
                                       .value = f->row.value,
                                       .fence = f->journal->paths[BP_PATH_WRITER],
                                       .fence_version = f->fence.stat.version};
+    f->sent_ns = ox_now_ns(s->loop);
     ox_seq_bind(s, &f->append.op, "bucket.rows.append");
     ox_meta_rows(f->job.place->meta, &f->append);
     return OX_WAIT(s, phase_appended);
@@ -273,6 +276,9 @@ static ox_step phase_write(struct ox_seq *s)
     if (ox_list_empty(&j->unanswered))
         return OX_SLEEP(s, TICK_NS, phase_write);
     uint64_t wait_ns = f->is_stalled || !phase_may_acknowledge(f) ? TICK_NS : phase_throttle_ns(f);
+    uint64_t gather_ns = wait_ns > 0 ? 0 : bp_gather_wait_ns(&j->gather, j->waiting_bytes, ox_now_ns(s->loop));
+    if (gather_ns > 0)
+        return OX_SLEEP(s, gather_ns, phase_write);
     if (wait_ns > 0 || !bp_row_build(&f->row, j, OX_MIN(f->budget_per_s / ROWS_PER_S_MIN, (uint64_t)ROW_BYTES))) {
         bp_flush_urge(j, BP_PACE_USUAL);
         return OX_SLEEP(s, wait_ns > 0 ? wait_ns : TICK_NS, phase_write);

@@ -116,13 +116,16 @@ bool bp_row_build(struct bp_row *row, struct bp_journal *j, uint64_t room)
     return true;
 }
 
-void bp_row_acknowledge(const struct bp_row *row, struct bp_place *p)
+uint32_t bp_row_acknowledge(const struct bp_row *row, struct bp_place *p)
 {
+    uint32_t count = 0;
     for (const struct bp_share *share = row->shares.items; share < row->shares.items + row->shares.count; share++) {
         struct bp_writer *w = bp_writer_find(p, share->section.ledger.nonce);
         if (w)
-            p->fast->entries_by_rows += bp_writer_acknowledge(w, &share->section.extent);
+            count += bp_writer_acknowledge(w, &share->section.extent);
     }
+    p->fast->entries_by_rows += count;
+    return count;
 }
 
 void bp_row_clear(struct bp_row *row)
