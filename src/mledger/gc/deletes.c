@@ -1,6 +1,7 @@
 // deletes.c - intents: written when a place can't be reached, done when it can.
 #include "mledger/gc/deletes.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/encoding/crc32c.h"
@@ -13,6 +14,7 @@
 #include "mledger/places.h"
 
 #define RETRY_FAILURES_MAX 16 // failed deletes that end a retry: the place is probably down
+#define RETRY_MISSES_MIN 16U  // intents that are gone, before a retry lists them again
 #define INTENT_OWNER "owner." // before the keys of custom metadata
 
 bool ml_place_is_away(enum ox_err err)
@@ -187,9 +189,12 @@ struct deletes_retry {
     char *folder;
     struct ox_op find_host;
     struct ox_meta_children children;
-    size_t at;    // how many of the children have been looked at
-    size_t start; // the first of them: deletes that can never succeed must not keep the others from being tried
-    char *path;   // of the intent being looked at
+    struct ox_meta_children fresh; // a later listing, if `has_fresh`
+    bool has_fresh;
+    size_t misses; // intents that were gone, since the last listing
+    size_t at;     // how many of the children have been looked at
+    size_t start;  // the first of them: deletes that can never succeed must not keep the others from being tried
+    char *path;    // of the intent being looked at
     struct intent intent;
     struct ml_claim claim; // on the log whose ledger it was: between the look at the node and the delete nobody makes it primary
     bool in_use; // before the owner's node was read, this process was creating, writing, dropping or deleting the ledger
@@ -242,6 +247,8 @@ static void retry_done(struct ox_seq *s)
     struct deletes_retry *d = retry_of(s);
     retry_clear(d);
     ox_meta_names_free(d->children.names, d->children.count);
+    if (d->has_fresh)
+        ox_meta_names_free(d->fresh.names, d->fresh.count);
     ox_free(d->folder);
     ox_free(d);
 }
@@ -283,13 +290,53 @@ static ox_step retry_next(struct ox_seq *s, enum ox_err err)
     return end ? OX_FINISH(s, d->first) : OX_GOTO(s, retry_intent);
 }
 
+static ox_step retry_relisted(struct ox_seq *s)
+{
+    retry_of(s)->has_fresh = s->err == OX_OK;
+    return retry_next(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+}
+
+// While thousands of topics load, a listing is full of intents that last only a moment. One more listing then spares
+// the metadata store a read for each of them.
+static ox_step retry_missed(struct ox_seq *s)
+{
+    struct deletes_retry *d = retry_of(s);
+    if (++d->misses < OX_MAX(RETRY_MISSES_MIN, d->children.count / 64))
+        return retry_next(s, OX_OK);
+    if (d->has_fresh)
+        ox_meta_names_free(d->fresh.names, d->fresh.count);
+    d->has_fresh = false;
+    d->misses = 0;
+    ox_seq_bind(s, &d->fresh.op, "mledger.deletes.relist");
+    ox_meta_children(d->factory->meta, &d->fresh, d->folder);
+    return OX_WAIT(s, retry_relisted);
+}
+
+static const char *retry_name(const struct deletes_retry *d)
+{
+    return d->children.names[(d->start + d->at) % d->children.count];
+}
+
+static int name_compare(const void *name, const void *item)
+{
+    return strcmp(name, *(char *const *)item);
+}
+
+static bool retry_is_gone(const struct deletes_retry *d)
+{
+    const struct ox_meta_children *c = &d->fresh;
+    return d->has_fresh && (c->count == 0 || !bsearch(retry_name(d), c->names, c->count, sizeof *c->names, name_compare));
+}
+
 static ox_step retry_intent(struct ox_seq *s)
 {
     struct deletes_retry *d = retry_of(s);
     retry_clear(d);
+    while (d->at < d->children.count && retry_is_gone(d))
+        d->at++;
     if (d->at == d->children.count || d->failures >= RETRY_FAILURES_MAX || d->factory->sweep_stop)
         return OX_FINISH(s, d->first);
-    d->path = ox_asprintf("%s/%s", d->folder, d->children.names[(d->start + d->at) % d->children.count]);
+    d->path = ox_asprintf("%s/%s", d->folder, retry_name(d));
     ox_seq_bind(s, &d->get.op, "mledger.deletes.get");
     ox_meta_get(d->factory->meta, &d->get, d->path);
     return OX_WAIT(s, retry_read);
@@ -310,7 +357,7 @@ static ox_step retry_read(struct ox_seq *s)
 {
     struct deletes_retry *d = retry_of(s);
     if (s->err != OX_OK)
-        return retry_next(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+        return s->err == OX_E_NOT_FOUND ? retry_missed(s) : retry_next(s, s->err);
     d->version = d->get.stat.version;
     enum ox_err err = intent_parse(&d->intent, d->get.value);
     ox_buf_unref(&d->get.value);

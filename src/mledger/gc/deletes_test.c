@@ -598,6 +598,46 @@ static void test_deletes_corrupt_intent_holds_up_nobody(void **state)
     rig_fini(&r);
 }
 
+#define PASSING 200
+
+static void count_reads(struct world *w, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)fault;
+    *(size_t *)w->ctx += !write && strstr(path, "/oxbow/deletes/");
+}
+
+static void test_deletes_that_are_gone_cost_no_read_each(void **state)
+{
+    (void)state;
+    struct deletes_rig r;
+    struct ox_meta_del *passed = ox_calloc(PASSING, sizeof *passed);
+    char *paths[PASSING];
+    struct ox_op op;
+    size_t reads = 0;
+    rig_init(&r);
+    world_other_close(&r.w);
+    rig_trim(&r, 2);
+    for (size_t i = 0; i < PASSING; i++)
+        world_node_put(&r.w, paths[i] = ox_asprintf("/oxbow/deletes/other/%zu-new", i), "", 0);
+    world_other_open(&r.w);
+    r.w.ctx = &reads;
+    r.w.on_meta = count_reads;
+    world_op(&r.w, &op);
+    ox_ml_deletes_retry(&r.w.factory, &op, 1);
+    while (reads == 0) // until it has asked for the listing
+        assert_true(ox_sim_step(r.w.sim));
+    for (size_t i = 0; i < PASSING; i++) {
+        world_op(&r.w, &passed[i].op);
+        ox_meta_del(r.w.factory.meta, &passed[i], paths[i], OX_META_ANY);
+        ox_free(paths[i]);
+    }
+    assert_int_equal(world_wait(&r.w, &op), OX_OK);
+    assert_in_range(reads, 16, 25);
+    assert_false(is_there(&r, 0) || is_there(&r, 1));
+    rig_fini(&r);
+    ox_free(passed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -620,6 +660,7 @@ int main(void)
         cmocka_unit_test(test_deletes_intent_of_unknown_outcome_is_written),
         cmocka_unit_test(test_deletes_of_a_log_without_intents_change_nothing),
         cmocka_unit_test(test_deletes_corrupt_intent_holds_up_nobody),
+        cmocka_unit_test(test_deletes_that_are_gone_cost_no_read_each),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
