@@ -2,6 +2,7 @@
 
 both-sync      both brokers sync before they answer, which Kafka as it ships does not
 neither-syncs  neither does, although Oxbow as it ships would
+release        only on request: the load of both-sync, with release 0.5.0 in the place of Kafka
 partitions     Oxbow alone: its restart and its idle CPU with 10,000 partitions
 
 kafka_as_shipped.py compares the two with their defaults. Kafka's JIT compiler is warmed up first, and the brokers take
@@ -24,6 +25,7 @@ from confluent_kafka import Producer  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
+from release_build import release_build  # noqa: E402
 
 SIZES = (100, 1024, 10240)
 PARTITIONS = 4
@@ -103,6 +105,21 @@ def beside_kafka(bench: Bench, oxbow: Broker, part: str) -> None:
         bench.ratio(f"{LABELS[part]}: resident memory after the load, MB", memory, "mb", most=0.125)
 
 
+def beside_release(bench: Bench, oxbow: Broker) -> None:
+    """The targets leave a tenth for noise."""
+    with Broker(oxbow.folder / "release") as old:
+        old.build = release_build("0.5.0")
+        brokers = {"oxbow": start_oxbow(oxbow), "0.5.0": start_oxbow(old)}
+        sides = [KafkaSide(name, b.bootstrap, b.process.pid) for name, b in brokers.items()]
+        for side in sides:
+            publish(bench, side, 1024)
+        for size in bench.args.sizes:
+            medians = bench.turns(f"{size} B", sides, functools.partial(publish, bench, size=size))
+            bench.ratio(f"{size} B: records/s", medians, "rate", least=0.9)
+            bench.ratio(f"{size} B: broker CPU, us/record", medians, "us", most=1.1)
+            bench.ratio(f"{size} B: p99, ms", medians, "p99")
+
+
 def many_partitions(bench: Bench, oxbow: Broker) -> None:
     """Ready means that a restarted broker has stored a record. Every partition is loaded while the broker idles."""
     count = bench.args.partitions
@@ -132,7 +149,7 @@ def many_partitions(bench: Bench, oxbow: Broker) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parts = [*LABELS, "partitions"]
-    parser.add_argument("--parts", nargs="+", choices=parts, default=parts)
+    parser.add_argument("--parts", nargs="+", choices=[*parts, "release"], default=parts)
     parser.add_argument("--sizes", nargs="+", type=int, default=SIZES)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--ms", type=int, default=2000, help="length of one measurement")
@@ -143,6 +160,8 @@ def main() -> None:
         with tempfile.TemporaryDirectory(dir=SCRATCH) as work, Broker(work) as oxbow:
             if part == "partitions":
                 many_partitions(bench, oxbow)
+            elif part == "release":
+                beside_release(bench, oxbow)
             else:
                 beside_kafka(bench, oxbow, part)
     bench.report()
