@@ -8,6 +8,8 @@
 
 #include "base/assert.h"
 
+#define CACHED_BYTES_MAX 1024U
+
 static void *mem_checked(void *p)
 {
     if (__builtin_expect(p == NULL, 0))
@@ -15,9 +17,14 @@ static void *mem_checked(void *p)
     return p;
 }
 
+// Before version 2.41, glibc's calloc bypasses the thread's cache of small blocks, which malloc uses.
 void *ox_malloc(size_t n)
 {
-    return mem_checked(calloc(1, n ? n : 1));
+    if (n > CACHED_BYTES_MAX)
+        return mem_checked(calloc(1, n));
+    void *p = ox_malloc_raw(n);
+    explicit_bzero(p, n); // the compiler would turn malloc and memset into calloc
+    return p;
 }
 
 void *ox_malloc_raw(size_t n)
