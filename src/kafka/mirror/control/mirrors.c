@@ -50,9 +50,12 @@ static void mirrors_plan_changed(struct mirror *mirror)
     mirrors_wake(mirror->all);
 }
 
+// A held join must go to its group's new coordinator, where a demotion waits for it.
 static void mirrors_owners_changed(struct ox_shard_listener *l)
 {
-    mirrors_wake(CONTAINER_OF(l, struct ox_mirrors, owners));
+    struct ox_mirrors *m = CONTAINER_OF(l, struct ox_mirrors, owners);
+    ox_op_finish_all(&m->plan_waiters, OX_OK);
+    mirrors_wake(m);
 }
 
 // The topic may be a mirrored partition, or the state log of a coordinator.

@@ -281,6 +281,8 @@ void promotions_advance(struct mirror *mirror)
     }
     if (!c->due_ns || c->promotion != p->id)
         c->due_ns = now + (uint64_t)OX_MIN(OX_MAX(p->timeout_ms, 0), OX_PROMOTION_MS_MAX) * OX_MS + GRACE_NS;
+    if (c->promotion != p->id)
+        c->seen_ns = now;
     c->promotion = p->id;
     if (now >= c->due_ns && !ox_op_pending(&c->op)) {
         c->due_ns = now + RETRY_NS;

@@ -358,7 +358,8 @@ ox_step return_serve_groups(struct ox_seq *s)
 {
     struct promotion_request *q = request_of(s);
     struct returning *r = q->returning = ox_malloc(sizeof *r);
-    r->patient_until_ns = ox_now_ns(s->loop) + (uint64_t)ox_json_int(q->args, "patienceMs") * OX_MS;
+    uint64_t began_ns = registry_find(q->all, q->mirror)->concluding.seen_ns; // the request is repeated if the log moves
+    r->patient_until_ns = began_ns + (uint64_t)ox_json_int(q->args, "patienceMs") * OX_MS;
     ox_arena_init(&r->arena, SIZE_MAX);
     return request_run_task(q, &q->all->server->groups->coordinator, groups_find, group_start);
 }

@@ -24,7 +24,8 @@ struct mirror {
     struct ox_map coordinators;         // relay/: the source's brokers that coordinate groups and transactional ids
     struct concluding {                 // promote/: the end of a promotion that has been interrupted
         int64_t promotion;
-        uint64_t due_ns; // 0: there is nothing to end
+        uint64_t seen_ns; // when this broker first saw it
+        uint64_t due_ns;  // 0: there is nothing to end
         struct ox_op op;
     } concluding;
     struct ox_mirror_status status; // empty unless this broker coordinates the mirror
@@ -40,7 +41,7 @@ struct ox_mirrors {
     bool running;
     struct ox_map mirrors;
     struct subtree nodes;
-    struct ox_list plan_waiters; // for OX_PARK: woken when any plan changes, and when the module stops
+    struct ox_list plan_waiters; // for OX_PARK: woken when any plan or owner changes, and when the module stops
     struct ox_list row_waiters;  // likewise, but with CANCELED; and with OK when a leader has reported
     // Likewise with OK: also when a forward, a relayed request, an append to a forwarded topic or a round has ended.
     struct ox_list progress_waiters;
