@@ -3,6 +3,7 @@
 #define OXBOWD_BROKER_H
 
 #include "admin/admin.h"
+#include "broker/handover/bundle_topics.h"
 #include "bucket/cloud.h"
 #include "io/file.h"
 #include "io/seq.h"
@@ -93,6 +94,7 @@ struct oxbowd {
     char *folder;
     struct ox_seq seq;
     struct ox_op op;
+    struct ox_bundle_settle settle;
     struct ox_op sweep;
     struct ox_timer sweep_again;
     struct waiting waiting;

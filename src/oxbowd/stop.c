@@ -1,5 +1,6 @@
 // stop.c - stops and frees what broker.c has started, one step after another.
 #include "kafka/registry/registry.h"
+#include "kafka/topics/names.h"
 #include "oxbowd/broker.h"
 #include "transactions/transactions.h"
 
@@ -33,15 +34,27 @@ static void stop_note(struct oxbowd *b, const char *what, enum ox_err err)
         b->outcome = err;
 }
 
+// The partitions that no other broker has taken finish their forwarded writes, as they would before a transfer.
+static ox_step stop_forwarding(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (!b->kafka_address || b->halted || b->loop->dead)
+        return OX_GOTO(s, stop_storage);
+    b->settle = (struct ox_bundle_settle){.shard = &b->shard, .ns = OX_KAFKA_NAMESPACE, .bundle = {0, UINT32_MAX}};
+    ox_seq_bind(s, &b->settle.op, "oxbowd.settle");
+    ox_bundle_settle(&b->settle);
+    return OX_WAIT_WITHIN(s, &b->settle.op, (uint64_t)b->config->brokerShutdownTimeoutMs * OX_MS / 4, stop_storage);
+}
+
 static ox_step stop_balancer(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     if (!b->balancer)
-        return OX_GOTO(s, stop_storage);
+        return OX_GOTO(s, stop_forwarding);
     ox_seq_bind(s, &b->op, "oxbowd.balancer.close");
     ox_balancer_close(b->balancer, &b->op);
     b->balancer = NULL;
-    return OX_WAIT(s, stop_storage);
+    return OX_WAIT(s, stop_forwarding);
 }
 
 // Half of the time limit is left for closing whatever has not moved.
@@ -49,7 +62,7 @@ static ox_step stop_drain(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     if (!b->ownership)
-        return OX_GOTO(s, stop_storage);
+        return OX_GOTO(s, stop_forwarding);
     ox_seq_bind(s, &b->op, "oxbowd.drain");
     ox_ownership_leave(b->ownership, b->halted ? 0 : (uint64_t)b->config->brokerShutdownTimeoutMs * OX_MS / 2, &b->op);
     return OX_WAIT(s, stop_balancer);
