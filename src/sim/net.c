@@ -120,6 +120,12 @@ static uint64_t net_delay(struct ox_sim *sim)
     return sim_chance(sim, sim->faults.net_slow) ? delay + sim_between(sim, 0, OX_SEC) : delay;
 }
 
+// One way. `b` may be NULL.
+static uint64_t net_distance(const struct ox_sim_node *a, const struct ox_sim_node *b)
+{
+    return b && a != b ? a->distance_ns + b->distance_ns : 0;
+}
+
 static struct net_conn *conn_new(struct ox_sim *sim, struct ox_sim_node *a, struct ox_sim_node *b)
 {
     struct net_conn *c = ox_malloc(sizeof(*c));
@@ -158,6 +164,7 @@ static void chunk_send(struct net_chunk *chunk, uint64_t delay_ns)
 {
     struct ox_sim *sim = chunk->conn->sim;
     struct net_pipe *pipe = &chunk->conn->pipes[chunk->side];
+    delay_ns += net_distance(chunk->conn->nodes[0], chunk->conn->nodes[1]);
     pipe->last_ns = OX_MAX(pipe->last_ns, sim->now_ns + delay_ns);
     ox_timer_start(&chunk->event, pipe->last_ns - sim->now_ns);
 }
@@ -574,7 +581,7 @@ static void net_connect(struct ox_net *net, struct ox_op *op, const char *host, 
     ox_op_begin(op);
     op->cancel = connect_cancel;
     ox_timer_init(&k->event, &p->sim->world, connect_fired);
-    ox_timer_start(&k->event, net_delay(p->sim));
+    ox_timer_start(&k->event, net_delay(p->sim) + 2 * net_distance(p->node, k->to));
     ox_list_push_back(&p->connects, &k->link);
 }
 
@@ -676,4 +683,9 @@ void ox_sim_net_set_delay(struct ox_sim *sim, uint64_t min_ns, uint64_t max_ns)
     OX_ASSERT(min_ns <= max_ns);
     sim->net->delay_min_ns = min_ns;
     sim->net->delay_max_ns = max_ns;
+}
+
+void ox_sim_net_set_distance(struct ox_sim_node *node, uint64_t round_trip_ns)
+{
+    node->distance_ns = round_trip_ns / 2;
 }

@@ -281,6 +281,21 @@ static void test_simnet_process_may_crash_inside_accept_of_its_own_connect(void 
     rig_end(&r);
 }
 
+static void test_simnet_distance_delays_both_directions(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_start(&r, 1);
+    ox_sim_net_set_distance(r.b, 30 * OX_MS);
+    write_counting(r.client.stream, 100, 0);
+    write_counting(r.server.stream, 100, 0);
+    ox_sim_run_for(r.sim, 15 * OX_MS);
+    assert_int_equal(r.server.received + r.client.received, 0);
+    ox_sim_run_for(r.sim, OX_MS);
+    assert_int_equal(r.server.received + r.client.received, 200);
+    rig_end(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -292,6 +307,7 @@ int main(void)
         cmocka_unit_test(test_simnet_crash_cuts_streams_at_both_ends),
         cmocka_unit_test(test_simnet_reset_breaks_both_ends),
         cmocka_unit_test(test_simnet_process_may_crash_inside_accept_of_its_own_connect),
+        cmocka_unit_test(test_simnet_distance_delays_both_directions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

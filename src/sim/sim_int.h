@@ -58,7 +58,8 @@ struct ox_sim_node {
     uint32_t armed_nth;
     enum ox_sim_crash armed_how;
     int64_t skew_ms;
-    bool powered; // false between a power cut and the restart
+    uint64_t distance_ns; // added to each delivery to or from another node
+    bool powered;         // false between a power cut and the restart
     struct ox_link link;
 };
 

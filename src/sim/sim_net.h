@@ -18,5 +18,7 @@ void ox_sim_net_heal(struct ox_sim *sim);
 void ox_sim_net_reset(struct ox_sim_node *a, struct ox_sim_node *b);
 // Sets the one-way delay of deliveries, ns. Default 50 to 500 us.
 void ox_sim_net_set_delay(struct ox_sim *sim, uint64_t min_ns, uint64_t max_ns);
+// Makes every round trip between this node and another one longer by this much.
+void ox_sim_net_set_distance(struct ox_sim_node *node, uint64_t round_trip_ns);
 
 #endif
