@@ -38,8 +38,8 @@ static const char usage[] =
     "             [--bookies | --cluster | --disasters | --mirror | --cutover | --write-back | --demotion | --guest |\n"
     "              --metadata | --replication | --shares | --transactions | --failover | --cuts]\n"
     "  Runs each seed twice (unless --once is given) and requires the same event hash.\n"
-    "  A seed draws the options bucket, fast-writes, balancer, zones and idle-deletion. --with and --without fix\n"
-    "  a comma-separated list of them, or all. The last mention of an option counts.\n"
+    "  A seed draws the options bucket, fast-writes, balancer, zones, idle-deletion and delay. --with and --without\n"
+    "  fix a comma-separated list of them, or all. The last mention of an option counts.\n"
     "  If an invariant is violated, prints the seed and exits with status 1.\n";
 
 static void log_stderr(void *ctx, const char *line, unsigned len)

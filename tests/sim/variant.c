@@ -12,8 +12,11 @@
 #include "metastore/memory.h"
 #include "oxbowd/broker.h"
 #include "sim/bucket/sim_bucket.h"
+#include "sim/sim_net.h"
 
 #define SEEDS_FOR_AN_EFFECT 30U
+#define DELAY_MS_MAX 30U
+#define DELAY_MS_FAR 20U
 
 // In the order of the bits. What is on by default is on in four seeds of five.
 static const struct {
@@ -26,6 +29,7 @@ static const struct {
     {"balancer", 80, 0, "the balancer moved a bundle"},
     {"zones", 50, VARIANT_BALANCER, "a bundle moved to its home zone"},
     {"idle-deletion", 80, 0, "a broker began to delete an idle topic"},
+    {"delay", 80, 0, "the source was 20 ms away or more"},
 };
 
 // A seed lasts for seconds, so the timers are shortened.
@@ -59,8 +63,9 @@ static struct {
 
 bool variant_fix(const char *names, bool is_on)
 {
+    unsigned all = is_on ? VARIANT_ALL : VARIANT_ALL | VARIANT_DELAY; // most modes cannot have a delay
     for (size_t len; *names; names += len + (names[len] == ',')) {
-        unsigned bits = strcmp(names, "all") == 0 ? VARIANT_ALL : 0;
+        unsigned bits = strcmp(names, "all") == 0 ? all : 0;
         len = strcspn(names, ",");
         for (size_t i = 0; i < OX_COUNT(options); i++)
             if (strlen(options[i].name) == len && strncmp(options[i].name, names, len) == 0)
@@ -139,6 +144,17 @@ void variant_use_bucket(struct ox_sim_bucket *bucket, struct oxbowd *broker, str
     broker->buckets.ctx = bucket;
     config_set(config, "storageUrl", VARIANT_BUCKET_URI);
     config_set(config, "bucketRepackIntervalSeconds", "8");
+}
+
+unsigned variant_delay(unsigned variant, struct ox_sim *sim, struct ox_sim_node *node)
+{
+    if (!(variant & VARIANT_DELAY))
+        return 0;
+    unsigned ms = 1 + (unsigned)ox_random_below(ox_sim_random(sim), DELAY_MS_MAX);
+    ox_sim_net_set_distance(node, ms * OX_MS);
+    if (ms >= DELAY_MS_FAR)
+        current.effects |= VARIANT_DELAY;
+    return ms;
 }
 
 bool variant_is_balancing(const char *reason)

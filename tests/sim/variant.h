@@ -14,6 +14,7 @@ struct ox_config;
 struct ox_meta_memory_tree;
 struct ox_sim;
 struct ox_sim_bucket;
+struct ox_sim_node;
 struct oxbowd;
 
 // A variant is a set of these bits.
@@ -23,6 +24,7 @@ enum variant_option {
     VARIANT_BALANCER = 1U << 2U,
     VARIANT_ZONES = 1U << 3U, // needs the balancer
     VARIANT_IDLE_DELETION = 1U << 4U,
+    VARIANT_DELAY = 1U << 5U, // of the link to a mirror's source. It is no option of a broker, and not in VARIANT_ALL
 };
 #define VARIANT_ONE_BROKER (VARIANT_BUCKET | VARIANT_FAST_WRITES | VARIANT_IDLE_DELETION)
 #define VARIANT_ALL (VARIANT_ONE_BROKER | VARIANT_BALANCER | VARIANT_ZONES)
@@ -41,6 +43,8 @@ void variant_configure(unsigned variant, struct ox_config *config, unsigned brok
 struct ox_sim_bucket *variant_new_bucket(unsigned variant, struct ox_sim *sim, struct ox_meta_memory_tree *tree);
 // Makes that bucket the storage of a broker outside a rig, before its start. NULL changes nothing.
 void variant_use_bucket(struct ox_sim_bucket *bucket, struct oxbowd *broker, struct ox_config *config);
+// With VARIANT_DELAY, adds up to 30 ms to the round trips to a node. Returns what it has added, in ms.
+unsigned variant_delay(unsigned variant, struct ox_sim *sim, struct ox_sim_node *node);
 // True if the reason of a bundle's move, which may be NULL, is one of the balancer's.
 bool variant_is_balancing(const char *reason);
 

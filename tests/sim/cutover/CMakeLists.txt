@@ -1,6 +1,6 @@
 # Forwarding and promotion while brokers and the source fail: `oxsim --cutover`.
 add_library(sim_cutover STATIC client.c cutover.c faults.c life.c member.c model.c operator.c oracle.c producer.c
-    demotion.c tenant.c transactions.c write_back.c)
+    demotion.c planned.c tenant.c transactions.c write_back.c)
 target_link_libraries(sim_cutover PUBLIC sim_cluster PRIVATE ox_strict)
 add_executable(test_sim_cutover_scenarios scenarios_test.c)
 ox_test_program(test_sim_cutover_scenarios)

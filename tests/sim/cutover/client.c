@@ -187,7 +187,8 @@ const void *client_ask(struct client *c, int role, enum ox_kafka_api_key key, in
 static void client_pace(struct ox_timer *timer)
 {
     struct client *c = CONTAINER_OF(timer, struct client, pace);
-    ox_timer_start(timer, OX_MS + client_roll(c, (cutover_now(c->run) < c->run->hurried_until_ns ? 12 : 150) * OX_MS));
+    bool is_hurried = c->is_hurried || cutover_now(c->run) < c->run->hurried_until_ns;
+    ox_timer_start(timer, OX_MS + client_roll(c, (is_hurried ? 12 : 150) * OX_MS));
     if (!ox_op_pending(&c->call.op))
         c->act(c);
 }

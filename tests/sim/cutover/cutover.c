@@ -13,6 +13,7 @@
 #define SERVERS "\"bootstrap.servers\":\"source:9092\""
 #define ATTEMPTS_MAX 6
 #define SEEDS_PER_PLAIN_ONE 5 // which has no tenants
+#define SEEDS_PER_PLANNED_ONE 3
 #define SEEDS_FOR_ALL_OUTCOMES 20
 
 uint64_t cutover_now(const struct cutover *run)
@@ -49,6 +50,7 @@ struct cutover *cutover_new(uint64_t seed, size_t brokers, bool verbose)
     run->source = rig_add_standalone(r, "source");
     ox_random_seed(&run->life.random, ~seed);
     run->transactions = true;
+    run->n_producers = PRODUCERS;
     run->request_timeout_ns = 3 * OX_SEC;
     rig_set(r, "kafkaServicePort", "9092");
     rig_set(r, "storeReserveMB", "0");
@@ -77,6 +79,15 @@ static void cutover_stop_direct(struct cutover *run)
     run->finishing = false;
 }
 
+static void cutover_create_mirror(struct cutover *run)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *body = ox_asprintf("{\"config\":{" SERVERS "%s%s%s}}", run->life.copied_first ? "," LIVING_INCLUDE : "",
+                             run->keeps_ids ? ",\"write.back.keep.producer.ids\":\"true\"" : "",
+                             run->delays_commits ? ",\"write.back.commit.interval.ms\":\"150\"" : "");
+    operator_insist(run, "PUT", "mirrors/" MIRROR, body);
+}
+
 void cutover_forward(struct cutover *run)
 {
     struct rig *r = run->rig;
@@ -86,8 +97,7 @@ void cutover_forward(struct cutover *run)
     faults_start(run);
     cutover_fill_source(run);
     life_start(run);
-    operator_insist(run, "PUT", "mirrors/" MIRROR,
-                    run->life.copied_first ? "{\"config\":{" SERVERS "," LIVING_INCLUDE "}}" : "{\"config\":{" SERVERS "}}");
+    cutover_create_mirror(run);
     operator_insist(run, "POST", "mirrors/" MIRROR "/add", "{" BOTH_TOPICS "}");
     rig_run(r, 500 * OX_MS);
     cutover_stop_direct(run);
@@ -98,8 +108,8 @@ void cutover_forward(struct cutover *run)
         bool version_2 = rig_roll(r, 2) && !run->protocol_1;
         transactor_start(&run->transactor, run, version_2, rig_roll(r, 2) ? GROUP : "h");
     }
-    for (int i = 0; i < PRODUCERS; i++)
-        producer_start(&run->producers[i], run, i < PRODUCERS - 1);
+    for (int i = 0; i < run->n_producers; i++)
+        producer_start(&run->producers[i], run, i < run->n_producers - 1);
     for (int i = 0; i < MEMBERS; i++)
         member_start(&run->members[i], run);
     life_forward(run);
@@ -123,8 +133,10 @@ void cutover_await_progress(struct cutover *run)
         }
         written |= (unsigned)(batch->transaction < 0) << batch->partition;
     }
+    run->transactor.producer.client.is_hurried = true; // at its usual pace, this wait is a fifth of a run
     if (run->transactions)
         client_await_progress(&run->transactor.producer.client, transactions);
+    run->transactor.producer.client.is_hurried = false;
     for (int i = 0; i < MEMBERS; i++)
         client_await_progress(&run->members[i].client, commits[i]);
 }
@@ -144,7 +156,7 @@ void cutover_finish(struct cutover *run)
     bool abandons = !run->transactions || rig_roll(r, 8) == 0;
     RIG_UNTIL(r, abandons || run->transactor.step == TXN_BEGIN);
     producer_close(&run->transactor.producer);
-    for (int i = 0; i < PRODUCERS; i++) {
+    for (int i = 0; i < run->n_producers; i++) {
         RIG_UNTIL(r, producer_is_idle(&run->producers[i]) && !run->producers[i].error)
         {
         }
@@ -239,9 +251,8 @@ static void seed_run(struct cutover *run)
     run->transactions = rig_roll(r, 4);
     run->connects_by_use = rig_roll(r, 2);
     run->request_timeout_ns = (rig_roll(r, 2) ? 2 : 8) * OX_SEC;
-    rig_set(r, "defaultNumberOfNamespaceBundles", rig_roll(r, 2) ? "4" : "16");
     cutover_forward(run);
-    run->actions = rig_roll(r, 8);
+    run->actions = rig_roll(r, 1U << ACTIONS);
     r->meta_fault_rate = rig_roll(r, 4) ? 0 : 20;
     if (run->demotes) {
         demotion_seed(run);
@@ -264,16 +275,36 @@ static void seed_run(struct cutover *run)
     cutover_finish(run);
 }
 
+static void seed_draw(struct cutover *run, uint64_t seed)
+{
+    struct rig *r = run->rig;
+    rig_use_variant(r, variant_draw(seed, VARIANT_ALL | VARIANT_DELAY, 0));
+    rig_set(r, "defaultNumberOfNamespaceBundles", rig_roll(r, 2) ? "4" : "16");
+    unsigned delay_ms = variant_delay(r->variant, r->sim, run->source->node);
+    run->n_producers += (int)rig_roll(r, PRODUCERS_MAX - PRODUCERS + 1);
+    run->renews_producers = true;
+    run->keeps_ids = run->writes_back && rig_roll(r, 5) == 0;
+    run->delays_commits = run->writes_back && rig_roll(r, 4) == 0;
+    cutover_note(run, "%d producers, and %u ms to the source", run->n_producers, delay_ms);
+}
+
 bool cutover_run(uint64_t seed, enum cutover_mode mode, bool verbose, json_t *counts, uint64_t *ret_hash)
 {
     struct cutover *run = cutover_new(seed, 2 + seed % 2, verbose);
     run->counts = counts;
     run->writes_back = mode != MODE_PROMOTION;
     run->demotes = mode == MODE_DEMOTION;
-    run->life.active = !run->writes_back && seed % SEEDS_PER_PLAIN_ONE != 0;
+    run->is_planned = (seed + mode) % SEEDS_PER_PLANNED_ONE == 0; // the modes would otherwise repeat each other
+    seed_draw(run, seed);
+    run->life.active = !run->writes_back && !run->is_planned && seed % SEEDS_PER_PLAIN_ONE != 0;
     run->life.copied_first = run->life.active && ox_random_below(&run->life.random, 2);
     cutover_count(run, mode == MODE_WRITE_BACK ? "seeds with write-back" : "seeds", 1);
-    (mode == MODE_WRITE_BACK ? write_back_seed : seed_run)(run);
+    if (run->is_planned)
+        planned_seed(run);
+    else if (mode == MODE_WRITE_BACK)
+        write_back_seed(run);
+    else
+        seed_run(run);
     *ret_hash = ox_sim_hash(run->rig->sim);
     if (cutover_free(run))
         return true;

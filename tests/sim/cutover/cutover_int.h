@@ -16,8 +16,9 @@
 #define TOPIC_PARTITIONS 2
 #define PARTITIONS (TOPICS * TOPIC_PARTITIONS) // numbered across the topics
 #define TOPIC_OF(partition) ((partition) < TOPIC_PARTITIONS ? "a" : "b")
-#define PRODUCERS 3 // two are idempotent, and one is not
-#define MEMBERS 2   // member N commits for partition N
+#define PRODUCERS 3 // unless a seed draws more
+#define PRODUCERS_MAX 9
+#define MEMBERS 2 // member N commits for partition N
 #define TRANSACTION_OFFSET_PARTITION MEMBERS
 #define IN_FLIGHT_MAX 5
 #define BATCHES_MAX 60000
@@ -33,6 +34,8 @@ enum role { ROLE_GROUP = PARTITIONS, ROLE_TRANSACTION, ROLE_MIRROR, ROLE_DRIVER,
 
 enum fault { FAULT_KILL, FAULT_FREEZE, FAULT_RESTART, FAULT_CUT_METADATA, FAULT_PARTITION, FAULT_RESET, FAULTS };
 
+enum action { ACTION_TRANSFER, ACTION_SWITCH, ACTION_STRIKE, ACTION_DRAIN, ACTIONS };
+
 enum fate { NOT_COMMITTED, IN_DOUBT, COMMITTED };
 
 // One application's connections, and what it knows of leaders and coordinators.
@@ -46,6 +49,7 @@ struct client {
     void (*answered)(struct client *c, int error); // is called when `call` ends
     struct ox_kafka_call call;
     unsigned progress; // counts its successes
+    bool is_hurried;   // it pauses only briefly
 
     struct ox_kafka_client *connections[RIG_BROKERS_MAX][2]; // for Produce, and for the rest
     struct rig_broker *routes[ROLE_MIRROR];                  // NULL: unknown
@@ -168,14 +172,18 @@ struct cutover {
     json_t *counts; // or NULL
 
     // Chosen before cutover_forward.
-    bool transactions;    // there is a transactional producer, which connects the topics
-    bool connects_by_use; // its pattern is forwarded with "a" only
-    bool writes_back;     // every promotion asks for the write-back
-    bool demotes;         // the operator also demotes
-    bool protocol_1;      // it never uses transaction protocol 2
+    bool transactions;              // there is a transactional producer, which connects the topics
+    bool connects_by_use;           // its pattern is forwarded with "a" only
+    bool writes_back;               // every promotion asks for the write-back
+    bool demotes;                   // the operator also demotes
+    bool protocol_1;                // it never uses transaction protocol 2
+    bool is_planned;                // there are no faults, so nothing may be repeated or fail
+    bool renews_producers;          // now and then, a new instance takes the place of an idempotent producer
+    int n_producers;                // all but the last are idempotent
+    bool keeps_ids, delays_commits; // the write-back's optional properties
     uint64_t request_timeout_ns;
 
-    struct producer direct, producers[PRODUCERS];
+    struct producer direct, producers[PRODUCERS_MAX];
     struct transactor transactor;
     struct member members[MEMBERS];
     struct life life;
@@ -185,9 +193,11 @@ struct cutover {
     int n_batches;
     int64_t ends[PARTITIONS]; // after the last acknowledged record
 
-    uint32_t actions;                    // a bit for each random action of faults.c
+    uint32_t actions;                    // a bit for each `enum action` that happens at random
     uint64_t repair_ns[RIG_BROKERS_MAX]; // when a broker's faults end; 0: it has none
-    struct ox_ownership_request transfer;
+    struct ox_ownership_request transfer, drain;
+    struct rig_broker *drained; // the subject of `drain`, or NULL
+    bool is_draining;           // `drain` has set the mark, not removed it
     struct ox_storage_call storage;
 
     struct ox_http_call rest;
@@ -331,6 +341,8 @@ void faults_strike(struct cutover *run, struct rig_broker *b, enum fault fault, 
 uint64_t faults_roll_time(struct cutover *run);
 // Starts to transfer the bundle that gives a broker its role to another broker.
 void faults_transfer(struct cutover *run, int role);
+// Starts to drain a random broker, or to end the drain of the last one.
+void faults_drain(struct cutover *run);
 // Kills the source for good.
 void faults_lose_source(struct cutover *run);
 // Ends all faults, and waits until the cluster serves.
@@ -365,6 +377,15 @@ void write_back_seed(struct cutover *run);
 
 // Runs the rest of a seed with `demotes`, once its topics are forwarded.
 void demotion_seed(struct cutover *run);
+// Promotes the topics if they are forwarded, and otherwise demotes them, until that succeeds.
+void demotion_change_home(struct cutover *run);
+
+// ---- planned.c
+
+// Runs a seed with `is_planned`, from cutover_forward to cutover_finish.
+void planned_seed(struct cutover *run);
+// In such a seed, checks that the operator's last call has succeeded.
+void planned_check_answer(struct cutover *run);
 
 // ---- oracle.c
 

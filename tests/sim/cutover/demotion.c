@@ -99,6 +99,15 @@ static bool move_with_fault(struct cutover *run, bool demotes)
     return move_await(run, demotes);
 }
 
+void demotion_change_home(struct cutover *run)
+{
+    uint64_t began_ns = cutover_now(run);
+    bool is_here = topics_await_home(run);
+    do
+        move_start(run, is_here, CALM_TIMEOUT_MS, NULL, OX_SIM_CRASH_NONE);
+    while (move_await(run, is_here) == is_here && operator_retry(run, began_ns, "a move without faults"));
+}
+
 void demotion_seed(struct cutover *run)
 {
     struct rig *r = run->rig;
@@ -112,10 +121,6 @@ void demotion_seed(struct cutover *run)
     rig_run(r, run->in_doubt ? LATE_CALL_NS : 0);
     run->finishing = false;
     cutover_await_progress(run);
-    uint64_t began_ns = cutover_now(run);
-    is_here = topics_await_home(run);
-    do
-        move_start(run, is_here, CALM_TIMEOUT_MS, NULL, OX_SIM_CRASH_NONE);
-    while (move_await(run, is_here) == is_here && operator_retry(run, began_ns, "a move without faults"));
+    demotion_change_home(run);
     cutover_finish(run);
 }

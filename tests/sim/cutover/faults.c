@@ -105,8 +105,24 @@ void faults_transfer(struct cutover *run, int role)
         return;
     struct rig_broker *to = &r->brokers[((size_t)(owner - r->brokers) + 1 + rig_roll(r, r->count - 1)) % r->count];
     rig_record(r, role_hash(role), &range);
-    if (rig_serving(to))
-        rig_transfer(to, &run->transfer, range, to->id);
+    if (!rig_serving(to))
+        return;
+    cutover_count(run, "transfers", 1);
+    rig_transfer(to, &run->transfer, range, to->id);
+}
+
+void faults_drain(struct cutover *run)
+{
+    struct rig *r = run->rig;
+    struct rig_broker *via = &r->brokers[rig_roll(r, r->count)];
+    if (!rig_serving(via) || ox_op_pending(&run->drain.op))
+        return;
+    run->is_draining = !run->is_draining && run->drain.op.err == OX_OK;
+    if (run->is_draining)
+        run->drained = &r->brokers[rig_roll(r, r->count)];
+    cutover_note(run, "the drain of %s %s", run->drained->id, run->is_draining ? "begins" : "ends");
+    cutover_count(run, "drains", run->is_draining);
+    rig_drain(via, &run->drain, run->drained->id, run->is_draining);
 }
 
 static void act_transfer(struct cutover *run)
@@ -141,7 +157,7 @@ static void faults_tick(void *ctx)
     static const struct {
         void (*run)(struct cutover *run);
         uint32_t per_thousand_ticks;
-    } actions[] = {{act_transfer, 15}, {act_switch, 15}, {act_strike, 5}};
+    } actions[ACTIONS] = {{act_transfer, 15}, {act_switch, 15}, {act_strike, 5}, {faults_drain, 10}};
     struct cutover *run = ctx;
     struct rig *r = run->rig;
     for (struct rig_broker *b = r->brokers; b <= run->source; b++) {
@@ -172,6 +188,7 @@ void faults_heal(struct cutover *run)
     for (struct rig_broker *b = r->brokers; b <= run->source; b++)
         RIG_UNTIL(r, rig_serving(b) || (b == run->source && run->source_lost));
     rig_wait(r, &run->transfer.op);
+    rig_wait(r, &run->drain.op);
     rig_wait(r, &run->storage.op);
     RIG_UNTIL(r, rig_settled(r));
 }

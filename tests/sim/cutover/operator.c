@@ -30,6 +30,8 @@ unsigned operator_await_status(struct cutover *run)
         return 0;
     unsigned status = rig_wait(run->rig, &run->rest.op) == OX_OK ? run->rest.status : 0;
     cutover_note(run, "  %u %s", status, status ? ox_str_get(&run->rest.body) : ox_err_name(run->rest.op.err));
+    if (status)
+        planned_check_answer(run);
     return status;
 }
 

@@ -116,20 +116,27 @@ static void batch_violation(struct cutover *run, const struct batch *b, const ch
                   b->partition, b->acknowledged_ns ? (long long)b->offset : -1, what);
 }
 
-// A producer without idempotence may be stored twice and out of order.
+static void log_check_producer(const struct log *log, struct cutover *run, const struct producer *p)
+{
+    const struct batch *last = NULL;
+    for (const struct stored *s = log->items; s < log->items + log->count; s++) {
+        if (!s->batch || s->batch->producer != p)
+            continue;
+        if (p->idempotent && last && s->batch <= last)
+            batch_violation(run, s->batch, "is stored twice or out of order");
+        if (!p->idempotent && run->is_planned && s->offset != s->batch->offset)
+            batch_violation(run, s->batch, "is repeated by a planned move");
+        last = s->batch;
+    }
+}
+
+// A producer without idempotence may be stored out of order, and after a fault also twice.
 static void log_check_order(const struct log *log, struct cutover *run)
 {
-    const struct producer *producers[] = {&run->direct, &run->producers[0], &run->producers[1], &run->transactor.producer};
-    for (size_t i = 0; i < OX_COUNT(producers); i++) {
-        const struct batch *last = NULL;
-        for (const struct stored *s = log->items; s < log->items + log->count; s++) {
-            if (!s->batch || s->batch->producer != producers[i])
-                continue;
-            if (last && s->batch <= last)
-                batch_violation(run, s->batch, "is stored twice or out of order");
-            last = s->batch;
-        }
-    }
+    log_check_producer(log, run, &run->direct);
+    log_check_producer(log, run, &run->transactor.producer);
+    for (int i = 0; i < run->n_producers; i++)
+        log_check_producer(log, run, &run->producers[i]);
 }
 
 static void log_note_batches(const struct log *log)

@@ -4,6 +4,7 @@
 #include "cutover_int.h"
 
 #define RECORDS_MAX 3
+#define ACTS_PER_INSTANCE 8
 
 bool producer_add(struct producer *p, int partition, int transaction)
 {
@@ -191,10 +192,28 @@ void producer_close(struct producer *p)
 
 // ---- a producer without transactions
 
+// The producers share one rate, however many they are.
+static uint32_t producer_roll_batches(const struct cutover *run)
+{
+    if (run->finishing || (run->n_producers > PRODUCERS && rig_roll(run->rig, (size_t)run->n_producers) >= PRODUCERS))
+        return 0;
+    return rig_roll(run->rig, 4);
+}
+
+// Every other one keeps its id for the whole run, so that the source still knows it after a demotion.
+static bool producer_is_replaced(const struct producer *p)
+{
+    const struct cutover *run = p->client.run;
+    return run->renews_producers && !p->client.direct && (p - run->producers) % 2 && !p->error && producer_is_idle(p) &&
+           rig_roll(run->rig, ACTS_PER_INSTANCE) == 0;
+}
+
 static void producer_act(struct client *c)
 {
     struct producer *p = CONTAINER_OF(c, struct producer, client);
     struct rig *r = c->run->rig;
+    if (producer_is_replaced(p))
+        producer_reset(p, -1, -1);
     if (p->idempotent && p->id < 0) {
         client_call(c, ROLES, OX_KAFKA_API_INIT_PRODUCER_ID, 4,
                     &(struct oxk_init_producer_id_request){.producer_id = -1, .producer_epoch = -1});
@@ -202,7 +221,7 @@ static void producer_act(struct client *c)
     }
     if (p->error)
         rig_violation(r, "producer %lld fails with %s", (long long)p->id, ox_kafka_error_name(p->error));
-    for (uint32_t n = c->run->finishing ? 0 : rig_roll(r, 4); n > 0; n--)
+    for (uint32_t n = producer_roll_batches(c->run); n > 0; n--)
         producer_add(p, (int)rig_roll(r, PARTITIONS), -1);
     producer_flush(p);
 }

@@ -257,8 +257,8 @@ static int64_t scenario_count_repeated(struct cutover *run)
     return count;
 }
 
-// Begins to move partition 0 while a batch without idempotence waits on the link to the source, which stays cut.
-static void scenario_transfer_under_a_batch(struct cutover *run)
+// Leaves a batch without idempotence for partition 0 on the link to the source, which stays cut.
+static void scenario_delay_a_batch(struct cutover *run)
 {
     struct producer *plain = &run->producers[PRODUCERS - 1];
     plain->client.timeout_ns = RIG_LIMIT_NS;
@@ -267,7 +267,6 @@ static void scenario_transfer_under_a_batch(struct cutover *run)
     producer_add(plain, 0, -1);
     producer_flush(plain);
     rig_run(run->rig, 20 * OX_MS);
-    faults_transfer(run, 0);
 }
 
 static void test_move_repeats_no_forwarded_record_and_shows_no_direct_producer(void **state)
@@ -275,7 +274,8 @@ static void test_move_repeats_no_forwarded_record_and_shows_no_direct_producer(v
     (void)state;
     struct cutover *run = scenario_begin_without_transactions();
     rig_run(run->rig, 2 * SYNC_NS); // until the real direct producer no longer counts
-    scenario_transfer_under_a_batch(run);
+    scenario_delay_a_batch(run);
+    faults_transfer(run, 0);
     rig_run(run->rig, 4 * OX_SEC);
     ox_sim_net_heal(run->rig->sim);
     assert_int_equal(rig_wait(run->rig, &run->transfer.op), OX_OK);
@@ -290,10 +290,25 @@ static void test_move_stops_waiting_for_a_silent_source(void **state)
 {
     (void)state;
     struct cutover *run = scenario_begin_without_transactions();
-    scenario_transfer_under_a_batch(run);
+    scenario_delay_a_batch(run);
+    faults_transfer(run, 0);
     uint64_t began_ns = cutover_now(run);
     assert_int_equal(rig_wait(run->rig, &run->transfer.op), OX_OK);
     assert_in_range(cutover_now(run) - began_ns, 10 * OX_SEC, 11 * OX_SEC);
+    scenario_end(run);
+}
+
+static void test_stop_of_the_only_broker_repeats_no_forwarded_record(void **state)
+{
+    (void)state;
+    struct cutover *run = cutover_new(1, 1, getenv("OX_SIM_VERBOSE") != NULL);
+    run->transactions = false;
+    cutover_forward(run);
+    scenario_delay_a_batch(run);
+    faults_strike(run, run->rig->brokers, FAULT_RESTART, OX_SEC);
+    cutover_await_progress(run);
+    assert_int_equal(run->rig->brokers->starts, 2);
+    assert_int_equal(scenario_count_repeated(run), 0);
     scenario_end(run);
 }
 
@@ -364,6 +379,42 @@ static void test_move_by_a_restart_makes_no_member_count_as_direct(void **state)
     scenario_promote_at_new_coordinator(true, 3 * OX_SEC, 15000);
 }
 
+// ---- planned moves during a demotion
+
+// The first member has given up its partitions when the coordinator moves, 2 s into the 4 s for which the demotion waits
+// for the members. The second is silent for `silence_ns`. Returns how long the demotion takes.
+static uint64_t scenario_demote_across_a_move(uint64_t silence_ns)
+{
+    struct cutover *run = cutover_new(1, 2, getenv("OX_SIM_VERBOSE") != NULL);
+    run->transactions = false;
+    run->writes_back = run->demotes = true;
+    cutover_forward(run);
+    demotion_change_home(run);
+    uint64_t began_ns = cutover_now(run);
+    ox_timer_start(&run->members[1].client.pace, silence_ns);
+    operator_move(run, "mirrors/" MIRROR "/demote", "{\"allTopics\":true,\"timeoutMs\":8000}", NULL, OX_SIM_CRASH_NONE);
+    rig_run(run->rig, 2 * OX_SEC);
+    assert_int_equal(run->members[0].client.call.key, OX_KAFKA_API_JOIN_GROUP);
+    run->members[1].client.is_hurried = true;
+    scenario_transfer(run, ROLE_GROUP);
+    assert_int_equal(operator_await_status(run), 200);
+    uint64_t took_ns = cutover_now(run) - began_ns;
+    scenario_end(run);
+    return took_ns;
+}
+
+static void test_demotion_finds_a_held_member_at_its_new_coordinator(void **state)
+{
+    (void)state;
+    assert_in_range(scenario_demote_across_a_move(3 * OX_SEC), 3 * OX_SEC, 4 * OX_SEC);
+}
+
+static void test_demotion_waits_no_longer_for_a_member_at_a_new_coordinator(void **state)
+{
+    (void)state;
+    assert_in_range(scenario_demote_across_a_move(8 * OX_SEC), 4 * OX_SEC, 5 * OX_SEC);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -375,9 +426,12 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_only_one_of_two_equal_changes_of_a_topic_succeeds),
         cmocka_unit_test(test_move_repeats_no_forwarded_record_and_shows_no_direct_producer),
         cmocka_unit_test(test_move_stops_waiting_for_a_silent_source),
+        cmocka_unit_test(test_stop_of_the_only_broker_repeats_no_forwarded_record),
         cmocka_unit_test(test_move_lets_no_batch_overtake_the_first_of_its_producer),
         cmocka_unit_test(test_move_of_a_coordinator_does_not_make_a_promotion_wait_for_heartbeats),
         cmocka_unit_test(test_move_by_a_restart_makes_no_member_count_as_direct),
+        cmocka_unit_test(test_demotion_finds_a_held_member_at_its_new_coordinator),
+        cmocka_unit_test(test_demotion_waits_no_longer_for_a_member_at_a_new_coordinator),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

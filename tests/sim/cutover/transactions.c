@@ -14,7 +14,7 @@ static struct transaction *transactor_current(struct transactor *t)
 static void transactor_fail(struct transactor *t, int error)
 {
     struct cutover *run = t->producer.client.run;
-    bool timed_out = t->step != TXN_INIT && cutover_now(run) - t->began_ns >= TIMEOUT_MS * OX_MS;
+    bool timed_out = !run->is_planned && t->step != TXN_INIT && cutover_now(run) - t->began_ns >= TIMEOUT_MS * OX_MS;
     bool demoted = t->is_demoted || run->demoting || (run->demotes && run->in_doubt);
     t->is_demoted = false;
     if (!exempt(EXEMPT_TXN_DEMOTED, demoted) && !exempt(EXEMPT_TXN_SOURCE_LOST, run->source_lost) &&

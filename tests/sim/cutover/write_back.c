@@ -36,10 +36,9 @@ static void write_back_strike(struct cutover *run)
 void write_back_seed(struct cutover *run)
 {
     struct rig *r = run->rig;
-    rig_set(r, "defaultNumberOfNamespaceBundles", rig_roll(r, 2) ? "4" : "16");
     cutover_forward(run);
     operator_promote_all(run);
-    run->actions = rig_roll(r, 8);
+    run->actions = rig_roll(r, 1U << ACTIONS);
     r->meta_fault_rate = rig_roll(r, 4) ? 0 : 20;
     for (uint32_t n = 1 + rig_roll(r, STRIKES_MAX); n > 0 && !*r->violation; n--) {
         write_back_strike(run);

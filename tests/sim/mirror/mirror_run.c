@@ -179,7 +179,7 @@ static struct pair *pair_new(uint64_t seed, bool verbose)
     struct pair *p = ox_malloc(sizeof *p);
     p->sim = ox_sim_new(seed, NULL);
     p->verbose = verbose;
-    p->variant = variant_draw(seed, VARIANT_ONE_BROKER, 0);
+    p->variant = variant_draw(seed, VARIANT_ONE_BROKER | VARIANT_DELAY, 0);
     p->outside = ox_sim_node_new(p->sim, "outside");
     ox_random_seed(&p->random, seed * UINT64_C(0x9e3779b97f4a7c15) + 11);
     p->partitions = 1 + (int32_t)pair_roll(p, PAIR_PARTITIONS_MAX);
@@ -188,6 +188,7 @@ static struct pair *pair_new(uint64_t seed, bool verbose)
     pair_note(p, "partitions: %d, compacted: %d", p->partitions, p->compacted);
     site_init(&p->sites[0], p, "a");
     site_init(&p->sites[1], p, "b");
+    pair_note(p, "the clusters are %u ms apart", variant_delay(p->variant, p->sim, p->sites[0].node));
     return p;
 }
 
