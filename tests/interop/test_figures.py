@@ -80,7 +80,7 @@ def test_the_oldest_message_of_a_backlog_is_known(shared_broker, client):
     stats = shared_broker.rest("GET", f"{path}/stats?getEarliestTimeInBacklog=true").json()
     assert before <= stats["earliestMsgPublishTimeInBacklogs"] <= after
     assert stats["subscriptions"]["slow"]["earliestMsgPublishTimeInBacklog"] == stats["earliestMsgPublishTimeInBacklogs"]
-    assert stats["subscriptions"]["fast"]["earliestMsgPublishTimeInBacklog"] == 0
+    assert stats["subscriptions"]["fast"]["earliestMsgPublishTimeInBacklog"] == -1
     assert stats["subscriptions"]["fast"]["lastMarkDeleteAdvancedTimestamp"] >= before
     assert stats["subscriptions"]["slow"]["lastMarkDeleteAdvancedTimestamp"] == 0
     plain = shared_broker.rest("GET", f"{path}/stats").json()

@@ -144,6 +144,28 @@ def test_a_client_of_all_partitions_is_listed_once(shared_broker, client, raw, t
     assert {len(each["publishers"]) for each in (stats, *stats["partitions"].values())} == {len(producers)}
 
 
+def test_java_producers_of_different_partitions_are_listed_apart(shared_broker, topic):
+    shared_broker.must("PUT", f"{topic_path(topic)}/partitions", "2")
+    with Connection("127.0.0.1", shared_broker.port, timeout=30) as raw:
+        raw.connect(client_version="Pulsar-Java-v4.0.7")
+        for n in range(2):
+            raw.ask("producer", topic=f"{topic}-partition-{n}", producer_id=n, request_id=n)
+        assert len(shared_broker.must("GET", f"{topic_path(topic)}/partitioned-stats").json()["publishers"]) == 2
+
+
+def test_the_internal_info_of_a_partitioned_topic_has_each_partition(shared_broker, topic):
+    shared_broker.must("PUT", f"{topic_path(topic)}/partitions", "2")
+    shared_broker.must("PUT", f"{topic_path(topic)}/subscription/s")
+    partitions = shared_broker.must("GET", f"{topic_path(topic)}/internal-info").json()["partitions"]
+    cursors = {name: list(info["cursors"]) for name, info in partitions.items()}
+    assert cursors == {f"persistent://public/default/{topic}-partition-{n}": ["s"] for n in range(2)}
+
+
+def test_a_missing_list_of_clusters_is_refused_like_an_empty_one(shared_broker, filled):
+    for body in (None, "null", "[]"):
+        assert shared_broker.rest("POST", f"{topic_path(filled)}/replication", body).status == 412
+
+
 def test_a_new_ttl_reaches_many_partitions_at_once(shared_broker, topic):
     path = topic_path(topic)
     shared_broker.must("PUT", f"{path}/partitions", "20")

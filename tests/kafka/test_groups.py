@@ -141,6 +141,7 @@ def test_a_partition_is_given_up_before_it_moves(group):
     members = group.admin.call("ConsumerGroupDescribe", 1, group_ids=[group.name]).groups[0].members
     held = {m.member_id: [t.partitions for t in m.assignment.topic_partitions] for m in members}
     assert held == {a.id: [[0, 1, 2, 3]], b.id: []}
+    assert {m.subscribed_topic_regex for m in members} == {""}
     assert group.commit(1, moving, generation=old_epoch, member_id=a.id) == Error.NONE
     assert a.heartbeat() == Error.NONE
     assert b.await_count(2).partitions | a.partitions == {0, 1, 2, 3}

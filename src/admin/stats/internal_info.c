@@ -71,4 +71,35 @@ static ox_step info_run(struct admin_each *e)
     return e->topic->ml ? info_look(e, NULL) : each_ran(e, OX_OK);
 }
 
-const struct admin_verb info_verb = {.name = "admin.topic.info", .partitioned = EACH_NOT_FOUND, .run = info_run};
+static void info_merge(struct admin_each *e, json_t *one)
+{
+    if (e->at == 0)
+        admin_adds(e->request, "{\"version\":0,\"partitions\":{");
+    admin_add_member(e->request, e->at == 0, e->name.full, one);
+}
+
+static void info_collect(struct admin_each *e)
+{
+    if (!e->count)
+        return;
+    info_merge(e, e->result);
+    json_decref(e->result);
+    e->result = NULL;
+}
+
+static void info_answer(struct admin_each *e)
+{
+    if (!e->count) {
+        admin_json(e->request, HTTP_OK, json_incref(e->result));
+        return;
+    }
+    admin_adds(e->request, "}}");
+    admin_added(e->request, HTTP_OK, "application/json");
+}
+
+const struct admin_verb info_verb = {.name = "admin.topic.info",
+                                     .partitioned = EACH_PARTITION,
+                                     .run = info_run,
+                                     .collect = info_collect,
+                                     .answer = info_answer,
+                                     .merge = info_merge};

@@ -19,7 +19,7 @@ static bool sum_time(json_t *sum, const char *name, const json_t *had, const jso
     json_int_t a = json_integer_value(had), b = json_integer_value(value);
     size_t len = strlen(name);
     if (strncmp(name, "earliestMsg", 11) == 0)
-        put(sum, name, json_integer(a && b ? OX_MIN(a, b) : OX_MAX(a, b)));
+        put(sum, name, json_integer(a > 0 && b > 0 ? OX_MIN(a, b) : OX_MAX(a, b)));
     else if (strcmp(name, "oldestBacklogMessageAgeSeconds") == 0 || strcmp(name, "replicationDelayInSeconds") == 0 ||
              (strncmp(name, "last", 4) == 0 && len > 9 && strcmp(name + len - 9, "Timestamp") == 0))
         put(sum, name, json_integer(OX_MAX(a, b)));
@@ -59,7 +59,8 @@ static void sum_object(json_t *sum, json_t *part)
 }
 
 // Turns a list of clients into an object, so that a client has the same key in each partition. Clients of one name are
-// told apart by their order. So are those with names that the broker generated, which differ between partitions.
+// told apart by their order. So are those with names that the broker generated, which differ between partitions. Only
+// the Java client passes the name from its first partition on to the others.
 static void clients_index(json_t *holder, const char *list, const char *name_member, const char *generated)
 {
     json_t *by_key = json_object();
@@ -67,7 +68,8 @@ static void clients_index(json_t *holder, const char *list, const char *name_mem
     OX_JSON_EACH(json_object_get(holder, list), client) {
         const char *name = ox_json_text_or(client, name_member, "");
         const char *rest = generated && ox_starts_with(name, generated) ? name + strlen(generated) : "";
-        if (*rest == '-' && !rest[strspn(rest, "-0123456789")])
+        bool is_java = ox_starts_with(ox_json_text_or(client, "clientVersion", ""), "Pulsar-Java");
+        if (!is_java && *rest == '-' && !rest[strspn(rest, "-0123456789")])
             name = "";
         json_int_t earlier = ox_json_int(counts, name);
         put(counts, name, json_integer(earlier + 1));

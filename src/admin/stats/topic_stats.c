@@ -198,7 +198,8 @@ static json_t *stats_subscription(struct ox_subscription *s, const struct stats_
     put_real(o, "chunkedMessageRate", 0);
     put_count(o, "delayedMessageIndexSizeInBytes", 0);
     put_count(o, "nonContiguousDeletedMessagesRangesSerializedSize", 0);
-    put_count(o, "earliestMsgPublishTimeInBacklog", options->earliest ? stats_oldest(options, s) : 0);
+    json_int_t earliest_ms = figures.backlog_entries || !s->cursor ? (json_int_t)stats_oldest(options, s) : -1;
+    put(o, "earliestMsgPublishTimeInBacklog", json_integer(options->earliest ? earliest_ms : 0));
     put_count(o, "msgBacklog", figures.backlog_entries);
     put_count(o, "msgBacklogNoDelayed", figures.backlog_entries - OX_MIN(figures.backlog_entries, s->delayed));
     put_count(o, "backlogSize", figures.backlog_bytes);

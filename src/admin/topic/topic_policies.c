@@ -699,6 +699,8 @@ static bool tp_says_something(struct admin_request *r, const struct tp_policy *p
     bool empty = !body || json_is_null(body);
     if (p->layout == TP_SHADOWS && (empty || (json_is_array(body) && !json_array_size(body))))
         admin_fail(r, HTTP_PRECONDITION_FAILED, "Cannot specify empty shadow topics, please use remove command instead.");
+    else if (p == &tp_clusters && empty)
+        return tp_clusters_fit(r, body);
     else if (p->shape == &policy_offload && empty)
         admin_fail(r, HTTP_PRECONDITION_FAILED, "The offloadPolicies must be specified: the body is empty");
     return !r->answered;

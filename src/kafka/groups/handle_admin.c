@@ -172,7 +172,7 @@ static struct oxk_consumer_group_describe_response_member consumer_describe_memb
         .client_host = ox_kafka_strdup(r, m->r->client_host),
         .subscribed_topic_names = topics,
         .n_subscribed_topic_names = m->r->n_topics,
-        .subscribed_topic_regex = ox_kafka_strdup(r, m->r->regex),
+        .subscribed_topic_regex = m->r->regex ? ox_kafka_strdup(r, m->r->regex) : "",
         .assignment = consumer_describe_set(r, m->group->ops->assigned(&r->arena, m)),
         .target_assignment = consumer_describe_set(r, m->r->target),
         .member_type = member_is_classic(m) ? GROUP_CLASSIC : GROUP_CONSUMER,
