@@ -105,12 +105,11 @@ static void loop_run_ready(struct ox_loop *loop)
     }
 }
 
-// Timers that are started meanwhile have to wait for the next pass, even with a delay of 0.
-static void loop_fire_due(struct ox_loop *loop)
+// Timers that are started meanwhile have to wait for the next pass, even with a delay of 0. `now` is the start of the
+// turn, so a timer with any other delay fires only after the sockets have been polled.
+static void loop_fire_due(struct ox_loop *loop, uint64_t now)
 {
-    if (!loop->heap_count)
-        return;
-    uint64_t now = ox_now_ns(loop), started_before = loop->timer_seq;
+    uint64_t started_before = loop->timer_seq;
     while (loop->heap_count && loop->heap[0]->due_ns <= now && loop->heap[0]->seq < started_before) {
         struct ox_timer *t = loop->heap[0];
         ox_timer_stop(t);
@@ -132,10 +131,11 @@ static void loop_run_hooks(struct ox_loop *loop)
 
 uint64_t ox_loop_turn(struct ox_loop *loop)
 {
+    uint64_t began_ns = ox_now_ns(loop);
     bool more = true;
     for (int pass = 0; more && pass < TURN_PASSES_MAX; pass++) {
         loop_run_ready(loop);
-        loop_fire_due(loop);
+        loop_fire_due(loop, began_ns);
         loop_run_ready(loop);
         loop_run_hooks(loop);
         more = !ox_list_empty(&loop->ready) || !ox_list_empty(&loop->turn_end);
