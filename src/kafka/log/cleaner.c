@@ -8,11 +8,13 @@
 #define EXPIRING_PROPERTY "KafkaOldestTombstone"
 #define RETRY_MS 30000    // after a failed run
 #define RETENTION_SPANS 8 // the compacted ledger has about so many spans within the retention, or more
+#define KEYS_ON_LOOP 1000 // the keys of a larger run are freed by a worker
 #define SPAN_MS_MIN 1000
 #define SPAN_BYTES_MIN 1024
 
 struct cleaning {
     struct partition *partition;
+    struct ox_shard *shard; // set for the release, which may outlast the partition
     struct sieve sieve;
     bool compacts;          // false: the run only drops what is below the log start offset
     bool carries;           // it keeps what Pulsar's compaction has kept from below the log start offset
@@ -334,6 +336,36 @@ static size_t cleaner_read_horizon(struct partition *p)
     return n;
 }
 
+static void release_run(struct ox_job *job)
+{
+    struct sieve *sieve = &CONTAINER_OF(job, struct cleaning, job)->sieve;
+    sieve_fini(sieve);
+    *sieve = (struct sieve){0};
+}
+
+static void release_done(struct ox_op *op)
+{
+    struct cleaning *run = CONTAINER_OF(op, struct cleaning, job.op);
+    sieve_fini(&run->sieve); // a job does not run after a simulated crash
+    shard_work_end(run->shard);
+    ox_free(run);
+}
+
+// Freeing a million keys takes a quarter of a second.
+static void cleaner_release(struct cleaning *run)
+{
+    if (sieve_count_keys(&run->sieve) <= KEYS_ON_LOOP) {
+        sieve_fini(&run->sieve);
+        ox_free(run);
+        return;
+    }
+    run->shard = run->partition->pub.topic->shard;
+    run->job = (struct ox_job){.run = release_run, .lane = OX_LANE_POOL};
+    shard_work_begin(run->shard);
+    ox_op_init(&run->job.op, run->shard->loop, release_done, "partition.sieve.release");
+    ox_job_submit(run->shard->loop, &run->job);
+}
+
 // The old spans remain correct, if imprecise, so a crash before the next snapshot does no harm.
 static void cleaner_end(struct ox_cleaner *c, bool switched)
 {
@@ -344,8 +376,7 @@ static void cleaner_end(struct ox_cleaner *c, bool switched)
         checkpoint_save(p, NULL);
         retention_check_soon(p);
     }
-    sieve_fini(&run->sieve);
-    ox_free(run);
+    cleaner_release(run);
     p->cleaned.run = NULL;
 }
 

@@ -560,6 +560,42 @@ static void test_a_full_list_of_ledgers_stops_producers_but_not_markers_or_reten
     assert_int_equal(world_put(&w, NULL, "c=1"), 2);
 }
 
+// The loop's implementation, with a count of the jobs that free keys.
+struct counting_body {
+    struct ox_loop_body body;
+    const struct ox_loop_body *real;
+    size_t *releases;
+};
+
+static void counting_submit(struct ox_loop *loop, struct ox_job *job)
+{
+    const struct counting_body *counting = (const struct counting_body *)loop->body;
+    *counting->releases += strcmp(job->op.name, "partition.sieve.release") == 0;
+    counting->real->submit(loop, job);
+}
+
+static void test_the_loop_frees_at_most_a_thousand_keys(void **state)
+{
+    for (int keys = 500; keys <= 5000; keys *= 10) {
+        WORLD(COMPACTED);
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str spec = {0};
+        size_t releases = 0;
+        struct counting_body counting = {*w.rig.loop->body, w.rig.loop->body, &releases};
+        counting.body.submit = counting_submit;
+        w.rig.loop->body = &counting.body;
+        for (int i = 0; i < keys; i++)
+            ox_str_addf(&spec, "k%d=1 ", i);
+        world_put(&w, NULL, spec.data);
+        pass(&w, 2);
+        world_put(&w, NULL, "last=1");
+        pass(&w, 60);
+        w.rig.loop->body = counting.real;
+        assert_non_null(ox_compaction_view(w.p->topic));
+        assert_int_equal(releases, keys > 1000);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -572,6 +608,7 @@ int main(void)
         cmocka_unit_test(test_keys_that_only_pulsars_compaction_kept_survive_the_takeover),
         cmocka_unit_test(test_offsets_survive_the_loss_of_the_cursors_properties),
         cmocka_unit_test(test_compaction_waits_for_the_hold_of_a_restore),
+        cmocka_unit_test(test_the_loop_frees_at_most_a_thousand_keys),
         cmocka_unit_test(test_dedup_passes_record_batches),
         cmocka_unit_test(test_dedup_remembers_a_pulsar_producer_among_record_batches),
         cmocka_unit_test(test_a_snapshot_remembers_a_kafka_producer_whose_ledger_is_gone),

@@ -57,6 +57,12 @@ void sieve_fini(struct sieve *s)
     ox_free(s->spans.items);
 }
 
+size_t sieve_count_keys(const struct sieve *s)
+{
+    return ox_map_count(&s->keys) + ox_map_count(&s->transactions) + ox_map_count(&s->messages) +
+           ox_map_count(&s->opaque_keys);
+}
+
 // An entry of either format as records.
 struct opened {
     struct ox_buf bytes;

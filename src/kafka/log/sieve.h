@@ -41,6 +41,8 @@ struct sieve {
 };
 // Frees everything.
 void sieve_fini(struct sieve *s);
+// How many keys that would free.
+size_t sieve_count_keys(const struct sieve *s);
 // First pass: notes the entry's records as the last of their keys. Errors: CORRUPT.
 enum ox_err sieve_note(struct sieve *s, const struct sieve_entry *e) OX_CHECKED;
 // Second pass: sets e->kept. Records without a key are kept. Errors: CORRUPT.
