@@ -170,7 +170,7 @@ bool registry_is_full(const struct ox_registry *registry, size_t count)
 {
     if (count >= REQUESTS_MAX)
         ox_log_limit(registry->shard->log, "registryRequests", REQUESTS_MAX, "queued=%zu",
-                     registry->checks.count + registry->look_ups.count);
+                     registry->checks.count + registry->look_ups.count + registry->records.count);
     return count >= REQUESTS_MAX;
 }
 
@@ -210,6 +210,7 @@ struct ox_registry *ox_registry_new(struct ox_kafka *k, bool port_is_on)
     OX_ASSERT(err == OX_OK);
     ox_list_init(&registry->checks);
     ox_list_init(&registry->look_ups);
+    ox_list_init(&registry->records);
     ox_topic_hooks_add(k->shard, &hooks, registry);
     if (port_is_on)
         ox_guard_install(k->shard, &registry->guard);

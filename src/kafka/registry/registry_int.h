@@ -22,10 +22,10 @@ struct ox_registry {
     struct ox_registry_file file;
     struct ox_topic_name name; // of the partition
     struct ox_topic_guard guard;
-    struct ox_shard_listener start;  // until the shard runs
-    struct history history;          // read at the start
-    size_t calls, requests;          // in progress
-    struct ox_list checks, look_ups; // the requests that need each worker; the first one has it
+    struct ox_shard_listener start;           // until the shard runs
+    struct history history;                   // read at the start
+    size_t calls, requests;                   // in progress
+    struct ox_list checks, look_ups, records; // the requests that need each worker; the first one has it
 };
 
 // Each of our batches ends with the state record. Other registries read its key as their own NOOP and ignore its

@@ -83,7 +83,8 @@ static ox_step request_fail(struct request *r, const char *verb, enum ox_err err
 // ---- the workers
 //
 // A request keeps the worker for checks until it has its answer. Otherwise each write to a subject would outdate the
-// work of all others. Look-ups have another worker, at which they take short turns.
+// work of all others. Look-ups have another worker, at which they take short turns. Encoding or decoding a record
+// can take a second, and serializers wait for look-ups, so records have a third.
 
 static void worker_release(struct request *r)
 {
@@ -106,7 +107,9 @@ static void worker_run(struct ox_job *job)
 static ox_step request_work(struct request *r, bool is_check)
 {
     is_check |= r->queue == &r->registry->checks;
-    struct ox_list *queue = is_check ? &r->registry->checks : &r->registry->look_ups;
+    bool is_record = request_is(r, "POST", "oxbow", "encode") || request_is(r, "POST", "oxbow", "decode");
+    struct ox_list *queue = is_record ? &r->registry->records : &r->registry->look_ups;
+    queue = is_check ? &r->registry->checks : queue;
     if (r->queue != queue || (!is_check && r->has_worked))
         worker_release(r);
     if (!r->queue && queue->count < QUEUE_MAX) {

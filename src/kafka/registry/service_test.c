@@ -265,6 +265,27 @@ static void test_a_look_up_does_not_wait_for_checks(void **state)
         assert_int_equal(finish(w, &checks[i]), 0);
 }
 
+static void test_a_look_up_does_not_wait_for_records(void **state)
+{
+    struct world *w = *state;
+    struct ox_registry_call encodes[200], look_up;
+    assert_int_equal(add(w, 1), 1);
+    for (size_t count = 20; count <= OX_COUNT(encodes); count *= 10) {
+        OX_CLEANUP(ox_free_ptr)
+        char *spaced = ox_asprintf(
+            "{\"schema\": "
+            "\"{%*s\\\"type\\\":\\\"record\\\",\\\"name\\\":\\\"r\\\",\\\"doc\\\":\\\"1\\\",\\\"fields\\\":[]}\"}",
+            (int)count, "");
+        for (size_t i = 0; i < count; i++)
+            call_start(w, &encodes[i], "POST", "oxbow/encode/1", "{\"json\":\"{}\"}");
+        call_start(w, &look_up, "POST", "subjects/s", spaced);
+        assert_int_equal(finish(w, &look_up), 1);
+        assert_true(ox_op_pending(&encodes[15].op));
+        for (size_t i = 0; i < count; i++)
+            assert_int_equal(finish(w, &encodes[i]), 0);
+    }
+}
+
 static void test_a_full_queue_refuses(void **state)
 {
     enum { QUEUE = 1024, CALLS = QUEUE + 10 };
@@ -441,6 +462,7 @@ int main(void)
         TEST(test_a_repeated_deletion_deletes_one_version),
         TEST(test_a_failed_replay_serves_nothing),
         TEST(test_a_look_up_does_not_wait_for_checks),
+        TEST(test_a_look_up_does_not_wait_for_records),
         TEST(test_a_full_queue_refuses),
         TEST(test_a_log_of_several_reads_is_replayed),
         TEST(test_ids_leap_over_a_lost_end),
