@@ -4,6 +4,7 @@
 
 #include "auth/auth.h"
 #include "broker/core/shard.h"
+#include "io/gate.h"
 #include "io/stream.h"
 #include "wire/proto.h"
 
@@ -28,12 +29,15 @@ struct ox_pulsar {
     struct ox_listener *listener;   // public: an open listener to take over, or NULL to open the configured port
     uint16_t port;                  // read-only: the real one
 
-    struct ox_list sessions;             // private
-    struct ox_list closing;              // private: sessions that have ended and whose stream or requests have not
-    struct ox_arena arena;               // private: of the command at work
-    struct ox_op *close_op;              // private
-    struct ox_auth_listener permissions; // private
-    struct ox_shard_listener owners;     // private
+    struct ox_list sessions;                // private
+    struct ox_list closing;                 // private: sessions that have ended and whose stream or requests have not
+    struct ox_arena arena;                  // private: of the command at work
+    struct ox_gate logins, requests, lists; // private: for CONNECT, for other requests, and for filtering lists of topics
+    struct ox_map listings;                 // private: the lists of topics that are being read
+    uint64_t open_requests;                 // private: of all sessions
+    struct ox_op *close_op;                 // private
+    struct ox_auth_listener permissions;    // private
+    struct ox_shard_listener owners;        // private
     const struct session_command_ops *commands;  // private
     const struct session_transfer_ops *transfer; // private: NULL unless transfers are enabled
     struct ox_list transfers;                    // private: of the bundles that are leaving this broker

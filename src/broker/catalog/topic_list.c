@@ -137,24 +137,6 @@ static ox_step list_start(struct ox_seq *s)
     return OX_WAIT(s, list_namespace_got);
 }
 
-// If the pattern gives up at a name nothing is left out: the client looks for itself.
-static void list_filter(struct ox_topics_list *l)
-{
-    size_t kept = 0;
-    OX_CLEANUP(ox_free_ptr)
-    bool *matches = ox_calloc(l->count + 1, sizeof *matches);
-    for (size_t i = 0; i < l->count && !ox_topic_pattern_gave_up(l->pattern); i++)
-        matches[i] = ox_topic_pattern_matches(l->pattern, l->names[i]);
-    l->filtered = !ox_topic_pattern_gave_up(l->pattern);
-    for (size_t i = 0; i < l->count && l->filtered; i++) {
-        if (matches[i])
-            l->names[kept++] = l->names[i];
-        else
-            ox_free(l->names[i]);
-    }
-    l->count = l->filtered ? kept : l->count;
-}
-
 // They mostly are, as the metadata store gives them so.
 static bool list_is_sorted(const struct ox_topics_list *l)
 {
@@ -172,8 +154,6 @@ static void list_done(struct ox_seq *s)
     ox_str_fini(&l->full);
     if (s->err)
         ox_topics_list_fini(l);
-    else if (l->pattern)
-        list_filter(l);
     if (!list_is_sorted(l))
         ox_strings_sort(l->names, l->count);
 }
@@ -183,7 +163,6 @@ void ox_topics_list(struct ox_shard *sh, struct ox_topics_list *l, const char *n
     l->shard = sh;
     l->names = NULL;
     l->count = l->cap = 0;
-    l->filtered = false;
     l->domain = l->mode == OX_TOPICS_PERSISTENT ? OX_DOMAIN_PERSISTENT : OX_DOMAIN_NON_PERSISTENT;
     l->full = (struct ox_str){0};
     l->get.policies = (struct ox_namespace_policies){0};

@@ -19,11 +19,9 @@ struct ox_topics_list {
     bool with_system;                  // in: topics that only brokers use too
     bool marked;                       // in: also of a namespace that is marked as deleted
     bool partitioned;                  // in: the partitioned topics instead, by their base names, loaded or not
-    struct ox_topic_pattern *pattern;  // in: only names that it matches; borrowed; NULL: all
     const struct ox_principal *viewer; // in: only topics that this client may see; borrowed; NULL: all
     char **names;                      // result: free with ox_topics_list_fini
     size_t count;                      // result
-    bool filtered;                     // result: false: these are all, the pattern takes too much work
     struct ox_shard *shard;            // private
     char *ns;                          // private
     struct ox_namespace_get get;       // private

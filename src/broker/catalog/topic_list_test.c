@@ -44,32 +44,6 @@ static void test_pattern_that_explodes_is_given_up(void **state)
     expect_match("a/b/(x+x+)+y", "persistent://a/b/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx", false);
 }
 
-// Otherwise a pattern of one client would keep all others waiting, or hide topics from it.
-static void test_list_whose_pattern_explodes_is_left_to_the_client(void **state)
-{
-    (void)state;
-    struct rig r;
-    struct ox_topics_list list = {.pattern = pattern("public/default/(x+x+)+y|public/default/t")};
-    rig_init(&r);
-    assert_int_equal(rig_topic_err(&r, "t", true), OX_OK);
-    assert_int_equal(rig_topic_err(&r, "u", true), OX_OK);
-    rig_op(&r, &list.op);
-    ox_topics_list(&r.shard, &list, "public/default");
-    assert_int_equal(rig_wait(&r, &list.op), OX_OK);
-    assert_true(list.filtered);
-    assert_int_equal(list.count, 1);
-    ox_topics_list_fini(&list);
-    assert_int_equal(rig_topic_err(&r, "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx", true), OX_OK);
-    rig_op(&r, &list.op);
-    ox_topics_list(&r.shard, &list, "public/default");
-    assert_int_equal(rig_wait(&r, &list.op), OX_OK);
-    assert_false(list.filtered);
-    assert_int_equal(list.count, 3);
-    ox_topics_list_fini(&list);
-    ox_topic_pattern_free(list.pattern);
-    rig_fini(&r);
-}
-
 static void test_hash_of_no_names_is_zeros(void **state)
 {
     (void)state;
@@ -112,6 +86,52 @@ static void watcher_close(struct watcher *w)
 {
     ox_topics_unwatch(&w->watch);
     ox_topic_pattern_free(w->watch.pattern);
+}
+
+static size_t watchers_count_told(const struct watcher *all, size_t count)
+{
+    size_t told = 0;
+    for (size_t i = 0; i < count; i++)
+        told += all[i].calls + !ox_op_pending(&all[i].watch.op);
+    return told;
+}
+
+static void watchers_await(struct rig *r, const struct watcher *all, size_t count, size_t wanted, size_t at_once)
+{
+    for (size_t told; (told = watchers_count_told(all, count)) < wanted;) {
+        assert_true(ox_sim_step(r->sim));
+        assert_in_range(watchers_count_told(all, count) - told, 0, at_once);
+    }
+}
+
+static void test_many_watchers_are_served_over_several_iterations(void **state)
+{
+    (void)state;
+    for (size_t count = 100; count <= 1000; count *= 10) {
+        struct rig r;
+        struct watcher *all = ox_calloc(count, sizeof *all);
+        rig_init(&r);
+        for (char name[] = "a"; *name <= 'z'; ++*name)
+            assert_int_equal(rig_topic_err(&r, name, true), OX_OK);
+        for (struct watcher *w = all; w < all + count; w++) {
+            w->watch = (struct ox_topics_watch){.changed = watcher_changed, .owner = w, .pattern = pattern(".*")};
+            rig_op(&r, &w->watch.op);
+            ox_topics_watch(&r.shard, &w->watch, "public/default");
+        }
+        watchers_await(&r, all, count, count, 50);
+        rig_settle(&r);
+        struct ox_meta_put put = {0};
+        rig_op(&r, &put.op);
+        ox_meta_put(r.meta, &put, "/managed-ledgers/public/default/persistent/new", ox_buf_empty(), OX_META_ANY, 0);
+        watchers_await(&r, all, count, count + count / 2, 90);
+        for (struct watcher *w = all; w < all + count; w++) // some have not been told yet
+            watcher_close(w);
+        assert_int_equal(ox_map_count(&r.shard.boards), 0);
+        assert_int_equal(rig_wait(&r, &put.op), OX_OK);
+        ox_free(put.path);
+        ox_free(all);
+        rig_fini(&r);
+    }
 }
 
 static void test_watchers_share_one_list_and_see_every_change_once(void **state)
@@ -443,7 +463,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_pattern_matches_whole_names_without_domains),
         cmocka_unit_test(test_pattern_that_explodes_is_given_up),
-        cmocka_unit_test(test_list_whose_pattern_explodes_is_left_to_the_client),
+        cmocka_unit_test(test_many_watchers_are_served_over_several_iterations),
         cmocka_unit_test(test_hash_of_no_names_is_zeros),
         cmocka_unit_test(test_watchers_share_one_list_and_see_every_change_once),
         cmocka_unit_test(test_watch_of_a_namespace_that_does_not_exist_is_empty),

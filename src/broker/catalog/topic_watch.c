@@ -3,10 +3,18 @@
 
 #include "base/mem.h"
 #include "broker/catalog/topic_list.h"
+#include "io/gate.h"
 #include "metastore/subtree.h"
 
 #define RETRY_NS OX_SEC
 #define SINGLY_MAX 32u // so many changes are told one by one, more of them together
+#define WATCHER_WORK 20u
+#define NAMES_PER_WORK 8u // each update goes through the watcher's whole selection
+
+struct names {
+    char **at;
+    size_t count;
+};
 
 // What all watchers of a namespace share.
 struct topic_board {
@@ -18,16 +26,17 @@ struct topic_board {
     struct subtree tree;
     char **names; // sorted
     size_t count;
-    struct ox_op *looking; // the tree's read while the list is being read, or NULL
+    struct ox_op *looking; // the tree's read while the list is being read and told, or NULL
     struct ox_topics_list list;
+
+    // The result of a look is told over several loop iterations.
+    struct names added, removed;
+    struct ox_link *untold; // the next of `watchers`, or NULL
+    struct ox_list asking;  // those who come in with this look
+    struct ox_timer resume;
 };
 
 // ---- two sorted lists
-
-struct names {
-    char **at;
-    size_t count;
-};
 
 static void names_add(struct names *n, char *name)
 {
@@ -101,17 +110,21 @@ static void watch_tell_singly(struct ox_topics_watch *w, const struct names *add
         watch_tell(w, (struct names){added->at + i, 1}, (struct names){0});
 }
 
-static void watch_update(struct ox_topics_watch *w, const struct names *added, const struct names *removed)
+// Returns its work.
+static size_t watch_update(struct ox_topics_watch *w, const struct names *added, const struct names *removed)
 {
     struct names mine = {0}, gone = {0};
     watch_select(w, added->at, added->count, &mine);
     watch_select(w, removed->at, removed->count, &gone);
-    if (mine.count + gone.count > SINGLY_MAX)
+    size_t changes = mine.count + gone.count;
+    size_t work = (changes > SINGLY_MAX ? 1 : changes) * (WATCHER_WORK + w->count / NAMES_PER_WORK);
+    if (changes > SINGLY_MAX)
         watch_tell(w, mine, gone);
     else
         watch_tell_singly(w, &mine, &gone);
     ox_free(mine.at);
     ox_free(gone.at);
+    return work + added->count + removed->count;
 }
 
 static void watch_begin(struct ox_topics_watch *w, enum ox_err err)
@@ -145,36 +158,64 @@ static void board_free(struct topic_board *b)
 static void board_take(struct topic_board *b)
 {
     struct ox_topics_list *l = &b->list;
-    struct names added = {.at = ox_calloc(l->count + 1, sizeof *added.at)};
-    struct names removed = {.at = ox_calloc(b->count + 1, sizeof *removed.at)};
-    names_compare(b->names, b->count, l->names, l->count, &added, &removed);
+    b->added.at = ox_calloc(l->count + 1, sizeof *b->added.at);
+    b->removed.at = ox_calloc(b->count + 1, sizeof *b->removed.at);
+    names_compare(b->names, b->count, l->names, l->count, &b->added, &b->removed);
     ox_free(b->names);
     b->names = l->names;
     b->count = l->count;
-    if (added.count || removed.count)
-        OX_LIST_EACH_OF(&b->watchers, struct ox_topics_watch, link, watch)
-            watch_update(watch, &added, &removed);
-    ox_meta_names_free(removed.at, removed.count);
-    ox_free(added.at);
+    if (b->added.count || b->removed.count)
+        b->untold = ox_list_first(&b->watchers);
+}
+
+static enum ox_err board_error(const struct topic_board *b)
+{
+    return b->list.op.err == OX_E_NAMESPACE_NOT_FOUND ? OX_OK : b->list.op.err;
+}
+
+static bool board_has_told(const struct topic_board *b)
+{
+    return !b->untold && ox_list_empty(&b->asking);
+}
+
+static void board_end_look(struct topic_board *b)
+{
+    ox_timer_stop(&b->resume);
+    ox_meta_names_free(b->removed.at, b->removed.count);
+    ox_free(b->added.at);
+    b->added = b->removed = (struct names){0};
+    subtree_pace(&b->tree, b->count);
+    ox_op_finish(b->looking, board_error(b));
+    b->looking = NULL;
+    board_free(b);
+}
+
+static void board_tell(struct ox_timer *resume)
+{
+    struct topic_board *b = CONTAINER_OF(resume, struct topic_board, resume);
+    size_t work = 0;
+    while (b->untold && work < OX_GATE_WORK) {
+        struct ox_topics_watch *w = CONTAINER_OF(b->untold, struct ox_topics_watch, link);
+        b->untold = ox_list_next(&b->watchers, b->untold);
+        work += watch_update(w, &b->added, &b->removed);
+    }
+    for (; !ox_list_empty(&b->asking) && work < OX_GATE_WORK; work += WATCHER_WORK + b->count)
+        watch_begin(CONTAINER_OF(ox_list_pop_front(&b->asking), struct ox_topics_watch, link), board_error(b));
+    if (board_has_told(b))
+        board_end_look(b);
+    else
+        ox_timer_start(resume, OX_AFTER_POLL_NS);
 }
 
 static void board_looked(struct ox_op *op)
 {
     struct topic_board *b = CONTAINER_OF(op, struct topic_board, list.op);
-    enum ox_err err = op->err == OX_E_NAMESPACE_NOT_FOUND ? OX_OK : op->err;
-    struct ox_list asking;
-    ox_list_init(&asking);
-    ox_list_splice(&asking, &b->fresh);
-    if (err)
-        ox_warn(b->shard->log, "topics.watch.failed", "namespace=%s error=%s", b->ns, ox_err_name(err));
+    ox_list_splice(&b->asking, &b->fresh);
+    if (board_error(b))
+        ox_warn(b->shard->log, "topics.watch.failed", "namespace=%s error=%s", b->ns, ox_err_name(op->err));
     else
         board_take(b);
-    OX_LIST_DRAIN(&asking, struct ox_topics_watch, link, watch)
-        watch_begin(watch, err);
-    subtree_pace(&b->tree, b->count);
-    ox_op_finish(b->looking, err);
-    b->looking = NULL;
-    board_free(b);
+    board_tell(&b->resume);
 }
 
 static void board_look(struct subtree *t, struct ox_op *op)
@@ -197,6 +238,8 @@ static struct topic_board *board_get(struct ox_shard *sh, const char *ns)
     b->ns = ox_strdup(ns);
     ox_list_init(&b->watchers);
     ox_list_init(&b->fresh);
+    ox_list_init(&b->asking);
+    ox_timer_init(&b->resume, sh->loop, board_tell);
     b->tree = (struct subtree){.meta = sh->meta, .read = board_look, .retry_ns = RETRY_NS, .rotate_ns = OX_FOREVER};
     ox_map_put_str(&sh->boards, &b->by_ns, b->ns);
     return b;
@@ -226,10 +269,15 @@ void ox_topics_unwatch(struct ox_topics_watch *w)
     struct topic_board *b = w->board;
     if (!b)
         return;
+    if (b->untold == &w->link)
+        b->untold = ox_list_next(&b->watchers, &w->link);
     ox_list_remove(w->ready ? &b->watchers : &b->fresh, &w->link);
     w->board = NULL;
     ox_free(w->names);
     w->names = NULL;
     w->count = 0;
-    board_free(b);
+    if (ox_timer_started(&b->resume) && board_has_told(b))
+        board_end_look(b);
+    else
+        board_free(b);
 }

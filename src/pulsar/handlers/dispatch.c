@@ -132,6 +132,26 @@ static enum ox_err command_refuse_large(struct session *s, uint32_t type, struct
     return OX_OK;
 }
 
+// Clients send these in their thousands when they start or reconnect, or when a tool visits every topic.
+static bool command_is_paced(uint32_t type)
+{
+    return type == TYPE(LOOKUP) || type == TYPE(PARTITIONED_METADATA) || type == TYPE(PRODUCER) ||
+           type == TYPE(SUBSCRIBE) || type == TYPE(GET_TOPICS_OF_NAMESPACE) || type == TYPE(WATCH_TOPIC_LIST) ||
+           type == TYPE(CONSUMER_STATS) || type == TYPE(GET_LAST_MESSAGE_ID) || type == TYPE(GET_SCHEMA) ||
+           type == TYPE(GET_OR_CREATE_SCHEMA);
+}
+
+struct ox_gate *session_find_gate(struct session *s, struct ox_buf frame)
+{
+    struct ox_buf command, body, sub;
+    uint32_t type;
+    if (ox_frame_split(frame, &command, &body) || ox_command_peek(command, &type, &sub))
+        return NULL;
+    if (type == TYPE(CONNECT) || type == TYPE(AUTH_RESPONSE))
+        return &s->server->logins;
+    return command_is_paced(type) ? &s->server->requests : NULL;
+}
+
 enum ox_err session_dispatch(struct session *s, struct ox_buf frame)
 {
     struct ox_buf command, body, sub;

@@ -9,6 +9,8 @@
 
 // One frame: finds the handler and calls it. Errors: MALFORMED or UNSUPPORTED: the connection ends.
 enum ox_err session_dispatch(struct session *s, struct ox_buf frame) OX_CHECKED;
+// The gate that a frame must pass first. NULL for messages, acknowledgements, transactions and the like.
+struct ox_gate *session_find_gate(struct session *s, struct ox_buf frame);
 // Handles a command that was packed to wait for its id. No effect if it is empty or the session has ended.
 void session_dispatch_deferred(struct session *s, Oxpb__BaseCommand__Type type, struct ox_buf give_command);
 

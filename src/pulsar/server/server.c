@@ -7,6 +7,7 @@
 
 static const struct session_command_ops commands = {
     .login_await = login_await,
+    .find_gate = session_find_gate,
     .dispatch = session_dispatch,
     .dispatch_deferred = session_dispatch_deferred,
     .ended = session_watchers_close,
@@ -117,6 +118,9 @@ enum ox_err ox_pulsar_listen(struct ox_pulsar *p)
     ox_list_init(&p->sessions);
     ox_list_init(&p->closing);
     ox_arena_init(&p->arena, ARENA_BYTES);
+    ox_gate_init(&p->logins, p->shard->loop, OX_GATE_WORK);
+    ox_gate_init(&p->requests, p->shard->loop, OX_GATE_WORK);
+    ox_gate_init(&p->lists, p->shard->loop, OX_GATE_WORK);
     server_metrics_init(p);
     p->permissions.changed = access_changed;
     ox_auth_listen(p->shard->auth, &p->permissions);
@@ -158,6 +162,9 @@ void ox_pulsar_fini(struct ox_pulsar *p)
 {
     OX_ASSERT(!p->listener && ox_list_empty(&p->sessions) && ox_list_empty(&p->closing));
     ox_arena_fini(&p->arena);
+    ox_gate_fini(&p->logins);
+    ox_gate_fini(&p->requests);
+    ox_gate_fini(&p->lists);
     ox_auth_unlisten(p->shard->auth, &p->permissions);
     ox_list_remove(&p->shard->listeners, &p->owners.link);
     server_metrics_fini(p);

@@ -452,6 +452,9 @@ static void test_client_that_never_reads_is_closed(void **state)
     ox_free(topic);
     ox_sim_run_for(d.rig.sim, 190 * OX_SEC);
     assert_int_equal(d.pulsar.connections.value, 1);
+    c.deaf = false; // unless the connection was reset, its end comes behind the unread answers
+    if (c.stream)
+        ox_stream_resume(c.stream);
     peer_expect_end(&c);
     peer_fini(&p);
     peer_fini(&c);

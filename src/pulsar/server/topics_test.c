@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "pulsar/session/session.h"
+
 #define P "persistent://public/default/"
 #define N "non-persistent://public/default/"
 
@@ -53,6 +55,105 @@ static void test_lists_by_domain_and_pattern(void **state)
     list_ask(&p, 2, "(broken", OXPB__BASE_COMMAND__TYPE__ERROR);
     peer_fini(&p);
     door_fini(&d);
+}
+
+// Otherwise a pattern of one client would keep all others waiting, or hide topics from it.
+static void test_list_whose_pattern_explodes_is_left_to_the_client(void **state)
+{
+    (void)state;
+    static const char pattern[] = "public/default/(x+x+)+y|public/default/t";
+    struct door d;
+    struct peer p;
+    door_init(&d);
+    peer_connect(&d, &p);
+    peer_open_producer(&p, 1, P "t");
+    peer_open_producer(&p, 2, P "u");
+    assert_int_equal(list_of(&p, 0, pattern)->n_topics, 1);
+    peer_open_producer(&p, 3, P "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx");
+    assert_false(list_of(&p, 0, pattern)->filtered);
+    assert_int_equal(list_of(&p, 0, pattern)->n_topics, 3);
+    peer_fini(&p);
+    door_fini(&d);
+}
+
+static void count_listings(struct ox_meta_memory_faults *faults, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    size_t *reads = CONTAINER_OF(faults, struct rig, meta_faults)->ctx;
+    (void)fault;
+    if (reads && !write && strcmp(path, "/managed-ledgers/public/default/persistent") == 0)
+        ++*reads;
+}
+
+static void test_many_lists_share_reads_and_take_turns(void **state)
+{
+    (void)state;
+    Oxpb__CommandGetTopicsOfNamespace c = OXPB__COMMAND_GET_TOPICS_OF_NAMESPACE__INIT;
+    char ns[] = "public/default";
+    c.namespace_ = ns;
+    for (size_t count = 50; count <= 500; count *= 10) {
+        struct door d;
+        struct peer p;
+        size_t reads = 0;
+        door_init(&d);
+        peer_connect(&d, &p);
+        for (char name[] = "a"; *name <= 'z'; ++*name)
+            assert_int_equal(rig_topic_err(&d.rig, name, true), OX_OK);
+        d.rig.ctx = &reads;
+        d.rig.meta_faults.choose = count_listings;
+        OX_CLEANUP(ox_buf_unref)
+        struct ox_buf frame = ox_command_pack_sub(OXPB__BASE_COMMAND__TYPE__GET_TOPICS_OF_NAMESPACE, &c.base);
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str all = {0};
+        for (size_t i = 0; i < count; i++)
+            ox_str_add(&all, frame.data, frame.len);
+        peer_bytes(&p, all.data, all.len);
+        const struct session *s = CONTAINER_OF(ox_list_first(&d.pulsar.sessions), struct session, link);
+        while (p.count - p.taken < count) {
+            uint32_t before = s->requests;
+            assert_true(ox_sim_step(d.rig.sim));
+            assert_true(s->requests <= before + 100 && s->requests + 40 >= before);
+        }
+        assert_in_range(reads, 2, 10);
+        d.rig.ctx = NULL;
+        peer_fini(&p);
+        door_fini(&d);
+    }
+}
+
+static void stall_once(struct ox_meta_memory_faults *faults, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    struct rig *rig = CONTAINER_OF(faults, struct rig, meta_faults);
+    (void)write, (void)path;
+    fault->before_ns = rig->ctx ? 5 * OX_SEC : 0;
+    rig->ctx = NULL;
+}
+
+static void test_requests_do_not_pile_up_before_a_slow_metadata_store(void **state)
+{
+    (void)state;
+    Oxpb__CommandGetTopicsOfNamespace c = OXPB__COMMAND_GET_TOPICS_OF_NAMESPACE__INIT;
+    char ns[] = "public/default";
+    c.namespace_ = ns;
+    for (size_t count = 12; count <= 24; count *= 2) {
+        struct door d;
+        struct peer *peers = ox_calloc(count, sizeof *peers);
+        door_init(&d);
+        for (size_t i = 0; i < count; i++)
+            peer_connect(&d, &peers[i]);
+        d.rig.ctx = &d;
+        d.rig.meta_faults.choose = stall_once;
+        for (size_t i = 0; i < count * 1000; i++)
+            peer_command(&peers[i % count], OXPB__BASE_COMMAND__TYPE__GET_TOPICS_OF_NAMESPACE, &c.base);
+        ox_sim_run_for(d.rig.sim, OX_SEC);
+        assert_in_range(d.pulsar.open_requests, 10000, 10000 + 16 * count);
+        ox_sim_run_for(d.rig.sim, 10 * OX_SEC);
+        for (size_t i = 0; i < count; i++) {
+            assert_int_equal(peers[i].count - peers[i].taken, 1000);
+            peer_fini(&peers[i]);
+        }
+        door_fini(&d);
+        ox_free(peers);
+    }
 }
 
 // ---- watches
@@ -342,6 +443,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_lists_by_domain_and_pattern),
+        cmocka_unit_test(test_list_whose_pattern_explodes_is_left_to_the_client),
+        cmocka_unit_test(test_many_lists_share_reads_and_take_turns),
+        cmocka_unit_test(test_requests_do_not_pile_up_before_a_slow_metadata_store),
         cmocka_unit_test(test_watch_tells_what_comes_and_goes),
         cmocka_unit_test(test_watch_whose_pattern_explodes_is_refused),
         cmocka_unit_test(test_watch_ends_with_its_connection),

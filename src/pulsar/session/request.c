@@ -12,6 +12,7 @@ void *request_new(struct session *s, size_t size, uint64_t id)
     r->name.partition = -1;
     session_hold(s);
     s->requests++;
+    s->server->open_requests++;
     session_throttle(s);
     return r;
 }
@@ -48,6 +49,7 @@ void request_set_idle(struct request *r)
     OX_ASSERT(s->requests > 0);
     r->idle = true;
     s->requests--;
+    s->server->open_requests--;
     session_throttle(s);
 }
 

@@ -135,6 +135,7 @@ void session_accept(struct ox_pulsar *server, struct ox_stream *give_stream)
     ox_frame_reader_init(&s->reader, frame_bytes_max, frame_bytes_max); // session_dispatch limits the command
     ox_list_init(&s->probes);
     s->flush.run = session_flush_hook;
+    s->ticket.admitted = session_admitted;
     s->turn_over.run = session_turn_over;
     ox_op_init(&s->resume, loop, session_resumed, "session.resume");
     ox_timer_init(&s->keep_alive, loop, session_keep_alive);
@@ -174,6 +175,8 @@ static void session_leave(struct session *s, const char *why)
     ox_timer_stop(&s->login.timer);
     ox_key_wait_stop(&s->login.wait);
     ox_buf_unref(&s->login.waiting);
+    ox_ticket_cancel(&s->ticket);
+    ox_buf_unref(&s->next);
     session_detach_all(s);
     s->server->commands->ended(s);
     if (s->server->transfer)

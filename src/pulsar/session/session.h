@@ -92,6 +92,8 @@ struct session {
     struct ox_turn_hook turn_over;
     bool paused;         // the stream is not read
     struct ox_op resume; // goes on with what was read
+    struct ox_buf next;  // a frame that waits at its gate
+    struct ox_ticket ticket;
 
     struct ox_timer keep_alive;
     uint64_t read_ns;      // when bytes came last
@@ -111,8 +113,9 @@ struct session {
 
 // How sessions reach the handlers, which depend on them.
 struct session_command_ops {
-    void (*login_await)(struct session *s);                          // a connection has to log in
-    enum ox_err (*dispatch)(struct session *s, struct ox_buf frame); // as session_dispatch
+    void (*login_await)(struct session *s);                               // a connection has to log in
+    enum ox_err (*dispatch)(struct session *s, struct ox_buf frame);      // as session_dispatch
+    struct ox_gate *(*find_gate)(struct session *s, struct ox_buf frame); // as session_find_gate
     void (*dispatch_deferred)(struct session *s, Oxpb__BaseCommand__Type type, struct ox_buf give_command);
     void (*ended)(struct session *s); // the session has ended
 };
@@ -214,6 +217,8 @@ extern const struct ox_stream_events session_events;
 void session_throttle(struct session *s);
 // The next turn begins: hook for turn_over.
 void session_turn_over(struct ox_turn_hook *hook);
+// The frame that has waited at its gate may go on: callback for ticket.
+void session_admitted(struct ox_ticket *ticket);
 // Handles what was read, until the connection has had its share of the turn.
 void session_parse(struct session *s);
 

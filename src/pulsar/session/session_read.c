@@ -1,14 +1,25 @@
 // session_read.c - the stream's side of a session: bytes into frames, back-pressure, the end.
 #include "pulsar/session/session.h"
 
+#define COMMAND_WORK 20u
+#define CROWDED_FROM 10000u // open requests of all connections
+#define CROWDED_REQUESTS_MAX 16u
+
 static struct session *session_of(struct ox_stream *stream)
 {
     return stream->owner;
 }
 
+// Most requests call the metadata store, where the renewal of the broker's lease waits in the same queue.
+static bool session_is_full(const struct session *s)
+{
+    bool is_crowded = s->server->open_requests >= CROWDED_FROM && !s->is_relay;
+    return s->requests >= s->server->config.requests_max || (is_crowded && s->requests >= CROWDED_REQUESTS_MAX);
+}
+
 static bool session_must_pause(const struct session *s)
 {
-    return s->blocked || s->clogged || s->yielded || s->requests >= s->server->config.requests_max ||
+    return s->blocked || s->clogged || s->yielded || s->ticket.gate || session_is_full(s) ||
            s->server->shard->state <= OX_SHARD_STARTING || ox_key_wait_pending(&s->login.wait);
 }
 
@@ -59,18 +70,43 @@ static void session_count(struct session *s, size_t bytes)
     session_throttle(s);
 }
 
+// Handles s->next, or pauses the connection until its gate admits it.
+static enum ox_err session_take_next(struct session *s)
+{
+    struct ox_gate *gate = s->server->commands->find_gate(s, s->next);
+    if (gate && !ox_gate_enter(gate, &s->ticket)) {
+        session_throttle(s);
+        return OX_OK;
+    }
+    struct ox_buf frame = s->next;
+    size_t bytes = frame.len;
+    uint64_t began_ns = gate ? ox_now_ns(s->stream->loop) : 0;
+    s->next = ox_buf_empty();
+    enum ox_err err = s->server->commands->dispatch(s, frame);
+    if (gate)
+        ox_gate_spend_since(gate, COMMAND_WORK, began_ns);
+    ox_buf_unref(&frame);
+    session_count(s, bytes);
+    return err;
+}
+
+void session_admitted(struct ox_ticket *ticket)
+{
+    struct session *s = CONTAINER_OF(ticket, struct session, ticket);
+    session_hold(s);
+    session_throttle(s);
+    session_parse(s);
+    session_put(s);
+}
+
 void session_parse(struct session *s)
 {
     enum ox_err err = OX_OK;
     while (!err && s->state != SESSION_ENDED && !s->paused) {
-        struct ox_buf frame;
-        err = ox_frame_reader_next(&s->reader, &frame);
-        if (err || frame.len == 0)
+        err = s->next.len ? OX_OK : ox_frame_reader_next(&s->reader, &s->next);
+        if (err || s->next.len == 0)
             break;
-        size_t bytes = frame.len;
-        err = s->server->commands->dispatch(s, frame);
-        ox_buf_unref(&frame);
-        session_count(s, bytes);
+        err = session_take_next(s);
     }
     if (!err)
         return;
