@@ -20,6 +20,7 @@
 #include "kafka/mirror/sync/share_import.h"
 #include "kafka/mirror/sync/share_orphans.h"
 #include "kafka/mirror/verdict/verify.h"
+#include "kafka/quotas/usage.h"
 #include "kafka/registry/registry.h"
 #include "kafka/share/share.h"
 #include "kafka/txn/manage.h"

@@ -186,6 +186,21 @@ def test_quotas_are_those_of_kafkas_api(secured, admin, ctl, topic):
     ]
 
 
+def test_a_busy_user_is_shown_and_can_be_limited(secured, admin, ctl):
+    with secured.connect("bob") as bob:
+        for _ in range(20):
+            assert bob.call("Metadata", 12, topics=[{"name": f"t{n}"} for n in range(200)]).throttle_time_ms == 0
+        usage = {row["user"]: row for row in json.loads(ctl("quotas", "usage", "-o", "json").stdout)["usage"]}
+        assert 0 < usage["bob"]["requestPercentage"] < 100 and usage["bob"]["requestRate"] > 0
+        assert any(row.split()[1] == "bob" for row in rows(ctl("quotas", "usage")))
+        assert rows(ctl("quotas", "create", "--user", "bob", "--request-percentage", "0.00001"))[0].endswith(" 1e-05%")
+        assert values_of(admin, {"user": "bob"})["request_percentage"] == 0.00001
+        assert bob.call("Metadata", 12, topics=[]).throttle_time_ms == 1000
+        assert admin.call("Metadata", 12, topics=[]).throttle_time_ms == 0
+        ctl("quotas", "delete", "--user", "bob", "--only", "request")
+        assert bob.call("Metadata", 12, topics=[]).throttle_time_ms == 0
+
+
 def test_an_invalid_request_changes_nothing(secured, admin):
     def stored():
         return [secured.rest("GET", f"kafka/{kind}") for kind in ("acls", "users", "quotas")]

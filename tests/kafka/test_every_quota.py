@@ -9,7 +9,8 @@ from kafka_security import acl
 from protocol import Connection, Error
 
 USER, CLIENT, IP = "user", "client-id", "ip"
-BYTE_RATES = Refused(f"Oxbow enforces {PRODUCE} and {FETCH}")
+TIME = "request_percentage"
+UNENFORCED = Refused(f"Oxbow enforces {PRODUCE}, {FETCH} and {TIME}")
 ENTITIES = [
     u | c for u in ({USER: "alice"}, {USER: None}, {}) for c in ({CLIENT: "test"}, {CLIENT: None}, {}) if u or c
 ]
@@ -33,12 +34,16 @@ def fetch_is_throttled(connection, topic):
     return any(connection.call("Fetch", 12, topics=topics).throttle_time_ms > 0 for _ in range(2))
 
 
+def metadata_is_throttled(connection, topic):
+    return connection.call("Metadata", 12, topics=[{"name": topic}]).throttle_time_ms > 0
+
+
 KEYS = {
     PRODUCE: produce_is_throttled,
     FETCH: fetch_is_throttled,
-    "request_percentage": BYTE_RATES,
-    "controller_mutation_rate": BYTE_RATES,
-    "connection_creation_rate": BYTE_RATES,
+    TIME: metadata_is_throttled,
+    "controller_mutation_rate": UNENFORCED,
+    "connection_creation_rate": UNENFORCED,
 }
 
 
@@ -55,7 +60,7 @@ def test_each_key_and_entity_type_has_a_row():
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("key", [PRODUCE, FETCH])
+@pytest.mark.parametrize("key", [PRODUCE, FETCH, TIME])
 def test_effects(secured, admin, topic, key, kind):
     def is_throttled():
         with secured.connect("alice") as alice:
@@ -66,8 +71,8 @@ def test_effects(secured, admin, topic, key, kind):
     produce(admin, topic)
     assert not is_throttled()
     before = secured.broker.events("kafka.quota.doubtful")
-    for entity in ENTITIES:
-        with quota(admin, entity, **{key: 1}):
+    for entity in ENTITIES[:3] if key == TIME else ENTITIES:  # the others would also slow down `admin`
+        with quota(admin, entity, **{key: 1e-6 if key == TIME else 1}):
             assert is_throttled(), entity
     assert secured.broker.events("kafka.quota.doubtful") == before
 
@@ -76,7 +81,7 @@ def test_effects(secured, admin, topic, key, kind):
 def test_refusals(admin, key):
     for entity in ADDRESSES if callable(KEYS[key]) else ENTITIES + ADDRESSES:
         (result,) = alter(admin, entry(entity, **{key: 1}))
-        assert result.error_code == Error.INVALID_REQUEST and BYTE_RATES.remedy in result.error_message
+        assert result.error_code == Error.INVALID_REQUEST and UNENFORCED.remedy in result.error_message
 
 
 @pytest.mark.parametrize(("entity", "remedy"), DOUBTS, ids=str)

@@ -96,15 +96,15 @@ def test_invalid_changes_are_named_and_do_not_stop_the_others(connection, topic)
 def test_what_is_not_enforced_or_does_not_fit_is_refused(shared_broker):
     with Connection(shared_broker.bootstrap) as connection:
         for entity, key, value in (
-            ({USER: "u"}, "request_percentage", 50),
+            ({USER: "u"}, "request_percentage", -1),
             ({CLIENT: None}, "controller_mutation_rate", 5),
             ({"ip": None}, "connection_creation_rate", 5),
             ({USER: "u"}, PRODUCE, math.nan),
         ):
             (result,) = alter(connection, entry(entity, **{key: value}))
             assert result.error_code == Error.INVALID_REQUEST and key in result.error_message
-        (mixed,) = alter(connection, entry({USER: "u"}, **{PRODUCE: 1}, request_percentage=50))
-        assert "nothing was changed. Remove request_percentage from the request" in mixed.error_message
+        (mixed,) = alter(connection, entry({USER: "u"}, **{PRODUCE: 1}, controller_mutation_rate=5))
+        assert "nothing was changed. Remove controller_mutation_rate from the request" in mixed.error_message
         results = alter(connection, *(entry({USER: f"{n:030000}"}, **{PRODUCE: 1}) for n in range(40)))
         assert all(r.error_code == Error.POLICY_VIOLATION and "1 MB" in r.error_message for r in results)
         assert listed(describe(connection)) == []
@@ -280,12 +280,13 @@ def test_a_mirror_changes_only_the_quotas_that_it_has_copied(server, connection,
 def test_a_mirror_names_what_oxbow_lacks(kafka, mirror, topic):
     subject = {USER: "CN=app,O=Example"}
     with Connection(kafka.bootstrap) as source, quota(source, {"ip": "192.0.2.1"}, connection_creation_rate=5):
-        with quota(source, subject, request_percentage=50, **{FETCH: 7}):
+        with quota(source, subject, request_percentage=12.5, controller_mutation_rate=5, **{FETCH: 7}):
             mirror.create(kafka).add(Log(kafka, topic).create(), "--copy-quotas")
             report = until(lambda: mirror.describe().get("quotas"), "the first sync")
-    assert report["synced"] == 1
+    assert report["synced"] == 2
     assert report["notes"].keys() == {
-        "request_percentage",
+        "controller_mutation_rate",
+        f"request_percentage of user {subject[USER]}",
         "connection_creation_rate",
         f"{FETCH} of user {subject[USER]}",
     }

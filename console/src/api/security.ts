@@ -34,6 +34,7 @@ export interface QuotaEntity {
 export interface Quota extends QuotaEntity, Remarks {
   producerByteRate?: number;
   consumerByteRate?: number;
+  requestPercentage?: number;
 }
 
 export interface Rows {

@@ -59,6 +59,7 @@ void admin_users_list(struct admin_request *r);
 void admin_users_set(struct admin_request *r);
 void admin_users_delete(struct admin_request *r);
 void admin_quotas_list(struct admin_request *r);
+void admin_quotas_usage(struct admin_request *r);
 void admin_quotas_set(struct admin_request *r);
 void admin_quotas_delete(struct admin_request *r);
 

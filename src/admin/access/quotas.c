@@ -5,11 +5,12 @@
 
 #include "admin/access/job.h"
 #include "admin/rest/warning.h"
+#include "kafka/quotas/usage.h"
 #include "kafka/security/doubt.h"
 
 #define ALL_KEYS ((1U << OX_QUOTA_KEYS) - 1)
 
-static const char *const rate_members[OX_QUOTA_KEYS] = {"producerByteRate", "consumerByteRate"};
+static const char *const rate_members[OX_QUOTA_KEYS] = {"producerByteRate", "consumerByteRate", "requestPercentage"};
 
 struct change {
     struct oxk_quota_record_quota entity;
@@ -33,6 +34,13 @@ static void row_set_name(json_t *row, const char *member, const char *default_me
         json_object_set_new(row, *name ? member : default_member, *name ? access_string(name) : json_true());
 }
 
+static json_t *quota_rate_to_json(const struct oxk_quota_record_quota *q)
+{
+    if (q->key == OX_QUOTA_TIME)
+        return json_real(q->rate);
+    return json_integer(q->rate < 0x1p63 ? (json_int_t)q->rate : INT64_MAX);
+}
+
 // Adds the row of an entity, if it has a rate among `keys`, which has a bit for each.
 static void quotas_add_row(struct access_job *job, const struct oxk_quota_record *record,
                            struct oxk_quota_record_quota entity, unsigned keys)
@@ -46,7 +54,7 @@ static void quotas_add_row(struct access_job *job, const struct oxk_quota_record
         if (!q)
             continue;
         found = true;
-        json_object_set_new(row, rate_members[q->key], json_integer(q->rate < 0x1p63 ? (json_int_t)q->rate : INT64_MAX));
+        json_object_set_new(row, rate_members[q->key], quota_rate_to_json(q));
         if (*q->origin)
             json_object_set_new(row, "mirror", access_string(q->origin));
     }
@@ -89,6 +97,37 @@ static ox_step list_answer(struct ox_seq *s)
 void admin_quotas_list(struct admin_request *r)
 {
     access_start(r, list_answer);
+}
+
+// ---- usage
+
+static ox_step usage_answer(struct ox_seq *s)
+{
+    struct access_job *job = access_job_of(s);
+    struct ox_peer_call *call = job->state;
+    if (s->err)
+        admin_warn(job->r, ox_kafka_printf(&job->call.request, "only this broker is shown, because %s gave no answer: %s",
+                                           call->broker, ox_err_text(s->err)));
+    else
+        json_array_extend(job->rows, call->result);
+    json_decref(call->result);
+    return access_answer(job, "usage");
+}
+
+static ox_step usage_ask(struct ox_seq *s)
+{
+    struct access_job *job = access_job_of(s);
+    struct ox_peer_call *call = job->state = access_alloc(job, sizeof *call);
+    json_auto_t *own = ox_kafka_usage_report(job->server);
+    json_array_extend(job->rows, own);
+    ox_seq_bind(s, &call->op, "admin.quotas.usage");
+    ox_peer_call_all(job->server->shard, call, ox_kafka_usage_service.name, json_object());
+    return OX_WAIT(s, usage_answer);
+}
+
+void admin_quotas_usage(struct admin_request *r)
+{
+    access_start(r, usage_ask);
 }
 
 // ---- what the changes share
@@ -156,7 +195,8 @@ static ox_step set_call(struct ox_seq *s)
     struct change *c = access_alloc(job, sizeof *c);
     json_t *body = change_take_entity(job, c);
     double rates[OX_QUOTA_KEYS] = {0};
-    if (!access_unpack(job, body, "{s?F, s?F}", rate_members[0], &rates[0], rate_members[1], &rates[1]))
+    if (!access_unpack(job, body, "{s?F, s?F, s?F}", rate_members[0], &rates[0], rate_members[1], &rates[1],
+                       rate_members[2], &rates[2]))
         return OX_FINISH(s, OX_OK);
     for (size_t key = 0; key < OX_QUOTA_KEYS; key++)
         if (json_object_get(body, rate_members[key]))
@@ -164,7 +204,7 @@ static ox_step set_call(struct ox_seq *s)
                 (struct oxk_alter_client_quotas_request_op){ox_quota_key_names[key], rates[key], false};
     if (c->entry.n_ops)
         return access_call(job, OX_KAFKA_API_ALTER_CLIENT_QUOTAS, &c->request, set_answer);
-    admin_fail(job->r, HTTP_BAD_REQUEST, "a quota needs producerByteRate, consumerByteRate or both");
+    admin_fail(job->r, HTTP_BAD_REQUEST, "a quota needs producerByteRate, consumerByteRate or requestPercentage");
     return OX_FINISH(s, OX_OK);
 }
 
@@ -192,6 +232,7 @@ static unsigned delete_keys(const char *only)
         return ALL_KEYS;
     return strcmp(only, "producer") == 0   ? 1U << OX_QUOTA_PRODUCE
            : strcmp(only, "consumer") == 0 ? 1U << OX_QUOTA_FETCH
+           : strcmp(only, "request") == 0  ? 1U << OX_QUOTA_TIME
                                            : 0;
 }
 
@@ -214,7 +255,7 @@ static ox_step delete_call(struct ox_seq *s)
     if (keys)
         admin_fail(job->r, HTTP_NOT_FOUND, "there is no such quota; 'oxbowctl quotas list' lists the quotas");
     else
-        admin_fail(job->r, HTTP_BAD_REQUEST, "\"only\" must be producer or consumer");
+        admin_fail(job->r, HTTP_BAD_REQUEST, "\"only\" must be request, producer or consumer");
     return OX_FINISH(s, OX_OK);
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "kafka/admin/handlers.h"
+#include "kafka/server/pacing.h"
 #include "kafka/state/departed.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/leader.h"
@@ -37,8 +38,11 @@ struct survey {
     // Only in r->state.
     struct wanted_list wanted;
     bool may_create, lookup_failed, awaited_move;
-    int32_t count;    // of a new topic's partitions; 0 until the first has shown it
-    uint64_t created; // partitions of the topics that this request has tried to create
+    bool is_skipped;    // the response is being built without the survey
+    bool needs_survey;  // and has met a partition without a leader
+    int32_t count;      // of a new topic's partitions; 0 until the first has shown it
+    uint64_t created;   // partitions of the topics that this request has tried to create
+    uint64_t reachable; // a bit for each node id below 64 that is known to have the client's listener
 };
 
 static struct wanted *survey_wanted(const struct survey *survey)
@@ -183,6 +187,10 @@ static void wanted_complete(struct ox_kafka_request *r, struct wanted_list *list
         if ((!w->name || strcmp(w->name, from) >= 0) && (!kept || wanted_by_name(w, &list->topics[kept - 1])))
             list->topics[kept++] = *w;
     list->n_topics = kept;
+    for (const struct wanted *w = list->topics; w < list->topics + kept; w++) {
+        topic = w->name ? ox_kafka_topic_find(r->server, w->name) : NULL;
+        ox_kafka_spend(r, topic ? (uint64_t)topic->partitions : 1);
+    }
 }
 
 static const struct ox_kafka_topic *wanted_find(const struct ox_kafka *k, const struct wanted *wanted)
@@ -221,8 +229,9 @@ struct assignment {
 static struct ox_kafka_leader assignment_leader(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,
                                                 int32_t partition)
 {
-    const struct survey *survey = r->state;
+    struct survey *survey = r->state;
     struct ox_kafka_leader leader = ox_kafka_leader_check(r->server, topic, partition);
+    survey->needs_survey |= survey->is_skipped && leader.node.id < 0;
     if (leader.node.id >= 0 || !survey->awaited_move || survey->lookup_failed)
         return leader;
     uint32_t hash = ox_kafka_partition_hash(topic, partition);
@@ -232,13 +241,23 @@ static struct ox_kafka_leader assignment_leader(struct ox_kafka_request *r, cons
     return ox_kafka_leader_of(&owner);
 }
 
+static bool assignment_is_reachable(struct ox_kafka_request *r, int32_t node)
+{
+    struct survey *survey = r->state;
+    uint64_t bit = node < 64 ? UINT64_C(1) << node : 0;
+    if (!(survey->reachable & bit) && ox_kafka_node_find(r->server, node, r->listener).id < 0)
+        return false;
+    survey->reachable |= bit;
+    return true;
+}
+
 // Also sets *leader_id.
 static struct assignment assignment_of(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,
                                        const struct replicas *all, int32_t partition, int32_t *leader_id)
 {
     struct ox_kafka_leader leader = assignment_leader(r, topic, partition);
     struct assignment a = {.ids = leader_id, .count = all->count, .epoch = leader.epoch};
-    a.offline = leader.node.id >= 0 && !leader.local && ox_kafka_node_find(r->server, leader.node.id, r->listener).id < 0;
+    a.offline = leader.node.id >= 0 && !leader.local && !assignment_is_reachable(r, leader.node.id);
     if (a.offline || a.count > 1)
         a.ids = ox_kafka_alloc(r, a.count, sizeof *a.ids);
     *leader_id = a.offline ? -1 : leader.node.id;
@@ -295,7 +314,7 @@ static void metadata_add_partitions(struct ox_kafka_request *r, const struct ox_
     }
 }
 
-static void metadata_respond(struct ox_kafka_request *r)
+static void metadata_fill(struct ox_kafka_request *r)
 {
     const struct oxk_metadata_request *request = r->body;
     struct oxk_metadata_response *response = r->response;
@@ -304,7 +323,7 @@ static void metadata_respond(struct ox_kafka_request *r)
     metadata_add_departed(r, response);
     if (request->include_cluster_authorized_operations)
         response->cluster_authorized_operations = ox_kafka_operations(r, OX_ACL_CLUSTER, NULL);
-    for (size_t i = 0; i < survey->wanted.n_topics; i++) {
+    for (size_t i = 0; i < survey->wanted.n_topics && !survey->needs_survey; i++) {
         const struct wanted *wanted = &survey->wanted.topics[i];
         const struct ox_kafka_topic *topic = wanted_find(r->server, wanted);
         if (!topic && survey->wanted.all)
@@ -320,13 +339,40 @@ static void metadata_respond(struct ox_kafka_request *r)
         else
             result->error_code = wanted_error(r->server, wanted);
     }
+}
+
+static void metadata_respond(struct ox_kafka_request *r)
+{
+    metadata_fill(r);
     ox_kafka_reply(r);
 }
 
-void kafka_handle_metadata(struct ox_kafka_request *r)
+// A list of all topics needs no survey if each partition has a leader, which halves its cost. True if it has replied.
+static bool metadata_respond_at_once(struct ox_kafka_request *r, struct wanted_list all)
+{
+    struct survey *survey = r->state = ox_kafka_alloc(r, 1, sizeof *survey);
+    survey->wanted = all;
+    survey->is_skipped = true;
+    for (size_t i = 0; i < all.n_topics; i++)
+        all.topics[i].refused = !ox_kafka_permits(r, OX_ACL_TOPIC, all.topics[i].name);
+    metadata_fill(r);
+    if (survey->needs_survey)
+        *(struct oxk_metadata_response *)r->response = OX_KAFKA_DEFAULTS(oxk_metadata_response);
+    else
+        ox_kafka_reply(r);
+    return !survey->needs_survey;
+}
+
+static bool metadata_wants_all(const struct ox_kafka_request *r)
 {
     const struct oxk_metadata_request *request = r->body;
-    struct wanted_list list = {.all = r->version == 0 ? request->n_topics == 0 : !request->topics};
+    return r->version == 0 ? request->n_topics == 0 : !request->topics;
+}
+
+static void metadata_start(struct ox_kafka_request *r)
+{
+    const struct oxk_metadata_request *request = r->body;
+    struct wanted_list list = {.all = metadata_wants_all(r)};
     for (size_t i = 0; request->topics && i < request->n_topics; i++) {
         struct wanted wanted = {request->topics[i].name, request->topics[i].topic_id, .position = i};
         if (!ox_kafka_uuid_is_zero(wanted.id)) {
@@ -336,9 +382,41 @@ void kafka_handle_metadata(struct ox_kafka_request *r)
         *OX_KAFKA_APPEND(&r->arena, &list, topics) = wanted;
     }
     wanted_complete(r, &list, "");
+    if (list.all && !r->server->stopping && metadata_respond_at_once(r, list))
+        return;
     if (!list.all && list.topics)
         qsort(list.topics, list.n_topics, sizeof *list.topics, wanted_by_position);
     survey_start(r, list, metadata_respond)->may_create = request->allow_auto_topic_creation && !list.all;
+}
+
+static bool metadata_is_heavy(const struct ox_kafka_request *r)
+{
+    const struct oxk_metadata_request *request = r->body;
+    size_t partitions = 0;
+    for (size_t i = 0; i < request->n_topics && partitions < OX_KAFKA_HEAVY_PARTITIONS; i++) {
+        const struct oxk_metadata_request_topic *in = &request->topics[i];
+        const struct ox_kafka_topic *topic =
+            in->name ? ox_kafka_topic_find(r->server, in->name) : ox_kafka_topic_find_id(r->server, in->topic_id);
+        partitions += topic ? (size_t)topic->partitions : 1;
+    }
+    return partitions >= OX_KAFKA_HEAVY_PARTITIONS || metadata_wants_all(r);
+}
+
+// Clients that time out and ask again must not lengthen the queue.
+static void metadata_admitted(struct ox_kafka_request *r)
+{
+    if (ox_kafka_is_abandoned(r))
+        ox_kafka_reply(r);
+    else
+        metadata_start(r);
+}
+
+void kafka_handle_metadata(struct ox_kafka_request *r)
+{
+    if (metadata_is_heavy(r))
+        ox_kafka_pace(r, ox_kafka_alloc(r, 1, sizeof(struct ox_kafka_pace)), metadata_admitted);
+    else
+        metadata_start(r);
 }
 
 // ---- DescribeTopicPartitions

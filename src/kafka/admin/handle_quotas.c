@@ -181,10 +181,15 @@ static const char *change_check_ops(struct ox_kafka_request *r, const struct cha
             return ox_kafka_printf(
                 r,
                 "Oxbow does not enforce the quota %.200s%s, so nothing was changed. Remove %.200s from "
-                "the request. Oxbow enforces producer_byte_rate and consumer_byte_rate, for users and client ids.",
+                "the request. Oxbow enforces producer_byte_rate, consumer_byte_rate and request_percentage, for users "
+                "and client ids.",
                 op->key, is_ip ? " for IP addresses" : "", op->key);
         }
-        const char *wrong = seen[q.key] ? "is given twice" : op->remove ? NULL : ox_quota_check_rate(op->value);
+        const char *wrong = seen[q.key]  ? "is given twice"
+                            : op->remove ? NULL
+                                         : ox_quota_check_rate((enum ox_quota_key)q.key, op->value);
+        if (!wrong && !op->remove)
+            wrong = ox_quotas_check_brokers(r->server, (enum ox_quota_key)q.key);
         if (wrong)
             return ox_kafka_printf(r, "The quota %s %s.", op->key, wrong);
         seen[q.key] = true;

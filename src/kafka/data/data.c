@@ -13,6 +13,7 @@ static const char *const zone_labels[OX_CLIENT_ZONE_COUNT] = {
 static void data_init(struct ox_kafka *k)
 {
     k->data = ox_malloc(sizeof *k->data);
+    ox_list_init(&k->data->kept);
     for (size_t i = 0; k->shard->owners.zone && i < OX_CLIENT_ZONE_COUNT; i++)
         ox_metric_init(&k->shard->out_bytes_by_zone[i], k->shard->metrics, OX_METRIC_COUNTER,
                        "oxbow_kafka_fetched_bytes_total",

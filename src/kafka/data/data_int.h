@@ -8,7 +8,8 @@
 struct ox_kafka_data {
     struct ox_map loads;    // partitions that targets wait for, by the broker's name
     struct ox_map sessions; // of struct fetch_session, by id
-    size_t session_parts;   // partitions in those sessions
+    struct ox_list kept;    // the fetch sessions that connections keep, oldest first
+    size_t session_parts;   // partitions in both
     struct ox_map refusals; // see refusals.h
     uint64_t produces;      // Produce requests so far
 };

@@ -1,18 +1,20 @@
 // fetch_session.c - the cache of fetch sessions. When it is full, new consumers fetch without a session.
 #include "kafka/data/fetch_session.h"
 
-#include "kafka/security/permit.h"
+#include "kafka/security/decisions.h"
 
 #define SESSIONS_MAX 10000u
 #define PARTS_MAX 200000u // in the cache, and in one request
 #define IDLE_NS (120 * OX_SEC)
+#define KEPT_IDLE_NS (10 * OX_SEC)
+#define KEPT_PARTS_MIN 8u // fewer are quickly built again
 #define WITH_TOPIC_IDS 13
 #define EPOCH_OPEN 0
 #define EPOCH_CLOSE (-1)
 
 // ---- partitions
 
-static void part_activate(struct fetch_part *part)
+void fetch_part_activate(struct fetch_part *part)
 {
     if (!ox_link_linked(&part->active))
         ox_list_push_back(&part->session->active, &part->active);
@@ -21,7 +23,7 @@ static void part_activate(struct fetch_part *part)
 static void part_changed(struct ox_partition_watch *w)
 {
     struct fetch_part *part = CONTAINER_OF(w, struct fetch_part, watch);
-    part_activate(part);
+    fetch_part_activate(part);
     if (part->session->request)
         part->session->wake(part->session->request);
 }
@@ -40,9 +42,11 @@ static void part_remove(struct ox_map_node *node)
     fetch_part_release(part);
     if (ox_link_linked(&part->active))
         ox_list_remove(&s->active, &part->active);
+    if (ox_link_linked(&part->listed))
+        ox_list_remove(&s->listed, &part->listed);
     ox_map_remove(&part->topic->parts, node);
     s->part_count--;
-    s->server->data->session_parts -= s->id != 0;
+    s->server->data->session_parts -= s->life != FETCH_TEMPORARY;
     ox_free(part);
 }
 
@@ -59,8 +63,27 @@ static struct fetch_part *part_get(struct fetch_session *s, struct fetch_topic *
     part->told_end = -1;
     ox_map_put_u64(&topic->parts, &part->by_index, (uint32_t)index);
     s->part_count++;
-    s->server->data->session_parts += s->id != 0;
+    s->server->data->session_parts += s->life != FETCH_TEMPORARY;
     return part;
+}
+
+// Without a session, the client chooses the order in which its partitions are served, and pauses by itself after an error.
+static void part_list(struct fetch_part *part, const struct oxk_fetch_request_partition *in)
+{
+    struct fetch_session *s = part->session;
+    bool is_known = ox_link_linked(&part->listed);
+    bool is_active = !is_known || ox_link_linked(&part->active) || in->fetch_offset != part->wanted.fetch_offset ||
+                     in->current_leader_epoch != part->wanted.current_leader_epoch ||
+                     in->last_fetched_epoch != part->wanted.last_fetched_epoch;
+    if (is_known)
+        ox_list_remove(&s->listed, &part->listed);
+    ox_list_push_back(&s->listed, &part->listed);
+    if (ox_link_linked(&part->active))
+        ox_list_remove(&s->active, &part->active);
+    if (is_active)
+        fetch_part_activate(part);
+    part->listed_epoch = s->epoch;
+    part->retry_ns = 0;
 }
 
 static struct fetch_topic *topic_get(struct fetch_session *s, const char *name, struct ox_kafka_uuid id)
@@ -90,10 +113,14 @@ static void topic_remove_if_empty(struct fetch_session *s, struct fetch_topic *t
 
 static void session_close(struct fetch_session *s)
 {
-    if (s->id) {
+    if (s->life == FETCH_CACHED)
         ox_map_remove(&s->server->data->sessions, &s->by_id);
+    if (s->life == FETCH_KEPT)
+        ox_list_remove(&s->server->data->kept, &s->kept);
+    if (s->life != FETCH_TEMPORARY)
         s->server->data->session_parts -= s->part_count;
-    }
+    ox_kafka_untie(&s->tie);
+    s->life = FETCH_TEMPORARY;
     s->id = 0;
     if (s->request)
         return;
@@ -115,6 +142,19 @@ void fetch_sessions_close(struct ox_kafka *k)
 {
     OX_MAP_EACH_OF(&k->data->sessions, struct fetch_session, by_id, session)
         session_close(session);
+    OX_LIST_EACH_OF(&k->data->kept, struct fetch_session, kept, session)
+        session_close(session);
+}
+
+// Kept sessions give way to those that clients ask for. True if there is room for so many more parts.
+static bool sessions_make_room(struct ox_kafka_data *data, size_t parts)
+{
+    OX_LIST_EACH_OF(&data->kept, struct fetch_session, kept, session) {
+        if (data->session_parts + parts <= PARTS_MAX)
+            break;
+        session_close(session);
+    }
+    return data->session_parts + parts <= PARTS_MAX;
 }
 
 static struct fetch_session *session_find(const struct ox_kafka *k, int32_t id)
@@ -128,13 +168,55 @@ static struct fetch_session *session_new(struct ox_kafka_request *r, bool cached
     s->server = r->server;
     s->by_topic_id = r->version >= WITH_TOPIC_IDS;
     ox_list_init(&s->active);
+    ox_list_init(&s->listed);
     ox_timer_init(&s->expiry, r->loop, session_expire);
     if (!cached || ox_map_count(&r->server->data->sessions) >= SESSIONS_MAX)
         return s;
+    s->life = FETCH_CACHED;
     while (s->id == 0 || session_find(r->server, s->id))
         s->id = (int32_t)(ox_loop_random(r->loop) & INT32_MAX);
     ox_map_put_u64(&r->server->data->sessions, &s->by_id, (uint32_t)s->id);
     return s;
+}
+
+static void session_untied(struct ox_kafka_tie *tie)
+{
+    session_close(CONTAINER_OF(tie, struct fetch_session, tie));
+}
+
+// For a client without sessions: the one that its connection keeps, or else a new one.
+static struct fetch_session *session_of_connection(struct ox_kafka_request *r, size_t parts, bool may_keep)
+{
+    struct ox_kafka_data *data = r->server->data;
+    struct ox_kafka_tie *tie = ox_kafka_tie_find(r, session_untied);
+    struct fetch_session *s = CONTAINER_OR_NULL(tie, struct fetch_session, tie);
+    may_keep &= parts >= KEPT_PARTS_MIN && data->session_parts - (s ? s->part_count : 0) + parts <= PARTS_MAX;
+    may_keep &= !ox_owners_may_be_stale(&r->server->shard->owners);
+    if (s && may_keep && s->by_topic_id == (r->version >= WITH_TOPIC_IDS))
+        return s;
+    if (s)
+        session_close(s);
+    s = session_new(r, false);
+    s->lists_all = true;
+    if (!may_keep)
+        return s;
+    s->life = FETCH_KEPT;
+    s->tie.closed = session_untied;
+    ox_kafka_tie(&s->tie, r);
+    ox_list_push_back(&data->kept, &s->kept);
+    return s;
+}
+
+// The parts that the request has listed have moved behind the others.
+static void session_drop_unlisted(struct fetch_session *s)
+{
+    OX_LIST_EACH_OF(&s->listed, struct fetch_part, listed, part) {
+        if (part->listed_epoch == s->epoch)
+            break;
+        struct fetch_topic *topic = part->topic;
+        part_remove(&part->by_index);
+        topic_remove_if_empty(s, topic);
+    }
 }
 
 static void session_update(struct fetch_session *s, const struct oxk_fetch_request *request)
@@ -144,12 +226,16 @@ static void session_update(struct fetch_session *s, const struct oxk_fetch_reque
         struct fetch_topic *topic = topic_get(s, in->topic, in->topic_id);
         for (size_t j = 0; j < in->n_partitions; j++) {
             struct fetch_part *part = part_get(s, topic, in->partitions[j].partition);
+            if (s->lists_all)
+                part_list(part, &in->partitions[j]);
+            else
+                fetch_part_activate(part);
             part->wanted = in->partitions[j];
-            part_activate(part);
         }
         topic_remove_if_empty(s, topic);
     }
-    for (size_t i = 0; i < request->n_forgotten_topics_data && s->epoch != EPOCH_OPEN; i++) {
+    session_drop_unlisted(s);
+    for (size_t i = 0; i < request->n_forgotten_topics_data && s->epoch != EPOCH_OPEN && !s->lists_all; i++) {
         const struct oxk_fetch_request_forgotten_topic *in = &request->forgotten_topics_data[i];
         struct fetch_topic *topic = topic_get(s, in->topic, in->topic_id);
         for (size_t j = 0; j < in->n_partitions; j++)
@@ -160,14 +246,15 @@ static void session_update(struct fetch_session *s, const struct oxk_fetch_reque
 }
 
 // A resting part would not notice that the permission to read it has been revoked.
-static void session_follow_permissions(struct fetch_session *s)
+void fetch_session_follow_permissions(struct fetch_session *s)
 {
-    if (s->permit_generation == ox_kafka_permit_generation(s->server))
+    uint64_t identity = ox_kafka_request_identity(s->request);
+    if (s->identity == identity)
         return;
-    s->permit_generation = ox_kafka_permit_generation(s->server);
+    s->identity = identity;
     OX_MAP_EACH(&s->topics, topic)
         OX_MAP_EACH(&CONTAINER_OF(topic, struct fetch_topic, by_key)->parts, part)
-            part_activate(CONTAINER_OF(part, struct fetch_part, by_index));
+            fetch_part_activate(CONTAINER_OF(part, struct fetch_part, by_index));
 }
 
 int16_t fetch_session_enter(struct ox_kafka_request *r, struct fetch_session **ret)
@@ -181,13 +268,15 @@ int16_t fetch_session_enter(struct ox_kafka_request *r, struct fetch_session **r
     }
     if (parts > PARTS_MAX)
         return OX_KAFKA_INVALID_REQUEST;
-    bool fits = valid_names && r->server->data->session_parts + parts <= PARTS_MAX;
+    bool fits = valid_names && request->session_epoch != EPOCH_CLOSE && sessions_make_room(r->server->data, parts);
     bool full = request->session_epoch == EPOCH_OPEN || request->session_epoch == EPOCH_CLOSE;
     struct fetch_session *s = session_find(r->server, request->session_id);
     if (s && (full || !fits))
         session_close(s);
-    if (full)
-        s = session_new(r, fits && parts > 0 && request->session_epoch == EPOCH_OPEN);
+    if (request->session_epoch == EPOCH_CLOSE)
+        s = session_of_connection(r, parts, valid_names);
+    else if (full)
+        s = session_new(r, fits && parts > 0);
     else if (!fits || !s)
         return OX_KAFKA_FETCH_SESSION_ID_NOT_FOUND;
     else if (s->request || s->epoch != request->session_epoch)
@@ -195,7 +284,7 @@ int16_t fetch_session_enter(struct ox_kafka_request *r, struct fetch_session **r
     else if (s->by_topic_id != (r->version >= WITH_TOPIC_IDS))
         return OX_KAFKA_FETCH_SESSION_TOPIC_ID_ERROR;
     ox_timer_stop(&s->expiry);
-    session_follow_permissions(s);
+    OX_ASSERT(!s->request);
     session_update(s, request);
     s->request = r;
     *ret = s;
@@ -206,8 +295,8 @@ void fetch_session_leave(struct fetch_session *s)
 {
     bool lost = s->request->canceled; // a client that misses a response starts a new session
     s->request = NULL;
-    if (s->id && !lost)
-        ox_timer_start(&s->expiry, IDLE_NS);
+    if (s->life != FETCH_TEMPORARY && !lost)
+        ox_timer_start(&s->expiry, s->life == FETCH_KEPT ? KEPT_IDLE_NS : IDLE_NS);
     else
         session_close(s);
 }

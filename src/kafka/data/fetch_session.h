@@ -1,10 +1,14 @@
-// fetch_session.h - the partitions that a consumer fetches (KIP-227). A fetch without a session has a temporary one.
+// fetch_session.h - the partitions that a consumer fetches (KIP-227).
 //
 // A session watches its partitions between requests, so a request looks only at those that have changed.
+//
+// Some clients, such as librdkafka, use no sessions, and list all their partitions in every request. Their connection
+// *keeps* a session of which they know nothing, and each request is compared with the one before.
 #ifndef KAFKA_DATA_FETCH_SESSION_H
 #define KAFKA_DATA_FETCH_SESSION_H
 
 #include "kafka/data/data_int.h"
+#include "kafka/server/tie.h"
 
 struct fetch_topic {
     struct ox_map_node by_key; // its name or its id
@@ -17,7 +21,8 @@ struct fetch_part {
     struct fetch_session *session;
     struct fetch_topic *topic;
     struct ox_map_node by_index;
-    struct ox_link active;
+    struct ox_link active, listed;
+    int32_t listed_epoch; // of the last request that listed it
     struct ox_kafka_target target;
     struct ox_partition_watch watch;
     struct oxk_fetch_request_partition wanted;
@@ -34,13 +39,18 @@ struct fetch_part {
 struct fetch_session {
     struct ox_kafka *server;
     struct ox_map_node by_id;
-    int32_t id;    // 0: it is not in the cache, and ends with its request
-    int32_t epoch; // of the next request
+    enum { FETCH_TEMPORARY, FETCH_CACHED, FETCH_KEPT } life; // a temporary one ends with its request
+    struct ox_link kept;                                     // FETCH_KEPT: in the service's list
+    struct ox_kafka_tie tie;                                 // FETCH_KEPT: to its connection
+    int32_t id;                                              // 0 unless it is FETCH_CACHED
+    int32_t epoch;                                           // of the next request
     bool by_topic_id;
-    uint64_t permit_generation; // at which all parts were last checked
+    bool lists_all;    // the client uses no session, so a response lists the resting parts too
+    uint64_t identity; // for which all parts were last checked (security/decisions.h)
     struct ox_map topics;
     size_t part_count;
     struct ox_list active; // the parts that may have something to report; the least recently served is first
+    struct ox_list listed; // with lists_all: all parts, in the order of the request
     uint64_t answered_ns;  // when the last response was sent
     struct ox_timer expiry;
     struct ox_kafka_request *request;         // that uses it now, or NULL
@@ -49,6 +59,8 @@ struct fetch_session {
 
 // Finds or makes the request's session and applies the request to it. Returns Kafka's error code.
 int16_t fetch_session_enter(struct ox_kafka_request *r, struct fetch_session **ret);
+// Makes all parts active if the permissions of the request's client may have changed.
+void fetch_session_follow_permissions(struct fetch_session *s);
 // The request has been answered.
 void fetch_session_leave(struct fetch_session *s);
 // Likewise for a response without partitions, whose session id it returns. A client does not accept that as the start of
@@ -56,6 +68,8 @@ void fetch_session_leave(struct fetch_session *s);
 int32_t fetch_session_leave_unread(struct fetch_session *s);
 // Ends all sessions; one that is in use ends with its request.
 void fetch_sessions_close(struct ox_kafka *k);
+// Makes the next attempt check the part.
+void fetch_part_activate(struct fetch_part *part);
 // Stops watching the part's partition and gives it back.
 void fetch_part_release(struct fetch_part *part);
 

@@ -3,12 +3,14 @@
 #include "kafka/log/mirrored.h"
 #include "kafka/quotas/throttle.h"
 #include "kafka/security/permit.h"
+#include "kafka/server/pacing.h"
 
 #define RESPONSE_BYTES_MAX (16 << 20)
 #define SMALL_RESPONSE_BYTES (1 << 20)
 #define WAVE_READS_MAX 32          // each may return one batch beyond its share
 #define NEARLY_FULL_FROM (1 << 20) // smaller responses are filled to the last batch
 #define RETRY_MS 500               // after a storage error
+#define RESTING_PARTS_PER_WORK 4
 #define WITH_PULSAR_MARKERS 11
 #define WITH_STORAGE_ERROR 6
 
@@ -18,6 +20,7 @@ struct fetch {
     const struct oxk_fetch_request *request;
     struct fetch_session *session;
     struct ox_timer deadline;
+    struct ox_kafka_pace pace;
     struct ox_reservation reservation;
     size_t pending;          // opens or reads
     struct ox_link *visited; // in session->active: the last part of the finished waves
@@ -40,11 +43,22 @@ static struct fetch *fetch_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct fetch, seq);
 }
 
+static void fetch_proceed(struct ox_kafka_request *r)
+{
+    struct fetch *f = r->state;
+    if (ox_seq_sleeping(&f->seq))
+        ox_seq_wake(&f->seq, OX_OK);
+    else
+        ox_seq_resume(&f->seq, OX_OK);
+}
+
+// The consumer pays for the next attempt, and not the producer that has caused it.
 static void fetch_wake(struct ox_kafka_request *r)
 {
     struct fetch *f = r->state;
     f->changed = true;
-    ox_seq_wake(&f->seq, OX_OK);
+    if (ox_seq_sleeping(&f->seq))
+        ox_kafka_run_as_client(r, fetch_proceed);
 }
 
 static void fetch_granted(struct ox_reservation *reservation)
@@ -67,7 +81,7 @@ static void fetch_deadline(struct ox_timer *timer)
 static void fetch_join(struct fetch *f)
 {
     if (--f->pending == 0)
-        ox_seq_resume(&f->seq, OX_OK);
+        ox_kafka_run_as_client(f->r, fetch_proceed);
 }
 
 // ---- one partition
@@ -277,6 +291,19 @@ static void part_describe(struct fetch *f, struct fetch_part *part, struct oxk_f
     }
 }
 
+// Repeats what the last response said. Any change of the partition would have made the part active.
+static void part_describe_resting(struct fetch *f, const struct fetch_part *part, struct oxk_fetch_response_partition *out)
+{
+    out->partition_index = part->wanted.partition;
+    out->high_watermark = part->told_end;
+    out->last_stable_offset = part->told_stable;
+    out->log_start_offset = part->told_start;
+    out->records = (struct ox_kafka_records){&f->no_records, 0};
+    out->aborted_transactions = NULL;
+    if (f->request->isolation_level)
+        OX_KAFKA_ARRAY(&f->r->arena, out, aborted_transactions, 0);
+}
+
 // ---- the request
 
 static ox_step fetch_reserve(struct ox_seq *s);
@@ -310,6 +337,7 @@ static ox_step fetch_open(struct ox_seq *s)
 {
     struct fetch *f = fetch_of(s);
     f->changed = f->is_short = false;
+    fetch_session_follow_permissions(f->session);
     fetch_rewind(f);
     f->pending = 1;
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
@@ -428,12 +456,27 @@ static bool fetch_may_succeed(struct fetch *f)
     return (int64_t)bytes >= OX_MIN(f->request->min_bytes, RESPONSE_BYTES_MAX);
 }
 
+static void fetch_count_attempt(struct fetch *f)
+{
+    ox_kafka_spend(f->r, f->session->active.count + f->session->listed.count / RESTING_PARTS_PER_WORK);
+}
+
+static void fetch_admitted(struct ox_kafka_request *r)
+{
+    fetch_count_attempt(r->state);
+    fetch_proceed(r);
+}
+
+// One batch can end the long polls of many consumers, so those with long responses take turns.
 static ox_step fetch_wait(struct ox_seq *s)
 {
     struct fetch *f = fetch_of(s);
-    if (f->urgent || (f->changed && fetch_may_succeed(f)))
+    if (!f->urgent && !(f->changed && fetch_may_succeed(f)))
+        return OX_SLEEP(s, OX_FOREVER, fetch_wait);
+    if (f->session->listed.count < OX_KAFKA_HEAVY_PARTITIONS)
         return OX_GOTO(s, fetch_open);
-    return OX_SLEEP(s, OX_FOREVER, fetch_wait);
+    ox_kafka_pace(f->r, &f->pace, fetch_admitted);
+    return OX_WAIT(s, fetch_open);
 }
 
 static enum ox_client_zone fetch_client_zone(const struct fetch *f)
@@ -451,10 +494,15 @@ static void fetch_respond(struct fetch *f)
     const struct fetch_topic *topic = NULL;
     response->session_id = f->session->id;
     f->r->server->shard->out_bytes_by_zone[fetch_client_zone(f)].value += (int64_t)f->bytes;
-    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
-        if (part_may_be_stale(part) && !part->target.error && part->wanted.fetch_offset >= part_limit(f, part))
+    bool lists_all = f->session->lists_all;
+    struct ox_list *parts = lists_all ? &f->session->listed : &f->session->active;
+    OX_LIST_EACH(parts, link) {
+        struct fetch_part *part = lists_all ? CONTAINER_OF(link, struct fetch_part, listed) : FETCH_PART_OF(link);
+        if (part_may_be_stale(part) && !part->target.error && part->wanted.fetch_offset >= part_limit(f, part)) {
             part->target.error = OX_KAFKA_NOT_LEADER_OR_FOLLOWER; // an empty answer would mean "end of partition"
-        if (!part_has_news(part))
+            fetch_part_activate(part);
+        }
+        if (!lists_all && !part_has_news(part))
             continue;
         if (!out || part->topic != topic) {
             topic = part->topic;
@@ -462,7 +510,11 @@ static void fetch_respond(struct fetch *f)
             out->topic = topic->name;
             out->topic_id = topic->id;
         }
-        part_describe(f, part, OX_KAFKA_APPEND(&f->r->arena, out, partitions));
+        struct oxk_fetch_response_partition *entry = OX_KAFKA_APPEND(&f->r->arena, out, partitions);
+        if (ox_link_linked(&part->active))
+            part_describe(f, part, entry);
+        else
+            part_describe_resting(f, part, entry);
     }
     ox_kafka_reply(f->r);
 }
@@ -533,7 +585,7 @@ static void fetch_done(struct ox_seq *s, enum ox_err err)
     else if (is_behind && !must_wait && !f->r->canceled)
         fetch_read_ahead(f);
     fetch_drop_records(f);
-    f->session->answered_ns = ox_now_ns(s->loop);
+    f->session->answered_ns = f->session->lists_all ? 0 : ox_now_ns(s->loop); // its next order is not known
     fetch_session_leave(f->session);
 }
 
@@ -561,9 +613,10 @@ void kafka_handle_fetch(struct ox_kafka_request *r)
     f->urgent = f->request->max_wait_ms <= 0 || f->session->part_count == 0;
     f->until_ns = ox_now_ns(r->loop) + (uint64_t)OX_MAX(f->request->max_wait_ms, 0) * OX_MS;
     r->cancel = r->hurry = fetch_hurry;
-    r->state_bytes = f->session->id ? 0 : f->session->part_count * sizeof(struct fetch_part);
+    r->state_bytes = f->session->life != FETCH_TEMPORARY ? 0 : f->session->part_count * sizeof(struct fetch_part);
     ox_timer_init(&f->deadline, r->loop, fetch_deadline);
     if (!f->urgent)
         ox_timer_start(&f->deadline, (uint64_t)f->request->max_wait_ms * OX_MS);
+    fetch_count_attempt(f);
     ox_seq_start(&f->seq, r->loop, "kafka.fetch", fetch_open, fetch_done);
 }

@@ -54,6 +54,11 @@ enum ox_err ox_quotas_get(const struct ox_kafka *k, const struct oxk_quota_recor
 
 // ---- changes
 
+const char *ox_quotas_check_brokers(const struct ox_kafka *k, enum ox_quota_key key)
+{
+    return key == OX_QUOTA_TIME && !ox_shard_all_since(k->shard, "0.6") ? "needs release 0.6 on all brokers" : NULL;
+}
+
 static enum ox_err edit_change(struct ox_meta_update *u)
 {
     const struct ox_quota_edit *e = CONTAINER_OF(u, struct ox_quota_edit, update);
@@ -67,7 +72,7 @@ static enum ox_err edit_change(struct ox_meta_update *u)
     if (err)
         return err;
     struct oxk_quota_record merged = ox_quotas_merge(&arena, &stored, &e->wanted, e->origin);
-    if (ox_kafka_encode(&oxk_quota_record_type, 0, &merged, &after) || after.len > OX_META_PORTABLE_BYTES_MAX)
+    if (ox_kafka_encode(&oxk_quota_record_type, merged.version, &merged, &after) || after.len > OX_META_PORTABLE_BYTES_MAX)
         return OX_E_TOO_BIG;
     bool unchanged = u->exists ? ox_buf_equal(u->value, after) : merged.n_quotas == 0;
     return unchanged ? OX_OK : ox_meta_update_put(u, ox_buf_ref(after));
@@ -120,6 +125,7 @@ static void quotas_init(struct ox_kafka *k)
 {
     struct ox_kafka_quotas *all = k->quotas = ox_malloc(sizeof *all);
     all->server = k;
+    k->charge = quotas_charge_time;
     ox_list_init(&all->by_age);
     ox_list_init(&all->mutes.sessions);
     ox_metric_init(&all->mutes.count, k->shard->metrics, OX_METRIC_GAUGE, "oxbow_kafka_throttled_connections",
@@ -149,6 +155,7 @@ static void quotas_stop(struct ox_kafka *k)
 static void quotas_fini(struct ox_kafka *k)
 {
     quotas_free_accounts(k->quotas);
+    usage_fini(&k->quotas->usage);
     ox_metric_fini(&k->quotas->mutes.count);
     arena_free(k->quotas->arena);
     ox_free(k->quotas);

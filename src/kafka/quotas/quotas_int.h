@@ -3,6 +3,7 @@
 #define KAFKA_QUOTAS_QUOTAS_INT_H
 
 #include "kafka/quotas/quotas.h"
+#include "kafka/quotas/usage.h"
 #include "kafka/server/mute.h"
 #include "metastore/subtree.h"
 
@@ -19,10 +20,13 @@ struct ox_kafka_quotas {
     struct ox_map accounts;
     struct ox_list by_age; // the accounts; the one that was charged last comes last
     struct ox_kafka_mutes mutes;
+    struct usage usage;
 };
 
 // Replaces the record, whose old strings must still be valid. A quota that keeps its rate keeps its accounts.
 void quotas_set_record(struct ox_kafka_quotas *all, struct oxk_quota_record record);
+// For ox_kafka.charge.
+int32_t quotas_charge_time(struct ox_kafka_request *r, uint64_t time_ns);
 // Frees the accounts and the uses.
 void quotas_free_accounts(struct ox_kafka_quotas *all);
 

@@ -11,7 +11,7 @@
 #define FRACTION_MAX 1e-6
 #define PRINTED_BYTES_MAX 200u
 
-const char *const ox_quota_key_names[OX_QUOTA_KEYS] = {"producer_byte_rate", "consumer_byte_rate"};
+const char *const ox_quota_key_names[OX_QUOTA_KEYS] = {"producer_byte_rate", "consumer_byte_rate", "request_percentage"};
 
 bool ox_quota_set_key(struct oxk_quota_record_quota *q, const char *name)
 {
@@ -35,13 +35,20 @@ const char *ox_quota_add_entity(struct oxk_quota_record_quota *q, const char *ty
     return NULL;
 }
 
-const char *ox_quota_check_rate(double rate)
+const char *ox_quota_check_rate(enum ox_quota_key key, double rate)
 {
     if (!(rate > 0))
         return "must be greater than 0";
     if (rate > RATE_MAX)
         return "is too large for a 64-bit integer";
+    if (key == OX_QUOTA_TIME)
+        return NULL;
     return rate < 1 || rate - (double)(uint64_t)rate > FRACTION_MAX ? "must be a whole number of bytes per second" : NULL;
+}
+
+bool ox_quota_rates_equal(const struct oxk_quota_record_quota *a, const struct oxk_quota_record_quota *b)
+{
+    return !(a->rate < b->rate || a->rate > b->rate);
 }
 
 static void name_print(struct ox_str *out, const char *type, const char *name)
@@ -98,6 +105,14 @@ const struct oxk_quota_record_quota *ox_quotas_resolve(const struct oxk_quota_re
     return found;
 }
 
+static int8_t record_version(const struct oxk_quota_record *record)
+{
+    for (size_t i = 0; i < record->n_quotas; i++)
+        if (record->quotas[i].key == OX_QUOTA_TIME)
+            return 1;
+    return 0;
+}
+
 struct oxk_quota_record ox_quotas_merge(struct ox_arena *arena, const struct oxk_quota_record *stored,
                                         const struct oxk_quota_record *wanted, const char *origin)
 {
@@ -115,6 +130,7 @@ struct oxk_quota_record ox_quotas_merge(struct ox_arena *arena, const struct oxk
             *OX_KAFKA_APPEND(arena, &out, quotas) = q;
     }
     ox_quotas_sort(&out);
+    out.version = record_version(&out);
     return out;
 }
 
@@ -127,8 +143,8 @@ enum ox_err ox_quotas_decode(struct ox_arena *arena, struct ox_buf bytes, struct
         return err == OX_E_UNSUPPORTED ? err : OX_E_CORRUPT;
     for (size_t i = 0; i < record->n_quotas; i++) {
         const struct oxk_quota_record_quota *q = &record->quotas[i];
-        if ((!q->user && !q->client_id) || q->key < 0 || q->key >= OX_QUOTA_KEYS || ox_quota_check_rate(q->rate) ||
-            (i > 0 && ox_quota_compare(q - 1, q) >= 0))
+        if ((!q->user && !q->client_id) || q->key < 0 || q->key >= OX_QUOTA_KEYS ||
+            ox_quota_check_rate((enum ox_quota_key)q->key, q->rate) || (i > 0 && ox_quota_compare(q - 1, q) >= 0))
             return OX_E_CORRUPT;
     }
     *ret = *record;

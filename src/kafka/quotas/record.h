@@ -13,7 +13,7 @@
 #define OX_QUOTA_IP "ip"
 
 // The numbers are stored.
-enum ox_quota_key { OX_QUOTA_PRODUCE, OX_QUOTA_FETCH, OX_QUOTA_KEYS };
+enum ox_quota_key { OX_QUOTA_PRODUCE, OX_QUOTA_FETCH, OX_QUOTA_TIME, OX_QUOTA_KEYS };
 extern const char *const ox_quota_key_names[OX_QUOTA_KEYS];
 
 // Sets the key of a quota by its name. False if Oxbow does not enforce that key.
@@ -22,7 +22,9 @@ bool ox_quota_set_key(struct oxk_quota_record_quota *q, const char *name);
 // NULL, or a static phrase that says what is wrong with the part.
 const char *ox_quota_add_entity(struct oxk_quota_record_quota *q, const char *type, const char *name);
 // NULL for a valid rate, else a static phrase that says what it must be.
-const char *ox_quota_check_rate(double rate);
+const char *ox_quota_check_rate(enum ox_quota_key key, double rate);
+// True if two quotas have exactly the same rate.
+bool ox_quota_rates_equal(const struct oxk_quota_record_quota *a, const struct oxk_quota_record_quota *b);
 // Appends the entity for people, as in "user alice, default client-id". Long names are cut.
 void ox_quota_print_entity(struct ox_str *out, const struct oxk_quota_record_quota *q);
 // The order of a record, for qsort.
@@ -39,7 +41,7 @@ const struct oxk_quota_record_quota *ox_quotas_resolve(const struct oxk_quota_re
                                                        const struct ox_names *user, const char *client_id);
 // Applies `wanted` to `stored`, in which a rate of 0 removes a quota. Both are sorted and have no duplicates, like the
 // result, which borrows their strings. With an empty origin the change is an operator's. Otherwise `wanted` replaces all
-// quotas of that origin, and those of other origins stay.
+// quotas of that origin, and those of other origins stay. The result has the lowest version that can hold it.
 struct oxk_quota_record ox_quotas_merge(struct ox_arena *arena, const struct oxk_quota_record *stored,
                                         const struct oxk_quota_record *wanted, const char *origin);
 // Decodes and validates a record into an arena without a limit. Errors: CORRUPT, UNSUPPORTED (a newer version).

@@ -9,6 +9,10 @@
 #define CREDIT_NS ((int64_t)OX_SEC)             // what a client can save up
 #define DEBT_NS_MAX ((int64_t)(3600 * OX_SEC))  // more is forgiven
 #define FETCH_AHEAD_NS ((int64_t)(100 * OX_MS)) // how far a response may overdraw, unless one batch is larger
+#define TIME_DEBT_NS_MAX ((int64_t)(10 * OX_SEC))
+#define TIME_WAIT_MS_MAX 1000    // heartbeats wait too, and must stay within their sessions
+#define PERCENT_NS 1e7           // of each second
+#define BROKERS_ADD_PARTITIONS 4 // the first version of that API that only brokers send
 #define LOG_NS (60 * OX_SEC)
 
 struct quota_use {
@@ -98,7 +102,7 @@ static void use_log(const struct charge *c, int32_t wait_ms)
     struct ox_str user = {0}, client_id = {0};
     ox_log_quote(&user, ox_kafka_printf(c->r, "%.200s", c->user));
     ox_log_quote(&client_id, ox_kafka_printf(c->r, "%.200s", c->r->client_id));
-    ox_info(c->r->loop->log, "kafka.quota.throttled", "quota=%s rate=%.0f wait_ms=%d peer=%s user=%s client_id=%s",
+    ox_info(c->r->loop->log, "kafka.quota.throttled", "quota=%s rate=%.15g wait_ms=%d peer=%s user=%s client_id=%s",
             ox_quota_key_names[c->quota->key], c->quota->rate, wait_ms, c->r->peer, user.data, client_id.data);
     c->use->log_after_ns = (uint64_t)c->now_ns + LOG_NS;
 }
@@ -122,7 +126,7 @@ void quotas_set_record(struct ox_kafka_quotas *all, struct oxk_quota_record reco
             use_free(all->uses[i]);
             continue;
         }
-        all->uses[i]->seed += (uint64_t) new->rate != (uint64_t)old->rate;
+        all->uses[i]->seed += !ox_quota_rates_equal(new, old);
         uses[new - record.quotas] = all->uses[i];
     }
     ox_free(all->uses);
@@ -159,14 +163,18 @@ static void charge_find_account(struct charge *c)
     c->debt_ns = c->account ? OX_MAX(c->account->paid_ns - c->now_ns, -CREDIT_NS) : -CREDIT_NS;
 }
 
+static struct ox_names request_names(const struct ox_kafka_request *r)
+{
+    return ox_names_of(r->server->shard->auth, r->who->role ? r->who->role : OX_ACL_ANONYMOUS, &r->who->certificate);
+}
+
 // False if no quota applies.
 static bool charge_init(struct charge *c, struct ox_kafka_request *r, enum ox_quota_key key)
 {
     struct ox_kafka_quotas *all = r->server->quotas;
     if (all->record.n_quotas == 0)
         return false;
-    const struct ox_names names =
-        ox_names_of(r->server->shard->auth, r->who->role ? r->who->role : OX_ACL_ANONYMOUS, &r->who->certificate);
+    const struct ox_names names = request_names(r);
     *c = (struct charge){r, all, .quota = ox_quotas_resolve(&all->record, key, &names, r->client_id)};
     if (!c->quota)
         return false;
@@ -181,10 +189,11 @@ static bool charge_init(struct charge *c, struct ox_kafka_request *r, enum ox_qu
     return true;
 }
 
-static void charge_add(struct charge *c, size_t bytes)
+// The amount is in the unit of the rate, times a second.
+static void charge_add(struct charge *c, double amount)
 {
-    double debt_ns = (double)c->debt_ns + (double)bytes * (double)OX_SEC / c->quota->rate;
-    c->debt_ns = (int64_t)OX_MIN(debt_ns, (double)DEBT_NS_MAX);
+    double debt_ns = (double)c->debt_ns + amount * (double)OX_SEC / c->quota->rate;
+    c->debt_ns = (int64_t)OX_MIN(debt_ns, (double)(c->quota->key == OX_QUOTA_TIME ? TIME_DEBT_NS_MAX : DEBT_NS_MAX));
     if (c->account)
         ox_list_remove(&c->all->by_age, &c->account->age);
     else
@@ -196,7 +205,8 @@ static void charge_add(struct charge *c, size_t bytes)
 // Less than a millisecond stays on the account.
 static int32_t charge_wait_ms(const struct charge *c)
 {
-    return (int32_t)(OX_MAX(c->debt_ns, 0) / (int64_t)OX_MS);
+    int32_t wait_ms = (int32_t)(OX_MAX(c->debt_ns, 0) / (int64_t)OX_MS);
+    return c->quota->key == OX_QUOTA_TIME ? OX_MIN(wait_ms, TIME_WAIT_MS_MAX) : wait_ms;
 }
 
 static int32_t charge_enforce(const struct charge *c)
@@ -205,6 +215,8 @@ static int32_t charge_enforce(const struct charge *c)
     if (wait_ms == 0)
         return 0;
     ox_kafka_mute(&c->all->mutes, c->r, (uint64_t)wait_ms * OX_MS);
+    if (c->quota->key == OX_QUOTA_FETCH)
+        ox_kafka_grant_turn(c->r);
     if (!c->use->log_after_ns)
         use_register(c);
     if (c->use->log_after_ns <= (uint64_t)c->now_ns)
@@ -219,7 +231,7 @@ int32_t ox_throttle_produce(struct ox_kafka_request *r)
     struct charge c;
     if (!charge_init(&c, r, OX_QUOTA_PRODUCE))
         return 0;
-    charge_add(&c, ox_kafka_request_bytes(r));
+    charge_add(&c, (double)ox_kafka_request_bytes(r));
     return charge_enforce(&c);
 }
 
@@ -244,6 +256,25 @@ bool ox_throttle_fetched(struct ox_kafka_request *r)
     struct charge c;
     if (!charge_init(&c, r, OX_QUOTA_FETCH))
         return false;
-    charge_add(&c, ox_kafka_response_bytes(r));
+    charge_add(&c, (double)ox_kafka_response_bytes(r));
     return charge_wait_ms(&c) > 0;
+}
+
+// A login must end in time, and brokers call each other for the transactions of all users.
+static bool request_is_exempt(const struct ox_kafka_request *r)
+{
+    enum ox_kafka_api_key key = r->api->key;
+    return key == OX_KAFKA_API_API_VERSIONS || key == OX_KAFKA_API_SASL_HANDSHAKE ||
+           key == OX_KAFKA_API_SASL_AUTHENTICATE || key == OX_KAFKA_API_WRITE_TXN_MARKERS ||
+           (key == OX_KAFKA_API_ADD_PARTITIONS_TO_TXN && r->version >= BROKERS_ADD_PARTITIONS);
+}
+
+int32_t quotas_charge_time(struct ox_kafka_request *r, uint64_t time_ns)
+{
+    struct charge c;
+    usage_add(&r->server->quotas->usage, ox_now_ns(r->loop), request_names(r).items[0], r->client_id, time_ns);
+    if (request_is_exempt(r) || !charge_init(&c, r, OX_QUOTA_TIME))
+        return 0;
+    charge_add(&c, (double)time_ns / PERCENT_NS);
+    return charge_enforce(&c);
 }

@@ -2,6 +2,7 @@
 #include "kafka/quotas/throttle.h"
 
 #include "auth/auth.h"
+#include "base/encoding/json.h"
 #include "kafka/fixture.h"
 #include "kafka/log/rig_test.h"
 #include "kafka/quotas/quotas_int.h"
@@ -279,12 +280,77 @@ static void test_an_unreadable_node_is_not_overwritten_and_the_last_quotas_stay(
     struct kafka_world *w = *state;
     const struct oxk_quota_record *record;
     node_put(&w->rig, stored, sizeof stored);
-    node_put(&w->rig, "\1", 1);
+    node_put(&w->rig, "\2", 1);
     assert_int_equal(ox_quotas_get(&w->kafka, &record), OX_E_UNSUPPORTED);
     node_put(&w->rig, stored, sizeof stored - 1);
     assert_int_equal(quota_set(w, OX_QUOTA_PRODUCE, 0), OX_KAFKA_UNKNOWN_SERVER_ERROR);
     assert_int_equal(ox_quotas_get(&w->kafka, &record), OX_E_CORRUPT);
     assert_in_range(produce_wait(w, produce_send(w, 1)), 77000, 79000);
+}
+
+// ---- request_percentage
+
+// A simulation takes no time, so each request is given 10 ms.
+static int32_t charge_10_ms(struct ox_kafka_request *r, uint64_t time_ns)
+{
+    return quotas_charge_time(r, time_ns + 10 * OX_MS);
+}
+
+// 100 requests take 20 s at 5 %, less a second of credit and the last request.
+static void test_requests_get_their_percentage_of_the_time(void **state)
+{
+    struct kafka_world *w = *state;
+    const struct oxk_metadata_response *response = NULL;
+    quota_set(w, OX_QUOTA_TIME, 5);
+    w->kafka.charge = charge_10_ms;
+    uint64_t start_ns = ox_sim_now(w->rig.sim);
+    for (int i = 0; i < 100; i++)
+        response = kafka_ask(w, OX_KAFKA_API_METADATA, 12, oxk_metadata_request_type.defaults);
+    assert_in_range(ms_since(w, start_ns), 18700, 19000);
+    assert_in_range(response->throttle_time_ms, 190, 201);
+    json_auto_t *usage = ox_kafka_usage_report(&w->kafka);
+    assert_float_equal(json_number_value(json_object_get(json_array_get(usage, 0), "requestPercentage")), 5, 0.5);
+    quota_set(w, OX_QUOTA_PRODUCE, 100);
+    assert_true(produce_wait(w, produce_send(w, 1)) > 90000); // the longer wait applies
+    ox_sim_run_for(w->rig.sim, 10 * OX_SEC);
+    assert_int_equal(w->kafka.quotas->mutes.count.value, 1);
+}
+
+static bool all_since_0_5(const void *ctx, const char *release)
+{
+    (void)ctx;
+    return strcmp(release, "0.6") < 0;
+}
+
+static void test_the_new_format_waits_for_all_brokers_and_ends_with_its_quota(void **state)
+{
+    struct kafka_world *w = *state;
+    w->rig.shard.releases.all_since = all_since_0_5;
+    assert_int_equal(quota_set(w, OX_QUOTA_TIME, 5), OX_KAFKA_INVALID_REQUEST);
+    assert_int_equal(quota_set(w, OX_QUOTA_PRODUCE, RATE), OX_KAFKA_NONE);
+    w->rig.shard.releases.all_since = NULL;
+    assert_int_equal(quota_set(w, OX_QUOTA_TIME, 2.5), OX_KAFKA_NONE);
+    assert_int_equal(w->kafka.quotas->record.version, 1);
+    w->rig.shard.releases.all_since = all_since_0_5;
+    assert_int_equal(quota_set(w, OX_QUOTA_TIME, 0), OX_KAFKA_NONE);
+    assert_int_equal(w->kafka.quotas->record.version, 0);
+}
+
+static void test_usage_names_the_busiest_user_and_client_and_forgets_them(void **state)
+{
+    (void)state;
+    struct usage usage = {0};
+    usage_add(&usage, 0, "alice", "web", OX_SEC);
+    usage_add(&usage, 0, "bob", "a", OX_SEC);
+    usage_add(&usage, 0, "bob", "poller", 3 * OX_SEC);
+    usage_add(&usage, USAGE_PERIOD_NS, "bob", "b", OX_SEC);
+    json_auto_t *rows = usage_report(&usage, USAGE_PERIOD_NS, "b1");
+    assert_string_equal(ox_json_text(json_array_get(rows, 0), "clientId"), "poller");
+    assert_float_equal(json_number_value(json_object_get(json_array_get(rows, 0), "requestPercentage")), 50, 0.01);
+    assert_string_equal(ox_json_text(json_array_get(rows, 1), "user"), "alice");
+    json_auto_t *later = usage_report(&usage, 2 * USAGE_PERIOD_NS, "b1");
+    assert_int_equal(json_array_size(later), 1);
+    usage_fini(&usage);
 }
 
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, kafka_world_teardown)
@@ -301,6 +367,9 @@ int main(void)
         TEST(test_accounts_are_limited_and_expire),
         TEST(test_quotas_apply_to_the_first_request_after_a_crash),
         TEST(test_an_unreadable_node_is_not_overwritten_and_the_last_quotas_stay),
+        TEST(test_requests_get_their_percentage_of_the_time),
+        TEST(test_the_new_format_waits_for_all_brokers_and_ends_with_its_quota),
+        cmocka_unit_test(test_usage_names_the_busiest_user_and_client_and_forgets_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

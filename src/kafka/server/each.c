@@ -4,6 +4,8 @@
 // waits until it ends or lowers its weight. The last sequence has no item, and ends the request.
 #include "kafka/server/each.h"
 
+#include "kafka/server/pacing.h"
+
 #define STEPS_AT_ONCE 1000u // work that needs no I/O would otherwise all run in one loop iteration
 
 struct kafka_each_run {
@@ -103,6 +105,7 @@ void *ox_kafka_each(struct ox_kafka_request *r, size_t size, size_t count, ox_st
     struct kafka_each_run *run = ox_kafka_alloc(r, 1, sizeof *run);
     *run = (struct kafka_each_run){.lane_bytes = size, .first = first, .count = count};
     run->finished = ox_kafka_alloc(r, count, sizeof *run->finished);
+    ox_kafka_spend(r, OX_MIN(count, STEPS_AT_ONCE));
     r->state = run->lanes = each_new_lane(r, run);
     each_advance(run);
     return run->lanes;

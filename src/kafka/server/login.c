@@ -11,6 +11,7 @@
 #define MALFORMED "the SASL message is malformed, or asks to act as another user"
 #define NO_SASL "This listener does not use SASL. Set security.protocol to PLAINTEXT or SSL."
 #define EARLY_REQUESTS_MAX 8u // before the login
+#define PASSWORD_WORK 150u    // a thousand rounds of MD5
 
 // As in Kafka, one of the mapping rules must apply to a certificate.
 static bool login_certificate(struct kafka_session *s, const char *name)
@@ -76,8 +77,9 @@ static const char *login_plain_token(const struct ox_auth *auth, const char *use
     return is_token && ox_auth_offers(auth, OX_AUTH_TOKEN) ? token : NULL;
 }
 
-static const char *login_plain(struct kafka_session *s, struct ox_buf message, struct ox_principal *who)
+static const char *login_plain(struct ox_kafka_request *r, struct ox_buf message, struct ox_principal *who)
 {
+    struct kafka_session *s = r->session;
     struct ox_auth *auth = s->server->shard->auth;
     OX_CLEANUP(ox_str_fini)
     struct ox_str user = {0};
@@ -88,6 +90,7 @@ static const char *login_plain(struct kafka_session *s, struct ox_buf message, s
     const char *token = login_plain_token(auth, user.data, password.data);
     if (token)
         return ox_auth_login(auth, OX_AUTH_TOKEN, token, strlen(token), s->peer, who);
+    ox_kafka_spend(r, PASSWORD_WORK);
     ox_str_addf(&user, ":%s", password.data);
     return ox_auth_login(auth, OX_AUTH_BASIC, user.data, user.len, s->peer, who);
 }
@@ -176,7 +179,7 @@ static const char *login_step(struct ox_kafka_request *r, struct ox_str *answer)
     if (request->auth_bytes.len > OX_AUTH_LOGIN_BYTES_MAX)
         why = login_refuse(s, MALFORMED);
     else if (s->login.mechanism == OX_SASL_PLAIN)
-        why = login_plain(s, request->auth_bytes, &who);
+        why = login_plain(r, request->auth_bytes, &who);
     else if (s->login.mechanism == OX_SASL_OAUTHBEARER)
         why = login_bearer(s, request->auth_bytes, &who);
     else

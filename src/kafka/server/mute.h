@@ -13,10 +13,12 @@ struct ox_kafka_mutes {
     struct ox_metric count;
 };
 
-// Mutes the connection of a request, from within the call that starts its handler.
+// Mutes the connection of a request. If it is muted already, the later end applies.
 void ox_kafka_mute(struct ox_kafka_mutes *mutes, struct ox_kafka_request *r, uint64_t duration_ns);
 // Lets all muted connections go on.
 void ox_kafka_unmute_all(struct ox_kafka_mutes *mutes);
+// For a Fetch that has muted its connection because of its bytes: the next one is served in any case.
+void ox_kafka_grant_turn(struct ox_kafka_request *r);
 // For a Fetch: true if its connection was muted because of the Fetch before it.
 bool ox_kafka_take_turn(struct ox_kafka_request *r);
 // The size of a request on the wire.

@@ -9,6 +9,7 @@
 #define DECODED_BYTES_MAX (16u << 20) // of a request's structs and strings; record batches do not count
 #define ITEMS_MAX 500000u // in all arrays of a request: most handlers do the work for each in one loop iteration
 #define WAITING_BYTES_MAX (128u << 20)
+#define ARENA_BYTES_PER_WORK 512u // the structs of a request and its response show how many items it had
 #define TIMEOUT_MS_MIN 1000
 #define ARENA_FIRST_BYTES 960u // enough for a Produce with one batch, and still a small allocation for malloc
 
@@ -135,7 +136,7 @@ static void request_limit_waiting(struct ox_kafka_request *r)
     }
 }
 
-void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes)
+void kafka_request_start(struct kafka_session *s, struct ox_gate *gate, struct ox_buf give_bytes)
 {
     struct ox_kafka_route *route = request_find_route(s->server, give_bytes);
     if (!route || give_bytes.len < HEADER_BYTES_MIN) {
@@ -151,6 +152,7 @@ void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes)
         return;
     }
     struct ox_kafka_request *r = request_new(s, route, give_bytes);
+    r->gate = gate;
     enum ox_err err = request_decode(r);
     r->arena.limit = SIZE_MAX;
     if (!err && s->server->shard->auth && !s->server->admit(r)) {
@@ -190,6 +192,8 @@ void ox_kafka_unblock(struct ox_kafka_request *r)
 static void request_encode(struct ox_kafka_request *r, const void *response)
 {
     kafka_outcomes_add(r, response);
+    ox_kafka_spend(r, r->arena.used / ARENA_BYTES_PER_WORK);
+    kafka_pacing_charge(r);
     if (r->silent || r->disconnect || r->session->ended)
         return;
     enum ox_err err = ox_kafka_frame_response(r->api, r->version, r->correlation_id, response, &r->frame);
@@ -199,6 +203,11 @@ static void request_encode(struct ox_kafka_request *r, const void *response)
                 ox_err_name(err));
         r->disconnect = true;
     }
+}
+
+static void request_respond(struct ox_kafka_request *r)
+{
+    request_encode(r, r->response);
 }
 
 void ox_kafka_reply(struct ox_kafka_request *r)
@@ -215,7 +224,7 @@ void ox_kafka_reply(struct ox_kafka_request *r)
         ox_timer_stop(&r->deadline);
     kafka_session_schedule(r->session);
     if (!r->answered)
-        request_encode(r, r->response);
+        ox_kafka_run_as_client(r, request_respond);
 }
 
 static void request_timed_out(struct ox_timer *timer)

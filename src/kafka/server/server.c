@@ -89,6 +89,7 @@ enum ox_err ox_kafka_listen(struct ox_kafka *k)
         ox_info(k->shard->log, "kafka.listening", "host=%s port=%u listener=%s", l->bound.host, l->bound.port, l->bound.name);
     }
     k->port = k->listeners.items[0].bound.port;
+    kafka_pacing_init(k);
     ox_list_init(&k->sessions);
     ox_list_init(&k->starved);
     ox_list_init(&k->receiving);
@@ -204,4 +205,5 @@ void ox_kafka_fini(struct ox_kafka *k)
     ox_metric_fini(&k->connections);
     ox_metric_fini(&k->bad_requests);
     ox_pool_fini(&k->spare_requests);
+    kafka_pacing_fini(k);
 }

@@ -132,13 +132,18 @@ static bool session_has_next(struct kafka_session *s)
 
 static void session_start_requests(struct kafka_session *s)
 {
+    struct ox_payer *previous = kafka_pacing_switch(s->server, s->payer);
     while (!s->ended && session_has_next(s) && session_may_start(s)) {
+        struct ox_gate *gate = kafka_pacing_gate(s);
+        if (!ox_gate_enter(gate, &s->ticket))
+            break;
         struct ox_buf bytes = s->next;
         s->next = ox_buf_empty();
         session_set_buffered(s, s->buffered_bytes - sizeof(int32_t) - bytes.len);
         session_set_receiving(s, false);
-        kafka_request_start(s, kafka_login_wrap(s, bytes));
+        kafka_pacing_start(s, gate, kafka_login_wrap(s, bytes));
     }
+    kafka_pacing_switch(s->server, previous);
     if (s->ended || s->paused == !session_may_read(s))
         return;
     s->paused = !s->paused;
@@ -147,6 +152,11 @@ static void session_start_requests(struct kafka_session *s)
         ox_stream_pause(s->stream);
     else
         ox_stream_resume(s->stream);
+}
+
+static void session_admitted(struct ox_ticket *ticket)
+{
+    session_start_requests(CONTAINER_OF(ticket, struct kafka_session, ticket));
 }
 
 static void session_write_responses(struct kafka_session *s)
@@ -190,6 +200,14 @@ void ox_kafka_tie(struct ox_kafka_tie *tie, struct ox_kafka_request *r)
     ox_list_push_back(tie->list, &tie->link);
 }
 
+struct ox_kafka_tie *ox_kafka_tie_find(const struct ox_kafka_request *r, void (*closed)(struct ox_kafka_tie *tie))
+{
+    OX_LIST_EACH_OF(&r->session->ties, struct ox_kafka_tie, link, tie)
+        if (tie->closed == closed)
+            return tie;
+    return NULL;
+}
+
 void ox_kafka_untie(struct ox_kafka_tie *tie)
 {
     if (ox_link_linked(&tie->link))
@@ -206,6 +224,7 @@ static void session_free(struct kafka_session *s)
     kafka_positions_free(s);
     OX_LIST_DRAIN(&s->ties, struct ox_kafka_tie, link, tie)
         tie->closed(tie);
+    ox_payer_unref(s->payer);
     ox_free(s);
     ox_kafka_release(k);
 }
@@ -213,12 +232,14 @@ static void session_free(struct kafka_session *s)
 static void session_resume(struct ox_op *op)
 {
     struct kafka_session *s = CONTAINER_OF(op, struct kafka_session, resume);
+    struct ox_payer *previous = kafka_pacing_switch(s->server, s->payer);
     session_write_responses(s);
     ox_outlet_count(&s->outlet, 0);
     session_free_overdue(s);
     if (s->stream)
         session_start_requests(s);
-    else if (!session_has_requests(s) && !ox_op_pending(op))
+    kafka_pacing_switch(s->server, previous);
+    if (!s->stream && !session_has_requests(s) && !ox_op_pending(op))
         session_free(s);
 }
 
@@ -265,22 +286,28 @@ static void session_mute_ended(struct ox_timer *timer)
 void ox_kafka_mute(struct ox_kafka_mutes *mutes, struct ox_kafka_request *r, uint64_t duration_ns)
 {
     struct kafka_session *s = r->session;
-    OX_ASSERT(!s->mute.all);
     uint64_t latest_ms = ox_wall_ms(r->loop) + UNMUTED_MS, expires_ms = s->who.expires_ms ? s->who.expires_ms : UINT64_MAX;
     if (s->ended || s->mute.exempt || expires_ms <= latest_ms)
         return;
     duration_ns = OX_MIN(duration_ns / OX_MS, expires_ms - latest_ms) * OX_MS;
+    if (!s->mute.all || ox_now_ns(r->loop) + duration_ns > s->mute.end.due_ns)
+        ox_timer_start(&s->mute.end, duration_ns);
+    if (s->mute.all)
+        return;
     s->mute.all = mutes;
-    s->mute.has_turn |= r->api->key == OX_KAFKA_API_FETCH || r->api->key == OX_KAFKA_API_SHARE_FETCH;
     ox_list_push_back(&mutes->sessions, &s->mute.link);
     mutes->count.value++;
-    ox_timer_start(&s->mute.end, duration_ns);
 }
 
 void ox_kafka_unmute_all(struct ox_kafka_mutes *mutes)
 {
     OX_LIST_EACH_OF(&mutes->sessions, struct kafka_session, mute.link, s)
         session_unmute(s);
+}
+
+void ox_kafka_grant_turn(struct ox_kafka_request *r)
+{
+    r->session->mute.has_turn = r->session->mute.all != NULL;
 }
 
 bool ox_kafka_take_turn(struct ox_kafka_request *r)
@@ -307,6 +334,7 @@ void kafka_session_end(struct kafka_session *s)
     s->ended = true;
     s->server->connections.value--;
     ox_timer_stop(&s->idle);
+    ox_ticket_cancel(&s->ticket);
     session_unmute(s);
     if (ox_link_linked(&s->starved))
         ox_list_remove(&s->server->starved, &s->starved);
@@ -335,7 +363,7 @@ static void session_check_idle(struct ox_timer *timer)
 {
     struct kafka_session *s = CONTAINER_OF(timer, struct kafka_session, idle);
     uint64_t silent_ns = ox_now_ns(timer->loop) - s->active_ns, idle_ns = s->server->settings.idle_ns;
-    bool waits_for_server = session_has_requests(s) || ox_link_linked(&s->starved) || s->mute.all;
+    bool waits_for_server = session_has_requests(s) || ox_link_linked(&s->starved) || s->mute.all || s->ticket.gate;
     if (kafka_login_is_due(s)) {
         kafka_session_reject(s, "the client did not log in in time");
         return;
@@ -397,6 +425,8 @@ struct kafka_session *kafka_session_new(const struct ox_kafka_listener *listener
     snprintf(s->peer, sizeof s->peer, "%s", give_stream->peer);
     memcpy(s->local, give_stream->local, sizeof s->local);
     s->listener = listener;
+    s->ticket.admitted = session_admitted;
+    s->payer = ox_payer_new();
     give_stream->owner = s;
     give_stream->events = &events;
     ox_outlet_init(&s->outlet, &k->shard->mledgers->egress, give_stream);

@@ -3,7 +3,9 @@
 #define KAFKA_SERVER_SESSION_H
 
 #include "auth/auth.h"
+#include "io/meter.h"
 #include "kafka/server/mute.h"
+#include "kafka/server/pacing.h"
 #include "wire/pulsar_frame.h"
 #include "wire/sasl/scram.h"
 
@@ -40,6 +42,9 @@ struct kafka_session {
     bool paused, ended;
     enum ox_kafka_overlap overlap; // the kind of `requests`, apart from lookups among them
     bool librdkafka;               // according to its ApiVersions request
+    struct ox_ticket ticket;       // for `next`
+    struct ox_payer *payer;        // of the main thread's time
+    uint64_t charged_ns;           // the part of that time which has gone to ox_kafka.charge
     struct ox_op resume;
     struct ox_timer idle;
     uint64_t active_ns;
@@ -69,11 +74,24 @@ void kafka_positions_free(struct kafka_session *s);
 // The kind of the request in these bytes.
 enum ox_kafka_overlap kafka_request_overlap(struct ox_kafka *k, struct ox_buf bytes);
 // Decodes a request, adds it to the session and calls its handler, or rejects it.
-void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes);
+void kafka_request_start(struct kafka_session *s, struct ox_gate *gate, struct ox_buf give_bytes);
 // Takes an answered request out of its session and frees it.
 void kafka_request_free(struct ox_kafka_request *r);
 // Answers an ApiVersions request of an unknown version.
 void kafka_versions_unsupported(struct ox_kafka_request *r);
+
+// Creates the server's gates and its meter.
+void kafka_pacing_init(struct ox_kafka *k);
+// Frees them.
+void kafka_pacing_fini(struct ox_kafka *k);
+// The gate for the session's next request.
+struct ox_gate *kafka_pacing_gate(const struct kafka_session *s);
+// Calls kafka_request_start, and counts its work.
+void kafka_pacing_start(struct kafka_session *s, struct ox_gate *gate, struct ox_buf give_bytes);
+// ox_meter_switch for the server's meter.
+struct ox_payer *kafka_pacing_switch(struct ox_kafka *k, struct ox_payer *payer);
+// Passes the connection's new time to ox_kafka.charge, and puts any wait into the request's response.
+void kafka_pacing_charge(struct ox_kafka_request *r);
 
 // Gives a new connection the role of its certificate or the anonymous role, if there is one. SASL can replace it.
 void kafka_login_init(struct kafka_session *s);

@@ -12,7 +12,9 @@ struct ox_kafka_tie {
 
 // Ties it to the connection of a request, instead of any earlier one.
 void ox_kafka_tie(struct ox_kafka_tie *tie, struct ox_kafka_request *r);
-// Undoes that; no effect if it is not tied.
+// The first tie of the request's connection that has this callback, or NULL.
+struct ox_kafka_tie *ox_kafka_tie_find(const struct ox_kafka_request *r, void (*closed)(struct ox_kafka_tie *tie));
+// Undoes ox_kafka_tie; no effect if it is not tied.
 void ox_kafka_untie(struct ox_kafka_tie *tie);
 
 #endif

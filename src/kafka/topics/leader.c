@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/encoding/crc32c.h"
+
 bool ox_kafka_address_parse(const char *address, struct ox_kafka_node *node)
 {
     const char *colon = strrchr(address, ':');
@@ -106,8 +108,25 @@ struct ox_kafka_leader ox_kafka_leader_check(const struct ox_kafka *k, const str
     return ox_kafka_leader_of(&owner);
 }
 
+static uint32_t hash_add_number(uint32_t hash, uint32_t number)
+{
+    char digits[10];
+    size_t at = sizeof digits;
+    do {
+        digits[--at] = (char)('0' + number % 10);
+        number /= 10;
+    } while (number);
+    return ox_crc32(hash, digits + at, sizeof digits - at);
+}
+
+// A Metadata request needs this for every partition, so the usual name is hashed without being built.
 uint32_t ox_kafka_partition_hash(const struct ox_kafka_topic *topic, int32_t partition)
 {
+    static const char prefix[] = "persistent://" OX_KAFKA_NAMESPACE "/", infix[] = "-partition-";
+    if (topic->partitioned && !strstr(topic->name, infix)) {
+        uint32_t base = ox_crc32(ox_crc32(0, prefix, strlen(prefix)), topic->name, strlen(topic->name));
+        return hash_add_number(ox_crc32(base, infix, strlen(infix)), (uint32_t)partition);
+    }
     struct ox_topic_name name;
     ox_kafka_partition_name(&name, topic, partition);
     uint32_t hash = ox_topic_name_hash(&name);

@@ -16,6 +16,7 @@ void ctl_show_user(const json_t *user);
 void ctl_show_user_deleted(const json_t *user);
 void ctl_show_quotas(const json_t *answer);
 void ctl_show_quotas_deleted(const json_t *answer);
+void ctl_show_quota_usage(const json_t *answer);
 
 // The `run` functions of the rows. Each returns the exit status.
 int ctl_acls_list(struct ctl *ctl);

@@ -21,7 +21,8 @@ int ctl_users_set(struct ctl *ctl)
 
 int ctl_quotas_set(struct ctl *ctl)
 {
-    if (!ctl_value(ctl, "--producer-byte-rate") && !ctl_value(ctl, "--consumer-byte-rate"))
-        return ctl_misuse(ctl, "give --producer-byte-rate, --consumer-byte-rate or both");
+    if (!ctl_value(ctl, "--producer-byte-rate") && !ctl_value(ctl, "--consumer-byte-rate") &&
+        !ctl_value(ctl, "--request-percentage"))
+        return ctl_misuse(ctl, "give --producer-byte-rate, --consumer-byte-rate or --request-percentage");
     return ctl_row_ask_and_show(ctl);
 }

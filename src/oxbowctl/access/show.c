@@ -111,12 +111,20 @@ void ctl_show_quotas(const json_t *answer)
     const json_t *quotas = json_object_get(answer, "quotas");
     const char *mirror = mirror_heading(quotas);
     struct ctl_table table = {0};
-    CTL_TABLE_HEAD(&table, "USER", "CLIENT-ID", "PRODUCER", "CONSUMER", mirror);
+    bool has_time = false;
+    OX_JSON_EACH(quotas, quota)
+        has_time |= json_object_get(quota, "requestPercentage") != NULL;
+    CTL_TABLE_HEAD(&table, "USER", "CLIENT-ID", "PRODUCER", "CONSUMER", has_time ? "TIME" : mirror, has_time ? mirror : NULL);
     OX_JSON_EACH(quotas, quota) {
         ctl_table_add(&table, "%s", ox_json_true(quota, "defaultUser") ? "<default>" : ctl_text_of(quota, "user"));
         ctl_table_add(&table, "%s", ox_json_true(quota, "defaultClientId") ? "<default>" : ctl_text_of(quota, "clientId"));
         rate_add(&table, json_object_get(quota, "producerByteRate"));
         rate_add(&table, json_object_get(quota, "consumerByteRate"));
+        const json_t *percent = json_object_get(quota, "requestPercentage");
+        if (percent)
+            ctl_table_add(&table, "%g%%", json_number_value(percent));
+        else if (has_time)
+            ctl_table_add(&table, "-");
         ctl_table_members(&table, quota, mirror ? "mirror" : "");
     }
     ctl_table_print(&table, stdout);
@@ -127,4 +135,18 @@ void ctl_show_quotas_deleted(const json_t *answer)
 {
     ctl_show_quotas(answer);
     ctl_print_line("Deleted this quota.");
+}
+
+void ctl_show_quota_usage(const json_t *answer)
+{
+    struct ctl_table table = {0};
+    CTL_TABLE_HEAD(&table, "BROKER", "USER", "TIME", "REQUESTS/S", "MAIN-CLIENT-ID");
+    OX_JSON_EACH(json_object_get(answer, "usage"), row) {
+        ctl_table_add(&table, "%s", ctl_text_of(row, "broker"));
+        ctl_table_add(&table, "%s", ctl_text_of(row, "user"));
+        ctl_table_add(&table, "%.1f%%", json_number_value(json_object_get(row, "requestPercentage")));
+        ctl_table_add(&table, "%.1f", json_number_value(json_object_get(row, "requestRate")));
+        ctl_table_add(&table, "%s", ctl_text_of(row, "clientId"));
+    }
+    ctl_table_print(&table, stdout);
 }

@@ -87,6 +87,8 @@ function DeleteQuota({ quota }: { quota: Quota }) {
   const sides = SIDES.filter((side) => quota[`${side}ByteRate`] !== undefined);
   const [choice, setChoice] = useState("");
   const only = sides.find((side) => side === choice);
+  const removed = (only ? [only] : sides).map((side) => `${byteRate(quota[`${side}ByteRate`])} for ${side}s`);
+  if (!only && quota.requestPercentage) removed.push(`${quota.requestPercentage} % of each broker's time`);
   return (
     <Action
       title={`Delete the quota of ${entityText(quota)}`}
@@ -99,14 +101,14 @@ function DeleteQuota({ quota }: { quota: Quota }) {
         <Select
           label="Limits"
           options={["", ...sides]}
-          text={(side) => (side ? `Only for ${side}s` : "Both")}
+          text={(side) => (side ? `Only for ${side}s` : "All")}
           value={choice}
           onChange={setChoice}
         />
       )}
       <Notice tone="warn">
         <strong>A less specific quota applies instead, or none.</strong> This removes:
-        <List items={(only ? [only] : sides).map((side) => `${byteRate(quota[`${side}ByteRate`])} for ${side}s`)} />
+        <List items={removed} />
       </Notice>
       <CopyNotice {...quota} />
     </Action>
@@ -131,6 +133,7 @@ export function Quotas({ search }: Searched) {
         ["Client id", (quota) => part(quota.clientId, quota.defaultClientId)],
         ["Producers", (quota) => byteRate(quota.producerByteRate), "number"],
         ["Consumers", (quota) => byteRate(quota.consumerByteRate), "number"],
+        ["Broker time", (quota) => (quota.requestPercentage ? `${quota.requestPercentage} %` : ""), "number"],
       ]}
       actions={(quota) => (
         <>

@@ -117,13 +117,28 @@ static void zones_prefer(const struct assignor_topic *topics, size_t n_topics, c
 
 // ---- uniform
 
-static uint32_t uniform_lightest(const struct assignor_topic *topic, const size_t *load)
+// The position of the first of the lightest subscribers.
+static size_t uniform_lightest(const struct assignor_topic *topic, const size_t *load)
 {
-    uint32_t lightest = topic->subscribers[0];
+    size_t lightest = 0;
     for (size_t i = 1; i < topic->n_subscribers; i++)
-        if (load[topic->subscribers[i]] < load[lightest])
-            lightest = topic->subscribers[i];
+        if (load[topic->subscribers[i]] < load[topic->subscribers[lightest]])
+            lightest = i;
     return lightest;
+}
+
+// The same after the one at `previous` has received a partition. Only those behind it can still be lighter.
+static size_t uniform_next_lightest(const struct assignor_topic *topic, const size_t *load, size_t previous)
+{
+    for (size_t i = previous + 1; i < topic->n_subscribers; i++)
+        if (load[topic->subscribers[i]] < load[topic->subscribers[previous]])
+            return i;
+    return uniform_lightest(topic, load);
+}
+
+static bool topics_share_subscribers(const struct assignor_topic *a, const struct assignor_topic *b)
+{
+    return a->subscribers == b->subscribers && a->n_subscribers == b->n_subscribers;
 }
 
 // Gives the lightest subscribers the partitions without an owner, and takes from heavier owners until they are down to
@@ -131,9 +146,11 @@ static uint32_t uniform_lightest(const struct assignor_topic *topic, const size_
 static bool uniform_pass(const struct assignor_topic *topics, size_t n_topics, size_t *load, size_t quota)
 {
     bool changed = false;
-    for (size_t t = 0; t < n_topics; t++) {
-        uint32_t lightest = uniform_lightest(&topics[t], load);
+    for (size_t t = 0, at = 0; t < n_topics; t++) {
+        if (t == 0 || !topics_share_subscribers(&topics[t - 1], &topics[t]))
+            at = uniform_lightest(&topics[t], load);
         for (size_t p = 0; p < topics[t].n_partitions; p++) {
+            uint32_t lightest = topics[t].subscribers[at];
             uint32_t owner = topics[t].owners[p];
             if (owner != ASSIGNOR_NOBODY && (load[owner] <= quota || load[owner] <= load[lightest] + 1))
                 continue;
@@ -141,7 +158,7 @@ static bool uniform_pass(const struct assignor_topic *topics, size_t n_topics, s
                 load[owner]--;
             topics[t].owners[p] = lightest;
             load[lightest]++;
-            lightest = uniform_lightest(&topics[t], load);
+            at = uniform_next_lightest(&topics[t], load, at);
             changed = true;
         }
     }
@@ -193,7 +210,7 @@ static void range_assign(const struct assignor_topic *topics, size_t n_topics, c
     for (size_t t = 0; t < n_topics; t++) {
         const struct assignor_topic *topic = &topics[t];
         size_t each = topic->n_partitions / topic->n_subscribers, extra = topic->n_partitions % topic->n_subscribers;
-        for (size_t s = 0, p = 0; s < topic->n_subscribers; s++)
+        for (size_t s = 0, p = 0; p < topic->n_partitions; s++)
             for (size_t left = each + (s < extra); left > 0; left--)
                 topic->owners[p++] = topic->subscribers[s];
         if (racks)

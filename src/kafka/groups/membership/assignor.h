@@ -10,7 +10,7 @@
 #define ASSIGNORS 2
 
 struct assignor_topic {
-    uint32_t *subscribers; // at least one, ascending
+    uint32_t *subscribers; // at least one, ascending; it is faster if topics share the array
     size_t n_subscribers;
     uint32_t *owners; // for each partition. In: the subscriber that has it, or ASSIGNOR_NOBODY. Result: a subscriber
     size_t n_partitions;

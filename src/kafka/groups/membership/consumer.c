@@ -98,7 +98,8 @@ struct oxk_member_record consumer_next_step(struct ox_arena *arena, const struct
 
 bool consumer_reconcile(struct ox_arena *arena, struct member *m, const struct oxk_member_record_set *owned)
 {
-    consumer_refresh_target(m->group);
+    if (member_is_classic(m) || !consumer_target_may_wait(m->group)) // a classic member would join again at once
+        consumer_refresh_target(m->group);
     struct oxk_member_record next = consumer_next_step(arena, m, owned);
     bool changed = !set_equal(next.assigned, m->r->assigned);
     member_store(m->group, &next);

@@ -16,12 +16,14 @@ void consumer_raise_epoch(struct group *g);
 struct member *consumer_subscribe(struct group *g, const struct member *previous, const struct oxk_member_record *next);
 // Computes the target assignment again if members, subscriptions or topics have changed. The group must have a member.
 void consumer_refresh_target(struct group *g);
+// True if the group has computed so much lately that further changes should be collected for one later computation.
+bool consumer_target_may_wait(const struct group *g);
 // Takes the members' targets as computed for the topics that exist now.
 void consumer_adopt_target(struct group *g);
 // The member's record after its next step towards the target. `owned` is what it reports to own, or NULL if unknown.
 struct oxk_member_record consumer_next_step(struct ox_arena *arena, const struct member *m,
                                             const struct oxk_member_record_set *owned);
-// Refreshes the target and takes that step. True if the member's assignment changed.
+// Refreshes the target unless that may wait, and takes that step. True if the member's assignment changed.
 bool consumer_reconcile(struct ox_arena *arena, struct member *m, const struct oxk_member_record_set *owned);
 // The time until the member's next heartbeat.
 int32_t consumer_heartbeat_ms(const struct member *m);

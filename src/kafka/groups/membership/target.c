@@ -5,21 +5,45 @@
 
 #include "auth/auth.h"
 #include "base/encoding/crc32c.h"
+#include "base/sets/search.h"
 #include "broker/model/topic_pattern.h"
 #include "kafka/groups/membership/assignor.h"
 #include "kafka/groups/membership/consumer.h"
+#include "kafka/security/decisions.h"
 #include "kafka/security/permit.h"
 #include "kafka/topics/leader.h"
 
 #define ZONES_CHECK_NS (10 * OX_SEC) // a drain thus causes a few rebalances, and not one for each bundle
+#define MEMBER_WORK 4U
+#define NAMES_PER_WORK 32U
+#define PARTITIONS_PER_WORK 2U
+#define REST_NS_PER_WORK 10000U      // a group takes at most about a tenth of the thread for its assignments
+#define REST_CREDIT_NS (300 * OX_MS) // a small group never uses this up
+
+// The members that have the same topic names, and the same regular expression with the same permissions.
+struct subscription {
+    struct ox_map_node by_key;
+    uint64_t identity;
+    uint32_t *members; // ascending
+    size_t n_members;
+};
+
+// The subscriptions that include a topic: `last`, and those of `rest`. Topics with the same ones share their audience, so
+// 1,000 members with one pattern for 1,000 topics need one list of subscribers.
+struct audience {
+    const struct subscription *last; // NULL in the empty audience
+    const struct audience *rest;
+    struct audience *wider; // the latest one that has this as its rest
+    uint32_t *members;      // ascending; NULL until they are needed
+    size_t n_members;
+};
 
 struct plan_topic {
     struct ox_map_node by_id;
     struct ox_kafka_uuid id;
     struct assignor_topic shares;
-    bool matches; // the plan's latest regular expression
+    struct audience *audience;
 };
-#define PLAN_TOPIC_OF(node) CONTAINER_OF(node, struct plan_topic, by_id)
 
 struct plan {
     struct group *group;
@@ -28,8 +52,10 @@ struct plan {
     uint32_t n_members;
     uint32_t *racks; // of each member; NULL if none has one
     struct ox_map topics;
-    uint32_t hash;                           // of the topics' ids and partition counts, and with racks of their zones
-    const struct oxk_member_record *matched; // members usually share a regular expression, so its matches are kept
+    uint32_t hash; // of the topics' ids and partition counts, and with racks of their zones
+    struct ox_map subscriptions;
+    struct audience nobody;
+    uint64_t work; // in the units of io/gate.h
 };
 
 // NULL if it is invalid.
@@ -78,6 +104,8 @@ static struct plan_topic *plan_include(struct plan *plan, const struct ox_kafka_
         return entry;
     entry = ox_kafka_values(&plan->arena, NULL, sizeof *entry, 1);
     entry->id = topic->id;
+    entry->audience = &plan->nobody;
+    plan->work += (uint64_t)topic->partitions / PARTITIONS_PER_WORK;
     entry->shares.n_partitions = (size_t)topic->partitions;
     entry->shares.owners = ox_kafka_values(&plan->arena, NULL, sizeof(uint32_t), entry->shares.n_partitions);
     for (int32_t i = 0; i < topic->partitions; i++)
@@ -90,36 +118,47 @@ static struct plan_topic *plan_include(struct plan *plan, const struct ox_kafka_
     return entry;
 }
 
-static bool plan_is_subscribed(const struct plan_topic *topic, uint32_t latest_member)
+// All topics of one subscription are added before those of the next.
+static void plan_subscribe(struct plan *plan, struct plan_topic *topic, const struct subscription *subscription)
 {
-    return topic->shares.n_subscribers && topic->shares.subscribers[topic->shares.n_subscribers - 1] == latest_member;
+    struct audience *rest = topic->audience;
+    if (rest->last == subscription)
+        return;
+    if (!rest->wider || rest->wider->last != subscription) {
+        rest->wider = ox_kafka_values(&plan->arena, NULL, sizeof *rest->wider, 1);
+        *rest->wider = (struct audience){subscription, rest, .n_members = rest->n_members + subscription->n_members};
+    }
+    topic->audience = rest->wider;
 }
 
-static void plan_subscribe(struct plan *plan, struct plan_topic *topic, uint32_t member)
+static int number_compare(const void *left, const void *right)
 {
-    struct assignor_topic *shares = &topic->shares;
-    if (plan_is_subscribed(topic, member))
-        return;
-    shares->subscribers =
-        ox_kafka_values_grow(&plan->arena, NULL, sizeof member, shares->subscribers, shares->n_subscribers);
-    shares->subscribers[shares->n_subscribers++] = member;
+    const uint32_t *a = left, *b = right;
+    return (*a > *b) - (*a < *b);
+}
+
+static void plan_list_subscribers(struct plan *plan, struct plan_topic *topic)
+{
+    struct audience *all = topic->audience;
+    if (!all->members) {
+        all->members = ox_kafka_values(&plan->arena, NULL, sizeof *all->members, all->n_members);
+        for (const struct audience *a = all; a->last; a = a->rest)
+            memcpy(all->members + a->rest->n_members, a->last->members, a->last->n_members * sizeof *all->members);
+        qsort(all->members, all->n_members, sizeof *all->members, number_compare);
+    }
+    topic->shares.subscribers = all->members;
+    topic->shares.n_subscribers = all->n_members;
+}
+
+static bool plan_is_subscribed(const struct plan_topic *topic, uint32_t member)
+{
+    size_t at = OX_LOWER_BOUND(i, topic->shares.n_subscribers, topic->shares.subscribers[i] < member);
+    return at < topic->shares.n_subscribers && topic->shares.subscribers[at] == member;
 }
 
 static struct ox_user_groups member_user_groups(const struct oxk_member_record *m)
 {
     return (struct ox_user_groups){m->user_groups, m->n_user_groups};
-}
-
-static bool plan_has_matches_of(const struct plan *plan, const struct oxk_member_record *m)
-{
-    const struct oxk_member_record *last = plan->matched;
-    if (!last || strcmp(last->regex, m->regex) != 0)
-        return false;
-    if (!last->role || !m->role)
-        return last->role == m->role;
-    return strcmp(last->role, m->role) == 0 && strcmp(last->client_host, m->client_host) == 0 &&
-           strcmp(last->subject ? last->subject : "", m->subject ? m->subject : "") == 0 &&
-           ox_user_groups_equal(member_user_groups(last), member_user_groups(m));
 }
 
 // The client as it was at its last heartbeat. A member without a role may do nothing where logins are needed.
@@ -132,38 +171,69 @@ static struct ox_principal member_principal(const struct ox_kafka *k, const stru
     return who;
 }
 
-static void plan_match(struct plan *plan, const struct oxk_member_record *m)
+static uint64_t member_identity(const struct ox_kafka *k, const struct oxk_member_record *m)
 {
-    const struct ox_kafka *k = plan->group->table->server;
-    struct ox_topic_pattern *pattern = regex_compile(m->regex);
     OX_CLEANUP(ox_principal_fini)
     struct ox_principal who = member_principal(k, m);
-    plan->matched = m;
-    OX_MAP_EACH(&plan->topics, node)
-        PLAN_TOPIC_OF(node)->matches = false;
-    for (const struct ox_kafka_topic *topic = NULL; pattern && (topic = ox_kafka_topic_next(k, topic));)
-        if (!topic->internal && ox_topic_pattern_matches_text(pattern, topic->name, strlen(topic->name)) &&
-            ox_kafka_principal_may(k, &who, (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_TOPIC, topic->name}))
-            plan_include(plan, topic)->matches = true;
-    if (pattern && ox_topic_pattern_gave_up(pattern))
-        membership_log(plan->group, "", "topics were left out because a regular expression takes too many steps");
-    ox_topic_pattern_free(pattern);
+    return ox_kafka_identity_of(k, &who);
 }
 
 static void plan_add_member(struct plan *plan, uint32_t member)
 {
     const struct oxk_member_record *m = plan->members[member]->r;
-    for (size_t i = 0; i < m->n_topics; i++) {
+    uint64_t identity = m->regex ? member_identity(plan->group->table->server, m) : 0;
+    const char *regex = m->regex ? m->regex : "";
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str key = {0};
+    ox_str_add(&key, &identity, sizeof identity);
+    ox_str_add(&key, regex, strlen(regex) + 1);
+    for (size_t i = 0; i < m->n_topics; i++)
+        ox_str_add(&key, m->topics[i], strlen(m->topics[i]) + 1);
+    struct ox_map_node *known = ox_map_find(&plan->subscriptions, key.data, key.len);
+    struct subscription *subscription = CONTAINER_OR_NULL(known, struct subscription, by_key);
+    if (!subscription) {
+        subscription = ox_kafka_values(&plan->arena, NULL, sizeof *subscription, 1);
+        subscription->identity = identity;
+        void *kept = memcpy(ox_kafka_values(&plan->arena, NULL, 1, key.len), ox_str_get(&key), key.len);
+        ox_map_put(&plan->subscriptions, &subscription->by_key, kept, key.len);
+    }
+    subscription->members =
+        ox_kafka_values_grow(&plan->arena, NULL, sizeof member, subscription->members, subscription->n_members);
+    subscription->members[subscription->n_members++] = member;
+    plan->work += MEMBER_WORK + m->n_topics / NAMES_PER_WORK;
+}
+
+static void plan_match(struct plan *plan, const struct subscription *subscription, const struct oxk_member_record *m)
+{
+    const struct ox_kafka *k = plan->group->table->server;
+    struct ox_topic_pattern *pattern = regex_compile(m->regex);
+    OX_CLEANUP(ox_principal_fini)
+    struct ox_principal who = member_principal(k, m);
+    for (const struct ox_kafka_topic *topic = NULL; pattern && (topic = ox_kafka_topic_next(k, topic)); plan->work++)
+        if (!topic->internal && ox_topic_pattern_matches_text(pattern, topic->name, strlen(topic->name)) &&
+            ox_kafka_identity_may(k, subscription->identity, &who,
+                                  (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_TOPIC, topic->name}))
+            plan_subscribe(plan, plan_include(plan, topic), subscription);
+    if (pattern && ox_topic_pattern_gave_up(pattern))
+        membership_log(plan->group, "", "topics were left out because a regular expression takes too many steps");
+    ox_topic_pattern_free(pattern);
+}
+
+static void plan_resolve(struct plan *plan, const struct subscription *subscription)
+{
+    const struct oxk_member_record *m = plan->members[subscription->members[0]]->r;
+    for (size_t i = 0; i < m->n_topics; i++, plan->work++) {
         const struct ox_kafka_topic *topic = ox_kafka_topic_find(plan->group->table->server, m->topics[i]);
         if (topic && !(topic->internal && plan->group->ops->shares))
-            plan_subscribe(plan, plan_include(plan, topic), member);
+            plan_subscribe(plan, plan_include(plan, topic), subscription);
     }
-    if (m->regex && !plan_has_matches_of(plan, m))
-        plan_match(plan, m);
     if (m->regex)
-        OX_MAP_EACH(&plan->topics, node)
-            if (PLAN_TOPIC_OF(node)->matches)
-                plan_subscribe(plan, PLAN_TOPIC_OF(node), member);
+        plan_match(plan, subscription, m);
+}
+
+static void plan_keep_target(struct plan *plan, uint32_t member)
+{
+    const struct oxk_member_record *m = plan->members[member]->r;
     for (size_t i = 0; i < m->target.n_items; i++) {
         struct plan_topic *topic = plan_find(plan, m->target.items[i].topic_id);
         size_t index = (size_t)m->target.items[i].index;
@@ -196,12 +266,21 @@ static void plan_init(struct plan *plan, struct group *g)
     }
     for (uint32_t i = 0; i < plan->n_members; i++)
         plan_add_member(plan, i);
+    OX_MAP_EACH_OF(&plan->subscriptions, const struct subscription, by_key, subscription)
+        plan_resolve(plan, subscription);
+    OX_MAP_EACH_OF(&plan->topics, struct plan_topic, by_id, topic)
+        plan_list_subscribers(plan, topic);
+    for (uint32_t i = 0; i < plan->n_members; i++)
+        plan_keep_target(plan, i);
+    g->table->work += plan->work;
 }
 
 static void plan_fini(struct plan *plan)
 {
     OX_MAP_EACH(&plan->topics, node)
         ox_map_remove(&plan->topics, node);
+    OX_MAP_EACH(&plan->subscriptions, node)
+        ox_map_remove(&plan->subscriptions, node);
     ox_arena_fini(&plan->arena);
 }
 
@@ -275,17 +354,28 @@ static void plan_assign(struct plan *plan, const struct assignor *assignor)
     }
 }
 
+// A member's epoch must be positive, and a revoked permission applies at once.
+bool consumer_target_may_wait(const struct group *g)
+{
+    return g->rested_ns > ox_now_ns(g->table->loop) + REST_CREDIT_NS && g->r.target_epoch > 0 &&
+           g->permit_generation == ox_kafka_permit_generation(g->table->server);
+}
+
 void consumer_refresh_target(struct group *g)
 {
-    uint64_t generation = ox_kafka_catalog_generation(g->table->server) + ox_kafka_permit_generation(g->table->server);
+    uint64_t generation = ox_kafka_catalog_generation(g->table->server);
+    uint64_t permit_generation = ox_kafka_permit_generation(g->table->server);
+    bool same_topics = g->catalog_generation == generation && g->permit_generation == permit_generation;
     bool same_members = g->r.target_epoch == g->r.epoch;
     uint64_t now_ns = ox_now_ns(g->table->loop);
-    if (same_members && g->catalog_generation == generation && (!g->zones_due_ns || now_ns < g->zones_due_ns))
+    if (same_members && same_topics && (!g->zones_due_ns || now_ns < g->zones_due_ns))
         return;
     g->catalog_generation = generation;
+    g->permit_generation = permit_generation;
     OX_CLEANUP(plan_fini)
     struct plan plan;
     plan_init(&plan, g);
+    g->rested_ns = OX_MIN(OX_MAX(g->rested_ns, now_ns), now_ns + REST_CREDIT_NS) + plan.work * REST_NS_PER_WORK;
     g->zones_due_ns = plan.racks ? now_ns + ZONES_CHECK_NS : 0;
     if (same_members && plan.hash == g->r.topics_hash)
         return;

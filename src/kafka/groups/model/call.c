@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "kafka/security/permit.h"
+#include "kafka/server/pacing.h"
 #include "kafka/server/relay.h"
 
 #define RESPONSE_BYTES_MAX (256u << 20) // a small request can name a large group many times
@@ -28,7 +29,9 @@ static void call_run(struct ox_kafka_task *t)
     struct group_call *c = CONTAINER_OF(t, struct group_call, task);
     c->table = t->log->state;
     c->group = group_find(c->table, c->group_id);
+    uint64_t work = c->table->work;
     enum ox_kafka_error error = group_call_is_too_large(c) ? OX_KAFKA_INVALID_REQUEST : c->run(c);
+    ox_kafka_spend(c->r, c->table->work - work);
     if (t->parked)
         return;
     c->error = error;

@@ -45,6 +45,7 @@ struct group_table {
     struct ox_list waiting;     // see waiting.h
     struct pruning *pruning;    // the check for deleted topics that is running, or NULL
     uint64_t pruned_generation; // of the catalog at the last complete check
+    uint64_t work;              // of all target assignments so far, in the units of io/gate.h
 };
 
 struct group {
@@ -60,6 +61,8 @@ struct group {
     struct ox_timer join_timer;  // classic: ends the join phase
     uint64_t gather_until_ns;    // classic: the latest end of the initial delay; 0 in any other rebalance
     uint64_t catalog_generation; // consumer and share: at which the subscriptions were last resolved
+    uint64_t permit_generation;  // likewise
+    uint64_t rested_ns;          // consumer: when the pauses that its target assignments have earned are over
     uint64_t zones_due_ns;   // consumer and share: when to check the leaders' zones again; 0 if no member has a rack
     uint64_t assigned_ns;    // share: when the target was last computed, or 0
     struct share_job *job;   // share: the one that is changing its states, or NULL

@@ -52,8 +52,10 @@ static void sync_select(struct quota_sync *q, const struct oxk_describe_client_q
         quota.rate = in->values[i].value;
         if (!known || !ox_quota_set_key(&quota, in->values[i].key))
             sync_note_lacking(q, in->values[i].key);
-        else if (ox_quota_check_rate(quota.rate))
+        else if (ox_quota_check_rate((enum ox_quota_key)quota.key, quota.rate))
             sync_note_quota(q, &quota, "not copied, because its value is not a positive whole number");
+        else if (ox_quotas_check_brokers(q->server, (enum ox_quota_key)quota.key))
+            sync_note_quota(q, &quota, "not copied until all brokers have been upgraded");
         else
             *OX_KAFKA_APPEND(&q->arena, &q->edit.wanted, quotas) = quota;
     }
@@ -73,13 +75,13 @@ static void sync_compare(struct quota_sync *q, const struct oxk_quota_record_quo
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str text = {0};
-    if ((uint64_t)ours->rate == (uint64_t)theirs->rate)
+    if (ox_quota_rates_equal(ours, theirs))
         q->report.synced++;
     else if (*ours->origin)
-        ox_str_addf(&text, "%.0f is not copied, because mirror %.*s has set %.0f", theirs->rate,
+        ox_str_addf(&text, "%.15g is not copied, because mirror %.*s has set %.15g", theirs->rate,
                     (int)strcspn(ours->origin, "@"), ours->origin, ours->rate);
     else
-        ox_str_addf(&text, "%.0f is not copied, because %.0f was set here", theirs->rate, ours->rate);
+        ox_str_addf(&text, "%.15g is not copied, because %.15g was set here", theirs->rate, ours->rate);
     const char *doubt = text.len ? NULL : ox_kafka_quota_doubt(q->server->shard->auth, ours);
     if (doubt)
         ox_str_addf(&text, "copied, but %s", doubt);
