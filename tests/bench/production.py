@@ -29,6 +29,7 @@ from typing import NamedTuple
 from production_sides import NAMES, RELEASE, Side, started  # also puts the tests' libraries on the path
 
 # isort: split
+import neighbours
 from beside_pulsar import Bench, Medians, Results
 from binaries import BUILD
 
@@ -133,8 +134,6 @@ def main() -> None:
             if part in LOADS:
                 measure(bench, sides, LOADS[part])
             else:
-                import neighbours
-
                 neighbours.measure(bench, sides, args.cases or list(neighbours.CASES))
     bench.report()
 
