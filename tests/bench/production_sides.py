@@ -70,11 +70,11 @@ class Side:
         run = next(self.runs)
         names = [f"{PREFIX}{run}-{n}" for n in range(count)]
         topics = [NewTopic(name, partitions, config=dict(config or {})) for name in names]
-        for created in self.admin.create_topics(topics, request_timeout=300).values():
+        for created in self.admin.create_topics(topics, request_timeout=300, operation_timeout=300).values():
             created.result()
         self._write_to_each(names, partitions)
         yield names
-        for deleted in self.admin.delete_topics(names, request_timeout=300).values():
+        for deleted in self.admin.delete_topics(names, request_timeout=300, operation_timeout=300).values():
             deleted.result()
 
     def _write_to_each(self, topics: list[str], partitions: int) -> None:

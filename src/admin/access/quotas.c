@@ -111,7 +111,8 @@ static ox_step usage_answer(struct ox_seq *s)
     else
         json_array_extend(job->rows, call->result);
     json_decref(call->result);
-    return access_answer(job, "usage");
+    job->total = (int64_t)json_array_size(job->rows);
+    return access_answer_list(job, "usage", OX_ACL_ALTER_CONFIGS, NULL);
 }
 
 static ox_step usage_ask(struct ox_seq *s)

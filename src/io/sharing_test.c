@@ -1,4 +1,5 @@
-// meter_test.c - who pays for chains of operations that interleave.
+// sharing_test.c - how much passes a gate in one loop iteration, and whom a meter charges for interleaved work.
+#include "io/gate.h"
 #include "io/meter.h"
 
 #include <setjmp.h>
@@ -8,6 +9,62 @@
 #include <cmocka.h>
 
 #include "io/loop_rig_test.h"
+
+// ---- gates
+
+struct worker {
+    struct ox_ticket ticket;
+    struct ox_gate *gate;
+    int left;
+};
+
+static void worker_run(struct ox_ticket *ticket)
+{
+    struct worker *w = CONTAINER_OF(ticket, struct worker, ticket);
+    for (; w->left && ox_gate_enter(w->gate, ticket); w->left--)
+        ox_gate_spend(w->gate, 10);
+}
+
+// Keeps the iteration going for all its passes, while the clock runs.
+struct bustle {
+    struct test_loop t;
+    struct ox_turn_hook hook;
+};
+
+static void bustle_run(struct ox_turn_hook *hook)
+{
+    struct bustle *b = CONTAINER_OF(hook, struct bustle, hook);
+    b->t.now_ns += OX_MS;
+    ox_turn_end(&b->t.loop, hook);
+}
+
+static void test_workers_take_turns_with_one_budget_for_each_poll(void **state)
+{
+    (void)state;
+    static const int left[][2] = {{7, 2}, {4, 2}, {3, 0}, {0, 0}};
+    struct bustle b = {.hook.run = bustle_run};
+    struct ox_gate gate;
+    struct worker workers[] = {{.left = 10}, {.left = 2}, {.left = 1}};
+    test_loop_init(&b.t);
+    ox_gate_init(&gate, &b.t.loop, 30);
+    for (struct worker *w = workers; w < workers + OX_COUNT(workers); w++) {
+        w->ticket.admitted = worker_run;
+        w->gate = &gate;
+        worker_run(&w->ticket);
+    }
+    ox_ticket_cancel(&workers[2].ticket);
+    bustle_run(&b.hook);
+    for (size_t turn = 0; turn < OX_COUNT(left); turn++) {
+        ox_loop_turn(&b.t.loop);
+        assert_int_equal(workers[0].left, left[turn][0]);
+        assert_int_equal(workers[1].left, left[turn][1]);
+    }
+    assert_int_equal(workers[2].left, 1);
+    ox_gate_fini(&gate);
+    ox_loop_fini(&b.t.loop);
+}
+
+// ---- meters
 
 struct chain {
     struct ox_op op;
@@ -77,6 +134,7 @@ static void test_a_chain_may_outlive_its_payer_and_the_meter(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_workers_take_turns_with_one_budget_for_each_poll),
         cmocka_unit_test(test_each_payer_is_charged_for_its_own_chain),
         cmocka_unit_test(test_a_chain_may_outlive_its_payer_and_the_meter),
     };
