@@ -2,10 +2,11 @@
 #ifndef KAFKA_DATA_DATA_INT_H
 #define KAFKA_DATA_DATA_INT_H
 
-#include "kafka/data/target.h"
+#include "kafka/data/siblings.h"
 #include "kafka/server/request.h"
 
 struct ox_kafka_data {
+    struct siblings siblings;
     struct ox_map loads;    // partitions that targets wait for, by the broker's name
     struct ox_map sessions; // of struct fetch_session, by id
     struct ox_list kept;    // the fetch sessions that connections keep, oldest first

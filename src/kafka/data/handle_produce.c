@@ -277,7 +277,8 @@ void kafka_handle_produce(struct ox_kafka_request *r)
     for (size_t i = 0; i < request->n_topic_data; i++) {
         const struct oxk_produce_request_topic *in = &request->topic_data[i];
         struct oxk_produce_response_topic *out = &response->responses[i];
-        struct ox_kafka_target target = {.name = r->version < WITH_TOPIC_IDS ? in->name : NULL, .ready = produce_ready};
+        struct ox_kafka_target target = {
+            .server = r->server, .name = r->version < WITH_TOPIC_IDS ? in->name : NULL, .ready = produce_ready};
         out->name = in->name;
         out->topic_id = target.id = in->topic_id;
         OX_KAFKA_ARRAY(&r->arena, out, partition_responses, in->n_partition_data);
@@ -286,7 +287,10 @@ void kafka_handle_produce(struct ox_kafka_request *r)
             out->partition_responses[j].error_code = OX_KAFKA_REQUEST_TIMED_OUT; // until its outcome is known
             out->partition_responses[j].base_offset = -1;
             struct kafka_item item = {target, r, &in->partition_data[j], &out->partition_responses[j]};
+            size_t loads = ox_map_count(&r->server->data->loads);
             kafka_item_start(&item, sizeof(struct produce));
+            if (ox_map_count(&r->server->data->loads) > loads)
+                siblings_note_load(&target);
         }
     }
     ox_kafka_reply(r);

@@ -109,6 +109,42 @@ static void test_shutdown_transfers_200_bundles(void **state)
     scenario_end(s);
 }
 
+static void test_shutdown_rests_after_bundles_with_many_topics(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    rig_set(s->rig, "defaultNumberOfNamespaceBundles", "5");
+    scenario_start(s, 30); // so that each bundle has ledgers to close
+    for (int i = 0; i < 650; i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *text = ox_asprintf("persistent://" RIG_NS "/quiet-%d", i);
+        OX_CLEANUP(ox_topic_name_fini)
+        struct ox_topic_name name = {0};
+        struct ox_topic_get get = {.create = true};
+        assert_int_equal(ox_topic_name_parse(&name, text), OX_OK);
+        rig_op(s->source, &get.op);
+        ox_topic_get(&rig_serving(s->source)->shard, &get, &name);
+        assert_int_equal(rig_wait(s->rig, &get.op), OX_OK);
+        ox_topic_put(get.topic);
+    }
+    rig_stop(s->source);
+    AWAIT(s, !s->source->process);
+    json_auto_t *moves = scenario_moves(s, "reason", "Shutdown");
+    double last_start_ms = 0, first_rested_ms = 1e18;
+    assert_int_equal(json_array_size(moves), 5);
+    for (size_t i = 0; i < 5; i++) {
+        double start = 0, total = 0, release = 0;
+        assert_int_equal(json_unpack(json_array_get(moves, i), "{s:F, s:F, s:F}", "startedAt", &start, "totalMs",
+                                     &total, "releaseMs", &release),
+                         0);
+        assert_true(release > 0);
+        last_start_ms = OX_MAX(last_start_ms, start);
+        first_rested_ms = OX_MIN(first_rested_ms, start + total + 3 * release);
+    }
+    assert_true(last_start_ms + 1 >= first_rested_ms);
+    scenario_end(s);
+}
+
 static void test_shutdown_avoids_a_frozen_broker(void **state)
 {
     (void)state;
@@ -349,6 +385,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_drain_empties_a_broker_and_can_be_undone),
         cmocka_unit_test(test_concurrent_drains_spare_the_last_broker),
         cmocka_unit_test(test_shutdown_transfers_200_bundles),
+        cmocka_unit_test(test_shutdown_rests_after_bundles_with_many_topics),
         cmocka_unit_test(test_shutdown_avoids_a_frozen_broker),
         cmocka_unit_test(test_shutdown_gives_up_when_all_others_are_dead),
         cmocka_unit_test(test_shutdown_skips_a_listener_that_another_has_removed),

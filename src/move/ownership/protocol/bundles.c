@@ -127,8 +127,10 @@ static void advance_assigning(struct channel_bundle *b)
 bool drain_admits(struct drain *drain, const struct channel_bundle *b)
 {
     bool rests = b->record.error || guest_bundle_comes_from_pulsar(b);
-    bool has_room = drain->moving < DRAIN_TRANSFERS_MAX || members_self_yields(b->ns->ownership);
-    bool admitted = has_room && (!rests || ownership_due(b->ns->ownership, b->seen_ns + DRAIN_RETRY_NS));
+    struct ox_ownership *o = b->ns->ownership;
+    bool has_room =
+        members_self_yields(o) || (drain->moving < DRAIN_TRANSFERS_MAX && ownership_due(o, o->leave_rests_until_ns));
+    bool admitted = has_room && (!rests || ownership_due(o, b->seen_ns + DRAIN_RETRY_NS));
     drain->waiting += !admitted;
     return admitted;
 }

@@ -5,6 +5,10 @@
 #include "broker/maintenance/preload.h"
 #include "move/ownership/protocol/protocol.h"
 
+#define REST_TOPICS_MIN 100U
+#define REST_FACTOR 3U // loading topics takes about so many times as long as closing them
+#define REST_MAX_NS (3 * OX_SEC)
+
 // The step that is running or, while `op` is idle, the last one that ran.
 enum departure_step {
     DEPARTURE_LOCATE, // reads the registration of a destination that the view does not have yet
@@ -115,11 +119,25 @@ static void departure_record(struct departure *d)
     bundle_move_end(d->move, outcome, &d->handover, d->error);
 }
 
+// Kafka's clients load their partitions only after the transfer. If a stopping broker went on at once, those loads would
+// queue up in the metadata store, and a send could wait for the whole drain. The rests end after a third of its time limit.
+static void departure_rest(const struct departure *d)
+{
+    struct ox_ownership *o = d->bundle->ns->ownership;
+    if (o->phase != OWNERSHIP_LEAVING || d->step != DEPARTURE_COMPLETE || d->handover.topics < REST_TOPICS_MIN)
+        return;
+    uint64_t until_ns = d->lap_ns + OX_MIN(REST_FACTOR * d->move->times_ns[MOVE_RELEASE], REST_MAX_NS);
+    uint64_t latest_ns = o->leave_began_ns + (o->leave_by_ns - o->leave_began_ns) / 3;
+    o->leave_rests_until_ns = OX_MAX(o->leave_rests_until_ns, OX_MIN(until_ns, latest_ns));
+}
+
 static void departure_end(struct departure *d)
 {
     struct channel_bundle *b = d->bundle;
-    if (d->move)
+    if (d->move) {
+        departure_rest(d);
         departure_record(d);
+    }
     b->held = d->step == DEPARTURE_RESUME;
     b->fenced = false;
     b->departure = NULL;

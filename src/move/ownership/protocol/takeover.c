@@ -6,7 +6,7 @@
 #include "broker/core/topic.h"
 #include "move/ownership/protocol/protocol.h"
 
-#define TAKEOVER_LOADS_MAX 1024U  // at once
+#define TAKEOVER_LOADS_MAX 2048U  // at once
 #define TAKEOVER_QUEUED_MAX 4096U // a longer queue would mostly load idle topics, and delay those that are in use
 
 struct listing {

@@ -141,6 +141,7 @@ struct ox_ownership {
     struct write_slot candidacy, leave_mark;
     struct ox_op *leaving, *closing;
     uint64_t leave_began_ns, leave_by_ns;
+    uint64_t leave_rests_until_ns; // it starts no further transfer before that
 };
 
 #define MEMBER_OF(node) CONTAINER_OF(node, struct member, by_id)
