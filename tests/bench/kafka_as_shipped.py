@@ -56,6 +56,7 @@ CATCH_UP_TARGET, COLD_P99_TARGET = 1.0, 1.2
 WARMUP_READS = 4
 SMALL_CACHE_MB = 64
 TUNED = {"readBufferSizeBytes": 65536, "journalWriteBufferSizeKB": 1024, "dbStorage_readAheadCacheMaxSizeMb": 128}
+TUNED |= {"journalFlushWhenQueueEmpty": True}
 STORED_BYTES = len(PAYLOAD) + 13  # of a record in a batch
 COLD_P99 = "a producer's p99 during a cold catch-up, ms"
 NO_REBALANCE_DELAY = "kafkaGroupInitialRebalanceDelayMs=0"
