@@ -19,6 +19,7 @@
 #define PARTITIONS 16 // of each topic
 #define SAMPLES 96    // different batches
 #define WINDOW_MAX 5
+#define OPENING_MAX 16 // on a busy machine, more handshakes at once would time out
 
 struct load {
     struct ox_kv options;
@@ -30,7 +31,7 @@ struct load {
     struct ox_list idle; // of struct send
     struct ox_timer tick;
     uint64_t rate, groups, duration_ns, began_ns;
-    uint64_t opening, sent, acknowledged, records, bytes, plain, fetches, records_read;
+    uint64_t producers, opening, sent, acknowledged, records, bytes, plain, fetches, records_read;
 };
 
 // Idempotent. Each request has one batch, for the next partition of the producer's topic.
@@ -166,9 +167,13 @@ static void load_tick(struct ox_timer *timer)
     load_advance(CONTAINER_OF(timer, struct load, tick));
 }
 
+static void producers_open(struct load *l);
+
 static void load_opened(struct load *l)
 {
-    if (--l->opening > 0)
+    l->opening--;
+    producers_open(l);
+    if (l->opening > 0)
         return;
     puts("ready");
     fflush(stdout);
@@ -244,6 +249,12 @@ static void producer_open(struct load *l, size_t number)
         ox_list_push_back(&l->idle, &p->sends[i].link);
     }
     producer_ask_id(p);
+}
+
+static void producers_open(struct load *l)
+{
+    while (l->opening < OPENING_MAX && l->producers < option(l, "producers"))
+        producer_open(l, l->producers++);
 }
 
 // ---- consumers
@@ -329,8 +340,7 @@ int main(int argc, char **argv)
     samples_build(&l);
     for (size_t i = 0; i < TOPICS; i++)
         l.topics[i] = ox_asprintf("%s-%zu", option_text(&l, "prefix"), i);
-    for (size_t i = 0; i < option(&l, "producers"); i++)
-        producer_open(&l, i);
+    producers_open(&l);
     for (size_t i = 0; i < l.groups * TOPICS; i++)
         member_open(&l, i);
     ox_posix_run(l.loop);

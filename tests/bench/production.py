@@ -71,11 +71,11 @@ def run(side: Side, load: Load, rate: int, seconds: float, groups: int) -> Resul
         options |= {"rate": rate, "ms": round(seconds * 1000), "groups": groups}
         command = [BUILD / "oxbow-bench-production", *(f"{name}={value}" for name, value in options.items())]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as clients:
-            assert clients.stdout.readline(), "the clients did not start"
+            assert clients.stdout.readline(), f"the clients did not start with {side}"
             main, cpu = side.main_seconds(), side.cpu_seconds()
             counts = clients.stdout.readline()
             main, cpu = side.main_seconds() - main, side.cpu_seconds() - cpu
-    assert counts, "the clients have failed"
+    assert counts, f"the clients have failed with {side}"
     got = json.loads(counts)
     work = {"us/produce": got["produces"] / 1e6, "ms/MB": got["bytes"] / 1e9}[load.cost]
     results = {f"{key}/s": got[key] / got["seconds"] for key in ("produces", "fetches")}

@@ -48,6 +48,9 @@ class Side:
             for user in USERS:
                 admin.add_scram_user(user)
 
+    def __str__(self) -> str:
+        return self.name + (f", whose log ends with:\n{self.oxbow.log()[-1500:]}" if self.oxbow else "")
+
     def config(self, user: str = "alice", mechanism: str = "SCRAM-SHA-256") -> dict[str, object]:
         """For librdkafka."""
         return {
