@@ -180,13 +180,11 @@ static ox_step audit_throttled(struct ox_audit *a, int32_t throttle_ms)
 static ox_step audit_fetched(struct ox_seq *s)
 {
     struct ox_audit *a = audit_of(s);
-    const struct oxk_fetch_response *response = a->fetch.call.response;
+    const struct oxk_fetch_response_partition *p = a->fetch.answer;
     if (s->err)
-        return audit_fail(a, a->fetch.why);
-    if (response->n_responses != 1 || response->responses[0].n_partitions != 1)
-        return response->throttle_time_ms > 0 ? audit_throttled(a, response->throttle_time_ms)
-                                              : audit_fail(a, "the source did not answer for this partition");
-    const struct oxk_fetch_response_partition *p = response->responses[0].partitions;
+        return audit_fail(a, a->fetch.call.why);
+    if (!p)
+        return audit_throttled(a, a->fetch.throttle_ms);
     a->throttled_ns = 0;
     a->out_of_range = p->error_code == OX_KAFKA_OFFSET_OUT_OF_RANGE;
     return p->error_code ? audit_fail(a, ox_kafka_error_name(p->error_code)) : audit_take(a, p);
@@ -200,19 +198,14 @@ static ox_step audit_fetch(struct ox_seq *s)
         return audit_fail(a, a->survey.why);
     if (t->error || a->index >= t->n_partitions || t->leaders[a->index].node < 0)
         return audit_fail(a, "the partition has no leader at the source");
-    a->request_partition = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
-    a->request_partition.partition = a->index;
-    a->request_partition.fetch_offset = a->comparison.next;
-    a->request_partition.partition_max_bytes = audit_slice_bytes(a);
-    a->request_topic =
-        (struct oxk_fetch_request_topic){.topic = a->topic, .partitions = &a->request_partition, .n_partitions = 1};
-    a->request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
-    a->request.isolation_level = (int8_t)(a->comparison.keys && !a->uncommitted);
-    a->request.topics = &a->request_topic;
-    a->request.n_topics = 1;
-    a->fetch.node = t->leaders[a->index].node;
+    a->fetch = (struct source_fetch){.topic = a->topic,
+                                     .partition = a->index,
+                                     .leader = t->leaders[a->index].node,
+                                     .offset = a->comparison.next,
+                                     .bytes_max = audit_slice_bytes(a),
+                                     .is_committed = a->comparison.keys && !a->uncommitted};
     ox_seq_bind(s, &a->fetch.op, "mirror.audit.fetch");
-    ox_source_call(a->source, &a->fetch, &a->request);
+    source_fetch_start(&a->fetch, a->source);
     return OX_WAIT(s, audit_fetched);
 }
 
@@ -274,7 +267,7 @@ static void audit_step_done(struct ox_seq *s)
 {
     struct ox_audit *a = audit_of(s);
     ox_partition_read_fini(&a->read);
-    ox_kafka_call_fini(&a->fetch.call);
+    ox_kafka_call_fini(&a->fetch.call.call);
 }
 
 void ox_audit_step(struct ox_audit *a, struct ox_partition *p)
@@ -295,7 +288,6 @@ struct ox_audit *ox_audit_new(struct ox_source *source, const char *topic, int32
     a->topic = ox_strdup(topic);
     a->index = index;
     a->to = -1;
-    a->fetch = (struct ox_source_call){.key = OX_KAFKA_API_FETCH, .version_min = 4, .version_max = 12, .lane = LANE_AUDIT};
     return a;
 }
 

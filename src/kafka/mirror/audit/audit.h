@@ -3,6 +3,7 @@
 #define KAFKA_MIRROR_AUDIT_AUDIT_H
 
 #include "kafka/mirror/audit/compare.h"
+#include "kafka/mirror/source/fetch.h"
 #include "kafka/mirror/source/survey.h"
 
 enum ox_audit_scope {
@@ -46,10 +47,7 @@ struct ox_audit {
     bool local_only;       // the source has been read to its end, and the copy's own later records follow
     uint64_t throttled_ns; // since when the source has been withholding records; 0: it has not
     struct survey survey;
-    struct ox_source_call fetch;
-    struct oxk_fetch_request request;
-    struct oxk_fetch_request_topic request_topic;
-    struct oxk_fetch_request_partition request_partition;
+    struct source_fetch fetch;
     struct ox_link parked;
     int64_t ticket;
     uint64_t parked_ns;

@@ -2,6 +2,7 @@
 //
 // The next fetch leaves as soon as a response has been handed to the logs, so fetching overlaps with syncing.
 #include "kafka/mirror/copy/copy.h"
+#include "kafka/mirror/source/fetch.h"
 
 #define RESPONSE_BYTES (4u << 20)
 #define PARTITION_BYTES_MIN (1u << 20)
@@ -25,6 +26,8 @@ struct fetcher {
     bool changed;          // a copy has joined or left, so the next fetch starts a new session
     uint64_t after_ns;     // the source's quota allows no fetch before this time
     uint64_t connected_ns; // of the connection that carried the last response
+    uint64_t sent_ns;
+    uint64_t remote_after_ns; // no fetch waits for remote storage before this time
     int64_t answered_ms, throttled_ms;
 };
 
@@ -45,6 +48,20 @@ static void fetcher_add_partition(struct fetcher *f, struct copy *c)
     p->partition_max_bytes = (int32_t)OX_MAX(RESPONSE_BYTES / f->copies.count, PARTITION_BYTES_MIN);
 }
 
+// True if the last response had none of the records that a copy lacks. They may be in the source's remote storage.
+static bool copy_was_passed_over(const struct copy *c)
+{
+    return c->fetch.asked == c->fetch.next && c->fetch.next < c->row.source_end;
+}
+
+// A wait for remote storage holds up the other partitions. If it was in vain, they get as much time without one.
+static void fetcher_note_wait(struct fetcher *f, uint64_t bytes)
+{
+    uint64_t now = ox_now_ns(f->timer.loop), taken_ns = now - f->sent_ns;
+    if (f->request.max_wait_ms == FETCH_REMOTE_WAIT_MS && (bytes == 0 || taken_ns >= FETCH_REMOTE_WAIT_MS * OX_MS))
+        f->remote_after_ns = now + OX_MAX(taken_ns, WAIT_MS * OX_MS);
+}
+
 // A throttled fetch asks for a tenth of a second's worth.
 static void fetcher_send(struct fetcher *f)
 {
@@ -60,11 +77,16 @@ static void fetcher_send(struct fetcher *f)
     r->session_id = f->session_id;
     r->session_epoch = f->session_epoch;
     f->changed = false;
+    f->sent_ns = ox_now_ns(f->timer.loop);
     f->call.version_min = w->legacy ? WITH_ZSTD : WITH_DIVERGING_EPOCH;
     f->call.version_max = WITH_IDS;
     OX_LIST_EACH_OF(&f->copies, struct copy, fetch.in_fetcher, c) {
         if (!c->planned->shares_id)
             f->call.version_max = WITH_IDS - 1;
+        if (copy_was_passed_over(c) && f->sent_ns >= f->remote_after_ns) {
+            r->max_wait_ms = FETCH_REMOTE_WAIT_MS;
+            r->min_bytes = 0;
+        }
         if (f->session_epoch == 0 || c->fetch.asked != c->fetch.next)
             fetcher_add_partition(f, c);
     }
@@ -140,6 +162,7 @@ static void fetcher_take(struct fetcher *f, const struct oxk_fetch_response *r)
     fetcher_note_connection(f);
     for (size_t i = 0; i < r->n_responses; i++)
         bytes += fetcher_take_topic(f, &r->responses[i]);
+    fetcher_note_wait(f, bytes);
     if (!f->forwarded)
         fetchers_charge(w, bytes);
 }

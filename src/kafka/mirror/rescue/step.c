@@ -10,6 +10,7 @@
 #include "kafka/log/rules/stored.h"
 #include "kafka/mirror/copy/alias.h"
 #include "kafka/mirror/rescue/gather.h"
+#include "kafka/mirror/source/fetch.h"
 #include "kafka/mirror/source/offsets.h"
 #include "kafka/mirror/state/registry.h"
 #include "kafka/topics/catalog.h"
@@ -34,10 +35,7 @@ struct step {
     struct registry_update update;
     struct ox_partition_read read;
     struct source_offsets starts;
-    struct ox_source_call fetch;
-    struct oxk_fetch_request fetch_request;
-    struct oxk_fetch_request_topic fetch_topic;
-    struct oxk_fetch_request_partition fetch_partition;
+    struct source_fetch fetch;
     struct gather gather;
     struct ox_partition_append append;
 };
@@ -356,13 +354,11 @@ static ox_step step_take(struct step *v, const struct oxk_fetch_response_partiti
 static ox_step step_fetched(struct ox_seq *s)
 {
     struct step *v = step_of(s);
-    const struct oxk_fetch_response *r = v->fetch.call.response;
+    const struct oxk_fetch_response_partition *p = v->fetch.answer;
     if (s->err)
-        return STEP_FAIL(v, "%s", v->fetch.why);
-    if (r->n_responses != 1 || r->responses[0].n_partitions != 1)
-        return r->throttle_time_ms > 0 ? OX_SLEEP(s, OX_MIN((uint64_t)r->throttle_time_ms * OX_MS, OX_SEC), ox_seq_end)
-                                       : STEP_FAIL(v, "the source did not answer for this partition");
-    const struct oxk_fetch_response_partition *p = r->responses[0].partitions;
+        return STEP_FAIL(v, "%s", v->fetch.call.why);
+    if (!p)
+        return OX_SLEEP(s, OX_MIN((uint64_t)v->fetch.throttle_ms * OX_MS, OX_SEC), ox_seq_end);
     if (p->error_code)
         return STEP_FAIL(v, "offset %lld cannot be fetched: %s", (long long)v->gather.next, survey_error_text(p->error_code));
     return step_take(v, p);
@@ -370,20 +366,14 @@ static ox_step step_fetched(struct ox_seq *s)
 
 static ox_step step_fetch(struct step *v, struct ox_source *source, int32_t leader)
 {
-    v->fetch_partition = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
-    v->fetch_partition.partition = v->partition;
-    v->fetch_partition.fetch_offset = v->gather.next;
-    v->fetch_partition.partition_max_bytes = BATCH_BYTES;
-    v->fetch_topic =
-        (struct oxk_fetch_request_topic){.topic = v->topic, .partitions = &v->fetch_partition, .n_partitions = 1};
-    v->fetch_request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
-    v->fetch_request.isolation_level = 1;
-    v->fetch_request.topics = &v->fetch_topic;
-    v->fetch_request.n_topics = 1;
-    v->fetch = (struct ox_source_call){
-        .key = OX_KAFKA_API_FETCH, .version_min = 4, .version_max = 12, .node = leader, .lane = LANE_AUDIT};
+    v->fetch = (struct source_fetch){.topic = v->topic,
+                                     .partition = v->partition,
+                                     .leader = leader,
+                                     .offset = v->gather.next,
+                                     .bytes_max = BATCH_BYTES,
+                                     .is_committed = true};
     ox_seq_bind(&v->seq, &v->fetch.op, "mirror.rescue.fetch");
-    ox_source_call(source, &v->fetch, &v->fetch_request);
+    source_fetch_start(&v->fetch, source);
     return OX_WAIT(&v->seq, step_fetched);
 }
 
@@ -483,7 +473,7 @@ static void step_done(struct ox_seq *s, enum ox_err err)
     ox_kafka_target_release(&v->target);
     ox_partition_read_fini(&v->read);
     survey_fini(&v->starts.survey);
-    ox_kafka_call_fini(&v->fetch.call);
+    ox_kafka_call_fini(&v->fetch.call.call);
     ox_str_fini(&v->gather.plain);
     ox_buf_unref(&v->append.batch);
     json_decref(v->result);
