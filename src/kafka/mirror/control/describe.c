@@ -143,6 +143,7 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
     warning_add(&warning, "", notes_last(&whole->status.topic_warnings, t->name));
     warning_add(&warning, "", notes_last(&whole->status.topic_losses, t->name));
     warning_add(&warning, "", notes_last(&whole->status.topic_omissions, t->name));
+    warning_add(&warning, "", notes_last(&whole->status.topic_unknowns, t->name));
     if (t->phase > PHASE_STOPPING)
         warning_add(&warning, "its groups may have old offsets or none, because their sync at the failover failed: ",
                     notes_last(&whole->status.stale_groups, t->name));

@@ -4,6 +4,7 @@
 
 #include "broker/catalog/partitions.h"
 #include "broker/core/policy_scope.h"
+#include "kafka/mirror/control/configs.h"
 #include "kafka/mirror/control/coordinator.h"
 #include "kafka/topics/catalog.h"
 #include "kafka/topics/configs.h"
@@ -43,7 +44,7 @@ struct round {
     bool surveyed, releasing, advanced;
     uint64_t syncs_asked; // when it began
     enum ox_err err;
-    struct ox_map errors, warnings, losses, omissions, missing; // notes, by topic
+    struct ox_map errors, warnings, losses, omissions, unknowns, missing; // notes, by topic
     struct ox_op stored;
     struct survey survey;
     struct ox_mirror_sync sync;
@@ -246,115 +247,36 @@ static void task_edit(struct task *k)
     ox_mirror_topic_edit(r->all->server, &k->edit);
 }
 
-// The topic is copied all the same, because few topics have batches as large as they allow.
-static void task_check_size(const struct task *k)
+// Files a sentence, which may be NULL. Returns it, borrowed, if the last round had another one.
+static const char *task_note(const struct task *k, struct ox_map *notes, const struct ox_map *earlier, char *give_text)
 {
-    const struct ox_mirrors *m = k->round->all;
-    const struct mirror *mirror = k->round->coordinator->mirror;
-    const char *name = k->planned->name, *limit = ox_kv_find(&k->source->configs, "max.message.bytes");
-    int64_t bytes;
-    if (!limit || ox_parse_i64(limit, 0, INT64_MAX, &bytes) || bytes <= m->shard->config.message_bytes_max)
-        return;
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str text = {0};
-    ox_str_addf(&text, "max.message.bytes at the source is %lld", (long long)bytes);
-    mirror_explain_size(m, bytes, &text);
-    ox_str_adds(&text, ". Until then a larger batch stops the copy, and is refused after the failover");
-    if (!notes_last(&mirror->status.topic_warnings, name))
-        ox_warn(m->log, "mirror.topic.size", "mirror=%s topic=%s reason=" OX_LOG_Q, mirror->name, name, text.data);
-    notes_add(&k->round->warnings, name, text.data);
-}
-
-static void task_check_omissions(const struct task *k)
-{
-    const struct mirror *mirror = k->round->coordinator->mirror;
-    const char *name = k->planned->name;
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str names = {0}, text = {0};
-    mirror_name_omitted_configs(k->source, &k->round->plan.filters.configs_exclude, &names);
-    if (names.len)
-        ox_str_addf(&text, "the copy does not take over %s. If that is fine, add the names to " OX_MIRROR_CONFIGS_EXCLUDE,
-                    names.data);
-    if (survey_hides_retention(&k->round->survey, k->source))
-        ox_str_addf(&text,
-                    "%sif its retention.ms is removed here, it gets this cluster's default. To copy the source's, "
-                    "give the mirror's user DescribeConfigs on the source cluster",
-                    text.len ? "; " : "");
-    if (!text.len)
-        return;
-    const char *before = notes_last(&mirror->status.topic_omissions, name);
-    if (!before || strcmp(before, text.data) != 0)
-        ox_warn(k->round->all->log, "mirror.topic.configs_omitted", "mirror=%s topic=%s reason=" OX_LOG_Q, mirror->name,
-                name, text.data);
-    notes_add(&k->round->omissions, name, text.data);
-}
-
-static bool config_is_retention(const char *config)
-{
-    return strstr(config, "retention.") == config;
-}
-
-// The limit that a config of retention or of compaction sets under a topic's cleanup.policy, or -1.
-static long long configs_limit(const struct ox_kv *configs, const char *config)
-{
-    const char *policy = ox_kv_find(configs, "cleanup.policy"), *value = ox_kv_find(configs, config);
-    if (!strstr(policy ? policy : "delete", config_is_retention(config) ? "delete" : "compact"))
-        return -1;
-    return strtoll(value ? value : ox_kafka_config_find(config)->default_value, NULL, 10);
-}
-
-// Likewise under Pulsar's policies. They can only raise it, so policies that are not loaded hide no warning.
-static long long topic_limit(struct ox_shard *shard, const struct ox_kafka_topic *topic, const char *config)
-{
-    long long limit = configs_limit(&topic->configs, config);
-    struct policy_scope *scope = scope_find(shard, OX_KAFKA_NAMESPACE);
-    if (limit < 0 || !scope || scope->state != SCOPE_READY)
-        return limit;
-    OX_CLEANUP(ox_topic_name_fini)
-    struct ox_topic_name name;
-    ox_kafka_name_to_broker(&name, topic->name);
-    struct ox_policies policies = *scope_base(scope);
-    scope_apply(scope, name.full, &policies);
-    struct ox_rules rules = ox_rules_of(&topic->rules, &policies, &shard->config);
-    const struct ox_rule *rule = ox_rules_find_replacement(&rules, config);
-    return rule ? rule->value : limit;
-}
-
-// Until the failover, a copy keeps all that its source has, whatever its own retention.
-static void task_check_retention(const struct task *k)
-{
-    static const char *const limits[] = {"retention.bytes", "retention.ms", "delete.retention.ms", "min.compaction.lag.ms"};
-    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k->round->all->server, k->planned->name);
-    const struct plan_filters *filters = &k->round->plan.filters;
-    bool own_policy = ox_patterns_match(&filters->configs_exclude, "cleanup.policy"), own = own_policy;
-    for (size_t i = 0; i < OX_COUNT(limits); i++)
-        own |= ox_patterns_match(&filters->configs_exclude, limits[i]);
-    if (!topic || !(own || k->source->configs_error == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED))
-        return;
-    if (k->source->configs_error) {
-        notes_add(&k->round->losses, topic->name,
-                  "the copy may keep less than its source, which does not tell its configs. "
-                  "The mirror's user needs DescribeConfigs on the topic");
-        return;
-    }
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str less = {0};
-    if (own_policy && mirror_configs_compact(&topic->configs) && !mirror_configs_compact(&k->source->configs))
-        ox_str_adds(&less, ", only the copy is compacted");
-    for (size_t i = 0; i < OX_COUNT(limits); i++) {
-        long long here = topic_limit(k->round->all->shard, topic, limits[i]),
-                  there = configs_limit(&k->source->configs, limits[i]);
-        if ((own_policy || ox_patterns_match(&filters->configs_exclude, limits[i])) && here >= 0 &&
-            (there < 0 ? config_is_retention(limits[i]) : here < there))
-            ox_str_addf(&less, ", %s is %lld here and %lld there", limits[i], here, there);
-    }
     OX_CLEANUP(ox_free_ptr)
-    char *text = ox_asprintf("the copy keeps less than its source: in effect%s. After a failover or a promotion, that "
-                             "deletes at once. To keep the records, change that config or the cleanup.policy of "
-                             "the copy with kafka-configs",
-                             ox_str_get(&less));
-    if (less.len)
-        notes_add(&k->round->losses, topic->name, text);
+    char *text = give_text;
+    const char *name = k->planned->name, *before = notes_last(earlier, name);
+    if (!text)
+        return NULL;
+    notes_add(notes, name, text);
+    return before && strcmp(before, text) == 0 ? NULL : notes_last(notes, name);
+}
+
+static void task_check_configs(const struct task *k)
+{
+    struct round *r = k->round;
+    const struct mirror *mirror = r->coordinator->mirror;
+    const struct ox_mirror_status *status = &mirror->status;
+    const struct ox_patterns *excluded = &r->plan.filters.configs_exclude;
+    const char *name = k->planned->name;
+    const char *text = task_note(k, &r->warnings, &status->topic_warnings, configs_explain_size(r->all, k->source));
+    if (text)
+        ox_warn(r->all->log, "mirror.topic.size", "mirror=%s topic=%s reason=" OX_LOG_Q, mirror->name, name, text);
+    text = task_note(k, &r->omissions, &status->topic_omissions, configs_explain_omitted(&r->survey, k->source, excluded));
+    if (text)
+        ox_warn(r->all->log, "mirror.topic.configs_omitted", "mirror=%s topic=%s reason=" OX_LOG_Q, mirror->name, name, text);
+    text = task_note(k, &r->unknowns, &status->topic_unknowns, configs_explain_unknown(k->source, excluded));
+    if (text)
+        ox_warn(r->all->log, "mirror.topic.configs_unknown", "mirror=%s topic=%s reason=" OX_LOG_Q, mirror->name, name, text);
+    if (ox_kafka_topic_find(r->all->server, name))
+        task_note(k, &r->losses, &status->topic_losses, configs_explain_loss(r->all, k->source, excluded));
 }
 
 // One answer may be stale, so two of three signs must agree. A listing also omits what the mirror may not describe, and
@@ -403,9 +325,7 @@ static void task_take_survey(struct task *k)
         k->source = t;
         k->source_epoch = OX_MAX(k->source_epoch, t->epoch);
         task_check_forwarding(k);
-        task_check_size(k);
-        task_check_omissions(k);
-        task_check_retention(k);
+        task_check_configs(k);
     }
 }
 
@@ -623,6 +543,7 @@ static ox_step round_surveyed(struct ox_seq *s)
         notes_move(&c->mirror->status.topic_warnings, &r->warnings);
         notes_move(&c->mirror->status.topic_losses, &r->losses);
         notes_move(&c->mirror->status.topic_omissions, &r->omissions);
+        notes_move(&c->mirror->status.topic_unknowns, &r->unknowns);
         coordinator_discover(c, r->survey.listing);
     }
     watch_start(c);
@@ -686,6 +607,7 @@ static void round_done(struct ox_seq *s)
     notes_fini(&r->warnings);
     notes_fini(&r->losses);
     notes_fini(&r->omissions);
+    notes_fini(&r->unknowns);
     plan_fini(&r->plan);
     ox_topic_put(r->log->topic);
     ox_free(r->tasks);

@@ -2,7 +2,7 @@
 #include "kafka/mirror/promote/driver.h"
 
 #define REBALANCE_NS (200 * OX_MS) // before a group that is not stable is checked again
-#define SHOWN_WARNINGS "hiddenTopics,permissions,acls,quotas,shareStart" // besides the accepted problems
+#define SHOWN_WARNINGS "hiddenTopics,permissions,acls,quotas,shareStart,configValue" // besides the accepted problems
 #define WARNING_BYTES_MAX 8000u
 
 // ---- the steps, last to first

@@ -141,6 +141,7 @@ void status_fini(struct ox_mirror_status *status)
     notes_fini(&status->topic_warnings);
     notes_fini(&status->topic_losses);
     notes_fini(&status->topic_omissions);
+    notes_fini(&status->topic_unknowns);
     notes_fini(&status->stale_groups);
     groups_report_fini(&status->groups);
     notes_fini(&status->committers);
@@ -230,6 +231,7 @@ json_t *status_encode(const struct ox_mirror_status *status)
     json_object_set_new(out, "unservedGroups", notes_encode(&status->groups.unserved, true));
     json_object_set_new(out, "sharesRead", notes_encode(&status->groups.shares_read, true));
     json_object_set_new(out, "topicOmissions", notes_encode(&status->topic_omissions, false));
+    json_object_set_new(out, "topicUnknowns", notes_encode(&status->topic_unknowns, false));
     json_object_set_new(out, "topicLosses", notes_encode(&status->topic_losses, false));
     json_object_set_new(out, "staleGroups", notes_encode(&status->stale_groups, false));
     json_object_update_new(out, json_pack("{s:o*, s:I}", "unanswered", json_deep_copy(status->unanswered), "searchedAt",
@@ -252,6 +254,7 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     notes_decode(&status->topic_errors, json_object_get(in, "topicErrors"));
     notes_decode(&status->topic_warnings, json_object_get(in, "topicWarnings"));
     notes_decode(&status->topic_omissions, json_object_get(in, "topicOmissions"));
+    notes_decode(&status->topic_unknowns, json_object_get(in, "topicUnknowns"));
     notes_decode(&status->topic_losses, json_object_get(in, "topicLosses"));
     notes_decode(&status->stale_groups, json_object_get(in, "staleGroups"));
     status->tells_losses = status->surveyed && json_object_get(in, "topicLosses");

@@ -54,6 +54,7 @@ struct ox_mirror_status {
     struct ox_map skipped_topics;               // notes: why a topic that matches a pattern is not mirrored
     struct ox_map topic_errors, topic_warnings; // notes
     struct ox_map topic_omissions;              // notes: which configs of the source's topic are not copied
+    struct ox_map topic_unknowns;               // notes: which of its configs have values without a known meaning
     struct ox_map topic_losses;                 // notes: why a copy would delete records that its source keeps
     struct ox_map stale_groups;                 // notes: by topic, why the sync of groups at its failover failed
     bool tells_losses;                          // it is from a survey, and not from release 0.2.0

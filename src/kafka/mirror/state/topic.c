@@ -2,6 +2,7 @@
 #include "kafka/mirror/state/topic.h"
 
 #include "base/log/printable.h"
+#include "base/text.h"
 #include "kafka/log/rules/stored.h"
 #include "kafka/mirror/state/registry.h"
 #include "kafka/topics/change.h"
@@ -11,6 +12,7 @@
 #define NEVER "9223372036854775807"
 #define DIFFERENCE "message.timestamp.difference.max.ms"
 #define NAMES_BYTES_MAX 1000u // in one warning
+#define VALUE_BYTES_MAX 60u   // likewise
 
 struct editing {
     struct ox_seq seq;
@@ -88,8 +90,22 @@ static bool config_limits_timestamps(const char *name)
     return strcmp(name, "message.timestamp.after.max.ms") == 0 || strcmp(name, "message.timestamp.before.max.ms") == 0;
 }
 
+// The value with which a config deletes nothing, or NULL if it has no say in that.
+static const char *config_find_harmless(const char *name)
+{
+    static const char *const values[][2] = {{"cleanup.policy", ""},
+                                            {"retention.ms", "-1"},
+                                            {"retention.bytes", "-1"},
+                                            {"delete.retention.ms", NEVER},
+                                            {"min.compaction.lag.ms", NEVER}};
+    for (size_t i = 0; i < OX_COUNT(values); i++)
+        if (strcmp(values[i][0], name) == 0)
+            return values[i][1];
+    return NULL;
+}
+
 // The value that makes a topic here behave as the source's does, or NULL if the source does not tell. A source that
-// reports no retention may keep records for any time. So may a Pulsar topic in Oxbow, for its subscriptions.
+// reports no retention may keep records or tombstones for any time. So may a Pulsar topic in Oxbow, for its subscriptions.
 static const char *config_at_source(const struct ox_mirror_topic_edit *e, const struct ox_kv *local, const char *name)
 {
     const struct ox_kv *source = e->configs;
@@ -97,17 +113,66 @@ static const char *config_at_source(const struct ox_mirror_topic_edit *e, const 
     const char *value = ignored ? NULL : ox_kv_find(source, name);
     if (config_limits_timestamps(name))
         return config_timestamp_limit(source, value);
-    return !value && strcmp(name, "retention.ms") == 0 && !ox_kv_find(local, name) ? "-1" : value;
+    bool expires = strcmp(name, "retention.ms") == 0 ||
+                   (strcmp(name, "delete.retention.ms") == 0 && mirror_configs_compact(source));
+    return !value && expires && !ox_kv_find(local, name) ? config_find_harmless(name) : value;
 }
 
-// Earlier releases of Kafka allow smaller numbers, such as a segment.bytes below 1 MiB.
-static char *config_dup_valid(const struct ox_kafka_config *c, const char *value)
+// Earlier releases of Kafka allow smaller numbers, such as a segment.bytes below 1 MiB. Redpanda allows larger ones, and
+// writes -1 for a time without a limit. NULL if the meaning is not known.
+static char *config_dup_number(const struct ox_kafka_config *c, int64_t number)
+{
+    if (number < 0 && c->min >= 0)
+        return ox_ends_with(c->name, ".ms") && !ox_starts_with(c->name, "min.") ? ox_strdup(NEVER) : NULL;
+    int64_t most = c->type == OX_KAFKA_CONFIG_INT ? INT32_MAX : INT64_MAX;
+    return ox_asprintf("%lld", (long long)OX_MIN(OX_MAX(number, c->min), most));
+}
+
+// A valid value with the meaning that the source's has, or NULL if that is not known.
+static char *config_dup_equivalent(const struct ox_kafka_config *c, const char *value)
 {
     bool integer = c->type == OX_KAFKA_CONFIG_INT || c->type == OX_KAFKA_CONFIG_LONG;
     int64_t number;
-    if (integer && ox_parse_i64(value, INT64_MIN, INT64_MAX, &number) == OX_OK && number < c->min)
-        return ox_asprintf("%lld", (long long)c->min);
-    return ox_strdup(value);
+    if (integer && ox_parse_i64(value, INT64_MIN, INT64_MAX, &number) == OX_OK)
+        return config_dup_number(c, number);
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv trial = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    bool is_valid =
+        strcmp(value, c->default_value) == 0 || ox_kafka_configs_edit(&trial, OX_KAFKA_EDIT_SET, c->name, value, &why);
+    return is_valid ? ox_strdup(value) : NULL;
+}
+
+// Likewise, or else a value that deletes nothing. NULL if the config is to stay as it is.
+static char *config_dup_valid(const struct ox_kafka_config *c, const char *value)
+{
+    char *equivalent = config_dup_equivalent(c, value);
+    const char *harmless = equivalent ? NULL : config_find_harmless(c->name);
+    return harmless ? ox_strdup(harmless) : equivalent;
+}
+
+// Only the configs that have an effect here follow.
+static bool config_follows(const struct ox_kafka_config *c, const struct ox_patterns *excluded)
+{
+    return c->help && !c->tiering && !(excluded && ox_patterns_match(excluded, c->name));
+}
+
+void mirror_name_unknown_values(const struct surveyed_topic *source, const struct ox_patterns *excluded, struct ox_str *names)
+{
+    for (const struct ox_kafka_config *c = ox_kafka_configs; c->name; c++) {
+        const char *value = config_follows(c, excluded) ? ox_kv_find(&source->configs, c->name) : NULL;
+        OX_CLEANUP(ox_free_ptr)
+        char *equivalent = value ? config_dup_equivalent(c, value) : NULL;
+        if (!value || equivalent)
+            continue;
+        ox_str_addf(names, "%s%s=", names->len ? ", " : "", c->name);
+        ox_printable_add(names, value, strnlen(value, VALUE_BYTES_MAX));
+        if (config_find_harmless(c->name))
+            ox_str_addf(names, " (the copy has '%s', which deletes nothing)", config_find_harmless(c->name));
+        else
+            ox_str_adds(names, " (not copied)");
+    }
 }
 
 // The default below an override of the source's topic, or NULL if it is not known. The caller frees it.
@@ -119,12 +184,12 @@ static char *config_dup_default(const struct ox_mirror_topic_edit *e, const stru
     return config_dup_valid(c, config_limits_timestamps(c->name) ? config_timestamp_limit(e->configs, value) : value);
 }
 
-// Only the configs that have an effect here follow. What the source's topic inherits is inherited here too.
+// What the source's topic inherits is inherited here too.
 static void configs_follow(struct ox_kafka_topic *topic, const struct ox_mirror_topic_edit *e)
 {
     for (const struct ox_kafka_config *c = ox_kafka_configs; e->configs && c->name; c++) {
         const char *theirs = config_at_source(e, &topic->configs, c->name);
-        if (!theirs || !c->help || c->tiering || (e->configs_exclude && ox_patterns_match(e->configs_exclude, c->name)))
+        if (!theirs || !config_follows(c, e->configs_exclude))
             continue;
         OX_CLEANUP(ox_free_ptr)
         char *value = config_dup_valid(c, theirs);
@@ -133,6 +198,15 @@ static void configs_follow(struct ox_kafka_topic *topic, const struct ox_mirror_
         bool overrides = ox_kv_find(e->source ? &e->source->overrides : e->configs, c->name);
         ox_kafka_topic_follow(topic, c->name, value, overrides, fallback);
     }
+}
+
+void mirror_translate_configs(const struct surveyed_topic *source, const struct ox_patterns *excluded, struct ox_kv *ret)
+{
+    OX_CLEANUP(ox_kafka_topic_free_configs)
+    struct ox_kafka_topic copy = {0};
+    configs_follow(&copy, &(struct ox_mirror_topic_edit){
+                              .name = source->name, .configs = &source->configs, .configs_exclude = excluded});
+    ox_kv_copy(ret, &copy.configs);
 }
 
 // Geo-replication needs both facts to keep clear of what the mirror has copied.

@@ -262,6 +262,7 @@ static struct planned_topic *copied_schemas(struct world *w, bool served, int64_
     X(forwarded,             "",     "forwarded?",    w->t->state = TOPIC_FORWARDED) \
     X(throttled,             "",     "throttled?",    w->after.throttled = true) \
     X(gap,                   "",     "gap?",          w->after.gap_records = 3) \
+    X(config_value,          "",     "configValue?",  notes_add(&w->status->topic_unknowns, "t", "x")) \
     X(message_size,          "",     "messageSize?",  notes_add(&w->status->topic_warnings, "t", "x")) \
     X(group_active,          "",     "activeAtSource?", GROUP(ACTIVE)) \
     X(group_skipped,         "",     "skipped?",      GROUP(SKIPPED)) \

@@ -224,6 +224,8 @@ static void judge_copy(struct judge *j, const struct planned_topic *t)
              "it is forwarded, so `oxbowctl mirrors promote` can take it over while its clients run");
     judge_count(j, y.throttled, WARNING, "throttled", "partitions that a quota at the source delays");
     judge_if(j, warning, WARNING, "messageSize", "%s", warning);
+    const char *unknown = notes_last(&j->status->topic_unknowns, t->name);
+    judge_if(j, unknown, WARNING, "configValue", "%s", unknown);
     judge_count(j, y.gaps, WARNING, "gap", "records that the source deleted before they were copied");
     judge_groups(j, t, y.sum.missing);
     *OX_APPEND(v->topics, v->n_topics, v->topics_cap) = y.sum;
