@@ -240,6 +240,10 @@ static enum ox_err security_set_bearer(struct ox_kafka_security *security, const
     secret = property_find(p, "sasl.oauthbearer.client.credentials.client.secret", secret);
     if (strcasecmp(property_find(p, "sasl.oauthbearer.method", "oidc"), "oidc") != 0)
         return security_refuse(why, "sasl.oauthbearer.method must be oidc");
+    const char *handler = property_find(p, "sasl.login.callback.handler.class", NULL);
+    if (!*url && handler && ox_ends_with(handler, ".GcpLoginCallbackHandler"))
+        return security_refuse(why, "a login with GcpLoginCallbackHandler is not supported. Use sasl.mechanism=PLAIN "
+                                    "with a service account's key, or a client certificate");
     if (!ox_starts_with(url, "https://") && !ox_starts_with(url, "http://"))
         return security_refuse(why,
                                "OAUTHBEARER needs an https:// or http:// URL in sasl.oauthbearer.token.endpoint.url");
@@ -310,12 +314,29 @@ static enum ox_err security_set_iam(struct ox_kafka_security *security, const st
     return OX_OK;
 }
 
+// GSSAPI is the default mechanism of Kafka's clients, so their files need not name it.
+static bool properties_imply_kerberos(const struct ox_kv *p)
+{
+    const char *jaas = property_find(p, "sasl.jaas.config", NULL);
+    if (property_find(p, "sasl.mechanism", property_find(p, "sasl.mechanisms", NULL)))
+        return false;
+    if (jaas)
+        return strstr(jaas, ".Krb5LoginModule") != NULL;
+    for (size_t i = 0; i < p->count; i++)
+        if (ox_starts_with(p->pairs[i].key, "sasl.kerberos."))
+            return !property_find(p, "sasl.username", NULL);
+    return false;
+}
+
 static enum ox_err security_set_sasl(struct ox_kafka_security *security, const struct ox_kv *p, struct ox_str *why)
 {
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv options = {0};
     const char *mechanism = properties_get_mechanism(p);
     const char *jaas = property_find(p, "sasl.jaas.config", NULL);
+    if (properties_imply_kerberos(p))
+        return security_refuse(why, "a login with Kerberos (GSSAPI) is not supported. Use a listener with SCRAM, "
+                                    "PLAIN, OAUTHBEARER or client certificates");
     security->iam.used = ox_kafka_login_is_iam(p);
     security->mechanism = security->iam.used ? OX_SASL_OAUTHBEARER : ox_sasl_find(mechanism);
     if (security->mechanism == OX_SASL_MECHANISMS)
