@@ -1,5 +1,6 @@
 // promote.c - promotions and demotions, and the list of clients that still use the source.
 #include "admin/kafka/job.h"
+#include "kafka/mirror/sync/rights.h"
 
 #define SINCE_SECONDS 300
 #define SINCE_SECONDS_MAX (365 * 86400)
@@ -170,6 +171,9 @@ static ox_step clients_answer(struct ox_seq *s)
     for (size_t i = 0; i < mirror->n_topics; i++)
         if (mirror->topics[i].state != OX_MIRROR_STOPPED)
             groups_report_explain_waiting(&mirror->status.groups, mirror->topics[i].name, &warning);
+    const struct mirror *planned = registry_find(job->server->mirrors, job->name);
+    if (planned)
+        rights_warn(job->server, &planned->plan, &clients->groups, &warning);
     json_t *producers = producers_encode(job->describe.mirrors, OX_MAX(clients->since_ms, 0), &warning);
     return mirror_job_answer(job, json_pack("{s:o, s:o, s:o, s:o*}", "producers", producers, "members", members,
                                             "unmirroredTopics", notes_encode_names(&clients->unmirrored), "warning",

@@ -1,0 +1,116 @@
+// rights.c - an index of the names and prefixes that ACLs allow.
+#include "kafka/mirror/sync/rights.h"
+
+#include "auth/grants.h"
+#include "base/text.h"
+#include "kafka/acl/store.h"
+#include "kafka/topics/names.h"
+
+#define NAMED_MAX 20u // in one sentence
+
+static const struct {
+    int8_t resource, operation;
+    enum ox_auth_action grant;
+    const char *use, *options;
+} kinds[RIGHTS] = {
+    [RIGHT_PRODUCE] = {OX_ACL_TOPIC, OX_ACL_WRITE, OX_AUTH_PRODUCE, "write to these topics", "--operation write --topic"},
+    [RIGHT_CONSUME] = {OX_ACL_TOPIC, OX_ACL_READ, OX_AUTH_CONSUME, "read these topics", "--operation read --topic"},
+    [RIGHT_JOIN] = {OX_ACL_GROUP, OX_ACL_READ, OX_AUTH_CONSUME, "use these groups", "--operation read --group"},
+};
+
+static void rights_add_acl(struct rights *r, const struct oxk_access_record_acl *acl)
+{
+    notes_add(&r->users, ox_skip_prefix(acl->principal, OX_ACL_USER_PREFIX), "");
+    for (enum right right = 0; right < RIGHTS; right++)
+        if (acl->resource == kinds[right].resource &&
+            (acl->operation == kinds[right].operation || acl->operation == OX_ACL_ALL))
+            notes_add(acl->pattern == OX_ACL_PREFIXED ? &r->prefixes[right] : &r->names[right], acl->name, "");
+}
+
+void rights_add(struct rights *r, const struct oxk_access_record *record)
+{
+    for (size_t i = 0; i < record->n_acls; i++)
+        if (record->acls[i].permission == OX_ACL_ALLOW && ox_starts_with(record->acls[i].principal, OX_ACL_USER_PREFIX))
+            rights_add_acl(r, &record->acls[i]);
+}
+
+void rights_add_stored(struct rights *r, const struct ox_kafka *k)
+{
+    for (size_t i = 0; k->access && i < OX_ACCESS_NODES; i++)
+        rights_add(r, &k->access->nodes[i].record);
+}
+
+static bool rights_cover(const struct rights *r, enum right right, const char *name)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *prefix = ox_strndup(name, strnlen(name, OX_NODE_NAME_BYTES_MAX));
+    for (size_t len = strlen(prefix); len > 0; prefix[--len] = 0)
+        if (notes_last(&r->prefixes[right], prefix))
+            return true;
+    return notes_last(&r->names[right], name) || notes_last(&r->names[right], OX_ACL_WILDCARD);
+}
+
+bool rights_lack(const struct rights *r, const struct ox_kafka *k, enum right right, const char *name)
+{
+    if (!ox_auth_authorizes(k->shard->auth) || rights_cover(r, right, name))
+        return false;
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name topic = {0};
+    if (right != RIGHT_JOIN)
+        ox_kafka_name_to_broker(&topic, name);
+    return !ox_auth_grants_anyone(k->shard->auth, kinds[right].grant, OX_KAFKA_NAMESPACE, topic.full);
+}
+
+// Any client of the source can choose a group's name, so only a harmless one goes into a command.
+char *right_explain(enum right right, const char *example)
+{
+    return ox_asprintf(
+        "only administrators may %s here. Allow their applications, as in `oxbowctl acls create --user USER %s %s`",
+        kinds[right].use, kinds[right].options, ox_kafka_name_check(example) ? "NAME" : example);
+}
+
+void rights_fini(struct rights *r)
+{
+    notes_fini(&r->users);
+    for (enum right right = 0; right < RIGHTS; right++) {
+        notes_fini(&r->names[right]);
+        notes_fini(&r->prefixes[right]);
+    }
+}
+
+static void right_warn(const struct rights *r, const struct ox_kafka *k, enum right right, const struct ox_map *names,
+                       struct ox_str *text)
+{
+    const char *first = NULL;
+    size_t count = 0;
+    OX_MAP_EACH_OF(names, const struct note, node, each) {
+        if (!rights_lack(r, k, right, each->name) || ++count > NAMED_MAX)
+            continue;
+        ox_str_addf(text, "%s%.249s", first ? ", " : text->len ? "; " : "", each->name);
+        first = first ? first : each->name;
+    }
+    if (!first)
+        return;
+    if (count > NAMED_MAX)
+        ox_str_addf(text, " and %zu more, which `oxbowctl mirrors assess -o json` lists", count - NAMED_MAX);
+    OX_CLEANUP(ox_free_ptr)
+    char *sentence = right_explain(right, first);
+    ox_str_addf(text, ": %s", sentence);
+}
+
+void rights_warn(const struct ox_kafka *k, const struct plan *plan, const struct ox_map *groups, struct ox_str *text)
+{
+    OX_CLEANUP(rights_fini)
+    struct rights rights = {0};
+    OX_CLEANUP(notes_fini)
+    struct ox_map topics = {0};
+    PLAN_EACH(plan, t)
+        if (plan->forwards ? plan_forwards(t) : t->phase == PHASE_COPYING)
+            notes_add(&topics, t->name, "");
+    notes_remove(&topics, SCHEMAS_TOPIC); // applications use it only through a registry
+    if (ox_map_count(&topics) == 0)
+        return;
+    rights_add_stored(&rights, k);
+    for (enum right right = 0; right < RIGHTS; right++)
+        right_warn(&rights, k, right, right == RIGHT_JOIN ? groups : &topics, text);
+}

@@ -1,0 +1,33 @@
+// rights.h - finds the topics and groups that only administrators may use here. No I/O.
+//
+// A source with allow.everyone.if.no.acl.found, as Amazon MSK is by default, has no ACLs to copy for them.
+#ifndef KAFKA_MIRROR_SYNC_RIGHTS_H
+#define KAFKA_MIRROR_SYNC_RIGHTS_H
+
+#include "kafka/acl/acl.h"
+#include "kafka/mirror/state/registry.h"
+
+enum right { RIGHT_PRODUCE, RIGHT_CONSUME, RIGHT_JOIN, RIGHTS };
+
+// What some ACLs allow to anybody. Zeroed memory allows nothing. The maps are notes, of which only the names count.
+struct rights {
+    struct ox_map users;                           // read-only: whom they allow anything, without "User:"
+    struct ox_map names[RIGHTS], prefixes[RIGHTS]; // private
+};
+
+// Adds the ACLs of a record.
+void rights_add(struct rights *r, const struct oxk_access_record *record);
+// Adds the ACLs that this cluster has.
+void rights_add_stored(struct rights *r, const struct ox_kafka *k);
+// True if authorization is on, and neither these ACLs nor a grant give anybody the right to a topic or a group.
+bool rights_lack(const struct rights *r, const struct ox_kafka *k, enum right right, const char *name);
+// A sentence on those that lack a right, with the command that gives it for `example`. The caller frees it.
+char *right_explain(enum right right, const char *example);
+// Frees the maps.
+void rights_fini(struct rights *r);
+
+// Appends a warning, after a semicolon if the text is not empty, on a plan's forwarded topics and these groups (notes).
+// While no topic is forwarded, all copies count.
+void rights_warn(const struct ox_kafka *k, const struct plan *plan, const struct ox_map *groups, struct ox_str *text);
+
+#endif
