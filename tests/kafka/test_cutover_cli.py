@@ -52,7 +52,7 @@ def test_a_topic_and_its_group_are_forwarded_and_promoted(mirror, source, kafka)
 
     connected = f"topics: {source.name}\ngroups: {source.name}\ntransactional ids: cli-a{{1,2}}, cli-b\n"
     dry = mirror.ctl("promote", *topics, "--dry-run", "--wait")
-    assert dry == f"{connected}old: dry run; nothing was checked or promoted\n"
+    assert dry.startswith(connected) and "and nothing was promoted\n" in dry
     assert mirror.json("promote", "--all-topics", "--dry-run")["promoted"] is False
     refused = mirror.ctl("promote", *topics, "--quiet-time", "5m", status=1)
     assert refused.startswith(connected) and "directly" in refused

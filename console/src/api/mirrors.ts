@@ -81,16 +81,18 @@ export function getClients(mirror: string) {
   return get<Clients>(path`mirrors/${mirror}/clients`);
 }
 
+const selected = (topic?: string) => (topic ? { topics: [topic] } : { allTopics: true });
+
 /** The command and the request of a verb. `options` and `body` must mean the same. */
 export function change<T>(verb: string, { mirror, topic }: Selection, options: string[] = [], body: object = {}) {
-  const topics = topic ? { topics: [topic] } : { allTopics: true };
   return {
     command: ["mirrors", verb, mirror, ...(topic ? ["--topics", topic] : ["--all-topics"]), ...options],
-    run: () => send<T>("POST", path`mirrors/${mirror}/${verb}`, { ...topics, ...body }),
+    run: () => send<T>("POST", path`mirrors/${mirror}/${verb}`, { ...selected(topic), ...body }),
   };
 }
 
 /** What a promotion or a demotion would move. It changes nothing. */
-export function preview(verb: "promote" | "demote", selection: Selection) {
-  return change<ConnectedSet>(verb, selection, ["--dry-run"], { dryRun: true }).run();
+export function preview(verb: "promote" | "demote", { mirror, topic }: Selection) {
+  const query = verb === "promote" ? "?preview=true" : "";
+  return send<ConnectedSet>("POST", path`mirrors/${mirror}/${verb}` + query, { ...selected(topic), dryRun: true });
 }

@@ -14,12 +14,15 @@ static ox_step promote_answer(struct ox_seq *s)
     const struct ox_mirror_promote *p = &job->promote;
     if (s->err)
         return mirror_job_fail(job, s->err, ox_str_get(&p->why));
-    return mirror_job_answer(
-        job, json_pack("{s:o, s:o, s:o, s:b, s:I, s:I, s:I, s:o*}", "topics", notes_encode_names(&p->moved_topics),
-                       "groups", notes_encode_names(&p->groups), "transactionalIds", notes_encode_names(&p->patterns),
-                       "promoted", !p->dry_run, "pauseMs", (json_int_t)p->pause_ms, "transactions",
-                       (json_int_t)p->transactions, "openTransactions", (json_int_t)p->open_transactions, "warning",
-                       p->warning.len ? ox_json_string(p->warning.data) : NULL));
+    json_t *answer = json_pack(
+        "{s:o, s:o, s:o, s:b, s:I, s:I, s:I, s:o*}", "topics", notes_encode_names(&p->moved_topics), "groups",
+        notes_encode_names(&p->groups), "transactionalIds", notes_encode_names(&p->patterns), "promoted", !p->dry_run,
+        "pauseMs", (json_int_t)p->pause_ms, "transactions", (json_int_t)p->transactions, "openTransactions",
+        (json_int_t)p->open_transactions, "warning", p->warning.len ? ox_json_string(p->warning.data) : NULL);
+    if (p->dry_run && !p->skips_checks)
+        json_object_update_new(answer, json_pack("{s:o, s:b}", "problems", notes_encode_names(&p->problems),
+                                                 "writeBackRefused", p->lacks_way_back));
+    return mirror_job_answer(job, answer);
 }
 
 // Returns what is wrong with the body, or NULL.
@@ -47,7 +50,8 @@ static const char *promote_read(struct mirror_job *job)
                                               .fence = fence,
                                               .force = force,
                                               .write_back = write_back,
-                                              .dry_run = dry_run};
+                                              .dry_run = dry_run,
+                                              .skips_checks = admin_query_true(job->r, "preview")};
     return wrong ? wrong : mirror_job_read_accepted(job, &job->promote.accepted);
 }
 

@@ -201,6 +201,7 @@ static int promotion_preview(struct ctl *ctl, json_t **ret)
     struct ctl_request request;
     int status = ctl_request_make(ctl, &request);
     json_object_set(request.body, "dryRun", json_true());
+    ox_str_adds(&request.path, strchr(ox_str_get(&request.path), '?') ? "&preview=true" : "?preview=true");
     if (status == CTL_DONE)
         status = ctl_request_send(ctl, &request, ret);
     ctl_request_fini(&request);
@@ -236,16 +237,48 @@ static void promotion_print(const struct ctl *ctl, const json_t *preview, const 
     ctl_flush();
 }
 
+// A broker of release 0.5.0 runs no checks, and sends no list of problems.
+static void rehearsal_print(const struct ctl *ctl, const json_t *answer)
+{
+    const json_t *problems = json_object_get(answer, "problems");
+    ctl_show_mirror_promotion(answer);
+    OX_JSON_EACH(problems, problem)
+        ctl_print_line("problem: %s", json_string_value(problem));
+    ctl_flush();
+    if (ox_json_text(answer, "warning"))
+        ctl_warn("%s", ox_json_text(answer, "warning"));
+    const char *outcome = json_array_size(problems) ? "the promotion would be refused now" : "the checks have passed";
+    if (ox_json_true(answer, "writeBackRefused"))
+        outcome = "the topics cannot be written back";
+    ctl_print_line("%s: dry run; %s, and nothing was promoted", ctl_text(ctl, "MIRROR"),
+                   problems ? outcome : "nothing was checked");
+}
+
+// Clients that have yet to move are usual in a dry run, so only an obstacle to the write-back makes it fail.
+static int promotion_rehearse(struct ctl *ctl)
+{
+    json_auto_t *answer = NULL;
+    int status = ctl_row_ask(ctl, &answer);
+    if (!answer)
+        return status;
+    mirror_review_schemas(ctl);
+    if (ctl->json)
+        ctl_print_json(answer);
+    else
+        rehearsal_print(ctl, answer);
+    return ox_json_true(answer, "writeBackRefused") ? CTL_FAILED : CTL_DONE;
+}
+
 int ctl_mirrors_promote(struct ctl *ctl)
 {
+    if (ctl_flag(ctl, "--dry-run"))
+        return promotion_rehearse(ctl);
     json_auto_t *preview = NULL, *done = NULL;
-    bool dry = ctl_flag(ctl, "--dry-run"), previews = !ctl->json && !ctl->print_request;
+    bool previews = !ctl->json && !ctl->print_request;
     int status = previews ? promotion_preview(ctl, &preview) : CTL_DONE;
     if (preview)
         mirror_review_schemas(ctl);
-    if (preview && dry)
-        ctl_print_line("%s: dry run; nothing was checked or promoted", ctl_text(ctl, "MIRROR"));
-    else if (status == CTL_DONE)
+    if (status == CTL_DONE)
         status = ctl_row_ask(ctl, &done);
     if (!done)
         return status;
@@ -258,7 +291,7 @@ int ctl_mirrors_promote(struct ctl *ctl)
     const json_t *topics = json_object_get(done, "topics");
     struct ctl_mirror_wait wait = {CTL_UNTIL_WRITABLE, json_array_size(topics) ? topics : ctl_value(ctl, "--topics"),
                                    STOPPED_WAIT_SECONDS, .quiet = true};
-    return ctl_flag(ctl, "--wait") && !dry && json_array_size(wait.topics) ? ctl_mirror_follow(ctl, wait) : CTL_DONE;
+    return ctl_flag(ctl, "--wait") && json_array_size(wait.topics) ? ctl_mirror_follow(ctl, wait) : CTL_DONE;
 }
 
 // ---- demote

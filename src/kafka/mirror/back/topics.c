@@ -89,6 +89,8 @@ static void following_add_topic(const struct following *f, struct plan *plan)
     plan_set_state(t, TOPIC_WRITTEN_BACK);
     PLAN_EACH(plan, other) // one that joins shows that every broker can
         t->joins_producers |= other->joins_producers && !plan->keeps_producer_ids;
+    PLAN_EACH(plan, other)
+        t->lacks_fillers |= other->lacks_fillers;
     t->id = f->id;
     t->partitions = f->partitions;
     t->run = t->failed_over_ms = (int64_t)ox_wall_ms(f->seq.loop);

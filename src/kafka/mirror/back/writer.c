@@ -198,7 +198,8 @@ static const char *exchange_error_text(const struct exchange *e)
 {
     switch (e->error) {
     case OX_KAFKA_TOPIC_AUTHORIZATION_FAILED: return "the mirror's user needs Write on the topic at the source";
-    case OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED: return "the mirror's user needs ClusterAction on the source cluster";
+    case OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED:
+        return "the mirror's user needs ClusterAction on the source cluster, or Alter from Kafka 3.8 on";
     default: return survey_error_text(e->error);
     }
 }
@@ -385,6 +386,9 @@ static void writer_send(struct writer *w)
         writer_retry(w, "decode a batch", ox_err_text(err));
     else if (piece->batch.len)
         writer_exchange(w, EXCHANGE_BATCH, writer_sent_batch);
+    else if (c->planned->lacks_fillers)
+        writer_stop(w, "the next offset has no committed record, as after a transaction, and the source takes no "
+                       "marker to fill it");
     else
         writer_fill(w);
 }

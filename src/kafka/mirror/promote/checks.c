@@ -9,16 +9,21 @@
 
 static ox_step checks_ask_groups(struct ox_seq *s);
 
+static ox_step checks_end(struct ox_seq *s)
+{
+    return driver_of(s)->rehearses ? OX_FINISH(s, OX_OK) : OX_GOTO(s, driver_begin);
+}
+
 static ox_step checks_judge_groups(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
     if (!driver_explain_problems(d, &why))
-        return OX_GOTO(s, driver_begin);
+        return OX_GOTO(s, checks_end);
     if (ox_now_ns(s->loop) + 2 * REBALANCE_NS < d->deadline_ns)
         return OX_SLEEP(s, REBALANCE_NS, checks_ask_groups);
-    return driver_fail(d, OX_E_CONFLICT, "%s", why.data);
+    return driver_refuse(d, OX_E_CONFLICT, why.data, checks_end);
 }
 
 static ox_step checks_ask_groups(struct ox_seq *s)
@@ -54,17 +59,17 @@ static ox_step checks_refuse(struct driver *d, const struct verdict *v)
         ox_str_adds(&why, ". To go ahead all the same, use --force. It also accepts direct writes that arrive "
                           "meanwhile or belong to an open transaction");
     bool only_limits = v->problems == 1 && json_object_get(counts, "limits");
-    return driver_fail(d, only_limits ? d->limits.op.err : OX_E_CONFLICT, "%s", why.data);
+    return driver_refuse(d, only_limits ? d->limits.op.err : OX_E_CONFLICT, why.data, checks_ask_groups);
 }
 
 static void checks_warn(struct driver *d, const struct verdict *v)
 {
     struct ox_str *text = &d->promote->warning;
-    if (*d->limits.why)
+    if (*d->limits.why && (!d->limits.op.err || driver_accepts(d, "limits")))
         driver_warn(d, "%s", d->limits.why);
     for (const struct finding *f = v->findings; f < v->findings + v->n_findings && text->len < WARNING_BYTES_MAX; f++) {
         bool shown = verdict_kinds_have(SHOWN_WARNINGS, f->kind) || verdict_kinds_have(d->promote->accepted, f->kind);
-        if (shown && strcmp(f->kind, "limits") != 0)
+        if (shown && !f->refuses && strcmp(f->kind, "limits") != 0)
             ox_str_addf(text, "%s%s%s%s", text->len ? "; " : "", f->topic ? f->topic : "", f->topic ? ": " : "", f->message);
     }
 }
@@ -81,11 +86,9 @@ static ox_step checks_judge(struct ox_seq *s)
                            .stricter = d->limits.op.err ? d->limits.why : NULL, .members = d->clients.members,
                            .n_members = d->clients.n_members, .tied_ids = &d->tied_ids, .tied_topics = &d->tied_topics,
                            .serves_schemas = d->all->schemas.are_served, .accepted = p->accepted});
-    if (v.problems)
-        return checks_refuse(d, &v);
     checks_warn(d, &v);
     d->deadline_ns = ox_now_ns(s->loop) + (uint64_t)p->timeout_ms * OX_MS + 2 * REBALANCE_NS;
-    return OX_GOTO(s, checks_ask_groups);
+    return v.problems ? checks_refuse(d, &v) : OX_GOTO(s, checks_ask_groups);
 }
 
 static ox_step checks_find_ties(struct ox_seq *s)
@@ -120,7 +123,7 @@ static ox_step checks_compare_limits(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     if (s->err)
-        return driver_fail(d, s->err, "%s", d->fence.why);
+        return driver_refuse(d, s->err, d->fence.why, checks_compare_limits);
     d->limits =
         (struct limits_check){.mirror = d->promote->mirror, .topics = &d->promote->moved_topics, .homes = &d->plan.homes};
     ox_seq_bind(s, &d->limits.op, "mirror.promotion.limits");
@@ -149,6 +152,7 @@ ox_step checks_start(struct ox_seq *s)
     struct driver *d = driver_of(s);
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
+    d->rehearses = d->promote->dry_run;
     PROMOTING_EACH(&d->plan, t) {
         if (plan_is_fenced(t))
             return driver_fail(d, OX_E_CONFLICT,

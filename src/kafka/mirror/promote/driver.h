@@ -71,6 +71,8 @@ static inline struct promotion_request *request_of(struct ox_seq *s)
 // peers.c
 // Appends {"problem"} to an array.
 void problems_addv(json_t *problems, const char *format, va_list args) __attribute__((format(printf, 2, 0)));
+// Adds {"passing"} to the last one: it may go away by itself.
+void problems_mark_passing(json_t *problems);
 // Runs q->task on the log that the request names. `next` runs after a success.
 ox_step request_run_task(struct promotion_request *q, struct ox_kafka_coordinator *c,
                          void (*run)(struct ox_kafka_task *t), ox_step_fn next);
@@ -126,6 +128,7 @@ struct way_back {
     unsigned pings; // calls that have been sent to time the source
     uint64_t pinged_ns, round_trip_ns;
     bool joins_producers; // every broker can, and the operator has not ruled it out
+    bool lacks_fillers;   // the source takes none, and the operator has accepted that
 };
 
 struct driver {
@@ -143,6 +146,7 @@ struct driver {
     uint64_t deadline_ns, began_ns, held_ns;
     struct ox_timer timeout;
     enum ox_err err;
+    bool rehearses; // the checks of a dry run have begun, so a failure only adds to its problems
     ox_step_fn next;
 
     struct ox_op op;
@@ -177,6 +181,8 @@ static inline bool driver_accepts(const struct driver *d, const char *kind)
 // promotion.c
 // Ends the promotion with an error, and undoes what it has begun.
 ox_step driver_fail(struct driver *d, enum ox_err err, const char *format, ...) __attribute__((format(printf, 3, 4)));
+// Likewise for a check that has found a problem. A promotion's dry run notes it, and continues with `next`.
+ox_step driver_refuse(struct driver *d, enum ox_err err, const char *why, ox_step_fn next);
 // Sends a verb to the coordinators of the set's groups. `next` runs if all have answered, with d->answers.
 ox_step driver_ask_groups(struct driver *d, enum promotion_verb verb, ox_step_fn next);
 // Appends the problems in d->answers to `why`, and tells whether there are any.
@@ -214,7 +220,7 @@ void way_back_fini(struct way_back *b);
 ox_step ties_start(struct driver *d, ox_step_fn next);
 
 // checks.c
-// The steps that can refuse a promotion before it holds anything. They continue with driver_begin.
+// The steps that can refuse a promotion before it holds anything. Except in a dry run, driver_begin follows.
 ox_step checks_start(struct ox_seq *s);
 
 #endif

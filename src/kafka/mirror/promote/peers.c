@@ -15,6 +15,11 @@ json_t *request_args(enum promotion_verb verb, const char *mirror, int64_t promo
                      "timeoutMs", (json_int_t)((timeout_ns + OX_MS - 1) / OX_MS));
 }
 
+void problems_mark_passing(json_t *problems)
+{
+    json_object_set_new(json_array_get(problems, json_array_size(problems) - 1), "passing", json_true());
+}
+
 void problems_addv(json_t *problems, const char *format, va_list args)
 {
     OX_CLEANUP(ox_str_fini)

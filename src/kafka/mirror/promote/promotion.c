@@ -107,8 +107,22 @@ ox_step driver_fail(struct driver *d, enum ox_err err, const char *format, ...)
     else
         ox_str_addv(&d->promote->why, format, args);
     va_end(args);
+    if (d->rehearses) {
+        ox_str_adds(&d->promote->why, ". The remaining checks could not run");
+        notes_add(&d->promote->problems, d->promote->why.data, "");
+        return OX_FINISH(&d->seq, OX_OK);
+    }
     d->err = timed_out ? OX_E_CONFLICT : err;
     return d->id ? OX_GOTO(&d->seq, driver_conclude) : OX_FINISH(&d->seq, d->err);
+}
+
+ox_step driver_refuse(struct driver *d, enum ox_err err, const char *why, ox_step_fn next)
+{
+    if (!d->rehearses)
+        return driver_fail(d, err, "%s", why);
+    notes_add(&d->promote->problems, why, "");
+    d->seq.err = OX_OK;
+    return next(&d->seq);
 }
 
 void driver_warn(struct driver *d, const char *format, ...)
@@ -301,6 +315,7 @@ static enum ox_err edit_begin(struct driver *d, struct plan *plan)
         if (!plan_forwards(t) || plan_is_fenced(t) || t->deletion)
             return OX_E_BUSY;
         plan_set_state(t, TOPIC_PROMOTING);
+        t->lacks_fillers = d->back.lacks_fillers;
     }
     homes_connect(plan);
     driver_list_set(d, plan);
@@ -577,6 +592,7 @@ void driver_start_clock(struct driver *d)
 
 ox_step driver_begin(struct ox_seq *s)
 {
+    OX_ASSERT(!driver_of(s)->promote->dry_run);
     driver_start_clock(driver_of(s));
     return OX_GOTO(s, offsets_hold);
 }
@@ -655,7 +671,8 @@ static ox_step driver_choose(struct ox_seq *s)
     }
     homes_connect(&d->plan);
     driver_list_set(d, &d->plan);
-    return p->dry_run || ox_map_count(&p->moved_topics) == 0 ? OX_GOTO(s, driver_skip) : OX_GOTO(s, checks_start);
+    return (p->dry_run && p->skips_checks) || ox_map_count(&p->moved_topics) == 0 ? OX_GOTO(s, driver_skip)
+                                                                                  : OX_GOTO(s, checks_start);
 }
 
 static ox_step driver_start(struct ox_seq *s)
@@ -710,6 +727,7 @@ void ox_mirror_promote(struct ox_mirrors *m, struct ox_mirror_promote *promote)
 void ox_mirror_promote_fini(struct ox_mirror_promote *promote)
 {
     promote_forget_set(promote);
+    notes_fini(&promote->problems);
     ox_str_fini(&promote->warning);
     ox_str_fini(&promote->why);
 }

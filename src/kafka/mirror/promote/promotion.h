@@ -28,19 +28,22 @@ struct ox_mirror_promote {
     bool force;                          // in: go ahead although clients still use the source
     bool write_back;                     // in: keep the source current afterwards
     const char *accepted;                // in: like `force`, but for these of VERDICT_ACCEPTABLE alone; or NULL
-    bool dry_run;                        // in: only find the connected set
+    bool dry_run;                        // in: only find the connected set, and run the checks
+    bool skips_checks;                   // in, for the dry run of a promotion
     const struct ox_kv *more_patterns;   // in, for a demotion; may be NULL: its keys are transactional ids that go too
 
     struct ox_map moved_topics, groups, patterns; // result, also after an error: notes, of which only the names count
     int64_t pause_ms;                             // result: for how long writes were held
     int64_t transactions, open_transactions;      // result: ids that were taken over
-    struct ox_str warning;                        // result: what was accepted or could not be checked, or empty
-    struct ox_str why;                            // result: a sentence for the user, after an error
+    struct ox_map problems; // result of its dry run: notes, whose names say why it would be refused now
+    bool lacks_way_back;    // likewise: one of them is a lasting obstacle to the write-back
+    struct ox_str warning;  // result: what was accepted or could not be checked, or empty
+    struct ox_str why;      // result: a sentence for the user, after an error
 };
 // Starts the operation.
 void ox_mirror_promote(struct ox_mirrors *m, struct ox_mirror_promote *promote);
 // Starts the reverse for topics that are written back: they are forwarded again, with their groups and ids. It takes
-// `mirror`, the topics, `timeout_ms`, `more_patterns` and `dry_run`, which also runs the checks. After an error they stay
+// `mirror`, the topics, `timeout_ms`, `more_patterns` and `dry_run`, which fails if a check does. After an error they stay
 // here, unless `why` says otherwise.
 void ox_mirror_demote(struct ox_mirrors *m, struct ox_mirror_promote *demote);
 // Frees the results.

@@ -4,6 +4,7 @@
 #include "kafka/groups/membership/membership.h"
 #include "kafka/groups/model/offsets.h"
 #include "kafka/mirror/promote/driver.h"
+#include "kafka/mirror/promote/obstacles.h"
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/state/link.h"
 #include "kafka/topics/catalog.h"
@@ -82,11 +83,7 @@ static bool group_check(struct promotion_request *q, const struct plan *plan, co
     const struct relayed *entry = link_find_group(q->all, id).entry;
     bool is_relayed = entry && !entry->promoted;
     if (g->ops->shares)
-        request_note_problem(
-            q,
-            "the share group '%.200s' reads %s, and the source cannot take its state back. Delete it, or "
-            "list it in " OX_MIRROR_GROUPS_EXCLUDE,
-            id, topic);
+        request_note_problem(q, "the share group '%.200s' reads %s, and " SHARE_GROUP_TEXT, id, topic);
     else if (!ox_json_true(q->args, "demotes"))
         return !is_relayed;
     else if (is_relayed)
@@ -260,7 +257,9 @@ static ox_step group_fail(struct promotion_request *q, int16_t error)
         return group_end(q, "cannot commit at the source: ", "the mirror's user needs the permission Read on the group");
     if (may_pass && ox_now_ns(q->seq.loop) + LAST_CALL_NS < q->deadline_ns)
         return group_retry(&q->seq);
-    return group_end(q, "cannot commit at the source: ", why);
+    request_note_problem(q, "group '%.200s' cannot commit at the source: %.400s", group_current(q)->commit.group_id, why);
+    problems_mark_passing(q->result);
+    return group_end(q, NULL, NULL);
 }
 
 // A group that has members only at the source has moved back already, and commits there itself.

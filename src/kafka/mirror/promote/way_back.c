@@ -7,8 +7,8 @@
 #include "auth/auth.h"
 #include "kafka/groups/model/group.h"
 #include "kafka/mirror/promote/driver.h"
+#include "kafka/mirror/promote/obstacles.h"
 #include "kafka/topics/catalog.h"
-#include "kafka/topics/configs.h"
 #include "kafka/txn/txn.h"
 
 #define CHECK_NS (10 * OX_SEC) // for the answers of the brokers
@@ -57,54 +57,19 @@ __attribute__((format(printf, 2, 3))) static void problem_add(struct driver *d, 
 
 // ---- topics
 
-static const char *config_text(const struct ox_kv *configs, const char *name)
-{
-    const char *value = ox_kv_find(configs, name);
-    return value ? value : ox_kafka_config_find(name)->default_value;
-}
-
-// INT64_MAX stands for no limit.
-static long long config_limit(const struct ox_kv *configs, const char *name)
-{
-    long long limit = strtoll(config_text(configs, name), NULL, 10);
-    bool applies = strstr(name, "retention.") != name || strstr(config_text(configs, "cleanup.policy"), "delete");
-    return applies && limit >= 0 ? limit : INT64_MAX;
-}
-
-static void topic_check_writing(struct driver *d, const struct surveyed_topic *source)
-{
-    static const char *const ages[] = {"message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"};
-    if (strcmp(config_text(&source->configs, "message.timestamp.type"), "LogAppendTime") == 0)
-        problem_add(
-            d,
-            "%s: message.timestamp.type is LogAppendTime, so the source would give the records other timestamps. "
-            "Set it to CreateTime",
-            source->name);
-    for (size_t i = 0; i < OX_COUNT(ages); i++) {
-        const char *limit = ox_kv_find(&source->configs, ages[i]);
-        if (limit && strtoll(limit, NULL, 10) != INT64_MAX)
-            problem_add(d, "%s: %s is %.20s at the source, which would refuse records that come late. Set it to %lld",
-                        source->name, ages[i], limit, (long long)INT64_MAX);
-    }
-    if (source->cluster && strcmp(source->name, SCHEMAS_TOPIC) == 0)
-        driver_warn(d, "the source is Oxbow, and refuses the write-back of " SCHEMAS_TOPIC
-                       " while its own registry is on. "
-                       "All later records would wait for it");
-}
-
 // A copy takes the source's configs again, and deletes what the source has deleted.
 static void topic_check_demotion(struct driver *d, const struct planned_topic *t, const struct surveyed_topic *source,
                                  const struct ox_kafka_topic *local)
 {
     static const char *const limits[] = {"retention.ms", "retention.bytes"};
     for (size_t i = 0; i < OX_COUNT(limits); i++)
-        if (config_limit(&source->configs, limits[i]) < config_limit(&local->configs, limits[i]) &&
+        if (obstacles_limit(&source->configs, limits[i]) < obstacles_limit(&local->configs, limits[i]) &&
             !ox_patterns_match(&d->plan.filters.configs_exclude, limits[i]))
             problem_add(
                 d,
                 "%s: %s is %lld at the source, which keeps less than this cluster, so a demotion would delete records. "
                 "Give the topic the same retention on both, or add the config to " OX_MIRROR_CONFIGS_EXCLUDE,
-                t->name, limits[i], config_limit(&source->configs, limits[i]));
+                t->name, limits[i], obstacles_limit(&source->configs, limits[i]));
     if (local->partitions != t->partitions || source->n_partitions != t->partitions)
         problem_add(d, "%s: the topic has %d partitions here and %d at the source, and %d are written back", t->name,
                     local->partitions, source->n_partitions, t->partitions);
@@ -128,21 +93,20 @@ static void topic_check(struct driver *d, const struct surveyed_topic *source)
                                                              : NULL;
     if (unusable || !local) {
         problem_add(d, "%s: %s", t->name, unusable ? unusable : "the topic has been deleted here");
+        if (source->error == OX_KAFKA_LEADER_NOT_AVAILABLE)
+            problems_mark_passing(d->back.problems);
         return;
     }
-    if (survey_explain_unwritable(source))
-        problem_add(d, "%s: %s", t->name, survey_explain_unwritable(source));
-    if (source->unreadable)
-        problem_add(d, "%s: the mirror's user needs the permission Read on the topic at the source", t->name);
-    if (mirror_configs_compact(&source->configs) && !mirror_configs_compact(&local->configs))
-        problem_add(d, "%s: only the source compacts the topic. Give it the same cleanup.policy on both clusters", t->name);
-    if (config_limit(&source->configs, "max.message.bytes") < config_limit(&local->configs, "max.message.bytes"))
-        problem_add(d, "%s: max.message.bytes is lower at the source. Raise it to %lld there", source->name,
-                    config_limit(&local->configs, "max.message.bytes"));
+    OX_CLEANUP(notes_fini)
+    struct ox_map obstacles = {0};
+    obstacles_of_topic(source, &local->configs, !driver_demotes(d), &obstacles);
+    OX_MAP_EACH_OF(&obstacles, const struct note, node, obstacle)
+        problem_add(d, "%s: %s", t->name, obstacle->name);
     if (driver_demotes(d))
         topic_check_demotion(d, t, source, local);
-    else
-        topic_check_writing(d, source);
+    else if (source->cluster && strcmp(source->name, SCHEMAS_TOPIC) == 0)
+        driver_warn(d, "the source is Oxbow, and refuses the write-back of " SCHEMAS_TOPIC
+                       " while its own registry is on. All later records would wait for it");
 }
 
 // Kafka Streams deletes the records of its repartition topics when it has processed them.
@@ -152,7 +116,8 @@ static void topic_list_starts(struct driver *d, const struct planned_topic *t)
     const char *suffix = strrchr(t->name, '-');
     if (!local || (suffix && strcmp(suffix, PURGED_SUFFIX) == 0))
         return;
-    json_int_t since_ms = (int64_t)ox_wall_ms(d->seq.loop) + CLOCK_SKEW_MS - config_limit(&local->configs, "retention.ms");
+    json_int_t since_ms =
+        (int64_t)ox_wall_ms(d->seq.loop) + CLOCK_SKEW_MS - obstacles_limit(&local->configs, "retention.ms");
     for (int32_t i = 0; i < t->partitions; i++) {
         json_int_t start = source_offsets_find(&d->ends, t->name, i);
         if (start < 0)
@@ -160,7 +125,7 @@ static void topic_list_starts(struct driver *d, const struct planned_topic *t)
         else if (start > 0)
             json_array_append_new(d->back.starts, json_pack("{s:s, s:i, s:I, s:I, s:I}", "topic", t->name, "partition",
                                                             i, "offset", start, "sinceMs", OX_MAX(since_ms, 0), "bytes",
-                                                            config_limit(&local->configs, "retention.bytes")));
+                                                            obstacles_limit(&local->configs, "retention.bytes")));
     }
 }
 
@@ -205,7 +170,10 @@ static ox_step way_back_judge(struct ox_seq *s)
             if (driver_demotes(d) && ox_json_text(answer, "group") && json_is_string(topic))
                 notes_add(&d->promote->groups, ox_json_text(answer, "group"), json_string_value(topic));
     json_array_extend(d->answers, d->back.problems);
-    return driver_explain_problems(d, &why) ? driver_fail(d, OX_E_CONFLICT, "%s", why.data) : d->back.checked(s);
+    OX_JSON_EACH(d->answers, answer)
+        d->promote->lacks_way_back |= ox_json_text(answer, "problem") && !ox_json_true(answer, "passing");
+    return driver_explain_problems(d, &why) ? driver_refuse(d, OX_E_CONFLICT, why.data, d->back.checked)
+                                            : d->back.checked(s);
 }
 
 static ox_step way_back_find_groups(struct ox_seq *s)
@@ -375,19 +343,31 @@ static ox_step way_back_try_growing(struct driver *d)
     return way_back_ask_controller(d, OX_KAFKA_API_CREATE_PARTITIONS, 1, r, way_back_judge_growing);
 }
 
+// Only the name accepts this, and --force does not: the operator has asked for a way back.
+static void way_back_lack_fillers(struct driver *d, const char *cause)
+{
+    if (!verdict_kinds_have(d->promote->accepted, FILLERS_KIND)) {
+        problem_add(d, "%s. " FILLERS_REMEDY, cause);
+    } else if (!ox_shard_all_since(d->all->shard, "0.6")) {
+        problem_add(d, "%s. To accept that, upgrade every broker first", cause);
+    } else {
+        d->back.lacks_fillers = true;
+        driver_warn(
+            d, "the source takes no transaction markers, so a partition's write-back ends at its first transaction");
+    }
+}
+
 static ox_step way_back_judge_marker(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     const struct oxk_write_txn_markers_response *r = d->back.call.call.response;
     if (s->err == OX_E_UNSUPPORTED)
-        problem_add(
-            d, "a write-back needs the API WriteTxnMarkers of Kafka 2.8 or later, which the source does not offer");
+        way_back_lack_fillers(d, FILLERS_UNOFFERED_TEXT);
     else if (s->err)
         return driver_fail(d, s->err, "%s", d->back.call.why);
     else if (!r->n_markers || !r->markers->n_topics || !r->markers->topics->n_partitions ||
              r->markers->topics->partitions->error_code == OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED)
-        problem_add(d, "the mirror's user needs the permission ClusterAction on the cluster at the source, to fill the "
-                       "offsets of transaction markers");
+        way_back_lack_fillers(d, FILLERS_DENIED_TEXT);
     return way_back_try_growing(d);
 }
 

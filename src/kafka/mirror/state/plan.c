@@ -433,6 +433,7 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
                                .demoted = ox_json_true(in, "demoted"),
                                .aliased = ox_json_true(in, "aliased")};
     t->joins_producers = ox_json_true(in, "joinsProducers");
+    t->lacks_fillers = ox_json_true(in, "lacksFillers");
     t->unfenced_ms = ox_json_int(in, "unfencedMs");
     t->fence = (enum topic_fence)OX_MIN(OX_MAX(ox_json_int(in, "fence"), FENCE_NONE), FENCE_ALLOW);
     json_int_t deletion = ox_json_int(in, "deletion");
@@ -514,7 +515,10 @@ struct ox_buf plan_encode(const struct plan *p)
         }
         if (t->joins_producers)
             json_object_update_new(out, json_pack("{s:b, s:b}", "joinsProducers", true, "aliased", t->history.aliased));
-        if (t->joins_producers || (t->state == TOPIC_PROMOTING && p->homes.promotion.joins_producers))
+        bool lacks_fillers = t->lacks_fillers && plan_will_write_back(p, t);
+        if (lacks_fillers)
+            json_object_set_new(out, "lacksFillers", json_true());
+        if (lacks_fillers || t->joins_producers || (t->state == TOPIC_PROMOTING && p->homes.promotion.joins_producers))
             format = 6;
         format = OX_MAX(format, t->rescued.count ? 3 : plan_keeps_producers(t) && t->phase < PHASE_STOPPED ? 2 : 1);
         json_object_set_new(topics, t->name, out);

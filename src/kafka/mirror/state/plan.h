@@ -74,6 +74,7 @@ struct planned_topic {
     enum topic_state state;       // read-only: see plan_set_state
     struct topic_history history; // read-only
     bool joins_producers;         // its write-backs use the mirror's ids for all records. Set when one begins, for good
+    bool lacks_fillers;           // its write-back stops where it needs one. Stored only while there is a write-back
     enum topic_phase phase;
     int64_t failed_over_ms; // when it became writable; 0 before
     bool paused;

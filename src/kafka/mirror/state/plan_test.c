@@ -45,6 +45,7 @@ static const struct row {
     {TOPIC_PROMOTING, 6, PHASE_COPYING, PROMOTING BACK(true, false, false, false),
      HOMES(",'writesBack':true,'joinsProducers':true")},
     {TOPIC_WRITTEN_BACK, 6, PHASE_STOPPED, PROMOTED BACK(true, true, false, false) JOINS(false), ""},
+    {TOPIC_WRITTEN_BACK, 6, PHASE_STOPPED, PROMOTED BACK(true, true, false, false) ",'lacksFillers':true", ""},
     {TOPIC_FORWARDED, 6, PHASE_COPYING, FORWARDED BACK(false, true, false, true) JOINS(true), ""},
     {TOPIC_FAILED_OVER, 1, PHASE_STOPPING, "", ""},
     {TOPIC_FAILED_OVER, 2, PHASE_STOPPING, FORWARDED, ""},

@@ -10,7 +10,7 @@ enum verdict_question { ASK_READY = 1, ASK_CAUGHT_UP = 2, ASK_PROMOTE = 4, ASK_F
 // The kinds of problem that an operator may accept by name.
 #define VERDICT_ACCEPTABLE                                                                                         \
     "direct, directMember, directGroup, split, groups, behind, conflicting, hiddenGroups, groupType, shareGroup, " \
-    "deliveringAtSource, unmirrored, notMirrored, hiddenTopics, schemas, retention, limits"
+    "deliveringAtSource, unmirrored, notMirrored, hiddenTopics, schemas, retention, limits, noMarkers"
 
 // A consumer that uses the source directly.
 struct ox_mirror_member {
