@@ -225,7 +225,13 @@ def test_a_mirror_is_created_and_its_topics_are_marked(kafka, alone, console):
     expect(console.dialog.get_by_role("alert")).to_have_count(0)
     console.snapshot("mirrors-create")
     shell(console.command().replace(" old ", " pasted "))
-    console.submit()
+    console.press("Create", console.dialog)
+    assessed = Mirror(alone, "pasted").json("assess", status=None)
+    verdicts = [step["verdict"].replace("_", " ").capitalize() for step in assessed["steps"]]
+    expect(console.dialog.locator(".badge")).to_have_text(verdicts)
+    console.shows(assessed["differences"][0]["message"], console.dialog)
+    console.snapshot("mirrors-assessment")
+    console.press("Close", console.dialog)
     ours, pasted = (Mirror(alone, name).describe()["config"] for name in ("old", "pasted"))
     assert ours == pasted
     console.press("Add topics", console.card("old"))

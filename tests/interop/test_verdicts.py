@@ -38,7 +38,7 @@ def test_only_probes_and_the_page_are_public_and_routes_between_brokers_are_for_
     public = {route for _, route, permission in routes if permission == "public"}
     page = {"GET /", "GET /console", "GET /console/{file}"}
     assert public == page | {"GET /admin/v2/brokers/health", "GET /admin/v2/brokers/ready", "GET /status.html"}
-    guarded = ("/internal/", "/bookie-clusters", "/ownership", "/mirrors", "/v2/pulsar/", "/v2/metadata/")
+    guarded = ("/internal/", "/bookie-clusters", "/ownership", "/mirror", "/v2/pulsar/", "/v2/metadata/")
     assert {permission for _, route, permission in routes if any(part in route for part in guarded)} == {"superuser"}
 
 

@@ -69,6 +69,27 @@ export interface Finding {
   message: string;
 }
 
+export interface AssessedFinding {
+  kind: string;
+  subjects: string[];
+  message: string;
+}
+
+export interface Assessment {
+  source:
+    | (Record<"product" | "apiRelease", string> &
+        Record<"brokers" | "topics" | "partitions" | "bytes" | "groups" | "roundTripMs", number>)
+    | null;
+  steps: { step: string; verdict: string; obstacles: AssessedFinding[]; unknowns: AssessedFinding[] }[];
+  differences: AssessedFinding[];
+  unseen: AssessedFinding[];
+}
+
+/** Whether the source of a mirror can move. It changes nothing. */
+export function assess(mirror: string) {
+  return send<Assessment>("POST", path`mirrors/${mirror}/assess`, {});
+}
+
 export async function getMirrors(cluster: Cluster): Promise<Mirror[]> {
   return cluster.kafka ? get("mirrors", { details: "true" }) : [];
 }

@@ -52,9 +52,11 @@ export interface ActionProps extends Children {
   /** The name that must be typed first. */
   confirm?: string;
   disabled?: boolean;
+  /** The dialog that opens once `run` has succeeded. */
+  next?: VNode;
 }
 
-export function Action({ title, command, verb, run, confirm, disabled, children }: ActionProps) {
+export function Action({ title, command, verb, run, confirm, disabled, next, children }: ActionProps) {
   const show = useContext(ShowDialog);
   const dialog = useRef<HTMLDialogElement>(null);
   const [typed, setTyped] = useState("");
@@ -62,11 +64,11 @@ export function Action({ title, command, verb, run, confirm, disabled, children 
   const blocked = disabled || task.busy || Boolean(confirm && typed !== confirm);
   useLayoutEffect(() => dialog.current?.showModal(), []);
 
-  function close(event?: Event) {
+  function close(event?: Event, following: VNode | null = null) {
     event?.preventDefault();
     if (task.busy || !dialog.current) return;
     dialog.current.close();
-    show(null);
+    show(following);
   }
 
   function submit(event: Event) {
@@ -75,7 +77,7 @@ export function Action({ title, command, verb, run, confirm, disabled, children 
       void task.start(() =>
         run()
           .finally(refresh)
-          .then(() => close()),
+          .then(() => close(undefined, next)),
       );
   }
 

@@ -4,6 +4,7 @@ import { path, send } from "../api/client";
 import { pairLines, parsePairs } from "../lib/format";
 import { Action } from "../ui/action";
 import { Input } from "../ui/parts";
+import { Assess } from "./mirror-assessment";
 
 export function CreateMirror() {
   const [name, setName] = useState("");
@@ -24,6 +25,7 @@ export function CreateMirror() {
       verb="Create"
       command={["mirrors", "create", name, "--bootstrap-servers", servers, ...options]}
       run={create}
+      next={<Assess mirror={name} />}
     >
       <p>The brokers connect to a Kafka cluster and copy its topics, which are read-only here.</p>
       <Input label="Name" required value={name} onChange={setName} />

@@ -14,6 +14,7 @@ import { FAST, NORMAL, usePoll } from "../lib/poll";
 import { Action, Opens } from "../ui/action";
 import { Card, Empty, Heading, List, Loaded, Notice, State } from "../ui/parts";
 import { Table } from "../ui/table";
+import { Assess } from "./mirror-assessment";
 import { Forward, Promote, Relayed, SourceClients, StopForwarding } from "./mirror-cutover";
 import { AddTopics, CreateMirror } from "./mirror-setup";
 import { Demote, WriteBackActions, WriteBackTable } from "./mirror-way-back";
@@ -171,6 +172,7 @@ function MirrorCard({ mirror }: { mirror: Mirror }) {
       aside={
         <>
           from {mirror.bootstrapServers}
+          <Opens dialog={<Assess mirror={mirror.name} />}>Assess</Opens>
           <Opens dialog={<AddTopics mirror={mirror.name} />}>Add topics</Opens>
           {mirror.topics.some(canForward) && (
             <Opens primary={!forwarding} dialog={<Forward mirror={mirror.name} />}>

@@ -42,6 +42,7 @@ static void job_done(struct ox_seq *s, enum ox_err err)
         admin_error(job->r, err, "the mirror's state is not available", NULL);
     ox_kv_fini(&job->config);
     ox_free(job->change.topics);
+    assessment_report_fini(&job->assess.report);
     ox_mirror_promote_fini(&job->promote);
     ox_mirror_clients_fini(&job->clients);
     ox_mirror_describe_fini(&job->describe);

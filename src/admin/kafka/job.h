@@ -3,6 +3,7 @@
 #define ADMIN_KAFKA_JOB_H
 
 #include "admin/rest/request.h"
+#include "kafka/mirror/assess/assess.h"
 #include "kafka/mirror/control/describe.h"
 #include "kafka/mirror/promote/clients.h"
 #include "kafka/mirror/promote/promotion.h"
@@ -18,6 +19,7 @@ struct mirror_job {
     json_t *body;     // borrowed; may be NULL
     struct ox_kv config;
     struct ox_mirror_change change;
+    struct ox_mirror_assess assess;
     struct ox_mirror_promote promote;
     struct ox_mirror_clients clients;
     struct ox_mirror_describe describe; // of one mirror if the job has a name

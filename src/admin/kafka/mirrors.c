@@ -168,5 +168,55 @@ static void mirrors_change(struct admin_request *r)
     mirror_job_start(r, change_start);
 }
 
+// ---- assessing
+
+static ox_step assess_answer(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    if (s->err)
+        return mirror_job_fail(job, s->err, job->assess.why);
+    return mirror_job_answer(job, assessment_report_encode(&job->assess.report));
+}
+
+// Returns what is wrong with the request, or NULL.
+static const char *assess_read(struct mirror_job *job)
+{
+    json_t *config = NULL;
+    if (job->body && json_unpack(job->body, "{s?o !}", "config", &config))
+        return "the body must be an object with no other member than \"config\"";
+    const char *wrong = config ? change_read_config(job) : NULL;
+    if (!wrong && !job->name && job->config.count == 0)
+        return "the body needs \"config\", with " OX_MIRROR_BOOTSTRAP;
+    job->assess = (struct ox_mirror_assess){.mirror = job->name, .config = &job->config, .id = admin_query(job->r, "id")};
+    return wrong ? wrong : mirror_job_read_accepted(job, &job->assess.accepted);
+}
+
+static ox_step assess_start(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    const char *wrong = assess_read(job);
+    if (wrong)
+        return mirror_job_fail(job, OX_E_INVALID, wrong);
+    ox_seq_bind(s, &job->assess.op, "admin.mirror.assess");
+    ox_mirror_assess(job->server->mirrors, &job->assess);
+    return OX_WAIT(s, assess_answer);
+}
+
+static void mirrors_assess(struct admin_request *r)
+{
+    mirror_job_start(r, assess_start);
+}
+
+static ox_step assessments_answer(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    return mirror_job_answer(job, ox_mirror_assessments_encode(job->server->mirrors));
+}
+
+static void mirrors_list_assessments(struct admin_request *r)
+{
+    mirror_job_start(r, assessments_answer);
+}
+
 static const struct admin_route routes[] = {ADMIN_ROUTES_MIRRORS};
 const struct admin_route_table admin_mirrors = {routes, OX_COUNT(routes)};

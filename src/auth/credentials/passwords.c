@@ -108,6 +108,11 @@ void ox_passwords_free(struct ox_passwords *passwords)
     ox_free(passwords);
 }
 
+bool ox_passwords_have(const struct ox_passwords *passwords, const char *user)
+{
+    return passwords && ox_map_find_str(&passwords->users, user);
+}
+
 // An unknown user costs a hash too, so that the time of a refusal does not tell which users exist.
 const char *ox_passwords_check(const struct ox_passwords *passwords, const char *credentials, size_t len)
 {

@@ -14,6 +14,8 @@ struct ox_passwords *ox_passwords_new(const char *text, size_t len, struct ox_st
 size_t ox_passwords_damaged_line(const struct ox_passwords *passwords);
 // NULL is allowed.
 void ox_passwords_free(struct ox_passwords *passwords);
+// True if the file has a user. NULL has none.
+bool ox_passwords_have(const struct ox_passwords *passwords, const char *user);
 // Checks "USER:PASSWORD". Returns the user's name, borrowed, or NULL.
 const char *ox_passwords_check(const struct ox_passwords *passwords, const char *credentials, size_t len);
 

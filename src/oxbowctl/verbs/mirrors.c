@@ -137,7 +137,7 @@ static int config_embed_stores(struct ox_kv *config, bool updates)
 }
 
 // A file without a protocol is a fragment, such as a trust store alone.
-static int config_read(const struct ctl *ctl, json_t *body)
+int ctl_mirror_read_config(const struct ctl *ctl, json_t *body)
 {
     json_t *out = json_object_get(body, "config");
     bool updates = strcmp(ctl->row->verb, "update") == 0;
@@ -269,7 +269,7 @@ int ctl_mirrors_configure(struct ctl *ctl)
     int status = ctl_request_make(ctl, &request);
     request.body = json_pack("{s:{}}", "config");
     if (status == CTL_DONE)
-        status = config_read(ctl, request.body);
+        status = ctl_mirror_read_config(ctl, request.body);
     const json_t *config = json_object_get(request.body, "config");
     bool updates = status == CTL_DONE && !ctl->print_request && strcmp(ctl->row->verb, "update") == 0;
     const char *includes = updates ? config_find_filter(config, INCLUDE) : NULL;

@@ -22,6 +22,12 @@ int ctl_mirrors_promote(struct ctl *ctl);
 int ctl_mirrors_demote(struct ctl *ctl);
 // Runs `mirrors ready`.
 int ctl_mirrors_ready(struct ctl *ctl);
+// Run `mirrors assess` and print its answer, in mirrors_assess.c.
+int ctl_mirrors_assess(struct ctl *ctl);
+void ctl_show_mirror_assessment(const json_t *answer);
+
+// Fills the object "config" of a body from the command's options and files. Returns the exit status.
+int ctl_mirror_read_config(const struct ctl *ctl, json_t *body);
 
 enum ctl_mirror_goal { CTL_UNTIL_FAILOVER, CTL_UNTIL_CAUGHT_UP, CTL_UNTIL_WRITABLE };
 struct ctl_mirror_wait {

@@ -25,6 +25,7 @@ struct adding {
     struct ox_seq seq;
     struct ox_mirrors *all;
     struct ox_mirror_change *change;
+    struct plan *trial; // gets the topics in place of the stored plan; or NULL
     struct survey survey;
     struct ox_mirror_lineage lineage;
     struct candidate *candidates;
@@ -199,6 +200,8 @@ static enum ox_err add_draw_run(struct ox_meta_update *u)
 static ox_step add_begin_run(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
+    if (a->trial)
+        return OX_FINISH(s, add_edit(&a->update, a->trial));
     for (size_t i = 0; i < a->lineage.n_topics; i++)
         if (!a->lineage.topics[i].item->err) {
             ox_seq_bind(s, &a->runs.op, "mirror.add.run");
@@ -213,7 +216,7 @@ static ox_step add_begin_run(struct ox_seq *s)
 // The row of the run that this mirror last had on the local topic.
 static const struct oxk_mirror_record_row *add_earlier_row(const struct adding *a, const struct candidate *c, int32_t partition)
 {
-    for (size_t i = 0; i < a->rows.reply->n_rows; i++) {
+    for (size_t i = 0; a->rows.reply && i < a->rows.reply->n_rows; i++) {
         const struct oxk_mirror_record_row *row = &a->rows.reply->rows[i];
         if (row->partition == partition && row->run == c->local.mark.run && strcmp(row->topic, c->source->name) == 0)
             return row;
@@ -329,6 +332,9 @@ static ox_step add_next_topic(struct ox_seq *s)
         return OX_GOTO(s, add_begin_run);
     struct candidate *c = &a->candidates[a->at];
     c->local = (struct ox_mirror_topic_edit){.name = c->source->name, .id = c->source->id};
+    const struct ox_kafka *k = a->all->server;
+    if (a->trial && !ox_kafka_topic_find(k, c->local.name) && !ox_kafka_topic_find_id(k, c->local.id))
+        return OX_GOTO(s, add_next_partition); // a trial can trust the catalog
     ox_seq_bind(s, &c->local.op, "mirror.add.topic");
     ox_mirror_topic_edit(a->all->server, &c->local);
     return OX_WAIT(s, add_check_topic);
@@ -344,6 +350,8 @@ static ox_step add_read_rows(struct ox_seq *s)
     struct adding *a = adding_of(s);
     if (s->err)
         return add_refuse(s, "the source cannot be asked about its own mirrors");
+    if (a->trial && !ox_map_count(&a->trial->topics)) // there are no rows, and asking could create their topic
+        return OX_GOTO(s, add_next_topic);
     ox_seq_bind(s, &a->rows.op, "mirror.add.rows");
     mirror_request(a->all, &a->rows, REQUEST_LIST, &(struct oxk_mirror_record){.mirror_name = a->change->mirror});
     return OX_WAIT(s, add_rows_read);
@@ -419,7 +427,7 @@ static ox_step add_survey(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
     if (ox_map_count(&a->survey.topics) == 0)
-        return OX_GOTO(s, add_written);
+        return a->trial ? OX_FINISH(s, OX_OK) : OX_GOTO(s, add_written);
     a->survey.configs = a->survey.permissions = true;
     ox_seq_bind(s, &a->survey.op, "mirror.add.survey");
     survey_start(&a->survey, a->lineage.source);
@@ -444,14 +452,25 @@ static void add_done(struct ox_seq *s)
     ox_free(a);
 }
 
-void change_add(struct mirror *mirror, struct ox_mirror_change *change, struct ox_op *op)
+static void add_start(struct mirror *mirror, struct ox_mirror_change *change, struct plan *trial, struct ox_op *op)
 {
     struct adding *a = ox_malloc(sizeof *a);
-    *a = (struct adding){.all = mirror->all, .change = change, .lineage.source = ox_source_ref(mirror->source)};
+    *a = (struct adding){
+        .all = mirror->all, .change = change, .trial = trial, .lineage.source = ox_source_ref(mirror->source)};
     a->candidates = ox_calloc(change->n_topics, sizeof *a->candidates);
     a->lineage.topics = ox_calloc(change->n_topics, sizeof *a->lineage.topics);
     for (size_t i = 0; i < change->n_topics; i++)
         if (item_is_new(a->all, mirror->name, &mirror->plan, &change->topics[i]))
             survey_want(&a->survey, change->topics[i].name);
     ox_seq_start_op(&a->seq, op->loop, op, "mirror.add", add_survey, add_done);
+}
+
+void change_add(struct mirror *mirror, struct ox_mirror_change *change, struct ox_op *op)
+{
+    add_start(mirror, change, NULL, op);
+}
+
+void change_try_add(struct mirror *trial, struct ox_mirror_change *change, struct ox_op *op)
+{
+    add_start(trial, change, &trial->plan, op);
 }

@@ -314,32 +314,41 @@ static ox_step change_refuse_properties(struct ox_seq *s, enum ox_err err, const
     return change_refuse(s, err, ox_str_get(&text));
 }
 
+enum ox_err change_check_cluster(const struct ox_mirrors *m, struct ox_mirror_change *change, const char *id)
+{
+    if (!id || !ox_utf8_valid(id, strlen(id))) {
+        EXPLAIN(change, "the source has no cluster id, so it could not be told from another cluster");
+        return OX_E_UNSUPPORTED;
+    }
+    if (strcmp(id, m->cluster_id.text) != 0)
+        return OX_OK;
+    EXPLAIN(change, "the address leads to this cluster itself, which would be a mirror loop");
+    return OX_E_CONFLICT;
+}
+
 static ox_step change_probed(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
     if (s->err)
         return change_refuse_properties(s, s->err, g->survey.why);
-    const char *id = g->survey.listing->cluster_id;
-    if (!id || !ox_utf8_valid(id, strlen(id)))
-        return change_refuse(s, OX_E_UNSUPPORTED,
-                             "the source has no cluster id, so it could not be told from another cluster");
-    if (strcmp(id, g->all->cluster_id.text) == 0)
-        return change_refuse(s, OX_E_CONFLICT, "the address leads to this cluster itself, which would be a mirror loop");
-    return OX_GOTO(s, change_list_archives);
+    enum ox_err err = change_check_cluster(g->all, g->change, g->survey.listing->cluster_id);
+    return err ? OX_FINISH(s, err) : OX_GOTO(s, change_list_archives);
 }
 
 // Excluding ACLs raises the format of the plan. A broker that cannot read it would stop copying and forwarding.
-static bool change_suits_brokers(struct changing *g, const struct plan *plan)
+enum ox_err change_try_config(const struct ox_mirrors *m, struct ox_mirror_change *change, struct plan *plan)
 {
+    if (edit_config(change, plan))
+        return OX_E_INVALID;
     struct ox_broker_info broker;
     bool excludes = ox_kv_find(&plan->config, OX_MIRROR_ACLS_EXCLUDE);
-    for (size_t i = 0; excludes && ox_owners_broker_at(&g->all->shard->owners, i, &broker); i++)
+    for (size_t i = 0; excludes && ox_owners_broker_at(&m->shard->owners, i, &broker); i++)
         if (!broker.knows_origins) { // one release has added both
-            EXPLAIN(g->change, "broker %.200s runs an earlier release, which cannot read a mirror that excludes ACLs: upgrade it first",
+            EXPLAIN(change, "broker %.200s runs an earlier release, which cannot read a mirror that excludes ACLs: upgrade it first",
                     broker.id);
-            return false;
+            return OX_E_CONFLICT;
         }
-    return true;
+    return OX_OK;
 }
 
 // New connection properties are stored only if they work.
@@ -354,10 +363,9 @@ static ox_step change_probe(struct ox_seq *s, const struct mirror *mirror)
         ox_kv_copy(&plan.config, &mirror->plan.config);
         plan.cluster_id = ox_strdup(mirror->plan.cluster_id);
     }
-    if (edit_config(g->change, &plan))
-        return OX_FINISH(s, OX_E_INVALID);
-    if (!change_suits_brokers(g, &plan))
-        return OX_FINISH(s, OX_E_CONFLICT);
+    enum ox_err err = change_try_config(g->all, g->change, &plan);
+    if (err)
+        return OX_FINISH(s, err);
     g->ends_archives = mirror && (mirror->plan.filters.archives & ~plan.filters.archives);
     if (mirror && plan_connects_alike(&plan, &mirror->plan))
         return OX_GOTO(s, change_list_archives);
@@ -465,4 +473,6 @@ void changes_stop(struct ox_mirrors *m)
 {
     OX_LIST_EACH_OF(&m->changes, struct changing, link, changing)
         ox_source_close(changing->probed);
+    OX_LIST_EACH_OF(&m->assessments, struct mirror_trial, link, trial)
+        ox_source_close(trial->source);
 }

@@ -17,6 +17,11 @@
 
 // The error that the items give to the whole change, whose `why` is then set.
 enum ox_err change_outcome(struct ox_mirror_change *change) OX_CHECKED;
+// Gives a plan the properties of a CREATE or a CONFIGURE, unless a broker could not read them.
+// Errors, with the change's `why`: INVALID, CONFLICT.
+enum ox_err change_try_config(const struct ox_mirrors *m, struct ox_mirror_change *change, struct plan *plan) OX_CHECKED;
+// Checks the cluster id of a source, which may be NULL. Errors, likewise: UNSUPPORTED, CONFLICT.
+enum ox_err change_check_cluster(const struct ox_mirrors *m, struct ox_mirror_change *change, const char *id) OX_CHECKED;
 // Fails the calls to sources that belong to no mirror yet.
 void changes_stop(struct ox_mirrors *m);
 
@@ -35,9 +40,15 @@ void advice_add_deleted(const struct mirror *mirror, struct ox_str *text);
 // add.c
 // OX_MIRROR_ADD, for a mirror that has a source. The outcome goes to `op`.
 void change_add(struct mirror *mirror, struct ox_mirror_change *change, struct ox_op *op);
+// Runs the same checks for a mirror outside the registry, and adds the topics only to its plan in memory.
+void change_try_add(struct mirror *trial, struct ox_mirror_change *change, struct ox_op *op);
 
 // forward.c
-// Likewise for OX_MIRROR_FORWARD and OX_MIRROR_STOP_FORWARDING.
+// A static sentence on why a source's APIs are too old for forwarding, with or without transactions; or NULL.
+const char *forward_explain_versions(const struct oxk_api_versions_response *all, bool has_transactions);
+// Sets the change's `why` for a relays_ask_members that has failed.
+void forward_explain_broker(struct ox_mirror_change *change, const struct ox_peer_call *call);
+// As change_add, for OX_MIRROR_FORWARD and OX_MIRROR_STOP_FORWARDING.
 void change_forward(struct mirror *mirror, struct ox_mirror_change *change, struct ox_op *op);
 
 #endif

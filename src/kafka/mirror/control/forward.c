@@ -38,6 +38,21 @@ static struct forwarding *forwarding_of(struct ox_seq *s)
 
 #define FORWARDING_FAIL(f, err, ...) (EXPLAIN((f)->change, __VA_ARGS__), OX_FINISH(&(f)->seq, err))
 
+const char *forward_explain_versions(const struct oxk_api_versions_response *all, bool has_transactions)
+{
+    if (!versions_have(all, OX_KAFKA_API_OFFSET_FETCH, 7))
+        return "forwarding needs Kafka 2.5 or later at the source";
+    if (has_transactions && !versions_have(all, OX_KAFKA_API_DESCRIBE_TRANSACTIONS, 0))
+        return "transactions can be moved only from Kafka 3.0 or later";
+    return NULL;
+}
+
+void forward_explain_broker(struct ox_mirror_change *change, const struct ox_peer_call *call)
+{
+    EXPLAIN(change, "broker %s cannot forward: %s", call->broker,
+            call->op.err == OX_E_MALFORMED ? "upgrade it, and open its Kafka port" : ox_err_text(call->op.err));
+}
+
 // ---- the plan
 
 // A pattern whose forwarding was stopped starts afresh. False if its topics have been promoted.
@@ -243,10 +258,9 @@ static ox_step forwarding_judge_versions(struct ox_seq *s)
     const struct oxk_api_versions_response *all = f->versions.call.response;
     if (s->err)
         return FORWARDING_FAIL(f, s->err, "%s", f->versions.why);
-    if (!versions_have(all, OX_KAFKA_API_OFFSET_FETCH, 7))
-        return FORWARDING_FAIL(f, OX_E_UNSUPPORTED, "forwarding needs Kafka 2.5 or later at the source");
-    if (f->change->config && f->change->config->count && !versions_have(all, OX_KAFKA_API_DESCRIBE_TRANSACTIONS, 0))
-        return FORWARDING_FAIL(f, OX_E_UNSUPPORTED, "transactions can be moved only from Kafka 3.0 or later");
+    const char *too_old = forward_explain_versions(all, f->change->config && f->change->config->count);
+    if (too_old)
+        return FORWARDING_FAIL(f, OX_E_UNSUPPORTED, "%s", too_old);
     f->transaction_version = versions_of_transactions(all);
     f->from_oxbow = versions_have(all, OX_KAFKA_API_LIST_MIRRORS, 0);
     f->ends.survey.permissions = f->ends.survey.configs = true;
@@ -262,9 +276,10 @@ static ox_step forwarding_ask_versions(struct ox_seq *s)
     static const struct oxk_api_versions_request request = {"oxbow", "1"};
     struct forwarding *f = forwarding_of(s);
     json_decref(f->brokers.result);
-    if (s->err)
-        return FORWARDING_FAIL(f, s->err, "broker %s cannot forward: %s", f->brokers.broker,
-                               s->err == OX_E_MALFORMED ? "upgrade it, and open its Kafka port" : ox_err_text(s->err));
+    if (s->err) {
+        forward_explain_broker(f->change, &f->brokers);
+        return OX_FINISH(s, s->err);
+    }
     if (f->change->verb != OX_MIRROR_FORWARD)
         return OX_GOTO(s, forwarding_write);
     f->versions = (struct ox_source_call){.key = OX_KAFKA_API_API_VERSIONS, .version_max = 3, .node = OX_SOURCE_ANY};

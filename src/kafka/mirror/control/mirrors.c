@@ -102,6 +102,7 @@ void ox_mirrors_init(struct ox_kafka *k)
                              .owners.changed = mirrors_owners_changed};
     k->mirror_overrides = mirrors_override;
     ox_list_init(&m->changes);
+    ox_list_init(&m->assessments);
     ox_list_init(&m->audits);
     ox_list_init(&m->plan_waiters);
     ox_list_init(&m->row_waiters);

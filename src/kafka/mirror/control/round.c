@@ -3,11 +3,9 @@
 #include <stdlib.h>
 
 #include "broker/catalog/partitions.h"
-#include "broker/core/policy_scope.h"
 #include "kafka/mirror/control/configs.h"
 #include "kafka/mirror/control/coordinator.h"
 #include "kafka/topics/catalog.h"
-#include "kafka/topics/configs.h"
 
 #define EPOCH_MARGIN 10                // so that not every election at the source changes the leader epoch here
 #define NOTICE_NS (5 * OX_SEC)         // how long the leaders get to confirm that a topic is writable

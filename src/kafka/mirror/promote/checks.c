@@ -124,8 +124,7 @@ static ox_step checks_compare_limits(struct ox_seq *s)
     struct driver *d = driver_of(s);
     if (s->err)
         return driver_refuse(d, s->err, d->fence.why, checks_compare_limits);
-    d->limits =
-        (struct limits_check){.mirror = d->promote->mirror, .topics = &d->promote->moved_topics, .homes = &d->plan.homes};
+    d->limits = (struct limits_check){.mirror = d->promote->mirror, .topics = &d->promote->moved_topics, .plan = &d->plan};
     ox_seq_bind(s, &d->limits.op, "mirror.promotion.limits");
     limits_check_start(d->all, &d->limits, d->source);
     return OX_WAIT(s, checks_sync);

@@ -225,13 +225,15 @@ static bool comparison_add(struct comparison *c)
 
 static void topic_compare(struct comparison *c, const char *name, const char *config, const char *theirs)
 {
-    const struct mirror *mirror = registry_find(c->all, c->check->mirror);
     const struct ox_kafka_topic *topic = ox_kafka_topic_find(c->all->server, name);
-    if (!mirror || !topic || !c->check->homes || !ox_strings_have(topic_limits, OX_COUNT(topic_limits), config))
+    if (!c->check->plan || !ox_strings_have(topic_limits, OX_COUNT(topic_limits), config))
         return;
-    bool excluded = ox_patterns_match(&mirror->plan.filters.configs_exclude, config);
+    bool excluded = ox_patterns_match(&c->check->plan->filters.configs_exclude, config);
     const char *builtin = ox_kafka_config_find(config)->default_value;
-    const char *own = excluded ? ox_kv_find(&topic->configs, config) : theirs, *ours = own ? own : builtin;
+    const char *own = !excluded ? theirs
+                      : topic   ? ox_kv_find(&topic->configs, config)
+                                : NULL,
+               *ours = own ? own : builtin;
     if (config_number(config, theirs) > config_number(config, ours)) {
         if (comparison_add(c))
             ox_str_addf(&c->text, "%s of %.100s is %.20s at the source, but %.20s here: set that config of the topic",
@@ -274,7 +276,7 @@ static void limit_compare(struct comparison *c, enum limit_id id)
             broker = ox_json_text_or(report, "broker", "");
         }
     }
-    if (!broker || !*need->origin || !(c->check->homes || limit->forwarding) || !comparison_add(c))
+    if (!broker || !*need->origin || !(c->check->plan || limit->forwarding) || !comparison_add(c))
         return;
     bool reachable = !limit->most || need->value <= limit->most;
     if (!limit->setting && ours)
@@ -387,11 +389,11 @@ static ox_step comparison_read_ids(struct ox_seq *s)
     if (s->err)
         return comparison_fail(c, s->err, c->call.why);
     comparison_take(c);
-    if (!c->check->homes || c->needs[LIMIT_TRANSACTION].told)
+    if (!c->check->plan || c->needs[LIMIT_TRANSACTION].told)
         return OX_GOTO(s, comparison_ask_here);
     c->unread = c->unread ? c->unread : "it hides some";
     ox_seq_bind(s, &c->transactions.op, "mirror.limits.transactions");
-    transactions_read(&c->transactions, c->source, c->check->homes, false);
+    transactions_read(&c->transactions, c->source, &c->check->plan->homes, false);
     return OX_WAIT(s, comparison_ask_here);
 }
 
@@ -402,8 +404,8 @@ static ox_step comparison_ask_groups(struct ox_seq *s)
         return comparison_fail(c, s->err, c->call.why);
     comparison_take(c);
     c->request = (struct oxk_describe_configs_request){0};
-    if (c->check->homes)
-        OX_MAP_EACH_OF(&c->check->homes->groups, const struct relayed, node, group)
+    if (c->check->plan)
+        OX_MAP_EACH_OF(&c->check->plan->homes.groups, const struct relayed, node, group)
             if (group->promoting)
                 comparison_want(c, RESOURCE_GROUP, group->name);
     return comparison_describe(c, OX_SOURCE_ANY, comparison_read_ids);

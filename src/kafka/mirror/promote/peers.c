@@ -203,12 +203,12 @@ static ox_step serve_dispatch(struct ox_seq *s)
 {
     struct promotion_request *q = request_of(s);
     const struct mirror *mirror = request_mirror(q);
-    if (!mirror)
-        return OX_FINISH(s, OX_E_TIMEOUT);
-    if (json_object_get(q->args, "limits")) {
+    if (json_object_get(q->args, "limits")) { // an assessment may have no mirror
         json_array_append_new(q->result, limits_report(q->all, json_object_get(q->args, "limits")));
         return OX_FINISH(s, OX_OK);
     }
+    if (!mirror)
+        return OX_FINISH(s, OX_E_TIMEOUT);
     if (q->verb == VERB_CHECK_GROUPS && json_object_get(q->args, "wayBack"))
         return OX_GOTO(s, return_serve_partitions);
     switch (q->verb) {

@@ -3,8 +3,6 @@
 
 #include "kafka/topics/catalog.h"
 
-#define GROUPS_MAX 5000u // of one plan, which must keep room for a promotion
-
 struct home link_find_group(const struct ox_mirrors *m, const char *group)
 {
     OX_MAP_EACH_OF(&m->mirrors, struct mirror, node, mirror) {
@@ -54,7 +52,8 @@ static enum ox_err link_edit(struct registry_update *u, struct plan *plan)
     enum link_state state = link_check(plan, l);
     if (state != LINK_MISSING)
         return state == LINK_BLOCKED ? OX_E_BUSY : OX_OK;
-    if (l->group && relayed_count_active(&plan->homes.groups) >= GROUPS_MAX && !relayed_find(&plan->homes.groups, l->group))
+    if (l->group && relayed_count_active(&plan->homes.groups) >= LINK_GROUPS_MAX &&
+        !relayed_find(&plan->homes.groups, l->group))
         return OX_E_TOO_BIG;
     struct relayed *pattern = l->pattern ? relayed_find(&plan->homes.patterns, l->pattern) : NULL;
     struct relayed *user = l->group ? homes_add_group(&plan->homes, l->group) : pattern;

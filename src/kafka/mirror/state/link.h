@@ -6,6 +6,8 @@
 
 #include "kafka/mirror/state/registry.h"
 
+#define LINK_GROUPS_MAX 5000u // relayed in one plan, which must keep room for a promotion
+
 // Borrowed until the caller returns to the loop. Both members are NULL if no plan has an entry.
 struct home {
     struct mirror *mirror;

@@ -9,6 +9,7 @@
 // Format 4 is written only while ACLs are excluded, because release 0.3.0 would take that property for damage.
 // Format 5 is written only once a topic is or has been written back, because release 0.4.0 would forget that.
 // Format 6 is written only once a write-back joins producers, because release 0.5.0 would use other producer ids.
+// It is also written while a write-back lacks fillers, which that release would keep trying to send.
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
 

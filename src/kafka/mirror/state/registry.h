@@ -32,6 +32,12 @@ struct mirror {
 };
 #define MIRROR_OF(n) CONTAINER_OF(n, struct mirror, node)
 
+// Work with connections of its own, which are closed when the module stops.
+struct mirror_trial {
+    struct ox_link link;
+    struct ox_source *source; // may be NULL
+};
+
 struct ox_mirrors {
     struct ox_kafka *server; // background work holds it, which keeps the module from being freed
     struct ox_shard *shard;
@@ -57,8 +63,9 @@ struct ox_mirrors {
         int64_t source_end;       // copy/: the last answer, or -1 after a failure
     } schemas;
     struct ox_state_logs logs;
-    struct ox_list changes; // control/
-    struct ox_list audits;  // audit/
+    struct ox_list changes;     // control/
+    struct ox_list assessments; // assess/, by struct mirror_trial
+    struct ox_list audits;      // audit/
     struct ox_shard_listener owners;
     struct ox_timer pass; // see mirrors_wake_at
     uint64_t passed_ns;   // when the last pass began

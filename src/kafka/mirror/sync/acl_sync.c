@@ -3,6 +3,7 @@
 
 #include "base/log/printable.h"
 #include "kafka/acl/store.h"
+#include "kafka/mirror/sync/rights.h"
 #include "kafka/mirror/sync/sync.h"
 #include "kafka/security/doubt.h"
 #include "kafka/topics/catalog.h"
@@ -161,7 +162,7 @@ static void sync_note(const struct acl_sync *a, const struct oxk_access_record_a
     struct ox_str name = {0};
     ox_acl_format(acl, &text);
     ox_printable_add(&name, text.data, OX_MIN(text.len, NOTE_BYTES_MAX));
-    if (!notes_last(&a->sync->status->acls.notes, name.data))
+    if (!a->sync->dry_run && !notes_last(&a->sync->status->acls.notes, name.data))
         ox_kafka_acl_warn(a->server->shard->log, acl, doubt);
     notes_add(notes, name.data, doubt);
 }
@@ -196,6 +197,10 @@ static ox_step sync_store(struct ox_seq *s)
         return sync_report(a, ox_kafka_error_name(response->error_code), NULL);
     sync_select(a, response, OX_ACL_ALLOW);
     sync_select(a, response, OX_ACL_DENY);
+    if (a->sync->dry_run) {
+        rights_add(a->sync->rights, &a->wanted);
+        return OX_GOTO(s, sync_stored);
+    }
     a->edit = (struct ox_access_edit){.arena = &a->arena, .change = sync_replace};
     ox_seq_bind(s, &a->edit.op, "mirror.acls.store");
     ox_access_edit(a->server->access, &a->edit);
@@ -207,7 +212,7 @@ static ox_step sync_describe(struct ox_seq *s)
     static const struct oxk_describe_acls_request everything = {OX_ACL_ANY, .pattern_type_filter = OX_ACL_ANY,
                                                                 .operation = OX_ACL_ANY, .permission_type = OX_ACL_ANY};
     struct acl_sync *a = CONTAINER_OF(s, struct acl_sync, seq);
-    if (!ox_auth_authorizes(a->server->shard->auth))
+    if (!ox_auth_authorizes(a->server->shard->auth) && !a->sync->dry_run)
         return sync_report(a, NULL, "authorizationEnabled is false");
     if (!a->sync->filters->acls.count)
         return sync_report(a, NULL, OX_MIRROR_ACLS_INCLUDE " selects nothing");

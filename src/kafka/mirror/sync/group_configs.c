@@ -89,7 +89,7 @@ static ox_step copying_store(struct ox_seq *s)
     c->edit = (struct ox_group_configs_edit){.changes = json_object(), .mirror = c->read->sync->mirror};
     for (size_t i = 0; i < response->n_results; i++)
         copying_take(c, &response->results[i]);
-    if (json_object_size(c->edit.changes) == 0)
+    if (json_object_size(c->edit.changes) == 0 || c->read->sync->dry_run)
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &c->edit.op, "mirror.group_configs.store");
     ox_group_configs_edit(c->read->server, &c->edit);

@@ -105,8 +105,8 @@ static ox_step sync_stored(struct ox_seq *s)
     enum ox_err err = s->err ? s->err : ox_quotas_get(q->server, &record);
     for (size_t i = 0; !err && i < q->edit.wanted.n_quotas; i++) {
         const struct oxk_quota_record_quota *theirs = &q->edit.wanted.quotas[i], *ours = ox_quotas_find(record, theirs);
-        if (ours)
-            sync_compare(q, theirs, ours);
+        if (ours || q->sync->dry_run)
+            sync_compare(q, theirs, ours ? ours : theirs);
     }
     return sync_report(q, err ? ox_quotas_error_text(err) : NULL);
 }
@@ -127,6 +127,8 @@ static ox_step sync_store(struct ox_seq *s)
         sync_select(q, &response->entries[i]);
     ox_quotas_sort(&q->edit.wanted);
     sync_drop_duplicates(&q->edit.wanted);
+    if (q->sync->dry_run)
+        return OX_GOTO(s, sync_stored);
     q->edit.origin = q->origin;
     ox_seq_bind(s, &q->edit.op, "mirror.quotas.store");
     ox_quotas_edit(q->server, &q->edit);

@@ -8,6 +8,7 @@
 #define SOURCE_SILENT_TEXT "the source did not answer in time"
 
 struct group_snapshot;
+struct rights;
 
 struct ox_mirror_sync_topic {
     struct ox_map_node node;
@@ -33,7 +34,9 @@ struct ox_mirror_sync {
     struct ox_map topics; // those of them whose offsets and ACLs are copied, by name; not empty
     // The topics fail over when this run is finished. If the source is slow, its calls fail after a few seconds.
     bool final;
-    bool hurried;                    // the leaders wait for the end of this round, so it must not wait for them
+    bool hurried;          // the leaders wait for the end of this round, so it must not wait for them
+    bool dry_run;          // the reports tell what would be copied, and nothing is stored. Not for ox_kafka_sync_groups
+    struct rights *rights; // in a dry run: gets the ACLs that would be copied
     struct ox_mirror_status *status; // gets the report at the end of the run
     struct group_snapshot **deferred; // offsets that wait for the copies, or NULL. The caller keeps them for the next run
     bool unsettled;                   // result: the report has something that `ready` waits for

@@ -252,7 +252,7 @@ static void probe_done(struct ox_seq *s)
     char **hidden = p->sync->status->hidden;
     bool failed = p->found[OX_MIRROR_HIDDEN_ERROR];
     for (size_t i = 0; i < OX_MIRROR_HIDDEN_KINDS; i++) {
-        if (p->found[i] && !hidden[i] && i <= OX_MIRROR_HIDDEN_SELECTED)
+        if (p->found[i] && !hidden[i] && i <= OX_MIRROR_HIDDEN_SELECTED && !p->sync->dry_run)
             ox_warn(p->log, "mirror.source.hides", "mirror=%s reason=" OX_LOG_Q, p->sync->mirror, p->found[i]);
         if (p->found[i] || !failed)
             status_set_text(&hidden[i], p->found[i]);
