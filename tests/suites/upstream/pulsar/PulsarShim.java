@@ -1,0 +1,167 @@
+package shim;
+
+import java.lang.reflect.Field;
+import java.net.*;
+import java.util.*;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import org.apache.pulsar.broker.*;
+import org.apache.pulsar.broker.testcontext.PulsarTestContext;
+import org.apache.pulsar.client.admin.PulsarAdmin;
+import org.apache.pulsar.client.api.PulsarClient;
+
+/**
+ * Pulsar's test base class asks for a PulsarTestContext, and gets an oxbowd with the settings of its
+ * ServiceConfiguration.
+ */
+public class PulsarShim extends Oxbowd {
+    static final ServiceConfiguration DEFAULTS = new ServiceConfiguration();
+    static final Pattern OURS =
+            Pattern.compile("(broker|web)ServicePort.*|(configurationM|m)etadataStore.*|advertisedAddress"
+                    + "|bindAddress|brokerShutdownTimeoutMs|managedLedgerCacheSizeMB|loadBalancerOverride.*");
+    /** Oxbow's defaults of these differ on purpose, and the tests rely on Pulsar's. */
+    static final Set<String> ALWAYS =
+            Set.of("acknowledgmentAtBatchIndexLevelEnabled", "isDelayedDeliveryDeliverAtTimeStrict");
+    static final Set<String> KNOWN = Set.of(System.getProperty("settings").split(","));
+    /** The configuration of the broker that TransactionTestBase is about to start. */
+    public static ServiceConfiguration building;
+    final int webTls = port(), pulsarTls = port();
+    final List<AutoCloseable> clients = new ArrayList<>();
+    ServiceConfiguration conf;
+    Map<String, String> applied = Map.of();
+
+    PulsarShim() throws Exception { settings.put("kafkaServicePort", port()); }
+
+    /** After a restart, `previous` is the context whose data must be kept. */
+    public static PulsarTestContext context(ServiceConfiguration conf, PulsarTestContext previous) throws Exception {
+        boolean again = previous != null && StandIn.behind(previous) instanceof Context c && ALL.contains(c.shim);
+        PulsarShim shim = again ? ((Context) StandIn.behind(previous)).shim : new PulsarShim();
+        shim.conf = conf;
+        shim.restart();
+        return StandIn.of(
+                PulsarTestContext.class, new Context(shim, StandIn.of(PulsarService.class, shim.new Service())));
+    }
+
+    /**
+     * Tests change the running broker's configuration object. A live key is then set over REST, and another one by a
+     * restart.
+     */
+    public static void changed(ServiceConfiguration conf) throws Exception {
+        for (Oxbowd each : ALL)
+            if (each instanceof PulsarShim shim && shim.conf == conf && shim.process != null) shim.follow();
+    }
+
+    void follow() throws Exception {
+        for (var setting : wanted().entrySet()) {
+            if (!KNOWN.contains(setting.getKey()) || setting.getValue().equals(applied.get(setting.getKey()))) continue;
+            if (setting.getKey().matches("(?i).*(auth|tls|token).*"))
+                continue; // these come in groups, before a restart
+            if (rest("POST",
+                        "brokers/configuration/" + setting.getKey() + "/"
+                                + URLEncoder.encode(setting.getValue(), "UTF-8"))
+                    >= 300)
+                restart();
+            applied.put(setting.getKey(), setting.getValue());
+        }
+        wanted().keySet().stream().filter(key -> !KNOWN.contains(key)).forEach(Results::drop);
+    }
+
+    /** Also finds a change inside a collection of settings, for which no setter is called. */
+    void report() {
+        super.report();
+        wanted().forEach((key, value) -> {
+            if (!value.equals(applied.get(key))) Results.drop(key);
+        });
+    }
+
+    void restart() throws Exception {
+        stop();
+        applied = wanted();
+        applied.keySet().retainAll(KNOWN);
+        settings.putAll(applied);
+        if (conf.getTlsCertificateFilePath() != null || conf.isTlsEnabledWithKeyStore())
+            settings.putAll(Map.of("brokerServicePortTls", pulsarTls, "webServicePortTls", webTls));
+        start();
+    }
+
+    Map<String, String> wanted() {
+        Map<String, String> wanted = new TreeMap<>();
+        conf.getProperties().forEach((key, value) -> wanted.put("" + key, "" + value));
+        for (Field field : ServiceConfiguration.class.getDeclaredFields()) {
+            String key = field.getName();
+            if (key.equals("properties") || OURS.matcher(key).matches()) continue;
+            String value = text(field, conf);
+            if (ALWAYS.contains(key) || applied.containsKey(key) || !value.equals(text(field, DEFAULTS)))
+                wanted.put(key, value);
+        }
+        return wanted;
+    }
+
+    static String text(Field field, ServiceConfiguration of) {
+        try {
+            field.setAccessible(true);
+            return text(field.get(of));
+        } catch (IllegalAccessException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    static String text(Object value) {
+        if (value instanceof Optional<?> maybe) return text(maybe.orElse(null));
+        if (value instanceof Collection<?> all)
+            return all.stream().map(Object::toString).collect(Collectors.joining(","));
+        return Objects.toString(value, "");
+    }
+
+    int rest(String method, String path) throws Exception {
+        HttpURLConnection call =
+                (HttpURLConnection) new URL("http://127.0.0.1:" + web + "/admin/v2/" + path).openConnection();
+        call.setRequestMethod(method);
+        return call.getResponseCode();
+    }
+
+    public record Context(PulsarShim shim, PulsarService getPulsarService) {
+        public Object getConfig() { return shim.conf; }
+        public Object getMockZooKeeper() { return null; }
+        public Object getMockZooKeeperGlobal() { return null; }
+
+        public void close() throws Exception {
+            getPulsarService.close();
+            shim.remove();
+        }
+    }
+
+    public class Service {
+        boolean tls() { return settings.containsKey("webServicePortTls"); }
+
+        public Object getConfig() { return conf; }
+        public Object getConfiguration() { return conf; }
+        public String getBrokerServiceUrl() { return "pulsar://localhost:" + pulsar; }
+        public String getBrokerServiceUrlTls() { return tls() ? "pulsar+ssl://localhost:" + pulsarTls : null; }
+        public String getWebServiceAddress() { return "http://localhost:" + web; }
+        public String getWebServiceAddressTls() { return tls() ? "https://localhost:" + webTls : null; }
+        public String getSafeWebServiceAddress() { return getWebServiceAddress(); }
+        public String getAdvertisedAddress() { return "localhost"; }
+        public String getBrokerId() { return "localhost:" + web; }
+        public Object getBrokerListenPort() { return Optional.of(pulsar); }
+        public Object getBrokerListenPortTls() { return Optional.of(pulsarTls); }
+        public Object getListenPortHTTP() { return Optional.of(web); }
+        public Object getListenPortHTTPS() { return Optional.of(webTls); }
+        public Object getClient() throws Exception {
+            return kept(PulsarClient.builder().serviceUrl(getBrokerServiceUrl()).build());
+        }
+        public Object getAdminClient() throws Exception {
+            return kept(PulsarAdmin.builder().serviceHttpUrl(getWebServiceAddress()).build());
+        }
+
+        Object kept(AutoCloseable client) {
+            clients.add(client);
+            return client;
+        }
+
+        public void close() throws Exception {
+            while (!clients.isEmpty()) clients.remove(0).close();
+            stop();
+        }
+    }
+}
