@@ -32,19 +32,21 @@ class KafkaLoad:
     """An idempotent producer for each codec and a consumer, which run until the context is left.
 
     The consumer and a second reading must then each have every acknowledged record once, in order and at its offset.
+    The load creates its topic, unless that `exists` and is empty.
     """
 
     PARTITIONS = 3
 
-    def __init__(self, bootstrap: str, topic: str, pause: float = 0.005, **options: Any) -> None:
-        self.bootstrap, self.topic, self.pause, self.options = bootstrap, topic, pause, options
+    def __init__(self, bootstrap: str, topic: str, pause: float = 0.005, exists: bool = False, **options: Any) -> None:
+        self.bootstrap, self.topic, self.pause, self.exists, self.options = bootstrap, topic, pause, exists, options
         self.acked: list[Message] = []
         self.consumed: list[Message] = []
         self.round = 0  # the number in the records that are being sent
         self.stop_writing, self.stop_reading = threading.Event(), threading.Event()
 
     def __enter__(self) -> Self:
-        create(self.bootstrap, self.topic, self.PARTITIONS, **self.options)
+        if not self.exists:
+            create(self.bootstrap, self.topic, self.PARTITIONS, **self.options)
         self.pool = ThreadPoolExecutor()
         self.writer, self.reader = self.pool.submit(self.produce), self.pool.submit(self.consume)
         return self
@@ -66,14 +68,14 @@ class KafkaLoad:
             while not self.stop_reading.is_set():
                 self.consumed += [m for m in consumer.consume(1000, 0.05) if not m.error()]
 
-    def advance(self) -> None:
+    def advance(self, seconds: float = DEADLINE) -> None:
         """Waits until the consumer has records that were sent after this call, of every producer and partition."""
         seen, sent = len(self.consumed), self.round
 
         def streams() -> set[tuple[bytes, int]]:
             return {(m.key(), m.partition()) for m in self.consumed[seen:] if int(m.value()) > sent}
 
-        wait_for(lambda: len(streams()) == len(CODECS) * self.PARTITIONS, "progress", DEADLINE, 0.05)
+        wait_for(lambda: len(streams()) == len(CODECS) * self.PARTITIONS, "progress", seconds, 0.05)
 
     def __exit__(self, failure: object, *_: object) -> None:
         with self.pool, contextlib.ExitStack() as stack:

@@ -42,7 +42,7 @@ SUITES_BY_FOLDER = {
     "src/io": f"{BROKER} interop.crashpoints.*",
     "src/io/tls": "*.tls*",
     "src/kafka": f"{KAFKA} kafka.* sim.cutover.* sim.shares.*",
-    "src/kafka/mirror": MIRROR,
+    "src/kafka/mirror": f"{MIRROR} demo.back fault_run.postgresql",
     "src/kafka/registry": REGISTRY,
     "src/ledger": f"{BROKER} sim.bookies.* sim.disasters.*",
     "src/ledger/bookkeeper": "sim.bookies.* cluster.book* cluster.faults.* fault_run.zookeeper",

@@ -17,6 +17,7 @@ from run import Run, conduct, missing_program  # first: it extends the module pa
 
 # isort: split
 import conda
+import round_trip
 import schedule
 from clients import StreamsClient, compile_java
 from exemptions import FAULT
@@ -36,20 +37,24 @@ PROMOTIONS, RESCUES = "promotions with rows in use", "rescues of rows"
 
 
 class FaultRun(Run):
-    def __init__(self, folder, network, layout, seed, seconds):
+    new_moves = round_trip.MovesWithCutover
+
+    def __init__(self, folder, network, layout, seed, seconds, only):
         super().__init__(BEDS[layout](folder, network.add), seed)
         self.layout = schedule.LAYOUTS[layout]
         self.kinds = *schedule.KINDS, *dict.fromkeys(self.layout.failovers)
         self.network, self.seed, self.seconds = network, seed, seconds
+        self.only = only  # the numbers of the episodes of a partial run
         self.struck = collections.Counter()  # by (kind, move) and (kind, role)
         self.replaced = None  # the lasting fault of a primary whose standby has been promoted
 
     def play(self):
         end = time.monotonic() + self.seconds
         for episode in schedule.episodes(self.seed, self.layout):
-            if episode.number > self.layout.round and time.monotonic() >= end:
+            if episode.number > max(self.only, default=self.layout.round) and (self.only or time.monotonic() >= end):
                 break
-            self.play_episode(episode)
+            if not self.only or episode.number in self.only:
+                self.play_episode(episode)
 
     def take_steps(self, episode, begun, injected):
         """A step that has a fault does not end before the fault has begun.
@@ -76,6 +81,8 @@ class FaultRun(Run):
         self.say(f"episode {episode}")
         if episode.move == "mirror":
             self.attend(self.moves.prepare_mirror)
+        elif episode.move == "cutover":
+            self.attend(self.moves.prepare_cutover)
         targets = self.attend(find_targets, self.bed)
         begun, injected, active = {}, {fault: threading.Event() for fault in episode.faults}, {}
         steps = self.worker.submit(self.take_steps, episode, begun, injected)
@@ -94,6 +101,8 @@ class FaultRun(Run):
             time.sleep(0.02)
         steps.result()
         self.attend(self.recover)
+        if episode.move == "cutover":
+            self.attend(self.moves.check_cutover)
         if self.replaced:
             self.replaced.close()
             self.replaced = None
@@ -121,6 +130,10 @@ class FaultRun(Run):
         print(f"\n{'faults':12}{''.join(f'{column:>11}' for column in columns)}")
         for kind in self.kinds:
             print(f"{kind:12}{''.join(f'{self.struck[kind, column]:11}' for column in columns)}")
+        evidence = *evidence, *round_trip.EVIDENCE
+        if self.only:
+            self.show(evidence)
+            return
         pairs = itertools.product(schedule.KINDS, schedule.MOVES)
         self.problems += [f"no {kind} during a move of {move}" for kind, move in pairs if not self.struck[kind, move]]
         pairs = itertools.product(schedule.KINDS, self.layout.thorough)
@@ -149,8 +162,9 @@ class PostgresFaultRun(FaultRun):
         self.recover()
 
     def play(self):
-        self.kill_only_owner()
-        LongOutages(self).play()
+        if not self.only:
+            self.kill_only_owner()
+            LongOutages(self).play()
         super().play()
 
     def kill_only_owner(self):
@@ -192,6 +206,7 @@ def main():
     parser.add_argument("--seed", type=int, default=int(time.time()), help="selects the schedule (default: the time)")
     parser.add_argument("--minutes", type=float, default=30, help="how long new episodes begin (default: 30)")
     parser.add_argument("--schedule", type=int, metavar="COUNT", help="only print the first COUNT episodes")
+    parser.add_argument("--episodes", type=int, nargs="+", default=[], metavar="N", help="play only these episodes")
     options = parser.parse_args()
     layout, seed, seconds = options.layout, options.seed, options.minutes * 60
 
@@ -202,7 +217,7 @@ def main():
         with Network() as network:
             network.open()
             run = PostgresFaultRun if layout == "postgresql" else FaultRun
-            return run(folder, network, layout, seed, seconds).execute()
+            return run(folder, network, layout, seed, seconds, options.episodes).execute()
 
     if options.schedule:
         print(*itertools.islice(schedule.episodes(seed, schedule.LAYOUTS[layout]), options.schedule), sep="\n")

@@ -27,10 +27,12 @@ POLICY = "persistent/public/default/pulsar-java/maxConsumers"
 class Run:
     """A subclass has a method `play`, which acts on the servers while the clients run."""
 
+    new_moves = Moves
+
     def __init__(self, bed, seed):
         self.bed, self.say = bed, bed.say
         self.clients, self.problems = [], []
-        self.moves = Moves(bed, seed, self.clients)
+        self.moves = self.new_moves(bed, seed, self.clients)
         self.worker = ThreadPoolExecutor(1)  # waits for the servers, so that the main thread can start and kill them
 
     def attend(self, job, *arguments):
@@ -115,9 +117,12 @@ class Run:
 
     def summarize(self, evidence=Moves.EVIDENCE):
         """Prints what the operator has done, of which nothing may be missing, and the use of each exemption."""
+        self.show(evidence)
+        self.problems += [f"no {name}" for name in evidence if not self.moves.done[name]]
+
+    def show(self, evidence):
         print("\n" + "\n".join(f"{name:32}{self.moves.done[name]:6}" for name in evidence))
         print("\nexemptions used", *(f"{name:32}{n:6}" for name, n in self.bed.exemptions.used.items()), sep="\n")
-        self.problems += [f"no {name}" for name in evidence if not self.moves.done[name]]
 
     def execute(self):
         """Returns the problems. No process is left."""

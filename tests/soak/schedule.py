@@ -5,7 +5,8 @@ import random
 from dataclasses import dataclass
 
 KINDS = ("kill", "freeze", "partition")
-MOVES = ("storage", "ownership", "mirror")
+BASIC_MOVES = ("storage", "ownership", "mirror")
+MOVES = (*BASIC_MOVES, "cutover")
 ROUND = len(KINDS) * len(MOVES)  # so many episodes pair every kind with every move, and strike every role
 STEPS = {
     "storage": (
@@ -14,7 +15,9 @@ STEPS = {
     ),
     "ownership": (("transfer", "transfer", "drain", "transfer"),),
     "mirror": (("mirror", "catch-up", "failover", "resume"),),
+    "cutover": (("forward", "drain", "promote", "transfer", "demote", "go-back"),),
 }
+CUTOVER_STRIKES = ("drain", "promote", "demote")  # a round strikes each of these steps; topics forward during the drain
 TARGETS = {
     "broker": ("broker-1", "broker-2", "broker-3", "broker-leader"),
     "zookeeper": ("zookeeper-1", "zookeeper-2", "zookeeper-3", "zookeeper-leader", "zookeeper-leader"),
@@ -38,7 +41,7 @@ class Layout:
     sides: dict[str, tuple[str, ...]]  # the hosts from which a partition can separate a server of each role
     others: tuple[str, ...]  # the roles that five of a round's episodes strike first
     thorough: tuple[str, ...]  # the roles that meet every kind of fault in a round
-    failovers: tuple[str, ...] = ()  # the kinds of a round's further episodes, one for each move
+    failovers: tuple[str, ...] = ()  # the kinds of a round's further episodes, one for each basic move
 
     @property
     def round(self) -> int:
@@ -112,15 +115,16 @@ def draw_fault(rng, layout, role, kind, step):
 
 
 def draw_round(rng, layout):
-    """(move, kind, role) of a round. Each move loses a broker in another way, and one mirror its source."""
+    """(move, kind, role) of a round. Each move loses a broker, and a mirror and a cutover lose their source."""
     drawn = []
     others = rng.sample(layout.others, 5)
-    for move, first in zip(MOVES, rng.sample(KINDS, 3), strict=True):
+    for move, first in zip(BASIC_MOVES, rng.sample(KINDS, 3), strict=True):
         kinds = [first, *rng.sample([kind for kind in KINDS if kind != first], 2)]
         roles = ["broker", others.pop(), "source" if move == "mirror" else others.pop()]
         drawn += zip([move] * 3, kinds, roles, strict=True)
+    drawn += zip(["cutover"] * 3, rng.sample(KINDS, 3), ["broker", "source", rng.choice(layout.others)], strict=True)
     if layout.failovers:
-        drawn += zip(MOVES, rng.sample(layout.failovers, 3), ["failover"] * 3, strict=True)
+        drawn += zip(BASIC_MOVES, rng.sample(layout.failovers, 3), ["failover"] * 3, strict=True)
     return rng.sample(drawn, layout.round)
 
 
@@ -145,10 +149,12 @@ def episodes(seed, layout):
         drawn = draw_round(rng, layout)
         covered = {(role, kind) for _, kind, role in drawn}
         owed = [pair for pair in itertools.product(layout.thorough, KINDS) if pair not in covered]
+        strikes = rng.sample(CUTOVER_STRIKES, 3)
         for move, kind, role in drawn:
             steps = next(variants[move])
             # The first fault comes before the last step, so it cannot miss the move.
-            faults = [draw_fault(rng, layout, role, kind, rng.randrange(len(steps) - 1))]
+            step = steps.index(strikes.pop()) if move == "cutover" else rng.randrange(len(steps) - 1)
+            faults = [draw_fault(rng, layout, role, kind, step)]
             if second := draw_second(rng, layout, faults[0], owed):
                 faults.append(draw_fault(rng, layout, *second, rng.randrange(len(steps))))
             yield Episode(next(numbers), move, steps, tuple(faults))
