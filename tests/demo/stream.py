@@ -43,9 +43,14 @@ def repeating(step: Callable[[], None]) -> Iterator[None]:
 
 
 class Stream:
-    """The topic has one partition. Times are seconds since the stream was created."""
+    """The topic has one partition. Times are seconds since the stream was created.
 
-    def __init__(self, topic: str, rate: int = RATE) -> None:
+    Kafka's `producers` take turns, so only the records of each one have an order.
+    """
+
+    def __init__(self, topic: str, rate: int = RATE, producers: int = 1) -> None:
+        self.producers = producers
+        self.offsets: list[tuple[int, int]] = []  # with the number that a Kafka consumer found there
         self.topic, self.rate, self.origin, self.sent = topic, rate, time.monotonic(), 0
         self.arrivals: list[tuple[int, float]] = []
         self.assignments = 0  # that its Kafka consumers have received
@@ -75,17 +80,20 @@ class Stream:
 
     @contextlib.contextmanager
     def kafka_clients(self, bootstrap: str, **options: object) -> Iterator[None]:
-        """An idempotent producer and a consumer group, which commits its offset when it stops."""
+        """Idempotent producers and a consumer group, which commits its offset when it stops."""
         config = client_config(bootstrap, retry_backoff_ms=10, **options) | {"log_level": 0}
-        producer = Producer(config | {"enable.idempotence": True})
-        producer.list_topics(self.topic, DEADLINE)
+        producers = [Producer(config | {"enable.idempotence": True}) for _ in range(self.producers)]
+        for producer in producers:
+            producer.list_topics(self.topic, DEADLINE)
         group = {"group.id": self.topic, "auto.offset.reset": "earliest", "fetch.error.backoff.ms": 10}
 
         def receive() -> None:
             if (message := consumer.poll(0.02)) and not message.error():
+                self.offsets.append((message.offset(), int(message.value())))
                 self.arrived(message.value())
 
         def send() -> None:
+            producer = producers[self.sent % self.producers]
             producer.produce(self.topic, self.next_record())
             producer.poll(0)  # a record takes room in the producer's queue until its receipt has been polled
 
@@ -97,8 +105,10 @@ class Stream:
             with repeating(receive):
                 with repeating(send):
                     yield
-                producer.flush(DEADLINE)
-                self.wait_for_record(self.sent - 1)
+                for producer in producers:
+                    producer.flush(DEADLINE)
+                last = set(range(self.sent)[-self.producers :])
+                wait_for(lambda: last <= self.first_arrivals().keys(), "each producer's last record", DEADLINE, 0.05)
 
     @contextlib.contextmanager
     def pulsar_clients(self, url: str, reader: bool = False) -> Iterator[None]:
@@ -131,7 +141,8 @@ class Stream:
         return first
 
     def faults(self) -> dict[str, int]:
-        return count_losses(range(self.sent), [number for number, _ in self.arrivals])._asdict()
+        found = sorted(((n % self.producers, n) for n, _ in self.arrivals), key=lambda pair: pair[0])
+        return count_losses(((n % self.producers, n) for n in range(self.sent)), found)._asdict()
 
     def pause_ms(self, start: float, end: float) -> float:
         """The longest time without a new record that overlaps this period."""

@@ -1,4 +1,4 @@
-"""Takes one running stream from Kafka to Oxbow and back, with the same offsets."""
+"""Takes the running stream of twelve producers from a distant Kafka to Oxbow and back, with the same offsets."""
 
 import contextlib
 import sys
@@ -7,6 +7,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")]
+from link import KafkaLink  # noqa: E402
 from mirroring import Log  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
@@ -16,10 +17,12 @@ from stream import RATE, Stream, record  # noqa: E402
 
 TOPIC = "orders"
 HISTORY = 5000  # records that Kafka holds at the start
+PRODUCERS = 12  # which take turns in the topic's one partition
+ROUND_TRIP_MS = 30  # between Oxbow and Kafka
 
 
 def there_and_back(oxbow: Broker, stream: Stream, rest: float) -> None:
-    print(f"\n== A producer and a consumer group start with Oxbow's address, at {RATE} records a second")
+    print(f"\n== {PRODUCERS} producers and a consumer group start with Oxbow's address, at {RATE} records a second")
     with stream.kafka_clients(oxbow.bootstrap):
         stream.flow(rest)
         print("\n== Oxbow takes over, and keeps Kafka current")
@@ -34,10 +37,13 @@ def there_and_back(oxbow: Broker, stream: Stream, rest: float) -> None:
 def run(peers: Peers, running: contextlib.ExitStack, rest: float) -> bool:
     oxbow = running.enter_context(Broker(peers.directory / "oxbow")).start()
     print(f"Watch the moves at {oxbow.web_url}/console/\n\n== Starting Kafka, with {HISTORY:,} records")
-    kafka, stream = Log(peers.kafka(), TOPIC).create(), Stream(TOPIC)
+    kafka, stream = Log(node := peers.kafka(), TOPIC).create(), Stream(TOPIC, producers=PRODUCERS)
+    link = running.enter_context(KafkaLink(node.port, {}))
+    link.delay = ROUND_TRIP_MS / 1000
+    print(f"Oxbow reaches it at {link.bootstrap}, where each round trip takes {ROUND_TRIP_MS} ms.")
     hour_ago = int(time.time() - 3600) * 1000  # a recent direct write would delay the promotion
     write(kafka.bootstrap, TOPIC, ({"value": record(n), "timestamp": hour_ago} for n in range(HISTORY)))
-    show_ctl(oxbow, f"mirrors create kafka --bootstrap-servers {kafka.bootstrap}")
+    show_ctl(oxbow, f"mirrors create kafka --bootstrap-servers {link.bootstrap}")
     show_ctl(oxbow, "mirrors add kafka --all-topics --wait")
     show_ctl(oxbow, f"mirrors forward kafka --topics {TOPIC} --wait")
     stream.resume_at(HISTORY)
@@ -47,7 +53,7 @@ def run(peers: Peers, running: contextlib.ExitStack, rest: float) -> bool:
     with stream.kafka_clients(kafka.bootstrap):
         stream.flow(rest)
     stored = [(message.offset(), int(message.value())) for message in read(kafka.bootstrap, TOPIC)]
-    intact, faults = stored == list(enumerate(range(stream.sent))), stream.faults()
+    intact, faults = stored == stream.offsets, stream.faults()
     print(f"\n{stream.sent} records sent: " + ", ".join(f"{n} {fault}" for fault, n in faults.items()))
     print("Read again from Kafka: " + ("every record is at its offset." if intact else "THE LOG DIFFERS."))
     return intact and not any(faults.values())
