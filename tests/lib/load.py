@@ -5,7 +5,7 @@ import itertools
 import threading
 import time
 from collections.abc import Iterable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, NamedTuple, Self
 
 import pulsar
@@ -73,6 +73,8 @@ class KafkaLoad:
         seen, sent = len(self.consumed), self.round
 
         def streams() -> set[tuple[bytes, int]]:
+            for ended in filter(Future.done, (self.writer, self.reader)):
+                ended.result()  # raises its error
             return {(m.key(), m.partition()) for m in self.consumed[seen:] if int(m.value()) > sent}
 
         wait_for(lambda: len(streams()) == len(CODECS) * self.PARTITIONS, "progress", seconds, 0.05)

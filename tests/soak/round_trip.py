@@ -34,7 +34,7 @@ class MovesWithCutover(Moves):
         bed, language = self.bed, next(self.cutover_languages)
         self.application = KafkaClient(bed, language, f"cutover-{len(self.clients)}-{language}")
         self.clients.append(self.application)
-        self.load = KafkaLoad(bed.bootstrap, f"{self.application.topic}-shared", 0.05, exists=True, log_level=0)
+        self.load = KafkaLoad(bed.bootstrap, f"{self.application.topic}-shared", 0.05, exists=True)
         self.topics = [*self.application.topics, self.load.topic]
         create_topics(bed, bed.source.bootstrap, self.application)
         create(bed.source.bootstrap, self.load.topic, PARTITIONS)

@@ -110,7 +110,9 @@ def test_the_first_round_of_any_seed_has_every_fault_move_and_role(layout):
         first, again = (list(itertools.islice(schedule.episodes(seed, layout), layout.round)) for _ in range(2))
         assert first == again
         assert {(e.faults[0].kind, e.move) for e in first} >= set(itertools.product(schedule.KINDS, schedule.MOVES))
-        assert sorted(e.faults[0].kind for e in first) == sorted(schedule.KINDS * len(schedule.MOVES) + layout.failovers)
+        assert sorted(e.faults[0].kind for e in first) == sorted(
+            schedule.KINDS * len(schedule.MOVES) + layout.failovers
+        )
         assert {e.faults[0].role for e in first} == set(layout.roles)
         struck = {(fault.kind, fault.role) for e in first for fault in e.faults}
         assert struck >= set(itertools.product(schedule.KINDS, layout.thorough))
