@@ -39,11 +39,12 @@ PROMOTIONS, RESCUES = "promotions with rows in use", "rescues of rows"
 class FaultRun(Run):
     new_moves = round_trip.MovesWithCutover
 
-    def __init__(self, folder, network, layout, seed, seconds, only):
+    def __init__(self, folder, network, layout, seed, seconds, only, light):
         super().__init__(BEDS[layout](folder, network.add), seed)
         self.layout = schedule.LAYOUTS[layout]
         self.kinds = *schedule.KINDS, *dict.fromkeys(self.layout.failovers)
         self.network, self.seed, self.seconds = network, seed, seconds
+        self.has_steady_load = not light
         self.only = only  # the numbers of the episodes of a partial run
         self.struck = collections.Counter()  # by (kind, move) and (kind, role)
         self.replaced = None  # the lasting fault of a primary whose standby has been promoted
@@ -155,6 +156,9 @@ class PostgresFaultRun(FaultRun):
     def start_clients(self):
         self.rows.start()
         super().start_clients()
+
+    def start_steady_load(self):
+        super().start_steady_load()
         streams = StreamsClient(self.bed, next(client for client in self.clients if client.topic == "kafka-java"))
         create_topics(self.bed, self.bed.bootstrap, streams)
         self.clients.append(streams.start())
@@ -207,17 +211,20 @@ def main():
     parser.add_argument("--minutes", type=float, default=30, help="how long new episodes begin (default: 30)")
     parser.add_argument("--schedule", type=int, metavar="COUNT", help="only print the first COUNT episodes")
     parser.add_argument("--episodes", type=int, nargs="+", default=[], metavar="N", help="play only these episodes")
+    parser.add_argument("--light", action="store_true", help="with --episodes: run only their own clients")
     options = parser.parse_args()
+    if options.light and not options.episodes:
+        parser.error("--light needs --episodes")
     layout, seed, seconds = options.layout, options.seed, options.minutes * 60
 
     def job(folder):
-        compile_java(folder, with_streams=layout == "postgresql")
+        compile_java(folder, with_streams=layout == "postgresql" and not options.light)
         if layout == "postgresql":
             conda.program(conda.MINIO, "minio")  # the private network allows no download
         with Network() as network:
             network.open()
             run = PostgresFaultRun if layout == "postgresql" else FaultRun
-            return run(folder, network, layout, seed, seconds, options.episodes).execute()
+            return run(folder, network, layout, seed, seconds, options.episodes, options.light).execute()
 
     if options.schedule:
         print(*itertools.islice(schedule.episodes(seed, schedule.LAYOUTS[layout]), options.schedule), sep="\n")

@@ -34,7 +34,7 @@ class MovesWithCutover(Moves):
         bed, language = self.bed, next(self.cutover_languages)
         self.application = KafkaClient(bed, language, f"cutover-{len(self.clients)}-{language}")
         self.clients.append(self.application)
-        self.load = KafkaLoad(bed.bootstrap, f"{self.application.topic}-shared", 0.05, exists=True)
+        self.load = KafkaLoad(bed.bootstrap, f"{self.application.topic}-shared", 0.1, exists=True)
         self.topics = [*self.application.topics, self.load.topic]
         create_topics(bed, bed.source.bootstrap, self.application)
         create(bed.source.bootstrap, self.load.topic, PARTITIONS)
@@ -77,7 +77,8 @@ class MovesWithCutover(Moves):
 
     def promote(self):
         """The application has just left the source, so the usual quiet time would let the fault pass."""
-        self.reach({"promoted": True, "promoting": False}, "promote", "--write-back", "--quiet-time", "0s")
+        options = "--write-back", "--quiet-time", "0s", "--timeout", "15s"
+        self.reach({"promoted": True, "promoting": False}, "promote", *options)
         self.advance()
         self.done[PROMOTIONS] += 1
 

@@ -28,10 +28,11 @@ class Run:
     """A subclass has a method `play`, which acts on the servers while the clients run."""
 
     new_moves = Moves
+    has_steady_load = True
 
     def __init__(self, bed, seed):
         self.bed, self.say = bed, bed.say
-        self.clients, self.problems = [], []
+        self.clients, self.steady, self.problems = [], [], []
         self.moves = self.new_moves(bed, seed, self.clients)
         self.worker = ThreadPoolExecutor(1)  # waits for the servers, so that the main thread can start and kill them
 
@@ -64,6 +65,11 @@ class Run:
     def start_clients(self):
         bed = self.bed
         bed.insist(bed.ctl, "mirrors", "create", MIRROR, "--bootstrap-servers", bed.source.bootstrap)
+        if self.has_steady_load:
+            self.start_steady_load()
+
+    def start_steady_load(self):
+        bed = self.bed
         self.start_pulsar_clients()
         for language in ("java", "librdkafka"):
             self.clients.append(client := KafkaClient(bed, language, f"kafka-{language}"))
@@ -104,7 +110,7 @@ class Run:
         self.attend(load_everything, bed.brokers[0])
 
     def count_records(self):
-        assert self.bed.insist(self.bed.get, POLICY) == 77, "the topic policy has changed"
+        assert not self.has_steady_load or self.bed.insist(self.bed.get, POLICY) == 77, "the topic policy has changed"
         print(f"\n{'topic':24}{'stream':22}acknowledged  lost  duplicated  reordered  forbidden")
         for client in self.clients:
             if failed := client.events("failed"):
