@@ -14,7 +14,9 @@
 struct scene {
     struct kafka_world w; // its client 0 is the quiet one
     struct ox_access access;
-    size_t scale; // 1 or 10
+    size_t scale;             // 1 or 10
+    struct ox_loop_body slow; // see test_the_time_of_heavy_requests_does_not_count_for_light_ones
+    uint64_t busy_ns;         // in this loop iteration
     size_t count;
     struct ox_kafka_client *crowd[CROWD_MAX];
     struct ox_kafka_call calls[CROWD_MAX];
@@ -118,6 +120,7 @@ static size_t crowd_burst(struct scene *t, enum ox_kafka_api_key key, int16_t ve
     ox_kafka_wake(&t->w.kafka);
     for (size_t left = t->count, turns = 0; left > 0; turns++) {
         assert_true(ox_sim_step(t->w.rig.sim));
+        t->busy_ns = 0;
         size_t answered = left - count_unanswered(t, false);
         most = OX_MAX(most, answered);
         left -= answered;
@@ -146,6 +149,32 @@ static void test_requests_for_all_metadata_take_turns(void **state)
     assert_int_equal(ox_kafka_decisions_missed(&t->w.kafka) - missed, 21);
     for (size_t i = 0; i < t->count; i++)
         assert_int_equal(((const struct oxk_metadata_response *)t->calls[i].response)->n_topics, 21);
+}
+
+static uint64_t slow_now(struct ox_loop *loop)
+{
+    const struct scene *t = CONTAINER_OF(loop->body, struct scene, slow);
+    return ox_sim_now(t->w.rig.sim) + t->busy_ns;
+}
+
+static int32_t slow_respond(struct ox_kafka_request *r, uint64_t time_ns)
+{
+    (void)time_ns;
+    CONTAINER_OF(r->server, struct scene, w.kafka)->busy_ns += 3 * OX_MS;
+    return 0;
+}
+
+static void test_the_time_of_heavy_requests_does_not_count_for_light_ones(void **state)
+{
+    struct scene *t = *state;
+    const struct ox_loop_body *body = t->w.rig.loop->body;
+    crowd_connect(t, 9 * t->scale);
+    t->slow = *body;
+    t->slow.now_ns = slow_now;
+    t->w.rig.loop->body = &t->slow;
+    t->w.kafka.charge = slow_respond;
+    assert_int_equal(crowd_burst(t, OX_KAFKA_API_METADATA, 12, &(struct oxk_metadata_request){0}), 1);
+    t->w.rig.loop->body = body;
 }
 
 static void test_logins_take_turns(void **state)
@@ -317,6 +346,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_requests_for_all_metadata_take_turns),
+        TEST(test_the_time_of_heavy_requests_does_not_count_for_light_ones),
         TEST(test_logins_take_turns),
         TEST(test_members_share_their_matches_and_their_assignments),
         TEST(test_a_fetch_without_a_session_checks_only_what_has_changed),

@@ -54,6 +54,11 @@ void kafka_pacing_start(struct kafka_session *s, struct ox_gate *gate, struct ox
     uint64_t began_ns = ox_now_ns(s->server->shard->loop);
     uint64_t work = REQUEST_WORK + give_bytes.len / REQUEST_BYTES_PER_WORK;
     kafka_request_start(s, gate, give_bytes);
+    const struct ox_kafka_request *r = CONTAINER_OR_NULL(ox_list_last(&s->requests), struct ox_kafka_request, link);
+    if (r && r->gate != gate) { // its handler has found it heavy, and its time must not hold up the light ones
+        ox_gate_spend(gate, work);
+        gate = r->gate;
+    }
     ox_gate_spend_since(gate, work, began_ns);
 }
 
@@ -66,7 +71,9 @@ void ox_kafka_spend(struct ox_kafka_request *r, uint64_t work)
 static void pace_admitted(struct ox_ticket *ticket)
 {
     struct ox_kafka_pace *pace = CONTAINER_OF(ticket, struct ox_kafka_pace, ticket);
+    uint64_t began_ns = ox_now_ns(pace->request->loop);
     ox_kafka_run_as_client(pace->request, pace->proceed);
+    ox_gate_spend_since(pace->request->gate, 0, began_ns);
 }
 
 void ox_kafka_pace(struct ox_kafka_request *r, struct ox_kafka_pace *pace, void (*proceed)(struct ox_kafka_request *r))
