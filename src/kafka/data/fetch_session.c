@@ -221,11 +221,16 @@ static void session_drop_unlisted(struct fetch_session *s)
 
 static void session_update(struct fetch_session *s, const struct oxk_fetch_request *request)
 {
+    struct fetch_part *expected = NULL; // a client without a session mostly repeats its order, which spares the search
     for (size_t i = 0; i < request->n_topics; i++) {
         const struct oxk_fetch_request_topic *in = &request->topics[i];
         struct fetch_topic *topic = topic_get(s, in->topic, in->topic_id);
         for (size_t j = 0; j < in->n_partitions; j++) {
-            struct fetch_part *part = part_get(s, topic, in->partitions[j].partition);
+            int32_t index = in->partitions[j].partition;
+            bool is_expected = expected && expected->topic == topic && expected->wanted.partition == index;
+            struct fetch_part *part = is_expected ? expected : part_get(s, topic, index);
+            if (ox_link_linked(&part->listed))
+                expected = CONTAINER_OR_NULL(ox_list_next(&s->listed, &part->listed), struct fetch_part, listed);
             if (s->lists_all)
                 part_list(part, &in->partitions[j]);
             else

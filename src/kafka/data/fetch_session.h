@@ -20,14 +20,15 @@ struct fetch_topic {
 struct fetch_part {
     struct fetch_session *session;
     struct fetch_topic *topic;
-    struct ox_map_node by_index;
     struct ox_link active, listed;
     int32_t listed_epoch; // of the last request that listed it
-    struct ox_kafka_target target;
-    struct ox_partition_watch watch;
     struct oxk_fetch_request_partition wanted;
     int64_t told_start, told_stable, told_end; // in the last response that listed it
     uint64_t retry_ns;                         // after a storage error, it is not read again until then
+    // A request reads only the members above of a resting part, so they share few cache lines.
+    struct ox_map_node by_index;
+    struct ox_kafka_target target;
+    struct ox_partition_watch watch;
     // For the running request.
     struct oxk_fetch_response_diverging_epoch diverging; // end_offset -1: it does not diverge
     struct ox_partition_read read;

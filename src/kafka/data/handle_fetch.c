@@ -494,11 +494,12 @@ static void fetch_respond(struct fetch *f)
     const struct fetch_topic *topic = NULL;
     response->session_id = f->session->id;
     f->r->server->shard->out_bytes_by_zone[fetch_client_zone(f)].value += (int64_t)f->bytes;
+    bool may_be_stale = ox_owners_may_be_stale(&f->r->server->shard->owners);
     bool lists_all = f->session->lists_all;
     struct ox_list *parts = lists_all ? &f->session->listed : &f->session->active;
     OX_LIST_EACH(parts, link) {
         struct fetch_part *part = lists_all ? CONTAINER_OF(link, struct fetch_part, listed) : FETCH_PART_OF(link);
-        if (part_may_be_stale(part) && !part->target.error && part->wanted.fetch_offset >= part_limit(f, part)) {
+        if (may_be_stale && !part->target.error && part->wanted.fetch_offset >= part_limit(f, part)) {
             part->target.error = OX_KAFKA_NOT_LEADER_OR_FOLLOWER; // an empty answer would mean "end of partition"
             fetch_part_activate(part);
         }

@@ -52,6 +52,8 @@ static bool field_is_default(const struct ox_kafka_type *type, const struct ox_k
 
 static bool struct_is_default(const struct ox_kafka_type *type, const uint8_t *from)
 {
+    if (memcmp(from, type->defaults, type->size) == 0) // as three tagged structs of each fetched partition usually are
+        return true;
     for (size_t i = 0; i < type->n_fields; i++)
         if (!field_is_default(type, &type->fields[i], from))
             return false;
