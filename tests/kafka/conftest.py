@@ -4,11 +4,12 @@ import itertools
 
 import kafka_server
 import pytest
+import records
 from cutover import GatedLink, SourceKafka
 from kafka_security import SecuredKafka, SecuredOxbow
 from kafka_variants import start
 from link import Link
-from mirroring import Log
+from mirroring import NEAR, Log, Mirror, SourceLinks
 from peers import Peers
 from ports import free_port
 from protocol import Connection
@@ -17,6 +18,15 @@ from toolchain import need
 from oxbowd import checked_broker
 
 numbers = itertools.count(1)
+records.finds_leaders_first = True
+
+
+@pytest.fixture(scope="session", autouse=True)
+def source_links():
+    """Mirrors reach their sources through delayed links."""
+    with SourceLinks() as Mirror.links:
+        yield
+    Mirror.links = None
 
 
 @pytest.fixture
@@ -51,12 +61,19 @@ def real_kafka(peers):
 
 
 @pytest.fixture(scope="session")
-def kafka(peers):
+def shared_kafka(peers):
     """The source of the mirrors. Tests share it, so none may stop it."""
     with Link(free_port()) as link, GatedLink(free_port()) as gated:
+        link.delay = gated.delay = NEAR
         server = start(peers, SourceKafka(peers.directory / "source", link, gated))
         Log(server, "first").create().commit(0)  # the group coordinator is ready after this
         yield server
+
+
+@pytest.fixture(scope="session")
+def kafka(shared_kafka):
+    """A file that needs another source overrides this."""
+    return shared_kafka
 
 
 @pytest.fixture(params=["shared_broker", pytest.param("real_kafka", marks=pytest.mark.soak)])

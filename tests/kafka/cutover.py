@@ -19,6 +19,9 @@ from rest import Answer
 from toolchain import need
 from transactor import batch
 
+# For KIP-848. librdkafka also uses it as the heartbeat's timeout, and is fenced if it misses its new epoch that way.
+HEARTBEAT_MS = 1000
+
 
 def go_program(name: str) -> Path:
     """Builds the program in go/NAME and returns its path."""
@@ -100,9 +103,11 @@ class SourceKafka(Kafka):
             "allow.everyone.if.no.acl.found": True,
             "super.users": "User:admin",
             "log.cleaner.backoff.ms": 200,
-            "group.share.min.heartbeat.interval.ms": 100,
-            "group.share.heartbeat.interval.ms": 100,
         }
+        for kind, interval in (("consumer", HEARTBEAT_MS), ("share", 100), ("streams", 100)):  # quick rebalances
+            self.settings[f"group.{kind}.heartbeat.interval.ms"] = interval
+            self.settings[f"group.{kind}.min.heartbeat.interval.ms"] = 100
+            self.settings[f"group.{kind}.assignment.interval.ms"] = 0
 
 
 class Writer(Connection):

@@ -1,4 +1,4 @@
-"""Group members of the Java, librdkafka and franz-go clients, and a Kafka that they move away from.
+"""Group members of the Java, librdkafka and franz-go clients, and producers that feed them.
 
 One program for each client runs all its members. The input line "NAME KIND BOOTSTRAP GROUP TOPIC OUTPUT" starts a
 member, and "NAME" stops it. The name is its client id, and its instance id or transactional id if it needs one.
@@ -29,27 +29,13 @@ from pathlib import Path
 import jvm
 from confluent_kafka import Producer
 from cutover import go_program
-from mirroring import LATEST, Log, until
+from mirroring import LATEST, until
 from records import DEADLINE, client_config
 
 CLIENTS = ("java", "librdkafka", "franz-go")
 PARTITIONS = range(4)
 HERE = Path(__file__).parent
-# For KIP-848. librdkafka also uses it as the heartbeat's timeout, and is fenced if it misses its new epoch that way.
-HEARTBEAT_MS = 1000
-
-
-@functools.cache
-def quick_kafka(peers):
-    """A Kafka whose groups rebalance quickly."""
-    settings = {f"share.coordinator.state.topic.{name}": 1 for name in ("replication.factor", "min.isr")}
-    for kind in ("consumer", "share", "streams"):
-        settings |= {f"group.{kind}.{name}.interval.ms": 100 for name in ("heartbeat", "min.heartbeat")}
-        settings[f"group.{kind}.assignment.interval.ms"] = 0
-    settings["group.consumer.heartbeat.interval.ms"] = HEARTBEAT_MS
-    kafka = peers.kafka(settings | {"share.coordinator.state.topic.num.partitions": 1})
-    Log(kafka, "first").create().commit(0)  # the group coordinator is ready after this
-    return kafka
+FEEDERS = 3
 
 
 class Program:
@@ -184,17 +170,19 @@ class Applications(contextlib.AbstractContextManager):
 
 @contextlib.contextmanager
 def feeding(log, value=str):
-    """Meanwhile an idempotent producer writes value(0), value(1) and so on. All must be acknowledged."""
+    """Meanwhile idempotent producers take turns in each partition with value(0), value(1) and so on. None may fail."""
 
     def produce():
         errors = []
         options = {"enable_idempotence": True, "on_delivery": lambda error, _: errors.append(error)}
-        producer = Producer(client_config(log.bootstrap, **options))
-        partitions = len(producer.list_topics(log.name, DEADLINE).topics[log.name].partitions)
+        producers = [Producer(client_config(log.bootstrap, **options)) for _ in range(FEEDERS)]
+        for producer in producers:
+            partitions = len(producer.list_topics(log.name, DEADLINE).topics[log.name].partitions)
         for n in itertools.takewhile(lambda _: not done.wait(0.01), itertools.count()):
+            producer = producers[n // partitions % FEEDERS]
             producer.produce(log.name, value(n), partition=n % partitions)
             producer.poll(0)
-        assert producer.flush(DEADLINE) == 0 and not any(errors), errors
+        assert not any(producer.flush(DEADLINE) for producer in producers) and not any(errors), errors
 
     done = threading.Event()
     with ThreadPoolExecutor() as pool:

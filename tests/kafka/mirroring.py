@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from confluent_kafka import Consumer, Message
+from link import KafkaLink, Link
 from oxbowd import Broker
 from protocol import Connection, Error
 from records import DEADLINE, client_config, write
@@ -14,6 +15,7 @@ from rest import Answer
 from waiting import wait_for
 
 EARLIEST, LATEST = -2, -1
+NEAR, FAR = 0.002, 0.03  # seconds for a round trip to another zone, and to another region
 
 
 def until(condition: Callable[[], Any], what: str) -> Any:
@@ -148,7 +150,24 @@ def converge(source: Log, copy: Log) -> None:
         assert copy.batches(p) == source.batches(p)
 
 
+class SourceLinks(contextlib.ExitStack):
+    """One link for each source and delay. Of a source with several nodes, only the given one is delayed."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.links: dict[tuple[int, float], Link] = {}
+
+    def to(self, source: Any, delay: float) -> Link:
+        port = int(source.bootstrap.split(":")[1])
+        if (port, delay) not in self.links:
+            self.links[port, delay] = self.enter_context(KafkaLink(port, {}))
+            self.links[port, delay].delay = delay
+        return self.links[port, delay]
+
+
 class Mirror:
+    links: SourceLinks | None = None  # this folder's conftest.py provides them
+
     def __init__(self, broker: Broker, name: str = "old") -> None:
         self.broker, self.name = broker, name
 
@@ -162,7 +181,10 @@ class Mirror:
     def json(self, verb: str, *words: object, status: int = 0) -> Any:
         return json.loads(self.ctl(verb, *words, "-o", "json", status=status))
 
-    def create(self, source: Any, *words: object, refresh_ms: int = 200) -> "Mirror":
+    def create(self, source: Any, *words: object, refresh_ms: int = 200, delay: float = NEAR) -> "Mirror":
+        """With `links`, the source is `delay` away, unless it is a link itself. TLS needs a delay of 0."""
+        if self.links and delay and not isinstance(source, Link):
+            source = self.links.to(source, delay)
         refresh = f"mirror.metadata.refresh.interval.ms={refresh_ms}"
         self.ctl("create", "--bootstrap-servers", source.bootstrap, "--config", refresh, *words)
         return self

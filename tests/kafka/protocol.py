@@ -4,6 +4,7 @@ connection.call("Metadata", 12, topics=[{"name": "t"}]).topics[0].error_code == 
 """
 
 import enum
+import functools
 import io
 import re
 import socket
@@ -11,7 +12,7 @@ import struct
 from pathlib import Path
 from types import SimpleNamespace
 
-from kafkagen.emit import snake
+from kafkagen import emit
 from kafkagen.parse import load
 from waiting import wait_for
 
@@ -20,6 +21,7 @@ MESSAGES = {message.name: message for message in load(TOP / "spec/kafka")}
 CODES = re.findall(r"\((\w+), (-?\d+)\)", (TOP / "src/wire/kafka/errors.def").read_text())
 Error = enum.IntEnum("Error", {name: int(code) for name, code in CODES})
 FORMATS = dict(bool="?", int8="b", int16="h", uint16="H", int32="i", uint32="I", int64="q", float64="d", uuid="16s")
+snake = functools.cache(emit.snake)
 
 
 def varint(number):

@@ -37,9 +37,10 @@ def test_mirror_reaches_a_source_behind_silent_addresses(hosts, shared_broker, n
     mirror.ctl("create", "--bootstrap-servers", source)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     "words",
-    [pytest.param(("produce", "t"), id="pulsar"), pytest.param(("tenants", "list"), id="rest", marks=pytest.mark.soak)],
+    [pytest.param(("produce", "t"), id="pulsar"), pytest.param(("tenants", "list"), id="rest")],
 )
 def test_oxbowctl_reaches_a_broker_behind_silent_addresses(hosts, shared_broker, words):
     urls = ["--url", f"http://broker.test:{shared_broker.web_port}"]

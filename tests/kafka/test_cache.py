@@ -189,6 +189,7 @@ def test_a_herd_of_consumers_fits_into_256_mib(cgroup, tmp_path):
         end(broker)
 
 
+@pytest.mark.soak
 @unsanitized
 def test_a_herd_of_pulsar_consumers_fits_into_256_mib(cgroup, tmp_path):
     def subscribe(number):

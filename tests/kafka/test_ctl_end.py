@@ -2,6 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from records import DEADLINE
 from test_ctl_consume import running
 from test_dead_storage import SETTINGS, damage
@@ -15,6 +16,7 @@ def consume_all(broker, reads, status):
         return dict(zip(reads, done, strict=True))
 
 
+@pytest.mark.soak
 def test_a_dispatch_rate_does_not_end_the_read(broker):
     broker.ctl("namespaces", "set-subscription-dispatch-rate", "public/default", "-md", 1, "-dt", 5)
     for topic, options in KINDS.items():

@@ -11,6 +11,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from records import DEADLINE, client_config, create, read, write
 from test_ctl_consume import running, transact
 from test_dead_storage import damage
+from tiers import soak_except
 from waiting import wait_for
 
 
@@ -57,7 +58,7 @@ def compacted(broker, batches):
     return admin
 
 
-@pytest.mark.parametrize("has_tail", [False, True])
+@pytest.mark.parametrize("has_tail", soak_except([False, True], True))
 def test_a_damaged_compacted_ledger_fails_the_read(new_broker, has_tail):
     broker = new_broker
     compacted(broker, [[f"record-{number}"] for number in range(5)])

@@ -24,8 +24,9 @@ def fill(broker, topic, *options):
     write(broker.bootstrap, topic, records)
 
 
-def test_every_size_counts_the_compacted_ledger(shared_broker, topic):
-    broker, partition = shared_broker, topic_path(f"{topic}-partition-0")
+def test_every_size_counts_the_compacted_ledger(new_broker, topic):
+    broker = new_broker.start(*new_broker.settings, "managedLedgerTrimDelaySeconds=0")
+    partition = topic_path(f"{topic}-partition-0")
     broker.ctl(
         "topics",
         "create",

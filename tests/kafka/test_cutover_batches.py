@@ -13,6 +13,7 @@ from cutover import Cutover, GatedLink, Writer, assert_forwarded
 from mirroring import Log, converge, until
 from protocol import Error
 from records import DEADLINE, client_config, read
+from tiers import soak_except
 
 NEVER = 3600000
 PARTITIONS = 3
@@ -46,7 +47,7 @@ class Idempotent:
         assert self.client.flush(DEADLINE) == 0 and not self.errors, self.errors[:5]
 
 
-@pytest.mark.parametrize("ending", ["reconnection", "failover"])
+@pytest.mark.parametrize("ending", soak_except(["reconnection", "failover"], "reconnection"))
 def test_a_batch_behind_lost_ones_does_not_make_librdkafka_repeat_them(kafka, broker, topic, ending):
     """OUT_OF_ORDER_SEQUENCE_NUMBER would make it send all three again with a new epoch."""
     source, mirror = Log(kafka, topic).create(), Cutover(broker).create(kafka.gated, refresh_ms=NEVER)
@@ -113,7 +114,7 @@ def test_a_repeat_that_the_source_no_longer_recognises_gets_its_offset(kafka, br
         assert writer.write("again", 2) == 2
 
 
-@pytest.mark.parametrize("forwarded", [False, True])
+@pytest.mark.parametrize("forwarded", soak_except([False, True], True))
 def test_a_batch_that_cannot_be_copied_is_named_at_once(kafka, broker, topic, forwarded):
     """It is too large to arrive in one response with the batch before it."""
     source, mirror = Log(kafka, topic).create().write(["small"]), Cutover(broker).create(kafka)

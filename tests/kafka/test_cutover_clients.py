@@ -5,6 +5,7 @@ from confluent_kafka import TopicPartition
 from cutover import Cutover
 from kafka_security import EVERYTHING, Client, acl
 from mirroring import Log, until
+from tiers import soak_except
 
 
 @pytest.fixture
@@ -38,7 +39,7 @@ def test_a_consumer_that_assigns_its_partitions_is_named_until_it_has_moved(brok
     assert mirror.promote(source, quietMs=600000)["groups"] == [source.name]
 
 
-@pytest.mark.parametrize("remedy", ["exclude", "force"])
+@pytest.mark.parametrize("remedy", soak_except(["exclude", "force"], "exclude"))
 def test_a_group_that_cannot_be_described_is_named(broker, kafka, source, remedy):
     mirror, group = Cutover(broker).create(kafka), f"{source.name}-secret"
     mirror.add_and_forward(source)

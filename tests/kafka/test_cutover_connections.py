@@ -2,6 +2,7 @@
 
 import copy
 
+import pytest
 from cutover import Cutover
 from group_requests import Classic, Group
 from mirroring import Log, until
@@ -10,6 +11,7 @@ from protocol import Error
 MEMBERS = 30
 
 
+@pytest.mark.soak
 def test_the_connections_of_a_rebalance_are_closed_after_it(broker, kafka, topic):
     with Group(kafka, topic) as there:
         Cutover(broker).create(kafka.link).add_and_forward(Log(kafka, topic))

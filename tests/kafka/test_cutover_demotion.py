@@ -5,18 +5,27 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cluster import Cluster
-from cutover import Cutover, Writer, assert_forwarded, assert_promoted
-from members import HEARTBEAT_MS, PARTITIONS, Applications, feeding, quick_kafka
-from mirroring import LATEST, Log, until
+from cutover import HEARTBEAT_MS, Cutover, Writer, assert_forwarded, assert_promoted
+from members import PARTITIONS, Applications, feeding
+from mirroring import FAR, LATEST, Log, until
 from producers import CLIENTS, Application
 from producers import PARTITIONS as PRODUCER_PARTITIONS
 from protocol import Connection, Error
 from release_build import release_build
+from tiers import soak_except
 from transactor import Transactor
 from word_count import Text, WordCount
 from written_back import records_of, wait_until_written_back
 
 soak = pytest.mark.soak
+# Every three seconds, each broker splits a bundle that has several topics, and transfers one half.
+HURRIED_BALANCER = (
+    "statsUpdateFrequencyInSecs=1",
+    "loadBalancerSplitIntervalMinutes=0.05",
+    "loadBalancerNamespaceBundleMaxTopics=1",
+    "loadBalancerNamespaceBundleSplitConditionHitCountThreshold=0",
+    "loadBalancerMaxNumberOfBundlesToSplitPerCycle=1",
+)
 
 
 @pytest.fixture(params=["one broker", pytest.param("bucket", marks=soak)])
@@ -25,7 +34,7 @@ def oxbow(request, new_broker, tmp_path):
     if request.param == "one broker":
         yield new_broker.start(*new_broker.settings, f"kafkaGroupConsumerHeartbeatIntervalMs={HEARTBEAT_MS}")
     else:
-        with Cluster(tmp_path) as cluster:
+        with Cluster(tmp_path, *HURRIED_BALANCER) as cluster:
             yield cluster.start(2)[0]
 
 
@@ -41,9 +50,13 @@ def mirror(broker, kafka):
 
 @pytest.fixture
 def copy(mirror, source):
-    """A topic that is written back, and has ten records from this cluster."""
+    """A topic that is written back, and has ten records from three idempotent producers of this cluster."""
     mirror.promote(log := mirror.add_and_forward(source), writeBack=True)
-    wait_until_written_back(source, log.write(range(10)))
+    with contextlib.ExitStack() as connections:
+        writers = [connections.enter_context(Writer(log)).init() for _ in range(3)]
+        for n in range(10):
+            writers[n % 3].write(str(n), n // 3)
+    wait_until_written_back(source, log)
     return log
 
 
@@ -59,7 +72,7 @@ def assert_equal_logs(mirror, source):
 
 
 def test_producers_go_both_ways_twice_and_then_move_back(oxbow, kafka, topic):
-    mirror, source = Cutover(oxbow).create(kafka), Log(kafka, topic).create(PRODUCER_PARTITIONS)
+    mirror, source = Cutover(oxbow).create(kafka, delay=FAR), Log(kafka, topic).create(PRODUCER_PARTITIONS)
     copy = mirror.add_and_forward(source)
     with contextlib.ExitStack() as running:
         applications = [running.enter_context(Application(client)) for client in CLIENTS]
@@ -92,13 +105,10 @@ class Returning(Applications):
 @pytest.mark.parametrize(
     "kind", ["eager", *(pytest.param(k, marks=soak) for k in ("consumer", "static", "cooperative"))]
 )
-def test_groups_go_both_ways_and_then_move_back(peers, oxbow, new_broker, topic, kind):
-    kafka = quick_kafka(peers)
-    mirror, source = Cutover(oxbow).create(kafka), Log(kafka, topic).create(len(PARTITIONS))
+def test_groups_go_both_ways_and_then_move_back(peers, kafka, oxbow, topic, kind):
+    mirror, source = Cutover(oxbow).create(kafka, delay=FAR), Log(kafka, topic).create(len(PARTITIONS))
     copy = mirror.add_and_forward(source)
-    # These classic librdkafka members commit every 50 ms without waiting, which a bucket cannot keep up with.
-    clients = CLIENTS if oxbow is new_broker or kind == "consumer" else ("java", "franz-go")
-    with Returning(peers, topic, kind, clients) as applications:
+    with Returning(peers, topic, kind) as applications:
         with feeding(copy):
             applications.start(applications.members, oxbow)
             applications.wait_for_commits(source)
@@ -196,7 +206,7 @@ def test_a_streams_application_goes_both_ways_twice_and_counts_exactly(peers, ox
 # ---- transactions
 
 
-@pytest.mark.parametrize("protocol", [1, 2])
+@pytest.mark.parametrize("protocol", soak_except([1, 2], 2))
 def test_transactions_end_before_each_move_and_their_producer_starts_again(mirror, source, protocol):
     copy = mirror.add(source)
     mirror.forward(copy, transactionalIds=[source.name])
@@ -236,7 +246,7 @@ def test_a_transactional_id_that_began_here_must_be_named(mirror, source, copy):
 # ---- the operator
 
 
-@pytest.mark.parametrize("outcome", ["committed", "undone"])
+@pytest.mark.parametrize("outcome", soak_except(["committed", "undone"], "committed"))
 def test_a_held_write_succeeds_at_its_first_attempt(kafka, mirror, source, copy, outcome):
     with ThreadPoolExecutor() as pool, Writer(copy) as writer:
         with kafka.gated.hold("Produce") as gate:
@@ -329,6 +339,7 @@ def test_a_broker_of_release_0_4_0_prevents_a_write_back(kafka, source, tmp_path
         assert_equal_logs(mirror, source)
 
 
+@pytest.mark.soak
 def test_a_stray_commit_and_a_deleted_group_leave_no_offset_at_kafka(mirror, source, copy):
     copy.commit(3)
     until(lambda: source.committed() == 3, "the offset at Kafka")

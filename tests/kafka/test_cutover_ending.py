@@ -4,6 +4,7 @@ import pytest
 from cutover import Cutover, Writer, assert_forwarded, assert_promoted
 from mirroring import Log, until
 from protocol import Connection, Error
+from tiers import soak_except
 from transactor import Transactor
 
 
@@ -40,7 +41,7 @@ def test_a_failover_is_not_refused_for_a_producer_but_warns(broker, mirror, sour
     assert source.name in broker.events("mirror.forward.abandoned")[0]
 
 
-@pytest.mark.parametrize("verb", ["remove", "stop", "exclude"])
+@pytest.mark.parametrize("verb", soak_except(["remove", "stop", "exclude"], "remove"))
 def test_a_topic_that_the_source_has_deleted_does_not_hold_the_others_back(broker, kafka, source, verb):
     mirror = Cutover(broker).create(kafka.gated, refresh_ms=3600000)
     unused = Log(kafka, f"{source.name}-unused").create()

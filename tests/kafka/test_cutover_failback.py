@@ -2,7 +2,6 @@
 
 import pytest
 from confluent_kafka import KafkaException, Producer
-from members import quick_kafka
 from mirroring import Log, Mirror, converge
 from records import DEADLINE, client_config, read
 
@@ -16,8 +15,8 @@ def begin(log, name):
     return producer
 
 
-def test_a_commit_after_add_with_truncate_fails(new_broker, peers, topic):
-    source, broker = Log(quick_kafka(peers), topic).create().write(["copied"]), new_broker.start()
+def test_a_commit_after_add_with_truncate_fails(new_broker, kafka, topic):
+    source, broker = Log(kafka, topic).create().write(["copied"]), new_broker.start()
     mirror = Mirror(broker).create(source)
     copy = mirror.add(source)
     mirror.fail_over()

@@ -3,20 +3,15 @@
 import copy
 
 import pytest
-from cutover import Cutover
+from cutover import HEARTBEAT_MS, Cutover
 from group_clients import produce
 from group_requests import Classic, Group, Modern, payload
-from members import HEARTBEAT_MS, PARTITIONS, Applications, feeding, quick_kafka
+from members import PARTITIONS, Applications, feeding
 from mirroring import Log, until
 from protocol import Error
 from tiers import soak_except
 
 KINDS = ("eager", "cooperative", "static", "consumer")
-
-
-@pytest.fixture
-def kafka(peers):
-    return quick_kafka(peers)
 
 
 @pytest.fixture
@@ -153,7 +148,7 @@ def test_scenario_12_a_member_at_the_source_blocks_the_promotion(mirror, source,
     assert (log.write(["local"]).offset(), source.offset()) == (12, 11)
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize("protocol", soak_except(["classic", "consumer"], "classic"))
 def test_scenario_12_a_group_is_promoted_after_a_restart_of_oxbow(broker, mirror, log, here, protocol):
     member = Classic(here).settle() if protocol == "classic" else Modern(here).await_count(4)
     fields = {"member_id": member.id, "generation": member.generation if protocol == "classic" else member.epoch}
@@ -185,7 +180,7 @@ def test_a_subscription_to_an_unmirrored_topic_is_refused(broker, kafka, log, he
     assert member.heartbeat() == Error.NONE and [m.member_id for m in there.describe().members] == [member.id]
 
 
-@pytest.mark.parametrize("remedy", ["leave", "exclude"])
+@pytest.mark.parametrize("remedy", soak_except(["leave", "exclude"], "leave"))
 def test_a_group_that_elects_a_leader_has_members_on_one_cluster_only(broker, mirror, here, there, remedy):
     old, new = Classic(there), Classic(here)
     assert old.join(protocol_type="sr").leader == old.id

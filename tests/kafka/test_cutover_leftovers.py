@@ -4,6 +4,7 @@ import pytest
 from cutover import Cutover, Writer
 from mirroring import Log, until
 from protocol import Error
+from tiers import soak_except
 
 
 @pytest.fixture
@@ -25,7 +26,7 @@ def delete(log):
     until(lambda: log.metadata().topics[0].error_code, "the deletion")
 
 
-@pytest.mark.parametrize("remedy", ["delete", "exclude"])
+@pytest.mark.parametrize("remedy", soak_except(["delete", "exclude"], "delete"))
 def test_records_in_a_topic_that_was_created_again(broker, kafka, mirror, source, remedy):
     delete(source)
     source.create().write(["forgotten"] * 2)
@@ -65,7 +66,7 @@ def test_records_in_an_added_partition(broker, kafka, mirror, source):
     assert len(broker.events("mirror.left_behind")) == 1
 
 
-@pytest.mark.parametrize("recreated", [False, True], ids=["added partition", "new topic"])
+@pytest.mark.parametrize("recreated", soak_except([False, True], False), ids=["added partition", "new topic"])
 def test_findings_outlast_a_restart_without_the_source(broker, kafka, mirror, source, recreated):
     if recreated:
         delete(source)

@@ -14,6 +14,7 @@ from records import read
 from secured import token
 from test_cutover_groups import through
 from test_cutover_refusals import SecuredCutover, grant, mirror_as_bob
+from tiers import soak_except
 from transactor import Transactor
 from word_count import Text, WordCount
 
@@ -180,6 +181,7 @@ def test_a_moved_application_creates_its_topics_at_the_source(kafka, broker, sou
     assert_promoted(used, copy)
 
 
+@pytest.mark.soak
 def test_one_request_creates_many_topics(kafka, broker, source):
     forwarding(broker, kafka, source, NEVER)
     topics = [{"name": f"{source.name}.{n}", "num_partitions": 1, "replication_factor": 1} for n in range(20)]
@@ -258,7 +260,7 @@ def test_a_moved_application_deletes_a_topic_and_creates_it_again(kafka, broker,
     assert values(copy) == ["forwarded"]
 
 
-@pytest.mark.parametrize("noticed", [True, False])
+@pytest.mark.parametrize("noticed", soak_except([True, False], False))
 def test_a_topic_that_the_source_creates_again_is_followed(kafka, broker, source, noticed):
     mirror = Cutover(broker).create(kafka.gated)
     copy = mirror.add_and_forward(source)

@@ -8,6 +8,7 @@ from cutover import Cutover
 from mirroring import Log, until
 from protocol import Connection, Error
 from records import DEADLINE
+from tiers import soak_except
 from transactor import Transactor
 
 
@@ -123,7 +124,7 @@ def test_a_failback_lowers_the_offsets_of_an_open_transaction(broker, mirror, so
     assert copy.committed() == lowered
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize("protocol", soak_except(["classic", "consumer"], "consumer"))
 def test_a_member_that_runs_across_a_failback_cannot_commit_beyond_the_cut(mirror, source, protocol):
     copy = mirror.add(source)
     mirror.fail_over()
@@ -144,7 +145,7 @@ def test_a_member_that_runs_across_a_failback_cannot_commit_beyond_the_cut(mirro
         )
 
 
-@pytest.mark.parametrize("first", ["input", "output"])
+@pytest.mark.parametrize("first", soak_except(["input", "output"], "input"))
 def test_an_idle_streams_application_is_not_promoted_by_halves(broker, kafka, mirror, source, forwarded, first):
     group = f"{source.name}-app"
     with Connection(kafka.bootstrap) as connection:

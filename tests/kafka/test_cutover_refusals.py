@@ -296,6 +296,7 @@ def test_a_source_without_an_authorizer_cannot_be_fenced(broker, shared_broker, 
     assert_promoted(source, copy)
 
 
+@pytest.mark.soak
 def test_a_silent_source_may_still_have_the_leader_of_a_group(broker, kafka, mirror, source):
     with Group(broker, f"{source.name}-registry") as group:
         mirror.add_and_forward(source)

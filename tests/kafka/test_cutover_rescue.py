@@ -8,6 +8,7 @@ from cutover import Cutover, Writer
 from mirroring import Log, until
 from protocol import Connection, Error
 from records import DEADLINE, read, write
+from tiers import soak_except
 from transactor import Transactor, batch
 
 from oxbowd import CRASH_STATUS
@@ -226,7 +227,7 @@ def test_a_batch_that_its_producer_has_sent_again_here_is_not_repeated(mirror, s
     ]
 
 
-@pytest.mark.parametrize("words", [["--force"], ["--to", "late"]])
+@pytest.mark.parametrize("words", soak_except([["--force"], ["--to", "late"]], ["--force"]))
 def test_a_transaction_that_may_have_been_repeated_here_needs_a_decision(broker, mirror, source, transactor, words):
     copy, late, application = failed_over(mirror, source), Log(broker, "late").create(), transactor("")
     source.write(["plain"])
@@ -266,7 +267,7 @@ def test_a_trimmed_partition_remembers_the_last_batches_of_a_producer(mirror, so
     assert not rescue(mirror)[0].get("unchecked") and values(copy) == ["before", "5"]
 
 
-@pytest.mark.parametrize("words", [["--force"], ["--to", "late"]])
+@pytest.mark.parametrize("words", soak_except([["--force"], ["--to", "late"]], ["--to", "late"]))
 def test_a_batch_that_cannot_be_checked_needs_a_decision(broker, mirror, source, words):
     copy, late = resent(mirror, source, 7), Log(broker, "late").create()
     assert copy.trim(7) == Error.NONE

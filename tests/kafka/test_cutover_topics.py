@@ -12,6 +12,7 @@ from mirroring import Log, converge, until
 from producers import CLIENTS, PARTITIONS, Application, move, stream
 from protocol import Connection, Error
 from records import DEADLINE, read
+from tiers import soak_except
 from transactor import Transactor
 
 RETRIABLE = {Error.NOT_LEADER_OR_FOLLOWER, Error.REQUEST_TIMED_OUT, Error.NOT_ENOUGH_REPLICAS_AFTER_APPEND}
@@ -56,7 +57,7 @@ def test_scenario_01_producers_move_one_by_one_and_the_topic_is_promoted(mirror,
     record_property("longest_pause_ms", move(mirror, source, applications, "idempotent"))
 
 
-@pytest.mark.parametrize("mode", ["retries=0", "acks=0", "acks=1"])
+@pytest.mark.parametrize("mode", soak_except(["retries=0", "acks=0", "acks=1"], "acks=1"))
 def test_scenario_02_producers_without_idempotence_move(mirror, source, applications, mode, record_property):
     record_property("longest_pause_ms", move(mirror, source, applications, mode))
 

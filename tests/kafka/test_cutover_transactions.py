@@ -7,11 +7,12 @@ from copy import copy
 import pytest
 from cutover import Cutover
 from kafka_variants import KafkaBroker, OldKafka, start
-from members import CLIENTS, PARTITIONS, Applications, feeding, quick_kafka
+from members import CLIENTS, PARTITIONS, Applications, feeding
 from mirroring import LATEST, Log, converge, until
 from peers import Peers
 from protocol import Connection, Error
 from records import read
+from tiers import soak_except
 from toolchain import need
 from transactor import Transactor
 from word_count import Text, WordCount
@@ -21,10 +22,10 @@ RELEASES = ["kafka4", pytest.param("kafka3", marks=pytest.mark.soak)]
 
 
 @pytest.fixture
-def kafka(request, peers, tmp_path):
+def kafka(request, tmp_path):
     """The shared Kafka 4.3. A parameter can ask for an older release, or for a number of brokers of the test's own."""
     if (variant := getattr(request, "param", "kafka4")) == "kafka4":
-        yield quick_kafka(peers)
+        yield request.getfixturevalue("shared_kafka")
         return
     need("java", "mvn")
     with Peers(tmp_path / "peers") as servers:
@@ -249,7 +250,7 @@ def test_scenario_18_offsets_of_a_group_with_another_home_are_refused(broker, so
     assert committed(own) == committed(source) == [] and other.committed(group) == 0
 
 
-@pytest.mark.parametrize("client", CLIENTS)
+@pytest.mark.parametrize("client", soak_except(CLIENTS, "java"))
 def test_scenario_18_clients_can_abort_a_transaction_with_two_homes(peers, broker, source, log, client):
     """The input is forwarded and the transactional id is relayed, but the output exists only on Oxbow."""
     log.write(["input"])

@@ -14,6 +14,7 @@ from aftermath import restart_without
 from oxbowd import SMALL
 from rest import topic_path
 from security import connect
+from tiers import soak_except
 from waiting import wait_for
 
 DEADLINE = 120  # seconds
@@ -170,7 +171,7 @@ def restore(broker):
     return subprocess.check_output([*broker.command(*SETTINGS), "--restore-metadata", "--accept-loss"], text=True)
 
 
-@pytest.mark.parametrize("damaged", ["original", "copy"])
+@pytest.mark.parametrize("damaged", soak_except(["original", "copy"], "copy"))
 def test_a_restore_keeps_the_copies_that_the_backup_lacks(broker, disk, damaged):
     for value in VALUES[:5]:  # an entry each, because a restore reads only the first and the last
         write(broker.bootstrap, "single", [{"value": value.upper()}])
@@ -239,7 +240,7 @@ def test_register_takes_the_option_of_pip_477(broker, tmp_path):
     assert "third" in clusters(broker, "list")
 
 
-@pytest.mark.parametrize("removed", ["directory", "segment"])
+@pytest.mark.parametrize("removed", soak_except(["directory", "segment"], "segment"))
 def test_a_store_that_is_removed_under_the_broker_is_no_evidence(broker, disk, removed):
     fill(broker, "orders")
     move(broker)

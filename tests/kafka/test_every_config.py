@@ -20,6 +20,7 @@ from protocol import Error
 from records import DEADLINE, client_config
 from rest import topic_path
 from test_admin import BROKER, SET, alter, assigned, describe, grow, new, overrides, with_config
+from tiers import soak_except
 from toolchain import need
 
 MINUTE = 60000
@@ -181,7 +182,7 @@ def test_the_tables_have_all_that_kafka_has():
 
 
 @pytest.mark.parametrize("writer", [kafka_writer, pulsar_writer])
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", soak_except(KINDS, "kafka"))
 def test_effects(server, connection, topic, kind, writer):
     """All topics are written first, so that the broker's periodic checks run side by side."""
 

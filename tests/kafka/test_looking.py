@@ -18,7 +18,7 @@ MAX_TIMESTAMP = -3
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
     with checked_broker(tmp_path_factory.mktemp("broker")) as broker:
-        yield broker.start(*SETTINGS)
+        yield broker.start(*SETTINGS, "kafkaGroupInitialRebalanceDelayMs=0")
 
 
 def look(broker, log):

@@ -10,7 +10,7 @@ import uuid
 
 import pytest
 from kafkagen.parse import provisional_keys
-from mirroring import Log, Mirror, converge, until
+from mirroring import NEAR, Log, Mirror, converge, until
 from ports import free_port
 from protocol import MESSAGES, TOP, Codec, Connection, Error
 
@@ -206,7 +206,7 @@ def test_a_mirror_is_listed_and_counted(broker, source):
     mirror = Mirror(broker).create(source)
     mirror.add(Log(source, "counted").create().write(range(7)))
     listed = broker.ctl("mirrors", "list").stdout
-    assert source.bootstrap in listed
+    assert Mirror.links.to(source, NEAR).bootstrap in listed
     assert "counted" in mirror.ctl("watch", "--until-caught-up")
     assert broker.metrics()['oxbow_mirror_records_total{mirror="old"}'] == 7
 

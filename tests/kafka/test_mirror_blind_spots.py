@@ -6,13 +6,14 @@ import pytest
 from cutover import Cutover
 from kafka_security import DENY, PASSWORD, PREFIXED, Client, SecuredOxbow, acl, sasl
 from link import Link
-from members import Applications, quick_kafka
+from members import Applications
 from mirroring import Log, until
 from oxbowd import checked_broker
 from ports import free_port
 from records import write
 from secured import token
 from terminal import on_terminal
+from tiers import soak_except
 
 CLUSTER = acl("bob", "DESCRIBE", "cluster")
 
@@ -207,7 +208,7 @@ def assert_group_is_named(mirror, source, group):
         assert f"group '{group}'" in said and "group.protocol=classic" in said
 
 
-@pytest.mark.parametrize("kind", ["streams", "unknown"])
+@pytest.mark.parametrize("kind", soak_except(["streams", "unknown"], "streams"))
 def test_a_group_of_another_type_is_named(broker, tmp_path, kind):
     with checked_broker(tmp_path / "source") as old, RetypingLink(old.start().kafka_port) as link:
         old.stop()
@@ -225,8 +226,7 @@ def test_a_group_of_another_type_is_named(broker, tmp_path, kind):
 
 
 @pytest.mark.soak
-def test_a_streams_group_is_named_until_it_is_classic(peers, broker, topic):
-    kafka = quick_kafka(peers)
+def test_a_streams_group_is_named_until_it_is_classic(peers, kafka, broker, topic):
     source, mirror = Log(kafka, topic).create().write(range(10)), Cutover(broker).create(kafka)
     copy = mirror.add(source)
     with Applications(peers, topic, "streams", ["java"]) as applications:

@@ -17,6 +17,7 @@ from mirroring import Log, Mirror, converge, until
 from oxbowd import checked_broker
 from protocol import MESSAGES, Codec
 from records import DEADLINE, client_config, read, write
+from tiers import soak_except
 
 
 @pytest.fixture
@@ -63,7 +64,7 @@ def test_a_topic_moves_back_and_forth(sites):
     assert values(idle) == [*range(20)] and epochs == sorted(set(epochs))
 
 
-@pytest.mark.parametrize("restart", [False, True])
+@pytest.mark.parametrize("restart", soak_except([False, True], True))
 def test_a_new_producer_with_a_mirrored_id_is_no_duplicate(sites, restart):
     _, copy, forward, _ = mirrored(sites)
     forward.fail_over()
@@ -185,6 +186,7 @@ def test_a_wait_outlasts_the_slow_creation_of_a_topic(sites):
         assert "so the wait goes on" in mirror.ctl("add", "--topics", source.name, "--wait")
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("syncing", [False, pytest.param(True, marks=pytest.mark.soak)], ids=["idle", "during a sync"])
 def test_a_silent_source_broker_does_not_hold_up_the_groups_of_the_others(sites, syncing):
     source = Log(sites[0], "t").create().write(range(15))
@@ -247,7 +249,7 @@ def recover(mirror):
     mirror.ctl("watch", "--until-caught-up")
 
 
-@pytest.mark.parametrize("new_records", [5, 10, 20], ids=["shorter", "as long", "longer"])
+@pytest.mark.parametrize("new_records", soak_except([5, 10, 20], 10), ids=["shorter", "as long", "longer"])
 def test_a_source_that_was_restored_from_a_backup_fails_the_copy(sites, tmp_path, new_records):
     """The shorter source ends inside the copy's second batch, so the copy is cut in two steps."""
     a = sites[0]
@@ -352,7 +354,7 @@ def test_no_compaction_passes_a_pending_cut(sites, tmp_path):
     assert copy.committed("only here") == 5
 
 
-@pytest.mark.parametrize("shared", [10, 5], ids=["one cut", "two cuts"])
+@pytest.mark.parametrize("shared", soak_except([10, 5], 5), ids=["one cut", "two cuts"])
 def test_a_cut_after_a_hole_continues_before_the_hole(sites, tmp_path, shared):
     """The copy has the offsets 0 to 9, and one batch with 15 to 24. The restored source ends at 20."""
     a, b, _ = sites

@@ -14,6 +14,7 @@ from confluent_kafka import Consumer, TopicPartition
 from mirroring import Log, Mirror, converge
 from oxbowd import checked_broker
 from records import DEADLINE, client_config
+from tiers import soak_except
 from toolchain import need
 
 SHARED, DIVERGENT, NEW = range(5), range(100, 105), range(5, 20)
@@ -126,7 +127,7 @@ def diverge(client, tmp_path):
         yield start
 
 
-@pytest.mark.parametrize("fails_back", [True, False], ids=["failback", "failover undone"])
+@pytest.mark.parametrize("fails_back", soak_except([True, False], True), ids=["failback", "failover undone"])
 def test_a_polling_consumer_continues_at_the_cut(client, diverge, fails_back):
     divergence = diverge("earliest", fails_back)
     client.start_reading(NEW[-1])
@@ -144,7 +145,7 @@ def test_a_paused_consumer_continues_at_the_cut_after_a_restart(client, diverge)
     assert client.values() == texts(NEW)
 
 
-@pytest.mark.parametrize("reset", ["latest", "error"])
+@pytest.mark.parametrize("reset", soak_except(["latest", "error"], "latest"))
 def test_a_position_without_an_epoch_is_reset(client, diverge, reset):
     divergence = diverge(reset, fails_back=True)
     client.seek(len(SHARED) + len(DIVERGENT))

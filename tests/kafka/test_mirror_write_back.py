@@ -129,6 +129,7 @@ def test_a_write_back_that_release_0_5_0_can_meet_keeps_the_ids_of_producers(kaf
         mirror.ctl("verify")
 
 
+@pytest.mark.soak
 def test_a_large_aborted_transaction_is_filled(broker, kafka, topic):
     mirror, copy = promote(broker, kafka, source := Log(kafka, topic).create())
     producer = Producer(client_config(copy.bootstrap, transactional_id=topic))

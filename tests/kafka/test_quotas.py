@@ -119,6 +119,7 @@ def test_permissions(secured, admin):
             assert (describe(connection).error_code, alter(connection, change)[0].error_code) == expected
 
 
+@pytest.mark.soak
 def test_kafka_configs(server, connection, topic, tool):
     def configs(*words, check=True):
         return tool("configs", "--bootstrap-server", server.bootstrap, *words, check=check)

@@ -13,6 +13,11 @@ from test_failback_restore import restore_metadata
 from test_topic_rules import OF_PULSAR, create
 
 
+@pytest.fixture
+def broker(new_broker):
+    return new_broker.start(*new_broker.settings, "kafkaGroupInitialRebalanceDelayMs=0")
+
+
 def create_again(broker, kind):
     path = topic_path("t") + ("" if kind == "plain" else "/partitions")
     broker.must("DELETE", f"{path}?force=true")

@@ -10,6 +10,7 @@ from protocol import Connection, Error
 from records import DEADLINE, read, write
 from release_build import release_build
 from test_admin import APPEND, BROKER, DELETE, SET, TOPIC, alter, describe, new
+from tiers import soak_except
 from waiting import wait_for
 
 OVERRIDE, OF_CLUSTER, STATIC, BUILT_IN = 1, 3, 4, 5
@@ -123,7 +124,7 @@ def findings(broker):
     return [row["message"] for row in broker.attention() if row["kind"] == "topics"]
 
 
-@pytest.mark.parametrize("by", ["request", "restart"])
+@pytest.mark.parametrize("by", soak_except(["request", "restart"], "request"))
 def test_a_raised_retention_reaches_existing_topics_and_outlasts_the_setting(new_broker, by):
     def change(ms, size):
         if by == "restart":

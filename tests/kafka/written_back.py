@@ -16,7 +16,7 @@ PARTITIONS, BACKLOG_OFFSETS = 3, 100
 class MixedLoad:
     """A plain, an idempotent and two transactional producers, which abort every third transaction.
 
-    They take turns in each partition, so nearly every batch costs the write-back a round trip. To keep a slow machine
+    They take turns in each partition, and transactions cost the write-back round trips. To keep a slow machine
     from falling ever further behind, they pause while the source lacks more than a few rounds, except for `advance`.
     """
 

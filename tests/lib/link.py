@@ -112,7 +112,8 @@ class Link(contextlib.AbstractContextManager):
         with contextlib.suppress(OSError):
             while data:
                 due, data = pieces.get()
-                time.sleep(max(0, due - time.monotonic()))
+                if (early := due - time.monotonic()) > 0:
+                    time.sleep(early)
                 if self.drop_replies if reply else self.drop_requests:
                     continue
                 if data:

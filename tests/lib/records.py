@@ -10,6 +10,9 @@ from waiting import wait_for
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 DEADLINE = 120  # seconds
+# librdkafka pauses for half a second if it is assigned a partition before it knows the leader. A folder whose tests
+# do not depend on that pause sets this.
+finds_leaders_first = False
 
 
 def client_config(bootstrap: str, **options: Any) -> dict[str, Any]:
@@ -40,20 +43,29 @@ def assigned(bootstrap: str, topic: str, partitions: int, **options: Any) -> Ite
     options = {"group_id": "unused", "enable_auto_commit": False, "auto_offset_reset": "error"} | options
     config = client_config(bootstrap, check_crcs=True, fetch_wait_max_ms=20, **options)
     with contextlib.closing(Consumer(config)) as consumer:
+        if finds_leaders_first and partitions:
+            consumer.list_topics(topic, DEADLINE)
         consumer.assign([TopicPartition(topic, i, OFFSET_BEGINNING) for i in range(partitions)])
         yield consumer
 
 
+def _high_watermark(consumer: Consumer, topic: str, partition: int) -> int:
+    return consumer.get_watermark_offsets(TopicPartition(topic, partition), cached=True)[1]
+
+
 def read(bootstrap: str, topic: str, partitions: int = 1, **options: Any) -> list[Message]:
     """All records, up to where the consumer's position has reached the end of each partition."""
-    messages, ended = [], set()
+    messages, ended = [], {}
     with assigned(bootstrap, topic, partitions, enable_partition_eof=True, **options) as consumer:
         while len(ended) < partitions:
             message = consumer.poll(DEADLINE)
             assert message is not None, f"the end was not reached after {len(messages)} records"
             if message.error():
                 assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
-                ended.add(message.partition())
+                ended[message.partition()] = message.offset()
             else:
                 messages.append(message)
+        if finds_leaders_first and any(end < _high_watermark(consumer, topic, p) for p, end in ended.items()):
+            # A transaction is open. Its marker may follow the answer to its producer.
+            messages += [message for message in consumer.consume(100_000, 0.5) if not message.error()]
     return messages
