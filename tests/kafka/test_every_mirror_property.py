@@ -112,7 +112,8 @@ def test_each_property_has_a_row():
     own = set(re.findall(r'#define OX_MIRROR_\w+ "([a-z]+\.[a-z.]+)"', source("src/kafka/mirror/mirror.h")))
     names = r'"((?:security|sasl|ssl|https|enable|config)\.[a-z0-9.]*[a-z0-9])"'
     listed = re.search(r"used\[\] = \{(.*?)\};", source("src/kafka/mirror/control/advice.c"), re.S)[1]
-    assert set(re.findall(names, listed)) == set(re.findall(names, source("src/client/kafka/security.c")))
+    read = set(re.findall(names, source("src/client/kafka/security.c")))
+    assert set(re.findall(names, listed)) == read - {"sasl.login.callback.handler.class"}  # it only words a refusal
     assert listed.count("OX_MIRROR_") == len(own)
     assert own | set(re.findall(names, listed)) == set(SHOWN).union(*WAYS.values())
     for name, row in SHOWN.items():
