@@ -35,7 +35,6 @@ from records import DEADLINE, client_config
 CLIENTS = ("java", "librdkafka", "franz-go")
 PARTITIONS = range(4)
 HERE = Path(__file__).parent
-FEEDERS = 3
 
 
 class Program:
@@ -169,17 +168,17 @@ class Applications(contextlib.AbstractContextManager):
 
 
 @contextlib.contextmanager
-def feeding(log, value=str):
+def feeding(log, value=str, count=3):
     """Meanwhile idempotent producers take turns in each partition with value(0), value(1) and so on. None may fail."""
 
     def produce():
         errors = []
         options = {"enable_idempotence": True, "on_delivery": lambda error, _: errors.append(error)}
-        producers = [Producer(client_config(log.bootstrap, **options)) for _ in range(FEEDERS)]
+        producers = [Producer(client_config(log.bootstrap, **options)) for _ in range(count)]
         for producer in producers:
             partitions = len(producer.list_topics(log.name, DEADLINE).topics[log.name].partitions)
         for n in itertools.takewhile(lambda _: not done.wait(0.01), itertools.count()):
-            producer = producers[n // partitions % FEEDERS]
+            producer = producers[n // partitions % count]
             producer.produce(log.name, value(n), partition=n % partitions)
             producer.poll(0)
         assert not any(producer.flush(DEADLINE) for producer in producers) and not any(errors), errors

@@ -212,6 +212,7 @@ def test_a_herd_of_pulsar_consumers_fits_into_256_mib(cgroup, tmp_path):
         end(broker)
 
 
+@pytest.mark.soak
 @unsanitized
 def test_another_process_can_take_the_memory_of_the_cache(cgroup, tmp_path):
     with Confined(tmp_path, cgroup) as broker:

@@ -11,7 +11,6 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from records import DEADLINE, client_config, create, read, write
 from test_ctl_consume import running, transact
 from test_dead_storage import damage
-from tiers import soak_except
 from waiting import wait_for
 
 
@@ -58,7 +57,8 @@ def compacted(broker, batches):
     return admin
 
 
-@pytest.mark.parametrize("has_tail", soak_except([False, True], True))
+@pytest.mark.soak
+@pytest.mark.parametrize("has_tail", [False, True])
 def test_a_damaged_compacted_ledger_fails_the_read(new_broker, has_tail):
     broker = new_broker
     compacted(broker, [[f"record-{number}"] for number in range(5)])

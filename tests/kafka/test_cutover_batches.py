@@ -114,7 +114,8 @@ def test_a_repeat_that_the_source_no_longer_recognises_gets_its_offset(kafka, br
         assert writer.write("again", 2) == 2
 
 
-@pytest.mark.parametrize("forwarded", soak_except([False, True], True))
+@pytest.mark.soak
+@pytest.mark.parametrize("forwarded", [False, True])
 def test_a_batch_that_cannot_be_copied_is_named_at_once(kafka, broker, topic, forwarded):
     """It is too large to arrive in one response with the batch before it."""
     source, mirror = Log(kafka, topic).create().write(["small"]), Cutover(broker).create(kafka)

@@ -70,6 +70,7 @@ def broker(new_broker, disk):
     return new_broker
 
 
+@pytest.mark.soak
 def test_the_broker_starts_without_the_new_disk_and_rolls_back(broker, disk):
     fill(broker, "idle")
     broker.restart()

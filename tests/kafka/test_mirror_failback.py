@@ -327,6 +327,7 @@ def test_all_records_of_a_compacted_copy_are_reported_when_they_are_moved_aside(
     assert copy.committed("only here") == 2
 
 
+@pytest.mark.soak
 def test_no_compaction_passes_a_pending_cut(sites, tmp_path):
     a, b, _ = sites
     original = Log(a, "t").create(1, COMPACTED)

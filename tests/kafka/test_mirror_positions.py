@@ -155,6 +155,7 @@ def test_a_position_without_an_epoch_is_reset(client, diverge, reset):
     assert client.values() == (texts(NEW) if reset == "latest" else ["error"])
 
 
+@pytest.mark.soak
 def test_a_consumer_reads_all_again_if_the_new_records_have_its_epoch(client, diverge):
     """Without the peer's mirror, the whole partition is copied again."""
     divergence = diverge("latest", fails_back=True)

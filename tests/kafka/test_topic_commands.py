@@ -8,7 +8,7 @@ import pytest
 from certificates import Authority
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource
 from cutover import Cutover
-from mirroring import Log, until
+from mirroring import NEAR, Log, until
 from oxbowd import SMALL
 from records import DEADLINE, client_config, write
 from rest import topic_path
@@ -202,7 +202,8 @@ def test_a_mirror_guards_its_topics_and_shows_in_the_status(oxbow, broker):
     for words in (("delete", "--force"), ("alter", "-c", "retention.ms=1"), ("alter", "-p", 2)):
         assert "mirror" in oxbow.ctl("topics", *words, "copied", status=1).stderr
     assert "mirror old (read-only)" in lines(oxbow, "topics", "describe", "copied")
-    assert any(line.startswith(f"mirror old: from {broker.bootstrap}, topics: 1") for line in lines(oxbow, "status"))
+    link = mirror.links.to(broker, NEAR)
+    assert any(line.startswith(f"mirror old: from {link.bootstrap}, topics: 1") for line in lines(oxbow, "status"))
     mirror.ctl("forward", "--all-topics")
     assert "at the source" in oxbow.ctl("topics", "alter", "copied", "-c", "retention.ms=7200000").stderr
     assert source.configs() == {"retention.ms": "7200000"}

@@ -89,7 +89,7 @@ def test_clients_outlast_an_aborted_move_a_restart_a_move_a_transfer_and_a_kill(
         Applications(peers, "in", "copier", ["java"]) as copiers,
     ):
         copiers.start(copiers.a, first)
-        with feeding(Log(first, "in")):
+        with feeding(Log(first, "in"), count=1):  # only one producer's records have an order
             with unnoticed():
                 assert move(first, url, holdTimeoutMs=1) == "aborted"
             first.restart()
