@@ -1,5 +1,6 @@
 import java.io.BufferedOutputStream;
 import java.io.PrintStream;
+import java.util.ArrayList;
 import java.util.Map;
 import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -9,8 +10,9 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /**
  * Sends records of 1 KiB on a fixed schedule to each partition in turn, with the producer's defaults.
  *
- * <p>Arguments: bootstrap servers, topic, records per second, N. It prints "ready" when the schedule begins, and ends
- * when its input has a line. It then prints, for every Nth record, System.nanoTime of when it was due and acknowledged.
+ * <p>Arguments: bootstrap servers, topic, records per second, N, and the number of producers, which take turns. It prints
+ * "ready" when the schedule begins, and ends when its input has a line. It then prints, for every Nth record,
+ * System.nanoTime of when it was due and acknowledged.
  */
 public class SteadyProducer {
     static final int RECORDS_MAX = 3_000_000;
@@ -22,9 +24,13 @@ public class SteadyProducer {
         byte[] payload = new byte[1024];
         int sent = 0, sample = Integer.parseInt(arguments[3]);
         Map<String, Object> settings = Map.of("bootstrap.servers", arguments[0]);
-        try (var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
-            int partitions = producer.partitionsFor(topic).size();
-            producer.send(new ProducerRecord<>(topic, 0, null, payload)).get();
+        var producers = new ArrayList<KafkaProducer<byte[], byte[]>>();
+        try {
+            for (int i = 0; i < Integer.parseInt(arguments[4]); i++) {
+                producers.add(new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer()));
+                producers.get(i).send(new ProducerRecord<>(topic, 0, null, payload)).get();
+            }
+            int partitions = producers.get(0).partitionsFor(topic).size();
             System.out.println("ready");
             began = System.nanoTime();
             for (; sent / sample < RECORDS_MAX && (sent % 100 != 0 || System.in.available() == 0); sent++) {
@@ -32,6 +38,7 @@ public class SteadyProducer {
                 while (System.nanoTime() < began + number * step) {
                     LockSupport.parkNanos(began + number * step - System.nanoTime());
                 }
+                var producer = producers.get(number % producers.size());
                 producer.send(new ProducerRecord<>(topic, number % partitions, null, payload), (metadata, error) -> {
                     if (error != null) {
                         error.printStackTrace();
@@ -42,6 +49,8 @@ public class SteadyProducer {
                     }
                 });
             }
+        } finally {
+            producers.forEach(KafkaProducer::close);
         }
         try (var out = new PrintStream(new BufferedOutputStream(System.out))) {
             for (int number = 0; number < sent; number += sample) {

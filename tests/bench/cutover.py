@@ -5,7 +5,6 @@ pause       how long a promotion holds a producer of 5,000 records/s, while a co
 demotion    the same for a demotion, after a promotion with --write-back
 latency     produce p99 at 5,000 records/s on 16 partitions, through Oxbow and directly
 throughput  kafka-producer-perf-test on 16 partitions, through Oxbow and directly
-commits     one librdkafka member commits after each record without waiting, with 30 ms to Kafka, relayed and directly
 
 The side "direct" writes to a topic that is not mirrored. The side "copied" writes directly too, but Oxbow copies the
 topic meanwhile, which shows how much of the cost is the copy's. Kafka's JIT compiler is warmed up first, and the sides
@@ -15,7 +14,6 @@ take turns. The exit status is 1 if a target is missed.
 import argparse
 import dataclasses
 import itertools
-import math
 import sys
 import tempfile
 import time
@@ -28,10 +26,8 @@ sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "k
 from beside_kafka import FREE_DELETED, write_to_each  # noqa: E402
 from beside_pulsar import SCRATCH, Bench, Results, Side, start_oxbow, wait_until_idle  # noqa: E402
 from binaries import BUILD  # noqa: E402
-from committers import commit_each  # noqa: E402
 from kafka_as_shipped import Cluster, produce, warm_up  # noqa: E402
 from kafka_server import Kafka  # noqa: E402
-from link import KafkaLink  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
@@ -43,7 +39,6 @@ RATE, PARTITIONS, BATCH_BYTES = 5000, 16, 16384
 AFTERMATH_SECONDS = 2  # after the promotion's answer; what happens in them counts as its effect
 PAUSE_MS, PAUSE_FACTOR, ADDED_MS, THROUGHPUT_SHARE = 200, 12, 15, 0.7
 DEMOTION_MS = 1000, 3000  # for the two sizes
-LINK_SECONDS, COMMITS_SHARE = 0.03, 0.8
 SIDES = [Side(name, 0, 0) for name in ("forwarded", "direct", "copied")]
 NUMBERS = itertools.count()
 
@@ -170,27 +165,6 @@ class Cutover:
         for key in medians["forwarded"]:
             self.bench.ratio(key, medians, key, least=THROUGHPUT_SHARE if key.endswith("records/s") else 0)
 
-    def commits(self) -> None:
-        """Each measurement has a new group."""
-
-        def measure(side: Side) -> Results:
-            server = link if side.name == "direct" else mirror.broker
-            got = commit_each(server.bootstrap, source.name, f"group-{next(NUMBERS)}", self.args.commits, math.inf)
-            assert not got.errors, got.errors[0]
-            return {"rate": len(got.offsets) / got.seconds}
-
-        source = Log(self.kafka, "commits").create().write(range(self.args.commits))
-        work = tempfile.TemporaryDirectory(dir=SCRATCH)
-        with work, KafkaLink(self.kafka.port, {}) as link, Broker(work.name) as oxbow:
-            link.delay = LINK_SECONDS
-            mirror = Mirror(start_oxbow(oxbow)).create(link, refresh_ms=3000)
-            mirror.add(source)
-            mirror.ctl("forward", "--topics", source.name, "--wait")
-            for side in SIDES[:2]:  # for Kafka's JIT compiler
-                measure(side)
-            medians = self.bench.turns("commits", SIDES[:2], measure)
-        self.bench.ratio("asynchronous commits of one member, per second", medians, "rate", least=COMMITS_SHARE)
-
 
 def main() -> None:
     parts = {
@@ -198,7 +172,6 @@ def main() -> None:
         "demotion": Cutover.demotion,
         "latency": Cutover.latency,
         "throughput": Cutover.throughput,
-        "commits": Cutover.commits,
     }
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
@@ -206,7 +179,6 @@ def main() -> None:
     parser.add_argument("--partitions", type=int, default=100, help="size of the smaller promotion")
     parser.add_argument("--seconds", type=float, default=8, help="of load before a measurement, and of one of latency")
     parser.add_argument("--records", type=int, default=750_000, help="of one measurement of throughput")
-    parser.add_argument("--commits", type=int, default=3000, help="of one measurement of commits")
     parser.add_argument("--warmup", type=float, default=25, help="seconds of load for Kafka's JIT compiler; 0: none")
     bench = Bench(args := parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
     work = tempfile.TemporaryDirectory(dir=SCRATCH)

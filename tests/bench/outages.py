@@ -69,7 +69,7 @@ def create_topic(cloud, topic):
 def producing(bootstrap):
     """Yields a function that ends the producer, and returns when each record was due and was acknowledged."""
     java = [*jvm.command("kafka", shipped=shipped.KAFKA_TOOL_JVM), "-Dpeers.log.level=OFF"]
-    command = [*java, str(Path(__file__).with_name("SteadyProducer.java")), bootstrap, TOPIC, str(RATE), "1"]
+    command = [*java, str(Path(__file__).with_name("SteadyProducer.java")), bootstrap, TOPIC, str(RATE), "1", "1"]
 
     def finish():
         lines = producer.communicate("\n", 300)[0].splitlines()

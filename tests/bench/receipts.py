@@ -33,11 +33,18 @@ class Receipts:
 
 
 @contextmanager
-def producing(bootstrap: str, topic: str, rate: int, sample: int = 1) -> Iterator[Receipts]:
+def producing(bootstrap: str, topic: str, rate: int, sample: int = 1, producers: int = 1) -> Iterator[Receipts]:
     """The receipts are filled in on exit, for one record in `sample`. The very first record has none."""
     program = Path(__file__).with_name("SteadyProducer.java")
     java = [*jvm.command("kafka", shipped=shipped.KAFKA_TOOL_JVM), "-Dpeers.log.level=ERROR"]
-    command = [*java, "-Dpeers.log.target=SYSTEM_ERR", str(program), bootstrap, topic, str(rate), str(sample)]
+    command = [
+        *java,
+        "-Dpeers.log.target=SYSTEM_ERR",
+        str(program),
+        bootstrap,
+        topic,
+        *map(str, (rate, sample, producers)),
+    ]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as producer:
         try:
             assert producer.stdout and producer.stdout.readline() == "ready\n", "the producer did not start"

@@ -43,7 +43,7 @@ def measure(side: OxbowCluster, java: list[str], segment_bytes: int, periods: in
     side.admin.create_topics([NewTopic(topic, PARTITIONS, config={"segment.bytes": segment_bytes})])[topic].result()
     write_to_each(side.bootstrap, [topic], PARTITIONS)
     filler = Producer({"bootstrap.servers": side.bootstrap})
-    command = [*java, str(Path(__file__).with_name("SteadyProducer.java")), side.bootstrap, topic, str(RATE), "1"]
+    command = [*java, str(Path(__file__).with_name("SteadyProducer.java")), side.bootstrap, topic, str(RATE), "1", "1"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as producer:
         try:
             assert producer.stdout.readline() == "ready\n", "the producer did not start"

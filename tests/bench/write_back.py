@@ -13,6 +13,8 @@ import statistics
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
@@ -83,7 +85,8 @@ class WriteBack:
         holds = p99 <= LAG_MS and rate >= 0.95 * self.args.rate
         self.bench.row(title, f"<= {LAG_MS}", f"{p99:.0f}", holds, f"{rate * 1024 / 1e6:.1f} MB/s")
 
-    def streams(self) -> None:
+    @contextmanager
+    def counting(self, instances: int) -> Iterator[None]:
         def feed() -> None:
             for _ in range(10):
                 producer.produce("lines", text.line())
@@ -91,17 +94,27 @@ class WriteBack:
             producer.poll(0)
 
         self.promote(STREAMS_TOPICS)
-        application = WordCount(self.peers.directory / "count", self.bootstrap)
+        apps = [WordCount(self.peers.directory / f"count-{n}", self.bootstrap) for n in range(instances)]
         kept = "bootstrap.servers", "application.id", "processing.guarantee", "state.dir"
-        application.settings = {name: application.settings[name] for name in kept}
+        for app in apps:
+            app.settings = {name: app.settings[name] for name in kept}
+            start(self.peers, app)
         text, producer = Text(self.bootstrap), Producer(client_config(self.bootstrap))
-        start(self.peers, application)
         with repeating(feed):
-            lags, rate = self.lags_ms(STREAMS_TOPICS)
-        assert application.alive() and producer.flush(DEADLINE) == 0 and Log(self.kafka, "counts").offset() > 0
-        application.stop()
+            yield
+        assert producer.flush(DEADLINE) == 0 and Log(self.kafka, "counts").offset() > 0
+        for app in apps:
+            assert app.alive()
+            app.stop()
+
+    def streams(self) -> None:
+        with self.counting(1):
+            self.judge_growth("Streams")
+
+    def judge_growth(self, load: str) -> None:
+        lags, rate = self.lags_ms(STREAMS_TOPICS)
         first, last = (statistics.mean(third) for third in (lags[: len(lags) // 3], lags[-len(lags) // 3 :]))
-        title = "lag under Streams: growth of its mean from the first third to the last, ms"
+        title = f"lag under {load}: growth of its mean from the first third to the last, ms"
         detail = f"{first:.0f} to {last:.0f} ms; p99 {sorted(lags)[len(lags) * 99 // 100]:.0f} ms; {rate:.0f} offsets/s"
         self.bench.row(title, f"<= {GROWTH_MS}", f"{last - first:.0f}", last - first <= GROWTH_MS, detail)
 
