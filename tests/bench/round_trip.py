@@ -4,7 +4,7 @@ batches    one librdkafka producer writes 2,000 records/s to a partition, and th
 commits    one librdkafka member commits after each record without waiting: relayed, direct
 producers  20 Java producers take turns in a partition that is written back
 groups     200 groups commit the offset of a new record, and Kafka is asked until it has them all
-streams    three instances of a word count with exactly_once_v2, without and with write.back.commit.interval.ms
+streams    three instances of a word count with exactly_once_v2
 
 Only direct clients and the mirror use the delayed link. The exit status is 1 if a target is missed.
 """
@@ -82,8 +82,8 @@ class RoundTrip(WriteBack):
             return {"rate": len(got.offsets) / got.seconds}
 
         self.forward(Log(self.kafka, "commits").create().write(range(self.args.commits)))
-        for side in SIDES:  # for Kafka's JIT compiler
-            measure(side)
+        for _ in range(2):  # for Kafka's JIT compiler
+            commit_each(self.kafka.bootstrap, "commits", f"group-{next(NUMBERS)}", self.args.commits, math.inf)
         medians = self.bench.turns("commits", SIDES, measure)
         self.bench.ratio("asynchronous commits of one member, per second", medians, "rate", least=SHARE)
 
@@ -123,12 +123,7 @@ class RoundTrip(WriteBack):
         self.bench.row(title, f"<= {GROUPS_SECONDS}", f"{max(seconds):.1f}", max(seconds) <= GROUPS_SECONDS, rounds)
 
     def streams(self) -> None:
-        """The default comes last, because it can leave a backlog."""
-        setting = f"write.back.commit.interval.ms={5 * self.args.delay_ms}"
-        self.mirror.ctl("update", "--config", setting)
         with self.counting(3):
-            self.judge_growth(f"three instances of Streams, {setting}")
-            self.mirror.ctl("update", "--config", "write.back.commit.interval.ms=0")
             self.judge_growth("three instances of Streams")
 
 

@@ -56,7 +56,7 @@ const char *ox_mirror_state_name(int state);
 #define OX_MIRROR_RELEASED_GROUPS "write.back.released.groups"
 // true: a write-back that begins keeps the ids of idempotent producers, at one round trip for each change of producer.
 #define OX_MIRROR_KEEP_PRODUCERS "write.back.keep.producer.ids"
-// Transactions in topics that are written back end together, at multiples of this time. Default: 0, for at once.
+// Transactions in topics that are written back end together, at multiples of this time. 0: at once. Default: back/pace.h.
 #define OX_MIRROR_COMMIT_INTERVAL "write.back.commit.interval.ms"
 #define OX_MIRROR_COMMIT_INTERVAL_MAX 900 // EndTxn waits a second for its markers
 

@@ -75,8 +75,8 @@ struct ox_kafka_relay {
     // For an id that has no open transaction here: NONE, or the error that keeps it from changing because its home is
     // moving back to a source (CONCURRENT_TRANSACTIONS), or has done so (PRODUCER_FENCED).
     enum ox_kafka_error (*check_transaction)(const struct ox_kafka *k, const char *id);
-    // The markers of a transaction with this topic wait for a multiple of this time on the wall clock. 0: they do not.
-    int64_t (*commit_interval_ms)(const struct ox_kafka *k, const char *topic);
+    // How long the markers of a transaction with this topic wait. The id's last one has ended `since_last_ns` ago.
+    uint64_t (*commit_delay_ns)(const struct ox_kafka *k, const char *topic, uint64_t since_last_ns);
     // The lowest transaction.version of the sources to which transactions are relayed, or `ours` if that is lower.
     int16_t (*transaction_version)(const struct ox_kafka *k, int16_t ours);
     // The name is borrowed until done. Errors: NOT_ALLOWED (the source of a mirror that forwards may have the topic).

@@ -159,6 +159,7 @@ static void ending_complete(struct txn *t)
                                                 : &txns->aborted)
         ->value++;
     t->marking = false;
+    t->ended_ns = ox_now_ns(t->server->shard->loop);
     txn_advance(txn_change(t->log, &record));
     while (!ox_list_empty(&blocked))
         command_apply(CONTAINER_OF(ox_list_pop_front(&blocked), struct txn_command, link));
@@ -205,25 +206,25 @@ static void ending_write_markers(struct ox_timer *delay)
 }
 
 // Adjacent markers go back to a mirror's source in one round trip.
-static int64_t txn_commit_interval_ms(const struct txn *t)
+static uint64_t txn_commit_delay_ns(const struct txn *t)
 {
     const struct ox_kafka *k = t->server;
     struct oxk_transaction_record_partition *partitions = txn_dup_partitions(t);
-    int64_t interval_ms = 0;
-    for (size_t i = 0; k->relay && !interval_ms && i < ox_map_count(&t->partitions); i++)
-        interval_ms = k->relay->commit_interval_ms(k, partitions[i].topic);
+    uint64_t delay_ns = 0;
+    for (size_t i = 0; k->relay && !delay_ns && i < ox_map_count(&t->partitions); i++)
+        delay_ns = k->relay->commit_delay_ns(k, partitions[i].topic, ox_now_ns(k->shard->loop) - t->ended_ns);
     ox_free(partitions);
-    return interval_ms;
+    return delay_ns;
 }
 
 static void ending_prepared(struct ox_op *op)
 {
     struct ending *e = CONTAINER_OF(op, struct ending, sync);
     OX_CRASHPOINT(op->loop, "kafka.txn.after_prepare");
-    uint64_t interval_ms = op->err ? 0 : (uint64_t)txn_commit_interval_ms(e->txn);
+    uint64_t delay_ns = op->err ? 0 : txn_commit_delay_ns(e->txn);
     ox_timer_init(&e->delay, op->loop, ending_write_markers);
-    if (interval_ms)
-        ox_timer_start(&e->delay, (interval_ms - ox_wall_ms(op->loop) % interval_ms) * OX_MS);
+    if (delay_ns)
+        ox_timer_start(&e->delay, delay_ns);
     else
         ending_write_markers(&e->delay);
 }

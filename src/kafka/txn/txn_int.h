@@ -29,6 +29,7 @@ struct txn {
     struct ox_timer timer;         // its timeout, or the expiry of the id
     struct ox_list waiters;        // commands that wait for its markers
     bool marking;                  // its markers are being written
+    uint64_t ended_ns;             // when the last ones were; 0 after a load
     uint64_t loss_signals;         // of the service, when the transaction began; 0 after a load
     struct txn_reminder *reminder; // NULL unless announced offsets are awaited
 };

@@ -34,6 +34,7 @@ struct back {
     struct ox_map tracked; // of struct tracked_group. While `groups` runs, nothing else changes it
     uint64_t wanted_ns;    // a demotion waits for a listing of the offsets that is no older
     size_t commits;        // of groups' offsets, which the source has yet to answer
+    bool is_aligning;      // pace.c is changing the plan
     struct ox_metric metrics[BACK_METRICS];
 };
 

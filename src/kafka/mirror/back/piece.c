@@ -3,7 +3,6 @@
 
 #include "base/mem.h"
 
-#define JOINED_BYTES_MAX (256u << 10) // uncompressed; bounds the time for which compressing them holds the loop
 #define EPOCH_BITS 15
 #define FILLER_BITS 16
 #define BLOCK_BITS 35 // of a producer id. Above them are one bit for fillers, RUN_BITS, and bit 61
@@ -108,13 +107,19 @@ void backlog_fini(struct backlog *log)
 static bool piece_may_join(const struct piece *piece, const struct backlog *log, const struct ox_kbatch *b)
 {
     const struct ox_kbatch *next = b + 1;
+    size_t bytes_max = piece->joined_bytes_max / (b->attributes & OX_KBATCH_CODEC ? 2 : 1);
     if (piece->is_single || next == log->batches + log->count || next->base_offset != ox_kbatch_end(b) ||
-        b->records.len + next->records.len > JOINED_BYTES_MAX / 2 ||
+        b->records.len + next->records.len > bytes_max ||
         piece_keeps_producer(piece, b) != piece_keeps_producer(piece, next))
         return false;
     return !piece_keeps_producer(piece, b) ||
            (next->producer_id == b->producer_id && next->producer_epoch == b->producer_epoch &&
             next->base_sequence == (int64_t)ox_kbatch_last_sequence(b) + 1);
+}
+
+static bool piece_may_take_whole(const struct piece *piece, const struct ox_kbatch *b)
+{
+    return b->base_offset == piece->offset && b->count > b->last_offset_delta && !(b->attributes & OX_KBATCH_APPEND_TIME);
 }
 
 static void piece_take_whole(struct piece *piece, const struct ox_kbatch *whole)
@@ -137,13 +142,17 @@ static enum ox_err piece_take_records(struct piece *piece, const struct backlog 
     OX_CLEANUP(ox_str_fini)
     struct ox_str records = {0};
     struct ox_kbatch header = piece_header(piece, b);
+    const struct ox_kbatch *first = b;
     do {
         struct ox_span plain;
         enum ox_err err = ox_kbatch_inflate(b, &z, &plain);
         if (err)
             return err;
-        if (header.count && records.len + plain.len > JOINED_BYTES_MAX)
+        if (header.count && records.len + plain.len > piece->joined_bytes_max)
             break;
+        piece->joined_bytes = header.count ? records.len + plain.len : 0;
+        if (!header.attributes) // one producer without compression must not expand the records of all
+            header.attributes = b->attributes & OX_KBATCH_CODEC;
         for (struct ox_krecord r; ox_krecord_next(b, &plain, &r);) {
             if (b->base_offset + r.offset_delta != piece->offset + header.count)
                 continue;
@@ -154,7 +163,9 @@ static enum ox_err piece_take_records(struct piece *piece, const struct backlog 
             return OX_E_MALFORMED;
     } while (piece->offset + header.count == ox_kbatch_end(b) && piece_may_join(piece, log, b++));
     piece->end = piece->offset + OX_MAX(header.count, 1);
-    if (header.count)
+    if (!piece->joined_bytes && piece_may_take_whole(piece, first))
+        piece_take_whole(piece, first);
+    else if (header.count)
         piece->batch = ox_kbatch_build(&header, ox_span_of_str(&records));
     return OX_OK;
 }
@@ -176,8 +187,7 @@ enum ox_err piece_build(struct piece *piece, struct backlog *log)
         piece_take_fillers(piece, b ? b->base_offset : log->read.next);
         return OX_OK;
     }
-    bool is_whole = b->base_offset == piece->offset && b->count > b->last_offset_delta;
-    if (!is_whole || b->attributes & OX_KBATCH_APPEND_TIME || piece_may_join(piece, log, b))
+    if (!piece_may_take_whole(piece, b) || piece_may_join(piece, log, b))
         return piece_take_records(piece, log, b);
     piece_take_whole(piece, b);
     return OX_OK;

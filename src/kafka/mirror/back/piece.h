@@ -21,6 +21,7 @@
 
 #define PIECE_ATTEMPTS_MAX (INT16_MAX - 1)
 #define PIECE_FILLERS_MAX 500
+#define PIECE_JOINED_BYTES_MAX (256u << 10) // bounds the time for which compressing them holds the loop
 
 // The result of one read below the last stable offset. Zero it before its first use.
 struct backlog {
@@ -31,12 +32,14 @@ struct backlog {
 
 // One write: either a batch or fillers.
 struct piece {
-    int64_t run;          // in
-    int64_t offset;       // in: within the backlog's read, and not below that of an earlier piece from it
-    bool joins_producers; // in
-    bool is_single;       // in: it joins no batches, and has at most one filler
-    int64_t end;          // result: the offset after it
-    struct ox_buf batch;  // result: empty for fillers. The caller releases it
+    int64_t run;             // in
+    int64_t offset;          // in: within the backlog's read, and not below that of an earlier piece from it
+    bool joins_producers;    // in
+    bool is_single;          // in: it joins no batches, and has at most one filler
+    size_t joined_bytes_max; // in: of the uncompressed records, if it joins batches
+    size_t joined_bytes;     // result: likewise, or 0 if it has not
+    int64_t end;             // result: the offset after it
+    struct ox_buf batch;     // result: empty for fillers. The caller releases it
 };
 
 // Call it when the read has succeeded. Errors: those of ox_kbatch_parse.

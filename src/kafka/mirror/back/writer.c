@@ -4,6 +4,7 @@
 // owner begins in the same way.
 #include "kafka/mirror/audit/audit.h"
 #include "kafka/mirror/back/back_int.h"
+#include "kafka/mirror/back/pace.h"
 #include "kafka/topics/catalog.h"
 
 #define BACKLOGS_BYTES (64u << 20) // shared by the writers of a mirror
@@ -11,7 +12,7 @@
 #define READ_BYTES_MAX (1u << 20)
 #define POLL_NS (5 * OX_SEC)        // how often an idle writer looks for direct writes
 #define CHECKPOINT_NS (10 * OX_SEC) // a new owner compares what was written since the last one
-#define SINGLE_NS (60 * OX_SEC)     // for which no batches are joined after one was refused
+#define NARROW_NS (60 * OX_SEC)     // for which fewer batches are joined after a refusal
 #define DIRECT_TEXT                                                                                                \
     "the source has records that were not written here. Move their producer to this cluster, and bring them over " \
     "with "                                                                                                        \
@@ -35,6 +36,7 @@ struct writer {
     void (*then)(struct writer *w, enum ox_err err); // takes the outcome of the one pending operation; else NULL
     struct exchange exchange;
     struct backlog backlog;
+    struct pace pace;
     struct ox_audit *audit;
     struct ox_op schemas;
     struct ox_partition_watch watch;
@@ -46,7 +48,9 @@ struct writer {
     bool has_attempt;              // no filler of the row's attempt can be at the position, or on its way there
     int32_t needed_epoch;          // the state epoch of the row that must be durable before the next step
     int64_t sample_end, sample_ms; // the last stable offset at some time, for the lag
-    uint64_t poll_ns, checkpoint_ns, single_until_ns;
+    uint64_t poll_ns, checkpoint_ns;
+    size_t joined_bytes; // the limit of a piece, which a refusal has lowered until `narrow_until_ns`
+    uint64_t narrow_until_ns;
 };
 
 // ---- the row
@@ -64,6 +68,7 @@ static void writer_set_state(struct writer *w, enum writer_state state)
     w->state = state;
     if (state != WRITER_UNSURE)
         return;
+    w->pace = (struct pace){0};
     backlog_fini(&w->backlog);
     ox_audit_free(w->audit);
     w->audit = NULL;
@@ -274,6 +279,7 @@ static void writer_took_end(struct writer *w, enum ox_err err)
     if (w->state == WRITER_FILLED && w->source_end == w->exchange.piece.end) {
         w->has_attempt = true;
         writer_confirm_piece(w, BACK_FILLERS);
+        pace_count_run(&w->pace, c);
     }
     w->is_in_step = w->source_end == c->row.end;
     if (back_has_stopped(&c->row))
@@ -307,16 +313,18 @@ static const char *batch_refusal_text(int16_t error)
     }
 }
 
-// Joined batches are tried again one by one, which finds the one at fault.
+// Each refusal of joined batches halves their size, which finds the source's limit or the one at fault.
 static void writer_take_refusal(struct writer *w, const char *why)
 {
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_asprintf("the write-back cannot write the batch at offset %lld of partition %d: %s",
                              (long long)w->exchange.piece.offset, w->exchange.partition, why);
-    w->single_until_ns = ox_now_ns(w->wake.loop) + SINGLE_NS;
+    if (w->exchange.piece.joined_bytes)
+        w->joined_bytes = w->exchange.piece.joined_bytes / 2;
+    w->narrow_until_ns = ox_now_ns(w->wake.loop) + NARROW_NS;
     writer_set_state(w, WRITER_UNSURE);
     copy_trouble(w->copy, text);
-    if (w->exchange.piece.is_single)
+    if (!w->exchange.piece.joined_bytes)
         copy_show(w->copy, text);
 }
 
@@ -332,6 +340,7 @@ static void writer_sent_batch(struct writer *w, enum ox_err err)
     OX_CRASHPOINT(w->wake.loop, "mirror.back.after_batch");
     if (e->offset == e->piece.offset && !e->has_append_time) {
         writer_confirm_piece(w, BACK_RECORDS);
+        w->pace.batches++;
         return;
     }
     writer_set_position(w, OX_MIN(e->offset, e->piece.offset));
@@ -379,7 +388,10 @@ static void writer_send(struct writer *w)
     const struct copy *c = w->copy;
     struct piece *piece = &w->exchange.piece;
     *piece = (struct piece){.run = c->row.run, .offset = c->row.end, .joins_producers = c->planned->joins_producers};
-    piece->is_single = c->troubled_ns || ox_now_ns(w->wake.loop) < w->single_until_ns;
+    if (ox_now_ns(w->wake.loop) >= w->narrow_until_ns)
+        w->joined_bytes = PIECE_JOINED_BYTES_MAX;
+    piece->joined_bytes_max = w->joined_bytes;
+    piece->is_single = c->troubled_ns != 0;
     OX_CRASHPOINT(w->wake.loop, "mirror.back.before_piece");
     enum ox_err err = piece_build(piece, &w->backlog);
     if (err)
@@ -457,6 +469,7 @@ static void writer_check_schemas(struct writer *w)
 
 static void writer_idle(struct writer *w)
 {
+    w->pace = (struct pace){0};
     backlog_fini(&w->backlog);
     copy_recovered(w->copy);
     if (ox_now_ns(w->wake.loop) < w->poll_ns) {

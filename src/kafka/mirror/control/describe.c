@@ -129,6 +129,17 @@ static void warning_add_lagging(struct ox_str *warning, const struct ox_mirror_t
     warning_add(warning, "", text);
 }
 
+static void warning_add_aligned(struct ox_str *warning, const struct plan *plan, const struct planned_topic *t)
+{
+    if (!t->aligns_commits || plan->commit_interval_ms >= 0)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("its transactions have outrun the write-back, so commits wait for up to %lld ms. To "
+                             "change that, set " OX_MIRROR_COMMIT_INTERVAL,
+                             (long long)plan->measured_interval_ms);
+    warning_add(warning, "", text);
+}
+
 static void view_add_topic(const struct describing *d, const struct mirror *mirror, const struct planned_topic *t,
                            struct ox_mirror_view *whole)
 {
@@ -170,6 +181,7 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
     warning_add_uncompared(&warning, view);
     if (plan_writes_back(t))
         warning_add_lagging(&warning, view);
+    warning_add_aligned(&warning, &mirror->plan, t);
     view->warning = text_keep(arena, warning.data);
     if (view->state != OX_MIRROR_STOPPED)
         lag_add(&whole->lag, view->lag);

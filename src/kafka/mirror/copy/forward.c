@@ -275,11 +275,12 @@ static bool forward_would_misstart_alias(const struct forward *f)
 }
 
 // True while the batch that is missing before this one may be on its way from the source, where its producer wrote it.
-static bool forward_awaits_direct_batch(const struct forward *f)
+static bool forward_awaits_direct_batch(struct forward *f)
 {
     const struct copy *c = f->copy;
-    return f->batch.producer_id < OUR_PRODUCER_IDS &&
-           (c->partition->end < c->row.source_end || fetcher_answered_ms(c->fetch.fetcher) < f->taken_ms + GAP_MS);
+    if (!f->gap_end && fetcher_answered_ms(c->fetch.fetcher) >= f->taken_ms + GAP_MS)
+        f->gap_end = c->row.source_end;
+    return f->batch.producer_id < OUR_PRODUCER_IDS && (!f->gap_end || c->partition->end < f->gap_end);
 }
 
 // Answers as a source that knew the producer would. While the gap may close, it stays held and lets other batches pass.

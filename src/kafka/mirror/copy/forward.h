@@ -29,6 +29,7 @@ struct forward {
     struct ox_kverdict verdict; // why it must not go to the source
     int64_t alias;              // its producer id at the source, once it is QUEUED
     int64_t taken_ms;           // from the client
+    int64_t gap_end;            // the source's end at a later time, if the batch before it is missing; else 0
     int64_t append_time;        // from the source
     uint64_t arrivals;          // how many batches the copy had received when this one was queued
     struct ox_timer deadline;

@@ -143,11 +143,11 @@ static void receive_batch(struct copy *c, const struct ox_kbatch *b, struct ox_b
     }
 }
 
+// Offsets from before the demotion can have aliases too, if the source has lost records and reused their offsets.
 static void receive_resolved(struct copy *c, struct ox_kbatch b, struct ox_buf bytes, struct arrival arrival)
 {
-    int64_t mask = b.base_offset < plan_rewritten_to(c->planned, c->key.partition) ? 0 : alias_mask(c->planned);
     OX_CLEANUP(ox_buf_unref)
-    struct ox_buf resolved = alias_apply(bytes, &b, alias_resolve(mask, &b));
+    struct ox_buf resolved = alias_apply(bytes, &b, alias_resolve(alias_mask(c->planned), &b));
     enum ox_err err = resolved.data == bytes.data ? OX_OK : ox_kbatch_parse(ox_span_of_buf(resolved), &b);
     OX_ASSERT(!err);
     receive_batch(c, &b, resolved, arrival);

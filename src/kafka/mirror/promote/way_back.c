@@ -200,12 +200,12 @@ static void way_back_warn_of_ceiling(struct driver *d)
     double seconds = (double)d->back.round_trip_ns / OX_SEC;
     if (d->back.round_trip_ns < DISTANT_NS)
         return;
-    if (!d->plan.commit_interval_ms)
-        driver_warn(d,
-                    "a round trip to the source takes %.0f ms, so the write-back falls behind in a partition with "
-                    "more than %.0f transactions a second. With " OX_MIRROR_COMMIT_INTERVAL
-                    "=%.0f it keeps up, and each commit waits for up to that long",
-                    seconds * 1000, 0.5 / seconds, OX_MIN(seconds * 5000, (double)OX_MIRROR_COMMIT_INTERVAL_MAX));
+    if (d->plan.commit_interval_ms <= 0)
+        driver_warn(
+            d,
+            "a round trip to the source takes %.0f ms. In a partition with more than %.0f transactions a second, "
+            "commits will wait or the write-back will fall behind: see " OX_MIRROR_COMMIT_INTERVAL,
+            seconds * 1000, 0.5 / seconds);
     if (!d->back.joins_producers)
         driver_warn(d, "in each partition, the write-back carries at most %.0f batches a second of idempotent producers that take turns, because %s",
                     1 / seconds,

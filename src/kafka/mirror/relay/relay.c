@@ -524,11 +524,17 @@ bool relays_are_drained(const struct mirror *mirror)
     return true;
 }
 
-static int64_t relay_commit_interval_ms(const struct ox_kafka *k, const char *topic)
+// An interval that the operator has not set leaves each producer at least a third of its rate. For example, one that
+// commits in a tight loop, every 5 ms, waits for at most 10 ms.
+static uint64_t relay_commit_delay_ns(const struct ox_kafka *k, const char *topic, uint64_t since_last_ns)
 {
-    OX_MAP_EACH_OF(&k->mirrors->mirrors, const struct mirror, node, mirror)
-        if (mirror->plan.commit_interval_ms && plan_writes_back(plan_find(&mirror->plan, topic)))
-            return mirror->plan.commit_interval_ms;
+    OX_MAP_EACH_OF(&k->mirrors->mirrors, const struct mirror, node, mirror) {
+        uint64_t interval_ms = (uint64_t)plan_commit_interval_ms(&mirror->plan, plan_find(&mirror->plan, topic));
+        if (!interval_ms)
+            continue;
+        uint64_t delay_ns = (interval_ms - ox_wall_ms(k->shard->loop) % interval_ms) * OX_MS;
+        return mirror->plan.commit_interval_ms > 0 || delay_ns / 2 <= since_last_ns ? delay_ns : 0;
+    }
     return 0;
 }
 
@@ -544,7 +550,7 @@ void relays_init(struct ox_mirrors *m)
         .has_group = relay_has_group,
         .splits = relay_splits,
         .check_transaction = returning_check_transaction,
-        .commit_interval_ms = relay_commit_interval_ms,
+        .commit_delay_ns = relay_commit_delay_ns,
         .transaction_version = relay_transaction_version,
         .check_creation = relay_check_creation,
         .administer = relay_administer,

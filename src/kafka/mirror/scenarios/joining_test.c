@@ -1,6 +1,7 @@
 // joining_test.c - a write-back that joins the batches of all producers, and their aliases after the demotion.
 #include "kafka/mirror/copy/alias.h"
 #include "kafka/mirror/scenarios/written_back_test.h"
+#include "kafka/server/relay.h"
 
 #define OUR_ID (OUR_PRODUCER_IDS + 7)
 #define KAFKAS_ID 7
@@ -43,18 +44,29 @@ static void begin_with_two_records(struct kafka_world *a, int64_t id)
     assert_level(a);
 }
 
-static void test_2000_batches_of_20_producers_go_back_within_a_second_at_30_ms(void **state)
+static void assert_backlog_goes_back(struct kafka_world *a, uint64_t within_ms)
 {
-    PAIR;
-    begin(a, NULL, NULL);
+    struct kafka_world *b = a + 1;
     SEND(b, 0, TRANSACTION(99), "a=1");
     for (int i = 0; i < 2000; i++)
         assert_int_equal(SEND(b, 0, (&(struct sender){.id = i % 20, .sequence = i / 20}), "b=1"), i + 1);
     ox_sim_net_set_delay(a->rig.sim, 15 * OX_MS, 15 * OX_MS);
     COMMIT(b, 0, 99);
-    pass(b, 1000);
+    pass(b, within_ms);
     assert_int_equal(PART(a, 0)->end, 2002);
     assert_level(a);
+}
+
+static void test_2000_batches_of_20_producers_go_back_within_a_second_at_30_ms(void **state)
+{
+    begin(*state, NULL, NULL);
+    assert_backlog_goes_back(*state, 1000);
+}
+
+static void test_batches_are_joined_up_to_a_small_limit_of_the_source(void **state)
+{
+    begin(*state, "max.message.bytes", "2000");
+    assert_backlog_goes_back(*state, 10000);
 }
 
 static void producer_goes_both_ways_twice(struct kafka_world *a, int64_t id)
@@ -171,7 +183,7 @@ static int64_t lag_after_transactions(struct kafka_world *a)
         ends[i] = (struct oxk_end_txn_request){init.transactional_id, id->producer_id, id->producer_epoch, true};
     }
     ox_sim_net_set_delay(a->rig.sim, 15 * OX_MS, 15 * OX_MS);
-    for (int32_t round = 0; round < 30; round++) {
+    for (int32_t round = 0; round < 100; round++) {
         for (size_t i = 0; i < OX_COUNT(ends); i++) {
             const struct oxk_end_txn_request *e = &ends[i];
             struct oxk_add_partitions_to_txn_request_topic topic = {"t", &(int32_t){0}, 1};
@@ -193,11 +205,28 @@ static void test_a_commit_interval_lets_transactions_share_round_trips(void **st
 {
     PAIR;
     begin(a, NULL, NULL);
-    assert_in_range(lag_after_transactions(a), 30, 180);
+    configure(b, OX_MIRROR_COMMIT_INTERVAL, "0");
+    assert_in_range(lag_after_transactions(a), 100, 600);
     assert_level(a);
     configure(b, OX_MIRROR_COMMIT_INTERVAL, "150");
     assert_in_range(lag_after_transactions(a), 0, 6);
     assert_level(a);
+}
+
+static void test_transactions_that_outrun_the_write_back_get_an_interval_until_it_ends(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    assert_int_equal(b->kafka.relay->commit_delay_ns(&b->kafka, "t", OX_SEC), 0);
+    assert_in_range(lag_after_transactions(a), 0, 12);
+    assert_level(a);
+    kafka_world_restart(b);
+    pass(b, 10000);
+    assert_in_range(b->kafka.relay->commit_delay_ns(&b->kafka, "t", OX_SEC), OX_MS, 150 * OX_MS);
+    for (int ms = 0; ms < 150; ms++, pass(b, 1))
+        assert_in_range(b->kafka.relay->commit_delay_ns(&b->kafka, "t", 5 * OX_MS), 0, 10 * OX_MS);
+    DO(b, DETACH);
+    assert_int_equal(b->kafka.relay->commit_delay_ns(&b->kafka, "t", OX_SEC), 0);
 }
 
 static void test_a_batch_with_an_alias_is_not_rescued_if_it_was_sent_again_here(void **state)
@@ -252,6 +281,8 @@ int main(int argc, char **argv)
         PAIR_TEST(test_a_direct_producer_keeps_its_id_in_the_copy),
         PAIR_TEST(test_a_gap_waits_for_a_direct_batch_and_holds_up_no_other_producer),
         PAIR_TEST(test_a_commit_interval_lets_transactions_share_round_trips),
+        PAIR_TEST(test_transactions_that_outrun_the_write_back_get_an_interval_until_it_ends),
+        PAIR_TEST(test_batches_are_joined_up_to_a_small_limit_of_the_source),
         PAIR_TEST(test_a_batch_with_an_alias_is_not_rescued_if_it_was_sent_again_here),
         PAIR_TEST(test_a_topic_that_is_added_again_has_aliases_too),
         PAIR_TEST(test_an_alias_hides_no_damage),

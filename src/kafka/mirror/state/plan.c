@@ -65,6 +65,7 @@ void plan_set_state(struct planned_topic *t, enum topic_state state)
     t->history.demoted |= t->state == TOPIC_DEMOTING && state == TOPIC_FORWARDED;
     t->history.aliased |= t->state == TOPIC_DEMOTING && state == TOPIC_FORWARDED && t->joins_producers;
     t->state = state;
+    t->aligns_commits &= plan_writes_back(t);
 }
 
 bool plan_forwards(const struct planned_topic *t)
@@ -90,6 +91,13 @@ bool plan_is_promoted(const struct planned_topic *t)
 bool plan_keeps_producers(const struct planned_topic *t)
 {
     return t->state == TOPIC_FAILED_OVER ? t->history.failed_over_forwarded : t->state != TOPIC_MIRRORED;
+}
+
+int64_t plan_commit_interval_ms(const struct plan *p, const struct planned_topic *t)
+{
+    if (!plan_writes_back(t))
+        return 0;
+    return p->commit_interval_ms >= 0 ? p->commit_interval_ms : t->aligns_commits ? p->measured_interval_ms : 0;
 }
 
 int64_t plan_rewritten_to(const struct planned_topic *t, int32_t partition)
@@ -350,6 +358,7 @@ static bool config_logs_in(const struct ox_kv *config)
 enum ox_err plan_configure(struct plan *p, struct ox_str *why)
 {
     p->refresh_ns = REFRESH_MS * OX_MS;
+    p->commit_interval_ms = -1;
     p->logs_in = config_logs_in(&p->config);
     filters_fini(&p->filters);
     if (!ox_kv_find(&p->config, OX_MIRROR_GROUPS_INCLUDE))
@@ -434,6 +443,7 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
                                .aliased = ox_json_true(in, "aliased")};
     t->joins_producers = ox_json_true(in, "joinsProducers");
     t->lacks_fillers = ox_json_true(in, "lacksFillers");
+    t->aligns_commits = ox_json_true(in, "alignsCommits");
     t->unfenced_ms = ox_json_int(in, "unfencedMs");
     t->fence = (enum topic_fence)OX_MIN(OX_MAX(ox_json_int(in, "fence"), FENCE_NONE), FENCE_ALLOW);
     json_int_t deletion = ox_json_int(in, "deletion");
@@ -474,6 +484,7 @@ enum ox_err plan_decode(struct plan *p, struct ox_buf node)
         notes_add(&p->deleted, json_string_value(name), "");
     }
     p->deleted_epoch = (int32_t)OX_MIN(OX_MAX(ox_json_int(root, "deletedEpoch"), 0), INT32_MAX / 2);
+    p->measured_interval_ms = OX_MIN(OX_MAX(ox_json_int(root, "commitIntervalMs"), 0), OX_MIRROR_COMMIT_INTERVAL_MAX);
     p->forwards = homes_are_split(p);
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
@@ -497,6 +508,8 @@ struct ox_buf plan_encode(const struct plan *p)
         json_object_set_new(out, "failedOverMs", json_integer(t->failed_over_ms));
         if (t->recopies)
             json_object_set_new(out, "recopies", json_true());
+        if (t->aligns_commits)
+            json_object_set_new(out, "alignsCommits", json_true());
         if (t->deletion)
             json_object_set_new(out, "deletion", json_integer(t->deletion));
         if (t->added)
@@ -527,6 +540,8 @@ struct ox_buf plan_encode(const struct plan *p)
                                   config, "topics", topics, "homes", homes_encode(&p->homes));
     if (ox_map_count(&p->deleted))
         json_object_set_new(root, "deleted", notes_encode_names(&p->deleted));
+    if (p->measured_interval_ms)
+        json_object_set_new(root, "commitIntervalMs", json_integer(p->measured_interval_ms));
     if (p->deleted_epoch)
         json_object_set_new(root, "deletedEpoch", json_integer(p->deleted_epoch));
     return ox_json_encode(root, 0);

@@ -76,6 +76,7 @@ struct planned_topic {
     struct topic_history history; // read-only
     bool joins_producers;         // its write-backs use the mirror's ids for all records. Set when one begins, for good
     bool lacks_fillers;           // its write-back stops where it needs one. Stored only while there is a write-back
+    bool aligns_commits;          // its transactions have outrun this write-back. Release 0.5.0 may forget it
     enum topic_phase phase;
     int64_t failed_over_ms; // when it became writable; 0 before
     bool paused;
@@ -104,9 +105,10 @@ struct plan {
     int32_t deleted_epoch; // the highest in the mark of such a copy. A client ignores a leader whose epoch has gone back
     bool forwards;         // homes_are_split, when the plan was decoded or tidied
     bool may_demote;       // a topic was written back when the plan was decoded
+    int64_t measured_interval_ms; // for the topics that align their commits; see back/pace.h
     // Parsed from `config` by plan_configure.
     uint64_t throttle, refresh_ns;
-    int64_t commit_interval_ms;
+    int64_t commit_interval_ms; // -1: not set
     bool unclean, fail_on_gap, copies_quotas, keeps_producer_ids;
     bool logs_in; // with SASL or a client certificate
     struct plan_filters {
@@ -147,6 +149,8 @@ bool plan_keeps_producers(const struct planned_topic *t);
 // Below this offset, the records of a partition may have been written back in an earlier run. The source has the same
 // committed records there, but other batch headers, and abort markers in place of all markers and aborted records.
 int64_t plan_rewritten_to(const struct planned_topic *t, int32_t partition);
+// The commit interval that is set or was measured for a topic, which may be NULL. 0: it has none.
+int64_t plan_commit_interval_ms(const struct plan *p, const struct planned_topic *t);
 // Begins the new run of a topic that is being demoted. The caller fills in `keep`, and then calls homes_end_demotion.
 void plan_demote(struct planned_topic *t, int64_t run);
 // True if the id that the source gives for the topic's name, which may be zero, shows that it is another topic.

@@ -1,0 +1,23 @@
+// pace.h - notices that a partition gets more transactions than go back, and lets their commits share round trips.
+//
+// Say that a run of records and a run of fillers take 70 ms together, and a transaction ends every 35 ms. The plan then
+// gets a commit interval of 140 ms. All markers of one interval are adjacent, and so need one run of fillers.
+#ifndef KAFKA_MIRROR_BACK_PACE_H
+#define KAFKA_MIRROR_BACK_PACE_H
+
+#include <stdint.h>
+
+struct copy;
+
+// A writer's last few seconds. Zero it at the start, and whenever the writer is idle or has failed.
+struct pace {
+    uint64_t began_ns;
+    int64_t backlog;  // the stable offsets that the source lacked then
+    unsigned batches; // public: that the source has confirmed since
+    unsigned runs;    // of fillers, likewise
+};
+
+// Counts a run of fillers that the source has confirmed. It may change the plan in the background.
+void pace_count_run(struct pace *pace, struct copy *c);
+
+#endif
