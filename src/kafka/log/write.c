@@ -72,6 +72,7 @@ static struct ox_krules write_rules(const struct partition *p)
                               .keyed = c->compacts};
 }
 
+// A pump walks all waiting writes, which can be thousands. So of the neighbours in one job, only the last pumps.
 static void check_done(struct ox_op *op)
 {
     struct write *w = CONTAINER_OF(op, struct write, check.op);
@@ -80,7 +81,9 @@ static void check_done(struct ox_op *op)
     else
         w->caller->verdict = w->check.verdict;
     w->stage = WRITE_CHECKED;
-    writes_pump(w->partition);
+    struct ox_link *next = ox_list_next(&w->partition->writes.waiting, &w->link);
+    if (!next || WRITE_OF(next)->stage != WRITE_CHECKING || !WRITE_OF(next)->check.is_reported)
+        writes_pump(w->partition);
 }
 
 static void write_check(struct write *w)

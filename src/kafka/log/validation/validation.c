@@ -105,7 +105,8 @@ static void group_done(struct ox_op *op)
 {
     struct group *g = CONTAINER_OF(op, struct group, job.op);
     OX_LIST_DRAIN(&g->members, struct ox_validation, op.link, v) {
-        if (op->err || v->is_done || validation_start_alone(v))
+        v->is_reported = op->err || v->is_done || validation_start_alone(v);
+        if (v->is_reported)
             ox_op_finish(&v->op, op->err);
         shard_work_end(g->validator->shard);
     }

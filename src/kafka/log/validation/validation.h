@@ -15,6 +15,7 @@ struct ox_validation {
     struct ox_krecord_errors *errors; // in: collects the records at fault; may be NULL
     struct ox_kverdict verdict;       // result
     struct ox_buf rewritten;          // result: the form to store, if that differs; the caller owns it
+    bool is_reported;                 // read-only, on the loop: a shared job has finished `op`
     struct ox_decoding decoding;      // private
     struct ox_validator *validator;   // private
     bool is_done;                     // private
