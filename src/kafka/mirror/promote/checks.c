@@ -81,7 +81,7 @@ static ox_step checks_judge(struct ox_seq *s)
     OX_CLEANUP(verdict_fini)
     struct verdict v = verdict_judge(
         &(struct evidence){p->force ? ASK_FORCED : ASK_PROMOTE, &d->plan, &p->moved_topics, .whole = p->n_topics == 0,
-                           .first = &d->ends, .last = &d->ends, .before = &d->rows, .after = &d->rows,
+                           .first = &d->ends, .last = &d->ends, .before = &d->reports.listed, .after = &d->reports.listed,
                            .relayed = &p->groups, .now_ms = d->clients.since_ms + p->quiet_ms, .quiet_ms = p->quiet_ms,
                            .stricter = d->limits.op.err ? d->limits.why : NULL, .members = d->clients.members,
                            .n_members = d->clients.n_members, .tied_ids = &d->tied_ids, .tied_topics = &d->tied_topics,
@@ -103,7 +103,7 @@ static ox_step checks_list_members(struct ox_seq *s)
     if (s->err)
         return driver_fail(d, s->err, "the mirror's coordinator has not synced the groups: %s", ox_err_text(s->err));
     d->clients.mirror = d->promote->mirror;
-    d->clients.status = &d->rows.status;
+    d->clients.status = &d->reports.listed.status;
     d->clients.awaited = &d->promote->groups;
     d->clients.since_ms = (int64_t)ox_wall_ms(s->loop) - d->promote->quiet_ms;
     ox_seq_bind(s, &d->clients.op, "mirror.promotion.members");
@@ -111,11 +111,18 @@ static ox_step checks_list_members(struct ox_seq *s)
     return OX_WAIT(s, checks_find_ties);
 }
 
+// The coordinator hears of a direct write late. A promotion asks the leaders when it seals, and a dry run asks them now.
 static ox_step checks_sync(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
-    ox_seq_bind(s, &d->rows.op, "mirror.promotion.sync");
-    mirror_request(d->all, &d->rows, REQUEST_SYNC, &(struct oxk_mirror_record){.mirror_name = d->promote->mirror});
+    if (d->rehearses) {
+        d->reports = (struct reports){.mirror = d->promote->mirror, .topics = &d->promote->moved_topics, .synced = true};
+        ox_seq_bind(s, &d->reports.op, "mirror.promotion.reports");
+        reports_start(d->all, &d->reports);
+        return OX_WAIT(s, checks_list_members);
+    }
+    ox_seq_bind(s, &d->reports.listed.op, "mirror.promotion.sync");
+    mirror_request(d->all, &d->reports.listed, REQUEST_SYNC, &(struct oxk_mirror_record){.mirror_name = d->promote->mirror});
     return OX_WAIT(s, checks_list_members);
 }
 

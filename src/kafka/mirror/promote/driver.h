@@ -9,6 +9,7 @@
 #include "kafka/mirror/promote/promotion.h"
 #include "kafka/mirror/promote/transactions.h"
 #include "kafka/mirror/relay/route.h"
+#include "kafka/mirror/verdict/reports.h"
 #include "kafka/mirror/verdict/verdict.h"
 #include "kafka/state/coordinator.h"
 
@@ -154,7 +155,7 @@ struct driver {
     struct ox_peer_call calls[OX_STATE_PARTITIONS];
     json_t *answers; // of the last calls
     struct source_offsets ends;
-    struct mirror_request rows;
+    struct reports reports;
     struct ox_mirror_clients clients;
     struct ox_map tied_ids, tied_topics; // see struct evidence
     struct routed_call tie;

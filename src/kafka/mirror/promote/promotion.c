@@ -694,7 +694,7 @@ static void driver_done(struct ox_seq *s)
     notes_fini(&d->tied_ids);
     notes_fini(&d->tied_topics);
     ox_kafka_call_fini(&d->tie.call.call);
-    mirror_request_fini(&d->rows);
+    reports_fini(&d->reports);
     survey_fini(&d->ends.survey);
     json_decref(d->answers);
     ox_source_unref(d->source);
