@@ -263,7 +263,7 @@ bool ox_throttle_fetched(struct ox_kafka_request *r)
 // A login must end in time, and brokers call each other for the transactions of all users.
 static bool request_is_exempt(const struct ox_kafka_request *r)
 {
-    enum ox_kafka_api_key key = r->api->key;
+    enum ox_kafka_api_key key = (enum ox_kafka_api_key)r->api->key;
     return key == OX_KAFKA_API_API_VERSIONS || key == OX_KAFKA_API_SASL_HANDSHAKE ||
            key == OX_KAFKA_API_SASL_AUTHENTICATE || key == OX_KAFKA_API_WRITE_TXN_MARKERS ||
            (key == OX_KAFKA_API_ADD_PARTITIONS_TO_TXN && r->version >= BROKERS_ADD_PARTITIONS);
