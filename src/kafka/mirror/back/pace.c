@@ -71,8 +71,12 @@ void pace_count_run(struct pace *pace, struct copy *c)
     pace->runs++;
     if (pace->began_ns && elapsed_ns < WINDOW_NS)
         return;
+    int64_t interval_ms = 0;
     if (pace->began_ns && backlog > pace->backlog && pace->batches <= BATCHES_PER_RUN_MAX * pace->runs &&
         back_lag_ms(&c->row, (int64_t)ox_wall_ms(loop)) >= BEHIND_MS)
-        copy_align_commits(c, (int64_t)(2 * elapsed_ns / pace->runs / OX_MS) + 1);
-    *pace = (struct pace){.began_ns = ox_now_ns(loop), .backlog = backlog};
+        interval_ms = (int64_t)(2 * elapsed_ns / pace->runs / OX_MS) + 1;
+    // A pause of the source makes one window slow, so two in a row must ask for an interval.
+    if (interval_ms && pace->interval_ms)
+        copy_align_commits(c, OX_MIN(interval_ms, pace->interval_ms));
+    *pace = (struct pace){.began_ns = ox_now_ns(loop), .backlog = backlog, .interval_ms = interval_ms};
 }

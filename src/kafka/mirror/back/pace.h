@@ -12,9 +12,10 @@ struct copy;
 // A writer's last few seconds. Zero it at the start, and whenever the writer is idle or has failed.
 struct pace {
     uint64_t began_ns;
-    int64_t backlog;  // the stable offsets that the source lacked then
-    unsigned batches; // public: that the source has confirmed since
-    unsigned runs;    // of fillers, likewise
+    int64_t backlog;     // the stable offsets that the source lacked then
+    unsigned batches;    // public: that the source has confirmed since
+    unsigned runs;       // of fillers, likewise
+    int64_t interval_ms; // what the window before this one asked for, or 0
 };
 
 // Counts a run of fillers that the source has confirmed. It may change the plan in the background.
