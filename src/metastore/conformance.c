@@ -10,6 +10,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "metastore/urgent.h"
 
 // What a test gets: the store and how to prepare it.
 struct conformance_state {
@@ -500,6 +501,20 @@ static void test_many_in_flight_keep_their_order(void **state)
     expect_node(&c->f, c->meta, "/many", last, MANY - 1);
 }
 
+static void test_an_urgent_check_overtakes_a_queue_and_leaves_its_order(void **state)
+{
+    struct conformance *c = of(state);
+    int answers = 0;
+    struct counted_put *puts = start_many(c, &answers);
+    struct ox_meta_step is_absent = {OX_META_CHECK, "/many", .expected = OX_META_ABSENT, .flags = OX_META_URGENT};
+    struct ox_meta_multi check = {.steps = &is_absent, .count = 1};
+    ox_op_init(&check.op, c->meta->loop, ignore_answer, "test.multi");
+    ox_meta_multi(c->meta, &check);
+    assert_int_equal(fixture_wait(&c->f, &check.op), c->has_queue ? OX_OK : OX_E_BAD_VERSION);
+    assert_int_equal(fixture_wait(&c->f, &puts[MANY - 1].put.op), OX_OK);
+    expect_many(puts);
+}
+
 static void test_close_waits_for_what_is_in_flight(void **state)
 {
     struct conformance *c = of(state);
@@ -565,6 +580,7 @@ int conformance_run(const char *name, struct conformance *c, void (*setup)(struc
         CONFORMANCE_TEST(test_watches_fire),
         CONFORMANCE_TEST(test_watch_may_end_in_its_callback),
         CONFORMANCE_TEST(test_many_in_flight_keep_their_order),
+        CONFORMANCE_TEST(test_an_urgent_check_overtakes_a_queue_and_leaves_its_order),
         CONFORMANCE_TEST(test_close_waits_for_what_is_in_flight),
     };
     return _cmocka_run_group_tests(name, tests, OX_COUNT(tests), NULL, NULL);

@@ -11,6 +11,7 @@ struct conformance {
     struct ox_meta *(*open)(struct conformance *c);
     struct ox_meta *meta; // open; a test that closes it sets NULL or another one
     bool printable_names; // the store rejects control characters in names
+    bool has_queue;       // it limits the calls in flight, and so honours OX_META_URGENT
 };
 
 // Runs all tests on *c, which `setup` prepares (f, open, meta) before each and `teardown` takes down after it (meta may be NULL). Returns the number of

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "metastore/doubt.h"
+#include "metastore/urgent.h"
 
 static struct ox_meta_request *request_new(struct ox_op *op, enum ox_meta_request_kind kind,
                                            void (*deliver)(struct ox_meta_request *r))
@@ -21,8 +22,10 @@ static void request_submit(struct ox_meta *meta, struct ox_meta_request *r)
     struct ox_meta_store *store = CONTAINER_OF(meta, struct ox_meta_store, base);
     for (size_t i = 0; i < r->edit_count; i++) {
         r->edits[i].purpose = r->edits[i].flags & OX_META_PURPOSES;
-        r->edits[i].flags &= ~OX_META_PURPOSES;
+        r->urgent |= (r->edits[i].flags & OX_META_URGENT) != 0;
+        r->edits[i].flags &= ~(OX_META_PURPOSES | OX_META_URGENT);
     }
+    OX_ASSERT(!r->urgent || (r->edit_count == 1 && r->edits[0].kind == OX_META_CHECK));
     store->submit(store, r);
 }
 

@@ -36,6 +36,7 @@ struct ox_meta_request {
     void (*deliver)(struct ox_meta_request *r); // hands the results to the typed operation; NULL: none
     char *path;                                 // get, children: owned
     bool cached;                                // get: a cached result will do
+    bool urgent;                                // write: see urgent.h
     struct ox_meta_edit *edits;                 // write
     size_t edit_count;
     enum ox_err err; // result, as are all below

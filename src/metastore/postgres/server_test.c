@@ -73,7 +73,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: %s postgresql://...?schema=PREFIX\n", argv[0]);
         return 2;
     }
-    struct rig rig = {.url = argv[1]};
+    struct rig rig = {.c.has_queue = true, .url = argv[1]};
     ox_posix_log_init(&rig.log, OX_LOG_WARN);
     return conformance_run("conformance", &rig.c, rig_init, rig_fini);
 }

@@ -288,7 +288,7 @@ static void store_submit(struct ox_meta_store *store, struct ox_meta_request *re
         pg->closing = request;
         store_set_state(pg, PG_DRAINING);
     } else {
-        ox_list_push_back(&pg->calls.waiting, &request->link);
+        (request->urgent ? ox_list_push_front : ox_list_push_back)(&pg->calls.waiting, &request->link);
         pg_wake(pg);
     }
 }

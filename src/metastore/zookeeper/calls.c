@@ -226,7 +226,7 @@ static void calls_queue(struct zk_store *zk, struct ox_meta_request *give_reques
     call->zk = zk;
     call->request = give_request;
     call->send = send;
-    ox_list_push_back(&zk->waiting, &call->link);
+    (give_request->urgent ? ox_list_push_front : ox_list_push_back)(&zk->waiting, &call->link);
     zk_wake(zk);
 }
 

@@ -768,6 +768,7 @@ int main(int argc, char **argv)
         RIG_TEST(test_writes_that_race_for_a_guard_all_succeed),
         RIG_TEST(test_read_only_node_keeps_its_value_and_children),
     };
+    rig.c.has_queue = true;
     int failures = conformance_run("conformance", &rig.c, rig_init, rig_fini);
     return failures + cmocka_run_group_tests(tests, NULL, NULL);
 }

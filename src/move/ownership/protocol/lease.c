@@ -8,6 +8,7 @@
 // twice a tick. So a committed renewal shows only that the one before it has been reported, and the lease runs from
 // that one. The margin covers pings that are rarer than renewals, if the session timeout is at least four ticks.
 #include "broker/maintenance/preload.h"
+#include "metastore/urgent.h"
 #include "mledger/pause.h"
 #include "move/ownership/protocol/protocol.h"
 
@@ -85,7 +86,8 @@ static void lease_renew(struct lease *l, const struct member *self)
     o->jobs++;
     ox_free(l->path);
     l->path = ox_asprintf("%s/%s", o->registry.path, o->self);
-    l->check = (struct ox_meta_step){.kind = OX_META_CHECK, .path = l->path, .expected = self->stat.version};
+    l->check = (struct ox_meta_step){
+        .kind = OX_META_CHECK, .path = l->path, .expected = self->stat.version, .flags = OX_META_URGENT};
     ox_meta_multi(o->config.meta, &l->renewal);
 }
 
