@@ -31,19 +31,19 @@ suite_test(franz_go_long 1800 SOAK SUITE franz_go LOCK kafka_suite_ports)
 suite_test(sarama 2400 SOAK LOCK kafka_suite_ports)
 
 # Kafka's and Pulsar's own tests. Each run has its own network, so they need no lock.
-function(upstream_test name)
-    ox_test(NAME suites.upstream.${name} LABELS release suites soak TIMEOUT 2400
+function(upstream_test name tier)
+    ox_test(NAME suites.upstream.${name} LABELS release suites ${tier} TIMEOUT 2400
         COMMAND ${CMAKE_SOURCE_DIR}/build/venv/bin/python -B ${CMAKE_CURRENT_SOURCE_DIR}/upstream/run.py ${ARGN}
             --build ${CMAKE_BINARY_DIR})
     if(TEST suites.upstream.${name})
         set_tests_properties(suites.upstream.${name} PROPERTIES SKIP_RETURN_CODE 77)
     endif()
 endfunction()
-upstream_test(kafka kafka)
-upstream_test(kafka.bucket kafka --bucket)
-upstream_test(pulsar.1 pulsar --shard 1/2)
-upstream_test(pulsar.2 pulsar --shard 2/2)
-upstream_test(pulsar.bucket pulsar --bucket)
+upstream_test(kafka soak kafka)
+upstream_test(kafka.bucket soak kafka --bucket)
+upstream_test(pulsar.1 soak pulsar --shard 1/2)
+upstream_test(pulsar.2 soak pulsar --shard 2/2)
+upstream_test(pulsar.bucket soak pulsar --bucket)
 ox_pytest(NAME suites.lists PATH ${CMAKE_CURRENT_SOURCE_DIR}/upstream/test_lists.py LABELS suites soak OPTIONS -q)
 
 if(TEST suites.go) # they run one after another and mostly wait, so they start early

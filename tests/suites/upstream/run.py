@@ -44,11 +44,13 @@ def parse_options() -> argparse.Namespace:
     mode.add_argument("--control", action="store_true", help="run on the project's own broker, where all must pass")
     mode.add_argument("--record", action="store_true", help="write the results of whole classes into the lists")
     mode.add_argument("--unlisted", action="store_true", help="only print the classes that are not listed yet")
+    mode.add_argument("--quick", action="store_true", help="run the methods that the lists select for make test-all")
+    mode.add_argument("--counts", action="store_true", help="only print the figures of the lists")
     parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_intermixed_args()
     if not all(re.fullmatch(r"\w[\w.]*(#.+)?", name) for name in options.classes):
         parser.error("name each class in full, such as kafka.api.TransactionsTest")
-    name = options.project + "-bucket" * options.bucket + "-control" * options.control
+    name = options.project + "-bucket" * options.bucket + "-control" * options.control + "-quick" * options.quick
     options.out = (options.out or options.build / "upstream" / f"{name}-{options.shard.replace('/', 'of')}").resolve()
     return options
 
@@ -56,6 +58,8 @@ def parse_options() -> argparse.Namespace:
 def select(options: argparse.Namespace, entries: dict[str, verdicts.Entry]) -> list[str]:
     """The classes of this shard, longest first."""
     names = options.classes or [name for name, entry in entries.items() if entry.get("bucket") or not options.bucket]
+    if options.quick:
+        names = [f"{name}#{entries[name]['quick']}" for name in names if "quick" in entries[name]]
     seconds = {name: entries.get(name, {}).get("seconds", 60) for name in names}
     number, count = map(int, options.shard.split("/"))
     shards: list[list[str]] = [[] for _ in range(count)]
@@ -94,7 +98,8 @@ class Run:
         own = properties | {"ports": 2000 + 1000 * number, "java.io.tmpdir": scratch}
         command = [*self.shim.command(patched=not self.options.control), *(f"-D{k}={v}" for k, v in own.items())]
         partial = self.shim.archive.with_name(f"{scratch.name}-{number}")
-        if not (number or self.options.classes or self.options.control or self.shim.archive.exists()):
+        is_partial = self.options.classes or self.options.quick
+        if not (number or is_partial or self.options.control or self.shim.archive.exists()):
             command.append(f"-XX:ArchiveClassesAtExit={partial}")
         before = None
         while (names := self.unclaimed()) and names != before:
@@ -142,13 +147,17 @@ class Run:
 
 def main() -> int:
     options = parse_options()
-    if jvm.missing_program() or not shutil.which("ip") or subprocess.run([*ISOLATE, "true"], check=False).returncode:
-        print("skipped: this needs Java, Maven, ip and the right to create namespaces; run scripts/setup soak as root")
-        return SKIPPED
-    file, shim = HERE / f"{options.project}.json", Shim(options.project)
+    file = HERE / f"{options.project}.json"
     lists = json.loads(file.read_text())
+    if options.counts:
+        print("\n".join(f"{count:5} {what}" for what, count in verdicts.counts(lists).items()))
+        return 0
+    if jvm.missing_program() or not shutil.which("ip") or subprocess.run([*ISOLATE, "true"], check=False).returncode:
+        print("skipped: this needs Java, Maven, ip and the right to create namespaces; run scripts/setup test-all")
+        return SKIPPED
+    shim = Shim(options.project)
     if options.unlisted:
-        print("\n".join(name for name in shim.candidates() if name not in lists["classes"]))
+        print("\n".join(sorted({*shim.candidates()} - {*lists["classes"], *verdicts.excluded(lists)})))
         return 0
     if not options.isolated:
         if options.bucket:

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 LISTS = ("altered", "fails", "left_out")
 UNEXPLAINED = "UNEXPLAINED: "
 NOT_RUN = "not run: "
+EXCUSES = ("documented", "internals")  # the reason for a failure can begin with one, and a colon
 Entry = dict[str, Any]
 
 
@@ -65,3 +66,26 @@ def recorded(entry: Entry, results: dict[str, Result]) -> Entry:
         if verdict in LISTS:
             after.setdefault(verdict, {}).setdefault(why, []).append(case)
     return after
+
+
+def excluded(lists: dict[str, Any]) -> list[str]:
+    return [name for names in lists.get("excluded", {}).values() for name in names]
+
+
+def counts(lists: dict[str, Any]) -> dict[str, int]:
+    """The figures of docs/start/tested.md, in the order of its table."""
+    entries = lists["classes"].values()
+    results = [result for entry in entries for result in listed(entry).values()]
+    verdicts = [result.verdict for result in results]
+    failures = [result.detail.partition(": ")[0] for result in results if result.verdict == "fails"]
+    cases = sum(entry["cases"] for entry in entries)
+    return {
+        "classes": len(entries),
+        "cases": cases,
+        "left out": verdicts.count("left_out"),
+        "run": cases - verdicts.count("left_out"),
+        "pass": cases - len(results),
+        "altered": verdicts.count("altered"),
+        **{f"fail: {excuse}": failures.count(excuse) for excuse in EXCUSES},
+        "fail: other": sum(failure not in EXCUSES for failure in failures),
+    }

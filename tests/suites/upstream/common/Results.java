@@ -17,6 +17,7 @@ public class Results {
     static volatile boolean hadBroker;
     static String current = "class";
     static long began;
+    static int tolerated;
     static TimerTask watch;
 
     static synchronized void open(Path next) throws IOException {
@@ -39,9 +40,11 @@ public class Results {
         DROPPED.clear();
         Oxbowd.reportAll();
         current = name;
+        tolerated = 0;
         began = System.currentTimeMillis();
         append("oxbowd.log", "=== " + name + "\n");
-        System.out.println("=== " + name + " " + parameters);
+        long cpuMs = ProcessHandle.current().info().totalCpuDuration().orElseThrow().toMillis();
+        System.out.printf("=== %s at %tT, after %d CPU ms: %s%n", name, began, cpuMs, parameters);
         watch(Thread.currentThread());
     }
 
@@ -79,10 +82,11 @@ public class Results {
 
     /** With --lenient, notes a failed assertion and lets the test go on, unless the test would catch it. */
     public static boolean tolerate(Object expected, Object actual) {
-        if (!Boolean.getBoolean("lenient")) return false;
+        if (!Boolean.getBoolean("lenient") || tolerated == 20) return false;
         AssertionError failure = new AssertionError("expected: <" + expected + "> but was: <" + actual + ">");
         if (Arrays.toString(failure.getStackTrace()).matches(".*(awaitility|\\.retry|waitUntilTrue|assertThrows).*"))
             return false;
+        tolerated++;
         trace(current, failure);
         line("fails", current, failure.toString());
         return true;
