@@ -207,6 +207,10 @@ def test_a_dry_run_checks_all_and_fails_only_without_a_way_back(broker, kafka, p
     assert "would be refused now" in mirror.ctl(*dry)
     assert "the checks have passed" in mirror.ctl(*dry, "--write-back", "--accept", "noMarkers,direct")
     assert_forwarded(source, copy)
+    proxy.offer()
+    proxy.edits["WriteTxnMarkers"] = lambda _: proxy.cut()
+    said = mirror.ctl(*dry, "--write-back", "--fence", status=1)
+    assert "--fence denies" in said and "remaining checks could not run" in said
     proxy.refuse = True
     assert "remaining checks could not run" in mirror.ctl(*dry, "--write-back")
 

@@ -209,6 +209,8 @@ ox_step driver_begin(struct ox_seq *s);
 // way_back.c
 // Refuses what cannot be written back or demoted, and lists the groups of a demotion. `next` runs after a success.
 ox_step way_back_check(struct driver *d, ox_step_fn next);
+// Moves the problems that this check has found so far to d->answers, and then acts like driver_explain_problems.
+bool way_back_explain(struct driver *d, struct ox_str *why);
 // Adds {"wayBack": [topic], "demotes", "patienceMs"} to driver_args.
 json_t *way_back_args(const struct driver *d, enum promotion_verb verb);
 // Lists the source's ends of the set's topics in d->ends. `next` gets any error.

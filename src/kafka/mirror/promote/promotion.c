@@ -108,6 +108,11 @@ ox_step driver_fail(struct driver *d, enum ox_err err, const char *format, ...)
         ox_str_addv(&d->promote->why, format, args);
     va_end(args);
     if (d->rehearses) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str found = {0};
+        json_array_clear(d->answers);
+        if (way_back_explain(d, &found))
+            notes_add(&d->promote->problems, found.data, "");
         ox_str_adds(&d->promote->why, ". The remaining checks could not run");
         notes_add(&d->promote->problems, d->promote->why.data, "");
         return OX_FINISH(&d->seq, OX_OK);

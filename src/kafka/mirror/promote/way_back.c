@@ -158,6 +158,15 @@ static void mirror_check(struct driver *d)
                        " is not written back, so the source lacks the schemas that are registered here");
 }
 
+bool way_back_explain(struct driver *d, struct ox_str *why)
+{
+    json_array_extend(d->answers, d->back.problems);
+    json_array_clear(d->back.problems);
+    OX_JSON_EACH(d->answers, answer)
+        d->promote->lacks_way_back |= ox_json_text(answer, "problem") && !ox_json_true(answer, "passing");
+    return driver_explain_problems(d, why);
+}
+
 // ---- the steps, last to first
 
 static ox_step way_back_judge(struct ox_seq *s)
@@ -169,11 +178,7 @@ static ox_step way_back_judge(struct ox_seq *s)
         OX_JSON_EACH(json_object_get(answer, "topics"), topic)
             if (driver_demotes(d) && ox_json_text(answer, "group") && json_is_string(topic))
                 notes_add(&d->promote->groups, ox_json_text(answer, "group"), json_string_value(topic));
-    json_array_extend(d->answers, d->back.problems);
-    OX_JSON_EACH(d->answers, answer)
-        d->promote->lacks_way_back |= ox_json_text(answer, "problem") && !ox_json_true(answer, "passing");
-    return driver_explain_problems(d, &why) ? driver_refuse(d, OX_E_CONFLICT, why.data, d->back.checked)
-                                            : d->back.checked(s);
+    return way_back_explain(d, &why) ? driver_refuse(d, OX_E_CONFLICT, why.data, d->back.checked) : d->back.checked(s);
 }
 
 static ox_step way_back_find_groups(struct ox_seq *s)
