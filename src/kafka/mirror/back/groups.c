@@ -8,6 +8,7 @@
 #include "kafka/mirror/back/back.h"
 #include "kafka/mirror/back/back_int.h"
 #include "kafka/mirror/relay/route.h"
+#include "kafka/mirror/sync/offset_metadata.h"
 #include "kafka/topics/catalog.h"
 
 #define POSITIONS_NS (500 * OX_MS)    // between two questions for the positions
@@ -26,9 +27,11 @@ static void group_list_offsets(const struct group *g, const json_t *topics, json
             continue;
         OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, p) {
             const struct oxk_offsets_record_commit *commit = offset_committed(p);
-            if (commit)
-                json_array_append_new(commits, json_pack("[s, i, I, o, b]", topic->name, p->index, (json_int_t)commit->offset,
-                                                         ox_json_string(commit->metadata), offset_is_local(commit)));
+            if (!commit)
+                continue;
+            json_t *row =
+                json_pack("[siIsb]", topic->name, p->index, (json_int_t)commit->offset, "", offset_is_local(commit));
+            json_array_append_new(commits, offset_metadata_pack(row, 3, commit->metadata));
         }
     }
     if (json_array_size(commits))

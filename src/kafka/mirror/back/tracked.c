@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "kafka/mirror/sync/offset_metadata.h"
 #include "kafka/state/coordinator.h"
 
 #define RENEWAL_NS (3600 * OX_SEC) // Kafka deletes offsets that nobody has committed for offsets.retention.minutes
@@ -51,10 +52,10 @@ static void offset_set(struct tracked_offset *o, int64_t offset, const char *met
 
 static void group_take_commit(struct tracked_group *g, const struct plan *plan, json_t *commit, uint64_t began_ns)
 {
-    const char *topic, *metadata;
+    const char *topic, *plain;
     int partition, is_local;
     json_int_t offset;
-    if (json_unpack(commit, "[siIsb]", &topic, &partition, &offset, &metadata, &is_local) || offset < 0)
+    if (json_unpack(commit, "[siIsb]", &topic, &partition, &offset, &plain, &is_local) || offset < 0)
         return;
     const struct planned_topic *t = plan_find(plan, topic);
     if (!t || partition >= t->partitions)
@@ -68,6 +69,8 @@ static void group_take_commit(struct tracked_group *g, const struct plan *plan, 
             .name = ox_strdup(name), .topic = ox_strdup(topic), .partition = partition, .run = t->run};
         ox_map_put_str(&g->offsets, &o->node, o->name);
     }
+    OX_CLEANUP(ox_free_ptr)
+    char *metadata = offset_metadata_dup(commit, 3);
     offset_set(o, offset, metadata);
     o->is_changed &= is_local != 0;
     o->is_ours = is_local || g->has_members;

@@ -7,6 +7,7 @@
 #include "kafka/groups/model/offsets.h"
 #include "kafka/groups/model/type.h"
 #include "kafka/mirror/state/link.h"
+#include "kafka/mirror/sync/offset_metadata.h"
 #include "kafka/topics/catalog.h"
 
 #define RENEW_MS INT64_C(3600000) // an unchanged offset is written again after this time, so that it does not expire
@@ -139,8 +140,13 @@ static enum ox_err import_row(struct import *im, json_t *row, size_t index)
     if (json_unpack(row, "[ssiIs]", &r->group_id, &r->topic, &a.commit.partition, &offset, &a.commit.metadata) ||
         json_unpack(json_object_get(topics, r->topic), "[sI]", &id, &a.run) || !ox_kafka_uuid_parse(id, &r->topic_id) ||
         ox_kafka_name_check(r->topic) || a.commit.partition < 0 || ox_state_partition(r->group_id) != log->partition ||
-        strlen(r->group_id) > OX_KAFKA_STRING_BYTES_MAX || strlen(a.commit.metadata) > OX_KAFKA_STRING_BYTES_MAX)
+        strlen(r->group_id) > OX_KAFKA_STRING_BYTES_MAX)
         return OX_E_INVALID;
+    OX_CLEANUP(ox_free_ptr)
+    char *metadata = offset_metadata_dup(row, 4);
+    if (strlen(metadata) > OX_KAFKA_STRING_BYTES_MAX)
+        return OX_E_INVALID;
+    a.commit.metadata = metadata;
     a.commit.offset = offset;
     a.source_offset = fallback ? json_integer_value(json_array_get(row, 5)) : offset;
     a.fallback = fallback ? json_integer_value(fallback) : -1;
@@ -213,8 +219,9 @@ static json_t *import_encode(struct group_import *import)
             break;
         if (!json_object_get(topics, t->name))
             json_object_set_new(topics, t->name, json_pack("[sI]", ox_kafka_uuid_format(t->id).text, (json_int_t)t->run));
-        json_array_append_new(rows, json_pack("[ssiIsII]", o->group, t->name, o->partition, (json_int_t)o->offset,
-                                              o->metadata, (json_int_t)o->source_offset, (json_int_t)o->fallback));
+        json_t *row = json_pack("[ssiIsII]", o->group, t->name, o->partition, (json_int_t)o->offset, "",
+                                (json_int_t)o->source_offset, (json_int_t)o->fallback);
+        json_array_append_new(rows, offset_metadata_pack(row, 4, o->metadata));
     }
     import->sent = json_array_size(rows);
     json_int_t age_ms = (json_int_t)((ox_now_ns(import->op.loop) - import->read_ns) / OX_MS);

@@ -152,7 +152,7 @@ static void worker_take(const struct worker *w, const struct ox_mirror_sync_topi
     group_read_note_code(read, w->what, p->error_code);
     if (p->error_code || p->committed_offset < 0 || p->partition_index < 0 || p->partition_index >= topic->n_partitions)
         return;
-    const char *metadata = p->metadata && ox_utf8_valid(p->metadata, strlen(p->metadata)) ? p->metadata : "";
+    const char *metadata = p->metadata ? p->metadata : "";
     bool active = group_is_active(w->group);
     read_check_type(read, w->group, topic->name);
     *OX_APPEND(read->offsets.items, read->offsets.count, read->offsets.cap) =
