@@ -16,7 +16,7 @@ void ox_kafka_txn_forget(struct ox_state_log *log, const char *id);
 // today. Partitions would refuse that epoch after a higher one, so the producer gets a new id here instead.
 void ox_kafka_txn_import(struct ox_state_log *log, const struct oxk_describe_transactions_response_transaction *from,
                          bool bumps, bool borrowed);
-// Calls `each` for every id in such a log, which it must not change.
+// Calls `each` for every id in such a log. It may forget that id, and must change nothing else.
 void ox_kafka_txn_each(const struct ox_state_log *log,
                        void (*each)(void *context, const char *id, int64_t producer_id, bool open), void *context);
 

@@ -39,7 +39,7 @@ enum promotion_verb {
     VERB_FIND_IDS,         // to each transaction log: {"producers"} gives {"id"}
     VERB_FIND_GROUPS,      // to each group log: gives {"group", "topics"}, and {"tied": topic, "by": group}
     VERB_RELEASE_GROUPS,   // likewise: gives {"group"} for those whose members still have partitions
-    VERB_END_TRANSACTIONS, // to each transaction log: waits for them
+    VERB_END_TRANSACTIONS, // to each transaction log: waits for them; {"forgets": true} deletes the demoted ids
     VERB_SETTLE,           // to all: waits until no write and no transaction is unfinished
     VERB_LEVEL,          // to all: waits for the marks and the write-back, and gives {"topic", "ends": {index: offset}}
     VERB_RETURN_OFFSETS, // to each group log

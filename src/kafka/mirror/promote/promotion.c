@@ -6,6 +6,7 @@
 
 #include "kafka/groups/manage.h"
 #include "kafka/mirror/promote/driver.h"
+#include "kafka/txn/txn.h"
 
 #define RETRY_NS (5 * OX_MS)
 #define STOPPED_NS (10 * OX_SEC) // for which the answer waits for the leaders and the coordinator
@@ -579,9 +580,24 @@ static ox_step offsets_drain(struct ox_seq *s)
     return driver_ask_all(d, driver_args(d, VERB_DRAIN), offsets_await);
 }
 
+// The logs here still have the producers that a demotion has fenced. They must not become valid again, because others
+// may have replaced them at the source. A broker of release 0.5.0 does nothing for this request.
+static ox_step offsets_forget_ids(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    bool was_demoted = false;
+    PROMOTING_EACH(&d->plan, t)
+        was_demoted |= t->history.demoted;
+    if (!was_demoted || ox_map_count(&d->promote->patterns) == 0)
+        return OX_GOTO(s, offsets_drain);
+    json_t *args = driver_args(d, VERB_END_TRANSACTIONS);
+    json_object_set_new(args, "forgets", json_true());
+    return driver_ask_logs(d, ox_kafka_txn_coordinator(d->all->server), args, offsets_drain);
+}
+
 static ox_step offsets_hold(struct ox_seq *s)
 {
-    return driver_enter(driver_of(s), PROMOTION_OFFSETS, "a transaction with offsets was open", offsets_drain);
+    return driver_enter(driver_of(s), PROMOTION_OFFSETS, "a transaction with offsets was open", offsets_forget_ids);
 }
 
 void driver_start_clock(struct driver *d)

@@ -132,9 +132,24 @@ static void id_visit(void *context, const char *id, int64_t producer_id, bool op
         json_array_append_new(q->result, json_pack("{s:o}", "id", ox_json_string(id)));
 }
 
+// After the commit, the log may already have the id from the source.
+static void id_forget_if_returned(void *context, const char *id, int64_t producer_id, bool open)
+{
+    (void)producer_id;
+    struct promotion_request *q = context;
+    const struct mirror *mirror = request_mirror(q);
+    if (open || !mirror || mirror->plan.homes.promotion.step != PROMOTION_OFFSETS ||
+        !homes_have_returned(&mirror->plan, id) || !homes_match(&mirror->plan.homes, id)->promoting)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *copy = ox_strdup(id);
+    ox_kafka_txn_forget(q->task.log, copy);
+}
+
 static void ids_list(struct ox_kafka_task *t)
 {
-    ox_kafka_txn_each(t->log, id_visit, CONTAINER_OF(t, struct promotion_request, task));
+    struct promotion_request *q = CONTAINER_OF(t, struct promotion_request, task);
+    ox_kafka_txn_each(t->log, ox_json_true(q->args, "forgets") ? id_forget_if_returned : id_visit, q);
 }
 
 static ox_step ids_listed(struct ox_seq *s)
