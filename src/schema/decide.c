@@ -207,9 +207,9 @@ static enum ox_err check_version(const struct ox_schema_version *v, struct ox_sc
     enum ox_err err = definition_new(&v->schema, &cause, &existing);
     if (!err && ox_schema_compatible(existing, proposed, strategy, q->unchecked, &cause))
         return OX_OK;
-    ox_str_addf(&q->why, "Incompatible schema: the check against version %lld with strategy %s failed: %s%s",
-                (long long)v->number, ox_schema_strategy_name(q->strategy), err ? "that version is not valid: " : "",
-                ox_str_get(&cause));
+    ox_str_addf(&q->why, "Incompatible schema: %s%s; the check against version %lld with strategy %s failed",
+                err ? "the existing version is not valid: " : "", ox_str_get(&cause), (long long)v->number,
+                ox_schema_strategy_name(q->strategy));
     return OX_E_CONFLICT;
 }
 

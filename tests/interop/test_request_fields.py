@@ -7,7 +7,7 @@ from rawpulsar import Connection, publish
 from rest import topic_path
 from waiting import wait_for
 
-EARLIEST = STICKY = 1
+EARLIEST = STICKY = STRING = 1
 KEY_SHARED = 3
 KEYS = [f"key-{n}" for n in range(20)]
 LOW, HIGH = (0, 32767), (32768, 65535)
@@ -197,3 +197,45 @@ def test_the_error_for_an_old_style_name_says_so(shared_broker):
     for method, path in (("PUT", "/admin/namespaces/a/b/c"), ("GET", "/lookup/v2/destination/persistent/a/b/c/t")):
         answer = shared_broker.http(method, path)
         assert answer.status == 404 and "old-style names" in answer.reason()
+
+
+def test_the_id_of_another_topics_message_expires_nothing(shared_broker, topic):
+    shared_broker.must("PUT", f"{topic_path(topic)}/partitions", "2")
+    shared_broker.must("PUT", f"{topic_path(topic)}/subscription/s")
+    name = f"{topic}-partition-0"
+    publish(shared_broker, name, (b"x", {}))
+    first = shared_broker.must("GET", f"{topic_path(name)}/lastMessageId").json()
+    publish(shared_broker, name, (b"y", {}))
+
+    def expire(**changes):
+        path = f"{topic_path(name)}/subscription/s/expireMessages"
+        status = shared_broker.rest("POST", path, json.dumps(first | changes)).status
+        return status, shared_broker.stats(name)["subscriptions"]["s"]["msgBacklog"]
+
+    assert expire(partitionIndex=1) == (412, 2)
+    assert expire(ledgerId=first["ledgerId"] + 1) == (409, 2)
+    assert expire() == expire(partitionIndex=-1) == (204, 1)
+    assert expire(ledgerId=2**63 - 1, entryId=2**63 - 1) == (204, 0)
+
+
+def test_an_incompatible_schema_gets_the_words_that_pulsar_uses(shared_broker, raw, topic):
+    def upload(kind, field):
+        record = json.dumps({"type": "record", "name": "R", "fields": [{"name": field, "type": "int"}]})
+        body = json.dumps({"type": kind, "schema": record, "properties": {}})
+        return shared_broker.rest("POST", f"schemas/public/default/{topic}/schema", body)
+
+    assert upload("AVRO", "a").status < 300
+    assert "Incompatible schema: exists schema type AVRO, new schema type JSON" in upload("JSON", "a").reason()
+    assert "Unable to read schema" in upload("AVRO", "b").reason()
+    refusal = subscribe(raw, topic, schema={"name": "", "schema_data": b"", "type": STRING})
+    assert refusal["message"].startswith("IncompatibleSchemaException")
+
+
+def test_a_topic_adds_up_the_acknowledged_ranges_of_its_subscriptions(shared_broker, raw, filled):
+    last = shared_broker.must("GET", f"{topic_path(filled)}/lastMessageId").json()
+    ids = [{"ledger_id": last["ledgerId"], "entry_id": entry} for entry in (2, 4)]
+    for name in "st":
+        subscribe(raw, filled, subscription=name)
+        raw.ask("ack", consumer_id=1, ack_type=0, message_id=ids, request_id=3)
+        close(raw)
+    assert shared_broker.stats(filled)["nonContiguousDeletedMessagesRanges"] == 4

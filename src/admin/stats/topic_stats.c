@@ -295,7 +295,6 @@ static void put_topic_rest(json_t *o, struct ox_topic *t)
                                         "abortedTxnCount",
                                         "committedTxnCount",
                                         "delayedMessageIndexSizeInBytes",
-                                        "nonContiguousDeletedMessagesRanges",
                                         "nonContiguousDeletedMessagesRangesSerializedSize",
                                         NULL};
     put_count(o, "offloadedStorageSize", topic_cold_bytes(t->ml));
@@ -310,6 +309,15 @@ static void put_topic_rest(json_t *o, struct ox_topic *t)
     if (!t->ml)
         put_real(o, "msgDropRate", stats_drops(t));
     put_zeros(o, zeros);
+}
+
+static void put_subscriptions_sum(json_t *o, const char *member)
+{
+    uint64_t sum = 0;
+    json_t *subscriptions = json_object_get(o, "subscriptions");
+    OX_JSON_MEMBERS(subscriptions, name, subscription)
+        sum += (uint64_t)ox_json_int(subscription, member);
+    put_count(o, member, sum);
 }
 
 json_t *stats_topic(struct ox_topic *t, struct stats_options options)
@@ -327,6 +335,7 @@ json_t *stats_topic(struct ox_topic *t, struct stats_options options)
     put_count(o, "backlogSize", figures.backlog_bytes);
     put(o, "publishers", publishers);
     put(o, "subscriptions", stats_subscriptions(t, &options));
+    put_subscriptions_sum(o, "nonContiguousDeletedMessagesRanges");
     put_oldest(o, t, &options);
     put_topic_rest(o, t);
     return o;

@@ -243,8 +243,17 @@ static ox_step expire_run(struct admin_each *e)
 static const struct admin_verb expire_verb = {
     .name = "admin.subscription.expire", .partitioned = EACH_PARTITION, .takes_replicator = true, .run = expire_run};
 
+// The id of another topic's message would expire an arbitrary part of the backlog, or all of it.
 static ox_step expire_id_run(struct admin_each *e)
 {
+    const struct ox_mledger *ml = e->topic->ml;
+    int64_t own = e->topic->name.partition, given = -1;
+    if (position_member(e->request->json, "partitionIndex", &given) && given >= 0 && own >= 0 && given != own)
+        return each_refuse(e, HTTP_PRECONDITION_FAILED,
+                           "Invalid parameter for expire message by position: the id is that of another partition");
+    if (ml && e->pos.ledger > ml->last.ledger && e->pos.ledger != OX_POS_LATEST.ledger && e->pos.entry >= 0)
+        return each_refuse(e, HTTP_CONFLICT,
+                           "the id is beyond the topic's last message; to expire all messages, use the id latest");
     e->u.skip.upto = e->pos;
     e->u.skip.to_position = true;
     each_bind(e, &e->u.skip.op);

@@ -70,6 +70,14 @@ static void ack_part(struct ox_subscription *s, const struct ox_ack_id *id)
     ack_told(s, id->pos, whole, left);
 }
 
+// As in Pulsar, a batch of which a transaction holds a part is tracked by message, whatever the setting is.
+static bool ack_keeps_part(const struct ox_subscription *s, struct ox_pos pos)
+{
+    uint64_t rest[OX_BATCH_WORDS_MAX];
+    size_t words = 0;
+    return s->topic->shard->config.batch_index_acks || txn_acks_rest(s, pos, rest, &words);
+}
+
 #define ACK_BATCH 64u
 
 // Whole entries go to the cursor in portions.
@@ -81,7 +89,7 @@ static void ack_individual(struct ox_subscription *s, const struct ox_ack_id *id
         if (!pos_exists(s->topic, ids[i].pos))
             continue;
         if (ids[i].words) {
-            if (s->topic->shard->config.batch_index_acks)
+            if (ack_keeps_part(s, ids[i].pos))
                 ack_part(s, &ids[i]);
             continue;
         }

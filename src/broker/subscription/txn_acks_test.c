@@ -243,6 +243,16 @@ static void test_transactions_and_plain_acks_share_a_batch(void **state)
     assert_int_equal(ox_cursor_backlog(sub_of(w)->cursor), 3);
 }
 
+static void test_a_plain_ack_in_a_held_batch_counts_without_batch_index_acks(void **state)
+{
+    struct world *w = *state;
+    w->rig.shard.config.batch_index_acks = false;
+    assert_int_equal(ack(w, 1, 0, 6), OX_OK);
+    assert_int_equal(rig_ack(&w->consumer, false, w->at[0], 1, true), OX_OK);
+    end(w, 1, true);
+    assert_string_equal(reconnect(w), "123");
+}
+
 static void test_a_cumulative_ack_into_a_batch_survives_crashes(void **state)
 {
     struct world *w = *state;
@@ -629,6 +639,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_every_type_withholds_until_an_abort, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_conflict_holds_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_transactions_and_plain_acks_share_a_batch, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_plain_ack_in_a_held_batch_counts_without_batch_index_acks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_cumulative_ack_into_a_batch_survives_crashes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_new_consumer_waits_for_the_outcome_of_a_cumulative_ack, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_guest_does_not_wait_for_a_cumulative_ack, setup, teardown),

@@ -31,9 +31,11 @@ static Oxpb__ServerError schema_error(enum ox_err err)
     return err == OX_E_NOT_FOUND ? OXPB__SERVER_ERROR__TopicNotFound : server_error(err);
 }
 
+// Pulsar's text names its exception, and applications look for that name.
 static char *schema_error_text(const struct request *r, enum ox_err err, const char *why)
 {
-    return ox_asprintf("%s (topic %s)", why ? why : ox_err_text(err), r->name.full ? r->name.full : "unknown");
+    return ox_asprintf("%s%s (topic %s)", err == OX_E_CONFLICT ? "IncompatibleSchemaException: " : "",
+                       why ? why : ox_err_text(err), r->name.full ? r->name.full : "unknown");
 }
 
 // ---- a topic and a schema for it

@@ -8,9 +8,11 @@
 static bool compat_reads(const struct ox_schema_def *reader, const struct ox_schema_def *writer, const char *direction,
                          struct ox_str *why)
 {
-    if (avro_can_read(&reader->avro, &writer->avro, why))
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str cause = {0};
+    if (avro_can_read(&reader->avro, &writer->avro, &cause))
         return true;
-    ox_str_addf(why, " (%s)", direction);
+    ox_str_addf(why, "Unable to read schema: %s (%s)", ox_str_get(&cause), direction);
     return false;
 }
 
@@ -43,7 +45,7 @@ bool ox_schema_compatible(const struct ox_schema_def *existing, const struct ox_
     if (identical || strategy == OX_SCHEMA_ALWAYS_COMPATIBLE)
         return true;
     if (existing->type != proposed->type)
-        ox_str_addf(why, "the schema type cannot change from %s to %s", ox_schema_type_name(existing->type),
+        ox_str_addf(why, "exists schema type %s, new schema type %s", ox_schema_type_name(existing->type),
                     ox_schema_type_name(proposed->type));
     else if (strategy == OX_SCHEMA_ALWAYS_INCOMPATIBLE)
         ox_str_adds(why, "the strategy allows no change");

@@ -64,7 +64,7 @@ static enum ox_err definition_parse_json(struct ox_schema_def *def, struct sourc
         return OX_OK;
     }
     if (def->type == OX_SCHEMA_AVRO && json_is_array(def->json))
-        return definition_invalid(why, "an AVRO schema cannot be a union: put the union into a record");
+        return definition_invalid(why, "Avro schema typed [UNION] is not supported: put the union into a record");
     return avro_schema_parse(&def->avro, def->json, why);
 }
 
