@@ -11,8 +11,9 @@ static void planned_restart(struct cutover *run)
     struct rig *r = run->rig;
     struct rig_broker *b = &r->brokers[rig_roll(r, r->count)];
     cutover_count(run, "planned restarts", 1);
+    uint64_t starts = b->starts;
     rig_stop(b);
-    RIG_UNTIL(r, !b->process) continue;
+    RIG_UNTIL(r, !b->process || b->starts > starts) continue; // the run may start it again within the same step
     if (!b->process)
         rig_start(b);
     RIG_UNTIL(r, rig_serving(b));
@@ -58,10 +59,13 @@ void planned_seed(struct cutover *run)
     cutover_finish(run);
 }
 
-// A new leader cannot know who began an open transaction, and the refusal says so.
+// A new leader cannot know who began an open transaction, and the refusal says so. A write-back that keeps the
+// producers' ids needs a round trip for each of their turns, so it may be too far behind for a demotion.
 void planned_check_answer(struct cutover *run)
 {
     const char *answer = ox_str_get(&run->rest.body);
+    if (run->keeps_ids && strstr(answer, "Let it catch up"))
+        return;
     if (run->is_planned && run->rest.status / 100 != 2 && !strstr(answer, "began before a restart or a transfer"))
         rig_violation(run->rig, "a call fails without a fault: %s", answer);
 }
