@@ -49,6 +49,20 @@ def test_patterns_hosts_denials_and_implied_operations(admin, alice, topic):
     assert named(cluster.cluster_authorized_operations) == {"ALTER", "DESCRIBE"}
 
 
+@pytest.mark.parametrize(
+    ("allowed", "denied", "gets_one"),
+    [("ab", "ab", False), ("ab", "a*", False), ("ab*", "a*", False), ("a*", "a", True), ("ab b", "a*", True)],
+)
+def test_a_producer_id_needs_a_topic_that_is_not_denied(admin, alice, allowed, denied, gets_one):
+    def rule(user, name, **fields):
+        pattern = {"resource_pattern_type": PREFIXED} if "*" in name else {}
+        return acl(user, "WRITE", "topic", name.rstrip("*"), **pattern, **fields)
+
+    admin.set_acls(rule("*", denied, permission_type=DENY), *(rule("alice", name) for name in allowed.split()))
+    error = alice.call("InitProducerId", 4, transactional_id=None).error_code
+    assert (error != Error.CLUSTER_AUTHORIZATION_FAILED) == gets_one
+
+
 def test_filters_and_invalid_acls(admin):
     exact, wildcard, other = (acl("bob", "READ", "topic", name) for name in ("ab", "*", "b"))
     prefix = acl("alice", "WRITE", "topic", "a", resource_pattern_type=PREFIXED)

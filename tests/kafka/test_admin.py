@@ -209,9 +209,16 @@ def test_a_bad_edit_changes_nothing(connection, topic, edit, error):
     assert overrides(connection, topic) == {}
 
 
+def test_the_leader_of_the_quorum_has_caught_up(connection):
+    topics = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
+    (leader,) = connection.call("DescribeQuorum", 1, topics=topics).topics[0].partitions[0].current_voters
+    assert leader.last_caught_up_timestamp == leader.last_fetch_timestamp > 0
+
+
 def test_configs_of_other_resources(connection, topic):
     assert describe(connection, topic).error_code == Error.UNKNOWN_TOPIC_OR_PARTITION
     assert alter(connection, topic, (SET, "retention.ms", "1")).error_code == Error.UNKNOWN_TOPIC_OR_PARTITION
+    assert alter(connection, "", (SET, "retention.ms", "1")).error_code == Error.INVALID_REQUEST
     assert describe(connection, "a b").error_code == Error.INVALID_TOPIC_EXCEPTION
     assert describe(connection, "77", BROKER).error_code == Error.INVALID_REQUEST
     wanted = {"num.partitions": "1", "message.max.bytes": "1048588", "transaction.max.timeout.ms": "900000"}

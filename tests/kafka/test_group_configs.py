@@ -37,6 +37,14 @@ def test_defaults_and_bounds(connection, topic, name):
         assert alter_configs(connection, topic, {name: value}) == Error.INVALID_CONFIG, value
 
 
+def test_the_synonyms_end_with_the_default(connection, topic):
+    set_configs(connection, topic, {LIMIT: "3"})
+    resources = [{"resource_type": GROUP, "resource_name": topic, "configuration_keys": [LIMIT, RESET]}]
+    (result,) = connection.call("DescribeConfigs", 4, resources=resources, include_synonyms=True).results
+    synonyms = {config.name: [(each.name, each.value) for each in config.synonyms] for config in result.configs}
+    assert synonyms == {LIMIT: [(LIMIT, "3"), (f"group.{LIMIT}", "5")], RESET: [(RESET, "latest")]}
+
+
 def test_a_change_is_stored_completely_or_not_at_all(connection, topic):
     assert alter_configs(connection, topic, {LOCK: "20000", "no.such": "1"}) == Error.INVALID_CONFIG
     assert alter_configs(connection, topic, {LOCK: "20000"}, operation=2) == Error.INVALID_CONFIG

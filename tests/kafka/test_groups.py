@@ -225,6 +225,7 @@ def test_a_group_changes_its_protocol_in_both_directions(group):
     everything = [{"topic": group.name, "partitions": [0, 1, 2, 3]}]
     old = Classic(group).settle(payload("ConsumerProtocolAssignment", assigned_partitions=everything))
     new = Modern(group).await_count(0)
+    assert new.epoch == old.generation + 1
     assert (old.heartbeat(), old.commit(5)) == (Error.REBALANCE_IN_PROGRESS, Error.NONE)
     wait_for(lambda: len(rejoin(range(4))) == 2, "the new target", 60, 0.2)
     kept = rejoin(range(4))

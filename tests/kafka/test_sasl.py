@@ -104,6 +104,7 @@ def test_managing_scram_users(secured, admin):
     assert alter(upsertions=[credential(name) | {"mechanism": 3}]) == {Error.UNSUPPORTED_SASL_MECHANISM}
     assert alter(upsertions=[credential(name)] * 2) == {Error.DUPLICATE_RESOURCE}
     assert admin.scram_user(name).error_code == Error.RESOURCE_NOT_FOUND
+    assert admin.scram_user(name).error_message.endswith(f"does not exist: {name}")
     admin.add_scram_user(name)
     assert [r.user for r in admin.call("DescribeUserScramCredentials", 0, users=None).results].count(name) == 1
     assert alter(deletions=[{"name": name, "mechanism": 1}]) == {Error.NONE}

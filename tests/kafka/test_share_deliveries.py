@@ -59,6 +59,7 @@ def test_epochs_and_bad_requests(queue):
     assert member.call("ShareFetch", member_id="").error_code == Error.INVALID_REQUEST
     assert member.take() == [(0, 3, 1)]
     assert member.acknowledge(share_session_epoch=999) == Error.INVALID_SHARE_SESSION_EPOCH
+    assert member.call("ShareAcknowledge", share_session_epoch=999).acquisition_lock_timeout_ms == 0
     for bad in [(1, 0, ACCEPT)], [(0, 0)], [(0, 2, 1, 1)], [(0, 0, 5)], [(0, 0, RENEW)], [(0, 2, 1), (1, 3, 1)]:
         assert member.acknowledge(*bad) == Error.INVALID_REQUEST, bad
     member.epoch = 0  # a new session keeps the records

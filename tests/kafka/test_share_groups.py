@@ -114,8 +114,18 @@ def test_wrong_heartbeats(queue):
         assert worker.heartbeat(**mistake) == Error.INVALID_REQUEST, mistake
 
 
+@pytest.mark.parametrize("server", ["shared_broker"], indirect=True)
+def test_a_new_topic_reaches_a_member_that_repeats_its_epoch(queue):
+    worker, later = Worker(queue), f"{queue.name}-later"
+    assert (worker.heartbeat(subscribed_topic_names=[later]), worker.epoch) == (Error.NONE, 2)
+    queue.admin.create_topic(later)
+    wait_for(lambda: worker.heartbeat(member_epoch=2) == Error.NONE and worker.assigned, "an assignment", 60, 0.1)
+
+
 def test_a_share_group_keeps_its_type(queue):
     Worker(queue).await_count(4).leave()
+    (described,) = queue.admin.call("ConsumerGroupDescribe", 1, group_ids=[queue.name]).groups
+    assert described.error_message == f"Group {queue.name} is not a consumer group."
     assert Classic(queue).join().error_code == Error.INCONSISTENT_GROUP_PROTOCOL
     assert Modern(queue).heartbeat() == queue.commit(1) == Error.GROUP_ID_NOT_FOUND
     topics = [{"name": queue.name, "partitions": [{"partition_index": 0}]}]

@@ -227,6 +227,8 @@ static ox_step alteration_begin(struct ox_seq *s)
     const char *wrong = alteration_check(a);
     if (a->resource->resource_type != RESOURCE_TOPIC)
         wrong = resource_refusal(a->resource->resource_type);
+    else if (!*a->resource->resource_name)
+        wrong = "Name a topic. The defaults of all topics are the settings that start with kafkaLog.";
     if (wrong)
         return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REQUEST, wrong);
     return kafka_admin_begin(&a->job, a->resource->resource_name, a->duplicate[a->job.each.at], alteration_read_policies);

@@ -278,6 +278,8 @@ static ox_step description_of_group(struct ox_seq *s)
     d->result->configs = ox_kafka_alloc(r, OX_GROUP_CONFIGS, sizeof *d->result->configs);
     for (enum ox_group_config i = 0; i < OX_GROUP_CONFIGS; i++) {
         struct ox_kafka_config config = ox_group_config_describe(r->server, &r->arena, i);
+        // The default's name among the synonyms. Kafka's brokers have a setting only for each number.
+        config.broker_name = ox_kafka_printf(r, "%s%s", config.type == OX_KAFKA_CONFIG_INT ? "group." : "", config.name);
         description_add(d, &config, (struct config_values){.of_topic = ox_json_text(own, config.name)}, false);
     }
     return description_finish(d, (struct verdict){0});

@@ -14,7 +14,8 @@ static void quorum_add_brokers(struct ox_kafka_request *r, struct oxk_describe_q
     for (size_t i = 0; ox_kafka_node_at(r->server, i, r->listener, &node); i++)
         if (node.id >= 0 && (out->leader_id < 0 || node.id < out->leader_id))
             out->leader_id = node.id;
-    struct oxk_describe_quorum_response_replica replica = {.last_fetch_timestamp = -1, .last_caught_up_timestamp = -1};
+    int64_t now_ms = (int64_t)ox_wall_ms(r->loop); // without a log, no live broker is behind
+    struct oxk_describe_quorum_response_replica replica = {.last_fetch_timestamp = now_ms, .last_caught_up_timestamp = now_ms};
     for (size_t i = 0; ox_kafka_node_at(r->server, i, r->listener, &node); i++) {
         replica.replica_id = node.id;
         if (node.id >= 0 && node.id == out->leader_id)

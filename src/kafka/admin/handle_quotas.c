@@ -109,7 +109,7 @@ static struct verdict describe_run(struct ox_kafka_request *r)
             return verdict;
     }
     if (f.on[TYPE_IP] && request->n_components > 1)
-        return verdict_invalid(IP_ALONE);
+        return verdict_invalid("Invalid entity filter component combination. " IP_ALONE);
     enum ox_err err = ox_quotas_get(r->server, &record);
     if (err)
         return verdict_of_store(err);
@@ -164,7 +164,7 @@ static const char *change_read_entity(struct ox_kafka_request *r, struct change 
         seen[type] = true;
     }
     if (seen[TYPE_IP] && c->in->n_entity > 1)
-        return IP_ALONE;
+        return "Invalid quota entity combination. " IP_ALONE;
     return c->in->n_entity ? NULL : "The entity is empty: it needs a user, a client-id or both.";
 }
 

@@ -92,7 +92,7 @@ static const char *describe_refusal(struct group_call *c, enum group_type type)
         return ox_kafka_printf(c->r, "Group %s not found.", c->group_id);
     if (c->group->r.type == (int)type)
         return NULL;
-    return ox_kafka_printf(c->r, "Group %s is a %s group.", c->group_id, group_type_name(c->group));
+    return ox_kafka_printf(c->r, "Group %s is not a %s group.", c->group_id, group_types[type].name);
 }
 
 static struct oxk_describe_groups_response_member describe_member(struct group_call *c, const struct oxk_member_record *m)

@@ -63,7 +63,11 @@ static void describe_user(struct ox_kafka_request *r, const char *user, bool rep
     if (out->n_credential_infos)
         return;
     out->error_code = repeated ? OX_KAFKA_DUPLICATE_RESOURCE : OX_KAFKA_RESOURCE_NOT_FOUND;
-    out->error_message = repeated ? REPEATED : NO_CREDENTIAL;
+    out->error_message =
+        ox_kafka_printf(r, "%s: %.255s",
+                        repeated ? "Cannot describe SCRAM credentials for the same user twice in a single request"
+                                 : "Attempt to describe a user credential that does not exist",
+                        user);
 }
 
 static void handle_describe_credentials(struct ox_kafka_request *r)
@@ -92,10 +96,10 @@ static struct oxk_alter_user_scram_credentials_response_result alter_check(const
     const struct oxk_alter_user_scram_credentials_request_upsertion *in = item->upsertion;
     if (!k->access)
         return RESULT(item, OX_KAFKA_SECURITY_DISABLED, "Authentication is not enabled on this broker.");
+    if (!*item->user)
+        return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "Username must not be empty");
     if (item->repeated)
         return RESULT(item, OX_KAFKA_DUPLICATE_RESOURCE, REPEATED);
-    if (!*item->user)
-        return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "The user name is empty.");
     if (!ox_sasl_is_scram(item->mechanism))
         return RESULT(item, OX_KAFKA_UNSUPPORTED_SASL_MECHANISM, "Use SCRAM-SHA-256 or SCRAM-SHA-512.");
     if (in && (in->iterations < OX_SCRAM_ITERATIONS_MIN || in->iterations > OX_KAFKA_SCRAM_ITERATIONS_MAX))

@@ -57,6 +57,36 @@ static const struct oxk_access_record_acl *inquiry_find_named(const struct inqui
     return found;
 }
 
+// The ACL that decides for a resource which `acl` covers. For a prefix, that is one which no narrower ACL covers.
+static const struct oxk_access_record_acl *inquiry_find_within(const struct inquiry *q, struct ox_acl_action action,
+                                                               const struct oxk_access_record_acl *acl)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_asprintf("%s%s", acl->name, acl->pattern == OX_ACL_PREFIXED ? "\xff" : "");
+    action.name = name;
+    return inquiry_find_named(q, action);
+}
+
+// For an action on any resource of a type. An ALLOW for "orders" does not count beside a DENY for the prefix "o".
+static const struct oxk_access_record_acl *inquiry_find_any(const struct inquiry *q, struct ox_acl_action action)
+{
+    const struct oxk_access_record_acl *found = inquiry_find_named(q, action);
+    if (!found || acl_denies(found) || !acl_denies(inquiry_find_within(q, action, found)))
+        return found;
+    for (size_t i = 0; i < q->n_users; i++) {
+        struct inquiry_user user = inquiry_user_at(q, i);
+        for (size_t j = 0; j < user.node->record.n_acls; j++) {
+            const struct oxk_access_record_acl *acl = &user.node->record.acls[j];
+            if (acl_denies(acl) || strcmp(ox_skip_prefix(acl->principal, OX_ACL_USER_PREFIX), user.name) != 0)
+                continue;
+            found = inquiry_find_within(q, action, acl);
+            if (found && !acl_denies(found))
+                return found;
+        }
+    }
+    return NULL;
+}
+
 // The records that a mirror sets aside in TOPIC.diverged-* or _deleted.TOPIC.diverged-* stay under the denials of TOPIC.
 static const struct oxk_access_record_acl *inquiry_find(const struct inquiry *q, struct ox_acl_action action)
 {
@@ -72,7 +102,7 @@ static const struct oxk_access_record_acl *inquiry_find(const struct inquiry *q,
         if (acl_denies(acl))
             return acl;
     }
-    return inquiry_find_named(q, action);
+    return action.name ? inquiry_find_named(q, action) : inquiry_find_any(q, action);
 }
 
 // ---- Requests of the Pulsar and HTTP ports

@@ -123,7 +123,7 @@ static void fetch_respond(struct share_exchange *x)
     struct oxk_share_fetch_response *response = x->r->response;
     struct oxk_share_fetch_response_topic *topic = NULL;
     response->error_code = x->error;
-    response->acquisition_lock_timeout_ms = x->config.lock_ms;
+    response->acquisition_lock_timeout_ms = x->error ? 0 : x->config.lock_ms;
     for (struct share_part **part = exchange_list_parts(x); *part; part++) {
         if (!topic || !ox_kafka_uuid_equal(topic->topic_id, (*part)->key.id))
             topic = OX_KAFKA_APPEND(&x->r->arena, response, responses);
@@ -196,7 +196,7 @@ static void acknowledge_respond(struct share_exchange *x)
     struct oxk_share_acknowledge_response *response = x->r->response;
     struct oxk_share_acknowledge_response_topic *topic = NULL;
     response->error_code = x->error;
-    response->acquisition_lock_timeout_ms = x->config.lock_ms;
+    response->acquisition_lock_timeout_ms = x->error ? 0 : x->config.lock_ms;
     for (struct share_part **part = exchange_list_parts(x); *part; part++) {
         if (!topic || !ox_kafka_uuid_equal(topic->topic_id, (*part)->key.id))
             topic = OX_KAFKA_APPEND(&x->r->arena, response, responses);

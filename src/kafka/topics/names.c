@@ -31,7 +31,7 @@ const char *ox_kafka_name_check(const char *name)
 const char *ox_kafka_name_check_new(const char *name)
 {
     if (strcmp(name, "__cluster_metadata") == 0)
-        return "This name is reserved for Kafka's metadata log.";
+        return "Creation of internal topic __cluster_metadata is prohibited.";
     return ox_ml_is_hosted(name) ? RESERVED_TEXT : ox_kafka_name_check(name);
 }
 

@@ -22,9 +22,9 @@ static bool beat_is_full(const struct oxk_consumer_group_heartbeat_request *requ
 static const char *beat_find_mistake(const struct oxk_consumer_group_heartbeat_request *request, int version)
 {
     if (!*request->group_id)
-        return "GroupId is empty.";
+        return "GroupId can't be empty.";
     if (!*request->member_id && (version > 0 || request->member_epoch != EPOCH_JOIN))
-        return "MemberId is empty.";
+        return "MemberId can't be empty.";
     if ((request->instance_id && !*request->instance_id) || (request->rack_id && !*request->rack_id))
         return "InstanceId and RackId may be null, but not empty.";
     if (request->member_epoch < (request->instance_id ? EPOCH_AWAY : EPOCH_LEAVE))
@@ -43,7 +43,9 @@ static enum ox_kafka_error beat_validate(struct group_call *c, const struct oxk_
     if (mistake)
         return beat_refuse(c, OX_KAFKA_INVALID_REQUEST, mistake);
     if (request->server_assignor && !assignor_find(request->server_assignor))
-        return beat_refuse(c, OX_KAFKA_UNSUPPORTED_ASSIGNOR, "The server-side assignor must be uniform or range.");
+        return beat_refuse(c, OX_KAFKA_UNSUPPORTED_ASSIGNOR,
+                           ox_kafka_printf(c->r, "ServerAssignor %.100s is not supported. Supported assignors: uniform, range.",
+                                           request->server_assignor));
     struct ox_topic_pattern *pattern = NULL;
     char why[256];
     if (regex && ox_topic_pattern_new(regex, &pattern, why, sizeof why) != OX_OK)

@@ -115,7 +115,11 @@ bool mixed_upgrade(struct ox_arena *arena, struct group *g)
     struct oxk_group_record next = g->r;
     next.type = GROUP_CONSUMER;
     next.protocol_type = GROUP_CONSUMER_PROTOCOL;
-    next.target_epoch = next.epoch++;
+    next.target_epoch = next.epoch;
+    next.epoch = OX_MAX(next.epoch, 1);
+    // The member that joins raises the epoch. If it only replaces a static one, the next check of the topics does.
+    next.topics_hash = 0;
+    g->catalog_generation = 0;
     group_store(g, &next);
     return true;
 }

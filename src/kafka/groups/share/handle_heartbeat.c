@@ -70,7 +70,7 @@ static void beat_refresh_target(struct group *g)
 }
 
 // Gives the member the part of its target that has states. Each change comes with a new epoch, so that the next request
-// shows whether the response has arrived.
+// shows whether the response has arrived. A member that only waits for states keeps its epoch.
 static void beat_reconcile(struct ox_arena *arena, struct member *m)
 {
     struct group *g = m->group;
@@ -82,17 +82,19 @@ static void beat_reconcile(struct ox_arena *arena, struct member *m)
         if (roster_stage(g, ox_kafka_topic_find_id(g->table->server, p.topic_id), p.index) == ROSTER_BEGUN)
             set_add(arena, &next.assigned, p);
     }
-    if (next.epoch == g->r.target_epoch && !set_equal(next.assigned, m->r->assigned)) {
+    bool changed = !set_equal(next.assigned, m->r->assigned), lacks_states = next.assigned.n_items < next.target.n_items;
+    if (next.epoch == g->r.target_epoch && changed) {
         struct oxk_group_record raised = g->r;
         raised.epoch++;
         raised.target_epoch++;
         group_store(g, &raised);
     }
-    if (next.epoch != g->r.target_epoch)
+    if (next.epoch != g->r.target_epoch && (changed || !lacks_states || next.epoch == EPOCH_JOIN)) {
         next.previous_epoch = next.epoch;
-    next.epoch = g->r.target_epoch;
+        next.epoch = g->r.target_epoch;
+    }
     member_store(g, &next);
-    start_if_due(g, m->r->assigned.n_items < m->r->target.n_items);
+    start_if_due(g, lacks_states);
 }
 
 static void beat_serve(struct group_call *c, struct member *m)

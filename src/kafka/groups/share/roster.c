@@ -24,6 +24,7 @@ struct group *roster_claim_group(struct group_table *table, const char *id)
     g = group_create(table, id);
     struct oxk_group_record next = g->r;
     next.type = GROUP_SHARE;
+    next.epoch = next.target_epoch = 1; // as in Kafka
     next.protocol_type = "share";
     next.protocol = GROUP_SHARE_ASSIGNOR;
     group_store(g, &next);
