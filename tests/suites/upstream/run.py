@@ -23,7 +23,7 @@ import verdicts  # noqa: E402
 from peers import Peers  # noqa: E402
 from shim import Shim  # noqa: E402
 
-SKIPPED = 77
+SKIPPED, INTERRUPTED = 77, 130
 # The tests reach only their own loopback interface, and their processes end with the run.
 ISOLATE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
 
@@ -106,6 +106,8 @@ class Run:
             done = subprocess.run([*command, "shim.Worker", self.options.out, *names], cwd=scratch, check=False)
             if done.returncode == 0 and partial.exists():
                 partial.rename(self.shim.archive)
+            if done.returncode == INTERRUPTED:
+                return
             before = names
 
     def execute(self) -> None:

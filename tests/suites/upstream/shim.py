@@ -61,7 +61,9 @@ class Shim:
             *([f"-XX:SharedArchiveFile={self.archive}"] if patched and self.archive.exists() else []),
             *(f"--add-opens={package}=ALL-UNNAMED" for package in OPENED_PACKAGES),
             *("-ea", "-Xmx1g", "-Xmn256m", "-XX:-UsePerfData", "-Xlog:disable"),
-            "-Djdk.attach.allowAttachSelf=true",
+            # Mockito would attach its agent through /tmp/.java_pidN, but runs in other namespaces have the same pids.
+            *(f"-javaagent:{jar}" for jar in self.jars if jar.match("byte-buddy-agent-*")),
+            "-XX:+AllowArchivingWithJavaAgent",
             "-Djdk.net.hosts.file=/etc/hosts",
             "-Djava.net.preferIPv4Stack=true",
             f"-Dlog4j2.configurationFile={HERE / 'log4j2.properties'}",

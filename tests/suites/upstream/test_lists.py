@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 import pytest
-from verdicts import UNEXPLAINED, listed, objections, parse, recorded
+from verdicts import UNEXPLAINED, counts, listed, objections, parse, recorded
 
 ENTRY = {"cases": 2, "fails": {"a reason": ["b"]}}
 
@@ -35,6 +35,12 @@ def test_only_the_listed_results_pass(lines, objection):
 def test_recording_excuses_neither_a_new_failure_nor_a_crash():
     found = results("fails:a:why fails:b: left_out:c:internals crashes:oxbowd:")
     assert [each.partition(":")[0] for each in objections(recorded(ENTRY, found), found)] == ["a", "oxbowd"]
+
+
+def test_only_unlisted_cases_count_as_passed():
+    fails = {"documented: why": ["a", "b"], "internals: why": ["c"], "it is not documented: why": ["d"]}
+    entry = {"cases": 10, "fails": fails, "altered": {"why": ["e"]}, "left_out": {"why": ["f"]}}
+    assert list(counts({"classes": {"A": entry}}).values()) == [1, 10, 1, 9, 4, 1, 2, 1, 1]
 
 
 @pytest.mark.parametrize("project", ["kafka", "pulsar"])

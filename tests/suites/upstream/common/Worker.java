@@ -6,6 +6,8 @@ import java.util.concurrent.*;
 /** Worker FOLDER CLASS[#METHODS]...: runs each class that no other JVM has claimed, because a JVM's start is costly. */
 public class Worker {
     public static void main(String[] args) throws Exception {
+        // Otherwise the tests would go on and fail during the shutdown, and --resume would keep those results.
+        sun.misc.Signal.handle(new sun.misc.Signal("INT"), signal -> Runtime.getRuntime().halt(130));
         try {
             for (int i = 1; i < args.length; i++) {
                 String[] parts = (args[i] + "#.*").split("#");

@@ -3,20 +3,21 @@ package shim;
 import java.io.*;
 import java.net.*;
 import java.nio.ByteBuffer;
-import java.nio.file.Files;
 import java.util.*;
 import java.util.concurrent.*;
 import java.util.stream.*;
 import kafka.network.SocketServer;
 import kafka.server.*;
+import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.common.*;
 import org.apache.kafka.common.acl.*;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.message.*;
 import org.apache.kafka.common.message.MetadataResponseData.MetadataResponseTopic;
 import org.apache.kafka.common.network.*;
+import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.requests.*;
-import org.apache.kafka.common.security.auth.*;
 import org.apache.kafka.metadata.*;
 import org.apache.kafka.server.authorizer.*;
 import org.apache.kafka.storage.internals.log.*;
@@ -36,15 +37,29 @@ public class KafkaShim {
             "offsets.retention.minutes", "transaction.max.timeout.ms", "transactional.id.expiration.ms");
     static final Map<String, String> OTHER_WORDS = Map.of("num.partitions", "defaultNumPartitions",
             "auto.create.topics.enable", "allowAutoTopicCreation", "group.consumer.max.size", "kafkaGroupMaxSize",
-            "socket.request.max.bytes", "kafkaMaxRequestSize", "connections.max.idle.ms", "kafkaConnectionMaxIdleMs");
+            "socket.request.max.bytes", "kafkaMaxRequestSize", "connections.max.idle.ms", "kafkaConnectionMaxIdleMs",
+            "group.share.session.timeout.ms", "kafkaGroupConsumerSessionTimeoutMs", "group.share.heartbeat.interval.ms",
+            "kafkaGroupConsumerHeartbeatIntervalMs");
+    static final Map<String, Object> DEFAULTS = KafkaConfig.configDef().defaultValues();
+    static final Map<String, Integer> FEATURES =
+            Map.of("transaction.version", 2, "group.version", 1, "share.version", 1);
     static final Map<String, Site> SITES = new ConcurrentHashMap<>();
+    /** The users with which the test has formatted its next cluster, as in SCRAM-SHA-256=[name=a,password=b]. */
+    public static List<String> scramUsers = List.of();
+    /** Oxbow always offers version 2. If the test wants an earlier one, its producers ignore the offer. */
+    public static volatile int transactionVersion;
 
     public static void adopt(BrokerServer server) throws Exception {
         StandIn.adopt(server, new Broker(server.sharedServer(), server.config()));
     }
 
     public static void adopt(ControllerServer server) throws Exception {
-        StandIn.adopt(server, new Controller(server.sharedServer(), server.config()));
+        Controller controller = new Controller(server.sharedServer(), server.config());
+        FEATURES.forEach((name, level) -> {
+            if (server.bootstrapMetadata().featureLevel(name) < level) controller.site.dropped.add(name);
+        });
+        transactionVersion = server.bootstrapMetadata().featureLevel("transaction.version");
+        StandIn.adopt(server, controller);
     }
 
     static void reset() { SITES.clear(); }
@@ -54,6 +69,20 @@ public class KafkaShim {
         KafkaBroker broker = cluster.brokers().values().iterator().next();
         org.apache.kafka.test.TestUtils.waitForCondition(
                 () -> !broker.metadataCache().contains(topic), topic + " still exists");
+    }
+
+    /** Lets a test that tries every API go on behind those that Oxbow lacks. */
+    public static void keepServed(scala.collection.mutable.Map<ApiKeys, ?> requests, KafkaBroker broker)
+            throws Exception {
+        ApiVersionsResponse served = ((Broker) StandIn.behind(broker)).site.call(new ApiVersionsRequest.Builder());
+        for (ApiKeys key : ApiKeys.values())
+            if (served.apiVersion(key.id) == null && requests.remove(key).isDefined()) Results.drop("unsupported-apis");
+    }
+
+    /** Kafka's harness creates the topic for every test, but only one looks for it. */
+    public static void createOffsetsTopic(KafkaBroker broker) throws Exception {
+        var request = new FindCoordinatorRequest.Builder(new FindCoordinatorRequestData().setKey("any"));
+        ((Broker) StandIn.behind(broker)).site.call(request);
     }
 
     static <T extends AbstractResponse> T ask(Socket socket, AbstractRequest request) throws IOException {
@@ -66,33 +95,57 @@ public class KafkaShim {
     }
 
     static class Site extends Oxbowd {
-        final Map<String, Integer> ports = new LinkedHashMap<>();
-        final Map<String, Integer> bound = new LinkedHashMap<>();
-        final List<Closeable> relays = new ArrayList<>();
         final Set<Broker> up = new HashSet<>();
-        final byte[] key = UUID.randomUUID().toString().getBytes();
-        boolean secured;
+        Listeners listeners;
+        Socket connection = new Socket();
 
         Site() throws IOException {}
 
         synchronized void join(Broker broker) throws Exception {
-            Map<String, Object> given = broker.config.originals();
-            given.forEach((name, value) -> {
+            Map<String, ?> parsed = broker.config.values();
+            broker.config.originals().forEach((name, value) -> {
+                if (name.contains(" ")) return; // a test gives a setting's description in place of its name
                 if (OTHER_WORDS.containsKey(name))
                     settings.put(OTHER_WORDS.get(name), value);
-                else if (!SAME_WORDS.contains(name))
+                else if (SAME_WORDS.contains(name))
+                    settings.put("kafka" + camelCase(name), value);
+                else if (parsed.get(name) == null || !parsed.get(name).equals(DEFAULTS.get(name)))
                     dropped.add(name);
-                else
-                    settings.put("kafka"
-                                    + Stream.of(name.split("\\."))
-                                              .map(w -> w.toUpperCase().charAt(0) + w.substring(1))
-                                              .collect(Collectors.joining()),
-                            value);
             });
-            if (ports.isEmpty()) listen(broker.config);
+            if (broker.config.getLong("connections.max.idle.ms") < 0)
+                settings.put("kafkaConnectionMaxIdleMs", Integer.MAX_VALUE);
+            if (listeners == null) listeners = new Listeners(this, broker.config);
             start();
             report();
             up.add(broker);
+            for (String user : scramUsers) createUser(user.split("=\\[name=|,password=|]"));
+            scramUsers = List.of();
+            if (dropped.contains("group.share.delivery.count.limit"))
+                limitDeliveries("" + parsed.get("group.share.delivery.count.limit"));
+        }
+
+        /** Oxbow has this limit only for each group. */
+        void limitDeliveries(String limit) throws Exception {
+            var edit =
+                    new AlterConfigOp(new ConfigEntry("share.delivery.count.limit", limit), AlterConfigOp.OpType.SET);
+            for (String name : List.of("group", "group1")) {
+                var group = new ConfigResource(ConfigResource.Type.GROUP, name);
+                call(new IncrementalAlterConfigsRequest.Builder(List.of(group), Map.of(group, List.of(edit)), false));
+            }
+        }
+
+        static String camelCase(String name) {
+            return Stream.of(name.split("\\."))
+                    .map(w -> w.toUpperCase().charAt(0) + w.substring(1))
+                    .collect(Collectors.joining());
+        }
+
+        void createUser(String[] words) throws Exception {
+            var mechanism = new ScramCredentialInfo(ScramMechanism.fromMechanismName(words[0]), 4096);
+            var user = new UserScramCredentialUpsertion(words[1], mechanism, words[2]);
+            try (Admin admin = Admin.create(Map.of("bootstrap.servers", "localhost:" + listeners.port("SHIM")))) {
+                admin.alterUserScramCredentials(List.of(user)).all().get();
+            }
         }
 
         /** To lose one of several brokers is to restart oxbowd. The restart waits a little, in case the rest follow. */
@@ -108,89 +161,20 @@ public class KafkaShim {
             });
         }
 
-        void listen(KafkaConfig config) throws Exception {
-            secured = !config.getString("authorizer.class.name").isEmpty();
-            listener("SHIM", "shim");
-            if (settings.containsKey("metadataStoreUrl")) settings.put("kafkaInterBrokerListenerName", "SHIM");
-            for (Endpoint e : scala.jdk.javaapi.CollectionConverters.asJava(config.dataPlaneListeners())) {
-                if (e.securityProtocol() != SecurityProtocol.PLAINTEXT)
-                    throw new StandIn.Unreachable("a listener with " + e.securityProtocol());
-                listener(e.listener(),
-                        ChannelBuilders.createPrincipalBuilder(config.values(), null, null)
-                                .build(new PlaintextAuthenticationContext(
-                                        InetAddress.getLoopbackAddress(), e.listener()))
-                                .getName());
-            }
-            settings.put("kafkaListeners", each(name -> name + "://127.0.0.1:" + bound.get(name)));
-            settings.put("kafkaAdvertisedListeners", each(name -> name + "://localhost:" + ports.get(name)));
-            settings.put("kafkaListenerSecurityProtocolMap",
-                    each(name -> name + (secured ? ":SASL_PLAINTEXT" : ":PLAINTEXT")));
-            if (!secured) return;
-            String superusers = ("shim;" + config.originals().getOrDefault("super.users", "shim"))
-                                        .replace("User:", "")
-                                        .replace(';', ',');
-            if ("true".equals("" + config.originals().get("allow.everyone.if.no.acl.found")))
-                superusers += ",ANONYMOUS";
-            settings.putAll(Map.of("authenticationEnabled", true, "authorizationEnabled", true,
-                    "authenticationProviders", "token", "tokenSecretKey", Files.write(folder.resolve("key"), key),
-                    "superUserRoles", superusers));
-        }
-
-        String each(java.util.function.UnaryOperator<String> text) {
-            return ports.keySet().stream().map(text).collect(Collectors.joining(","));
-        }
-
-        /** The ACL tests take a client's principal from its listener's name. So a relay logs in as that principal. */
-        void listener(String name, String role) throws IOException {
-            bound.put(name, port());
-            ports.put(name, secured ? port() : bound.get(name));
-            if (!secured) return;
-            ServerSocket listening = new ServerSocket(ports.get(name), 50, InetAddress.getLoopbackAddress());
-            relays.add(listening);
-            daemon("relay", () -> {
-                while (true) relay(listening.accept(), bound.get(name), role);
-            });
-        }
-
-        void relay(Socket client, int port, String role) {
-            daemon("relay", () -> {
-                try (client; Socket server = new Socket("127.0.0.1", port)) {
-                    client.setTcpNoDelay(true);
-                    server.setTcpNoDelay(true);
-                    ask(server,
-                            new SaslHandshakeRequest(new SaslHandshakeRequestData().setMechanism("PLAIN"), (short) 1));
-                    ask(server,
-                            new SaslAuthenticateRequest(new SaslAuthenticateRequestData().setAuthBytes(
-                                                                ("\0token\0" + token(role)).getBytes()),
-                                    (short) 1));
-                    daemon("relay", () -> {
-                        try (server) {
-                            return client.getInputStream().transferTo(server.getOutputStream());
-                        }
-                    });
-                    return server.getInputStream().transferTo(client.getOutputStream());
-                }
-            });
-        }
-
-        String token(String role) throws Exception {
-            Base64.Encoder base64 = Base64.getUrlEncoder().withoutPadding();
-            String text = base64.encodeToString("{\"alg\":\"HS256\"}".getBytes()) + "."
-                    + base64.encodeToString(("{\"sub\":\"" + role + "\"}").getBytes());
-            javax.crypto.Mac mac = javax.crypto.Mac.getInstance("HmacSHA256");
-            mac.init(new javax.crypto.spec.SecretKeySpec(key, "HmacSHA256"));
-            return text + "." + base64.encodeToString(mac.doFinal(text.getBytes()));
-        }
-
         void remove() throws IOException {
-            for (Closeable listening : relays) listening.close();
+            connection.close();
+            if (listeners != null) listeners.close();
             super.remove();
         }
 
         synchronized<T extends AbstractResponse> T call(AbstractRequest.Builder<?> request) throws Exception {
             if (!up.isEmpty()) start();
-            try (Socket socket = new Socket("127.0.0.1", ports.get("SHIM"))) {
-                return ask(socket, request.build());
+            try {
+                return ask(connection, request.build());
+            } catch (IOException notConnected) {
+                connection.close();
+                connection = new Socket("127.0.0.1", listeners.port("SHIM"));
+                return ask(connection, request.build());
             }
         }
 
@@ -220,8 +204,9 @@ public class KafkaShim {
         public void awaitShutdown() {}
 
         public Object authorizerPlugin() throws Exception {
-            return scala.Option.apply(
-                    site.secured ? Plugin.wrapInstance(StandIn.of(Authorizer.class, new Acls(site)), null, "") : null);
+            return scala.Option.apply(site.listeners.authorizes
+                            ? Plugin.wrapInstance(StandIn.of(Authorizer.class, new Acls(site)), null, "")
+                            : null);
         }
     }
 
@@ -234,7 +219,7 @@ public class KafkaShim {
         public boolean isShutdown() { return !site.up.contains(this); }
         public boolean isConsumerGroupProtocolEnabled() { return true; }
         public Object brokerState() { return isShutdown() ? BrokerState.NOT_RUNNING : BrokerState.RUNNING; }
-        public int boundPort(ListenerName listener) { return site.ports.get(listener.value()); }
+        public int boundPort(ListenerName listener) { return site.listeners.port(listener.value()); }
         public Object logManager() throws Exception { return StandIn.of(kafka.log.LogManager.class, new Logs(site)); }
         public Object replicaManager() throws Exception { return StandIn.of(ReplicaManager.class, new Logs(site)); }
         public Object dataPlaneRequestProcessor() throws Exception { return StandIn.of(KafkaApis.class, this); }
@@ -245,7 +230,7 @@ public class KafkaShim {
 
         public void startup() {}
         public void shutdown() throws IOException {
-            if (site.up.isEmpty()) site.remove();
+            if (site.up.isEmpty() && SITES.remove(shared.clusterId(), site)) site.remove();
         }
         public Object socketServerFirstBoundPortFuture() { return CompletableFuture.completedFuture(1); }
         public Object controller() throws Exception {
@@ -265,6 +250,7 @@ public class KafkaShim {
         public Object getTopicId(String name) throws Exception {
             return topic(name).map(t -> t.topicId()).orElse(Uuid.ZERO_UUID);
         }
+        public Object getTopicName(Uuid id) throws Exception { return Optional.ofNullable(topicIdsToNames().get(id)); }
         public Object getAllTopics() throws Exception { return topicNamesToIds().keySet(); }
         public boolean isActive() { return true; }
         public Object getAliveBrokerNodes(Object listener) throws Exception {
@@ -278,6 +264,10 @@ public class KafkaShim {
 
         public Map<String, Uuid> topicNamesToIds() throws Exception {
             return site.metadata().data().topics().stream().collect(Collectors.toMap(t -> t.name(), t -> t.topicId()));
+        }
+
+        public Map<Uuid, String> topicIdsToNames() throws Exception {
+            return site.metadata().data().topics().stream().collect(Collectors.toMap(t -> t.topicId(), t -> t.name()));
         }
 
         public Object findTopicIds(Object context, Collection<String> names) throws Exception {
@@ -307,7 +297,11 @@ public class KafkaShim {
         public boolean getLog$default$2() { return false; }
         public Object getLog(TopicPartition partition, boolean future) throws Exception { return localLog(partition); }
 
-        public Object localLog(TopicPartition partition) throws Exception {
+        public Object localLogOrException(TopicPartition partition) throws Exception {
+            return localLog(partition).get();
+        }
+
+        public scala.Option<UnifiedLog> localLog(TopicPartition partition) throws Exception {
             return scala.Option.apply(new Metadata(site).contains(partition)
                             ? StandIn.of(UnifiedLog.class, new Log(site, partition))
                             : null);

@@ -9,13 +9,14 @@ import org.junit.platform.launcher.core.*;
 
 /** Runs the methods of a JUnit class that match a pattern. */
 public class Run implements TestExecutionListener {
-    static final Pattern INTERNALS =
-            Pattern.compile("kafka\\.server\\.(KafkaBroker|BrokerServer)\\.(quotaManagers|brokerTopicStats)"
-                    + "|.*\\.bootstrapControllers");
+    static final Pattern INTERNALS = Pattern.compile(
+            "kafka\\.server\\.(KafkaBroker|BrokerServer)\\.(quotaManagers|brokerTopicStats|metrics|\\w+Coordinator)"
+            + "|.*\\.(bootstrapControllers|createStreamsGroup)");
     static final String HARNESSES = ".*/(QuorumTestHarness|ClusterInstance|EmbeddedKafkaCluster)";
 
     static void run(String name, String methods) {
         KafkaShim.reset();
+        Savings.abandonClients();
         LauncherFactory.create(LauncherConfig.builder().enablePostDiscoveryFilterAutoRegistration(false).build())
                 .execute(LauncherDiscoveryRequestBuilder.request()
                                  .selectors(DiscoverySelectors.selectClass(name))
