@@ -6,6 +6,7 @@ import java.util.*;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import org.apache.pulsar.broker.*;
+import org.apache.pulsar.broker.service.BrokerService;
 import org.apache.pulsar.broker.testcontext.PulsarTestContext;
 import org.apache.pulsar.client.admin.PulsarAdmin;
 import org.apache.pulsar.client.api.PulsarClient;
@@ -51,6 +52,10 @@ public class PulsarShim extends Oxbowd {
             if (each instanceof PulsarShim shim && shim.conf == conf && shim.process != null) shim.follow();
     }
 
+    public static boolean startsWithCluster(String name) {
+        return name.equals("global") || ALL.stream().anyMatch(each -> name.equals(each.settings.get("clusterName")));
+    }
+
     void follow() throws Exception {
         for (var setting : wanted().entrySet()) {
             if (!KNOWN.contains(setting.getKey()) || setting.getValue().equals(applied.get(setting.getKey()))) continue;
@@ -60,10 +65,22 @@ public class PulsarShim extends Oxbowd {
                         "brokers/configuration/" + setting.getKey() + "/"
                                 + URLEncoder.encode(setting.getValue(), "UTF-8"))
                     >= 300)
-                restart();
+                restartWith(setting.getKey(), setting.getValue());
             applied.put(setting.getKey(), setting.getValue());
         }
         wanted().keySet().stream().filter(key -> !KNOWN.contains(key)).forEach(Results::drop);
+    }
+
+    /** If oxbowd refuses the value, this case is left out, and the next ones get a broker without it. */
+    void restartWith(String key, String value) throws Exception {
+        try {
+            restart();
+        } catch (StandIn.Unreachable e) {
+            settings.remove(key, value);
+            dropped.add(key);
+            start();
+            throw e;
+        }
     }
 
     /** Also finds a change inside a collection of settings, for which no setter is called. */
@@ -81,6 +98,8 @@ public class PulsarShim extends Oxbowd {
         settings.putAll(applied);
         if (conf.getTlsCertificateFilePath() != null || conf.isTlsEnabledWithKeyStore())
             settings.putAll(Map.of("brokerServicePortTls", pulsarTls, "webServicePortTls", webTls));
+        if (conf.getAuthenticationProviders().toString().contains("Basic")) // the tests name it in a system property
+            settings.putIfAbsent("basicAuthConf", "src/test/resources/authentication/basic/.htpasswd");
         start();
     }
 
@@ -132,6 +151,8 @@ public class PulsarShim extends Oxbowd {
     }
 
     public class Service {
+        PulsarAdmin admin;
+
         boolean tls() { return settings.containsKey("webServicePortTls"); }
 
         public Object getConfig() { return conf; }
@@ -150,11 +171,16 @@ public class PulsarShim extends Oxbowd {
         public Object getClient() throws Exception {
             return kept(PulsarClient.builder().serviceUrl(getBrokerServiceUrl()).build());
         }
-        public Object getAdminClient() throws Exception {
-            return kept(PulsarAdmin.builder().serviceHttpUrl(getWebServiceAddress()).build());
+        public PulsarAdmin getAdminClient() throws Exception {
+            if (admin == null) admin = kept(PulsarAdmin.builder().serviceHttpUrl(getWebServiceAddress()).build());
+            return admin;
+        }
+        public Object getBrokerService() throws Exception {
+            if (conf.isAuthenticationEnabled()) StandIn.refuse("PulsarService.getBrokerService");
+            return StandIn.of(BrokerService.class, new Broker(getAdminClient()));
         }
 
-        Object kept(AutoCloseable client) {
+        <T extends AutoCloseable> T kept(T client) {
             clients.add(client);
             return client;
         }

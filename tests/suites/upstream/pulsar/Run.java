@@ -3,19 +3,28 @@ package shim;
 import java.lang.reflect.*;
 import java.util.*;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import org.testng.*;
 import org.testng.annotations.*;
 
 /** Runs the methods of a TestNG class that match a pattern. */
 public class Run implements IInvokedMethodListener, IMethodInterceptor, IAnnotationTransformer {
+    /** The methods that Broker.java stands in for. */
+    static final String ANSWERED = Arrays.stream(Broker.class.getNestMembers())
+                                           .flatMap(type -> Arrays.stream(type.getMethods()))
+                                           .map(Method::getName)
+                                           .collect(Collectors.joining("|"));
     static final Pattern INTERNALS = Pattern.compile(
             "org\\.apache\\.pulsar\\.broker\\.PulsarService\\.(?!getConfig|getBrokerServiceUrl"
             + "|get(Safe)?WebServiceAddress"
-            + "|getAdvertisedAddress|getBrokerListenPort|getListenPort|getBrokerId|getClient|getAdminClient|close).*"
+            + "|getAdvertisedAddress|getBrokerListenPort|getListenPort|getBrokerId|getClient|getAdminClient|close"
+            + "|getBrokerService).*"
             + "|.*PulsarTestContext\\.get(?!PulsarService|Config).*|.*\\.mockZooKeeper.*"
             + "|.*NamespaceBundleFactory\\.getBundles|.*MockedPulsarService\\.getAdmin"
-            + "|org\\.apache\\.pulsar\\.broker\\.service\\."
-            + "(persistent\\.Persistent(Topic|Subscription)|BrokerService|Topic)\\..*");
+            + "|.*\\.(rolloverPerIntervalStats|runGC|runMessageExpiryCheck|getServiceProducer)"
+            + "|.*\\.(PrometheusMetricsTestUtil|CollectorRegistry)\\..*"
+            + "|org\\.apache\\.pulsar\\.broker\\.service\\.(\\w+\\.)?"
+            + "(\\w*(Topic|Subscription)|BrokerService|Producer|Consumer)\\.(?!(" + ANSWERED + ")$).*");
     static final String HARNESSES = ".*/(MockedPulsarServiceBaseTest|TransactionTestBase)";
     final String methods;
 
@@ -30,6 +39,7 @@ public class Run implements IInvokedMethodListener, IMethodInterceptor, IAnnotat
         run.setConfigFailurePolicy(org.testng.xml.XmlSuite.FailurePolicy.CONTINUE);
         run.setVerbose(0);
         run.run();
+        Clients.closeAll();
     }
 
     /** The suite's own limits are for an idle machine, so only that of Results applies. */
