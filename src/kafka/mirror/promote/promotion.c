@@ -6,6 +6,7 @@
 
 #include "kafka/groups/manage.h"
 #include "kafka/mirror/promote/driver.h"
+#include "kafka/mirror/relay/relay.h"
 #include "kafka/txn/txn.h"
 
 #define RETRY_NS (5 * OX_MS)
@@ -529,9 +530,19 @@ static ox_step groups_import(struct ox_seq *s)
     return driver_ask_groups(driver_of(s), VERB_IMPORT_GROUPS, writes_hold);
 }
 
+// If the first wait was long, a TxnOffsetCommit may have been released since. Half the time allows for other clocks.
+static ox_step groups_await_offsets(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    if (d->promote->write_back || ox_map_count(&d->promote->patterns) == 0 ||
+        ox_now_ns(s->loop) - d->began_ns < RELAY_OFFSETS_HOLD_NS / 2)
+        return OX_GOTO(s, groups_import);
+    return driver_ask_groups(d, VERB_AWAIT_OFFSETS, groups_import);
+}
+
 static ox_step groups_drain(struct ox_seq *s)
 {
-    return driver_ask_all(driver_of(s), driver_args(driver_of(s), VERB_DRAIN), groups_import);
+    return driver_ask_all(driver_of(s), driver_args(driver_of(s), VERB_DRAIN), groups_await_offsets);
 }
 
 static ox_step groups_hold(struct ox_seq *s)

@@ -297,7 +297,20 @@ static ox_step relay_hold(struct relay *v)
     uint64_t now = ox_now_ns(v->seq.loop);
     if (now >= v->deadline_ns || v->r->canceled)
         return relay_fail(v, OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS);
-    return OX_PARK(&v->seq, &v->all->plan_waiters, v->deadline_ns - now, relay_look);
+    uint64_t until_ns = v->release_ns > now ? OX_MIN(v->release_ns, v->deadline_ns) : v->deadline_ns;
+    return OX_PARK(&v->seq, &v->all->plan_waiters, until_ns - now, relay_look);
+}
+
+// See RELAY_OFFSETS_HOLD_NS. A promotion that release 0.5.0 drives would miss the offsets of a released request.
+static bool relay_try_release(struct relay *v, const struct promotion *p)
+{
+    uint64_t now = ox_now_ns(v->seq.loop);
+    if (p->step != PROMOTION_OFFSETS || !ox_shard_all_since(v->all->shard, "0.6"))
+        return false;
+    if (v->held_by != p->id)
+        v->release_ns = now + RELAY_OFFSETS_HOLD_NS;
+    v->held_by = p->id;
+    return now >= v->release_ns;
 }
 
 // A link is refused if the plan has a promotion that this broker has yet to see.
@@ -374,7 +387,8 @@ static ox_step relay_route(struct ox_seq *s)
         return OX_PARK(s, waiters, OX_FOREVER, relay_look);
     if (v->revokes)
         return relay_fail(v, returning_revoke(v));
-    if (relay_is_held(v, home) || (v->group && returning_is_held(v)))
+    if ((relay_is_held(v, home) && !relay_try_release(v, &home.mirror->plan.homes.promotion)) ||
+        (v->group && returning_is_held(v)))
         return relay_hold(v);
     const struct mirror *visited = !mirror && v->visited ? registry_find(v->all, v->visited) : NULL;
     if (visited) {

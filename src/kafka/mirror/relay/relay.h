@@ -7,6 +7,10 @@
 
 struct group;
 
+// While a promotion waits for the transactions that have offsets, it holds a TxnOffsetCommit only for this time. The
+// request may be a retry or a second one of such a transaction, which cannot end without it.
+#define RELAY_OFFSETS_HOLD_NS OX_SEC
+
 // Set up and free m->relays, and set ox_kafka.relay.
 void relays_init(struct ox_mirrors *m);
 void relays_fini(struct ox_mirrors *m);

@@ -60,6 +60,8 @@ struct relay {
     int32_t epoch;  // of that log
     unsigned attempts;
     uint64_t deadline_ns;
+    int64_t held_by;     // the id of the last promotion that has held it in PROMOTION_OFFSETS
+    uint64_t release_ns; // when that hold ends
     struct link use;
     struct incarnations topics;
     struct routed_call routed;

@@ -265,6 +265,16 @@ static void test_only_a_rescue_makes_the_plan_too_new_for_the_last_release(void 
     assert_int_equal(plan_format(b), 3);
 }
 
+static void transaction_send_offset(struct kafka_world *w, const struct oxk_end_txn_request *id, int64_t offset)
+{
+    struct oxk_txn_offset_commit_request_partition partition = {0, offset, -1, ""};
+    struct oxk_txn_offset_commit_request_topic topic = {"t", &partition, 1};
+    struct oxk_txn_offset_commit_request commit = {"x",    "g", id->producer_id, id->producer_epoch, -1, "", NULL,
+                                                   &topic, 1};
+    const struct oxk_txn_offset_commit_response *pending = kafka_ask(w, OX_KAFKA_API_TXN_OFFSET_COMMIT, 5, &commit);
+    assert_int_equal(pending->topics->partitions->error_code, OX_KAFKA_NONE);
+}
+
 // Opens a transaction through the mirror, with the offset 2 of the group "g".
 static struct oxk_end_txn_request transaction_with_offset(struct kafka_world *w)
 {
@@ -273,13 +283,9 @@ static struct oxk_end_txn_request transaction_with_offset(struct kafka_world *w)
     init.transaction_timeout_ms = 60000;
     const struct oxk_init_producer_id_response *id = kafka_ask(w, OX_KAFKA_API_INIT_PRODUCER_ID, 4, &init);
     assert_int_equal(id->error_code, OX_KAFKA_NONE);
-    struct oxk_txn_offset_commit_request_partition partition = {0, 2, -1, ""};
-    struct oxk_txn_offset_commit_request_topic topic = {"t", &partition, 1};
-    struct oxk_txn_offset_commit_request commit = {"x",    "g", id->producer_id, id->producer_epoch, -1, "", NULL,
-                                                   &topic, 1};
-    const struct oxk_txn_offset_commit_response *pending = kafka_ask(w, OX_KAFKA_API_TXN_OFFSET_COMMIT, 5, &commit);
-    assert_int_equal(pending->topics->partitions->error_code, OX_KAFKA_NONE);
-    return (struct oxk_end_txn_request){"x", id->producer_id, id->producer_epoch, true};
+    struct oxk_end_txn_request end = {"x", id->producer_id, id->producer_epoch, true};
+    transaction_send_offset(w, &end, 2);
+    return end;
 }
 
 static void test_a_promotion_waits_for_pending_offsets_and_holds_no_batch_meanwhile(void **state)
@@ -298,6 +304,21 @@ static void test_a_promotion_waits_for_pending_offsets_and_holds_no_batch_meanwh
     assert_int_equal(((const struct oxk_end_txn_response *)kafka_ask(b, OX_KAFKA_API_END_TXN, 5, &end))->error_code, 0);
     assert_err(promote_wait(b, &p), OK);
     assert_int_equal(committed_offset(b), 2);
+}
+
+static void test_a_transaction_may_send_offsets_again_while_a_promotion_waits_for_it(void **state)
+{
+    PAIR;
+    struct ox_mirror_promote p;
+    start(a, b, 1, 3);
+    forward(b, "x");
+    struct oxk_end_txn_request end = transaction_with_offset(b);
+    promote_start(b, &p);
+    pass(b, 2000);
+    transaction_send_offset(b, &end, 3);
+    assert_int_equal(((const struct oxk_end_txn_response *)kafka_ask(b, OX_KAFKA_API_END_TXN, 5, &end))->error_code, 0);
+    assert_err(promote_wait(b, &p), OK);
+    assert_int_equal(committed_offset(b), 3);
 }
 
 static void test_the_offsets_of_an_acknowledged_transaction_survive_a_failover(void **state)
@@ -515,6 +536,7 @@ int main(void)
         PAIR_TEST(test_an_earlier_release_can_read_the_plan_unless_a_topic_is_forwarded),
         PAIR_TEST(test_only_a_rescue_makes_the_plan_too_new_for_the_last_release),
         PAIR_TEST(test_a_promotion_waits_for_pending_offsets_and_holds_no_batch_meanwhile),
+        PAIR_TEST(test_a_transaction_may_send_offsets_again_while_a_promotion_waits_for_it),
         PAIR_TEST(test_the_offsets_of_an_acknowledged_transaction_survive_a_failover),
         PAIR_TEST(test_the_offsets_of_an_open_transaction_survive_a_crash_and_an_unload),
         PAIR_TEST(test_the_topics_of_a_pattern_leave_only_together),
