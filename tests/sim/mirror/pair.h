@@ -26,6 +26,8 @@ struct sent_record {
     bool tombstone;
     bool may_commit; // it is not transactional, or a commit marker was sent for it
     bool deleted;    // by a user
+    // Of a deleted record, which no view of that cluster has any more.
+    int64_t offset, producer_id;
 };
 
 enum outcome { COMMITTED, ABORTED, UNDECIDED };

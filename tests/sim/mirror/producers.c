@@ -70,8 +70,11 @@ void producers_write(struct site *s, int32_t index)
     ox_topic_put(partition->topic);
 }
 
+// The commit also applies to the transaction's deleted records. A copy can show them until it follows the log start.
 static void view_allow_commit(struct pair *p, const struct view *v, const struct ox_partition_producer *producer)
 {
+    for (struct sent_record *r = p->sent; r < p->sent + p->n_sent; r++)
+        r->may_commit |= r->deleted && r->producer_id == producer->id && r->offset >= producer->transaction_start;
     for (const struct seen_record *r = v->records; r < v->records + v->count; r++)
         p->sent[r->serial].may_commit |= r->producer_id == producer->id && r->offset >= producer->transaction_start;
 }
@@ -109,8 +112,12 @@ void producers_delete(struct site *s, int32_t index)
     int64_t offset = v->start + pair_roll(p, (size_t)(v->end - v->start) + 1);
     pair_note(p, "%s: partition %d: delete before offset %lld", s->name, index, (long long)offset);
     p->deleted_to[index] = OX_MAX(p->deleted_to[index], offset);
-    for (const struct seen_record *r = v->records; r < v->records + v->count; r++)
-        p->sent[r->serial].deleted |= r->offset < offset;
+    for (const struct seen_record *r = v->records; r < v->records + v->count && r->offset < offset; r++) {
+        struct sent_record *sent = &p->sent[r->serial];
+        sent->deleted = true;
+        sent->offset = r->offset;
+        sent->producer_id = r->producer_id;
+    }
     struct ox_op op;
     ox_op_init(&op, partition->topic->shard->loop, ox_sim_done, "pair.delete");
     ox_partition_delete_before(partition, &op, offset);
