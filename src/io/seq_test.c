@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "io/fan.h"
 #include "io/loop_rig_test.h"
 #include "io/seq.h"
 
@@ -282,6 +283,48 @@ static void test_seq_join_waits_for_all_and_keeps_the_first_error(void **state)
     ox_loop_fini(&t.loop);
 }
 
+struct items {
+    struct ox_fan fan;
+    size_t started, endings;
+};
+
+static void items_ended(struct ox_op *op)
+{
+    CONTAINER_OF(op, struct items, fan.op)->endings++;
+}
+
+// Only the first three items need an operation.
+static void item_start(struct ox_fan *fan, size_t item)
+{
+    assert_int_equal(item, CONTAINER_OF(fan, struct items, fan)->started++);
+    if (item >= 3)
+        ox_fan_done(fan, OX_OK);
+}
+
+static void test_fan_keeps_its_width_and_the_first_error(void **state)
+{
+    (void)state;
+    struct test_loop t;
+    test_loop_init(&t);
+    for (enum ox_fan_rule rule = OX_FAN_STOP; rule <= OX_FAN_GO_ON; rule++) {
+        struct items all = {0};
+        ox_op_init(&all.fan.op, &t.loop, items_ended, "items");
+        ox_fan_start(&all.fan, 1000000, 2, rule, item_start);
+        assert_int_equal(all.started, 2);
+        ox_fan_done(&all.fan, OX_E_BUSY);
+        ox_loop_turn(&t.loop);
+        assert_int_equal(all.endings, 0);
+        ox_fan_done(&all.fan, OX_E_IO);
+        if (rule == OX_FAN_GO_ON)
+            ox_fan_done(&all.fan, OX_OK);
+        ox_loop_turn(&t.loop);
+        assert_int_equal(all.started, rule == OX_FAN_STOP ? 2 : 1000000);
+        assert_int_equal(all.endings, 1);
+        assert_int_equal(all.fan.op.err, OX_E_BUSY);
+    }
+    ox_loop_fini(&t.loop);
+}
+
 static void test_backoff_doubles_up_to_its_limit(void **state)
 {
     (void)state;
@@ -304,6 +347,7 @@ int main(void)
         cmocka_unit_test(test_seq_park_leaves_the_list_however_it_ends),
         cmocka_unit_test(test_seq_deadline_cancels_only_a_late_operation),
         cmocka_unit_test(test_seq_join_waits_for_all_and_keeps_the_first_error),
+        cmocka_unit_test(test_fan_keeps_its_width_and_the_first_error),
         cmocka_unit_test(test_backoff_doubles_up_to_its_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

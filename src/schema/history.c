@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#define LOAD_LANES 16
+#define VERSIONS_AT_ONCE 16
 
 static void history_drop_versions(struct history *h)
 {
@@ -64,70 +64,41 @@ size_t history_bytes(const struct history *h, size_t first)
 
 // ---- loading
 
-struct lane {
-    struct load *load;
+struct reading {
     struct ox_op op;
-    size_t at; // the version being read
+    struct history *history;
+    struct ox_schema_version *version;
     struct ox_buf entry;
 };
 
-struct load {
-    struct history *history;
-    struct ox_op *op;
-    size_t next, running;
-    enum ox_err err;
-    struct lane lanes[LOAD_LANES];
-};
-
-static void lane_read(struct lane *lane, const struct ox_locator_item *item)
+static void reading_answered(struct ox_op *op)
 {
-    const struct ox_schema_txn *t = &lane->load->history->txn;
-    if (item->lost)
-        ox_op_complete(&lane->op, OX_E_NO_LEDGER);
-    else
-        ox_schema_item_read(t->store, &lane->op, t->id, item, &lane->entry);
+    OX_CLEANUP(ox_free_ptr)
+    struct reading *r = CONTAINER_OF(op, struct reading, op);
+    r->version->err = op->err ? op->err : ox_schema_version_decode(r->version, r->entry);
+    ox_buf_unref(&r->entry);
+    ox_fan_done(&r->history->loading, r->version->err);
 }
 
-// False if no version is left to read.
-static bool lane_start(struct lane *lane)
+static void reading_start(struct ox_fan *fan, size_t i)
 {
-    struct load *load = lane->load;
-    struct history *h = load->history;
-    while (load->next < h->count && !h->versions[load->next]->wanted)
-        load->next++;
-    if (load->next == h->count)
-        return false;
-    lane->at = load->next++;
-    h->versions[lane->at]->wanted = false;
-    lane_read(lane, &h->txn.locator.items[lane->at]);
-    return true;
-}
-
-static void lane_answered(struct ox_op *op)
-{
-    struct lane *lane = CONTAINER_OF(op, struct lane, op);
-    struct load *load = lane->load;
-    struct ox_schema_version *v = load->history->versions[lane->at];
-    enum ox_err err = op->err ? op->err : ox_schema_version_decode(v, lane->entry);
-    ox_buf_unref(&lane->entry);
-    v->err = err;
-    if (err)
-        load->err = v->err;
-    if (lane_start(lane) || --load->running > 0)
+    struct history *h = CONTAINER_OF(fan, struct history, loading);
+    const struct ox_locator_item *item = &h->txn.locator.items[i];
+    if (!h->versions[i]->wanted) {
+        ox_fan_done(fan, OX_OK);
         return;
-    ox_op_finish(load->op, load->err);
-    ox_free(load);
+    }
+    struct reading *r = ox_malloc(sizeof *r);
+    *r = (struct reading){.history = h, .version = h->versions[i]};
+    r->version->wanted = false;
+    ox_op_init(&r->op, fan->op.loop, reading_answered, "schema.load");
+    if (item->lost)
+        ox_op_complete(&r->op, OX_E_NO_LEDGER);
+    else
+        ox_schema_item_read(h->txn.store, &r->op, h->txn.id, item, &r->entry);
 }
 
-void history_load(struct history *h, struct ox_op *op)
+void history_load(struct history *h)
 {
-    struct load *load = ox_malloc(sizeof *load);
-    *load = (struct load){.history = h, .op = op};
-    ox_op_begin(op);
-    for (size_t i = 0; i < LOAD_LANES; i++) {
-        load->lanes[i].load = load;
-        ox_op_init(&load->lanes[i].op, op->loop, lane_answered, "schema.load");
-        load->running += lane_start(&load->lanes[i]);
-    }
-    OX_ASSERT(load->running > 0);
+    ox_fan_start(&h->loading, h->count, VERSIONS_AT_ONCE, OX_FAN_GO_ON, reading_start);
 }

@@ -2,6 +2,7 @@
 #ifndef SCHEMA_HISTORY_H
 #define SCHEMA_HISTORY_H
 
+#include "io/fan.h"
 #include "schema/registry.h"
 
 #define HISTORY_WORK_BYTES_MAX (256U << 10) // parsed before the event loop may do other work
@@ -18,6 +19,7 @@ struct history {
     // The progress of the running request.
     struct ox_schema_def *proposed; // its schema, once parsed
     size_t compared;                // the versions, from the latest back, that have passed its check
+    struct ox_fan loading;          // see history_load
 };
 
 // Frees everything.
@@ -26,8 +28,9 @@ void history_fini(struct history *h);
 void history_update(struct history *h);
 // Forgets read errors, so that those versions are read again when they are needed.
 void history_forget_errors(struct history *h);
-// Reads the wanted versions, from a copy if the primary fails. Errors: one of those that the versions now carry.
-void history_load(struct history *h, struct ox_op *op);
+// Reads the wanted versions, from a copy if the primary fails. h->loading.op must be initialised.
+// Errors: one of those that the versions now carry.
+void history_load(struct history *h);
 // Roughly the memory that the versions from index `first` on take.
 size_t history_bytes(const struct history *h, size_t first);
 

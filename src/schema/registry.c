@@ -159,8 +159,8 @@ static ox_step subject_decide(struct ox_seq *s)
         return u->registry->stopping ? subject_fail_batch(s, OX_E_SHUTDOWN) : OX_GOTO(s, subject_next);
     if (u->decision.kind != DECISION_LOAD)
         return u->decision.kind == DECISION_PURGE ? OX_GOTO(s, subject_purge) : OX_GOTO(s, subject_write);
-    ox_seq_bind(s, &u->op, "schema.load");
-    history_load(&u->history, &u->op);
+    ox_seq_bind(s, &u->history.loading.op, "schema.load");
+    history_load(&u->history);
     return OX_WAIT(s, subject_loaded);
 }
 

@@ -8,12 +8,13 @@
 #include "base/text.h"
 #include "broker/core/policy_scope.h"
 #include "broker/core/refusal.h"
+#include "io/fan.h"
 #include "mledger/pulsar.h"
 
 #define INSPECT_TOPICS_AT_ONCE 64U
 
-// Checks one topic after another.
-struct lane {
+// The check of one topic.
+struct check {
     struct ox_ml_admit admit;
     struct inspector *inspector;
     struct ox_topic_name name;
@@ -29,10 +30,7 @@ struct inspector {
     const char *why; // the namespace is refused
     struct ox_op policies, transactions;
     struct ox_meta_children logs;
-    size_t next; // in logs
-    size_t running;
-    enum ox_err err;
-    struct lane lanes[INSPECT_TOPICS_AT_ONCE];
+    struct ox_fan checks; // of the logs
 };
 
 static struct inspector *inspector_of(struct ox_seq *s)
@@ -49,63 +47,57 @@ static void inspector_refuse(struct inspector *in, const char *subject, const ch
 
 // ---- topics
 
-// Gives the lane the next topic of the range. A log whose name cannot be parsed may be in any range.
-static bool lane_fill(struct lane *l)
+static void check_end(struct check *c, enum ox_err err)
 {
-    struct inspector *in = l->inspector;
-    while (in->next < in->logs.count && !in->err) {
-        const char *local = in->logs.names[in->next++];
-        if (ox_ml_is_pending_ack(local))
-            continue;
-        l->log = ox_asprintf("%s/persistent/%s", in->ns, local);
-        if (ox_topic_name_from_storage(&l->name, l->log) != OX_OK)
-            inspector_refuse(in, l->log, "its name is not a valid topic name");
-        else if (ox_bundle_holds(in->range, ox_topic_name_hash(&l->name)))
-            return true;
-        else
-            ox_topic_name_fini(&l->name);
-        ox_free(l->log);
-    }
+    struct ox_fan *fan = &c->inspector->checks;
+    ox_topic_name_fini(&c->name);
+    ox_free(c->log);
+    ox_free(c);
+    ox_fan_done(fan, err);
+}
+
+static void check_admitted(struct ox_op *op)
+{
+    struct check *c = CONTAINER_OF(op, struct check, admit.op);
+    struct inspector *in = c->inspector;
+    const struct policy_scope *scope = scope_find(in->shard, in->ns);
+    if (c->admit.refusal)
+        inspector_refuse(in, c->name.full, c->admit.refusal);
+    else if (!op->err && scope && scope->state == SCOPE_READY)
+        inspector_refuse(in, c->name.full, refusal_of_name(scope, &c->name));
+    check_end(c, c->admit.refusal ? OX_OK : in->shard->state >= OX_SHARD_STOPPING ? OX_E_SHUTDOWN : op->err);
+}
+
+// A log whose name cannot be parsed may be in any range, so it is refused.
+static bool check_is_in_range(struct check *c)
+{
+    if (ox_topic_name_from_storage(&c->name, c->log) == OX_OK)
+        return ox_bundle_holds(c->inspector->range, ox_topic_name_hash(&c->name));
+    inspector_refuse(c->inspector, c->log, "its name is not a valid topic name");
     return false;
 }
 
-static void lane_admitted(struct ox_op *op);
-
-static void lane_advance(struct lane *l)
+// The topics of a refused namespace are only counted.
+static void check_start(struct ox_fan *fan, size_t i)
 {
-    struct inspector *in = l->inspector;
-    if (!lane_fill(l))
+    struct inspector *in = CONTAINER_OF(fan, struct inspector, checks);
+    struct check *c = ox_malloc(sizeof *c);
+    *c = (struct check){.inspector = in, .log = ox_asprintf("%s/persistent/%s", in->ns, in->logs.names[i])};
+    bool is_topic = !ox_ml_is_pending_ack(in->logs.names[i]) && check_is_in_range(c);
+    in->result->topics += is_topic && !ox_topic_name_is_system(&c->name);
+    if (!is_topic || in->why) {
+        check_end(c, OX_OK);
         return;
-    in->running++;
-    in->result->topics += !ox_topic_name_is_system(&l->name);
-    l->admit.inspecting = true;
-    l->admit.refuses_open = !in->shard->config.transactions;
-    l->admit.remotes = in->result->remotes;
-    ox_op_init(&l->admit.op, in->shard->loop, lane_admitted, "inspect.topic");
-    ox_ml_admit(in->shard->mledgers, &l->admit, l->log);
-}
-
-static void lane_admitted(struct ox_op *op)
-{
-    struct lane *l = CONTAINER_OF(op, struct lane, admit.op);
-    struct inspector *in = l->inspector;
-    const struct policy_scope *scope = scope_find(in->shard, in->ns);
-    if (l->admit.refusal)
-        inspector_refuse(in, l->name.full, l->admit.refusal);
-    else if (!op->err && scope && scope->state == SCOPE_READY)
-        inspector_refuse(in, l->name.full, refusal_of_name(scope, &l->name));
-    if (!in->err && !l->admit.refusal)
-        in->err = in->shard->state >= OX_SHARD_STOPPING ? OX_E_SHUTDOWN : op->err;
-    ox_topic_name_fini(&l->name);
-    ox_free(l->log);
-    lane_advance(l);
-    if (--in->running == 0)
-        ox_seq_resume(&in->seq, in->err);
+    }
+    c->admit.inspecting = true;
+    c->admit.refuses_open = !in->shard->config.transactions;
+    c->admit.remotes = in->result->remotes;
+    ox_op_init(&c->admit.op, in->shard->loop, check_admitted, "inspect.topic");
+    ox_ml_admit(in->shard->mledgers, &c->admit, c->log);
 }
 
 // ---- the namespace
 
-// The topics of a refused namespace are only counted.
 static ox_step inspector_listed(struct ox_seq *s)
 {
     struct inspector *in = inspector_of(s);
@@ -114,17 +106,9 @@ static ox_step inspector_listed(struct ox_seq *s)
     enum ox_err err = in->policies.err ? in->policies.err : listed ? listed : in->why ? OX_OK : in->transactions.err;
     if (err)
         return OX_FINISH(s, err);
-    for (size_t i = 0; i < OX_COUNT(in->lanes); i++) {
-        struct lane *l = &in->lanes[i];
-        l->inspector = in;
-        while (in->why && lane_fill(l)) {
-            in->result->topics += !ox_topic_name_is_system(&l->name);
-            ox_topic_name_fini(&l->name);
-            ox_free(l->log);
-        }
-        lane_advance(l);
-    }
-    return in->running ? OX_WAIT(s, ox_seq_end) : OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &in->checks.op, "inspect.topics");
+    ox_fan_start(&in->checks, in->logs.count, INSPECT_TOPICS_AT_ONCE, OX_FAN_STOP, check_start);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 bool ox_namespace_is_pulsars(const char *ns)

@@ -1,15 +1,15 @@
 // nodes.c - reads the nodes of topics, cursors and schemas, and writes those of a plan.
 #include "broker/format/partitions_node.h"
 #include "broker/model/topic_name.h"
+#include "io/fan.h"
 #include "recovery/restore/dropped.h"
 #include "recovery/restore/restore_int.h"
 
 #define NODES_WORKERS 64u
 
-// Takes one holder or change after another from its pass.
+// Reads one holder, or writes one change.
 struct worker {
     struct ox_seq seq;
-    struct ox_op op;
     struct pass *pass;
     struct holder *holder;       // that is being read
     const struct change *change; // that is being written
@@ -24,14 +24,12 @@ struct pass {
     struct ox_meta *meta;
     struct ox_map_node *holder; // that is read next
     bool with_cursors;
-    bool failed;
     const struct evidence *evidence;
     const struct restore_plan *plan;
     const struct change *changes; // that the workers are writing
-    size_t change_count;
-    size_t change; // that is written next
+    size_t change;                // whose partitions are counted next
     struct ox_op step;
-    struct worker workers[NODES_WORKERS];
+    struct ox_fan workers;
 };
 
 static struct worker *worker_of(struct ox_seq *s)
@@ -39,25 +37,25 @@ static struct worker *worker_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct worker, seq);
 }
 
-static void worker_done(struct ox_seq *s)
+static void worker_done(struct ox_seq *s, enum ox_err err)
 {
-    worker_of(s)->pass->failed |= s->err != OX_OK;
-    ox_meta_children_fini(&worker_of(s)->cursors);
+    OX_CLEANUP(ox_free_ptr)
+    struct worker *w = worker_of(s);
+    ox_meta_children_fini(&w->cursors);
+    ox_fan_done(&w->pass->workers, err);
+}
+
+static struct worker *worker_new(struct ox_fan *fan, ox_step_fn first)
+{
+    struct worker *w = ox_malloc(sizeof *w);
+    w->pass = CONTAINER_OF(fan, struct pass, workers);
+    ox_seq_start(&w->seq, fan->op.loop, "restore.worker", first, worker_done);
+    return w;
 }
 
 static struct pass *pass_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct pass, seq);
-}
-
-static ox_step pass_run_workers(struct pass *p, ox_step_fn first, ox_step_fn then)
-{
-    for (struct worker *w = p->workers; w < p->workers + NODES_WORKERS; w++) {
-        w->pass = p;
-        ox_seq_fork(&p->seq, &w->op, "restore.nodes");
-        ox_seq_start_op(&w->seq, p->seq.loop, &w->op, "restore.worker", first, worker_done);
-    }
-    return OX_JOIN(&p->seq, then);
 }
 
 static void pass_done(struct ox_seq *s)
@@ -67,17 +65,15 @@ static void pass_done(struct ox_seq *s)
 
 // ---- reading
 
-static ox_step read_holder(struct ox_seq *s);
-
 static ox_step read_topic_id_answered(struct ox_seq *s)
 {
     struct worker *w = worker_of(s);
     if (s->err != OX_OK)
-        return s->err == OX_E_NOT_FOUND ? OX_GOTO(s, read_holder) : OX_FINISH(s, s->err);
+        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
     char *id = ox_partitions_dup_kafka_id(w->get.value);
     w->holder->topic_id = id ? id : ox_strdup("");
     ox_buf_unref(&w->get.value);
-    return OX_GOTO(s, read_holder);
+    return OX_FINISH(s, OX_OK);
 }
 
 // An unused partition has no incarnation, so only the id shows whether its ledgers are those of another topic.
@@ -90,7 +86,7 @@ static ox_step read_topic_id(struct ox_seq *s)
     struct ox_topic_name name = {0};
     if (!record || record->len > 0 || h->count == 0 || ox_topic_name_from_storage(&name, holder_log(h)) != OX_OK ||
         name.partition < 0)
-        return OX_GOTO(s, read_holder);
+        return OX_FINISH(s, OX_OK);
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_topic_name_partitions_path(&name);
     ox_seq_bind(s, &w->get.op, "restore.topic_id");
@@ -127,12 +123,6 @@ static ox_step read_holder(struct ox_seq *s)
 {
     struct worker *w = worker_of(s);
     struct pass *p = w->pass;
-    if (!p->holder || p->failed)
-        return OX_FINISH(s, OX_OK);
-    ox_meta_children_fini(&w->cursors);
-    w->at = 0;
-    w->holder = CONTAINER_OF(p->holder, struct holder, by_path);
-    p->holder = ox_map_next(p->holder);
     if (!p->with_cursors || w->holder->schema)
         return OX_GOTO(s, read_own_node);
     ox_seq_bind(s, &w->cursors.op, "restore.cursors");
@@ -140,15 +130,27 @@ static ox_step read_holder(struct ox_seq *s)
     return OX_WAIT(s, read_own_node);
 }
 
+static void read_start(struct ox_fan *fan, size_t item)
+{
+    (void)item;
+    struct worker *w = worker_new(fan, read_holder);
+    w->holder = CONTAINER_OF(w->pass->holder, struct holder, by_path);
+    w->pass->holder = ox_map_next(w->pass->holder);
+}
+
 static ox_step read_all(struct ox_seq *s)
 {
-    return pass_run_workers(pass_of(s), read_holder, ox_seq_end);
+    struct pass *p = pass_of(s);
+    ox_seq_bind(s, &p->workers.op, "restore.nodes");
+    ox_fan_start(&p->workers, ox_map_count(&p->evidence->holders), NODES_WORKERS, OX_FAN_STOP, read_start);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 void nodes_read(struct evidence *e, struct ox_op *op, bool with_cursors)
 {
     struct pass *p = ox_malloc(sizeof *p);
     p->meta = e->factory->meta;
+    p->evidence = e;
     p->holder = ox_map_first(&e->holders);
     p->with_cursors = with_cursors;
     ox_seq_start_op(&p->seq, e->factory->loop, op, "restore.read", read_all, pass_done);
@@ -156,15 +158,13 @@ void nodes_read(struct evidence *e, struct ox_op *op, bool with_cursors)
 
 // ---- writing
 
-static ox_step write_change(struct ox_seq *s);
-
 // No broker is running, so no version needs to be checked.
 static ox_step write_node(struct ox_seq *s)
 {
     struct worker *w = worker_of(s);
     const struct change *c = w->change;
     if (w->at == c->writes.count)
-        return OX_GOTO(s, write_change);
+        return OX_FINISH(s, OX_OK);
     const struct node *n = &c->writes.items[w->at++];
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("%s%s%s", c->holder->path, n->cursor ? "/" : "", n->cursor ? n->cursor : "");
@@ -173,30 +173,25 @@ static ox_step write_node(struct ox_seq *s)
     return OX_THEN(s, write_node);
 }
 
-static ox_step write_change(struct ox_seq *s)
+static void write_start(struct ox_fan *fan, size_t item)
 {
-    struct worker *w = worker_of(s);
-    struct pass *p = w->pass;
-    if (p->change == p->change_count || p->failed)
-        return OX_FINISH(s, OX_OK);
-    w->at = 0;
-    w->change = &p->changes[p->change++];
-    return OX_GOTO(s, write_node);
+    struct worker *w = worker_new(fan, write_node);
+    w->change = &w->pass->changes[item];
 }
 
 static ox_step pass_write(struct pass *p, const struct change *changes, size_t count, ox_step_fn then)
 {
     p->changes = changes;
-    p->change_count = count;
-    p->change = 0;
-    return pass_run_workers(p, write_change, then);
+    ox_seq_bind(&p->seq, &p->workers.op, "restore.nodes");
+    ox_fan_start(&p->workers, count, NODES_WORKERS, OX_FAN_STOP, write_start);
+    return OX_THEN(&p->seq, then);
 }
 
 // These come last. Once they are stored, a repeated restore cannot tell which partitions and subscriptions are newer.
 static ox_step write_topics(struct ox_seq *s)
 {
     struct pass *p = pass_of(s);
-    return s->err != OX_OK ? OX_FINISH(s, s->err) : pass_write(p, p->plan->changes, p->plan->change_count, ox_seq_end);
+    return pass_write(p, p->plan->changes, p->plan->change_count, ox_seq_end);
 }
 
 // The partitions of a topic share the node with their count, so these updates run one at a time.

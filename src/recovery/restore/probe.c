@@ -1,6 +1,7 @@
 // probe.c - asks the storage itself for each ledger. BookKeeper's metadata may come from a backup too, and then lists
 // ledgers whose entries the bookies have deleted since.
 #include "broker/format/compaction_entry.h"
+#include "io/fan.h"
 #include "mledger/format/record.h"
 #include "move/storage/loss/verdict.h"
 #include "recovery/restore/restore_int.h"
@@ -16,7 +17,7 @@ struct probing {
     enum ox_open_mode mode; // for a ledger that is not closed
     struct ox_map_node *holder;
     size_t next; // in that holder
-    size_t running;
+    struct ox_fan fan;
 };
 
 // The reads of one ledger.
@@ -30,8 +31,6 @@ struct probe {
     struct ox_read read;
     struct loss_exam exam;
 };
-
-static void probing_fill(struct probing *g);
 
 static struct probe *probe_of(struct ox_seq *s)
 {
@@ -161,8 +160,7 @@ static void probe_done(struct ox_seq *s, enum ox_err err)
     if (p->open.ledger)
         ox_ledger_release(p->open.ledger);
     ox_free(p);
-    g->running--;
-    probing_fill(g);
+    ox_fan_done(&g->fan, OX_OK);
 }
 
 // ---- all ledgers
@@ -200,7 +198,6 @@ static void probing_start(struct probing *g, const struct holder *h, struct held
     struct probe *p = ox_malloc(sizeof *p);
     *p = (struct probe){.all = g, .holder = h, .ledger = l};
     p->suspect = probing_has_rival(h, l) || probing_has_damage(g, h, l->where.id);
-    g->running++;
     ox_seq_start(&p->seq, g->op->loop, "restore.probe", probe_open, probe_done);
 }
 
@@ -234,30 +231,37 @@ static void holder_find_believed(const struct evidence *e, struct holder *h)
     ox_record_free(record);
 }
 
-static void probing_fill(struct probing *g)
+static void probing_next(struct ox_fan *fan, size_t item)
 {
-    while (g->holder && g->running < PROBE_WORKERS) {
-        struct holder *h = CONTAINER_OF(g->holder, struct holder, by_path);
-        if (g->next == 0)
-            holder_find_believed(g->evidence, h);
-        struct held *l = g->next < h->count ? &h->ledgers[g->next++] : NULL;
-        if (!l) {
-            g->holder = ox_map_next(g->holder);
-            g->next = 0;
-        } else if (probing_wants(l)) {
-            probing_start(g, h, l);
-        }
-    }
-    if (g->running > 0)
-        return;
-    ox_op_finish(g->op, g->op->loop->dead ? OX_E_SHUTDOWN : OX_OK);
+    (void)item;
+    struct probing *g = CONTAINER_OF(fan, struct probing, fan);
+    for (; g->next == CONTAINER_OF(g->holder, struct holder, by_path)->count; g->next = 0)
+        g->holder = ox_map_next(g->holder);
+    struct holder *h = CONTAINER_OF(g->holder, struct holder, by_path);
+    if (g->next == 0)
+        holder_find_believed(g->evidence, h);
+    struct held *l = &h->ledgers[g->next++];
+    if (probing_wants(l))
+        probing_start(g, h, l);
+    else
+        ox_fan_done(fan, OX_OK);
+}
+
+static void probing_done(struct ox_op *op)
+{
+    struct probing *g = CONTAINER_OF(op, struct probing, fan.op);
+    ox_op_finish(g->op, op->loop->dead ? OX_E_SHUTDOWN : OX_OK);
     ox_free(g);
 }
 
 void probe_all(struct evidence *e, struct ox_storage *st, struct ox_op *op, enum ox_open_mode mode)
 {
     struct probing *g = ox_malloc(sizeof *g);
+    size_t count = 0;
+    OX_MAP_EACH_OF(&e->holders, const struct holder, by_path, h)
+        count += h->count;
     ox_op_begin(op);
     *g = (struct probing){.evidence = e, .storage = st, .op = op, .mode = mode, .holder = ox_map_first(&e->holders)};
-    probing_fill(g);
+    ox_op_init(&g->fan.op, op->loop, probing_done, "restore.probes");
+    ox_fan_start(&g->fan, count, PROBE_WORKERS, OX_FAN_GO_ON, probing_next);
 }

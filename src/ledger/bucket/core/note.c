@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "ledger/bucket/core/fan.h"
+#include "io/fan.h"
 #include "ledger/bucket/core/index.h"
 #include "ledger/bucket/core/lease.h"
 #include "ledger/bucket/core/outdate.h"
@@ -186,18 +186,18 @@ struct bp_settler {
     struct ox_list served;  // struct ox_op, for the notes of this one
     struct ox_meta_children owed;
     struct debt *debts;
-    struct bp_fan fan;
+    struct ox_fan fan;
 };
 
 static ox_step settler_list(struct ox_seq *s);
 
 static void debt_done(struct ox_op *op)
 {
-    bp_fan_done(&CONTAINER_OF(op, struct debt, op)->settler->fan, op->err);
+    ox_fan_done(&CONTAINER_OF(op, struct debt, op)->settler->fan, op->err);
 }
 
 // A name that is not understood is left to the release that wrote it.
-static void debt_start(struct bp_fan *fan, size_t item)
+static void debt_start(struct ox_fan *fan, size_t item)
 {
     struct bp_settler *t = CONTAINER_OF(fan, struct bp_settler, fan);
     struct debt *d = &t->debts[item];
@@ -230,7 +230,7 @@ static ox_step settler_store(struct ox_seq *s)
         return settler_answer(s);
     t->debts = ox_calloc(t->owed.count + 1, sizeof *t->debts);
     ox_seq_bind(s, &t->fan.op, "bucket.notes.store");
-    bp_fan_start(&t->fan, t->owed.count, NOTES_AT_ONCE, debt_start);
+    ox_fan_start(&t->fan, t->owed.count, NOTES_AT_ONCE, OX_FAN_STOP, debt_start);
     return OX_WAIT(s, settler_answer);
 }
 

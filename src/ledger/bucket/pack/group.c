@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/sets/search.h"
-#include "ledger/bucket/core/fan.h"
+#include "io/fan.h"
 #include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/pack/chunk.h"
@@ -50,14 +50,14 @@ struct packer {
     struct bp_index *index;
     struct bp_group *group;
     enum ox_err err; // the failure to report
-    struct bp_fan fan;
+    struct ox_fan fan;
     struct member *members;
     struct range *ranges; // sorted by object
     struct task *tasks;
     size_t member_count, range_count, task_count, task_cap;
 };
 
-static struct packer *packer_of(struct bp_fan *fan)
+static struct packer *packer_of(struct ox_fan *fan)
 {
     return CONTAINER_OF(fan, struct packer, fan);
 }
@@ -75,7 +75,7 @@ static void packer_item_done(struct packer *k, enum ox_err err, const char *why)
         k->err = err;
         snprintf(k->group->why, sizeof k->group->why, "%s", why);
     }
-    bp_fan_done(&k->fan, local ? OX_OK : err);
+    ox_fan_done(&k->fan, local ? OX_OK : err);
 }
 
 static void member_done(struct member *m, enum ox_err err)
@@ -132,7 +132,7 @@ static void member_node_read(struct ox_op *op)
     member_done(m, err);
 }
 
-static void member_read_node(struct bp_fan *fan, size_t item)
+static void member_read_node(struct ox_fan *fan, size_t item)
 {
     struct packer *k = packer_of(fan);
     struct member *m = &k->members[item];
@@ -175,7 +175,7 @@ static void range_fetched(struct ox_op *op)
     packer_item_done(r->packer, op->err == OX_E_NOT_FOUND ? missing : op->err, r->get.why);
 }
 
-static void range_fetch(struct bp_fan *fan, size_t item)
+static void range_fetch(struct ox_fan *fan, size_t item)
 {
     struct packer *k = packer_of(fan);
     struct range *r = &k->ranges[item];
@@ -285,7 +285,7 @@ static void task_done(struct ox_op *op)
     packer_item_done(t->member->packer, op->err, t->chunk.why);
 }
 
-static void task_start(struct bp_fan *fan, size_t item)
+static void task_start(struct ox_fan *fan, size_t item)
 {
     struct packer *k = packer_of(fan);
     struct task *t = &k->tasks[item];
@@ -331,7 +331,7 @@ static void member_recorded(struct ox_op *op)
     member_done(m, op->err);
 }
 
-static void member_record(struct bp_fan *fan, size_t item)
+static void member_record(struct ox_fan *fan, size_t item)
 {
     struct packer *k = packer_of(fan);
     struct member *m = &k->members[item];
@@ -358,7 +358,7 @@ static ox_step packer_record(struct ox_seq *s)
     tasks_collect(k);
     ranges_fini(k);
     ox_seq_bind(s, &k->fan.op, "bucket.group.records");
-    bp_fan_start(&k->fan, k->member_count, NODES_AT_ONCE, member_record);
+    ox_fan_start(&k->fan, k->member_count, NODES_AT_ONCE, OX_FAN_STOP, member_record);
     return OX_WAIT(s, packer_end);
 }
 
@@ -372,7 +372,7 @@ static ox_step packer_upload(struct ox_seq *s)
     }
     size_t width = OX_MAX(CHUNKS_AT_ONCE_MIN, OX_MIN(READ_BACK_BYTES / largest, CHUNKS_AT_ONCE_MAX));
     ox_seq_bind(s, &k->fan.op, "bucket.group.chunks");
-    bp_fan_start(&k->fan, k->task_count, width, task_start);
+    ox_fan_start(&k->fan, k->task_count, width, OX_FAN_STOP, task_start);
     return OX_WAIT(s, packer_record);
 }
 
@@ -389,7 +389,7 @@ static ox_step packer_fetch(struct ox_seq *s)
     struct packer *k = bp_job_of(s);
     ranges_plan(k);
     ox_seq_bind(s, &k->fan.op, "bucket.group.ranges");
-    bp_fan_start(&k->fan, k->range_count, RANGES_AT_ONCE, range_fetch);
+    ox_fan_start(&k->fan, k->range_count, RANGES_AT_ONCE, OX_FAN_STOP, range_fetch);
     return k->group->damaged ? OX_THEN(s, packer_check) : OX_THEN(s, packer_upload);
 }
 
@@ -397,7 +397,7 @@ static ox_step packer_begin(struct ox_seq *s)
 {
     struct packer *k = bp_job_of(s);
     ox_seq_bind(s, &k->fan.op, "bucket.group.nodes");
-    bp_fan_start(&k->fan, k->member_count, NODES_AT_ONCE, member_read_node);
+    ox_fan_start(&k->fan, k->member_count, NODES_AT_ONCE, OX_FAN_STOP, member_read_node);
     return OX_THEN(s, packer_fetch);
 }
 

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "ledger/bucket/core/fan.h"
+#include "io/fan.h"
 #include "ledger/bucket/pack/chunk.h"
 
 #define RUN_CHUNKS_MAX 256u // bounds how long a repack waits for the memory
@@ -63,7 +63,7 @@ struct bp_run bp_merge_choose(const struct ox_bucket_place_config *config, const
 // ---- merging it
 
 struct source {
-    struct bp_fan *fan;
+    struct ox_fan *fan;
     struct bp_get get;
 };
 
@@ -75,7 +75,7 @@ struct merging {
     struct bp_run run;
     struct source *sources; // of the run, while they are being read
     size_t start;           // the block after the last damaged one
-    struct bp_fan fan;
+    struct ox_fan fan;
     struct bp_chunk chunk;
     struct ox_op upload;
 };
@@ -97,10 +97,10 @@ static ox_step merging_read_node(struct ox_seq *s)
 
 static void source_fetched(struct ox_op *op)
 {
-    bp_fan_done(CONTAINER_OF(op, struct source, get.op)->fan, op->err);
+    ox_fan_done(CONTAINER_OF(op, struct source, get.op)->fan, op->err);
 }
 
-static void source_fetch(struct bp_fan *fan, size_t item)
+static void source_fetch(struct ox_fan *fan, size_t item)
 {
     const struct merging *m = CONTAINER_OF(fan, struct merging, fan);
     const struct bp_extent *block = &m->read.node.packed.items[m->run.from + item];
@@ -127,7 +127,7 @@ static ox_step merging_fetch(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     m->sources = ox_calloc(m->run.to - m->run.from, sizeof *m->sources);
     ox_seq_bind(s, &m->fan.op, "bucket.merge.sources");
-    bp_fan_start(&m->fan, m->run.to - m->run.from, SOURCES_AT_ONCE, source_fetch);
+    ox_fan_start(&m->fan, m->run.to - m->run.from, SOURCES_AT_ONCE, OX_FAN_STOP, source_fetch);
     return OX_WAIT(s, merging_upload);
 }
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/sets/search.h"
+#include "io/fan.h"
 #include "ledger/bucket/core/edit.h"
-#include "ledger/bucket/core/fan.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/core/scan.h"
 #include "ledger/bucket/repair/rebuild_int.h"
@@ -14,7 +14,7 @@
 
 struct mender {
     struct bp_job job;
-    struct bp_fan *fan;
+    struct ox_fan *fan;
     struct bp_planned *planned;
     struct ox_buf stored; // its node
     struct bp_draft draft;
@@ -296,7 +296,7 @@ static void mender_fini(struct bp_job *job)
     ox_buf_unref(&m->stored);
     bp_node_fini(&m->edit.node);
     bp_footer_fini(&m->get.footer);
-    bp_fan_done(m->fan, job->seq.err);
+    ox_fan_done(m->fan, job->seq.err);
 }
 
 // ---- all ledgers
@@ -309,7 +309,7 @@ struct pass {
     struct bp_get note;
     struct bp_scan scan;
     struct bp_traces traces; // sorted by ledger
-    struct bp_fan fan;
+    struct ox_fan fan;
 };
 
 static ox_step pass_journal_loaded(struct ox_seq *s);
@@ -370,7 +370,7 @@ static void traces_collect(struct pass *pass)
         bp_traces_add(&pass->traces, (struct bp_trace){.ledger.id = pass->scan.ids[i]});
 }
 
-static void pass_start_mender(struct bp_fan *fan, size_t item)
+static void pass_start_mender(struct ox_fan *fan, size_t item)
 {
     const struct pass *pass = CONTAINER_OF(fan, struct pass, fan);
     struct mender *m = bp_job_start(pass->job.place, sizeof *m, NULL, "bucket.mend", mender_read_node, mender_fini);
@@ -392,7 +392,7 @@ static ox_step pass_mend(struct ox_seq *s)
             *OX_APPEND(all->items, all->count, all->cap) =
                 (struct bp_planned){.id = (uint64_t)pass->traces.items[i].ledger.id};
     ox_seq_bind(s, &pass->fan.op, "bucket.rebuild.ledgers");
-    bp_fan_start(&pass->fan, all->count, BP_LEDGERS_AT_ONCE, pass_start_mender);
+    ox_fan_start(&pass->fan, all->count, BP_LEDGERS_AT_ONCE, OX_FAN_STOP, pass_start_mender);
     return OX_WAIT(s, ox_seq_end);
 }
 

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "io/fan.h"
 #include "ledger/bucket/core/edit.h"
-#include "ledger/bucket/core/fan.h"
 #include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/repair/rebuild_int.h"
@@ -25,7 +25,7 @@ struct rebuild {
     struct bp_get witness;
     struct ox_meta_put put;
     struct bp_overlay ledgers; // that are being written
-    struct bp_fan fan;
+    struct ox_fan fan;
 };
 
 static void overlay_fini(struct bp_overlay *overlay)
@@ -184,7 +184,7 @@ void ox_rebuild_plan(struct ox_place *place, struct ox_rebuild *r)
 
 struct writer {
     struct bp_job job;
-    struct bp_fan *fan;
+    struct ox_fan *fan;
     const struct bp_planned *planned;
     struct bp_edit edit;
 };
@@ -220,10 +220,10 @@ static void writer_fini(struct bp_job *job)
 {
     struct writer *w = CONTAINER_OF(job, struct writer, job);
     bp_node_fini(&w->edit.node);
-    bp_fan_done(w->fan, job->seq.err);
+    ox_fan_done(w->fan, job->seq.err);
 }
 
-static void writer_start(struct bp_fan *fan, size_t item)
+static void writer_start(struct ox_fan *fan, size_t item)
 {
     const struct rebuild *r = CONTAINER_OF(fan, struct rebuild, fan);
     struct writer *w = bp_job_start(r->job.place, sizeof *w, NULL, "bucket.rebuild.ledger", writer_edit, writer_fini);
@@ -311,7 +311,7 @@ static ox_step apply_ledgers(struct ox_seq *s)
     r->ledgers = r->job.place->planned_ledgers;
     r->job.place->planned_ledgers = (struct bp_overlay){0};
     ox_seq_bind(s, &r->fan.op, "bucket.rebuild.write");
-    bp_fan_start(&r->fan, r->ledgers.count, BP_LEDGERS_AT_ONCE, writer_start);
+    ox_fan_start(&r->fan, r->ledgers.count, BP_LEDGERS_AT_ONCE, OX_FAN_STOP, writer_start);
     return OX_WAIT(s, ox_seq_end);
 }
 

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "ledger/bucket/core/fan.h"
+#include "io/fan.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/core/roster.h"
 #include "ledger/bucket/repair/rebuild_int.h"
@@ -21,7 +21,7 @@ struct scope {
     struct ox_meta_get generation;
     struct note *notes; // that are newer than the metadata
     size_t count, cap;
-    struct bp_fan fan;
+    struct ox_fan fan;
 };
 
 static ox_step scope_read_notes(struct ox_seq *s);
@@ -41,10 +41,10 @@ static void note_read(struct ox_op *op)
     struct note *n = CONTAINER_OF(op, struct note, get.op);
     bp_written_decode(n->get.data, &n->scope->found->touched);
     ox_buf_unref(&n->get.data);
-    bp_fan_done(&n->scope->fan, op->err);
+    ox_fan_done(&n->scope->fan, op->err);
 }
 
-static void note_start(struct bp_fan *fan, size_t item)
+static void note_start(struct ox_fan *fan, size_t item)
 {
     struct note *n = &CONTAINER_OF(fan, struct scope, fan)->notes[item];
     ox_op_init(&n->get.op, fan->op.loop, note_read, "bucket.scope.note");
@@ -65,7 +65,7 @@ static ox_step scope_read_notes(struct ox_seq *s)
         if (listed->items[i].entry > known)
             *OX_APPEND(c->notes, c->count, c->cap) = (struct note){.scope = c, .key = listed->items[i]};
     ox_seq_bind(s, &c->fan.op, "bucket.scope.notes");
-    bp_fan_start(&c->fan, c->count, BP_LEDGERS_AT_ONCE, note_start);
+    ox_fan_start(&c->fan, c->count, BP_LEDGERS_AT_ONCE, OX_FAN_STOP, note_start);
     return OX_THEN(s, scope_decide);
 }
 

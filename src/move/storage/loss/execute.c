@@ -3,12 +3,12 @@
 
 #define EXECUTE_ROUNDS 3 // an open ledger is read again once it is sealed, and once it is recovered
 
+// Does the present step for the items of one log.
 struct loss_worker {
-    struct ox_op op;
     struct ox_seq seq;
     struct loss_search *search;
-    struct loss_batch *batch; // in hand
-    struct loss_item *item;   // likewise
+    struct loss_batch *batch;
+    struct loss_item *item; // in hand
     struct ox_op step;
     struct ox_storage_call call;
     int tries, rounds;
@@ -33,25 +33,13 @@ static struct loss_item *worker_find(const struct loss_worker *w, struct loss_it
     return NULL;
 }
 
-static ox_step worker_next(struct ox_seq *s)
-{
-    struct loss_worker *w = worker_of(s);
-    struct loss_search *search = w->search;
-    if (!search->next)
-        return OX_FINISH(s, OX_OK);
-    w->batch = CONTAINER_OF(search->next, struct loss_batch, link);
-    search->next = ox_list_next(&search->plan, search->next);
-    w->tries = w->rounds = 0;
-    return OX_GOTO(s, worker_work);
-}
-
 static ox_step worker_work(struct ox_seq *s)
 {
     struct loss_worker *w = worker_of(s);
     enum loss_step step = w->search->step;
     w->item = worker_find(w, NULL);
     if (!w->item || !loss_search_goes_on(w->search))
-        return OX_GOTO(s, worker_next);
+        return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &w->step, "storage.loss.step");
     if (step != LOSS_STEP_CONFIRM && step != LOSS_STEP_GIVE_UP) {
         loss_change(w->search, &w->step, w->item);
@@ -77,7 +65,7 @@ static ox_step worker_rechecked(struct ox_seq *s)
     if (err != OX_OK || w->search->step == LOSS_STEP_CONFIRM) {
         for (struct loss_item *i = w->item; i; i = worker_find(w, i))
             loss_plan_note(w->search, i, w->tries > 0 ? OX_E_BUSY : err);
-        return OX_GOTO(s, worker_next);
+        return OX_FINISH(s, OX_OK);
     }
     json_t *losses = json_array();
     for (struct loss_item *i = w->item; i; i = worker_find(w, i)) {
@@ -132,28 +120,35 @@ static ox_step worker_answered(struct ox_seq *s)
     return OX_THEN(s, worker_work);
 }
 
-static void worker_done(struct ox_seq *s)
+static void worker_done(struct ox_seq *s, enum ox_err err)
 {
-    ox_storage_call_fini(&worker_of(s)->call);
+    OX_CLEANUP(ox_free_ptr)
+    struct loss_worker *w = worker_of(s);
+    ox_storage_call_fini(&w->call);
+    ox_fan_done(&w->search->workers, err);
+}
+
+static void worker_start(struct ox_fan *fan, size_t item)
+{
+    (void)item;
+    struct loss_search *s = CONTAINER_OF(fan, struct loss_search, workers);
+    struct loss_worker *w = ox_malloc(sizeof *w);
+    *w = (struct loss_worker){.search = s, .batch = CONTAINER_OF(s->next, struct loss_batch, link)};
+    s->next = ox_list_next(&s->plan, s->next);
+    ox_seq_start(&w->seq, fan->op.loop, "storage.loss.worker", worker_work, worker_done);
 }
 
 static ox_step execute_step(struct ox_seq *q)
 {
     struct loss_search *s = CONTAINER_OF(q, struct loss_search, seq);
-    size_t count = OX_MIN(s->plan.count, (size_t)OX_MAX(s->st->p.config.concurrency, 1U));
-    ox_free(s->workers);
-    if (q->err != OX_OK || s->step == LOSS_STEP_DROP || count == 0)
+    if (q->err != OX_OK || s->step == LOSS_STEP_DROP || s->plan.count == 0)
         return OX_FINISH(q, s->st->stopping ? OX_E_SHUTDOWN : q->err);
     s->step <<= 1U;
     s->next = ox_list_first(&s->plan);
     s->reach.valid_until_ns = 0;
-    s->workers = ox_calloc(count, sizeof *s->workers);
-    for (struct loss_worker *w = s->workers; w < s->workers + count; w++) {
-        w->search = s;
-        ox_seq_fork(q, &w->op, "storage.loss.worker");
-        ox_seq_start_op(&w->seq, q->loop, &w->op, "storage.loss.worker", worker_next, worker_done);
-    }
-    return OX_JOIN(q, execute_step);
+    ox_seq_bind(q, &s->workers.op, "storage.loss.workers");
+    ox_fan_start(&s->workers, s->plan.count, OX_MAX(s->st->p.config.concurrency, 1U), OX_FAN_STOP, worker_start);
+    return OX_WAIT(q, execute_step);
 }
 
 void loss_execute(struct loss_search *s)

@@ -2,6 +2,7 @@
 #ifndef MOVE_STORAGE_LOSS_LOSS_INT_H
 #define MOVE_STORAGE_LOSS_LOSS_INT_H
 
+#include "io/fan.h"
 #include "mledger/salvage.h"
 #include "move/storage/copy/proof.h"
 #include "move/storage/give_up.h"
@@ -63,7 +64,7 @@ struct loss_search {
     json_t *lost_objects, *left;
     enum loss_step step;  // that is being executed
     struct ox_link *next; // the first batch that has not begun that step
-    struct loss_worker *workers;
+    struct ox_fan workers;
     struct loss_reach {
         struct ox_seq seq;
         struct ox_list waiters;
