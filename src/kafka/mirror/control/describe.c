@@ -111,7 +111,7 @@ static void warning_add_uncompared(struct ox_str *warning, const struct ox_mirro
 }
 
 // Names the worst partition among those whose lag no error explains.
-static void warning_add_lagging(struct ox_str *warning, const struct ox_mirror_topic_view *view)
+static void warning_add_lagging(struct ox_str *warning, const struct planned_topic *t, const struct ox_mirror_topic_view *view)
 {
     const struct ox_mirror_partition_view *worst = NULL;
     for (int32_t i = 0; view->partitions && i < view->n_partitions; i++) {
@@ -127,6 +127,12 @@ static void warning_add_lagging(struct ox_str *warning, const struct ox_mirror_t
         "quota at the source, let the producers send fewer batches and transactions, or set " OX_MIRROR_COMMIT_INTERVAL,
         (long long)worst->source_lag.ms / 1000, worst - view->partitions);
     warning_add(warning, "", text);
+    if (!t->joins_producers)
+        warning_add(
+            warning, "",
+            "idempotent producers that take turns need a round trip for each batch, because this write-back began "
+            "with a broker of 0.5.0 or with " OX_MIRROR_KEEP_PRODUCERS ". To lift that limit, demote the topic once "
+            "it has caught up, and promote it again without either");
 }
 
 static void warning_add_aligned(struct ox_str *warning, const struct plan *plan, const struct planned_topic *t)
@@ -180,7 +186,7 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
         topic_add_partitions(d, mirror, t, &whole->status, view);
     warning_add_uncompared(&warning, view);
     if (plan_writes_back(t))
-        warning_add_lagging(&warning, view);
+        warning_add_lagging(&warning, t, view);
     warning_add_aligned(&warning, &mirror->plan, t);
     view->warning = text_keep(arena, warning.data);
     if (view->state != OX_MIRROR_STOPPED)

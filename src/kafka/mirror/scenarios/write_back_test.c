@@ -623,6 +623,8 @@ static void test_a_lag_that_grows_without_an_error_is_reported(void **state)
     }
     assert_true(is_shown_as_lagging(b));
     assert_non_null(strstr(shown(b, -1, "warning").text, "behind in partition 0"));
+    assert_non_null(
+        strstr(shown(b, -1, "warning").text, "began with a broker of 0.5.0 or with " OX_MIRROR_KEEP_PRODUCERS));
     ox_sim_net_set_delay(a->rig.sim, OX_MS, OX_MS);
     assert_level(a);
     SEND(b, 0, TRANSACTION(9), "x=1"); // an open transaction is no lag
