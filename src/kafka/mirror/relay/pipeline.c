@@ -2,7 +2,8 @@
 //
 // They reach it in order, and are stored here in the same order. Each needs a Metadata call that began
 // after it arrived (incarnations.h). For example, commit 1 makes its own call while 2 and 3 arrive. Once 1 has left, 2 makes
-// one call for itself and 3, and they leave together.
+// one call for itself and 3, and they leave together. If commit 4 arrives before that call, and only has other offsets than
+// 3, it takes the place of 3. Commit 3 is then never sent, and gets the answer of 4.
 #include <string.h>
 
 #include "kafka/mirror/relay/request.h"
@@ -69,6 +70,62 @@ const struct incarnations *pipeline_topics(const struct relay *v)
     return v->pipeline ? &v->pipeline->topics : &v->topics;
 }
 
+// ---- overwriting
+
+static bool texts_match(const char *a, const char *b)
+{
+    return a && b ? strcmp(a, b) == 0 : a == b;
+}
+
+static bool topics_match(const struct oxk_offset_commit_request_topic *a, const struct oxk_offset_commit_request_topic *b)
+{
+    bool match = texts_match(a->name, b->name) && ox_kafka_uuid_equal(a->topic_id, b->topic_id) &&
+                 a->n_partitions == b->n_partitions;
+    for (size_t i = 0; match && i < a->n_partitions; i++)
+        match = a->partitions[i].partition_index == b->partitions[i].partition_index &&
+                texts_match(a->partitions[i].committed_metadata, b->partitions[i].committed_metadata);
+    return match;
+}
+
+// True if two commits of a group differ only in their offsets, so that the source would judge them alike.
+static bool commits_match(const struct ox_kafka_request *one, const struct ox_kafka_request *other)
+{
+    const struct oxk_offset_commit_request *a = one->body, *b = other->body;
+    bool match = one->version == other->version && a->generation_id_or_member_epoch == b->generation_id_or_member_epoch &&
+                 texts_match(a->member_id, b->member_id) && texts_match(a->group_instance_id, b->group_instance_id) &&
+                 a->retention_time_ms == b->retention_time_ms && a->n_topics == b->n_topics;
+    for (size_t i = 0; match && i < a->n_topics; i++)
+        match = topics_match(&a->topics[i], &b->topics[i]);
+    return match;
+}
+
+// The first unsent commit is running, and a Metadata call may have been made for those that follow it.
+static void pipeline_overwrite_last(struct pipeline *p, struct relay *v)
+{
+    if (p->unsent.count <= OX_MAX(p->covered, 1U))
+        return;
+    struct relay *last = CONTAINER_OF(ox_list_last(&p->unsent), struct relay, unsent);
+    if (!commits_match(last->r, v->r))
+        return;
+    ox_list_remove(&p->unsent, &last->unsent);
+    ox_list_remove(&p->unstored, &last->unstored);
+    last->pipeline = NULL;
+    v->overwritten = last;
+}
+
+void pipeline_pass_answer(const struct relay *v)
+{
+    if (!v->overwritten)
+        return;
+    const struct oxk_offset_commit_response *from = v->r->response, *to = v->overwritten->r->response;
+    for (size_t t = 0; t < to->n_topics; t++)
+        for (size_t i = 0; i < to->topics[t].n_partitions; i++)
+            if (!to->topics[t].partitions[i].error_code)
+                to->topics[t].partitions[i].error_code = from->topics[t].partitions[i].error_code;
+    v->overwritten->error = v->error;
+    ox_seq_wake(&v->overwritten->seq, OX_OK);
+}
+
 // ---- sending
 
 static void pipeline_start_next(struct routed_call *routed)
@@ -105,6 +162,8 @@ static ox_step pipeline_identify(struct ox_seq *s)
 {
     struct relay *v = relay_of(s);
     struct pipeline *p = v->pipeline;
+    if (!p) // it was overwritten, and has its answer
+        return OX_FINISH(s, OX_OK);
     if (ox_list_first(&p->unsent) != &v->unsent)
         return OX_SLEEP(s, OX_FOREVER, pipeline_identify);
     if (p->covered || v->r->canceled)
@@ -135,6 +194,7 @@ ox_step pipeline_join(struct relay *v)
         ox_list_init(&p->waiters);
         ox_map_put_u64(&v->all->relays->pipelines, &p->by_session, (uintptr_t)v->r->session);
     }
+    pipeline_overwrite_last(p, v);
     v->pipeline = p;
     ox_list_push_back(&p->unsent, &v->unsent);
     ox_list_push_back(&p->unstored, &v->unstored);

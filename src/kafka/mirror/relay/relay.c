@@ -439,6 +439,7 @@ static void relay_done(struct ox_seq *s, enum ox_err err)
     struct relay *v = relay_of(s);
     (void)err;
     pipeline_leave(v);
+    pipeline_pass_answer(v);
     ox_list_remove(&v->all->relays->active, &v->link);
     ox_op_finish_all(&v->all->progress_waiters, OX_OK);
     ox_kafka_call_fini(&v->routed.call.call);

@@ -67,6 +67,7 @@ struct relay {
     struct routed_call routed;
     struct pipeline *pipeline;       // or NULL
     struct ox_link unsent, unstored; // in that
+    struct relay *overwritten;       // the commit whose place it has taken there, or NULL
     struct ox_op step;
     struct ox_peer_call peers;
     struct txn_logs logs; // of a commit, on all brokers
@@ -122,6 +123,8 @@ const struct incarnations *pipeline_topics(const struct relay *v);
 ox_step pipeline_store(struct ox_seq *s);
 // Takes the request out of its pipeline, if it is in one.
 void pipeline_leave(struct relay *v);
+// When a request has ended: gives its outcome to the commit that it has overwritten, if there is one, and ends that too.
+void pipeline_pass_answer(const struct relay *v);
 
 // peers.c
 // A `confirm` step that waits until the copy has the markers of the commit, and then its groups have its offsets.

@@ -22,9 +22,16 @@ static void slow_appends(struct rig *r, enum ox_sim_place_call call, int64_t led
     fault->before_ns = call == OX_SIM_CALL_APPEND ? 250 * OX_MS : 0;
 }
 
+// The metadata changes after every `alike` offsets, and only commits with equal metadata can overwrite each other.
+static struct oxk_offset_commit_request_partition position(int64_t offset, int64_t alike)
+{
+    return (struct oxk_offset_commit_request_partition){.committed_offset = offset,
+                                                        .committed_metadata = offset / alike % 2 ? "a" : "b"};
+}
+
 static struct ox_kafka_call *commit(struct kafka_world *w, const char *topic, int64_t offset)
 {
-    return send_commit(w, 0, "", -1, topic, (struct oxk_offset_commit_request_partition){.committed_offset = offset});
+    return send_commit(w, 0, "", -1, topic, position(offset, 1));
 }
 
 static int16_t error_of(struct kafka_world *w, struct ox_kafka_call *call)
@@ -49,7 +56,7 @@ static void begin(struct kafka_world *a, struct kafka_world *b)
 static void stream_until(struct kafka_world *w, struct stream *s, int count)
 {
     for (; s->count < count; s->count++) {
-        s->commits[s->count] = commit(w, "t", COMMITS - s->count);
+        s->commits[s->count] = send_commit(w, 0, "", -1, "t", position(COMMITS - s->count, 5));
         if (s->count % BETWEEN_FETCHES == 0)
             s->fetches[s->count] = send_fetch(w, 0, "t", 0, false);
         pass(w, 1);
@@ -78,18 +85,18 @@ static int64_t stored_offset(const struct kafka_world *w, const char *topic)
     return offset_committed(offset_partition_find(offset_topic_find(group_find(find_log(w)->state, "g"), topic), 0))->offset;
 }
 
-static int64_t metadata_calls(const struct kafka_world *w)
+static int64_t served(const struct kafka_world *w, enum ox_kafka_api_key key)
 {
-    return (int64_t)w->kafka.routes[ox_kafka_api_find(OX_KAFKA_API_METADATA) - ox_kafka_apis].requests.value;
+    return (int64_t)w->kafka.routes[ox_kafka_api_find((int)key) - ox_kafka_apis].requests.value;
 }
 
 static void test_relayed_commits_overlap_in_order_and_share_their_metadata_calls(void **state)
 {
     PAIR;
     begin(a, b);
-    int64_t before = metadata_calls(a);
+    int64_t before = served(a, OX_KAFKA_API_METADATA);
     assert_int_equal(stream_finish(b, &(struct stream){0}, 700), 0);
-    assert_in_range(metadata_calls(a) - before, 5, 60);
+    assert_in_range(served(a, OX_KAFKA_API_METADATA) - before, 5, 60);
     assert_int_equal(stored_offset(a, "t"), 1);
     assert_int_equal(stored_offset(b, "t"), 1);
 }
@@ -114,6 +121,36 @@ static void begin_with_slow_source(struct kafka_world *a, struct kafka_world *b)
     begin(a, b);
     override(a, &as_in_kafka);
     a->rig.on_place = slow_appends;
+}
+
+static void test_overwritten_commits_are_not_sent_and_get_the_answer_of_the_last(void **state)
+{
+    PAIR;
+    struct ox_kafka_call *calls[COMMITS];
+    begin_with_slow_source(a, b);
+    int64_t before = served(a, OX_KAFKA_API_OFFSET_COMMIT);
+    for (int i = 0; i < COMMITS; i++) // the source does not know the member, in whose name the second half is sent
+        calls[i] = send_commit(b, 0, i < COMMITS / 2 ? "" : "m", i < COMMITS / 2 ? -1 : 1, "t", position(i, COMMITS));
+    assert_int_equal(error_of(b, calls[COMMITS / 4]), OX_KAFKA_NONE);
+    assert_in_range(stored_offset(a, "t"), COMMITS / 4, COMMITS / 2 - 1);
+    for (int i = 0; i < COMMITS; i++)
+        assert_int_equal(error_of(b, calls[i]), i < COMMITS / 2 ? OX_KAFKA_NONE : OX_KAFKA_UNKNOWN_MEMBER_ID);
+    assert_in_range(served(a, OX_KAFKA_API_OFFSET_COMMIT) - before, 3, 20);
+    assert_int_equal(stored_offset(a, "t"), COMMITS / 2 - 1);
+    assert_int_equal(stored_offset(b, "t"), COMMITS / 2 - 1);
+}
+
+static void test_an_overwritten_commit_gets_the_error_of_its_partition(void **state)
+{
+    PAIR;
+    struct ox_kafka_call *calls[20];
+    begin(a, b);
+    struct oxk_delete_topics_request_topic topic = {.name = "u"};
+    kafka_ask(a, OX_KAFKA_API_DELETE_TOPICS, 6, &(struct oxk_delete_topics_request){&topic, 1, .timeout_ms = 5000});
+    for (int i = 0; i < 20; i++)
+        calls[i] = send_commit(b, 0, "", -1, "u", position(i, COMMITS));
+    for (int i = 0; i < 20; i++)
+        assert_int_equal(error_of(b, calls[i]), OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
 }
 
 // The client sends commits, disconnects after that time, and sends one more.
@@ -153,7 +190,7 @@ static void test_streams_of_commits_hold_up_no_other_client_at_the_source(void *
     begin_with_slow_source(a, b);
     for (size_t client = 0; client < KAFKA_CLIENTS; client++)
         for (int i = 0; i < 40; i++)
-            send_commit(b, client, "", -1, "t", (struct oxk_offset_commit_request_partition){0});
+            send_commit(b, client, "", -1, "t", position(i, 1));
     pass(b, 2000);
     struct routed_call other = {.mirror = "m",
                                 .key = "g",
@@ -242,6 +279,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_relayed_commits_overlap_in_order_and_share_their_metadata_calls),
         PAIR_TEST(test_a_shared_metadata_call_has_the_topics_of_all_its_commits),
+        PAIR_TEST(test_overwritten_commits_are_not_sent_and_get_the_answer_of_the_last),
+        PAIR_TEST(test_an_overwritten_commit_gets_the_error_of_its_partition),
         PAIR_TEST(test_a_commit_does_not_overtake_those_of_a_closed_connection),
         PAIR_TEST(test_the_unsent_commits_of_a_closed_connection_end_at_once),
         PAIR_TEST(test_streams_of_commits_hold_up_no_other_client_at_the_source),
