@@ -6,6 +6,7 @@
 #include "admin/console/handlers.h"
 #include "admin/rest/op.h"
 #include "admin/rest/warning.h"
+#include "broker/deletion/limit.h"
 #include "kafka/log/partition.h"
 #include "mledger/compacted.h"
 #include "mledger/format/record.h"
@@ -23,6 +24,24 @@ static void storages_add(json_t *storages, const char *name)
 }
 
 // ---- loaded partitions
+
+// Each reason that limits some kind of deletion is listed once.
+static void figures_add_limits(json_t *figures, const struct ox_topic *t)
+{
+    json_auto_t *reasons = json_array();
+    bool listed[OX_KEEP_COUNT] = {[OX_KEEP_NONE] = true};
+    for (enum ox_deletion kind = 0; kind < OX_DELETION_COUNT; kind++) {
+        struct ox_deletion_limit limit = ox_deletion_limit(t, kind);
+        if (listed[limit.reason])
+            continue;
+        listed[limit.reason] = true;
+        json_array_append_new(reasons, json_pack("{s:s, s:s, s:o*}", "reason", ox_keep_reason_name(limit.reason),
+                                                 "message", ox_keep_reason_text(limit.reason), "fromOffset",
+                                                 limit.offset == OX_KEEP_ALL ? NULL : json_integer(limit.offset)));
+    }
+    if (json_array_size(reasons))
+        json_object_set(figures, "keptBy", reasons);
+}
 
 static json_t *figures_of_topic(const struct ox_topic *t)
 {
@@ -44,6 +63,7 @@ static json_t *figures_of_topic(const struct ox_topic *t)
     struct ox_compacted compacted = {0};
     if (t->ml && ox_ml_compacted_find(t->ml, ox_ml_compacted_named(t->ml), &compacted) == OX_OK && compacted.bytes)
         storages_add(storages, compacted.place);
+    figures_add_limits(figures, t);
     const struct ox_partition *p = ox_partition_find(t); // ox_partition_look could read the whole topic
     if (p)
         json_object_update_new(figures, json_pack("{s:I, s:I}", "logStartOffset", (json_int_t)p->start, "logEndOffset",

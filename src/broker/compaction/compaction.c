@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "broker/compaction/compaction_int.h"
 #include "broker/core/policy_scope.h"
-#include "broker/core/restore_hold.h"
+#include "broker/deletion/limit.h"
 #include "broker/format/policy_event.h"
 #include "mledger/state_cursor.h"
 
@@ -388,7 +388,7 @@ static struct ox_pos compaction_held_upto(const struct ox_cursor *own)
 static void compaction_release(struct ox_topic *t)
 {
     struct ox_cursor *cursor = ox_cursor_find(t->ml, COMPACTION_CURSOR);
-    if (!cursor || t->is_system || scope_in_doubt(t) || topic_has_restore_hold(t))
+    if (!cursor || t->is_system || !ox_deletion_is_free(t, OX_DELETION_RELEASE))
         return;
     struct ox_compaction *c = compaction_get(t);
     if (c->cleaner || c->run || ox_op_pending(&c->tidy))

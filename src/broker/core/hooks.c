@@ -50,6 +50,17 @@ bool ox_topic_is_used(const struct ox_topic *t)
     return false;
 }
 
+int64_t ox_topic_keeps_from(const struct ox_topic *t, const struct ox_keep_question *question)
+{
+    int64_t lowest = INT64_MAX;
+    for (size_t i = 0; i < OX_RANK_COUNT; i++) {
+        const struct ox_topic_hooks *hooks = hooks_get(t->shard, i);
+        int64_t offset = hooks->keeps_from ? hooks->keeps_from(t, question) : INT64_MAX;
+        lowest = OX_MIN(lowest, offset);
+    }
+    return lowest;
+}
+
 void hooks_notify(struct ox_topic *t, size_t hook)
 {
     for (size_t i = 0; i < OX_RANK_COUNT; i++) {

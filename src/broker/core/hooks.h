@@ -17,6 +17,8 @@
 
 #include "broker/core/topic.h"
 
+struct ox_keep_question;
+
 // An asynchronous hook begins `op` before it returns, itself or by passing it to another call, and the life cycle waits
 // for it. A hook that has nothing to wait for leaves `op` alone.
 typedef void (*ox_topic_step_fn)(struct ox_topic *t, struct ox_op *op);
@@ -42,6 +44,9 @@ struct ox_topic_hooks {
     bool (*checkpoint_due)(const struct ox_topic *t); // the next load would read entries outside the log's target
     ox_topic_step_fn checkpoint; // stores the state so that the next load reads no ledger that is sealed now
 
+    // The first offset that a reason keeps from a kind of deletion, as deletion/limit.h defines it. In any state.
+    int64_t (*keeps_from)(const struct ox_topic *t, const struct ox_keep_question *question);
+
     // The bundle is about to be transferred, and its topics still serve. For writes that a close would leave with an
     // unknown outcome: begins no more of them before `until_ns`. Returns NULL if none is unfinished, and otherwise a list
     // for OX_PARK that is woken when it should be called again.
@@ -56,6 +61,8 @@ void *ox_topic_hooks_ctx(const struct ox_shard *sh, const struct ox_topic_hooks 
 void ox_topic_attach(struct ox_topic *t, const struct ox_topic_hooks *hooks, void *state);
 // That pointer, or NULL.
 void *ox_topic_attachment(const struct ox_topic *t, const struct ox_topic_hooks *hooks);
+// The lowest answer of the `keeps_from` hooks, or INT64_MAX.
+int64_t ox_topic_keeps_from(const struct ox_topic *t, const struct ox_keep_question *question);
 // For an `admit` or `load` hook that is about to fail: the static sentence that the caller of ox_topic_get receives.
 void ox_topic_load_explain(struct ox_topic *t, const char *why);
 

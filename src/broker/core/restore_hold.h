@@ -10,7 +10,7 @@
 
 #define RESTORE_SUBSCRIPTION "oxbow-restore"
 
-// True while the topic has that subscription.
+// True while the topic has that subscription. Code that deletes asks deletion/limit.h instead.
 static inline bool topic_has_restore_hold(const struct ox_topic *t)
 {
     return t->ml && ox_cursor_find(t->ml, RESTORE_SUBSCRIPTION);

@@ -2,7 +2,7 @@
 #include "broker/feed/feed.h"
 
 #include "broker/compaction/compaction.h"
-#include "broker/core/restore_hold.h"
+#include "broker/deletion/limit.h"
 #include "broker/dispatch/dispatch_int.h"
 #include "broker/subscription/limits.h"
 #include "io/age.h"
@@ -132,7 +132,7 @@ enum ox_feed_verdict ox_feed_judge(const struct ox_feed *feed, const struct ox_e
 uint64_t ox_feed_expiry_ms(const struct ox_feed *feed)
 {
     struct ox_topic *t = feed->dispatcher.subscription->topic;
-    if (t->policies.ttl_s <= 0 || t->is_system || scope_in_doubt(t) || topic_has_restore_hold(t))
+    if (t->policies.ttl_s <= 0 || t->is_system || !ox_deletion_is_free(t, OX_DELETION_TTL))
         return 0;
     uint64_t now = ox_age_now_ms(t->shard->loop);
     uint64_t ttl_s = (uint64_t)t->policies.ttl_s;

@@ -3,8 +3,7 @@
 
 #include "base/mem.h"
 #include "broker/compaction/compaction.h"
-#include "broker/core/policy_scope.h"
-#include "broker/core/restore_hold.h"
+#include "broker/deletion/limit.h"
 #include "broker/model/topic_patterns.h"
 #include "broker/subscription/subscription_int.h"
 #include "io/age.h"
@@ -17,7 +16,7 @@
 static void policing_retention(struct ox_topic *t)
 {
     bool system = ox_topic_name_is_system(&t->name); // no subscription says how long its data are needed: the broker reads them
-    bool keep = system || scope_in_doubt(t);
+    bool keep = system || !ox_deletion_is_free(t, OX_DELETION_TRIM);
     ox_compaction_hold_trim(t);
     if (t->ml) {
         t->ml->mark_delete_interval_ns = t->policies.mark_delete_interval_ns;
@@ -78,8 +77,15 @@ static void policing_visit(struct topic_round *r, struct ox_topic *t)
         [POLICING_INACTIVE] = inactive_look,
         [POLICING_SUBSCRIPTIONS] = subscriptions_look,
     };
-    if (t->state == OX_TOPIC_OPEN && !scope_in_doubt(t) && !topic_has_restore_hold(t))
-        looks[r - r->shard->maintenance.policing->rounds](r, t);
+    static const enum ox_deletion kinds[] = {
+        [POLICING_TTL] = OX_DELETION_TTL,
+        [POLICING_QUOTA] = OX_DELETION_QUOTA,
+        [POLICING_INACTIVE] = OX_DELETION_INACTIVE,
+        [POLICING_SUBSCRIPTIONS] = OX_DELETION_INACTIVE,
+    };
+    ptrdiff_t i = r - r->shard->maintenance.policing->rounds;
+    if (t->state == OX_TOPIC_OPEN && ox_deletion_is_free(t, kinds[i]))
+        looks[i](r, t);
 }
 
 void ox_policing_check_quotas(struct ox_shard *sh)
@@ -120,10 +126,21 @@ static void policing_opened(struct ox_topic *t)
     t->maintenance.active_ns = t->maintenance.local_ns = ox_now_ns(t->shard->loop);
 }
 
+struct ox_agreement *ox_shard_agreement(const struct ox_shard *sh)
+{
+    return &sh->maintenance.policing->agreement;
+}
+
+static int64_t policing_keeps_from(const struct ox_topic *t, const struct ox_keep_question *question)
+{
+    return question->reason == OX_KEEP_DEFAULTS && ox_shard_agreement(t->shard)->suspends ? OX_KEEP_ALL : OX_KEEP_NOTHING;
+}
+
 const struct ox_topic_hooks policing_hooks = {
     .rank = OX_RANK_POLICING,
     .policies_changed = policing_changed,
     .opened = policing_opened,
+    .keeps_from = policing_keeps_from,
 };
 
 struct ox_policing *policing_new(struct ox_shard *sh)

@@ -3,6 +3,7 @@
 #define BROKER_MAINTENANCE_POLICING_H
 
 #include "broker/core/topic.h"
+#include "broker/maintenance/agreement.h"
 #include "broker/maintenance/clock_check.h"
 #include "broker/subscription/expire.h"
 
@@ -21,6 +22,7 @@ enum policing_kind {
 struct ox_policing {
     struct ox_shard *shard;
     struct clock_check *clock;
+    struct ox_agreement agreement;
     struct topic_round rounds[POLICING_COUNT];
     struct ox_kv changed;    // the names of topics with a TTL whose policies have just changed
     struct ox_timer settled; // until their messages expire

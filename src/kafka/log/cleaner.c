@@ -1,6 +1,5 @@
 // cleaner.c - cleanup.policy=compact: when a run is due, how far it goes, and what changes once it is done.
 #include "broker/compaction/compaction.h"
-#include "broker/core/restore_hold.h"
 #include "kafka/log/partition_int.h"
 #include "kafka/log/sieve.h"
 
@@ -48,10 +47,10 @@ static struct ox_pos cleaner_pulsar_horizon(const struct partition *p)
 // A horizon never moves back, so Pulsar's ledger stays until a compacting run can cover all of it.
 static bool cleaner_may_run(const struct partition *p, struct ox_pos end)
 {
-    if (topic_has_restore_hold(p->pub.topic))
+    if (ox_deletion_limit(p->pub.topic, OX_DELETION_COMPACTION).offset == OX_KEEP_ALL)
         return false;
     struct ox_pos pulsar = cleaner_pulsar_horizon(p);
-    return !p->held && end.ledger >= 0 && (pulsar.ledger < 0 || (p->config.compacts && ox_pos_cmp(end, pulsar) >= 0));
+    return end.ledger >= 0 && (pulsar.ledger < 0 || (p->config.compacts && ox_pos_cmp(end, pulsar) >= 0));
 }
 
 // ---- planning
@@ -68,7 +67,7 @@ static struct plan cleaner_plan(const struct partition *p)
     const struct spans *spans = &p->state.spans;
     const struct log_config *c = &p->config;
     struct plan plan = {.end = p->cleaned.horizon, .oldest_dirty_ms = INT64_MAX};
-    int64_t spared_from = retention_spared_from(p);
+    int64_t spared_from = ox_deletion_limit(p->pub.topic, OX_DELETION_COMPACTION).offset;
     for (size_t i = 0; i < spans->count; i++) {
         const struct span *s = &spans->items[i];
         if (partition_is_cleaned(p, s->pos)) {
@@ -110,8 +109,6 @@ bool cleaner_is_due(const struct partition *p)
     ox_compaction_info(p->pub.topic, &info);
     if (!p->cleaned.cleaner.begin || info.status == OX_COMPACTION_RUNNING ||
         (info.failed_ms && partition_now_ms(p) < (int64_t)info.failed_ms + RETRY_MS))
-        return false;
-    if (sources_suspend(p, c->rules.cleanup))
         return false;
     struct plan plan = cleaner_plan(p);
     if (!cleaner_may_run(p, plan.end))

@@ -128,13 +128,12 @@ static void partition_digest_rules(struct partition *p)
     p->observer.rules_digest = digest;
 }
 
-// Configs or policies that may have been lost could have asked for any retention.
 static void partition_follow_rules(struct partition *p)
 {
     struct ox_topic *t = p->pub.topic;
     partition_digest_rules(p);
     struct ox_rules rules = partition_rules(p);
-    bool keep = scope_in_doubt(t) || (p->state.managed && !p->config.rules.managed);
+    bool keep = !ox_deletion_is_free(t, OX_DELETION_TRIM);
     p->retention.ms = keep ? -1 : rules.retention_ms.value;
     p->retention.bytes = keep ? -1 : rules.retention_bytes.value;
     ox_mledger_set_retention(t->ml, p->retention.ms, p->retention.bytes);
@@ -312,6 +311,12 @@ static bool hook_in_use(const struct ox_topic *t)
            (p->watches.count > 0 || (p->used_ns && ox_now_ns(t->shard->loop) - p->used_ns < IN_USE_NS));
 }
 
+static int64_t hook_keeps_from(const struct ox_topic *t, const struct ox_keep_question *question)
+{
+    const struct partition *p = partition_of_topic(t);
+    return p ? retention_keeps_from(p, question) : OX_KEEP_NOTHING;
+}
+
 static void hook_closing(struct ox_topic *t)
 {
     struct partition *p = partition_of_topic(t);
@@ -376,6 +381,7 @@ static const struct ox_topic_hooks hooks = {.rank = OX_RANK_EXTENSION,
                                             .load = hook_load,
                                             .load_unread = hook_load,
                                             .in_use = hook_in_use,
+                                            .keeps_from = hook_keeps_from,
                                             .closing = hook_closing,
                                             .close = hook_close,
                                             .delete = hook_delete,

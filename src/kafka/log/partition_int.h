@@ -5,6 +5,7 @@
 #include "base/pool.h"
 #include "broker/compaction/cleaner.h"
 #include "broker/core/hooks.h"
+#include "broker/deletion/limit.h"
 #include "io/age.h"
 #include "kafka/log/config.h"
 #include "kafka/log/state.h"
@@ -233,14 +234,12 @@ int64_t partition_offset_of(const struct partition *p, const struct ox_kentry *e
 void retention_init(struct partition *p);
 // Schedules a check of rollover, retention and compaction.
 void retention_check_soon(struct partition *p);
-// The first offset that is kept for a write-back, or INT64_MAX.
-int64_t retention_spared_from(const struct partition *p);
+// For the hook `keeps_from`: Kafka's reasons to keep records.
+int64_t retention_keeps_from(const struct partition *p, const struct ox_keep_question *question);
 // Call for each stored entry.
 void retention_note_stored(struct partition *p, struct ox_pos pos, size_t bytes);
 // Notes that the cluster has confirmed the configs that the partition has just read.
 void sources_confirm(struct partition *p, const char *cluster);
-// True while this one of config.rules must delete nothing, because a source may have changed it.
-bool sources_suspend(const struct partition *p, struct ox_rule rule);
 
 // truncate.c
 // Reads p->last_cut from the log's record.

@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "broker/compaction/compaction.h"
-#include "broker/core/restore_hold.h"
+#include "broker/maintenance/agreement.h"
 #include "broker/producer/producer.h"
 #include "kafka/log/partition_int.h"
 #include "mledger/history.h"
@@ -31,7 +31,7 @@ int64_t ox_partition_whole_from(const struct ox_partition *p)
     return OX_MAX(p->start, PARTITION_OF(p)->cleaned.end);
 }
 
-int64_t retention_spared_from(const struct partition *p)
+static int64_t retention_spared_from(const struct partition *p)
 {
     const struct partition_feature *f = partition_feature_of(p->pub.topic->shard);
     const struct spans *spans = &p->state.spans;
@@ -152,7 +152,7 @@ static ox_step deletion_try(struct ox_seq *s)
     uint64_t now = ox_now_ns(s->loop);
     if (!partition_is_open(p) || !ox_partition_may_delete(&p->pub))
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    if (d->offset > retention_spared_from(p))
+    if (d->offset > ox_deletion_limit(p->pub.topic, OX_DELETION_REQUEST).offset)
         return now < d->deadline_ns ? OX_PARK(s, &p->upkeep.deletions, d->deadline_ns - now, deletion_try)
                                     : OX_FINISH(s, OX_E_BUSY);
     ox_seq_bind(s, &d->step, "partition.deletion.store");
@@ -187,7 +187,8 @@ void ox_partition_delete_before(struct ox_partition *pub, struct ox_op *op, int6
         ox_op_complete(op, partition_is_open(p) ? OX_E_INVALID : OX_E_TOPIC_FENCED);
         return;
     }
-    int64_t limit = ox_partition_may_delete(pub) ? OX_MAX(retention_spared_from(p), pub->start) : INT64_MAX;
+    int64_t kept_from = ox_deletion_limit(pub->topic, OX_DELETION_REQUEST).offset;
+    int64_t limit = ox_partition_may_delete(pub) ? OX_MAX(kept_from, pub->start) : INT64_MAX;
     if (offset <= limit || retention_deletion_recurs(pub))
         retention_raise_start(p, op, OX_MIN(offset, limit));
     else
@@ -217,7 +218,8 @@ static void sources_review(struct partition *p)
         p->upkeep.confirmed_ns = ox_now_ns(partition_loop(p));
 }
 
-bool sources_suspend(const struct partition *p, struct ox_rule rule)
+// True while this one of config.rules must delete nothing, because a source may have changed it.
+static bool sources_suspend(const struct partition *p, struct ox_rule rule)
 {
     if (rule.source == OX_RULE_TOPIC_CONFIG || sources_are_confirmed(p))
         return false;
@@ -232,6 +234,46 @@ void sources_confirm(struct partition *p, const char *cluster)
     OX_LIST_EACH_OF(&p->pub.topic->producers, struct ox_producer, link, producer)
         producer->has_sent_configs |= ox_starts_with(producer->name, prefix);
     sources_review(p);
+}
+
+// ---- Kafka's reasons to keep records (broker/deletion/limit.h)
+
+// A config that deletes nothing has nothing to wait for.
+static bool retention_awaits_source(const struct partition *p, enum ox_deletion kind)
+{
+    const struct log_config *c = &p->config;
+    if (kind == OX_DELETION_COMPACTION)
+        return p->cleaned.cleaner.begin && sources_suspend(p, c->rules.cleanup);
+    if (kind == OX_DELETION_SIZE)
+        return p->retention.bytes >= 0 && sources_suspend(p, c->rules.retention_bytes);
+    return p->retention.ms >= 0 && sources_suspend(p, c->rules.retention_ms);
+}
+
+// Pulsar's default retention replaces Kafka's on such a topic. A broker without one keeps Kafka's, which may be more.
+static bool retention_depends_on_broker(const struct partition *p, enum ox_deletion kind)
+{
+    const struct ox_topic *t = p->pub.topic;
+    bool is_retention = kind == OX_DELETION_TRIM || kind == OX_DELETION_AGE || kind == OX_DELETION_SIZE;
+    return is_retention && ox_shard_agreement(t->shard)->retention_varies && p->use != USE_NONE &&
+           !p->config.rules.created && t->policies.retention_level == OX_LEVEL_BROKER;
+}
+
+int64_t retention_keeps_from(const struct partition *p, const struct ox_keep_question *question)
+{
+    bool keeps_all = false;
+    switch (question->reason) {
+    case OX_KEEP_DEFAULTS: keeps_all = retention_depends_on_broker(p, question->kind); break;
+    case OX_KEEP_CONFIGS: keeps_all = p->state.managed && !p->config.rules.managed; break;
+    case OX_KEEP_SOURCE: keeps_all = retention_awaits_source(p, question->kind); break;
+    case OX_KEEP_TRUNCATION: keeps_all = p->held; break;
+    case OX_KEEP_MIRROR: return p->config.mirror.read_only ? p->upkeep.expirable_end : OX_KEEP_NOTHING;
+    case OX_KEEP_WRITE_BACK: return retention_spared_from(p);
+    case OX_KEEP_NONE:
+    case OX_KEEP_RESTORE:
+    case OX_KEEP_POLICIES:
+    case OX_KEEP_COUNT: break;
+    }
+    return keeps_all ? OX_KEEP_ALL : OX_KEEP_NOTHING;
 }
 
 // ---- what is due
@@ -251,8 +293,6 @@ static int64_t retention_wanted_start(const struct partition *p, int64_t ms, int
     int64_t start = p->state.start, left = 0, newest = -1, now = partition_age_now_ms(p);
     if (!c->deletes)
         return start;
-    if (topic_has_restore_hold(p->pub.topic))
-        return start;
     for (size_t i = 0; bytes >= 0 && i < spans->count; i++)
         left += spans->items[i].bytes;
     for (size_t i = 0; i < spans->count; i++) {
@@ -271,16 +311,16 @@ static int64_t retention_wanted_start(const struct partition *p, int64_t ms, int
     return OX_MAX(OX_MIN(start, p->pub.high), p->state.start);
 }
 
-// A copy keeps all that its source has.
 static int64_t retention_due_start(const struct partition *p)
 {
-    int64_t limit = p->config.mirror.read_only ? p->upkeep.expirable_end : INT64_MAX;
-    limit = OX_MIN(limit, retention_spared_from(p));
-    if (limit <= p->state.start)
+    int64_t age_limit = ox_deletion_limit(p->pub.topic, OX_DELETION_AGE).offset;
+    int64_t size_limit = ox_deletion_limit(p->pub.topic, OX_DELETION_SIZE).offset;
+    bool by_age = age_limit > p->state.start, by_size = size_limit > p->state.start;
+    if (!by_age && !by_size)
         return p->state.start;
-    int64_t ms = sources_suspend(p, p->config.rules.retention_ms) ? -1 : p->retention.ms;
-    int64_t bytes = sources_suspend(p, p->config.rules.retention_bytes) ? -1 : p->retention.bytes;
-    return OX_MIN(retention_wanted_start(p, ms, bytes), limit);
+    int64_t wanted = retention_wanted_start(p, by_age ? p->retention.ms : -1, by_size ? p->retention.bytes : -1);
+    int64_t limit = OX_MIN(by_age ? age_limit : INT64_MAX, by_size ? size_limit : INT64_MAX);
+    return OX_MIN(wanted, limit);
 }
 
 int64_t ox_partition_expiring_end(const struct ox_partition *pub)

@@ -97,6 +97,27 @@ static void show_partitions(const json_t *partitions)
     ctl_table_print_below(&t);
 }
 
+// One row for each reason, however many partitions have it.
+static void show_reasons_to_keep(const json_t *partitions)
+{
+    json_auto_t *reasons = json_object();
+    OX_JSON_EACH(partitions, p)
+        OX_JSON_EACH(json_object_get(p, "keptBy"), item) {
+            json_t *row = ox_json_object_at(reasons, ctl_text_of(item, "reason"));
+            json_object_set(row, "message", json_object_get(item, "message"));
+            json_object_set_new(row, "count", json_integer(ox_json_int(row, "count") + 1));
+        }
+    if (!json_object_size(reasons))
+        return;
+    struct ctl_table t = {0};
+    CTL_TABLE_HEAD(&t, "DELETION WAITS FOR", "PARTITIONS", "WHY");
+    OX_JSON_MEMBERS(reasons, name, row) {
+        ctl_table_add(&t, "%s", name);
+        ctl_table_members(&t, row, "count message");
+    }
+    ctl_table_print_below(&t);
+}
+
 // The retention is always shown, because its default depends on the kind of topic.
 static void show_configs(const json_t *configs)
 {
@@ -140,6 +161,7 @@ static void describe_show(const json_t *topic)
     const json_t *configs = json_object_get(json_object_get(topic, "kafka"), "configs");
     show_head(topic);
     show_partitions(json_object_get(topic, "partitions"));
+    show_reasons_to_keep(json_object_get(topic, "partitions"));
     if (configs)
         show_configs(configs);
     if (json_object_get(topic, "retention"))

@@ -1,0 +1,24 @@
+// agreement.h - how far the cluster's brokers agree on the defaults that decide what is kept.
+//
+// The program compares them (oxbowd/defaults.h), and puts the values that keep most into the shard's settings. This is
+// what those values alone do not tell. It is zeroed on a broker that runs alone.
+#ifndef BROKER_MAINTENANCE_AGREEMENT_H
+#define BROKER_MAINTENANCE_AGREEMENT_H
+
+#include "broker/core/shard.h"
+
+struct ox_agreement {
+    bool is_incomplete;    // some broker's defaults are unknown
+    bool suspends;         // no policy deletes, because they may soon be known
+    bool has_older;        // some broker has a release that applies only its own defaults
+    bool retention_varies; // only some brokers have a default retention for Pulsar
+    bool kafka_differs;    // kafkaLogRetentionMs or kafkaLogRetentionBytes differs
+    int64_t kafka_ms_min;  // then the lowest of each
+    int64_t kafka_bytes_min;
+    struct json_t *report; // borrowed: the answer of GET /admin/v2/ownership/defaults, or NULL
+};
+
+// The shard's, which lives as long as the shard. Call ox_shard_settings_changed after a change.
+struct ox_agreement *ox_shard_agreement(const struct ox_shard *sh);
+
+#endif
