@@ -435,7 +435,8 @@ static void test_no_answer_is_stale_under_random_outages(void **state)
             if (rig_owner(w.rig, 0) == b && !b->cut)
                 produce(&w, b);
             list_offset(&w, b, LATEST);
-            int error = fetch(&w, b, "log", OX_MAX(w.acknowledged - rig_roll(w.rig, 4), 0));
+            int64_t offset = w.acknowledged - rig_roll(w.rig, 4);
+            int error = fetch(&w, b, "log", OX_MAX(offset, 0));
             stale_reads += !error && b->process && b->process->expired;
             rig_run(w.rig, 100 * OX_MS);
         }
