@@ -165,6 +165,9 @@ def test_a_setting_without_effect_names_the_remedy(check, others, idle, remedy):
         ("brokerEntryMetadataInterceptors=AppendIndexMetadataInterceptor", "names one interceptor"),
         ("brokerEntryMetadataInterceptors=AppendBrokerTimestampMetadataInterceptor", "names one interceptor"),
         ("kafkaGroupMaxSessionTimeoutMs=5999", "lower the minimum or raise the maximum"),
+        ("managedLedgerMaxEntriesPerLedger=50000", "Ledger is set, so ledgers do not grow with a partition"),
+        ("managedLedgerMaxSizePerLedgerMbytes=2048", "Mbytes is set, so ledgers do not grow with a partition"),
+        ("managedLedgerMaxLedgerRolloverTimeMinutes=240", "Minutes is set, so ledgers do not grow with a partition"),
     ],
 )
 def test_a_setting_with_a_surprising_effect_names_the_remedy(check, setting, remedy):

@@ -238,6 +238,31 @@ static void search_surprises(const struct search *s)
                       "a classic group; lower the minimum or raise the maximum");
 }
 
+// Pulsar's own file sets all three, and they count even at their defaults (mledger/history.h).
+static void search_rollover(const struct search *s)
+{
+    const struct {
+        const char *name;
+        int64_t value;
+    } limits[] = {
+        {"managedLedgerMaxEntriesPerLedger", s->config->managedLedgerMaxEntriesPerLedger},
+        {"managedLedgerMaxSizePerLedgerMbytes", s->config->managedLedgerMaxSizePerLedgerMbytes},
+        {"managedLedgerMaxLedgerRolloverTimeMinutes", s->config->managedLedgerMaxLedgerRolloverTimeMinutes},
+    };
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str line = {0};
+    size_t count = 0;
+    for (size_t i = 0; i < OX_COUNT(limits); i++)
+        if (limits[i].value != OX_CONFIG_UNSET)
+            ox_str_addf(&line, "%s%s", count++ ? ", " : "", limits[i].name);
+    ox_str_addf(&line,
+                " %s set, so ledgers do not grow with a partition, and one that keeps a long history refuses producers "
+                "once its list of ledgers is full; remove %s unless you need that limit",
+                count > 1 ? "are" : "is", count > 1 ? "these settings" : "this setting");
+    if (count)
+        search_say(s, line.data);
+}
+
 void settings_find_unused(const struct ox_config *c, const char *about, struct ox_str *lines)
 {
     struct search s = {.config = c, .about = about, .lines = lines};
@@ -247,6 +272,7 @@ void settings_find_unused(const struct ox_config *c, const char *about, struct o
     search_policies(&s);
     search_tuning(&s);
     search_surprises(&s);
+    search_rollover(&s);
     search_fini(&s);
 }
 
