@@ -13,6 +13,7 @@
 #include "metastore/url/metadata_url.h"
 #include "oxbowd/cluster.h"
 #include "oxbowd/config/auth.h"
+#include "oxbowd/defaults.h"
 #include "oxbowd/follow.h"
 #include "oxbowd/presence.h"
 #include "oxbowd/settings/settings.h"
@@ -54,6 +55,7 @@ static ox_step start_register(struct ox_seq *s);
 static ox_step start_confirm(struct ox_seq *s);
 static ox_step start_balancer(struct ox_seq *s);
 static ox_step start_registered(struct ox_seq *s);
+static ox_step start_topics(struct ox_seq *s);
 static ox_step start_ready(struct ox_seq *s);
 
 // A step that failed: says what and what to do, once.
@@ -458,6 +460,14 @@ static ox_step start_registered(struct ox_seq *s)
         return start_failed(s, s->err, "cannot join the cluster", "start again");
     if (b->backend.membership.meta)
         membership_registered(&b->backend.membership);
+    ox_seq_bind(s, &b->op, "oxbowd.defaults");
+    defaults_start(b, &b->op);
+    return OX_WAIT(s, start_topics);
+}
+
+static ox_step start_topics(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
     ox_seq_bind(s, &b->op, "oxbowd.shard.start");
     ox_shard_start(&b->shard, &b->op);
     return OX_WAIT(s, start_ready);

@@ -100,6 +100,7 @@ struct oxbowd {
     struct waiting waiting;
     struct live live;             // from oxbowd_start on: give it new settings
     struct dynamic dynamic;       // what was set over REST
+    struct defaults *defaults;    // NULL until the broker has registered
     struct ox_meta_update update; // of the nodes that a new cluster gets
     struct ox_timer deadline;
 };

@@ -173,6 +173,7 @@ static ox_step enrol_joined(struct ox_seq *s)
         return OX_WAIT(s, enrol_close);
     }
     b->ownership = e->ownership;
+    ox_shard_notify(&b->shard); // defaults.c follows the cluster from now on
     ox_pulsar_transfers_enable(&b->pulsar);
     storage_peers_start(&b->storage_peers, b->backend.storage, &b->shard);
     return OX_GOTO(s, enrol_open_balancer);

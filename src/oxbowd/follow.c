@@ -4,6 +4,7 @@
 #include "auth/service.h"
 #include "move/ownership/guest.h"
 #include "oxbowd/config/balance.h"
+#include "oxbowd/defaults.h"
 #include "oxbowd/settings/settings.h"
 #include "oxbowd/storage/store_settings.h"
 
@@ -26,19 +27,19 @@ static void follow_storage(struct oxbowd *b)
     ox_storage_settings_changed(b->backend.storage, &config);
 }
 
-static void follow_mledgers(struct oxbowd *b)
+static void follow_mledgers(struct oxbowd *b, const struct ox_config *applied)
 {
     struct ox_ml_settings *s = &b->backend.mledgers.settings, before = *s;
-    settings_mledger(b->config, s);
+    settings_mledger(applied, s);
     s->stamps = before.stamps;
     s->unstamped_max = before.unstamped_max;
     ox_cache_limit(&b->backend.mledgers.cache, settings_cache_bytes(b->config));
 }
 
-static void follow_shard(struct oxbowd *b)
+static void follow_shard(struct oxbowd *b, const struct ox_config *applied)
 {
     struct ox_broker_config *c = &b->shard.config, before = *c;
-    settings_broker(b->config, c);
+    settings_broker(applied, c);
     c->service_url = before.service_url;
     c->web_url = before.web_url;
     c->metadata_url = before.metadata_url;
@@ -71,6 +72,17 @@ void follow_fast_writes(struct backend *be)
     be->fast_writes.policy.allows_no_standby = be->config->fastWritesWithoutStandby;
 }
 
+void follow_defaults(struct oxbowd *b)
+{
+    struct ox_config applied = defaults_apply(b);
+    if (b->backend.mledgers_made)
+        follow_mledgers(b, &applied);
+    if (b->shard_made) // after the logs: retention is theirs
+        follow_shard(b, &applied);
+    oxbowd_kafka_settings(&applied, &b->kafka.settings);
+    ox_kafka_notify(&b->kafka);
+}
+
 void follow_settings(struct oxbowd *b, const struct ox_config *before)
 {
     if (b->config->logLevel != before->logLevel)
@@ -86,14 +98,10 @@ void follow_settings(struct oxbowd *b, const struct ox_config *before)
         follow_places(b);
     if (b->backend.storage)
         follow_storage(b);
-    if (b->backend.mledgers_made)
-        follow_mledgers(b);
-    if (b->shard_made) // after the logs: retention is theirs
-        follow_shard(b);
+    defaults_review(b->defaults);
+    follow_defaults(b);
     if (b->pulsar_made)
         follow_pulsar(b);
     if (b->ownership && b->config->pulsarGuestMode)
         follow_guest(b);
-    oxbowd_kafka_settings(b->config, &b->kafka.settings);
-    ox_kafka_notify(&b->kafka);
 }

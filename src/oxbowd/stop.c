@@ -2,6 +2,7 @@
 #include "kafka/registry/registry.h"
 #include "kafka/topics/names.h"
 #include "oxbowd/broker.h"
+#include "oxbowd/defaults.h"
 #include "transactions/transactions.h"
 
 static ox_step stop_storage(struct ox_seq *s);
@@ -169,6 +170,8 @@ static ox_step stop_doors(struct ox_seq *s)
     if (b->admin)
         ox_admin_close(b->admin);
     dynamic_close(&b->dynamic);
+    defaults_free(b->defaults);
+    b->defaults = NULL;
     ox_replication_free(b->replication);
     b->replication = NULL;
     ox_transactions_free(b->transactions);

@@ -1,5 +1,7 @@
 """The broker's defaults for retention, the cleanup policy and timestamps."""
 
+import json
+import re
 import time
 
 import pytest
@@ -149,7 +151,58 @@ def test_a_raised_retention_reaches_existing_topics_and_outlasts_the_setting(new
     assert log.offset(EARLIEST) == 0
     assert limits(broker, "t") == limits(broker, "plain") == (MONTH, "-1")
     assert limits(broker, Log(broker, "new").create().name) == ("1", "1")
+    assert sorted(broker.must("GET", "kafka/shortfalls").json()["longer"]) == ["own", "plain", "t"]
+
+
+def test_a_lowered_retention_reaches_existing_topics_only_when_asked(broker):
+    def follow(*words, **options):
+        return broker.ctl("topics", "follow-defaults", *words, **options)
+
+    log, own = Log(broker, "t").create(), Log(broker, "own").create(configs={"retention.ms": MONTH})
+    broker.ctl("topics", "create", "plain")
+    set_default(broker, "kafkaLogRetentionMs", 2 * int(MONTH)).ok()
+    until(lambda: len(broker.events("kafka.retention.raised")) == 2, "both have stored it")
+    set_default(broker, "kafkaLogRetentionMs", WEEK).ok()
+    log.write(["a", "b", "c"])
+    broker.restart()
+    log.write(["d"])
+    (finding,) = findings(broker)
+    assert "is lower than that of" in finding and "plain" in finding and "follow-defaults --lower" in finding
+    assert follow("t").stdout.startswith("t keeps more than the default retention;")
+    assert follow("own").stdout.startswith("own keeps its own retention.ms;")
+    assert "follows" not in follow().stdout and "plain keeps more" in follow().stdout
+    assert re.search(rf"\nt +5184000000 -> {WEEK} +-1 +0 ", follow("--lower").stdout)
+    assert "--execute needs --lower" in follow("--execute", status=1).stderr
+
+    set_default(broker, "kafkaLogRetentionMs", 1).ok()
+    (preview,) = json.loads(follow("t", "--lower", "-o", "json").stdout)["topics"]
+    assert (preview["offsets"], preview["to"]["retentionMs"]) == (4, 1) and preview["expiredBytes"] > 0
+    assert (limits(broker, "t")[0], log.offset(EARLIEST)) == ("5184000000", 0)
+    follow("--lower", "--execute")
+    until(lambda: log.offset(EARLIEST) == 4, "the expiry of what the preview has shown")
+    assert [limits(broker, name)[0] for name in ("t", "plain", own.name)] == ["1", "1", MONTH]
     assert findings(broker) == []
+    assert follow("t").stdout == "t follows the default retention.\n"
+    set_default(broker, "kafkaLogRetentionMs", WEEK).ok()
+    assert limits(broker, "t")[0] == WEEK
+
+
+def test_bad_requests_to_lower_a_retention_are_refused(shared_broker):
+    topic = f"persistent/public/default/{Log(shared_broker, 'bad-lowering').create().name}"
+    for route, body in (
+        ("kafka/lower-retention", '{"execute": "yes"}'),
+        ("retention-preview", '{"retentionMs": 1}'),
+        ("retention-preview", '{"retentionMs": -2, "retentionBytes": 1}'),
+    ):
+        assert shared_broker.rest("POST", f"{topic}/{route}", body).status == 400
+    assert shared_broker.rest("POST", f"{topic}-missing/kafka/lower-retention", "{}").status == 404
+
+
+def test_describe_names_why_deletion_waits(broker):
+    Log(broker, "t").create().write(["a"])
+    assert "DELETION WAITS" not in broker.ctl("topics", "describe", "t").stdout
+    broker.must("PUT", "persistent/public/default/t/subscription/oxbow-restore")
+    assert re.search(r"\nrestore +1 +a restore has recovered messages", broker.ctl("topics", "describe", "t").stdout)
 
 
 @pytest.mark.parametrize("made_by", ["mirror", pytest.param("0.4.0", marks=pytest.mark.soak)])

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "admin/rest/op.h"
+#include "broker/maintenance/agreement.h"
 #include "gen/rest_routes.h"
 #include "move/ownership/balance/balance.h"
 
@@ -37,6 +38,15 @@ static struct ox_ownership *ownership_of(struct admin_request *r)
 }
 
 // ---- views
+
+static void ownership_defaults(struct admin_request *r)
+{
+    json_t *report = ox_shard_agreement(r->admin->shard)->report;
+    if (report)
+        admin_json(r, HTTP_OK, json_incref(report));
+    else
+        admin_fail(r, HTTP_CONFLICT, "this broker compares no defaults, because it runs alone or as a guest of Pulsar");
+}
 
 static void ownership_brokers(struct admin_request *r)
 {

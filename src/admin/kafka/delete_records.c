@@ -1,10 +1,12 @@
-// delete_records.c - deletes the records before an offset or a time, one partition after another.
+// delete_records.c - deletes the records before an offset or a time, one partition after another. It also
+// shows what another retention would delete.
 //
 // In struct admin_each, `notes` is the request's body, and `number` is the new start of the partition at work. `flag` is
 // set once a search by time has found that.
 #include "admin/kafka/handlers.h"
 #include "admin/kafka/reset.h"
 #include "admin/rest/each.h"
+#include "kafka/log/config.h"
 #include "kafka/log/mirrored.h"
 
 // Negative if the body names no valid time.
@@ -125,5 +127,39 @@ void admin_delete_records(struct admin_request *r)
     struct admin_each *e = each_new(r, &deletion_verb);
     e->notes = json_incref(body);
     e->result = json_pack("{s:b, s:[]}", "executed", ox_json_true(body, "execute"), "partitions");
+    each_start(e);
+}
+
+// ---- what another retention would delete
+
+static ox_step preview_run(struct admin_each *e)
+{
+    const struct ox_partition *p = ox_partition_find(e->topic);
+    if (!p)
+        return each_refuse(e, HTTP_PRECONDITION_FAILED, "Kafka clients do not use it");
+    struct ox_retention_preview preview =
+        ox_partition_preview_retention(p, ox_json_int(e->notes, "retentionMs"), ox_json_int(e->notes, "retentionBytes"));
+    json_array_append_new(deletion_rows(e), json_pack("{s:i, s:I, s:I, s:I, s:I}", "partition", OX_MAX(each_partition(e), 0),
+                                                      "start", (json_int_t)p->start, "newStart", (json_int_t)preview.start,
+                                                      "end", (json_int_t)p->high, "bytes", (json_int_t)preview.bytes));
+    return each_ran(e, OX_OK);
+}
+
+static const struct admin_verb preview_verb = {
+    .name = "admin.topic.preview_retention", .partitioned = EACH_PARTITION, .run = preview_run, .merge = deletion_merge};
+
+void admin_preview_retention(struct admin_request *r)
+{
+    json_t *body = admin_body_object(r, "the body must be a JSON object");
+    json_int_t ms, bytes;
+    if (!body)
+        return;
+    if (json_unpack(body, "{s:I, s:I !}", "retentionMs", &ms, "retentionBytes", &bytes) != 0 || ms < -1 || bytes < -1) {
+        admin_fail(r, HTTP_BAD_REQUEST, "the body needs retentionMs and retentionBytes as integers; -1 is no limit");
+        return;
+    }
+    struct admin_each *e = each_new(r, &preview_verb);
+    e->notes = json_incref(body);
+    e->result = json_pack("{s:[]}", "partitions");
     each_start(e);
 }

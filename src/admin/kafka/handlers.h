@@ -26,6 +26,10 @@ void admin_configure_kafka_topic(struct admin_request *r);
 // Raises the start offsets of a topic's partitions. The body has one of {offset, timestamp, datetime, all}, and may have
 // {partition, execute}. Answers with {executed, partitions: [{partition, start, newStart, end}]}.
 void admin_delete_records(struct admin_request *r);
+// Answers with the {partitions} and what the body's retentionMs and retentionBytes would delete in each.
+void admin_preview_retention(struct admin_request *r);
+// Answers with a topic's retention now and with the present defaults. With the body's "execute", it stores the latter.
+void admin_lower_kafka_retention(struct admin_request *r);
 // Takes another cluster's description of a topic that it replicates here (kafka/topics/replicated.h). The body also has
 // "cluster", and with "partitions" above 0 it only creates the topic.
 void admin_follow_kafka_source(struct admin_request *r);

@@ -1,18 +1,25 @@
-// shortfalls.c - the Kafka topics that keep less than the broker's defaults or their replication factor suggest.
+// shortfalls.c - the Kafka topics that keep less or more than the defaults, or fewer copies than they should.
 #include <string.h>
 
 #include "admin/kafka/handlers.h"
 #include "admin/kafka/listener.h"
 #include "broker/core/policy_scope.h"
+#include "broker/maintenance/agreement.h"
+#include "io/fan.h"
 #include "kafka/topics/defaults.h"
+#include "kafka/topics/follow.h"
 #include "kafka/topics/leader.h"
 #include "kafka/topics/replicated.h"
+
+#define READS_MAX 32U // at once
 
 struct shortfalls {
     struct ox_seq seq;
     struct admin_request *r;
     struct ox_kafka *server;
     struct scope_get policies;
+    json_t *unread; // the names of topics without partitions
+    struct ox_fan reads;
 };
 
 // A former mirror's topic has its source's defaults on purpose, so only a setting that the operator has made counts.
@@ -33,14 +40,37 @@ static bool topic_expires_early(const struct ox_kafka *k, const struct ox_kafka_
            (now.retention_bytes.value != then.retention_bytes.value && default_concerns(k, t, "retention.bytes"));
 }
 
-// True if the topic has inherited a way of removing records that the present default lacks.
+// While the brokers disagree, it is not known what the default will be.
+static bool topic_expires_late(const struct ox_kafka *k, const struct ox_kafka_topic *t, const struct ox_policies *p)
+{
+    if (!(t->native || t->rules.follows) || t->mirror.read_only || !ox_kafka_retention_is_agreed(k->shard))
+        return false;
+    struct ox_kafka_topic edited = ox_kafka_topic_dup_configs(t);
+    ox_kafka_follow_lower(k, &edited);
+    struct ox_rule_configs lowered = ox_kafka_topic_preview(&edited);
+    ox_kafka_topic_free_configs(&edited);
+    struct ox_rules now = ox_rules_of(&t->rules, p, &k->shard->config), then = ox_rules_of(&lowered, p, &k->shard->config);
+    return (now.cleanup.value & OX_CLEANUP_DELETES) && (t->rules.follows || default_concerns(k, t, "retention.ms")) &&
+           (ox_retention_exceeds(now.retention_ms.value, then.retention_ms.value) ||
+            ox_retention_exceeds(now.retention_bytes.value, then.retention_bytes.value));
+}
+
+// True if the topic was created while one broker had only "delete", and another only "compact".
+static bool topic_has_no_cleanup(const struct ox_kafka *k, const struct ox_kafka_topic *t)
+{
+    return !t->rules.cleanup.value && t->rules.cleanup.source == OX_RULE_INHERITED && !t->mirror.run &&
+           default_concerns(k, t, "cleanup.policy");
+}
+
+// True if the topic has inherited a way of removing records that the present default lacks. That is empty while the
+// brokers disagree about it.
 static bool topic_has_old_cleanup(const struct ox_kafka *k, const struct ox_kafka_topic *t)
 {
     const char *policy = ox_kafka_default_find(&k->settings, "cleanup.policy");
     int64_t wanted = (!policy || strstr(policy, "delete") ? OX_CLEANUP_DELETES : 0) |
                      (policy && strstr(policy, "compact") ? OX_CLEANUP_COMPACTS : 0);
-    return t->native && t->rules.cleanup.source != OX_RULE_TOPIC_CONFIG && (t->rules.cleanup.value & ~wanted) &&
-           default_concerns(k, t, "cleanup.policy");
+    return wanted && t->native && t->rules.cleanup.source != OX_RULE_TOPIC_CONFIG &&
+           (t->rules.cleanup.value & ~wanted) && default_concerns(k, t, "cleanup.policy");
 }
 
 static void shortfalls_add(json_t *out, const struct shortfalls *job, const struct ox_kafka_topic *t)
@@ -52,6 +82,10 @@ static void shortfalls_add(json_t *out, const struct shortfalls *job, const stru
     scope_apply(job->policies.scope, name.full, &policies);
     if (topic_expires_early(job->server, t, &policies))
         json_array_append_new(json_object_get(out, "retention"), json_string(name.local));
+    if (topic_expires_late(job->server, t, &policies))
+        json_array_append_new(json_object_get(out, "longer"), json_string(name.local));
+    if (topic_has_no_cleanup(job->server, t))
+        json_array_append_new(json_object_get(out, "noCleanup"), json_string(name.local));
     if (topic_has_old_cleanup(job->server, t))
         json_array_append_new(json_object_get(out, "cleanup"), json_string(name.local));
     if (ox_kafka_quorums_are_short(job->server, t, &policies))
@@ -62,6 +96,8 @@ static ox_step shortfalls_answer(struct ox_seq *s)
 {
     struct shortfalls *job = CONTAINER_OF(s, struct shortfalls, seq);
     json_t *out = json_pack("{s:[], s:[], s:[]}", "retention", "cleanup", "copies");
+    json_object_update_new(out, json_pack("{s:[], s:[], s:b}", "longer", "noCleanup", "defaultsDiffer",
+                                          !ox_kafka_retention_is_agreed(job->server->shard)));
     for (const struct ox_kafka_topic *t = NULL; (t = ox_kafka_topic_next(job->server, t));)
         if (!t->internal)
             shortfalls_add(out, job, t);
@@ -74,17 +110,57 @@ static ox_step shortfalls_answer(struct ox_seq *s)
 static ox_step shortfalls_read_policies(struct ox_seq *s)
 {
     struct shortfalls *job = CONTAINER_OF(s, struct shortfalls, seq);
-    if (!admin_kafka_awaited(job->r, s))
-        return OX_FINISH(s, OX_OK);
     job->policies.system = true;
     ox_seq_bind(s, &job->policies.op, "kafka.shortfalls.policies");
     scope_get(job->server->shard, &job->policies, OX_KAFKA_NAMESPACE);
     return OX_THEN(s, shortfalls_answer);
 }
 
+struct reading {
+    struct ox_op op;
+    struct ox_fan *fan;
+};
+
+// Only a failure of the store stops the other reads. The catalog then has the configs that it has read last.
+static void reading_done(struct ox_op *op)
+{
+    struct reading *reading = CONTAINER_OF(op, struct reading, op);
+    bool is_of_topic = op->err == OX_E_TOPIC_NOT_FOUND || op->err == OX_E_TOPIC_FENCED || op->err == OX_E_CORRUPT;
+    ox_fan_done(reading->fan, is_of_topic ? OX_OK : op->err);
+    ox_free(reading);
+}
+
+static void reading_start(struct ox_fan *fan, size_t item)
+{
+    struct shortfalls *job = CONTAINER_OF(fan, struct shortfalls, reads);
+    if (!job->server->serving) {
+        ox_fan_done(fan, OX_E_SHUTDOWN);
+        return;
+    }
+    struct reading *reading = ox_malloc(sizeof *reading);
+    reading->fan = fan;
+    ox_op_init(&reading->op, fan->op.loop, reading_done, "kafka.shortfalls.topic");
+    ox_kafka_topic_read(job->server, &reading->op, json_string_value(json_array_get(job->unread, item)));
+}
+
+// The catalog learns the configs of a topic without partitions only by a read.
+static ox_step shortfalls_read_topics(struct ox_seq *s)
+{
+    struct shortfalls *job = CONTAINER_OF(s, struct shortfalls, seq);
+    if (!admin_kafka_awaited(job->r, s))
+        return OX_FINISH(s, OX_OK);
+    job->unread = json_array();
+    for (const struct ox_kafka_topic *t = NULL; (t = ox_kafka_topic_next(job->server, t));)
+        if (!t->partitioned && !t->internal)
+            json_array_append_new(job->unread, json_string(t->name));
+    ox_seq_bind(s, &job->reads.op, "kafka.shortfalls.topics");
+    ox_fan_start(&job->reads, json_array_size(job->unread), READS_MAX, OX_FAN_STOP, reading_start);
+    return OX_WAIT(s, shortfalls_read_policies);
+}
+
 static ox_step shortfalls_await_catalog(struct ox_seq *s)
 {
-    return admin_kafka_await(CONTAINER_OF(s, struct shortfalls, seq)->server, s, shortfalls_read_policies);
+    return admin_kafka_await(CONTAINER_OF(s, struct shortfalls, seq)->server, s, shortfalls_read_topics);
 }
 
 static void shortfalls_done(struct ox_seq *s, enum ox_err err)
@@ -93,6 +169,7 @@ static void shortfalls_done(struct ox_seq *s, enum ox_err err)
     if (err)
         admin_fail(job->r, err == OX_E_NAMESPACE_NOT_FOUND ? HTTP_NOT_FOUND : HTTP_SERVICE_UNAVAILABLE,
                    "the policies of " OX_KAFKA_NAMESPACE " cannot be read: %s", ox_err_text(err));
+    json_decref(job->unread);
     ox_kafka_release(job->server);
     ox_free(job);
 }

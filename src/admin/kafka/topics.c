@@ -7,6 +7,7 @@
 #include "admin/rest/warning.h"
 #include "base/text.h"
 #include "broker/core/policy_scope.h"
+#include "broker/maintenance/agreement.h"
 #include "broker/policy/topic_policies.h"
 #include "kafka/acl/store.h"
 #include "kafka/log/partition.h"
@@ -471,11 +472,9 @@ static bool defaults_are_overruled(const struct topic_job *job)
     return !job->stored.configs.managed && (is_set || job->stored.configs.system);
 }
 
-static ox_step defaults_write(struct ox_seq *s)
+// False if it has answered the request.
+static bool defaults_may_apply(const struct topic_job *job)
 {
-    struct topic_job *job = job_of(s);
-    if (s->err || !job->server->serving)
-        return OX_FINISH(s, s->err ? s->err : OX_E_SHUTDOWN);
     if (ox_kafka_name_is_internal(job->name))
         admin_fail(job->r, HTTP_BAD_REQUEST, "%s is an internal topic, which the broker manages", job->name);
     else if (!ox_kafka_principal_may(job->server, &job->r->principal,
@@ -486,7 +485,15 @@ static ox_step defaults_write(struct ox_seq *s)
     else if (defaults_are_overruled(job))
         admin_fail(job->r, HTTP_CONFLICT,
                    "a retention that was set for Pulsar applies to %s; see oxbowctl topics describe", job->name);
-    if (job->r->answered)
+    return !job->r->answered;
+}
+
+static ox_step defaults_write(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    if (s->err || !job->server->serving)
+        return OX_FINISH(s, s->err ? s->err : OX_E_SHUTDOWN);
+    if (!defaults_may_apply(job))
         return OX_FINISH(s, OX_OK);
     job->follow = (struct ox_kafka_topic_configure){.name = job->name, .any = true, .edit = defaults_edit};
     ox_seq_bind(s, &job->follow.op, "kafka.topic.defaults");
@@ -503,6 +510,94 @@ static ox_step defaults_begin(struct ox_seq *s)
 void admin_follow_kafka_defaults(struct admin_request *r)
 {
     job_start(r, HTTP_NOT_FOUND, defaults_begin);
+}
+
+// ---- lowering an inherited retention to the broker's default
+
+static json_t *lower_describe(const struct topic_job *job, const struct ox_rule_configs *configs)
+{
+    struct ox_rules rules = ox_rules_of(configs, &job->policies.applied, &job->server->shard->config);
+    return json_pack("{s:I, s:I}", "retentionMs", (json_int_t)rules.retention_ms.value, "retentionBytes",
+                     (json_int_t)rules.retention_bytes.value);
+}
+
+// Nothing is stored if the result is no longer the one that the answer will show.
+static bool lower_edit(struct ox_kafka_topic_configure *c, struct ox_kv *configs)
+{
+    const struct topic_job *job = CONTAINER_OF(c, struct topic_job, follow);
+    (void)configs; // they are those of c->topic
+    ox_kafka_follow_lower(job->server, &c->topic);
+    struct ox_rule_configs lowered = ox_kafka_topic_preview(&c->topic);
+    json_auto_t *result = lower_describe(job, &lowered);
+    return ox_kafka_retention_is_agreed(job->server->shard) && !c->topic.mirror.read_only && json_equal(result, job->after);
+}
+
+static ox_step lower_answer(struct ox_seq *s)
+{
+    const struct topic_job *job = job_of(s);
+    json_t *own = json_array();
+    if (job->stored.configs.retention_ms.source == OX_RULE_TOPIC_CONFIG)
+        json_array_append_new(own, json_string("retention.ms"));
+    if (job->stored.configs.retention_bytes.source == OX_RULE_TOPIC_CONFIG)
+        json_array_append_new(own, json_string("retention.bytes"));
+    admin_json(job->r, HTTP_OK,
+               json_pack("{s:b, s:O, s:O, s:o}", "executed", job->follow.edit != NULL, "from", job->before, "to",
+                         job->after, "own", own));
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step lower_stored(struct ox_seq *s)
+{
+    if (s->err != OX_E_CANCELED)
+        return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, lower_answer);
+    admin_fail(job_of(s)->r, HTTP_CONFLICT, "the topic or the defaults have changed meanwhile; try again");
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step lower_write(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    if (s->err || !job->server->serving)
+        return OX_FINISH(s, s->err ? s->err : OX_E_SHUTDOWN);
+    const struct ox_kafka_topic *stored = ox_kafka_topic_find(job->server, job->name);
+    if (!stored || !defaults_may_apply(job))
+        return OX_FINISH(s, stored ? OX_OK : OX_E_TOPIC_NOT_FOUND);
+    if (!ox_kafka_retention_is_agreed(job->server->shard)) {
+        admin_fail(job->r, HTTP_CONFLICT, "the brokers do not agree on the default retention; see oxbowctl status");
+        return OX_FINISH(s, OX_OK);
+    }
+    struct ox_kafka_topic topic = ox_kafka_topic_dup_configs(stored);
+    ox_kafka_follow_lower(job->server, &topic);
+    struct ox_rule_configs lowered = ox_kafka_topic_preview(&topic);
+    ox_kafka_topic_free_configs(&topic);
+    job->before = lower_describe(job, &job->stored.configs);
+    job->after = lower_describe(job, &lowered);
+    if (!ox_json_true(job->r->json, "execute"))
+        return OX_GOTO(s, lower_answer);
+    job->follow = (struct ox_kafka_topic_configure){.name = job->name, .any = true, .edit = lower_edit};
+    ox_seq_bind(s, &job->follow.op, "kafka.topic.lower");
+    ox_kafka_topic_configure(job->server, &job->follow);
+    return OX_WAIT(s, lower_stored);
+}
+
+static ox_step lower_begin(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    json_t *body;
+    int execute;
+    if (!admin_body(job->r, &body))
+        return OX_FINISH(s, OX_OK);
+    if (body && json_unpack(body, "{s?b !}", "execute", &execute) != 0) {
+        admin_fail(job->r, HTTP_BAD_REQUEST, "the body takes only the boolean \"execute\"");
+        return OX_FINISH(s, OX_OK);
+    }
+    job->after_read = lower_write;
+    return OX_GOTO(s, describe_read);
+}
+
+void admin_lower_kafka_retention(struct admin_request *r)
+{
+    job_start(r, HTTP_NOT_FOUND, lower_begin);
 }
 
 // ---- configuring
@@ -594,7 +689,7 @@ static void configure_apply(struct topic_job *job, struct ox_kafka_topic *topic)
         const char *name = json_string_value(item);
         if (topic->native || ox_kafka_topic_overrides(topic, name))
             configure_add_edit(job, name, NULL);
-        ox_kafka_topic_reset(&job->server->settings, topic, name);
+        ox_kafka_topic_reset(job->server, topic, name);
     }
     topic->rules = job->resource.n_configs ? ox_kafka_topic_preview(topic) : job->stored.configs;
 }

@@ -21,4 +21,10 @@ struct ox_agreement {
 // The shard's, which lives as long as the shard. Call ox_shard_settings_changed after a change.
 struct ox_agreement *ox_shard_agreement(const struct ox_shard *sh);
 
+// True if all brokers are known to have the same default retention for Kafka.
+static inline bool ox_kafka_retention_is_agreed(const struct ox_shard *sh)
+{
+    return !ox_shard_agreement(sh)->kafka_differs && !ox_shard_agreement(sh)->is_incomplete;
+}
+
 #endif

@@ -110,13 +110,13 @@ static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct o
     struct ox_kv before = {0};
     ox_kv_copy(&before, configs);
     bool valid = true;
-    const struct ox_kafka_settings *settings = &a->job.each.r->server->settings;
+    const struct ox_kafka *k = a->job.each.r->server;
     for (size_t i = 0; a->replace && i < OX_KAFKA_CONFIGS; i++)
-        ox_kafka_topic_reset(settings, &configure->topic, ox_kafka_configs[i].name);
+        ox_kafka_topic_reset(k, &configure->topic, ox_kafka_configs[i].name);
     for (size_t i = 0; i < a->resource->n_configs && valid; i++) {
         const struct oxk_incremental_alter_configs_request_config *edit = &a->resource->configs[i];
         if (edit->config_operation == OX_KAFKA_EDIT_DELETE) {
-            ox_kafka_topic_reset(settings, &configure->topic, edit->name);
+            ox_kafka_topic_reset(k, &configure->topic, edit->name);
             continue;
         }
         ox_kv_remove(&configure->topic.inherited, edit->name);

@@ -28,6 +28,12 @@ struct log_config {
 void log_config_read(struct ox_topic *t, struct ox_op *op, struct log_config *ret, bool cached);
 // True if the configs ask for more than the defaults do with the codec or the timestamps of a new batch.
 bool log_config_shapes_batches(const struct log_config *c);
+// What other limits of the retention (-1: none) would delete now, if no reason kept anything (broker/deletion/limit.h).
+struct ox_retention_preview {
+    int64_t start; // the new log start offset
+    int64_t bytes; // of the records before it
+};
+struct ox_retention_preview ox_partition_preview_retention(const struct ox_partition *p, int64_t ms, int64_t bytes);
 // Serves ox_partition_configure and ox_partition_confirm_source.
 extern const struct ox_peer_service log_config_service;
 

@@ -279,14 +279,15 @@ int64_t retention_keeps_from(const struct partition *p, const struct ox_keep_que
 // ---- what is due
 
 // Kafka checks only every few minutes, so applications can read back records whose timestamps were already too old.
-static int64_t retention_span_time_ms(const struct partition *p, const struct span *s)
+static int64_t retention_span_time_ms(const struct span *s, int64_t retention_ms)
 {
-    int64_t earliest_ms = s->written_ms - OX_MAX(p->retention.ms - CHECK_MS_MAX, 0);
+    int64_t earliest_ms = s->written_ms - OX_MAX(retention_ms - CHECK_MS_MAX, 0);
     return OX_MAX(span_time_ms(s), earliest_ms);
 }
 
 // The log start offset that these limits (-1: none) ask for. In the compacted ledger each span is a segment.
-static int64_t retention_wanted_start(const struct partition *p, int64_t ms, int64_t bytes)
+// `ms` is the whole `retention_ms`, or a part of it.
+static int64_t retention_wanted_start(const struct partition *p, int64_t retention_ms, int64_t ms, int64_t bytes)
 {
     const struct log_config *c = &p->config;
     const struct spans *spans = &p->state.spans;
@@ -297,7 +298,7 @@ static int64_t retention_wanted_start(const struct partition *p, int64_t ms, int
         left += spans->items[i].bytes;
     for (size_t i = 0; i < spans->count; i++) {
         const struct span *s = &spans->items[i];
-        newest = OX_MAX(newest, retention_span_time_ms(p, s));
+        newest = OX_MAX(newest, retention_span_time_ms(s, retention_ms));
         left -= s->bytes;
         if (i + 1 < spans->count && s[1].pos.ledger == s->pos.ledger && !partition_is_cleaned(p, s->pos))
             continue;
@@ -318,7 +319,8 @@ static int64_t retention_due_start(const struct partition *p)
     bool by_age = age_limit > p->state.start, by_size = size_limit > p->state.start;
     if (!by_age && !by_size)
         return p->state.start;
-    int64_t wanted = retention_wanted_start(p, by_age ? p->retention.ms : -1, by_size ? p->retention.bytes : -1);
+    int64_t ms = by_age ? p->retention.ms : -1;
+    int64_t wanted = retention_wanted_start(p, ms, ms, by_size ? p->retention.bytes : -1);
     int64_t limit = OX_MIN(by_age ? age_limit : INT64_MAX, by_size ? size_limit : INT64_MAX);
     return OX_MIN(wanted, limit);
 }
@@ -327,7 +329,19 @@ int64_t ox_partition_expiring_end(const struct ox_partition *pub)
 {
     const struct partition *p = PARTITION_OF(pub);
     int64_t ms = p->retention.ms, bytes = p->retention.bytes;
-    return OX_MIN(retention_wanted_start(p, ms - ms / 4, bytes - bytes / 4), pub->end);
+    return OX_MIN(retention_wanted_start(p, ms, ms - ms / 4, bytes - bytes / 4), pub->end);
+}
+
+struct ox_retention_preview ox_partition_preview_retention(const struct ox_partition *pub, int64_t ms, int64_t bytes)
+{
+    const struct partition *p = PARTITION_OF(pub);
+    struct ox_retention_preview preview = {.start = retention_wanted_start(p, ms, ms, bytes)};
+    for (size_t i = 0; i < p->state.spans.count; i++) {
+        int64_t end = log_state_span_offset(&p->state, i + 1);
+        if (end > pub->start && end <= preview.start)
+            preview.bytes += p->state.spans.items[i].bytes;
+    }
+    return preview;
 }
 
 // Each entry has at least one offset. Those of earlier ledgers are not counted, because these may have been trimmed.

@@ -97,7 +97,7 @@ static struct ox_buf create_encode(const struct ox_kafka_topic_create *c)
     if (c->inherits)
         ox_kafka_defaults_inherit(&c->server->settings, &topic);
     if (c->inherits && !c->model)
-        ox_kafka_follow_defaults(c->server, &topic);
+        ox_kafka_follow_lower(c->server, &topic); // it keeps for good only what all brokers agree on
     struct ox_buf node = kafka_properties_encode(ox_buf_empty(), &topic);
     ox_kafka_topic_free_configs(&topic);
     return node;

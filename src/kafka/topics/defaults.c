@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "kafka/topics/configs.h"
+#include "kafka/topics/follow.h"
 
 const char *ox_kafka_default_find(const struct ox_kafka_settings *settings, const char *config)
 {
@@ -47,16 +48,15 @@ bool ox_kafka_topic_overrides(const struct ox_kafka_topic *topic, const char *co
     return value && !(inherited && strcmp(value, inherited) == 0);
 }
 
-void ox_kafka_topic_reset(const struct ox_kafka_settings *settings, struct ox_kafka_topic *topic, const char *config)
+void ox_kafka_topic_reset(const struct ox_kafka *k, struct ox_kafka_topic *topic, const char *config)
 {
     if (!ox_kafka_topic_overrides(topic, config))
         return;
     ox_kv_remove(&topic->configs, config);
     ox_kv_remove(&topic->inherited, config);
-    default_inherit(settings, topic, config);
-    const char *present = ox_kafka_default_find(settings, config);
+    default_inherit(&k->settings, topic, config);
     if (ox_kv_find(&topic->followed, config))
-        ox_kv_set(&topic->followed, config, present ? present : ox_kafka_config_find(config)->default_value);
+        ox_kafka_follow_reset(k, topic, config);
 }
 
 void ox_kafka_topic_follow(struct ox_kafka_topic *topic, const char *config, const char *value, bool overrides,

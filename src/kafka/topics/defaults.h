@@ -22,7 +22,7 @@ bool ox_kafka_topic_overrides(const struct ox_kafka_topic *topic, const char *co
 const char *ox_kafka_topic_find_default(const struct ox_kafka_settings *settings, const struct ox_kafka_topic *topic,
                                         const char *config);
 // Replaces an override by that value. It has no effect on a config that the topic does not override.
-void ox_kafka_topic_reset(const struct ox_kafka_settings *settings, struct ox_kafka_topic *topic, const char *config);
+void ox_kafka_topic_reset(const struct ox_kafka *k, struct ox_kafka_topic *topic, const char *config);
 // Gives a copy the value that a config has at its source, as an override or as an inherited value. `fallback` is the
 // source's default below an override; if it is NULL or invalid, the stored one stays. An unknown config and an invalid
 // value change nothing.

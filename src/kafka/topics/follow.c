@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "broker/maintenance/agreement.h"
 #include "kafka/log/rules/stored.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
@@ -23,20 +24,53 @@ struct raise {
 
 struct ox_kafka_follow {
     struct ox_kafka *server;
-    struct limits seen;    // the defaults when all topics were last reviewed
-    struct ox_op listed;   // waits for the catalog
-    struct ox_map queue;   // of struct raise
-    struct raise *current; // taken from the queue, or NULL
+    struct limits agreed, needed; // when all topics were last reviewed
+    bool has_skipped;             // a topic since then, because some broker's defaults were unknown
+    struct ox_op listed;          // waits for the catalog
+    struct ox_map queue;          // of struct raise
+    struct raise *current;        // taken from the queue, or NULL
     struct ox_kafka_topic_configure configure;
     struct ox_timer next;
 };
 
-static struct limits limits_of_broker(const struct ox_kafka *k)
+// The defaults that apply now.
+static struct limits limits_applied(const struct ox_kafka *k)
 {
     return (struct limits){k->shard->config.kafka_retention_ms, k->shard->config.kafka_retention_bytes};
 }
 
-// ---- one topic
+// What all known brokers keep by default.
+static struct limits limits_agreed(const struct ox_kafka *k)
+{
+    const struct ox_agreement *a = ox_shard_agreement(k->shard);
+    return a->kafka_differs ? (struct limits){a->kafka_ms_min, a->kafka_bytes_min} : limits_applied(k);
+}
+
+// What a topic must have stored, for good or provisionally.
+static struct limits limits_needed(const struct ox_kafka *k)
+{
+    return ox_shard_agreement(k->shard)->has_older ? limits_applied(k) : limits_agreed(k);
+}
+
+static bool limits_equal(struct limits a, struct limits b)
+{
+    return a.ms == b.ms && a.bytes == b.bytes;
+}
+
+// ---- one config of a topic
+
+static void number_set(struct ox_kv *configs, const char *name, int64_t value)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("%lld", (long long)value);
+    ox_kv_set(configs, name, text);
+}
+
+// A copy inherits only from its source.
+static bool topic_inherits(const struct ox_kafka_topic *topic, const char *config)
+{
+    return topic->native && !topic->defaults.count && !topic->clusters.count && !ox_kafka_topic_overrides(topic, config);
+}
 
 static bool topic_lacks(const struct ox_kafka_topic *topic, const char *config, int64_t value)
 {
@@ -45,33 +79,84 @@ static bool topic_lacks(const struct ox_kafka_topic *topic, const char *config, 
            (!ox_kafka_topic_overrides(topic, config) && ox_retention_exceeds(value, ox_config_number(followed, 0)));
 }
 
-// The value is inherited too, which is all that a broker of 0.4.0 reads. But a copy inherits only from its source.
-static bool topic_raise_limit(struct ox_kafka_topic *topic, const char *config, int64_t value)
+// The value is inherited too, which is all that a broker of 0.4.0 reads.
+static void limit_raise(struct ox_kafka_topic *topic, const char *config, int64_t value)
 {
     if (!topic_lacks(topic, config, value))
-        return false;
-    OX_CLEANUP(ox_free_ptr)
-    char *text = ox_asprintf("%lld", (long long)value);
-    ox_kv_set(&topic->followed, config, text);
+        return;
+    number_set(&topic->followed, config, value);
     const char *stored = ox_kv_find(&topic->configs, config);
     int64_t before = ox_config_number(stored ? stored : ox_kafka_config_find(config)->default_value, 0);
-    bool inherits = topic->native && !topic->defaults.count && !topic->clusters.count;
-    if (inherits && !ox_kafka_topic_overrides(topic, config) && ox_retention_exceeds(value, before)) {
-        ox_kv_set(&topic->configs, config, text);
-        ox_kv_set(&topic->inherited, config, text);
+    if (topic_inherits(topic, config) && ox_retention_exceeds(value, before)) {
+        number_set(&topic->configs, config, value);
+        number_set(&topic->inherited, config, value);
     }
-    return true;
 }
 
-static bool topic_raise(struct ox_kafka_topic *topic, struct limits limits)
+// Returns from a provisional value, raises the lasting one to `agreed`, and stores `needed` provisionally if that is more.
+static void limit_follow(struct ox_kafka_topic *topic, const char *config, int64_t agreed, int64_t needed)
 {
-    bool longer = topic_raise_limit(topic, "retention.ms", limits.ms);
-    return topic_raise_limit(topic, "retention.bytes", limits.bytes) || longer;
+    OX_CLEANUP(ox_free_ptr)
+    char *note = ox_asprintf("%s" OX_KAFKA_AGREED_SUFFIX, config);
+    if (ox_kv_find(&topic->followed, note))
+        number_set(&topic->followed, config, ox_config_number(ox_kv_find(&topic->followed, note), 0));
+    ox_kv_remove(&topic->followed, note);
+    limit_raise(topic, config, agreed);
+    if (!topic_lacks(topic, config, needed))
+        return;
+    number_set(&topic->followed, note, ox_config_number(ox_kv_find(&topic->followed, config), 0));
+    number_set(&topic->followed, config, needed);
+}
+
+static void limit_reset(struct ox_kafka_topic *topic, const char *config, int64_t agreed, int64_t needed)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *note = ox_asprintf("%s" OX_KAFKA_AGREED_SUFFIX, config);
+    ox_kv_remove(&topic->followed, note);
+    number_set(&topic->followed, config, agreed);
+    if (topic_inherits(topic, config)) {
+        ox_kv_remove(&topic->configs, config);
+        ox_kv_remove(&topic->inherited, config);
+    }
+    if (topic_inherits(topic, config) && agreed != ox_config_number(ox_kafka_config_find(config)->default_value, 0)) {
+        number_set(&topic->configs, config, agreed);
+        number_set(&topic->inherited, config, agreed);
+    }
+    limit_follow(topic, config, agreed, needed);
+}
+
+// ---- one topic
+
+// False if nothing has changed.
+static bool topic_follow(const struct ox_kafka *k, struct ox_kafka_topic *topic, struct limits agreed)
+{
+    struct ox_kafka_topic before = ox_kafka_topic_dup_configs(topic);
+    struct limits needed = limits_needed(k);
+    limit_follow(topic, "retention.ms", agreed.ms, needed.ms);
+    limit_follow(topic, "retention.bytes", agreed.bytes, needed.bytes);
+    bool changed = !ox_kafka_topic_configs_equal(&before, topic);
+    ox_kafka_topic_free_configs(&before);
+    return changed;
 }
 
 bool ox_kafka_follow_defaults(const struct ox_kafka *k, struct ox_kafka_topic *topic)
 {
-    return topic_raise(topic, limits_of_broker(k));
+    return topic_follow(k, topic, limits_agreed(k));
+}
+
+void ox_kafka_follow_reset(const struct ox_kafka *k, struct ox_kafka_topic *topic, const char *config)
+{
+    struct limits agreed = limits_agreed(k), needed = limits_needed(k);
+    if (strcmp(config, "retention.ms") == 0)
+        limit_reset(topic, config, agreed.ms, needed.ms);
+    else if (strcmp(config, "retention.bytes") == 0)
+        limit_reset(topic, config, agreed.bytes, needed.bytes);
+}
+
+void ox_kafka_follow_lower(const struct ox_kafka *k, struct ox_kafka_topic *topic)
+{
+    ox_kafka_follow_reset(k, topic, "retention.ms");
+    ox_kafka_follow_reset(k, topic, "retention.bytes");
 }
 
 // ---- the queue
@@ -100,8 +185,8 @@ static void queue_add(struct ox_kafka_follow *f, const char *name, struct limits
 static bool queue_edit(struct ox_kafka_topic_configure *c, struct ox_kv *configs)
 {
     (void)configs; // they are those of c->topic
-    return c->topic.rules.follows &&
-           topic_raise(&c->topic, CONTAINER_OF(c, struct ox_kafka_follow, configure)->current->limits);
+    const struct ox_kafka_follow *f = CONTAINER_OF(c, struct ox_kafka_follow, configure);
+    return c->topic.rules.follows && topic_follow(f->server, &c->topic, f->current->limits);
 }
 
 static void queue_stored(struct ox_op *op)
@@ -138,10 +223,15 @@ static void queue_store_next(struct ox_timer *timer)
 
 void ox_kafka_follow_review(struct ox_kafka *k, const struct ox_kafka_topic *topic)
 {
-    struct limits now = limits_of_broker(k);
-    if (topic->rules.follows &&
-        (topic_lacks(topic, "retention.ms", now.ms) || topic_lacks(topic, "retention.bytes", now.bytes)))
-        queue_add(k->follow, topic->name, now);
+    if (!topic->rules.follows)
+        return;
+    struct ox_kafka_topic edited = ox_kafka_topic_dup_configs(topic);
+    bool is_due = ox_kafka_follow_defaults(k, &edited);
+    ox_kafka_topic_free_configs(&edited);
+    if (is_due && ox_shard_agreement(k->shard)->is_incomplete)
+        k->follow->has_skipped = true;
+    else if (is_due)
+        queue_add(k->follow, topic->name, limits_agreed(k));
 }
 
 // The catalog does not know the configs of a topic without partitions.
@@ -152,7 +242,7 @@ static void follow_review_all(struct ox_op *op)
         if (t->partitioned)
             ox_kafka_follow_review(f->server, t);
         else
-            queue_add(f, t->name, f->seen);
+            queue_add(f, t->name, f->agreed);
     }
     ox_kafka_release(f->server);
 }
@@ -160,9 +250,14 @@ static void follow_review_all(struct ox_op *op)
 static void follow_changed(struct ox_kafka *k)
 {
     struct ox_kafka_follow *f = k->follow;
-    struct limits before = f->seen;
-    f->seen = limits_of_broker(k);
-    if ((before.ms == f->seen.ms && before.bytes == f->seen.bytes) || ox_op_pending(&f->listed))
+    struct limits agreed = limits_agreed(k), needed = limits_needed(k);
+    bool is_reviewed = limits_equal(agreed, f->agreed) && limits_equal(needed, f->needed) && !f->has_skipped;
+    if (is_reviewed || ox_shard_agreement(k->shard)->is_incomplete)
+        return;
+    f->agreed = agreed;
+    f->needed = needed;
+    f->has_skipped = false;
+    if (ox_op_pending(&f->listed))
         return;
     ox_kafka_hold(k);
     ox_op_begin(&f->listed);
@@ -177,7 +272,7 @@ static void follow_init(struct ox_kafka *k)
 {
     struct ox_kafka_follow *f = k->follow = ox_malloc(sizeof *f);
     f->server = k;
-    f->seen = (struct limits){OX_KAFKA_RETENTION_MS, -1};
+    f->agreed = f->needed = (struct limits){OX_KAFKA_RETENTION_MS, -1};
     ox_op_init(&f->listed, k->shard->loop, follow_review_all, "kafka.retention.review");
     ox_timer_init(&f->next, k->shard->loop, queue_store_next);
 }

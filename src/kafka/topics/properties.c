@@ -7,11 +7,15 @@
 #include "base/text.h"
 #include "broker/catalog/partitions.h"
 #include "kafka/topics/configs.h"
+#include "kafka/topics/follow.h"
 
 // It is not part of the mark, because release 0.2.0 takes a longer mark for a damaged one.
 #define ARCHIVES_PROPERTY OX_CONFIG_PREFIX "mirror.archives"
 #define FACTOR_PROPERTY OX_CONFIG_PREFIX "replication.factor"
 #define DEFAULT_PREFIX OX_CONFIG_PREFIX "default."
+
+static const char *const agreed_names[] = {"retention.ms" OX_KAFKA_AGREED_SUFFIX,
+                                           "retention.bytes" OX_KAFKA_AGREED_SUFFIX};
 
 struct property_name {
     char text[80];
@@ -47,6 +51,28 @@ static void configs_encode(json_t *properties, const char *kind, const struct ox
     }
 }
 
+static void agreed_decode(const json_t *properties, struct ox_kv *followed)
+{
+    for (size_t i = 0; i < OX_COUNT(agreed_names); i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *property = ox_asprintf(OX_CONFIG_FOLLOWED_PREFIX "%s", agreed_names[i]);
+        if (ox_json_text(properties, property))
+            ox_kv_add(followed, agreed_names[i], ox_json_text(properties, property));
+    }
+}
+
+static void agreed_encode(json_t *properties, const struct ox_kv *followed)
+{
+    for (size_t i = 0; i < OX_COUNT(agreed_names); i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *property = ox_asprintf(OX_CONFIG_FOLLOWED_PREFIX "%s", agreed_names[i]);
+        if (ox_kv_find(followed, agreed_names[i]))
+            json_object_set_new(properties, property, json_string(ox_kv_find(followed, agreed_names[i])));
+        else
+            json_object_del(properties, property);
+    }
+}
+
 static struct ox_rule_configs configs_rules(const json_t *configs, const struct ox_kafka_topic *topic)
 {
     OX_CLEANUP(ox_topic_name_fini)
@@ -69,6 +95,7 @@ static void topic_decode(const json_t *configs, struct ox_kafka_topic *topic)
         configs_decode(configs, OX_CONFIG_INHERITED_PREFIX, &topic->inherited);
         configs_decode(configs, DEFAULT_PREFIX, &topic->defaults);
         configs_decode(configs, OX_CONFIG_FOLLOWED_PREFIX, &topic->followed);
+        agreed_decode(configs, &topic->followed);
     }
     OX_JSON_MEMBERS(configs, name, value)
         if (ox_starts_with(name, OX_CONFIG_CLUSTER_PREFIX) && json_is_string(value))
@@ -106,6 +133,7 @@ static void topic_encode(json_t *configs, const struct ox_kafka_topic *topic)
     configs_encode(configs, OX_CONFIG_INHERITED_PREFIX, &topic->inherited);
     configs_encode(configs, DEFAULT_PREFIX, &topic->defaults);
     configs_encode(configs, OX_CONFIG_FOLLOWED_PREFIX, &topic->followed);
+    agreed_encode(configs, &topic->followed);
     for (size_t i = 0; i < topic->clusters.count; i++) // none is ever removed
         json_object_set_new(configs, topic->clusters.pairs[i].key, ox_json_string(topic->clusters.pairs[i].value));
 }

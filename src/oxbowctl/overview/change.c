@@ -156,49 +156,6 @@ int ctl_topics_create_partitioned(struct ctl *ctl)
     return status;
 }
 
-// ---- follow-defaults
-
-static void follow_show(const json_t *result)
-{
-    const json_t *topics = json_object_get(result, "topics");
-    OX_JSON_EACH(topics, topic)
-        ctl_print_line("%s follows the default retention.", json_string_value(topic));
-    if (!json_array_size(topics))
-        ctl_print_line("No topic was changed.");
-}
-
-// One topic's failure does not keep the others from following.
-static int follow_all(struct ctl *ctl, json_t *done)
-{
-    json_auto_t *shortfalls = NULL;
-    int status = ctl_route_get(ctl, CTL_SHORTFALLS_ROUTE, &shortfalls);
-    OX_JSON_EACH(json_object_get(shortfalls, "retention"), topic) {
-        json_object_set(ctl->names, "topic", topic);
-        OX_CLEANUP(ox_free_ptr)
-        char *path = ctl_path_make(ctl, "/admin/v2/persistent/" CTL_KAFKA_NAMESPACE "/{topic}/kafka/defaults");
-        OX_CLEANUP(ctl_answer_fini)
-        struct ctl_answer answer;
-        if (ctl_rest_send(ctl, &(struct ctl_ask){.method = "PUT", .path = path}, &answer) && answer.status / 100 == 2)
-            json_array_append(done, topic);
-        else
-            status = ctl_answer_failed(ctl, &answer, json_string_value(topic));
-    }
-    return status;
-}
-
-int ctl_topics_follow_defaults(struct ctl *ctl)
-{
-    json_t *done = json_array();
-    json_auto_t *result = json_pack("{s:o}", "topics", done);
-    bool is_named = ctl_value(ctl, "TOPIC") != NULL;
-    int status = is_named ? topic_send(ctl, "PUT", "/kafka/defaults", NULL, NULL) : follow_all(ctl, done);
-    if (is_named && status == CTL_DONE)
-        json_array_append(done, json_object_get(ctl->names, "topic"));
-    if (!ctl->print_request && (status == CTL_DONE || json_array_size(done)))
-        ctl_print(ctl, result, follow_show);
-    return status;
-}
-
 // ---- alter
 
 // `changes` may be NULL.

@@ -123,6 +123,43 @@ static void status_add_brokers(const struct status *s, const json_t *ids)
         status_check_members(s, members);
 }
 
+// Brokers with the same value are listed together, as in "-1 on a:8080; 1000 on b:8080, c:8080 (stopped)".
+static void status_add_difference(const struct status *s, const json_t *report, const json_t *difference)
+{
+    json_auto_t *by_value = json_object();
+    bool has_stopped = false, has_older = false;
+    OX_JSON_MEMBERS(json_object_get(difference, "values"), id, value) {
+        const char *key = json_is_string(value) ? json_string_value(value) : "?", *others = ox_json_text(by_value, key);
+        bool is_stopped = ox_json_index(json_object_get(report, "stopped"), id) >= 0;
+        json_object_set_new(
+            by_value, key,
+            json_sprintf("%s%s%s%s", others ? others : "", others ? ", " : "", id, is_stopped ? " (stopped)" : ""));
+        has_stopped |= is_stopped;
+        has_older |= ox_json_index(json_object_get(report, "older"), id) >= 0;
+    }
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    OX_JSON_MEMBERS(by_value, value, ids)
+        ox_str_addf(&text, "%s on %s; ", value, json_string_value(ids));
+    const char *applies = ox_json_text_or(difference, "applies", "?");
+    ox_str_addf(&text, "%s applies until they agree", *applies ? applies : "neither");
+    if (has_stopped)
+        ox_str_addf(&text, ", and a stopped broker counts for %lld s", ox_json_int(report, "stoppedSeconds"));
+    rows_add(s->attention, "defaults", ox_json_text(difference, "setting"), "it is %s%s", text.data,
+             has_older ? "; brokers before 0.6.0 may still delete by their own value" : "");
+}
+
+static void status_add_defaults(const struct status *s)
+{
+    json_auto_t *report = status_ask(s, "defaults", "/admin/v2/ownership/defaults");
+    OX_JSON_EACH(json_object_get(report, "differences"), difference)
+        status_add_difference(s, report, difference);
+    OX_JSON_EACH(json_object_get(report, "unknown"), id)
+        rows_add(
+            s->attention, "broker", json_string_value(id),
+            "its default retention could not be read, so no policy deletes anything; check its HTTP port, or stop it");
+}
+
 // ---- storage and metadata
 
 static void status_add_storages(const struct status *s)
@@ -224,6 +261,10 @@ static void status_add_shortfalls(const struct status *s)
     } causes[] = {
         {"retention", "the default retention is higher than that of",
          "run 'oxbowctl topics follow-defaults', or give them their own"},
+        {"longer", "the default retention is lower than that of",
+         "'oxbowctl topics follow-defaults --lower' shows what it would delete, or give them their own"},
+        {"noCleanup", "the brokers had different values of kafkaLogCleanupPolicy, so nothing removes records of",
+         "set cleanup.policy with 'oxbowctl topics alter'"},
         {"cleanup", "an earlier kafkaLogCleanupPolicy still removes records of",
          "set cleanup.policy with 'oxbowctl topics alter'"},
         {"copies", "BookKeeper's quorums are below the replication factor or min.insync.replicas of",
@@ -333,6 +374,7 @@ int ctl_status(struct ctl *ctl)
     json_auto_t *result = json_pack("{s:[], s:[], s:[]}", "brokers", "moves", "attention");
     struct status s = {ctl, result, json_object_get(result, "moves"), json_object_get(result, "attention")};
     status_add_brokers(&s, ids);
+    status_add_defaults(&s);
     status_add_storages(&s);
     status_add_switch(&s);
     status_add_metadata(&s);
