@@ -25,6 +25,13 @@ def queue(server, topic):
         yield opened
 
 
+def test_batch_size_divides_the_acquired_records_between_batches(queue):
+    member = queue.member()
+    queue.write(10, batch=2)
+    partitions = wait_for(lambda: [p for p in member.poll(batch_size=3) if p.acquired_records], "a delivery", 60)
+    assert [(r.first_offset, r.last_offset) for r in partitions[0].acquired_records] == [(0, 3), (4, 7), (8, 9)]
+
+
 def test_members_share_a_batch_and_acknowledge_only_their_own_records(queue):
     first, second = queue.member(), queue.member(version=1)
     queue.write(20, batch=10)

@@ -23,7 +23,7 @@ struct share_exchange {
     bool is_renewal;
     size_t ack_count;         // in all parts
     int16_t error;            // of the whole request; with one, the session is not entered
-    struct share_claim claim; // `room` and `is_exact`; without room nothing is fetched
+    struct share_claim claim; // `room`, `range_size` and `is_exact`; without room nothing is fetched
     int32_t wait_ms, bytes_min;
     size_t bytes_left;
     bool (*parse)(struct share_exchange *x);   // adds the request's partitions to the session; false if one did not fit

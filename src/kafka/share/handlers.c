@@ -161,6 +161,7 @@ static void handle_share_fetch(struct ox_kafka_request *r)
                                  .is_renewal = request->is_renew_ack,
                                  .error = fetch_is_valid(request) ? OX_KAFKA_NONE : OX_KAFKA_INVALID_REQUEST,
                                  .claim.room = fetches && !response->throttle_time_ms ? request->max_records : 0,
+                                 .claim.range_size = request->batch_size,
                                  .claim.is_exact = request->share_acquire_mode == ACQUIRE_RECORD_LIMIT,
                                  .wait_ms = request->max_wait_ms,
                                  .bytes_min = request->min_bytes,

@@ -126,10 +126,11 @@ int64_t share_queue_available(struct share_queue *q)
     return queue_next(q) < 0 ? 0 : share_window_count(&q->window, OX_SHARE_AVAILABLE, queue_limit(q));
 }
 
-static void delivery_add(struct share_delivery *d, struct ox_share_range range)
+static void delivery_add(struct share_delivery *d, struct ox_share_range range, int64_t range_size)
 {
     struct ox_share_range *last = d->range_count ? &d->ranges[d->range_count - 1] : NULL;
-    if (d->range_count && last->last + 1 == range.first && last->deliveries == range.deliveries)
+    if (d->range_count && last->last + 1 == range.first && last->deliveries == range.deliveries &&
+        (range_size <= 0 || range.first - last->first < range_size))
         last->last = range.last;
     else
         *OX_APPEND(d->ranges, d->range_count, d->range_cap) = range;
@@ -159,7 +160,7 @@ void share_queue_take(struct share_queue *q, struct share_claim *claim, size_t *
         bool fits = b == added || !claim->has_records || sent.bytes + b->bytes.len <= *bytes_left;
         if (!fits || !share_window_acquire(&q->window, claim, b->end, &range))
             break;
-        delivery_add(out, range);
+        delivery_add(out, range, b == added || claim->is_exact ? 0 : claim->range_size);
         sent.records += (size_t)(range.last - range.first + 1);
         if (b != added) {
             *OX_APPEND(out->batches, out->batch_count, out->batch_cap) = ox_buf_ref(b->bytes);

@@ -17,7 +17,7 @@ static bool run_is_finished(const struct share_run *run)
 static bool runs_are_alike(const struct share_run *a, const struct share_run *b)
 {
     return a->state == b->state && a->deliveries == b->deliveries && a->holder == b->holder &&
-           a->deadline_ns == b->deadline_ns;
+           a->deadline_ns == b->deadline_ns && a->suspects == b->suspects;
 }
 
 // The run that has an offset, or the first one for an offset below the window.
@@ -177,18 +177,33 @@ static uint64_t window_deadline_ns(const struct share_window *w, uint64_t now_ns
 }
 
 // A record that crashes its consumer fails all others of its response. So records that have used half of their deliveries
-// are "suspect": a response has half of their run and nothing else, and only one record at its last delivery.
+// are "suspect", and are delivered in ever smaller parts, as on Kafka. With a limit of 10, a response has 500 of them up
+// to the fifth delivery, then 250, 125, 62 and 31, and only one at the last.
+static void claim_suspects(struct share_window *w, struct share_claim *claim, int64_t first, int64_t batch_end)
+{
+    struct share_run *run = &w->runs[window_find(w, first)];
+    if (!run->suspects) {
+        int64_t count = OX_MIN(run->end - first, OX_MAX(claim->room, batch_end - first));
+        run = window_isolate(w, first, first + count);
+        run->suspects = count;
+    }
+    int32_t limit = w->config.delivery_limit;
+    int64_t part = run->deliveries + 1 >= limit ? 1 : run->suspects >> (run->deliveries - (limit + 1) / 2 + 1);
+    claim->suspects = w;
+    claim->suspects_end = OX_MIN(run->end, first + OX_MAX(part, 1));
+}
+
 bool share_window_acquire(struct share_window *w, struct share_claim *claim, int64_t batch_end, struct ox_share_range *ret)
 {
     int64_t first = share_window_next(w);
     OX_ASSERT(claim->holder && first < batch_end);
-    struct share_run *run = &w->runs[window_find(w, first)];
-    bool is_suspect = 2 * run->deliveries >= w->config.delivery_limit;
-    if (claim->room <= 0 || (is_suspect && claim->has_records))
+    bool is_suspect = 2 * w->runs[window_find(w, first)].deliveries >= w->config.delivery_limit;
+    if (is_suspect && claim->room > 0 && !claim->has_records)
+        claim_suspects(w, claim, first, batch_end);
+    if (claim->room <= 0 || ((is_suspect || claim->suspects) && (claim->suspects != w || first >= claim->suspects_end)))
         return false;
-    int64_t count = OX_MIN(run->end, batch_end) - first;
-    if (is_suspect)
-        count = run->deliveries + 1 >= w->config.delivery_limit ? 1 : (count + 1) / 2;
+    struct share_run *run = &w->runs[window_find(w, first)];
+    int64_t count = OX_MIN(claim->suspects ? claim->suspects_end : run->end, batch_end) - first;
     int64_t span = (int64_t)w->config.locks_max * (claim->is_exact ? 1 : 2);
     count = OX_MIN(count, run->deliveries ? span : span - (first - w->runs[0].first));
     if (claim->is_exact)
@@ -201,7 +216,7 @@ bool share_window_acquire(struct share_window *w, struct share_claim *claim, int
     run->deadline_ns = window_deadline_ns(w, claim->now_ns);
     run->deliveries = (int16_t)OX_MIN(run->deliveries + 1, INT16_MAX);
     *ret = (struct ox_share_range){first, run->end - 1, run->state, run->deliveries};
-    claim->room = is_suspect ? 0 : claim->room - count;
+    claim->room -= count;
     claim->has_records = true;
     window_join(w);
     return true;

@@ -17,6 +17,7 @@ struct share_run {
     int64_t first, end;
     uint64_t holder;      // the member that may acknowledge them, or 0
     uint64_t deadline_ns; // of the lock; 0 unless they are ACQUIRED
+    int64_t suspects;     // how many records became suspect together with these, or 0; not stored
     enum ox_share_delivery state;
     int16_t deliveries;
 };
@@ -36,9 +37,13 @@ struct share_window {
 struct share_claim {
     uint64_t holder; // not 0
     uint64_t now_ns;
-    int64_t room;     // offsets; nothing more is acquired unless it is positive
-    bool is_exact;    // otherwise the rest of a batch may exceed `room`
-    bool has_records; // something has been acquired
+    int64_t room;       // offsets; nothing more is acquired unless it is positive
+    int64_t range_size; // if positive, a range of this many offsets ends with its batch
+    bool is_exact;      // otherwise the rest of a batch may exceed `room`
+    bool has_records;   // something has been acquired
+    // Private. A claim that has taken suspect records may continue only in their window, up to this offset.
+    const struct share_window *suspects;
+    int64_t suspects_end;
 };
 
 enum share_ack_type { SHARE_GAP, SHARE_ACCEPT, SHARE_RELEASE, SHARE_REJECT, SHARE_RENEW }; // Kafka's numbers

@@ -43,7 +43,8 @@ static void model_fail(struct model *m, struct cell *c)
 
 static void model_fetch(struct model *m, uint64_t holder)
 {
-    struct share_claim claim = {holder, m->now_ns, 1 + pick(m, 9), pick(m, 2), false};
+    struct share_claim claim = {.holder = holder, .now_ns = m->now_ns, .room = 1 + pick(m, 9)};
+    claim.is_exact = pick(m, 2);
     struct ox_share_range got;
     for (int64_t next; (next = share_window_next(&m->w)) < OFFSETS &&
                        share_window_acquire(&m->w, &claim, (next / m->batch + 1) * m->batch, &got);) {
@@ -194,6 +195,30 @@ static void test_a_record_that_crashes_its_consumer_reaches_the_limit_alone(void
     }
 }
 
+// Each batch has one record. Returns how many one response gets.
+static int64_t fetch_and_release(struct share_window *w, int64_t end)
+{
+    struct share_claim claim = {.holder = 1, .room = 500};
+    struct share_ack ack = {share_window_next(w), 0, SHARE_RELEASE};
+    struct ox_share_range got;
+    for (int64_t next; (next = share_window_next(w)) < end && share_window_acquire(w, &claim, next + 1, &got);)
+        ack.end = got.last + 1;
+    assert_true(share_window_acknowledge(w, 1, &ack, 1, 0));
+    return ack.end - ack.first;
+}
+
+static void test_failing_records_of_small_batches_are_halved_together(void **state)
+{
+    (void)state;
+    struct share_window w = {.config = {LOCK_MS, 5, 2000, false, true}};
+    load(&w, "0 0 0 0 0 0", 6);
+    const int64_t sizes[] = {6, 6, 6, 3, 1, 1, 1, 3, 1, 1, 1};
+    for (size_t i = 0; i < OX_COUNT(sizes); i++)
+        assert_int_equal(fetch_and_release(&w, 6), sizes[i]);
+    assert_int_equal(w.exhausted, 6);
+    share_window_fini(&w);
+}
+
 static void test_a_state_is_cut_at_the_end_of_the_log(void **state)
 {
     (void)state;
@@ -251,6 +276,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_histories_match_the_model),
         cmocka_unit_test(test_a_record_that_crashes_its_consumer_reaches_the_limit_alone),
+        cmocka_unit_test(test_failing_records_of_small_batches_are_halved_together),
         cmocka_unit_test(test_a_state_is_cut_at_the_end_of_the_log),
         cmocka_unit_test(test_a_merged_release_is_stored_while_another_member_holds_the_record),
         cmocka_unit_test(test_bad_texts_are_refused),
