@@ -209,6 +209,19 @@ def test_a_bad_edit_changes_nothing(connection, topic, edit, error):
     assert overrides(connection, topic) == {}
 
 
+def test_a_bad_edit_is_refused_in_kafkas_words(connection, topic):
+    connection.create_topic(topic)
+    ratio, codecs = "min.cleanable.dirty.ratio", "uncompressed, zstd, lz4, snappy, gzip, producer"
+    for edits, text in [
+        ([(SET, "compression.type", "zip")], f"configuration compression.type: String must be one of: {codecs}"),
+        ([(SET, ratio, "1.1")], f"Invalid value 1.1 for configuration {ratio}: Value must be no more than 1"),
+        ([(SUBTRACT, "retention.ms", "1")], "Can't SUBTRACT to key retention.ms because its type is not LIST."),
+        ([(SET, "retention.ms", None)], "Null value not supported for : retention.ms"),
+        ([(SET, ratio, "0.5"), (SET, ratio, "0.6")], "Error due to duplicate config keys"),
+    ]:
+        assert alter(connection, topic, *edits).error_message.endswith(text)
+
+
 def test_the_leader_of_the_quorum_has_caught_up(connection):
     topics = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
     (leader,) = connection.call("DescribeQuorum", 1, topics=topics).topics[0].partitions[0].current_voters

@@ -242,7 +242,22 @@ def test_a_group_of_another_protocol_type_is_not_converted(group):
     assert (Modern(group).heartbeat(), worker.heartbeat()) == (Error.GROUP_ID_NOT_FOUND, Error.NONE)
 
 
+def test_a_group_with_a_custom_assignor_is_not_converted(group):
+    Classic(group).settle(payload("ConsumerProtocolAssignment", user_data=b"x"))
+    fields = {"rebalance_timeout_ms": 1000, "subscribed_topic_names": [group.name], "topic_partitions": []}
+    response = group.admin.call("ConsumerGroupHeartbeat", 1, group_id=group.name, member_id="new", **fields)
+    assert response.error_code == Error.GROUP_ID_NOT_FOUND
+    assert response.error_message.startswith(f"Cannot upgrade classic group {group.name} to consumer group because an")
+
+
 # ---- offsets and administration
+
+
+def test_an_offset_fetch_lists_unknown_topics_last(group):
+    ids = [b"\7" * 16, group.topic_id]
+    asked = [{"group_id": group.name, "topics": [{"topic_id": each, "partition_indexes": [0]} for each in ids]}]
+    topics = group.admin.call("OffsetFetch", 10, groups=asked).groups[0].topics
+    assert [topic.partitions[0].error_code for topic in topics] == [Error.NONE, Error.UNKNOWN_TOPIC_ID]
 
 
 def test_offsets_in_every_version(group):

@@ -118,6 +118,8 @@ def refusals(connection, topic, *batches):
 
     results = wait_for(attempt, "a leader").partition_responses
     assert all(error.batch_index_error_message for result in results for error in result.record_errors)
+    texts = {result.error_message for result in results if result.error_code == Error.INVALID_TIMESTAMP}
+    assert texts <= {"One or more records have been rejected due to invalid timestamp"}
     return [(result.error_code, [error.batch_index for error in result.record_errors]) for result in results]
 
 

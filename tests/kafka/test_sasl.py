@@ -102,6 +102,12 @@ def test_managing_scram_users(secured, admin):
     assert alter(upsertions=[credential("")]) == {Error.UNACCEPTABLE_CREDENTIAL}
     assert alter(upsertions=[credential(name) | {"iterations": 1}]) == {Error.UNACCEPTABLE_CREDENTIAL}
     assert alter(upsertions=[credential(name) | {"mechanism": 3}]) == {Error.UNSUPPORTED_SASL_MECHANISM}
+    for change, text in [({"iterations": 1}, "Too few iterations"), ({"iterations": 1 << 20}, "Too many iterations")]:
+        (result,) = admin.call("AlterUserScramCredentials", 0, upsertions=[credential(name) | change]).results
+        assert result.error_message == text
+    assert alter(upsertions=[credential(name) | {"mechanism": 3}, credential(name)]) == {
+        Error.UNSUPPORTED_SASL_MECHANISM
+    }
     assert alter(upsertions=[credential(name)] * 2) == {Error.DUPLICATE_RESOURCE}
     assert admin.scram_user(name).error_code == Error.RESOURCE_NOT_FOUND
     assert admin.scram_user(name).error_message.endswith(f"does not exist: {name}")

@@ -7,6 +7,8 @@
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
 
+#define REPEATED_CONFIG "Error due to duplicate config keys"
+
 struct alteration {
     struct topic_job job;
     struct oxk_incremental_alter_configs_request request;
@@ -28,9 +30,9 @@ static const char *alteration_check(const struct alteration *a)
         if (edit->config_operation < OX_KAFKA_EDIT_SET || edit->config_operation > OX_KAFKA_EDIT_SUBTRACT)
             return ox_kafka_printf(r, "Unknown operation %d for %s.", edit->config_operation, edit->name);
         if (!edit->value && edit->config_operation != OX_KAFKA_EDIT_DELETE)
-            return ox_kafka_printf(r, "The value of %s cannot be null.", edit->name);
+            return ox_kafka_printf(r, "Null value not supported for : %s", edit->name);
         if (config && seen[config - ox_kafka_configs])
-            return ox_kafka_printf(r, "The request changes %s more than once.", edit->name);
+            return REPEATED_CONFIG;
         if (config)
             seen[config - ox_kafka_configs] = true;
     }
@@ -192,8 +194,7 @@ static ox_step alteration_of_group(struct alteration *a)
     for (size_t i = 0; i < a->resource->n_configs; i++) {
         const struct oxk_incremental_alter_configs_request_config *edit = &a->resource->configs[i];
         if (json_object_get(a->group.changes, edit->name))
-            return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REQUEST,
-                                      ox_kafka_printf(r, "The request changes %s more than once.", edit->name));
+            return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REQUEST, REPEATED_CONFIG);
         if (edit->config_operation > OX_KAFKA_EDIT_DELETE)
             return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_CONFIG, "No config of a group is a list. Set it instead.");
         json_object_set_new_nocheck(a->group.changes, edit->name,

@@ -66,6 +66,8 @@ static void produce_fail(struct produce *p, struct ox_kverdict verdict)
     out->base_offset = -1;
     if (verdict.of_records)
         produce_list_records(p);
+    if (out->n_record_errors && verdict.code == OX_KAFKA_INVALID_TIMESTAMP) // Kafka's text; each record has the cause
+        out->error_message = "One or more records have been rejected due to invalid timestamp";
     ox_free(p->errors.items);
     KAFKA_HINT_LEADER(r, response, out, &p->item.target);
     r->disconnect |= r->silent; // the only way to make such a client refresh its metadata

@@ -37,10 +37,13 @@ static void users_merge(struct users *u)
     if (u->n_items)
         qsort(u->items, u->n_items, sizeof *u->items, item_compare);
     for (size_t i = 0; i < u->n_items; i++) {
-        if (kept && item_compare(&u->items[kept - 1], &u->items[i]) == 0)
-            u->items[kept - 1].repeated = true;
-        else
+        if (!kept || item_compare(&u->items[kept - 1], &u->items[i]) != 0) {
             u->items[kept++] = u->items[i];
+            continue;
+        }
+        u->items[kept - 1].repeated = true;
+        if (!ox_sasl_is_scram(u->items[i].mechanism)) // that mistake is reported first, whichever item has it
+            u->items[kept - 1].mechanism = u->items[i].mechanism;
     }
     u->n_items = kept;
 }
@@ -98,12 +101,13 @@ static struct oxk_alter_user_scram_credentials_response_result alter_check(const
         return RESULT(item, OX_KAFKA_SECURITY_DISABLED, "Authentication is not enabled on this broker.");
     if (!*item->user)
         return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "Username must not be empty");
+    if (!ox_sasl_is_scram(item->mechanism))
+        return RESULT(item, OX_KAFKA_UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism");
     if (item->repeated)
         return RESULT(item, OX_KAFKA_DUPLICATE_RESOURCE, REPEATED);
-    if (!ox_sasl_is_scram(item->mechanism))
-        return RESULT(item, OX_KAFKA_UNSUPPORTED_SASL_MECHANISM, "Use SCRAM-SHA-256 or SCRAM-SHA-512.");
     if (in && (in->iterations < OX_SCRAM_ITERATIONS_MIN || in->iterations > OX_KAFKA_SCRAM_ITERATIONS_MAX))
-        return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "The number of iterations must be from 4096 to 16384.");
+        return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL,
+                      in->iterations < OX_SCRAM_ITERATIONS_MIN ? "Too few iterations" : "Too many iterations");
     if (in && (!in->salt.len || in->salt.len > SALT_BYTES_MAX ||
                in->salted_password.len != ox_scram_key_bytes((enum ox_sasl_mechanism)in->mechanism)))
         return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "The salt or the salted password has a wrong size.");

@@ -170,17 +170,26 @@ static bool config_parse(const struct ox_kafka_config *config, const char *value
     return *text && !*end && ratio >= 0 && ratio <= 1;
 }
 
+static void config_list_choices(const struct ox_kafka_config *config, struct ox_str *why)
+{
+    ox_str_adds(why, "String must be one of: ");
+    for (const char *c = config->choices; *c; c++)
+        ox_str_addf(why, *c == ',' ? "%c " : "%c", *c);
+}
+
 static void config_explain(const struct ox_kafka_config *config, const char *value, struct ox_str *why)
 {
-    ox_str_addf(why, "Invalid value %.200s for configuration %s: expected ", value, config->name);
-    if (config->choices)
-        ox_str_addf(why, "%s of %s.", config->type == LIST ? "any" : "one", config->choices);
+    ox_str_addf(why, "Invalid value %.200s for configuration %s: ", value, config->name);
+    if (config->type == STRING)
+        config_list_choices(config, why);
+    else if (config->choices)
+        ox_str_addf(why, "expected %s of %s.", config->type == LIST ? "any" : "one", config->choices);
     else if (config->type == LIST)
-        ox_str_addf(why, "'*' or PARTITION:BROKER pairs, at most %u bytes.", VALUE_BYTES_MAX);
+        ox_str_addf(why, "expected '*' or PARTITION:BROKER pairs, at most %u bytes.", VALUE_BYTES_MAX);
     else if (config->type == DOUBLE)
-        ox_str_adds(why, "a number from 0 to 1.");
+        ox_str_adds(why, strtod(value, NULL) > 1 ? "Value must be no more than 1" : "expected a number from 0 to 1.");
     else
-        ox_str_addf(why, "a whole number from %" PRId64 " to %" PRId64 ".", config->min, config_max(config));
+        ox_str_addf(why, "expected a whole number from %" PRId64 " to %" PRId64 ".", config->min, config_max(config));
     if (config->remedy)
         ox_str_addf(why, " %s", config->remedy);
 }
@@ -212,9 +221,10 @@ bool ox_kafka_configs_edit(struct ox_kv *configs, enum ox_kafka_config_edit edit
     if (!config)
         ox_str_addf(why, "Unknown topic config name: %.200s", name);
     else if (!value)
-        ox_str_addf(why, "The value of %s cannot be null.", name);
+        ox_str_addf(why, "Null value not supported for topic configs: %s", name);
     else if (edit != OX_KAFKA_EDIT_SET && config->type != LIST)
-        ox_str_addf(why, "Cannot append to or subtract from %s, which is not a list.", name);
+        ox_str_addf(why, "Can't %s to key %s because its type is not LIST.",
+                    edit == OX_KAFKA_EDIT_APPEND ? "APPEND" : "SUBTRACT", name);
     else if (!config_set(configs, config, edit, value))
         config_explain(config, value, why);
     return why->len == before;

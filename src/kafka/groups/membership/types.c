@@ -1,7 +1,14 @@
 // types.c - the operations of each type of group.
+#include <stdio.h>
+#include <string.h>
+
 #include "kafka/groups/membership/classic.h"
 #include "kafka/groups/membership/consumer.h"
 #include "kafka/groups/membership/mixed.h"
+
+#define CUSTOM_ASSIGNOR_TEXT                                                                               \
+    "Cannot upgrade classic group %s to consumer group because an unsupported custom assignor is in use. " \
+    "Please refer to the documentation or switch to a default assignor before re-attempting the upgrade."
 
 // ---- classic groups
 
@@ -21,7 +28,12 @@ static const char *classic_admit_consumer(struct ox_arena *arena, struct group *
 {
     if (mixed_upgrade(arena, g))
         return NULL;
-    return "The group has classic members with another protocol type or a custom assignor. Stop them first.";
+    if (strcmp(g->r.protocol_type, GROUP_CONSUMER_PROTOCOL) != 0)
+        return "The group has classic members with another protocol type. Stop them first.";
+    size_t size = sizeof CUSTOM_ASSIGNOR_TEXT + strlen(g->r.group_id);
+    char *text = ox_kafka_values(arena, NULL, 1, size);
+    snprintf(text, size, CUSTOM_ASSIGNOR_TEXT, g->r.group_id);
+    return text;
 }
 
 static enum ox_kafka_error classic_serve_join(struct group_call *c, struct member *previous, struct oxk_member_record *next)

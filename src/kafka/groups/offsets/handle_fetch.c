@@ -40,14 +40,11 @@ void fetch_whole_topic(struct group_call *c, const struct offset_topic *topic)
         *OX_KAFKA_APPEND(&c->r->arena, group, topics) = out;
 }
 
-// Without a group, every partition gets `error` and no offset.
+// Without a group, every partition gets `error` and no offset. A topic with an error is appended to `refused`.
 static void fetch_named_topic(struct group_call *c, const struct group *g,
-                              const struct oxk_offset_fetch_request_group_topic *in, enum ox_kafka_error error)
+                              const struct oxk_offset_fetch_request_group_topic *in, enum ox_kafka_error error,
+                              struct oxk_offset_fetch_response_group *refused)
 {
-    struct oxk_offset_fetch_response_group *group = c->out;
-    struct oxk_offset_fetch_response_group_topic *out = OX_KAFKA_APPEND(&c->r->arena, group, topics);
-    out->name = in->name;
-    out->topic_id = in->topic_id;
     const char *name = in->name;
     if (c->r->version >= OFFSETS_TOPIC_ID_VERSION) {
         const struct ox_kafka_topic *known = ox_kafka_topic_find_id(c->r->server, in->topic_id);
@@ -56,6 +53,10 @@ static void fetch_named_topic(struct group_call *c, const struct group *g,
     }
     if (!error)
         error = ox_kafka_permit(c->r, OX_ACL_TOPIC, name);
+    struct oxk_offset_fetch_response_group *group = error ? refused : c->out;
+    struct oxk_offset_fetch_response_group_topic *out = OX_KAFKA_APPEND(&c->r->arena, group, topics);
+    out->name = in->name;
+    out->topic_id = in->topic_id;
     const struct offset_topic *topic = error ? NULL : offset_topic_find(g, name);
     OX_KAFKA_ARRAY(&c->r->arena, out, partitions, in->n_partition_indexes);
     for (size_t i = 0; i < in->n_partition_indexes; i++) {
@@ -92,8 +93,11 @@ static enum ox_kafka_error fetch_group(struct group_call *c)
     enum ox_kafka_error error = g ? fetch_validate(g, in) : OX_KAFKA_NONE;
     if (error)
         return error;
+    struct oxk_offset_fetch_response_group *out = c->out, refused = {0};
     for (size_t i = 0; i < in->n_topics; i++)
-        fetch_named_topic(c, g, &in->topics[i], OX_KAFKA_NONE);
+        fetch_named_topic(c, g, &in->topics[i], OX_KAFKA_NONE, &refused);
+    for (size_t i = 0; i < refused.n_topics; i++) // they come last, as on Kafka
+        *OX_KAFKA_APPEND(&c->r->arena, out, topics) = refused.topics[i];
     if (g && !in->topics)
         OX_MAP_EACH_OF(&g->topics, struct offset_topic, by_name, topic)
             fetch_whole_topic(c, topic);
@@ -172,7 +176,7 @@ static void fetch_finish(struct group_call *c)
         *out = (struct oxk_offset_fetch_response_group){.error_code = c->error};
     out->group_id = c->group_id;
     for (size_t i = 0; c->error && c->r->version < GROUP_ERROR_VERSION && i < in->n_topics; i++)
-        fetch_named_topic(c, NULL, &in->topics[i], c->error);
+        fetch_named_topic(c, NULL, &in->topics[i], c->error, out);
     if (c->r->version < MANY_GROUPS_VERSION)
         single_respond(c->r, out);
 }
