@@ -68,6 +68,7 @@ def test_a_broker_that_restarts_still_counts_and_a_raise_lasts_once_all_agree(br
 
 @pytest.mark.soak
 def test_a_broker_of_0_5_0_is_asked_and_keeps_as_much_as_the_others(brokers):
+    brokers.settings += ("defaultRetentionTimeInMinutes=0", "defaultRetentionSizeInMB=0")  # so that Kafka's applies
     old = brokers.add()
     old.build = release_build("0.5.0")
     old.start(*brokers.settings, LIMITED, f"kafkaLogRetentionMs={MONTH}")
