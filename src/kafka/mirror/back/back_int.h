@@ -55,6 +55,7 @@ struct exchange {
     struct ox_op op;
     enum exchange_kind kind;       // in
     const char *topic;             // in: borrowed until done
+    struct ox_kafka_uuid topic_id; // in: at the source, or zero. With it, no batch reaches a new topic of the same name
     int32_t partition;             // in
     struct surveyed_leader leader; // in
     struct piece piece;            // in, for a write

@@ -10,6 +10,7 @@
 #define FILLER_COST_BYTES 1024u  // the source appends each filler by itself
 
 enum { TIMESTAMP_LATEST = -1, TIMESTAMP_EARLIEST = -2 };
+enum { PRODUCE_BY_NAME = 12, PRODUCE_BY_ID = 13 }; // versions
 
 struct queue {
     struct ox_map_node node;
@@ -73,23 +74,40 @@ static void produce_add(struct queue *q, struct exchange *e, bool begins_topic)
     struct oxk_produce_request *r = &q->request.produce;
     r->acks = -1;
     r->timeout_ms = BACK_TIMEOUT_MS;
+    if (ox_kafka_uuid_is_zero(e->topic_id))
+        q->call.version_max = PRODUCE_BY_NAME;
     if (begins_topic)
-        OX_KAFKA_APPEND(&q->arena, r, topic_data)->name = e->topic;
+        *OX_KAFKA_APPEND(&q->arena, r, topic_data) =
+            (struct oxk_produce_request_topic){.name = e->topic, .topic_id = e->topic_id};
     *OX_KAFKA_APPEND(&q->arena, &r->topic_data[r->n_topic_data - 1], partition_data) =
         (struct oxk_produce_request_partition){e->partition, {&e->piece.batch, 1}};
+}
+
+// The name of a topic in the response, or "".
+static const char *produce_topic_name(const struct queue *q, const struct oxk_produce_response_topic *t)
+{
+    const struct oxk_produce_request *r = &q->request.produce;
+    if (q->call.call.version < PRODUCE_BY_ID)
+        return t->name;
+    for (size_t i = 0; i < r->n_topic_data; i++)
+        if (ox_kafka_uuid_equal(r->topic_data[i].topic_id, t->topic_id))
+            return r->topic_data[i].name;
+    return "";
 }
 
 static void produce_take(struct queue *q)
 {
     const struct oxk_produce_response *r = q->call.call.response;
     q->throttled_ns = ox_now_ns(q->flush.loop) + (uint64_t)OX_MAX(r->throttle_time_ms, 0) * OX_MS;
-    for (size_t t = 0; t < r->n_responses; t++)
+    for (size_t t = 0; t < r->n_responses; t++) {
+        const char *name = produce_topic_name(q, &r->responses[t]);
         for (size_t i = 0; i < r->responses[t].n_partition_responses; i++) {
             const struct oxk_produce_response_partition *p = &r->responses[t].partition_responses[i];
-            struct exchange *e = queue_answer(q, r->responses[t].name, p->index, p->error_code, p->base_offset);
+            struct exchange *e = queue_answer(q, name, p->index, p->error_code, p->base_offset);
             if (e)
                 e->has_append_time = p->log_append_time_ms >= 0;
         }
+    }
 }
 
 static void list_add(struct queue *q, struct exchange *e, bool begins_topic)
@@ -151,7 +169,7 @@ static void list_take(struct queue *q)
 }
 
 static const struct exchange_api apis[EXCHANGE_KINDS] = {
-    [EXCHANGE_BATCH] = {OX_KAFKA_API_PRODUCE, 3, 10, LANE_BACK, BACK_LANES, produce_add, produce_take},
+    [EXCHANGE_BATCH] = {OX_KAFKA_API_PRODUCE, 3, PRODUCE_BY_ID, LANE_BACK, BACK_LANES, produce_add, produce_take},
     [EXCHANGE_FILLERS] = {OX_KAFKA_API_WRITE_TXN_MARKERS, 1, 1, LANE_FILLERS, 1, markers_add, markers_take},
     [EXCHANGE_END] = {OX_KAFKA_API_LIST_OFFSETS, 4, 7, LANE_LIST, 1, list_add, list_take},
     [EXCHANGE_START] = {OX_KAFKA_API_LIST_OFFSETS, 4, 7, LANE_LIST, 1, list_add, list_take},
@@ -231,6 +249,7 @@ static void queue_send(struct ox_timer *timer)
     ox_arena_init(&q->arena, SIZE_MAX);
     memset(&q->request, 0, sizeof q->request);
     q->ends_request = (struct oxk_list_offsets_request){0};
+    q->call.version_max = q->api->version_max;
     for (size_t i = 0; i < q->count; i++)
         q->api->add(q, q->sent[i], i == 0 || strcmp(q->sent[i - 1]->topic, q->sent[i]->topic) != 0);
     queue_call(q, &q->call, &q->request);

@@ -1,4 +1,5 @@
 // topics.c - follows the topics that are created, grown or deleted here. The source changes first, and then the plan.
+#include "kafka/mirror/back/back.h"
 #include "kafka/mirror/back/back_int.h"
 #include "kafka/mirror/source/offsets.h"
 #include "kafka/topics/catalog.h"
@@ -69,6 +70,15 @@ bool back_awaits_topic(const struct mirror *mirror, const char *name)
     const struct plan *plan = &mirror->plan;
     const struct ox_kafka_topic *local = ox_kafka_topic_find(mirror->all->server, name);
     return local && topic_is_awaited(plan, local, 0) && topic_is_awaited(plan, local, plan_written_since_ms(plan));
+}
+
+const char *back_find_awaited_topic(const struct mirror *mirror)
+{
+    int64_t since_ms = plan_written_since_ms(&mirror->plan);
+    for (const struct ox_kafka_topic *local = NULL; (local = ox_kafka_topic_next(mirror->all->server, local));)
+        if (topic_is_awaited(&mirror->plan, local, since_ms))
+            return local->name;
+    return NULL;
 }
 
 // ---- one topic, last step first

@@ -195,6 +195,7 @@ static void writer_exchange(struct writer *w, enum exchange_kind kind, void (*th
 {
     w->exchange.kind = kind;
     w->exchange.leader = w->copy->fetch.leader;
+    w->exchange.topic_id = w->copy->fetch.topic_id;
     writer_wait(w, &w->exchange.op, exchange_done, then);
     exchange_start(w->back, &w->exchange);
 }

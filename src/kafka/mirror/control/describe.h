@@ -16,7 +16,7 @@
 // What is wrong with a topic that is `recreated`, and the remedies.
 #define OX_MIRROR_RECREATED_TEXT                                                                                       \
     "the topic has been created again at the source, and `rescue` cannot read the records in it. Stop its producers, " \
-    "copy the records with a Kafka client, and delete it there. If it is meant to be there, list it "                  \
+    "copy their records with a Kafka client, and delete it there. If it is meant to be there, list it "                \
     "in " OX_MIRROR_TOPICS_EXCLUDE
 
 // How far a copy is behind its source. A total is unknown if any of its parts is, except that a STOPPED topic shows the

@@ -93,6 +93,7 @@ struct copy_fetch {
         FETCH_PROVEN,       // waits for records
     } state;
     struct surveyed_leader leader; // from FETCH_IDLE on
+    struct ox_kafka_uuid topic_id; // likewise: at the source. Zero if that has no topic ids
     struct fetcher *fetcher;       // from FETCH_COMPARING on
     struct ox_link in_fetcher;
     const struct listing *listing; // the ListOffsets that is on its way, or NULL

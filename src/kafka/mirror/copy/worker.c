@@ -196,6 +196,7 @@ static void leader_take(struct copy *c, const struct surveyed_topic *t)
     } else {
         fetch_set_state(c, FETCH_IDLE);
         c->fetch.leader = t->leaders[c->key.partition];
+        c->fetch.topic_id = t->id;
         c->row.source_epoch = OX_MAX(c->row.source_epoch, c->fetch.leader.epoch);
         if (c->row.source_epoch >= ox_partition_epoch(c->partition))
             copy_store_row(c);

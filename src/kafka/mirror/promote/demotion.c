@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "kafka/groups/model/group.h"
+#include "kafka/mirror/back/back.h"
 #include "kafka/mirror/promote/driver.h"
 #include "kafka/mirror/promote/marks.h"
 #include "kafka/topics/catalog.h"
@@ -261,9 +262,27 @@ static ox_step demotion_release_groups(struct ox_seq *s)
                            demotion_hold_transactions);
 }
 
+// New topics are added to the write-back only while it has others. Returns one that this demotion would leave, or NULL.
+static const char *demotion_find_stranded(const struct driver *d)
+{
+    const struct mirror *mirror = registry_find(d->all, d->promote->mirror);
+    PLAN_EACH(&d->plan, t)
+        if (t->state == TOPIC_WRITTEN_BACK)
+            return NULL;
+    return mirror ? back_find_awaited_topic(mirror) : NULL;
+}
+
 static ox_step demotion_begin(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
+    const char *stranded = demotion_find_stranded(d);
+    if (stranded)
+        return driver_fail(
+            d, OX_E_CONFLICT,
+            "the new topic %.249s has not been written back, so its records would stay here. Try again in "
+            "a few seconds, correct what `oxbowctl mirrors describe` says about it, or list it "
+            "in " OX_MIRROR_TOPICS_EXCLUDE,
+            stranded);
     if (d->promote->dry_run)
         return OX_FINISH(s, OX_OK);
     driver_start_clock(d);

@@ -101,7 +101,7 @@ static bool group_check(struct promotion_request *q, const struct plan *plan, co
             "its offsets there, or " EXCLUDE_TEXT,
             id, outsider);
     else if (q->verb != VERB_FIND_GROUPS && !(entry && entry->demoting))
-        request_note_problem(q, "group '%.200s' has just begun to use %s: run the demotion again", id, topic);
+        request_note_problem(q, "group '%.200s' has just begun to use the topic %s: run the demotion again", id, topic);
     else
         return true;
     return false;

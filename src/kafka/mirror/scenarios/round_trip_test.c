@@ -1,4 +1,4 @@
-// round_trip_test.c - what groups and transactional ids keep when their topic moves both ways.
+// round_trip_test.c - what groups, transactional ids and changed topics keep when they move both ways.
 #include "kafka/mirror/scenarios/written_back_test.h"
 
 #define ZERO_BYTE "\xc0\x80"
@@ -75,11 +75,42 @@ static void test_a_producer_that_was_replaced_at_the_source_stays_fenced_after_t
     assert_int_equal(begin_transaction(b, "y", unrelated), OX_KAFKA_NONE);
 }
 
+static void test_no_batch_goes_to_a_topic_that_the_source_has_created_again(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    SEND(b, 0, NULL, "a=1");
+    pass(b, 1000);
+    struct oxk_delete_topics_request_topic topic = {.name = "t"};
+    kafka_ask(a, OX_KAFKA_API_DELETE_TOPICS, 6, &(struct oxk_delete_topics_request){&topic, 1, .timeout_ms = 5000});
+    kafka_create_topic(a, "t", 1, NULL);
+    SEND(b, 0, NULL, "b=1");
+    pass(b, 40000);
+    assert_int_equal(PART(a, 0)->end, 0);
+    assert_non_null(strstr(progress(b).error, "deleted and re-created at the source"));
+}
+
+static void test_the_last_demotion_leaves_no_new_topic_behind(void **state)
+{
+    PAIR;
+    begin(a, NULL, NULL);
+    kafka_create_topic(a, "u", 1, NULL);
+    append(a, partition_named(a, "u", 0), OX_FROM_PRODUCER, batch_of(&a->rig, NULL, "a=1"));
+    kafka_create_topic(b, "u", 1, NULL);
+    configure(b, OX_MIRROR_TOPICS_INCLUDE, "u");
+    pass(b, 10000);
+    demote(b, "the new topic u has not been written back");
+    configure(b, OX_MIRROR_TOPICS_EXCLUDE, "u");
+    demote(b, NULL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_offset_metadata_with_a_zero_byte_goes_both_ways),
         PAIR_TEST(test_a_producer_that_was_replaced_at_the_source_stays_fenced_after_the_next_promotion),
+        PAIR_TEST(test_no_batch_goes_to_a_topic_that_the_source_has_created_again),
+        PAIR_TEST(test_the_last_demotion_leaves_no_new_topic_behind),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -316,7 +316,7 @@ static void produce_throttled(struct ox_kafka_request *r)
 {
     struct oxk_produce_response *response = r->response;
     struct oxk_produce_response_topic *topic = OX_KAFKA_APPEND(&r->arena, response, responses);
-    topic->name = "t";
+    topic->topic_id = ((const struct oxk_produce_request *)r->body)->topic_data->topic_id;
     OX_KAFKA_APPEND(&r->arena, topic, partition_responses)->error_code = OX_KAFKA_NOT_ENOUGH_REPLICAS;
     response->throttle_time_ms = 100000;
     ox_kafka_reply(r);
