@@ -4,13 +4,21 @@ import pytest
 from confluent_kafka import TopicPartition
 from cutover import Cutover
 from deviations import fixed_owners
-from mirroring import Log, Mirror, converge, until
+from mirroring import Log, Mirror, SourceLinks, converge, until
 from protocol import Connection, Error
 from records import DEADLINE, read, write
 from release_build import release_build
 from share_requests import ACCEPT, Queue, make_holes
 from test_switch import move, register
 from transactor import Transactor
+
+
+@pytest.fixture(autouse=True)
+def source_links(monkeypatch):
+    """Mirrors reach their sources through delayed links."""
+    with SourceLinks() as links:
+        monkeypatch.setattr(Mirror, "links", links)
+        yield
 
 
 def test_mirroring_continues_through_transfers_and_a_storage_switch(brokers, cluster_b, new_broker):

@@ -166,7 +166,7 @@ class SourceLinks(contextlib.ExitStack):
 
 
 class Mirror:
-    links: SourceLinks | None = None  # this folder's conftest.py provides them
+    links: SourceLinks | None = None  # the fixture source_links provides them
 
     def __init__(self, broker: Broker, name: str = "old") -> None:
         self.broker, self.name = broker, name
