@@ -184,8 +184,7 @@ static void close_free(struct ox_seq *s)
         json_decref(all[i]);
     ox_str_fini(&c->owner->lost);
     ox_str_fini(&c->owner->missing);
-    json_decref(c->owner->all_lost);
-    c->owner->all_lost = NULL;
+    lost_changes_fini(&c->owner->all_lost);
     c->owner->state = NULL;
     ox_free(c);
 }

@@ -6,6 +6,7 @@
 #include "io/file.h"
 #include "ledger/router.h"
 #include "move/metadata/metadata.h"
+#include "recovery/changes/lost.h"
 
 #define CHANGES_LOST "the metadata lacks administrative changes that were made, so it is outdated"
 
@@ -22,9 +23,9 @@ struct changes {
     const bool *stopping;     // public: once it is true, no answer waits for the metadata store or for other brokers
     bool restoring;           // public: nothing is recorded, and the data directory is only read
 
-    struct ox_str lost;      // result of a review: a line for each lost change that needs an operator
-    struct ox_str missing;   // result of a review: the brokers and storages that may know of further changes, or empty
-    struct json_t *all_lost; // result of a review: an array of all lost changes (record.h)
+    struct ox_str lost;    // result of a review: a line for each lost change that needs an operator
+    struct ox_str missing; // result of a review: the brokers and storages that may know of further changes, or empty
+    struct lost_changes all_lost; // result of a review
 
     struct changes_state *state; // private
 };

@@ -6,10 +6,8 @@
 
 #include "base/encoding/base64.h"
 #include "base/mem.h"
-#include "broker/format/partitions_node.h"
 #include "metastore/layout/layout.h"
 
-#define LOG_DEPTH 5u // /managed-ledgers/TENANT/NAMESPACE/persistent/TOPIC
 #define RECORD_SHARED_BYTES_MAX (256u << 10)
 #define RECORDS_KEPT_MAX 1000 // of one series
 #define RECORD_KEPT_MS (UINT64_C(7) * 24 * 3600 * 1000)
@@ -86,8 +84,8 @@ static bool edit_is_housekeeping(const struct ox_meta_edit *e, enum ox_err outco
 static json_t *change_new(const struct ox_meta_edit *e, enum change_kind kind, enum ox_err outcome)
 {
     bool deletes = e->purpose == OX_META_HOUSEKEEPING ? e->kind == OX_META_DELETE : edit_deletes(e);
-    const char *verb = deletes ? "deleted" : e->expected == OX_META_ABSENT ? "created" : "changed";
-    json_t *change = json_pack("{s:s, s:o}", "verb", verb, "path", ox_json_string(e->path));
+    enum change_verb verb = deletes ? VERB_DELETED : e->expected == OX_META_ABSENT ? VERB_CREATED : VERB_CHANGED;
+    json_t *change = json_pack("{s:s, s:o}", "verb", change_verb_name(verb), "path", ox_json_string(e->path));
     if (kind == CHANGE_HOUSEKEEPING || edit_names_ledgers(e, outcome)) {
         json_object_set_new(
             change, kind == CHANGE_HOUSEKEEPING ? "housekeeping" : "ledgers",
@@ -178,7 +176,24 @@ void series_raise(json_t *numbers, const char *series, json_int_t number)
 
 // ---- after a loss
 
-void records_list_lost(const json_t *records, json_int_t receipt, json_int_t last, json_t *changes)
+// An unknown verb counts as a change. The strings are borrowed.
+static struct lost_change change_decode(const json_t *stored)
+{
+    const json_t *housekeeping = json_object_get(stored, "housekeeping");
+    const char *path = ox_json_text_or(stored, "path", "");
+    struct lost_change change = {
+        .path = *path ? path : NULL, .is_housekeeping = housekeeping != NULL, .value = ox_json_text(stored, "value")};
+    for (enum change_verb verb = 0; verb < VERB_COUNT; verb++)
+        if (ox_json_text_is(stored, "verb", change_verb_name(verb)))
+            change.verb = verb;
+    const json_t *ledgers = housekeeping ? housekeeping : json_object_get(stored, "ledgers");
+    struct ox_meta_dropped ids = {ox_json_int(ledgers, "first"), ox_json_int(ledgers, "last")};
+    if ((housekeeping || change.verb == VERB_DELETED) && ids.first > 0 && ids.first <= ids.last)
+        change.ledgers = ids;
+    return change;
+}
+
+void records_list_lost(const json_t *records, json_int_t receipt, json_int_t last, struct lost_changes *lost)
 {
     json_auto_t *named = json_object();
     OX_JSON_EACH(records, record) {
@@ -189,112 +204,11 @@ void records_list_lost(const json_t *records, json_int_t receipt, json_int_t las
             OX_CLEANUP(ox_free_ptr)
             char *key = ox_asprintf("%lld", number);
             json_object_set_new(named, key, json_null());
-            json_array_append(changes, change);
+            lost_changes_add(lost, change_decode(change));
         }
     }
     if ((json_int_t)json_object_size(named) < last - receipt)
-        json_array_append_new(changes, json_object());
-}
-
-// The records of different brokers have no order, so a line for each verb would suggest a wrong one.
-static void node_describe(const char *path, json_t *verbs, struct ox_str *lines)
-{
-    size_t count = 0;
-    ox_str_adds(lines, path);
-    OX_JSON_MEMBERS(verbs, verb, unused)
-        ox_str_addf(lines, " %s %s", count++ ? "and" : "was", verb);
-    ox_str_adds(lines, count > 1 ? ", in an unknown order\n" : "\n");
-}
-
-void records_describe(const json_t *changes, struct ox_str *lines)
-{
-    json_auto_t *nodes = json_object();
-    OX_JSON_EACH(changes, change) {
-        if (json_object_get(change, "housekeeping") || records_allow_repeat(changes, change))
-            continue;
-        json_t *verbs = ox_json_object_at(nodes, ox_json_text_or(change, "path", ""));
-        json_object_set_new(verbs, ox_json_text_or(change, "verb", "changed"), json_null());
-    }
-    OX_JSON_MEMBERS(nodes, path, verbs)
-        if (*path)
-            node_describe(path, verbs, lines);
-    if (json_object_get(nodes, ""))
-        ox_str_adds(lines, "there were changes whose names the bucket does not have\n");
-}
-
-struct deletion record_deletion(const json_t *change)
-{
-    const json_t *housekeeping = json_object_get(change, "housekeeping");
-    const json_t *ledgers = housekeeping ? housekeeping : json_object_get(change, "ledgers");
-    struct ox_meta_dropped ids = {ox_json_int(ledgers, "first"), ox_json_int(ledgers, "last")};
-    struct deletion d = {.path = ox_json_text_or(change, "path", "")};
-    if (!housekeeping && !ox_json_text_is(change, "verb", "deleted"))
-        return d;
-    d.by = housekeeping ? DELETED_BY_BROKER : DELETED_BY_USER;
-    if (ids.first > 0 && ids.first <= ids.last)
-        d.ledgers = ids;
-    return d;
-}
-
-// The same for the log and the partition count of one topic, and different for each subscription.
-static const char *path_name(const char *path)
-{
-    const struct ox_layout_tree *tree = ox_layout_find(path);
-    return tree ? path + strlen(tree->path) : path;
-}
-
-// A node that housekeeping has deleted comes back, and would stand in the way of a new one of its name. For example, a
-// new subscription would continue at the old one's position. Only a log does not, because it comes back as a new one.
-static bool deletion_blocks(const json_t *deletion, const char *created)
-{
-    const char *node = ox_json_text(deletion, "path");
-    if (!json_object_get(deletion, "housekeeping"))
-        return ox_path_is_in(created, node);
-    bool is_same_log = strcmp(node, created) == 0 && ox_layout_loss(node) == OX_TREE_LOG && ox_path_depth(node) == LOG_DEPTH;
-    return !is_same_log && strcmp(path_name(node), path_name(created)) == 0;
-}
-
-bool records_allow_repeat(const json_t *changes, const json_t *change)
-{
-    const char *path = ox_json_text(change, "path");
-    if (!path || !ox_json_text(change, "value"))
-        return false;
-    OX_JSON_EACH(changes, other) {
-        const char *node = ox_json_text(other, "path");
-        if (!node || (ox_json_text_is(other, "verb", "deleted") && deletion_blocks(other, path)))
-            return false;
-    }
-    return true;
-}
-
-// A restore creates a partitioned topic's node from the ledgers, without its configs and its empty partitions.
-static bool record_merge_partitions(struct ox_buf created, struct ox_buf present, struct ox_buf *ret)
-{
-    json_auto_t *from = ox_json_parse(created), *node = ox_json_parse(present);
-    const char *id = ox_json_text(json_object_get(node, "properties"), OX_PARTITION_ID_PROPERTY);
-    bool is_another = id && !ox_json_text_is(json_object_get(from, "properties"), OX_PARTITION_ID_PROPERTY, id);
-    if (!json_is_object(from) || !json_is_object(node) || is_another)
-        return false;
-    json_int_t count = OX_MAX(ox_json_int(from, "partitions"), ox_json_int(node, "partitions"));
-    json_object_update_missing(json_object_get(node, "properties"), json_object_get(from, "properties"));
-    json_object_update_missing(node, from);
-    json_object_set_new(node, "partitions", json_integer(count));
-    *ret = ox_json_encode(node, 0);
-    return true;
-}
-
-bool record_repeat(const json_t *change, const struct ox_buf *present, struct ox_buf *ret)
-{
-    const char *path = ox_json_text_or(change, "path", ""), *text = ox_json_text(change, "value");
-    bool partitioned = ox_layout_loss(path) == OX_TREE_PARTITIONS;
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str value = {0};
-    if (!text || !(partitioned || ox_layout_loss(path) == OX_TREE_LOG) || !ox_base64_decode(&value, text, strlen(text)))
-        return false;
-    if (present)
-        return partitioned && record_merge_partitions(ox_buf_static(ox_str_get(&value), value.len), *present, ret);
-    *ret = ox_buf_copy(ox_str_get(&value), value.len);
-    return true;
+        lost_changes_add(lost, (struct lost_change){0});
 }
 
 // ---- listings

@@ -13,9 +13,10 @@
 
 #include "base/encoding/json.h"
 #include "base/kv.h"
-#include "metastore/request.h"
+#include "recovery/changes/lost.h"
 
 #define CHANGES_PATH "/oxbow/changes"
+#define LOG_DEPTH 5u     // /managed-ledgers/TENANT/NAMESPACE/persistent/TOPIC
 #define SERIES_BYTES 17u // 16 hexadecimal digits
 
 // The names of side objects. The empty markers sort first, so a listing that has one has all earlier records too.
@@ -39,23 +40,9 @@ json_int_t record_parse_name(const char *name, char ret_series[SERIES_BYTES]);
 // Raises a series' number in an object of such numbers.
 void series_raise(json_t *numbers, const char *series, json_int_t number);
 
-// Appends the changes of the batches after `receipt`, up to `last`, to an array. `records` is an array of records of
-// one series, in any order. Batches that none of them names give one change without a path.
-void records_list_lost(const json_t *records, json_int_t receipt, json_int_t last, json_t *changes);
-// Appends a line for each node with a change that needs an operator.
-void records_describe(const json_t *changes, struct ox_str *lines);
-// What a change has deleted.
-struct deletion {
-    enum { DELETED_NOTHING, DELETED_BY_USER, DELETED_BY_BROKER } by;
-    const char *path;               // of the node; borrowed from the change
-    struct ox_meta_dropped ledgers; // both ids are 0 if the record names none
-};
-// Decodes a change of any kind.
-struct deletion record_deletion(const json_t *change);
-// True if `change`, one of the lost `changes`, creates a node that none of them may have deleted.
-bool records_allow_repeat(const json_t *changes, const json_t *change);
-// Decides whether a change with a value must be written again, over `present` (NULL: no node). The caller owns *ret.
-bool record_repeat(const json_t *change, const struct ox_buf *present, struct ox_buf *ret);
+// Decodes the changes of the batches after `receipt`, up to `last`, and appends them. `records` is an array of records
+// of one series, in any order. Batches that none of them names give one change without a path.
+void records_list_lost(const json_t *records, json_int_t receipt, json_int_t last, struct lost_changes *lost);
 
 // Adds the objects of a listing that are no longer needed to `expired`. The newest record of each series always stays.
 void records_list_expired(const struct ox_kv *listing, uint64_t now_ms, struct ox_kv *expired);

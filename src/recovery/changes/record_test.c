@@ -56,12 +56,29 @@ static void test_record_counts_unknown_paths_and_keeps_no_secret(void **state)
     }
 }
 
+// The changes as a restore reads them from their record.
+static struct lost_changes lost_of(json_t *changes)
+{
+    json_auto_t *records = json_pack("[o]", record_new(NULL, 1, changes));
+    struct lost_changes lost = {0};
+    records_list_lost(records, 0, 1, &lost);
+    return lost;
+}
+
+static bool first_is_repeated(json_t *changes)
+{
+    OX_CLEANUP(lost_changes_fini)
+    struct lost_changes lost = lost_of(changes);
+    return lost_changes_allow_repeat(&lost, lost.items);
+}
+
 static void assert_lost(const json_t *records, json_int_t receipt, const char *expected)
 {
-    json_auto_t *lost = json_array();
+    OX_CLEANUP(lost_changes_fini)
+    struct lost_changes lost = {0};
     struct ox_str lines = {0};
-    records_list_lost(records, receipt, 3, lost);
-    records_describe(lost, &lines);
+    records_list_lost(records, receipt, 3, &lost);
+    lost_changes_describe(&lost, &lines);
     assert_string_equal(ox_str_get(&lines), expected);
     ox_str_fini(&lines);
 }
@@ -91,10 +108,12 @@ static void test_record_repeats_no_subscription_over_an_existing_one(void **stat
 {
     (void)state;
     json_auto_t *changes = changes_of_put(LOG "/s", OX_META_ABSENT, 0);
+    OX_CLEANUP(lost_changes_fini)
+    struct lost_changes lost = lost_of(changes);
     struct ox_buf value = {0};
-    assert_true(record_repeat(json_array_get(changes, 0), NULL, &value));
+    assert_true(lost_change_repeat(lost.items, NULL, &value));
     assert_true(ox_buf_equal(value, ox_buf_static("x", 1)));
-    assert_false(record_repeat(json_array_get(changes, 0), &value, &value));
+    assert_false(lost_change_repeat(lost.items, &value, &value));
     ox_buf_unref(&value);
 }
 
@@ -102,13 +121,12 @@ static void test_record_repeats_a_creation_unless_it_may_have_been_deleted(void 
 {
     (void)state;
     json_auto_t *lost = changes_of_put(LOG "/s", OX_META_ABSENT, 0);
-    const json_t *creation = json_array_get(lost, 0);
     json_array_append_new(lost, json_pack("{s:s, s:s}", "verb", "deleted", "path", LOG "2"));
-    assert_true(records_allow_repeat(lost, creation));
+    assert_true(first_is_repeated(lost));
     json_array_set_new(lost, 1, json_pack("{s:s, s:s}", "verb", "deleted", "path", LOG));
-    assert_false(records_allow_repeat(lost, creation));
+    assert_false(first_is_repeated(lost));
     json_array_set_new(lost, 1, json_object());
-    assert_false(records_allow_repeat(lost, creation));
+    assert_false(first_is_repeated(lost));
 }
 
 static void test_record_names_ledgers_only_with_an_incarnation_and_a_known_outcome(void **state)
@@ -136,11 +154,28 @@ static void test_record_names_ledgers_only_with_an_incarnation_and_a_known_outco
         struct ox_meta_request write = {.edits = &edit, .edit_count = 1, .err = cases[i].outcome};
         json_auto_t *changes = json_array();
         assert_true(record_add_changes(changes, &write, "/storage")); // no ledger is deleted before the record is safe
-        assert_int_equal(record_deletion(json_array_get(changes, 0)).ledgers.last, cases[i].names_ledgers ? 9 : 0);
+        OX_CLEANUP(lost_changes_fini)
+        struct lost_changes lost = lost_of(changes);
+        assert_int_equal(lost.items->ledgers.last, cases[i].names_ledgers ? 9 : 0);
         assert_null(ox_json_text(json_array_get(changes, 0), "value")); // release 0.4.0 would repeat it
         json_auto_t *records = json_pack("[o]", record_new(NULL, 3, changes));
         assert_lost(records, 2, cases[i].lost);
     }
+}
+
+static void test_record_with_damaged_ids_or_another_verb_names_no_ledgers(void **state)
+{
+    (void)state;
+    json_auto_t *changes =
+        json_loads("[{\"path\": \"/a\", \"housekeeping\": {\"first\": 0, \"last\": 20}},"
+                   " {\"path\": \"/a\", \"housekeeping\": {\"first\": 20, \"last\": 10}},"
+                   " {\"path\": \"/a\", \"verb\": \"moved\", \"ledgers\": {\"first\": 1, \"last\": 2}}]",
+                   0, NULL);
+    OX_CLEANUP(lost_changes_fini)
+    struct lost_changes lost = lost_of(changes);
+    assert_int_equal(lost.count, 3);
+    LOST_CHANGES_EACH(&lost, change)
+        assert_true(change->ledgers.first == 0 && change->ledgers.last == 0 && change->verb == VERB_CHANGED);
 }
 
 static void test_record_repeats_no_creation_whose_name_housekeeping_has_freed(void **state)
@@ -162,7 +197,7 @@ static void test_record_repeats_no_creation_whose_name_housekeeping_has_freed(vo
         json_auto_t *lost = changes_of_put(cases[i].created, OX_META_ABSENT, 0);
         json_array_append_new(lost,
                               json_pack("{s:s, s:s, s:{}}", "verb", "deleted", "path", cases[i].deleted, "housekeeping"));
-        assert_int_equal(records_allow_repeat(lost, json_array_get(lost, 0)), cases[i].repeats);
+        assert_int_equal(first_is_repeated(lost), cases[i].repeats);
     }
 }
 
@@ -204,6 +239,7 @@ int main(void)
         cmocka_unit_test(test_record_repeats_no_subscription_over_an_existing_one),
         cmocka_unit_test(test_record_repeats_a_creation_unless_it_may_have_been_deleted),
         cmocka_unit_test(test_record_names_ledgers_only_with_an_incarnation_and_a_known_outcome),
+        cmocka_unit_test(test_record_with_damaged_ids_or_another_verb_names_no_ledgers),
         cmocka_unit_test(test_record_repeats_no_creation_whose_name_housekeeping_has_freed),
         cmocka_unit_test(test_record_newest_of_each_series_never_expires),
         cmocka_unit_test(test_record_witness_must_be_cleared_and_outlive_the_process),

@@ -22,8 +22,8 @@ struct survey {
     json_t *newest;     // by series: the last number in any record
     json_t *receipts;   // by series: the last number that the metadata has
     json_t *records;    // by series: an array of the records beyond that
-    json_t *lost;       // an array of changes
-    json_t *missing;    // has a key for each broker or storage
+    struct lost_changes lost;
+    json_t *missing; // has a key for each broker or storage
     struct ox_place_users users;
     struct ox_side_call list, call;
     struct ox_op step;
@@ -59,7 +59,7 @@ static enum ox_err settle_edit(struct ox_meta_update *u)
 {
     const struct survey *v = CONTAINER_OF(u, struct survey, update);
     struct ox_buf value;
-    bool writes = record_repeat(json_array_get(v->lost, v->at - 1), u->exists ? &u->value : NULL, &value);
+    bool writes = lost_change_repeat(&v->lost.items[v->at - 1], u->exists ? &u->value : NULL, &value);
     return writes ? ox_meta_update_put(u, value) : OX_OK;
 }
 
@@ -67,14 +67,14 @@ static ox_step settle_repeat(struct ox_seq *s)
 {
     struct survey *v = changes_job_of(s);
     const struct changes *c = v->job.state->owner;
-    while (v->at < json_array_size(v->lost) && !records_allow_repeat(v->lost, json_array_get(v->lost, v->at)))
+    while (v->at < v->lost.count && !lost_changes_allow_repeat(&v->lost, &v->lost.items[v->at]))
         v->at++;
-    if (v->at == json_array_size(v->lost)) {
+    if (v->at == v->lost.count) {
         v->walk = ox_json_walk_start(v->newest);
         return OX_GOTO(s, settle_receipts);
     }
     ox_seq_bind(s, &v->update.op, "changes.repeat");
-    ox_meta_update(c->meta, &v->update, ox_json_text(json_array_get(v->lost, v->at++), "path"), settle_edit);
+    ox_meta_update(c->meta, &v->update, v->lost.items[v->at++].path, settle_edit);
     return OX_THEN(s, settle_repeat);
 }
 
@@ -84,11 +84,12 @@ static ox_step survey_conclude(struct ox_seq *s)
     struct changes *c = v->job.state->owner;
     for (v->walk = ox_json_walk_start(v->newest); survey_next_behind(v);)
         records_list_lost(json_object_get(v->records, v->series), ox_json_int(v->receipts, v->series),
-                          ox_json_int(v->newest, v->series), v->lost);
-    json_decref(c->all_lost);
-    c->all_lost = json_incref(v->lost);
+                          ox_json_int(v->newest, v->series), &v->lost);
+    lost_changes_fini(&c->all_lost);
+    LOST_CHANGES_EACH(&v->lost, change)
+        lost_changes_add(&c->all_lost, *change);
     ox_str_fini(&c->lost);
-    records_describe(v->lost, &c->lost);
+    lost_changes_describe(&v->lost, &c->lost);
     if (v->goal == SURVEY_SETTLE)
         return c->lost.len > 0 && c->state->clean_storages == c->router->count ? OX_FINISH(s, OX_E_BUSY)
                                                                                : OX_GOTO(s, settle_repeat);
@@ -253,7 +254,8 @@ static void survey_fini(void *job)
     bool complete = v->job.seq.err == OX_OK && json_object_size(v->missing) == 0;
     uint64_t due_ns = ox_now_ns(v->job.seq.loop) + (complete ? AUDIT_INTERVAL_NS : AUDIT_RETRY_NS);
     v->job.state->audit_due_ns = OX_MIN(v->job.state->audit_due_ns, due_ns);
-    json_t *all[] = {v->newest, v->receipts, v->records, v->lost, v->missing};
+    lost_changes_fini(&v->lost);
+    json_t *all[] = {v->newest, v->receipts, v->records, v->missing};
     for (size_t i = 0; i < OX_COUNT(all); i++)
         json_decref(all[i]);
     ox_place_users_fini(&v->users);
@@ -269,7 +271,6 @@ static void survey_start(struct changes_state *c, struct ox_op *op, enum survey_
     v->newest = json_copy(c->known);
     v->receipts = json_object();
     v->records = json_object();
-    v->lost = json_array();
     v->missing = json_object();
     OX_JSON_MEMBERS(c->deferred, series, record)
         survey_add_record(v, series, record);

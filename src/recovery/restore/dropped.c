@@ -52,33 +52,34 @@ static void holder_drop(struct holder *h, struct ox_meta_dropped ids)
 }
 
 // Marks either the logs or the schemas. False if a log goes on. Only its own links then say which ledgers it needs.
-static bool holders_mark(struct evidence *e, const json_t *changes, bool schemas)
+static bool holders_mark(struct evidence *e, bool schemas)
 {
     bool all_ended = true;
-    OX_JSON_EACH(changes, change) {
-        struct deletion deletion = record_deletion(change);
-        struct holder *h = CONTAINER_OR_NULL(ox_map_find_str(&e->holders, deletion.path), struct holder, by_path);
+    LOST_CHANGES_EACH(&e->lost_changes, change) {
+        struct ox_map_node *found = change->path ? ox_map_find_str(&e->holders, change->path) : NULL;
+        struct holder *h = CONTAINER_OR_NULL(found, struct holder, by_path);
         if (!h || h->schema != schemas)
             continue;
-        h->user_has_deleted |= deletion.by == DELETED_BY_USER;
-        if (deletion.ledgers.last == 0)
+        h->user_has_deleted |= lost_change_is_deletion_by_user(change);
+        struct ox_meta_dropped ids = change->ledgers;
+        if (ids.last == 0)
             continue;
-        if (holder_goes_on(e, h, deletion.ledgers)) {
+        if (holder_goes_on(e, h, ids)) {
             all_ended = false;
             continue;
         }
-        holder_note_deleted(h, deletion.ledgers);
-        if (deletion.by == DELETED_BY_BROKER)
-            holder_drop(h, deletion.ledgers);
+        holder_note_deleted(h, ids);
+        if (change->is_housekeeping)
+            holder_drop(h, ids);
     }
     return all_ended;
 }
 
 // A log that goes on may still use its schema.
-void dropped_mark(struct evidence *e, const json_t *changes)
+void dropped_mark(struct evidence *e)
 {
-    if (holders_mark(e, changes, false))
-        (void)holders_mark(e, changes, true);
+    if (holders_mark(e, false))
+        (void)holders_mark(e, true);
 }
 
 void dropped_repeat_deletions(struct holder *h, int64_t id)

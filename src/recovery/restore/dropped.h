@@ -5,12 +5,11 @@
 #ifndef OX_RECOVERY_RESTORE_DROPPED_H
 #define OX_RECOVERY_RESTORE_DROPPED_H
 
-#include "recovery/changes/record.h"
 #include "recovery/restore/evidence.h"
 
-// Marks the ledgers that an array of lost changes (may be NULL) names as deleted, unless their log has gone on. Those of
-// housekeeping are marked as dropped too.
-void dropped_mark(struct evidence *e, const json_t *changes);
+// Marks the ledgers that e->lost_changes name as deleted, unless their log has gone on. Those of housekeeping are
+// marked as dropped too.
+void dropped_mark(struct evidence *e);
 // Marks a log's deleted ledgers as dropped, up to the end of the deletion that names ledger `id`.
 void dropped_repeat_deletions(struct holder *h, int64_t id);
 // Stores an intent to delete each dropped ledger. Errors: those of the metadata store.

@@ -7,6 +7,7 @@
 #include "mledger/format/chain.h"
 #include "mledger/format/hosted_name.h"
 #include "mledger/places.h"
+#include "recovery/changes/lost.h"
 
 #define LOGS_ROOT "/managed-ledgers/"
 
@@ -110,7 +111,7 @@ struct evidence {
     struct ox_map holders;
     bool ends_unknown; // any topic may have gone on in ledgers that could not be listed
     enum evidence_settings settings;
-    const struct json_t *lost_changes; // as in recovery/changes/record.h, or NULL; borrowed while a plan is made
+    struct lost_changes lost_changes; // borrowed while a plan is made
     uint64_t now_ms;
     int64_t highest_id; // of all ledgers, also of other instances
 };

@@ -104,9 +104,8 @@ void former_begin(struct former *f, struct evidence *e)
     *f = (struct former){0};
     OX_MAP_EACH_OF(&e->holders, const struct holder, by_path, log)
         former_find_newest(f, e, log);
-    OX_JSON_EACH(e->lost_changes, change) {
-        struct deletion deletion = record_deletion(change);
-        struct namesakes *topics = deletion.by == DELETED_BY_USER ? namesakes_find(f, deletion.path) : NULL;
+    LOST_CHANGES_EACH(&e->lost_changes, change) {
+        struct namesakes *topics = lost_change_is_deletion_by_user(change) ? namesakes_find(f, change->path) : NULL;
         if (topics)
             topics->was_deleted = true;
     }

@@ -9,7 +9,6 @@
 #include "broker/core/restore_hold.h"
 #include "mledger/format/replication.h"
 #include "mledger/nodes/cursor_node.h"
-#include "recovery/changes/record.h"
 #include "recovery/restore/plan_int.h"
 
 // The partitions of one topic.
@@ -64,8 +63,8 @@ static bool creation_is_repeated(const struct evidence *e, const struct holder *
 {
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("%s/%s", h->path, name);
-    OX_JSON_EACH(e->lost_changes, lost)
-        if (ox_json_text_is(lost, "path", path) && records_allow_repeat(e->lost_changes, lost))
+    LOST_CHANGES_EACH(&e->lost_changes, lost)
+        if (lost_change_is_at(lost, path) && lost_changes_allow_repeat(&e->lost_changes, lost))
             return true;
     return false;
 }

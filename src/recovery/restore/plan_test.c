@@ -72,6 +72,7 @@ static void bench_init(struct bench *b)
 
 static void bench_fini(struct bench *b)
 {
+    lost_changes_fini(&b->evidence.lost_changes);
     restore_plan_fini(&b->plan);
     evidence_clear(&b->evidence);
     ox_record_free(b->record);
@@ -118,11 +119,10 @@ static bool bench_plan(struct bench *b)
     return is_stable;
 }
 
-// Plans all topics after these lost changes. b->record gets the result for b->holder.
-static void bench_plan_all(struct bench *b, const json_t *changes)
+// Plans all topics after the lost changes. b->record gets the result for b->holder.
+static void bench_plan_all(struct bench *b)
 {
-    b->evidence.lost_changes = changes;
-    dropped_mark(&b->evidence, changes);
+    dropped_mark(&b->evidence);
     restore_plan_all(&b->plan, &b->evidence);
     for (size_t i = 0; i < b->plan.change_count; i++) {
         const struct ox_buf *record = nodes_find(&b->plan.changes[i].writes, NULL);
@@ -131,16 +131,17 @@ static void bench_plan_all(struct bench *b, const json_t *changes)
     }
 }
 
-static json_t *housekeeping_of(const struct holder *h, json_int_t first, json_int_t last)
+static void bench_lose_housekeeping(struct bench *b, const struct holder *h, int64_t first, int64_t last)
 {
-    return json_pack("{s:s, s:{s:I, s:I}}", "path", h->path, "housekeeping", "first", first, "last", last);
+    lost_changes_add(&b->evidence.lost_changes,
+                     (struct lost_change){.path = h->path, .is_housekeeping = true, .ledgers = {first, last}});
 }
 
 // A user's deletion. If the ids are 0, its record names no ledger.
-static json_t *deletion_of(const struct holder *h, json_int_t first, json_int_t last)
+static void bench_lose_deletion(struct bench *b, const struct holder *h, int64_t first, int64_t last)
 {
-    json_t *ledgers = last ? json_pack("{s:I, s:I}", "first", first, "last", last) : NULL;
-    return json_pack("{s:s, s:s, s:o*}", "path", h->path, "verb", "deleted", "ledgers", ledgers);
+    lost_changes_add(&b->evidence.lost_changes,
+                     (struct lost_change){.path = h->path, .verb = VERB_DELETED, .ledgers = {first, last}});
 }
 
 // ---- the world
@@ -383,18 +384,17 @@ static void world_recreate(const struct world *w, struct bench *b)
     b->holder = log;
 }
 
-static json_t *world_record_deletion(const struct world *w, const struct holder *log)
+static void world_record_deletion(const struct world *w, struct bench *b)
 {
     int64_t last = id_of(neighbour(w, w->count, -1, 'd'));
     switch (w->recorded) {
-    case NO_LEDGERS: return json_pack("[o]", deletion_of(log, 0, 0));
-    case EARLIER_LOG: return json_pack("[o]", deletion_of(log, 3, 7));
-    case THESE_LEDGERS: return json_pack("[o]", deletion_of(log, 10, last));
-    case HOUSEKEEPING: return json_pack("[o]", housekeeping_of(log, 10, last));
+    case NO_LEDGERS: bench_lose_deletion(b, b->holder, 0, 0); break;
+    case EARLIER_LOG: bench_lose_deletion(b, b->holder, 3, 7); break;
+    case THESE_LEDGERS: bench_lose_deletion(b, b->holder, 10, last); break;
+    case HOUSEKEEPING: bench_lose_housekeeping(b, b->holder, 10, last); break;
     case NO_RECORD:
     case RECORDS: break;
     }
-    return NULL;
 }
 
 // Every readable entry stays or is named, and only a record of these very ledgers replaces the operator's consent.
@@ -428,8 +428,8 @@ static void check_recreation(const struct world *w)
     world_recreate(w, &b);
     if (w->in_backup > 0)
         nodes_set(&b.holder->stored, NULL, ox_record_encode(b.record, false, NULL));
-    json_auto_t *changes = world_record_deletion(w, b.holder);
-    bench_plan_all(&b, changes);
+    world_record_deletion(w, &b);
+    bench_plan_all(&b);
     check_former(w, &b);
     bench_fini(&b);
 }
@@ -576,8 +576,8 @@ static void test_plan_takes_only_a_used_incarnation_for_a_new_topic(void **state
         struct held *l = bench_hold(&b, 20, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
         l->link.start = l->link.incarnation = 20;
         l->entries = entries;
-        json_auto_t *changes = json_pack("[o]", deletion_of(b.holder, 10, 10));
-        dropped_mark(&b.evidence, changes);
+        bench_lose_deletion(&b, b.holder, 10, 10);
+        dropped_mark(&b.evidence);
         bench_expect(&b, entries ? "20:1 -10:0" : "10:4 20:0", entries > 0);
     }
 }
@@ -824,8 +824,9 @@ static void test_plan_names_the_schema_of_a_former_topic(void **state)
         nodes_set(&b.holder->stored, NULL, ox_locator_encode(&(struct ox_locator){.items = &item, .count = 1}, false));
         bench_add_version(&b, 10, 0);
         bench_add_version(&b, 30, 1);
-        json_auto_t *changes = json_pack("[o]", deletion_of(b.holder, 10, 10));
-        dropped_mark(&b.evidence, is_recorded ? changes : NULL);
+        if (is_recorded)
+            bench_lose_deletion(&b, b.holder, 10, 10);
+        dropped_mark(&b.evidence);
         restore_plan_schema(&b.plan, &b.evidence, b.holder);
         assert_int_equal(b.plan.change_count, 1);
         assert_int_equal(dropped(&b, 0), is_recorded ? ALL : 0);
@@ -840,15 +841,15 @@ static void test_plan_excuses_missing_ledgers_only_if_housekeeping_names_them_al
     static const struct {
         int first, last;
         size_t losses;
-    } cases[] = {{10, 20, 0}, {10, 30, 0}, {10, 10, 2}, {20, 20, 2}, {3, 7, 2}, {0, 20, 2}, {20, 10, 2}};
+    } cases[] = {{10, 20, 0}, {10, 30, 0}, {10, 10, 2}, {20, 20, 2}, {3, 7, 2}};
     (void)state;
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
         struct bench b;
         bench_init(&b);
         bench_back_up(&b, 10);
         bench_back_up(&b, 20);
-        json_auto_t *changes = json_pack("[o]", housekeeping_of(b.holder, cases[i].first, cases[i].last));
-        dropped_mark(&b.evidence, changes);
+        bench_lose_housekeeping(&b, b.holder, cases[i].first, cases[i].last);
+        dropped_mark(&b.evidence);
         assert_true(bench_plan(&b));
         assert_int_equal(b.plan.losses.count, cases[i].losses);
         assert_int_equal(ox_record_is_new(b.record), cases[i].losses == 0);
@@ -869,8 +870,9 @@ static void test_plan_repeats_housekeeping_unless_the_topic_went_on(void **state
         next->link.start = next->link.incarnation = went_on ? 10 : 20;
         struct holder *schema = evidence_get(&b.evidence, "public/default/t", true);
         nodes_set(&schema->stored, NULL, ox_locator_encode(&(struct ox_locator){.items = &item, .count = 1}, false));
-        json_auto_t *changes = json_pack("[o, o]", housekeeping_of(schema, 11, 11), housekeeping_of(b.holder, 10, 10));
-        dropped_mark(&b.evidence, changes);
+        bench_lose_housekeeping(&b, schema, 11, 11);
+        bench_lose_housekeeping(&b, b.holder, 10, 10);
+        dropped_mark(&b.evidence);
         assert_int_equal(b.holder->ledgers[0].is_dropped, !went_on);
         assert_false(next->is_dropped);
         restore_plan_schema(&b.plan, &b.evidence, schema);
@@ -887,8 +889,8 @@ static void test_plan_of_an_operator_keeps_a_dropped_ledger_that_is_back(void **
     struct bench b;
     bench_begin(&b);
     b.evidence.storages[0].went_back = true;
-    json_auto_t *changes = json_pack("[o]", housekeeping_of(b.holder, 10, 10));
-    dropped_mark(&b.evidence, changes);
+    bench_lose_housekeeping(&b, b.holder, 10, 10);
+    dropped_mark(&b.evidence);
     assert_true(bench_plan(&b));
     assert_false(b.holder->ledgers[0].is_dropped);
     assert_int_equal(ox_record_count(b.record), 1);
@@ -903,8 +905,8 @@ static void test_plan_repeats_housekeeping_whoever_runs_it(void **state)
         struct bench b;
         bench_begin(&b);
         b.evidence.settings = cases[i];
-        json_auto_t *changes = json_pack("[o]", housekeeping_of(b.holder, 10, 10));
-        dropped_mark(&b.evidence, changes);
+        bench_lose_housekeeping(&b, b.holder, 10, 10);
+        dropped_mark(&b.evidence);
         assert_true(bench_plan(&b));
         assert_true(ox_record_is_new(b.record));
         assert_int_equal(b.plan.losses.count, 0);
@@ -932,8 +934,8 @@ static void test_plan_leaves_a_recorded_subscription_to_its_record(void **state)
     nodes_set(&evidence_get(&b.evidence, "a/b/persistent/t-partition-0", false)->stored, "s", ox_buf_empty());
     b.holder = evidence_get(&b.evidence, "a/b/persistent/t-partition-2", false);
     bench_hold(&b, 10, (struct ox_chain_end){.entries = -1});
-    json_auto_t *lost = json_pack("[{s:s, s:s}]", "path", LOGS_ROOT "a/b/persistent/t-partition-1/s", "value", "");
-    b.evidence.lost_changes = lost;
+    lost_changes_add(&b.evidence.lost_changes,
+                     (struct lost_change){.path = LOGS_ROOT "a/b/persistent/t-partition-1/s", .value = ""});
     restore_plan_all(&b.plan, &b.evidence);
     assert_int_equal(b.plan.subscribed_count, 1);
     assert_ptr_equal(b.plan.subscribed->holder, b.holder);
@@ -976,11 +978,13 @@ static void test_plan_drops_a_former_partition_only_with_a_record_and_another_id
         bench_init(&b);
         struct holder *used = bench_add_partition(&b, "a/b/persistent/t-partition-0", 20, cases[i].new_id);
         const struct holder *idle = bench_add_partition(&b, "a/b/persistent/t-partition-1", 10, cases[i].old_id);
-        json_auto_t *lost = json_pack("[o, o]", deletion_of(used, 10, 10), deletion_of(idle, 10, 10));
-        b.evidence.lost_changes = cases[i].is_recorded ? lost : NULL;
+        if (cases[i].is_recorded) {
+            bench_lose_deletion(&b, used, 10, 10);
+            bench_lose_deletion(&b, idle, 10, 10);
+        }
         for (int run = 0; run < 2; run++) {
             ox_ranges_fini(&b.holder->dropped);
-            dropped_mark(&b.evidence, b.evidence.lost_changes);
+            dropped_mark(&b.evidence);
             restore_plan_all(&b.plan, &b.evidence);
             const struct change *first = b.plan.changes, *last = first + b.plan.change_count - 1;
             assert_true(last->holder == idle && !used->ledgers->is_dropped && b.plan.losses.count == 0);
@@ -1005,8 +1009,8 @@ static void test_plan_keeps_a_live_partition_with_a_stale_topic_id(void **state)
         bench_init(&b);
         bench_add_partition(&b, "a/b/persistent/t-partition-0", 30, "b");
         const struct holder *live = bench_add_partition(&b, "a/b/persistent/t-partition-1", 20, "a");
-        json_auto_t *changes = json_pack("[o]", deletion_of(live, named, named));
-        bench_plan_all(&b, changes);
+        bench_lose_deletion(&b, live, named, named);
+        bench_plan_all(&b);
         assert_false(live->ledgers->is_dropped);
         assert_true(ox_record_count(b.record) == 1 && ox_record_get(b.record, 0).id == 20);
         assert_true(b.plan.losses.count == 0 && b.plan.former_count == 1);
@@ -1023,8 +1027,8 @@ static void test_plan_keeps_another_log_between_deleted_ledgers(void **state)
     struct held *other = bench_hold(&b, 20, (struct ox_chain_end){OX_CHAIN_NONE, 0, 0});
     other->link.start = other->link.incarnation = 20;
     bench_hold(&b, 30, loaded_after_10);
-    json_auto_t *changes = json_pack("[o]", housekeeping_of(b.holder, 10, 30));
-    dropped_mark(&b.evidence, changes);
+    bench_lose_housekeeping(&b, b.holder, 10, 30);
+    dropped_mark(&b.evidence);
     assert_false(b.holder->ledgers[1].is_dropped);
     bench_expect(&b, "20:4 -10:0 -30:0", true);
 }

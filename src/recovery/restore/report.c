@@ -284,8 +284,8 @@ static bool report_hidden(const struct report *r, const struct change *c)
         return false;
     OX_CLEANUP(ox_free_ptr)
     char *count = ox_asprintf("/admin/partitioned-topics/%s", holder_log(c->holder));
-    OX_JSON_EACH(r->request->changes->all_lost, lost) {
-        if (!ox_json_text_is(lost, "path", count) || !ox_json_text_is(lost, "verb", "deleted"))
+    LOST_CHANGES_EACH(&r->request->changes->all_lost, lost) {
+        if (!lost_change_is_at(lost, count) || lost->verb != VERB_DELETED)
             continue;
         struct ox_str line = {0};
         ox_str_adds(&line, "hidden: ");

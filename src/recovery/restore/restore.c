@@ -361,10 +361,10 @@ static ox_step run_plan(struct ox_seq *s)
         u->evidence.settings = SETTINGS_OUTDATED;
     else if (u->request->automatic)
         u->evidence.settings = SETTINGS_CURRENT;
-    dropped_mark(&u->evidence, u->request->changes->all_lost);
+    u->evidence.lost_changes = u->request->changes->all_lost;
+    dropped_mark(&u->evidence);
     run_list_unsearched(u);
     run_list_unmoved(u);
-    u->evidence.lost_changes = u->request->changes->all_lost;
     restore_plan_all(&u->plan, &u->evidence);
     return u->plan.losses.count > 0 && run_has_quick_plan(u) ? OX_GOTO(s, run_widen) : OX_GOTO(s, run_decide);
 }

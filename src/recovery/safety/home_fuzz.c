@@ -9,15 +9,17 @@ static void fuzz_changes(const char *text, struct ox_buf bytes)
 {
     char series[SERIES_BYTES];
     OX_ASSERT(record_parse_name(text, series) >= 0);
-    json_auto_t *records = ox_json_parse(bytes), *lost = json_array();
+    json_auto_t *records = ox_json_parse(bytes);
+    OX_CLEANUP(lost_changes_fini)
+    struct lost_changes lost = {0};
     struct ox_str lines = {0};
-    records_list_lost(records, 0, 1, lost);
-    OX_ASSERT(json_array_size(lost) > 0); // damage never hides a loss
-    records_describe(lost, &lines);
+    records_list_lost(records, 0, 1, &lost);
+    OX_ASSERT(lost.count > 0); // damage never hides a loss
+    lost_changes_describe(&lost, &lines);
     ox_str_fini(&lines);
-    OX_JSON_EACH(lost, change) {
+    LOST_CHANGES_EACH(&lost, change) {
         struct ox_buf present = ox_buf_static("{}", 2), value;
-        if (record_repeat(change, &present, &value))
+        if (lost_change_repeat(change, &present, &value))
             ox_buf_unref(&value);
     }
 }
