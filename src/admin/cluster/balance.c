@@ -9,11 +9,11 @@
 
 #define NOT_RUNNING "this broker is starting or stopping; send the request to another broker"
 
-static void balance_apply(struct admin_request *r, struct ox_balancer *balancer, json_t *plan)
+static void balance_apply(struct admin_request *r, struct ox_balancer *balancer, const struct ox_balance_plan *plan)
 {
     enum ox_err err = ox_balancer_apply(balancer, plan);
     if (err == OX_OK)
-        admin_json(r, HTTP_ACCEPTED, json_incref(plan));
+        admin_json(r, HTTP_ACCEPTED, ox_balance_plan_describe(plan));
     else if (err == OX_E_BUSY)
         admin_fail(r, HTTP_CONFLICT, "the balancer's earlier moves are still running; try again when they are done");
     else
@@ -23,13 +23,14 @@ static void balance_apply(struct admin_request *r, struct ox_balancer *balancer,
 static void balance_planned(struct admin_request *r, struct ox_op *op)
 {
     struct ox_balancer *balancer = ox_balancer_of(r->admin->shard);
-    json_auto_t *plan = CONTAINER_OF(op, struct ox_balancer_plan, op)->plan;
+    struct ox_balance_plan *plan = CONTAINER_OF(op, struct ox_balancer_plan, op)->plan;
     if (!balancer || !plan)
         admin_fail(r, admin_status(OX_E_SHUTDOWN), NOT_RUNNING);
     else if (strcmp(r->head.method, "POST") != 0)
-        admin_json(r, HTTP_OK, json_incref(plan));
+        admin_json(r, HTTP_OK, ox_balance_plan_describe(plan));
     else
         balance_apply(r, balancer, plan);
+    ox_balance_plan_free(plan);
 }
 
 static void balance_plan(struct admin_request *r)

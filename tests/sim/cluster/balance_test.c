@@ -283,6 +283,104 @@ static void test_only_a_heavy_load_is_shed_to_another_zone(void **state)
     scenario_end(s);
 }
 
+// ---- zones, shares and load together
+
+#define HOT_PARTITIONS 24U
+
+// The traffic of each partition of the topic "hot", in thousandths of a broker. "wide" is idle.
+struct heat {
+    unsigned loads[HOT_PARTITIONS];
+};
+
+static json_t *heat_list_bundles(struct scenario *s, const struct heat *h, const struct rig_broker *owner, double *total)
+{
+    json_t *heaviest = json_array();
+    for (struct ox_bundle range = {0}; range.high < UINT32_MAX;) {
+        rig_record(s->rig, range.high, &range);
+        double load = 0;
+        for (unsigned i = 0; i < HOT_PARTITIONS && rig_owner(s->rig, range.low) == owner; i++) {
+            char name[64];
+            snprintf(name, sizeof name, "persistent://" RIG_NS "/hot-partition-%u", i);
+            load += ox_bundle_holds(range, ox_topic_name_hash(&(struct ox_topic_name){.full = name})) ? h->loads[i] * 1e3
+                                                                                                      : 0;
+        }
+        size_t at = json_array_size(heaviest);
+        while (at > 0 && ox_json_number(json_array_get(heaviest, at - 1), "bytesPerSecond") < load)
+            at--;
+        char text[OX_BUNDLE_NAME_BYTES];
+        if (load > 0)
+            json_array_insert_new(
+                heaviest, at,
+                json_pack("{s:s+, s:f}", "bundle", RIG_NS "/", ox_bundle_format(range, text), "bytesPerSecond", load));
+        *total += load;
+    }
+    return heaviest;
+}
+
+// Reports each broker's load as it follows from its bundles, with 5 % of noise. True if no bundle has changed.
+static bool heat_run(struct scenario *s, const struct heat *h, unsigned seconds)
+{
+    ox_str_fini(&s->rig->trace);
+    for (; seconds > 0; seconds--) {
+        for (const struct rig_broker *b = s->rig->brokers; b < s->rig->brokers + s->rig->count; b++) {
+            double bytes = 0;
+            json_t *heaviest = heat_list_bundles(s, h, b, &bytes);
+            json_auto_t *report = json_pack(
+                "{s:f, s:f, s:f, s:o, s:{s:f}}", "usage", bytes * (950 + rig_roll(s->rig, 100)) / 1e9, "bytesPerSecond",
+                bytes, "reportedAt", 1e15, "heaviest", heaviest, "busyTopics", "persistent://" RIG_NS "/hot", bytes);
+            OX_CLEANUP(ox_free_ptr)
+            char *path = ox_asprintf("/oxbow/load/%s", b->id);
+            OX_CLEANUP(ox_str_fini)
+            struct ox_str text = {0};
+            ox_json_append(&text, report, 0);
+            rig_put(s->rig, path, text.data);
+        }
+        rig_run(s->rig, OX_SEC);
+    }
+    scenario_check(s);
+    return s->rig->trace.len == 0;
+}
+
+// A rest must outlast the grace period and the interval between two censuses, which are both 10 s here.
+static void heat_expect_rest(struct scenario *s, const struct heat *h)
+{
+    for (int tries = 0; !heat_run(s, h, 25); tries++)
+        assert_true(tries < 4);
+}
+
+// Zone "b" has one broker, and is the home of more load than that can take. So the load calls for moves that zones
+// and shares would undo. A broker's start ends the protection of those moves.
+static void test_zones_shares_and_load_together_come_to_rest(void **state)
+{
+    (void)state;
+    for (unsigned round = 0; round < 3; round++) {
+        struct scenario *s = scenario_new();
+        rig_set(s->rig, "loadBalancerReportUpdateMinIntervalMillis", "3600000");
+        rig_set(s->rig, "loadBalancerSheddingIntervalMinutes", "0.0167");
+        rig_set(s->rig, "loadBalancerSheddingGracePeriodMinutes", "0.167");
+        rig_set(s->rig, "loadBalanceSheddingDelayInSeconds", "2");
+        for (size_t i = 0; i < s->rig->count; i++)
+            zoned_start_broker(s, &s->rig->brokers[i]);
+        wide_end_traffic(scenario_start(s, 1));
+        assert_true(scenario_ask(s, "PUT", WIDE "/partitions", "144", ""));
+        assert_true(scenario_ask(s, "PUT", "persistent/" RIG_NS "/hot/partitions", "24", ""));
+        struct heat h;
+        for (unsigned i = 0; i < HOT_PARTITIONS; i++)
+            h.loads[i] = (i % 3 == 1 ? 120 : 10) + rig_roll(s->rig, 10 + 30 * round);
+        heat_expect_rest(s, &h);
+        assert_true(scenario_count_moves(s, "reason", "HomeZone") > 0);
+        assert_true(scenario_count_moves(s, "reason", "UnevenShares") > 0);
+        assert_true(scenario_count_moves(s, "reason", "Overloaded") > 0);
+
+        rig_stop(s->source);
+        AWAIT(s, !s->source->process);
+        zoned_start_broker(s, s->source);
+        heat_expect_rest(s, &h);
+        assert_true(wide_count(s, s->source) > 0);
+        scenario_end(s);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -295,6 +393,7 @@ int main(void)
         cmocka_unit_test(test_partitions_return_to_their_zones_after_each_change_of_the_brokers),
         cmocka_unit_test(test_broker_without_a_zone_gets_an_even_share),
         cmocka_unit_test(test_only_a_heavy_load_is_shed_to_another_zone),
+        cmocka_unit_test(test_zones_shares_and_load_together_come_to_rest),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -57,24 +57,30 @@ const struct ox_balance_settings *ox_balancer_settings(const struct ox_balancer 
 bool ox_balancer_hottest(const struct ox_balancer *b, const char *ns, struct ox_bundle *ret) OX_CHECKED;
 
 // What consumers fetch from a broker with a zone, in bytes per second: {"sameZone", "otherZone", "unknownZone"}.
-// Borrowed; NULL if the broker has not reported that.
-struct json_t *ox_balancer_find_fetched(const struct ox_balancer *b, const char *broker);
+// The caller releases it; NULL if the broker has not reported that.
+struct json_t *ox_balancer_dup_fetched(const struct ox_balancer *b, const char *broker);
 
-// What the balancer would move now:
+// What the balancer would move now.
+struct ox_balance_plan;
+// Frees a plan, which may be NULL.
+void ox_balance_plan_free(struct ox_balance_plan *plan);
+// The plan as JSON, which the caller releases:
 // {"decision", "average", "deviation", "deviationAfter", "brokers": [{"broker", "usage", "usageAfter",
 // "bytesPerSecond", "bundles", "skipped"}], "moves": [{"bundle", "source", "destination", "bytesPerSecond", "reason"}]}
 // A move for even shares also has "topics", and "splitFrom" if its bundle is yet to be split off that one. It has no
 // estimate of its load, nor has one to a home zone. "boundaries" are the hashes at which public/default is split first.
+struct json_t *ox_balance_plan_describe(const struct ox_balance_plan *plan);
+
 struct ox_balancer_plan {
     struct ox_op op;
-    struct json_t *plan; // result: the caller releases it. NULL after an error
-    bool is_even;        // result: the brokers have about equally many topics, and partitions are in their zones
+    struct ox_balance_plan *plan; // result: the caller frees it. NULL after an error
+    bool is_even; // result: the brokers have about equally many topics, and partitions are in their zones
 };
 // Lists the cluster's topics and computes the plan. It changes nothing and works on any broker. Errors: SHUTDOWN.
 void ox_balancer_plan(struct ox_balancer *b, struct ox_balancer_plan *op);
 // Starts the moves of a plan (borrowed), one after another. Their outcomes appear in ox_ownership_moves.
 // Errors: BUSY (earlier moves are still running), PLACE_FAILED (the active storage is down).
-enum ox_err ox_balancer_apply(struct ox_balancer *b, struct json_t *plan) OX_CHECKED;
+enum ox_err ox_balancer_apply(struct ox_balancer *b, const struct ox_balance_plan *plan) OX_CHECKED;
 
 // True if one of the regular expressions in the JSON array matches the broker's id or its host.
 bool ox_isolation_names_broker(const struct json_t *patterns, const char *broker);

@@ -1,30 +1,44 @@
-// balance_int.h - the balancer's state. A bundle's key is "TENANT/NAMESPACE/RANGE".
+// balance_int.h - the balancer's state.
 #ifndef MOVE_OWNERSHIP_BALANCE_BALANCE_INT_H
 #define MOVE_OWNERSHIP_BALANCE_BALANCE_INT_H
 
 #include "broker/core/topic_round.h"
 #include "metastore/subtree.h"
-#include "move/ownership/balance/balance.h"
-#include "move/ownership/records/registration.h"
+#include "move/ownership/balance/inputs.h"
+#include "move/ownership/balance/plan.h"
 
 #define REPORTS_PATH "/oxbow/load"
-#define REASON_SHARE "UnevenShares"
-#define REASON_ZONE "HomeZone"
 
-enum input_kind {
-    INPUT_REPORTS,   // by broker
-    INPUT_ISOLATION, // one node, under the key ""
-    INPUT_DOMAINS,   // by failure domain
-    INPUT_LOCAL,     // local policies by namespace; they name its anti-affinity group
-    INPUT_COUNT
+struct input_node {
+    struct ox_map_node by_key;
+    char *key;
+    struct input_value value;
 };
 
 // Metadata nodes that the balancer follows.
 struct input {
     struct subtree tree;
     char *path;
-    json_t *nodes; // by key
+    struct ox_map nodes;
     struct ox_balancer *balancer;
+};
+#define INPUT_EACH(b, kind, node) OX_MAP_EACH_OF(&(b)->inputs[kind].nodes, struct input_node, by_key, node)
+
+// The load of one of this broker's bundles.
+struct bundle_load {
+    struct ox_map_node by_key;
+    char *key, *ns;
+    struct ox_bundle range;
+    double topics, sessions, messages_per_s, bytes_per_s, bytes_in_per_s;
+};
+#define LOADS_EACH(loads, load) OX_MAP_EACH_OF(loads, struct bundle_load, by_key, load)
+
+// What a census depends on in a broker. While this stays the same for all of them, most cycles need no census.
+struct census_mark {
+    char *broker;
+    size_t bundles, busy_topics;
+    double topics;
+    bool draining;
 };
 
 struct ox_balancer {
@@ -44,9 +58,10 @@ struct ox_balancer {
     struct {
         struct ox_timer timer;
         struct topic_round round;
-        json_t *counting, *bundles; // the load of this broker's bundles by key: in this scan, and in the last
-        json_t *topics; // in this scan, with a zone: the traffic of each partitioned topic of ZONE_NAMESPACE
-        json_t *published;
+        struct ox_map counting, bundles; // a struct bundle_load for each bundle: in this scan, and in the last
+        struct tally topics; // in this scan, with a zone: the traffic of each partitioned topic of ZONE_NAMESPACE
+        struct load_report published;
+        bool is_published;                     // false before the first report, and after a failed write
         int64_t fetched[OX_CLIENT_ZONE_COUNT]; // bytes, at the last sample
         double fetched_per_s[OX_CLIENT_ZONE_COUNT];
         uint64_t sampled_ns, sampled_cpu_ns, published_ns;
@@ -56,30 +71,37 @@ struct ox_balancer {
 
     struct {
         struct ox_balancer_plan op;
-        json_t *brokers;  // their numbers of bundles and loaded topics at the last census
-        unsigned skipped; // cycles since then
+        struct census_mark *marks; // at the last cycle
+        size_t mark_count;
+        unsigned skipped; // cycles since the last census
     } cycle;
 
-    json_t *zones; // when each was last seen with a broker, in ns
+    struct tally zones; // when each was last seen with a broker, in ns
     struct ox_timer shed_timer, split_timer, isolation_timer;
-    int64_t shed_hits;  // consecutive cycles that called for a move
-    json_t *split_hits; // likewise for each bundle that is too large
-    json_t *actions;    // [{"bundle", "reason", "source", "destination", "boundaries"}]; the first is running
+    int64_t shed_hits;       // consecutive cycles that called for a move
+    struct tally split_hits; // likewise for each bundle that is too large
+    struct actions actions;  // the first is running
     struct ox_ownership_request request;
 };
 
 // Frees a balancer that is closing, if nothing is in flight any more.
 void balancer_check_idle(struct ox_balancer *b);
-// A bundle's key, to be freed.
-char *balance_key(const char *ns, struct ox_bundle range);
+// A node of an input, or NULL. Borrowed.
+const struct input_value *balancer_find_input(const struct ox_balancer *b, enum input_kind kind, const char *key);
+// A broker's latest report, or NULL. Borrowed.
+const struct load_report *balancer_find_report(const struct ox_balancer *b, const char *broker);
+// Likewise, but a report of zeros instead of NULL.
+const struct load_report *balancer_get_report(const struct ox_balancer *b, const char *broker);
 
 // Publishes the first report and starts to measure.
 void report_start(struct ox_balancer *b);
+// Frees the measurements.
+void report_forget(struct ox_balancer *b);
 
 // Sets the placer's functions.
 void placement_init(struct ox_balancer *b);
 // The isolation policy that covers a namespace, or NULL. Borrowed.
-const json_t *placement_isolation(const struct ox_balancer *b, const char *ns);
+const struct isolation_policy *placement_isolation(const struct ox_balancer *b, const char *ns);
 // True if the broker is a primary broker of an isolation policy.
 bool placement_is_reserved(const struct ox_balancer *b, const char *broker);
 // The anti-affinity group of a namespace, or NULL. Borrowed.
@@ -96,14 +118,16 @@ bool placement_is_zoned(const struct ox_balancer *b, const char *ns);
 
 // Prepares the timers of shedding, splitting and enforcing isolation.
 void decisions_init(struct ox_balancer *b);
+// Frees what the decisions remember.
+void decisions_fini(struct ox_balancer *b);
 // Splits this broker's bundles that have too many loaded topics for a quick transfer.
 void decisions_divide(struct ox_balancer *b);
 // The number of bundles up to which a namespace is split for even shares and quick transfers. 0 if splits are off.
 size_t decisions_bundles_max(const struct ox_balancer *b);
 // The number of a namespace's bundles that count towards that limit.
 size_t decisions_count_bundles(const struct ox_balancer *b, const char *ns);
-// Returns a new plan: the moves and boundaries of a census (borrowed arrays), or else what the measured load calls for.
-json_t *decisions_plan(struct ox_balancer *b, json_t *moves, json_t *boundaries);
+// Returns a new plan with what the measured load calls for.
+struct ox_balance_plan *decisions_plan_load(struct ox_balancer *b);
 // True if an operator or the measured load has put the bundle where it is, and the grace period has not ended.
 bool decisions_in_grace(const struct ox_balancer *b, const struct ox_bundle_view *bundle);
 

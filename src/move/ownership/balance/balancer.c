@@ -1,24 +1,65 @@
 // balancer.c - opens and closes the balancer, and follows its inputs in the metadata store.
 #include "move/ownership/balance/balance_int.h"
 
-char *balance_key(const char *ns, struct ox_bundle range)
+static struct input_node *input_find(const struct input *input, const char *key)
 {
-    char name[OX_BUNDLE_NAME_BYTES];
-    return ox_asprintf("%s/%s", ns, ox_bundle_format(range, name));
+    return CONTAINER_OR_NULL(ox_map_find_str(&input->nodes, key), struct input_node, by_key);
+}
+
+const struct input_value *balancer_find_input(const struct ox_balancer *b, enum input_kind kind, const char *key)
+{
+    const struct input_node *node = input_find(&b->inputs[kind], key);
+    return node ? &node->value : NULL;
+}
+
+const struct load_report *balancer_find_report(const struct ox_balancer *b, const char *broker)
+{
+    const struct input_value *value = balancer_find_input(b, INPUT_REPORTS, broker);
+    return value ? &value->report : NULL;
+}
+
+const struct load_report *balancer_get_report(const struct ox_balancer *b, const char *broker)
+{
+    static const struct load_report none;
+    const struct load_report *report = balancer_find_report(b, broker);
+    return report ? report : &none;
+}
+
+static void input_set(struct input *input, const char *key, struct input_value give_value)
+{
+    struct input_node *node = input_find(input, key);
+    if (!node) {
+        node = ox_malloc(sizeof *node);
+        node->key = ox_strdup(key);
+        ox_map_put_str(&input->nodes, &node->by_key, node->key);
+    }
+    input_value_fini(&node->value);
+    node->value = give_value;
+}
+
+// `node` may be NULL.
+static void input_remove(struct input *input, struct input_node *node)
+{
+    if (!node)
+        return;
+    ox_map_remove(&input->nodes, &node->by_key);
+    input_value_fini(&node->value);
+    ox_free(node->key);
+    ox_free(node);
 }
 
 static void input_changed(struct subtree *tree, const char *key, const struct ox_meta_get *node)
 {
     struct input *input = CONTAINER_OF(tree, struct input, tree);
     struct ox_balancer *b = input->balancer;
-    json_t *value = node ? ox_json_parse(node->value) : NULL;
-    if (value)
-        json_object_set_new(input->nodes, key, value);
+    struct input_value value;
+    if (node && input_value_decode((enum input_kind)(input - b->inputs), node->value, &value))
+        input_set(input, key, value);
     else if (node && node->value.len)
         ox_warn(b->shard->log, "balancer.node.damaged", "path=%s key=" OX_LOG_Q " hint=" OX_LOG_Q, input->path, key,
                 "it is not JSON; its last valid content stays in force");
     else
-        json_object_del(input->nodes, key);
+        input_remove(input, input_find(input, key));
     if (input == &b->inputs[INPUT_ISOLATION] && !b->caller)
         ox_timer_start(&b->isolation_timer, 0);
 }
@@ -28,7 +69,6 @@ static void input_init(struct ox_balancer *b, enum input_kind kind, unsigned dep
     b->inputs[kind] = (struct input){
         .tree = {.meta = b->shard->meta, .path = give_path, .depth = depth, .changed = input_changed},
         .path = give_path,
-        .nodes = json_object(),
         .balancer = b,
     };
 }
@@ -63,9 +103,7 @@ void ox_balancer_open(const struct ox_balancer_config *config, struct ox_op *op,
                               .ownership = ox_ownership_of(config->shard),
                               .settings = config->settings,
                               .cpu_ns = config->cpu_ns,
-                              .caller = op,
-                              .zones = json_object(),
-                              .actions = json_array()};
+                              .caller = op};
     const char *cluster = b->shard->config.cluster;
     input_init(b, INPUT_REPORTS, 1, ox_strdup(REPORTS_PATH));
     input_init(b, INPUT_ISOLATION, 0, ox_asprintf("/admin/clusters/%s/namespaceIsolationPolicies", cluster));
@@ -97,17 +135,13 @@ void balancer_check_idle(struct ox_balancer *b)
         ox_op_pending(&b->cycle.op.op))
         return;
     for (size_t i = 0; i < INPUT_COUNT; i++) {
-        json_decref(b->inputs[i].nodes);
+        INPUT_EACH(b, i, node)
+            input_remove(&b->inputs[i], node);
         ox_free(b->inputs[i].path);
     }
-    json_decref(b->report.counting);
-    json_decref(b->report.bundles);
-    json_decref(b->report.published);
-    json_decref(b->cycle.brokers);
-    json_decref(b->report.topics);
-    json_decref(b->zones);
-    json_decref(b->split_hits);
-    json_decref(b->actions);
+    report_forget(b);
+    decisions_fini(b);
+    tally_fini(&b->zones);
     ox_op_finish(b->caller, OX_OK);
     ox_free(b);
 }
@@ -123,7 +157,7 @@ void ox_balancer_close(struct ox_balancer *b, struct ox_op *op)
     ox_timer_stop(&b->shed_timer);
     ox_timer_stop(&b->split_timer);
     ox_timer_stop(&b->isolation_timer);
-    json_array_clear(b->actions);
+    actions_fini(&b->actions);
     for (size_t i = 0; i < INPUT_COUNT; i++)
         subtree_close(&b->inputs[i].tree, NULL);
     balancer_check_idle(b);

@@ -20,7 +20,7 @@ struct census {
     size_t count, cap, listed;
     struct ox_topics_list topics;
     struct ox_topics_list zoned; // the list of ZONE_NAMESPACE, which is kept for its names
-    json_t *moves, *boundaries;
+    struct proposal proposal;
     bool is_even;
 };
 
@@ -34,8 +34,8 @@ static struct census *census_of(struct ox_seq *s)
 // A move for the measured load holds until a broker starts. An operator's move holds for the grace period.
 static bool census_bundle_stays(const struct ox_balancer *b, const struct ox_bundle_view *bundle, uint64_t started_ms)
 {
-    static const char *const by_load[] = {"Overloaded", "Underloaded", "Split"};
-    if (ox_strings_have(by_load, OX_COUNT(by_load), bundle->reason))
+    const char *why = bundle->reason;
+    if (reason_is(why, REASON_OVERLOADED) || reason_is(why, REASON_UNDERLOADED) || reason_is(why, REASON_SPLIT))
         return bundle->changed_ms > started_ms;
     return decisions_in_grace(b, bundle);
 }
@@ -56,15 +56,15 @@ static struct pool pool_of_brokers(const struct ox_balancer *b)
     struct pool pool = {
         .share = {.brokers = ox_calloc(count, sizeof(struct share_broker)), .margin = b->settings.place.margin}};
     for (const struct ox_broker_view *view = views; view < views + count; view++) {
-        const json_t *report = json_object_get(b->inputs[INPUT_REPORTS].nodes, view->info.id);
+        const struct load_report *report = balancer_find_report(b, view->info.id);
         if (view->draining || placement_is_reserved(b, view->info.id))
             continue;
         pool.started_ms = OX_MAX(pool.started_ms, view->started_ms);
-        pool.share.brokers[pool.share.broker_count++] = (struct share_broker){
-            .id = view->info.id,
-            .zone = view->info.zone,
-            .usage = ox_json_number(report, "usage"),
-            .is_full = !report || ox_json_number(report, "topics") >= (double)b->settings.place.topics_max};
+        pool.share.brokers[pool.share.broker_count++] =
+            (struct share_broker){.id = view->info.id,
+                                  .zone = view->info.zone,
+                                  .usage = report ? report->usage : 0,
+                                  .is_full = !report || report->topics >= (double)b->settings.place.topics_max};
     }
     return pool;
 }
@@ -98,54 +98,44 @@ static void pool_add(struct pool *pool, const struct ox_balancer *b, struct shar
     }
 }
 
-static json_t *move_encode(const struct share_move *m, const char *reason)
+// Adds the traffic of the busy topics to `rates`, and returns that of all topics.
+static double census_sum_rates(const struct ox_balancer *b, struct tally *rates)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *key = balance_key(m->ns->name, m->range);
-    OX_CLEANUP(ox_free_ptr)
-    char *whole =
-        m->whole_low < m->range.low ? balance_key(m->ns->name, (struct ox_bundle){m->whole_low, m->range.high}) : NULL;
-    return json_pack("{s:s, s:s*, s:s, s:s, s:s, s:I, s:i}", "bundle", key, "splitFrom", whole, "source", m->source->id,
-                     "destination", m->destination->id, "reason", reason, "topics", (json_int_t)m->topics,
-                     "bytesPerSecond", 0);
-}
-
-// Returns the traffic of the busy topics, which the caller releases, and adds that of all topics to *total.
-static json_t *census_sum_rates(const struct ox_balancer *b, double *total)
-{
-    json_t *rates = json_object();
-    OX_JSON_MEMBERS(b->inputs[INPUT_REPORTS].nodes, broker, report) {
-        *total += ox_json_number(report, "bytesPerSecond");
-        OX_JSON_MEMBERS(json_object_get(report, "busyTopics"), topic, bytes)
-            json_object_set_new(rates, topic, json_real(ox_json_number(rates, topic) + json_number_value(bytes)));
+    double total = 0;
+    INPUT_EACH(b, INPUT_REPORTS, broker) {
+        total += broker->value.report.bytes_per_s;
+        TALLY_EACH(&broker->value.report.busy_topics, topic)
+            *tally_at(rates, topic->name) += topic->value;
     }
-    return rates;
+    return total;
 }
 
 static void census_plan_zones(struct census *c, struct pool *pool)
 {
     const struct ox_balancer *b = c->balancer;
     OX_CLEANUP(ox_free_ptr)
-    const char **zones = ox_calloc(json_object_size(b->zones), sizeof *zones);
+    const char **zones = ox_calloc(ox_map_count(&b->zones.items), sizeof *zones);
+    OX_CLEANUP(tally_fini)
+    struct tally rates = {0};
     struct zoning z = {.share = &pool->share,
                        .ns = pool->zoned,
                        .names = c->zoned.names,
+                       .rates = &rates,
+                       .bytes_per_s = b->settings.split.enabled ? census_sum_rates(b, &rates) : 0,
                        .zones = zones,
                        .bundles_max = (size_t)b->settings.split.zone_bundles_max,
                        .overloaded = b->settings.shed.overloaded};
-    OX_JSON_MEMBERS(b->zones, zone, seen)
-        zones[z.zone_count++] = zone;
+    TALLY_EACH(&b->zones, zone)
+        zones[z.zone_count++] = zone->name;
     ox_strings_sort(zones, z.zone_count);
     size_t count;
     ox_free(ox_ownership_bundles(b->ownership, ZONE_NAMESPACE, &count));
     z.splits_left = z.bundles_max - OX_MIN(count, z.bundles_max);
-    json_auto_t *rates = b->settings.split.enabled ? census_sum_rates(b, &z.bytes_per_s) : NULL;
-    z.rates = rates;
 
     c->is_even &= zone_plan(&z);
-    for (size_t i = 0; i < z.boundary_count; i++)
-        json_array_append_new(c->boundaries, json_integer(z.boundaries[i]));
-    ox_free(z.boundaries);
+    OX_ASSERT(!c->proposal.boundaries); // only one namespace is placed by zone
+    c->proposal.boundaries = z.boundaries;
+    c->proposal.boundary_count = z.boundary_count;
     if (z.left_out)
         ox_log_limit(b->shard->log, "loadBalancerZoneMaximumBundles", z.bundles_max, "topics=%zu", z.left_out);
 }
@@ -157,8 +147,16 @@ static void census_plan_pool(struct census *c, struct pool *pool)
         census_plan_zones(c, pool);
     size_t zone_moves = pool->share.move_count;
     c->is_even &= !pool->is_unsettled && share_plan(&pool->share);
-    for (size_t i = 0; i < pool->share.move_count; i++)
-        json_array_append_new(c->moves, move_encode(&pool->share.moves[i], i < zone_moves ? REASON_ZONE : REASON_SHARE));
+    for (size_t i = 0; i < pool->share.move_count; i++) {
+        const struct share_move *m = &pool->share.moves[i];
+        actions_add(&c->proposal.moves, (struct action){.reason = i < zone_moves ? REASON_ZONE : REASON_SHARE,
+                                                        .ns = m->ns->name,
+                                                        .range = m->range,
+                                                        .source = m->source->id,
+                                                        .destination = m->destination->id,
+                                                        .whole_low = m->whole_low,
+                                                        .topics = m->topics});
+    }
     ox_free(pool->share.moves);
     ox_free(pool->share.bundles);
     ox_free(pool->share.brokers);
@@ -232,12 +230,13 @@ static ox_step census_choose_namespaces(struct ox_seq *s)
         return OX_GOTO(s, census_list);
     OX_CLEANUP(ox_free_ptr)
     struct ox_bundle_view *bundles = ox_ownership_bundles(b->ownership, NULL, &count);
-    json_auto_t *names = json_object();
+    OX_CLEANUP(tally_fini)
+    struct tally names = {0};
     for (size_t i = 0; i < count; i++)
-        json_object_set_new(names, bundles[i].ns, json_null());
-    OX_JSON_MEMBERS(names, name, nothing)
-        if (!placement_isolation(b, name) && !placement_group(b, name))
-            *OX_APPEND(c->namespaces, c->count, c->cap) = (struct share_namespace){.name = ox_strdup(name)};
+        tally_at(&names, bundles[i].ns);
+    TALLY_EACH(&names, ns)
+        if (!placement_isolation(b, ns->name) && !placement_group(b, ns->name))
+            *OX_APPEND(c->namespaces, c->count, c->cap) = (struct share_namespace){.name = ox_strdup(ns->name)};
     return OX_GOTO(s, census_list);
 }
 
@@ -248,7 +247,9 @@ static void census_done(struct ox_seq *s, enum ox_err err)
     struct ox_balancer *b = c->balancer;
     if (err == OX_OK)
         census_plan(c);
-    c->caller->plan = b->closing ? NULL : decisions_plan(b, c->moves, c->boundaries);
+    c->caller->plan = b->closing ? NULL : decisions_plan_load(b);
+    if (c->caller->plan)
+        plan_rank(c->caller->plan, &c->proposal);
     c->caller->is_even = c->is_even;
     ox_op_finish(&c->caller->op, b->closing ? OX_E_SHUTDOWN : OX_OK);
     for (size_t i = 0; i < c->count; i++) {
@@ -256,8 +257,7 @@ static void census_done(struct ox_seq *s, enum ox_err err)
         ox_free(c->namespaces[i].hashes);
     }
     ox_free(c->namespaces);
-    json_decref(c->moves);
-    json_decref(c->boundaries);
+    proposal_fini(&c->proposal);
     ox_topics_list_fini(&c->zoned);
     ox_free(c);
     b->censuses--;
@@ -273,7 +273,7 @@ void ox_balancer_plan(struct ox_balancer *b, struct ox_balancer_plan *op)
         return;
     }
     struct census *c = ox_malloc(sizeof *c);
-    *c = (struct census){.balancer = b, .caller = op, .moves = json_array(), .boundaries = json_array()};
+    *c = (struct census){.balancer = b, .caller = op};
     ox_op_begin(&op->op);
     b->censuses++;
     shard_work_begin(b->shard);

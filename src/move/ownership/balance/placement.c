@@ -1,112 +1,76 @@
 // placement.c - chooses the broker for a bundle: isolation policies first, then anti-affinity, the zone and load.
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-#include "broker/model/topic_pattern.h"
 #include "move/ownership/balance/balance_int.h"
 #include "move/ownership/balance/zone.h"
 
 // With one zone fewer, most partitions get another home. A restart or a short outage must not cause that.
 #define ZONE_MEMORY_NS (3600 * OX_SEC)
 
-static const json_t *broker_report(const struct ox_balancer *b, const char *broker)
-{
-    return json_object_get(b->inputs[INPUT_REPORTS].nodes, broker);
-}
-
 // A broker that has not reported yet counts as full.
 static double broker_usage(const struct ox_balancer *b, const char *broker)
 {
-    return broker_report(b, broker) ? ox_json_number(broker_report(b, broker), "usage") : 1;
+    const struct load_report *report = balancer_find_report(b, broker);
+    return report ? report->usage : 1;
 }
 
 // ---- isolation
 
-static bool patterns_match(const json_t *patterns, const char *name)
+const struct isolation_policy *placement_isolation(const struct ox_balancer *b, const char *ns)
 {
-    bool matches = false;
-    for (size_t i = 0; i < json_array_size(patterns) && !matches; i++) {
-        const char *text = json_string_value(json_array_get(patterns, i));
-        struct ox_topic_pattern *pattern = NULL;
-        char why[120];
-        matches = text && ox_topic_pattern_new(text, &pattern, why, sizeof why) == OX_OK &&
-                  ox_topic_pattern_matches(pattern, name);
-        ox_topic_pattern_free(pattern);
-    }
-    return matches;
-}
-
-bool ox_isolation_names_broker(const json_t *patterns, const char *broker)
-{
-    const char *colon = strrchr(broker, ':');
-    OX_CLEANUP(ox_free_ptr)
-    char *host = ox_strndup(broker, colon ? (size_t)(colon - broker) : strlen(broker));
-    return patterns_match(patterns, broker) || patterns_match(patterns, host);
-}
-
-static const json_t *isolation_find(const struct ox_balancer *b, const char *member, const char *name,
-                                    bool (*matches)(const json_t *, const char *))
-{
-    const json_t *policies = json_object_get(b->inputs[INPUT_ISOLATION].nodes, "");
-    OX_JSON_MEMBERS(policies, key, policy)
-        if (matches(json_object_get(policy, member), name))
-            return policy;
+    const struct input_value *all = balancer_find_input(b, INPUT_ISOLATION, "");
+    for (size_t i = 0; all && i < all->policy_count; i++)
+        if (patterns_match(&all->policies[i].namespaces, ns))
+            return &all->policies[i];
     return NULL;
-}
-
-const json_t *placement_isolation(const struct ox_balancer *b, const char *ns)
-{
-    return isolation_find(b, "namespaces", ns, patterns_match);
 }
 
 bool placement_is_reserved(const struct ox_balancer *b, const char *broker)
 {
-    return isolation_find(b, "primary", broker, ox_isolation_names_broker) != NULL;
-}
-
-static double isolation_parameter(const json_t *policy, const char *name)
-{
-    const json_t *parameters = json_object_get(json_object_get(policy, "auto_failover_policy"), "parameters");
-    const char *text = ox_json_text(parameters, name);
-    return text ? strtod(text, NULL) : ox_json_number(parameters, name);
+    const struct input_value *all = balancer_find_input(b, INPUT_ISOLATION, "");
+    for (size_t i = 0; all && i < all->policy_count; i++)
+        if (patterns_match_broker(&all->policies[i].primary, broker))
+            return true;
+    return false;
 }
 
 // True if too few primary brokers are available, so that the secondary ones help out.
-static bool isolation_fails_over(const struct ox_balancer *b, const json_t *policy)
+static bool isolation_fails_over(const struct ox_balancer *b, const struct isolation_policy *policy)
 {
     size_t count;
-    double available = 0, usage_max = isolation_parameter(policy, "usage_threshold") / 100;
+    double available = 0;
     OX_CLEANUP(ox_free_ptr)
     struct ox_broker_view *brokers = ox_ownership_members(b->ownership, &count);
     for (size_t i = 0; i < count; i++)
-        available += !brokers[i].draining && broker_usage(b, brokers[i].info.id) < usage_max &&
-                     ox_isolation_names_broker(json_object_get(policy, "primary"), brokers[i].info.id);
-    return available < OX_MAX(isolation_parameter(policy, "min_limit"), 1);
+        available += !brokers[i].draining && broker_usage(b, brokers[i].info.id) < policy->usage_threshold &&
+                     patterns_match_broker(&policy->primary, brokers[i].info.id);
+    return available < OX_MAX(policy->min_limit, 1);
 }
 
 bool placement_admits(const struct ox_balancer *b, const char *ns, const char *broker)
 {
-    const json_t *policy = placement_isolation(b, ns);
+    const struct isolation_policy *policy = placement_isolation(b, ns);
     if (!policy)
         return !placement_is_reserved(b, broker);
-    return ox_isolation_names_broker(json_object_get(policy, "primary"), broker) ||
-           (ox_isolation_names_broker(json_object_get(policy, "secondary"), broker) && isolation_fails_over(b, policy));
+    return patterns_match_broker(&policy->primary, broker) ||
+           (patterns_match_broker(&policy->secondary, broker) && isolation_fails_over(b, policy));
 }
 
 // ---- anti-affinity
 
 const char *placement_group(const struct ox_balancer *b, const char *ns)
 {
-    return record_text(json_object_get(b->inputs[INPUT_LOCAL].nodes, ns), "namespaceAntiAffinityGroup");
+    const struct input_value *local = balancer_find_input(b, INPUT_LOCAL, ns);
+    return local ? local->group : NULL;
 }
 
 // A broker outside all failure domains is a domain of its own.
 static const char *domain_of(const struct ox_balancer *b, const char *broker)
 {
-    OX_JSON_MEMBERS(b->inputs[INPUT_DOMAINS].nodes, name, domain)
-        if (ox_json_index(json_object_get(domain, "brokers"), broker) >= 0)
-            return name;
+    INPUT_EACH(b, INPUT_DOMAINS, domain)
+        if (ox_kv_find(&domain->value.brokers, broker))
+            return domain->key;
     return broker;
 }
 
@@ -140,21 +104,22 @@ const char *placement_zone(const struct ox_balancer *b, const char *broker)
 
 void placement_note_zones(struct ox_balancer *b)
 {
-    uint64_t now_ns = ox_now_ns(b->shard->loop);
-    json_auto_t *before = b->zones;
-    b->zones = json_object();
-    OX_JSON_MEMBERS(before, zone, seen)
-        if (now_ns - (uint64_t)json_integer_value(seen) < ZONE_MEMORY_NS)
-            json_object_set(b->zones, zone, seen);
+    double now_ns = (double)ox_now_ns(b->shard->loop);
+    OX_CLEANUP(tally_fini)
+    struct tally before = b->zones;
+    b->zones = (struct tally){0};
+    TALLY_EACH(&before, zone)
+        if (now_ns - zone->value < (double)ZONE_MEMORY_NS)
+            *tally_at(&b->zones, zone->name) = zone->value;
     struct ox_broker_info info;
     for (size_t i = 0; ox_owners_broker_at(&b->shard->owners, i, &info); i++)
         if (info.zone && !placement_is_reserved(b, info.id))
-            json_object_set_new(b->zones, info.zone, json_integer((json_int_t)now_ns));
+            *tally_at(&b->zones, info.zone) = now_ns;
 }
 
 bool placement_is_zoned(const struct ox_balancer *b, const char *ns)
 {
-    if (strcmp(ns, ZONE_NAMESPACE) != 0 || json_object_size(b->zones) < 2 || b->settings.split.zone_bundles_max == 0)
+    if (strcmp(ns, ZONE_NAMESPACE) != 0 || ox_map_count(&b->zones.items) < 2 || b->settings.split.zone_bundles_max == 0)
         return false;
     struct ox_broker_info info;
     for (size_t i = 0; ox_owners_broker_at(&b->shard->owners, i, &info); i++)
@@ -179,7 +144,7 @@ static const char *zone_to_keep(const struct ox_balancer *b, const char *ns, str
     for (size_t i = 0; i < count; i++)
         if (broker_is_in(&candidates[i], zone))
             room += b->settings.shed.overloaded - broker_usage(b, candidates[i].info.id);
-    return zone && room >= ox_json_number(broker_report(b, bundle.owner), "usage") ? zone : NULL;
+    return zone && room >= balancer_get_report(b, bundle.owner)->usage ? zone : NULL;
 }
 
 // ---- ranking
@@ -215,8 +180,8 @@ static struct rank rank_by_group(const struct ox_balancer *b, const char *ns, co
     const char *group = placement_group(b, ns);
     if (!group)
         return rank;
-    OX_JSON_MEMBERS(b->inputs[INPUT_LOCAL].nodes, other, policies) {
-        const char *its_group = placement_group(b, other);
+    INPUT_EACH(b, INPUT_LOCAL, local) {
+        const char *other = local->key, *its_group = local->value.group;
         if (!its_group || strcasecmp(its_group, group) != 0 || strcmp(other, ns) == 0)
             continue;
         struct presence rival = presence_of(b, other, broker);
@@ -242,8 +207,7 @@ static size_t placement_choose(struct ox_bundle_placer *p, const char *ns, struc
         size_t i = (first + n) % count;
         const char *id = candidates[i].info.id;
         struct rank rank = rank_by_group(b, ns, id);
-        rank.drawbacks[TOO_MANY_TOPICS] =
-            ox_json_number(broker_report(b, id), "topics") >= (double)b->settings.place.topics_max;
+        rank.drawbacks[TOO_MANY_TOPICS] = balancer_get_report(b, id)->topics >= (double)b->settings.place.topics_max;
         rank.drawbacks[OTHER_ZONE] = !broker_is_in(&candidates[i], zone);
         rank.drawbacks[NOT_IDLE] = broker_usage(b, id) + b->settings.place.margin > average;
         rank.drawbacks[BUNDLES] = candidates[i].bundles;

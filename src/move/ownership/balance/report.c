@@ -1,6 +1,4 @@
-// report.c - measures this broker's load and publishes it:
-// {"usage", "bytesPerSecond", "topics", "bundles", "reportedAt", "heaviest": [{"bundle", "bytesPerSecond"}]}
-// A broker with a zone adds "fetched" (see ox_balancer_find_fetched) and "busyTopics": {NAME: bytes per second}.
+// report.c - measures this broker's load and publishes it.
 #include <math.h>
 #include <string.h>
 
@@ -10,13 +8,27 @@
 
 #define BUSY_TOPICS_MAX 256
 
-static void load_add(json_t *load, const char *member, double amount)
+static struct bundle_load *loads_include(struct ox_map *loads, const struct ox_bundle_view *bundle)
 {
-    json_t *sum = json_object_get(load, member);
-    if (sum)
-        json_real_set(sum, json_real_value(sum) + amount);
-    else
-        json_object_set_new(load, member, json_real(amount));
+    OX_CLEANUP(ox_free_ptr)
+    char *key = balance_key(bundle->ns, bundle->range);
+    struct bundle_load *load = CONTAINER_OR_NULL(ox_map_find_str(loads, key), struct bundle_load, by_key);
+    if (!load) {
+        load = ox_malloc_raw(sizeof *load);
+        *load = (struct bundle_load){.key = ox_strdup(key), .ns = ox_strdup(bundle->ns), .range = bundle->range};
+        ox_map_put_str(loads, &load->by_key, load->key);
+    }
+    return load;
+}
+
+static void loads_fini(struct ox_map *loads)
+{
+    LOADS_EACH(loads, load) {
+        ox_map_remove(loads, &load->by_key);
+        ox_free(load->key);
+        ox_free(load->ns);
+        ox_free(load);
+    }
 }
 
 static void report_count_topic(struct topic_round *round, struct ox_topic *t)
@@ -25,67 +37,66 @@ static void report_count_topic(struct topic_round *round, struct ox_topic *t)
     struct ox_bundle_view bundle;
     if (t->state != OX_TOPIC_OPEN || !ox_ownership_find(b->ownership, t->name.ns, ox_topic_name_hash(&t->name), &bundle))
         return;
-    OX_CLEANUP(ox_free_ptr)
-    char *key = balance_key(bundle.ns, bundle.range);
-    json_t *load = ox_json_object_at(b->report.counting, key);
-    size_t sessions = t->producers.count;
+    struct bundle_load *load = loads_include(&b->report.counting, &bundle);
+    load->topics++;
+    load->sessions += (double)t->producers.count;
     OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
-        sessions += subscription->consumers.count;
-    load_add(load, "topics", 1);
-    load_add(load, "sessions", (double)sessions);
-    load_add(load, "messagesPerSecond", t->in.messages_per_s + t->out.messages_per_s);
-    load_add(load, "bytesPerSecond", t->in.bytes_per_s + t->out.bytes_per_s);
-    load_add(load, "bytesInPerSecond", t->in.bytes_per_s);
-    if (b->report.topics && t->name.partition >= 0 && strcmp(t->name.ns, ZONE_NAMESPACE) == 0) {
+        load->sessions += (double)subscription->consumers.count;
+    load->messages_per_s += t->in.messages_per_s + t->out.messages_per_s;
+    load->bytes_per_s += t->in.bytes_per_s + t->out.bytes_per_s;
+    load->bytes_in_per_s += t->in.bytes_per_s;
+    if (b->shard->owners.zone && t->name.partition >= 0 && strcmp(t->name.ns, ZONE_NAMESPACE) == 0) {
         OX_CLEANUP(ox_free_ptr)
         char *topic = ox_topic_name_base(&t->name);
-        load_add(b->report.topics, topic, t->in.bytes_per_s + t->out.bytes_per_s);
+        *tally_at(&b->report.topics, topic) += t->in.bytes_per_s + t->out.bytes_per_s;
     }
 }
 
-static double report_sum(const struct ox_balancer *b, const char *member)
+// Keeps the `count_max` heaviest bundles.
+static void report_add_heavy(struct load_report *report, const struct bundle_load *load, size_t count_max)
 {
-    double sum = 0;
-    OX_JSON_MEMBERS(b->report.bundles, key, load)
-        sum += ox_json_number(load, member);
-    return sum;
+    size_t at = report->heavy_count;
+    OX_RESERVE(report->heaviest, report->heavy_cap, report->heavy_count + 1);
+    for (; at > 0 && report->heaviest[at - 1].bytes_per_s < load->bytes_per_s; at--)
+        report->heaviest[at] = report->heaviest[at - 1];
+    report->heaviest[at] = (struct heavy_bundle){ox_strdup(load->ns), load->range, round(load->bytes_per_s)};
+    if (++report->heavy_count > count_max)
+        ox_free(report->heaviest[--report->heavy_count].ns);
 }
 
-static json_t *report_heaviest(const struct ox_balancer *b)
+static void report_add_zone(const struct ox_balancer *b, struct load_report *report)
 {
-    json_t *list = json_array();
-    OX_JSON_MEMBERS(b->report.bundles, key, load) {
-        double bytes = ox_json_number(load, "bytesPerSecond");
-        size_t at = json_array_size(list);
-        while (at > 0 && ox_json_number(json_array_get(list, at - 1), "bytesPerSecond") < bytes)
-            at--;
-        if (bytes > 0)
-            json_array_insert_new(list, at, json_pack("{s:s, s:I}", "bundle", key, "bytesPerSecond", llround(bytes)));
-        json_array_remove(list, b->settings.report.bundles);
-    }
-    return list;
-}
-
-static void report_add_zone(const struct ox_balancer *b, json_t *report)
-{
-    const double *fetched = b->report.fetched_per_s;
-    json_object_set_new(report, "fetched",
-                        json_pack("{s:I, s:I, s:I}", "sameZone", llround(fetched[OX_CLIENT_ZONE_SAME]), "otherZone",
-                                  llround(fetched[OX_CLIENT_ZONE_OTHER]), "unknownZone",
-                                  llround(fetched[OX_CLIENT_ZONE_UNKNOWN])));
+    report->has_fetched = true;
+    for (size_t i = 0; i < OX_CLIENT_ZONE_COUNT; i++)
+        report->fetched_per_s[i] = round(b->report.fetched_per_s[i]);
     // Placement costs bundles for good, and helps only consumers that state their zone.
     if (!b->report.fetched[OX_CLIENT_ZONE_SAME] && !b->report.fetched[OX_CLIENT_ZONE_OTHER])
         return;
-    double least = fmax(ox_json_number(report, "bytesPerSecond") / BUSY_TOPICS_MAX, ZONE_BUSY_BYTES_PER_S);
-    OX_JSON_MEMBERS(b->report.topics, topic, bytes)
-        if (json_real_value(bytes) >= least)
-            json_object_set_new(ox_json_object_at(report, "busyTopics"), topic,
-                                json_integer(llround(json_real_value(bytes))));
+    double least = fmax(report->bytes_per_s / BUSY_TOPICS_MAX, ZONE_BUSY_BYTES_PER_S);
+    TALLY_EACH(&b->report.topics, topic)
+        if (topic->value >= least)
+            *tally_at(&report->busy_topics, topic->name) = topic->value;
 }
 
-json_t *ox_balancer_find_fetched(const struct ox_balancer *b, const char *broker)
+// The caller frees it with load_report_fini.
+static struct load_report report_of(const struct ox_balancer *b)
 {
-    return json_object_get(json_object_get(b->inputs[INPUT_REPORTS].nodes, broker), "fetched");
+    struct load_report report = {.usage = b->report.usage, .reported_ms = (double)ox_wall_ms(b->shard->loop)};
+    LOADS_EACH(&b->report.bundles, load) {
+        report.bundles++;
+        report.topics += load->topics;
+        report.bytes_per_s += load->bytes_per_s;
+        if (load->bytes_per_s > 0)
+            report_add_heavy(&report, load, b->settings.report.bundles);
+    }
+    if (b->shard->owners.zone)
+        report_add_zone(b, &report);
+    return report;
+}
+
+struct json_t *ox_balancer_dup_fetched(const struct ox_balancer *b, const char *broker)
+{
+    return load_report_dup_fetched(balancer_get_report(b, broker));
 }
 
 static void report_sample_fetched(struct ox_balancer *b)
@@ -106,7 +117,12 @@ static void report_sample_usage(struct ox_balancer *b)
     double usage =
         s->report.cpu_weight * (double)(cpu_ns - b->report.sampled_cpu_ns) / (double)(now_ns - b->report.sampled_ns + 1);
     if (s->report.network_bytes_per_s > 0) {
-        double in = report_sum(b, "bytesInPerSecond"), out = report_sum(b, "bytesPerSecond") - in;
+        double in = 0, total = 0;
+        LOADS_EACH(&b->report.bundles, load) {
+            in += load->bytes_in_per_s;
+            total += load->bytes_per_s;
+        }
+        double out = total - in;
         usage = fmax(usage, fmax(in * s->report.in_weight, out * s->report.out_weight) / s->report.network_bytes_per_s);
     }
     b->report.usage = b->report.usage * s->report.history + usage * (1 - s->report.history);
@@ -114,37 +130,30 @@ static void report_sample_usage(struct ox_balancer *b)
     b->report.sampled_cpu_ns = cpu_ns;
 }
 
-static bool report_differs(const struct ox_balancer *b, const json_t *now, const json_t *last, const char *member)
+static bool report_differs(const struct ox_balancer *b, double now, double before)
 {
-    double before = ox_json_number(last, member);
-    return fabs(ox_json_number(now, member) - before) > b->settings.report.change * fmax(before, 0.05);
+    return fabs(now - before) > b->settings.report.change * fmax(before, 0.05);
 }
 
-static bool report_is_due(const struct ox_balancer *b, const json_t *report)
+static bool report_is_due(const struct ox_balancer *b, const struct load_report *report)
 {
-    static const char *const members[] = {"usage", "bytesPerSecond", "topics"};
-    const json_t *last = b->report.published;
-    for (size_t i = 0; i < OX_COUNT(members); i++)
-        if (report_differs(b, report, last, members[i]))
+    const struct load_report *last = &b->report.published;
+    if (!b->report.is_published || report->bundles != last->bundles || report_differs(b, report->usage, last->usage) ||
+        report_differs(b, report->bytes_per_s, last->bytes_per_s) || report_differs(b, report->topics, last->topics))
+        return true;
+    for (size_t i = 0; i < OX_CLIENT_ZONE_COUNT; i++)
+        if (report_differs(b, report->fetched_per_s[i], last->fetched_per_s[i]))
             return true;
-    const json_t *fetched = json_object_get(report, "fetched");
-    OX_JSON_MEMBERS(fetched, zone, bytes)
-        if (report_differs(b, fetched, json_object_get(last, "fetched"), zone))
+    TALLY_EACH(&report->busy_topics, topic)
+        if (!tally_has(&last->busy_topics, topic->name))
             return true;
-    OX_JSON_MEMBERS(json_object_get(report, "busyTopics"), topic, bytes)
-        if (!json_object_get(json_object_get(last, "busyTopics"), topic))
-            return true;
-    return !last || ox_json_number(last, "bundles") != ox_json_number(report, "bundles") ||
-           ox_now_ns(b->shard->loop) - b->report.published_ns >= b->settings.report.interval_max_ns;
+    return ox_now_ns(b->shard->loop) - b->report.published_ns >= b->settings.report.interval_max_ns;
 }
 
 static void report_written(struct ox_op *op)
 {
     struct ox_balancer *b = CONTAINER_OF(op, struct ox_balancer, report.put.op);
-    if (op->err != OX_OK) { // the next report is then due in any case
-        json_decref(b->report.published);
-        b->report.published = NULL;
-    }
+    b->report.is_published = op->err == OX_OK;
     balancer_check_idle(b);
 }
 
@@ -152,21 +161,18 @@ static void report_publish(struct ox_balancer *b)
 {
     struct ox_loop *loop = b->shard->loop;
     ox_timer_start(&b->report.timer, b->settings.report.interval_ns);
-    json_auto_t *report = json_pack("{s:f, s:f, s:f, s:I, s:I, s:o}", "usage", b->report.usage, "bytesPerSecond",
-                                    report_sum(b, "bytesPerSecond"), "topics", report_sum(b, "topics"), "bundles",
-                                    (json_int_t)json_object_size(b->report.bundles), "reportedAt",
-                                    (json_int_t)ox_wall_ms(loop), "heaviest", report_heaviest(b));
-    if (b->shard->owners.zone)
-        report_add_zone(b, report);
+    struct load_report report = report_of(b);
     placement_note_zones(b);
-    if (ox_op_pending(&b->report.put.op) || !report_is_due(b, report))
+    if (ox_op_pending(&b->report.put.op) || !report_is_due(b, &report)) {
+        load_report_fini(&report);
         return;
-    json_decref(b->report.published);
-    b->report.published = json_incref(report);
+    }
+    load_report_fini(&b->report.published);
+    b->report.published = report;
     b->report.published_ns = ox_now_ns(loop);
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf(REPORTS_PATH "/%s", ox_owners_self(&b->shard->owners).id);
-    struct ox_buf value = ox_json_encode(report, RECORD_JSON_FLAGS);
+    struct ox_buf value = load_report_encode(&report);
     ox_op_init(&b->report.put.op, loop, report_written, "balancer.report");
     ox_meta_put(b->shard->meta, &b->report.put, path, value, OX_META_ANY, OX_META_EPHEMERAL);
     ox_buf_unref(&value);
@@ -175,9 +181,9 @@ static void report_publish(struct ox_balancer *b)
 static void report_counted(struct topic_round *round)
 {
     struct ox_balancer *b = CONTAINER_OF(round, struct ox_balancer, report.round);
-    json_decref(b->report.bundles);
+    loads_fini(&b->report.bundles);
     b->report.bundles = b->report.counting;
-    b->report.counting = NULL;
+    b->report.counting = (struct ox_map){0};
     report_sample_fetched(b);
     report_sample_usage(b);
     report_publish(b);
@@ -187,9 +193,7 @@ static void report_counted(struct topic_round *round)
 static void report_count(struct ox_timer *timer)
 {
     struct ox_balancer *b = CONTAINER_OF(timer, struct ox_balancer, report.timer);
-    b->report.counting = json_object();
-    json_decref(b->report.topics);
-    b->report.topics = b->shard->owners.zone ? json_object() : NULL;
+    tally_fini(&b->report.topics);
     topic_round_start(&b->report.round);
 }
 
@@ -200,4 +204,12 @@ void report_start(struct ox_balancer *b)
     b->report.sampled_cpu_ns = b->cpu_ns ? b->cpu_ns() : 0;
     ox_timer_init(&b->report.timer, b->shard->loop, report_count);
     report_publish(b);
+}
+
+void report_forget(struct ox_balancer *b)
+{
+    loads_fini(&b->report.counting);
+    loads_fini(&b->report.bundles);
+    tally_fini(&b->report.topics);
+    load_report_fini(&b->report.published);
 }

@@ -31,44 +31,47 @@ static struct spread shed_spread(const struct shed *s)
     return all;
 }
 
-// Why the spread calls for a move, or NULL.
-static const char *shed_reason(const struct shed *s, struct spread all)
+// Why the spread calls for a move, or REASON_BALANCED.
+static enum reason shed_reason(const struct shed *s, struct spread all)
 {
     double target = s->settings->shed.target_std, little = fmin(target / 2, 0.5);
     if (!all.busiest || !all.idlest || all.busiest == all.idlest)
-        return NULL;
+        return REASON_BALANCED;
     if (all.deviation > target || all.busiest->usage > fmax(s->settings->shed.overloaded, all.average + target))
-        return "Overloaded";
+        return REASON_OVERLOADED;
     if (all.idlest->usage < all.average * little || all.idlest->bytes_per_s < all.busiest->bytes_per_s * little)
-        return "Underloaded";
-    return NULL;
+        return REASON_UNDERLOADED;
+    return REASON_BALANCED;
 }
 
 struct pair {
     const struct shed *shed;
     struct shed_broker *busy, *idle;
-    const char *reason;
-    json_t *moves;
+    enum reason reason;
+    struct actions *moves;
 };
 
 // The usage that a bundle accounts for, or 0 if it must stay. Usage is assumed to be proportional to throughput.
 static double pair_weight(const struct pair *p, const struct shed_broker *from, size_t index)
 {
-    const json_t *bundle = json_array_get(from->heaviest, index);
-    const char *name = ox_json_text(bundle, "bundle");
+    const struct heavy_bundle *bundle = &from->heaviest[index];
     const char *to = from == p->busy ? p->idle->id : p->busy->id;
-    if (!name || !p->shed->may_move(p->shed->ctx, name, from->id, to))
+    if (!p->shed->may_move(p->shed->ctx, bundle, from->id, to))
         return 0;
-    return ox_json_number(bundle, "bytesPerSecond") * p->busy->usage / p->busy->bytes_per_s;
+    return bundle->bytes_per_s * p->busy->usage / p->busy->bytes_per_s;
 }
 
 static void pair_move(struct pair *p, struct shed_broker *from, size_t index, double weight)
 {
     struct shed_broker *to = from == p->busy ? p->idle : p->busy;
-    json_t *move = json_copy(json_array_get(from->heaviest, index));
-    json_object_update_new(move,
-                           json_pack("{s:s, s:s, s:s}", "source", from->id, "destination", to->id, "reason", p->reason));
-    json_array_append_new(p->moves, move);
+    const struct heavy_bundle *bundle = &from->heaviest[index];
+    actions_add(p->moves, (struct action){.reason = p->reason,
+                                          .ns = bundle->ns,
+                                          .range = bundle->range,
+                                          .source = from->id,
+                                          .destination = to->id,
+                                          .whole_low = bundle->range.low,
+                                          .bytes_per_s = bundle->bytes_per_s});
     from->after -= weight;
     to->after += weight;
     p->idle->paired = true;
@@ -77,7 +80,7 @@ static void pair_move(struct pair *p, struct shed_broker *from, size_t index, do
 static void pair_transfer(struct pair *p)
 {
     size_t left = p->busy->bundles;
-    for (size_t i = 0; i < json_array_size(p->busy->heaviest) && left > 1; i++) {
+    for (size_t i = 0; i < p->busy->heavy_count && left > 1; i++) {
         double weight = pair_weight(p, p->busy, i);
         if (weight > 0 && p->idle->after + weight <= p->busy->after - weight) {
             pair_move(p, p->busy, i, weight);
@@ -94,8 +97,8 @@ static bool pair_lowers_peak(const struct pair *p, double weight)
 // Every bundle overshoots. One may still move, if need be in exchange for the idle broker's lightest bundles.
 static void pair_swap(struct pair *p)
 {
-    size_t end = json_array_size(p->idle->heaviest);
-    for (size_t i = json_array_size(p->busy->heaviest); i-- > 0;) {
+    size_t end = p->idle->heavy_count;
+    for (size_t i = p->busy->heavy_count; i-- > 0;) {
         double weight = pair_weight(p, p->busy, i), back = 0;
         size_t first = end;
         while (first > 0 && !pair_lowers_peak(p, weight - back))
@@ -110,13 +113,12 @@ static void pair_swap(struct pair *p)
     }
 }
 
-static json_t *shed_moves(struct shed *s)
+static void shed_add_moves(struct shed *s, struct actions *moves)
 {
-    json_t *moves = json_array();
     for (int64_t pairs = 0; pairs < s->settings->shed.brokers_max;) {
         struct spread all = shed_spread(s);
         struct pair p = {s, all.busiest, all.idlest, shed_reason(s, all), moves};
-        if (!p.reason)
+        if (p.reason == REASON_BALANCED)
             break;
         p.busy->paired = true;
         if (p.busy->bundles < 2 || p.busy->bytes_per_s <= 0)
@@ -126,29 +128,26 @@ static json_t *shed_moves(struct shed *s)
             pair_swap(&p);
         pairs += p.idle->paired;
     }
-    return moves;
 }
 
-static double rounded(double usage)
-{
-    return round(usage * 1000) / 1000;
-}
-
-json_t *shed_plan(struct shed *s)
+struct ox_balance_plan *shed_plan(struct shed *s)
 {
     for (size_t i = 0; i < s->count; i++)
         s->brokers[i].after = s->brokers[i].usage;
     struct spread before = shed_spread(s);
-    const char *decision = shed_reason(s, before);
-    json_t *moves = shed_moves(s), *brokers = json_array();
-    if (json_array_size(moves) == 0)
-        decision = decision ? "NoBundles" : before.count < 2 ? "NoBrokers" : "Balanced";
+    struct ox_balance_plan *plan = ox_malloc_raw(sizeof *plan);
+    *plan = (struct ox_balance_plan){.decision = shed_reason(s, before),
+                                     .average = before.average,
+                                     .deviation = before.deviation,
+                                     .brokers = ox_calloc(s->count, sizeof *plan->brokers)};
+    shed_add_moves(s, &plan->proposal.moves);
+    plan->deviation_after = shed_spread(s).deviation;
+    if (plan->proposal.moves.count == 0 && plan->decision != REASON_BALANCED)
+        plan->decision = REASON_NO_BUNDLES;
+    else if (before.count < 2)
+        plan->decision = REASON_NO_BROKERS;
     for (const struct shed_broker *b = s->brokers; b < s->brokers + s->count; b++)
-        json_array_append_new(brokers,
-                              json_pack("{s:s, s:f, s:f, s:I, s:I, s:s*}", "broker", b->id, "usage", rounded(b->usage),
-                                        "usageAfter", rounded(b->after), "bytesPerSecond", llround(b->bytes_per_s),
-                                        "bundles", (json_int_t)b->bundles, "skipped", b->skipped));
-    return json_pack("{s:s, s:f, s:f, s:f, s:o, s:o}", "decision", decision, "average", rounded(before.average),
-                     "deviation", rounded(before.deviation), "deviationAfter", rounded(shed_spread(s).deviation),
-                     "brokers", brokers, "moves", moves);
+        plan->brokers[plan->broker_count++] =
+            (struct plan_broker){ox_strdup(b->id), b->skipped, b->usage, b->after, b->bytes_per_s, b->bundles};
+    return plan;
 }

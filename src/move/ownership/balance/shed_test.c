@@ -13,44 +13,59 @@
 
 #define PINNED "33" // a bundle that policies keep where it is
 
-static bool may_move(void *ctx, const char *bundle, const char *source, const char *destination)
+static bool may_move(void *ctx, const struct heavy_bundle *bundle, const char *source, const char *destination)
 {
     (void)ctx;
     assert_string_not_equal(source, destination);
-    return strcmp(bundle, PINNED) != 0;
+    return bundle->bytes_per_s != strtod(PINNED, NULL);
 }
 
 // `loads` lists the broker's bundles, heaviest first. NULL is a broker with an outdated report.
-static struct shed_broker broker_with(const char *id, const char *loads)
+static struct shed_broker broker_with(const char *id, const char *loads, struct heavy_bundle *room)
 {
-    struct shed_broker b = {.id = id, .heaviest = json_array(), .skipped = loads ? NULL : "OutDatedData"};
+    static char ns[] = "a/b";
+    struct shed_broker b = {.id = id, .heaviest = room, .skipped = loads ? NULL : "OutDatedData"};
     for (char *end; loads && *loads; loads = end, b.bundles++) {
         double load = strtod(loads, &end);
-        json_array_append_new(b.heaviest,
-                              json_pack("{s:o, s:f}", "bundle", json_sprintf("%g", load), "bytesPerSecond", load));
+        room[b.heavy_count++] = (struct heavy_bundle){.ns = ns, .bytes_per_s = load};
         b.bytes_per_s += load;
     }
     b.usage = b.bytes_per_s / 100;
     return b;
 }
 
+// `census` has a letter for each action of a census: b for a boundary, z for a move home and s for a move for shares.
 // Returns the deviation that the plan expects.
-static double expect(const char *a, const char *b, const char *c, const char *expected)
+static double expect_ranked(const char *a, const char *b, const char *c, const char *census, const char *expected)
 {
     struct ox_balance_settings settings = {.shed = {.target_std = 0.25, .overloaded = 0.85, .brokers_max = 3}};
-    struct shed_broker brokers[] = {broker_with("a", a), broker_with("b", b), broker_with("c", c)};
-    json_auto_t *plan = shed_plan(&(struct shed){&settings, brokers, 3, may_move, NULL});
+    struct heavy_bundle room[3][8];
+    struct shed_broker brokers[] = {broker_with("a", a, room[0]), broker_with("b", b, room[1]),
+                                    broker_with("c", c, room[2])};
+    struct ox_balance_plan *plan = shed_plan(&(struct shed){&settings, brokers, 3, may_move, NULL});
+    struct proposal proposal = {.boundaries = ox_calloc(strlen(census), sizeof(uint32_t))};
+    for (; *census; census++) {
+        struct action move = {*census == 'z' ? REASON_ZONE : REASON_SHARE, "a/b", .source = "b", .destination = "a"};
+        if (*census == 'b')
+            proposal.boundary_count++;
+        else
+            actions_add(&proposal.moves, move);
+    }
+    plan_rank(plan, &proposal);
     struct ox_str text = {0};
-    ox_str_adds(&text, json_string_value(json_object_get(plan, "decision")));
-    const json_t *moves = json_object_get(plan, "moves");
-    for (size_t i = 0; i < json_array_size(moves); i++)
-        ox_str_addf(&text, " %s>%s", json_string_value(json_object_get(json_array_get(moves, i), "bundle")),
-                    json_string_value(json_object_get(json_array_get(moves, i), "destination")));
+    ox_str_adds(&text, reason_name(plan->decision));
+    for (size_t i = 0; i < plan->proposal.moves.count; i++)
+        ox_str_addf(&text, " %g>%s", plan->proposal.moves.items[i].bytes_per_s, plan->proposal.moves.items[i].destination);
     assert_string_equal(text.data, expected);
     ox_str_fini(&text);
-    for (size_t i = 0; i < 3; i++)
-        json_decref(brokers[i].heaviest);
-    return json_number_value(json_object_get(plan, "deviationAfter"));
+    double deviation = plan->deviation_after;
+    ox_balance_plan_free(plan);
+    return deviation;
+}
+
+static double expect(const char *a, const char *b, const char *c, const char *expected)
+{
+    return expect_ranked(a, b, c, "", expected);
 }
 
 static void test_hot_broker_sheds_to_the_idlest(void **state)
@@ -82,6 +97,16 @@ static void test_equal_load_and_outdated_reports_move_nothing(void **state)
     expect("45 45", NULL, NULL, "NoBrokers");
 }
 
+static void test_zones_come_before_overload_then_shares_then_underload(void **state)
+{
+    (void)state;
+    assert_true(expect_ranked("30 25 20 10 5", "20", "8", "sz", "HomeZone 0>a 0>a") > 0.25);
+    expect_ranked("30 25 20 10 5", "20", "8", "b", "HomeZone");
+    expect_ranked("30 25 20 10 5", "20", "8", "s", "Overloaded 30>c 10>c");
+    expect_ranked("95", "5", "5", "s", "UnevenShares 0>a");
+    expect_ranked("11 9", "10 8", "", "s", "UnevenShares 0>a");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -89,6 +114,7 @@ int main(void)
         cmocka_unit_test(test_large_bundle_is_swapped_for_small_ones),
         cmocka_unit_test(test_single_bundle_stays_and_the_next_broker_sheds),
         cmocka_unit_test(test_equal_load_and_outdated_reports_move_nothing),
+        cmocka_unit_test(test_zones_come_before_overload_then_shares_then_underload),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

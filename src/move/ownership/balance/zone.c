@@ -74,8 +74,7 @@ static void catalog_add_topic(struct catalog *c, const struct zoning *z, struct 
     size_t first = topic_first_zone(&t, z->zone_count);
     for (struct partition *p = t.partitions; p < t.partitions + t.count; p++)
         p->home = z->zones[(first + p->number) % z->zone_count];
-    t.bytes_per_s =
-        json_number_value(json_object_getn(z->rates, t.partitions->name, t.partitions->base_len)) / (double)t.count;
+    t.bytes_per_s = tally_get(z->rates, t.partitions->name, t.partitions->base_len) / (double)t.count;
     if (t.bytes_per_s >= ZONE_BUSY_BYTES_PER_S && t.bytes_per_s * (double)z->bundles_max >= z->bytes_per_s * WORTHWHILE)
         *OX_APPEND(c->topics, c->topic_count, c->topic_cap) = t;
 }

@@ -6,8 +6,8 @@
 #ifndef MOVE_OWNERSHIP_BALANCE_ZONE_H
 #define MOVE_OWNERSHIP_BALANCE_ZONE_H
 
-#include "base/encoding/json.h"
 #include "move/ownership/balance/share.h"
+#include "move/ownership/balance/tally.h"
 
 #define ZONE_NAMESPACE "public/default" // that of Kafka's topics; Pulsar's clients state no zone
 #define ZONE_BUSY_BYTES_PER_S 256.0     // for each partition of a topic, in plus out
@@ -16,7 +16,7 @@ struct zoning {
     struct share *share;        // each of its brokers has a zone. The plan adds bundles and moves, and sets homes
     struct share_namespace *ns; // the one to place
     char *const *names;         // of its topics and partitions, in full
-    const json_t *rates;        // bytes per second, by the full name of a partitioned topic
+    const struct tally *rates;  // bytes per second, by the full name of a partitioned topic
     double bytes_per_s;         // of the cluster
     const char *const *zones;   // at least two, sorted. They include those that have no broker at the moment
     size_t zone_count;

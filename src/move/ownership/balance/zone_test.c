@@ -19,7 +19,7 @@ struct model {
     uint64_t random;
     char *names[PARTITIONS_MAX];
     uint32_t hashes[PARTITIONS_MAX];
-    json_t *rates;
+    struct tally rates;
     struct share_namespace ns;
     struct share_broker brokers[BROKERS_MAX];
     struct share_bundle bundles[BUNDLES_MAX];
@@ -38,7 +38,6 @@ static struct model *model_new(uint64_t seed, size_t zone_count, size_t broker_c
     m->random = seed;
     m->zone_count = zone_count;
     m->broker_count = broker_count;
-    m->rates = json_object();
     m->ns.hashes = m->hashes;
     for (size_t i = 0; i < broker_count; i++)
         m->brokers[i].zone = zones[i % zone_count];
@@ -52,7 +51,7 @@ static void model_free(struct model *m)
 {
     for (size_t i = 0; i < m->ns.count; i++)
         ox_free(m->names[i]);
-    json_decref(m->rates);
+    tally_fini(&m->rates);
     ox_free(m);
 }
 
@@ -66,7 +65,7 @@ static void model_add_topic(struct model *m, size_t partitions, double bytes_per
 {
     OX_CLEANUP(ox_free_ptr)
     char *topic = ox_asprintf("persistent://public/default/t%zu-%u", m->ns.count, model_roll(m, 1000000));
-    json_object_set_new(m->rates, topic, json_real(bytes_per_s * (double)partitions));
+    *tally_at(&m->rates, topic) = bytes_per_s * (double)partitions;
     for (size_t i = 0; i < partitions; i++, m->ns.count++) {
         m->names[m->ns.count] = ox_asprintf("%s-partition-%zu", topic, i);
         m->hashes[m->ns.count] = model_hash(m, m->ns.count);
@@ -117,13 +116,13 @@ static size_t model_balance(struct model *m)
     struct zoning z = {.share = &s,
                        .ns = &m->ns,
                        .names = m->names,
-                       .rates = m->rates,
+                       .rates = &m->rates,
                        .zones = zones,
                        .zone_count = m->zone_count,
                        .bundles_max = ZONE_BUNDLES,
                        .overloaded = 0.85};
-    OX_JSON_MEMBERS(m->rates, topic, rate)
-        z.bytes_per_s += json_real_value(rate);
+    TALLY_EACH(&m->rates, topic)
+        z.bytes_per_s += topic->value;
     z.splits_left = ZONE_BUNDLES - OX_MIN(m->bundle_count, (size_t)ZONE_BUNDLES);
     m->ns.splits_left = BUNDLES_MAX - m->bundle_count - z.splits_left;
     bool is_done = zone_plan(&z);
@@ -193,7 +192,7 @@ static void test_busy_partitions_are_at_home_and_shares_even_after_each_rolling_
             assert_int_equal(model_count_at_home(m, busy), busy);
             model_require_even(m, busy);
             model_require_even(m, m->ns.count);
-            json_object_clear(m->rates); // a restarted broker has measured nothing yet
+            tally_fini(&m->rates); // a restarted broker has measured nothing yet
             assert_int_equal(model_balance(m), 0);
             model_restart_all(m);
         }
@@ -275,11 +274,14 @@ static void test_ten_thousand_partitions_keep_to_the_limit_and_then_stay(void **
         assert_true(skew == 0 ? m->bundle_count <= 96 : model_count_at_home(m, 120) == 120);
 
         // Noise may place a topic at the threshold, once. It moves nothing that has been placed.
-        json_auto_t *steady = json_deep_copy(m->rates);
+        OX_CLEANUP(tally_fini)
+        struct tally steady = {0};
+        TALLY_EACH(&m->rates, topic)
+            *tally_at(&steady, topic->name) = topic->value;
         for (int cycle = 0; cycle < 10; cycle++) {
             size_t bundles = m->bundle_count;
-            OX_JSON_MEMBERS(m->rates, topic, rate)
-                json_real_set(rate, ox_json_number(steady, topic) * (0.8 + model_roll(m, 40) / 100.0));
+            TALLY_EACH(&m->rates, topic)
+                topic->value = *tally_at(&steady, topic->name) * (0.8 + model_roll(m, 40) / 100.0);
             assert_true(model_balance(m) == 0 || m->bundle_count >= bundles + 24);
         }
         model_free(m);
