@@ -70,6 +70,7 @@ void follow_fast_writes(struct backend *be)
     be->fast_writes.shared.pending_ns_max = (uint64_t)be->config->fastWritesMaxPendingSeconds * OX_SEC;
     be->fast_writes.policy.trusts_failover = be->config->fastWritesTrustFailover;
     be->fast_writes.policy.allows_no_standby = be->config->fastWritesWithoutStandby;
+    be->fast_writes.policy.allows_single_copy = be->config->metadataStoreAllowSingleCopy;
 }
 
 void follow_defaults(struct oxbowd *b)

@@ -77,6 +77,25 @@ def test_scenario_18_a_synchronous_standby_takes_over_under_load(brokers, new_pa
     loads.assert_stored()
 
 
+def test_a_promoted_only_standby_is_reported_until_it_has_one_or_that_is_accepted(brokers, new_pair):
+    primary, standby = new_pair(synchronous=True)
+    (broker,) = brokers.start(1, f"metadataStoreUrl={primary.url(standby)}", SESSION)
+
+    def expect(warns):
+        wait_for(lambda: warning(broker) == warns, f"a warning of {warns}", DEADLINE, 0.1)
+        assert any("only one copy of the newest" in row["message"] for row in broker.attention()) == warns
+
+    expect(False)
+    primary.kill()
+    standby.promote()
+    expect(True)
+    for accepts in True, False:
+        broker.must("POST", f"brokers/configuration/metadataStoreAllowSingleCopy/{str(accepts).lower()}")
+        expect(not accepts)
+    primary.follow(standby)
+    expect(False)
+
+
 @pytest.mark.soak
 def test_scenario_19_a_dump_is_restored_as_the_guide_says(brokers, postgres, schema, bucket, tmp_path, monkeypatch):
     monkeypatch.setenv("DATABASE", postgres.url())

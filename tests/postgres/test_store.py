@@ -713,7 +713,7 @@ def test_only_the_owner_replaces_older_routines(stores, postgres, url, schema, r
     stores.open(url).close()
     survey = postgres.sql(f"SELECT pg_get_functiondef('{schema}.oxbow_survey'::regproc)")
     postgres.sql(
-        survey.replace("warning, 4)", "warning)"),
+        survey.replace("warning, 5)", "warning)"),
         f"COMMENT ON PROCEDURE {schema}.oxbow_run IS NULL",
         f"GRANT USAGE ON SCHEMA {schema} TO {role}; GRANT ALL ON ALL TABLES IN SCHEMA {schema} TO {role}",
     )

@@ -32,7 +32,7 @@ def age_guards(server, schema):
 def test_owner_replaces_the_routines_of_release_0_4_0_beside_another_role(stores, postgres, url, schema, role):
     open_writer(stores, url).close()
     age_guards(postgres, schema)
-    edit_routine(postgres, f"{schema}.oxbow_survey", "warning, 4)", "warning, 3)")
+    edit_routine(postgres, f"{schema}.oxbow_survey", "warning, 5)", "warning, 3)")
     postgres.sql(
         f"COMMENT ON PROCEDURE {schema}.oxbow_run IS 'edition 3'",
         f"GRANT USAGE ON SCHEMA {schema} TO {role}; GRANT ALL ON ALL TABLES IN SCHEMA {schema} TO {role}",

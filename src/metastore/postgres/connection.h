@@ -20,7 +20,7 @@ struct pg_connection {
     uint64_t dial_max_ns;                                          // public: likewise, until TCP has connected
     uint64_t number;                                               // public: rises with each attempt to attach
     int64_t edition;                                               // public: of the server's routines
-    bool trusts_failover;                                          // public: its setting oxbow.trusts_failover
+    bool trusts_failover, allows_single_copy;                      // public: its settings oxbow.* of these names
     char server[48];                                               // public: identifies the server's process, or ""
 
     uint64_t silence_ns; // read-only: how long this process has been running and waiting for the server

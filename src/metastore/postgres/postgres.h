@@ -76,11 +76,12 @@ void ox_meta_pg_install_rows(struct ox_meta *meta, struct ox_op *op);
 // Returns true if that has been done, as of the open or the last answered call. Loading an older dump undoes it.
 bool ox_meta_pg_has_rows(struct ox_meta *meta);
 
-// What the operator has decided about rows. All is false at first.
+// What the operator has decided about rows and standbys. All is false at first.
 struct ox_pg_rows_policy {
     bool wanted;
-    bool trusts_failover;   // only a standby with every commit is ever promoted
-    bool allows_no_standby; // rows go on while commits wait for no standby
+    bool trusts_failover;    // only a standby with every commit is ever promoted
+    bool allows_no_standby;  // rows go on while commits wait for no standby
+    bool allows_single_copy; // a promoted server without a standby gives no warning
 };
 // Only while rows are `wanted` and installed does the store keep two more connections, check the server and accept
 // appends.

@@ -10,7 +10,7 @@
 #include "metastore/postgres/rows_int.h"
 #include "metastore/postgres/url.h"
 
-enum { PG_EDITION_FIRST = 0, PG_EDITION = 4 }; // of routines.sql
+enum { PG_EDITION_FIRST = 0, PG_EDITION = 5 }; // of routines.sql
 #define PG_REPLACE_TEXT \
     ", and this role may not replace them; start one broker as their owner, with CREATE on the schema"
 #define PG_FIRST_EDITION_TEXT                                                                        \

@@ -66,7 +66,7 @@ END $$;
 
 SELECT CASE
     WHEN to_regclass('oxbow_format') IS NULL THEN 'missing'
-    WHEN edition >= 4 THEN 'current'
+    WHEN edition >= 5 THEN 'current'
     WHEN (SELECT bool_and(pg_has_role(proowner, 'USAGE') AND has_schema_privilege(pronamespace, 'CREATE')) FROM pg_proc
           WHERE proname ~ '^oxbow_' AND pronamespace = to_regnamespace(quote_ident(current_schema)))
         THEN 'replaceable'

@@ -286,8 +286,8 @@ BEGIN
     END IF;
 END $$;
 
--- Returns a warning if commits do not wait for every standby, or NULL. An ordinary role sees the names of the standbys,
--- but not their sync_state.
+-- Returns a warning if commits do not wait for every standby, or if a promoted server has none; otherwise NULL. An
+-- ordinary role sees the names of the standbys, but not their sync_state.
 CREATE OR REPLACE FUNCTION oxbow_find_lagging_standby() RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
     setting text := lower(current_setting('synchronous_standby_names'));
@@ -299,22 +299,32 @@ DECLARE
         current_setting('oxbow.wal_archivers', true), current_setting('oxbow.read_replicas', true), '')), ' *, *'), '');
     logical integer[] := '{}';
     standbys bigint;
+    connected bigint;
     standby text;
 BEGIN
     -- Logical replication is connected to a database, also before it uses a slot. Some services hide this view.
     IF has_table_privilege('pg_stat_activity', 'SELECT') THEN
         logical := ARRAY(SELECT pid FROM pg_stat_activity WHERE datid IS NOT NULL);
     END IF;
-    SELECT count(*), min(name) FILTER (WHERE NOT listed && ARRAY['*', lower(name)]) INTO standbys, standby FROM (
-        SELECT application_name, slot_name::text FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid
+    SELECT count(*), count(pid), min(name) FILTER (WHERE NOT listed && ARRAY['*', lower(name)])
+    INTO standbys, connected, standby FROM (
+        SELECT application_name, slot_name::text, pid
+        FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid
         WHERE application_name NOT IN ('pg_basebackup', 'barman_streaming_backup')
           AND ((pid <> ALL (logical) AND slot_type IS DISTINCT FROM 'logical')
                OR listed && ARRAY['*', lower(application_name)])
         UNION ALL
-        SELECT slot_name::text, NULL FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active AND setting = ''
-    ) AS known (name, slot)
+        SELECT slot_name::text, NULL, NULL FROM pg_replication_slots
+        WHERE slot_type = 'physical' AND NOT active AND setting = ''
+    ) AS known (name, slot, pid)
     WHERE NOT exempt && ARRAY[lower(name), slot] OR listed && ARRAY['*', lower(name)];
     RETURN CASE
+        -- If the setting names a standby, commits wait for it instead of having one copy.
+        WHEN connected = 0 AND setting = '' AND oxbow_timeline() > 1
+             AND current_setting('oxbow.allows_single_copy', true) IS DISTINCT FROM '1' THEN
+            'PostgreSQL has been promoted or restored and has no standby, so there is only one copy of the newest '
+            'metadata, and of the newest records with fast writes; add a standby, or accept that with '
+            'metadataStoreAllowSingleCopy=true'
         WHEN standby IS NOT NULL THEN
             format('the PostgreSQL standby %L is not synchronous, so promoting it can lose confirmed commits; '
                    'list it in synchronous_standby_names, or in oxbow.read_replicas if no failover promotes it', standby)
@@ -427,7 +437,7 @@ DECLARE
     warning bytea := convert_to(oxbow_warning(), 'UTF8');
     caller bigint := current_setting('oxbow.session', true);
     watches boolean := current_setting('oxbow.has_lock', true) = '1'; -- only ordinary sessions have one
-    items bytea := oxbow_item('w', warning, 4);
+    items bytea := oxbow_item('w', warning, 5);
     other record;
     address text[];
     is_free boolean;
@@ -664,5 +674,5 @@ BEGIN
     PERFORM set_config('synchronous_commit', 'off', true);
 END $$;
 
-COMMENT ON PROCEDURE oxbow_run IS 'edition 4';
+COMMENT ON PROCEDURE oxbow_run IS 'edition 5';
 SELECT oxbow_check_server();

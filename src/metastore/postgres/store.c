@@ -180,12 +180,21 @@ static void store_trust_sent(void *owner)
     pg_wake(owner);
 }
 
-// oxbow_warning reads this setting.
+static bool store_has_sent_trust(const struct pg_store *pg)
+{
+    const struct ox_pg_rows_policy *policy = &pg->rows.guards.policy;
+    return pg->connection->trusts_failover == policy->trusts_failover &&
+           pg->connection->allows_single_copy == policy->allows_single_copy;
+}
+
+// oxbow_warning reads these settings.
 static void store_send_trust(struct pg_store *pg)
 {
     struct pg_connection *c = pg->connection;
     c->trusts_failover = pg->rows.guards.policy.trusts_failover;
-    pg_connection_query(c, store_trust_sent, "SET oxbow.trusts_failover = %d", c->trusts_failover);
+    c->allows_single_copy = pg->rows.guards.policy.allows_single_copy;
+    pg_connection_query(c, store_trust_sent, "SET oxbow.trusts_failover = %d; SET oxbow.allows_single_copy = %d",
+                        c->trusts_failover, c->allows_single_copy);
 }
 
 // A silent connection stays in use during the search, because its server may only be slow.
@@ -193,7 +202,7 @@ static void store_serve(struct pg_store *pg)
 {
     const struct pg_connection *c = pg->connection;
     bool is_stale = pg->store.base.stale != NULL;
-    if (c && !c->then && c->trusts_failover != pg->rows.guards.policy.trusts_failover)
+    if (c && !c->then && !store_has_sent_trust(pg))
         store_send_trust(pg);
     else if (c && !c->then)
         pg_calls_send(pg);

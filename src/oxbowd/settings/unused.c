@@ -204,6 +204,8 @@ static void search_tuning(const struct search *s)
          "metadataStoreMaxPacketBytes loadBalance* bundleTransfer*",
          "until the metadata is in ZooKeeper or PostgreSQL; name that store in metadataStoreUrl, or keep the default"},
         {metadata_url_kind(c->metadataStoreUrl) == METADATA_POSTGRES, "metadataStoreMaxPacketBytes", "on PostgreSQL; remove it"},
+        {metadata_url_kind(c->metadataStoreUrl) != METADATA_POSTGRES, "metadataStoreAllowSingleCopy",
+         "unless the metadata is in PostgreSQL"},
         {!*c->brokerZone, "loadBalancerZoneMaximumBundles", "without brokerZone"},
         {c->loadBalancerOverrideBrokerNicSpeedGbps <= 0, "loadBalancerBandwidth*",
          "without loadBalancerOverrideBrokerNicSpeedGbps"},
