@@ -63,8 +63,7 @@ def start_broker(running, data, settings):
 
 
 def answers(folder, script, expected):
-    # oxbowctl takes brokers that share a loopback address for a port mapping.
-    printed = re.sub(r"oxbowctl: warning: .* is mapped to .*\n", "", shell(folder, script))
+    printed = shell(folder, script)
     print(printed)
     return re.fullmatch(".*".join(map(re.escape, expected.split("..."))), printed, re.S)
 

@@ -6,6 +6,7 @@ from urllib.parse import quote
 import pytest
 from binaries import run
 from certificates import Authority
+from link import Link
 from oxbowd import SMALL, checked_broker
 from ports import free_port
 from test_backup import refusal
@@ -160,3 +161,13 @@ def test_a_damaged_data_directory_still_knows_its_cluster(new_broker, url):
     (new_broker.data / "cluster").unlink()
     shutil.rmtree(new_broker.data / "store")
     assert f"belongs to the cluster at {url}," in refusal(new_broker, *SMALL)
+
+
+def test_oxbowctl_tells_another_local_broker_from_a_mapped_port(brokers):
+    first, second = brokers.start(2)
+    first.ctl("produce", "t", "-m", "x")
+    for broker in first, second:  # one of them is not the owner
+        assert "mapped" not in broker.ctl("produce", "t", "-m", "x").stderr
+        with Link(broker.web_port) as link:
+            said = run("oxbowctl", "--url", f"http://127.0.0.1:{link.port}", "produce", "t", "-m", "x").stderr
+        assert f"HTTP port {broker.web_port} is mapped to {link.port};" in said

@@ -5,6 +5,18 @@
 #include "broker/core/namespaces.h"
 #include "gen/rest_routes.h"
 
+// Any broker answers, so the owner's URLs do not tell a client whether the port that it has asked is mapped.
+static void lookup_name_self(struct admin_request *r, const char *arrival)
+{
+    struct ox_broker_info self = ox_owners_self(&r->admin->shard->owners);
+    OX_CLEANUP(ox_free_ptr)
+    char *http = ox_broker_dup_url_at(&self, self.web_url, arrival), *https = ox_broker_dup_url_at(&self, self.tls.web_url, arrival);
+    if (http)
+        ox_kv_set(&r->headers, "X-Oxbow-Http-Url", http);
+    if (https)
+        ox_kv_set(&r->headers, "X-Oxbow-Http-Url-Tls", https);
+}
+
 static void lookup_answer(struct admin_request *r, const struct ox_broker_info *c)
 {
     const char *listener = admin_query(r, "listenerName");
@@ -20,6 +32,7 @@ static void lookup_answer(struct admin_request *r, const struct ox_broker_info *
     char *https = ox_listeners_dup_url(&c->listeners, listener, "https://");
     http = http ? http : ox_broker_dup_url_at(c, c->web_url, arrival);
     https = https ? https : ox_broker_dup_url_at(c, c->tls.web_url, arrival);
+    lookup_name_self(r, arrival);
     const char *url = plain ? plain : secure; // the C++ client requires brokerUrl even when it uses TLS
     if (!url)
         admin_fail(r, HTTP_BAD_REQUEST, "broker %s owns the topic and does not have the listener %s", c->id, listener);

@@ -148,8 +148,19 @@ char *ctl_http_trouble(const struct ctl *ctl, const char *redirected_to, bool se
 
 // ---- the service URL
 
+// The HTTP URL that the broker behind --url advertises for itself, which need not be the topic's owner. NULL if it does
+// not say, as Pulsar and release 0.5.0 do not.
+static char *url_dup_advertised(const struct ctl *ctl, const char *lookup_path)
+{
+    OX_CLEANUP(ctl_answer_fini)
+    struct ctl_answer answer = {0};
+    if (!ctl_rest_send(ctl, &(struct ctl_ask){.method = "GET", .path = lookup_path, .wants_message = true}, &answer))
+        return NULL;
+    return ctl_answer_header(&answer, strncasecmp(ctl->url, "https:", 6) == 0 ? "X-Oxbow-Http-Url-Tls" : "X-Oxbow-Http-Url");
+}
+
 // A broker without advertisedAddress names a loopback address. It means its own machine, which may not be this one.
-static char *url_from_lookup(const struct ctl *ctl, const char *broker_url, const char *http_url)
+static char *url_from_lookup(const struct ctl *ctl, const char *lookup_path, const char *broker_url, const char *http_url)
 {
     struct url_parts asked = url_parse(ctl->url), broker = url_parse(broker_url), http = url_parse(http_url);
     if (!url_is_loopback(broker.host) || !*broker.port)
@@ -157,7 +168,13 @@ static char *url_from_lookup(const struct ctl *ctl, const char *broker_url, cons
     bool secure = ox_client_url_is_secure(broker_url); // the certificate has the name that was asked
     char *url = ox_asprintf("pulsar%s://%s:%s", secure ? "+ssl" : "",
                             secure || strcasecmp(asked.host, "localhost") != 0 ? asked.host : broker.host, broker.port);
-    if (*http.port && strcmp(http.port, asked.port) != 0)
+    if (!*http.port || strcmp(http.port, asked.port) == 0)
+        return url;
+    OX_CLEANUP(ox_free_ptr)
+    char *advertised = url_dup_advertised(ctl, lookup_path);
+    if (advertised)
+        http = url_parse(advertised);
+    if (strcmp(http.port, asked.port) != 0)
         ctl_warn("the broker's HTTP port %s is mapped to %s; if %s is mapped too, give --service-url", http.port,
                  asked.port, url);
     return url;
@@ -175,7 +192,7 @@ int ctl_service_url_find(struct ctl *ctl, const char *topic)
     const char *broker_url = ox_json_text(answer, secure ? "brokerUrlTls" : "brokerUrl");
     const char *http_url = ox_json_text(answer, secure ? "httpUrlTls" : "httpUrl");
     if (broker_url)
-        ctl->found_url = url_from_lookup(ctl, broker_url, http_url);
+        ctl->found_url = url_from_lookup(ctl, path, broker_url, http_url);
     else if (answer)
         status = ctl_fail("%s names no %s for %s: give --service-url", ctl->url, secure ? "TLS port" : "broker", topic);
     ctl->service_url = ctl->found_url;

@@ -324,6 +324,7 @@ void ctl_show_failures(const json_t *failures)
 void ctl_show_verify(const json_t *verify)
 {
     const json_t *bad = json_object_get(verify, "bad");
+    bool has_moved = ox_json_int(verify, "ledgers") > 0; // only a move records a digest
     struct ctl_table t = {0};
     line_text(&t, "ledgers", verify, "ledgers");
     line_text(&t, "entries", verify, "entries");
@@ -332,15 +333,19 @@ void ctl_show_verify(const json_t *verify)
     if (ox_json_int(verify, "schemaLedgers") > 0)
         ctl_print_line("%lld of the ledgers hold schemas", ox_json_int(verify, "schemaLedgers"));
     if (ox_json_int(verify, "otherLedgers") > 0)
-        ctl_print_line("%lld more ledgers have no recorded digest, and were only read",
-                       ox_json_int(verify, "otherLedgers"));
+        ctl_print_line("%lld %sledgers have no recorded digest, and were only read",
+                       ox_json_int(verify, "otherLedgers"), has_moved ? "more " : "");
     print_items("bad      ", bad);
-    if (json_array_size(bad) == 0)
+    if (has_moved && json_array_size(bad) == 0)
         printf("every ledger matches what was moved\n");
-    else
+    else if (has_moved)
         printf("%zu differ from what was moved, or could not be read: do not clean up; see the guide "
                "(docs/move/switching-storage.md)\n",
                json_array_size(bad));
+    else if (json_array_size(bad) > 0)
+        printf("%zu could not be read whole; see the guide (docs/operate/lost-ledgers.md)\n", json_array_size(bad));
+    else
+        printf("%s\n", ox_json_int(verify, "otherLedgers") > 0 ? "every ledger was read whole" : "there is no ledger to read");
 }
 
 void ctl_show_safe_to_release(const json_t *answer)
