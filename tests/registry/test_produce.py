@@ -12,6 +12,7 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerialize
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer
 from confluent_kafka.serialization import SerializationContext
 from google.protobuf import (
+    any_pb2,
     descriptor_pool,
     duration_pb2,
     json_format,
@@ -144,6 +145,62 @@ def test_protobuf_is_what_confluents_deserializer_reads(broker, client, topic):
         assert record.endswith(expected.SerializeToString())
         assert protobufs.record_indexes(record) == protobufs.descriptor_indexes(file.message_type)[name]
     assert_copies(broker, topic, "--decode")
+
+
+ENVELOPE = """syntax = "proto3"; package shop; import "google/protobuf/any.proto";
+import "google/protobuf/duration.proto";
+message Envelope { repeated google.protobuf.Any items = 1; string note = 2; }
+message Line { int32 count = 1; }"""
+
+
+def test_an_any_shows_its_message_and_is_encoded_again(broker, topic):
+    number = broker.register(f"{topic}-value", ENVELOPE, schemaType="PROTOBUF")
+
+    def packed(name, value):
+        return any_pb2.Any(type_url=f"type.googleapis.com/{name}", value=value).SerializeToString()
+
+    def record(count):
+        line = packed("shop.Line", bytes([8, count]))
+        items = [line, packed("shop.Line", b""), packed("google.protobuf.Duration", b"\x08\x02")]
+        items += [packed("google.protobuf.Any", line), packed("other.Line", b"\x08\x01"), packed("shop.Line", b"\x08")]
+        return number.to_bytes(5) + b"\0" + b"".join(bytes([10, len(item)]) + item for item in items)
+
+    write(broker.bootstrap, topic, [{"value": record(3), "partition": 0}])
+    done = broker.ctl("consume", topic, "--readable")
+    line = {"@type": "type.googleapis.com/shop.Line", "count": 3}
+    assert "warning" not in done.stderr
+    assert json.loads(done.stdout)["payload"]["items"] == [
+        line,
+        {"@type": "type.googleapis.com/shop.Line"},
+        {"@type": "type.googleapis.com/google.protobuf.Duration", "value": "2s"},
+        {"@type": "type.googleapis.com/google.protobuf.Any", "value": line},
+        {"typeUrl": "type.googleapis.com/other.Line", "value": "CAE="},
+        {"typeUrl": "type.googleapis.com/shop.Line", "value": "CA=="},
+    ]
+    assert "@type" not in broker.ctl("consume", topic, "--decode").stdout
+    produce = "produce", topic, "-p", 0, "--input", "json"
+    broker.ctl(*produce, stdin=done.stdout.replace('"count":3', '"count":4'))
+    assert stored(broker, topic)[1].value() == record(4)
+    for old, new, cause in ('/shop.Line",', '/shop.Lime",', "shop.Lime"), ('"value":"2s"', '"seconds":2', '"value"'):
+        said = broker.ctl(*produce, stdin=done.stdout.replace(old, new, 1), status=1).stderr
+        assert "at /items/" in said and cause in said
+
+
+@pytest.mark.parametrize("option", ["--readable", "--decode"])
+def test_unknown_protobuf_fields_are_warned_of(broker, topic, option):
+    prefix = broker.register(f"{topic}-value", ENVELOPE, schemaType="PROTOBUF").to_bytes(5) + b"\0"
+    known = prefix + b"\x12\x01a"
+    values = known, known + b"\x38\x01\x40\x01\x38\x02", prefix + b"\x0a\x02\x18\x01"
+    write(broker.bootstrap, topic, [{"value": value, "partition": 0} for value in values])
+    done = broker.ctl("consume", topic, option)
+    unknown = [json.loads(line).get("payloadUnknownFields") for line in done.stdout.splitlines()]
+    assert unknown == [None, "7 of shop.Envelope, 8 of shop.Envelope", "3 of google.protobuf.Any"]
+    assert done.stderr.count("warning") == 1 and unknown[1] in done.stderr
+    produce = "produce", topic, "-p", 0, "--input", "json"
+    assert "warning" not in broker.ctl(*produce, stdin=done.stdout.splitlines()[0]).stderr
+    said = broker.ctl(*produce, stdin=done.stdout).stderr
+    assert said.count("warning") == 1 and unknown[1] in said
+    assert stored(broker, topic)[5].value() == known
 
 
 def test_json_is_what_confluents_deserializer_reads(broker, client, topic):

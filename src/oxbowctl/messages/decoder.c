@@ -10,6 +10,7 @@
 struct ctl_decoder {
     struct ctl_schemas schemas;
     bool is_readable;
+    bool has_warned; // of unknown fields
     size_t failures;
 };
 
@@ -46,6 +47,20 @@ static bool decoder_split(enum ctl_field field, struct ox_span bytes, struct ox_
     return prefix > 0;
 }
 
+static void decoder_add_unknown(struct ctl_decoder *d, struct ox_str *line, enum ctl_field field, const struct ox_str *unknown)
+{
+    const char *member = ctl_fields[field].member;
+    ox_str_addf(line, "\"%sUnknownFields\":", member);
+    ctl_json_string(line, unknown->data, unknown->len);
+    ox_str_adds(line, ",");
+    if (!d->has_warned)
+        ctl_warn(
+            "a %s has fields that its schema lacks (%s); the JSON leaves them out, so `produce` would drop them. Each "
+            "such line has keyUnknownFields or payloadUnknownFields",
+            ctl_fields[field].word, unknown->data);
+    d->has_warned = true;
+}
+
 // False without a reason means a key that has no schema, which is common.
 static bool decoder_decode(struct ctl_decoder *d, struct ox_str *line, enum ctl_field field, struct ox_span bytes,
                            struct ox_span headers, struct ox_str *why)
@@ -63,6 +78,8 @@ static bool decoder_decode(struct ctl_decoder *d, struct ox_str *line, enum ctl_
     if (!schema ||
         (d->is_readable ? ox_format_decode_readable : ox_format_decode)(schema, ox_str_get(&data), data.len, &json, why))
         return false;
+    if (why->len)
+        decoder_add_unknown(d, line, field, why);
     ox_format_add_message_type(schema, ox_str_get(&data), data.len, &type);
     if (type.len) {
         ox_str_addf(line, "\"%sMessageType\":", member);

@@ -14,14 +14,15 @@
 #define LINE_MEMBERS                                                                                            \
     "key keyBase64 keySchemaId keySchemaGuid keyMessageType keyError payload payloadBase64 payloadSchemaId "    \
     "payloadSchemaGuid payloadMessageType payloadError readable headers properties partition offset timestamp " \
-    "messageId publishTime redeliveryCount"
+    "messageId publishTime redeliveryCount keyUnknownFields payloadUnknownFields"
 
 // How keys or values are encoded.
 struct encoding {
     struct ox_format_schema *schema; // NULL: the options name none
     int32_t id;
     const char *message_type;
-    bool is_checked; // the registry was asked whether plain data deserves a warning
+    bool has_dropped; // it has warned of unknown fields
+    bool is_checked;  // the registry was asked whether plain data deserves a warning
 };
 
 struct ctl_input {
@@ -165,6 +166,17 @@ static bool object_check_members(struct reading *r, const json_t *object, const 
     return json_is_object(object) || reading_fail(r, "%s", usual);
 }
 
+static void line_warn_if_incomplete(struct reading *r, enum ctl_field field)
+{
+    const char *unknown = json_string_value(member_find(r->line, ctl_fields[field].member, "UnknownFields"));
+    struct encoding *e = &r->in->encodings[field];
+    if (unknown && !e->has_dropped)
+        ctl_warn("a %s is sent without the fields that its schema lacks (%.200s), and later ones may be too; to keep "
+                 "them, consume without --readable and --decode",
+                 ctl_fields[field].word, unknown);
+    e->has_dropped |= unknown != NULL;
+}
+
 // A decimal's bytes are taken only for the schema that they were decoded with, because another may have another scale.
 static bool line_encode_field(struct reading *r, enum ctl_field field)
 {
@@ -184,7 +196,10 @@ static bool line_encode_field(struct reading *r, enum ctl_field field)
     const struct ox_format_value value = {.json = {NULL, json.data, json.len},
                                           .is_avro_json = id == own && !ox_json_true(r->line, "readable"),
                                           .message_type = json_string_value(member_find(r->line, name, "MessageType"))};
-    return schema && field_encode(r, field, schema, (int32_t)id, value);
+    if (!schema || !field_encode(r, field, schema, (int32_t)id, value))
+        return false;
+    line_warn_if_incomplete(r, field);
+    return true;
 }
 
 // Stored bytes are never encoded a second time. Those that could not be decoded are a string, unless they were repaired.

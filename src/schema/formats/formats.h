@@ -35,10 +35,12 @@ bool ox_format_can_read(const struct ox_format_schema *reader, const struct ox_f
 // Finds the schema's id at the start of a record's key or value. Returns false if it has no such prefix.
 bool ox_format_find_id(const void *record, size_t len, int32_t *ret_id);
 // Appends a record as JSON. `data` is what follows the prefix. An error leaves `json` unchanged.
+// After OK, `why` lists the fields of a Protobuf record that the schema lacks and the JSON leaves out, if there are any.
 // Errors, each with its reason in `why`: INVALID, TOO_BIG (too deep, or above OX_FORMAT_DECODED_BYTES_MAX).
 enum ox_err ox_format_decode(const struct ox_format_schema *schema, const void *data, size_t len, struct ox_str *json,
                              struct ox_str *why) OX_CHECKED;
 // Likewise, but Avro's decimals are numbers, its dates and times follow ISO 8601, and its UUIDs are text.
+// Protobuf's Any shows its message, if the schema has that type.
 enum ox_err ox_format_decode_readable(const struct ox_format_schema *schema, const void *data, size_t len,
                                       struct ox_str *json, struct ox_str *why) OX_CHECKED;
 // Appends the full name of a Protobuf record's message. It appends nothing for other formats and for invalid indexes.

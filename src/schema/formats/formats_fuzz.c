@@ -64,7 +64,7 @@ static void fuzz_decode(const struct ox_format_schema *schema, struct ox_format_
     OX_CLEANUP(ox_str_fini)
     struct ox_str json = {0}, why = {0};
     enum ox_err err = ox_format_decode(schema, record.text, record.len, &json, &why);
-    fuzz_check_reasons(err == OX_OK, &why);
+    fuzz_check_reasons(err == OX_OK && why.len == 0, &why); // unknown fields are named too
     json_error_t error;
     json_auto_t *value = json_loads(ox_str_get(&json), JSON_DECODE_ANY | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, &error);
     OX_ASSERT((err == OX_OK) == (value || json_error_code(&error) == json_error_null_byte_in_key));

@@ -249,7 +249,8 @@ static void assert_decodes(const char *text, const char *data, size_t len, enum 
     struct ox_str json = {0}, why = {0};
     assert_int_equal(ox_format_decode(schema, data, len, &json, &why), err);
     assert_string_equal(ox_str_get(&json), err ? "" : expected);
-    assert_says(&why, err ? expected : "");
+    if (err)
+        assert_says(&why, expected);
     ox_format_schema_free(schema);
 }
 

@@ -284,6 +284,44 @@ static void test_another_layout_is_found_while_read_only_and_then_without_work(v
     assert_int_equal(w->count, 2);
 }
 
+#define MINIMUM(number) "'schemaType':'JSON','schema':'{`title`: `1e-05`, `minimum`: " number "}'"
+
+static void test_a_json_schema_is_found_by_the_exact_value_of_its_numbers(void **state)
+{
+    static const struct {
+        const char *stored, *same, *other;
+    } cases[] = {
+        {"0.00001", "1e-05", "0.000010000000000000000000001"}, // the same double
+        {"1E+16", "10000000000000000", "10000000000000001"},
+        {"-12.50", "-0.125e2", "12.5"},
+        {"100", "100.0", "10.0"},
+        {"0.0", "-0e9", "1e-400"},
+        {"1e-99999999999999999999", "1e-99999999999999999999", "1e-99999999999999999998"},
+    };
+    struct world *w = *state;
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *stored = ox_asprintf("{'id':%zu," MINIMUM("%s") "}", 11 + i, cases[i].stored),
+             *id = ox_asprintf("'id':%zu", 11 + i),
+             *look_up = ox_asprintf("POST subjects/j {" MINIMUM("%s") "}", cases[i].same),
+             *add = ox_asprintf("POST subjects/j/versions {" MINIMUM("%s") "}", cases[i].same),
+             *other = ox_asprintf("POST subjects/j {" MINIMUM("%s") "}", cases[i].other);
+        foreign(w, CONFLUENT, "SCHEMA", "j", (int)i + 1, stored);
+        expect(w, look_up, id);
+        assert_non_null(strstr(w->answer, cases[i].stored));
+        expect(w, add, id);
+        assert_int_equal(call(w, other), 40403);
+    }
+    assert_int_equal(w->count, OX_COUNT(cases));
+    assert_int_equal(call(w, "POST subjects/j {'schemaType':'JSON','schema':'{`title`:`0.00001`,`minimum`:1e-05}'}"), 40403);
+    expect(w, "POST subjects/j?normalize=true {'schemaType':'JSON','schema':'{`minimum`:1e-5,`title`:`1e-05`}'}", "'id':11");
+
+    // The same spelling wins, also in another layout and in an older version.
+    foreign(w, CONFLUENT, "SCHEMA", "j", 7, "{'id':17," MINIMUM(" 1e-05") "}");
+    expect(w, "POST subjects/j {" MINIMUM("1e-05") "}", "'id':17");
+    expect(w, "POST subjects/j {" MINIMUM(" 0.00001") "}", "'id':11");
+}
+
 static void test_contexts_and_aliases_of_another_registry(void **state)
 {
     struct world *w = *state;
@@ -459,6 +497,7 @@ int main(void)
         TEST(test_redpandas_late_write_is_void),
         TEST(test_unreadable_records_are_counted_and_keep_their_numbers),
         TEST(test_another_layout_is_found_while_read_only_and_then_without_work),
+        TEST(test_a_json_schema_is_found_by_the_exact_value_of_its_numbers),
         TEST(test_contexts_and_aliases_of_another_registry),
         TEST(test_a_decision_follows_changes_during_its_work),
         TEST(test_a_referenced_version_outlives_its_referrers),

@@ -207,6 +207,10 @@ bool decision_is_import(struct catalog_subject *s);
 // The subject's version with the same schema in any layout. NULL if there is none, or if the decision is settled.
 struct catalog_version *decision_match(struct ox_registry_decision *d, const struct match *match);
 
+// The version that a JSON Schema equals if numbers are compared by their exact value, because other registries spell
+// them anew. Call it only when no other match is left. NULL if there is none, or if the decision is settled.
+struct catalog_version *decision_match_decimals(struct ox_registry_decision *d, const struct match *match);
+
 // The version whose text a Protobuf schema reprints, even if its descriptor has other message indexes. NULL if there is
 // none, or if the decision is settled.
 const struct catalog_version *decision_match_reprint(struct ox_registry_decision *d, const struct match *match);

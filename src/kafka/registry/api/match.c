@@ -256,6 +256,20 @@ struct catalog_version *decision_match(struct ox_registry_decision *d, const str
     return v;
 }
 
+struct catalog_version *decision_match_decimals(struct ox_registry_decision *d, const struct match *m)
+{
+    if (!d->subject || decision_is_settled(d) || strcmp(m->schema->type, "JSON") != 0)
+        return NULL;
+    enum ox_format_style style = m->style == OX_FORMAT_NORMALIZED ? OX_FORMAT_DECIMAL_NORMALIZED : OX_FORMAT_DECIMAL;
+    struct catalog_version *found = NULL;
+    for (size_t i = 0; i < d->subject->count; i++) {
+        struct catalog_version *v = d->subject->versions[i];
+        if (match_is_candidate(m, v) && match_prints_alike(d, m, style, v, style))
+            found = v;
+    }
+    return decision_is_settled(d) ? NULL : found;
+}
+
 const struct catalog_version *decision_match_reprint(struct ox_registry_decision *d, const struct match *m)
 {
     const struct catalog_version *found = NULL;

@@ -133,6 +133,22 @@ static struct catalog_version *proposal_match(struct ox_registry_decision *d, st
     return decision_match(d, &m);
 }
 
+// The last resort after proposal_match. `sent` is the schema before it has inherited anything, or NULL to skip that.
+static struct catalog_version *proposal_match_decimals(struct ox_registry_decision *d, const struct proposal *p,
+                                                       struct match m, struct catalog_schema *sent)
+{
+    if (decision_is_settled(d))
+        return NULL;
+    m.schema = sent ? sent : p->schema;
+    m.style = p->style;
+    m.stated_version = m.stated_version ? m.stated_version : m.schema->stated_version;
+    struct catalog_version *v = decision_match_decimals(d, &m);
+    if (v || m.schema == p->schema)
+        return v;
+    m.schema = p->schema;
+    return decision_match_decimals(d, &m);
+}
+
 static void compare_one_way(struct task *t, const struct ox_format_schema *reader,
                             const struct ox_format_schema *writer, const char *verdict)
 {
@@ -222,7 +238,10 @@ void decide_look_up(struct ox_registry_decision *d)
         return;
     bool has_no_nested_records = ox_json_true(p.config, CONFIG_TOP_LEVEL_ONLY) || decision_is_import(d->subject);
     struct match wanted = {.with_deleted = with_deleted, .is_top_level_only = has_no_nested_records && !with_deleted};
-    decision_answer_version(d, proposal_match(d, &p, wanted, true));
+    OX_CLEANUP(catalog_schema_unref)
+    struct catalog_schema *sent = catalog_schema_ref(p.schema);
+    const struct catalog_version *v = proposal_match(d, &p, wanted, true);
+    decision_answer_version(d, v ? v : proposal_match_decimals(d, &p, wanted, sent));
     if (decision_is_settled(d) || !decision_task_succeeded(d, decision_print(d, p.schema, p.style, false)))
         return;
     struct match m = {p.schema, .stated_version = p.schema->stated_version, .with_deleted = with_deleted};
@@ -327,6 +346,8 @@ static const struct catalog_version *register_find_known(struct ox_registry_deci
         m.style = p->style;
         v = decision_match(d, &m);
     }
+    if (!v)
+        v = proposal_match_decimals(d, p, m, !is_configured || is_frozen ? sent : NULL);
     return v && (p->id < 0 || p->id == v->schema->id) ? v : NULL;
 }
 

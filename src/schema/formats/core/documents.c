@@ -199,6 +199,39 @@ void format_add_real(struct ox_str *out, double value, bool is_float)
         ox_str_addf(out, "%.*sE%d", len, text, exponent);
 }
 
+// Appends the digits without zeros at either end, and their power of ten. A huge exponent keeps its spelling.
+static void number_add_decimal(struct ox_str *out, const char *at, size_t len)
+{
+    size_t end = strspn(at, "-0123456789."), point = OX_MIN(strspn(at, "-0123456789"), end), first = strspn(at, "-0.");
+    long long exponent = end < len ? strtoll(at + end + 1, NULL, 10) : 0;
+    if (first == end) {
+        ox_str_adds(out, "0");
+        return;
+    }
+    if (exponent < INT32_MIN || exponent > INT32_MAX) {
+        ox_str_add(out, at, len);
+        return;
+    }
+    size_t last = end - 1;
+    while (at[last] == '0' || at[last] == '.')
+        last--;
+    ox_str_adds(out, *at == '-' ? "-" : "");
+    for (size_t i = first; i <= last; i++)
+        ox_str_add(out, at + i, i != point);
+    ox_str_addf(out, "e%lld", exponent + (long long)point - (long long)last - (last < point));
+}
+
+void format_add_with_decimals(struct ox_str *out, const char *json)
+{
+    for (size_t len = 0; *json; json += len) {
+        len = token_len(json);
+        if (token_is_number(json))
+            number_add_decimal(out, json, len);
+        else
+            ox_str_add(out, json, len);
+    }
+}
+
 void format_documents_print(const struct format_documents *d, const json_t *value, bool sorted, struct ox_str *out)
 {
     const char *literal = documents_find_literal(d, value);

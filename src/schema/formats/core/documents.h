@@ -40,6 +40,8 @@ long double format_documents_number(const struct format_documents *d, const json
 const char **format_keys_dup(const json_t *object, bool sorted);
 // Appends valid UTF-8 as a JSON string.
 void format_add_string(struct ox_str *out, const char *text, size_t len);
+// Appends valid JSON so that numbers of exactly the same value have the same text: 1e-05 and 0.000010 become 1e-5.
+void format_add_with_decimals(struct ox_str *out, const char *json);
 // Appends a double or float as Java does: 0.1, 5.0, 1.0E10. NaN and the infinities become strings.
 void format_add_real(struct ox_str *out, double value, bool is_float);
 

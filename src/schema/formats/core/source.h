@@ -61,6 +61,8 @@ enum ox_format_style {
     OX_FORMAT_INDEXES,             // Protobuf: the outline with its message indexes
     OX_FORMAT_AMBIGUITY,           // Protobuf: a byte with the ox_format_ambiguity and a message's name, or nothing
     OX_FORMAT_TAGS,                // a line for each of Confluent's tags on each element
+    OX_FORMAT_DECIMAL,             // JSON Schema: the identity, with one spelling for each number
+    OX_FORMAT_DECIMAL_NORMALIZED,  // likewise for the normalized identity
     OX_FORMAT_STYLES,
 };
 

@@ -37,11 +37,18 @@ static enum ox_err schema_parse(const struct ox_format_source *source, struct ox
 static void schema_print(const void *parsed, enum ox_format_style style, struct ox_str *out)
 {
     const struct format_json *schema = parsed;
-    bool is_sorted = style == OX_FORMAT_NORMALIZED || style == OX_FORMAT_IDENTITY_NORMALIZED;
-    if (style == OX_FORMAT_TAGS)
+    bool is_sorted = style == OX_FORMAT_NORMALIZED || style == OX_FORMAT_IDENTITY_NORMALIZED ||
+                     style == OX_FORMAT_DECIMAL_NORMALIZED;
+    if (style == OX_FORMAT_TAGS) {
         format_documents_print_tags(&schema->documents, out);
-    else
+    } else if (style == OX_FORMAT_DECIMAL || style == OX_FORMAT_DECIMAL_NORMALIZED) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str text = {0};
+        format_documents_print(&schema->documents, schema->root, is_sorted, &text);
+        format_add_with_decimals(out, ox_str_get(&text));
+    } else {
         format_documents_print(&schema->documents, schema->root, is_sorted, out);
+    }
 }
 
 static bool schema_is_same(const struct format_json *a, const struct format_json *b)

@@ -22,8 +22,16 @@ const Field *Schema::find_field(const Descriptor *type, const string &name) cons
     return found == known.end() ? nullptr : found->second;
 }
 
+const Descriptor *Schema::find_any_type(string_view url) const
+{
+    size_t slash = url.rfind('/');
+    const Descriptor *type = slash == url.npos ? nullptr : pool->FindMessageTypeByName(string(url.substr(slash + 1)));
+    return type && !is_entry(type) && !find_field(type, "@type") ? type : nullptr;
+}
+
 struct Decoder {
     const Schema &schema;
+    bool is_readable;
     string out = {};
     Splitter splitter = {};
 
@@ -116,12 +124,46 @@ struct Decoder {
         return true;
     }
 
+    // Returns false if the schema lacks the type, or if the bytes are no such message. They are then shown in base64.
+    bool any(Members &members, int depth)
+    {
+        string_view url = only(members[1]).bytes, data = only(members[2]).bytes;
+        const Descriptor *type = schema.find_any_type(url);
+        if (!type)
+            return false;
+        size_t out_size = out.size(), unknown_size = splitter.unknown.size();
+        try {
+            add("{\"@type\":");
+            text(url);
+            if (has_own_notation(type)) {
+                add(",\"value\":");
+                message(type, data, depth + 1);
+            } else {
+                fields(type, splitter.split(type, data, depth + 1), depth + 1);
+            }
+            add("}");
+            return true;
+        } catch (const Refusal &refusal) {
+            if (refusal.result != PROTOBUF_INVALID)
+                throw;
+            out.resize(out_size);
+            splitter.unknown.resize(unknown_size);
+            return false;
+        }
+    }
+
     void message(const Descriptor *type, string_view data, int depth)
     {
         Members members = splitter.split(type, data, depth);
-        if (well_known(type, members, depth))
+        if (well_known(type, members, depth) || (is_readable && is_any(type) && any(members, depth)))
             return;
         add("{");
+        fields(type, members, depth);
+        add("}");
+    }
+
+    void fields(const Descriptor *type, const Members &members, int depth)
+    {
         for (auto &[number, member] : members) {
             if (member.values.empty())
                 continue;
@@ -131,7 +173,6 @@ struct Decoder {
             add(":");
             values(member.field, member, depth);
         }
-        add("}");
     }
 };
 
@@ -162,11 +203,14 @@ const Descriptor *record_take_type(const Schema &schema, string_view &data)
     return type;
 }
 
-string schema_decode(const Schema &schema, string_view record)
+Decoded schema_decode(const Schema &schema, string_view record, bool is_readable)
 {
     const Descriptor *type = record_take_type(schema, record);
-    Decoder decoder{schema};
+    Decoder decoder{schema, is_readable};
     decoder.message(type, record, 0);
-    return decoder.out;
+    vector<string> unknown;
+    for (auto [owner, number] : decoder.splitter.unknown)
+        unknown.push_back(StrCat(number, " of ", unmarked(owner->full_name())));
+    return {std::move(decoder.out), Join(unknown, ", ")};
 }
 } // namespace oxbow

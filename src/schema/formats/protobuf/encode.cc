@@ -236,12 +236,39 @@ struct Encoder {
         return out;
     }
 
+    static bool is_type_url(const Json &member)
+    {
+        return strcmp(member.name, "@type") == 0;
+    }
+
+    // `json` has the member "@type".
+    string any(const Descriptor *type, const Json &json, int depth)
+    {
+        vector<Json> members(json.members, json.members + json.count);
+        auto at = std::find_if(members.begin(), members.end(), is_type_url);
+        const Json url = *at;
+        members.erase(at);
+        const Descriptor *inner = url.kind == PROTOBUF_STRING ? schema.find_any_type(text(url)) : nullptr;
+        if (!inner)
+            expect("in \"@type\" the URL of a message that the schema has", url);
+        Json content = json;
+        content.members = members.data();
+        content.count = members.size();
+        if (has_own_notation(inner) && (members.size() != 1 || strcmp(members[0].name, "value") != 0))
+            fail(StrCat("an Any with ", inner->full_name(), " has only \"@type\" and \"value\""));
+        string data = message(inner, has_own_notation(inner) ? members[0] : content, depth + 1);
+        string out = values(type->field(0), url, depth);
+        return data.empty() ? out : out + tag(type->field(1), Wire::WIRETYPE_LENGTH_DELIMITED) + delimited(data);
+    }
+
     string message(const Descriptor *type, const Json &json, int depth)
     {
         limit(depth, VALUE_DEPTH_MAX, "levels of nesting");
         string_view file = type->file()->name();
         if (file == "google/protobuf/wrappers.proto" || file == "google/protobuf/struct.proto")
             return values(type->field(type->name() == "Value" ? int(json.kind) : 0), json, depth);
+        if (json.kind == PROTOBUF_OBJECT && is_any(type) && std::any_of(json.members, json.members + json.count, is_type_url))
+            return any(type, json, depth);
         if (json.kind == PROTOBUF_OBJECT)
             return fields(type, json, depth);
         if (file == "google/protobuf/timestamp.proto")

@@ -245,11 +245,15 @@ bool plugin_can_read(const void *reader, const void *writer, protobuf_sink why)
     return reasons.empty();
 }
 
-protobuf_result plugin_decode(const void *schema, const void *data, size_t len, protobuf_sink json, protobuf_sink why)
+protobuf_result plugin_decode(const void *schema, const void *data, size_t len, bool is_readable, protobuf_sink json,
+                              protobuf_sink why)
 {
     return guard(why, [&] {
         limit(len, OX_FORMAT_SOURCE_BYTES_MAX, "bytes");
-        sink_add(json, schema_decode(*static_cast<const Schema *>(schema), {static_cast<const char *>(data), len}));
+        Decoded record =
+            schema_decode(*static_cast<const Schema *>(schema), {static_cast<const char *>(data), len}, is_readable);
+        sink_add(json, record.json);
+        sink_add(why, record.unknown);
     });
 }
 

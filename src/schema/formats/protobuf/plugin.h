@@ -36,14 +36,14 @@ struct protobuf_plugin {
     void (*free)(void *schema);
     void (*print)(const void *schema, enum ox_format_style style, struct protobuf_sink out);
     bool (*can_read)(const void *reader, const void *writer, struct protobuf_sink why);
-    enum protobuf_result (*decode)(const void *schema, const void *data, size_t len, struct protobuf_sink json,
-                                   struct protobuf_sink why);
+    enum protobuf_result (*decode)(const void *schema, const void *data, size_t len, bool is_readable,
+                                   struct protobuf_sink json, struct protobuf_sink why);
     enum protobuf_result (*encode)(const void *schema, const char *message_type, const struct protobuf_json *json,
                                    struct protobuf_sink out, struct protobuf_sink why);
     void (*add_message_type)(const void *schema, const void *data, size_t len, struct protobuf_sink out);
 };
 
 // An upgrade replaces the file while a broker runs. So raise the number whenever a type here or in source.h changes.
-#define PROTOBUF_PLUGIN_SYMBOL "ox_protobuf_plugin_3"
+#define PROTOBUF_PLUGIN_SYMBOL "ox_protobuf_plugin_4"
 
 #endif

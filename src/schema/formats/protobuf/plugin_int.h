@@ -61,6 +61,19 @@ inline bool is_entry(const Descriptor *type)
     return type->options().map_entry();
 }
 
+inline bool is_any(const Descriptor *type)
+{
+    return type->file()->name() == "google/protobuf/any.proto";
+}
+
+// True if the JSON of an Any has such a message in its member "value", because it need not be an object of fields.
+inline bool has_own_notation(const Descriptor *type)
+{
+    string_view file = type->file()->name();
+    return is_any(type) || file == "google/protobuf/wrappers.proto" || file == "google/protobuf/struct.proto" ||
+           file == "google/protobuf/timestamp.proto" || file == "google/protobuf/duration.proto";
+}
+
 struct Schema {
     Pool pool = std::make_unique<DescriptorPool>();
     const FileDescriptor *file = nullptr;
@@ -75,6 +88,9 @@ struct Schema {
 
     // The field that a JSON member stands for, or null. A field's own name comes before another's JSON name.
     const Field *find_field(const Descriptor *type, const string &name) const;
+
+    // The message that the URL of an Any names, or null if neither this file nor an import has it.
+    const Descriptor *find_any_type(string_view url) const;
 
     // False for the entry that `map<>` implies.
     bool declares(const Descriptor *type) const
@@ -114,6 +130,7 @@ using Members = std::map<int, Member>;
 // Splits encoded messages into fields. Unlike DynamicMessage, it needs no memory for the fields that are absent.
 struct Splitter {
     int64_t count = 0;
+    vector<std::pair<const Descriptor *, int>> unknown = {}; // the first REASONS_MAX such fields, each once
 
     void add(Member &member, Value value);
     // The fields by number. An unknown one appears under its negative number, and only the first does.
@@ -156,8 +173,12 @@ void options_unmark(Message &copy);
 string schema_print(const Schema &schema, ox_format_style style);
 // The reasons why the reader cannot read the writer's records.
 vector<string> schema_compare(const Schema &reader, const Schema &writer);
-// The JSON of a record, which begins with its message indexes.
-string schema_decode(const Schema &schema, string_view record);
+struct Decoded {
+    string json;
+    string unknown; // the fields that it leaves out, as in "7 of shop.Order, 2 of shop.Line"
+};
+// Decodes a record, which begins with its message indexes. If `is_readable`, an Any shows its message.
+Decoded schema_decode(const Schema &schema, string_view record, bool is_readable);
 // Takes the message indexes off a record, and returns the message that they name.
 const Descriptor *record_take_type(const Schema &schema, string_view &data);
 // A record with its message indexes. Without `message_type`, it is the schema's first message.

@@ -79,7 +79,14 @@ static bool protobuf_can_read(const void *reader, const void *writer, struct ox_
 static enum ox_err protobuf_decode(const void *schema, const void *data, size_t len, struct ox_str *json, struct ox_str *why)
 {
     const struct protobuf_schema *s = schema;
-    return protobuf_errors[s->plugin->decode(s->parsed, data, len, SINK(json), SINK(why))];
+    return protobuf_errors[s->plugin->decode(s->parsed, data, len, false, SINK(json), SINK(why))];
+}
+
+static enum ox_err protobuf_decode_readable(const void *schema, const void *data, size_t len, struct ox_str *json,
+                                            struct ox_str *why)
+{
+    const struct protobuf_schema *s = schema;
+    return protobuf_errors[s->plugin->decode(s->parsed, data, len, true, SINK(json), SINK(why))];
 }
 
 static void tree_read_time(struct protobuf_json *tree)
@@ -146,7 +153,7 @@ const struct format_ops format_protobuf_ops = {
     .print = protobuf_print,
     .can_read = protobuf_can_read,
     .decode = protobuf_decode,
-    .decode_readable = protobuf_decode,
+    .decode_readable = protobuf_decode_readable,
     .encode = protobuf_encode,
     .add_message_type = protobuf_add_message_type,
 };

@@ -59,6 +59,8 @@ Members Splitter::split(const Descriptor *type, string_view data, int depth)
         if (!field || (tag != expected && !is_packed)) {
             if (members.empty() || members.begin()->first > 0)
                 members[-number] = {};
+            if (unknown.size() < REASONS_MAX && !std::count(unknown.begin(), unknown.end(), std::pair(type, number)))
+                unknown.emplace_back(type, number);
             continue;
         }
         if (auto oneof = field->containing_oneof(); oneof && chosen[oneof] != number)
