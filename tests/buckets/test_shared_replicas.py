@@ -16,9 +16,16 @@ def replicas(server, name):
     return {p.partition_index: p.replica_nodes for p in found}
 
 
-def reassign(connection, name, ids):
-    topics = [{"name": name, "partitions": [{"partition_index": 0, "replicas": ids}]}]
-    return connection.call("AlterPartitionReassignments", 0, topics=topics).responses[0].partitions[0].error_code
+def reassign(connection, name, *lists, **fields):
+    """One list for each partition, from 0. All must have the same outcome."""
+    topics = [{"name": name, "partitions": [{"partition_index": i, "replicas": ids} for i, ids in enumerate(lists)]}]
+    (result,) = connection.call("AlterPartitionReassignments", 1, topics=topics, **fields).responses
+    (code,) = {partition.error_code for partition in result.partitions}
+    return code
+
+
+def factors(server, name):
+    return {len(ids) for ids in replicas(server, name).values()}
 
 
 def test_all_apis_agree_on_the_replicas(brokers):
@@ -49,11 +56,54 @@ def test_all_apis_agree_on_the_replicas(brokers):
                 held = {p.partition_index for t in directory.topics if t.name == name for p in t.partitions}
                 assert held == {partition for partition, ids in listed.items() if node.node_id in ids}
                 assert reassign(connection, name, listed[0]) == Error.NONE
-                assert reassign(connection, name, listed[0] + listed[0][:1]) == Error.INVALID_REPLICA_ASSIGNMENT
+                other = next(each.node_id for each in metadata.brokers if each.node_id != listed[0][0])
+                assert reassign(connection, name, [other, *listed[0][1:]]) == Error.INVALID_REPLICA_ASSIGNMENT
     assert "more were wanted" not in members[0].ctl("status").output
 
+    # Terraform keeps each list and adds any other brokers. A tool may repeat its request.
+    everyone = [node.node_id for node in metadata.brokers]
+    lists = [ids + [n for n in everyone if n not in ids] for _, ids in sorted(replicas(members[0], "factor-1").items())]
+    with Connection(members[1].bootstrap) as connection:
+        assert reassign(connection, "factor-1", *lists) == reassign(connection, "factor-1", *lists) == Error.NONE
+    until(lambda: all(factors(member, "factor-1") == {3} for member in members), "the factor on every broker")
 
-def test_a_topic_is_never_below_its_minimum(broker):
+
+def test_a_reassignment_sets_the_factor(broker):
+    with Connection(broker.bootstrap) as connection:
+        connection.call("Metadata", 12, topics=[{"name": "automatic"}])
+        broker.must("PUT", "persistent/public/default/of-pulsar/partitions", "2")
+        broker.must("PUT", "persistent/public/default/plain")
+        broker.ctl("topics", "create", "minimum", "--config", "min.insync.replicas=2")
+        for name, factor in (("automatic", 3), ("of-pulsar", 3), ("minimum", 1)):
+            assert reassign(connection, name, [0] * factor) == Error.NONE
+            assert factors(broker, name) == {factor}
+        for lists in ([[0], [0, 0]], [[0, 7]], [[]], [[0] * 33]):
+            assert reassign(connection, "of-pulsar", *lists) == Error.INVALID_REPLICA_ASSIGNMENT
+        fixed = reassign(connection, "automatic", [0], allow_replication_factor_change=False)
+        assert fixed == Error.INVALID_REPLICATION_FACTOR
+        assert reassign(connection, "plain", [0, 0]) == Error.INVALID_REPLICA_ASSIGNMENT
+        assert reassign(connection, "missing", [0]) == Error.UNKNOWN_TOPIC_OR_PARTITION
+    broker.restart()
+    assert [factors(broker, name) for name in ("automatic", "of-pulsar", "minimum")] == [{3}, {3}, {1}]
+
+
+def test_new_topics_get_the_default_factor(broker):
+    broker.ctl("topics", "create", "earlier", "-p", 1)
+    broker.must("POST", "brokers/configuration/kafkaDefaultReplicationFactor/3")
+    broker.ctl("topics", "create", "by-ctl", "-p", 1)
+    with Connection(broker.bootstrap) as connection:
+        connection.call("Metadata", 12, topics=[{"name": "automatic"}])
+        topics = [{"name": f"asked{n}", "num_partitions": 1, "replication_factor": n} for n in (-1, 1)]
+        assert [t.replication_factor for t in connection.call("CreateTopics", 7, topics=topics).topics] == [3, 1]
+        wanted = {"resource_type": 4, "resource_name": "0", "configuration_keys": ["default.replication.factor"]}
+        assert connection.call("DescribeConfigs", 4, resources=[wanted]).results[0].configs[0].value == "3"
+    for name, factor in (("earlier", 1), ("by-ctl", 3), ("automatic", 3), ("asked-1", 3), ("asked1", 1)):
+        assert factors(broker, name) == {factor}
+
+
+def test_a_topic_without_a_factor_is_not_below_its_minimum(broker):
+    Log(broker, "one").create(configs={"min.insync.replicas": 2}, replication_factor=1)
+    assert replicas(broker, "one") == {0: [0]}
     broker.ctl("topics", "create", "two", "--config", "min.insync.replicas=2")
     assert replicas(broker, "two") == {0: [0, 0]}
     assert broker.ctl("topics", "create", "three", "--replication-factor", 3).stderr == ""

@@ -11,6 +11,7 @@ from transactor import crc32c
 from waiting import wait_for
 
 PRODUCE, FETCH = "producer_byte_rate", "consumer_byte_rate"
+MUTATION = "controller_mutation_rate"
 Entity = dict[str, str | None]
 
 

@@ -195,6 +195,12 @@ def test_a_busy_user_is_shown_and_can_be_limited(secured, admin, ctl):
         assert any(row.split()[1] == "bob" for row in rows(ctl("quotas", "usage")))
         assert rows(ctl("quotas", "create", "--user", "bob", "--request-percentage", "0.00001"))[0].endswith(" 1e-05%")
         assert values_of(admin, {"user": "bob"})["request_percentage"] == 0.00001
+        assert rows(ctl("quotas", "create", "--user", "bob", "--controller-mutation-rate", "2.5"))[0].endswith(
+            "% 2.5/s"
+        )
+        assert values_of(admin, {"user": "bob"})["controller_mutation_rate"] == 2.5
+        ctl("quotas", "delete", "--user", "bob", "--only", "mutation")
+        assert values_of(admin, {"user": "bob"}).keys() == {"request_percentage"}
         assert bob.call("Metadata", 12, topics=[]).throttle_time_ms == 1000
         assert admin.call("Metadata", 12, topics=[]).throttle_time_ms == 0
         ctl("quotas", "delete", "--user", "bob", "--only", "request")

@@ -1,16 +1,17 @@
 """Every quota key on every form of entity has an effect, or is refused, or gets a warning."""
 
+import itertools
 import re
 
 import pytest
 from audit import KINDS, Refused, create_topic, source, warnings
-from client_quotas import FETCH, PRODUCE, alter, entry, produce, quota
+from client_quotas import FETCH, MUTATION, PRODUCE, alter, entry, produce, quota
 from kafka_security import acl
 from protocol import Connection, Error
 
 USER, CLIENT, IP = "user", "client-id", "ip"
 TIME = "request_percentage"
-UNENFORCED = Refused(f"Oxbow enforces {PRODUCE}, {FETCH} and {TIME}")
+UNENFORCED = Refused(f"Oxbow enforces {PRODUCE}, {FETCH}, {TIME} and {MUTATION}")
 ENTITIES = [
     u | c for u in ({USER: "alice"}, {USER: None}, {}) for c in ({CLIENT: "test"}, {CLIENT: None}, {}) if u or c
 ]
@@ -38,11 +39,16 @@ def metadata_is_throttled(connection, topic):
     return connection.call("Metadata", 12, topics=[{"name": topic}]).throttle_time_ms > 0
 
 
+def growth_is_throttled(connection, topic):
+    request = {"topics": [{"name": topic, "count": 20, "assignments": None}], "validate_only": True}
+    return connection.call("CreatePartitions", 2, **request).throttle_time_ms > 0
+
+
 KEYS = {
     PRODUCE: produce_is_throttled,
     FETCH: fetch_is_throttled,
     TIME: metadata_is_throttled,
-    "controller_mutation_rate": UNENFORCED,
+    MUTATION: growth_is_throttled,
     "connection_creation_rate": UNENFORCED,
 }
 
@@ -59,8 +65,9 @@ def test_each_key_and_entity_type_has_a_row():
     assert set(types) == {kind for entity in ENTITIES + ADDRESSES for kind in entity}
 
 
-@pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("key", [PRODUCE, FETCH, TIME])
+@pytest.mark.parametrize(
+    ("key", "kind"), [*itertools.product([PRODUCE, FETCH, TIME], KINDS), (MUTATION, "kafka"), (MUTATION, "partitioned")]
+)
 def test_effects(secured, admin, topic, key, kind):
     def is_throttled():
         with secured.connect("alice") as alice:

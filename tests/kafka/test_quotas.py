@@ -4,7 +4,20 @@ import contextlib
 import math
 
 import pytest
-from client_quotas import FETCH, PRODUCE, alter, batch_of, describe, entry, listed, produce, quota, set_quota, values_of
+from client_quotas import (
+    FETCH,
+    MUTATION,
+    PRODUCE,
+    alter,
+    batch_of,
+    describe,
+    entry,
+    listed,
+    produce,
+    quota,
+    set_quota,
+    values_of,
+)
 from kafka_security import PASSWORD, acl
 from mirroring import Log, Mirror, until
 from oxbowd import checked_broker
@@ -97,17 +110,58 @@ def test_what_is_not_enforced_or_does_not_fit_is_refused(shared_broker):
     with Connection(shared_broker.bootstrap) as connection:
         for entity, key, value in (
             ({USER: "u"}, "request_percentage", -1),
-            ({CLIENT: None}, "controller_mutation_rate", 5),
+            ({CLIENT: None}, MUTATION, 0),
             ({"ip": None}, "connection_creation_rate", 5),
             ({USER: "u"}, PRODUCE, math.nan),
         ):
             (result,) = alter(connection, entry(entity, **{key: value}))
             assert result.error_code == Error.INVALID_REQUEST and key in result.error_message
-        (mixed,) = alter(connection, entry({USER: "u"}, **{PRODUCE: 1}, controller_mutation_rate=5))
-        assert "nothing was changed. Remove controller_mutation_rate from the request" in mixed.error_message
+        (mixed,) = alter(connection, entry({USER: "u"}, **{PRODUCE: 1}, connection_creation_rate=5))
+        assert "nothing was changed. Remove connection_creation_rate from the request" in mixed.error_message
         results = alter(connection, *(entry({USER: f"{n:030000}"}, **{PRODUCE: 1}) for n in range(40)))
         assert all(r.error_code == Error.POLICY_VIOLATION and "1 MB" in r.error_message for r in results)
         assert listed(describe(connection)) == []
+
+
+def test_all_four_quotas_of_a_strimzi_user(connection, topic):
+    values = {PRODUCE: 1048576, FETCH: 2097152, "request_percentage": 55, MUTATION: 10.5}
+    with quota(connection, {USER: topic}, **values):
+        assert values_of(connection, {USER: topic}) == values
+
+
+def test_a_client_in_debt_changes_no_topic(server, connection, topic):
+    """Kafka's credit of 11 s is 0.11 partitions here, so the first change leaves a debt of minutes."""
+
+    def change(api, version, **fields):
+        with client(server, topic) as limited:
+            response = limited.call(api, version, timeout_ms=60000, **fields)
+        (result,) = vars(response).get("topics") or vars(response).get("results") or response.responses
+        return result.error_code, round(response.throttle_time_ms / 100000)
+
+    def create(name, version=7, **fields):
+        wanted = {"name": name, "num_partitions": 2, "replication_factor": 1}
+        return change("CreateTopics", version, topics=[wanted], **fields)
+
+    refused, growth = Error.THROTTLING_QUOTA_EXCEEDED, [{"name": topic, "count": 3, "assignments": None}]
+    connection.create_topic(topic, 2)
+    with quota(connection, {CLIENT: topic}, **{MUTATION: 0.01}):
+        assert create(topic) == (Error.TOPIC_ALREADY_EXISTS, 0)
+        assert create(f"{topic}-checked", validate_only=True) == (Error.NONE, 0)
+        assert create(f"{topic}-refused") == (refused, 2)
+        assert change("CreatePartitions", 3, topics=growth) == (refused, 2)
+        assert change("DeleteTopics", 5, topic_names=[topic]) == (refused, 2)
+        assert create(topic)[0] == Error.TOPIC_ALREADY_EXISTS
+        with client(server, topic) as limited:
+            automatic = limited.call("Metadata", 12, topics=[{"name": f"{topic}-automatic"}])
+        assert (automatic.topics[0].error_code, automatic.throttle_time_ms) == (Error.UNKNOWN_TOPIC_OR_PARTITION, 0)
+        connection.create_topic(f"{topic}-of-another")
+        assert len(connection.metadata(topic).partitions) == 2
+        for name in ("refused", "automatic"):
+            assert connection.metadata(f"{topic}-{name}").error_code == Error.UNKNOWN_TOPIC_OR_PARTITION
+        # Older versions do not know that error. They are served, and wait longer.
+        assert create(f"{topic}-old", 5) == (Error.NONE, 4)
+        assert change("CreatePartitions", 2, topics=growth) == (Error.NONE, 5)
+        assert change("DeleteTopics", 4, topic_names=[f"{topic}-old"]) == (Error.NONE, 7)
 
 
 def test_permissions(secured, admin):
@@ -284,9 +338,9 @@ def test_a_mirror_names_what_oxbow_lacks(kafka, mirror, topic):
         with quota(source, subject, request_percentage=12.5, controller_mutation_rate=5, **{FETCH: 7}):
             mirror.create(kafka).add(Log(kafka, topic).create(), "--copy-quotas")
             report = until(lambda: mirror.describe().get("quotas"), "the first sync")
-    assert report["synced"] == 2
+    assert report["synced"] == 3
     assert report["notes"].keys() == {
-        "controller_mutation_rate",
+        f"{MUTATION} of user {subject[USER]}",
         f"request_percentage of user {subject[USER]}",
         "connection_creation_rate",
         f"{FETCH} of user {subject[USER]}",

@@ -1,8 +1,16 @@
 """The embedded store reports its one copy. tests/buckets/test_shared_replicas.py has the shared storage."""
 
 from mirroring import Log
-from protocol import Connection
+from protocol import Connection, Error
 from test_admin import new
+
+
+def test_a_reassignment_cannot_promise_more_copies(shared_broker, topic):
+    with Connection(shared_broker.bootstrap) as connection:
+        connection.create_topic(topic)
+        topics = [{"name": topic, "partitions": [{"replicas": [0, 0]}]}]
+        (result,) = connection.call("AlterPartitionReassignments", 0, topics=topics).responses[0].partitions
+        assert result.error_code == Error.INVALID_REPLICA_ASSIGNMENT and "keeps one copy" in result.error_message
 
 
 def test_status_says_that_more_copies_were_wanted(broker):

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import struct
 
 import pulsar
 import pytest
@@ -11,7 +12,7 @@ from oxbowd import SMALL, checked_broker
 from protocol import Connection, Error
 from records import DEADLINE, client_config, read, write
 from rest import topic_path
-from test_admin import BROKER, DELETE, SET, alter, describe, new, overrides
+from test_admin import BROKER, DELETE, SET, alter, describe, new, overrides, with_config
 
 OF_TOPIC, OF_CLUSTER, STATIC, BUILT_IN = 1, 3, 4, 5
 WEEK, MIB = "604800000", 1 << 20
@@ -194,8 +195,9 @@ def test_a_longer_pulsar_policy_holds_on_a_kafka_topic(oxbow, connection, topic)
     said = oxbow.ctl("topicPolicies", "get-retention", topic, "--applied").stderr
     assert "retention.ms=-1 (the topic's Pulsar policy)" in said
 
-    refusal = alter(connection, topic, (SET, "retention.ms", "2"))
-    assert refusal.error_code == Error.POLICY_VIOLATION and "topicPolicies remove-retention" in refusal.error_message
+    for value in ("2", "1"):  # the stored value would not read back either
+        refusal = alter(connection, topic, (SET, "retention.ms", value))
+        assert refusal.error_code == Error.POLICY_VIOLATION and "remove-retention" in refusal.error_message
     assert alter(connection, topic, (SET, "segment.ms", "100")).error_code == Error.NONE
     assert "retention.ms=1 (the topic's Kafka config)" in oxbow.ctl("topicPolicies", "remove-retention", topic).stderr
     until(lambda: kept.offset(EARLIEST) == 1, "the expiry")
@@ -336,9 +338,36 @@ def test_the_brokers_default_limits_batches(new_broker):
         assert shown(broker, name, "max.message.bytes") == (str(3 * MIB), OF_CLUSTER, "kafkaMessageMaxBytes")
     with Connection(broker.bootstrap) as connection:
         assert describe(connection, "0", BROKER, ["message.max.bytes"]).configs[0].value == str(3 * MIB)
-    Log(broker, "capped").create(1, {"max.message.bytes": 4 * MIB})
-    assert shown(broker, "capped", "max.message.bytes") == (str(3 * MIB), OF_TOPIC, "maxMessageSize")
-    assert broker.events("kafka.config.capped")
+
+
+def test_a_size_above_the_brokers_limit_reads_back_and_that_limit_is_named(new_broker):
+    def refusal(name, size):
+        """The size is checked first, so the batch needs only its length and its magic byte."""
+        data = [{"name": name, "partition_data": [{"records": struct.pack(">qiib", 0, size + 5, -1, 2) + bytes(size)}]}]
+        (result,) = connection.call("Produce", 9, acks=-1, topic_data=data).responses[0].partition_responses
+        assert result.error_code == Error.MESSAGE_TOO_LARGE
+        return result.error_message
+
+    def attention():
+        return [row["message"] for row in broker.attention() if "maxMessageSize" in row["message"]]
+
+    broker = new_broker.start(*SMALL, "storeSegmentSizeMB=64")
+    with Connection(broker.bootstrap) as connection:
+        connection.create_topic("usual")
+        connection.create_topic("small", configs={"max.message.bytes": 1000})
+        assert "kafkaMessageMaxBytes" in refusal("usual", MIB) and attention() == []
+        assert refusal("small", 1000).endswith("the topic's max.message.bytes")
+
+        wanted = new("large", **with_config("max.message.bytes", str(10 * MIB)))
+        (created,) = connection.call("CreateTopics", 7, topics=[wanted]).topics
+        assert [c.value for c in created.configs if c.name == "max.message.bytes"] == [str(10 * MIB)]
+        assert shown(broker, "large", "max.message.bytes") == (str(10 * MIB), OF_TOPIC, "the topic's Kafka config")
+        assert "the broker's maxMessageSize" in refusal("large", 6 * MIB)
+        assert "max.message.bytes of large;" in attention()[0]
+        assert "maxMessageSize" in broker.events("kafka.config.not_enforced")[0]
+
+        broker.must("POST", f"brokers/configuration/maxMessageSize/{10 * MIB}")
+        assert accepts(broker, "large", 6 * MIB) and attention() == []
 
 
 def test_the_copy_of_a_pulsar_topic_keeps_everything(oxbow, broker, topic):

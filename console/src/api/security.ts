@@ -35,6 +35,7 @@ export interface Quota extends QuotaEntity, Remarks {
   producerByteRate?: number;
   consumerByteRate?: number;
   requestPercentage?: number;
+  controllerMutationRate?: number;
 }
 
 export interface Rows {

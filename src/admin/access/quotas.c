@@ -10,7 +10,8 @@
 
 #define ALL_KEYS ((1U << OX_QUOTA_KEYS) - 1)
 
-static const char *const rate_members[OX_QUOTA_KEYS] = {"producerByteRate", "consumerByteRate", "requestPercentage"};
+static const char *const rate_members[OX_QUOTA_KEYS] = {"producerByteRate", "consumerByteRate", "requestPercentage",
+                                                        "controllerMutationRate"};
 
 struct change {
     struct oxk_quota_record_quota entity;
@@ -36,7 +37,7 @@ static void row_set_name(json_t *row, const char *member, const char *default_me
 
 static json_t *quota_rate_to_json(const struct oxk_quota_record_quota *q)
 {
-    if (q->key == OX_QUOTA_TIME)
+    if (!ox_quota_counts_bytes((enum ox_quota_key)q->key))
         return json_real(q->rate);
     return json_integer(q->rate < 0x1p63 ? (json_int_t)q->rate : INT64_MAX);
 }
@@ -196,8 +197,8 @@ static ox_step set_call(struct ox_seq *s)
     struct change *c = access_alloc(job, sizeof *c);
     json_t *body = change_take_entity(job, c);
     double rates[OX_QUOTA_KEYS] = {0};
-    if (!access_unpack(job, body, "{s?F, s?F, s?F}", rate_members[0], &rates[0], rate_members[1], &rates[1],
-                       rate_members[2], &rates[2]))
+    if (!access_unpack(job, body, "{s?F, s?F, s?F, s?F}", rate_members[0], &rates[0], rate_members[1], &rates[1],
+                       rate_members[2], &rates[2], rate_members[3], &rates[3]))
         return OX_FINISH(s, OX_OK);
     for (size_t key = 0; key < OX_QUOTA_KEYS; key++)
         if (json_object_get(body, rate_members[key]))
@@ -205,7 +206,8 @@ static ox_step set_call(struct ox_seq *s)
                 (struct oxk_alter_client_quotas_request_op){ox_quota_key_names[key], rates[key], false};
     if (c->entry.n_ops)
         return access_call(job, OX_KAFKA_API_ALTER_CLIENT_QUOTAS, &c->request, set_answer);
-    admin_fail(job->r, HTTP_BAD_REQUEST, "a quota needs producerByteRate, consumerByteRate or requestPercentage");
+    admin_fail(job->r, HTTP_BAD_REQUEST,
+               "a quota needs producerByteRate, consumerByteRate, requestPercentage or controllerMutationRate");
     return OX_FINISH(s, OX_OK);
 }
 
@@ -234,6 +236,7 @@ static unsigned delete_keys(const char *only)
     return strcmp(only, "producer") == 0   ? 1U << OX_QUOTA_PRODUCE
            : strcmp(only, "consumer") == 0 ? 1U << OX_QUOTA_FETCH
            : strcmp(only, "request") == 0  ? 1U << OX_QUOTA_TIME
+           : strcmp(only, "mutation") == 0 ? 1U << OX_QUOTA_MUTATION
                                            : 0;
 }
 
@@ -256,7 +259,7 @@ static ox_step delete_call(struct ox_seq *s)
     if (keys)
         admin_fail(job->r, HTTP_NOT_FOUND, "there is no such quota; 'oxbowctl quotas list' lists the quotas");
     else
-        admin_fail(job->r, HTTP_BAD_REQUEST, "\"only\" must be request, producer or consumer");
+        admin_fail(job->r, HTTP_BAD_REQUEST, "\"only\" must be mutation, request, producer or consumer");
     return OX_FINISH(s, OX_OK);
 }
 

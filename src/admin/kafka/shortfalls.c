@@ -6,6 +6,7 @@
 #include "broker/core/policy_scope.h"
 #include "broker/maintenance/agreement.h"
 #include "io/fan.h"
+#include "kafka/topics/change.h"
 #include "kafka/topics/defaults.h"
 #include "kafka/topics/follow.h"
 #include "kafka/topics/leader.h"
@@ -90,12 +91,14 @@ static void shortfalls_add(json_t *out, const struct shortfalls *job, const stru
         json_array_append_new(json_object_get(out, "cleanup"), json_string(name.local));
     if (ox_kafka_quorums_are_short(job->server, t, &policies))
         json_array_append_new(json_object_get(out, "copies"), json_string(name.local));
+    if (ox_kafka_topic_is_capped(job->server, t) && !t->mirror.read_only) // a mirror has its own warning
+        json_array_append_new(json_object_get(out, "size"), json_string(name.local));
 }
 
 static ox_step shortfalls_answer(struct ox_seq *s)
 {
     struct shortfalls *job = CONTAINER_OF(s, struct shortfalls, seq);
-    json_t *out = json_pack("{s:[], s:[], s:[]}", "retention", "cleanup", "copies");
+    json_t *out = json_pack("{s:[], s:[], s:[], s:[]}", "retention", "cleanup", "copies", "size");
     json_object_update_new(out, json_pack("{s:[], s:[], s:b}", "longer", "noCleanup", "defaultsDiffer",
                                           !ox_kafka_retention_is_agreed(job->server->shard)));
     for (const struct ox_kafka_topic *t = NULL; (t = ox_kafka_topic_next(job->server, t));)

@@ -138,6 +138,8 @@ static json_t *describe_config(const struct ox_kafka *k, const struct ox_kafka_t
     if (ox_kafka_topic_overrides(topic, config->name))
         own.source = OX_RULE_TOPIC_CONFIG;
     const struct ox_rule *other = topic->internal ? NULL : ox_rules_find_replacement(rules, config->name);
+    if (other && other->source == OX_RULE_SETTING && own.source == OX_RULE_TOPIC_CONFIG)
+        other = NULL; // the remedy names the setting that caps it
     json_t *value =
         other ? json_sprintf("%lld", (long long)other->value) : ox_json_string(stored ? stored : config->default_value);
     const struct ox_rule *rule = other ? other : &own;
@@ -266,7 +268,7 @@ static bool create_read_configs(struct ox_kv *out, json_t *configs, struct ox_st
 static bool create_read_body(struct topic_job *job)
 {
     json_t *body, *configs = NULL;
-    json_int_t count = OX_MAX(job->server->shard->config.default_partitions, 1), factor = 1;
+    json_int_t count = OX_MAX(job->server->shard->config.default_partitions, 1), factor = 0;
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
     if (!admin_body(job->r, &body))
@@ -276,7 +278,7 @@ static bool create_read_body(struct topic_job *job)
         admin_fail(
             job->r, HTTP_BAD_REQUEST,
             "the body must be an object with the numbers \"partitions\" and \"replicationFactor\", and \"configs\"");
-    else if (factor < 1 || factor > INT16_MAX)
+    else if (json_object_get(body, "replicationFactor") && (factor < 1 || factor > INT16_MAX))
         admin_fail(job->r, HTTP_BAD_REQUEST, "the replication factor must be from 1 to %d, not %lld", INT16_MAX, factor);
     else if (count < 1 || count > OX_PARTITIONS_MAX)
         admin_fail(job->r, HTTP_BAD_REQUEST, "a topic has from 1 to %u partitions, not %lld", OX_PARTITIONS_MAX, count);

@@ -56,6 +56,12 @@ ox_step kafka_admin_refuse(struct topic_job *job, enum ox_kafka_error code, cons
     return OX_FINISH(&job->each.seq, OX_E_INVALID);
 }
 
+ox_step kafka_admin_refuse_throttled(struct topic_job *job)
+{
+    return kafka_admin_refuse(job, OX_KAFKA_THROTTLING_QUOTA_EXCEEDED,
+                              "The throttling quota has been exceeded. Wait, or raise controller_mutation_rate.");
+}
+
 static ox_step admin_read(struct topic_job *job, ox_step_fn next)
 {
     ox_seq_bind(&job->each.seq, &job->each.op, "kafka.topic.read");

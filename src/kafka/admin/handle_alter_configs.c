@@ -76,16 +76,16 @@ static struct ox_rules alteration_rules(const struct alteration *a)
                                   : kafka_admin_rules(&a->job, a->job.name, &configs);
 }
 
-// Refuses a value that the topic's Pulsar policy would overrule, since the protocol has no warnings.
-static bool alteration_suits_policies(struct alteration *a, const struct ox_kv *before)
+// Refuses a value that the topic's Pulsar policy would overrule, since the protocol has no warnings. That includes one that
+// is already stored, which would not read back either.
+static bool alteration_suits_policies(struct alteration *a)
 {
     const struct ox_kafka_topic *topic = &a->configure.topic;
     struct ox_rules rules = alteration_rules(a);
-    for (size_t i = 0; i < topic->configs.count; i++) {
-        const char *name = topic->configs.pairs[i].key, *was = ox_kv_find(before, name);
+    for (size_t i = 0; i < a->resource->n_configs; i++) {
+        const char *name = a->resource->configs[i].name;
         const struct ox_rule *rule = ox_rules_find_replacement(&rules, name);
-        bool changed = !was || strcmp(was, topic->configs.pairs[i].value) != 0;
-        if (!rule || rule->source != OX_RULE_TOPIC_POLICY || !changed || !ox_kafka_topic_overrides(topic, name))
+        if (!rule || rule->source != OX_RULE_TOPIC_POLICY || !ox_kafka_topic_overrides(topic, name))
             continue;
         if (a->job.policies.op.err) {
             a->job.refusal = kafka_admin_verdict(a->job.each.r, a->job.name, a->job.policies.op.err);
@@ -131,8 +131,7 @@ static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct o
     bool cold = (was_tiered && strcmp(was_tiered, "true") == 0) ||
                 ox_kafka_topic_has_cold_storage(a->job.each.r->server, configure->name);
     if (valid && ox_kafka_configs_check(configs, cold, &why))
-        return alteration_suits_mirror(a, &before, configs) && alteration_suits_policies(a, &before) &&
-               !a->request.validate_only;
+        return alteration_suits_mirror(a, &before, configs) && alteration_suits_policies(a) && !a->request.validate_only;
     a->job.refusal = (struct verdict){OX_KAFKA_INVALID_CONFIG, ox_kafka_strdup(a->job.each.r, why.data)};
     return false;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "kafka/admin/handlers.h"
+#include "kafka/quotas/throttle.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
@@ -17,32 +18,17 @@
 // concurrent requests take the same id.
 #define ID_CLAIMS_PATH "/oxbow/kafka/topic-ids/"
 
-static bool replica_is_live(const struct ox_kafka *k, int32_t id)
-{
-    struct ox_broker_info broker;
-    for (size_t i = 0; ox_owners_broker_at(&k->shard->owners, i, &broker); i++)
-        if (broker.kafka_address && broker.kafka_node_id == id)
-            return true;
-    return false;
-}
-
 // What is wrong with a partition's replicas, or NULL.
 static const char *replicas_check(struct ox_kafka_request *r, const int32_t *ids, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (!replica_is_live(r->server, ids[i]))
+        if (!kafka_admin_broker_is_live(r->server, ids[i]))
             return ox_kafka_printf(r, "The assignment names broker %d, which is not in the cluster.", ids[i]);
         for (size_t j = 0; j < i; j++)
             if (ids[j] == ids[i])
                 return ox_kafka_printf(r, "The assignment names broker %d twice for one partition.", ids[i]);
     }
     return count ? NULL : "The assignment has a partition without replicas.";
-}
-
-static void replicas_report(const struct topic_job *job)
-{
-    ox_warn(job->each.r->loop->log, "kafka.replicas.ignored", "topic=%s hint=" OX_LOG_Q, job->name,
-            "Brokers hold no replicas, and the load balancer chooses the leaders. " OX_KAFKA_COPIES_REMEDY);
 }
 
 // ---- CreateTopics
@@ -120,7 +106,8 @@ static struct verdict creation_prepare(struct creation *c)
     const char *wrong = creation_check_assignments(r, t);
     if (wrong)
         return (struct verdict){OX_KAFKA_INVALID_REPLICA_ASSIGNMENT, wrong};
-    c->create.replication_factor = t->n_assignments ? (int32_t)t->assignments->n_broker_ids : t->replication_factor;
+    int32_t factor = t->n_assignments ? (int32_t)t->assignments->n_broker_ids : t->replication_factor;
+    c->create.replication_factor = ox_kafka_factor_or_default(r->server, factor);
     wrong = creation_set_configs(c);
     return (struct verdict){wrong ? OX_KAFKA_INVALID_CONFIG : OX_KAFKA_NONE, wrong};
 }
@@ -131,7 +118,7 @@ static ox_step creation_finish(struct ox_seq *s)
     if (s->err == OX_E_NOT_ALLOWED)
         return kafka_admin_refuse(&c->job, OX_KAFKA_POLICY_VIOLATION, c->create.create.why);
     if (!s->err && (c->topic->replication_factor > 1 || c->topic->n_assignments))
-        replicas_report(&c->job);
+        kafka_admin_report_replicas(&c->job);
     return OX_FINISH(s, s->err);
 }
 
@@ -188,6 +175,9 @@ static ox_step creation_check(struct ox_seq *s)
     c->job.refusal = creation_prepare(c);
     if (c->job.refusal.code)
         return OX_FINISH(s, OX_OK);
+    struct oxk_create_topics_response *response = c->job.each.r->response;
+    if (!ox_throttle_mutation(c->job.each.r, (uint32_t)c->create.partitions, &response->throttle_time_ms))
+        return kafka_admin_refuse_throttled(&c->job);
     return ox_kafka_uuid_is_zero(c->create.id) ? OX_GOTO(s, creation_write) : OX_GOTO(s, creation_claim);
 }
 
@@ -223,10 +213,10 @@ static void creation_describe_rules(const struct creation *c, struct oxk_create_
     ox_kafka_topic_free_configs(&topic);
     for (size_t i = 0; i < OX_KAFKA_CONFIGS; i++) {
         const struct ox_rule *rule = ox_rules_find_replacement(&rules, result->configs[i].name);
-        if (rule)
-            result->configs[i].value = ox_kafka_printf(r, "%lld", (long long)rule->value);
-        if (rule && result->configs[i].config_source != SOURCE_TOPIC)
-            result->configs[i].config_source = kafka_admin_source(rule);
+        if (!rule || result->configs[i].config_source == SOURCE_TOPIC)
+            continue;
+        result->configs[i].value = ox_kafka_printf(r, "%lld", (long long)rule->value);
+        result->configs[i].config_source = kafka_admin_source(rule);
     }
 }
 
@@ -336,7 +326,7 @@ static ox_step growth_finish(struct ox_seq *s)
         return kafka_admin_refuse(&g->job, OX_KAFKA_INVALID_PARTITIONS,
                                   ox_kafka_printf(g->job.each.r, "The topic has just grown to %u partitions.", g->update.had));
     if (!s->err && request->topics[g->job.each.at].n_assignments)
-        replicas_report(&g->job);
+        kafka_admin_report_replicas(&g->job);
     return kafka_admin_refresh(s);
 }
 
@@ -349,7 +339,13 @@ static ox_step growth_write(struct ox_seq *s)
     if (s->err || !topic)
         return OX_FINISH(s, s->err && s->err != OX_E_INVALID_TOPIC_NAME ? s->err : OX_E_TOPIC_NOT_FOUND);
     g->job.refusal = growth_check(r, topic, &request->topics[g->job.each.at]);
-    if (g->job.refusal.code || request->validate_only)
+    if (g->job.refusal.code)
+        return OX_FINISH(s, OX_OK);
+    struct oxk_create_partitions_response *response = r->response;
+    uint32_t added = (uint32_t)(request->topics[g->job.each.at].count - topic->partitions);
+    if (!ox_throttle_mutation(r, added, &response->throttle_time_ms))
+        return kafka_admin_refuse_throttled(&g->job);
+    if (request->validate_only)
         return OX_FINISH(s, OX_OK);
     struct ox_topic_name name;
     ox_kafka_name_to_broker(&name, topic->name);

@@ -2,6 +2,7 @@
 #include "broker/catalog/partitions.h"
 #include "broker/core/guard.h"
 #include "kafka/admin/handlers.h"
+#include "kafka/quotas/throttle.h"
 
 struct deletion {
     struct topic_job job;
@@ -51,6 +52,9 @@ static ox_step deletion_delete(struct ox_seq *s)
         return OX_FINISH(s, s->err == OX_E_INVALID_TOPIC_NAME ? OX_E_TOPIC_NOT_FOUND : s->err);
     if (topic && topic->mirror.read_only)
         return kafka_admin_refuse(&d->job, OX_KAFKA_POLICY_VIOLATION, OX_MIRRORED_TEXT);
+    struct oxk_delete_topics_response *response = d->job.each.r->response;
+    if (topic && !ox_throttle_mutation(d->job.each.r, (uint32_t)topic->partitions, &response->throttle_time_ms))
+        return kafka_admin_refuse_throttled(&d->job);
     struct ox_topic_name name;
     ox_kafka_name_to_broker(&name, d->job.name);
     if (topic)

@@ -130,7 +130,8 @@ static void description_add_broker(struct description *d)
     description_add_text(d, "broker.rack", OX_KAFKA_CONFIG_STRING, k->shard->owners.zone, "Set by brokerZone.");
     description_add_setting(d, "connections.max.idle.ms", OX_KAFKA_CONFIG_LONG, (int64_t)(k->settings.idle_ns / OX_MS),
                             "Set by kafkaConnectionMaxIdleMs.");
-    description_add_setting(d, "default.replication.factor", number, 1, "The storage replicates, not the brokers.");
+    description_add_setting(d, "default.replication.factor", number, k->settings.default_factor,
+                            "Set by kafkaDefaultReplicationFactor.");
     description_add_setting(d, "delete.topic.enable", boolean, true, "Topics can always be deleted.");
     description_add_text(d, "inter.broker.protocol.version", OX_KAFKA_CONFIG_STRING, KAFKA_RELEASE,
                          "The release of Kafka whose APIs this broker serves.");
@@ -192,12 +193,16 @@ static void description_add_clusters(struct description *d, const struct ox_kafk
 // Until a topic is managed, Pulsar's retention is only a lower bound, because subscriptions keep more. Tools must not
 // shorten another topic's retention with it. So it is reported as a static setting unless it exceeds Kafka's default,
 // and not at all if it keeps nothing.
+//
+// A topic's own config reads back as it was set, also where a broker's setting caps it. Only a mirror gets the limit in
+// force, since it must know which batches it could write back.
 static void description_add_topic(struct description *d, const struct ox_kafka_topic *topic,
                                   const struct ox_rule_configs *configs)
 {
     struct ox_rules rules = kafka_admin_rules(&d->job, topic->name, configs);
     d->result->configs = ox_kafka_alloc(d->job.each.r, OX_KAFKA_CONFIGS + 2, sizeof *d->result->configs);
-    if (d->resource->n_configuration_keys || strcmp(d->job.each.r->client_id, OX_MIRROR_CLIENT_ID) == 0)
+    bool is_mirror = strcmp(d->job.each.r->client_id, OX_MIRROR_CLIENT_ID) == 0;
+    if (d->resource->n_configuration_keys || is_mirror)
         description_add_clusters(d, topic);
     for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
         bool lower_bound = !configs->managed && strstr(config->name, "retention.") == config->name;
@@ -205,6 +210,8 @@ static void description_add_topic(struct description *d, const struct ox_kafka_t
             continue;
         struct config_values values = description_values(d, topic, config->name);
         values.replacement = topic->internal ? NULL : ox_rules_find_replacement(&rules, config->name);
+        if (values.replacement && values.replacement->source == OX_RULE_SETTING && values.of_topic && !is_mirror)
+            values.replacement = NULL;
         if (values.replacement) {
             bool is_copied = !lower_bound ||
                              ox_retention_exceeds(values.replacement->value, ox_config_number(config->default_value, 0));

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "kafka/admin/handlers.h"
+#include "kafka/quotas/throttle.h"
 #include "kafka/server/pacing.h"
 #include "kafka/state/departed.h"
 #include "kafka/topics/change.h"
@@ -84,6 +85,12 @@ static ox_step survey_created(struct ox_seq *s)
     return OX_GOTO(s, survey_assign);
 }
 
+// A topic that the quota refuses is reported as unknown, so the client asks again.
+static bool survey_admit(struct ox_kafka_topic_create *c)
+{
+    return ox_throttle_automatic_creation(CONTAINER_OF(c, struct survey, create)->job.each.r, (uint32_t)c->partitions);
+}
+
 static ox_step survey_write(struct ox_seq *s)
 {
     struct survey *survey = ox_kafka_each_state(s), *whole = survey->job.each.r->state;
@@ -91,7 +98,8 @@ static ox_step survey_write(struct ox_seq *s)
     whole->created += (uint64_t)whole->count;
     if (weight)
         ox_kafka_each_overlap(&survey->job.each, weight);
-    survey->create = (struct ox_kafka_topic_create){.name = survey->job.name, .automatic = true, .inherits = true};
+    survey->create =
+        (struct ox_kafka_topic_create){.name = survey->job.name, .automatic = true, .inherits = true, .admit = survey_admit};
     ox_seq_bind(s, &survey->create.op, "kafka.metadata.create");
     ox_kafka_topic_create(survey->job.each.r->server, &survey->create);
     return OX_WAIT(s, survey_created);

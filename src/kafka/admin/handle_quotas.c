@@ -181,8 +181,8 @@ static const char *change_check_ops(struct ox_kafka_request *r, const struct cha
             return ox_kafka_printf(
                 r,
                 "Oxbow does not enforce the quota %.200s%s, so nothing was changed. Remove %.200s from "
-                "the request. Oxbow enforces producer_byte_rate, consumer_byte_rate and request_percentage, for users "
-                "and client ids.",
+                "the request. Oxbow enforces producer_byte_rate, consumer_byte_rate, request_percentage and "
+                "controller_mutation_rate, for users and client ids.",
                 op->key, is_ip ? " for IP addresses" : "", op->key);
         }
         const char *wrong = seen[q.key]  ? "is given twice"

@@ -1,9 +1,11 @@
 // handle_replicas.c - the replicas that clients see, leader elections and reassignments. Brokers hold no data, and the
-// leader is always the first replica, so there is never anything to elect or to copy.
+// leader is always the first replica, so there is never anything to elect or to copy. A reassignment only sets the factor.
 #include <stdlib.h>
 
 #include "base/sets/search.h"
 #include "kafka/admin/handlers.h"
+#include "kafka/topics/change.h"
+#include "kafka/topics/configs.h"
 #include "kafka/topics/leader.h"
 
 struct replica {
@@ -50,6 +52,21 @@ int32_t kafka_admin_replica_at(const struct replicas *all, int32_t leader, size_
     return replica->id;
 }
 
+bool kafka_admin_broker_is_live(const struct ox_kafka *k, int32_t id)
+{
+    struct ox_broker_info broker;
+    for (size_t i = 0; ox_owners_broker_at(&k->shard->owners, i, &broker); i++)
+        if (broker.kafka_address && broker.kafka_node_id == id)
+            return true;
+    return false;
+}
+
+void kafka_admin_report_replicas(const struct topic_job *job)
+{
+    ox_warn(job->each.r->loop->log, "kafka.replicas.ignored", "topic=%s hint=" OX_LOG_Q, job->name,
+            "Brokers hold no replicas, and the load balancer chooses the leaders. " OX_KAFKA_COPIES_REMEDY);
+}
+
 void kafka_handle_elect_leaders(struct ox_kafka_request *r)
 {
     const struct oxk_elect_leaders_request *request = r->body;
@@ -69,23 +86,145 @@ void kafka_handle_elect_leaders(struct ox_kafka_request *r)
     ox_kafka_reply(r);
 }
 
-static struct verdict reassignment_verdict(struct ox_kafka_request *r, const char *name,
+// ---- reassignments
+
+struct reassignment {
+    struct topic_job job;
+    size_t factor; // that the current topic is to get, or 0
+    struct ox_kafka_topic_configure configure;
+};
+
+static struct verdict verdict_of_assignment(const char *message)
+{
+    return (struct verdict){OX_KAFKA_INVALID_REPLICA_ASSIGNMENT, message};
+}
+
+// Whether the topic can get another factor.
+static struct verdict factor_verdict(struct ox_kafka_request *r, const struct ox_kafka_topic *topic)
+{
+    const struct oxk_alter_partition_reassignments_request *request = r->body;
+    if (!request->allow_replication_factor_change)
+        return (struct verdict){OX_KAFKA_INVALID_REPLICATION_FACTOR,
+                                "The assignment changes the replication factor, which the request does not allow."};
+    if (topic->mirror.read_only)
+        return (struct verdict){OX_KAFKA_POLICY_VIOLATION, OX_MIRRORED_TEXT};
+    if (topic->internal)
+        return verdict_of_assignment("This is an internal topic, which the broker manages.");
+    if (!topic->partitioned)
+        return verdict_of_assignment("This is a non-partitioned Pulsar topic, which has no replication factor.");
+    if (!ox_kafka_storage_is_shared(r->server, topic))
+        return verdict_of_assignment(
+            "The embedded store keeps one copy. A higher factor needs BookKeeper or a bucket.");
+    return (struct verdict){0};
+}
+
+// Ids may repeat, because tools build on the lists that they were shown.
+static const char *replicas_check(struct ox_kafka_request *r, const int32_t *ids, size_t count)
+{
+    if (count == 0 || count > OX_KAFKA_REPLICAS_MAX)
+        return ox_kafka_printf(r, "A partition has from 1 to %d replicas, not %zu.", OX_KAFKA_REPLICAS_MAX, count);
+    for (size_t i = 0; i < count; i++)
+        if (!kafka_admin_broker_is_live(r->server, ids[i]))
+            return ox_kafka_printf(r, "The assignment names broker %d, which is not in the cluster.", ids[i]);
+    return NULL;
+}
+
+// Other followers are accepted, because a tool may change the factor in several requests. Another leader alone is not:
+// the operator would believe that the partition has left its broker.
+static struct verdict reassignment_verdict(struct ox_kafka_request *r, const struct ox_kafka_topic *topic, size_t factor,
                                            const struct oxk_alter_partition_reassignments_request_partition *wanted)
 {
-    const struct ox_kafka_topic *topic = ox_kafka_topic_find(r->server, name);
     if (!ox_kafka_topic_has(topic, wanted->partition_index))
         return (struct verdict){OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION, NULL};
     if (!wanted->replicas)
         return (struct verdict){OX_KAFKA_NO_REASSIGNMENT_IN_PROGRESS, NULL};
-    int32_t leader = ox_kafka_leader_check(r->server, topic, wanted->partition_index).node.id;
-    struct replicas all = kafka_admin_replicas(r, topic);
-    bool same = leader >= 0 && wanted->n_replicas == all.count;
-    for (size_t i = 0; same && i < all.count; i++)
-        same = wanted->replicas[i] == kafka_admin_replica_at(&all, leader, i);
-    if (same)
-        return (struct verdict){OX_KAFKA_NONE, NULL};
-    return (struct verdict){OX_KAFKA_INVALID_REPLICA_ASSIGNMENT,
-                            "Oxbow's brokers hold no replicas. To change a leader, transfer its bundle with oxbowctl."};
+    const char *wrong = replicas_check(r, wanted->replicas, wanted->n_replicas);
+    if (wrong)
+        return verdict_of_assignment(wrong);
+    if (wanted->n_replicas != factor)
+        return factor_verdict(r, topic);
+    if (wanted->replicas[0] != ox_kafka_leader_check(r->server, topic, wanted->partition_index).node.id)
+        return verdict_of_assignment(
+            "Oxbow's brokers hold no replicas. To change a leader, transfer its bundle with oxbowctl.");
+    return (struct verdict){0};
+}
+
+static bool reassignment_edit(struct ox_kafka_topic_configure *c, struct ox_kv *configs)
+{
+    (void)configs;
+    c->topic.replication_factor = (int32_t)CONTAINER_OF(c, struct reassignment, configure)->factor;
+    return c->topic.partitioned && !c->topic.mirror.read_only;
+}
+
+static ox_step reassignment_finish(struct ox_seq *s)
+{
+    struct reassignment *a = ox_kafka_each_state(s);
+    if (!s->err)
+        kafka_admin_report_replicas(&a->job);
+    return OX_FINISH(s, s->err == OX_E_CANCELED ? OX_E_BUSY : s->err);
+}
+
+static ox_step reassignment_write(struct ox_seq *s)
+{
+    struct reassignment *a = ox_kafka_each_state(s);
+    a->configure = (struct ox_kafka_topic_configure){.name = a->job.name, .any = true, .edit = reassignment_edit};
+    ox_seq_bind(s, &a->configure.op, "kafka.topic.factor");
+    ox_kafka_topic_configure(a->job.each.r->server, &a->configure);
+    return OX_WAIT(s, reassignment_finish);
+}
+
+static ox_step reassignment_check(struct ox_seq *s)
+{
+    struct reassignment *a = ox_kafka_each_state(s);
+    struct ox_kafka_request *r = a->job.each.r;
+    const struct oxk_alter_partition_reassignments_request *request = r->body;
+    const struct oxk_alter_partition_reassignments_response *response = r->response;
+    const struct oxk_alter_partition_reassignments_request_topic *wanted = &request->topics[a->job.each.at];
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(r->server, a->job.name);
+    if (s->err || !topic)
+        return OX_FINISH(s, s->err && s->err != OX_E_INVALID_TOPIC_NAME ? s->err : OX_E_TOPIC_NOT_FOUND);
+    size_t present = (size_t)ox_kafka_replica_count(r->server, topic);
+    bool is_mixed = false;
+    a->factor = 0;
+    for (size_t i = 0; i < wanted->n_partitions; i++) {
+        struct verdict verdict = reassignment_verdict(r, topic, present, &wanted->partitions[i]);
+        response->responses[a->job.each.at].partitions[i].error_code = verdict.code;
+        response->responses[a->job.each.at].partitions[i].error_message = verdict.message;
+        is_mixed |= !verdict.code && a->factor && a->factor != wanted->partitions[i].n_replicas;
+        a->factor = verdict.code ? a->factor : wanted->partitions[i].n_replicas;
+    }
+    if (is_mixed)
+        return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REPLICA_ASSIGNMENT,
+                                  "All partitions of a topic have the same number of replicas.");
+    if (a->factor && a->factor != present)
+        return OX_GOTO(s, reassignment_write);
+    return a->factor > 1 ? OX_GOTO(s, reassignment_finish) : OX_FINISH(s, OX_OK);
+}
+
+static ox_step reassignment_read(struct ox_seq *s)
+{
+    struct reassignment *a = ox_kafka_each_state(s);
+    const struct oxk_alter_partition_reassignments_request *request = a->job.each.r->body;
+    a->job.name = request->topics[a->job.each.at].name;
+    ox_seq_bind(s, &a->job.each.op, "kafka.topic.read");
+    ox_kafka_topic_read(a->job.each.r->server, &a->job.each.op, a->job.name);
+    return OX_WAIT(s, reassignment_check);
+}
+
+// The topic's outcome is that of each partition that has no error of its own.
+static void reassignment_end(struct ox_kafka_each *each, enum ox_err err)
+{
+    const struct oxk_alter_partition_reassignments_response *response = each->r->response;
+    const struct oxk_alter_partition_reassignments_response_topic *result = &response->responses[each->at];
+    int16_t code;
+    const char *message;
+    kafka_admin_end(CONTAINER_OF(each, struct topic_job, each), err, &code, &message);
+    for (size_t i = 0; i < result->n_partitions; i++) {
+        if (result->partitions[i].error_code)
+            continue;
+        result->partitions[i].error_code = code;
+        result->partitions[i].error_message = message;
+    }
 }
 
 void kafka_handle_alter_partition_reassignments(struct ox_kafka_request *r)
@@ -99,13 +238,11 @@ void kafka_handle_alter_partition_reassignments(struct ox_kafka_request *r)
         struct oxk_alter_partition_reassignments_response_topic *result = OX_KAFKA_APPEND(&r->arena, response, responses);
         result->name = wanted->name;
         OX_KAFKA_ARRAY(&r->arena, result, partitions, wanted->n_partitions);
-        for (size_t j = 0; j < wanted->n_partitions; j++) {
-            struct verdict verdict = reassignment_verdict(r, wanted->name, &wanted->partitions[j]);
-            result->partitions[j] = (struct oxk_alter_partition_reassignments_response_partition){
-                wanted->partitions[j].partition_index, verdict.code, verdict.message};
-        }
+        for (size_t j = 0; j < wanted->n_partitions; j++)
+            result->partitions[j].partition_index = wanted->partitions[j].partition_index;
     }
-    ox_kafka_reply(r);
+    struct reassignment *a = ox_kafka_each(r, sizeof *a, request->n_topics, reassignment_read);
+    a->job.each.item_done = reassignment_end;
 }
 
 void kafka_handle_list_partition_reassignments(struct ox_kafka_request *r)

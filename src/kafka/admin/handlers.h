@@ -54,6 +54,8 @@ struct ox_rules kafka_admin_rules(const struct topic_job *job, const char *topic
 int8_t kafka_admin_source(const struct ox_rule *rule);
 // Ends the current topic's sequence with a refusal.
 ox_step kafka_admin_refuse(struct topic_job *job, enum ox_kafka_error code, const char *message);
+// Likewise after ox_throttle_mutation has refused it.
+ox_step kafka_admin_refuse_throttled(struct topic_job *job);
 // Refuses a topic that is internal, that the request names twice or that the client may not change.
 // The source of a mirror serves one that is at home there, and the next topic waits for that. Any other is read into the
 // catalog, and `next` runs.
@@ -75,6 +77,11 @@ struct replicas {
 struct replicas kafka_admin_replicas(struct ox_kafka_request *r, const struct ox_kafka_topic *topic);
 // The id of replica `index` of a partition, or -1 if there is none. `leader` is -1 for a partition without a leader.
 int32_t kafka_admin_replica_at(const struct replicas *all, int32_t leader, size_t index);
+
+// True if a live broker with a Kafka listener has this node id.
+bool kafka_admin_broker_is_live(const struct ox_kafka *k, int32_t id);
+// Logs that the replicas which a client has asked for place nothing.
+void kafka_admin_report_replicas(const struct topic_job *job);
 
 // For ox_kafka_set_timeout: the results so far, and REQUEST_TIMED_OUT for the other topics.
 const void *kafka_create_topics_overdue(struct ox_kafka_request *r);

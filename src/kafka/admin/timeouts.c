@@ -10,6 +10,7 @@
 #define FILL_RESULTS(r, copy, member, count, name_of_i)                \
     do {                                                               \
         __typeof__(copy) so_far = (r)->response;                       \
+        (copy)->throttle_time_ms = so_far->throttle_time_ms;           \
         OX_KAFKA_ARRAY(&(r)->arena, copy, member, count);              \
         for (size_t i = 0; i < (count); i++) {                         \
             if (ox_kafka_each_finished((r)->state, i)) {               \

@@ -86,6 +86,20 @@ static void check_done(struct ox_op *op)
         writes_pump(w->partition);
 }
 
+static const char *write_explain_size(const struct partition *p)
+{
+    struct ox_rule limit = partition_rules(p).batch_bytes;
+    if (limit.source == OX_RULE_TOPIC_CONFIG)
+        return "the record batch is larger than the topic's max.message.bytes";
+    if (limit.source == OX_RULE_TOPIC_POLICY)
+        return "the record batch is larger than the topic's Pulsar policy maxMessageSize, which overrules "
+               "max.message.bytes";
+    if (limit.value == p->pub.topic->shard->config.message_bytes_max)
+        return "the record batch is larger than the broker's maxMessageSize, which applies whatever max.message.bytes "
+               "says";
+    return "the record batch is larger than the broker's kafkaMessageMaxBytes; raise that, or set max.message.bytes";
+}
+
 static void write_check(struct write *w)
 {
     struct ox_partition_append *a = w->caller;
@@ -94,6 +108,8 @@ static void write_check(struct write *w)
     w->check.rules = write_rules(w->partition);
     size_t bytes_max = produced ? w->check.rules.bytes_max : w->partition->pub.topic->shard->config.message_bytes_max;
     a->verdict = ox_kbatch_check_frame(ox_span_of_buf(a->batch), bytes_max, &w->batch);
+    if (a->verdict.code == OX_KREFUSAL_TOO_LARGE && produced)
+        a->verdict.why = write_explain_size(w->partition);
     if (a->verdict.code || !produced)
         return;
     w->check.batch = &w->batch;

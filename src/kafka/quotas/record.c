@@ -11,7 +11,13 @@
 #define FRACTION_MAX 1e-6
 #define PRINTED_BYTES_MAX 200u
 
-const char *const ox_quota_key_names[OX_QUOTA_KEYS] = {"producer_byte_rate", "consumer_byte_rate", "request_percentage"};
+const char *const ox_quota_key_names[OX_QUOTA_KEYS] = {"producer_byte_rate", "consumer_byte_rate", "request_percentage",
+                                                       "controller_mutation_rate"};
+
+bool ox_quota_counts_bytes(enum ox_quota_key key)
+{
+    return key == OX_QUOTA_PRODUCE || key == OX_QUOTA_FETCH;
+}
 
 bool ox_quota_set_key(struct oxk_quota_record_quota *q, const char *name)
 {
@@ -41,7 +47,7 @@ const char *ox_quota_check_rate(enum ox_quota_key key, double rate)
         return "must be greater than 0";
     if (rate > RATE_MAX)
         return "is too large for a 64-bit integer";
-    if (key == OX_QUOTA_TIME)
+    if (!ox_quota_counts_bytes(key))
         return NULL;
     return rate < 1 || rate - (double)(uint64_t)rate > FRACTION_MAX ? "must be a whole number of bytes per second" : NULL;
 }
@@ -108,7 +114,7 @@ const struct oxk_quota_record_quota *ox_quotas_resolve(const struct oxk_quota_re
 static int8_t record_version(const struct oxk_quota_record *record)
 {
     for (size_t i = 0; i < record->n_quotas; i++)
-        if (record->quotas[i].key == OX_QUOTA_TIME)
+        if (!ox_quota_counts_bytes((enum ox_quota_key)record->quotas[i].key))
             return 1;
     return 0;
 }

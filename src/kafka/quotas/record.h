@@ -13,9 +13,11 @@
 #define OX_QUOTA_IP "ip"
 
 // The numbers are stored.
-enum ox_quota_key { OX_QUOTA_PRODUCE, OX_QUOTA_FETCH, OX_QUOTA_TIME, OX_QUOTA_KEYS };
+enum ox_quota_key { OX_QUOTA_PRODUCE, OX_QUOTA_FETCH, OX_QUOTA_TIME, OX_QUOTA_MUTATION, OX_QUOTA_KEYS };
 extern const char *const ox_quota_key_names[OX_QUOTA_KEYS];
 
+// True for a rate in bytes, which is a whole number. The other keys need version 1 of the record.
+bool ox_quota_counts_bytes(enum ox_quota_key key);
 // Sets the key of a quota by its name. False if Oxbow does not enforce that key.
 bool ox_quota_set_key(struct oxk_quota_record_quota *q, const char *name);
 // Adds a part of an entity as the protocol has it, where a NULL name is the default. The name is borrowed. Returns

@@ -6,9 +6,10 @@
 #include "kafka/acl/acl.h"
 #include "kafka/quotas/quotas_int.h"
 
-#define CREDIT_NS ((int64_t)OX_SEC)             // what a client can save up
-#define DEBT_NS_MAX ((int64_t)(3600 * OX_SEC))  // more is forgiven
-#define FETCH_AHEAD_NS ((int64_t)(100 * OX_MS)) // how far a response may overdraw, unless one batch is larger
+#define CREDIT_NS ((int64_t)OX_SEC)                 // what a client can save up
+#define MUTATION_CREDIT_NS ((int64_t)(11 * OX_SEC)) // as in Kafka: applications create their topics in one burst
+#define DEBT_NS_MAX ((int64_t)(3600 * OX_SEC))      // more is forgiven
+#define FETCH_AHEAD_NS ((int64_t)(100 * OX_MS))     // how far a response may overdraw, unless one batch is larger
 #define TIME_DEBT_NS_MAX ((int64_t)(10 * OX_SEC))
 #define TIME_WAIT_MS_MAX 1000    // heartbeats wait too, and must stay within their sessions
 #define PERCENT_NS 1e7           // of each second
@@ -26,6 +27,7 @@ struct account {
     struct ox_link age;
     char id[OX_DIGEST_TEXT_BYTES]; // a digest, because a client id may have 32 KiB
     int64_t paid_ns;
+    int64_t full_ns; // from then on it has its full credit
 };
 
 // What applies to one request.
@@ -59,7 +61,7 @@ static void account_free(struct ox_kafka_quotas *all, struct account *a)
 static struct account *account_new(const struct charge *c)
 {
     struct ox_kafka_quotas *all = c->all;
-    for (int i = 0; i < 2 && all->by_age.count && account_oldest(all)->paid_ns <= c->now_ns - CREDIT_NS; i++)
+    for (int i = 0; i < 2 && all->by_age.count && account_oldest(all)->full_ns <= c->now_ns; i++)
         account_free(all, account_oldest(all));
     if (all->by_age.count == OX_QUOTA_ACCOUNTS_MAX) {
         if (account_oldest(all)->paid_ns > c->now_ns)
@@ -146,6 +148,11 @@ void quotas_free_accounts(struct ox_kafka_quotas *all)
 
 // ---- charging
 
+static int64_t charge_credit_ns(const struct charge *c)
+{
+    return c->quota->key == OX_QUOTA_MUTATION ? MUTATION_CREDIT_NS : CREDIT_NS;
+}
+
 // Clients share an account if they are alike in the parts that the quota's entity has.
 static void charge_find_account(struct charge *c)
 {
@@ -160,7 +167,7 @@ static void charge_find_account(struct charge *c)
     ox_digest_fini(&digest);
     c->account = CONTAINER_OR_NULL(ox_map_find_str(&c->all->accounts, c->id), struct account, node);
     c->now_ns = (int64_t)ox_now_ns(c->r->loop);
-    c->debt_ns = c->account ? OX_MAX(c->account->paid_ns - c->now_ns, -CREDIT_NS) : -CREDIT_NS;
+    c->debt_ns = c->account && c->account->full_ns > c->now_ns ? c->account->paid_ns - c->now_ns : -charge_credit_ns(c);
 }
 
 static struct ox_names request_names(const struct ox_kafka_request *r)
@@ -200,6 +207,7 @@ static void charge_add(struct charge *c, double amount)
         c->account = account_new(c);
     ox_list_push_back(&c->all->by_age, &c->account->age);
     c->account->paid_ns = c->now_ns + c->debt_ns;
+    c->account->full_ns = c->account->paid_ns + charge_credit_ns(c);
 }
 
 // Less than a millisecond stays on the account.
@@ -207,6 +215,17 @@ static int32_t charge_wait_ms(const struct charge *c)
 {
     int32_t wait_ms = (int32_t)(OX_MAX(c->debt_ns, 0) / (int64_t)OX_MS);
     return c->quota->key == OX_QUOTA_TIME ? OX_MIN(wait_ms, TIME_WAIT_MS_MAX) : wait_ms;
+}
+
+// `told_ms` is the wait that has been counted for the same request, or 0.
+static void charge_count(const struct charge *c, int32_t wait_ms, int32_t told_ms)
+{
+    if (!c->use->log_after_ns)
+        use_register(c);
+    if (c->use->log_after_ns <= (uint64_t)c->now_ns)
+        use_log(c, wait_ms);
+    c->use->requests.value += told_ms == 0;
+    c->use->time_ms.value += wait_ms - told_ms;
 }
 
 static int32_t charge_enforce(const struct charge *c)
@@ -217,12 +236,7 @@ static int32_t charge_enforce(const struct charge *c)
     ox_kafka_mute(&c->all->mutes, c->r, (uint64_t)wait_ms * OX_MS);
     if (c->quota->key == OX_QUOTA_FETCH)
         ox_kafka_grant_turn(c->r);
-    if (!c->use->log_after_ns)
-        use_register(c);
-    if (c->use->log_after_ns <= (uint64_t)c->now_ns)
-        use_log(c, wait_ms);
-    c->use->requests.value++;
-    c->use->time_ms.value += wait_ms;
+    charge_count(c, wait_ms, 0);
     return wait_ms;
 }
 
@@ -258,6 +272,46 @@ bool ox_throttle_fetched(struct ox_kafka_request *r)
         return false;
     charge_add(&c, (double)ox_kafka_response_bytes(r));
     return charge_wait_ms(&c) > 0;
+}
+
+// True if the client knows THROTTLING_QUOTA_EXCEEDED.
+static bool request_can_be_refused(const struct ox_kafka_request *r)
+{
+    enum ox_kafka_api_key key = (enum ox_kafka_api_key)r->api->key;
+    return r->version >= (key == OX_KAFKA_API_CREATE_TOPICS ? 6 : key == OX_KAFKA_API_DELETE_TOPICS ? 5 : 3);
+}
+
+// The topic that overdraws an account is served, or one with more partitions than the credit could never be.
+bool ox_throttle_mutation(struct ox_kafka_request *r, uint32_t partitions, int32_t *wait_ms)
+{
+    struct charge c;
+    if (!charge_init(&c, r, OX_QUOTA_MUTATION))
+        return true;
+    bool is_strict = request_can_be_refused(r), is_refused = is_strict && charge_wait_ms(&c);
+    if (!is_refused)
+        charge_add(&c, partitions);
+    if (is_strict && !is_refused)
+        return true;
+    if (charge_wait_ms(&c) > *wait_ms) {
+        charge_count(&c, charge_wait_ms(&c), *wait_ms);
+        *wait_ms = charge_wait_ms(&c);
+        if (!r->answered)
+            ox_kafka_mute(&c.all->mutes, r, (uint64_t)*wait_ms * OX_MS);
+    }
+    return !is_refused;
+}
+
+bool ox_throttle_automatic_creation(struct ox_kafka_request *r, uint32_t partitions)
+{
+    struct charge c;
+    if (!charge_init(&c, r, OX_QUOTA_MUTATION))
+        return true;
+    int32_t wait_ms = charge_wait_ms(&c);
+    if (wait_ms)
+        charge_count(&c, wait_ms, 0);
+    else
+        charge_add(&c, partitions);
+    return wait_ms == 0;
 }
 
 // A login must end in time, and brokers call each other for the transactions of all users.

@@ -316,6 +316,36 @@ static void test_requests_get_their_percentage_of_the_time(void **state)
     assert_int_equal(w->kafka.quotas->mutes.count.value, 1);
 }
 
+// ---- controller_mutation_rate
+
+// Asks for three topics with 10 partitions each, as a client that repeats what was refused.
+static const struct oxk_create_topics_response *topics_create(struct kafka_world *w)
+{
+    struct oxk_create_topics_request_topic topics[] = {
+        {"a", 10, .replication_factor = 1}, {"b", 10, .replication_factor = 1}, {"c", 10, .replication_factor = 1}};
+    struct oxk_create_topics_request request = {.topics = topics, .n_topics = OX_COUNT(topics)};
+    return kafka_ask(w, OX_KAFKA_API_CREATE_TOPICS, 7, &request);
+}
+
+static void test_topics_are_created_at_the_mutation_rate_after_a_burst(void **state)
+{
+    struct kafka_world *w = *state;
+    quota_set(w, OX_QUOTA_MUTATION, 1);
+    uint64_t start_ns = ox_sim_now(w->rig.sim);
+    const struct oxk_create_topics_response *response = topics_create(w);
+    size_t created = 0;
+    for (size_t i = 0; i < response->n_topics; i++)
+        created += response->topics[i].error_code == OX_KAFKA_NONE;
+    assert_int_equal(created, 2);
+    assert_in_range(response->throttle_time_ms, 8900, 9000);
+    response = topics_create(w);
+    assert_in_range(ms_since(w, start_ns), 8900, 9500);
+    for (size_t i = 0; i < response->n_topics; i++)
+        created += response->topics[i].error_code == OX_KAFKA_NONE;
+    assert_int_equal(created, 3);
+    assert_int_equal(response->throttle_time_ms, 0);
+}
+
 static bool all_since_0_5(const void *ctx, const char *release)
 {
     (void)ctx;
@@ -327,8 +357,12 @@ static void test_the_new_format_waits_for_all_brokers_and_ends_with_its_quota(vo
     struct kafka_world *w = *state;
     w->rig.shard.releases.all_since = all_since_0_5;
     assert_int_equal(quota_set(w, OX_QUOTA_TIME, 5), OX_KAFKA_INVALID_REQUEST);
+    assert_int_equal(quota_set(w, OX_QUOTA_MUTATION, 5), OX_KAFKA_INVALID_REQUEST);
     assert_int_equal(quota_set(w, OX_QUOTA_PRODUCE, RATE), OX_KAFKA_NONE);
     w->rig.shard.releases.all_since = NULL;
+    assert_int_equal(quota_set(w, OX_QUOTA_MUTATION, 2.5), OX_KAFKA_NONE);
+    assert_int_equal(w->kafka.quotas->record.version, 1);
+    assert_int_equal(quota_set(w, OX_QUOTA_MUTATION, 0), OX_KAFKA_NONE);
     assert_int_equal(quota_set(w, OX_QUOTA_TIME, 2.5), OX_KAFKA_NONE);
     assert_int_equal(w->kafka.quotas->record.version, 1);
     w->rig.shard.releases.all_since = all_since_0_5;
@@ -368,6 +402,7 @@ int main(void)
         TEST(test_quotas_apply_to_the_first_request_after_a_crash),
         TEST(test_an_unreadable_node_is_not_overwritten_and_the_last_quotas_stay),
         TEST(test_requests_get_their_percentage_of_the_time),
+        TEST(test_topics_are_created_at_the_mutation_rate_after_a_burst),
         TEST(test_the_new_format_waits_for_all_brokers_and_ends_with_its_quota),
         cmocka_unit_test(test_usage_names_the_busiest_user_and_client_and_forgets_them),
     };

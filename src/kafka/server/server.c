@@ -15,6 +15,7 @@ void ox_kafka_settings_init(struct ox_kafka_settings *settings)
         .idle_ns = 600 * OX_SEC,
         .transaction_timeout_ms_max = 15 * 60 * 1000,
         .transaction_expiry_ms = INT64_C(7) * 24 * 3600 * 1000,
+        .default_factor = 1,
         .groups.initial_delay_ms = 3000,
         .groups.session_ms_min = 6000,
         .groups.session_ms_max = 1800000,

@@ -27,6 +27,7 @@ struct ox_kafka_settings {
     uint32_t reauth_ms;                 // kafkaConnectionMaxReauthMs
     int32_t transaction_timeout_ms_max; // kafkaTransactionMaxTimeoutMs
     int64_t transaction_expiry_ms;      // kafkaTransactionalIdExpirationMs
+    int32_t default_factor;             // kafkaDefaultReplicationFactor
     const char *secret_directories;     // mirrorSecretDirectories
     struct ox_kafka_group_settings {
         int32_t initial_delay_ms;  // kafkaGroupInitialRebalanceDelayMs

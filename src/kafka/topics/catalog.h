@@ -19,7 +19,7 @@ struct ox_kafka_topic {
     const char *name;
     struct ox_kafka_uuid id;
     int32_t partitions;
-    int32_t replication_factor; // that was asked for, up to OX_KAFKA_REPLICAS_MAX; 0 for one replica. See leader.h
+    int32_t replication_factor; // that was asked for, up to OX_KAFKA_REPLICAS_MAX; 0 if none was. See leader.h
     bool partitioned;           // false: a plain Pulsar topic, shown as one partition
     bool native;                // created through Kafka: it has a stored id, and inherits the broker's defaults
     bool internal;              // a coordinator's state log, which clients may not change

@@ -9,6 +9,7 @@
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
 #include "kafka/topics/follow.h"
+#include "kafka/topics/leader.h"
 #include "kafka/topics/properties.h"
 
 #define CONFLICTS_MAX 20 // with other changes of a topic without partitions
@@ -24,10 +25,6 @@ static void change_report_unenforced(struct ox_kafka *k, const char *name)
         if (remedy)
             ox_warn(k->shard->log, "kafka.config.not_enforced", "topic=%s config=%s hint=" OX_LOG_Q, name, config, remedy);
     }
-    uint32_t largest = k->shard->config.message_bytes_max;
-    if (topic && topic->rules.batch_bytes.source == OX_RULE_TOPIC_CONFIG && topic->rules.batch_bytes.value > largest)
-        ox_warn(k->shard->log, "kafka.config.capped", "topic=%s config=max.message.bytes limit=%u hint=" OX_LOG_Q, name,
-                largest, "larger batches are refused until you raise maxMessageSize");
 }
 
 bool ox_kafka_topic_has_cold_storage(const struct ox_kafka *k, const char *name)
@@ -40,6 +37,12 @@ bool ox_kafka_topic_has_cold_storage(const struct ox_kafka *k, const char *name)
     return !ox_topic_name_is_system(&topic) && ox_ml_cold_place(k->shard->mledgers, log);
 }
 
+bool ox_kafka_topic_is_capped(const struct ox_kafka *k, const struct ox_kafka_topic *topic)
+{
+    const struct ox_rule *own = &topic->rules.batch_bytes;
+    return own->source == OX_RULE_TOPIC_CONFIG && own->value > k->shard->config.message_bytes_max;
+}
+
 const char *ox_kafka_topic_remedy(const struct ox_kafka *k, const struct ox_kafka_topic *topic, const char *config)
 {
     const struct ox_kafka_config *known = ox_kafka_config_find(config);
@@ -47,6 +50,8 @@ const char *ox_kafka_topic_remedy(const struct ox_kafka *k, const struct ox_kafk
     bool asks = !remedy && known->tiering && value && strcmp(value, known->default_value) != 0;
     if (asks && !ox_kafka_topic_has_cold_storage(k, topic->name))
         return "The topic has no cold storage. Name one with oxbowctl storage tier, or remove it.";
+    if (strcmp(config, "max.message.bytes") == 0 && ox_kafka_topic_is_capped(k, topic))
+        return "Batches above the broker's maxMessageSize are refused. Raise that setting.";
     return remedy;
 }
 
@@ -145,6 +150,10 @@ static ox_step create_apply_policy(struct ox_seq *s)
     uint32_t count = overridden && ns->auto_topic_partitioned ? ns->default_partitions : broker->default_partitions;
     if (!c->partitions)
         c->partitions = create_is_guarded(c) ? 1 : (int32_t)OX_MAX(count, 1);
+    if (c->inherits)
+        c->replication_factor = ox_kafka_factor_or_default(c->server, c->replication_factor);
+    if (c->admit && !c->admit(c))
+        return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     if (!c->inherits || !c->server->relay)
         return OX_GOTO(s, create_write);
     ox_seq_bind(s, &c->step, "kafka.topic.source");

@@ -8,7 +8,9 @@
 
 // True if a tier rule names a cold storage for the topic of this valid name, which need not exist.
 bool ox_kafka_topic_has_cold_storage(const struct ox_kafka *k, const char *name);
-// The remedy for a known config whose value has no effect on this topic, else NULL.
+// True if the topic's max.message.bytes is above maxMessageSize, which limits every batch.
+bool ox_kafka_topic_is_capped(const struct ox_kafka *k, const struct ox_kafka_topic *topic);
+// The remedy for a known config whose value does not take effect on this topic, else NULL.
 const char *ox_kafka_topic_remedy(const struct ox_kafka *k, const struct ox_kafka_topic *topic, const char *config);
 
 // Creates a Kafka topic. Its partition count, id and configs are stored in one write.
@@ -18,7 +20,7 @@ struct ox_kafka_topic_create {
     struct ox_op op;
     const char *name;             // in: borrowed until done
     int32_t partitions;           // in: 0 for the default. Result: the count
-    int32_t replication_factor;   // in: as it was asked for, or 0
+    int32_t replication_factor;   // in: as it was asked for, or 0. With `inherits`, the result may be the default
     struct ox_kv configs;         // in: validated (configs.h); stays the caller's
     struct ox_kafka_uuid id;      // in: zero for a random id. Result: the id
     bool automatic;               // in: only if the namespace or the broker allows automatic creation
@@ -26,6 +28,8 @@ struct ox_kafka_topic_create {
     struct ox_mirror_mark mirror; // in
     // in, may be NULL: a topic whose configs and other lists it takes instead; borrowed until done
     const struct ox_kafka_topic *model;
+    // in, may be NULL: asked once `partitions` is known. False ends the operation with TOPIC_NOT_FOUND
+    bool (*admit)(struct ox_kafka_topic_create *c);
 
     struct ox_kafka *server;            // private
     struct ox_seq seq;                  // private

@@ -139,7 +139,15 @@ static int64_t replicas_in_sync(const struct ox_kafka_topic *topic)
     return ox_config_number(ox_kv_find(&topic->configs, "min.insync.replicas"), 1);
 }
 
-int32_t ox_kafka_replicas_wanted(const struct ox_kafka_topic *topic)
+int32_t ox_kafka_factor_or_default(const struct ox_kafka *k, int32_t asked)
+{
+    if (asked > 0)
+        return asked;
+    return k->settings.default_factor > 1 ? k->settings.default_factor : 0;
+}
+
+// The factor, or min.insync.replicas if that is higher.
+static int32_t replicas_wanted(const struct ox_kafka_topic *topic)
 {
     int64_t wanted = OX_MAX(replicas_in_sync(topic), topic->replication_factor);
     return wanted <= 1 ? 1 : (int32_t)OX_MIN(wanted, OX_KAFKA_REPLICAS_MAX);
@@ -157,16 +165,22 @@ static const struct ox_place *replicas_find_place(const struct ox_kafka *k, cons
 }
 
 // A storage that is not open cannot be asked. It counts as shared, so that an outage does not change the factor.
+bool ox_kafka_storage_is_shared(const struct ox_kafka *k, const struct ox_kafka_topic *topic)
+{
+    const struct ox_place *place = replicas_find_place(k, topic);
+    return !place || place->caps.multi_broker;
+}
+
 int32_t ox_kafka_replica_count(const struct ox_kafka *k, const struct ox_kafka_topic *topic)
 {
-    int32_t wanted = ox_kafka_replicas_wanted(topic);
-    const struct ox_place *place = wanted > 1 ? replicas_find_place(k, topic) : NULL;
-    return !place || place->caps.multi_broker ? wanted : 1;
+    int32_t factor = topic->replication_factor > 0 ? OX_MIN(topic->replication_factor, OX_KAFKA_REPLICAS_MAX)
+                                                   : replicas_wanted(topic);
+    return factor > 1 && ox_kafka_storage_is_shared(k, topic) ? factor : 1;
 }
 
 bool ox_kafka_quorums_are_short(const struct ox_kafka *k, const struct ox_kafka_topic *topic, const struct ox_policies *policies)
 {
-    int64_t wanted = ox_kafka_replicas_wanted(topic);
+    int64_t wanted = replicas_wanted(topic);
     const struct ox_place *place = wanted > 1 ? replicas_find_place(k, topic) : NULL;
     if (!place || !place->quorums.write)
         return false;
@@ -179,7 +193,7 @@ size_t ox_kafka_count_short_topics(const struct ox_kafka *k, const char **ret_ex
     size_t count = 0;
     *ret_example = NULL;
     for (const struct ox_kafka_topic *t = NULL; (t = ox_kafka_topic_next(k, t));) {
-        if (ox_kafka_replica_count(k, t) >= ox_kafka_replicas_wanted(t))
+        if (replicas_wanted(t) == 1 || ox_kafka_storage_is_shared(k, t))
             continue;
         count++;
         if (!*ret_example || strcmp(t->name, *ret_example) < 0)

@@ -39,15 +39,16 @@ struct ox_kafka_leader ox_kafka_leader_of(const struct ox_owner *owner);
 // What this broker knows now about a partition's leader, without I/O.
 struct ox_kafka_leader ox_kafka_leader_check(const struct ox_kafka *k, const struct ox_kafka_topic *topic, int32_t partition);
 
-// The factor that was asked for, or min.insync.replicas if that is higher.
-int32_t ox_kafka_replicas_wanted(const struct ox_kafka_topic *topic);
-// True if the topic writes to BookKeeper, with a write quorum below that or an ack quorum below min.insync.replicas.
+// The factor that a new topic stores: `asked` if that is positive, else the default if that is above 1, else 0.
+int32_t ox_kafka_factor_or_default(const struct ox_kafka *k, int32_t asked);
+// True if the topic writes to a storage that any broker can serve, and which keeps its own copies.
+bool ox_kafka_storage_is_shared(const struct ox_kafka *k, const struct ox_kafka_topic *topic);
+// True if the topic writes to BookKeeper, with a write quorum below its factor or a quorum below min.insync.replicas.
 bool ox_kafka_quorums_are_short(const struct ox_kafka *k, const struct ox_kafka_topic *topic,
                                 const struct ox_policies *policies);
-// How many replicas clients see: as many as are wanted if the topic writes to shared storage, which any broker
-// can serve and which keeps its own copies, and otherwise 1.
+// How many replicas clients see. On shared storage that is the factor, or min.insync.replicas without one; elsewhere 1.
 int32_t ox_kafka_replica_count(const struct ox_kafka *k, const struct ox_kafka_topic *topic);
-// How many topics have fewer replicas than were asked for. *ret_example is the first by name, borrowed, or NULL.
+// How many topics have one copy but asked for more. *ret_example is the first by name, borrowed, or NULL.
 size_t ox_kafka_count_short_topics(const struct ox_kafka *k, const char **ret_example);
 
 #endif

@@ -87,7 +87,7 @@ static void topic_decode(const json_t *configs, struct ox_kafka_topic *topic)
     topic->mirror = ox_mirror_mark_parse(ox_json_text(configs, OX_MIRROR_MARK_PROPERTY));
     topic->archives = (unsigned)ox_config_number(ox_json_text(configs, ARCHIVES_PROPERTY), 0);
     int64_t factor = ox_config_number(ox_json_text(configs, FACTOR_PROPERTY), 0);
-    topic->replication_factor = factor > 1 && factor <= OX_KAFKA_REPLICAS_MAX ? (int32_t)factor : 0;
+    topic->replication_factor = factor > 0 && factor <= OX_KAFKA_REPLICAS_MAX ? (int32_t)factor : 0;
     topic->native = id && ox_kafka_uuid_parse(id, &topic->id);
     topic->rules = configs_rules(configs, topic);
     if (configs) {
@@ -126,7 +126,7 @@ static void topic_encode(json_t *configs, const struct ox_kafka_topic *topic)
         json_object_set_new(configs, ARCHIVES_PROPERTY, json_sprintf("%u", topic->archives));
     else
         json_object_del(configs, ARCHIVES_PROPERTY);
-    if (topic->replication_factor > 1)
+    if (topic->replication_factor > 0)
         json_object_set_new(configs, FACTOR_PROPERTY,
                             json_sprintf("%d", OX_MIN(topic->replication_factor, OX_KAFKA_REPLICAS_MAX)));
     configs_encode(configs, OX_CONFIG_PREFIX, &topic->configs);

@@ -22,7 +22,8 @@ int ctl_users_set(struct ctl *ctl)
 int ctl_quotas_set(struct ctl *ctl)
 {
     if (!ctl_value(ctl, "--producer-byte-rate") && !ctl_value(ctl, "--consumer-byte-rate") &&
-        !ctl_value(ctl, "--request-percentage"))
-        return ctl_misuse(ctl, "give --producer-byte-rate, --consumer-byte-rate or --request-percentage");
+        !ctl_value(ctl, "--request-percentage") && !ctl_value(ctl, "--controller-mutation-rate"))
+        return ctl_misuse(
+            ctl, "give --producer-byte-rate, --consumer-byte-rate, --request-percentage or --controller-mutation-rate");
     return ctl_row_ask_and_show(ctl);
 }

@@ -106,25 +106,46 @@ static void rate_add(struct ctl_table *table, const json_t *rate)
     ctl_table_take(table, &text);
 }
 
+static bool quotas_have(const json_t *quotas, const char *member)
+{
+    OX_JSON_EACH(quotas, quota)
+        if (json_object_get(quota, member))
+            return true;
+    return false;
+}
+
+static void fraction_add(struct ctl_table *table, const json_t *rate, const char *unit)
+{
+    if (rate)
+        ctl_table_add(table, "%g%s", json_number_value(rate), unit);
+    else
+        ctl_table_add(table, "-");
+}
+
 void ctl_show_quotas(const json_t *answer)
 {
     const json_t *quotas = json_object_get(answer, "quotas");
     const char *mirror = mirror_heading(quotas);
     struct ctl_table table = {0};
-    bool has_time = false;
-    OX_JSON_EACH(quotas, quota)
-        has_time |= json_object_get(quota, "requestPercentage") != NULL;
-    CTL_TABLE_HEAD(&table, "USER", "CLIENT-ID", "PRODUCER", "CONSUMER", has_time ? "TIME" : mirror, has_time ? mirror : NULL);
+    bool has_time = quotas_have(quotas, "requestPercentage"),
+         has_mutations = quotas_have(quotas, "controllerMutationRate");
+    const char *more[3] = {0};
+    size_t count = 0;
+    if (has_time)
+        more[count++] = "TIME";
+    if (has_mutations)
+        more[count++] = "MUTATIONS";
+    more[count] = mirror;
+    CTL_TABLE_HEAD(&table, "USER", "CLIENT-ID", "PRODUCER", "CONSUMER", more[0], more[1], more[2]);
     OX_JSON_EACH(quotas, quota) {
         ctl_table_add(&table, "%s", ox_json_true(quota, "defaultUser") ? "<default>" : ctl_text_of(quota, "user"));
         ctl_table_add(&table, "%s", ox_json_true(quota, "defaultClientId") ? "<default>" : ctl_text_of(quota, "clientId"));
         rate_add(&table, json_object_get(quota, "producerByteRate"));
         rate_add(&table, json_object_get(quota, "consumerByteRate"));
-        const json_t *percent = json_object_get(quota, "requestPercentage");
-        if (percent)
-            ctl_table_add(&table, "%g%%", json_number_value(percent));
-        else if (has_time)
-            ctl_table_add(&table, "-");
+        if (has_time)
+            fraction_add(&table, json_object_get(quota, "requestPercentage"), "%");
+        if (has_mutations)
+            fraction_add(&table, json_object_get(quota, "controllerMutationRate"), "/s");
         ctl_table_members(&table, quota, mirror ? "mirror" : "");
     }
     ctl_table_print(&table, stdout);

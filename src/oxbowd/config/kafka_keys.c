@@ -32,6 +32,8 @@ static const struct {
     {"num.partitions", "use defaultNumPartitions"},
     {"auto.create.topics.enable", "use allowAutoTopicCreation"},
     {"delete.topic.enable", "topics can always be deleted: restrict that with authorizationEnabled and ACLs"},
+    {"default.replication.factor", "use kafkaDefaultReplicationFactor for the factor that topics show; on BookKeeper, "
+                                   "managedLedgerDefaultWriteQuorum sets the copies"},
     {"*replication.factor", "on BookKeeper, use managedLedgerDefaultEnsembleSize and managedLedgerDefaultWriteQuorum; "
                             "the embedded store keeps one copy"},
     {"min.insync.replicas *.min.isr",

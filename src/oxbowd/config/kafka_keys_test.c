@@ -55,7 +55,7 @@ static const char *const expected[][2] = {
     {"connections.max.idle.ms", "use kafkaConnectionMaxIdleMs "},
     {"auto.create.topics.enable", "use allowAutoTopicCreation "},
     {"delete.topic.enable", "authorizationEnabled"},
-    {"default.replication.factor", "managedLedgerDefaultWriteQuorum"},
+    {"default.replication.factor", "use kafkaDefaultReplicationFactor "},
     {"min.insync.replicas", "managedLedgerDefaultAckQuorum"},
     {"unclean.leader.election.enable", "no replicas"},
     {"replica.fetch.max.bytes", "no replicas"},

@@ -72,6 +72,7 @@ void oxbowd_kafka_settings(const struct ox_config *c, struct ox_kafka_settings *
     settings->reauth_ms = (uint32_t)c->kafkaConnectionMaxReauthMs;
     settings->transaction_timeout_ms_max = (int32_t)c->kafkaTransactionMaxTimeoutMs;
     settings->transaction_expiry_ms = c->kafkaTransactionalIdExpirationMs;
+    settings->default_factor = (int32_t)c->kafkaDefaultReplicationFactor;
     settings->groups.initial_delay_ms = (int32_t)c->kafkaGroupInitialRebalanceDelayMs;
     settings->groups.session_ms_min = (int32_t)c->kafkaGroupMinSessionTimeoutMs;
     settings->groups.session_ms_max = (int32_t)c->kafkaGroupMaxSessionTimeoutMs;

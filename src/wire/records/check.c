@@ -81,7 +81,8 @@ static struct ox_kverdict check_recompress(struct ox_kbatch *b, struct ox_span p
     struct ox_buf built = ox_kbatch_build(b, plain);
     if (built.len > rules->bytes_max) {
         ox_buf_unref(&built);
-        return ox_krefuse(OX_KREFUSAL_TOO_LARGE, "in the topic's compression.type the batch exceeds max.message.bytes");
+        return ox_krefuse(OX_KREFUSAL_TOO_LARGE,
+                          "in the topic's compression.type the batch exceeds max.message.bytes or maxMessageSize");
     }
     *ret = built;
     return accepted;

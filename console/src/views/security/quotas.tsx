@@ -89,6 +89,7 @@ function DeleteQuota({ quota }: { quota: Quota }) {
   const only = sides.find((side) => side === choice);
   const removed = (only ? [only] : sides).map((side) => `${byteRate(quota[`${side}ByteRate`])} for ${side}s`);
   if (!only && quota.requestPercentage) removed.push(`${quota.requestPercentage} % of each broker's time`);
+  if (!only && quota.controllerMutationRate) removed.push(`${quota.controllerMutationRate} partition changes/s`);
   return (
     <Action
       title={`Delete the quota of ${entityText(quota)}`}
@@ -134,6 +135,7 @@ export function Quotas({ search }: Searched) {
         ["Producers", (quota) => byteRate(quota.producerByteRate), "number"],
         ["Consumers", (quota) => byteRate(quota.consumerByteRate), "number"],
         ["Broker time", (quota) => (quota.requestPercentage ? `${quota.requestPercentage} %` : ""), "number"],
+        ["Partition changes", ({ controllerMutationRate: rate }) => (rate ? `${rate}/s` : ""), "number"],
       ]}
       actions={(quota) => (
         <>

@@ -277,7 +277,7 @@ static ox_step editing_create(struct ox_seq *s)
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     g->create = (struct ox_kafka_topic_create){.name = e->name, .partitions = e->partitions, .id = e->id, .mirror = e->mark};
     g->create.model = &g->model;
-    g->create.replication_factor = e->source ? e->source->replication_factor : 0;
+    g->create.replication_factor = e->source && e->source->replication_factor > 1 ? e->source->replication_factor : 0;
     configs_follow(&g->model, e);
     source_note(&g->model, e, ox_wall_ms(s->loop));
     ox_seq_bind(s, &g->create.op, "mirror.topic.create");
