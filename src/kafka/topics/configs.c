@@ -17,6 +17,7 @@
 #define DOUBLE OX_KAFKA_CONFIG_DOUBLE
 #define LIST OX_KAFKA_CONFIG_LIST
 #define NEVER "9223372036854775807"
+#define DIGITS "0123456789"
 #define VALUE_BYTES_MAX 16384u
 
 #define FIXED_LEVEL "Recompression uses a fixed level. Set the level in the producers, and compression.type=producer."
@@ -34,12 +35,12 @@
 const struct ox_kafka_config ox_kafka_configs[] = {
     {"cleanup.policy", LIST, "delete", "log.cleanup.policy",
      "Whether old records are deleted by retention, compacted by key, or both.", .choices = "compact,delete"},
-    {"compression.gzip.level", INT, "-1", .min = -1, .remedy = FIXED_LEVEL},
-    {"compression.lz4.level", INT, "9", .min = 1, .remedy = FIXED_LEVEL},
+    {"compression.gzip.level", INT, "-1", .choices = "-1,1,2,3,4,5,6,7,8,9", .min = -1, .remedy = FIXED_LEVEL},
+    {"compression.lz4.level", INT, "9", .min = 1, .remedy = FIXED_LEVEL, .max = 17},
     {"compression.type", STRING, "producer", "compression.type",
      "The codec of stored batches; 'producer' keeps them as they arrive.",
      .choices = "uncompressed,zstd,lz4,snappy,gzip,producer"},
-    {"compression.zstd.level", INT, "3", .min = -131072, .remedy = FIXED_LEVEL},
+    {"compression.zstd.level", INT, "3", .min = -131072, .remedy = FIXED_LEVEL, .max = 22},
     {"delete.retention.ms", LONG, "86400000", "log.cleaner.delete.retention.ms",
      "How long compaction keeps a tombstone.", .min = 0},
     {"errors.deadletterqueue.group.enable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_DEAD_LETTERS},
@@ -134,7 +135,7 @@ static bool list_merge(const struct ox_kafka_config *config, struct ox_str *out,
     char *copy = ox_strdup(list);
     for (char *rest = *copy ? copy : NULL; rest;) {
         const char *item = text_trim(strsep(&rest, ","));
-        if (config->choices ? !list_has(config->choices, item) : !*item || item[strspn(item, "0123456789:*")])
+        if (config->choices ? !list_has(config->choices, item) : !*item || item[strspn(item, DIGITS ":*")])
             return false;
         if (!list_has(ox_str_get(out), item) && !list_has(except, item))
             ox_str_addf(out, "%s%s", out->len ? "," : "", item);
@@ -142,8 +143,23 @@ static bool list_merge(const struct ox_kafka_config *config, struct ox_str *out,
     return true;
 }
 
+// "*", or PARTITION:BROKER pairs. Unlike those of other lists, repeated items stay, as in Kafka.
+static bool replicas_parse(char *text, struct ox_str *out)
+{
+    bool is_all = strcmp(text, "*") == 0;
+    for (char *rest = *text ? text : NULL; rest;) {
+        const char *item = text_trim(strsep(&rest, ",")), *colon = item + strspn(item, DIGITS);
+        if (!is_all && (colon == item || *colon != ':' || !colon[1] || colon[1 + strspn(colon + 1, DIGITS)]))
+            return false;
+        ox_str_addf(out, "%s%s", out->len ? "," : "", item);
+    }
+    return true;
+}
+
 static int64_t config_max(const struct ox_kafka_config *config)
 {
+    if (config->max)
+        return config->max;
     return config->type == INT ? INT32_MAX : INT64_MAX;
 }
 
@@ -154,12 +170,13 @@ static bool config_parse(const struct ox_kafka_config *config, const char *value
     char *copy = ox_strdup(value);
     char *text = text_trim(copy), *end;
     if (config->type == LIST)
-        return list_merge(config, out, text, "");
+        return config->choices ? list_merge(config, out, text, "") : replicas_parse(text, out);
     if (config->type == INT || config->type == LONG) {
         int64_t number = 0;
+        text += *text == '+' && isdigit((unsigned char)text[1]);
         bool valid = ox_parse_i64(text, config->min, config_max(config), &number) == OX_OK;
         ox_str_addf(out, "%" PRId64, number);
-        return valid;
+        return valid && (!config->choices || list_has(config->choices, ox_str_get(out)));
     }
     for (char *p = text; config->type == BOOLEAN && *p; p++)
         *p = (char)tolower((unsigned char)*p);

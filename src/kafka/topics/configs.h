@@ -24,9 +24,10 @@ struct ox_kafka_config {
     const char *default_value;
     const char *broker_name; // of the broker config that holds its default in Kafka, or NULL
     const char *help;        // NULL: accepted for compatibility, without effect
-    const char *choices;     // the comma-separated values of a string or of a list's items; NULL: replica lists
+    const char *choices;     // the comma-separated values, also of a list's items; NULL for a list: replicas
     int64_t min;             // of an integer
     const char *remedy;      // of one without `help`: sentences that say why it has no effect, and what to do instead
+    int64_t max;             // of an integer; 0: that of its type
     bool tiering;            // it configures the cold tier, so a mirror does not copy it
 };
 
