@@ -32,6 +32,7 @@ STORED_ONE_BY_ONE = {  # slow, but others are served between the items
         for api in ("CreateTopics", "CreatePartitions", "DeleteTopics", "Metadata", "DescribeTopicPartitions")
     ),
     *((api, "Resources") for api in ("DescribeConfigs", "AlterConfigs", "IncrementalAlterConfigs")),
+    ("AlterPartitionReassignments", "Topics"),
     ("AlterUserScramCredentials", "Upsertions"),
 }
 SETTINGS = *SMALL, "kafkaGroupInitialRebalanceDelayMs=0"

@@ -206,6 +206,8 @@ static ox_step reassignment_read(struct ox_seq *s)
     struct reassignment *a = ox_kafka_each_state(s);
     const struct oxk_alter_partition_reassignments_request *request = a->job.each.r->body;
     a->job.name = request->topics[a->job.each.at].name;
+    if (ox_kafka_topic_find(a->job.each.r->server, a->job.name))
+        return OX_GOTO(s, reassignment_check);
     ox_seq_bind(s, &a->job.each.op, "kafka.topic.read");
     ox_kafka_topic_read(a->job.each.r->server, &a->job.each.op, a->job.name);
     return OX_WAIT(s, reassignment_check);
