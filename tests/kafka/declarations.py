@@ -53,7 +53,8 @@ class Declaration:
 
 def acl_text(each: Acl) -> str:
     entry = f"{'DENY' if each['permission_type'] == DENY else 'ALLOW'} {each['principal']} {int(each['operation'])}"
-    return f"acl {entry} on {each['resource_type']} {each['resource_pattern_type']} {each['resource_name']} from {each['host']}"
+    resource = f"{each['resource_type']} {each['resource_pattern_type']} {each['resource_name']}"
+    return f"acl {entry} on {resource} from {each['host']}"
 
 
 def random_acl(rng: random.Random, prefix: str) -> Acl:
