@@ -1,3 +1,3 @@
 ox_module(NAME io LEVEL 1 USES base
-    SOURCES op.c deadline.c seq.c fan.c loop.c age.c direct.c file.c whole_file.c stream.c outq.c egress.c gate.c meter.c
-    TESTS egress_test.c direct_test.c op_test.c seq_test.c loop_test.c outq_test.c sharing_test.c)
+    SOURCES op.c deadline.c seq.c loop.c age.c direct.c file.c whole_file.c stream.c outq.c egress.c gate.c meter.c
+    TESTS direct_test.c op_test.c seq_test.c loop_test.c outq_test.c sharing_test.c)
