@@ -16,6 +16,8 @@ TOP = Path(__file__).resolve().parent.parent
 SPEC, PULSAR, PAGE = TOP / "spec/config.json", TOP / "spec/pulsar_keys.json", TOP / "docs/reference/configuration.md"
 MARK = re.compile(r"(<!-- keys: (\w+) -->\n)(.*?)(<!-- end -->)", re.S)
 FIELDS = {"name", "type", "default", "min", "max", "unit", "help", "values", "live", "optional", "secret", "own", "pulsar"}
+# Setting one of these has an effect even at its default, so the annotated file leaves its value empty.
+UNSET = {"managedLedgerMaxEntriesPerLedger", "managedLedgerMaxSizePerLedgerMbytes", "managedLedgerMaxLedgerRolloverTimeMinutes"}
 C_TYPES = {"string": "char *", "bool": "bool ", "int": "int64_t ", "float": "double ", "enum": "int "}
 # How a key's name ends, and the unit that it promises; the first that fits counts.
 UNITS = (("MBPerSecond", "MiB/s"), ("BytesPerSecond", "bytes/s"), ("OpsPerSecond", "entries/s"), ("InSeconds", "s"), ("InSecs", "s"), ("Seconds", "s"), ("Second", "s"),
@@ -184,7 +186,8 @@ def conf(spec):
         yield f"\n# ---- {title}\n"
         for key in keys:
             live = "; live" if key.get("live") else ""
-            yield "\n" + "\n".join(wrap(f"{key['help']} [{allowed(key)}{live}]", "# ")) + f"\n#{key['name']}={default_text(key)}\n"
+            note, value = (f"; default {default_text(key)}", "") if key["name"] in UNSET else ("", default_text(key))
+            yield "\n" + "\n".join(wrap(f"{key['help']} [{allowed(key)}{note}{live}]", "# ")) + f"\n#{key['name']}={value}\n"
 
 
 def roff(text):
