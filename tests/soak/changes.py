@@ -8,7 +8,7 @@ from pathlib import Path, PurePosixPath
 
 TOP = Path(__file__).resolve().parents[2]
 BROKER = "sim.seeds.long interop.verify.*"
-KAFKA = "cluster.kafka_* suites.franz_go_long suites.sarama suites.upstream.kafka* clients.*"
+KAFKA = "cluster.kafka_* suites.franz_go_long suites.sarama suites.librdkafka suites.upstream.kafka* clients.*"
 PULSAR = "suites.go_long suites.python suites.rust suites.upstream.pulsar* cluster.differential.soak interop.verify*"
 MIRROR = "sim.mirror.* sim.cutover.* kafka.mirror* kafka.cutover* kafka.secured_sources.* cluster.kafka_mirroring.*"
 MIRROR += " demo.back"

@@ -29,6 +29,7 @@ suite_test(go_long 1800 SOAK SUITE go)
 suite_test(franz_go 1500 LOCK kafka_suite_ports)
 suite_test(franz_go_long 1800 SOAK SUITE franz_go LOCK kafka_suite_ports)
 suite_test(sarama 2400 SOAK LOCK kafka_suite_ports)
+suite_test(librdkafka 2400 SOAK LOCK kafka_suite_ports)
 
 # Kafka's and Pulsar's own tests. Each run has its own network, so they need no lock.
 function(upstream_test name tier)

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import shutil
+import socket
 import sys
 import tempfile
 from collections.abc import Mapping
@@ -15,14 +16,16 @@ sys.path += [
 ]
 
 from brokers import Brokers
-from kafka_security import PASSWORD, connect, oxbow_settings
+from kafka_security import PASSWORD, acl, connect, oxbow_settings
 from oxbowd import SMALL, Broker
 from peers import Peers
 from ports import HOST, free_port
 from rest import request
+from secured import Caller, token
 from server import Server
 
 PROXY_PORTS = range(29091, 29096)  # hard-coded in sarama's suite
+REFUSING_PORT = 65531  # librdkafka's suite expects that nothing listens there
 
 
 class Toxiproxy(Server):
@@ -51,6 +54,7 @@ class Single:
         self.brokers = Brokers(self.folder, *(f"{name}={value}" for name, value in settings.items()))
         self.port = free_port()
         self.bootstrap = f"{HOST}:{self.port}"
+        self.separate: list[Broker] = []  # those outside its cluster
         self.unclean = False  # an unclean end raises instead
 
     def start(self, stack: contextlib.ExitStack) -> None:
@@ -61,7 +65,7 @@ class Single:
             stack.callback(shutil.rmtree, self.folder)
             stack.enter_context(self.brokers)
             self.start(stack)
-            self.serving = self.brokers.running()
+            self.serving = [*self.brokers.running(), *self.separate]
             self.cleanup = stack.pop_all()
         return self
 
@@ -91,6 +95,26 @@ class WithScram(Single):
         stack.enter_context(self.secured).start(*SMALL, *oxbow_settings(self.folder))
         with connect(self.scram_bootstrap, "admin") as admin:
             admin.add_scram_user("app")
+
+
+class Scenarios(Single):
+    """Two separate brokers, of which one creates no topic automatically. Clients may do all that no ACL denies."""
+
+    def start(self, stack: contextlib.ExitStack) -> None:
+        stack.enter_context(socket.socket()).bind((HOST, REFUSING_PORT))
+        self.bootstraps = {}
+        settings = (*SMALL, *oxbow_settings(self.folder), "anonymousUserRole=ANONYMOUS", *self.brokers.settings)
+        for scenario, creates in (("default", "true"), ("noautocreate", "false")):
+            broker = stack.enter_context(Broker(self.folder / scenario))
+            broker.port, broker.kafka_port = free_port(), free_port()
+            broker.start(*settings, f"allowAutoTopicCreation={creates}")
+            self.bootstraps[scenario] = broker.bootstrap
+            self.separate.append(broker)
+            # A wildcard ACL would show up in the tests that list ACLs.
+            tenant = {"adminRoles": ["ANONYMOUS"], "allowedClusters": ["standalone"]}
+            Caller(broker, token("admin")).must("POST", "tenants/public", tenant)
+            with connect(broker.bootstrap, "admin") as admin:
+                admin.set_acls(acl("ANONYMOUS", "ALL", "cluster"))
 
 
 class Proxied(Single):

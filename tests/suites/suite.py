@@ -1,6 +1,6 @@
 """suite.py - runs a client's own test suite against oxbowd, and holds what passed against what should pass.
 
-    suite.py go|go_admin|rust|python|franz_go|sarama [--build DIR] [--work DIR] [--source DIR]
+    suite.py go|go_admin|rust|python|franz_go|sarama|librdkafka [--build DIR] [--work DIR] [--source DIR]
              [--only REGEX] [--soak] [--table]
 
 Sources are fetched where the suite runs (a Go module, a crate, a git repository) and kept outside the project, in --work
@@ -26,7 +26,9 @@ import zlib
 
 import kafka_brokers  # first: it extends the module path
 import golang
+import jvm
 import secured_broker
+from librdkafka import Librdkafka
 from oxbowd import Broker
 from rest import JSON
 from waiting import wait_for
@@ -329,7 +331,8 @@ class Python(Suite):
             yield name, *said.get((file.removesuffix(".py"), test), ("FAIL", "it did not run", 0.0))
 
 
-SUITES = {"go": Go, "go_admin": Go, "rust": Rust, "python": Python, "franz_go": FranzGo, "sarama": Sarama}
+SUITES = {"go": Go, "go_admin": Go, "rust": Rust, "python": Python, "franz_go": FranzGo, "sarama": Sarama,
+          "librdkafka": Librdkafka}
 
 
 def reason_of(name, table):
@@ -380,7 +383,7 @@ def main():
     plan = json.loads((HERE / f"{args.suite}.json").read_text())
     try:
         sys.exit(run(SUITES[args.suite](plan, args), plan, args))
-    except (CannotRun, golang.GoError) as why:
+    except (CannotRun, golang.GoError, jvm.PeerError) as why:
         if os.environ.get("CI") == "true":
             sys.exit(f"the suite cannot run: {why}")
         print(f"skipped: {why}")
