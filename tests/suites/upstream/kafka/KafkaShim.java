@@ -20,7 +20,6 @@ import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.requests.*;
 import org.apache.kafka.metadata.*;
 import org.apache.kafka.server.authorizer.*;
-import org.apache.kafka.storage.internals.log.*;
 
 /**
  * Each of Kafka's harnesses builds BrokerServers and ControllerServers. Here all those with one cluster id are one
@@ -39,7 +38,7 @@ public class KafkaShim {
             "auto.create.topics.enable", "allowAutoTopicCreation", "group.consumer.max.size", "kafkaGroupMaxSize",
             "socket.request.max.bytes", "kafkaMaxRequestSize", "connections.max.idle.ms", "kafkaConnectionMaxIdleMs",
             "group.share.session.timeout.ms", "kafkaGroupConsumerSessionTimeoutMs", "group.share.heartbeat.interval.ms",
-            "kafkaGroupConsumerHeartbeatIntervalMs");
+            "kafkaGroupConsumerHeartbeatIntervalMs", "ssl.enabled.protocols", "tlsProtocols");
     static final Map<String, Object> DEFAULTS = KafkaConfig.configDef().defaultValues();
     static final Map<String, Integer> FEATURES =
             Map.of("transaction.version", 2, "group.version", 1, "share.version", 1);
@@ -79,6 +78,19 @@ public class KafkaShim {
             if (served.apiVersion(key.id) == null && requests.remove(key).isDefined()) Results.drop("unsupported-apis");
     }
 
+    /** The tests' replica assignments name brokers that the shim lacks, so only their sizes are kept. */
+    public static List<NewTopic> withoutAssignments(Collection<NewTopic> topics) {
+        List<NewTopic> plain = new ArrayList<>();
+        for (NewTopic topic : topics) {
+            var replicas = topic.replicasAssignments();
+            if (replicas != null) Results.drop("replica-assignment");
+            plain.add(replicas == null ? topic
+                                       : new NewTopic(topic.name(), replicas.size(), (short) replicas.get(0).size())
+                                                 .configs(topic.configs()));
+        }
+        return plain;
+    }
+
     /** Kafka's harness creates the topic for every test, but only one looks for it. */
     public static void createOffsetsTopic(KafkaBroker broker) throws Exception {
         var request = new FindCoordinatorRequest.Builder(new FindCoordinatorRequestData().setKey("any"));
@@ -106,7 +118,9 @@ public class KafkaShim {
             broker.config.originals().forEach((name, value) -> {
                 if (name.contains(" ")) return; // a test gives a setting's description in place of its name
                 if (OTHER_WORDS.containsKey(name))
-                    settings.put(OTHER_WORDS.get(name), value);
+                    settings.put(OTHER_WORDS.get(name), value instanceof List list ? String.join(",", list) : value);
+                else if (name.equals("log.retention.hours"))
+                    settings.put("kafkaLogRetentionMs", broker.config.logRetentionTimeMillis());
                 else if (SAME_WORDS.contains(name))
                     settings.put("kafka" + camelCase(name), value);
                 else if (parsed.get(name) == null || !parsed.get(name).equals(DEFAULTS.get(name)))
@@ -218,10 +232,10 @@ public class KafkaShim {
         public void shutdown(Object timeout) { shutdown(); }
         public boolean isShutdown() { return !site.up.contains(this); }
         public boolean isConsumerGroupProtocolEnabled() { return true; }
-        public Object brokerState() { return isShutdown() ? BrokerState.NOT_RUNNING : BrokerState.RUNNING; }
+        public Object brokerState() { return isShutdown() ? BrokerState.SHUTTING_DOWN : BrokerState.RUNNING; }
         public int boundPort(ListenerName listener) { return site.listeners.port(listener.value()); }
-        public Object logManager() throws Exception { return StandIn.of(kafka.log.LogManager.class, new Logs(site)); }
-        public Object replicaManager() throws Exception { return StandIn.of(ReplicaManager.class, new Logs(site)); }
+        public Object logManager() throws Exception { return StandIn.of(kafka.log.LogManager.class, new Logs(this)); }
+        public Object replicaManager() throws Exception { return StandIn.of(ReplicaManager.class, new Logs(this)); }
         public Object dataPlaneRequestProcessor() throws Exception { return StandIn.of(KafkaApis.class, this); }
     }
 
@@ -251,6 +265,20 @@ public class KafkaShim {
             return topic(name).map(t -> t.topicId()).orElse(Uuid.ZERO_UUID);
         }
         public Object getTopicName(Uuid id) throws Exception { return Optional.ofNullable(topicIdsToNames().get(id)); }
+        public Object config(ConfigResource resource) throws Exception {
+            var request = new DescribeConfigsRequestData();
+            request.resources().add(new DescribeConfigsRequestData.DescribeConfigsResource()
+                                            .setResourceType(resource.type().id())
+                                            .setResourceName(resource.name())
+                                            .setConfigurationKeys(null));
+            DescribeConfigsResponse reply = site.call(new DescribeConfigsRequest.Builder(request));
+            Properties own = new Properties();
+            for (var config : reply.data().results().get(0).configs())
+                if (config.configSource() == DescribeConfigsResponse.ConfigSource.TOPIC_CONFIG.id())
+                    own.put(config.name(), config.value());
+            return own;
+        }
+
         public Object getAllTopics() throws Exception { return topicNamesToIds().keySet(); }
         public boolean isActive() { return true; }
         public Object getAliveBrokerNodes(Object listener) throws Exception {
@@ -292,57 +320,6 @@ public class KafkaShim {
                                     p.leaderId(), p.leaderEpoch(), p.isrNodes(), LeaderRecoveryState.RECOVERED, 0));
         }
     }
-
-    public record Logs(Site site) {
-        public boolean getLog$default$2() { return false; }
-        public Object getLog(TopicPartition partition, boolean future) throws Exception { return localLog(partition); }
-
-        public Object localLogOrException(TopicPartition partition) throws Exception {
-            return localLog(partition).get();
-        }
-
-        public scala.Option<UnifiedLog> localLog(TopicPartition partition) throws Exception {
-            return scala.Option.apply(new Metadata(site).contains(partition)
-                            ? StandIn.of(UnifiedLog.class, new Log(site, partition))
-                            : null);
-        }
-    }
-
-    public record Log(Site site, TopicPartition at) {
-        public long logStartOffset() throws Exception { return offset(ListOffsetsRequest.EARLIEST_TIMESTAMP); }
-        public long logEndOffset() throws Exception { return offset(ListOffsetsRequest.LATEST_TIMESTAMP); }
-        public long highWatermark() throws Exception { return logEndOffset(); }
-        public Object producerStateManager() throws Exception { return StandIn.of(ProducerStateManager.class, this); }
-
-        long offset(long time) throws Exception {
-            var wanted = new ListOffsetsRequestData.ListOffsetsPartition()
-                                 .setPartitionIndex(at.partition())
-                                 .setTimestamp(time);
-            ListOffsetsResponse reply =
-                    site.call(ListOffsetsRequest.Builder.forConsumer(true, IsolationLevel.READ_UNCOMMITTED)
-                                      .setTargetTimes(ListOffsetsRequest.toListOffsetsTopics(Map.of(at, wanted))));
-            return reply.topics().get(0).partitions().get(0).offset();
-        }
-
-        public Object activeProducers() throws Exception {
-            var request = new DescribeProducersRequest.Builder(new DescribeProducersRequestData());
-            request.addTopic(at.topic()).partitionIndexes().add(at.partition());
-            Map<Long, ProducerStateEntry> all = new HashMap<>();
-            for (var p : site.<DescribeProducersResponse>call(request)
-                                 .data()
-                                 .topics()
-                                 .get(0)
-                                 .partitions()
-                                 .get(0)
-                                 .activeProducers())
-                all.put(p.producerId(),
-                        StandIn.of(ProducerStateEntry.class,
-                                new Producer(p.producerId(), (short) p.producerEpoch(), p.lastSequence())));
-            return all;
-        }
-    }
-
-    public record Producer(long producerId, short producerEpoch, int lastSeq) {}
 
     public record Acls(Site site) {
         public Object createAcls(Object context, List<AclBinding> acls) throws Exception {

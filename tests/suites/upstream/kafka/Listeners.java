@@ -18,9 +18,12 @@ import org.apache.kafka.common.security.auth.*;
 /**
  * Turns a broker's listeners, logins and authorizer into settings of oxbowd. The shim itself uses the listener SHIM.
  */
-class Listeners implements Closeable {
+public class Listeners implements Closeable {
     /** Clients connect to `advertised`, which is a relay's port if it differs from `bound`. */
     record Listener(String name, SecurityProtocol protocol, int bound, int advertised) {}
+
+    /** Those that a test's callback handler would check, for a JAAS entry without users. */
+    public static Map<String, String> handlerPasswords = Map.of();
 
     final Map<String, Listener> all = new LinkedHashMap<>();
     final List<Closeable> relays = new ArrayList<>();
@@ -68,8 +71,9 @@ class Listeners implements Closeable {
         if (plugin) oxbowd.dropped.add("authorizer-plugin");
         if (plugin || "true".equals("" + config.originals().get("allow.everyone.if.no.acl.found")))
             superusers += ";ANONYMOUS";
+        if (superusers.contains("Group:")) oxbowd.dropped.add("principal-type");
         oxbowd.settings.put("authorizationEnabled", true);
-        oxbowd.settings.put("superUserRoles", superusers.replace("User:", "").replace(';', ','));
+        oxbowd.settings.put("superUserRoles", superusers.replaceAll("User:|Group:", "").replace(';', ','));
     }
 
     void add(String name, SecurityProtocol protocol) throws Exception {
@@ -164,14 +168,18 @@ class Listeners implements Closeable {
     }
 
     void copyPasswords(String listener) throws IOException {
-        StringBuilder users = new StringBuilder();
+        Map<String, String> passwords = new TreeMap<>();
         for (var entry :
                 JaasContext.loadServerContext(new ListenerName(listener), "PLAIN", Map.of()).configurationEntries())
-            for (var option : entry.getOptions().entrySet()) {
-                if (!option.getKey().startsWith("user_")) continue;
-                Process hash = new ProcessBuilder("openssl", "passwd", "-apr1", "" + option.getValue()).start();
-                users.append(option.getKey().replaceFirst("user_", "") + ":" + hash.inputReader().readLine() + "\n");
-            }
+            entry.getOptions().forEach((name, value) -> {
+                if (name.startsWith("user_")) passwords.put(name.replaceFirst("user_", ""), "" + value);
+            });
+        if (passwords.isEmpty()) passwords.putAll(handlerPasswords);
+        StringBuilder users = new StringBuilder();
+        for (var user : passwords.entrySet()) {
+            Process hash = new ProcessBuilder("openssl", "passwd", "-apr1", user.getValue()).start();
+            users.append(user.getKey() + ":" + hash.inputReader().readLine() + "\n");
+        }
         setFile("basicAuthConf", users);
         oxbowd.settings.put("authenticationProviders", "token,basic");
     }

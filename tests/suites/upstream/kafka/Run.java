@@ -12,7 +12,7 @@ public class Run implements TestExecutionListener {
     static final Pattern INTERNALS = Pattern.compile(
             "kafka\\.server\\.(KafkaBroker|BrokerServer)\\.(quotaManagers|brokerTopicStats|metrics|\\w+Coordinator)"
             + "|.*\\.(bootstrapControllers|createStreamsGroup)");
-    static final String HARNESSES = ".*/(QuorumTestHarness|ClusterInstance|EmbeddedKafkaCluster)";
+    static final String HARNESSES = ".*/(QuorumTestHarness|ClusterInstance|KafkaClusterTestKit|EmbeddedKafkaCluster)";
 
     static void run(String name, String methods) {
         KafkaShim.reset();
