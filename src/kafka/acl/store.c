@@ -5,6 +5,7 @@
 
 #include "base/encoding/crc32c.h"
 #include "base/mem.h"
+#include "metastore/settle.h"
 #include "wire/sasl/scram.h"
 
 #define ACCESS_PATH "/oxbow/kafka-access"
@@ -109,61 +110,116 @@ static struct ox_access_edit *edit_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct ox_access_edit, seq);
 }
 
-static enum ox_err edit_change(struct ox_meta_update *u)
+static ox_step edit_next(struct ox_seq *s);
+
+static void edit_drop_put(struct ox_access_edit *e, unsigned node)
 {
-    struct ox_access_edit *e = CONTAINER_OF(u, struct ox_access_edit, update);
+    ox_free((char *)(uintptr_t)e->puts[node].path);
+    ox_buf_unref(&e->puts[node].value);
+    e->puts[node] = (struct ox_meta_step){0};
+}
+
+// `before` is NULL if the node does not exist.
+static enum ox_err edit_change(struct ox_access_edit *e, const struct ox_meta_get *before)
+{
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf after = {0};
     struct oxk_access_record record = {0};
-    if (u->exists && !record_decode(e->arena, u->value, &record))
+    if (before && !record_decode(e->arena, before->value, &record))
         return OX_E_CORRUPT;
     e->change(e, &record);
     ox_acls_sort(&record);
     if (ox_kafka_encode(&oxk_access_record_type, 0, &record, &after) || after.len > OX_META_PORTABLE_BYTES_MAX)
         return OX_E_TOO_BIG;
-    bool unchanged = u->exists ? ox_buf_equal(u->value, after) : !record.n_acls && !record.n_credentials;
-    return unchanged ? OX_OK : ox_meta_update_put(u, ox_buf_ref(after));
+    bool unchanged = before ? ox_buf_equal(before->value, after) : !record.n_acls && !record.n_credentials;
+    if (!unchanged)
+        e->puts[e->node] = (struct ox_meta_step){.kind = OX_META_PUT,
+                                                 .path = ox_asprintf(ACCESS_PATH "/%u", e->node),
+                                                 .value = ox_buf_ref(after),
+                                                 .expected = before ? before->stat.version : OX_META_ABSENT};
+    return OX_OK;
 }
 
-static ox_step edit_next(struct ox_seq *s);
-
-static ox_step edit_update(struct ox_seq *s)
+static ox_step edit_got(struct ox_seq *s)
 {
     struct ox_access_edit *e = edit_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf(ACCESS_PATH "/%u", e->node);
-    e->update.attempts_max = CONFLICTS_MAX;
-    ox_seq_bind(s, &e->update.op, "kafka.access.update");
-    ox_meta_update(e->access->tree.meta, &e->update, path, edit_change);
-    return OX_THEN(s, edit_next);
+    if (s->err && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    enum ox_err err = edit_change(e, s->err ? NULL : &e->get);
+    ox_buf_unref(&e->get.value);
+    e->unread &= ~(1U << e->node);
+    return err ? OX_FINISH(s, err) : OX_GOTO(s, edit_next);
+}
+
+static ox_step edit_written(struct ox_seq *s)
+{
+    struct ox_access_edit *e = edit_of(s);
+    bool is_conflict = s->err == OX_E_BAD_VERSION || s->err == OX_E_NOT_FOUND;
+    if (s->err && (!is_conflict || ++e->conflicts == CONFLICTS_MAX))
+        return OX_FINISH(s, s->err);
+    for (unsigned node = 0; node < OX_ACCESS_NODES; node++)
+        if (e->written & 1U << node)
+            edit_drop_put(e, node);
+    e->unread = is_conflict ? e->written : 0;
+    return OX_GOTO(s, edit_next);
+}
+
+// Takes as many of the changed nodes as fit into one transaction.
+static void edit_fill_multi(struct ox_access_edit *e)
+{
+    size_t bytes = 0;
+    e->multi = (struct ox_meta_multi){.steps = e->steps};
+    e->written = 0;
+    for (unsigned node = 0; node < OX_ACCESS_NODES; node++) {
+        const struct ox_meta_step *put = &e->puts[node];
+        if (!put->path || bytes + put->value.len > OX_META_PORTABLE_BYTES_MAX)
+            continue;
+        bytes += put->value.len;
+        e->steps[e->multi.count++] = *put;
+        e->written |= 1U << node;
+    }
 }
 
 static ox_step edit_next(struct ox_seq *s)
 {
     struct ox_access_edit *e = edit_of(s);
-    if (++e->node < OX_ACCESS_NODES)
-        return OX_GOTO(s, edit_update);
-    ox_seq_bind(s, &e->update.op, "kafka.access.sync");
-    subtree_sync(&e->access->tree, &e->update.op, "");
+    struct ox_meta *meta = e->access->tree.meta;
+    if (e->unread) {
+        e->node = (unsigned)__builtin_ctz(e->unread);
+        ox_seq_bind(s, &e->get.op, "kafka.access.get");
+        ox_meta_getf(meta, &e->get, ACCESS_PATH "/%u", e->node);
+        return OX_WAIT(s, edit_got);
+    }
+    edit_fill_multi(e);
+    if (e->written) {
+        ox_seq_bind(s, &e->multi.op, "kafka.access.write");
+        ox_meta_multi_settled(meta, &e->multi);
+        return OX_WAIT(s, edit_written);
+    }
+    ox_seq_bind(s, &e->get.op, "kafka.access.sync");
+    subtree_sync(&e->access->tree, &e->get.op, "");
     return OX_WAIT(s, ox_seq_end);
 }
 
 static void edit_done(struct ox_seq *s, enum ox_err err)
 {
     struct ox_list *edits = &edit_of(s)->access->edits;
+    for (unsigned node = 0; node < OX_ACCESS_NODES; node++)
+        edit_drop_put(edit_of(s), node);
     ox_op_finish(CONTAINER_OF(ox_list_pop_front(edits), struct ox_op, link), err);
     if (ox_list_empty(edits))
         return;
     struct ox_access_edit *next = CONTAINER_OF(ox_list_first(edits), struct ox_access_edit, op.link);
-    ox_seq_start(&next->seq, s->loop, s->name, edit_update, edit_done);
+    ox_seq_start(&next->seq, s->loop, s->name, edit_next, edit_done);
 }
 
 void ox_access_edit(struct ox_access *a, struct ox_access_edit *e)
 {
     ox_op_begin(&e->op);
     e->access = a;
+    e->unread = (1U << OX_ACCESS_NODES) - 1;
     if (ox_list_empty(&a->edits))
-        ox_seq_start(&e->seq, e->op.loop, "kafka.access.edit", edit_update, edit_done);
+        ox_seq_start(&e->seq, e->op.loop, "kafka.access.edit", edit_next, edit_done);
     ox_list_push_back(&a->edits, &e->op.link);
 }
 

@@ -10,7 +10,6 @@
 #include "io/seq.h"
 #include "kafka/acl/acl.h"
 #include "metastore/subtree.h"
-#include "metastore/update.h"
 
 #define OX_ACCESS_NODES 16u
 
@@ -43,7 +42,8 @@ unsigned ox_access_node_of_acl(const struct oxk_access_record_acl *acl);
 struct oxk_access_record_credential *ox_access_credential_find(const struct oxk_access_record *record, const char *user,
                                                                int mechanism);
 
-// A change. When it is done, this broker's decisions reflect it. It is atomic only within a node.
+// A change. When it is done, this broker's decisions reflect it. It is atomic unless the nodes that it
+// changes together exceed OX_META_PORTABLE_BYTES_MAX.
 // Errors: CORRUPT, TOO_BIG (a node is full), BAD_VERSION (other brokers kept writing), those of the metadata store.
 struct ox_access_edit {
     struct ox_op op;
@@ -56,7 +56,13 @@ struct ox_access_edit {
     // private
     struct ox_access *access;
     struct ox_seq seq;
-    struct ox_meta_update update;
+    struct ox_meta_get get;
+    unsigned unread;  // a bit for each node that is yet to be read and changed
+    unsigned written; // likewise for the nodes of the transaction in flight
+    unsigned conflicts;
+    struct ox_meta_step puts[OX_ACCESS_NODES]; // by node; without a path if there is nothing to write
+    struct ox_meta_step steps[OX_ACCESS_NODES];
+    struct ox_meta_multi multi;
 };
 // Starts a change in zeroed memory with its inputs set. One broker's changes run one after another.
 void ox_access_edit(struct ox_access *a, struct ox_access_edit *e);

@@ -236,6 +236,47 @@ static void test_two_writers_lose_no_acl_and_hosts_match_in_any_form(void **stat
     access_close(rig, &second);
 }
 
+static void add_for_many_users(struct ox_access_edit *e, struct oxk_access_record *record)
+{
+    static const char *const users[] = {"User:a", "User:b", "User:c", "User:d", "User:e"};
+    struct oxk_access_record_acl acl = CONTAINER_OF(e, struct addition, edit)->acl;
+    for (size_t i = 0; i < OX_COUNT(users); i++) {
+        acl.principal = users[i];
+        if (ox_access_node_of_acl(&acl) == e->node)
+            *OX_KAFKA_APPEND(e->arena, record, acls) = acl;
+    }
+}
+
+static void fail_after_some_calls(struct ox_meta_memory_faults *faults, bool write, const char *path,
+                                  struct ox_meta_fault *fault)
+{
+    (void)write;
+    int *calls_left = CONTAINER_OF(faults, struct rig, meta_faults)->ctx;
+    if (calls_left && strstr(path, "kafka-access") && (*calls_left)-- <= 0)
+        fault->outcome = OX_META_FAIL_BEFORE;
+}
+
+static void test_a_change_for_many_users_is_whole_or_absent_wherever_it_ends(void **state)
+{
+    struct secured *t = *state;
+    struct rig *rig = &t->w.rig;
+    rig->meta_faults.choose = fail_after_some_calls;
+    size_t stored = 0;
+    for (int calls = 0; stored == 0 && calls < 100; calls++) {
+        struct addition addition;
+        int calls_left = calls;
+        rig->ctx = &calls_left;
+        addition_start(rig, &t->access, &addition, "*");
+        addition.edit.change = add_for_many_users;
+        addition_wait(rig, &addition);
+        rig->ctx = NULL;
+        rig_settle(rig);
+        for (size_t i = 0; i < OX_ACCESS_NODES; i++)
+            stored += t->access.nodes[i].record.n_acls;
+    }
+    assert_int_equal(stored, 5);
+}
+
 static void test_divergent_records_inherit_only_denials(void **state)
 {
     struct secured *t = *state;
@@ -395,6 +436,7 @@ int main(void)
         TEST(test_our_client_names_a_wrong_password),
         TEST(test_limits_before_login),
         TEST(test_two_writers_lose_no_acl_and_hosts_match_in_any_form),
+        TEST(test_a_change_for_many_users_is_whole_or_absent_wherever_it_ends),
         TEST(test_divergent_records_inherit_only_denials),
         TEST(test_a_damaged_node_denies_and_is_not_overwritten),
         TEST(test_a_fetch_that_waits_for_memory_obeys_a_new_denial),
