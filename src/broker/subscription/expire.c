@@ -74,6 +74,25 @@ static void expire_upto(struct ox_topic_expire *e, struct ox_pos upto)
         ox_debug(t->shard->log, "topic.expired", "topic=%s entries=%llu", t->name.full, (unsigned long long)e->expired);
 }
 
+// Also if nothing has expired, since an earlier expiry may not have been stored yet.
+static ox_step expire_store(struct ox_seq *q)
+{
+    struct ox_topic_expire *e = expire_of(q);
+    size_t count = 0;
+    if (!e->durable || e->topic->state != OX_TOPIC_OPEN)
+        return OX_FINISH(q, OX_OK);
+    OX_BACKLOGS_EACH(e->topic, s)
+        count++;
+    struct ox_cursor_ack *store = e->stores = ox_calloc(count + 1, sizeof *e->stores);
+    OX_BACKLOGS_EACH(e->topic, s) {
+        if (!expire_concerns(e, s))
+            continue;
+        ox_seq_fork(q, &store->op, "expire.store");
+        ox_cursor_mark_delete(s->cursor, store++, s->cursor->mark_delete);
+    }
+    return OX_JOIN(q, ox_seq_end);
+}
+
 // What cannot be read goes by the age of its ledger.
 static ox_step expire_unread(struct ox_seq *q)
 {
@@ -91,7 +110,7 @@ static ox_step expire_found(struct ox_seq *q)
     if (e->topic->state != OX_TOPIC_OPEN)
         return OX_FINISH(q, OX_E_TOPIC_FENCED);
     expire_upto(e, e->find.found);
-    return OX_FINISH(q, OX_OK);
+    return OX_GOTO(q, expire_store);
 }
 
 static ox_step expire_looked(struct ox_seq *q)
@@ -104,7 +123,7 @@ static ox_step expire_looked(struct ox_seq *q)
     bool old = e->read.count == 0 || entry_is_old(e, &e->read.entries[0]); // none: it was lost
     ox_ml_read_fini(&e->read);
     if (!old)
-        return OX_FINISH(q, OX_OK);
+        return OX_GOTO(q, expire_store);
     e->find = (struct ox_ml_find){.before = entry_is_old, .ctx = e};
     ox_seq_bind(q, &e->find.op, "expire.find");
     ox_mledger_find(e->topic->ml, &e->find);
@@ -136,7 +155,7 @@ static ox_step expire_start(struct ox_seq *q)
         return OX_FINISH(q, OX_E_SUBSCRIPTION_NOT_FOUND);
     struct ox_pos oldest = topic_oldest(t, e, false);
     if (ox_pos_equal(oldest, OX_POS_LATEST))
-        return OX_FINISH(q, OX_OK);
+        return OX_GOTO(q, expire_store);
     e->read = (struct ox_ml_read){.from = ox_ml_next(t->ml, oldest), .entries_max = 1, .bytes_max = 1, .cached = true};
     ox_seq_bind(q, &e->read.op, "expire.oldest");
     ox_mledger_read(t->ml, &e->read);
@@ -147,6 +166,7 @@ static void expire_done(struct ox_seq *q, enum ox_err err)
 {
     struct ox_topic_expire *e = expire_of(q);
     ox_free(e->own_subscription);
+    ox_free_ptr(&e->stores);
     ox_topic_unpin(e->topic);
     ox_op_finish(&e->op, err);
 }
@@ -157,6 +177,7 @@ void ox_topic_expire(struct ox_topic *t, struct ox_topic_expire *e)
     ox_topic_pin(t);
     e->topic = t;
     e->expired = 0;
+    e->stores = NULL;
     e->own_subscription = e->subscription ? ox_strdup(e->subscription) : NULL;
     ox_seq_start(&e->seq, t->shard->loop, "topic.expire", expire_start, expire_done);
 }

@@ -11,10 +11,12 @@ struct ox_topic_expire {
     struct ox_op op;
     const char *subscription; // in: NULL: all; copied
     bool with_replicators;    // in: "all" includes the replicators
+    bool durable;             // in: it waits until the new positions are stored
     uint64_t before_ms; // in: wall time; compared with the broker's timestamp of an entry where it has one, else with the publish time
     uint64_t expired;       // result: entries, of all subscriptions together
     struct ox_topic *topic; // private
     char *own_subscription; // private
+    struct ox_cursor_ack *stores; // private
     struct ox_ml_read read; // private
     struct ox_ml_find find; // private
     struct ox_seq seq;      // private
