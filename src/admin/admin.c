@@ -5,6 +5,7 @@
 #include "admin/guest/compare.h"
 #include "admin/registry/port.h"
 #include "admin/rest/access.h"
+#include "admin/rest/op.h"
 #include "admin/rest/warning.h"
 #include "admin/routes.h"
 
@@ -22,6 +23,7 @@ static void admin_finish(struct admin_request *r)
 {
     if (r->for_registry)
         admin_registry_finish(r);
+    admin_intent_end(r);
     admin_warnings_finish(r);
     admin_audit(r);
 }

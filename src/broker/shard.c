@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "broker/catalog/intent_int.h"
 #include "broker/catalog/topic_room.h"
 #include "broker/compaction/compaction_int.h"
 #include "broker/compaction/compaction_repair.h"
@@ -92,6 +93,7 @@ void ox_shard_init(struct ox_shard *sh)
     sh->mledgers->guest = &sh->owners.guest;
     sh->schemas = schemas_new(sh);
     sh->placer = placer_new(sh);
+    sh->intents = intents_new(sh);
     publish_limits_init(sh);
     shard_stats_init(sh);
     for (size_t i = 0; i < OX_COUNT(features); i++)
@@ -323,6 +325,7 @@ void ox_shard_fini(struct ox_shard *sh)
     namespaces_fini(sh);
     topic_room_fini(sh);
     placer_free(sh->placer);
+    intents_free(sh->intents);
     publish_pool_free(sh);
     ox_http_pool_free(sh->owners.pool);
     shard_stats_fini(sh);

@@ -1,5 +1,8 @@
 """Metadata and the administration of topics and configs."""
 
+import http.client
+import re
+
 import pytest
 from protocol import Connection, Error
 from rest import topic_path
@@ -310,17 +313,42 @@ def test_topics_ids_and_configs_survive_a_crash(broker):
     assert state() == before == (before[0], {"cleanup.policy": "compact"}, topics)
 
 
-def test_an_interrupted_deletion_can_be_completed(new_broker):
-    with Connection(new_broker.start(crash_point="partitions.after_mark").bootstrap) as connection:
-        connection.create_topic("t", 2)
+def test_an_interrupted_deletion_is_finished(new_broker):
+    with Connection(new_broker.start(crash_point="partitions.after_delete").bootstrap) as connection:
+        connection.create_topic("t", 48)
         with pytest.raises(ConnectionError):
             delete(connection, name="t")
     with Connection(new_broker.restart("kill").bootstrap) as connection:
         assert all_topics(connection) == {}
-        refusal = connection.call("CreateTopics", 7, topics=[new("t")]).topics[0]
-        assert refusal.error_code == Error.REQUEST_TIMED_OUT and "delete it again" in refusal.error_message
-        assert delete(connection, name="t").error_code == Error.UNKNOWN_TOPIC_OR_PARTITION
-        connection.create_topic("t")
+        wait_for(lambda: not connection.call("CreateTopics", 7, topics=[new("t")]).topics[0].error_code, "a free name")
+    assert new_broker.rest("GET", "persistent/public/default").json() == ["persistent://public/default/t-partition-0"]
+
+
+def test_status_names_the_changes_that_the_broker_leaves(new_broker):
+    def interrupt(point, path):
+        broker = new_broker.restart("kill", crash_point=point)
+        with pytest.raises((OSError, http.client.HTTPException)):
+            broker.rest("DELETE", path)
+
+    def findings():
+        return sorted(row["message"] for row in broker.attention() if row["kind"] == "change")
+
+    broker = new_broker.start()
+    broker.must("PUT", "namespaces/public/old")
+    broker.must("PUT", topic_path("plain"))
+    broker.must("PUT", topic_path("parts") + "/partitions", b"48")
+    interrupt("namespace.after_mark", "namespaces/public/old")
+    interrupt("end.after_cursors", topic_path("plain"))
+    interrupt("partitions.after_delete", topic_path("parts") + "/partitions")
+    broker.kill()
+    broker.restore_in_place()
+    broker.start()
+    wait_for(lambda: len(findings()) == 3, "three findings")
+    assert "the metadata has been restored" in findings()[1]
+    for finding in findings():
+        broker.ctl(*re.search(r"run 'oxbowctl (.*)'", finding)[1].split())
+    assert findings() == []
+    assert broker.rest("GET", "persistent/public/default").json() == ["persistent://public/default/plain"]
 
 
 def test_pulsar_topics_appear_and_disappear(broker):

@@ -3,6 +3,7 @@
 
 #include "admin/rest/node.h"
 #include "admin/rest/nodes.h"
+#include "admin/rest/op.h"
 #include "admin/rest/warning.h"
 #include "base/log/printable.h"
 #include "base/text.h"
@@ -245,11 +246,20 @@ static bool delete_namespace_seen(struct admin_nodes *n, const char *name, const
     return true;
 }
 
+// Its failure domains go one after another.
+static ox_step delete_note(struct ox_seq *s)
+{
+    struct cluster_delete *d = delete_of(s);
+    ox_seq_bind(s, &d->del.op, "cluster.intent");
+    admin_intent_begin(d->request, &d->del.op);
+    return OX_THEN(s, delete_start);
+}
+
 static void delete_begin(struct admin_nodes *n)
 {
     struct cluster_delete *d = ox_malloc(sizeof *d);
     d->request = n->request;
-    ox_seq_start(&d->seq, n->request->admin->shard->loop, "admin.cluster.delete", delete_start, delete_done);
+    ox_seq_start(&d->seq, n->request->admin->shard->loop, "admin.cluster.delete", delete_note, delete_done);
 }
 
 static void cluster_delete_read(struct admin_node *n)

@@ -4,6 +4,7 @@
 
 #include "admin/rest/request.h"
 #include "admin/stats/holds.h"
+#include "admin/stats/unfinished.h"
 
 // Answers with a page of the topics of the namespace in the path, or else of all that the caller may look up.
 void admin_search_topics(struct admin_request *r);

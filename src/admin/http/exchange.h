@@ -17,6 +17,7 @@ struct admin_source;
 struct http_connection;
 struct http_server;
 struct ox_admin;
+struct ox_intent;
 
 // The body of a response, in parts of which the last one grows.
 struct admin_parts {
@@ -61,6 +62,10 @@ struct admin_request {
     struct ox_kv query;         // the parameters that have been asked for, decoded
     char *ns;                   // "tenant/namespace", if the route has one
     struct ox_topic_name topic; // if the route has one
+
+    // The REST layer ends the intent with the answer.
+    struct ox_intent *intent; // of a change with several steps, or NULL
+    bool has_changed;         // one of those steps has taken effect
 
     // The response.
     bool answered;

@@ -95,6 +95,13 @@ static const struct admin_verb deletion_verb = {.name = "admin.topic.delete_reco
                                                 .again = deletion_has_searched,
                                                 .merge = deletion_merge};
 
+static const struct admin_verb dry_run_verb = {.name = "admin.topic.delete_records",
+                                               .partitioned = EACH_PARTITION,
+                                               .is_transient = true,
+                                               .run = deletion_run,
+                                               .again = deletion_has_searched,
+                                               .merge = deletion_merge};
+
 // What is wrong with the body, or NULL.
 static const char *body_check(json_t *body, int64_t now_ms)
 {
@@ -124,7 +131,7 @@ void admin_delete_records(struct admin_request *r)
         admin_fail(r, HTTP_BAD_REQUEST, "%s", wrong);
     if (!body || wrong)
         return;
-    struct admin_each *e = each_new(r, &deletion_verb);
+    struct admin_each *e = each_new(r, ox_json_true(body, "execute") ? &deletion_verb : &dry_run_verb);
     e->notes = json_incref(body);
     e->result = json_pack("{s:b, s:[]}", "executed", ox_json_true(body, "execute"), "partitions");
     each_start(e);
@@ -145,8 +152,11 @@ static ox_step preview_run(struct admin_each *e)
     return each_ran(e, OX_OK);
 }
 
-static const struct admin_verb preview_verb = {
-    .name = "admin.topic.preview_retention", .partitioned = EACH_PARTITION, .run = preview_run, .merge = deletion_merge};
+static const struct admin_verb preview_verb = {.name = "admin.topic.preview_retention",
+                                               .partitioned = EACH_PARTITION,
+                                               .is_transient = true,
+                                               .run = preview_run,
+                                               .merge = deletion_merge};
 
 void admin_preview_retention(struct admin_request *r)
 {

@@ -47,9 +47,23 @@ static void offload_changed(struct admin_node *n)
                      removes ? NULL : json_object_get(n->value, offload), number_of(r) ? number_of(r)->member : NULL);
 }
 
+struct offload_edit {
+    struct ox_op op;
+    bool (*change)(struct admin_node *n);
+};
+
+static void offload_noted(struct admin_request *r, struct ox_op *op)
+{
+    admin_node_change(r, admin_namespace_path(r->ns), "Namespace", CONTAINER_OF(op, struct offload_edit, op)->change,
+                      offload_changed);
+}
+
+// The tier's rules are a second step.
 static void offload_edit(struct admin_request *r, bool (*change)(struct admin_node *n))
 {
-    admin_node_change(r, admin_namespace_path(r->ns), "Namespace", change, offload_changed);
+    struct offload_edit *edit = ADMIN_OP_NEW(r, struct offload_edit, offload_noted, "namespace.offload.intent");
+    edit->change = change;
+    admin_intent_begin(r, &edit->op);
 }
 
 // ---- numbers

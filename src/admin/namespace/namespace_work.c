@@ -3,6 +3,7 @@
 
 #include "admin/cluster/ownership.h"
 #include "admin/namespace/spread.h"
+#include "admin/rest/op.h"
 #include "admin/rest/scope.h"
 #include "broker/catalog/topic_list.h"
 #include "broker/subscription/expire.h"
@@ -47,6 +48,7 @@ static ox_step work_ran(struct ox_seq *s)
 {
     struct ns_work *w = work_of(s);
     enum ox_err err = s->err;
+    w->request->has_changed |= !err;
     ox_topic_put(w->topic);
     w->topic = NULL;
     if (err && err != OX_E_SUBSCRIPTION_NOT_FOUND && err != OX_E_TOPIC_NOT_FOUND && err != OX_E_UNSUPPORTED)
@@ -128,6 +130,7 @@ static ox_step clear_run(struct ns_work *w)
 {
     memset(&w->expire, 0, sizeof w->expire);
     w->expire.subscription = w->subscription;
+    w->expire.durable = true;
     w->expire.before_ms = UINT64_MAX;
     ox_seq_bind(&w->seq, &w->expire.op, "topic.expire");
     ox_topic_expire(w->topic, &w->expire);
@@ -147,8 +150,10 @@ static ox_step unsubscribe_ran(struct ox_seq *s)
 static ox_step unsubscribe_run(struct ns_work *w)
 {
     struct ox_subscription *sub = ox_subscription_find(w->topic, w->subscription);
-    if (!sub)
+    if (!sub) {
+        w->seq.err = OX_E_SUBSCRIPTION_NOT_FOUND;
         return OX_GOTO(&w->seq, work_ran);
+    }
     memset(&w->unsubscribe, 0, sizeof w->unsubscribe);
     ox_seq_bind(&w->seq, &w->unsubscribe.op, "subscription.remove");
     ox_subscription_unsubscribe(sub, &w->unsubscribe, NULL);
@@ -204,9 +209,18 @@ static void work_begin(struct admin_node *n)
         work_here(r, verb, range);
 }
 
-static void work_start(struct admin_request *r)
+static void work_read_bundles(struct admin_request *r)
 {
     admin_bundles_read(r, work_begin);
+}
+
+// A bundle's name is what a request for the whole namespace sends to the owner.
+static void work_start(struct admin_request *r)
+{
+    if (r->route->arg == &unload || r->route->scope_at != 0)
+        work_read_bundles(r);
+    else
+        admin_with_intent(r, work_read_bundles);
 }
 
 void admin_unload_range(struct admin_request *r, json_t *policies, struct ox_bundle range)

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "admin/namespace/replication.h"
+#include "admin/rest/op.h"
 #include "admin/rest/warning.h"
 #include "base/log/printable.h"
 #include "broker/catalog/partitions.h"
@@ -159,7 +160,7 @@ void admin_removal_check(struct admin_request *r, admin_next_fn next)
             "the list lacks this cluster, %s, so Pulsar would delete the topics: run `oxbowctl pulsar finish` first",
             r->admin->shard->config.cluster);
     } else if (admin_query_true(r, "acceptLoss")) {
-        next(r);
+        admin_with_intent(r, next);
     } else {
         struct removal *v = removal_start(r, removal_checked);
         v->backlog = (struct ox_unreplicated){.mode = OX_UNREPLICATED_EARLIER, .concerns = removal_would_end};

@@ -185,6 +185,14 @@ static void tenant_deleted(struct admin_request *r, struct ox_op *op)
         admin_done(r, op->err, tenant, delete->why);
 }
 
+static void tenant_delete_begin(struct admin_request *r)
+{
+    struct ox_tenant_delete *delete = ADMIN_OP_NEW(r, struct ox_tenant_delete, tenant_deleted, "tenant.delete");
+    delete->force = admin_query_true(r, "force");
+    delete->accept_loss = admin_query_true(r, "acceptLoss");
+    ox_tenant_delete(r->admin->shard, delete, r->segments[TENANT_AT]);
+}
+
 static void tenant_delete(struct admin_request *r)
 {
     if (!admin_name_valid(r->segments[TENANT_AT])) {
@@ -196,10 +204,10 @@ static void tenant_delete(struct admin_request *r)
                    "Broker doesn't allow forced deletion of tenants: forceDeleteTenantAllowed is false");
         return;
     }
-    struct ox_tenant_delete *delete = ADMIN_OP_NEW(r, struct ox_tenant_delete, tenant_deleted, "tenant.delete");
-    delete->force = admin_query_true(r, "force");
-    delete->accept_loss = admin_query_true(r, "acceptLoss");
-    ox_tenant_delete(r->admin->shard, delete, r->segments[TENANT_AT]);
+    if (admin_query_true(r, "force")) // its namespaces go one after another
+        admin_with_intent(r, tenant_delete_begin);
+    else
+        tenant_delete_begin(r);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_TENANTS};

@@ -2,6 +2,8 @@
 #include <string.h>
 
 #include "admin/rest/each.h"
+#include "admin/rest/op.h"
+#include "broker/catalog/intent.h"
 
 #define TOPIC_AT 5 // /admin/v2/{domain}/{tenant}/{namespace}/{topic}
 
@@ -52,6 +54,8 @@ static void each_done(struct ox_seq *s, enum ox_err err)
     struct admin_each *e = each_of(s);
     struct admin_request *r = e->request;
     if (!r->answered && !e->handed_over) {
+        if (!err) // also if every partition had the change already
+            ox_intent_end(&r->intent, OX_INTENT_WHOLE);
         if (!err && !e->done)
             err = e->soft;
         if (err)
@@ -84,6 +88,7 @@ static ox_step each_next(struct admin_each *e, enum ox_err err)
     else if (err)
         return OX_FINISH(&e->seq, err);
     e->done += !err;
+    e->request->has_changed |= !err && !e->request->answered;
     e->at++;
     if (e->at >= e->count || e->request->answered)
         return OX_FINISH(&e->seq, OX_OK);
@@ -200,6 +205,26 @@ static ox_step each_topic(struct ox_seq *s)
     return OX_WAIT(s, each_got);
 }
 
+// Within one topic, a change has several steps if it concerns all subscriptions or runs again. A partition's name is
+// what a request for the whole topic sends to the owner.
+static bool each_has_steps(const struct admin_each *e)
+{
+    const struct admin_request *r = e->request;
+    if (e->verb->is_transient || e->verb->partitioned != EACH_PARTITION || strcmp(r->route->method, "GET") == 0)
+        return false;
+    return e->count > 0 || (r->topic.partition < 0 && (!e->subscription_name || (e->verb->again && e->flag)));
+}
+
+static ox_step each_first(struct ox_seq *s)
+{
+    struct admin_each *e = each_of(s);
+    if (!each_has_steps(e))
+        return OX_GOTO(s, each_topic);
+    each_bind(e, &e->u.op);
+    admin_intent_begin(e->request, &e->u.op);
+    return OX_THEN(s, each_topic);
+}
+
 static ox_step each_partitions_got(struct ox_seq *s)
 {
     struct admin_each *e = each_of(s);
@@ -209,7 +234,7 @@ static ox_step each_partitions_got(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     }
     if (!e->count || e->verb->partitioned == EACH_PARTITION)
-        return OX_GOTO(s, each_topic);
+        return OX_GOTO(s, each_first);
     if (e->verb->partitioned == EACH_WHOLE) {
         e->handed_over = true;
         e->verb->whole(e->request);

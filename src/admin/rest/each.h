@@ -29,6 +29,7 @@ struct admin_verb {
     bool may_create;                     // a topic that is nowhere is made where that is automatic
     bool may_lack_subscription;          // run is called even if the subscription in the path does not exist
     bool takes_replicator;               // the subscription in the path may be a replicator's, pulsar.repl.CLUSTER
+    bool is_transient;                   // it stores nothing that an operator would miss after an interruption
     bool only_partitioned;               // a plain topic is refused by `plain`
     void (*plain)(struct admin_each *e); // answers for it
     ox_step (*run)(struct admin_each *e); // on e->topic: starts an operation bound by each_bind and returns each_wait(e), or returns each_ran(e, outcome)

@@ -1,6 +1,8 @@
 // op.c - allocates an operation together with the request that waits for it.
 #include "admin/rest/op.h"
 
+#include "broker/catalog/intent.h"
+
 struct admin_op {
     struct admin_request *request;
     admin_op_fn done;
@@ -23,6 +25,38 @@ void *admin_op_new(struct admin_request *r, size_t size, size_t op_offset, admin
     a->done = done;
     ox_op_init(op, r->admin->shard->loop, op_done, name);
     return op;
+}
+
+void admin_intent_begin(struct admin_request *r, struct ox_op *op)
+{
+    OX_ASSERT(!r->intent);
+    ox_intent_begin(r->admin->shard, op, &r->intent, "%s %s", r->route->method, r->head.path);
+}
+
+struct noting {
+    struct ox_op op;
+    void (*next)(struct admin_request *r);
+};
+
+static void noting_done(struct admin_request *r, struct ox_op *op)
+{
+    CONTAINER_OF(op, struct noting, op)->next(r);
+}
+
+void admin_with_intent(struct admin_request *r, void (*next)(struct admin_request *r))
+{
+    struct noting *n = ADMIN_OP_NEW(r, struct noting, noting_done, "admin.intent");
+    n->next = next;
+    admin_intent_begin(r, &n->op);
+}
+
+// Nothing is left to do for an object that does not exist.
+void admin_intent_end(struct admin_request *r)
+{
+    if (r->status / 100 == 2 || (r->status == HTTP_NOT_FOUND && !r->has_changed))
+        ox_intent_end(&r->intent, OX_INTENT_WHOLE);
+    else
+        ox_intent_end(&r->intent, r->has_changed || r->status / 100 == 5 ? OX_INTENT_PARTIAL : OX_INTENT_REFUSED);
 }
 
 void admin_partitions_get(struct admin_request *r, const struct ox_topic_name *name, admin_op_fn done)

@@ -234,6 +234,7 @@ static ox_step expire_run(struct admin_each *e)
         return each_refuse(
             e, 503, "This broker's clock differs from the cluster's, so it cannot tell which messages are old. Synchronize the clocks.");
     e->u.expire.subscription = e->subscription_name;
+    e->u.expire.durable = true;
     e->u.expire.before_ms = now > age ? now - age : 0;
     each_bind(e, &e->u.expire.op);
     ox_topic_expire(e->topic, &e->u.expire);

@@ -5,6 +5,7 @@
 
 #include "admin/namespace/namespace.h"
 #include "admin/namespace/replication.h"
+#include "admin/rest/op.h"
 #include "admin/rest/policy.h"
 #include "admin/rest/policy_effect.h"
 #include "admin/rest/tier.h"
@@ -665,11 +666,21 @@ static ox_step tp_local_got(struct ox_seq *s)
     return OX_GOTO(s, tp_update);
 }
 
+// The tier's rules are a second step.
+static ox_step tp_note(struct tp_call *c)
+{
+    if (c->request->intent || (c->policy && c->policy->shape != &policy_offload))
+        return tp_update(&c->seq);
+    ox_seq_bind(&c->seq, &c->tier, "topic.policies.intent");
+    admin_intent_begin(c->request, &c->tier);
+    return OX_THEN(&c->seq, tp_update);
+}
+
 static ox_step tp_write(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
     if (!admin_query_true(c->request, "isGlobal"))
-        return tp_update(s);
+        return tp_note(c);
     ox_seq_bind(s, &c->get.op, "topic.policies.local");
     ox_topic_policies_get(c->request->admin->shard, &c->get, &c->request->topic);
     return OX_THEN(s, tp_local_got);

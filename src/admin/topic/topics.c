@@ -74,6 +74,11 @@ static void topic_create_checked(struct admin_request *r, struct ox_op *op)
     ox_topic_get(r->admin->shard, get, &r->topic);
 }
 
+static void topic_create_begin(struct admin_request *r)
+{
+    admin_partitions_get(r, &r->topic, topic_create_checked);
+}
+
 static void topic_create(struct admin_request *r)
 {
     json_t *body;
@@ -85,7 +90,10 @@ static void topic_create(struct admin_request *r)
     }
     if (json_is_object(body) && !admin_properties_fit(r, body))
         return;
-    admin_partitions_get(r, &r->topic, topic_create_checked);
+    if (json_object_size(body)) // the properties are a second step
+        admin_with_intent(r, topic_create_begin);
+    else
+        topic_create_begin(r);
 }
 
 // ---- partitions
@@ -188,6 +196,17 @@ static void partitions_created(struct admin_request *r, struct ox_op *op)
         partitions_announce(r, create->partitions);
 }
 
+static void partitions_create_begin(struct admin_request *r)
+{
+    int64_t partitions;
+    if (!partitions_body(r, &partitions))
+        return;
+    struct ox_partitions_create *create =
+        ADMIN_OP_NEW(r, struct ox_partitions_create, partitions_created, "admin.partitions.create");
+    create->partitions = (uint32_t)partitions;
+    ox_partitions_create(r->admin->shard, create, &r->topic);
+}
+
 static void partitions_create(struct admin_request *r)
 {
     int64_t partitions;
@@ -204,10 +223,10 @@ static void partitions_create(struct admin_request *r)
     json_t *properties = json_object_get(r->json, "properties");
     if (json_is_object(properties) && !admin_properties_fit(r, properties))
         return;
-    struct ox_partitions_create *create =
-        ADMIN_OP_NEW(r, struct ox_partitions_create, partitions_created, "admin.partitions.create");
-    create->partitions = (uint32_t)partitions;
-    ox_partitions_create(r->admin->shard, create, &r->topic);
+    if (json_object_size(properties)) // they are a second step
+        admin_with_intent(r, partitions_create_begin);
+    else
+        partitions_create_begin(r);
 }
 
 static void partitions_updated(struct admin_request *r, struct ox_op *op)
@@ -338,9 +357,15 @@ static void topic_delete_checked(struct admin_request *r, struct ox_op *op)
     ox_topic_delete(r->admin->shard, delete, &r->topic);
 }
 
-static void topic_delete(struct admin_request *r)
+static void topic_delete_begin(struct admin_request *r)
 {
     admin_partitions_get(r, &r->topic, topic_delete_checked);
+}
+
+// Its subscriptions, messages, schema, policies and permissions go one after another.
+static void topic_delete(struct admin_request *r)
+{
+    admin_with_intent(r, topic_delete_begin);
 }
 
 // ---- verbs
@@ -352,7 +377,7 @@ static ox_step unload_run(struct admin_each *e)
     return each_wait(e);
 }
 
-static const struct admin_verb unload_verb = {.name = "admin.topic.unload", .partitioned = EACH_PARTITION, .run = unload_run};
+static const struct admin_verb unload_verb = {.name = "admin.topic.unload", .partitioned = EACH_PARTITION, .is_transient = true, .run = unload_run};
 
 static ox_step terminate_run(struct admin_each *e)
 {
@@ -432,7 +457,7 @@ static void trim_answer(struct admin_each *e)
 }
 
 static const struct admin_verb trim_verb = {
-    .name = "admin.topic.trim", .partitioned = EACH_PARTITION, .run = trim_run, .answer = trim_answer};
+    .name = "admin.topic.trim", .partitioned = EACH_PARTITION, .is_transient = true, .run = trim_run, .answer = trim_answer};
 
 static ox_step backlog_run(struct admin_each *e)
 {
@@ -530,7 +555,7 @@ static ox_step compact_run(struct admin_each *e)
     return each_ran(e, err);
 }
 
-static const struct admin_verb compact_verb = {.name = "admin.topic.compact", .partitioned = EACH_PARTITION, .run = compact_run};
+static const struct admin_verb compact_verb = {.name = "admin.topic.compact", .partitioned = EACH_PARTITION, .is_transient = true, .run = compact_run};
 
 static ox_step compaction_run(struct admin_each *e)
 {

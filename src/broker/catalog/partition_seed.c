@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "broker/catalog/intent.h"
 #include "broker/core/topic_int.h"
 #include "broker/subscription/subscription_int.h"
 #include "metastore/settle.h"
@@ -247,6 +248,28 @@ static ox_step seed_unload_elsewhere(struct ox_seed *e, uint32_t part)
     return OX_THEN(&e->seq, seed_unload);
 }
 
+// The estimate ignores the nodes that exist, so that a repetition ends the intent of an interrupted attempt.
+static bool seed_may_need_transactions(const struct ox_seed *e)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *log = seed_log_path(e, e->count);
+    uint64_t parts = e->count > e->old ? e->count - e->old : e->count;
+    uint64_t bytes = strlen(log);
+    for (size_t i = 0; i < e->subscription_count; i++)
+        bytes += strlen(log) + 1 + strlen(e->subscriptions[i].node) + e->subscriptions[i].value.len;
+    return parts * (1 + e->subscription_count) >= SEED_STEPS_MAX || parts * bytes + e->node.len > SEED_BYTES_MAX / 2;
+}
+
+static ox_step seed_begin(struct ox_seq *s)
+{
+    struct ox_seed *e = seed_of(s);
+    if (e->name->domain != OX_DOMAIN_PERSISTENT || !seed_may_need_transactions(e))
+        return OX_GOTO(s, seed_write);
+    ox_seq_bind(s, &e->step, "partitions.intent");
+    ox_intent_begin(e->shard, &e->step, &e->intent, "the creation of partitions for %s", e->name->full);
+    return OX_THEN(s, seed_write);
+}
+
 // A plain topic of a new partition's name may be loaded: it would not see the subscriptions that are made behind its back.
 static ox_step seed_unload(struct ox_seq *s)
 {
@@ -269,7 +292,7 @@ static ox_step seed_unload(struct ox_seq *s)
     }
     e->at = 0;
     e->sub_at = 0;
-    return OX_GOTO(s, seed_write);
+    return OX_GOTO(s, seed_begin);
 }
 
 // Returns false if the transaction is full. A step that is too large by itself is left for the store to judge.
@@ -350,6 +373,7 @@ static ox_step seed_write(struct ox_seq *s)
 static void seed_done(struct ox_seq *s)
 {
     struct ox_seed *e = seed_of(s);
+    ox_intent_end(&e->intent, s->err ? OX_INTENT_PARTIAL : OX_INTENT_WHOLE);
     for (uint32_t i = 0; i < e->count; i++)
         ox_kv_fini(&e->parts[i].have);
     ox_free(e->parts);

@@ -46,6 +46,7 @@ struct ox_seed {
     struct ox_meta_step *steps; // of the transaction being made
     size_t step_count, step_bytes;
     struct ox_meta_multi multi;
+    struct ox_intent *intent; // if one transaction may not be enough
     struct ox_seq seq;
 };
 void partition_seed(struct ox_seed *e);

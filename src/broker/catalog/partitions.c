@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "broker/catalog/coordinators.h"
+#include "broker/catalog/intent_int.h"
 #include "broker/catalog/partition_census.h"
 #include "broker/catalog/partition_seed.h"
 #include "broker/core/grants.h"
@@ -481,10 +482,12 @@ static struct ox_partitions_delete *delete_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct ox_partitions_delete, seq);
 }
 
-static ox_step delete_unmarked(struct ox_seq *s)
+// While the intent says that the deletion is decided, the brokers may finish it, so the caller must not hear a refusal.
+static ox_step delete_withdrawn(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
-    return OX_FINISH(s, p->err);
+    bool may_go_on = s->err && p->intent && p->intent->record.deletion.decided;
+    return OX_FINISH(s, may_go_on ? OX_E_UNKNOWN_OUTCOME : p->err);
 }
 
 // Only the deletion of inactive topics sets `only_empty`.
@@ -525,9 +528,37 @@ static ox_step delete_confirm(struct ox_partitions_delete *p, ox_step_fn next)
     return OX_WAIT(&p->seq, delete_confirmed);
 }
 
+// Changes the intent, provided that the node is still as it was marked. An empty `value` leaves the node unchanged.
+static void delete_write(struct ox_partitions_delete *p, struct ox_buf give_value, int purpose, enum ox_meta_kind kind,
+                         int64_t expected)
+{
+    struct ox_meta_step node = {.kind = give_value.len ? OX_META_PUT : OX_META_CHECK,
+                                .path = p->path,
+                                .value = give_value,
+                                .expected = p->version,
+                                .flags = purpose};
+    ox_seq_bind(&p->seq, &p->put.op, "partitions.intent");
+    intent_write_with(p->intent, &p->put.op, node, kind, expected);
+}
+
 static ox_step delete_unmark(struct ox_seq *s)
 {
-    return delete_mark(delete_of(s), false, delete_unmarked, "delete_unmarked");
+    struct ox_partitions_delete *p = delete_of(s);
+    if (!p->intent)
+        return delete_mark(p, false, delete_withdrawn, "delete_withdrawn");
+    delete_write(p, ox_partitions_encode(p->get.value, p->count, false), 0, OX_META_DELETE, p->intent->version);
+    return OX_WAIT(s, delete_withdrawn);
+}
+
+// The mark stays, since partitions may be gone, but only another request may go on. The node is written too, because
+// a failover must not lose the refusal unnoticed.
+static ox_step delete_refuse(struct ox_partitions_delete *p)
+{
+    p->intent->record.problem = ox_strdup(p->err == OX_E_NOT_EMPTY ? "it was refused because messages had not been replicated"
+                                                                   : "a partition has refused it");
+    p->intent->record.deletion.version = p->version + 1;
+    delete_write(p, ox_partitions_encode_deletion(p->get.value, p->intent->id), 0, OX_META_PUT, p->intent->version);
+    return OX_WAIT(&p->seq, delete_withdrawn);
 }
 
 static ox_step delete_node_gone(struct ox_seq *s)
@@ -547,6 +578,8 @@ static ox_step delete_part_gone(struct ox_seq *s)
     struct ox_partitions_delete *p = delete_of(s);
     if (s->err == OX_E_BUSY)
         return delete_confirm(p, delete_unmark);
+    if (p->intent && ox_err_class(s->err) == OX_CLASS_CLIENT)
+        return delete_refuse(p);
     return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_part);
 }
 
@@ -570,6 +603,7 @@ static void delete_part_start(struct ox_partitions_delete *p, struct partition_d
     ox_op_init(&one->delete_.op, p->shard->loop, delete_part_done, "partition.delete");
     p->running++;
     one->delete_.accept_loss = p->accept_loss;
+    one->delete_.intent = p->intent ? p->intent->id : 0;
     ox_topic_delete(p->shard, &one->delete_, &name);
     ox_topic_name_fini(&name);
 }
@@ -671,12 +705,47 @@ static ox_step delete_policies(struct ox_seq *s)
 static ox_step delete_marked(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
+    if (p->intent && (s->err == OX_E_METADATA_FULL || s->err == OX_E_NO_SPACE)) { // the mark alone may fit
+        ox_intent_end(&p->intent, OX_INTENT_PARTIAL);
+        return delete_mark(p, true, delete_marked, "delete_marked");
+    }
     if (s->err)
         return OX_FINISH(s, s->err == OX_E_BAD_VERSION ? OX_E_BUSY : s->err);
-    p->version = p->put.stat.version;
+    p->version++;
     OX_CRASHPOINT(s->loop, "partitions.after_mark");
     p->marked = true;
     return delete_check(p);
+}
+
+// No client can stand in the way of a forced deletion, so that is decided with its mark.
+static ox_step delete_begin(struct ox_partitions_delete *p)
+{
+    if (!p->intent)
+        return delete_mark(p, true, delete_marked, "delete_marked");
+    p->intent->record.deletion.version = p->version + 1;
+    p->intent->record.deletion.decided = p->force;
+    delete_write(p, ox_partitions_encode_deletion(p->get.value, p->intent->id), delete_purpose(p), OX_META_PUT, OX_META_ABSENT);
+    return OX_WAIT(&p->seq, delete_marked);
+}
+
+static ox_step delete_decided(struct ox_seq *s)
+{
+    struct ox_partitions_delete *p = delete_of(s);
+    if (s->err == OX_E_NOT_FOUND) // another deletion has completed it
+        return OX_FINISH(s, p->is_reviewed ? OX_E_TOPIC_NOT_FOUND : OX_OK);
+    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_part);
+}
+
+// No partition goes before the intent says so. A request takes the intent over from anyone, but a review only as it has
+// read it, so one broker wins and a refusal holds.
+static ox_step delete_decide(struct ox_partitions_delete *p)
+{
+    if (!p->intent || (!p->resumed && p->force))
+        return OX_GOTO(&p->seq, delete_part);
+    p->intent->record.deletion.version = p->version;
+    p->intent->record.deletion.decided = true;
+    delete_write(p, ox_buf_empty(), 0, OX_META_PUT, p->is_reviewed ? p->intent->version : OX_META_ANY);
+    return OX_WAIT(&p->seq, delete_decided);
 }
 
 static struct ox_topic *partition_find(struct ox_shard *sh, const struct ox_topic_name *base, uint32_t i)
@@ -711,7 +780,7 @@ static ox_step delete_checked(struct ox_partitions_delete *p, enum ox_err err)
         return delete_unmark(&p->seq);
     if (err)
         return OX_FINISH(&p->seq, err);
-    return p->marked ? OX_GOTO(&p->seq, delete_part) : delete_mark(p, true, delete_marked, "delete_marked");
+    return p->marked ? delete_decide(p) : delete_begin(p);
 }
 
 static ox_step delete_peers_confirmed(struct ox_seq *s)
@@ -778,12 +847,49 @@ static ox_step delete_coordinators_checked(struct ox_seq *s)
     return delete_survey(delete_of(s));
 }
 
+// A new mark gets an intent only if every broker respects that. Pulsar's brokers do not.
+static void delete_prepare_intent(struct ox_partitions_delete *p, const char *restored)
+{
+    struct ox_shard *sh = p->shard;
+    uint64_t id = p->marked ? ox_partitions_deletion(p->get.value) : ox_loop_random(sh->loop) >> 1;
+    if (!id || sh->owners.guest || (!p->marked && !ox_shard_all_since(sh, INTENT_FIRST_RELEASE)))
+        return;
+    p->intent = intent_alloc(sh, id);
+    p->intent->record = (struct intent_record){.change = ox_asprintf("the deletion of %s", p->name.full),
+                                               .began_ms = ox_wall_ms(sh->loop),
+                                               .deletion = {.topic = ox_strdup(p->name.full),
+                                                            .restored = ox_strdup(restored),
+                                                            .force = p->force,
+                                                            .accept_loss = p->accept_loss,
+                                                            .only_empty = p->only_empty,
+                                                            .with_namespace = p->with_namespace}};
+    intent_run(p->intent);
+}
+
+static enum ox_err delete_take_reads(struct ox_partitions_delete *p)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *restored = intent_take_restored(&p->again);
+    if (p->get.op.err)
+        return p->get.op.err == OX_E_NOT_FOUND ? OX_E_TOPIC_NOT_FOUND : p->get.op.err;
+    if (p->again.op.err && p->again.op.err != OX_E_NOT_FOUND)
+        return p->again.op.err;
+    enum ox_err err = ox_partitions_decode(p->get.value, &p->count, &p->marked);
+    if (err)
+        return err;
+    if (!p->is_reviewed) {
+        delete_prepare_intent(p, restored);
+        return OX_OK;
+    }
+    bool is_same = p->marked && ox_partitions_deletion(p->get.value) == p->intent->id &&
+                   p->get.stat.version == p->intent->record.deletion.version;
+    return is_same ? OX_OK : OX_E_TOPIC_NOT_FOUND;
+}
+
 static ox_step delete_got(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_E_TOPIC_NOT_FOUND : s->err);
-    enum ox_err err = ox_partitions_decode(p->get.value, &p->count, &p->marked);
+    enum ox_err err = delete_take_reads(p);
     if (err)
         return OX_FINISH(s, err);
     if (!p->marked && !p->with_namespace && ox_topic_name_is_internal(&p->name))
@@ -811,9 +917,11 @@ static ox_step delete_start(struct ox_seq *s)
     struct ox_partitions_delete *p = delete_of(s);
     if (p->name.partition >= 0)
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
-    ox_seq_bind(s, &p->get.op, "partitions.get");
+    ox_seq_fork(s, &p->get.op, "partitions.get");
     ox_meta_get(p->shard->meta, &p->get, p->path);
-    return OX_WAIT(s, delete_got);
+    ox_seq_fork(s, &p->again.op, "partitions.restored");
+    ox_meta_get(p->shard->meta, &p->again, INTENT_RESTORED_PATH);
+    return OX_JOIN(s, delete_got);
 }
 
 static void delete_done(struct ox_seq *s)
@@ -822,6 +930,7 @@ static void delete_done(struct ox_seq *s)
     if (s->err)
         ox_warn(p->shard->log, "partitions.delete.failed", "topic=%s partition=%u of=%u step=%s error=%s", p->name.full,
                 (unsigned)p->at, (unsigned)p->count, s->step, ox_err_name(s->err));
+    ox_intent_end(&p->intent, s->err ? OX_INTENT_PARTIAL : OX_INTENT_WHOLE);
     ox_free(p->forget);
     ox_free(p->parts);
     ox_buf_unref(&p->get.value);
@@ -837,6 +946,9 @@ void ox_partitions_delete(struct ox_shard *sh, struct ox_partitions_delete *p, c
     p->parts = NULL;
     p->get.value = ox_buf_empty();
     p->forget = NULL;
+    p->is_reviewed = p->intent != NULL;
+    if (p->is_reviewed)
+        intent_run(p->intent);
     p->backlog = (struct ox_unreplicated){.mode = OX_UNREPLICATED_ALL};
     ox_topic_name_copy(&p->name, name);
     p->path = ox_topic_name_partitions_path(name);

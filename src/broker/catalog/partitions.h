@@ -13,6 +13,7 @@
 #define OX_PARTITIONS_MAX 100000u // of one topic
 #define OX_PARTITION_DELETES_AT_ONCE 16u // of one topic: most of the time is spent waiting for the disk
 
+struct ox_intent;
 struct ox_seed;
 
 // Reads how many partitions a topic has; 0 = not partitioned. With create, a topic that is nowhere becomes a partitioned one if automatic creation is on and
@@ -82,7 +83,8 @@ struct ox_partitions_update {
 void ox_partitions_update(struct ox_shard *sh, struct ox_partitions_update *op, const struct ox_topic_name *name);
 
 // Deletes a partitioned topic: it is marked first (nobody loads a partition any more; who came until then is reason to keep all of it), then its partitions go, then its own
-// policies and its node. Repeating it completes one that was cut off.
+// policies and its node. Repeating it completes one that was cut off. So do the brokers, by its intent (intent.h), if all
+// checks had passed and none has refused it since. They undo one that was cut off earlier.
 // Errors: TOPIC_NOT_FOUND (not partitioned), BUSY (producers or consumers are connected and force is false; a partition is there and only_empty is true), those of the stores.
 // A topic that is being mirrored is refused with NOT_ALLOWED, unless force is true. So is an internal topic even with force,
 // unless it goes with its namespace or an earlier version has begun to delete it.
@@ -97,6 +99,8 @@ struct ox_partitions_delete {
     bool with_namespace;              // in: its namespace is being deleted
     int64_t mirror_run;               // in: unless it is 0, any topic but the copy of this run counts as not found
     bool resumed;                     // result without an error: an earlier deletion had marked it
+    struct ox_intent *intent;         // private: NULL, or a stored one that a review hands over
+    bool is_reviewed;                 // private: a review has done that
     struct ox_shard *shard;           // private
     struct ox_topic_name name;        // private
     char *path;                       // private

@@ -503,6 +503,7 @@ static void stall_deleter(const char *path, bool surveys)
     struct ox_partitions_delete op = {.force = true, .accept_loss = !surveys};
     rig_init(&r);
     assert_int_equal(create(&r, "t", 1), OX_OK);
+    ox_sim_run_for(r.sim, 5 * OX_SEC); // its review would finish the deletion, since it knows of no other broker
     rig_join(&stalled, &r, "stalled");
     rig_settle(&r);
     stall_at = path;

@@ -39,6 +39,7 @@ static ox_step serve_delete_topic(struct ox_seq *s)
                                          .of_marked = ox_json_true(v->args, "ofMarked"),
                                          .absent = ox_json_true(v->args, "absent"),
                                          .accept_loss = ox_json_true(v->args, "acceptLoss"),
+                                         .intent = (uint64_t)ox_json_int(v->args, "intent"),
                                          .only_here = true};
     ox_seq_bind(s, &v->delete.op, "topic.delete");
     ox_topic_delete(v->shard, &v->delete, &v->topic);

@@ -130,6 +130,7 @@ struct ox_shard {
     struct shard_subscription_part subscription;
     struct shard_producer_part producer;
     struct ox_map boards; // catalog/: the watched topic lists, by namespace
+    struct intents *intents;
     struct shard_census_part census;
     struct shard_room_part room;
     struct shard_namespaces_part namespaces;

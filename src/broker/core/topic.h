@@ -113,6 +113,7 @@ struct ox_topic_delete {
     bool absent;      // in: it should not be there: one that is, is left as it is, BUSY
     bool only_here;   // in: fail with NOT_OWNER instead of asking the owner to delete it
     bool accept_loss; // in: the backlog of its replicators does not matter
+    uint64_t intent;  // in, with of_marked: the mark must have this id, unless it is 0
 };
 void ox_topic_delete(struct ox_shard *sh, struct ox_topic_delete *op, const struct ox_topic_name *name);
 // True if clients use it: producers, consumers, or whatever an `in_use` hook reports.

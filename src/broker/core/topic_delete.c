@@ -218,6 +218,7 @@ static void deletion_forward(struct deletion *d)
     json_t *args = json_pack("{s:s, s:b, s:b, s:b, s:b}", "topic", d->name.full, "force", r->force, "marked", r->marked,
                              "ofMarked", r->of_marked, "absent", r->absent);
     json_object_set_new(args, "acceptLoss", json_boolean(r->accept_loss));
+    json_object_set_new(args, "intent", json_integer((json_int_t)r->intent));
     ox_op_init(&d->forward.op, d->shard->loop, deletion_forwarded, "topic.delete.forward");
     ox_peer_call_owner(d->shard, &d->forward, &d->name, "delete-topic", args);
 }
@@ -249,6 +250,8 @@ static void deletion_confirmed(struct ox_op *op)
     uint32_t count;
     bool marked = false;
     enum ox_err err = op->err ? op->err : ox_partitions_decode(d->node.value, &count, &marked);
+    if (!err && d->request->intent && ox_partitions_deletion(d->node.value) != d->request->intent)
+        marked = false;
     if (!op->err)
         ox_buf_unref(&d->node.value);
     if (!err && marked && t && t->state == OX_TOPIC_OPEN) {

@@ -29,7 +29,22 @@ struct ox_buf ox_partitions_encode(struct ox_buf before, uint32_t count, bool de
     }
     json_object_set_new(root, "partitions", json_integer(count));
     json_object_set_new(root, "deleted", json_boolean(deleted));
+    json_object_del(root, "intent");
     return ox_json_encode(root, 0);
+}
+
+struct ox_buf ox_partitions_encode_deletion(struct ox_buf before, uint64_t intent)
+{
+    json_auto_t *root = ox_json_parse(before);
+    json_object_set_new(root, "deleted", json_true());
+    json_object_set_new(root, "intent", json_integer((json_int_t)intent));
+    return ox_json_encode(root, 0);
+}
+
+uint64_t ox_partitions_deletion(struct ox_buf node)
+{
+    json_auto_t *root = ox_json_parse(node);
+    return (uint64_t)ox_json_int(root, "intent");
 }
 
 struct ox_mirror_mark ox_mirror_mark_parse(const char *text)

@@ -1,4 +1,5 @@
 // handle_delete_topics.c - DeleteTopics, by name or by id.
+#include "broker/catalog/intent.h"
 #include "broker/catalog/partitions.h"
 #include "broker/core/guard.h"
 #include "kafka/admin/handlers.h"
@@ -12,6 +13,7 @@ struct deletion {
     struct oxk_delete_topics_response_topic *result;
     struct ox_partitions_delete partitioned;
     struct ox_topic_delete plain;
+    struct ox_intent *intent; // of a plain topic
 };
 
 static ox_step deletion_refuse_id(struct deletion *d)
@@ -23,6 +25,7 @@ static ox_step deletion_report(struct ox_seq *s)
 {
     struct deletion *d = ox_kafka_each_state(s);
     struct ox_kafka_request *r = d->job.each.r;
+    ox_intent_end(&d->intent, ox_intent_outcome_of(s->err));
     if (s->err == OX_E_NOT_EMPTY)
         return kafka_admin_refuse(
             &d->job, OX_KAFKA_POLICY_VIOLATION,
@@ -37,6 +40,18 @@ static ox_step deletion_report(struct ox_seq *s)
         d->job.refusal = (struct verdict){d->by_name ? OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION : OX_KAFKA_UNKNOWN_TOPIC_ID,
                                           "An earlier request has deleted the topic. That deletion is now complete."};
     return OX_GOTO(s, kafka_admin_refresh);
+}
+
+static ox_step deletion_delete_plain(struct ox_seq *s)
+{
+    struct deletion *d = ox_kafka_each_state(s);
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, d->job.name);
+    d->plain = (struct ox_topic_delete){.force = true};
+    ox_seq_bind(s, &d->plain.op, "kafka.topic.delete");
+    ox_topic_delete(d->job.each.r->server->shard, &d->plain, &name);
+    return OX_WAIT(s, deletion_report);
 }
 
 // As in Kafka, connected clients do not prevent it. A topic that is marked for deletion is deleted again, which
@@ -55,19 +70,18 @@ static ox_step deletion_delete(struct ox_seq *s)
     struct oxk_delete_topics_response *response = d->job.each.r->response;
     if (topic && !ox_throttle_mutation(d->job.each.r, (uint32_t)topic->partitions, &response->throttle_time_ms))
         return kafka_admin_refuse_throttled(&d->job);
-    struct ox_topic_name name;
-    ox_kafka_name_to_broker(&name, d->job.name);
     if (topic)
         d->result->topic_id = topic->id;
     d->partitioned = (struct ox_partitions_delete){.force = true};
-    if (!topic || topic->partitioned) {
-        ox_seq_bind(s, &d->partitioned.op, "kafka.topic.delete");
-        ox_partitions_delete(k->shard, &d->partitioned, &name);
-    } else {
-        d->plain = (struct ox_topic_delete){.force = true};
-        ox_seq_bind(s, &d->plain.op, "kafka.topic.delete");
-        ox_topic_delete(k->shard, &d->plain, &name);
+    if (topic && !topic->partitioned) {
+        ox_seq_bind(s, &d->plain.op, "kafka.topic.intent");
+        ox_intent_begin(k->shard, &d->plain.op, &d->intent, "DeleteTopics for %s", d->job.name);
+        return OX_THEN(s, deletion_delete_plain);
     }
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, d->job.name);
+    ox_seq_bind(s, &d->partitioned.op, "kafka.topic.delete");
+    ox_partitions_delete(k->shard, &d->partitioned, &name);
     ox_topic_name_fini(&name);
     return OX_WAIT(s, deletion_report);
 }

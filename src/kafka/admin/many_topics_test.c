@@ -257,7 +257,7 @@ static void test_one_request_deletes_its_topics_side_by_side(void **state)
         assert_int_equal(results[i].error_code, OX_KAFKA_NONE);
     assert_null(ox_kafka_topic_next(&m->w.kafka, NULL));
     struct tally t = many_take(m);
-    assert_in_range(t.calls, 0, 23 * TOPICS);
+    assert_in_range(t.calls, 0, 25 * TOPICS);
     assert_in_range(t.listings, 0, TOPICS / 20);
     assert_in_range(t.trips, 0, TOPICS / 4);
 }

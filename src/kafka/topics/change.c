@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "broker/catalog/intent.h"
 #include "broker/core/guard.h"
 #include "kafka/log/partition.h"
 #include "kafka/server/relay.h"
@@ -306,7 +307,11 @@ static ox_step configure_updated(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     c->asked = true;
     c->stored = !s->err;
-    return OX_GOTO(s, configure_tell_owners);
+    if (c->stored)
+        return OX_GOTO(s, configure_tell_owners);
+    ox_seq_bind(s, &c->step, "kafka.configs.intent");
+    ox_intent_begin(c->server->shard, &c->step, &c->intent, "the change of the configs of %s", c->name);
+    return OX_THEN(s, configure_tell_owners);
 }
 
 static ox_step configure_update(struct ox_seq *s)
@@ -320,9 +325,17 @@ static ox_step configure_update(struct ox_seq *s)
     return OX_WAIT(s, configure_updated);
 }
 
+static void configure_done(struct ox_seq *s)
+{
+    struct ox_kafka_topic_configure *c = configure_of(s);
+    bool may_be_stored = c->stored || s->err == OX_E_UNKNOWN_OUTCOME;
+    ox_intent_end(&c->intent, !s->err ? OX_INTENT_WHOLE : may_be_stored ? OX_INTENT_PARTIAL : OX_INTENT_REFUSED);
+}
+
 void ox_kafka_topic_configure(struct ox_kafka *k, struct ox_kafka_topic_configure *c)
 {
     c->server = k;
     c->stored = c->asked = false;
-    ox_seq_start_op(&c->seq, k->shard->loop, &c->op, "kafka.topic.configure", configure_update, NULL);
+    c->intent = NULL;
+    ox_seq_start_op(&c->seq, k->shard->loop, &c->op, "kafka.topic.configure", configure_update, configure_done);
 }

@@ -58,6 +58,7 @@ struct ox_kafka_topic_configure {
     struct ox_op step;            // private
     struct ox_meta_update update; // private
     struct ox_meta_get log;       // private
+    struct ox_intent *intent;     // private: while the owners may not know what is stored
     int32_t calls;                // private: to owners
     bool asked;                   // private: the owners have been asked before the write
 };

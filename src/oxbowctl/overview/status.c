@@ -7,6 +7,7 @@
 #include "oxbowctl/overview/parts.h"
 
 #define TAKEOVER_SHOWN_SECONDS 3600
+#define CHANGES_SHOWN 100U
 #define TOPICS_SHOWN 10U // in one row
 
 struct status {
@@ -254,6 +255,33 @@ static void status_add_holds(const struct status *s)
         status_add_hold(s, ns, topics);
 }
 
+static void status_add_change(const struct status *s, const json_t *change)
+{
+    const char *what = ctl_text_of(change, "change"), *problem = ox_json_text(change, "problem");
+    const char *id = ox_json_text(change, "id"), *topic = ox_json_text(change, "topic");
+    if (!problem)
+        rows_add(s->moves, "change", NULL, "%s is under way", what);
+    else if (id)
+        rows_add(s->attention, "change", NULL,
+                 "%s may be incomplete: %s; repeat it, or run 'oxbowctl metadata dismiss %s'", what, problem, id);
+    else
+        rows_add(s->attention, "change", NULL, "%s is unfinished: %s; to finish it, run 'oxbowctl %s %s'", what,
+                 problem, topic ? "topics delete-partitioned-topic" : "namespaces delete",
+                 topic ? topic : ctl_text_of(change, "namespace"));
+}
+
+static void status_add_changes(const struct status *s)
+{
+    json_auto_t *changes = status_ask(s, "change", "/admin/v2/metadata/unfinished");
+    json_object_set(s->result, "unfinished", changes);
+    OX_JSON_EACH(changes, change)
+        if (change_index < CHANGES_SHOWN)
+            status_add_change(s, change);
+    if (json_array_size(changes) > CHANGES_SHOWN)
+        rows_add(s->attention, "change", NULL, "%zu more have not ended ('-o json' lists all)",
+                 json_array_size(changes) - CHANGES_SHOWN);
+}
+
 static void status_add_shortfalls(const struct status *s)
 {
     static const struct {
@@ -382,6 +410,7 @@ int ctl_status(struct ctl *ctl)
     status_add_metadata(&s);
     status_add_fast_writes(&s);
     status_add_holds(&s);
+    status_add_changes(&s);
     status_add_migrations(&s);
     return ctl_row_show(ctl, result);
 }

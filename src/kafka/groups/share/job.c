@@ -1,6 +1,7 @@
 // job.c - a job stores what it is about to do, calls the owners in batches, and stores what they have done.
 #include "kafka/groups/share/job.h"
 
+#include "broker/catalog/intent.h"
 #include "kafka/groups/membership/consumer.h"
 #include "kafka/groups/offsets/cleanup.h"
 #include "kafka/share/share.h"
@@ -244,6 +245,18 @@ static ox_step job_call(struct ox_seq *s)
     return OX_JOIN(s, job_take);
 }
 
+// Each partition's owner changes its own state.
+static ox_step job_note(struct ox_seq *s)
+{
+    struct share_job *job = job_of(s);
+    const char *what = job->verb == SHARE_RESET    ? "reset of offsets in"
+                       : job->verb == SHARE_DELETE ? "deletion of offsets in"
+                                                   : "deletion of";
+    ox_seq_bind(s, &job->step, "kafka.share.job.intent");
+    ox_intent_begin(job->task.server->shard, &job->step, &job->intent, "the %s the share group %s", what, job->group_id);
+    return OX_THEN(s, job_call);
+}
+
 // Another broker may just have answered a change of share.auto.offset.reset.
 static ox_step job_read_configs(struct ox_seq *s)
 {
@@ -273,7 +286,7 @@ static ox_step job_begin(struct ox_seq *s)
     rows_find(job, g);
     ox_seq_bind(s, &job->step, "kafka.share.job.sync");
     ox_state_sync(job->task.log, &job->step);
-    return OX_THEN(s, job_read_configs);
+    return overwrites ? OX_THEN(s, job_note) : OX_THEN(s, job_read_configs);
 }
 
 // No owner answers for a deleted topic, so it has to leave the roster first.
@@ -308,6 +321,7 @@ static void job_done(struct ox_kafka_task *t, enum ox_kafka_error error)
     struct share_job *job = CONTAINER_OF(t, struct share_job, task);
     if (error)
         job->error = error;
+    ox_intent_end(&job->intent, job->error ? OX_INTENT_PARTIAL : OX_INTENT_WHOLE);
     ox_op_finish(&job->op, OX_OK);
 }
 

@@ -46,6 +46,7 @@ struct share_job {
     struct ox_op step, configs_read;
     struct ox_list waiters;      // the jobs that wait for this one to end
     struct ox_share_call *calls; // for the rows from `first` on
+    struct ox_intent *intent;    // of a reset or a deletion
     size_t first, n_calls;
     int64_t epoch; // of a SHARE_RESET
     bool repairs;  // a SHARE_DESCRIBE has become a SHARE_START for its lost rows
