@@ -220,9 +220,12 @@ void admin_fail(struct admin_request *r, unsigned status, const char *format, ..
     r->broken = r->too_long = false;
     // JSON takes only UTF-8, and what the client sent may be anything.
     json_t *text = ox_json_string(ox_str_get(&reason));
-    if (r->for_registry)
+    if (r->for_registry) {
         fail_for_registry(r, status, text);
-    else
+    } else {
+        ox_free(r->cause);
+        r->cause = ox_strdup(ox_str_get(&reason));
         admin_json(r, status, json_pack("{s:o}", "reason", text));
+    }
     ox_str_fini(&reason);
 }

@@ -375,6 +375,7 @@ void http_connection_answer(struct http_connection *c, struct admin_request *r)
 {
     struct ox_str text = {0};
     struct http_answer head = {.status = r->status,
+                               .cause = r->cause,
                                .type = r->type,
                                .length = r->answer.bytes,
                                .streamed = r->source,

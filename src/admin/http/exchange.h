@@ -72,6 +72,7 @@ struct admin_request {
     bool too_long; // it had to be given up
     bool broken;   // it holds text that cannot be sent
     unsigned status;
+    char *cause; // of a failure, for the status line; NULL: none
     const char *type;
     struct ox_kv headers;
     struct admin_parts answer;

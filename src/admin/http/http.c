@@ -8,6 +8,8 @@
 #include "base/mem.h"
 #include "base/text.h"
 
+#define CAUSE_BYTES_MAX 300u // in a status line
+
 const char *http_reason(unsigned status)
 {
     switch ((enum http_status)status) {
@@ -348,9 +350,18 @@ static bool header_is_plain(const struct ox_kv_pair *header)
     return is_token(header->key) && is_field_value(header->value);
 }
 
+// Pulsar's Java client shows only this line when an HTTP look-up fails. The cause can quote what a client has sent.
+static void answer_status(struct ox_str *out, const struct http_answer *a)
+{
+    ox_str_addf(out, "HTTP/1.1 %u %s%s", a->status, http_reason(a->status), a->cause ? ": " : "");
+    for (size_t i = 0; a->cause && a->cause[i] && i < CAUSE_BYTES_MAX; i++)
+        ox_str_add(out, a->cause[i] >= ' ' && a->cause[i] <= '~' ? &a->cause[i] : "?", 1);
+    ox_str_adds(out, "\r\n");
+}
+
 void http_answer_head(struct ox_str *out, const struct http_answer *a)
 {
-    ox_str_addf(out, "HTTP/1.1 %u %s\r\n", a->status, http_reason(a->status));
+    answer_status(out, a);
     answer_date(out, a->now_ms);
     if (a->type)
         ox_str_addf(out, "Content-Type: %s\r\n", a->type);

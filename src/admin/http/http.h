@@ -77,6 +77,7 @@ const char *http_query_find(const char *query, const char *name, size_t *ret_len
 // An answer's head.
 struct http_answer {
     unsigned status;
+    const char *cause; // of a failure: its beginning follows the status's name, in printable ASCII; NULL: none
     const char *type; // of the content; NULL: none
     uint64_t length;  // of the content
     bool streamed;    // that is not known: the content comes in chunks, for HTTP/1.0 up to the end of the connection

@@ -9,6 +9,7 @@
 
 #include "admin/http/http.h"
 #include "base/mem.h"
+#include "base/text.h"
 
 static struct http_head parse(char *text, size_t len)
 {
@@ -225,6 +226,20 @@ static void test_answer_head(void **state)
     ox_kv_fini(&headers);
 }
 
+static void test_the_cause_in_a_status_line_is_short_and_printable(void **state)
+{
+    (void)state;
+    struct ox_str text = {0};
+    http_answer_head(&text, &(struct http_answer){.status = 404, .cause = "no \xc3\xa4\r\nX-A: b"});
+    assert_true(ox_starts_with(text.data, "HTTP/1.1 404 Not Found: no ????X-A: b\r\nDate: "));
+    ox_str_truncate(&text, 0);
+    char cause[1000] = {0};
+    memset(cause, 'x', sizeof cause - 1);
+    http_answer_head(&text, &(struct http_answer){.status = 404, .cause = cause});
+    assert_int_equal(strcspn(text.data, "\r"), strlen("HTTP/1.1 404 Not Found: ") + 300);
+    ox_str_fini(&text);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -239,6 +254,7 @@ int main(void)
         cmocka_unit_test(test_chunks_that_are_none),
         cmocka_unit_test(test_chunks_are_bounded),
         cmocka_unit_test(test_answer_head),
+        cmocka_unit_test(test_the_cause_in_a_status_line_is_short_and_printable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

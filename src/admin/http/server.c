@@ -77,6 +77,7 @@ void admin_request_free(struct admin_request *r)
     ox_key_wait_stop(&r->key_wait);
     ox_principal_fini(&r->principal);
     ox_free(r->ns);
+    ox_free(r->cause);
     ox_free(r->head_text);
     json_decref(r->json);
     ox_kv_fini(&r->query);

@@ -30,6 +30,22 @@ static void each_free(struct admin_each *e)
     ox_free(e);
 }
 
+// Callers look for Pulsar's words, which differ in version 3 of its API.
+static void each_fail_missing(const struct admin_each *e, const char *name)
+{
+    struct admin_request *r = e->request;
+    bool is_counted = e->name.full || (r->topic.partition >= 0 && !e->partitions.op.err);
+    if (strcmp(r->segments[1], "v3") == 0)
+        admin_fail(r, HTTP_NOT_FOUND, "Topic not found %s", name);
+    else if (is_counted && r->topic.domain == OX_DOMAIN_PERSISTENT)
+        admin_fail(r, HTTP_NOT_FOUND,
+                   "Topic %s not found: Topic partitions were not yet created; run `oxbowctl topics "
+                   "create-missed-partitions`",
+                   name);
+    else
+        admin_fail(r, HTTP_NOT_FOUND, "Topic %s not found", name);
+}
+
 static void each_fail(struct admin_each *e, enum ox_err err)
 {
     struct admin_request *r = e->request;
@@ -37,7 +53,7 @@ static void each_fail(struct admin_each *e, enum ox_err err)
     if (err == OX_E_SUBSCRIPTION_NOT_FOUND)
         admin_fail(r, HTTP_NOT_FOUND, "Subscription %s not found for topic %s", e->subscription_name, name);
     else if (err == OX_E_TOPIC_NOT_FOUND)
-        admin_fail(r, HTTP_NOT_FOUND, "Topic %s not found", name);
+        each_fail_missing(e, name);
     else if (err == OX_E_NAMESPACE_NOT_FOUND)
         admin_fail(r, HTTP_NOT_FOUND, "Namespace not found: %s", r->topic.ns);
     else if (err == OX_E_EXISTS)

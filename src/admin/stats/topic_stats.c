@@ -146,11 +146,12 @@ static void put_subscription_state(json_t *o, const struct ox_subscription *s)
     struct ox_cursor_figures cursor = {0};
     const struct ox_consumer *active = active_consumer(s);
     bool single = s->type == OX_SUB_EXCLUSIVE || s->type == OX_SUB_FAILOVER;
+    bool replicated = ox_subscription_is_replicated(s) && s->topic->shard->config.replication.subscriptions;
     put(o, "type", json_string(s->dispatcher ? ox_sub_type_name(s->type) : "None"));
     put(o, "isDurable", json_boolean(s->durable));
     put(o, "durable", json_boolean(s->durable));
-    put(o, "isReplicated", json_boolean(ox_subscription_is_replicated(s)));
-    put(o, "replicated", json_boolean(ox_subscription_is_replicated(s)));
+    put(o, "isReplicated", json_boolean(replicated));
+    put(o, "replicated", json_boolean(replicated));
     put_key_sharing(o, s);
     if (single && active)
         put(o, "activeConsumerName", json_string(active->name));

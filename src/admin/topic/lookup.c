@@ -3,6 +3,7 @@
 #include "admin/namespace/namespace.h"
 #include "admin/rest/scope.h"
 #include "broker/core/namespaces.h"
+#include "broker/format/policy_event.h"
 #include "gen/rest_routes.h"
 
 // Any broker answers, so the owner's URLs do not tell a client whether the port that it has asked is mapped.
@@ -125,7 +126,7 @@ static void lookup_namespace_got(struct admin_request *r, struct ox_op *op)
     bool automatic = made >= 0 ? made == 1 : r->admin->shard->config.auto_topic_creation;
     if (op->err)
         lookup_fail(r, op->err);
-    else if (!automatic && r->topic.domain == OX_DOMAIN_PERSISTENT)
+    else if (!automatic && r->topic.domain == OX_DOMAIN_PERSISTENT && !policy_events_is_log(&r->topic))
         admin_partitions_get(r, &r->topic, lookup_partitions_got);
     else if (r->topic.partition >= 0)
         lookup_base(r);

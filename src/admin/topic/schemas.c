@@ -169,7 +169,10 @@ static void call_got_policies(struct ox_op *op)
     struct schema_call *c = CONTAINER_OF(op, struct schema_call, policies.op);
     struct admin_request *r = c->request;
     if (op->err) {
-        admin_topic_error(r, op->err, NULL);
+        if (op->err == OX_E_NAMESPACE_NOT_FOUND) // Pulsar's words on these routes
+            admin_fail(r, HTTP_NOT_FOUND, "Namespace does not exist: %s", r->topic.ns);
+        else
+            admin_topic_error(r, op->err, NULL);
         call_free(c);
         return;
     }

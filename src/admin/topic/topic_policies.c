@@ -264,6 +264,12 @@ static struct tp_call *tp_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct tp_call, seq);
 }
 
+static void tp_refuse_disabled(struct admin_request *r)
+{
+    admin_fail(r, HTTP_METHOD_NOT_ALLOWED,
+               "%s: Topic level policies is disabled, to enable the topic level policy and retry.", r->topic.full);
+}
+
 // Without an error, a step has answered.
 static void tp_done(struct ox_seq *s, enum ox_err err)
 {
@@ -272,8 +278,7 @@ static void tp_done(struct ox_seq *s, enum ox_err err)
     if (err == OX_E_UNSUPPORTED && ox_topic_name_is_system(&r->topic))
         admin_fail(r, HTTP_METHOD_NOT_ALLOWED, "%s is a system topic, which cannot have policies of its own", r->topic.full);
     else if (err == OX_E_UNSUPPORTED)
-        admin_fail(r, HTTP_METHOD_NOT_ALLOWED,
-                   "%s: Topic level policies is disabled, to enable the topic level policy and retry.", r->topic.full);
+        tp_refuse_disabled(r);
     else if (err)
         admin_topic_error(r, err, NULL);
     json_decref(c->value);
@@ -770,6 +775,11 @@ static void tp_begin(struct admin_request *r, const struct tp_policy *p)
     bool reads = strcmp(r->route->method, "GET") == 0, removes = strcmp(r->route->method, "DELETE") == 0;
     if (p && r->topic.partition >= 0) {
         admin_fail(r, HTTP_PRECONDITION_FAILED, "Not allowed to set/get topic policy for a partition: %s", r->topic.full);
+        return;
+    }
+    // The stored policies are not read then, so "none is set" could be false. What applies is still known.
+    if (reads && !r->admin->shard->config.topic_policies && !admin_query_true(r, "applied")) {
+        tp_refuse_disabled(r);
         return;
     }
     if (p && p->layout == TP_QUOTA && !reads && !policy_quota_type(r))

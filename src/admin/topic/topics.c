@@ -6,6 +6,7 @@
 #include "admin/rest/access.h"
 #include "admin/rest/each.h"
 #include "admin/rest/node.h"
+#include "admin/rest/warning.h"
 #include "admin/topic/topic_properties.h"
 #include "base/text.h"
 #include "broker/catalog/coordinators.h"
@@ -384,7 +385,7 @@ static ox_step terminate_run(struct admin_each *e)
     if (!e->topic->ml)
         return each_refuse(e, HTTP_METHOD_NOT_ALLOWED, "Termination of a non-persistent topic is not allowed");
     if (ox_topic_name_is_internal(&e->topic->name))
-        return each_refuse(e, HTTP_PRECONDITION_FAILED, OX_INTERNAL_TEXT("terminate"));
+        return each_refuse(e, HTTP_METHOD_NOT_ALLOWED, OX_INTERNAL_TEXT("terminate"));
     if (ox_guard_check_write(e->topic) != OX_OK)
         return each_refuse(e, HTTP_PRECONDITION_FAILED, OX_GUARDED_SHAPE_TEXT);
     if (ox_ml_awaits_decision(e->topic->ml))
@@ -448,6 +449,8 @@ static ox_step trim_run(struct admin_each *e)
 {
     if (e->topic->ml)
         ox_mledger_trim(e->topic->ml);
+    else
+        admin_warn(e->request, "a non-persistent topic stores no messages, so trimming it has no effect");
     return each_ran(e, OX_OK);
 }
 

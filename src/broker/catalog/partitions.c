@@ -145,6 +145,7 @@ static ox_step get_make(struct ox_partitions_get *p)
     bool own = ns->auto_topic_creation >= 0;
     bool allowed = own ? ns->auto_topic_creation == 1 : c->auto_topic_creation;
     allowed |= p->shard->owners.guest && ox_topic_name_is_snapshots(&p->name); // the other brokers are its clients
+    allowed |= policy_events_is_log(&p->name); // so are the replicators of global policies
     if (!p->create || !allowed || ox_guard_reserves(p->shard, &p->name))
         return OX_FINISH(&p->seq, OX_E_TOPIC_NOT_FOUND);
     if (p->name.partition >= 0)

@@ -6,6 +6,7 @@
 #include "broker/core/load_failures.h"
 #include "broker/core/refusal.h"
 #include "broker/format/partitions_node.h"
+#include "broker/format/policy_event.h"
 #include "broker/model/internal_topic.h"
 #include "mledger/format/hosted_name.h"
 #include "mledger/loss.h"
@@ -99,6 +100,8 @@ static bool load_may_create(const struct topic_impl *impl, uint32_t partitions)
         return false;
     if (impl->topic->shard->owners.guest && ox_topic_name_is_snapshots(&impl->topic->name))
         return true; // the other brokers are its clients
+    if (policy_events_is_log(&impl->topic->name))
+        return true; // so are the replicators of global policies
     return ns->auto_topic_creation >= 0 ? ns->auto_topic_creation == 1 : impl->topic->shard->config.auto_topic_creation;
 }
 

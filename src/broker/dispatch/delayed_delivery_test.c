@@ -253,9 +253,12 @@ static void test_delayed_may_be_a_tick_early_where_that_is_asked_for(void **stat
     world_init(&w, OX_SUB_SHARED);
     w.r.shard.config.delays_strict = false;
     send(&w, 5000);
-    run(&w, 3900);
+    send(&w, 900);
+    run(&w, 100);
+    assert_int_equal(w.times[1], 1);
+    run(&w, 4700);
     assert_int_equal(w.times[0], 0);
-    run(&w, 200);
+    run(&w, 300);
     assert_int_equal(w.times[0], 1);
     world_fini(&w);
 }

@@ -25,15 +25,15 @@ static uint64_t delay_due_ms(const struct ox_topic *t, const struct dispatch_vie
 {
     if (!view->parsed || !view->entry.meta.has_deliver_at || view->entry.meta.deliver_at_ms <= 0 || !t->policies.delayed)
         return 0;
-    uint64_t due = (uint64_t)view->entry.meta.deliver_at_ms;
-    return t->shard->config.delays_strict ? due : due - OX_MIN(due, (uint64_t)t->policies.delayed_tick_ms);
+    return (uint64_t)view->entry.meta.deliver_at_ms;
 }
 
+// Without strict times, an entry that is due within a tick is not held back. One that is held waits for its full time.
 bool shared_delay(struct shared *d, const struct dispatch_view *view, uint32_t hash)
 {
     struct ox_subscription *s = shared_sub(d);
     uint64_t due = delay_due_ms(s->topic, view), now = due ? delay_now(d) : 0;
-    if (due <= now)
+    if (due <= now + (s->topic->shard->config.delays_strict ? 0 : s->topic->policies.delayed_tick_ms))
         return false;
     ox_delayed_add(&d->delayed, view->out.pos, due, hash);
     s->delayed = d->delayed.count;

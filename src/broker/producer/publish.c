@@ -284,7 +284,7 @@ static enum ox_err publish_check(const struct ox_producer *p, const struct ox_se
     if (policy->delayed_max_ms && m->has_deliver_at && m->deliver_at_ms > 0 && (uint64_t)m->deliver_at_ms > m->publish_time_ms &&
         topic_exceeds(t, "delayedDeliveryMaxDelayInMillis", (uint64_t)m->deliver_at_ms - m->publish_time_ms,
                       policy->delayed_max_ms)) {
-        *ret_why = "the delay is longer than the policy allows";
+        *ret_why = "Exceeds max allowed delivery delay";
         return OX_E_NOT_ALLOWED;
     }
     return OX_OK;

@@ -1,6 +1,9 @@
 // session_clients.c - a connection's producers and consumers: by id, and what the broker tells them.
+#include <stdio.h>
+
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "pulsar/session/session.h"
 
 #define FEW_CONSUMERS 4U // of one subscription
@@ -138,7 +141,10 @@ void session_detach_all(struct session *s)
 static void producer_send_failed(struct session *s, const struct ox_producer *p, const struct ox_receipt *r)
 {
     char text[1024];
-    error_text(text, sizeof text, r->err, p->topic->name.full, r->why);
+    if (r->why && ox_ends_with(r->why, "max allowed delivery delay")) // Pulsar's whole sentence, with the limit
+        snprintf(text, sizeof text, "%s of %llu milliseconds", r->why, (unsigned long long)p->topic->policies.delayed_max_ms);
+    else
+        error_text(text, sizeof text, r->err, p->topic->name.full, r->why);
     // The C++ client gives up a message only for a checksum error. After any other, it reconnects and sends it again.
     bool as_checksum = r->err == OX_E_TOO_BIG && s->size.library == LIBRARY_CPP;
     // Java recognises a failed batch only by its highest id.

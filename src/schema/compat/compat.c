@@ -5,6 +5,9 @@
 #include "base/text.h"
 #include "schema/compat/definition_int.h"
 
+// Pulsar passes on the words of Avro's library, and callers look for them.
+#define AVRO_REFUSAL "org.apache.avro.SchemaValidationException: Unable to read schema: "
+
 static bool compat_reads(const struct ox_schema_def *reader, const struct ox_schema_def *writer, const char *direction,
                          struct ox_str *why)
 {
@@ -12,7 +15,7 @@ static bool compat_reads(const struct ox_schema_def *reader, const struct ox_sch
     struct ox_str cause = {0};
     if (avro_can_read(&reader->avro, &writer->avro, &cause))
         return true;
-    ox_str_addf(why, "Unable to read schema: %s (%s)", ox_str_get(&cause), direction);
+    ox_str_addf(why, AVRO_REFUSAL "%s (%s)", ox_str_get(&cause), direction);
     return false;
 }
 
@@ -48,7 +51,7 @@ bool ox_schema_compatible(const struct ox_schema_def *existing, const struct ox_
         ox_str_addf(why, "exists schema type %s, new schema type %s", ox_schema_type_name(existing->type),
                     ox_schema_type_name(proposed->type));
     else if (strategy == OX_SCHEMA_ALWAYS_INCOMPATIBLE)
-        ox_str_adds(why, "the strategy allows no change");
+        ox_str_addf(why, "%sthe strategy allows no change", existing->avro.root ? AVRO_REFUSAL : "");
     else if (unchecked & 1U << proposed->type)
         return true;
     else if (existing->root_name && proposed->root_name && strcmp(existing->root_name, proposed->root_name) != 0)
