@@ -48,6 +48,17 @@ public record Broker(PulsarAdmin admin) {
         if (run.status != LongRunningProcessStatus.Status.SUCCESS) throw new IllegalStateException(run.lastError);
     }
 
+    /** For tests that expect a cluster without the tenants that Oxbow starts with. It closes the client. */
+    public static void deleteTenants(PulsarAdmin admin) throws Exception {
+        try (admin) {
+            for (String tenant : admin.tenants().getTenants()) {
+                for (String namespace : admin.namespaces().getNamespaces(tenant))
+                    admin.namespaces().deleteNamespace(namespace);
+                admin.tenants().deleteTenant(tenant);
+            }
+        }
+    }
+
     public record TopicView(Topics topics, String getName) {
         TopicStats stats() throws Exception { return topics.getStats(getName); }
 

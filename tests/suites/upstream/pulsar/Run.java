@@ -26,6 +26,9 @@ public class Run implements IInvokedMethodListener, IMethodInterceptor, IAnnotat
             + "|org\\.apache\\.pulsar\\.broker\\.service\\.(\\w+\\.)?"
             + "(\\w*(Topic|Subscription)|BrokerService|Producer|Consumer)\\.(?!(" + ANSWERED + ")$).*");
     static final String HARNESSES = ".*/(MockedPulsarServiceBaseTest|TransactionTestBase)";
+    /** These run first in their classes, because earlier tests would leave producers or readers open. */
+    static final String FIRST = ".*(MultiTopicsReaderTest.testMulti(NonPartitioned.*|Topic)"
+            + "|testProducerTasksCleanupWhenUsingExclusiveProducers)";
     final String methods;
 
     Run(String methods) { this.methods = methods; }
@@ -50,7 +53,9 @@ public class Run implements IInvokedMethodListener, IMethodInterceptor, IAnnotat
     }
 
     public List<IMethodInstance> intercept(List<IMethodInstance> all, ITestContext context) {
-        return new ArrayList<>(all.stream().filter(each -> wanted(each.getMethod())).toList());
+        var chosen = new ArrayList<>(all.stream().filter(each -> wanted(each.getMethod())).toList());
+        chosen.sort(Comparator.comparing(each -> !each.getMethod().getQualifiedName().matches(FIRST)));
+        return chosen;
     }
 
     boolean wanted(ITestNGMethod test) {
