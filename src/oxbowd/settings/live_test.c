@@ -145,7 +145,7 @@ struct snapshot {
     uint64_t cache_bytes, row_bytes_per_s, pending_bytes_max, pending_ns_max;
     int64_t shutdown_ms;
     int level;
-    bool superuser, trusts_failover, allows_no_standby;
+    bool superuser, trusts_failover, allows_no_standby, allows_single_copy;
 };
 
 static void snapshot_take(struct rig *r, struct snapshot *s)
@@ -166,6 +166,7 @@ static void snapshot_take(struct rig *r, struct snapshot *s)
     s->row_bytes_per_s = b->backend.opener.fast->bytes_per_s;
     s->trusts_failover = b->backend.fast_writes.policy.trusts_failover;
     s->allows_no_standby = b->backend.fast_writes.policy.allows_no_standby;
+    s->allows_single_copy = b->backend.fast_writes.policy.allows_single_copy;
     s->pending_bytes_max = b->backend.opener.fast->pending_bytes_max;
     s->pending_ns_max = b->backend.opener.fast->pending_ns_max;
     s->shutdown_ms = b->config->brokerShutdownTimeoutMs;
