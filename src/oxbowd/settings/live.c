@@ -167,8 +167,8 @@ enum ox_err live_give(struct live *l, const struct ox_config *given)
 
 void live_record(struct live *l, const struct ox_kv *dynamic)
 {
+    ox_kv_copy(&l->dynamic, dynamic);      // first, because `changed` reads it
     (void)!live_go(l, &l->given, dynamic); // a contradiction is logged
-    ox_kv_copy(&l->dynamic, dynamic);
 }
 
 enum ox_err live_check(const struct live *l, const char *name, const char *value, struct ox_str *why)
