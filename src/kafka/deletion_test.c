@@ -4,6 +4,7 @@
 #include "broker/maintenance/agreement.h"
 #include "broker/subscription/subscription.h"
 #include "kafka/log/rig_test.h"
+#include "kafka/topics/replicated.h"
 
 #define INHERITS(name, value) SET(name, value) SET("inherited." name, value)
 #define EVERY_CONFIG \
@@ -98,7 +99,7 @@ static void cause(struct world *w, enum ox_keep_reason reason, const char *confi
     switch (reason) {
     case OX_KEEP_RESTORE: subscribe(w, RESTORE_SUBSCRIPTION); break;
     case OX_KEEP_POLICIES: scope_doubt(w->p->topic->scope, DOUBT_MANY_TOPICS, true); break;
-    case OX_KEEP_DEFAULTS: ox_shard_agreement(sh)->suspends = true; break;
+    case OX_KEEP_DEFAULTS: ox_shard_agreement(sh)->is_incomplete = true; break;
     case OX_KEEP_CONFIGS: configure(w, "", ""); break;
     case OX_KEEP_SOURCE: configure(w, "\"kafka.cluster.from.east\":\"{}\"," NATIVE, configs); break;
     case OX_KEEP_TRUNCATION: ox_partition_hold(w->p, true); break;
@@ -176,21 +177,69 @@ static void test_the_lowest_limit_applies(void **state)
     world_fini(&w);
 }
 
+static void set_pulsar_default(struct world *w, int64_t ms, bool varies)
+{
+    w->rig.shard.mledgers->settings.retention_ms = ms;
+    w->rig.shard.mledgers->settings.retention_bytes = ms ? -1 : 0;
+    ox_shard_agreement(&w->rig.shard)->retention_varies = varies;
+    ox_shard_settings_changed(&w->rig.shard);
+}
+
 // A broker without Pulsar's default retention would keep this topic for Kafka's seven days.
+static void prepare_varying_default(struct world *w)
+{
+    world_init(w, "\"oxbow.configs\":\"{\\\"managed\\\":\\\"true\\\"}\"");
+    world_put(w, NULL, "a");
+    set_pulsar_default(w, 60000, true);
+    ox_sim_run_for(w->rig.sim, 700 * OX_SEC);
+    assert_int_equal(w->p->start, 0);
+}
+
 static void test_a_pulsar_default_that_only_some_brokers_have_shortens_nothing(void **state)
 {
     (void)state;
     struct world w;
-    world_init(&w, "\"oxbow.configs\":\"{\\\"managed\\\":\\\"true\\\"}\"");
-    world_put(&w, NULL, "a");
-    w.rig.shard.mledgers->settings.retention_ms = 60000;
-    w.rig.shard.mledgers->settings.retention_bytes = -1;
-    for (int varies = 1; varies >= 0; varies--) {
-        ox_shard_agreement(&w.rig.shard)->retention_varies = varies;
-        ox_shard_settings_changed(&w.rig.shard);
-        ox_sim_run_for(w.rig.sim, 700 * OX_SEC);
-        assert_int_equal(w.p->start, !varies);
-    }
+    prepare_varying_default(&w);
+    set_pulsar_default(&w, 60000, false);
+    ox_sim_run_for(w.rig.sim, 700 * OX_SEC);
+    assert_int_equal(w.p->start, 1);
+    world_fini(&w);
+}
+
+static void test_a_topic_waits_until_it_has_the_new_defaults(void **state)
+{
+    (void)state;
+    struct world w;
+    prepare_varying_default(&w);
+    set_pulsar_default(&w, 0, false); // the only broker with that default has stopped counting
+    assert_int_equal(w.p->topic->policies.retention_ms, 60000);
+    assert_int_equal(ox_deletion_limit(w.p->topic, OX_DELETION_AGE).reason, OX_KEEP_DEFAULTS);
+    ox_sim_run_for(w.rig.sim, 700 * OX_SEC);
+    assert_true(ox_deletion_is_free(w.p->topic, OX_DELETION_AGE));
+    assert_int_equal(w.p->start, 0);
+    world_fini(&w);
+}
+
+static enum ox_err describe(struct world *w)
+{
+    struct ox_op op;
+    json_auto_t *description = NULL;
+    rig_op(&w->rig, &op);
+    ox_kafka_replicated_describe(&w->rig.shard, &w->p->topic->name, &op, &description);
+    return rig_wait(&w->rig, &op);
+}
+
+static void test_another_cluster_learns_a_default_only_once_all_brokers_have_it(void **state)
+{
+    (void)state;
+    struct world w;
+    prepare_varying_default(&w);
+    assert_int_equal(describe(&w), OX_E_TOPIC_FENCED);
+    uint32_t digest = w.p->topic->ml->observer->rules_digest;
+    set_pulsar_default(&w, 60000, false);
+    ox_sim_run_for(w.rig.sim, OX_SEC);
+    assert_int_not_equal(w.p->topic->ml->observer->rules_digest, digest);
+    assert_int_equal(describe(&w), OX_OK);
     world_fini(&w);
 }
 
@@ -201,6 +250,8 @@ int main(void)
         cmocka_unit_test(test_each_deletion_obeys_its_limit),
         cmocka_unit_test(test_the_lowest_limit_applies),
         cmocka_unit_test(test_a_pulsar_default_that_only_some_brokers_have_shortens_nothing),
+        cmocka_unit_test(test_a_topic_waits_until_it_has_the_new_defaults),
+        cmocka_unit_test(test_another_cluster_learns_a_default_only_once_all_brokers_have_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -15,9 +15,11 @@
 
 #define DEFAULTS_PATH "/oxbow/defaults"
 #define SETTINGS_ROUTE "/admin/v2/brokers/configuration/runtime"
-#define FIRST_VERSION "Oxbow 0.6" // that stores its own entry
-#define PAUSE_NS OX_SEC           // between two rounds
-#define ASK_NS (5 * OX_SEC)       // between two questions to an older broker
+#define FIRST_VERSION "Oxbow 0.6"     // that stores its own entry
+#define FOLLOWING_VERSION "Oxbow 0.5" // that reads what a topic has stored provisionally (kafka/topics/follow.h)
+#define START_NS (10 * OX_SEC)        // a starting broker stores its entry within this time, unless something is wrong
+#define PAUSE_NS OX_SEC               // between two rounds
+#define ASK_NS (5 * OX_SEC)           // between two questions to an older broker
 #define ANSWER_NS (2 * OX_SEC)
 #define ATTEMPTS_MAX 16U
 
@@ -27,7 +29,9 @@ struct other {
     char *id;
     struct keeping stored; // if is_known
     bool has_entry, is_known, is_live, is_older;
-    uint64_t missed_ns; // since when it has not been live; 0 while it is
+    bool cannot_follow;  // it was older than FOLLOWING_VERSION when it was last seen
+    uint64_t unknown_ns; // since when its values have been unknown; 0 while they are known
+    uint64_t missed_ns;  // since when it has not been live; 0 while it is
 };
 
 struct defaults {
@@ -94,6 +98,12 @@ static uint64_t other_expiry_ns(const struct defaults *d, const struct other *o)
     return o->is_live ? OX_FOREVER : o->missed_ns + (uint64_t)d->broker->config->stoppedBrokerDefaultsSeconds * OX_SEC;
 }
 
+// True if it has only just registered, so that the lack of its entry is no fault yet.
+static bool other_is_starting(const struct defaults *d, const struct other *o)
+{
+    return !o->is_older && !o->has_entry && ox_now_ns(d->broker->loop) < o->unknown_ns + START_NS;
+}
+
 static struct keeping other_values(const struct defaults *d, const struct other *o, const struct keeping *own)
 {
     struct keeping values = o->stored;
@@ -128,11 +138,14 @@ static void others_read_members(struct defaults *d)
         struct other *o = other_get(d, v->info.id);
         o->is_live = true;
         o->is_older = strverscmp(v->version, FIRST_VERSION) < 0;
+        o->cannot_follow = strverscmp(v->version, FOLLOWING_VERSION) < 0;
     }
     uint64_t now_ns = OX_MAX(ox_now_ns(d->broker->loop), 1U);
     OX_MAP_EACH_OF(&d->others, struct other, by_id, o) {
         if (o->is_live || !o->missed_ns)
             o->missed_ns = o->is_live ? 0 : now_ns;
+        if (o->is_known || !o->unknown_ns)
+            o->unknown_ns = o->is_known ? 0 : now_ns;
         if (!o->is_live && !o->has_entry)
             other_free(d, o);
     }
@@ -168,8 +181,10 @@ static json_t *report_new(const struct defaults *d, const struct keeping *own)
         if (difference)
             json_array_append_new(json_object_get(report, "differences"), difference);
     }
+    if (!d->is_read && d->ended_ns)
+        json_array_append_new(json_object_get(report, "unknown"), json_string(defaults_self(d)));
     OX_MAP_EACH_OF(&d->others, const struct other, by_id, o) {
-        if (!o->is_known && (o->is_older || o->has_entry))
+        if (!o->is_known && !other_is_starting(d, o))
             json_array_append_new(json_object_get(report, "unknown"), json_string(o->id));
         if (!o->is_live || o->is_older)
             json_array_append_new(json_object_get(report, o->is_live ? "older" : "stopped"), json_string(o->id));
@@ -185,33 +200,52 @@ static int64_t limit_lower(int64_t a, int64_t b)
 static void agreement_add(struct ox_agreement *a, const struct keeping *own, const struct keeping *theirs)
 {
     int64_t ms = theirs->values[KEEPING_KAFKA_MS], bytes = theirs->values[KEEPING_KAFKA_BYTES];
-    a->retention_varies |= keeping_retains(own) != keeping_retains(theirs);
     a->kafka_differs |= ms != own->values[KEEPING_KAFKA_MS] || bytes != own->values[KEEPING_KAFKA_BYTES];
     a->kafka_ms_min = limit_lower(a->kafka_ms_min, ms);
     a->kafka_bytes_min = limit_lower(a->kafka_bytes_min, bytes);
 }
 
-// A broker that stores its own entry does so before it serves, so nothing has to wait for it.
+// A broker of 0.4.0 reads only what topics have stored for good, so that must cover the defaults of all newer ones.
+static void agreement_cover_oldest(struct ox_agreement *a, const struct defaults *d, const struct keeping *own)
+{
+    struct keeping most = *own;
+    bool has_oldest = false;
+    OX_MAP_EACH_OF(&d->others, const struct other, by_id, o) {
+        has_oldest |= o->cannot_follow;
+        if (o->cannot_follow || !o->is_known)
+            continue;
+        struct keeping theirs = other_values(d, o, own);
+        keeping_merge(&most, &theirs);
+    }
+    if (!has_oldest)
+        return;
+    a->kafka_ms_min = most.values[KEEPING_KAFKA_MS];
+    a->kafka_bytes_min = most.values[KEEPING_KAFKA_BYTES];
+}
+
+// The merged values can be a retention that no broker has: 60 minutes and 0 MiB on one, 0 minutes and 100 MiB on another.
 static struct ox_agreement defaults_compare(struct defaults *d)
 {
     struct keeping own = keeping_of(d->broker->config);
     struct ox_agreement a = {.is_incomplete = !d->is_read,
-                             .suspends = !d->is_read,
                              .kafka_ms_min = own.values[KEEPING_KAFKA_MS],
                              .kafka_bytes_min = own.values[KEEPING_KAFKA_BYTES]};
+    bool all_retain = keeping_retains(&own);
     d->applied = own;
     OX_MAP_EACH_OF(&d->others, const struct other, by_id, o) {
         a.has_older |= o->is_older;
         a.is_incomplete |= !o->is_known;
-        a.suspends |= !o->is_known && (o->is_older || o->has_entry);
         if (!o->is_known)
             continue;
         struct keeping theirs = other_values(d, o, &own);
+        all_retain &= keeping_retains(&theirs);
         agreement_add(&a, &own, &theirs);
         keeping_merge(&d->applied, &theirs);
     }
+    a.retention_varies = keeping_retains(&d->applied) && !all_retain;
+    agreement_cover_oldest(&a, d, &own);
     a.report = report_new(d, &own);
-    if (a.suspends) // these two belong to no topic
+    if (a.is_incomplete) // these two belong to no topic
         d->applied.values[KEEPING_KAFKA_OFFSETS] = d->applied.values[KEEPING_KAFKA_IDS] = INT32_MAX;
     return a;
 }
@@ -239,6 +273,8 @@ static void round_schedule(struct defaults *d)
     OX_MAP_EACH_OF(&d->others, const struct other, by_id, o) {
         uint64_t ask_ns = o->is_known && !d->wants_answers ? d->ended_ns + ASK_NS : 0;
         uint64_t next_ns = o->is_live && o->is_older ? ask_ns : other_expiry_ns(d, o);
+        if (other_is_starting(d, o)) // the round ends with a new report
+            next_ns = o->unknown_ns + START_NS;
         due_ns = OX_MIN(due_ns, next_ns);
     }
     ox_timer_stop(&d->timer);
@@ -356,7 +392,7 @@ void defaults_review(struct defaults *d)
     *agreement = defaults_compare(d);
     defaults_log(d, before.report, agreement->report);
     json_decref(before.report);
-    if (memcmp(&applied, &d->applied, sizeof applied) != 0 || before.suspends != agreement->suspends ||
+    if (memcmp(&applied, &d->applied, sizeof applied) != 0 || before.is_incomplete != agreement->is_incomplete ||
         before.retention_varies != agreement->retention_varies)
         follow_defaults(d->broker);
     else
@@ -376,14 +412,22 @@ static void node_changed(struct subtree *t, const char *key, const struct ox_met
     defaults_review(d);
 }
 
+// A node that has never existed is reported only here.
+static void node_read(struct subtree *t, enum ox_err err)
+{
+    struct defaults *d = CONTAINER_OF(t, struct defaults, node);
+    if (err == OX_E_NOT_FOUND && !d->is_read)
+        node_changed(t, "", NULL);
+}
+
 // True if it has begun to follow the node with this call.
 static bool defaults_join(struct defaults *d)
 {
     const struct oxbowd *b = d->broker;
     if (d->node.meta || !b->ownership || !ox_owners_clustered(&b->shard.owners) || b->shard.owners.guest)
         return false;
-    d->node =
-        (struct subtree){.meta = b->shard.meta, .path = DEFAULTS_PATH, .changed = node_changed, .rotate_ns = OX_FOREVER};
+    d->node = (struct subtree){
+        .meta = b->shard.meta, .path = DEFAULTS_PATH, .changed = node_changed, .read_done = node_read, .rotate_ns = OX_FOREVER};
     d->applied = keeping_of(b->config);
     others_read_members(d);
     return true;

@@ -152,6 +152,9 @@ def test_a_raised_retention_reaches_existing_topics_and_outlasts_the_setting(new
     assert limits(broker, "t") == limits(broker, "plain") == (MONTH, "-1")
     assert limits(broker, Log(broker, "new").create().name) == ("1", "1")
     assert sorted(broker.must("GET", "kafka/shortfalls").json()["longer"]) == ["own", "plain", "t"]
+    hurried = broker.must("GET", "kafka/shortfalls?readSeconds=0").json()
+    assert hurried["unread"] == 1 and {"own", "t"} <= set(hurried["longer"])
+    assert broker.must("GET", "kafka/shortfalls").json()["unread"] == 0
 
 
 def test_a_lowered_retention_reaches_existing_topics_only_when_asked(broker):

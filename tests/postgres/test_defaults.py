@@ -21,6 +21,10 @@ def findings(broker, kind="defaults"):
     return {row.get("subject"): row["message"] for row in broker.attention() if row["kind"] == kind}
 
 
+def waits(broker, topic):
+    return "another broker's defaults may keep more" in broker.ctl("topics", "describe", topic).stdout
+
+
 def test_a_broker_without_the_limit_lifts_it_only_for_a_while(brokers):
     ttl = "persistent/public/default/old/messageTTL?applied=true"
     (first,) = brokers.start(1, LIMITED, SOON, "ttlDurationDefaultInSeconds=600")
@@ -64,6 +68,35 @@ def test_a_broker_that_restarts_still_counts_and_a_raise_lasts_once_all_agree(br
     short.must("POST", f"brokers/configuration/kafkaLogRetentionMs/{WEEK}")  # which overrides the stopped one's too
     assert findings(short) == {}
     assert [config(short, name, "retention.ms") for name in ("t", Log(short, "new").create().name)] == [MONTH, WEEK]
+
+
+def test_two_halves_of_a_default_retention_do_not_replace_kafkas(brokers):
+    (first,) = brokers.start(1, "defaultRetentionTimeInMinutes=60", "defaultRetentionSizeInMB=0")
+    first.must("PUT", "persistent/public/default/of-pulsar/partitions", "1")
+    Log(first, "of-pulsar").write(["a"])
+    assert not waits(first, "of-pulsar")
+    brokers.start(1, "defaultRetentionTimeInMinutes=0", "defaultRetentionSizeInMB=100")
+    until(lambda: len(findings(first)) == 2, "both values are known")
+    assert waits(first, "of-pulsar")
+
+
+@pytest.mark.soak
+def test_a_broker_that_cannot_store_its_defaults_suspends_deletion_and_is_named(brokers, postgres, schema):
+    nodes = f"{schema}.oxbow_nodes"
+    (first,) = brokers.start(1)
+    first.stop()
+    postgres.sql(
+        f"DELETE FROM {nodes} WHERE path = '/oxbow/defaults'",
+        f"ALTER TABLE {nodes} ADD CONSTRAINT refusal CHECK (path <> '/oxbow/defaults')",
+    )
+    first.start(*brokers.settings)
+    Log(first, "t").create().write(["a"])
+    assert not waits(first, "t")  # it is alone
+    (second,) = brokers.start(1)
+    until(lambda: waits(first, "t"), "the suspension")
+    until(lambda: "the metadata store" in findings(first, "broker").get(second.id, ""), "status names it")
+    postgres.sql(f"ALTER TABLE {nodes} DROP CONSTRAINT refusal")
+    until(lambda: not waits(first, "t") and second.id not in findings(first, "broker"), "both have stored theirs")
 
 
 @pytest.mark.soak

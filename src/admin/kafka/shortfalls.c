@@ -13,13 +13,16 @@
 #include "kafka/topics/replicated.h"
 
 #define READS_MAX 32U // at once
+#define READ_SECONDS_MAX 3600
 
 struct shortfalls {
     struct ox_seq seq;
     struct admin_request *r;
     struct ox_kafka *server;
     struct scope_get policies;
-    json_t *unread; // the names of topics without partitions
+    json_t *names;     // of the topics without partitions
+    uint64_t until_ns; // no read starts from then on
+    json_int_t unread; // the topics that were left out for that reason
     struct ox_fan reads;
 };
 
@@ -101,6 +104,7 @@ static ox_step shortfalls_answer(struct ox_seq *s)
     json_t *out = json_pack("{s:[], s:[], s:[], s:[]}", "retention", "cleanup", "copies", "size");
     json_object_update_new(out, json_pack("{s:[], s:[], s:b}", "longer", "noCleanup", "defaultsDiffer",
                                           !ox_kafka_retention_is_agreed(job->server->shard)));
+    json_object_set_new(out, "unread", json_integer(job->unread));
     for (const struct ox_kafka_topic *t = NULL; (t = ox_kafka_topic_next(job->server, t));)
         if (!t->internal)
             shortfalls_add(out, job, t);
@@ -140,10 +144,15 @@ static void reading_start(struct ox_fan *fan, size_t item)
         ox_fan_done(fan, OX_E_SHUTDOWN);
         return;
     }
+    if (ox_now_ns(fan->op.loop) >= job->until_ns) {
+        job->unread++;
+        ox_fan_done(fan, OX_OK);
+        return;
+    }
     struct reading *reading = ox_malloc(sizeof *reading);
     reading->fan = fan;
     ox_op_init(&reading->op, fan->op.loop, reading_done, "kafka.shortfalls.topic");
-    ox_kafka_topic_read(job->server, &reading->op, json_string_value(json_array_get(job->unread, item)));
+    ox_kafka_topic_read(job->server, &reading->op, json_string_value(json_array_get(job->names, item)));
 }
 
 // The catalog learns the configs of a topic without partitions only by a read.
@@ -152,12 +161,12 @@ static ox_step shortfalls_read_topics(struct ox_seq *s)
     struct shortfalls *job = CONTAINER_OF(s, struct shortfalls, seq);
     if (!admin_kafka_awaited(job->r, s))
         return OX_FINISH(s, OX_OK);
-    job->unread = json_array();
+    job->names = json_array();
     for (const struct ox_kafka_topic *t = NULL; (t = ox_kafka_topic_next(job->server, t));)
         if (!t->partitioned && !t->internal)
-            json_array_append_new(job->unread, json_string(t->name));
+            json_array_append_new(job->names, json_string(t->name));
     ox_seq_bind(s, &job->reads.op, "kafka.shortfalls.topics");
-    ox_fan_start(&job->reads, json_array_size(job->unread), READS_MAX, OX_FAN_STOP, reading_start);
+    ox_fan_start(&job->reads, json_array_size(job->names), READS_MAX, OX_FAN_STOP, reading_start);
     return OX_WAIT(s, shortfalls_read_policies);
 }
 
@@ -172,7 +181,7 @@ static void shortfalls_done(struct ox_seq *s, enum ox_err err)
     if (err)
         admin_fail(job->r, err == OX_E_NAMESPACE_NOT_FOUND ? HTTP_NOT_FOUND : HTTP_SERVICE_UNAVAILABLE,
                    "the policies of " OX_KAFKA_NAMESPACE " cannot be read: %s", ox_err_text(err));
-    json_decref(job->unread);
+    json_decref(job->names);
     ox_kafka_release(job->server);
     ox_free(job);
 }
@@ -180,10 +189,11 @@ static void shortfalls_done(struct ox_seq *s, enum ox_err err)
 void admin_list_kafka_shortfalls(struct admin_request *r)
 {
     struct ox_kafka *k = admin_kafka_require(r);
-    if (!k)
+    int64_t seconds = READ_SECONDS_MAX;
+    if (!k || !admin_query_number(r, "readSeconds", 0, READ_SECONDS_MAX, &seconds))
         return;
     struct shortfalls *job = ox_malloc_raw(sizeof *job);
-    *job = (struct shortfalls){.r = r, .server = k};
+    *job = (struct shortfalls){.r = r, .server = k, .until_ns = ox_now_ns(k->shard->loop) + (uint64_t)seconds * OX_SEC};
     ox_kafka_hold(k);
     ox_seq_start(&job->seq, k->shard->loop, "admin.kafka_shortfalls", shortfalls_await_catalog, shortfalls_done);
 }

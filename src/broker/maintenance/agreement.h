@@ -8,18 +8,21 @@
 #include "broker/core/shard.h"
 
 struct ox_agreement {
-    bool is_incomplete;    // some broker's defaults are unknown
-    bool suspends;         // no policy deletes, because they may soon be known
+    bool is_incomplete;    // some broker's defaults are unknown, so no policy deletes
     bool has_older;        // some broker has a release that applies only its own defaults
-    bool retention_varies; // only some brokers have a default retention for Pulsar
+    bool retention_varies; // a default retention for Pulsar applies, but some broker has none
     bool kafka_differs;    // kafkaLogRetentionMs or kafkaLogRetentionBytes differs
-    int64_t kafka_ms_min;  // then the lowest of each
+    int64_t kafka_ms_min;  // then what topics store for good: usually the lowest of each
     int64_t kafka_bytes_min;
     struct json_t *report; // borrowed: the answer of GET /admin/v2/ownership/defaults, or NULL
 };
 
 // The shard's, which lives as long as the shard. Call ox_shard_settings_changed after a change.
 struct ox_agreement *ox_shard_agreement(const struct ox_shard *sh);
+
+// True if the topic's retention may be shorter than intended (OX_KEEP_POLICIES or OX_KEEP_DEFAULTS). It then deletes
+// nothing here, and must not be passed on to another cluster.
+bool ox_topic_retention_in_doubt(const struct ox_topic *t);
 
 // True if all brokers are known to have the same default retention for Kafka.
 static inline bool ox_kafka_retention_is_agreed(const struct ox_shard *sh)

@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "broker/compaction/compaction.h"
+#include "broker/core/policy_scope.h"
 #include "broker/deletion/limit.h"
 #include "broker/model/topic_patterns.h"
 #include "broker/subscription/subscription_int.h"
@@ -131,9 +132,39 @@ struct ox_agreement *ox_shard_agreement(const struct ox_shard *sh)
     return &sh->maintenance.policing->agreement;
 }
 
+static bool policies_delete_alike(const struct ox_policies *a, const struct ox_policies *b)
+{
+    return a->retention_ms == b->retention_ms && a->retention_bytes == b->retention_bytes && a->ttl_s == b->ttl_s &&
+           a->quota_bytes == b->quota_bytes && a->quota_bytes_policy == b->quota_bytes_policy &&
+           a->quota_s == b->quota_s && a->quota_s_policy == b->quota_s_policy &&
+           a->inactive_delete == b->inactive_delete && a->inactive_mode == b->inactive_mode &&
+           a->inactive_s == b->inactive_s && a->subscription_expiry_s == b->subscription_expiry_s;
+}
+
+// The agreement changes at once, but topics get the new defaults a few at a time. A topic that has had its turn must
+// not count as outdated, because nothing would tell it when the others have had theirs.
+static bool policing_is_outdated(const struct ox_topic *t)
+{
+    if (!t->scope || !t->scope->refresh_next)
+        return false;
+    OX_CLEANUP(ox_free_ptr)
+    char *base = ox_topic_name_base(&t->name);
+    struct ox_policies due = *scope_base(t->scope);
+    scope_apply(t->scope, base, &due);
+    return !policies_delete_alike(&t->policies, &due);
+}
+
 static int64_t policing_keeps_from(const struct ox_topic *t, const struct ox_keep_question *question)
 {
-    return question->reason == OX_KEEP_DEFAULTS && ox_shard_agreement(t->shard)->suspends ? OX_KEEP_ALL : OX_KEEP_NOTHING;
+    if (question->reason != OX_KEEP_DEFAULTS)
+        return OX_KEEP_NOTHING;
+    return ox_shard_agreement(t->shard)->is_incomplete || policing_is_outdated(t) ? OX_KEEP_ALL : OX_KEEP_NOTHING;
+}
+
+bool ox_topic_retention_in_doubt(const struct ox_topic *t)
+{
+    struct ox_keep_question question = {OX_DELETION_AGE, OX_KEEP_DEFAULTS};
+    return scope_in_doubt(t) || ox_topic_keeps_from(t, &question) != OX_KEEP_NOTHING;
 }
 
 const struct ox_topic_hooks policing_hooks = {

@@ -2,8 +2,8 @@
 #include "base/encoding/crc32c.h"
 #include "broker/catalog/partitions.h"
 #include "broker/compaction/compaction.h"
-#include "broker/core/policy_scope.h"
 #include "broker/feed/feed.h"
+#include "broker/maintenance/agreement.h"
 #include "broker/producer/producer.h"
 #include "kafka/log/extension.h"
 #include "kafka/log/partition_int.h"
@@ -121,7 +121,7 @@ static void partition_digest_rules(struct partition *p)
 {
     struct ox_topic *t = p->pub.topic;
     const int64_t policy[] = {t->policies.retention_ms, t->policies.retention_bytes, t->policies.retention_level,
-                              scope_in_doubt(t)};
+                              ox_topic_retention_in_doubt(t)};
     uint32_t digest = ox_crc32c(p->config.digest, policy, sizeof policy);
     if (digest != p->observer.rules_digest)
         ox_feeds_notify(t);

@@ -39,7 +39,7 @@ static struct limits limits_applied(const struct ox_kafka *k)
     return (struct limits){k->shard->config.kafka_retention_ms, k->shard->config.kafka_retention_bytes};
 }
 
-// What all known brokers keep by default.
+// What topics store for good. Without a broker of 0.4.0, that is what all known brokers keep by default.
 static struct limits limits_agreed(const struct ox_kafka *k)
 {
     const struct ox_agreement *a = ox_shard_agreement(k->shard);

@@ -6,7 +6,7 @@
 #include "base/encoding/json.h"
 #include "base/sets/search.h"
 #include "base/text.h"
-#include "broker/core/policy_scope.h"
+#include "broker/maintenance/agreement.h"
 #include "broker/producer/producer.h"
 #include "kafka/log/rules/stored.h"
 #include "kafka/topics/configs.h"
@@ -104,13 +104,13 @@ struct describing {
     json_t **ret;
 };
 
-// A policy that may have been lost could have asked for any retention.
+// A policy that may have been lost, or another broker's defaults, could ask for any retention.
 static enum ox_err describing_finish(struct describing *d, enum ox_err err)
 {
     const struct ox_topic *t = ox_topic_find(d->shard, d->name.full);
     if (err && err != OX_E_NOT_FOUND)
         return err;
-    if (!t || t->state != OX_TOPIC_OPEN || scope_in_doubt(t))
+    if (!t || t->state != OX_TOPIC_OPEN || ox_topic_retention_in_doubt(t))
         return OX_E_TOPIC_FENCED;
     OX_CLEANUP(ox_kafka_topic_free_configs)
     struct ox_kafka_topic topic = {.name = d->name.local};

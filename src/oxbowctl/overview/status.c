@@ -8,7 +8,8 @@
 
 #define TAKEOVER_SHOWN_SECONDS 3600
 #define CHANGES_SHOWN 100U
-#define TOPICS_SHOWN 10U // in one row
+#define SHORTFALLS_SECONDS "5" // well below the timeout of a part
+#define TOPICS_SHOWN 10U       // in one row
 
 struct status {
     struct ctl *ctl;
@@ -155,10 +156,12 @@ static void status_add_defaults(const struct status *s)
     json_auto_t *report = status_ask(s, "defaults", "/admin/v2/ownership/defaults");
     OX_JSON_EACH(json_object_get(report, "differences"), difference)
         status_add_difference(s, report, difference);
-    OX_JSON_EACH(json_object_get(report, "unknown"), id)
-        rows_add(
-            s->attention, "broker", json_string_value(id),
-            "its default retention could not be read, so no policy deletes anything; check its HTTP port, or stop it");
+    OX_JSON_EACH(json_object_get(report, "unknown"), id) {
+        bool is_older = ox_json_index(json_object_get(report, "older"), json_string_value(id)) >= 0;
+        rows_add(s->attention, "broker", json_string_value(id),
+                 "its default retention could not be read, so no policy deletes anything; check %s, or stop it",
+                 is_older ? "its HTTP port" : "that it can read and write the metadata store");
+    }
 }
 
 // ---- storage and metadata
@@ -300,7 +303,7 @@ static void status_add_shortfalls(const struct status *s)
         {"size", "maxMessageSize is below the max.message.bytes of",
          "raise it with 'oxbowctl brokers update-dynamic-config', or larger batches are refused"},
     };
-    json_auto_t *shortfalls = status_ask(s, "topics", CTL_SHORTFALLS_ROUTE);
+    json_auto_t *shortfalls = status_ask(s, "topics", CTL_SHORTFALLS_ROUTE "?readSeconds=" SHORTFALLS_SECONDS);
     json_object_set(s->result, "shortfalls", shortfalls);
     for (size_t i = 0; i < OX_COUNT(causes); i++) {
         OX_CLEANUP(ox_str_fini)
@@ -308,6 +311,11 @@ static void status_add_shortfalls(const struct status *s)
         if (names.len)
             rows_add(s->attention, "topics", NULL, "%s %s; %s", causes[i].problem, names.data, causes[i].remedy);
     }
+    if (ox_json_int(shortfalls, "unread"))
+        rows_add(s->attention, "topics", NULL,
+                 "not checked: the configs of %lld topics without partitions were not read within " SHORTFALLS_SECONDS
+                 " s; 'oxbowctl topics follow-defaults --lower' reads all, and changes nothing",
+                 ox_json_int(shortfalls, "unread"));
 }
 
 // ---- other clusters
