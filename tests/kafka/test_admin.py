@@ -212,6 +212,11 @@ def test_a_bad_edit_changes_nothing(connection, topic, edit, error):
     assert overrides(connection, topic) == {}
 
 
+def test_an_item_that_no_list_can_have_may_be_subtracted(connection, topic):
+    connection.create_topic(topic)
+    assert alter(connection, topic, (SUBTRACT, "leader.replication.throttled.replicas", "0")).error_code == Error.NONE
+
+
 def test_a_bad_edit_is_refused_in_kafkas_words(connection, topic):
     connection.create_topic(topic)
     ratio, codecs = "min.cleanable.dirty.ratio", "uncompressed, zstd, lz4, snappy, gzip, producer"

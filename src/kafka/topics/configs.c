@@ -218,7 +218,10 @@ static bool config_set(struct ox_kv *configs, const struct ox_kafka_config *conf
     struct ox_str given = {0};
     OX_CLEANUP(ox_str_fini)
     struct ox_str merged = {0};
-    if (strlen(value) > VALUE_BYTES_MAX || !config_parse(config, value, &given))
+    if (strlen(value) > VALUE_BYTES_MAX)
+        return false;
+    // Subtracted items are not stored, so they need not be whole PARTITION:BROKER pairs.
+    if (!config_parse(config, value, &given) && !(edit == OX_KAFKA_EDIT_SUBTRACT && list_merge(config, &given, value, "")))
         return false;
     const char *removed = edit == OX_KAFKA_EDIT_SUBTRACT ? ox_str_get(&given) : "";
     if (edit != OX_KAFKA_EDIT_SET &&
