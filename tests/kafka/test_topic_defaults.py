@@ -190,6 +190,14 @@ def test_a_lowered_retention_reaches_existing_topics_only_when_asked(broker):
     assert limits(broker, "t")[0] == WEEK
 
 
+def test_the_preview_counts_new_records_with_old_timestamps(shared_broker):
+    log = Log(shared_broker, "backfill").create()
+    write(log.bootstrap, log.name, [{"value": "x", "timestamp": int(time.time() - 2 * 86400) * 1000}] * 6)
+    body = json.dumps({"retentionMs": 86400000, "retentionBytes": -1})
+    preview = shared_broker.must("POST", f"persistent/public/default/{log.name}/retention-preview", body).json()
+    assert [row["newStart"] for row in preview["partitions"]] == [6]
+
+
 def test_bad_requests_to_lower_a_retention_are_refused(shared_broker):
     topic = f"persistent/public/default/{Log(shared_broker, 'bad-lowering').create().name}"
     for route, body in (

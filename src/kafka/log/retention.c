@@ -335,7 +335,8 @@ int64_t ox_partition_expiring_end(const struct ox_partition *pub)
 struct ox_retention_preview ox_partition_preview_retention(const struct ox_partition *pub, int64_t ms, int64_t bytes)
 {
     const struct partition *p = PARTITION_OF(pub);
-    struct ox_retention_preview preview = {.start = retention_wanted_start(p, ms, ms, bytes)};
+    // A retention without end gives no time to records whose timestamps were already too old, so they count at once.
+    struct ox_retention_preview preview = {.start = retention_wanted_start(p, INT64_MAX, ms, bytes)};
     for (size_t i = 0; i < p->state.spans.count; i++) {
         int64_t end = log_state_span_offset(&p->state, i + 1);
         if (end > pub->start && end <= preview.start)
