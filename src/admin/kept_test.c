@@ -1,5 +1,6 @@
 // kept_test.c - what is kept for brokers that would follow it: nodes as Pulsar writes them, where Pulsar looks for them, with members that nobody here knows; and bodies that are wrong.
 #include "admin/rig_test.h"
+#include "broker/catalog/intent_int.h"
 
 #include <stdlib.h>
 #include <time.h>
@@ -46,6 +47,8 @@ static void world_start(struct world *w)
     rig_run(&w->rig);
     assert_int_equal(op.err, OX_OK);
     w->rig.shard.meta = w->meta;
+    ox_list_init(&w->rig.shard.listeners);
+    w->rig.shard.intents = intents_new(&w->rig.shard);
     world_put(w, "/admin/clusters/c1", "{\"serviceUrl\":\"http://h:80\",\"later\":1}");
     world_put(w, "/admin/policies/t", "{\"allowedClusters\":[\"c1\"]}");
     world_put(
@@ -59,6 +62,7 @@ static void world_end(struct world *w)
     world_op(w, &op);
     ox_meta_close(w->meta, &op);
     rig_run(&w->rig);
+    intents_free(w->rig.shard.intents);
     rig_end(&w->rig);
 }
 
