@@ -95,12 +95,13 @@ static const struct admin_verb deletion_verb = {.name = "admin.topic.delete_reco
                                                 .again = deletion_has_searched,
                                                 .merge = deletion_merge};
 
-static const struct admin_verb dry_run_verb = {.name = "admin.topic.delete_records",
-                                               .partitioned = EACH_PARTITION,
-                                               .is_transient = true,
-                                               .run = deletion_run,
-                                               .again = deletion_has_searched,
-                                               .merge = deletion_merge};
+// For a dry run or a single partition, neither of which can be left half done.
+static const struct admin_verb one_step_verb = {.name = "admin.topic.delete_records",
+                                                .partitioned = EACH_PARTITION,
+                                                .is_transient = true,
+                                                .run = deletion_run,
+                                                .again = deletion_has_searched,
+                                                .merge = deletion_merge};
 
 // What is wrong with the body, or NULL.
 static const char *body_check(json_t *body, int64_t now_ms)
@@ -131,7 +132,8 @@ void admin_delete_records(struct admin_request *r)
         admin_fail(r, HTTP_BAD_REQUEST, "%s", wrong);
     if (!body || wrong)
         return;
-    struct admin_each *e = each_new(r, ox_json_true(body, "execute") ? &deletion_verb : &dry_run_verb);
+    bool has_steps = ox_json_true(body, "execute") && !json_object_get(body, "partition");
+    struct admin_each *e = each_new(r, has_steps ? &deletion_verb : &one_step_verb);
     e->notes = json_incref(body);
     e->result = json_pack("{s:b, s:[]}", "executed", ox_json_true(body, "execute"), "partitions");
     each_start(e);

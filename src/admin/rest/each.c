@@ -124,8 +124,17 @@ ox_step each_ran(struct admin_each *e, enum ox_err err)
     return each_next(e, err);
 }
 
+// For a server error before the current topic's step, which would otherwise count as a step with an unknown outcome.
+static void each_end_unstarted(struct admin_each *e)
+{
+    if (!e->request->has_changed)
+        ox_intent_end(&e->request->intent, OX_INTENT_REFUSED);
+}
+
 ox_step each_refuse(struct admin_each *e, unsigned status, const char *reason)
 {
+    if (status / 100 == 5)
+        each_end_unstarted(e);
     admin_fail(e->request, status, "%s: %s", each_name(e), reason);
     ox_topic_put(e->topic);
     e->topic = NULL;
@@ -195,6 +204,8 @@ static ox_step each_got(struct ox_seq *s)
     struct admin_each *e = each_of(s);
     if (s->err == OX_E_NOT_OWNER && e->count)
         return each_forward(e);
+    if (s->err && ox_err_class(s->err) != OX_CLASS_CLIENT)
+        each_end_unstarted(e);
     if (s->err)
         return OX_FINISH(s, s->err);
     e->topic = e->get.topic;

@@ -1,6 +1,9 @@
 // op.c - allocates an operation together with the request that waits for it.
 #include "admin/rest/op.h"
 
+#include <string.h>
+
+#include "base/encoding/crc32c.h"
 #include "broker/catalog/intent.h"
 
 struct admin_op {
@@ -27,10 +30,31 @@ void *admin_op_new(struct admin_request *r, size_t size, size_t op_offset, admin
     return op;
 }
 
+// Covers the body, and the query in any order. A redirect adds `authoritative`. The result is 0 if nothing is left.
+static uint32_t arguments_checksum(const struct admin_request *r)
+{
+    static const char routing[] = "authoritative=";
+    uint32_t sum = ox_crc32c(0, ox_str_get(&r->body), r->body.len);
+    for (const char *at = r->head.query; at && *at; at += *at == '&') {
+        size_t len = strcspn(at, "&");
+        if (strncmp(at, routing, sizeof routing - 1) != 0)
+            sum += ox_crc32c(0, at, len);
+        at += len;
+    }
+    return sum;
+}
+
+// Only an equal request completes an interrupted one, but any deletion of an object completes another. The arguments
+// themselves are not stored, since they can hold secrets.
 void admin_intent_begin(struct admin_request *r, struct ox_op *op)
 {
     OX_ASSERT(!r->intent);
-    ox_intent_begin(r->admin->shard, op, &r->intent, "%s %s", r->route->method, r->head.path);
+    const char *method = r->route->method;
+    unsigned sum = strcmp(method, "DELETE") == 0 ? 0 : arguments_checksum(r);
+    if (sum)
+        ox_intent_begin(r->admin->shard, op, &r->intent, "%s %s (arguments with checksum %08x)", method, r->head.path, sum);
+    else
+        ox_intent_begin(r->admin->shard, op, &r->intent, "%s %s", method, r->head.path);
 }
 
 struct noting {

@@ -8,6 +8,7 @@
 #include "base/log/printable.h"
 #include "base/mem.h"
 #include "broker/catalog/intent_int.h"
+#include "broker/format/partitions_node.h"
 #include "metastore/settle.h"
 
 #define ID_DIGITS 16u
@@ -200,6 +201,17 @@ void intent_write_with(struct ox_intent *intent, struct ox_op *op, struct ox_met
     ox_op_begin(op);
     ox_op_init(&intent->multi.op, intent->shard->loop, write_done, "intent.write");
     ox_meta_multi_settled(intent->shard->meta, &intent->multi);
+}
+
+void intent_undo(struct ox_intent *intent, struct ox_op *op, const char *path, struct ox_buf node, uint32_t partitions)
+{
+    OX_ASSERT(!intent->record.deletion.decided);
+    ox_info(intent->shard->log, "partitions.delete.undo", "topic=%s", intent->record.deletion.topic);
+    struct ox_meta_step unmark = {.kind = OX_META_PUT,
+                                  .path = path,
+                                  .value = ox_partitions_encode(node, partitions, false),
+                                  .expected = intent->record.deletion.version};
+    intent_write_with(intent, op, unmark, OX_META_DELETE, intent->version);
 }
 
 // ---- ending

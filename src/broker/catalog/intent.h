@@ -35,7 +35,8 @@ struct ox_unfinished_list {
 };
 // Starts the operation.
 void ox_unfinished_list(struct ox_shard *sh, struct ox_unfinished_list *list);
-// Forgets an interrupted change, by the id in that list. Errors: NOT_FOUND, those of the metadata store.
+// Forgets an interrupted change, by the id in that list. For an undecided deletion, it removes the topic's mark too.
+// Errors: NOT_FOUND, those of the metadata store.
 void ox_unfinished_dismiss(struct ox_shard *sh, struct ox_op *op, const char *id);
 
 #endif

@@ -66,6 +66,9 @@ bool intent_is_attended(const struct ox_shard *sh, uint64_t id, const struct int
 // version `expected`. It takes the step's value. Errors: those of ox_meta_multi_settled.
 void intent_write_with(struct ox_intent *intent, struct ox_op *op, struct ox_meta_step step, enum ox_meta_kind kind,
                        int64_t expected);
+// Removes an undecided deletion's intent, and its mark from the `node` at `path`. The path must outlive `op`. Errors:
+// as above, such as BAD_VERSION if a request has decided the deletion since the intent was read.
+void intent_undo(struct ox_intent *intent, struct ox_op *op, const char *path, struct ox_buf node, uint32_t partitions);
 
 // The intents of a shard.
 struct intents {

@@ -24,6 +24,11 @@ static struct intent_verdict verdict_report(const char *problem)
 }
 
 // A backup of both the metadata and the storage needs no restore, so only the age of a deletion gives it away.
+static bool is_old(const struct intent_record *r, uint64_t now_ms)
+{
+    return now_ms > r->began_ms + DELETION_AGE_MAX_MS || r->began_ms > now_ms + DELETION_AGE_MAX_MS;
+}
+
 static struct intent_verdict deletion_judge(const struct intent_record *r, const struct intent_facts *f)
 {
     if (!f->is_marked)
@@ -32,7 +37,7 @@ static struct intent_verdict deletion_judge(const struct intent_record *r, const
         return (struct intent_verdict){INTENT_KEEP, NULL};
     if (strcmp(r->deletion.restored, f->restored) != 0)
         return verdict_report("the metadata has been restored since it began");
-    if (f->now_ms > r->began_ms + DELETION_AGE_MAX_MS || r->began_ms > f->now_ms + DELETION_AGE_MAX_MS)
+    if (r->deletion.decided && is_old(r, f->now_ms))
         return verdict_report("it was not finished within an hour");
     if (f->is_guest)
         return verdict_report("the brokers are guests of a Pulsar cluster");
@@ -111,16 +116,10 @@ static void review_remove(struct review *v)
     ox_meta_del_settled(v->all->shard->meta, &v->del, v->intent->path, v->intent->version);
 }
 
-// It fails if a request has decided the deletion since the intent was read.
 static void review_undo(struct review *v, uint32_t partitions)
 {
-    ox_info(v->all->shard->log, "partitions.delete.undo", "topic=%s", v->topic.full);
-    struct ox_meta_step unmark = {.kind = OX_META_PUT,
-                                  .path = v->topic_path,
-                                  .value = ox_partitions_encode(v->node.value, partitions, false),
-                                  .expected = v->node.stat.version};
     ox_seq_bind(&v->seq, &v->del.op, "intent.undo");
-    intent_write_with(v->intent, &v->del.op, unmark, OX_META_DELETE, v->intent->version);
+    intent_undo(v->intent, &v->del.op, v->topic_path, v->node.value, partitions);
 }
 
 static void review_finish(struct review *v)

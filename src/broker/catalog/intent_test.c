@@ -211,6 +211,81 @@ static void test_a_repeated_deletion_is_not_undone(void **state)
     expect_gone(w);
 }
 
+static void test_an_old_undecided_deletion_is_undone(void **state)
+{
+    struct world *w = *state;
+    crash_deleting(w, "partitions.after_mark", false);
+    rig_stop_shard(&w->rig);
+    ox_sim_run_for(w->rig.sim, 3700 * OX_SEC);
+    rig_restart(&w->rig);
+    expect_usable(w);
+}
+
+static enum ox_err dismiss(struct world *w, const char *id)
+{
+    struct ox_op op;
+    rig_op(&w->rig, &op);
+    ox_unfinished_dismiss(&w->rig.shard, &op, id);
+    return rig_wait(&w->rig, &op);
+}
+
+// Leaves a deletion that the brokers only name, and dismisses it by the name of its node.
+static enum ox_err dismiss_restored(struct world *w, bool decided)
+{
+    crash_deleting(w, "partitions.after_mark", decided);
+    rig_restart(&w->rig);
+    put(w, INTENT_RESTORED_PATH, decided ? "0 2" : "0 1");
+    expect_named(w, "restored");
+    struct ox_meta_children ids = {0};
+    rig_op(&w->rig, &ids.op);
+    ox_meta_children(w->rig.meta, &ids, INTENTS_PATH);
+    assert_int_equal(rig_wait(&w->rig, &ids.op), OX_OK);
+    json_auto_t *changes = unfinished(w);
+    assert_string_equal(ox_json_text_or(json_array_get(changes, 0), "id", ""), decided ? "" : ids.names[0]);
+    enum ox_err err = dismiss(w, ids.names[0]);
+    ox_meta_children_fini(&ids);
+    return err;
+}
+
+static void test_dismissing_undoes_only_an_undecided_deletion(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(dismiss_restored(w, false), OX_OK);
+    expect_usable(w);
+    assert_int_equal(dismiss_restored(w, true), OX_E_NOT_FOUND);
+    expect_left(w, "restored");
+}
+
+static void slow_first_partition(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    if (write && strstr(path, "t-partition-0") && world_of(f)->calls++ == 0)
+        fault->after_ns = OX_SEC;
+}
+
+// The last partition gets a user once the first ones are gone.
+static void test_a_busy_partition_does_not_bring_a_half_deleted_topic_back(void **state)
+{
+    struct world *w = *state;
+    struct rig_producer p;
+    w->rig.meta_faults.choose = slow_first_partition;
+    delete_start(w, false);
+    while (w->calls == 0)
+        ox_sim_run_for(w->rig.sim, OX_MS);
+    struct ox_topic_get get = {.marked = true};
+    struct ox_topic_name last;
+    ox_partition_name(&last, &w->name, PARTITIONS - 1);
+    rig_op(&w->rig, &get.op);
+    ox_topic_get(&w->rig.shard, &get, &last);
+    ox_topic_name_fini(&last);
+    assert_int_equal(rig_wait(&w->rig, &get.op), OX_OK);
+    assert_int_equal(rig_produce(&w->rig, &p, get.topic, NULL, false), OX_OK);
+    ox_topic_put(get.topic);
+    enum ox_err err = rig_wait(&w->rig, &w->deletion.op);
+    ox_producer_close(p.producer);
+    expect_gone(w);
+    assert_int_equal(err, OX_E_UNKNOWN_OUTCOME);
+}
+
 // ---- refusals
 
 // Delays the answer to the mark, and fails the later writes to the node.
@@ -467,6 +542,9 @@ int main(void)
         TEST(test_a_decided_deletion_is_finished),
         TEST(test_a_failed_deletion_is_tried_again_without_a_restart),
         TEST(test_an_undecided_deletion_is_undone),
+        TEST(test_an_old_undecided_deletion_is_undone),
+        TEST(test_dismissing_undoes_only_an_undecided_deletion),
+        TEST(test_a_busy_partition_does_not_bring_a_half_deleted_topic_back),
         TEST(test_a_repeated_deletion_is_not_undone),
         TEST(test_a_deletion_that_a_producer_has_prevented_is_not_finished),
         TEST(test_a_refusal_holds_when_its_reason_has_gone),

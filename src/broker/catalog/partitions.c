@@ -513,14 +513,16 @@ static ox_step delete_confirmed(struct ox_seq *s)
     struct ox_partitions_delete *p = delete_of(s);
     if (s->err && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
+    bool has_other_mark = !s->err && p->marked && p->intent && ox_partitions_deletion(p->again.value) != p->intent->id;
     if (!s->err)
         ox_buf_unref(&p->again.value);
     if (s->err || p->again.stat.created_ms != p->get.stat.created_ms)
         return OX_FINISH(s, p->marked ? OX_OK : OX_E_TOPIC_NOT_FOUND);
-    return p->confirmed(s);
+    return has_other_mark ? OX_FINISH(s, OX_E_BAD_VERSION) : p->confirmed(s);
 }
 
-// Ends the deletion if another one has completed it, since the name may then belong to a new topic.
+// Ends the deletion if another one has completed it, since the name may then belong to a new topic. It must
+// directly precede every step that removes something by the topic's name.
 static ox_step delete_confirm(struct ox_partitions_delete *p, ox_step_fn next)
 {
     p->confirmed = next;
@@ -574,11 +576,20 @@ struct partition_delete {
     struct ox_partitions_delete *whole;
 };
 
+// The deletion of an inactive topic removes no partition. A deletion without an intent may meet clients that its check
+// could not see, such as Pulsar's, and must not hide their topic. Any other keeps its mark, and a review tries again.
+static ox_step delete_part_busy(struct ox_partitions_delete *p)
+{
+    if (p->only_empty || (!p->intent && !p->force && !p->resumed))
+        return delete_confirm(p, delete_unmark);
+    return OX_FINISH(&p->seq, p->intent ? OX_E_UNKNOWN_OUTCOME : OX_E_BUSY);
+}
+
 static ox_step delete_part_gone(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
     if (s->err == OX_E_BUSY)
-        return delete_confirm(p, delete_unmark);
+        return delete_part_busy(p);
     if (p->intent && ox_err_class(s->err) == OX_CLASS_CLIENT)
         return delete_refuse(p);
     return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_part);
@@ -617,15 +628,19 @@ static ox_step delete_node(struct ox_seq *s)
     return OX_WAIT(s, delete_node_gone);
 }
 
+static ox_step delete_revoke(struct ox_seq *s)
+{
+    struct ox_partitions_delete *p = delete_of(s);
+    ox_seq_bind(s, &p->del.op, "partitions.revoke");
+    grants_remove(p->shard, &p->del.op, &p->name);
+    return OX_THEN(s, delete_policies);
+}
+
 // A topic that was merely inactive keeps its permissions for when its clients return.
 static ox_step delete_grants(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
-    if (!p->shard->auth || p->only_empty)
-        return OX_GOTO(s, delete_policies);
-    ox_seq_bind(s, &p->del.op, "partitions.revoke");
-    grants_remove(p->shard, &p->del.op, &p->name);
-    return OX_THEN(s, delete_policies);
+    return !p->shard->auth || p->only_empty ? OX_GOTO(s, delete_policies) : delete_confirm(p, delete_revoke);
 }
 
 static ox_step delete_schema(struct ox_seq *s)
@@ -673,15 +688,21 @@ static ox_step delete_forgotten(struct ox_seq *s)
     return OX_GOTO(s, delete_policies_get);
 }
 
+static ox_step delete_policies_remove(struct ox_seq *s)
+{
+    struct ox_partitions_delete *p = delete_of(s);
+    ox_seq_bind(s, &p->forget->update.op, "partitions.forget");
+    ox_topic_policies_update(p->shard, &p->forget->update, &p->name);
+    return OX_WAIT(s, delete_forgotten);
+}
+
 static ox_step delete_policies_got(struct ox_seq *s)
 {
     struct partitions_forget *f = delete_of(s)->forget;
     if (s->err || !f->get.own)
         return delete_forgotten(s);
     json_decref(f->get.own);
-    ox_seq_bind(s, &f->update.op, "partitions.forget");
-    ox_topic_policies_update(delete_of(s)->shard, &f->update, &delete_of(s)->name);
-    return OX_WAIT(s, delete_forgotten);
+    return delete_confirm(delete_of(s), delete_policies_remove);
 }
 
 static ox_step delete_policies_get(struct ox_seq *s)
@@ -692,15 +713,19 @@ static ox_step delete_policies_get(struct ox_seq *s)
     return OX_WAIT(s, delete_policies_got);
 }
 
+static ox_step delete_tier_rules(struct ox_seq *s)
+{
+    struct ox_partitions_delete *p = delete_of(s);
+    ox_seq_bind(s, &p->forget->tier, "partitions.tier_rules");
+    topic_tier_forget(p->shard, &p->forget->tier, &p->name);
+    return OX_THEN(s, delete_policies_get);
+}
+
 static ox_step delete_policies(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
     p->forget = ox_malloc(sizeof(struct partitions_forget));
-    if (!p->shard->mledgers->forget_tier)
-        return delete_policies_get(s);
-    ox_seq_bind(s, &p->forget->tier, "partitions.tier_rules");
-    topic_tier_forget(p->shard, &p->forget->tier, &p->name);
-    return OX_THEN(s, delete_policies_get);
+    return p->shard->mledgers->forget_tier ? delete_confirm(p, delete_tier_rules) : delete_policies_get(s);
 }
 
 static ox_step delete_marked(struct ox_seq *s)

@@ -495,6 +495,13 @@ static void stall(struct ox_meta_memory_faults *f, bool write, const char *path,
     }
 }
 
+static enum ox_err set_retention(struct ox_topic_policies_update *u, json_t *policies)
+{
+    (void)u;
+    json_t *forever = json_pack("{s:i, s:i}", "retentionTimeInMinutes", -1, "retentionSizeInMB", -1);
+    return json_object_set_new(policies, "retentionPolicies", forever) ? OX_E_INVALID : OX_OK;
+}
+
 // Another broker completes the deletion, and the topic is created again, before the first deleter goes on.
 static void stall_deleter(const char *path, bool surveys)
 {
@@ -515,10 +522,18 @@ static void stall_deleter(const char *path, bool surveys)
     assert_int_equal(create(&r, "t", 2), OX_OK);
     assert_int_equal(grow(&r, "t", 3), OX_OK); // its node now has the version that the deleter knows
     send_to(&r, "t-partition-0", "m");
+    struct ox_topic_policies_update u = {.change = set_retention};
+    rig_op(&r, &u.op);
+    ox_topic_policies_update(&r.shard, &u, &name);
+    assert_int_equal(rig_wait(&r, &u.op), OX_OK);
     rig_restart(&r);
     assert_true(ox_op_pending(&op.op));
+    rig_stop_shard(&r); // the deleter can now load the log of the policies
     rig_wait(&stalled, &op.op);
+    rig_stop_shard(&stalled);
     rig_restart(&r);
+    json_auto_t *own = policies_of(&r, "t");
+    assert_non_null(json_object_get(own, "retentionPolicies"));
     expect_count(&r, "t", 3);
     struct ox_topic *t = rig_topic(&r, "t-partition-0");
     assert_int_equal(t->ml->total_entries, 1);

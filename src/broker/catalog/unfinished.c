@@ -6,6 +6,7 @@
 #include "broker/catalog/intent_int.h"
 #include "broker/catalog/node_walk.h"
 #include "broker/format/partitions_node.h"
+#include "metastore/settle.h"
 
 #define POLICIES_PATH "/admin/policies"
 #define RUNNING_MAX_MS UINT64_C(300000)
@@ -80,7 +81,7 @@ static void listing_see_intent(struct node_walk *w, const char *path, const stru
     bool is_slow = ox_wall_ms(l->shard->loop) > r.began_ms + RUNNING_MAX_MS;
     const char *problem = r.problem || !is_slow ? r.problem : "it began more than five minutes ago";
     json_array_append_new(l->changes, json_pack("{s:s, s:s*, s:s*, s:s, s:I, s:s*}", "change", r.change, "id",
-                                                r.deletion.topic ? NULL : id, "topic", r.deletion.topic, "broker",
+                                                r.deletion.decided ? NULL : id, "topic", r.deletion.topic, "broker",
                                                 r.broker, "beganAt", (json_int_t)r.began_ms, "problem", problem));
 }
 
@@ -161,26 +162,86 @@ void ox_unfinished_list(struct ox_shard *sh, struct ox_unfinished_list *list)
 
 // ---- dismissing
 
-// A deletion's topic would stay marked.
-static enum ox_err dismissal_change(struct ox_meta_update *u)
+struct dismissal {
+    struct ox_intent *intent;
+    char *topic_path;
+    struct ox_meta_get get;
+    struct ox_meta_del del;
+    struct ox_seq seq;
+};
+
+static struct dismissal *dismissal_of(struct ox_seq *s)
 {
-    OX_CLEANUP(intent_record_fini)
-    struct intent_record record = {0};
-    return intent_record_decode(u->value, &record) && !record.deletion.topic ? ox_meta_update_delete(u) : OX_E_NOT_FOUND;
+    return CONTAINER_OF(s, struct dismissal, seq);
 }
 
-static void dismissal_done(struct ox_op *op)
+static ox_step dismissal_written(struct ox_seq *s)
 {
-    struct ox_intent *intent = CONTAINER_OF(op, struct ox_intent, update.op);
-    ox_op_finish(intent->op, op->err);
-    intent_discard(intent);
+    return OX_FINISH(s, s->err);
+}
+
+static ox_step dismissal_remove(struct dismissal *d)
+{
+    ox_seq_bind(&d->seq, &d->del.op, "unfinished.remove");
+    ox_meta_del_settled(d->intent->shard->meta, &d->del, d->intent->path, d->intent->version);
+    return OX_WAIT(&d->seq, dismissal_written);
+}
+
+static ox_step dismissal_topic_read(struct ox_seq *s)
+{
+    struct dismissal *d = dismissal_of(s);
+    if (s->err)
+        return s->err == OX_E_NOT_FOUND ? dismissal_remove(d) : OX_FINISH(s, s->err);
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf node = d->get.value;
+    uint32_t partitions = 0;
+    bool marked = false;
+    if (ox_partitions_decode(node, &partitions, &marked) != OX_OK || ox_partitions_deletion(node) != d->intent->id)
+        return dismissal_remove(d);
+    ox_seq_bind(s, &d->del.op, "unfinished.undo");
+    intent_undo(d->intent, &d->del.op, d->topic_path, node, partitions);
+    return OX_WAIT(s, dismissal_written);
+}
+
+// A decided deletion can only be finished, since partitions may be gone.
+static ox_step dismissal_intent_read(struct ox_seq *s)
+{
+    struct dismissal *d = dismissal_of(s);
+    struct intent_record *record = &d->intent->record;
+    bool is_intact = intent_record_decode(d->get.value, record);
+    ox_buf_unref(&d->get.value);
+    d->intent->version = d->get.stat.version;
+    if (!is_intact || record->deletion.decided)
+        return OX_FINISH(s, OX_E_NOT_FOUND);
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name = {0};
+    if (!record->deletion.topic || ox_topic_name_parse(&name, record->deletion.topic) != OX_OK)
+        return dismissal_remove(d);
+    d->topic_path = ox_topic_name_partitions_path(&name);
+    ox_seq_bind(s, &d->get.op, "unfinished.topic");
+    ox_meta_get(d->intent->shard->meta, &d->get, d->topic_path);
+    return OX_WAIT(s, dismissal_topic_read);
+}
+
+static ox_step dismissal_start(struct ox_seq *s)
+{
+    struct dismissal *d = dismissal_of(s);
+    ox_seq_bind(s, &d->get.op, "unfinished.intent");
+    ox_meta_get(d->intent->shard->meta, &d->get, d->intent->path);
+    return OX_THEN(s, dismissal_intent_read);
+}
+
+static void dismissal_done(struct ox_seq *s)
+{
+    struct dismissal *d = dismissal_of(s);
+    intent_discard(d->intent);
+    ox_free(d->topic_path);
+    ox_free(d);
 }
 
 void ox_unfinished_dismiss(struct ox_shard *sh, struct ox_op *op, const char *id)
 {
-    struct ox_intent *intent = intent_alloc(sh, intent_id_parse(id));
-    intent->op = op;
-    ox_op_begin(op);
-    ox_op_init(&intent->update.op, sh->loop, dismissal_done, "unfinished.dismiss");
-    ox_meta_update(sh->meta, &intent->update, intent->path, dismissal_change);
+    struct dismissal *d = ox_malloc(sizeof *d);
+    d->intent = intent_alloc(sh, intent_id_parse(id));
+    ox_seq_start_op(&d->seq, sh->loop, op, "unfinished.dismiss", dismissal_start, dismissal_done);
 }

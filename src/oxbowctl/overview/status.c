@@ -262,11 +262,22 @@ static void status_add_change(const struct status *s, const json_t *change)
 {
     const char *what = ctl_text_of(change, "change"), *problem = ox_json_text(change, "problem");
     const char *id = ox_json_text(change, "id"), *topic = ox_json_text(change, "topic");
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str began = {0};
+    ctl_add_date(&began, ox_json_int(change, "beganAt"));
     if (!problem)
         rows_add(s->moves, "change", NULL, "%s is under way", what);
+    else if (id && topic)
+        rows_add(
+            s->attention, "change", NULL,
+            "%s began at %s and never passed its checks, but the topic is still hidden: %s; to get the topic back, "
+            "run 'oxbowctl metadata dismiss %s'",
+            what, began.data, problem, id);
     else if (id)
         rows_add(s->attention, "change", NULL,
-                 "%s may be incomplete: %s; repeat it, or run 'oxbowctl metadata dismiss %s'", what, problem, id);
+                 "%s began at %s and may be incomplete: %s; check before you repeat it, because that also affects what "
+                 "was created or written since; to forget it, run 'oxbowctl metadata dismiss %s'",
+                 what, began.data, problem, id);
     else
         rows_add(s->attention, "change", NULL, "%s is unfinished: %s; to finish it, run 'oxbowctl %s %s'", what,
                  problem, topic ? "topics delete-partitioned-topic" : "namespaces delete",

@@ -8,6 +8,7 @@
 #include "base/encoding/json.h"
 #include "client/http/call.h"
 #include "client/kafka/client.h"
+#include "io/age.h"
 #include "scenario.h"
 
 #define TOPIC "persistent/" RIG_NS "/probe"
@@ -459,11 +460,64 @@ static void test_change(void **state)
     ox_free(p.after);
 }
 
+// ---- what counts as interrupted, and as repeated
+
+static void expect_unfinished(struct rig *r, size_t count)
+{
+    json_auto_t *unfinished = await_unfinished(r);
+    assert_int_equal(json_array_size(unfinished), count);
+}
+
+static void test_a_refusal_before_the_first_step_is_not_named(void **state)
+{
+    (void)state;
+    static const struct ox_age_clock unconfirmed = {0};
+    struct rig *r = world_new(&(struct change){.prepare = with_kafka_topic});
+    rig_stop(&r->brokers[1]);
+    rig_run(r, QUIET_NS);
+    struct ox_loop *loop = ox_sim_loop(r->brokers[0].node);
+    const struct ox_age_clock *clock = loop->age;
+    loop->age = &unconfirmed;
+    assert_false(ask(r, (struct request){"POST", TOPIC "/all_subscription/expireMessages/1", NULL}, NULL));
+    loop->age = clock;
+    expect_unfinished(r, 0);
+    const char *beyond_the_end = "{\"partition\":2,\"offset\":99,\"execute\":true}";
+    assert_false(ask(r, (struct request){"POST", TOPIC "/delete-records", beyond_the_end}, NULL));
+    expect_unfinished(r, 0);
+    world_free(r);
+}
+
+static void test_only_an_equal_request_completes_a_change(void **state)
+{
+    (void)state;
+    const struct change change = {.prepare = with_kafka_topic,
+                                  .request = {"POST", TOPIC "/delete-records", "{\"all\":true,\"execute\":true}"}};
+    struct call c;
+    struct plan p = {0};
+    struct rig *r = world_new(&change);
+    ox_meta_memory_tree_observe(r->tree, plan_note_write, &p);
+    call_start(r, &c, change.request);
+    while (!p.has_written)
+        assert_true(rig_step(r, UINT64_MAX, ""));
+    ox_meta_memory_tree_observe(r->tree, NULL, NULL);
+    rig_kill(&r->brokers[0]);
+    assert_false(call_finish(r, &c, NULL));
+    expect_unfinished(r, 1);
+    must(r, "POST", change.request.path, "{\"timestamp\":1,\"execute\":true}");
+    expect_unfinished(r, 1);
+    must(r, "POST", TOPIC "/delete-records?authoritative=false", change.request.body);
+    expect_unfinished(r, 0);
+    world_free(r);
+}
+
 int main(int argc, char **argv)
 {
-    struct CMUnitTest tests[OX_COUNT(changes)];
+    struct CMUnitTest tests[2 + OX_COUNT(changes)] = {
+        cmocka_unit_test(test_a_refusal_before_the_first_step_is_not_named),
+        cmocka_unit_test(test_only_an_equal_request_completes_a_change),
+    };
     for (size_t i = 0; i < OX_COUNT(changes); i++)
-        tests[i] = (struct CMUnitTest){changes[i].name, test_change, .initial_state = (void *)(uintptr_t)&changes[i]};
+        tests[2 + i] = (struct CMUnitTest){changes[i].name, test_change, .initial_state = (void *)(uintptr_t)&changes[i]};
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
     return cmocka_run_group_tests(tests, NULL, NULL);
