@@ -256,10 +256,16 @@ static void test_delayed_may_be_a_tick_early_where_that_is_asked_for(void **stat
     send(&w, 900);
     run(&w, 100);
     assert_int_equal(w.times[1], 1);
-    run(&w, 4700);
+    run(&w, 4400);
+    send(&w, 800); // due within a tick, but after the first
+    run(&w, 300);
     assert_int_equal(w.times[0], 0);
+    assert_int_equal(w.times[2], 0);
     run(&w, 300);
     assert_int_equal(w.times[0], 1);
+    assert_int_equal(w.times[2], 0);
+    run(&w, 400);
+    assert_int_equal(w.times[2], 1);
     world_fini(&w);
 }
 

@@ -28,12 +28,19 @@ static uint64_t delay_due_ms(const struct ox_topic *t, const struct dispatch_vie
     return (uint64_t)view->entry.meta.deliver_at_ms;
 }
 
-// Without strict times, an entry that is due within a tick is not held back. One that is held waits for its full time.
+// Without strict times, an entry that is due within a tick is not held back, unless it would overtake a held one that is
+// due no later. One that is held waits for its full time.
+static uint64_t delay_slack_ms(const struct shared *d, uint64_t due)
+{
+    const struct ox_topic *t = shared_sub(d)->topic;
+    return t->shard->config.delays_strict || ox_delayed_first(&d->delayed) <= due ? 0 : t->policies.delayed_tick_ms;
+}
+
 bool shared_delay(struct shared *d, const struct dispatch_view *view, uint32_t hash)
 {
     struct ox_subscription *s = shared_sub(d);
     uint64_t due = delay_due_ms(s->topic, view), now = due ? delay_now(d) : 0;
-    if (due <= now + (s->topic->shard->config.delays_strict ? 0 : s->topic->policies.delayed_tick_ms))
+    if (due <= now + delay_slack_ms(d, due))
         return false;
     ox_delayed_add(&d->delayed, view->out.pos, due, hash);
     s->delayed = d->delayed.count;
