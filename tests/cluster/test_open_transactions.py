@@ -177,6 +177,17 @@ def test_an_operator_lists_and_aborts_transactions_of_both_protocols(server, cli
     assert (listed(server), held_topics(server), client.read("stuck")) == ({}, [], [])
 
 
+def test_a_pending_ack_log_is_refused_in_pulsars_words(server, client):
+    with client.consumer("named", "s", "Exclusive") as consumer, client.producer("named") as producer:
+        transaction = client.begin()
+        producer.send("a")
+        consumer.ack(consumer.receive(), transaction)
+        transaction.commit()
+    log = "public/default/named-s__transaction_pending_ack"
+    reason = server.rest("GET", f"persistent/{log}/subscriptions").reason()
+    assert reason == f"Can not create transaction system topic persistent://{log}"
+
+
 def test_pulsars_routes_describe_a_transaction_and_its_participants(server, client):
     with client.consumer("in", "a+b", "Exclusive") as consumer, client.producer("in", batch=1) as producer:
         transaction = client.begin()

@@ -45,7 +45,34 @@ def test_a_deleted_partition_has_a_remedy(shared_broker, topic):
 def test_an_internal_topic_cannot_be_terminated(shared_broker, topic):
     shared_broker.must("PUT", topic_path(topic))
     shared_broker.must("POST", f"{topic_path(topic)}/maxConsumers", "2")
-    assert shared_broker.rest("POST", f"{topic_path(EVENTS)}/terminate").status == 405
+    assert shared_broker.rest("POST", f"{topic_path(EVENTS)}/terminate").status == 412
+
+
+def test_whole_reasons_that_programs_compare(shared_broker, topic):
+    def refusal(*request):
+        answer = shared_broker.rest(*request)
+        return answer.status, answer.reason()
+
+    assert refusal("PUT", "persistent/public/none/t") == (404, "Namespace not found")
+    assert refusal("DELETE", "tenants/public") == (409, "The tenant still has active namespaces")
+    reserved = topic_path(f"{topic}-s__transaction_pending_ack")
+    assert refusal("PUT", f"{reserved}/partitions", "2") == (412, "Cannot create topic in system topic format!")
+    assert refusal("PUT", reserved)[1] == "Cannot create topic in system topic format!"
+
+
+def test_the_wrong_kind_of_deletion_names_the_right_one(shared_broker, topic):
+    plain, parts = topic_path(topic), topic_path(f"{topic}-parts")
+    shared_broker.must("PUT", plain)
+    shared_broker.must("PUT", f"{parts}/partitions", "2")
+    assert shared_broker.rest("DELETE", f"{plain}/partitions").reason().endswith("please call delete")
+    assert shared_broker.rest("DELETE", parts).reason().endswith("please call delete-partitioned-topic")
+
+
+def test_a_topics_list_with_an_unknown_cluster_says_what_else_has_failed(shared_broker, topic):
+    shared_broker.must("PUT", topic_path(topic))
+    for query, words in ("", "Can not remove local cluster"), ("?isGlobal=true", "namespace-level replication"):
+        answer = shared_broker.rest("POST", f"{topic_path(topic)}/replication{query}", '["nowhere"]')
+        assert answer.status == 412 and "nowhere" in answer.reason() and words in answer.reason()
 
 
 def test_trimming_a_non_persistent_topic_gets_a_warning(shared_broker, topic):

@@ -227,6 +227,7 @@ def test_an_incompatible_schema_gets_the_words_that_pulsar_uses(shared_broker, r
     assert upload("AVRO", "a").status < 300
     assert "Incompatible schema: exists schema type AVRO, new schema type JSON" in upload("JSON", "a").reason()
     assert "Unable to read schema" in upload("AVRO", "b").reason()
+    assert "HTTP 409" in upload("AVRO", "b").reason()
     refusal = subscribe(raw, topic, schema={"name": "", "schema_data": b"", "type": STRING})
     assert refusal["message"].startswith("IncompatibleSchemaException")
 
@@ -238,4 +239,6 @@ def test_a_topic_adds_up_the_acknowledged_ranges_of_its_subscriptions(shared_bro
         subscribe(raw, filled, subscription=name)
         raw.ask("ack", consumer_id=1, ack_type=0, message_id=ids, request_id=3)
         close(raw)
-    assert shared_broker.stats(filled)["nonContiguousDeletedMessagesRanges"] == 4
+    stats, size = shared_broker.stats(filled), "nonContiguousDeletedMessagesRangesSerializedSize"
+    assert stats["nonContiguousDeletedMessagesRanges"] == 4
+    assert stats[size] == 2 * stats["subscriptions"]["s"][size] and 4 * 14 <= stats[size] <= 4 * 18

@@ -28,6 +28,19 @@ static const char *check_find_missing(const struct admin_request *r, const json_
     return NULL;
 }
 
+// What else a topic's refused list has failed to do, in the words that programs look for.
+static const char *check_remark(const struct check *c)
+{
+    struct admin_request *r = c->request;
+    if (!r->topic.full)
+        return "";
+    if (admin_query_true(r, "isGlobal"))
+        return ". A global policy reaches only the clusters of the namespace-level replication";
+    if (ox_json_index(c->list, r->admin->shard->config.cluster) < 0)
+        return ". Can not remove local cluster from the local topic-level replication clusters policy until then";
+    return "";
+}
+
 static void check_judge(const struct check *c)
 {
     struct admin_request *r = c->request;
@@ -41,15 +54,17 @@ static void check_judge(const struct check *c)
     if (denied && by_namespace && !unknown)
         admin_fail(r, status,
                    "Cluster [%s] is not in the namespace's list of allowed clusters: add it with `oxbowctl namespaces "
-                   "set-allowed-clusters`",
-                   denied);
+                   "set-allowed-clusters`%s",
+                   denied, check_remark(c));
     else if (denied && !by_namespace) // clients compare the beginning
         admin_fail(r, status,
                    "Cluster [%s] is not in the list of allowed clusters list for tenant [%s]: %sadd it with `oxbowctl "
-                   "tenants update`",
-                   denied, c->tenant, denied == unknown ? "register it with `oxbowctl clusters create`, and " : "");
+                   "tenants update`%s",
+                   denied, c->tenant, denied == unknown ? "register it with `oxbowctl clusters create`, and " : "",
+                   check_remark(c));
     else if (unknown)
-        admin_fail(r, status, "Invalid cluster id: %s: register it with `oxbowctl clusters create`", unknown);
+        admin_fail(r, status, "Invalid cluster id: %s: register it with `oxbowctl clusters create`%s", unknown,
+                   check_remark(c));
     else
         c->next(r);
 }

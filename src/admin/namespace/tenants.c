@@ -178,7 +178,7 @@ static void tenant_deleted(struct admin_request *r, struct ox_op *op)
     if (op->err == OX_E_NOT_FOUND)
         admin_fail(r, HTTP_NOT_FOUND, "Tenant doesn't exist: %s", tenant);
     else if (op->err == OX_E_CONFLICT)
-        admin_fail(r, HTTP_CONFLICT, "The tenant still has active namespaces: %s", tenant);
+        admin_fail(r, HTTP_CONFLICT, "The tenant still has active namespaces");
     else if (op->err == OX_E_NOT_EMPTY)
         admin_refuse_unreplicated(r, tenant, &delete->delete_.backlog);
     else

@@ -4,6 +4,7 @@
 #include "admin/rest/each.h"
 #include "admin/rest/op.h"
 #include "broker/catalog/intent.h"
+#include "mledger/format/hosted_name.h"
 
 #define TOPIC_AT 5 // /admin/v2/{domain}/{tenant}/{namespace}/{topic}
 
@@ -56,6 +57,8 @@ static void each_fail(struct admin_each *e, enum ox_err err)
         each_fail_missing(e, name);
     else if (err == OX_E_NAMESPACE_NOT_FOUND)
         admin_fail(r, HTTP_NOT_FOUND, "Namespace not found: %s", r->topic.ns);
+    else if (err == OX_E_UNSUPPORTED && e->get.why && strstr(e->get.why, OX_HOSTED_NAME_TEXT))
+        admin_fail(r, admin_status(err), "Can not create transaction system topic %s", name);
     else if (err == OX_E_EXISTS)
         admin_fail(r, HTTP_CONFLICT, "Subscription already exists for topic: %s on %s", e->subscription_name, name);
     else if (err == OX_E_SUBSCRIPTION_BUSY)

@@ -5,6 +5,7 @@
 #include "broker/compaction/compaction.h"
 #include "broker/dispatch/selector.h"
 #include "broker/producer/producer.h"
+#include "mledger/cursor_size.h"
 
 // The names of a rate's members in one direction.
 struct rate_names {
@@ -163,6 +164,7 @@ static void put_subscription_state(json_t *o, const struct ox_subscription *s)
     if (s->cursor)
         ox_cursor_figures(s->cursor, &cursor);
     put_count(o, "nonContiguousDeletedMessagesRanges", cursor.acked_ranges);
+    put_count(o, "nonContiguousDeletedMessagesRangesSerializedSize", s->cursor ? ox_cursor_ranges_bytes(s->cursor) : 0);
     put_count(o, "lastMarkDeleteAdvancedTimestamp", s->cursor ? s->cursor->advanced_ms : 0);
     put(o, "subscriptionProperties", s->cursor ? admin_kv_json(&s->cursor->properties) : json_object());
     put(o, "consumersAfterMarkDeletePosition", json_object());
@@ -198,7 +200,6 @@ static json_t *stats_subscription(struct ox_subscription *s, const struct stats_
     put_draining(o, s, NULL);
     put_real(o, "chunkedMessageRate", 0);
     put_count(o, "delayedMessageIndexSizeInBytes", 0);
-    put_count(o, "nonContiguousDeletedMessagesRangesSerializedSize", 0);
     json_int_t earliest_ms = figures.backlog_entries || !s->cursor ? (json_int_t)stats_oldest(options, s) : -1;
     put(o, "earliestMsgPublishTimeInBacklog", json_integer(options->earliest ? earliest_ms : 0));
     put_count(o, "msgBacklog", figures.backlog_entries);
@@ -296,7 +297,6 @@ static void put_topic_rest(json_t *o, struct ox_topic *t)
                                         "abortedTxnCount",
                                         "committedTxnCount",
                                         "delayedMessageIndexSizeInBytes",
-                                        "nonContiguousDeletedMessagesRangesSerializedSize",
                                         NULL};
     put_count(o, "offloadedStorageSize", topic_cold_bytes(t->ml));
     put(o, "backlogQuotaLimitSize", json_integer((json_int_t)t->policies.quota_bytes));
@@ -337,6 +337,7 @@ json_t *stats_topic(struct ox_topic *t, struct stats_options options)
     put(o, "publishers", publishers);
     put(o, "subscriptions", stats_subscriptions(t, &options));
     put_subscriptions_sum(o, "nonContiguousDeletedMessagesRanges");
+    put_subscriptions_sum(o, "nonContiguousDeletedMessagesRangesSerializedSize");
     put_oldest(o, t, &options);
     put_topic_rest(o, t);
     return o;

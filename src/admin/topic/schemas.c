@@ -150,7 +150,9 @@ static void call_answered(struct ox_op *op)
 {
     struct schema_call *c = CONTAINER_OF(op, struct schema_call, q.op);
     bool invalid = op->err == OX_E_INVALID || op->err == OX_E_TOO_BIG;
-    if (op->err)
+    if (op->err == OX_E_CONFLICT) // programs look for the status in Java's message, which is only the reason
+        admin_fail(c->request, HTTP_CONFLICT, "%s (HTTP 409)", c->q.why.data);
+    else if (op->err)
         admin_fail(c->request, invalid ? HTTP_UNPROCESSABLE_CONTENT : admin_status(op->err), "%s", c->q.why.data);
     else
         c->route->answer(c->request, &c->q);

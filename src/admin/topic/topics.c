@@ -29,13 +29,25 @@ static void topic_done(struct admin_request *r, enum ox_err err, const char *why
 
 // ---- making
 
+// Programs compare the whole of these two reasons with Pulsar's.
+static void create_done(struct admin_request *r, enum ox_err err, const char *why)
+{
+    bool is_refused = err == OX_E_NOT_ALLOWED || err == OX_E_UNSUPPORTED;
+    if (err == OX_E_NAMESPACE_NOT_FOUND)
+        admin_fail(r, HTTP_NOT_FOUND, "Namespace not found");
+    else if (is_refused && ox_topic_name_is_record_log(&r->topic))
+        admin_fail(r, admin_status(err), "Cannot create topic in system topic format!");
+    else
+        topic_done(r, err, why);
+}
+
 static void topic_created(struct admin_request *r, struct ox_op *op)
 {
     struct ox_topic_get *get = CONTAINER_OF(op, struct ox_topic_get, op);
     if (op->err == OX_OK)
         ox_topic_put(get->topic);
     if (op->err || !json_object_size(r->json))
-        topic_done(r, op->err, get->why);
+        create_done(r, op->err, get->why);
     else
         admin_properties_set(r, r->json);
 }
@@ -54,7 +66,7 @@ static void topic_looked_for(struct admin_request *r, struct ox_op *op)
         ox_topic_put(get->topic);
         topic_done(r, OX_E_EXISTS, "This topic already exists");
     } else if (op->err != OX_E_TOPIC_NOT_FOUND) {
-        topic_done(r, op->err, get->why);
+        create_done(r, op->err, get->why);
     } else {
         topic_make(r);
     }
@@ -68,7 +80,7 @@ static void topic_create_checked(struct admin_request *r, struct ox_op *op)
     if (err == OX_E_TOPIC_NOT_FOUND && r->topic.partition < 0)
         err = OX_OK;
     if (err || partitions) {
-        topic_done(r, err ? err : OX_E_EXISTS, err ? NULL : "This topic already exists");
+        create_done(r, err ? err : OX_E_EXISTS, err ? NULL : "This topic already exists");
         return;
     }
     struct ox_topic_get *get = ADMIN_OP_NEW(r, struct ox_topic_get, topic_looked_for, "admin.topic.look");
@@ -192,7 +204,7 @@ static void partitions_created(struct admin_request *r, struct ox_op *op)
 {
     struct ox_partitions_create *create = CONTAINER_OF(op, struct ox_partitions_create, op);
     if (op->err)
-        topic_done(r, op->err, op->err == OX_E_EXISTS ? "This topic already exists" : create->why);
+        create_done(r, op->err, op->err == OX_E_EXISTS ? "This topic already exists" : create->why);
     else
         partitions_announce(r, create->partitions);
 }
@@ -312,7 +324,8 @@ static void partitions_deleted(struct admin_request *r, struct ox_op *op)
 static void partitions_delete_checked(struct admin_request *r, struct ox_op *op)
 {
     if (op->err == OX_OK && !admin_partitions_count(op)) {
-        topic_done(r, OX_E_CONFLICT, "it is a non-partitioned topic: delete it with `oxbowctl topics delete`");
+        topic_done(r, OX_E_CONFLICT, 
+                   "it is a non-partitioned topic. Instead of calling delete-partitioned-topic please call delete");
         return;
     }
     if (op->err && op->err != OX_E_TOPIC_NOT_FOUND) {
@@ -343,7 +356,7 @@ static bool delete_may_be_marked(const struct admin_request *r, const struct ox_
 static void topic_delete_checked(struct admin_request *r, struct ox_op *op)
 {
     if (admin_partitions_count(op)) {
-        topic_done(r, OX_E_CONFLICT, "it is a partitioned topic: delete it with `oxbowctl topics delete-partitioned-topic`");
+        topic_done(r, OX_E_CONFLICT, "it is a partitioned topic, so please call delete-partitioned-topic");
         return;
     }
     bool marked = delete_may_be_marked(r, op);
@@ -385,7 +398,7 @@ static ox_step terminate_run(struct admin_each *e)
     if (!e->topic->ml)
         return each_refuse(e, HTTP_METHOD_NOT_ALLOWED, "Termination of a non-persistent topic is not allowed");
     if (ox_topic_name_is_internal(&e->topic->name))
-        return each_refuse(e, HTTP_METHOD_NOT_ALLOWED, OX_INTERNAL_TEXT("terminate"));
+        return each_refuse(e, HTTP_PRECONDITION_FAILED, OX_INTERNAL_TEXT("terminate"));
     if (ox_guard_check_write(e->topic) != OX_OK)
         return each_refuse(e, HTTP_PRECONDITION_FAILED, OX_GUARDED_SHAPE_TEXT);
     if (ox_ml_awaits_decision(e->topic->ml))

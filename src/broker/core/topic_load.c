@@ -74,6 +74,8 @@ static ox_step load_opened(struct ox_seq *s)
     // Any client can name one of Pulsar's internal logs, but Pulsar serves none of them as a topic.
     impl->refused = impl->open.refusal && !ox_starts_with(t->name.local, "__transaction_log_") &&
                     !ox_topic_name_is_record_log(&t->name);
+    if (impl->open.refusal && strcmp(impl->open.refusal, OX_HOSTED_NAME_TEXT) == 0) // clients look for Pulsar's words
+        return load_fail(impl, s->err, "Can not create transaction system topic: " OX_HOSTED_NAME_TEXT);
     if (impl->open.refusal)
         return load_fail(impl, s->err, impl->open.refusal);
     if (s->err)

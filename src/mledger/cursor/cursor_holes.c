@@ -5,6 +5,7 @@
 // those whenever they fit.
 #include "base/encoding/varint.h"
 #include "mledger/cursor/cursor_impl.h"
+#include "mledger/cursor_size.h"
 
 #define HOLES_ALWAYS_RANGES 1000u // up to this many stay ranges, the form that Pulsar writes by default
 #define RANGE_TAG_BYTES 10u       // tags and lengths of a range and its two positions
@@ -79,6 +80,14 @@ static void holes_fit_ranges(const struct ox_cursor_holes *holes, size_t room, s
         fit->bytes += fixed + ox_varint_size((uint64_t)(range.first - 1)) + ox_varint_size((uint64_t)range.last);
         fit->count += fit->bytes <= room;
     }
+}
+
+uint64_t ox_cursor_ranges_bytes(const struct ox_cursor *c)
+{
+    struct holes_fit fit = {0};
+    for (size_t i = 0; i < c->hole_count; i++)
+        holes_fit_ranges(&c->holes[i], SIZE_MAX, &fit);
+    return fit.bytes;
 }
 
 static void holes_fit_bitmap(const struct ox_cursor_holes *holes, size_t room, struct holes_fit *fit)
