@@ -17,7 +17,8 @@ public class Oxbowd {
     static final Set<Oxbowd> ALL = ConcurrentHashMap.newKeySet();
     final Map<String, Object> settings = new TreeMap<>();
     final Path folder = Files.createTempDirectory("oxbowd");
-    final int web = port(), pulsar = port();
+    final int web = port();
+    int pulsar = port();
     /** The settings of the test that this broker lacks, or has with another value. */
     final Set<String> dropped = ConcurrentHashMap.newKeySet();
     volatile Process process;

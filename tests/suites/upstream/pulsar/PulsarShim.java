@@ -23,6 +23,8 @@ public class PulsarShim extends Oxbowd {
     /** Oxbow's defaults of these differ on purpose, and the tests rely on Pulsar's. */
     static final Set<String> ALWAYS =
             Set.of("acknowledgmentAtBatchIndexLevelEnabled", "isDelayedDeliveryDeliverAtTimeStrict");
+    /** Oxbow's limit has the same effect on a new topic, but not on one that grows. */
+    static final Map<String, String> RENAMED = Map.of("maxNumPartitionsPerPartitionedTopic", "maxPartitionsPerRequest");
     static final Set<String> KNOWN = Set.of(System.getProperty("settings").split(","));
     /** The configuration of the broker that TransactionTestBase is about to start. */
     public static ServiceConfiguration building;
@@ -30,6 +32,7 @@ public class PulsarShim extends Oxbowd {
     final List<AutoCloseable> clients = new ArrayList<>();
     ServiceConfiguration conf;
     Map<String, String> applied = Map.of();
+    boolean wantsNewPort;
 
     PulsarShim() throws Exception { settings.put("kafkaServicePort", port()); }
 
@@ -38,6 +41,8 @@ public class PulsarShim extends Oxbowd {
         boolean again = previous != null && StandIn.behind(previous) instanceof Context c && ALL.contains(c.shim);
         PulsarShim shim = again ? ((Context) StandIn.behind(previous)).shim : new PulsarShim();
         shim.conf = conf;
+        if (shim.wantsNewPort) shim.settings.put("brokerServicePort", shim.pulsar = port());
+        shim.wantsNewPort = false;
         shim.restart();
         return StandIn.of(
                 PulsarTestContext.class, new Context(shim, StandIn.of(PulsarService.class, shim.new Service())));
@@ -50,6 +55,13 @@ public class PulsarShim extends Oxbowd {
     public static void changed(ServiceConfiguration conf) throws Exception {
         for (Oxbowd each : ALL)
             if (each instanceof PulsarShim shim && shim.conf == conf && shim.process != null) shim.follow();
+    }
+
+    /** As on Pulsar, a broker keeps its port across a restart, unless the test has asked for any free one again. */
+    public static void portChanged(ServiceConfiguration conf) {
+        for (Oxbowd each : ALL)
+            if (each instanceof PulsarShim shim && shim.conf == conf && shim.process != null)
+                shim.wantsNewPort = conf.getBrokerServicePort().equals(Optional.of(0));
     }
 
     public static boolean startsWithCluster(String name) {
@@ -107,7 +119,7 @@ public class PulsarShim extends Oxbowd {
         Map<String, String> wanted = new TreeMap<>();
         conf.getProperties().forEach((key, value) -> wanted.put("" + key, "" + value));
         for (Field field : ServiceConfiguration.class.getDeclaredFields()) {
-            String key = field.getName();
+            String key = RENAMED.getOrDefault(field.getName(), field.getName());
             if (key.equals("properties") || OURS.matcher(key).matches()) continue;
             String value = text(field, conf);
             if (ALWAYS.contains(key) || applied.containsKey(key) || !value.equals(text(field, DEFAULTS)))
@@ -151,6 +163,7 @@ public class PulsarShim extends Oxbowd {
     }
 
     public class Service {
+        final int pulsar = PulsarShim.this.pulsar;
         PulsarAdmin admin;
 
         boolean tls() { return settings.containsKey("webServicePortTls"); }

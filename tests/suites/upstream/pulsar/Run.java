@@ -29,6 +29,8 @@ public class Run implements IInvokedMethodListener, IMethodInterceptor, IAnnotat
     /** These run first in their classes, because earlier tests would leave producers or readers open. */
     static final String FIRST = ".*(MultiTopicsReaderTest.testMulti(NonPartitioned.*|Topic)"
             + "|testProducerTasksCleanupWhenUsingExclusiveProducers)";
+    /** This one runs last in its class, because it leaves authentication on. */
+    static final String LAST = ".*BrokerServiceTest.testTlsWithAuthParams";
     final String methods;
 
     Run(String methods) { this.methods = methods; }
@@ -55,6 +57,7 @@ public class Run implements IInvokedMethodListener, IMethodInterceptor, IAnnotat
     public List<IMethodInstance> intercept(List<IMethodInstance> all, ITestContext context) {
         var chosen = new ArrayList<>(all.stream().filter(each -> wanted(each.getMethod())).toList());
         chosen.sort(Comparator.comparing(each -> !each.getMethod().getQualifiedName().matches(FIRST)));
+        chosen.sort(Comparator.comparing(each -> each.getMethod().getQualifiedName().matches(LAST)));
         return chosen;
     }
 
