@@ -11,7 +11,7 @@ foreach(file ${files})
 endforeach()
 ox_pytest(NAME interop.soak PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES soak LABELS interop TIMEOUT 3600)
 if(TEST interop.compatibility) # it starts first, before tests/cluster needs the ports of the recorded releases
-    set_tests_properties(interop.compatibility PROPERTIES COST 2000)
+    set_tests_properties(interop.compatibility PROPERTIES COST 2000 TIMEOUT 900)
 endif()
 
 add_library(failing_sync MODULE failing_sync.c)

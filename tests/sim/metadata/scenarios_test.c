@@ -60,6 +60,7 @@ static void test_broker_with_embedded_storage_moves_twice(void **state)
     site_start(s);
     site_move_calmly(s, &s->stores.all[1]);
     site_move_calmly(s, &s->stores.all[2]);
+    rig_set(s->rig, "storageUrl", "embedded:/data/store"); // as the log advises, since ZooKeeper's default is bookies
     scenario_end(s);
 }
 
