@@ -80,7 +80,7 @@ def test_a_refused_alteration_changes_nothing(oxbow):
         ("-p 3 -c retention.ms=1", "Pulsar policy"),
         ("-p 1 -c segment.ms=5", "none can be removed"),
         ("-c segment.ms", "NAME=VALUE"),
-        ("-c segment.ms=5 --delete-config segment.ms", "more than once"),
+        ("-c segment.ms=5 --delete-config segment.ms", "duplicate config keys"),
         ("-c segment.ms=5 --delete-config retention", "Unknown topic config"),
     ):
         assert cause in oxbow.ctl("topics", "alter", "fixed", *words.split(), status=1).stderr
