@@ -16,7 +16,14 @@ SENTENCE_WORDS_MAX = 50
 # These pages consist mostly of tables that tools/ generates from spec/.
 GENERATED = {"admin.md", "configuration.md", "metrics.md", "oxbowctl.md"}
 # Readers look things up in these pages and in those named *-reference.md. Every other page counts as a guide.
-REFERENCES = {"changelog.md", "guarantees.md", "limits.md", "performance.md", "troubleshooting.md"}
+REFERENCES = {
+    "changelog.md",
+    "guarantees.md",
+    "limits.md",
+    "performance.md",
+    "troubleshooting.md",
+    "upgrading-older.md",
+}
 ABOUT_RELEASES = {"upgrading.md", "upgrading-older.md", "changelog.md"}
 
 EARLIER_RELEASE = re.compile(
