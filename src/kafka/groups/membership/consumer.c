@@ -27,18 +27,14 @@ void consumer_raise_epoch(struct group *g)
     group_store(g, &next);
 }
 
-static bool text_equal(const char *a, const char *b)
-{
-    return a && b ? strcmp(a, b) == 0 : a == b;
-}
-
 static bool subscription_equal(const struct oxk_member_record *a, const struct oxk_member_record *b)
 {
     for (size_t i = 0; i < a->n_topics && i < b->n_topics; i++)
         if (strcmp(a->topics[i], b->topics[i]) != 0)
             return false;
-    return a->n_topics == b->n_topics && text_equal(a->regex, b->regex) && text_equal(a->assignor, b->assignor) &&
-           text_equal(a->rack_id, b->rack_id) && text_equal(a->role, b->role) && text_equal(a->subject, b->subject) &&
+    return a->n_topics == b->n_topics && group_text_equal(a->regex, b->regex) &&
+           group_text_equal(a->assignor, b->assignor) && group_text_equal(a->rack_id, b->rack_id) &&
+           group_text_equal(a->role, b->role) && group_text_equal(a->subject, b->subject) &&
            ox_user_groups_equal((struct ox_user_groups){a->user_groups, a->n_user_groups},
                                 (struct ox_user_groups){b->user_groups, b->n_user_groups});
 }

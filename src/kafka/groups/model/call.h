@@ -8,6 +8,8 @@
 #ifndef KAFKA_GROUPS_MODEL_CALL_H
 #define KAFKA_GROUPS_MODEL_CALL_H
 
+#include <string.h>
+
 #include "kafka/groups/model/group.h"
 
 struct group_call {
@@ -43,5 +45,11 @@ void group_call_answer(struct group_call *c, enum ox_kafka_error error);
 bool group_call_is_too_large(const struct group_call *c);
 // A copy that lives as long as the request.
 struct ox_buf group_call_copy(struct group_call *c, struct ox_buf bytes);
+
+// True if two optional strings of requests are equal. NULL equals only NULL.
+static inline bool group_text_equal(const char *a, const char *b)
+{
+    return a && b ? strcmp(a, b) == 0 : a == b;
+}
 
 #endif

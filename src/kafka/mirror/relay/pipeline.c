@@ -72,18 +72,13 @@ const struct incarnations *pipeline_topics(const struct relay *v)
 
 // ---- overwriting
 
-static bool texts_match(const char *a, const char *b)
-{
-    return a && b ? strcmp(a, b) == 0 : a == b;
-}
-
 static bool topics_match(const struct oxk_offset_commit_request_topic *a, const struct oxk_offset_commit_request_topic *b)
 {
-    bool match = texts_match(a->name, b->name) && ox_kafka_uuid_equal(a->topic_id, b->topic_id) &&
+    bool match = group_text_equal(a->name, b->name) && ox_kafka_uuid_equal(a->topic_id, b->topic_id) &&
                  a->n_partitions == b->n_partitions;
     for (size_t i = 0; match && i < a->n_partitions; i++)
         match = a->partitions[i].partition_index == b->partitions[i].partition_index &&
-                texts_match(a->partitions[i].committed_metadata, b->partitions[i].committed_metadata);
+                group_text_equal(a->partitions[i].committed_metadata, b->partitions[i].committed_metadata);
     return match;
 }
 
@@ -92,7 +87,8 @@ static bool commits_match(const struct ox_kafka_request *one, const struct ox_ka
 {
     const struct oxk_offset_commit_request *a = one->body, *b = other->body;
     bool match = one->version == other->version && a->generation_id_or_member_epoch == b->generation_id_or_member_epoch &&
-                 texts_match(a->member_id, b->member_id) && texts_match(a->group_instance_id, b->group_instance_id) &&
+                 group_text_equal(a->member_id, b->member_id) &&
+                 group_text_equal(a->group_instance_id, b->group_instance_id) &&
                  a->retention_time_ms == b->retention_time_ms && a->n_topics == b->n_topics;
     for (size_t i = 0; match && i < a->n_topics; i++)
         match = topics_match(&a->topics[i], &b->topics[i]);
