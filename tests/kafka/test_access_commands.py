@@ -184,6 +184,8 @@ def test_quotas_are_those_of_kafkas_api(secured, admin, ctl, topic):
     assert json.loads(ctl("quotas", "list", "-o", "json").stdout)["quotas"] == [
         {"user": "bob", "consumerByteRate": 1 << 20}
     ]
+    ctl("quotas", "delete", "--user", "bob")
+    assert json.loads(ctl("quotas", "list", "-o", "json").stdout)["quotas"] == []
 
 
 def test_a_busy_user_is_shown_and_can_be_limited(secured, admin, ctl):
@@ -200,7 +202,7 @@ def test_a_busy_user_is_shown_and_can_be_limited(secured, admin, ctl):
         )
         assert values_of(admin, {"user": "bob"})["controller_mutation_rate"] == 2.5
         ctl("quotas", "delete", "--user", "bob", "--only", "mutation")
-        assert values_of(admin, {"user": "bob"}).keys() - {"consumer_byte_rate"} == {"request_percentage"}
+        assert values_of(admin, {"user": "bob"}).keys() == {"request_percentage"}
         assert bob.call("Metadata", 12, topics=[]).throttle_time_ms == 1000
         assert admin.call("Metadata", 12, topics=[]).throttle_time_ms == 0
         ctl("quotas", "delete", "--user", "bob", "--only", "request")
