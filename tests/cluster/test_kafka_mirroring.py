@@ -102,7 +102,7 @@ def test_the_offsets_of_a_relayed_transaction_outlast_their_coordinator(brokers,
 
     first, second = brokers.start(2, fixed_owners("raw requests go to the owner"))
     if "release" in fault:
-        second.build = release_build("aa7580b1")
+        second.build = release_build("0.3.0")
         second.restart()
         until(lambda: second.id in first.must("GET", "brokers").json(), "the broker of the release")
     source = Log(new_broker.start(), "t").create().write(range(5))
@@ -139,7 +139,7 @@ def test_the_offsets_of_a_relayed_transaction_outlast_their_coordinator(brokers,
 
 @pytest.mark.soak
 def test_a_rescue_waits_for_the_upgrade_of_every_broker(brokers, new_broker):
-    release = release_build("64116136")
+    release = release_build("0.2.0")
     first, second = brokers.start(2)
     source, mirror = Log(new_broker.start(), "t").create(), Mirror(first)
     copy = mirror.create(source).add(source)
@@ -160,7 +160,7 @@ def test_a_rescue_waits_for_the_upgrade_of_every_broker(brokers, new_broker):
 
 @pytest.mark.soak
 def test_excluding_acls_waits_for_the_upgrade_of_every_broker(brokers, new_broker):
-    release = release_build("aa7580b1")
+    release = release_build("0.3.0")
     first, second = brokers.start(2)
     second.build = release
     second.restart()

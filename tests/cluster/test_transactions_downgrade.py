@@ -35,7 +35,7 @@ def test_release_0_3_0_refuses_only_the_topic_with_transactions_and_leaves_it_wh
         broker.ctl("produce", "t", stdin="after\n")
         broker.kill()
 
-        broker.build = release_build("aa7580b1")
+        broker.build = release_build("0.3.0")
         broker.start(*SMALL)
         with Connection("127.0.0.1", broker.port) as raw:
             raw.connect()
@@ -52,7 +52,7 @@ def test_release_0_3_0_refuses_only_the_topic_with_transactions_and_leaves_it_wh
 def test_a_topic_of_release_0_3_0_with_the_name_of_a_pending_ack_log_still_opens(tmp_path):
     name = "x__transaction_pending_ack"
     with Broker(tmp_path) as broker:
-        broker.build = release_build("aa7580b1")
+        broker.build = release_build("0.3.0")
         broker.start(*SMALL)
         broker.must("PUT", f"persistent/public/default/{name}/subscription/s")
         broker.ctl("produce", name, stdin="before\n")

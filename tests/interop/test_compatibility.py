@@ -63,7 +63,7 @@ def test_installation_opens_whole_and_either_store_can_be_retired(site, retired)
     site.retire(retired)
 
 
-@pytest.mark.parametrize("recorded", [HERE / "released/0.1.0-a10c61c"], ids=lambda path: path.name)
+@pytest.mark.parametrize("recorded", [HERE / "released/0.1.0-first"], ids=lambda path: path.name)
 def test_interrupted_conversion_of_the_tables_loses_nothing(unpacked, tmp_path):
     tables = {path: path.read_bytes() for path in tmp_path.rglob("table.mdb")}
     with pytest.raises(RuntimeError, match="ended with 1"):

@@ -43,7 +43,7 @@ def test_typed_java_clients(shared_broker, jars):  # noqa: F811
 
 
 def test_typed_messages_of_the_first_release_stay_readable(new_broker, jars):  # noqa: F811
-    with tarfile.open(Path(__file__).parent / "released/0.1.0-a10c61c/typed.tar.xz") as tar:
+    with tarfile.open(Path(__file__).parent / "released/0.1.0-first/typed.tar.xz") as tar:
         tar.extractall(new_broker.folder)
     broker = new_broker.start(*schemas.RELEASE_SETTINGS).restart()
     with contextlib.closing(new_client(broker)) as client:

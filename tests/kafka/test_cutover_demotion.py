@@ -323,7 +323,7 @@ def test_one_refusal_names_all_that_is_in_the_way_of_a_write_back(kafka, mirror,
 def test_a_broker_of_release_0_4_0_prevents_a_write_back(kafka, source, tmp_path):
     with Cluster(tmp_path) as brokers:
         current = brokers.new_member
-        brokers.new_member = type("Released", (current,), {"build": release_build("22623385")})
+        brokers.new_member = type("Released", (current,), {"build": release_build("0.4.0")})
         old, new = brokers.start(2)
         copy = (mirror := Cutover(new).create(kafka)).add_and_forward(source)
         new.build = current.build

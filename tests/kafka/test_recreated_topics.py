@@ -133,7 +133,7 @@ def test_a_restore_names_an_empty_new_topic_and_gives_it_the_default_retention(b
 @pytest.mark.soak
 def test_offsets_survive_a_coordinator_that_notes_no_creation_time(broker):
     logs = [create(broker, kind, kind).write(range(5)) for kind in OF_PULSAR]
-    for offset, build in enumerate((release_build("22623385"), BUILD), 1):
+    for offset, build in enumerate((release_build("0.4.0"), BUILD), 1):
         for log in logs:
             log.commit(offset)
             assert log.committed() == offset

@@ -226,7 +226,7 @@ def test_status_names_a_topic_that_does_not_follow_and_one_command_makes_it(new_
             assert "follows its source" in broker.ctl("topics", "follow-defaults", "old", status=1).stderr
             mirror.fail_over()
     else:
-        broker.build = release_build("22623385")
+        broker.build = release_build("0.4.0")
         Log(broker.start(*SMALL), "old").create()
         broker.build = BUILD
         broker.restart()

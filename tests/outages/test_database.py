@@ -26,7 +26,7 @@ def java():
 
 @pytest.fixture(scope="module")
 def released():
-    return release_build("22623385")
+    return release_build("0.4.0")
 
 
 @contextlib.contextmanager

@@ -111,7 +111,7 @@ def test_it_yields_to_brokers_of_0_4_0(old_build, cloud, lost):
 
 @pytest.fixture(scope="module")
 def old_build():
-    return release_build("22623385")
+    return release_build("0.4.0")
 
 
 @pytest.mark.soak

@@ -11,6 +11,7 @@ import pytest
 import yaml
 from chart import CHART, SETUPS, TOP, merge
 from chart_values import ORDERED, POD_NAME, settings, value
+from release_build import COMMITS
 from waiting import wait_for
 
 DEADLINE = 120  # seconds
@@ -35,7 +36,7 @@ def api(request, tmp_path_factory, programs):
 @pytest.fixture(scope="module")
 def released_chart(tmp_path_factory):
     folder = tmp_path_factory.mktemp("released")
-    archive = subprocess.check_output(["git", "-C", TOP, "archive", "64116136", "packaging/helm/oxbow"])
+    archive = subprocess.check_output(["git", "-C", TOP, "archive", COMMITS["0.2.0"], "packaging/helm/oxbow"])
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     return folder / "packaging/helm/oxbow"
 

@@ -8,7 +8,7 @@ import jvm
 
 TOP = Path(__file__).resolve().parents[2]
 BUILD_SECONDS = 3600
-# The commit of each release. Two releases print 0.1.0, and tests build only the later one.
+# The commit of each release. Two releases print 0.1.0, and tests build only the second.
 COMMITS = {"0.1.0": "fe65db3", "0.2.0": "64116136", "0.3.0": "aa7580b1", "0.4.0": "22623385", "0.5.0": "b764260f"}
 
 

@@ -124,7 +124,7 @@ def test_a_broker_that_grows_into_a_cluster_gets_them(brokers, new_broker, postg
 @pytest.mark.soak
 def test_release_030_can_return_until_they_are_switched_on(brokers, new_broker, postgres, schema, bucket):
     old = brokers.enter_context(brokers.new_member(brokers.folder / "old"))
-    old.build = release_build("aa7580b1")
+    old.build = release_build("0.3.0")
     write(old.start(*brokers.settings).bootstrap, "kept", [{"value": b"old"}])
     [new] = brokers.start(1, *CALM)
     assert "a broker of release 0.3.0 has a session" in switch(new, "on", status=1)

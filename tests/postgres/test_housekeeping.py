@@ -245,7 +245,7 @@ def test_a_restore_names_a_topic_that_a_deleted_partitioned_one_hides(brokers, n
 @pytest.mark.parametrize("release_040", ["deletes", "recovers"])
 def test_release_040_takes_housekeeping_for_a_decision(brokers, new_pair, bucket, release_040):
     site = IdleSite(brokers, new_pair, bucket)
-    builds = [release_build("22623385"), site.first.build]
+    builds = [release_build("0.4.0"), site.first.build]
     site.first.stop()
     site.first.build = builds[release_040 != "deletes"]
     site.first.start()

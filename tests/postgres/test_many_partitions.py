@@ -72,7 +72,7 @@ def test_a_broker_of_release_0_4_0_gives_a_share_to_a_new_leader(brokers):
         return len(shares) == 2 and min(shares.values()) >= 0.4 * PARTITIONS
 
     (new,) = brokers.start(1, *SETTINGS)
-    brokers.new_member = type("Released", (Member,), {"build": release_build("22623385")})
+    brokers.new_member = type("Released", (Member,), {"build": release_build("0.4.0")})
     (old,) = brokers.start(1, *SETTINGS)
     old.ctl("brokers", "drain", new.id, "--wait")
     records.create(old.bootstrap, TOPIC, PARTITIONS)

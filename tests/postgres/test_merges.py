@@ -45,7 +45,7 @@ def test_a_quick_recovery_finds_a_lost_merge(brokers, new_pair, bucket):
 @pytest.mark.soak
 def test_chunks_of_release_040_are_merged_after_the_upgrade_and_it_reads_them(brokers, bucket):
     old = brokers.add()
-    old.build = release_build("22623385")
+    old.build = release_build("0.4.0")
     prefix = write_chunks(old.start(*brokers.settings, WINDOW), bucket)
     (new,) = brokers.start(1, WINDOW)
     brokers.move("slow-partition-0", new)
@@ -62,7 +62,7 @@ def test_chunks_of_release_040_are_merged_after_the_upgrade_and_it_reads_them(br
 @pytest.mark.soak
 def test_a_recovery_examines_everything_after_release_040(brokers, new_pair, bucket):
     current = brokers.new_member
-    brokers.new_member = type("Released", (current,), {"build": release_build("22623385")})
+    brokers.new_member = type("Released", (current,), {"build": release_build("0.4.0")})
     site = Site(brokers, new_pair(synchronous=False), 1, WINDOW)
     site.fall_behind()
     write_chunks(site.first, bucket)

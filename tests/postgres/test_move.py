@@ -416,7 +416,7 @@ def test_released_broker_prevents_a_move_and_cannot_start_after_one(
     bookies = peers.bookkeeper(zookeeper, schema, 2)
     stores = f"metadataStoreUrl={zk_url}", f"bookkeeperMetadataServiceUri={bookies.uri}"
     with Broker(tmp_path / "released") as released:
-        released.build = release_build("64116136")
+        released.build = release_build("0.2.0")
         released.start(*stores).ctl("produce", "kept", stdin="before\n")
         broker = new_broker.start(*SETTINGS, *stores)
         assert "earlier release" in move(broker, url, status=1)

@@ -47,7 +47,7 @@ def test_fifty_registrations_through_two_brokers_during_a_transfer(brokers):
 @pytest.mark.soak
 def test_calls_to_and_from_release_0_4(brokers):
     class Released(RegistryBroker):
-        build = release_build("22623385")
+        build = release_build("0.4.0")
 
     (new,) = brokers.start(1)
     brokers.new_member = Released

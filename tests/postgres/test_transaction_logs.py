@@ -174,7 +174,7 @@ def test_a_transaction_cannot_commit_after_a_part_is_given_up(brokers, driver, b
 
 def test_release_030_leaves_the_logs_alone(brokers, driver):
     old = brokers.enter_context(brokers.new_member(brokers.folder / "old"))
-    old.build = release_build("aa7580b1")
+    old.build = release_build("0.3.0")
     assert old.start(*brokers.settings).stop() == 0  # it cannot use tables that a later release has created
     (new,) = brokers.start(1, *OXBOW_SETTINGS)
     with driver.client(new.url) as client:

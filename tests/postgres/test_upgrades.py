@@ -74,7 +74,7 @@ def test_guards_that_an_older_broker_installs_later_are_replaced(stores, postgre
 @pytest.mark.parametrize("version", [NEWEST], indirect=True)
 def test_fast_writes_start_during_the_upgrade_of_release_0_4_0(brokers, new_pair):
     primary, standby = new_pair(synchronous=True)
-    brokers.new_member = type("Released", (brokers.new_member,), {"build": release_build("22623385")})
+    brokers.new_member = type("Released", (brokers.new_member,), {"build": release_build("0.4.0")})
     members = brokers.start(3, *CALM, WATCHED, f"metadataStoreUrl={primary.url(standby)}")
     wait_status(members[0], state="fallback", cause="database_error")
     with stream(Log(members[0], "java").create(PARTITIONS), "java"), Loads(members[0], redeliveries=True) as loads:

@@ -176,7 +176,7 @@ def test_a_broker_of_release_0_4_0_works_beside_zones(brokers):
     first, *_ = start(brokers, "abc", *QUICK)
     with KafkaLoad(first.bootstrap, "orders", client_rack="a") as load:
         wait_for(lambda: is_at_home(first, "orders"), "the placement", DEADLINE, 0.2)
-        brokers.new_member = type("Released", (Member,), {"build": release_build("22623385")})
+        brokers.new_member = type("Released", (Member,), {"build": release_build("0.4.0")})
         (old,) = brokers.start(1)
         brokers.move("orders-partition-1", old)
         assert replica_zones(first, "orders")[1] == [None]

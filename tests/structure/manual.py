@@ -26,10 +26,8 @@ REFERENCES = {
 }
 ABOUT_RELEASES = {"upgrading.md", "upgrading-older.md", "changelog.md"}
 
-EARLIER_RELEASE = re.compile(
-    r"(?<![\d.])0\.[123]\.0(?!\.?\d)|\b(a10c61c|fe65db3|64116136|aa7580b1)|\b(earlier|older|previous)\s+releases?\b",
-    re.I,
-)
+EARLIER_RELEASE = re.compile(r"(?<![\d.])0\.[123]\.0(?!\.?\d)|\b(earlier|older|previous)\s+releases?\b", re.I)
+RELEASE_ROW = re.compile(r"^\| .*\d\.\d+\.\d+ \| ([0-9a-f]{7,40}) \|$", re.M)
 NOT_PROSE = re.compile(r"^ *```(?s:.*?)^ *```|<!--.*?-->|^#.*|(?<=\])\([^)]*\)", re.M)
 # A sentence ends at its punctuation, or with its paragraph, list item or table cell.
 SENTENCE_END = re.compile(r"(?<!e\.g)(?<!i\.e)[.?!][*\")]*(?:\s|$)|\n\s*\n|\n *(?:[-*]|\d+\.) |(?<!\\)\|")
@@ -64,6 +62,15 @@ def alerts_without_entry():
             yield f"{name}: its annotation runbook must link to the section of {page} that names it"
 
 
+def repeated_commits(pages):
+    commits = RELEASE_ROW.findall((tree.TOP / "docs/operate/upgrading.md").read_text())
+    assert commits, "upgrading.md has lost its table of releases"
+    for commit in commits:
+        naming = [str(path) for path, content in pages.items() for _ in range(content.count(commit))]
+        if len(naming) > 1:
+            yield f"{commit} is named in {', '.join(naming)}"
+
+
 def pages_without_link(paths):
     index = tree.TOP / "docs/README.md"
     for path in paths:
@@ -81,6 +88,7 @@ def main():
     found = [f"{path}: {finding}" for path, content in pages.items() for finding in findings(path.name, content)]
     found += [f"README.md: {finding}" for finding in findings("README.md", (tree.TOP / "README.md").read_text())]
     tree.report([*alerts_without_entry(), *pages_without_link(paths)], "readers can find every page and every remedy")
+    tree.report(list(repeated_commits(pages)), "only the table in upgrading.md names the commit of a release")
     tree.report(
         found,
         f"a sentence has at most {SENTENCE_WORDS_MAX} words and a guide {GUIDE_WORDS_MAX}, "

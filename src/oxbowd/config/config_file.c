@@ -98,7 +98,7 @@ static void file_report_pulsar_keys(const struct config_file *f)
 
 // ---- lines
 
-// Commit a10c61c took a comment for a part of the value. A directory that was created that way still holds the data.
+// The first release took a comment for a part of the value. A directory that was created that way still holds the data.
 static const char *file_value(const struct config_file *f)
 {
     const char *literal = f->line.literal;
