@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -18,6 +19,7 @@
 #define LMDB_GROW_BYTES (UINT64_C(1) << 20)
 #define LMDB_BATCH_MAX 1024
 #define LMDB_BATCH_BYTES (16u << 20)
+#define LMDB_PAGE_BYTES (1u << 20) // of a view
 #define LMDB_PUT_OVERHEAD_BYTES (64u << 10) // pages that one put may copy on its way to the root
 
 // What is open, used by jobs only.
@@ -33,6 +35,7 @@ struct lmdb_file {
     bool failed;              // a commit failed in a way that leaves its outcome unknown: nothing more is written
     const char *why;          // static: more about an error of opening
     struct ox_lmdb_report report;
+    FILE *view; // NULL, or a file without a name that has the pages of the view, each after its length
 };
 
 struct lmdb {
@@ -182,8 +185,16 @@ static enum ox_err file_open(struct lmdb_file *f)
     return err == OX_E_METADATA_FULL ? OX_E_NO_SPACE : err;
 }
 
+static void file_end_view(struct lmdb_file *f)
+{
+    if (f->view)
+        (void)fclose(f->view);
+    f->view = NULL;
+}
+
 static void file_close(struct lmdb_file *f)
 {
+    file_end_view(f);
     if (f->env)
         mdb_env_close(f->env);
     f->env = NULL;
@@ -299,9 +310,58 @@ static enum ox_err file_apply_write(struct lmdb_file *f, struct ox_meta_request 
     return r->edit_count > 1 ? file_apply_nested(f, r) : ox_meta_apply(&f->nodes.nodes, r);
 }
 
+static enum ox_err file_write_page(void *ctx, const struct ox_str *page)
+{
+    bool written = fwrite(&page->len, sizeof page->len, 1, ctx) == 1 && fwrite(ox_str_get(page), 1, page->len, ctx) == page->len;
+    return written ? OX_OK : ox_err_from_errno(errno);
+}
+
+// Without LMDB's lock table, a transaction cannot stay open during later writes. So the whole view is copied at once.
+static enum ox_err file_begin_view(struct lmdb_file *f)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("%s/view", f->dir);
+    int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return ox_err_from_errno(errno);
+    (void)unlink(path);
+    f->view = fdopen(fd, "w+");
+    OX_ASSERT(f->view);
+    enum ox_err err = ox_meta_paginate(&f->nodes.nodes, LMDB_PAGE_BYTES, file_write_page, f->view);
+    if (err == OX_OK)
+        err = file_write_page(f->view, &(struct ox_str){0});
+    return err == OX_OK && fseek(f->view, 0, SEEK_SET) != 0 ? ox_err_from_errno(errno) : err;
+}
+
+static enum ox_err file_read_page(struct lmdb_file *f, struct ox_buf *ret)
+{
+    size_t len = 0;
+    uint8_t *data = NULL;
+    if (fread(&len, sizeof len, 1, f->view) != 1 || len > f->map_bytes)
+        return OX_E_IO;
+    if (len > 0)
+        *ret = ox_buf_new(len, &data);
+    return len == 0 || fread(data, len, 1, f->view) == 1 ? OX_OK : OX_E_IO;
+}
+
+static enum ox_err file_apply_view(struct lmdb_file *f, struct ox_meta_request *r)
+{
+    if (r->view != OX_VIEW_NEXT)
+        file_end_view(f);
+    enum ox_err err = r->view == OX_VIEW_FIRST ? file_begin_view(f) : OX_OK;
+    if (err == OX_OK && r->view != OX_VIEW_END)
+        err = f->view ? file_read_page(f, &r->value) : OX_E_CONFLICT;
+    if (err != OX_OK)
+        file_end_view(f);
+    return err;
+}
+
 static void file_apply(struct lmdb_file *f, struct ox_meta_request *r)
 {
-    r->err = r->kind == OX_META_REQ_WRITE ? file_apply_write(f, r) : ox_meta_apply(&f->nodes.nodes, r);
+    if (r->view)
+        r->err = file_apply_view(f, r);
+    else
+        r->err = r->kind == OX_META_REQ_WRITE ? file_apply_write(f, r) : ox_meta_apply(&f->nodes.nodes, r);
 }
 
 static bool batch_writes(const struct lmdb_file *f, struct ox_meta_request *const *rs, size_t count)
@@ -427,11 +487,14 @@ static void lmdb_cut_batch(struct lmdb *m)
 {
     size_t bytes = 0;
     struct ox_link *link;
-    while (m->batch_count < LMDB_BATCH_MAX && bytes < LMDB_BATCH_BYTES && (link = ox_list_pop_front(&m->queue))) {
+    while (m->batch_count < LMDB_BATCH_MAX && bytes < LMDB_BATCH_BYTES && (link = ox_list_first(&m->queue))) {
         struct ox_meta_request *r = CONTAINER_OF(link, struct ox_meta_request, link);
+        if (r->view && m->batch_count > 0) // a batch with writes may fail to commit, and is then run again
+            break;
+        ox_list_remove(&m->queue, link);
         m->batch[m->batch_count++] = r;
         bytes += ox_meta_request_bytes(r);
-        if (r->kind == OX_META_REQ_CLOSE)
+        if (r->kind == OX_META_REQ_CLOSE || r->view)
             break;
     }
     if (m->batch_count == 0)
@@ -508,6 +571,7 @@ void ox_meta_lmdb_open(struct ox_loop *loop, struct ox_op *op, const struct ox_m
     struct lmdb *m = ox_malloc(sizeof *m);
     ox_meta_init(&m->store.base, &lmdb_body, loop);
     m->store.submit = lmdb_submit;
+    m->store.has_views = true;
     ox_list_init(&m->queue);
     m->cut.run = lmdb_turn_end;
     m->file.dir = ox_strdup(config->dir);

@@ -11,6 +11,8 @@
 #include "metastore/request.h"
 #include "metastore/tree.h"
 
+#define MEMORY_PAGE_BYTES 2048u // so that a small cluster's view has several
+
 // One node, mapped by parent id and name, and by its own id.
 struct memory_node {
     struct ox_map_node by_key, by_id;
@@ -67,6 +69,11 @@ struct memory {
     struct ox_list row_calls;
     uint64_t last_due_ns, last_reply_ns, last_event_ns;
     struct ox_timer apply, answer, notify;
+    struct {
+        bool is_open;
+        struct ox_buf *pages;
+        size_t count, cap, next;
+    } view;
 };
 
 static struct ox_meta_memory_tree *tree_of(struct ox_meta_nodes *n)
@@ -458,6 +465,32 @@ static void memory_reply(struct memory *m, struct ox_meta_request *r)
     memory_start(m, &m->answer, r->due_ns);
 }
 
+static void memory_end_view(struct memory *m)
+{
+    for (size_t i = 0; i < m->view.count; i++)
+        ox_buf_unref(&m->view.pages[i]);
+    ox_free(m->view.pages);
+    memset(&m->view, 0, sizeof m->view);
+}
+
+static enum ox_err memory_keep_page(void *ctx, const struct ox_str *page)
+{
+    struct memory *m = ctx;
+    *OX_APPEND(m->view.pages, m->view.count, m->view.cap) = ox_buf_copy(page->data, page->len);
+    return OX_OK;
+}
+
+static enum ox_err memory_apply_view(struct memory *m, struct ox_meta_request *r)
+{
+    if (r->view != OX_VIEW_NEXT)
+        memory_end_view(m);
+    if (r->view == OX_VIEW_FIRST)
+        m->view.is_open = ox_meta_paginate(&m->tree->nodes, MEMORY_PAGE_BYTES, memory_keep_page, m) == OX_OK;
+    if (m->view.next < m->view.count)
+        r->value = ox_buf_ref(m->view.pages[m->view.next++]);
+    return m->view.is_open || r->view == OX_VIEW_END ? OX_OK : OX_E_CONFLICT;
+}
+
 // Lets a request take effect (or not, as its outcome says).
 static void memory_apply(struct memory *m, struct ox_meta_request *r)
 {
@@ -471,6 +504,8 @@ static void memory_apply(struct memory *m, struct ox_meta_request *r)
         r->err = OX_E_UNKNOWN_OUTCOME;
     } else if (r->kind == OX_META_REQ_CLOSE) {
         memory_remove_ephemerals(t, m->store.base.session_id);
+    } else if (r->view) {
+        r->err = memory_apply_view(m, r);
     } else if (r->kind == OX_META_REQ_GET && *r->path != '/') {
         r->stat = (struct ox_meta_stat){.version = m->faults->recover(m->faults, r->path), .created_ms = 1};
     } else {
@@ -493,6 +528,7 @@ static void memory_free(struct memory *m)
     memory_fail_list(m, &m->waiting, OX_E_SHUTDOWN, OX_E_SHUTDOWN);
     memory_fail_list(m, &m->answering, OX_E_SHUTDOWN, OX_E_SHUTDOWN);
     memory_drop_events(m);
+    memory_end_view(m);
     ox_timer_stop(&m->apply);
     ox_timer_stop(&m->answer);
     ox_list_remove(&m->tree->stores, &m->link);
@@ -634,6 +670,7 @@ struct ox_meta *ox_meta_memory_new(struct ox_loop *loop, struct ox_meta_memory_t
     m->store.base.session_id = ++tree->last_session;
     m->store.base.write_bytes_max = OX_META_PORTABLE_BYTES_MAX; // it stands in for ZooKeeper
     m->store.submit = memory_submit;
+    m->store.has_views = true;
     m->store.keeps_doubt = faults && faults->recover;
     m->tree = tree;
     m->faults = faults;

@@ -59,6 +59,14 @@ void ox_meta_request_get_cached(struct ox_meta *meta, struct ox_meta_get *op, co
     request_submit(meta, r);
 }
 
+void ox_meta_request_view(struct ox_meta *meta, struct ox_meta_get *op, enum ox_view_verb verb)
+{
+    struct ox_meta_request *r = request_new(&op->op, OX_META_REQ_GET, get_deliver);
+    r->path = ox_strdup("/");
+    r->view = verb;
+    request_submit(meta, r);
+}
+
 static void put_deliver(struct ox_meta_request *r)
 {
     struct ox_meta_put *op = CONTAINER_OF(r->op, struct ox_meta_put, op);

@@ -2,7 +2,7 @@
 #ifndef METASTORE_REQUEST_H
 #define METASTORE_REQUEST_H
 
-#include "metastore/metastore.h"
+#include "metastore/view.h"
 
 #define OX_META_PURPOSES (OX_META_ADMINISTRATIVE | OX_META_ROUTINE | OX_META_HOUSEKEEPING)
 
@@ -36,6 +36,7 @@ struct ox_meta_request {
     void (*deliver)(struct ox_meta_request *r); // hands the results to the typed operation; NULL: none
     char *path;                                 // get, children: owned
     bool cached;                                // get: a cached result will do
+    enum ox_view_verb view;                     // get: not 0 for a page of a view
     bool urgent;                                // write: see urgent.h
     struct ox_meta_edit *edits;                 // write
     size_t edit_count;
@@ -67,12 +68,15 @@ struct ox_meta_store {
     void (*submit)(struct ox_meta_store *store, struct ox_meta_request *give_r);
     struct ox_meta *behind; // the store to which it passes its requests, or NULL
     bool keeps_doubt;       // it takes the commands of doubt.h, and answers in stat.version and stat.created_ms
+    bool has_views;         // it takes the requests of view.h
 };
 
 // The calls of struct ox_meta_body as requests (metastore rule 1).
 void ox_meta_request_get(struct ox_meta *meta, struct ox_meta_get *op, const char *path);
 // As above, for a store that has a cache.
 void ox_meta_request_get_cached(struct ox_meta *meta, struct ox_meta_get *op, const char *path);
+// As above, for a store that has views.
+void ox_meta_request_view(struct ox_meta *meta, struct ox_meta_get *op, enum ox_view_verb verb);
 // As above: a write of one edit.
 void ox_meta_request_put(struct ox_meta *meta, struct ox_meta_put *op, const char *path, struct ox_buf value,
                          int64_t expected, int flags);

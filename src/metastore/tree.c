@@ -255,3 +255,54 @@ enum ox_err ox_meta_apply(struct ox_meta_nodes *n, struct ox_meta_request *r)
     }
     OX_UNREACHABLE("request kind");
 }
+
+// ---- views
+
+struct pagination {
+    struct ox_meta_nodes *nodes;
+    size_t page_bytes;
+    ox_meta_page_fn take;
+    void *ctx;
+    struct ox_str path, page;
+};
+
+static enum ox_err pagination_add_children(struct pagination *p, uint64_t parent);
+
+static enum ox_err pagination_add(struct pagination *p, uint64_t parent, const char *name)
+{
+    struct ox_meta_node node;
+    enum ox_err err = p->nodes->body->find(p->nodes, parent, name, strlen(name), &node);
+    if (err != OX_OK || node.stat.ephemeral_session)
+        return err == OX_E_NOT_FOUND ? OX_E_CORRUPT : err;
+    ox_view_node_append(&p->page, &(struct ox_view_node){p->path.data, node.value, node.stat});
+    if (p->page.len >= p->page_bytes) {
+        err = p->take(p->ctx, &p->page);
+        ox_str_truncate(&p->page, 0);
+    }
+    return err == OX_OK ? pagination_add_children(p, node.id) : err;
+}
+
+static enum ox_err pagination_add_children(struct pagination *p, uint64_t parent)
+{
+    struct ox_meta_request children = {0};
+    size_t parent_len = p->path.len;
+    enum ox_err err = p->nodes->body->children(p->nodes, parent, &children);
+    for (size_t i = 0; err == OX_OK && i < children.name_count; i++) {
+        ox_str_addf(&p->path, "/%s", children.names[i]);
+        err = pagination_add(p, parent, children.names[i]);
+        ox_str_truncate(&p->path, parent_len);
+    }
+    ox_meta_request_reset(&children);
+    return err;
+}
+
+enum ox_err ox_meta_paginate(struct ox_meta_nodes *n, size_t page_bytes, ox_meta_page_fn take, void *ctx)
+{
+    struct pagination p = {.nodes = n, .page_bytes = page_bytes, .take = take, .ctx = ctx};
+    enum ox_err err = pagination_add_children(&p, OX_META_ROOT);
+    if (err == OX_OK && p.page.len > 0)
+        err = take(ctx, &p.page);
+    ox_str_fini(&p.path);
+    ox_str_fini(&p.page);
+    return err;
+}

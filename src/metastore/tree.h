@@ -38,4 +38,9 @@ struct ox_meta_nodes {
 // edits the nodes may hold part of it, which the caller takes back; one edit changes nothing unless the body itself failed.
 enum ox_err ox_meta_apply(struct ox_meta_nodes *n, struct ox_meta_request *r);
 
+// Takes a page of a view, which is borrowed for the call.
+typedef enum ox_err (*ox_meta_page_fn)(void *ctx, const struct ox_str *page);
+// Passes all persistent nodes to `take`, in pages of about `page_bytes`. Errors: those of the body and of `take`.
+enum ox_err ox_meta_paginate(struct ox_meta_nodes *n, size_t page_bytes, ox_meta_page_fn take, void *ctx) OX_CHECKED;
+
 #endif

@@ -2,7 +2,7 @@ include_directories(SYSTEM ${ox_pc_libpq_INCLUDE_DIRS}) # libpq.c loads the libr
 ox_module(NAME metastore/postgres LEVEL 2
     USES base io io/posix metastore
     SOURCES url.c address.c batch.c libpq.c password.c connection.c search.c attempt.c peer.c sessions.c
-        calls.c channel.c guards.c rows.c store.c
+        calls.c channel.c guards.c rows.c view.c store.c
     PACKAGES openssl
     TESTS url_test.c)
 ox_fuzz(NAME postgres SOURCE postgres_fuzz.c USES metastore/postgres)

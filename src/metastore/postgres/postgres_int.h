@@ -72,6 +72,14 @@ struct pg_sessions {
     uint64_t spare_id;   // for this store's next session
 };
 
+// See view.c.
+struct pg_view {
+    struct pg_channel channel;
+    struct ox_meta_request *request; // that waits for a page, or NULL
+    bool is_declared;                // the channel has the cursor
+    struct ox_str unsent;            // the beginning of a node
+};
+
 enum pg_state {
     PG_OPENING,   // waits for the first connection
     PG_SURVEYING, // the open of a restore waits for the sessions of stopped brokers to expire
@@ -93,6 +101,7 @@ struct pg_store {
     struct pg_calls calls;
     struct pg_sessions sessions;
     struct pg_rows rows;
+    struct pg_view view;
     struct ox_meta_cache cache;
     char *warning;
     struct ox_turn_hook pump;
@@ -159,6 +168,15 @@ void pg_calls_fail(struct pg_calls *calls, enum ox_err err);
 void pg_calls_fail_generations(struct pg_calls *calls);
 // The connection's callback for notifications. The owner is the store.
 void pg_calls_notified(void *owner, const char *payload);
+
+// ---- view.c
+
+// Takes a request for a page of a view.
+void pg_view_submit(struct pg_store *pg, struct ox_meta_request *give_request);
+// Sends what that request needs, or fails it if the store cannot serve.
+void pg_view_advance(struct pg_store *pg);
+// Ends the view, and fails its request.
+void pg_view_interrupt(struct pg_view *view);
 
 // ---- sessions.c
 

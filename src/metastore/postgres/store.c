@@ -56,6 +56,7 @@ void pg_store_disconnected(void *owner, const struct pg_failure *failure)
     ox_warn(pg_loop(pg)->log, "postgres.disconnected", "schema=%s reason=" OX_LOG_Q, pg->url.schema.data, failure->text);
     pg_connection_free(&pg->connection);
     pg_rows_disconnected(&pg->rows);
+    pg_view_interrupt(&pg->view);
     pg_sessions_forget(&pg->sessions);
     pg->wait_until_ns = ox_now_ns(pg_loop(pg)) + pg->config.grace_ms * OX_MS;
     pg_calls_interrupt(&pg->calls, failure->rejected);
@@ -268,6 +269,7 @@ static void store_pump(struct ox_turn_hook *hook)
 {
     struct pg_store *pg = CONTAINER_OF(hook, struct pg_store, pump);
     pg_rows_advance(pg);
+    pg_view_advance(pg);
     switch (pg->state) {
     case PG_OPENING: store_advance_open(pg); break;
     case PG_SURVEYING: store_finish_open(pg); break;
@@ -293,6 +295,8 @@ static void store_submit(struct ox_meta_store *store, struct ox_meta_request *re
     request->err = pg->closing ? OX_E_SHUTDOWN : OX_OK;
     if (pg->closing || (request->cached && ox_meta_cache_read(&pg->cache, request))) {
         ox_meta_request_finish(request);
+    } else if (request->view) {
+        pg_view_submit(pg, request);
     } else if (request->kind == OX_META_REQ_CLOSE) {
         pg->closing = request;
         store_set_state(pg, PG_DRAINING);
@@ -320,7 +324,7 @@ static struct pg_store *store_new(struct ox_loop *loop, const struct ox_meta_pg_
 {
     struct pg_store *pg = ox_malloc(sizeof *pg);
     ox_meta_init(&pg->store.base, &store_body, loop);
-    pg->store.keeps_doubt = true;
+    pg->store.keeps_doubt = pg->store.has_views = true;
     pg->store.submit = store_submit;
     pg->config = *config;
     pg->config.url = NULL;
