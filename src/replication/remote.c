@@ -77,6 +77,11 @@ static const char *record_read(const struct ox_replication_config *config, const
 {
     bool secure = record_wants_tls(config, record);
     const char *url = record_url(record, "brokerServiceUrlTls", "brokerServiceUrl", secure ? "pulsar+ssl://" : "pulsar://");
+    if (ox_json_true(record, OX_REPLICATION_PAUSED)) {
+        ox_str_adds(why,
+                    "replication is paused since a restore from a snapshot; `oxbowctl clusters update` resumes it");
+        return NULL;
+    }
     if (record_text(record, "proxyServiceUrl")) {
         ox_str_adds(why, "routing through an SNI proxy (proxyServiceUrl) is not supported");
         return NULL;

@@ -8,6 +8,8 @@
 #include "client/credentials.h"
 #include "io/tls/tls.h"
 
+#define OX_REPLICATION_PAUSED "oxbowPaused" // in a cluster's record, if true: no broker connects to that cluster
+
 struct ox_replication;
 
 // Describes the configs of a loaded Kafka partition as a JSON object for another cluster, or sets *ret to NULL if there

@@ -47,6 +47,7 @@ const char *ox_mirror_state_name(int state);
 #define OX_MIRROR_THROTTLE "mirror.replication.throttled.rate"      // bytes per second on each broker; 0: no limit
 #define OX_MIRROR_REFRESH_MS "mirror.metadata.refresh.interval.ms"  // of topics, configs and groups; default: 3000
 #define OX_MIRROR_UNCLEAN "mirror.unclean.leader.election.enable"   // true: truncate with the source instead of failing
+#define OX_MIRROR_PAUSED "mirror.paused"                            // true: no broker connects to the source
 #define OX_MIRROR_FAIL_ON_GAP "mirror.fail.on.gap"                  // true: fail if retention overtakes the copy
 // true: copy the source's client quotas. Older brokers refuse a plan with an unknown property that starts with "mirror.".
 #define OX_MIRROR_COPY_QUOTAS "sync.client.quotas.enabled"

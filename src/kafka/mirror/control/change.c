@@ -145,6 +145,17 @@ static enum ox_err edit_topics(struct ox_mirror_change *change, struct plan *pla
     return change_outcome(change);
 }
 
+// Topics that were paused one by one stay so.
+static enum ox_err edit_resume(struct ox_mirror_change *change, struct plan *plan)
+{
+    if (change->n_topics > 0) {
+        EXPLAIN(change, "the whole mirror is paused; resume it without naming a topic");
+        return OX_E_CONFLICT;
+    }
+    ox_kv_remove(&plan->config, OX_MIRROR_PAUSED);
+    return OX_OK;
+}
+
 static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
 {
     struct changing *g = CONTAINER_OF(u, struct changing, update);
@@ -156,6 +167,8 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
             plan_stop_excluded(plan);
         return err;
     }
+    if (g->change->verb == OX_MIRROR_RESUME && plan->is_paused)
+        return edit_resume(g->change, plan);
     if (!u->deletes)
         return edit_topics(g->change, plan);
     PLAN_EACH(plan, t)

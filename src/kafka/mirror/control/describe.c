@@ -251,7 +251,11 @@ static enum ox_err describe_mirror(struct describing *d, const struct mirror *mi
         .status = d->rows.status,
     };
     d->rows.status = (struct ox_mirror_status){0};
-    if (!view->status.surveyed && !mirror->source)
+    if (plan->is_paused)
+        status_set_text(&view->status.error,
+                        "the mirror is paused (" OX_MIRROR_PAUSED
+                        "), as after a restore from a snapshot; `oxbowctl mirrors resume` connects it to its source");
+    else if (!view->status.surveyed && !mirror->source)
         status_set_text(&view->status.error, "this broker cannot use the mirror's properties: see its log");
     for (size_t i = 0; i < plan->config.count; i++) {
         const struct ox_kv_pair *pair = &plan->config.pairs[i];

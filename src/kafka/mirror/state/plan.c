@@ -307,6 +307,8 @@ static const char *property_parse(struct plan *p, const char *key, const char *v
         return ox_parse_bytes(value, &p->throttle) ? "must be bytes per second, such as 1048576 or 50M" : NULL;
     if (strcmp(key, OX_MIRROR_UNCLEAN) == 0)
         return flag_parse(value, &p->unclean);
+    if (strcmp(key, OX_MIRROR_PAUSED) == 0)
+        return flag_parse(value, &p->is_paused);
     if (strcmp(key, OX_MIRROR_FAIL_ON_GAP) == 0)
         return flag_parse(value, &p->fail_on_gap);
     if (strcmp(key, OX_MIRROR_COPY_QUOTAS) == 0)
@@ -359,6 +361,7 @@ enum ox_err plan_configure(struct plan *p, struct ox_str *why)
 {
     p->refresh_ns = REFRESH_MS * OX_MS;
     p->commit_interval_ms = -1;
+    p->is_paused = false;
     p->logs_in = config_logs_in(&p->config);
     filters_fini(&p->filters);
     if (!ox_kv_find(&p->config, OX_MIRROR_GROUPS_INCLUDE))

@@ -110,7 +110,8 @@ struct plan {
     uint64_t throttle, refresh_ns;
     int64_t commit_interval_ms; // -1: not set
     bool unclean, fail_on_gap, copies_quotas, keeps_producer_ids;
-    bool logs_in; // with SASL or a client certificate
+    bool is_paused; // as a whole, unlike a topic: forwarding and the write-back stop too
+    bool logs_in;   // with SASL or a client certificate
     struct plan_filters {
         struct ox_patterns topics_include, topics_exclude, configs_exclude, groups_include, groups_exclude;
         struct ox_patterns groups_released;

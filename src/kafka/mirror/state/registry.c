@@ -101,12 +101,12 @@ static void registry_changed(struct subtree *nodes, const char *key, const struc
     }
     if (err)
         plan_fini(&plan);
-    if (!plan_connects_alike(&plan, &mirror->plan))
+    if (!plan_connects_alike(&plan, &mirror->plan) || plan.is_paused)
         mirror_disconnect(mirror);
     plan_fini(&mirror->plan);
     mirror->plan = plan;
     mirror->exists = node != NULL;
-    if (node && !err && !mirror->source)
+    if (node && !err && !mirror->source && !plan.is_paused)
         err = ox_source_new(m->server, &plan.config, plan.cluster_id, &mirror->source, &why);
     if (err)
         ox_error(m->log, "mirror.unusable", "mirror=%s error=%s reason=" OX_LOG_Q, key, ox_err_name(err), ox_str_get(&why));

@@ -16,10 +16,10 @@ struct mirror {
     struct ox_mirrors *all;
     char *name;
     bool exists;
-    struct plan plan;                   // replaced at every change, so no pointer into it survives a wait
-    struct ox_source *source;           // NULL if the mirror does not exist, or its properties cannot be used
-    struct worker *worker;              // copy/
-    struct coordinator *coordinator;    // control/; NULL unless this broker coordinates the mirror
+    struct plan plan;                // replaced at every change, so no pointer into it survives a wait
+    struct ox_source *source;        // NULL if the mirror does not exist or is paused, or its properties cannot be used
+    struct worker *worker;           // copy/
+    struct coordinator *coordinator; // control/; NULL unless this broker coordinates the mirror
     uint64_t syncs_asked, syncs_served; // count the requests for a sync that does not wait for the interval
     struct ox_map coordinators;         // relay/: the source's brokers that coordinate groups and transactional ids
     struct concluding {                 // promote/: the end of a promotion that has been interrupted
