@@ -6,6 +6,8 @@
 #include "admin/rest/warning.h"
 #include "move/storage/tier.h"
 
+#define OFFLOAD_SECRET "s3ManagedLedgerOffloadCredentialSecret"
+
 struct tier_apply {
     struct ox_storage_call call;
     struct admin_request *request;
@@ -71,4 +73,22 @@ void admin_tier_apply(struct admin_request *r, struct ox_op *op, const char *nam
         ox_storage_tier_thresholds(r->admin->storage, &a->call, name, changes);
     else
         ox_op_complete(&a->call.op, OX_OK);
+}
+
+void admin_tier_drop_secrets(struct admin_request *r, json_t *policies)
+{
+    const struct ox_router *router = r->admin->shard->router;
+    json_t *extra = json_object_get(policies, "managedLedgerExtraConfigurations");
+    bool has_bucket = false;
+    for (uint32_t slot = 0; slot < router->count; slot++) {
+        const char *uri = router->slots[slot].place ? router->slots[slot].place->uri : router->slots[slot].uri;
+        has_bucket |= uri && ox_storage_uri_is_bucket(uri);
+    }
+    if (!has_bucket || (!json_object_get(policies, OFFLOAD_SECRET) && json_object_size(extra) == 0))
+        return;
+    json_object_del(policies, OFFLOAD_SECRET);
+    json_object_clear(extra);
+    admin_warn(r,
+               "the secret key and the extra configurations are not stored: Oxbow does not use them, and whoever can "
+               "read the bucket can read a topic's policies");
 }

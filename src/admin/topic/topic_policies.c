@@ -684,6 +684,8 @@ static ox_step tp_note(struct tp_call *c)
 static ox_step tp_write(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
+    if (c->policy && c->policy->shape == &policy_offload)
+        admin_tier_drop_secrets(c->request, c->value);
     if (!admin_query_true(c->request, "isGlobal"))
         return tp_note(c);
     ox_seq_bind(s, &c->get.op, "topic.policies.local");
