@@ -62,6 +62,7 @@ enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin 
         .fs = config->fs,
         .settings = config->settings,
         .fast_writes = config->fast_writes,
+        .metadata_snapshots = config->snapshots,
         .process = config->process,
         .started_ms = ox_wall_ms(sh->loop),
     };

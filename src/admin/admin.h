@@ -26,6 +26,7 @@ struct ox_admin_config {
     struct ox_admin_limits limits;
     struct ox_admin_settings settings;
     struct ox_admin_fast_writes fast_writes;
+    struct ox_admin_snapshots snapshots;
     void (*process)(struct ox_admin_process *ret); // tells of the process; NULL: nothing is known
 };
 

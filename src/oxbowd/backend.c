@@ -149,7 +149,7 @@ static ox_step open_places(struct ox_seq *s)
         metadata_file_opened(be->broker->data_dir);
     if (be->restore && !be->home.instance)
         return OX_FINISH(s, backend_explain(be, OX_E_NOT_FOUND, be->metadata_url,
-                                            "restore the metadata backup to that location first"));
+                                            "restore a backup of the metadata there first, or add --from-bucket"));
     be->opener.restoring = be->restore && !be->host; // only an operator lets the metadata adopt a bucket
     be->guard = (struct guard){.inner = &be->opener.opener,
                                .fs = be->broker->fs,
@@ -253,6 +253,13 @@ static size_t backend_count_brokers(struct owner *o)
     return count;
 }
 
+static void backend_tick(struct owner *o)
+{
+    struct backend *be = CONTAINER_OF(o, struct backend, generations);
+    if (be->snapshots.state)
+        snapshots_run_due(&be->snapshots, backend_leads(o));
+}
+
 void backend_start_generations(struct backend *be, struct ox_op *op)
 {
     be->guard.started = true;
@@ -265,8 +272,29 @@ void backend_start_generations(struct backend *be, struct ox_op *op)
         .fs = be->broker->fs, .meta = be->meta, .router = &be->router, .home = &be->home, .instance = be->instance};
     be->generations.leads = backend_leads;
     be->generations.count_brokers = backend_count_brokers;
+    be->generations.ticked = backend_tick;
     be->generations.restoring = be->restore != NULL;
     owner_start(&be->generations, op);
+}
+
+void backend_open_snapshots(struct backend *be, struct ox_op *op)
+{
+    if (!backend_metadata_lasts(be)) {
+        ox_op_complete(op, OX_OK);
+        return;
+    }
+    be->snapshots = (struct snapshots){.source = {.meta = be->meta,
+                                                  .router = &be->router,
+                                                  .instance = be->instance,
+                                                  .cluster = be->config->clusterName,
+                                                  .storage_root = be->config->bookieClusterSwitch_configPath,
+                                                  .key = be->broker->snapshot_key,
+                                                  .part_bytes = be->broker->snapshot_part_bytes,
+                                                  .stopping = &be->stopping},
+                                       .mover = be->mover,
+                                       .metrics = be->metrics,
+                                       .interval_ms = (uint64_t)be->config->metadataSnapshotIntervalSeconds * 1000};
+    snapshots_open(&be->snapshots, op);
 }
 
 // ---- closing
@@ -308,6 +336,16 @@ static ox_step stop_changes(struct ox_seq *s)
     return OX_WAIT(s, stop_generations);
 }
 
+static ox_step stop_snapshots(struct ox_seq *s)
+{
+    struct backend *be = backend_of(s);
+    if (!be->snapshots.state)
+        return OX_GOTO(s, stop_changes);
+    ox_seq_bind(s, &be->op, "oxbowd.snapshots.close");
+    snapshots_close(&be->snapshots, &be->op);
+    return OX_WAIT(s, stop_changes);
+}
+
 static ox_step stop_generations(struct ox_seq *s)
 {
     struct backend *be = backend_of(s);
@@ -326,7 +364,7 @@ void backend_stop(struct backend *be, struct ox_op *op)
     if (be->storage)
         ox_storage_free(be->storage);
     be->storage = NULL;
-    ox_seq_start_op(&be->seq, op->loop, op, "oxbowd.backend.stop", stop_changes, NULL);
+    ox_seq_start_op(&be->seq, op->loop, op, "oxbowd.backend.stop", stop_snapshots, NULL);
 }
 
 void backend_close_storages(struct backend *be, struct ox_op *op)

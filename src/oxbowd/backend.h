@@ -14,6 +14,7 @@
 #include "recovery/restore/restore.h"
 #include "recovery/safety/guard.h"
 #include "recovery/safety/owner.h"
+#include "recovery/snapshots/snapshots.h"
 
 // Zero it and set the public members, which are borrowed. The others are for src/oxbowd.
 struct backend {
@@ -22,6 +23,7 @@ struct backend {
     struct ox_str *trouble;          // public
     struct restore_request *restore; // public: NULL if the broker is to serve
     struct backend *host;            // public: for an automatic restore, the halted broker's; otherwise NULL
+    bool is_preview;                 // public: `meta` is set, and holds a snapshot in memory
 
     const struct ox_config *config;
     char *configured_url, *metadata_url; // without a password; they differ once the metadata has moved
@@ -42,8 +44,10 @@ struct backend {
     struct ox_ml_factory mledgers;
     struct changes changes;                    // its meta is set once it has started
     struct owner generations;                  // likewise
+    struct snapshots snapshots;                // its state is set once it has started
     uint64_t file_written_ms, file_changed_ms; // of the embedded metadata's file, before it was opened; or 0
     bool router_made, mledgers_made, stopping;
+    bool has_restored; // a dry run of --from-bucket is over, and has left the store empty
     struct ox_timer abandon;
     struct ox_seq seq;
     struct ox_op op;
@@ -63,8 +67,13 @@ void backend_open_changes(struct backend *be, struct ox_op *op);
 void backend_open_logs(struct backend *be);
 // From here on, an older copy of the metadata cannot start with these storages. op ends with OK.
 void backend_start_generations(struct backend *be, struct ox_op *op);
-// Instead of the last five calls: runs `restore` on the open metadata. Errors: theirs, and those of restore_run.
+// Begins to take snapshots of the metadata. Errors: those of snapshots_open.
+void backend_open_snapshots(struct backend *be, struct ox_op *op);
+// Instead of the last six calls: runs `restore` on the open metadata. Errors: theirs, and those of restore_run.
 void backend_restore(struct backend *be, struct ox_op *op);
+// For backend_open_metadata: writes a bucket's snapshot into the empty store, unless the plan of its restore is refused
+// or a dry run. Errors: CONFLICT, and those of snapshot_fetch_start, backend_restore and the store.
+void backend_fill_from_bucket(struct backend *be, struct ox_op *op);
 
 // Ends the waits for a store or a storage. It may be called at any time, and more than once.
 void backend_cancel(struct backend *be);

@@ -49,6 +49,7 @@ static ox_step start_auth(struct ox_seq *s);
 static ox_step start_acls(struct ox_seq *s);
 static ox_step start_compare(struct ox_seq *s);
 static ox_step start_generations(struct ox_seq *s);
+static ox_step start_snapshots(struct ox_seq *s);
 static ox_step start_fast_writes(struct ox_seq *s);
 static ox_step start_shard(struct ox_seq *s);
 static ox_step start_register(struct ox_seq *s);
@@ -68,7 +69,8 @@ static ox_step start_network(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     b->network = (struct network){.net = b->net, .config = b->config, .metrics = &b->metrics};
-    if (!network_open(&b->network, &b->trouble))
+    if (!network_open(&b->network, &b->trouble) ||
+        !snapshot_key_load(&b->snapshot_key, b->config->metadataSnapshotKeyFile, &b->trouble))
         return OX_FINISH(s, OX_E_INVALID);
     return OX_GOTO(s, start_folder);
 }
@@ -102,6 +104,8 @@ static ox_step start_metadata(struct ox_seq *s)
 static ox_step start_cluster(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
+    if (b->backend.has_restored)
+        return OX_FINISH(s, OX_OK);
     if (s->err != OX_OK || !b->backend.home.shared)
         return OX_GOTO(s, start_home_check);
     if (b->backend.mover && !metadata_url_is_shared(b->backend.configured_url) &&
@@ -303,12 +307,22 @@ static ox_step start_generations(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     ox_seq_bind(s, &b->op, "oxbowd.generations.start");
     backend_start_generations(&b->backend, &b->op);
+    return OX_WAIT(s, start_snapshots);
+}
+
+static ox_step start_snapshots(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    ox_seq_bind(s, &b->op, "oxbowd.snapshots.open");
+    backend_open_snapshots(&b->backend, &b->op);
     return OX_WAIT(s, start_fast_writes);
 }
 
 static ox_step start_fast_writes(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
+    if (s->err != OX_OK && !b->backend.meta->stale)
+        return start_failed(s, s->err, SNAPSHOTS_RESTORED_PATH, "start again");
     b->backend.fast_writes.meta = b->backend.meta;
     b->backend.fast_writes.storage = b->backend.storage;
     b->backend.fast_writes.metrics = &b->metrics;
@@ -508,7 +522,8 @@ static ox_step start_ready(struct ox_seq *s)
     if (s->err != OX_OK || b->backend.meta->stale)
         return start_failed(s, b->backend.meta->stale ? OX_E_CONFLICT : s->err, "broker", "see the log above");
     b->running = true;
-    if (metadata_url_kind(b->backend.metadata_url) == METADATA_POSTGRES) // a failover can take the counter back
+    // A failover can take the counter back, and a snapshot does not have it.
+    if (metadata_url_kind(b->backend.metadata_url) == METADATA_POSTGRES || b->backend.snapshots.was_restored)
         b->shard.producer_epoch = ox_loop_random(b->loop) >> 1;
     b->listener.session = session_changed;
     ox_meta_listen(b->backend.meta, &b->listener);

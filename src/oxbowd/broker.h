@@ -44,6 +44,7 @@ struct oxbowd {
     struct bucket_source buckets;   // public
     struct ox_table_source table;   // public: of the stores' ledger tables; zeroed: LMDB
     uint64_t segment_bytes; // public: of the stores' files, instead of the configured size (simulator); 0: as configured
+    size_t snapshot_part_bytes; // public: likewise for the parts of metadata snapshots; 0: the usual size
     struct ox_log *log;     // public
     struct ox_config *config; // public: live keys of it change while it runs
     const char *data_dir;     // public
@@ -68,6 +69,7 @@ struct oxbowd {
     struct network network;
     char broker_id[OX_BROKER_ID_BYTES]; // "host:port" of REST, as this broker is known to others
     struct ox_metrics metrics;
+    struct snapshot_key snapshot_key;
     struct backend backend;
     struct rejoin rejoin;
     struct recovery *recovery;      // NULL unless one is running

@@ -30,6 +30,8 @@ struct options {
     struct ox_kv buckets; // to register in a restore
     struct ox_kv older;   // storages that come from a backup
     const char *list_id;  // of the losses that are accepted, or NULL
+    const char *from_bucket; // NULL, its URI, or "" for storageUrl
+    int64_t snapshot;
     const char *copy_to, *settings_to;
     char **argv;
 };
@@ -38,7 +40,8 @@ static const char usage[] =
     "usage: oxbowd [--config FILE] [--data DIR] [--set KEY=VALUE]... [--lenient] [--check-config]\n"
     "       oxbowd [--config FILE] [--data DIR] --copy-metadata-to URL | --copy-settings-to URL\n"
     "       oxbowd [--config FILE] [--data DIR] --restore-metadata [--dry-run] [--accept-loss[=LIST]]\n"
-    "              [--register-bucket NAME=URI]... [--restored-storage NAME]...\n"
+    "              [--from-bucket[=URI] [--snapshot NUMBER]] [--register-bucket NAME=URI]...\n"
+    "              [--restored-storage NAME]...\n"
     "       oxbowd --help-config | --version | --help\n"
     "\n"
     "A streaming broker for Pulsar and Kafka clients. By default it stores its data in ./data and listens on\n"
@@ -59,6 +62,10 @@ static const char usage[] =
     "                    a second cluster, such as staging, and exit\n"
     "  --restore-metadata\n"
     "                    with all brokers stopped, bring metadata from a backup up to date with the ledgers and exit\n"
+    "  --from-bucket[=URI]\n"
+    "                    let --restore-metadata fill an empty metadata store from the newest snapshot in a bucket\n"
+    "                    (default: that of storageUrl)\n"
+    "  --snapshot NUMBER let --from-bucket use this snapshot instead\n"
     "  --dry-run         let --restore-metadata print its plan and change nothing; exit with 1 if it would refuse\n"
     "  --accept-loss     let --restore-metadata proceed without the data that it lists as lost\n"
     "  --accept-loss=LIST\n"
@@ -140,6 +147,18 @@ static int parse_list_id(struct options *o)
                : usage_error("--accept-loss= needs", "the id that --restore-metadata has printed after its list");
 }
 
+// The URI is not shown, as above.
+static int parse_source(const struct options *o)
+{
+    return ox_storage_uri_is_bucket(o->from_bucket) ? -1 : usage_error("--from-bucket= needs", "s3://BUCKET/PREFIX");
+}
+
+static int parse_snapshot(struct options *o, const char *text)
+{
+    bool is_valid = text && ox_parse_i64(text, 1, INT64_MAX, &o->snapshot) == OX_OK;
+    return is_valid ? -1 : usage_error("--snapshot needs", "a number, as oxbowctl metadata snapshots shows it");
+}
+
 // -1: go on; else the exit status.
 static int parse_one(struct options *o, int argc, char **argv, int *i)
 {
@@ -164,6 +183,12 @@ static int parse_one(struct options *o, int argc, char **argv, int *i)
         return o->check_only = true, -1;
     else if (strcmp(name, "--restore-metadata") == 0)
         return o->restore = true, -1;
+    else if (strcmp(name, "--from-bucket") == 0)
+        return o->from_bucket = "", -1;
+    else if (take_value(argc, argv, i, "--from-bucket", &o->from_bucket))
+        return parse_source(o);
+    else if (take_value(argc, argv, i, "--snapshot", &value))
+        return parse_snapshot(o, value);
     else if (strcmp(name, "--dry-run") == 0)
         return o->dry_run = true, -1;
     else if (strcmp(name, "--accept-loss") == 0)
@@ -358,14 +383,19 @@ static int run(struct ox_config *c, const struct options *o)
         .broker = {
             .config = c, .data_dir = o->data_dir, .cwd = cwd, .log = &log, .ended = on_ended, .ready = on_ready, .late = on_late}};
     struct restore_request restore = {
-        .accept_loss = o->accept_loss, .list_id = o->list_id, .older = o->older, .buckets = o->buckets, .say = print_report};
+        .accept_loss = o->accept_loss, .list_id = o->list_id, .older = o->older, .say = print_report};
+    ox_kv_copy(&restore.buckets, &o->buckets);
     restore.dry_run = o->dry_run;
+    restore.from_bucket = o->from_bucket;
+    restore.snapshot = (uint64_t)o->snapshot;
     p.broker.restore = o->restore ? &restore : NULL;
     ox_posix_log_init(&log, o->restore ? OX_LOG_WARN : (enum ox_log_level)c->logLevel);
     ox_posix_log_guard(&log, &log_guard);
     run_reports(&log, opener_absolute(cwd, o->data_dir));
     run_ports(&p, &log);
     run_loop(&p, o);
+    ox_kv_fini(&restore.buckets);
+    restore_request_fini(&restore);
     bool trouble = p.broker.trouble.len > 0;
     if (trouble)
         say("<3>", "", ox_str_get(&p.broker.trouble));
@@ -392,7 +422,7 @@ static int check_network(const struct ox_config *c)
     struct ox_str why = {0};
     struct ox_loop *loop = ox_posix_loop_new(NULL);
     struct network network = {.net = ox_posix_net(loop), .config = c};
-    bool good = network_open(&network, &why);
+    bool good = network_open(&network, &why) && snapshot_key_load(&(struct snapshot_key){0}, c->metadataSnapshotKeyFile, &why);
     print_lines("<3>", "", &why);
     ox_str_fini(&why);
     network_close(&network);
@@ -433,6 +463,10 @@ int main(int argc, char **argv)
         status = usage_error("--dry-run needs", "--restore-metadata");
     if (status < 0 && o.accept_loss && !o.restore)
         status = usage_error("--accept-loss needs", "--restore-metadata");
+    if (status < 0 && o.from_bucket && !o.restore)
+        status = usage_error("--from-bucket needs", "--restore-metadata");
+    if (status < 0 && o.snapshot && !o.from_bucket)
+        status = usage_error("--snapshot needs", "--from-bucket");
     if (status < 0 && o.buckets.count > 0 && !o.restore)
         status = usage_error("--register-bucket needs", "--restore-metadata");
     if (status < 0 && o.older.count > 0 && !o.restore)

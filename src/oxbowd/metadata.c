@@ -207,6 +207,27 @@ static ox_step open_search(struct ox_seq *s)
 {
     struct opening *o = opening_of(s);
     struct backend *be = o->backend;
+    if (be->broker->take_meta || be->has_restored || metadata_url_kind(be->metadata_url) == METADATA_MEMORY)
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &o->search.op, "oxbowd.metadata.search");
+    ox_mover_search(&o->search, be->meta);
+    return OX_WAIT(s, open_searched);
+}
+
+static ox_step open_fill(struct ox_seq *s)
+{
+    struct opening *o = opening_of(s);
+    struct backend *be = o->backend;
+    if (!be->restore || !be->restore->from_bucket)
+        return open_search(s);
+    ox_seq_bind(s, &o->step, "oxbowd.metadata.fill");
+    backend_fill_from_bucket(be, &o->step);
+    return OX_THEN(s, open_search);
+}
+
+static ox_step open_connected(struct ox_seq *s)
+{
+    struct backend *be = opening_of(s)->backend;
     if (be->membership.meta)
         be->meta = be->membership.meta;
     if (s->err != OX_OK && metadata_has_moved(be)) {
@@ -217,11 +238,7 @@ static ox_step open_search(struct ox_seq *s)
         ox_str_addf(be->trouble, ". If the metadata is back in the configured store, empty the file %s/cluster",
                     be->broker->data_dir);
     }
-    if (s->err != OX_OK || metadata_url_kind(be->metadata_url) == METADATA_MEMORY)
-        return OX_FINISH(s, s->err);
-    ox_seq_bind(s, &o->search.op, "oxbowd.metadata.search");
-    ox_mover_search(&o->search, be->meta);
-    return OX_WAIT(s, open_searched);
+    return s->err == OX_OK ? open_fill(s) : OX_FINISH(s, s->err);
 }
 
 static ox_step open_store(struct ox_seq *s)
@@ -242,18 +259,21 @@ static ox_step open_store(struct ox_seq *s)
         membership_connect(&be->membership, &o->step, be->metadata_url);
     else if (be->home.shared) // with its password
         membership_connect(&be->membership, &o->step, be->config->metadataStoreUrl);
-    else if (!*be->config->metadataStoreUrl && metadata_file_missing(be->broker->data_dir, be->trouble))
+    else if (!*be->config->metadataStoreUrl && !(be->restore && be->restore->from_bucket) &&
+             metadata_file_missing(be->broker->data_dir, be->trouble))
         return OX_FINISH(s, OX_E_NOT_FOUND);
     else
         ox_meta_open(be->broker->loop, &o->step, be->metadata_url, &be->meta);
-    return OX_WAIT(s, open_search);
+    return OX_WAIT(s, open_connected);
 }
 
 static ox_step open_recall(struct ox_seq *s)
 {
     struct backend *be = opening_of(s)->backend;
-    if (be->broker->take_meta)
+    if (be->is_preview)
         return OX_FINISH(s, OX_OK);
+    if (be->broker->take_meta)
+        return open_fill(s);
     if (home_find_successor(&be->home))
         metadata_set_url(be, home_find_successor(&be->home));
     return OX_GOTO(s, open_store);

@@ -80,7 +80,7 @@ static ox_step restoring_run(struct ox_seq *s)
 static ox_step restoring_advance(struct ox_seq *s)
 {
     struct backend *be = backend_of(s);
-    if (be->restore->automatic ? be->restore->automatic->verdict == TRIAGE_COMPLETE : be->restore->dry_run)
+    if (be->restore->automatic ? be->restore->automatic->verdict == TRIAGE_COMPLETE : be->restore->dry_run || be->is_preview)
         return OX_FINISH(s, OX_OK);
     backend_start_generations(be, restoring_step(s));
     return OX_WAIT(s, restoring_advanced);

@@ -20,6 +20,11 @@ static void process_usage(struct ox_admin_process *ret)
                                      .files_max = files.max};
 }
 
+static void web_call_snapshots(void *ctx, struct ox_admin_snapshots_call *call)
+{
+    snapshots_show(ctx, &call->op, call->takes, &call->answer, &call->why);
+}
+
 enum ox_err web_listen(struct oxbowd *b, struct ox_str *why, struct ox_listener **ret_web, struct ox_listener **ret_registry)
 {
     struct ox_listener *web = NULL;
@@ -47,6 +52,8 @@ enum ox_err web_open(struct oxbowd *b)
                                     .settings = dynamic_port(&b->dynamic),
                                     .fast_writes = fast_writes_port(&b->backend.fast_writes),
                                     .process = process_usage};
+    if (b->backend.snapshots.state)
+        admin.snapshots = (struct ox_admin_snapshots){web_call_snapshots, &b->backend.snapshots};
     settings_admin(c, &admin.limits);
     rejoin_release_port(b);
     enum ox_err err = web_listen(b, &b->trouble, &admin.give_listener, &admin.give_registry_listener);

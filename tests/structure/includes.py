@@ -5,7 +5,7 @@ import tree
 # Third-party header (prefix) -> the folders that may include it. Test frameworks are for tests only.
 LIBRARIES = {
     "uv.h": {"io/posix"},
-    "openssl/": {"auth", "bucket", "io/tls", "kafka/registry", "schema", "schema/compat", "metastore", "metastore/postgres", "metastore/zookeeper", "wire/bookkeeper", "wire/sasl"},  # digests of long names; ledger keys and HMAC digests
+    "openssl/": {"auth", "bucket", "io/tls", "kafka/registry", "recovery", "schema", "schema/compat", "metastore", "metastore/postgres", "metastore/zookeeper", "wire/bookkeeper", "wire/sasl"},  # digests of long names; ledger keys and HMAC digests
     "lmdb.h": {"metastore", "ledger/store", "io/lmdb"},  # a table each; both run it as jobs of the metadata lane
     "zookeeper/": {"metastore/zookeeper"},
     "libpq-fe.h": {"metastore/postgres"},

@@ -1,4 +1,4 @@
-// metadata.c - /admin/v2/metadata/move: begins, shows and aborts a move of the metadata.
+// metadata.c - /admin/v2/metadata: begins, shows and aborts a move of the metadata; lists and takes its snapshots.
 #include "move/metadata/metadata.h"
 
 #include "admin/rest/op.h"
@@ -61,6 +61,40 @@ static void metadata_move(struct admin_request *r)
     else if (metadata_has_mover(r))
         ox_mover_begin(r->admin->mover, ADMIN_OP_NEW(r, struct ox_mover_request, metadata_begun, "metadata.move"), url,
                        options);
+}
+
+// ---- snapshots
+
+static void snapshots_done(struct admin_request *r, struct ox_op *op)
+{
+    struct ox_admin_snapshots_call *call = CONTAINER_OF(op, struct ox_admin_snapshots_call, op);
+    if (op->err == OX_OK)
+        admin_json(r, HTTP_OK, call->answer);
+    else
+        admin_fail(r, op->err == OX_E_UNSUPPORTED ? HTTP_CONFLICT : HTTP_SERVICE_UNAVAILABLE, "%s", ox_str_get(&call->why));
+    ox_str_fini(&call->why);
+}
+
+static void snapshots_call(struct admin_request *r, bool takes)
+{
+    if (!r->admin->metadata_snapshots.call) {
+        admin_fail(r, HTTP_NOT_FOUND, "this broker keeps no snapshots of its metadata");
+        return;
+    }
+    struct ox_admin_snapshots_call *call =
+        ADMIN_OP_NEW(r, struct ox_admin_snapshots_call, snapshots_done, "metadata.snapshots");
+    call->takes = takes;
+    r->admin->metadata_snapshots.call(r->admin->metadata_snapshots.ctx, call);
+}
+
+static void metadata_snapshots(struct admin_request *r)
+{
+    snapshots_call(r, false);
+}
+
+static void metadata_snapshot(struct admin_request *r)
+{
+    snapshots_call(r, true);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_METADATA};

@@ -1,4 +1,4 @@
-// program.h - what the program supplies to the REST API: its settings, its fast writes and its resource usage.
+// program.h - what the program supplies to the REST API: its settings, fast writes, snapshots and resource usage.
 #ifndef ADMIN_REST_PROGRAM_H
 #define ADMIN_REST_PROGRAM_H
 
@@ -39,6 +39,20 @@ struct ox_admin_fast_writes {
     void (*call)(void *ctx, struct ox_admin_fast_call *call);
     // Updates their metrics. Returns NULL, or a warning about them; that is borrowed until the next call.
     const char *(*refresh)(void *ctx);
+    void *ctx;
+};
+
+// A request about the snapshots of the metadata. Errors: UNSUPPORTED, and those of the stores; each with `why`.
+struct ox_admin_snapshots_call {
+    struct ox_op op;
+    bool takes;            // in: one is taken first
+    struct json_t *answer; // result, owned by the caller
+    struct ox_str why;     // result of an error, which the caller frees
+};
+
+// The program's snapshots of the metadata. If zeroed, there are none.
+struct ox_admin_snapshots {
+    void (*call)(void *ctx, struct ox_admin_snapshots_call *call);
     void *ctx;
 };
 

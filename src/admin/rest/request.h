@@ -27,6 +27,7 @@ struct ox_admin {
     unsigned lag_collections;   // of group metrics, that are running
     struct ox_admin_settings settings;
     struct ox_admin_fast_writes fast_writes;
+    struct ox_admin_snapshots metadata_snapshots;
     void (*process)(struct ox_admin_process *ret);
     struct admin_sample {
         uint64_t at_ns, cpu_ns;

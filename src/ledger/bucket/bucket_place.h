@@ -17,6 +17,10 @@ struct ox_bucket;
     "this cluster has used the prefix, but its metadata comes from a backup that predates that; stop all " \
     "brokers and run oxbowd --restore-metadata --register-bucket NAME=URI"
 
+// The end of every refusal that the loss of all metadata can cause.
+#define OX_BUCKET_PLACE_LOST_REMEDY \
+    "if the metadata is lost, stop all brokers and run oxbowd --restore-metadata --from-bucket"
+
 // The warning of an open bucket that has lost its identity.
 #define OX_BUCKET_PLACE_NO_IDENTITY_WHY                                                                           \
     "the object `identity` is missing, so the storage will not open again; remove what has deleted it, stop all " \

@@ -27,6 +27,18 @@ enum ox_staging {
     OX_STAGING_LOG
 };
 
+// What a snapshot in a bucket shows of a tree to whoever can read it. The kinds after UNCHANGED can hold credentials.
+enum ox_exposure {
+    OX_EXPOSURE_NONE, // a snapshot does not have the tree
+    OX_EXPOSURE_UNCHANGED,
+    OX_EXPOSURE_ACCESS,
+    OX_EXPOSURE_CLUSTER,
+    OX_EXPOSURE_MIRROR,
+    OX_EXPOSURE_POLICIES,
+    OX_EXPOSURE_SETTINGS,
+    OX_EXPOSURE_SECRET, // the whole value is a credential, or may be one
+};
+
 // A top-level node that belongs to the cluster.
 struct ox_layout_root {
     const char *path;
@@ -36,6 +48,7 @@ struct ox_layout_root {
 struct ox_layout_tree {
     const char *path;
     enum ox_tree_loss loss;
+    enum ox_exposure snapshot;
     enum ox_staging staging;
     unsigned first, last; // the depths below `path` of the nodes whose values a staging copy takes
 };

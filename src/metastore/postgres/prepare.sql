@@ -51,7 +51,9 @@ BEGIN
              unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS privilege
         WHERE NOT has_table_privilege(name, privilege);
     ELSIF NOT current_setting('oxbow.may_create')::boolean THEN
-        RAISE SQLSTATE 'OX002' USING MESSAGE = format('the tables in the schema %I are gone', home);
+        RAISE SQLSTATE 'OX002' USING MESSAGE = format(
+            'the tables in the schema %I are gone; with a bucket, stop all brokers and run oxbowd --restore-metadata '
+            '--from-bucket', home);
     ELSIF NOT has_schema_privilege(home_id, 'CREATE') THEN
         missing := format('CREATE on the schema %I', home);
     ELSIF home_id IS NULL AND NOT has_database_privilege(current_database(), 'CREATE') THEN

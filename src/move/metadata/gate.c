@@ -67,6 +67,8 @@ static void gate_deliver(struct gate *g, struct ox_meta_request *r)
     if (r->failed >= r->edit_count)
         r->failed = 0;
     bool written = r->kind == OX_META_REQ_WRITE && (r->err == OX_OK || r->err == OX_E_UNKNOWN_OUTCOME);
+    if (written && g->listener)
+        g->listener->written(g->listener, r);
     if (!written || !g->observer || !g->observer->holds(g->observer, r))
         ox_meta_request_finish(r);
 }

@@ -29,6 +29,7 @@ struct gate {
     json_t *ephemerals;             // read-only: has a key for each ephemeral node that the callers may own
 
     struct ox_write_observer *observer; // public, or NULL
+    struct ox_write_listener *listener; // public, or NULL
 
     // private
     uint64_t inner_session;           // the inner store's session, which callers see as store.base.session_id

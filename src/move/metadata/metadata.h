@@ -77,6 +77,12 @@ struct ox_write_observer {
 };
 // Sets the one observer of ox_mover_meta, which is borrowed, or with NULL removes it.
 void ox_mover_observe(struct ox_mover *m, struct ox_write_observer *observer);
+// Sees the same writes, and cannot delay their answers.
+struct ox_write_listener {
+    void (*written)(struct ox_write_listener *l, const struct ox_meta_request *r);
+};
+// Likewise for the one listener.
+void ox_mover_listen(struct ox_mover *m, struct ox_write_listener *listener);
 
 // Refuses further moves, gives up the one that this broker coordinates, and waits for a call of `enrol`. The broker
 // still takes part in the moves of others. Always finishes with OK.

@@ -89,6 +89,11 @@ void ox_mover_observe(struct ox_mover *m, struct ox_write_observer *observer)
     m->gate.observer = observer;
 }
 
+void ox_mover_listen(struct ox_mover *m, struct ox_write_listener *listener)
+{
+    m->gate.listener = listener;
+}
+
 struct ox_meta *ox_mover_meta(struct ox_mover *m)
 {
     return &m->gate.store.base;

@@ -38,8 +38,10 @@ static ox_step search_conclude(struct ox_seq *s)
                     "run oxbowctl metadata status",
                     ox_json_text_or(j->view.claim, "source", "another store"));
     else if (j->view.is_claimed)
-        ox_str_adds(j->call->why,
-                    "holds an unfinished copy; run --copy-metadata-to again, or --copy-settings-to if that began it");
+        ox_str_adds(
+            j->call->why,
+            "holds an unfinished copy; run --copy-metadata-to again, or --copy-settings-to or --restore-metadata "
+            "--from-bucket if that began it");
     if (j->view.is_claimed)
         return OX_FINISH(s, OX_E_CONFLICT);
     if (!j->view.record)

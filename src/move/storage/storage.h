@@ -40,6 +40,8 @@ struct ox_place_opener {
     // error it appends the cause to `why`, which is borrowed until op finishes.
     void (*check)(struct ox_place_opener *o, struct ox_op *op, const char *uri, struct ox_str *why);
 };
+// In the registry of a cluster that was restored from a copy of a bucket, this precedes the original's other URIs.
+#define OX_STORAGE_DETACHED "detached:"
 // True for the URI of a bucket.
 bool ox_storage_uri_is_bucket(const char *uri);
 // How a URI that was refused may be quoted: a bucket's may hold a secret, so only its scheme is shown. Borrowed.

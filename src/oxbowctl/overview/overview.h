@@ -28,6 +28,8 @@ int ctl_groups_list(struct ctl *ctl);
 int ctl_status(struct ctl *ctl);
 // Prints the JSON that ctl_status has built.
 void ctl_show_cluster_status(const json_t *status);
+// Prints the snapshots of the metadata.
+void ctl_show_snapshots(const json_t *answer);
 // Prints the state of fast writes.
 void ctl_show_fast_writes(const json_t *fast);
 

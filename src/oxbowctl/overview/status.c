@@ -228,6 +228,17 @@ static void status_add_fast_writes(const struct status *s)
     json_object_set_new(s->result, "fastWrites", status_ask(s, "fast writes", "/admin/v2/fast-writes"));
 }
 
+static void status_add_snapshots(const struct status *s)
+{
+    json_auto_t *answer = status_ask(s, "metadata", "/admin/v2/metadata/snapshots");
+    json_object_set(s->result, "metadataSnapshots", answer);
+    OX_JSON_EACH(ox_json_true(answer, "scheduled") ? json_object_get(answer, "buckets") : NULL, bucket)
+        if (ox_json_true(bucket, "overdue"))
+            rows_add(
+                s->attention, "storage", ox_json_text(bucket, "storage"),
+                "it has no recent snapshot of the metadata; 'oxbowctl metadata snapshot' takes one or names the cause");
+}
+
 // The caller frees the result.
 static struct ox_str topics_format(const json_t *topics)
 {
@@ -427,6 +438,7 @@ int ctl_status(struct ctl *ctl)
     status_add_storages(&s);
     status_add_switch(&s);
     status_add_metadata(&s);
+    status_add_snapshots(&s);
     status_add_fast_writes(&s);
     status_add_holds(&s);
     status_add_changes(&s);

@@ -88,12 +88,56 @@ void ctl_show_fast_writes(const json_t *fast)
     ctl_print_line("This cluster can no longer go back to release 0.3.0, even with fast writes off.");
 }
 
+static void show_snapshot_ages(const json_t *answer)
+{
+    OX_JSON_EACH(json_object_get(answer, "buckets"), bucket) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str state = {0};
+        if (json_object_get(bucket, "ageSeconds")) {
+            ctl_add_time(&state, ox_json_number(bucket, "ageSeconds"));
+            ox_str_adds(&state, " old");
+        } else {
+            ox_str_addf(&state, ox_json_text(bucket, "error") ? "unknown: %s" : "none%s",
+                        ox_json_text_or(bucket, "error", ""));
+        }
+        if (ox_json_text(answer, "reason"))
+            ox_str_addf(&state, "; none are scheduled, because %s", ox_json_text(answer, "reason"));
+        ctl_print_line("Metadata snapshot in %s: %s", ctl_text_of(bucket, "storage"), state.data);
+    }
+}
+
+void ctl_show_snapshots(const json_t *answer)
+{
+    struct ctl_table t = {.right = 0xa};
+    struct ox_str cell = {0};
+    CTL_TABLE_HEAD(&t, "STORAGE", "NUMBER", "TAKEN", "SIZE");
+    OX_JSON_EACH(json_object_get(answer, "buckets"), bucket) {
+        OX_JSON_EACH(json_object_get(bucket, "snapshots"), snapshot) {
+            ctl_table_members(&t, bucket, "storage");
+            ctl_table_members(&t, snapshot, "number");
+            ctl_add_date(&cell, ox_json_int(snapshot, "takenAt"));
+            ctl_table_take(&t, &cell);
+            ctl_add_size(&cell, ox_json_number(snapshot, "bytes"));
+            ctl_table_take(&t, &cell);
+        }
+        if (ox_json_text(bucket, "error"))
+            ctl_warn("the storage %s cannot be listed: %s", ctl_text_of(bucket, "storage"), ctl_text_of(bucket, "error"));
+    }
+    ctl_table_print(&t, stdout);
+    if (ox_json_text(answer, "reason"))
+        ctl_print_line("No snapshots are scheduled, because %s.", ox_json_text(answer, "reason"));
+    else if (!ox_json_true(answer, "hasKey"))
+        ctl_print_line(
+            "Snapshots leave credentials out, such as users' passwords. To keep them, set metadataSnapshotKeyFile.");
+}
+
 void ctl_show_cluster_status(const json_t *status)
 {
     show_brokers(json_object_get(status, "brokers"));
     show_storages(json_object_get(status, "storage"));
     putchar('\n');
     ctl_print_line("Metadata store: %s", ox_json_text_or(status, "metadataStore", "?"));
+    show_snapshot_ages(json_object_get(status, "metadataSnapshots"));
     const json_t *fast = json_object_get(status, "fastWrites");
     if (fast && (!ox_json_text(fast, "cause") || ox_json_text_is(fast, "state", "fallback"))) // the set-up suits them
         show_fast_state(fast);

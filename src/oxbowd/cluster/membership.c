@@ -241,8 +241,8 @@ static ox_step open_topics_listed(struct ox_seq *s)
                     m->public_url);
     else
         ox_str_addf(m->trouble,
-                    "%s lost its content while the broker ran; restore its data, or use a new data directory "
-                    "to start a new, empty cluster",
+                    "%s lost its content while the broker ran; restore its data (with a bucket: oxbowd "
+                    "--restore-metadata --from-bucket), or use a new data directory to start a new, empty cluster",
                     m->public_url);
     return OX_FINISH(s, OX_E_CONFLICT);
 }

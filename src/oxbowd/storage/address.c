@@ -9,8 +9,6 @@
 #include "metastore/subtree.h"
 #include "metastore/update.h"
 
-#define ADDRESSES_PATH "/oxbow/storage-urls"
-
 struct address {
     struct ox_seq seq;
     const struct opener *opener;

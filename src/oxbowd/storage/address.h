@@ -7,6 +7,8 @@
 
 #include "oxbowd/storage/opener.h"
 
+#define ADDRESSES_PATH "/oxbow/storage-urls"
+
 // Replaces *uri, which it frees, with the complete canonical URI for `setting`. It writes nothing. All arguments but
 // `setting` are borrowed until `op` is done. Errors, with a sentence in `trouble`: INVALID, those of the metadata store.
 void address_resolve(const struct opener *opener, struct ox_op *op, const char *setting, char **uri, struct ox_str *trouble);

@@ -25,7 +25,8 @@ bool metadata_file_missing(const char *data_dir, struct ox_str *why)
         return false;
     ox_str_addf(why,
                 "the metadata is missing: %s is absent or empty, but %s has been in use; put it back, restore a "
-                "backup, or use an empty data directory to start empty",
+                "backup (with a bucket: oxbowd --restore-metadata --from-bucket), or use an empty data directory to "
+                "start empty",
                 file, data_dir);
     return true;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowd/storage/store_settings.h"
 
 #define EMBEDDED "embedded:"
@@ -122,6 +123,11 @@ static void opener_open(struct ox_place_opener *opener, struct ox_op *op, const 
 {
     struct opener *o = opener_of(opener);
     const char *dir = opener_dir(uri);
+    if (ox_starts_with(uri, OX_STORAGE_DETACHED)) {
+        ox_str_adds(why, "it belongs to the cluster from a copy of whose bucket this one was restored; give its ledgers up");
+        ox_op_complete(op, OX_E_ACCESS);
+        return;
+    }
     if (ox_storage_uri_is_bucket(uri)) {
         opener_open_bucket(o, op, name, uri, existing, why, ret);
         return;

@@ -61,6 +61,8 @@ void opener_open_bookies(const struct opener *o, struct ox_op *op, const char *n
 // Likewise for a bucket. Unless it is `existing`, it must first pass opener_check_bucket.
 void opener_open_bucket(const struct opener *o, struct ox_op *op, const char *name, const char *uri, bool existing,
                         struct ox_str *why, struct ox_place **ret);
+// Connects to a bucket without any request. The caller closes *ret. On an error, `why` gets the cause.
+enum ox_err opener_connect_bucket(const struct opener *o, const char *uri, struct ox_str *why, struct ox_bucket **ret) OX_CHECKED;
 // Runs ox_bucket_check on a connection of its own.
 void opener_check_bucket(const struct opener *o, struct ox_op *op, const char *uri, struct ox_str *why);
 

@@ -29,7 +29,7 @@ static struct bucket_opening *opening_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct bucket_opening, seq);
 }
 
-static enum ox_err opening_connect(const struct opener *o, const char *uri, struct ox_str *why, struct ox_bucket **ret)
+enum ox_err opener_connect_bucket(const struct opener *o, const char *uri, struct ox_str *why, struct ox_bucket **ret)
 {
     if (o->buckets.http_new) {
         struct ox_s3_options options = settings_cloud(o->config);
@@ -124,7 +124,7 @@ static ox_step outer_next(struct ox_seq *s)
     char *uri = ox_asprintf("%.*s%s", (int)b->outer_len, b->uri, b->uri + path_len);
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
-    if (opening_connect(b->opener, uri, &why, &b->outer) != OX_OK)
+    if (opener_connect_bucket(b->opener, uri, &why, &b->outer) != OX_OK)
         return OX_GOTO(s, outer_next);
     b->outer = ox_bucket_retry_new(b->outer, b->name, NULL);
     b->get = (struct ox_bucket_call){
@@ -148,7 +148,7 @@ static ox_step opening_begin(struct ox_seq *s)
 {
     struct bucket_opening *b = opening_of(s);
     struct ox_bucket *connection = NULL;
-    enum ox_err err = opening_connect(b->opener, b->uri, b->why, &connection);
+    enum ox_err err = opener_connect_bucket(b->opener, b->uri, b->why, &connection);
     if (err != OX_OK)
         return OX_FINISH(s, err);
     b->bucket = ox_bucket_retry_new(connection, b->name, b->ret ? b->opener->metrics : NULL);

@@ -225,6 +225,15 @@ size_t report_losses(struct report *r, const struct evidence *e, const struct re
     json_auto_t *earlier = r->shown;
     size_t count = 0;
     r->shown = earlier ? json_copy(earlier) : json_object();
+    for (struct ox_word credential = {.at = r->request->omitted.data}; ox_word_next(&credential, "\n");) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str line = {0};
+        ox_str_addf(&line, "lost: %.*s", (int)credential.len, credential.at);
+        if (!report_is_new(r, &(struct loss){0}, line.data, r->shown))
+            continue;
+        report_say(r, &line);
+        count++;
+    }
     for (size_t i = 0; i < p->losses.count; i++) {
         OX_CLEANUP(ox_str_fini)
         struct ox_str line = {0};
@@ -303,7 +312,11 @@ static bool report_hidden(const struct report *r, const struct change *c)
 static void report_warnings(const struct report *r, const struct restore_plan *p)
 {
     struct ox_str line = {0};
-    if (r->request->is_elsewhere) {
+    if (r->request->from_bucket) {
+        ox_str_adds(&line, "replaces: the restore takes the storages that it opens from any other metadata store that "
+                           "has used them, whose brokers then no longer start");
+        report_say(r, &line);
+    } else if (r->request->is_elsewhere) {
         ox_str_adds(&line, "replaces: this data directory has not run on this metadata store. If that is a copy, the "
                            "restore takes the storages from the original cluster, whose brokers no longer start. For a "
                            "second cluster, use --copy-settings-to. To undo this, start no broker here, and run "
@@ -403,7 +416,7 @@ void report_plan(const struct report *r, const struct evidence *e, const struct 
         if (report_hidden(r, &p->changes[i]))
             lossless = "may leave messages hidden. Follow the advice above, and repeat the lost changes afterwards.";
     ox_str_addf(&line, "The plan updates %zu topics and schemas, and %s", p->change_count,
-                p->losses.count ? "has these losses:" : lossless);
+                p->losses.count || r->request->omitted.len ? "has these losses:" : lossless);
     report_say(r, &line);
 }
 

@@ -30,7 +30,6 @@ struct run {
     struct ox_kv names;    // its keys name the storages that the data directory and the buckets know
     struct ox_str words;   // such names as they were read, separated by spaces
     char *closed;          // the storages that are not open, as the router describes them
-    size_t shown_changes;  // the length of the list of lost changes that has been printed
     uint32_t registered;   // the router's slots from this one on were opened only for the preview
     bool may_lack_commits; // the metadata, as it was before the restore
     bool is_quick;         // it examines only the ledgers that may differ from the metadata
@@ -179,7 +178,7 @@ static ox_step run_inspect(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     const struct restore_request *q = u->request;
-    u->may_lack_commits = q->went_back || generation_verdicts_have(&q->mismatched, GENERATION_AHEAD);
+    u->may_lack_commits = q->from_bucket || q->went_back || generation_verdicts_have(&q->mismatched, GENERATION_AHEAD);
     run_call_server(u, OX_RECOVER_INSPECT);
     return OX_WAIT(s, run_inspected);
 }
@@ -406,9 +405,9 @@ static ox_step run_decide(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     const struct restore_request *q = u->request;
-    if (!*u->report.list_id || q->changes->lost.len != u->shown_changes)
+    if (!*u->report.list_id || q->changes->lost.len != u->report.shown_changes)
         report_plan(&u->report, &u->evidence, &u->plan);
-    u->shown_changes = q->changes->lost.len;
+    u->report.shown_changes = q->changes->lost.len;
     size_t listed = report_losses(&u->report, &u->evidence, &u->plan);
     report_drops(&u->report, &u->plan);
     bool accepted = q->accept_loss && (!q->list_id || strcmp(q->list_id, u->report.list_id) == 0);
@@ -418,6 +417,11 @@ static ox_step run_decide(struct ox_seq *s)
         return run_refuse(u);
     if (q->dry_run)
         return OX_GOTO(s, run_report);
+    if (q->ends_with_preview) {
+        u->request->preview = ox_memdup(&u->report, sizeof u->report);
+        u->report = (struct report){0};
+        return OX_FINISH(s, OX_OK);
+    }
     if (u->pass == RUN_PREVIEW)
         return OX_GOTO(s, run_end_preview);
     return u->pass == RUN_FENCED ? OX_GOTO(s, run_flag_tables) : OX_GOTO(s, run_write_nodes);
@@ -564,6 +568,14 @@ static void run_done(struct ox_seq *s)
     ox_free(u);
 }
 
+void restore_request_fini(struct restore_request *request)
+{
+    if (request->preview)
+        report_fini(request->preview);
+    ox_free_ptr(&request->preview);
+    ox_str_fini(&request->omitted);
+}
+
 void restore_run(struct ox_storage *st, struct ox_ml_factory *f, struct ox_op *op, struct restore_request *request,
                  struct ox_str *trouble)
 {
@@ -571,6 +583,11 @@ void restore_run(struct ox_storage *st, struct ox_ml_factory *f, struct ox_op *o
     *u = (struct run){
         .storage = st, .factory = f, .request = request, .trouble = trouble, .evidence.factory = f, .report.request = request};
     u->pass = request->automatic ? RUN_FENCED : RUN_PREVIEW; // a triage locks the brokers out before any plan
+    if (request->preview) {
+        u->pass = RUN_FENCED;
+        u->report = *request->preview;
+        ox_free_ptr(&request->preview);
+    }
     u->is_quick = request->automatic != NULL;
     u->registered = f->router->count;
     ox_str_adds(&u->words, request->clusters ? request->clusters : "");

@@ -24,10 +24,18 @@ struct restore_request {
     bool is_elsewhere;       // in: the data directory has not run on this shared metadata store
     bool outdated;           // in: a storage is ahead of the metadata, or was taken over
     struct changes *changes; // in
+    const char *from_bucket; // in, or NULL: the metadata comes from a snapshot in this bucket; "": in that of storageUrl
+    uint64_t snapshot;       // in: the number of that snapshot; 0: the newest
+    struct ox_str omitted;   // in: a line for each credential that the snapshot lacks; these are losses too
+    // In: the run ends once the plan of its preview is accepted. The next run, on equal metadata, then makes none.
+    bool ends_with_preview;
+    struct report *preview; // private: what the operator has been told by such a run
     // In, or NULL: no operator has asked for it. It runs only if this triage, whose first half is done, finds that
     // necessary, and only if no record and no administrative change is lost. It then holds no topic.
     struct triage *automatic;
 };
+// Frees `omitted`, and what a preview has left.
+void restore_request_fini(struct restore_request *request);
 // Repairs the nodes of all topics, and moves the id generators past every id that may have been used. No broker may be
 // running. Unless it is automatic, it writes nothing before its plan is accepted. On an error, `trouble` gets a sentence.
 // The request's buckets are registered in `st`, which must not have been started.

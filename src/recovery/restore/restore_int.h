@@ -52,6 +52,7 @@ struct report {
     json_t *shown;                         // private: its keys are the lines, and the ledgers that were listed whole
     json_t *drops;                         // private: its keys are the lines of report_drops
     size_t count;                          // read-only: lines
+    size_t shown_changes;                  // public: the length of the list of lost changes that has been printed
     char list_id[RESTORE_LIST_ID_LEN + 1]; // read-only: a digest of them
 };
 // Prints the losses of a plan that the lines so far do not include, and returns their number.

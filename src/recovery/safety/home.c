@@ -212,19 +212,25 @@ static ox_step home_refuse(struct home *h, const char *finding)
         return OX_FINISH(&h->seq, OX_E_CONFLICT);
     }
     if (h->record.url && strcmp(h->url, h->record.url) == 0) {
-        ox_str_addf(h->trouble,
-                    "%s: %s no longer holds the cluster that %s belongs to; restore a backup of the metadata. "
-                    "To change clusters on purpose, empty the file %s/" HOME_FILE,
-                    finding, h->url, h->dir, h->dir);
+        ox_str_addf(
+            h->trouble,
+            "%s: %s no longer holds the cluster that %s belongs to; restore a backup of the metadata, or with a "
+            "bucket run oxbowd --restore-metadata --from-bucket. "
+            "To change clusters on purpose, empty the file %s/" HOME_FILE,
+            finding, h->url, h->dir, h->dir);
         return OX_FINISH(&h->seq, OX_E_CONFLICT);
     }
     bool needs_copy = !metadata_url_is_shared(h->record.url) && metadata_url_is_shared(h->url);
-    ox_str_addf(h->trouble,
-                "%s: %s belongs to the cluster at %s, but the broker is configured for %s; correct metadataStoreUrl%s. "
-                "To change clusters on purpose, empty the file %s/" HOME_FILE " (create it if it is missing)",
-                finding, h->dir, h->record.url, h->url,
-                needs_copy ? ", and move the metadata with oxbowctl metadata move or oxbowd --copy-metadata-to" : "",
-                h->dir);
+    ox_str_addf(
+        h->trouble,
+        "%s: %s belongs to the cluster at %s, but the broker is configured for %s; correct metadataStoreUrl%s. "
+        "%sTo change clusters on purpose, empty the file %s/" HOME_FILE " (create it if it is missing)",
+        finding, h->dir, h->record.url, h->url,
+        needs_copy ? ", and move the metadata with oxbowctl metadata move or oxbowd --copy-metadata-to" : "",
+        h->meta && !h->instance
+            ? "If that store is lost, and the cluster has a bucket, run oxbowd --restore-metadata --from-bucket. "
+            : "",
+        h->dir);
     return OX_FINISH(&h->seq, OX_E_CONFLICT);
 }
 

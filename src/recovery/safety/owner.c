@@ -9,7 +9,6 @@
 
 #define OWNER_TICK_NS OX_SEC // all storages follow a change of ledgers or storages this soon
 #define OWNER_SLOW_TICKS 10  // other writes, and failures, after this many ticks
-#define OWNER_IDLE_TICKS 60  // the leader outdates every backup after this many, even if nothing is written
 #define OWNER_TAKEOVER_TICKS 8
 // The generation before the current one matches too, so a copy of a store is outdated only by two passes.
 #define OWNER_STOP_PASSES 2
@@ -351,6 +350,8 @@ static void owner_tick(struct ox_timer *timer)
     if (o->router->loop->dead || o->distrusted)
         return;
     owner_upkeep(o);
+    if (o->ticked)
+        o->ticked(o);
     bool due = o->again || o->meta->stale || (o->ticks >= OWNER_IDLE_TICKS && o->leads(o));
     o->again = owner_ledgers(o) != o->ledgers || (slow && owner_appends(o) != o->appends);
     if (due || o->again || (slow && o->failed))

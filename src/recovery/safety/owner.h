@@ -11,6 +11,7 @@
 #include "recovery/safety/generation.h"
 #include "recovery/safety/home.h"
 
+#define OWNER_IDLE_TICKS 60 // seconds, after which the leader outdates every backup, even if nothing is written
 #define OWNER_AHEAD "a storage is ahead of the metadata, so the metadata comes from a backup"
 
 // Advances the generations of the open clusters: at the start, while they change, on request (ox_router.generations),
@@ -25,6 +26,7 @@ struct owner {
     bool restoring;                           // public: clusters that do not match the metadata are made to match
     bool (*leads)(struct owner *o);           // public: true while this broker may do the places' upkeep
     size_t (*count_brokers)(struct owner *o); // public: of the cluster
+    void (*ticked)(struct owner *o);          // public, or NULL: called about once a second
     bool failed;                              // read-only: the last pass could not advance every cluster
 
     // private

@@ -88,7 +88,7 @@ static ox_step identify_marks_read(struct ox_seq *s)
     if (y->marks.mark == 0)
         return identify_fail(y, OX_E_CONFLICT,
                              "the prefix belongs to another cluster, or to metadata that has been lost; use an empty "
-                             "prefix, or the metadata that it was used with");
+                             "prefix, or the metadata that it was used with; " OX_BUCKET_PLACE_LOST_REMEDY);
     return y->adopt ? OX_FINISH(s, OX_OK) : identify_fail(y, OX_E_CONFLICT, OX_BUCKET_PLACE_USED_WHY);
 }
 

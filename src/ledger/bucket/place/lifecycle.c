@@ -35,6 +35,7 @@ static const struct probe_kind {
                    {"j/", false},
                    {"m/start/", false},
                    {"n/", false},
+                   {"s/", false},
                    {"c/", true},
                    {"j/", true}};
 

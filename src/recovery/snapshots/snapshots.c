@@ -1,0 +1,456 @@
+// snapshots.c - the schedule. A *pass* lists each open bucket, and takes a snapshot there if one is needed.
+#include "recovery/snapshots/snapshots.h"
+
+#include <string.h>
+
+#include "base/mem.h"
+#include "move/storage/storage.h"
+#include "recovery/changes/record.h"
+
+#define DUE_PATH "/oxbow/snapshots/due"
+#define ANNOUNCE_GAP_NS (5 * OX_SEC)
+#define SETTLE_NS (20 * OX_SEC) // from a change to its snapshot, so that a script's changes share one
+#define CHECK_NS (300 * OX_SEC) // between two listings, which notice that something has deleted the snapshots
+#define GAP_NS (30 * OX_SEC)    // the least time between two passes, unless an operator asks
+#define GAP_FACTOR 20u          // it is also this multiple of a pass's duration,
+#define GAP_BYTES_PER_S (UINT64_C(256) << 10) // and long enough to read the metadata no faster than this on average
+#define RETRY_MAX_NS (300 * OX_SEC)
+#define CLOCKS_DIFFER_MS UINT64_C(300000)
+
+struct pass {
+    struct ox_seq seq;
+    bool takes_all;      // because of a change or an operator
+    bool has_taken;      // in some bucket
+    int64_t due_version; // of the node before the first view, or OX_META_ABSENT
+    uint64_t began_ns, read_bytes;
+    uint32_t slot;
+    struct snapshot_listing listing;
+    struct snapshot_take take;
+    struct ox_meta_del del;
+    enum ox_err err; // the first
+};
+
+struct snapshots_state {
+    struct snapshots *owner;
+    struct ox_loop *loop;
+    struct ox_seq seq; // opens and closes
+    struct ox_meta_get restored;
+    struct ox_write_listener listener;
+    uint64_t opened_ms;
+
+    bool has_changed; // this broker has made a change that the node does not show
+    uint64_t announced_ns;
+    struct ox_meta_put announcement;
+    struct subtree due; // its path is set while this broker follows the node
+    int64_t due_version;
+    uint64_t due_ns; // when the change is to be in a snapshot; OX_FOREVER without the node
+
+    struct pass pass;
+    uint64_t check_ns, rested_ns; // when the next pass is due; it does not begin before the second
+    uint64_t needed_ms;           // each bucket should have a snapshot from this time or later
+    struct ox_backoff backoff;
+    struct ox_str failure; // of the last pass
+    struct ox_list idle;   // for OX_PARK: woken when a pass or an announcement has ended
+    uint64_t *newest_ms;   // by slot: the time of the bucket's newest snapshot as last listed, or 0
+    size_t slot_count, slot_cap;
+    struct ox_metric age; // registered while this broker leads
+};
+
+static bool slot_is_bucket(const struct snapshots *sn, uint32_t slot)
+{
+    const struct ox_place *place = ox_router_place(sn->source.router, slot);
+    return place && place->body->side;
+}
+
+// Moves *slot on to an open bucket. False if there is none.
+static bool slot_seek_bucket(const struct snapshots *sn, uint32_t *slot)
+{
+    while (*slot < sn->source.router->count && !slot_is_bucket(sn, *slot))
+        (*slot)++;
+    return *slot < sn->source.router->count;
+}
+
+// Why this cluster can have no snapshots, or NULL.
+static const char *snapshots_explain_absence(const struct snapshots *sn)
+{
+    if (!slot_seek_bucket(sn, &(uint32_t){0}))
+        return "the cluster has no open bucket";
+    return ox_meta_has_views(sn->source.meta) ? NULL : "ZooKeeper cannot show its metadata as of one moment";
+}
+
+// A snapshot from the future has an unknown age, and so counts as missing.
+static uint64_t list_newest_ms(const struct snapshot_list *list, uint64_t now_ms)
+{
+    const struct snapshot *newest = snapshot_list_find_complete(list, NULL);
+    return newest && newest->taken_ms <= now_ms + CLOCKS_DIFFER_MS ? OX_MIN(newest->taken_ms, now_ms) : 0;
+}
+
+static uint64_t *state_newest_ms(struct snapshots_state *st, uint32_t slot)
+{
+    while (st->slot_count <= slot)
+        *OX_APPEND(st->newest_ms, st->slot_count, st->slot_cap) = 0;
+    return &st->newest_ms[slot];
+}
+
+static int64_t state_age_s(const struct snapshots_state *st, uint64_t newest_ms)
+{
+    uint64_t now_ms = ox_wall_ms(st->loop);
+    return (int64_t)(now_ms - OX_MIN(newest_ms ? newest_ms : st->opened_ms, now_ms)) / 1000;
+}
+
+// ---- a pass
+
+static ox_step pass_list(struct ox_seq *s);
+
+static struct snapshots_state *state_of_pass(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct snapshots_state, pass.seq);
+}
+
+static ox_step pass_fail_bucket(struct snapshots_state *st, enum ox_err err, const char *why)
+{
+    struct pass *p = &st->pass;
+    const char *storage = ox_router_name(st->owner->source.router, p->slot++);
+    if (p->err == OX_OK)
+        ox_str_addf(&st->failure, "no snapshot was taken in the storage %s: %s: %s", storage, why, ox_err_text(err));
+    p->err = p->err == OX_OK ? err : p->err;
+    if (err != OX_E_SHUTDOWN)
+        ox_warn(st->loop->log, "oxbowd.snapshot.failed", "storage=%s error=%s reason=" OX_LOG_Q, storage,
+                ox_err_name(err), why);
+    return OX_GOTO(&p->seq, pass_list);
+}
+
+static ox_step pass_taken(struct ox_seq *s)
+{
+    struct snapshots_state *st = state_of_pass(s);
+    struct pass *p = &st->pass;
+    p->read_bytes += p->take.read_bytes;
+    if (s->err != OX_OK)
+        return pass_fail_bucket(st, s->err, p->take.why);
+    ox_info(s->loop->log, "oxbowd.snapshot.taken", "storage=%s number=%llu bytes=%llu metadata_bytes=%llu",
+            ox_router_name(st->owner->source.router, p->slot), (unsigned long long)p->take.snapshot.number,
+            (unsigned long long)p->take.snapshot.bytes, (unsigned long long)p->take.read_bytes);
+    p->has_taken = true;
+    *state_newest_ms(st, p->slot++) = p->take.snapshot.taken_ms;
+    return OX_GOTO(s, pass_list);
+}
+
+static ox_step pass_take(struct ox_seq *s)
+{
+    struct snapshots_state *st = state_of_pass(s);
+    struct pass *p = &st->pass;
+    if (s->err != OX_OK)
+        return pass_fail_bucket(st, s->err, "listing the bucket");
+    const struct snapshot_list *list = snapshot_listing_take(&p->listing);
+    uint64_t now_ms = ox_wall_ms(s->loop), newest_ms = *state_newest_ms(st, p->slot) = list_newest_ms(list, now_ms);
+    if (!p->takes_all && newest_ms >= st->needed_ms && newest_ms + st->owner->interval_ms > now_ms) {
+        p->slot++;
+        return OX_GOTO(s, pass_list);
+    }
+    p->take = (struct snapshot_take){.source = &st->owner->source,
+                                     .slot = p->slot,
+                                     .snapshot = snapshot_list_next(list, now_ms, ox_loop_random(s->loop))};
+    ox_seq_bind(s, &p->take.op, "snapshots.take");
+    snapshot_take_start(&p->take);
+    return OX_WAIT(s, pass_taken);
+}
+
+// A bucket that has failed is left to `needed_ms`, so that the others do not get a snapshot at each retry.
+static ox_step pass_list(struct ox_seq *s)
+{
+    struct snapshots_state *st = state_of_pass(s);
+    const struct snapshot_source *source = &st->owner->source;
+    struct pass *p = &st->pass;
+    if (slot_seek_bucket(st->owner, &p->slot)) {
+        if (*source->stopping || source->meta->session != OX_META_CONNECTED)
+            return pass_fail_bucket(st, *source->stopping ? OX_E_SHUTDOWN : OX_E_DISCONNECTED, "reading the metadata");
+        ox_seq_bind(s, &p->listing.call.op, "snapshots.list");
+        snapshot_listing_start(&p->listing, source->router, p->slot);
+        return OX_WAIT(s, pass_take);
+    }
+    if (!p->takes_all || !p->has_taken || p->due_version == OX_META_ABSENT)
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &p->del.op, "snapshots.covered");
+    ox_meta_del(source->meta, &p->del, DUE_PATH, p->due_version);
+    return OX_WAIT(s, ox_seq_end);
+}
+
+static void pass_done(struct ox_seq *s, enum ox_err err)
+{
+    struct snapshots_state *st = state_of_pass(s);
+    struct pass *p = &st->pass;
+    uint64_t now_ns = ox_now_ns(s->loop), interval_ns = st->owner->interval_ms * OX_MS;
+    uint64_t gap_ns = OX_MAX(GAP_FACTOR * (now_ns - p->began_ns), p->read_bytes / GAP_BYTES_PER_S * OX_SEC);
+    (void)err; // if the node has stayed, another pass follows
+    st->check_ns = now_ns + CHECK_NS;
+    for (uint32_t slot = 0; slot_seek_bucket(st->owner, &slot); slot++) {
+        uint64_t age_ns = (uint64_t)state_age_s(st, *state_newest_ms(st, slot)) * OX_SEC;
+        st->check_ns = OX_MIN(st->check_ns, now_ns + interval_ns - OX_MIN(age_ns, interval_ns));
+    }
+    if (p->err != OX_OK)
+        st->check_ns = now_ns + ox_backoff_next(&st->backoff, s->loop, GAP_NS, RETRY_MAX_NS);
+    else
+        st->backoff = (struct ox_backoff){0};
+    if (p->err != OX_OK && !p->has_taken)
+        st->rested_ns = now_ns + OX_MIN(OX_MAX(GAP_NS, p->read_bytes / GAP_BYTES_PER_S * OX_SEC), interval_ns);
+    else if (p->has_taken)
+        st->rested_ns = now_ns + OX_MIN(OX_MAX(GAP_NS, gap_ns), interval_ns);
+    snapshot_listing_fini(&p->listing);
+    ox_op_finish_all(&st->idle, OX_OK);
+}
+
+static void pass_start(struct snapshots_state *st, bool takes_all)
+{
+    OX_ASSERT(!st->pass.seq.active);
+    st->pass = (struct pass){.takes_all = takes_all, .due_version = st->due_version, .began_ns = ox_now_ns(st->loop)};
+    if (takes_all)
+        st->needed_ms = ox_wall_ms(st->loop);
+    ox_str_fini(&st->failure);
+    ox_seq_start(&st->pass.seq, st->loop, "oxbowd.snapshots", pass_list, pass_done);
+}
+
+// ---- changes
+
+static void state_note_write(struct ox_write_listener *l, const struct ox_meta_request *write)
+{
+    struct snapshots_state *st = CONTAINER_OF(l, struct snapshots_state, listener);
+    if (st->has_changed)
+        return;
+    json_auto_t *changes = json_array();
+    (void)record_add_changes(changes, write, st->owner->source.storage_root);
+    st->has_changed = json_array_size(changes) > 0;
+}
+
+static void state_announced(struct ox_op *op)
+{
+    struct snapshots_state *st = CONTAINER_OF(op, struct snapshots_state, announcement.op);
+    st->has_changed |= op->err != OX_OK;
+    ox_op_finish_all(&st->idle, OX_OK);
+}
+
+static void state_announce(struct snapshots_state *st)
+{
+    if (!st->has_changed || ox_op_pending(&st->announcement.op) || ox_now_ns(st->loop) < st->announced_ns + ANNOUNCE_GAP_NS)
+        return;
+    st->has_changed = false;
+    st->announced_ns = ox_now_ns(st->loop);
+    ox_op_init(&st->announcement.op, st->loop, state_announced, "snapshots.announce");
+    ox_meta_put(st->owner->source.meta, &st->announcement, DUE_PATH, ox_buf_empty(), OX_META_ANY, 0);
+}
+
+static void state_due_changed(struct subtree *t, const char *key, const struct ox_meta_get *node)
+{
+    struct snapshots_state *st = CONTAINER_OF(t, struct snapshots_state, due);
+    (void)key;
+    st->due_version = node ? node->stat.version : OX_META_ABSENT;
+    st->due_ns = node ? OX_MIN(st->due_ns, ox_now_ns(st->loop) + SETTLE_NS) : OX_FOREVER;
+}
+
+// ---- leading
+
+static void state_lead(struct snapshots_state *st)
+{
+    st->due = (struct subtree){
+        .meta = st->owner->source.meta, .path = DUE_PATH, .changed = state_due_changed, .rotate_ns = GAP_NS};
+    subtree_sync(&st->due, NULL, "");
+    st->check_ns = ox_now_ns(st->loop) + SETTLE_NS + ANNOUNCE_GAP_NS;
+    ox_metric_init(&st->age, st->owner->metrics, OX_METRIC_GAUGE, "oxbow_metadata_snapshot_age_seconds",
+                   "Age of the newest metadata snapshot, in the bucket where it is oldest; without one, the time since "
+                   "the broker started.",
+                   NULL);
+}
+
+static void state_resign(struct snapshots_state *st)
+{
+    if (st->due.path) {
+        subtree_close(&st->due, NULL);
+        ox_metric_fini(&st->age);
+    }
+    st->due.path = NULL;
+    st->age = (struct ox_metric){0};
+    st->due_version = OX_META_ABSENT;
+    st->due_ns = OX_FOREVER;
+}
+
+void snapshots_run_due(struct snapshots *sn, bool leads)
+{
+    struct snapshots_state *st = sn->state;
+    bool is_on = sn->interval_ms > 0 && !*sn->source.stopping && !snapshots_explain_absence(sn);
+    if (is_on)
+        state_announce(st);
+    if (!is_on || !leads) {
+        state_resign(st);
+        return;
+    }
+    if (!st->due.path)
+        state_lead(st);
+    st->age.value = 0;
+    for (uint32_t slot = 0; slot_seek_bucket(sn, &slot); slot++)
+        st->age.value = OX_MAX(st->age.value, state_age_s(st, *state_newest_ms(st, slot)));
+    uint64_t now_ns = ox_now_ns(st->loop);
+    if (!st->pass.seq.active && now_ns >= OX_MAX(st->rested_ns, OX_MIN(st->due_ns, st->check_ns)))
+        pass_start(st, now_ns >= st->due_ns);
+}
+
+// ---- the operator's requests
+
+struct request {
+    struct ox_seq seq;
+    struct snapshots_state *state;
+    json_t **ret, *buckets;
+    struct ox_str *why;
+    uint32_t slot;
+    struct snapshot_listing listing;
+};
+
+static ox_step request_list(struct ox_seq *s);
+
+static struct request *request_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct request, seq);
+}
+
+static void bucket_add_snapshots(const struct snapshots_state *st, json_t *bucket, const struct snapshot_list *list)
+{
+    json_t *all = json_array();
+    for (const struct snapshot *s = NULL; (s = snapshot_list_find_complete(list, s));)
+        json_array_append_new(all, json_pack("{s:I, s:I, s:I}", "number", (json_int_t)s->number, "takenAt",
+                                             (json_int_t)s->taken_ms, "bytes", (json_int_t)s->bytes));
+    uint64_t newest_ms = list_newest_ms(list, ox_wall_ms(st->loop)), interval_ms = st->owner->interval_ms;
+    uint64_t patience_ms = (newest_ms ? 2 * interval_ms : 0) + CHECK_NS / OX_MS;
+    json_object_set_new(bucket, "snapshots", all);
+    json_object_set_new(bucket, "overdue",
+                        json_boolean(interval_ms > 0 && (uint64_t)state_age_s(st, newest_ms) * 1000 > patience_ms));
+    if (newest_ms)
+        json_object_set_new(bucket, "ageSeconds", json_integer(state_age_s(st, newest_ms)));
+}
+
+static ox_step request_listed(struct ox_seq *s)
+{
+    struct request *r = request_of(s);
+    json_t *bucket = json_pack("{s:s}", "storage", ox_router_name(r->state->owner->source.router, r->slot++));
+    if (s->err == OX_OK)
+        bucket_add_snapshots(r->state, bucket, snapshot_listing_take(&r->listing));
+    else
+        json_object_set_new(bucket, "error", json_string(ox_err_text(s->err)));
+    json_array_append_new(r->buckets, bucket);
+    return OX_GOTO(s, request_list);
+}
+
+static ox_step request_list(struct ox_seq *s)
+{
+    struct request *r = request_of(s);
+    const struct snapshots *sn = r->state->owner;
+    if (slot_seek_bucket(sn, &r->slot)) {
+        ox_seq_bind(s, &r->listing.call.op, "snapshots.request.list");
+        snapshot_listing_start(&r->listing, sn->source.router, r->slot);
+        return OX_WAIT(s, request_listed);
+    }
+    const char *reason = snapshots_explain_absence(sn);
+    if (!reason && sn->interval_ms == 0)
+        reason = "metadataSnapshotIntervalSeconds is 0";
+    *r->ret = json_pack("{s:b, s:s*, s:b, s:O}", "scheduled", !reason, "reason", reason, "hasKey",
+                        sn->source.key.is_set, "buckets", r->buckets);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step request_taken(struct ox_seq *s)
+{
+    struct request *r = request_of(s);
+    if (r->state->pass.seq.active)
+        return OX_PARK(s, &r->state->idle, OX_FOREVER, request_taken);
+    ox_str_adds(r->why, ox_str_get(&r->state->failure));
+    return r->state->pass.err == OX_OK ? OX_GOTO(s, request_list) : OX_FINISH(s, r->state->pass.err);
+}
+
+// A pass that is under way may lack the operator's last change.
+static ox_step request_take(struct ox_seq *s)
+{
+    struct request *r = request_of(s);
+    const char *reason = snapshots_explain_absence(r->state->owner);
+    if (reason) {
+        ox_str_addf(r->why, "no snapshot can be taken: %s", reason);
+        return OX_FINISH(s, OX_E_UNSUPPORTED);
+    }
+    if (r->state->pass.seq.active)
+        return OX_PARK(s, &r->state->idle, OX_FOREVER, request_take);
+    pass_start(r->state, true);
+    return OX_GOTO(s, request_taken);
+}
+
+static void request_free(struct ox_seq *s)
+{
+    struct request *r = request_of(s);
+    snapshot_listing_fini(&r->listing);
+    json_decref(r->buckets);
+    ox_free(r);
+}
+
+void snapshots_show(struct snapshots *sn, struct ox_op *op, bool takes, json_t **ret, struct ox_str *why)
+{
+    struct request *r = ox_malloc(sizeof *r);
+    *r = (struct request){.state = sn->state, .ret = ret, .buckets = json_array(), .why = why};
+    ox_seq_start_op(&r->seq, op->loop, op, "snapshots.request", takes ? request_take : request_list, request_free);
+}
+
+// ---- opening and closing
+
+static struct snapshots_state *state_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct snapshots_state, seq);
+}
+
+static ox_step open_restored_read(struct ox_seq *s)
+{
+    struct snapshots_state *st = state_of(s);
+    st->owner->was_restored = s->err == OX_OK;
+    ox_buf_unref(&st->restored.value);
+    return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+}
+
+static ox_step open_read_restored(struct ox_seq *s)
+{
+    struct snapshots_state *st = state_of(s);
+    if (!slot_seek_bucket(st->owner, &(uint32_t){0}))
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &st->restored.op, "snapshots.restored");
+    ox_meta_get(st->owner->source.meta, &st->restored, SNAPSHOTS_RESTORED_PATH);
+    return OX_WAIT(s, open_restored_read);
+}
+
+void snapshots_open(struct snapshots *sn, struct ox_op *op)
+{
+    struct snapshots_state *st = sn->state = ox_malloc(sizeof *st);
+    *st = (struct snapshots_state){
+        .owner = sn, .loop = op->loop, .listener = {state_note_write}, .opened_ms = ox_wall_ms(op->loop), .has_changed = true};
+    ox_list_init(&st->idle);
+    state_resign(st);
+    if (sn->mover)
+        ox_mover_listen(sn->mover, &st->listener);
+    ox_seq_start_op(&st->seq, op->loop, op, "snapshots.open", open_read_restored, NULL);
+}
+
+static ox_step close_wait(struct ox_seq *s)
+{
+    struct snapshots_state *st = state_of(s);
+    bool is_busy = st->pass.seq.active || ox_op_pending(&st->announcement.op);
+    return is_busy ? OX_PARK(s, &st->idle, OX_FOREVER, close_wait) : OX_FINISH(s, OX_OK);
+}
+
+static void close_free(struct ox_seq *s)
+{
+    struct snapshots_state *st = state_of(s);
+    st->owner->state = NULL;
+    ox_str_fini(&st->failure);
+    ox_free(st->newest_ms);
+    ox_free(st);
+}
+
+void snapshots_close(struct snapshots *sn, struct ox_op *op)
+{
+    OX_ASSERT(*sn->source.stopping);
+    state_resign(sn->state);
+    if (sn->mover)
+        ox_mover_listen(sn->mover, NULL);
+    ox_seq_start_op(&sn->state->seq, op->loop, op, "snapshots.close", close_wait, close_free);
+}

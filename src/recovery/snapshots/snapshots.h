@@ -1,0 +1,40 @@
+// snapshots.h - takes snapshots of the metadata when they are due, and tells the operator of them.
+//
+// Each broker writes the node /oxbow/snapshots/due after an administrative change that it has made, and after its start,
+// which may follow a crash or a restore. The leader then takes a snapshot, and deletes the node unless it has changed.
+#ifndef OX_RECOVERY_SNAPSHOTS_SNAPSHOTS_H
+#define OX_RECOVERY_SNAPSHOTS_SNAPSHOTS_H
+
+#include "base/stats/metrics.h"
+#include "io/seq.h"
+#include "metastore/subtree.h"
+#include "move/metadata/metadata.h"
+#include "recovery/snapshots/take.h"
+
+#define SNAPSHOTS_RESTORED_PATH "/oxbow/snapshots/restored" // the name of the snapshot that this metadata began as
+
+// Zero it and set the public members, which are borrowed.
+struct snapshots {
+    struct snapshot_source source; // public
+    struct ox_mover *mover;        // public: of source.meta, or NULL
+    struct ox_metrics *metrics;    // public
+    uint64_t interval_ms;          // public: 0: none are taken unless an operator asks
+    bool was_restored;             // read-only: the metadata began as a snapshot
+
+    struct snapshots_state *state; // private
+};
+
+// Begins to note administrative changes. Call it once the generations advance, and before any port opens.
+// Errors: those of the metadata store; snapshots_close is needed even then.
+void snapshots_open(struct snapshots *sn, struct ox_op *op);
+// Call it about once a second while the broker serves.
+void snapshots_run_due(struct snapshots *sn, bool leads);
+// Waits for the request in flight, and frees everything. *source.stopping must be true, and no call pending.
+void snapshots_close(struct snapshots *sn, struct ox_op *op);
+
+// Lists the snapshots of all buckets into *ret, as docs/reference/admin.md describes; the caller owns that. With `takes`,
+// this broker first takes one in each. On an error, `why` gets a sentence.
+// Errors, only with `takes`: UNSUPPORTED (ZooKeeper, or no bucket), and those of snapshot_take_start.
+void snapshots_show(struct snapshots *sn, struct ox_op *op, bool takes, json_t **ret, struct ox_str *why);
+
+#endif
