@@ -16,7 +16,7 @@ from waiting import wait_for
 
 GUIDE = (Path(__file__).resolve().parents[2] / "docs/start/production.md").read_text()
 # A reader types these some seconds after a start or a failure.
-AFTER_A_MOMENT = "oxbowctl brokers list", "oxbowctl status", "oxbowctl consume"
+AFTER_A_MOMENT = "oxbowctl brokers list", "oxbowctl status", "oxbowctl consume", "oxbowctl metadata snapshot"
 DEADLINE = 120  # seconds
 
 
