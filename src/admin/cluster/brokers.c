@@ -16,23 +16,29 @@ static void broker_ready(struct admin_request *r)
 {
     if (admin_refuse_if_halted(r))
         return;
-    if (ox_ownership_links(ox_ownership_of(r->admin->shard)) == OX_LINKS_YIELDED)
+    enum ox_readiness readiness = ox_ownership_readiness(ox_ownership_of(r->admin->shard));
+    if (readiness == OX_READINESS_YIELDED)
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not ready: " ADMIN_YIELDED);
     else if (r->admin->shard->owners.lease == OX_LEASE_LOST)
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not ready: " OX_NO_LEASE_TEXT);
-    else if (r->admin->shard->state == OX_SHARD_RUNNING)
-        admin_text(r, HTTP_OK, "text/plain", "ok");
-    else
+    else if (r->admin->shard->state != OX_SHARD_RUNNING)
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not ready: %s", ox_shard_state_name(r->admin->shard->state));
+    else if (readiness == OX_READINESS_UNREACHED)
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not ready: this broker is new, and waits until the others reach it");
+    else
+        admin_text(r, HTTP_OK, "text/plain", "ok");
 }
 
 // For liveness probes: a restart cures no outage of ZooKeeper or of bookies, so this checks only that the loop runs.
 static void broker_alive(struct admin_request *r)
 {
-    if (admin_query(r, "fromBroker"))
-        admin_json(r, HTTP_OK, ox_ownership_answer_probe(ox_ownership_of(r->admin->shard)));
-    else
+    struct ox_ownership *o = ox_ownership_of(r->admin->shard);
+    if (admin_query(r, "fromBroker")) {
+        ox_ownership_note_probe(o);
+        admin_json(r, HTTP_OK, ox_ownership_answer_probe(o));
+    } else {
         admin_text(r, HTTP_OK, "text/plain", "OK");
+    }
 }
 
 static void broker_version(struct admin_request *r)

@@ -186,6 +186,7 @@ static void links_tick(struct ox_timer *timer)
         links_publish(l, members_find(o, o->self));
     else
         l->yield.due_ticks = 0;
+    readiness_tick(l, members_find(o, o->self));
 }
 
 // ---- life cycle
@@ -208,9 +209,11 @@ void links_advance(struct ox_ownership *o)
     if (o->phase == OWNERSHIP_LEFT) {
         OX_MAP_EACH_OF(&o->members, struct member, by_id, m)
             peer_link_reset(&m->link);
-    } else if (!ox_timer_started(&o->links->tick) && links_are_watched(o)) {
-        ox_timer_start(&o->links->tick, TICK_NS);
+        return;
     }
+    readiness_advance(o->links);
+    if (!ox_timer_started(&o->links->tick) && links_are_watched(o))
+        ox_timer_start(&o->links->tick, TICK_NS);
 }
 
 void links_close(struct ox_ownership *o)

@@ -1,4 +1,4 @@
-// links.h - the state that links.c and yield.c share.
+// links.h - the state that links.c, yield.c and readiness.c share.
 #ifndef MOVE_OWNERSHIP_PROTOCOL_LINKS_H
 #define MOVE_OWNERSHIP_PROTOCOL_LINKS_H
 
@@ -24,6 +24,12 @@ struct links {
         uint64_t rest_ticks; // for which it must be fit before it takes bundles again
         bool marked;         // its registration said "yielding" at the last tick
     } yield;
+
+    struct {
+        uint64_t ticks; // since it began to serve
+        bool probed;    // a probe of another broker has arrived
+        bool over;      // it has been alone, or its peers have reached it and it has not been yielding
+    } start;
 };
 
 // ---- links.c
@@ -39,5 +45,12 @@ bool links_silent(const struct member *other);
 
 // Advances by one tick. Returns a broker that can take the bundles if this one should be yielding, and otherwise NULL.
 const struct member *yield_tick(struct links *l, const struct member *self);
+
+// ---- readiness.c
+
+// Ends the start, if the registry or a probe allows that. The broker must be serving.
+void readiness_advance(struct links *l);
+// Advances by one tick, after yield_tick.
+void readiness_tick(struct links *l, const struct member *self);
 
 #endif

@@ -1,0 +1,79 @@
+// readiness.c - keeps a new broker from counting as ready while its peers cannot reach it.
+//
+// After a restart at another address, DNS caches still have the old one. An orchestrator that took the broker for ready
+// would stop the next one, whose bundles could not move here.
+#include "move/ownership/protocol/links.h"
+
+#define LIMIT_SECONDS 45 // Kubernetes usually caches a name for 30 s
+#define LIMIT_TICKS (LIMIT_SECONDS * TICKS_PER_SEC)
+
+// Release 0.4.0 has no link reports, and sends no probes.
+static bool readiness_expects_probes(const struct ox_ownership *o)
+{
+    OX_MAP_EACH_OF(&o->members, const struct member, by_id, m)
+        if (m->report.exists && !ownership_is_self(o, m->id))
+            return true;
+    return false;
+}
+
+static bool readiness_is_missed(const struct ox_ownership *o)
+{
+    OX_MAP_EACH_OF(&o->members, const struct member, by_id, m)
+        if (ox_json_index(m->report.silent, o->self) >= 0)
+            return true;
+    return false;
+}
+
+void readiness_advance(struct links *l)
+{
+    const struct ox_ownership *o = l->ownership;
+    if (!l->start.over)
+        l->start.over =
+            !readiness_expects_probes(o) || (l->start.probed && !readiness_is_missed(o) && !members_self_yields(o));
+}
+
+void readiness_tick(struct links *l, const struct member *self)
+{
+    if (l->start.over)
+        return;
+    if (++l->start.ticks == LIMIT_TICKS && !l->start.probed)
+        ox_warn(l->ownership->log, "ownership.unreached", "broker=%s seconds=%d hint=" OX_LOG_Q, self->id, LIMIT_SECONDS,
+                "no other broker has reached this one, and its readiness no longer waits for that; check "
+                "advertisedAddress, DNS and the network");
+    // The rest after a yield is for links that flap. These have only just come up.
+    if (l->start.probed && !self->link.unfit)
+        l->yield.rest_ticks = OX_MIN(l->yield.rest_ticks, 1);
+}
+
+void ox_ownership_note_probe(struct ox_ownership *o)
+{
+    if (!o || !o->links)
+        return;
+    o->links->start.probed = true;
+    if (o->phase >= OWNERSHIP_SERVING)
+        readiness_advance(o->links);
+}
+
+// A peer that yields does not count, because it may be as new as this broker.
+static bool readiness_has_own_fault(const struct ox_ownership *o, const struct member *self)
+{
+    OX_MAP_EACH_OF(&o->members, const struct member, by_id, m)
+        if (!m->view.yielding && ox_json_index(self->report.cut, m->id) >= 0)
+            return true;
+    return self->report.storage != NULL;
+}
+
+enum ox_readiness ox_ownership_readiness(const struct ox_ownership *o)
+{
+    const struct member *self = o ? members_find(o, o->self) : NULL;
+    bool yielded = ox_ownership_links(o) == OX_LINKS_YIELDED;
+    bool is_new = self && o->links && !o->links->start.over;
+    if (yielded && (!is_new || readiness_has_own_fault(o, self)))
+        return OX_READINESS_YIELDED;
+    if (!is_new || !readiness_expects_probes(o))
+        return OX_READINESS_READY;
+    // Where a name resolves only once its broker is ready, the broker has yielded by now, and nothing else would end that.
+    if (o->links->start.ticks >= LIMIT_TICKS)
+        return OX_READINESS_READY;
+    return o->links->start.probed && !self->view.yielding ? OX_READINESS_READY : OX_READINESS_UNREACHED;
+}
