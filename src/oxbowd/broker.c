@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/version.h"
+#include "kafka/data/data.h"
 #include "kafka/log/extension.h"
 #include "kafka/registry/registry.h"
 #include "kafka/security/doubt.h"
@@ -365,7 +366,10 @@ static enum ox_err start_kafka(struct oxbowd *b)
     b->kafka_address = b->shard.owners.kafka_address = n->clients.main;
     b->shard.owners.kafka_listeners = n->advertised;
     b->shard.owners.kafka_peer = (struct ox_kafka_peer_addresses){n->peer, n->peer_tls};
-    return oxbowd_kafka_listen(&b->kafka, c, b->backend.instance);
+    err = oxbowd_kafka_listen(&b->kafka, c, b->backend.instance);
+    if (!err)
+        ox_kafka_watch_racks(&b->kafka, ox_balancer_note_rack);
+    return err;
 }
 
 static void start_addresses(struct oxbowd *b)

@@ -107,7 +107,9 @@ def test_clients_and_operators_see_the_zones(brokers):
         assert first.metrics()[name] == 0
         records.read(first.bootstrap, "orders", client_rack=rack)
         assert 10_000 < first.metrics()[name] < 11_000
-    assert re.search(rf"ZONE\n(.*\n)*{first.id} .* a\n", first.ctl("status").stdout)
+    status = first.ctl("status").stdout
+    assert re.search(rf"ZONE\n(.*\n)*{first.id} .* a\n", status)
+    assert re.findall(r"broker (\S+): it has no zone", status) == [brokers.members[-1].id]
 
 
 @pytest.mark.parametrize("zone", ["eu west", "z" * 64])
@@ -132,17 +134,34 @@ def test_groups_follow_busy_partitions_into_their_zones(brokers):
         wait_for(lambda: "iB/s across zones" in first.ctl("status").stdout, "crossing bytes", DEADLINE, 0.1)
 
 
-def test_nothing_is_placed_until_a_consumer_states_its_zone(brokers):
+def test_nothing_is_placed_until_a_consumer_states_a_brokers_zone(brokers):
     def plan():
         return first.must("GET", "ownership/balance").json()
+
+    def reports(member):
+        return [each.get(member) for each in first.must("GET", "ownership/brokers").json().values()]
 
     first, *_ = start(brokers, "ab", *QUICK, fixed_owners("the test reads plans that must not be carried out"))
     create_topics(first)
     read_all(first, "")
     write_until(first, lambda: sum(each["bytesPerSecond"] for each in plan()["brokers"]) > 10_000, "load reports")
     assert not plan().get("boundaries")
+    with KafkaLoad(first.bootstrap, "steady", client_rack="use2-az3\x1b[2J%s"):
+        write_until(first, lambda: any(each["otherZone"] for each in reports("fetchedBytesPerSecond")), "its bytes")
+    assert not plan().get("boundaries")
+    status = first.ctl("status").stdout
+    assert re.search(r"client.rack use2-az3\S+\[2J%s: .*no broker's zone \(a, b\)", status) and "\x1b" not in status
     read_all(first, "a")
     write_until(first, lambda: plan().get("boundaries"), "a plan to split")
+
+
+def test_status_says_that_no_broker_has_a_zone(brokers):
+    first, _ = start(brokers, ["", ""], *QUICK)
+    create_topics(first)
+    assert "zone" not in first.ctl("status").stdout.lower()
+    read_all(first, "a")
+    wanted = "client.rack a: consumers state it, but no broker has a zone"
+    wait_for(lambda: wanted in first.ctl("status").stdout, "the rack in the status", DEADLINE, 0.1)
 
 
 def test_the_limit_on_bundles_leaves_a_topic_out(brokers):

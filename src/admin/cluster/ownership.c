@@ -59,11 +59,12 @@ static void ownership_brokers(struct admin_request *r)
     json_t *answer = json_object();
     for (const struct ox_broker_view *b = brokers; b < brokers + count; b++)
         json_object_set_new(answer, b->info.id,
-                            json_pack("{s:s?, s:s?, s:b, s:b, s:b, s:i, s:i, s:s*, s:o*}", "serviceUrl",
+                            json_pack("{s:s?, s:s?, s:b, s:b, s:b, s:i, s:i, s:s*, s:o*, s:o*}", "serviceUrl",
                                       b->info.service_url, "version", b->version, "leader", b->leader, "draining",
                                       b->draining, "yielding", b->yielding, "bundles", (int)b->bundles, "leaving",
                                       (int)b->leaving, "zone", b->info.zone, "fetchedBytesPerSecond",
-                                      balancer ? ox_balancer_dup_fetched(balancer, b->info.id) : NULL));
+                                      balancer ? ox_balancer_dup_fetched(balancer, b->info.id) : NULL, "unmatchedRacks",
+                                      balancer ? ox_balancer_dup_unmatched_racks(balancer, b->info.id) : NULL));
     ox_free(brokers);
     admin_json(r, HTTP_OK, answer);
 }

@@ -30,6 +30,11 @@ static void data_fini(struct ox_kafka *k)
     k->data = NULL;
 }
 
+void ox_kafka_watch_racks(struct ox_kafka *k, void (*note)(struct ox_shard *sh, const char *rack))
+{
+    k->data->note_rack = note;
+}
+
 static const struct ox_kafka_handler handlers[] = {
     {OX_KAFKA_API_PRODUCE, kafka_handle_produce, OX_KAFKA_APPENDS},
     {OX_KAFKA_API_FETCH, kafka_handle_fetch, OX_KAFKA_ALONE},

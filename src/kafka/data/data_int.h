@@ -13,6 +13,8 @@ struct ox_kafka_data {
     size_t session_parts;   // partitions in both
     struct ox_map refusals; // see refusals.h
     uint64_t produces;      // Produce requests so far
+    // See ox_kafka_watch_racks; or NULL.
+    void (*note_rack)(struct ox_shard *sh, const char *rack);
 };
 
 // Fills in a partition's current_leader and the response's node_endpoints, for Produce and Fetch (KIP-951).

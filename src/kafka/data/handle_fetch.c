@@ -487,13 +487,22 @@ static enum ox_client_zone fetch_client_zone(const struct fetch *f)
     return strcmp(rack, zone) == 0 ? OX_CLIENT_ZONE_SAME : OX_CLIENT_ZONE_OTHER;
 }
 
+static void fetch_count(const struct fetch *f)
+{
+    struct ox_kafka *k = f->r->server;
+    const char *rack = f->request->rack_id;
+    k->shard->out_bytes_by_zone[fetch_client_zone(f)].value += (int64_t)f->bytes;
+    if (f->bytes && rack && *rack && k->data->note_rack)
+        k->data->note_rack(k->shard, rack);
+}
+
 static void fetch_respond(struct fetch *f)
 {
     struct oxk_fetch_response *response = f->r->response;
     struct oxk_fetch_response_topic *out = NULL;
     const struct fetch_topic *topic = NULL;
     response->session_id = f->session->id;
-    f->r->server->shard->out_bytes_by_zone[fetch_client_zone(f)].value += (int64_t)f->bytes;
+    fetch_count(f);
     bool may_be_stale = ox_owners_may_be_stale(&f->r->server->shard->owners);
     bool lists_all = f->session->lists_all;
     struct ox_list *parts = lists_all ? &f->session->listed : &f->session->active;

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/sets/search.h"
 #include "base/text.h"
 #include "oxbowctl/overview/parts.h"
 
@@ -94,6 +95,45 @@ static void status_check_takeovers(const struct status *s, const json_t *members
     }
 }
 
+// The brokers' zones in order, as in "a, b". The caller frees the result.
+static struct ox_str zones_format(const json_t *members)
+{
+    OX_CLEANUP(ox_free_ptr)
+    const char **zones = ox_calloc(json_object_size(members), sizeof *zones);
+    size_t count = 0;
+    OX_JSON_MEMBERS(members, id, member)
+        if (ox_json_text(member, "zone"))
+            zones[count++] = ox_json_text(member, "zone");
+    ox_strings_sort(zones, count);
+    struct ox_str text = {0};
+    for (size_t i = 0; i < count; i++)
+        if (i == 0 || strcmp(zones[i], zones[i - 1]) != 0)
+            ox_str_addf(&text, "%s%s", i ? ", " : "", zones[i]);
+    return text;
+}
+
+static void status_add_rack(const struct status *s, const char *rack, const char *zones)
+{
+    if (zones)
+        rows_add(s->attention, "client.rack",
+                 rack, "consumers state it, but it is no broker's zone (%s); use the same names in client.rack and brokerZone",
+                 zones);
+    else
+        rows_add(s->attention, "client.rack", rack, "consumers state it, but no broker has a zone; set brokerZone");
+}
+
+static void status_check_zones(const struct status *s, const json_t *members)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str zones = zones_format(members);
+    OX_JSON_MEMBERS(members, id, member) {
+        if (zones.len && !ox_json_text(member, "zone"))
+            rows_add(s->attention, "broker", id, "it has no zone, although other brokers have one; set its brokerZone");
+        OX_JSON_EACH(json_object_get(member, "unmatchedRacks"), rack)
+            status_add_rack(s, json_string_value(rack), zones.data);
+    }
+}
+
 static void status_check_members(const struct status *s, const json_t *members)
 {
     bool led = false;
@@ -107,6 +147,7 @@ static void status_check_members(const struct status *s, const json_t *members)
     if (!led)
         rows_add(s->attention, "brokers", NULL, "none is the leader; check the metadata store");
     status_check_takeovers(s, members);
+    status_check_zones(s, members);
 }
 
 // A broker that runs alone has no members.

@@ -257,6 +257,44 @@ static void test_broker_without_a_zone_gets_an_even_share(void **state)
     scenario_end(s);
 }
 
+static size_t zoned_count_unmatched(struct scenario *s)
+{
+    rig_run(s->rig, 11 * OX_SEC); // two reports
+    json_auto_t *racks = ox_balancer_dup_unmatched_racks(ox_balancer_of(&rig_serving(s->entry)->shard), s->source->id);
+    return json_array_size(racks);
+}
+
+static void test_racks_that_are_no_zone_are_reported_within_bounds_and_forgotten(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    for (size_t i = 0; i < s->rig->count; i++)
+        zoned_start_broker(s, &s->rig->brokers[i]);
+    struct ox_shard *sh = &rig_serving(s->source)->shard;
+    assert_int_equal(zoned_count_unmatched(s), 0);
+    rig_stop(s->destination); // the only broker of zone "c"
+    AWAIT(s, !s->destination->process);
+    for (const char *const *rack = (const char *[]){"a", "b", "c", "d", "\"\xff\n", NULL}; *rack; rack++)
+        ox_balancer_note_rack(sh, *rack);
+    assert_int_equal(zoned_count_unmatched(s), 2);
+    assert_true(scenario_ask(s, "GET", "ownership/brokers", NULL, "\"unmatchedRacks\":[\"d\",\"\\\"?\\n\"]"));
+
+    rig_set(s->rig, "brokerZone", "d");
+    rig_start_all(s->rig);
+    assert_int_equal(zoned_count_unmatched(s), 1);
+
+    for (int i = 0; i < 1000; i++) {
+        char rack[2000];
+        snprintf(rack, sizeof rack, "%-1900d", i);
+        ox_balancer_note_rack(sh, rack);
+    }
+    assert_int_equal(zoned_count_unmatched(s), 8);
+    assert_true(scenario_ask(s, "GET", "ownership/brokers", NULL, " ...\"]"));
+    rig_run(s->rig, 300 * OX_SEC);
+    assert_int_equal(zoned_count_unmatched(s), 0);
+    scenario_end(s);
+}
+
 static bool zoned_source_would_shed(struct scenario *s, double usage)
 {
     OX_CLEANUP(ox_free_ptr)
@@ -392,6 +430,7 @@ int main(void)
         cmocka_unit_test(test_broker_that_has_yielded_gets_its_share_back),
         cmocka_unit_test(test_partitions_return_to_their_zones_after_each_change_of_the_brokers),
         cmocka_unit_test(test_broker_without_a_zone_gets_an_even_share),
+        cmocka_unit_test(test_racks_that_are_no_zone_are_reported_within_bounds_and_forgotten),
         cmocka_unit_test(test_only_a_heavy_load_is_shed_to_another_zone),
         cmocka_unit_test(test_zones_shares_and_load_together_come_to_rest),
     };

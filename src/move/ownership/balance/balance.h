@@ -59,6 +59,12 @@ bool ox_balancer_hottest(const struct ox_balancer *b, const char *ns, struct ox_
 // What consumers fetch from a broker with a zone, in bytes per second: {"sameZone", "otherZone", "unknownZone"}.
 // The caller releases it; NULL if the broker has not reported that.
 struct json_t *ox_balancer_dup_fetched(const struct ox_balancer *b, const char *broker);
+// Notes the rack of a consumer that has fetched records. It is copied, and may be any text. Without a balancer, it does
+// nothing.
+void ox_balancer_note_rack(struct ox_shard *sh, const char *rack);
+// Up to eight racks that a broker's consumers have stated in the last five minutes, and that are no broker's zone, as
+// an array. A long name is shortened. The caller releases it; NULL if there are none.
+struct json_t *ox_balancer_dup_unmatched_racks(const struct ox_balancer *b, const char *broker);
 
 // What the balancer would move now.
 struct ox_balance_plan;

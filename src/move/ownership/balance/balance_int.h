@@ -76,6 +76,11 @@ struct ox_balancer {
         unsigned skipped; // cycles since the last census
     } cycle;
 
+    struct {
+        bool has_matched;       // a consumer has stated a broker's zone
+        struct tally unmatched; // when each of the other racks was last stated, in ns
+    } racks;
+
     struct tally zones; // when each was last seen with a broker, in ns
     struct ox_timer shed_timer, split_timer, isolation_timer;
     int64_t shed_hits;       // consecutive cycles that called for a move
@@ -115,6 +120,9 @@ const char *placement_zone(const struct ox_balancer *b, const char *broker);
 void placement_note_zones(struct ox_balancer *b);
 // True if the namespace's partitions are placed by zone: all brokers have one, and there are several.
 bool placement_is_zoned(const struct ox_balancer *b, const char *ns);
+
+// Forgets the unmatched racks that no consumer states any more, or that have become a broker's zone.
+void racks_review(struct ox_balancer *b);
 
 // Prepares the timers of shedding, splitting and enforcing isolation.
 void decisions_init(struct ox_balancer *b);

@@ -142,6 +142,7 @@ void balancer_check_idle(struct ox_balancer *b)
     report_forget(b);
     decisions_fini(b);
     tally_fini(&b->zones);
+    tally_fini(&b->racks.unmatched);
     ox_op_finish(b->caller, OX_OK);
     ox_free(b);
 }

@@ -28,6 +28,14 @@ json_t *load_report_dup_fetched(const struct load_report *report)
     return fetched;
 }
 
+json_t *load_report_dup_racks(const struct load_report *report)
+{
+    json_t *racks = ox_map_count(&report->unmatched_racks.items) ? json_array() : NULL;
+    TALLY_EACH(&report->unmatched_racks, rack)
+        json_array_append_new(racks, ox_json_string(rack->name));
+    return racks;
+}
+
 struct ox_buf load_report_encode(const struct load_report *report)
 {
     json_t *heaviest = json_array();
@@ -38,10 +46,10 @@ struct ox_buf load_report_encode(const struct load_report *report)
         json_array_append_new(heaviest,
                               json_pack("{s:s, s:I}", "bundle", key, "bytesPerSecond", llround(bundle->bytes_per_s)));
     }
-    json_auto_t *json =
-        json_pack("{s:f, s:f, s:f, s:I, s:I, s:o, s:o*}", "usage", report->usage, "bytesPerSecond", report->bytes_per_s,
-                  "topics", report->topics, "bundles", llround(report->bundles), "reportedAt",
-                  llround(report->reported_ms), "heaviest", heaviest, "fetched", load_report_dup_fetched(report));
+    json_auto_t *json = json_pack("{s:f, s:f, s:f, s:I, s:I, s:o, s:o*, s:o*}", "usage", report->usage, "bytesPerSecond",
+                                  report->bytes_per_s, "topics", report->topics, "bundles", llround(report->bundles),
+                                  "reportedAt", llround(report->reported_ms), "heaviest", heaviest, "fetched",
+                                  load_report_dup_fetched(report), "unmatchedRacks", load_report_dup_racks(report));
     TALLY_EACH(&report->busy_topics, topic)
         json_object_set_new(ox_json_object_at(json, "busyTopics"), topic->name, json_integer(llround(topic->value)));
     return ox_json_encode(json, RECORD_JSON_FLAGS);
@@ -72,6 +80,9 @@ static struct load_report load_report_decode(const json_t *json)
         report.fetched_per_s[i] = ox_json_number(fetched, fetched_members[i]);
     OX_JSON_MEMBERS(json_object_get(json, "busyTopics"), topic, bytes)
         *tally_at(&report.busy_topics, topic) = json_number_value(bytes);
+    OX_JSON_EACH(json_object_get(json, "unmatchedRacks"), rack)
+        if (json_is_string(rack))
+            tally_at(&report.unmatched_racks, json_string_value(rack));
     return report;
 }
 
@@ -81,6 +92,7 @@ void load_report_fini(struct load_report *report)
         ox_free(report->heaviest[i].ns);
     ox_free(report->heaviest);
     tally_fini(&report->busy_topics);
+    tally_fini(&report->unmatched_racks);
     *report = (struct load_report){0};
 }
 

@@ -13,6 +13,7 @@ char *balance_key(const char *ns, struct ox_bundle range);
 //
 // {"usage", "bytesPerSecond", "topics", "bundles", "reportedAt", "heaviest": [{"bundle": KEY, "bytesPerSecond"}]}
 // A broker with a zone adds "fetched" (see ox_balancer_dup_fetched) and "busyTopics": {NAME: bytes per second}.
+// Any broker may add "unmatchedRacks" (see ox_balancer_dup_unmatched_racks).
 // Brokers of all releases read each other's reports. A missing member counts as 0, and an unknown one is ignored.
 
 struct heavy_bundle {
@@ -27,13 +28,16 @@ struct load_report {
     size_t heavy_count, heavy_cap;
     bool has_fetched;
     double fetched_per_s[OX_CLIENT_ZONE_COUNT];
-    struct tally busy_topics; // bytes per second, by the full name of a partitioned topic
+    struct tally busy_topics;     // bytes per second, by the full name of a partitioned topic
+    struct tally unmatched_racks; // only the names count
 };
 
 // The report's node. The caller owns it.
 struct ox_buf load_report_encode(const struct load_report *report);
 // Its member "fetched", or NULL. The caller releases it.
 struct json_t *load_report_dup_fetched(const struct load_report *report);
+// Likewise for "unmatchedRacks".
+struct json_t *load_report_dup_racks(const struct load_report *report);
 // Frees the members, and zeroes the report.
 void load_report_fini(struct load_report *report);
 

@@ -69,8 +69,8 @@ static void report_add_zone(const struct ox_balancer *b, struct load_report *rep
     report->has_fetched = true;
     for (size_t i = 0; i < OX_CLIENT_ZONE_COUNT; i++)
         report->fetched_per_s[i] = round(b->report.fetched_per_s[i]);
-    // Placement costs bundles for good, and helps only consumers that state their zone.
-    if (!b->report.fetched[OX_CLIENT_ZONE_SAME] && !b->report.fetched[OX_CLIENT_ZONE_OTHER])
+    // Placement costs bundles for good, and helps only consumers that state a broker's zone.
+    if (!b->racks.has_matched)
         return;
     double least = fmax(report->bytes_per_s / BUSY_TOPICS_MAX, ZONE_BUSY_BYTES_PER_S);
     TALLY_EACH(&b->report.topics, topic)
@@ -91,12 +91,19 @@ static struct load_report report_of(const struct ox_balancer *b)
     }
     if (b->shard->owners.zone)
         report_add_zone(b, &report);
+    TALLY_EACH(&b->racks.unmatched, rack)
+        tally_at(&report.unmatched_racks, rack->name);
     return report;
 }
 
 struct json_t *ox_balancer_dup_fetched(const struct ox_balancer *b, const char *broker)
 {
     return load_report_dup_fetched(balancer_get_report(b, broker));
+}
+
+struct json_t *ox_balancer_dup_unmatched_racks(const struct ox_balancer *b, const char *broker)
+{
+    return load_report_dup_racks(balancer_get_report(b, broker));
 }
 
 static void report_sample_fetched(struct ox_balancer *b)
@@ -135,6 +142,14 @@ static bool report_differs(const struct ox_balancer *b, double now, double befor
     return fabs(now - before) > b->settings.report.change * fmax(before, 0.05);
 }
 
+static bool report_adds_name(const struct tally *now, const struct tally *before)
+{
+    TALLY_EACH(now, item)
+        if (!tally_has(before, item->name))
+            return true;
+    return false;
+}
+
 static bool report_is_due(const struct ox_balancer *b, const struct load_report *report)
 {
     const struct load_report *last = &b->report.published;
@@ -144,9 +159,10 @@ static bool report_is_due(const struct ox_balancer *b, const struct load_report 
     for (size_t i = 0; i < OX_CLIENT_ZONE_COUNT; i++)
         if (report_differs(b, report->fetched_per_s[i], last->fetched_per_s[i]))
             return true;
-    TALLY_EACH(&report->busy_topics, topic)
-        if (!tally_has(&last->busy_topics, topic->name))
-            return true;
+    if (report_adds_name(&report->busy_topics, &last->busy_topics) ||
+        report_adds_name(&report->unmatched_racks, &last->unmatched_racks) ||
+        report_adds_name(&last->unmatched_racks, &report->unmatched_racks))
+        return true;
     return ox_now_ns(b->shard->loop) - b->report.published_ns >= b->settings.report.interval_max_ns;
 }
 
@@ -161,8 +177,9 @@ static void report_publish(struct ox_balancer *b)
 {
     struct ox_loop *loop = b->shard->loop;
     ox_timer_start(&b->report.timer, b->settings.report.interval_ns);
-    struct load_report report = report_of(b);
     placement_note_zones(b);
+    racks_review(b);
+    struct load_report report = report_of(b);
     if (ox_op_pending(&b->report.put.op) || !report_is_due(b, &report)) {
         load_report_fini(&report);
         return;
