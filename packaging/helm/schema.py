@@ -81,6 +81,7 @@ def schema() -> Schema:
     values = record(
         *("global", "enabled", "fullnameOverride", "service", "networkPolicy", "podManagementPolicy", "zoneLabel"),
         *("extraVolumes", "extraVolumeMounts", "bucket", "postgresql", "restore", "schemaRegistry", "serviceAccount"),
+        "advertise",
         **{"global": anything},  # Helm adds it to the values of a subchart
         enabled=flag,
         fullnameOverride=text(r"([a-z]([-a-z0-9]{0,50}[a-z0-9])?)?"),
@@ -111,6 +112,7 @@ def schema() -> Schema:
         tls=record(secretName=text(f"({name})?"), caKey=text(r"[-\w.]*"), keepPlainPorts=flag),
         schemaRegistry=record("enabled", enabled=flag),
         service=record(*service, **service),
+        advertise={"enum": ["", "service", "pod"]},
         outside=record(*service.keys() - {"type"}, brokers=array(broker), **service, allowWithoutAuthentication=flag),
         networkPolicy=record(*policy, **policy),
         persistence=record(

@@ -31,7 +31,7 @@ THREE = ORDERED | {"replicas": 3}
 GUEST = merge(CLUSTER, {"cluster": {"guest": True, "name": "a"}})
 POD_NAME = {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}
 BROKER = {"host": "a.example", "kafkaPort": 9094}
-TLS = value("tls.secretName", "pem")
+TLS = value("tls.secretName", "pem") | {"advertise": "pod"}
 LOGINS = {"secrets": ["keys"]} | settings(
     authenticationEnabled=True, authenticationProviders="token", tokenSecretKey="/etc/oxbow/secrets/keys/key"
 )
@@ -86,7 +86,7 @@ EFFECTS = [
     ("settings", {"maxMessageSize": 999999}, {}, CONF, "maxMessageSize=999999"),
     ("settings", {"basicAuthConf": "/keys/a"}, volume("keys", "/keys/"), CONF, "/keys/a"),
     ("secrets", ["keys"], {}, SET, '"mountPath": "/etc/oxbow/secrets/keys"'),
-    ("tls.secretName", "pem", {}, CONF, "brokerServicePortTls=6651"),
+    ("tls.secretName", "pem", {"advertise": "pod"}, CONF, "brokerServicePortTls=6651"),
     ("tls.caKey", "root.pem", TLS, CONF, "brokerClientTrustCertsFilePath=/etc/oxbow/tls/root.pem"),
     ("schemaRegistry.enabled", True, {}, CONF, "schemaRegistryPort=8081"),
     ("schemaRegistry.enabled", True, TLS, CONF, r"webServicePort=\nschemaRegistryPortTls=8444"),
@@ -146,7 +146,8 @@ EFFECTS = [
     ("podSecurityContext", {"runAsUser": 7}, {}, SET, '"runAsUser": 7'),
     ("bindAddress", "::", {}, SET, '{"name": "OXBOW_bindAddress", "value": "::"}'),
     ("clusterDomain", "corp", {}, CONF, "advertisedAddress=oxbow-0.oxbow-headless.default.svc.corp"),
-    ("zoneLabel", "corp/hall", {}, SET, '"topologyKey": "corp/hall"'),
+    ("zoneLabel", "topology.kubernetes.io/region", {}, SET, '"topologyKey": "topology.kubernetes.io/region"'),
+    ("advertise", "service", TLS, CONF, "INSIDE_TLS://oxbow-0-inside.default.svc.cluster.local:9093"),
     ("affinity", {"nodeAffinity": {"a": 1}}, {}, SET, '"affinity": {"nodeAffinity": {"a": 1}}'),
     ("nodeSelector", {"a": "b"}, {}, SET, '"nodeSelector": {"a": "b"}'),
     ("tolerations", [{"key": "a"}], {}, SET, '"tolerations": [{"key": "a"}]'),
@@ -298,6 +299,9 @@ WARNED = [
     (GUEST | POLICY, ["networkPolicy.clients: it is empty"]),
     (POLICY | MONITOR, ["networkPolicy.monitoring: it is empty"]),
     (settings(tokenPublicKey="file:///keys/public"), ["settings.tokenPublicKey: no volume holds /keys/public"]),
+    (TLS | {"advertise": ""}, ["advertise: after a restart, TLS clients wait"]),
+    (CLUSTER | {"advertise": "service"}, ["advertise: it takes effect only"]),
+    ({"zoneLabel": "topology.k8s.aws/zone-id"}, ["zoneLabel: Kubernetes does not copy topology.k8s.aws/zone-id"]),
     (CLUSTER | {"replicas": 3}, ["podManagementPolicy: with Parallel"]),
     (THREE | {"podManagementPolicy": "Parallel"}, ["podManagementPolicy: with Parallel"]),
     *(

@@ -14,8 +14,10 @@ import yaml
 from binaries import run
 from certificates import Authority
 from chart import CHART, SETUPS, TOP, example, merge
-from chart_values import CLUSTER, EFFECTS, LOGINS, REFUSED, RESTORE, WARNED, postgresql, value
+from chart_values import CLUSTER, EFFECTS, LOGINS, REFUSED, RESTORE, THREE, WARNED, postgresql, value
 from oxbowd import checked_broker
+
+POD, FIXED = (f"oxbow-0{rest}.default.svc.cluster.local" for rest in (".oxbow-headless", "-inside"))
 
 
 @pytest.fixture(scope="module")
@@ -220,7 +222,7 @@ def test_a_template_can_be_applied_to_what_an_earlier_release_installed(helm):
 def test_an_upgrade_can_reuse_values_that_lack_the_newer_ones(helm):
     newer = "enabled fullnameOverride service networkPolicy podManagementPolicy extraVolumes extraVolumeMounts"
     newer += " bucket persistence.existingClaim outside.labels outside.loadBalancerClass"
-    newer += " outside.externalTrafficPolicy postgresql restore schemaRegistry serviceAccount zoneLabel"
+    newer += " outside.externalTrafficPolicy postgresql restore schemaRegistry serviceAccount zoneLabel advertise"
     absent = merge(*(value(path, None) for path in newer.split()))
     values = SETUPS["secure"] | {"podManagementPolicy": "", "schemaRegistry": {"enabled": False}, "zoneLabel": ""}
     assert render(helm, merge(values, absent)) == render(helm, values)
@@ -250,3 +252,40 @@ def test_a_broker_takes_its_zone_from_its_pod(helm):
     assert sources({}) == [{"fieldPath": "metadata.labels['topology.kubernetes.io/zone']"}]
     for values in {"zoneLabel": ""}, {"settings": {"brokerZone": "a"}}, {"image": {"tag": "0.4.0"}}:
         assert sources(values) == []
+
+
+@pytest.mark.parametrize(
+    "version, values, warned",
+    [
+        ("1.34.3-eks-1", {}, True),
+        ("1.35.0-gke.1", {}, False),
+        ("1.34.3", {"zoneLabel": ""}, False),
+        ("1.34.3", {"zoneLabel": "corp/hall", "settings": {"brokerZone": "a"}}, False),
+    ],
+)
+def test_the_chart_warns_if_kubernetes_gives_a_pod_no_zone(helm, version, values, warned):
+    lines = warnings(objects(helm("template", "oxbow", f"--kube-version={version}", values=THREE | values)))
+    assert ["the brokers have no zone" in line for line in lines] == [True] * warned
+
+
+@pytest.mark.parametrize(
+    "values, plain, secure",
+    [
+        ({}, FIXED, POD),  # an existing certificate has only the pod's name
+        ({"advertise": "service"}, FIXED, FIXED),
+        ({"advertise": "pod"}, POD, POD),
+        (CLUSTER, POD, POD),
+    ],
+)
+def test_a_single_broker_advertises_a_fixed_address(helm, values, plain, secure):
+    rendered = render(helm, values | {"tls": {"secretName": "pem", "keepPlainPorts": True}})
+    text = rendered["ConfigMap", "oxbow"]["data"]["oxbow-0.conf"]
+    assert f"advertisedAddress={POD}\n" in text
+    wanted = {"inside:pulsar": plain, "INSIDE": plain, "inside:pulsar+ssl": secure, "INSIDE_TLS": secure}
+    listed = dict(re.findall(r"[=,]([\w:+]+)://([\w.-]+):", text))
+    assert {name: listed.get(name, POD) for name in wanted} == wanted
+    pod = rendered["StatefulSet", "oxbow"]["spec"]["template"]["spec"]
+    assert pod.get("hostAliases", []) == [{"ip": "127.0.0.1", "hostnames": [FIXED]}] * (plain == FIXED)
+    service = rendered["Service", "oxbow-0-inside"]["spec"]
+    assert service["publishNotReadyAddresses"] and "clusterIP" not in service
+    assert service["selector"]["statefulset.kubernetes.io/pod-name"] == "oxbow-0"

@@ -85,6 +85,12 @@ service:
   # Cluster or Local. Empty: Cluster, which hides the clients' addresses.
   externalTrafficPolicy: ""
 
+# The name to which a single broker sends clients inside the Kubernetes cluster.
+#   service: NAME-0-inside.NAMESPACE.svc.cluster.local, which keeps its address when the pod is replaced.
+#   pod: the pod's name, for clients that cannot reach a Service's address. After a restart, they wait for DNS caches.
+# Empty: service, but pod on the TLS ports, because your certificate may lack the Service's name.
+advertise: ""
+
 # Access from outside the Kubernetes cluster, through one Service for each broker.
 outside:
   # One entry for each broker, in the order of the pods. `host` and the ports are what clients connect to:
@@ -178,7 +184,8 @@ bindAddress: 0.0.0.0
 clusterDomain: cluster.local
 
 # The label that names a node's zone. Brokers spread over its values, and take brokerZone from the same label of their
-# pod, to which Kubernetes 1.35 and later copy it. Empty: neither.
+# pod. Empty: neither. Kubernetes copies only this label and topology.kubernetes.io/region to a pod, and only from 1.35
+# on. docs/operate/zones.md shows another way.
 zoneLabel: topology.kubernetes.io/zone
 
 # These go into the pod as they are. Without an affinity, brokers prefer separate nodes.

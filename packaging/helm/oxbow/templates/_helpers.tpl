@@ -28,6 +28,25 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{ with .Values.cluster.metadataStoreUrl }}{{ ternary "zookeeper" "postgresql" (hasPrefix "zk:" .) }}{{ else }}embedded{{ end }}
 {{- end -}}
 
+{{/* The name of the Service that leads only to the first broker. Unlike the pod, it keeps its address. */}}
+{{- define "oxbow.fixedHost" -}}
+{{ include "oxbow.name" . }}-0-inside.{{ include "oxbow.domain" . }}
+{{- end -}}
+
+{{/*
+That name, if the clients of the plain or the TLS ports are sent to it. The argument is (list ROOT "plain"|"tls").
+A certificate may have only the pod's name, so the TLS ports wait for `advertise: service`.
+*/}}
+{{- define "oxbow.advertisedHost" -}}
+{{- $ := first . -}}
+{{- $tls := eq (last .) "tls" -}}
+{{- $open := ternary $.Values.tls.secretName (include "oxbow.plain" $) $tls -}}
+{{- $choice := $.Values.advertise | default (ternary "pod" "service" $tls) -}}
+{{- if and $open (eq $choice "service") (not $.Values.cluster.metadataStoreUrl) -}}
+  {{ include "oxbow.fixedHost" $ }}
+{{- end -}}
+{{- end -}}
+
 {{/* The release's StatefulSet as JSON, under whichever name. It is empty at an installation and in `helm template`. */}}
 {{- define "oxbow.running" -}}
 {{- $found := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "oxbow.name" .) -}}

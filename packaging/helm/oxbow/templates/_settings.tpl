@@ -6,6 +6,8 @@
 {{- $host := printf "%s-%d.%s-headless.%s" $name $ordinal $name (include "oxbow.domain" $) -}}
 {{- $plain := include "oxbow.plain" $ -}}
 {{- $tls := $.Values.tls.secretName -}}
+{{- $plainHost := include "oxbow.advertisedHost" (list $ "plain") -}}
+{{- $tlsHost := include "oxbow.advertisedHost" (list $ "tls") -}}
 {{- $outside := dict -}}
 {{- if $.Values.outside.brokers -}}
 {{- $outside = index $.Values.outside.brokers $ordinal -}}
@@ -21,19 +23,30 @@
 {{- $listeners := list -}}
 {{- $protocols := list -}}
 {{- $pulsar := list -}}
+{{- $kafka := list -}}
 {{- if $plain -}}
 {{- $listeners = append $listeners "INSIDE://:9092" -}}
 {{- $protocols = append $protocols (printf "INSIDE:%sPLAINTEXT" $sasl) -}}
-{{- $pulsar = append $pulsar (printf "inside:pulsar://%s:6650" $host) -}}
+{{- $pulsar = append $pulsar (printf "inside:pulsar://%s:6650" ($plainHost | default $host)) -}}
+{{- with $plainHost -}}
+{{- $kafka = append $kafka (printf "INSIDE://%s:9092" .) -}}
+{{- end -}}
 {{- end -}}
 {{- if $tls -}}
 {{- $listeners = append $listeners "INSIDE_TLS://:9093" -}}
 {{- $protocols = append $protocols (printf "INSIDE_TLS:%s" $protocol) -}}
-{{- $pulsar = append $pulsar (printf "inside:pulsar+ssl://%s:6651" $host) -}}
+{{- $pulsar = append $pulsar (printf "inside:pulsar+ssl://%s:6651" ($tlsHost | default $host)) -}}
+{{- with $tlsHost -}}
+{{- $kafka = append $kafka (printf "INSIDE_TLS://%s:9093" .) -}}
+{{- end -}}
+{{- end -}}
+{{- with $outside.pulsarPort -}}
+{{- $pulsar = append $pulsar (printf "outside:pulsar%s://%s:%d" (ternary "" "+ssl" (empty $tls)) $outside.host (int .)) -}}
 {{- end -}}
 {{- if $outside.kafkaPort -}}
 {{- $listeners = append $listeners "OUTSIDE://:9094" -}}
 {{- $protocols = append $protocols (printf "OUTSIDE:%s" $protocol) -}}
+{{- $kafka = append $kafka (printf "OUTSIDE://%s:%d" $outside.host (int $outside.kafkaPort)) -}}
 {{- end -}}
 {{- /* This one comes last, because the broker shows the first as its Kafka address. */ -}}
 {{- $listeners = append $listeners "BROKER://:9091" -}}
@@ -71,11 +84,11 @@ schemaRegistryPortTls={{ . }}
 kafkaListeners={{ join "," $listeners }}
 kafkaListenerSecurityProtocolMap={{ join "," $protocols }}
 kafkaInterBrokerListenerName=BROKER
-{{- with $outside.kafkaPort }}
-kafkaAdvertisedListeners=OUTSIDE://{{ $outside.host }}:{{ int . }}
+{{- with $kafka }}
+kafkaAdvertisedListeners={{ join "," . }}
 {{- end }}
-{{- with $outside.pulsarPort }}
-advertisedListeners={{ join "," $pulsar }},outside:pulsar{{ if $tls }}+ssl{{ end }}://{{ $outside.host }}:{{ int . }}
+{{- if or $outside.pulsarPort $plainHost $tlsHost }}
+advertisedListeners={{ join "," $pulsar }}
 {{- end }}
 {{- if $tls }}
 brokerServicePortTls=6651

@@ -1,6 +1,6 @@
 {{/* One line for each value that has no effect, or a dangerous one. Each names the value and the remedy. */}}
 {{- define "oxbow.warnings" -}}
-{{- range list "access" "postgresql" "bucket" "network" "unused" "files" "updates" -}}
+{{- range list "access" "postgresql" "bucket" "network" "names" "zones" "unused" "files" "updates" -}}
   {{- include (print "oxbow.warnings." .) $ -}}
 {{- end -}}
 {{- end -}}
@@ -85,6 +85,30 @@ networkPolicy.clients: it is empty, so Pulsar's brokers and proxies reach a gues
 {{- end }}
 {{- if and .enabled $v.podMonitor.enabled (not .monitoring) }}
 networkPolicy.monitoring: it is empty, so only clients reach the metrics; add Prometheus.
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "oxbow.warnings.names" -}}
+{{- $v := .Values -}}
+{{- if $v.cluster.metadataStoreUrl }}
+{{- if eq (toString $v.advertise) "service" }}
+advertise: it takes effect only without cluster.metadataStoreUrl; remove it.
+{{- end }}
+{{- else if and $v.tls.secretName (not $v.advertise) }}
+advertise: after a restart, TLS clients wait until DNS caches forget the pod's address; add {{ include "oxbow.fixedHost" . }} to the certificate and set advertise to service, or set it to pod.
+{{- end }}
+{{- end -}}
+
+{{/* A pod can read only its own labels, and Kubernetes gives it just two of its node's. */}}
+{{- define "oxbow.warnings.zones" -}}
+{{- $v := .Values -}}
+{{- $remedy := "install one release for each zone with settings.brokerZone, as docs/operate/zones.md shows" -}}
+{{- if and $v.zoneLabel (not $v.settings.brokerZone) (not (hasKey $v.podLabels $v.zoneLabel)) }}
+{{- if not (has $v.zoneLabel (list "topology.kubernetes.io/zone" "topology.kubernetes.io/region")) }}
+zoneLabel: Kubernetes does not copy {{ $v.zoneLabel }} to pods, so the brokers have no zone unless a webhook does; use topology.kubernetes.io/zone, or {{ $remedy }}.
+{{- else if and (gt (int $v.replicas) 1) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
+zoneLabel: Kubernetes {{ .Capabilities.KubeVersion.Version }} does not copy it to pods, so the brokers have no zone unless a webhook does; if clients set client.rack, use 1.35 or later, or {{ $remedy }}.
 {{- end }}
 {{- end }}
 {{- end -}}

@@ -38,6 +38,26 @@ spec:
     - {name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }}}
     {{- end }}
     - {name: kafka-broker, port: 9091, targetPort: kafka-broker}
+{{- if and .Values.persistence.enabled (not .Values.cluster.guest) }}
+---
+# A single broker sends its clients here, because DNS caches keep a pod's old address. Clients still use this name after
+# `advertise` has changed or the broker has become a cluster, so it stays then.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-0-inside
+  labels:
+    {{- include "oxbow.labels" . | nindent 4 }}
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "oxbow.selector" . | nindent 4 }}
+    statefulset.kubernetes.io/pod-name: {{ $name }}-0
+  ports:
+    {{- range $port, $number := include "oxbow.ports" . | fromYaml }}
+    - {name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }}}
+    {{- end }}
+{{- end }}
 {{- $outside := .Values.outside }}
 {{- range $ordinal, $broker := $outside.brokers }}
 ---

@@ -41,6 +41,11 @@ spec:
       automountServiceAccountToken: false
       # A Service named oxbow-broker would otherwise set OXBOW_BROKER_SERVICE_PORT.
       enableServiceLinks: false
+      {{- with include "oxbow.advertisedHost" (list . "plain") | default (include "oxbow.advertisedHost" (list . "tls")) }}
+      # Not every network plugin lets a pod reach itself through a Service.
+      hostAliases:
+        - {ip: {{ ternary "::1" "127.0.0.1" (eq $.Values.bindAddress "::") | quote }}, hostnames: [{{ . }}]}
+      {{- end }}
       terminationGracePeriodSeconds: {{ add .Values.shutdown.delaySeconds .Values.shutdown.timeoutSeconds 5 }}
       securityContext:
         {{- toYaml .Values.podSecurityContext | nindent 8 }}
