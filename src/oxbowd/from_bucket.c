@@ -13,17 +13,11 @@
 #include "oxbowd/storage/store_settings.h"
 #include "recovery/snapshots/fetch.h"
 
-#define CLAIM_PREFIX "snapshot " // and its name: the value of the node that keeps brokers off a half-filled store
-
-// The nodes that show what a store holds.
-enum sign { SIGN_CLAIM, SIGN_FILLED, SIGN_RESTORED, SIGN_FIRST_OF_CLUSTER };
-static const char *const sign_paths[] = {MOVE_CLAIM_PATH,
-                                         SNAPSHOTS_RESTORED_PATH,
-                                         GENERATION_RESTORED_PATH,
-                                         HOME_INSTANCE_PATH,
-                                         "/admin",
-                                         "/managed-ledgers",
-                                         "/schemas"};
+// The nodes that show what a store holds. The first keeps brokers off a half-filled store. It hands its value, which
+// names the snapshot and the options, over to the second.
+enum sign { SIGN_CLAIM, SIGN_FILLED, SIGN_FIRST_OF_CLUSTER };
+static const char *const sign_paths[] = {MOVE_CLAIM_PATH, SNAPSHOTS_RESTORED_PATH, HOME_INSTANCE_PATH,
+                                         "/admin",        "/managed-ledgers",      "/schemas"};
 
 struct filler {
     struct ox_seq seq;
@@ -78,10 +72,9 @@ static bool filler_found(const struct filler *f, size_t sign)
 static ox_step store_release(struct ox_seq *s)
 {
     struct filler *f = filler_of(s);
-    const char *name = f->fetch.snapshot.name;
     OX_CRASHPOINT(s->loop, "from_bucket.imported");
-    f->release[0] = (struct ox_meta_step){OX_META_PUT, SNAPSHOTS_RESTORED_PATH, ox_buf_static(name, strlen(name)),
-                                          .expected = OX_META_ANY};
+    f->release[0] = (struct ox_meta_step){OX_META_PUT, SNAPSHOTS_RESTORED_PATH,
+                                          ox_buf_static(f->claim, strlen(f->claim)), .expected = OX_META_ANY};
     f->release[1] = (struct ox_meta_step){OX_META_DELETE, MOVE_CLAIM_PATH, .expected = OX_META_ANY};
     f->multi = (struct ox_meta_multi){.steps = f->release, .count = OX_COUNT(f->release)};
     ox_seq_bind(s, &f->multi.op, "from_bucket.release");
@@ -210,10 +203,14 @@ static ox_step filler_judge(struct ox_seq *s)
     const struct backend *be = f->backend;
     if (f->fetch.op.err != OX_OK)
         return OX_FINISH(s, f->fetch.op.err);
-    f->claim = ox_asprintf(CLAIM_PREFIX "%s", f->fetch.snapshot.name);
-    if (filler_found(f, SIGN_CLAIM) && !ox_buf_equal(f->signs[SIGN_CLAIM].value, ox_buf_static(f->claim, strlen(f->claim))))
-        return filler_refuse(f, "%s holds an unfinished copy of other metadata; empty it, or choose another store",
-                             be->metadata_url);
+    f->claim = ox_asprintf("snapshot %s from %s%s%s", f->fetch.snapshot.name, f->uri,
+                           f->fetch.key->is_set ? ", with a key" : "",
+                           f->request->replaces_original ? ", with --replace-original" : "");
+    struct ox_buf earlier = f->signs[filler_found(f, SIGN_CLAIM) ? SIGN_CLAIM : SIGN_FILLED].value;
+    if (earlier.len > 0 && !ox_buf_equal(earlier, ox_buf_static(f->claim, strlen(f->claim))))
+        return filler_refuse(
+            f, "%s holds an unfinished copy of other metadata (%.*s); repeat the command that began it, or use an empty store",
+            be->metadata_url, (int)earlier.len, (const char *)earlier.data);
     if (f->fetch.is_copy && strcmp(f->uri, be->store_uri) != 0)
         return filler_refuse(
             f, "%s is a copy of a bucket, so set storageUrl to it: brokers would otherwise open the original's storage",
@@ -224,7 +221,8 @@ static ox_step filler_judge(struct ox_seq *s)
         ox_kv_remove(&f->request->buckets, f->fetch.registered.pairs[i].key);
     ox_str_adds(&f->request->omitted, ox_str_get(&f->fetch.omitted));
     filler_print_plan(f);
-    return OX_GOTO(s, preview_open);
+    bool is_filled = earlier.len > 0 && !filler_found(f, SIGN_CLAIM); // by a run that was interrupted later
+    return is_filled ? OX_FINISH(s, OX_OK) : OX_GOTO(s, preview_open);
 }
 
 static ox_step filler_disconnect(struct ox_seq *s)
@@ -267,6 +265,7 @@ static ox_step filler_fetch(struct ox_seq *s)
                                        .cluster = be->config->clusterName,
                                        .storage_root = be->config->bookieClusterSwitch_configPath,
                                        .copies = &f->copies,
+                                       .replaces_original = f->request->replaces_original,
                                        .stopping = &be->stopping,
                                        .trouble = be->trouble};
     ox_seq_bind(s, &f->fetch.op, "from_bucket.fetch");
@@ -285,19 +284,12 @@ static ox_step filler_check_empty(struct ox_seq *s)
             return OX_FINISH(s, f->signs[i].op.err);
         has_cluster |= i >= SIGN_FIRST_OF_CLUSTER && filler_found(f, i);
     }
-    if (filler_found(f, SIGN_CLAIM) || !has_cluster)
+    if (filler_found(f, SIGN_CLAIM) || f->signs[SIGN_FILLED].value.len > 0 || !has_cluster)
         return OX_GOTO(s, filler_fetch);
-    if (!filler_found(f, SIGN_FILLED) || filler_found(f, SIGN_RESTORED))
-        return filler_refuse(
-            f,
-            "%s is not empty, and --from-bucket replaces nothing; give it an empty database, schema or "
-            "data directory, or leave the option out to bring this metadata up to date",
-            f->backend->metadata_url);
-    if (f->request->say)
-        f->request->say(
-            f->request->ctx,
-            "An interrupted run has already written its snapshot into the store. This run goes on with that one.");
-    return OX_FINISH(s, OX_OK);
+    return filler_refuse(f,
+                         "%s is not empty, and --from-bucket replaces nothing; give it an empty database, schema or "
+                         "data directory, or leave the option out to bring this metadata up to date",
+                         f->backend->metadata_url);
 }
 
 static ox_step filler_read_signs(struct ox_seq *s)

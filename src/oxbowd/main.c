@@ -26,7 +26,7 @@ struct options {
     struct sources sources;
     const char *data_dir;
     const char **sets; // of sources
-    bool check_only, restore, accept_loss, dry_run;
+    bool check_only, restore, accept_loss, dry_run, replaces_original;
     struct ox_kv buckets; // to register in a restore
     struct ox_kv older;   // storages that come from a backup
     const char *list_id;  // of the losses that are accepted, or NULL
@@ -40,8 +40,8 @@ static const char usage[] =
     "usage: oxbowd [--config FILE] [--data DIR] [--set KEY=VALUE]... [--lenient] [--check-config]\n"
     "       oxbowd [--config FILE] [--data DIR] --copy-metadata-to URL | --copy-settings-to URL\n"
     "       oxbowd [--config FILE] [--data DIR] --restore-metadata [--dry-run] [--accept-loss[=LIST]]\n"
-    "              [--from-bucket[=URI] [--snapshot NUMBER]] [--register-bucket NAME=URI]...\n"
-    "              [--restored-storage NAME]...\n"
+    "              [--from-bucket[=URI] [--snapshot NUMBER] [--replace-original]]\n"
+    "              [--register-bucket NAME=URI]... [--restored-storage NAME]...\n"
     "       oxbowd --help-config | --version | --help\n"
     "\n"
     "A streaming broker for Pulsar and Kafka clients. By default it stores its data in ./data and listens on\n"
@@ -66,6 +66,9 @@ static const char usage[] =
     "                    let --restore-metadata fill an empty metadata store from the newest snapshot in a bucket\n"
     "                    (default: that of storageUrl)\n"
     "  --snapshot NUMBER let --from-bucket use this snapshot instead\n"
+    "  --replace-original\n"
+    "                    tell --from-bucket that a copied bucket's original cluster is gone for good, so that its\n"
+    "                    other storages, mirrors and replication stay in use\n"
     "  --dry-run         let --restore-metadata print its plan and change nothing; exit with 1 if it would refuse\n"
     "  --accept-loss     let --restore-metadata proceed without the data that it lists as lost\n"
     "  --accept-loss=LIST\n"
@@ -189,6 +192,8 @@ static int parse_one(struct options *o, int argc, char **argv, int *i)
         return parse_source(o);
     else if (take_value(argc, argv, i, "--snapshot", &value))
         return parse_snapshot(o, value);
+    else if (strcmp(name, "--replace-original") == 0)
+        return o->replaces_original = true, -1;
     else if (strcmp(name, "--dry-run") == 0)
         return o->dry_run = true, -1;
     else if (strcmp(name, "--accept-loss") == 0)
@@ -387,6 +392,7 @@ static int run(struct ox_config *c, const struct options *o)
     ox_kv_copy(&restore.buckets, &o->buckets);
     restore.dry_run = o->dry_run;
     restore.from_bucket = o->from_bucket;
+    restore.replaces_original = o->replaces_original;
     restore.snapshot = (uint64_t)o->snapshot;
     p.broker.restore = o->restore ? &restore : NULL;
     ox_posix_log_init(&log, o->restore ? OX_LOG_WARN : (enum ox_log_level)c->logLevel);
@@ -465,8 +471,8 @@ int main(int argc, char **argv)
         status = usage_error("--accept-loss needs", "--restore-metadata");
     if (status < 0 && o.from_bucket && !o.restore)
         status = usage_error("--from-bucket needs", "--restore-metadata");
-    if (status < 0 && o.snapshot && !o.from_bucket)
-        status = usage_error("--snapshot needs", "--from-bucket");
+    if (status < 0 && (o.snapshot || o.replaces_original) && !o.from_bucket)
+        status = usage_error(o.snapshot ? "--snapshot needs" : "--replace-original needs", "--from-bucket");
     if (status < 0 && o.buckets.count > 0 && !o.restore)
         status = usage_error("--register-bucket needs", "--restore-metadata");
     if (status < 0 && o.older.count > 0 && !o.restore)

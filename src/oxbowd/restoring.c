@@ -1,10 +1,12 @@
 // restoring.c - opens what a restore needs, and runs it: for --restore-metadata, and for an automatic recovery.
+#include "metastore/settle.h"
 #include "oxbowd/backend.h"
 #include "recovery/restore/triage.h"
 
 struct restoring {
     struct ox_seq seq;
     struct ox_op step;
+    struct ox_meta_put put;
     struct backend *backend;
 };
 
@@ -90,7 +92,12 @@ static ox_step restoring_advanced(struct ox_seq *s)
 {
     struct backend *be = backend_of(s);
     const char *what = "cannot advance the generation numbers that detect restored backups";
-    return OX_FINISH(s, backend_explain(be, be->generations.failed ? OX_E_IO : OX_OK, what, "run the command again"));
+    if (be->generations.failed || !be->restore->from_bucket)
+        return OX_FINISH(s, backend_explain(be, be->generations.failed ? OX_E_IO : OX_OK, what, "run the command again"));
+    struct ox_meta_put *put = &CONTAINER_OF(s, struct restoring, seq)->put;
+    ox_seq_bind(s, &put->op, "restoring.finish");
+    ox_meta_put_settled(be->meta, put, SNAPSHOTS_RESTORED_PATH, ox_buf_empty(), OX_META_ANY, 0);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static void restoring_free(struct ox_seq *s)

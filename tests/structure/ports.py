@@ -10,10 +10,12 @@ CALLS = re.compile(
 # The ports' bodies, and the programs that people run.
 FREE = ("io/posix/", "oxbowd/", "oxbowctl/", "bench/")
 # LMDB opens its own files, so the job that opens it makes and syncs their folder as well.
-LMDB = {"metastore/lmdb.c": {"mkdir", "open", "fsync"}, "ledger/store/table.c": {"mkdir", "open", "fsync"},
+LMDB = {"metastore/lmdb.c": {"mkdir", "open", "fsync", "unlink", "fdopen"},  # and the temporary file of a view
+        "ledger/store/table.c": {"mkdir", "open", "fsync"},
         "io/lmdb/verify.c": {"open", "pread", "pwrite", "fsync"},
         "io/tls/confined.c": {"open"},  # a job reads a mirror's secrets; it needs real paths, which the file port lacks
         "bucket/cloud/credentials.c": {"ox_whole_file_read"},  # keys, authorities
+        "recovery/snapshots/format.c": {"ox_whole_file_read"},  # a key, at the start
         "metastore/postgres/password.c": {"ox_whole_file_read"},  # the store runs only on the real loop
         "io/whole_file.c": {"fopen", "ox_whole_file_read"}, "io/whole_file.h": {"ox_whole_file_read"},
         "io/tls/material.c": {"ox_whole_file_read"}}  # keys and tokens are read before a loop runs; simulations give them in memory

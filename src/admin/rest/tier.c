@@ -4,9 +4,8 @@
 #include <string.h>
 
 #include "admin/rest/warning.h"
+#include "base/log/redact.h"
 #include "move/storage/tier.h"
-
-#define OFFLOAD_SECRET "s3ManagedLedgerOffloadCredentialSecret"
 
 struct tier_apply {
     struct ox_storage_call call;
@@ -75,20 +74,29 @@ void admin_tier_apply(struct admin_request *r, struct ox_op *op, const char *nam
         ox_op_complete(&a->call.op, OX_OK);
 }
 
-void admin_tier_drop_secrets(struct admin_request *r, json_t *policies)
+static bool cluster_has_bucket(const struct ox_router *router)
 {
-    const struct ox_router *router = r->admin->shard->router;
-    json_t *extra = json_object_get(policies, "managedLedgerExtraConfigurations");
-    bool has_bucket = false;
     for (uint32_t slot = 0; slot < router->count; slot++) {
         const char *uri = router->slots[slot].place ? router->slots[slot].place->uri : router->slots[slot].uri;
-        has_bucket |= uri && ox_storage_uri_is_bucket(uri);
+        if (uri && ox_storage_uri_is_bucket(uri))
+            return true;
     }
-    if (!has_bucket || (!json_object_get(policies, OFFLOAD_SECRET) && json_object_size(extra) == 0))
+    return false;
+}
+
+void admin_tier_drop_secrets(struct admin_request *r, json_t *policies)
+{
+    if (!cluster_has_bucket(r->admin->shard->router))
         return;
-    json_object_del(policies, OFFLOAD_SECRET);
+    json_t *extra = json_object_get(policies, "managedLedgerExtraConfigurations");
+    bool has_dropped = json_object_size(extra) > 0;
     json_object_clear(extra);
-    admin_warn(r,
-               "the secret key and the extra configurations are not stored: Oxbow does not use them, and whoever can "
-               "read the bucket can read a topic's policies");
+    OX_JSON_MEMBERS(policies, name, value) {
+        const char *text = json_string_value(value);
+        if (text && *text && (ox_redact_is_secret_name(name, strlen(name)) || ox_redact_finds(text)))
+            has_dropped |= json_object_del(policies, name) == 0;
+    }
+    if (has_dropped)
+        admin_warn(r, "the secrets and extra configurations of the offload policies are not stored: Oxbow does not use "
+                      "them, and whoever can read the bucket can read a topic's policies");
 }

@@ -337,6 +337,7 @@ static enum ox_err tp_change(struct ox_topic_policies_update *u, json_t *policie
     const struct tp_call *c = (const struct tp_call *)u->ctx;
     const struct tp_policy *p = c->policy;
     const char *member = p->member;
+    admin_tier_drop_secrets(c->request, p->shape == &policy_offload ? c->value : json_object_get(policies, "offloadPolicies"));
     if (p->layout == TP_DELAYED) {
         delayed_set(policies, c->value);
         return OX_OK;
@@ -684,8 +685,6 @@ static ox_step tp_note(struct tp_call *c)
 static ox_step tp_write(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
-    if (c->policy && c->policy->shape == &policy_offload)
-        admin_tier_drop_secrets(c->request, c->value);
     if (!admin_query_true(c->request, "isGlobal"))
         return tp_note(c);
     ox_seq_bind(s, &c->get.op, "topic.policies.local");

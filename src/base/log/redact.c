@@ -197,3 +197,10 @@ const char *ox_redact_json_error(char *text)
         *input = 0;
     return text;
 }
+
+bool ox_redact_finds(const char *text)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *redacted = ox_redact_dup(text);
+    return strcmp(redacted, text) != 0;
+}

@@ -24,6 +24,9 @@ void ox_redact(struct ox_str *text);
 // The same for a zero-terminated text. The caller gives the result to ox_free.
 char *ox_redact_dup(const char *text) OX_CHECKED;
 
+// True if ox_redact would change the text.
+bool ox_redact_finds(const char *text);
+
 // Cuts the quoted input off an error text of the JSON parser, in place, and returns the text.
 const char *ox_redact_json_error(char *text);
 

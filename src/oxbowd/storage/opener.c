@@ -124,7 +124,7 @@ static void opener_open(struct ox_place_opener *opener, struct ox_op *op, const 
     struct opener *o = opener_of(opener);
     const char *dir = opener_dir(uri);
     if (ox_starts_with(uri, OX_STORAGE_DETACHED)) {
-        ox_str_adds(why, "it belongs to the cluster from a copy of whose bucket this one was restored; give its ledgers up");
+        ox_str_adds(why, "it belongs to the cluster from a copy of whose bucket this one was restored; give its ledgers up, or restore again with --replace-original");
         ox_op_complete(op, OX_E_ACCESS);
         return;
     }

@@ -15,17 +15,42 @@ static const char *path_child_name(const char *path, const char *root)
     return ox_path_is_in(path, root) && ox_path_depth(path) == ox_path_depth(root) + 1 ? path + strlen(root) + 1 : NULL;
 }
 
+// The caller frees the result.
+static char *uri_dup_location(const char *uri)
+{
+    struct ox_str location = {0};
+    for (struct ox_word part = {.at = uri}; ox_word_next(&part, "?&");)
+        if (part.at == uri || ox_starts_with(part.at, "endpoint=") || ox_starts_with(part.at, "account="))
+            ox_str_addf(&location, "%.*s ", (int)part.len, part.at);
+    return ox_str_take(&location);
+}
+
+bool detach_is_same_bucket(const char *a, const char *b)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *first = uri_dup_location(a);
+    OX_CLEANUP(ox_free_ptr)
+    char *second = uri_dup_location(b);
+    return strcmp(first, second) == 0;
+}
+
 static void detach_storage(const struct detachment *d, const char *name, json_t *entry, struct ox_str *lines)
 {
     const char *original = ox_skip_prefix(ox_json_text(entry, ENTRY_URI), OX_STORAGE_DETACHED);
     const char *copy = ox_kv_find(d->copies, name);
     ox_kv_set(d->registered, name, "");
-    if (copy && strcmp(copy, original) != 0) {
+    if (copy && !detach_is_same_bucket(copy, original)) {
         exposure_add_line(lines, "copy: the storage %s is now at %s", name, copy);
         json_object_set_new(entry, ENTRY_URI, ox_json_string(copy));
         return;
     }
-    exposure_add_line(lines, "copy: the storage %s at %s stays the original's, and is never opened", name, original);
+    if (d->replaces_original)
+        return;
+    exposure_add_line(
+        lines,
+        "copy: the storage %s at %s stays the original's, and is never opened. All its ledgers are lost to "
+        "this cluster; if the original is gone for good, add --replace-original to keep them",
+        name, original);
     json_object_set_new(entry, ENTRY_URI, json_sprintf(OX_STORAGE_DETACHED "%s", original));
 }
 
@@ -37,6 +62,8 @@ struct ox_buf detach_node(const struct detachment *d, const struct ox_view_node 
     json_auto_t *record = storage || mirror || cluster ? ox_json_parse(node->value) : NULL;
     if (storage && ox_json_text(record, ENTRY_URI)) {
         detach_storage(d, storage, record, lines);
+    } else if (d->replaces_original) {
+        return node->value;
     } else if (mirror && json_is_object(record)) {
         exposure_add_line(lines, "copy: the mirror %s is paused, with its forwarding and write-back", mirror);
         exposure_pause(OX_EXPOSURE_MIRROR, record);

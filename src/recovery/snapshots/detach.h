@@ -11,7 +11,11 @@ struct detachment {
     const char *storage_root, *cluster;
     const struct ox_kv *copies; // the names of the storages that have a copy, and its canonical URI
     struct ox_kv *registered;   // gets the names of the storages in the snapshot's registry
+    bool replaces_original;     // the original is gone, so only the addresses of the copies change
 };
+
+// True if two canonical URIs have the same server, account, bucket and prefix. Their logins and regions may differ.
+bool detach_is_same_bucket(const char *a, const char *b);
 
 // Returns the value to restore, which the caller owns unless it is the node's own. `lines` gets one for each change.
 struct ox_buf detach_node(const struct detachment *d, const struct ox_view_node *node, struct ox_str *lines);

@@ -91,14 +91,6 @@ static struct ox_buf strip_access(const struct ox_view_node *node, struct ox_str
     return stripped;
 }
 
-// It finds a password in a URL, a token and a private key under any name.
-static bool text_looks_secret(const char *text)
-{
-    OX_CLEANUP(ox_free_ptr)
-    char *redacted = ox_redact_dup(text);
-    return strcmp(redacted, text) != 0;
-}
-
 static bool name_is_secret(const char *name)
 {
     static const char *const parts[] = {"password", "secret", "credential", "ExtraConfigurations"};
@@ -114,11 +106,11 @@ static bool member_is_secret(enum ox_exposure kind, const char *name, const json
     if (text ? !*text : json_object_size(value) == 0 && json_array_size(value) == 0)
         return false;
     if (kind != OX_EXPOSURE_MIRROR || !text)
-        return name_is_secret(name) || (text && text_looks_secret(text));
+        return name_is_secret(name) || (text && ox_redact_finds(text));
     bool is_reference = ox_starts_with(text, "${") && strchr(text, '}') == text + strlen(text) - 1;
     bool is_filter = ox_starts_with(name, "mirror.") || ox_starts_with(name, "write.back.");
     return !is_reference && !is_filter &&
-           (ox_kafka_property_is_secret(name) || strcasestr(name, "user.info") || text_looks_secret(text));
+           (ox_kafka_property_is_secret(name) || strcasestr(name, "user.info") || ox_redact_finds(text));
 }
 
 // Only a namespace's offload policies are searched: the removal of any other policy could grant a right.
@@ -192,9 +184,15 @@ void exposure_list_rights(enum ox_exposure kind, const struct ox_view_node *node
 {
     if (kind == OX_EXPOSURE_ACCESS)
         rights_add_acls(node, lines);
-    if (kind != OX_EXPOSURE_POLICIES && kind != OX_EXPOSURE_SETTINGS)
+    if (kind <= OX_EXPOSURE_ACCESS || kind == OX_EXPOSURE_SECRET)
         return;
     json_auto_t *record = ox_json_parse(node->value);
+    const char *source = ox_json_text(json_object_get(record, "config"), OX_MIRROR_BOOTSTRAP);
+    if (kind == OX_EXPOSURE_MIRROR && source)
+        exposure_add_line(lines, "right: the mirror %s may copy ACLs from %s, and write to it", node_name(node), source);
+    OX_JSON_MEMBERS(kind == OX_EXPOSURE_CLUSTER ? record : NULL, name, url)
+        if (ox_starts_with(name, "brokerServiceUrl") && json_string_length(url) > 0)
+            exposure_add_line(lines, "right: the cluster %s may get messages at %s", node_name(node), json_string_value(url));
     OX_JSON_MEMBERS(kind == OX_EXPOSURE_SETTINGS ? record : NULL, name, value)
         if (strcasestr(name, "role") || strcasestr(name, "auth"))
             rights_add_member("the dynamic setting", name, value, lines);

@@ -13,6 +13,7 @@
 #include "recovery/snapshots/detach.h"
 
 #define SILENCE_MS (OWNER_IDLE_TICKS * UINT64_C(1000) + 10000) // in which a live broker raises its mark
+#define BEAT_LAG_MS UINT64_C(15000)                            // by which the last heartbeat can precede the last mark
 #define WATCH_PAUSE_NS (2 * OX_SEC)
 
 struct fetcher {
@@ -25,8 +26,9 @@ struct fetcher {
     struct ox_kv copies;
     struct ox_str key, page, rights;
     struct ox_bucket_call call;
-    uint64_t mark, listed_mark; // the highest at the first listing, and in the current one
-    uint64_t silent_ns;         // when the bucket counts as unused
+    uint64_t mark, listed_mark;  // the highest at the first listing, and in the current one
+    uint64_t marked_ms, beat_ms; // of the last mark and the last heartbeat, by the bucket's clock
+    uint64_t silent_ns;          // when the bucket counts as unused
 };
 
 static ox_step fetcher_list(struct ox_seq *s);
@@ -65,6 +67,8 @@ static ox_step fetcher_refuse(struct fetcher *f, enum ox_err err, const char *fi
 {
     struct ox_str *trouble = f->fetch->trouble;
     const struct snapshot *before = snapshot_list_find_complete(&f->list, f->chosen);
+    while (before && before->number == f->chosen->number) // its writer ran at the same time, and --snapshot cannot name it
+        before = snapshot_list_find_complete(&f->list, before);
     text_add_snapshot(trouble, f->chosen);
     ox_str_addf(trouble, " %s", finding);
     if (before) {
@@ -79,11 +83,14 @@ static ox_step fetcher_refuse(struct fetcher *f, enum ox_err err, const char *fi
 
 // ---- a live broker
 
-// Brokers on PostgreSQL have heartbeats, which the restore examines. One with embedded metadata shows only in its marks.
+// Brokers on PostgreSQL have heartbeats, which the restore examines. Others show only in their marks. The snapshot cannot
+// say which kind uses the bucket, because the metadata may have moved since.
 static ox_step marks_judge(struct ox_seq *s)
 {
     struct fetcher *f = fetcher_of(s);
     uint64_t now_ns = ox_now_ns(s->loop), now_ms = ox_wall_ms(s->loop);
+    if (f->silent_ns == 0 && f->beat_ms > 0 && f->beat_ms + BEAT_LAG_MS >= f->marked_ms)
+        return OX_FINISH(s, OX_OK);
     if (f->silent_ns == 0) {
         uint64_t left_ms = SILENCE_MS - OX_MIN(now_ms - OX_MIN(f->listed_mark, now_ms), SILENCE_MS);
         f->mark = f->listed_mark;
@@ -107,8 +114,11 @@ static ox_step marks_listed(struct ox_seq *s)
     struct fetcher *f = fetcher_of(s);
     if (s->err != OX_OK)
         return fetcher_fail_bucket(f, s->err);
-    for (size_t i = 0; i < f->call.object_count; i++)
-        f->listed_mark = OX_MAX(f->listed_mark, strtoull(ox_skip_prefix(f->call.objects[i].key, f->key.data), NULL, 10));
+    for (size_t i = 0; i < f->call.object_count; i++) {
+        const struct ox_bucket_object *mark = &f->call.objects[i];
+        f->listed_mark = OX_MAX(f->listed_mark, strtoull(ox_skip_prefix(mark->key, f->key.data), NULL, 10));
+        f->marked_ms = OX_MAX(f->marked_ms, mark->modified_ms);
+    }
     return f->call.next ? OX_GOTO(s, marks_list) : OX_GOTO(s, marks_judge);
 }
 
@@ -119,6 +129,27 @@ static ox_step marks_list(struct ox_seq *s)
     ox_str_addf(&f->key, "m/%s/", ox_json_text(f->manifest, "instance"));
     ox_bucket_list(f->fetch->bucket, fetcher_call(f, "snapshot.fetch.marks"), f->call.next);
     return OX_WAIT(s, marks_listed);
+}
+
+static ox_step beats_list(struct ox_seq *s);
+
+static ox_step beats_listed(struct ox_seq *s)
+{
+    struct fetcher *f = fetcher_of(s);
+    if (s->err != OX_OK)
+        return fetcher_fail_bucket(f, s->err);
+    for (size_t i = 0; i < f->call.object_count; i++)
+        f->beat_ms = OX_MAX(f->beat_ms, f->call.objects[i].modified_ms);
+    return f->call.next ? OX_GOTO(s, beats_list) : OX_GOTO(s, marks_list);
+}
+
+static ox_step beats_list(struct ox_seq *s)
+{
+    struct fetcher *f = fetcher_of(s);
+    ox_str_truncate(&f->key, 0);
+    ox_str_adds(&f->key, "h/");
+    ox_bucket_list(f->fetch->bucket, fetcher_call(f, "snapshot.fetch.beats"), f->call.next);
+    return OX_WAIT(s, beats_listed);
 }
 
 // ---- the parts
@@ -136,7 +167,7 @@ static ox_step fetcher_conclude(struct ox_seq *s)
     ox_str_adds(plan,
                 "Rights, users and settings return to that time: a right that was revoked since is in force again, "
                 "and a later DENY is missing.\n");
-    return ox_json_true(f->manifest, "embedded") ? OX_GOTO(s, marks_list) : OX_FINISH(s, OX_OK);
+    return OX_GOTO(s, beats_list);
 }
 
 static void fetcher_take_node(void *ctx, const struct ox_view_node *node, struct ox_buf omitted)
@@ -155,8 +186,9 @@ static void fetcher_take_node(void *ctx, const struct ox_view_node *node, struct
         exposure_list_rights(kind, node, &f->rights);
     struct ox_view_node restored = *node;
     if (out->is_copy)
-        restored.value = detach_node(&(struct detachment){out->storage_root, out->cluster, &f->copies, &out->registered},
-                                     node, &out->plan);
+        restored.value = detach_node(
+            &(struct detachment){out->storage_root, out->cluster, &f->copies, &out->registered, out->replaces_original},
+            node, &out->plan);
     ox_view_node_append(&f->page, &restored);
     ox_buf_unref(&restored.value);
 }
@@ -221,7 +253,7 @@ static ox_step fetcher_begin_plan(struct ox_seq *s)
     if (out->number == 0 && f->chosen != f->list.items)
         ox_str_addf(&out->plan, "Snapshot %" PRIu64 " is newer, but was not finished or has lost its manifest.\n",
                     f->list.items[0].number);
-    out->is_copy = !ox_json_text_is(f->manifest, "uri", out->uri);
+    out->is_copy = !detach_is_same_bucket(ox_json_text(f->manifest, "uri"), out->uri);
     if (out->is_copy)
         exposure_add_line(&out->plan, "It was written to %s, so this bucket counts as a copy.",
                           ox_json_text(f->manifest, "uri"));
@@ -243,7 +275,7 @@ static ox_step fetcher_manifest_read(struct ox_seq *s)
     if (err == OX_E_ACCESS)
         return fetcher_refuse(f, err,
                               "is not authenticated by metadataSnapshotKeyFile: it was taken with another key or none, "
-                              "or somebody has changed it. Give the right key, or empty the setting to restore it "
+                              "or it has been changed. Give the right key, or empty the setting to restore it "
                               "without credentials");
     return OX_GOTO(s, fetcher_begin_plan);
 }

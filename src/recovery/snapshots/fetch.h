@@ -15,6 +15,7 @@ struct snapshot_fetch {
     const struct snapshot_key *key;     // in
     const char *cluster, *storage_root; // in: as configured
     const struct ox_kv *copies;         // in: if the bucket is a copy, the names and URIs of other buckets' copies
+    bool replaces_original;             // in: as in detach.h
     const bool *stopping;               // in
     struct ox_str *trouble;             // in: gets a sentence on an error
 
@@ -27,7 +28,7 @@ struct snapshot_fetch {
     struct ox_str omitted; // result: a line for each credential that it cannot restore
 };
 // Errors: NOT_FOUND, CORRUPT, UNSUPPORTED, ACCESS (the key does not authenticate it), CONFLICT (the settings are another
-// cluster's), LOCKED (a broker with embedded metadata is using the bucket), CANCELED, and those of the bucket.
+// cluster's), LOCKED (a broker without heartbeats is using the bucket), CANCELED, and those of the bucket.
 void snapshot_fetch_start(struct snapshot_fetch *f);
 // Frees the results.
 void snapshot_fetch_fini(struct snapshot_fetch *f);

@@ -53,6 +53,7 @@ struct snapshots_state {
     struct ox_list idle;   // for OX_PARK: woken when a pass or an announcement has ended
     uint64_t *newest_ms;   // by slot: the time of the bucket's newest snapshot as last listed, or 0
     size_t slot_count, slot_cap;
+    bool has_listed;      // a pass has ended since this broker began to lead
     struct ox_metric age; // registered while this broker leads
 };
 
@@ -195,6 +196,7 @@ static void pass_done(struct ox_seq *s, enum ox_err err)
         st->rested_ns = now_ns + OX_MIN(OX_MAX(GAP_NS, p->read_bytes / GAP_BYTES_PER_S * OX_SEC), interval_ns);
     else if (p->has_taken)
         st->rested_ns = now_ns + OX_MIN(OX_MAX(GAP_NS, gap_ns), interval_ns);
+    st->has_listed = true;
     snapshot_listing_fini(&p->listing);
     ox_op_finish_all(&st->idle, OX_OK);
 }
@@ -254,18 +256,29 @@ static void state_lead(struct snapshots_state *st)
         .meta = st->owner->source.meta, .path = DUE_PATH, .changed = state_due_changed, .rotate_ns = GAP_NS};
     subtree_sync(&st->due, NULL, "");
     st->check_ns = ox_now_ns(st->loop) + SETTLE_NS + ANNOUNCE_GAP_NS;
-    ox_metric_init(&st->age, st->owner->metrics, OX_METRIC_GAUGE, "oxbow_metadata_snapshot_age_seconds",
-                   "Age of the newest metadata snapshot, in the bucket where it is oldest; without one, the time since "
-                   "the broker started.",
-                   NULL);
+}
+
+// Before its first pass, a leader does not know the age.
+static void state_show_age(struct snapshots_state *st)
+{
+    if (!st->age.name)
+        ox_metric_init(
+            &st->age, st->owner->metrics, OX_METRIC_GAUGE, "oxbow_metadata_snapshot_age_seconds",
+            "Age of the newest metadata snapshot, in the bucket where it is oldest; without one, the time since "
+            "the broker started.",
+            NULL);
+    st->age.value = 0;
+    for (uint32_t slot = 0; slot_seek_bucket(st->owner, &slot); slot++)
+        st->age.value = OX_MAX(st->age.value, state_age_s(st, *state_newest_ms(st, slot)));
 }
 
 static void state_resign(struct snapshots_state *st)
 {
-    if (st->due.path) {
+    if (st->due.path)
         subtree_close(&st->due, NULL);
+    if (st->age.name)
         ox_metric_fini(&st->age);
-    }
+    st->has_listed = false;
     st->due.path = NULL;
     st->age = (struct ox_metric){0};
     st->due_version = OX_META_ABSENT;
@@ -284,9 +297,8 @@ void snapshots_run_due(struct snapshots *sn, bool leads)
     }
     if (!st->due.path)
         state_lead(st);
-    st->age.value = 0;
-    for (uint32_t slot = 0; slot_seek_bucket(sn, &slot); slot++)
-        st->age.value = OX_MAX(st->age.value, state_age_s(st, *state_newest_ms(st, slot)));
+    if (st->has_listed)
+        state_show_age(st);
     uint64_t now_ns = ox_now_ns(st->loop);
     if (!st->pass.seq.active && now_ns >= OX_MAX(st->rested_ns, OX_MIN(st->due_ns, st->check_ns)))
         pass_start(st, now_ns >= st->due_ns);
@@ -403,8 +415,14 @@ static struct snapshots_state *state_of(struct ox_seq *s)
 static ox_step open_restored_read(struct ox_seq *s)
 {
     struct snapshots_state *st = state_of(s);
+    bool is_unfinished = st->restored.value.len > 0; // a restore without --from-bucket, or a recovery, has ended it
     st->owner->was_restored = s->err == OX_OK;
     ox_buf_unref(&st->restored.value);
+    if (is_unfinished) {
+        ox_seq_bind(s, &st->announcement.op, "snapshots.finish_restore");
+        ox_meta_put(st->owner->source.meta, &st->announcement, SNAPSHOTS_RESTORED_PATH, ox_buf_empty(), OX_META_ANY, 0);
+        return OX_WAIT(s, ox_seq_end);
+    }
     return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
 }
 

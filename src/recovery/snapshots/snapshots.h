@@ -11,7 +11,8 @@
 #include "move/metadata/metadata.h"
 #include "recovery/snapshots/take.h"
 
-#define SNAPSHOTS_RESTORED_PATH "/oxbow/snapshots/restored" // the name of the snapshot that this metadata began as
+// It exists if this metadata began as a snapshot. Until that restore has ended, its value says which and how.
+#define SNAPSHOTS_RESTORED_PATH "/oxbow/snapshots/restored"
 
 // Zero it and set the public members, which are borrowed.
 struct snapshots {

@@ -64,7 +64,8 @@ struct taker {
     enum ox_err encoded;
     json_t *parts;
     struct ox_side_call put, get;
-    ox_step_fn stored; // follows the object's put and its reading back
+    struct ox_side_call own_parts; // to delete after a failure
+    ox_step_fn stored;             // follows the object's put and its reading back
 
     struct ox_meta_recovery server;
     uint32_t advanced; // the next slot whose generation advances
@@ -74,7 +75,8 @@ struct taker {
 };
 
 static ox_step taker_read_page(struct ox_seq *s);
-static ox_step taker_advance(struct ox_seq *s);
+static ox_step taker_store_manifest(struct ox_seq *s);
+static ox_step check_advance(struct ox_seq *s);
 
 static struct taker *taker_of(struct ox_seq *s)
 {
@@ -86,19 +88,30 @@ static ox_step taker_ended(struct ox_seq *s)
     return OX_FINISH(s, taker_of(s)->outcome);
 }
 
+static void taker_call(struct taker *t, struct ox_side_call *call, enum ox_side_verb verb)
+{
+    ox_seq_bind(&t->seq, &call->op, "snapshot.bucket");
+    side_start(call, t->source->router, t->take->slot, verb);
+}
+
+// Otherwise a failure that lasts would leave parts behind at every retry. A bucket that fails would only delay this.
+static ox_step taker_discard(struct ox_seq *s)
+{
+    struct taker *t = taker_of(s);
+    bool has_bucket_failed = t->put.op.err != OX_OK || t->outcome == OX_E_BUCKET_UNAVAILABLE;
+    if (t->own_parts.names.count == 0 || has_bucket_failed || *t->source->stopping || t->source->meta->stale)
+        return taker_ended(s);
+    taker_call(t, &t->own_parts, OX_SIDE_DELETE);
+    return OX_WAIT(s, taker_ended);
+}
+
 static ox_step taker_fail(struct taker *t, enum ox_err err, const char *why)
 {
     t->outcome = err;
     t->take->why = why;
     ox_seq_bind(&t->seq, &t->page.op, "snapshot.abandon");
     ox_meta_view(t->source->meta, &t->page, OX_VIEW_END);
-    return OX_WAIT(&t->seq, taker_ended);
-}
-
-static void taker_call(struct taker *t, struct ox_side_call *call, enum ox_side_verb verb)
-{
-    ox_seq_bind(&t->seq, &call->op, "snapshot.bucket");
-    side_start(call, t->source->router, t->take->slot, verb);
+    return OX_WAIT(&t->seq, taker_discard);
 }
 
 static ox_step object_compare(struct ox_seq *s)
@@ -179,6 +192,44 @@ static ox_step prune_list(struct ox_seq *s)
     return OX_WAIT(s, prune_manifests);
 }
 
+// ---- the check of the metadata, before the first part and before the manifest
+
+static ox_step check_inspected(struct ox_seq *s)
+{
+    struct taker *t = taker_of(s);
+    if (s->err != OX_OK && s->err != OX_E_UNSUPPORTED)
+        return taker_fail(t, s->err, "asking the metadata store whether it has all commits");
+    if (s->err == OX_OK && t->server.doubt != OX_DOUBT_NONE)
+        return taker_fail(t, OX_E_CONFLICT, "the metadata store may lack commits");
+    t->advanced = 0;
+    return t->has_read_all ? OX_GOTO(s, taker_store_manifest) : OX_GOTO(s, taker_read_page);
+}
+
+static ox_step check_advanced(struct ox_seq *s)
+{
+    struct taker *t = taker_of(s);
+    if (s->err != OX_OK && t->advanced - 1 == t->take->slot)
+        return taker_fail(t, s->err, "comparing the bucket with the metadata");
+    return OX_GOTO(s, check_advance);
+}
+
+// An advance finds metadata that went back. The second one also leaves every storage ahead of this snapshot; a restore
+// would otherwise have to suspect that one of them comes from a backup too.
+static ox_step check_advance(struct ox_seq *s)
+{
+    struct taker *t = taker_of(s);
+    struct ox_router *router = t->source->router;
+    if (t->advanced < router->count && !*t->source->stopping) {
+        ox_seq_bind(s, &t->advance, "snapshot.advance");
+        router->generations->advance(router->generations, &t->advance, t->advanced++);
+        return OX_WAIT(s, check_advanced);
+    }
+    t->server.action = OX_RECOVER_INSPECT;
+    ox_seq_bind(s, &t->server.op, "snapshot.inspect");
+    ox_meta_recover(t->source->meta, &t->server);
+    return OX_WAIT(s, check_inspected);
+}
+
 // ---- the manifest
 
 static ox_step taker_store_manifest(struct ox_seq *s)
@@ -186,44 +237,15 @@ static ox_step taker_store_manifest(struct ox_seq *s)
     struct taker *t = taker_of(s);
     const struct snapshot_source *from = t->source;
     const struct ox_place *place = ox_router_place(from->router, t->take->slot);
-    if (s->err != OX_OK && s->err != OX_E_UNSUPPORTED)
-        return taker_fail(t, s->err, "asking the metadata store whether it has all commits");
-    if (s->err == OX_OK && t->server.doubt != OX_DOUBT_NONE)
-        return taker_fail(t, OX_E_CONFLICT, "the metadata store may lack commits");
     if (!place)
         return taker_fail(t, OX_E_PLACE_CLOSED, "storing the manifest");
-    json_auto_t *manifest =
-        json_pack("{s:o, s:o, s:o, s:s, s:o, s:b, s:O}", "instance", ox_json_string(from->instance), "cluster",
-                  ox_json_string(from->cluster), "storageRoot", ox_json_string(from->storage_root), "storage", place->name,
-                  "uri", ox_json_string(place->uri), "embedded", from->meta->session_timeout_ms == 0, "parts", t->parts);
+    json_auto_t *manifest = json_pack("{s:o, s:o, s:o, s:s, s:o, s:O}", "instance", ox_json_string(from->instance), "cluster",
+                                      ox_json_string(from->cluster), "storageRoot", ox_json_string(from->storage_root),
+                                      "storage", place->name, "uri", ox_json_string(place->uri), "parts", t->parts);
     (void)snprintf(t->put.name, sizeof t->put.name, SNAPSHOT_MANIFEST_KEY, t->codec.name);
     t->put.data = snapshot_manifest_encode(&t->codec, manifest);
+    ox_kv_fini(&t->own_parts.names); // even a put that fails may store the manifest
     return object_store(t, prune_list);
-}
-
-static ox_step taker_advanced(struct ox_seq *s)
-{
-    struct taker *t = taker_of(s);
-    if (s->err != OX_OK && t->advanced - 1 == t->take->slot)
-        return taker_fail(t, s->err, "comparing the bucket with the metadata");
-    return OX_GOTO(s, taker_advance);
-}
-
-// An advance finds metadata that went back. It also leaves every storage ahead of this snapshot; a restore would
-// otherwise have to suspect that one of them comes from a backup too.
-static ox_step taker_advance(struct ox_seq *s)
-{
-    struct taker *t = taker_of(s);
-    struct ox_router *router = t->source->router;
-    if (t->advanced < router->count && !*t->source->stopping) {
-        ox_seq_bind(s, &t->advance, "snapshot.advance");
-        router->generations->advance(router->generations, &t->advance, t->advanced++);
-        return OX_WAIT(s, taker_advanced);
-    }
-    t->server.action = OX_RECOVER_INSPECT;
-    ox_seq_bind(s, &t->server.op, "snapshot.inspect");
-    ox_meta_recover(t->source->meta, &t->server);
-    return OX_WAIT(s, taker_store_manifest);
 }
 
 // ---- the parts
@@ -235,7 +257,7 @@ static ox_step taker_end_view(struct ox_seq *s)
         return taker_fail(t, OX_E_CONFLICT, "the store no longer holds this cluster's metadata");
     ox_seq_bind(s, &t->page.op, "snapshot.end_view");
     ox_meta_view(t->source->meta, &t->page, OX_VIEW_END);
-    return OX_WAIT(s, taker_advance);
+    return OX_WAIT(s, check_advance);
 }
 
 static void taker_encode(struct ox_job *job)
@@ -255,6 +277,7 @@ static ox_step taker_store_part(struct ox_seq *s)
         return taker_fail(t, s->err != OX_OK ? s->err : t->encoded, "encoding a part");
     ox_str_truncate(&t->pages, 0);
     (void)snprintf(t->put.name, sizeof t->put.name, SNAPSHOT_PART_KEY, t->codec.name, json_array_size(t->parts) - 1);
+    ox_kv_add(&t->own_parts.names, t->put.name, "");
     return object_store(t, t->has_read_all ? taker_end_view : taker_read_page);
 }
 
@@ -293,6 +316,7 @@ static void taker_free(struct ox_seq *s)
     json_decref(t->parts);
     ox_buf_unref(&t->put.data);
     snapshot_listing_fini(&t->listing);
+    ox_kv_fini(&t->own_parts.names);
     ox_kv_fini(&t->manifests.names);
     ox_kv_fini(&t->old_parts.names);
     ox_free(t);
@@ -307,5 +331,5 @@ void snapshot_take_start(struct snapshot_take *t)
                             .codec = {t->snapshot.name, &t->source->key, t->source->storage_root},
                             .deadline_ns = ox_now_ns(loop) + SNAPSHOT_TAKE_MS_MAX * OX_MS,
                             .parts = json_array()};
-    ox_seq_start_op(&taker->seq, loop, &t->op, "oxbowd.snapshot", taker_read_page, taker_free);
+    ox_seq_start_op(&taker->seq, loop, &t->op, "oxbowd.snapshot", check_advance, taker_free);
 }

@@ -382,6 +382,7 @@ static ox_step change_probe(struct ox_seq *s, const struct mirror *mirror)
     g->ends_archives = mirror && (mirror->plan.filters.archives & ~plan.filters.archives);
     if (mirror && plan_connects_alike(&plan, &mirror->plan))
         return OX_GOTO(s, change_list_archives);
+    ox_kv_remove(&plan.config, OX_MIRROR_PAUSED); // a paused mirror gets its login again in this way
     if (ox_source_new(g->all->server, &plan.config, plan.cluster_id, &g->probed, &why))
         return change_refuse_properties(s, OX_E_INVALID, ox_str_get(&why));
     ox_seq_bind(s, &g->survey.op, "mirror.change.probe");

@@ -252,9 +252,7 @@ static enum ox_err describe_mirror(struct describing *d, const struct mirror *mi
     };
     d->rows.status = (struct ox_mirror_status){0};
     if (plan->is_paused)
-        status_set_text(&view->status.error,
-                        "the mirror is paused (" OX_MIRROR_PAUSED
-                        "), as after a restore from a snapshot; `oxbowctl mirrors resume` connects it to its source");
+        status_set_text(&view->status.error, OX_MIRROR_PAUSED_TEXT);
     else if (!view->status.surveyed && !mirror->source)
         status_set_text(&view->status.error, "this broker cannot use the mirror's properties: see its log");
     for (size_t i = 0; i < plan->config.count; i++) {

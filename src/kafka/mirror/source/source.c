@@ -352,6 +352,11 @@ void ox_source_list_brokers(struct ox_source *s, struct ox_source_call *call)
 enum ox_err ox_source_new(struct ox_kafka *server, const struct ox_kv *config, const char *cluster_id,
                           struct ox_source **ret, struct ox_str *why)
 {
+    const char *paused = ox_kv_find(config, OX_MIRROR_PAUSED);
+    if (paused && strcmp(paused, "true") == 0) {
+        ox_str_adds(why, OX_MIRROR_PAUSED_TEXT);
+        return OX_E_INVALID;
+    }
     const char *client_id = ox_kv_find(config, "client.id");
     struct ox_source *s = ox_malloc(sizeof *s);
     *s = (struct ox_source){.server = server, .client_id = ox_strdup(client_id ? client_id : OX_MIRROR_CLIENT_ID), .refs = 1};

@@ -24,6 +24,10 @@ enum {
     LANE_RELAY = LANE_PRODUCE + PRODUCE_LANES, // and all after it
 };
 
+#define OX_MIRROR_PAUSED_TEXT                                                                                          \
+    "the mirror is paused (mirror.paused), as after a restore from a snapshot; `oxbowctl mirrors resume` connects it " \
+    "to its source"
+
 struct ox_source;
 
 // A call in the highest version that both sides support. Zero it before its first use, and free the response with
