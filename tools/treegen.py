@@ -16,7 +16,8 @@ def root_row(root: dict[str, str]) -> str:
 
 def tree_row(tree: dict[str, Any]) -> str:
     first, last = (0, 0) if tree["staging"] == "none" else tree["depths"]
-    kinds = f"OX_TREE_{tree['loss'].upper()}, OX_EXPOSURE_{tree['snapshot'].upper()}, OX_STAGING_{tree['staging'].upper()}"
+    loss, exposure, staging = (tree[column].upper() for column in ("loss", "snapshot", "staging"))
+    kinds = f"OX_TREE_{loss}, OX_EXPOSURE_{exposure}, OX_STAGING_{staging}"
     return f'    {{"{tree["path"]}", {kinds}, {first}, {last}}},\n'
 
 
