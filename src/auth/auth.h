@@ -59,7 +59,7 @@ struct ox_principal {
 // Frees the strings and zeroes the struct.
 void ox_principal_fini(struct ox_principal *who);
 
-#define OX_NAMES_MAX 3
+#define OX_NAMES_MAX 4
 
 // The names by which Kafka's ACLs and quotas know a client, without "User:". The one that Kafka would use is the first.
 struct ox_names {
@@ -69,8 +69,12 @@ struct ox_names {
 
     struct ox_user_groups groups; // borrowed; for ACLs only, so ox_names_of leaves it empty
 };
-// The different ones among a certificate's names and a role, which must not be NULL. They are borrowed. With mapping
-// rules, only their result is a certificate's own name, as in Kafka. `auth` may be NULL.
+// The principal that a superuser has given to a role, borrowed until control returns to the loop, or NULL. It counts
+// only for Kafka's ACLs and quotas. `auth` and `role` may be NULL.
+const char *ox_auth_find_principal(const struct ox_auth *auth, const char *role);
+// The different ones among a certificate's names, a role, which must not be NULL, and its principal. They are borrowed
+// until control returns to the loop. With mapping rules, only their result is a certificate's own name, as in Kafka. The
+// principal is an own name if the role is one. `auth` may be NULL.
 struct ox_names ox_names_of(const struct ox_auth *auth, const char *role, const struct ox_certificate *certificate);
 
 // True if authenticationProviders includes the method. ANONYMOUS needs anonymousUserRole.
@@ -165,6 +169,8 @@ struct ox_auth_acls {
     // If an ACL applies and `rule` is not NULL, a sentence that names it is appended.
     enum ox_auth_acl_verdict (*match)(const struct ox_auth_acls *acls, const struct ox_names *names, const char *peer,
                                       const struct ox_auth_request *request, struct ox_str *rule);
+    // Implements ox_auth_find_principal.
+    const char *(*find_principal)(const struct ox_auth_acls *acls, const char *role);
 };
 // Sets the ACLs (borrowed), or removes them (NULL).
 void ox_auth_set_acls(struct ox_auth *auth, const struct ox_auth_acls *acls);

@@ -23,16 +23,33 @@ void ox_principal_fini(struct ox_principal *who)
     *who = (struct ox_principal){0};
 }
 
+const char *ox_auth_find_principal(const struct ox_auth *auth, const char *role)
+{
+    return auth && auth->acls && role ? auth->acls->find_principal(auth->acls, role) : NULL;
+}
+
+static void names_add_principal(struct ox_names *names, const char *principal, bool is_own)
+{
+    if (!principal || ox_strings_have(names->items, names->count, principal))
+        return;
+    if (is_own)
+        memmove(names->items + 1, names->items, names->count * sizeof *names->items);
+    names->items[is_own ? 0 : names->count] = principal;
+    names->count++;
+    names->own += is_own;
+}
+
 struct ox_names ox_names_of(const struct ox_auth *auth, const char *role, const struct ox_certificate *certificate)
 {
     OX_ASSERT(role);
-    const char *all[OX_NAMES_MAX] = {certificate->user, certificate->subject, role};
+    const char *all[] = {certificate->user, certificate->subject, role};
     struct ox_names names = {0};
-    for (size_t i = 0; i < OX_NAMES_MAX; i++)
+    for (size_t i = 0; i < OX_COUNT(all); i++)
         if (all[i] && !ox_strings_have(names.items, names.count, all[i]))
             names.items[names.count++] = all[i];
     const struct ox_mapping *rules = auth && certificate->subject ? auth->config.certificates : NULL;
     names.own = rules && !ox_mapping_is_default(rules) ? certificate->user != NULL : names.count;
+    names_add_principal(&names, ox_auth_find_principal(auth, role), ox_strings_have(names.items, names.own, role));
     return names;
 }
 

@@ -57,6 +57,11 @@ static void roles_parse(json_t *roles, const char *list)
     }
 }
 
+bool ox_auth_is_superuser(const struct ox_auth *auth, const char *role)
+{
+    return json_object_get(auth->superusers, role) != NULL;
+}
+
 bool ox_auth_is_proxy(const struct ox_auth *auth, const char *role)
 {
     return json_object_get(auth->proxies, role) != NULL;

@@ -36,6 +36,8 @@ void ox_auth_open_providers(struct ox_auth *auth, struct ox_metrics *metrics);
 void ox_auth_set_token_key(struct ox_auth *auth, struct ox_token_key *give_key);
 // Sets superUserRoles and proxyRoles, which are comma-separated lists.
 void ox_auth_set_roles(struct ox_auth *auth, const char *superusers, const char *proxies);
+// True if superUserRoles names the role, even if authorization is off.
+bool ox_auth_is_superuser(const struct ox_auth *auth, const char *role);
 // True if proxyRoles names the role.
 bool ox_auth_is_proxy(const struct ox_auth *auth, const char *role);
 // A positive number that rises in the very call that changes a rule, before the listeners are told.

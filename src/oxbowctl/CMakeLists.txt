@@ -1,6 +1,6 @@
 ox_module(NAME oxbowctl LEVEL 9
-    USES base io bucket io/posix io/tls wire wire/records client client/kafka client/options auth schema/formats
-    FOLDERS command output requests access registry messages verbs overview .
+    USES base io bucket io/posix io/tls wire wire/records wire/sasl client client/kafka client/options auth schema/formats
+    FOLDERS command output requests user_files access registry messages verbs overview .
     MAIN main.c OUTPUT oxbowctl
     PACKAGES libcurl jansson)
 
@@ -20,6 +20,7 @@ add_custom_target(ox_oxbowctl_commands DEPENDS ${OX_GEN}/gen/ctl_commands.h)
 add_dependencies(ox_oxbowctl ox_oxbowctl_commands)
 
 ox_fuzz(NAME status_metrics SOURCE overview/status_metrics_fuzz.c USES oxbowctl)
+ox_fuzz(NAME user_files SOURCE user_files/user_files_fuzz.c USES oxbowctl)
 
 # A file that is given this path cannot come from the compiler cache of another checkout.
 set_source_files_properties(table_test.c DIRECTORY ${CMAKE_SOURCE_DIR}

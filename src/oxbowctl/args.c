@@ -271,7 +271,8 @@ static bool value_store_many(struct parser *p, size_t i)
             ctl_misuse(p->ctl, "%s expects %s, not '%s'", w->name, wants, *text);
             return false;
         }
-        json_array_append_new(p->ctl->values[i], value);
+        json_array_append(p->ctl->values[i], json_is_array(value) ? json_array_get(value, 0) : value);
+        json_decref(value);
     }
     return true;
 }

@@ -256,7 +256,7 @@ def test_the_routes_need_the_permissions_of_kafkas_apis(secured, admin):
         ("DESCRIBE", reads - quotas),
         ("DESCRIBE_CONFIGS", reads & quotas),
         ("ALTER_CONFIGS", quotas),
-        ("ALTER", calls - quotas),
+        ("ALTER", {call for call in calls - quotas if not call[1].endswith(("/principal", "/user-imports"))}),
     ):
         admin.set_acls(acl("alice", operation, "cluster"), acl("alice", "ALL", "topic", "*"))
         assert {call for call in calls if alice.call(*call).status != 403} == allowed

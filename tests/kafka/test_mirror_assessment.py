@@ -137,7 +137,11 @@ OLD_FORMAT = {"name": "message.format.version", "value": "0.10.2"}
 # The step, words of its refusal, and the cause.
 OBSTACLES = [
     ("copy", "Kerberos", lambda m: m.set(LOGIN[0], KERBEROS)),
-    ("copy", "service account's key", lambda m: m.set(LOGIN[0], "sasl.mechanism=OAUTHBEARER", GOOGLE)),
+    (
+        "copy",
+        "handler must change too: give them SCRAM",
+        lambda m: m.set(LOGIN[0], "sasl.mechanism=OAUTHBEARER", GOOGLE),
+    ),
     ("copy", "mirrorSecretDirectories", lambda m: m.set(*LOGIN, f"sasl.password=${{file:{m.broker.folder}/p:key}}")),
     ("copy", "password", lambda m: (m.log_in(), m.set("sasl.password=wrong"))),
     ("copy", "Kafka 2.1", lambda m: m.proxy.offer(Metadata=5)),

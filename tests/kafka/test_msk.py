@@ -78,6 +78,8 @@ def test_the_files_of_java_clients_work_unchanged(shared_broker, msk, mirror, to
     said = configure(mirror, msk, IAM)
     source = Log(shared_broker, topic).create().write(["a"])
     converge(source, copy := mirror.add(source))
+    assessed = " ".join(mirror.ctl("assess", status=None).split())
+    assert "applications that log in with IAM must change their login. Give them SCRAM" in assessed
     said += configure(mirror, msk, BEARER.replace("\n", "\r\n"), "update")
     converge(source.write(["b"]), copy)
     assert "ignores" not in said and "in the clear" not in said

@@ -22,6 +22,7 @@ TOOLS = {"configs": "kafka.admin.ConfigCommand", "storage": "kafka.tools.Storage
         "consumer-groups": "consumer.group.ConsumerGroupCommand",
         "consumer-perf-test": "ConsumerPerformance",
         "delete-records": "DeleteRecordsCommand",
+        "dump-log": "DumpLogSegments",
         "e2e-latency": "EndToEndLatency",
         "features": "FeatureCommand",
         "get-offsets": "GetOffsetShell",

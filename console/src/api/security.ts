@@ -22,6 +22,7 @@ export interface User extends Remarks {
   credentials: { mechanism: string; iterations: number }[];
   acls: number;
   superuser: boolean;
+  principal?: string;
 }
 
 export interface QuotaEntity {

@@ -118,6 +118,27 @@ bool access_succeeded(struct access_job *job, int code, const char *message)
     return !code || access_refuse(job, code_status(code), message ? message : ox_kafka_error_name(code));
 }
 
+// ---- changes that Kafka has no API for
+
+void access_edit(struct access_job *job, struct ox_access_edit *e)
+{
+    e->arena = job->arena;
+    ox_seq_bind(&job->seq, &e->op, "kafka.users.edit");
+    ox_access_edit(job->server->access, e);
+}
+
+bool access_edit_succeeded(struct access_job *job)
+{
+    return !job->seq.err || access_refuse(job, HTTP_INTERNAL_SERVER_ERROR, ox_access_error_text(job->seq.err));
+}
+
+bool access_require_superuser(struct access_job *job)
+{
+    const struct ox_auth_request everything = {.action = OX_AUTH_SUPERUSER};
+    return ox_auth_check(job->server->shard->auth, &job->r->principal, &everything, job->r->route->method) ||
+           access_refuse(job, HTTP_FORBIDDEN, "only a superuser can give a user a principal");
+}
+
 // ---- answers
 
 json_t *access_string(const char *text)

@@ -41,6 +41,31 @@ bool access_is_intact(struct access_job *job) OX_CHECKED;
 ox_step access_call(struct access_job *job, enum ox_kafka_api_key key, const void *body, ox_step_fn next);
 // True if a result of that handler is no error. `message` may be NULL.
 bool access_succeeded(struct access_job *job, int code, const char *message) OX_CHECKED;
+// Starts a change that Kafka has no API for, of which only `change` is set. The step then returns OX_WAIT.
+void access_edit(struct access_job *job, struct ox_access_edit *e);
+// In the next step: true if the change is stored.
+bool access_edit_succeeded(struct access_job *job) OX_CHECKED;
+// True if the client is a superuser.
+bool access_require_superuser(struct access_job *job) OX_CHECKED;
+
+// True if users can be changed.
+bool access_users_are_open(struct access_job *job) OX_CHECKED;
+// Likewise, and if a user can have this name.
+bool access_user_check(struct access_job *job, const char *user) OX_CHECKED;
+// A static sentence about why a user of this name may not work, or NULL.
+const char *access_user_doubt(const struct access_job *job, const char *user);
+// A stored user as a new JSON object.
+json_t *access_user_describe(const struct access_job *job, const char *user);
+// Likewise a credential, without its salt and keys.
+json_t *access_credential_describe(const struct oxk_access_record_credential *c);
+// "User:NAME" as JSON, or NULL for NULL.
+json_t *access_principal_describe(const char *name);
+// A static sentence about why a user cannot have a principal, which is given without "User:", or NULL.
+const char *access_principal_fault(const struct access_job *job, const char *user, const char *name);
+// Checks and stores a user's principal. Both strings are borrowed. `next` must call access_principal_stored.
+ox_step access_principal_store(struct access_job *job, const char *user, const char *principal, ox_step_fn next);
+// True if the principal is stored, which it then logs.
+bool access_principal_stored(struct access_job *job, const char *user) OX_CHECKED;
 
 // A stored string as JSON, or NULL for NULL.
 json_t *access_string(const char *text);
@@ -58,6 +83,9 @@ void admin_acls_delete(struct admin_request *r);
 void admin_users_list(struct admin_request *r);
 void admin_users_set(struct admin_request *r);
 void admin_users_delete(struct admin_request *r);
+void admin_users_import(struct admin_request *r);
+void admin_principals_set(struct admin_request *r);
+void admin_principals_remove(struct admin_request *r);
 void admin_quotas_list(struct admin_request *r);
 void admin_quotas_usage(struct admin_request *r);
 void admin_quotas_set(struct admin_request *r);

@@ -15,7 +15,7 @@
 #define OFF "SCRAM users cannot log in, and cannot be listed or changed, until you set authenticationEnabled to true"
 
 struct change {
-    const char *user, *password;
+    const char *user, *password, *principal;
     json_int_t iterations; // 0: as before
     unsigned wanted, left; // a bit for each mechanism
     bool deleted;
@@ -29,7 +29,7 @@ struct change {
 
 static const struct oxk_access_record *user_record(const struct access_job *job, const char *user)
 {
-    return &job->server->access->nodes[ox_access_node_of(user)].record;
+    return ox_access_record_get(job->server->access, user);
 }
 
 static unsigned user_mechanisms(const struct access_job *job, const char *user)
@@ -40,8 +40,9 @@ static unsigned user_mechanisms(const struct access_job *job, const char *user)
     return found;
 }
 
-static size_t user_count_acls(const struct oxk_access_record *record, const char *user)
+static size_t user_count_acls(const struct access_job *job, const char *user)
 {
+    const struct oxk_access_record *record = user_record(job, user);
     OX_CLEANUP(ox_free_ptr)
     char *principal = ox_asprintf(OX_ACL_USER_PREFIX "%s", user);
     size_t count = 0, at = OX_LOWER_BOUND(i, record->n_acls, strcmp(record->acls[i].principal, principal) < 0);
@@ -50,8 +51,9 @@ static size_t user_count_acls(const struct oxk_access_record *record, const char
     return count;
 }
 
-static const char *user_doubt(const struct ox_kafka *k, const char *user)
+const char *access_user_doubt(const struct access_job *job, const char *user)
 {
+    const struct ox_kafka *k = job->server;
     const struct ox_auth *auth = k->shard->auth;
     bool has_sasl = false;
     for (size_t i = 0; i < k->listeners.count; i++)
@@ -69,6 +71,17 @@ static const char *user_doubt(const struct ox_kafka *k, const char *user)
                                                     : NULL;
 }
 
+json_t *access_credential_describe(const struct oxk_access_record_credential *c)
+{
+    return json_pack("{s:s, s:i}", "mechanism", ox_sasl_name((enum ox_sasl_mechanism)c->mechanism), "iterations",
+                     c->iterations);
+}
+
+json_t *access_principal_describe(const char *name)
+{
+    return name ? json_sprintf(OX_ACL_USER_PREFIX "%s", name) : NULL;
+}
+
 static json_t *user_describe(const struct access_job *job, const char *user, unsigned mechanisms)
 {
     const struct ox_auth *auth = job->server->shard->auth;
@@ -77,15 +90,23 @@ static json_t *user_describe(const struct access_job *job, const char *user, uns
     for (enum ox_sasl_mechanism mechanism = OX_SASL_SCRAM_256; mechanism <= OX_SASL_SCRAM_512; mechanism++) {
         const struct oxk_access_record_credential *c = ox_access_credential_find(record, user, (int)mechanism);
         if (c && mechanisms & 1U << mechanism)
-            json_array_append_new(credentials, json_pack("{s:s, s:i}", "mechanism", ox_sasl_name(mechanism),
-                                                         "iterations", c->iterations));
+            json_array_append_new(credentials, access_credential_describe(c));
     }
     OX_CLEANUP(ox_principal_fini)
     struct ox_principal who = {.role = ox_strdup(user)};
     bool superuser = ox_auth_decide(auth, &who, &(struct ox_auth_request){.action = OX_AUTH_SUPERUSER}, NULL);
-    return json_pack("{s:o, s:o, s:I, s:b, s:s*}", "name", access_string(user), "credentials", credentials, "acls",
-                     (json_int_t)user_count_acls(record, user), "superuser", superuser, "warning",
-                     user_doubt(job->server, user));
+    const char *principal = ox_access_principal_find(record, user), *doubt = access_user_doubt(job, user);
+    size_t acls = user_count_acls(job, user) + (principal ? user_count_acls(job, principal) : 0);
+    if (!doubt && principal && !user_mechanisms(job, user) && !ox_passwords_have(ox_auth_config_get(auth)->passwords, user))
+        doubt = "this user has no password; its principal applies to any other login with this name";
+    return json_pack("{s:o, s:o, s:I, s:b, s:o*, s:s*}", "name", access_string(user), "credentials", credentials,
+                     "acls", (json_int_t)acls, "superuser", superuser, "principal",
+                     access_principal_describe(principal), "warning", doubt);
+}
+
+json_t *access_user_describe(const struct access_job *job, const char *user)
+{
+    return user_describe(job, user, BOTH_MECHANISMS);
 }
 
 // ---- listing
@@ -96,6 +117,16 @@ static int credential_compare(const void *left, const void *right)
     return strcmp(a->user, b->user);
 }
 
+// A user may have a principal and no credential.
+static void list_add_users(struct access_job *job, const struct oxk_access_record *record, struct oxk_access_record *all)
+{
+    for (size_t i = 0; i < record->n_credentials; i++)
+        *OX_KAFKA_APPEND(job->arena, all, credentials) = record->credentials[i];
+    for (size_t i = 0; i < record->n_principals; i++)
+        *OX_KAFKA_APPEND(job->arena, all, credentials) =
+            (struct oxk_access_record_credential){.user = record->principals[i].user};
+}
+
 static ox_step list_answer(struct ox_seq *s)
 {
     struct access_job *job = access_job_of(s);
@@ -104,13 +135,13 @@ static ox_step list_answer(struct ox_seq *s)
     if (!access_is_intact(job))
         return OX_FINISH(s, OX_OK);
     for (size_t node = 0; access && node < OX_ACCESS_NODES; node++)
-        for (size_t i = 0; i < access->nodes[node].record.n_credentials; i++)
-            *OX_KAFKA_APPEND(job->arena, &all, credentials) = access->nodes[node].record.credentials[i];
+        list_add_users(job, &access->nodes[node].record, &all);
     if (all.n_credentials)
         qsort(all.credentials, all.n_credentials, sizeof *all.credentials, credential_compare);
     for (size_t i = 0; i < all.n_credentials; i++) {
         const struct oxk_access_record_credential *c = &all.credentials[i];
-        if ((!i || credential_compare(c, c - 1)) && access_list_admits(job, c->user, NULL))
+        if ((!i || credential_compare(c, c - 1)) &&
+            access_list_admits(job, c->user, ox_auth_find_principal(job->server->shard->auth, c->user)))
             json_array_append_new(job->rows, user_describe(job, c->user, BOTH_MECHANISMS));
     }
     return access_answer_list(job, "users", OX_ACL_ALTER, access ? NULL : OFF);
@@ -123,19 +154,29 @@ void admin_users_list(struct admin_request *r)
 
 // ---- what the changes share
 
+bool access_users_are_open(struct access_job *job)
+{
+    return job->server->access ? access_is_intact(job) : access_refuse(job, HTTP_CONFLICT, OFF);
+}
+
+bool access_user_check(struct access_job *job, const char *user)
+{
+    if (!*user || strlen(user) > ACCESS_TEXT_BYTES_MAX)
+        return access_refuse(job, HTTP_BAD_REQUEST,
+                             *user ? "a user's name may have at most 32,767 bytes" : "the user's name is empty");
+    return access_users_are_open(job) && admin_name_is_text(job->r, user);
+}
+
 // `mechanism` may be NULL.
 static bool change_init(struct access_job *job, struct change *c, const char *mechanism)
 {
     job->state = c;
     c->user = job->r->segments[job->r->count - 1];
     c->wanted = c->left = mechanism ? 1U << ox_sasl_find(mechanism) : BOTH_MECHANISMS;
-    if (!job->server->access)
-        return access_refuse(job, HTTP_CONFLICT, OFF);
-    if (c->wanted & ~BOTH_MECHANISMS)
-        return access_refuse(job, HTTP_BAD_REQUEST, "the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512");
-    if (strlen(c->user) > ACCESS_TEXT_BYTES_MAX)
-        return access_refuse(job, HTTP_BAD_REQUEST, "a user's name may have at most 32,767 bytes");
-    return admin_name_is_text(job->r, c->user) && access_is_intact(job);
+    if (!access_user_check(job, c->user))
+        return false;
+    return !(c->wanted & ~BOTH_MECHANISMS) ||
+           access_refuse(job, HTTP_BAD_REQUEST, "the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512");
 }
 
 static int8_t change_take_mechanism(struct change *c)
@@ -205,14 +246,22 @@ static ox_step set_salt(struct ox_seq *s)
     return OX_THEN(s, set_call);
 }
 
+// The principal comes first, so that no client logs in before a DENY on it holds.
+static ox_step set_principal_stored(struct ox_seq *s)
+{
+    struct access_job *job = access_job_of(s);
+    const struct change *c = job->state;
+    return access_principal_stored(job, c->user) ? OX_GOTO(s, set_salt) : OX_FINISH(s, OX_OK);
+}
+
 static ox_step set_check(struct ox_seq *s)
 {
     struct access_job *job = access_job_of(s);
     struct admin_request *r = job->r;
     struct change *c = access_alloc(job, sizeof *c);
     const char *mechanism = NULL;
-    if (!access_unpack(job, access_body(job), "{s:s, s?s, s?I}", "password", &c->password, "mechanism", &mechanism,
-                       "iterations", &c->iterations) ||
+    if (!access_unpack(job, access_body(job), "{s:s, s?s, s?I, s?s}", "password", &c->password, "mechanism", &mechanism,
+                       "iterations", &c->iterations, "principal", &c->principal) ||
         !change_init(job, c, mechanism))
         return OX_FINISH(s, OX_OK);
     unsigned existing = user_mechanisms(job, c->user);
@@ -228,7 +277,9 @@ static ox_step set_check(struct ox_seq *s)
         admin_fail(r, HTTP_CONFLICT, "the user %s already exists; 'oxbowctl users update' changes its password", c->user);
     else if (!creates && !existing)
         admin_fail(r, HTTP_NOT_FOUND, "there is no SCRAM user %s; 'oxbowctl users create' adds one", c->user);
-    return r->answered ? OX_FINISH(s, OX_OK) : OX_GOTO(s, set_salt);
+    if (r->answered)
+        return OX_FINISH(s, OX_OK);
+    return c->principal ? access_principal_store(job, c->user, c->principal, set_principal_stored) : OX_GOTO(s, set_salt);
 }
 
 void admin_users_set(struct admin_request *r)

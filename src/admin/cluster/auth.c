@@ -13,11 +13,12 @@ static void auth_whoami(struct admin_request *r)
     char expires[40];
     admin_time(who->expires_ms, expires);
     admin_json(r, HTTP_OK,
-               json_pack("{s:o?, s:b, s:s*, s:s*, s:s*, s:o*}", "role",
+               json_pack("{s:o?, s:b, s:s*, s:s*, s:s*, s:o*, s:s*}", "role",
                          who->role ? admin_string(who->role, strlen(who->role)) : NULL, "superuser",
                          ox_auth_decide(r->admin->shard->auth, who, &everything, NULL), "expires",
                          who->expires_ms ? expires : NULL, "subject", who->certificate.subject, "kafkaUser",
-                         who->certificate.user, "groups", ox_user_groups_to_json(who->groups)));
+                         who->certificate.user, "groups", ox_user_groups_to_json(who->groups), "principal",
+                         ox_auth_find_principal(r->admin->shard->auth, who->role)));
 }
 
 static bool action_parse(const char *name, enum ox_auth_action *ret)

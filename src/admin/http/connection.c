@@ -106,7 +106,7 @@ void http_connection_refuse(struct http_connection *c, unsigned status, const ch
         c->request = admin_request_new(c, "", 0);
     struct admin_request *r = c->request;
     ox_key_wait_stop(&r->key_wait);
-    r->login_job = NULL;
+    ox_password_wait_stop(&r->password_wait);
     r->head.keep_alive = false;
     r->dispatched = true;
     ox_stream_pause(c->stream);
@@ -133,8 +133,9 @@ static size_t connection_body_max(const struct http_connection *c)
         return OX_REGISTRY_BODY_BYTES_MAX;
     if (strncmp(c->request->head.path, "/topics/", strlen("/topics/")) == 0)
         return ADMIN_PRODUCE_BODY_BYTES_MAX;
-    return path_is_internal(c->request->head.path) && !c->request->restricted ? ADMIN_PEER_BODY_BYTES_MAX
-                                                                              : ADMIN_BODY_BYTES_MAX;
+    const char *path = c->request->head.path;
+    bool is_bulk = path_is_internal(path) || strcmp(path, "/admin/v2/kafka/user-imports") == 0;
+    return is_bulk && !c->request->restricted ? ADMIN_PEER_BODY_BYTES_MAX : ADMIN_BODY_BYTES_MAX;
 }
 
 static void connection_body_too_long(struct http_connection *c)
@@ -190,10 +191,11 @@ static void connection_continue(struct http_connection *c)
 }
 
 static void connection_key_fetched(struct ox_key_wait *wait);
+static void connection_password_checked(struct ox_password_wait *wait);
 
 static bool login_is_pending(const struct admin_request *r)
 {
-    return ox_key_wait_pending(&r->key_wait) || r->login_job;
+    return ox_key_wait_pending(&r->key_wait) || ox_password_wait_pending(&r->password_wait);
 }
 
 // False: it was refused, or its login is pending.
@@ -241,6 +243,7 @@ static bool connection_take_head(struct http_connection *c)
     c->chunks = (struct http_chunks){0};
     c->request = admin_request_new(c, c->in.data, end);
     c->request->key_wait.done = connection_key_fetched;
+    c->request->password_wait.done = connection_password_checked;
     connection_used(c, end);
     return connection_head_sound(c);
 }
@@ -289,14 +292,23 @@ static void connection_read(struct http_connection *c)
     admin_server_wake(c->server);
 }
 
-static void connection_key_fetched(struct ox_key_wait *wait)
+static void connection_resume_login(struct http_connection *c)
 {
-    struct http_connection *c = CONTAINER_OF(wait, struct admin_request, key_wait)->connection;
     if (!connection_head_sound(c))
         return;
     http_connection_wait(c);
     ox_stream_resume(c->stream);
     connection_read(c);
+}
+
+static void connection_key_fetched(struct ox_key_wait *wait)
+{
+    connection_resume_login(CONTAINER_OF(wait, struct admin_request, key_wait)->connection);
+}
+
+static void connection_password_checked(struct ox_password_wait *wait)
+{
+    connection_resume_login(CONTAINER_OF(wait, struct admin_request, password_wait)->connection);
 }
 
 static void connection_space(struct ox_stream *s, uint8_t **ret_data, size_t *ret_len)

@@ -11,6 +11,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "broker/model/topic_name.h"
+#include "kafka/acl/passwords.h"
 
 struct admin_route;
 struct admin_source;
@@ -51,7 +52,7 @@ struct admin_request {
     bool restricted;             // authorization is on and it is no superuser, so it cannot be another broker
     struct ox_key_wait key_wait; // while it is pending, the request is not read further
     bool key_awaited;
-    const void *login_job; // likewise until http_server_resume_logins is called with this
+    struct ox_password_wait password_wait; // likewise
 
     // Filled in by the REST layer. The server only frees these.
     struct ox_admin *admin;

@@ -7,7 +7,7 @@
 #define ADMIN_SEGMENTS_MAX 12
 #define ADMIN_BODY_BYTES_MAX (1U << 20)
 #define ADMIN_PRODUCE_BODY_BYTES_MAX (8U << 20) // of a request to the REST producer
-#define ADMIN_PEER_BODY_BYTES_MAX (16U << 20)   // of a request from another broker, which may name every topic
+#define ADMIN_PEER_BODY_BYTES_MAX (16U << 20)   // of an import of users, or of another broker's request
 #define ADMIN_BODIES_BYTES_MAX (64U << 20)      // of all requests in progress
 #define ADMIN_ANSWERS_BYTES_MAX (256U << 20)    // of all responses that clients have not read yet
 

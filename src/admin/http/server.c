@@ -75,6 +75,7 @@ void admin_request_free(struct admin_request *r)
         ox_free(r->segments[i]);
     ox_topic_name_fini(&r->topic);
     ox_key_wait_stop(&r->key_wait);
+    ox_password_wait_stop(&r->password_wait);
     ox_principal_fini(&r->principal);
     ox_free(r->ns);
     ox_free(r->cause);
@@ -96,13 +97,13 @@ void admin_request_dispatch(struct admin_request *r)
     r->server->dispatch(r);
 }
 
-// Requests that a handler has and that have no answer yet, or a login on a worker.
+// Requests that a handler has and that have no answer yet.
 static bool admin_busy(struct http_server *server)
 {
     OX_LIST_EACH_OF(&server->requests, struct admin_request, link, request)
         if (request->dispatched)
             return true;
-    return server->login_job_runs;
+    return false;
 }
 
 // Answers that are not with the kernel yet.
@@ -130,24 +131,6 @@ void admin_server_check_drain(struct http_server *server)
         server_drained(&server->drain);
     else if (!ox_timer_started(&server->drain))
         ox_timer_start(&server->drain, SERVER_DRAIN_NS);
-}
-
-static struct admin_request *server_find_login(struct http_server *server, const void *job)
-{
-    OX_LIST_EACH_OF(&server->requests, struct admin_request, link, r)
-        if (r->login_job == job)
-            return r;
-    return NULL;
-}
-
-// A request that continues can evict others, so each search starts again.
-void http_server_resume_logins(struct http_server *server, const void *job)
-{
-    for (struct admin_request *r; (r = server_find_login(server, job));) {
-        r->login_job = NULL;
-        r->key_wait.done(&r->key_wait);
-    }
-    admin_server_check_drain(server);
 }
 
 void http_server_drain(struct http_server *server, struct ox_op *op)

@@ -24,10 +24,9 @@ struct http_server {
     struct ox_admin_limits limits;             // public
     void (*dispatch)(struct admin_request *r); // public: a whole request has arrived
     void (*finish)(struct admin_request *r);   // public: its response is about to be sent
-    // Public: the head of a request has arrived. May be NULL. If it begins r->key_wait, it is called again after that.
+    // Public: the head of a request has arrived. May be NULL. If it begins a wait of `r`, it is called again after that.
     void (*identify)(struct admin_request *r, const struct ox_stream *stream);
     struct ox_listener *registry_listener; // public: the schema registry's port, which the server takes over, or NULL
-    bool login_job_runs;                   // public: a drain waits for the next http_server_resume_logins
     struct ox_listener *listener;          // read-only; NULL while closing
     bool draining;                         // read-only: `dispatch` should refuse new requests
 
@@ -52,8 +51,6 @@ struct http_server {
 
 // Starts accepting connections.
 void http_server_open(struct http_server *server, struct ox_listener *give_listener, struct ox_metrics *metrics);
-// Calls `identify` again for the requests whose login_job is `job`.
-void http_server_resume_logins(struct http_server *server, const void *job);
 // Finishes `op` when every dispatched request is answered and clients have read the responses, or had a second to.
 void http_server_drain(struct http_server *server, struct ox_op *op);
 // Closes the listeners and all connections. No request may be in progress (asserted).

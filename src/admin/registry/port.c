@@ -4,13 +4,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/registry/passwords.h"
 #include "admin/registry/permit.h"
 #include "admin/rest/access.h"
 #include "admin/rest/op.h"
 #include "auth/credentials/header.h"
+#include "auth/service.h"
 #include "base/text.h"
 #include "kafka/registry/registry.h"
+#include "kafka/server/server.h"
 
 #define PARAMETERS_MAX 64U
 #define SUBJECT_NOT_FOUND 40401
@@ -19,14 +20,12 @@ static const char login_busy[] = "too many passwords are waiting to be checked";
 static const char *const status_labels[] = {"status=\"2xx\"", "status=\"4xx\"", "status=\"5xx\""};
 
 struct admin_registry {
-    struct admin_passwords passwords;
     struct ox_metric requests[OX_COUNT(status_labels)];
 };
 
 struct admin_registry *admin_registry_new(struct ox_admin *admin)
 {
     struct admin_registry *port = ox_malloc(sizeof *port);
-    port->passwords.admin = admin;
     for (size_t i = 0; i < OX_COUNT(port->requests); i++)
         ox_metric_init(&port->requests[i], admin->shard->metrics, OX_METRIC_COUNTER, "oxbow_schema_registry_requests_total",
                        "Requests to the schema registry, by the class of their HTTP status: 2xx, 4xx or 5xx.",
@@ -38,7 +37,6 @@ void admin_registry_free(struct admin_registry *port)
 {
     if (!port)
         return;
-    admin_passwords_fini(&port->passwords);
     for (size_t i = 0; i < OX_COUNT(port->requests); i++)
         ox_metric_fini(&port->requests[i]);
     ox_free(port);
@@ -63,14 +61,17 @@ static void login_by_scram(struct ox_admin *admin, struct admin_request *r)
     if (!password)
         return;
     *password++ = 0;
-    switch (admin_passwords_check(&admin->registry->passwords, text.data, password, &r->login_job)) {
-    case ADMIN_PASSWORD_PENDING: break;
-    case ADMIN_PASSWORD_RIGHT: r->principal.role = ox_strdup(text.data); break;
-    case ADMIN_PASSWORD_BUSY: r->login_error = login_busy; break;
-    case ADMIN_PASSWORD_WRONG:
-        if (!ox_auth_offers(admin->shard->auth, OX_AUTH_BASIC))
-            r->login_error =
-                ox_auth_login_failed(admin->shard->auth, "basic", r->principal.peer, "unknown user or wrong password");
+    struct ox_auth *auth = admin->shard->auth;
+    switch (ox_password_check(admin->kafka->access, text.data, password, &r->password_wait)) {
+    case OX_PASSWORD_PENDING: break;
+    case OX_PASSWORD_RIGHT: r->principal.role = ox_strdup(text.data); break;
+    case OX_PASSWORD_BUSY:
+        if (!ox_passwords_have(ox_auth_config_get(auth)->passwords, text.data))
+            r->login_error = login_busy;
+        break;
+    case OX_PASSWORD_WRONG:
+        if (!ox_auth_offers(auth, OX_AUTH_BASIC))
+            r->login_error = ox_auth_login_failed(auth, "basic", r->principal.peer, "unknown user or wrong password");
     }
 }
 
@@ -80,7 +81,7 @@ void admin_registry_identify(struct admin_request *r, const struct ox_stream *st
     memcpy(r->principal.peer, stream->peer, sizeof r->principal.peer);
     if (admin->registry && admin->shard->auth && r->head.authorization)
         login_by_scram(admin, r);
-    if (!r->login_job)
+    if (!ox_password_wait_pending(&r->password_wait))
         admin_identify(r, stream);
 }
 

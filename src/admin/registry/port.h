@@ -9,7 +9,7 @@ struct admin_registry *admin_registry_new(struct ox_admin *admin);
 // Frees it, after the HTTP server has closed. NULL is allowed.
 void admin_registry_free(struct admin_registry *port);
 
-// Like admin_identify, but it also accepts Kafka's SCRAM users, for which it may set r->login_job.
+// Like admin_identify, but it also accepts Kafka's SCRAM users, for which it may begin r->password_wait.
 void admin_registry_identify(struct admin_request *r, const struct ox_stream *stream);
 // Answers the request, with 501 if the port is off.
 void admin_registry_dispatch(struct admin_request *r);

@@ -70,7 +70,7 @@ bool ox_kafka_property_is_secret(const char *key)
 
 // ---- JAAS: MODULE FLAG { NAME = VALUE } ;
 
-static const char *jaas_skip(const char *p)
+const char *ox_kafka_jaas_skip(const char *p)
 {
     for (;;) {
         p += strspn(p, SPACES);
@@ -84,17 +84,16 @@ static const char *jaas_skip(const char *p)
     }
 }
 
-// Reads a word or a quoted string and returns the start of the next token. NULL if there is none, or if `p` is NULL.
-static const char *jaas_read(const char *p, struct ox_str *word)
+const char *ox_kafka_jaas_read(const char *p, struct ox_str *word)
 {
     ox_str_fini(word);
     if (p && (*p == '"' || *p == '\'')) {
         p = ox_properties_unescape(p + 1, *p == '"' ? "\"" : "'", word);
-        return p && *p ? jaas_skip(p + 1) : NULL;
+        return p && *p ? ox_kafka_jaas_skip(p + 1) : NULL;
     }
     for (; p && isgraph((unsigned char)*p) && !strchr("=;\"'", *p); p++)
         ox_str_add(word, p, 1);
-    return p && word->len ? jaas_skip(p) : NULL;
+    return p && word->len ? ox_kafka_jaas_skip(p) : NULL;
 }
 
 enum ox_err ox_kafka_jaas_parse(const char *text, struct ox_kv *options, struct ox_str *why)
@@ -103,13 +102,13 @@ enum ox_err ox_kafka_jaas_parse(const char *text, struct ox_kv *options, struct 
     struct ox_str name = {0};
     OX_CLEANUP(ox_str_fini)
     struct ox_str value = {0};
-    const char *p = jaas_read(jaas_read(jaas_skip(text), &name), &value);
+    const char *p = ox_kafka_jaas_read(ox_kafka_jaas_read(ox_kafka_jaas_skip(text), &name), &value);
     while (p && *p && *p != ';' && options->count < PROPERTIES_MAX) {
-        p = jaas_read(p, &name);
-        p = jaas_read(p && *p == '=' ? jaas_skip(p + 1) : NULL, &value);
+        p = ox_kafka_jaas_read(p, &name);
+        p = ox_kafka_jaas_read(p && *p == '=' ? ox_kafka_jaas_skip(p + 1) : NULL, &value);
         ox_kv_set(options, ox_str_get(&name), ox_str_get(&value));
     }
-    if (p && *p == ';' && !*jaas_skip(p + 1))
+    if (p && *p == ';' && !*ox_kafka_jaas_skip(p + 1))
         return OX_OK;
     ox_str_adds(why, p && !*p ? "sasl.jaas.config does not end with a semicolon"
                               : "sasl.jaas.config must have this form, with straight quotes: "

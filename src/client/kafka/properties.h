@@ -27,6 +27,11 @@ void ox_kafka_properties_supersede(struct ox_kv *properties, const char *key);
 // True if the value of a property must not appear in logs or responses.
 bool ox_kafka_property_is_secret(const char *key);
 
+// The start of the next token in JAAS text, after white space and comments.
+const char *ox_kafka_jaas_skip(const char *p);
+// Replaces `word` with a word or a quoted string, and returns the start of the next token. NULL if there is no word, or
+// if `p` is NULL.
+const char *ox_kafka_jaas_read(const char *p, struct ox_str *word);
 // Sets the options of the login module in a sasl.jaas.config value in `options`. Errors: INVALID.
 enum ox_err ox_kafka_jaas_parse(const char *text, struct ox_kv *options, struct ox_str *why) OX_CHECKED;
 

@@ -243,7 +243,8 @@ static enum ox_err security_set_bearer(struct ox_kafka_security *security, const
     const char *handler = property_find(p, "sasl.login.callback.handler.class", NULL);
     if (!*url && handler && ox_ends_with(handler, ".GcpLoginCallbackHandler"))
         return security_refuse(why, "a login with GcpLoginCallbackHandler is not supported. Use sasl.mechanism=PLAIN "
-                                    "with a service account's key, or a client certificate");
+                                    "with a service account's key, or a client certificate. Applications with this "
+                                    "handler must change too: give them SCRAM, certificates or OpenID");
     if (!ox_starts_with(url, "https://") && !ox_starts_with(url, "http://"))
         return security_refuse(why,
                                "OAUTHBEARER needs an https:// or http:// URL in sasl.oauthbearer.token.endpoint.url");

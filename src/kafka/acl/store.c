@@ -1,10 +1,11 @@
-// store.c - follows and changes the metadata nodes of ACLs and SCRAM credentials.
+// store.c - follows and changes the metadata nodes of ACLs, SCRAM credentials and principals.
 #include "kafka/acl/store.h"
 
 #include <string.h>
 
 #include "base/encoding/crc32c.h"
 #include "base/mem.h"
+#include "base/sets/search.h"
 #include "metastore/settle.h"
 #include "wire/sasl/scram.h"
 
@@ -21,13 +22,71 @@ unsigned ox_access_node_of_acl(const struct oxk_access_record_acl *acl)
     return ox_access_node_of(strchr(acl->principal, ':') + 1);
 }
 
+const struct oxk_access_record *ox_access_record_get(const struct ox_access *a, const char *user)
+{
+    return &a->nodes[ox_access_node_of(user)].record;
+}
+
+static bool credential_is_for(const struct oxk_access_record_credential *c, int mechanism)
+{
+    return mechanism == OX_ACCESS_ANY_MECHANISM || c->mechanism == mechanism;
+}
+
 struct oxk_access_record_credential *ox_access_credential_find(const struct oxk_access_record *record, const char *user,
                                                                int mechanism)
 {
     for (size_t i = 0; i < record->n_credentials; i++)
-        if (record->credentials[i].mechanism == mechanism && strcmp(record->credentials[i].user, user) == 0)
+        if (credential_is_for(&record->credentials[i], mechanism) && strcmp(record->credentials[i].user, user) == 0)
             return &record->credentials[i];
     return NULL;
+}
+
+bool ox_access_has_password(const struct ox_access *a, const char *user)
+{
+    return ox_access_credential_find(ox_access_record_get(a, user), user, OX_ACCESS_ANY_MECHANISM) != NULL;
+}
+
+// The lowest hash of both names wins, so the choice seldom changes when other users are added or deleted.
+const struct oxk_access_record_credential *ox_access_decoy_find(const struct ox_access *a, const char *user, int mechanism)
+{
+    const struct oxk_access_record_credential *best = NULL;
+    uint32_t seed = ox_crc32c(0, user, strlen(user)), lowest = UINT32_MAX;
+    for (unsigned step = 0; step < OX_ACCESS_NODES && !best; step++) {
+        const struct oxk_access_record *record = &a->nodes[(seed + step) % OX_ACCESS_NODES].record;
+        for (size_t i = 0; i < record->n_credentials; i++) {
+            const struct oxk_access_record_credential *c = &record->credentials[i];
+            uint32_t hash = ox_crc32c(seed, c->user, strlen(c->user));
+            if (credential_is_for(c, mechanism) && hash <= lowest) {
+                best = c;
+                lowest = hash;
+            }
+        }
+    }
+    return best;
+}
+
+static size_t principal_position(const struct oxk_access_record *record, const char *user)
+{
+    return OX_LOWER_BOUND(i, record->n_principals, strcmp(record->principals[i].user, user) < 0);
+}
+
+const char *ox_access_principal_find(const struct oxk_access_record *record, const char *user)
+{
+    size_t at = principal_position(record, user);
+    return at < record->n_principals && strcmp(record->principals[at].user, user) == 0 ? record->principals[at].name : NULL;
+}
+
+void ox_access_principal_set(struct ox_arena *arena, struct oxk_access_record *record, const char *user, const char *name)
+{
+    OX_ASSERT(*user && (!name || *name));
+    size_t at = principal_position(record, user), size = sizeof *record->principals;
+    if (ox_access_principal_find(record, user))
+        memmove(&record->principals[at], &record->principals[at + 1], (--record->n_principals - at) * size);
+    if (!name)
+        return;
+    *OX_KAFKA_APPEND(arena, record, principals) = (struct oxk_access_record_principal){0};
+    memmove(&record->principals[at + 1], &record->principals[at], (record->n_principals - 1 - at) * size);
+    record->principals[at] = (struct oxk_access_record_principal){user, name};
 }
 
 static bool credential_is_valid(const struct oxk_access_record_credential *c)
@@ -52,6 +111,12 @@ static bool record_decode(struct ox_arena *arena, struct ox_buf bytes, struct ox
         if (!credential_is_valid(&stored->credentials[i]))
             return false;
         *OX_KAFKA_APPEND(arena, &record, credentials) = stored->credentials[i];
+    }
+    for (size_t i = 0; i < stored->n_principals; i++) {
+        const struct oxk_access_record_principal *p = &stored->principals[i];
+        if (!*p->name || strcmp(i ? p[-1].user : "", p->user) >= 0)
+            return false;
+        *OX_KAFKA_APPEND(arena, &record, principals) = *p;
     }
     *ret = record;
     return true;
@@ -85,22 +150,44 @@ static void access_node_changed(struct subtree *tree, const char *key, const str
                 "its users are refused until the node is restored or deleted");
 }
 
+static const char *access_find_principal(const struct ox_auth_acls *acls, const char *role)
+{
+    return ox_access_principal_find(ox_access_record_get(CONTAINER_OF(acls, struct ox_access, acls), role), role);
+}
+
 void ox_access_open(struct ox_access *a, struct ox_op *op, struct ox_meta *meta, struct ox_auth *auth)
 {
     a->auth = auth;
+    a->acls.find_principal = access_find_principal;
     a->tree = (struct subtree){.meta = meta, .path = ACCESS_PATH, .depth = 1, .changed = access_node_changed};
     ox_list_init(&a->edits);
     ox_auth_set_acls(auth, &a->acls);
     subtree_sync(&a->tree, op, "");
 }
 
+static ox_step close_tree(struct ox_seq *s)
+{
+    struct ox_access *a = CONTAINER_OF(s, struct ox_access, closing);
+    ox_seq_bind(s, &a->step, "kafka.access.unfollow");
+    subtree_close(&a->tree, &a->step);
+    for (size_t i = 0; i < OX_ACCESS_NODES; i++)
+        node_clear(&a->nodes[i]);
+    return OX_WAIT(s, ox_seq_end);
+}
+
+static ox_step close_passwords(struct ox_seq *s)
+{
+    struct ox_access *a = CONTAINER_OF(s, struct ox_access, closing);
+    ox_seq_bind(s, &a->step, "kafka.access.passwords");
+    access_passwords_close(a, &a->step);
+    return OX_WAIT(s, close_tree);
+}
+
 void ox_access_close(struct ox_access *a, struct ox_op *op)
 {
     OX_ASSERT(ox_list_empty(&a->edits));
     ox_auth_set_acls(a->auth, NULL);
-    subtree_close(&a->tree, op);
-    for (size_t i = 0; i < OX_ACCESS_NODES; i++)
-        node_clear(&a->nodes[i]);
+    ox_seq_start_op(&a->closing, op->loop, op, "kafka.access.close", close_passwords, NULL);
 }
 
 // ---- changes
@@ -129,9 +216,11 @@ static enum ox_err edit_change(struct ox_access_edit *e, const struct ox_meta_ge
         return OX_E_CORRUPT;
     e->change(e, &record);
     ox_acls_sort(&record);
-    if (ox_kafka_encode(&oxk_access_record_type, 0, &record, &after) || after.len > OX_META_PORTABLE_BYTES_MAX)
+    record.version = record.n_principals ? 1 : 0;
+    if (ox_kafka_encode(&oxk_access_record_type, record.version, &record, &after) || after.len > OX_META_PORTABLE_BYTES_MAX)
         return OX_E_TOO_BIG;
-    bool unchanged = before ? ox_buf_equal(before->value, after) : !record.n_acls && !record.n_credentials;
+    bool unchanged =
+        before ? ox_buf_equal(before->value, after) : !record.n_acls && !record.n_credentials && !record.n_principals;
     if (!unchanged)
         e->puts[e->node] = (struct ox_meta_step){.kind = OX_META_PUT,
                                                  .path = ox_asprintf(ACCESS_PATH "/%u", e->node),

@@ -1,20 +1,27 @@
-// store.h - the cluster's ACLs and SCRAM credentials.
+// store.h - the cluster's ACLs, SCRAM credentials and principals.
 //
 // They are in the metadata nodes /oxbow/kafka-access/0 to 15. A user's node is the CRC-32C of its name modulo 16, and
 // holds an AccessRecord (spec/kafka/state). To change the format, add a version to that schema and write it in the
 // record's first byte.
+//
+// A user's *principal* is a second name by which ACLs and quotas know every client that has the user's name as its role.
+// It is independent of the credentials, so deleting or replacing those lifts no DENY. Only a node with a principal has
+// version 1. Release 0.5 takes that for damage, so it refuses the node's users and does not overwrite it.
 #ifndef KAFKA_ACL_STORE_H
 #define KAFKA_ACL_STORE_H
 
 #include "auth/auth.h"
 #include "io/seq.h"
 #include "kafka/acl/acl.h"
+#include "kafka/acl/passwords.h"
 #include "metastore/subtree.h"
 
 #define OX_ACCESS_NODES 16u
+#define OX_ACCESS_ANY_MECHANISM 0
+#define OX_ACCESS_PRINCIPALS_RELEASE "0.6" // the first that reads version 1
 
 struct ox_access {
-    struct ox_auth_acls acls; // public: set it before ox_access_open
+    struct ox_auth_acls acls; // public: set `match` before ox_access_open
     struct ox_access_node {
         struct oxk_access_record record; // read-only: sorted; borrowed until control returns to the loop
         bool damaged;                    // read-only: the record is empty, and its real contents are unknown
@@ -26,6 +33,9 @@ struct ox_access {
     struct ox_auth *auth;
     struct subtree tree;
     struct ox_list edits; // the first one is running
+    struct ox_password_checks passwords;
+    struct ox_seq closing;
+    struct ox_op step;
 };
 
 // Reads the nodes into zeroed memory, follows them, and adds the ACLs to the decisions of `auth`. The store must be
@@ -38,9 +48,20 @@ void ox_access_close(struct ox_access *a, struct ox_op *op);
 unsigned ox_access_node_of(const char *user);
 // The index of a valid ACL's node.
 unsigned ox_access_node_of_acl(const struct oxk_access_record_acl *acl);
-// A user's credential in a record, or NULL.
+// The record of a user's node in the copy in memory.
+const struct oxk_access_record *ox_access_record_get(const struct ox_access *a, const char *user);
+// A user's credential in a record, or NULL. `mechanism` may be OX_ACCESS_ANY_MECHANISM.
 struct oxk_access_record_credential *ox_access_credential_find(const struct oxk_access_record *record, const char *user,
                                                                int mechanism);
+// True if the user has a credential.
+bool ox_access_has_password(const struct ox_access *a, const char *user);
+// A credential that a login imitates if its user has none, so that the client cannot tell. A name mostly gets the same
+// one. NULL if no user has the mechanism, which may be OX_ACCESS_ANY_MECHANISM.
+const struct oxk_access_record_credential *ox_access_decoy_find(const struct ox_access *a, const char *user, int mechanism);
+// A user's principal in a record, or NULL.
+const char *ox_access_principal_find(const struct oxk_access_record *record, const char *user);
+// Within a change: sets a user's principal, or removes it (NULL). The strings are borrowed, and not empty.
+void ox_access_principal_set(struct ox_arena *arena, struct oxk_access_record *record, const char *user, const char *name);
 
 // A change. When it is done, this broker's decisions reflect it. It is atomic unless the nodes that it
 // changes together exceed OX_META_PORTABLE_BYTES_MAX.

@@ -51,13 +51,16 @@ static void text_add_user(struct ox_str *text, const struct ox_access *access, c
     ox_str_adds(text, ";");
 }
 
-static void text_add_client(struct ox_str *text, const struct ox_access *access, const struct ox_principal *who)
+static void text_add_client(struct ox_str *text, const struct ox_kafka *k, const struct ox_principal *who)
 {
+    const struct ox_access *access = k->access;
     const char *const users[] = {OX_ACL_WILDCARD,
                                  who->role,
+                                 ox_auth_find_principal(k->shard->auth, who->role),
                                  who->certificate.subject,
                                  who->certificate.user,
                                  who->proxy,
+                                 ox_auth_find_principal(k->shard->auth, who->proxy),
                                  who->proxy_certificate.subject,
                                  who->proxy_certificate.user};
     for (size_t i = 0; i < OX_COUNT(users); i++)
@@ -88,7 +91,7 @@ uint64_t ox_kafka_identity_of(const struct ox_kafka *k, const struct ox_principa
     all->generation = ox_kafka_permit_generation(k);
     OX_CLEANUP(ox_str_fini)
     struct ox_str text = {0};
-    text_add_client(&text, k->access, who);
+    text_add_client(&text, k, who);
     struct ox_map_node *known = ox_map_find(&all->identities, text.data, text.len);
     if (known)
         return CONTAINER_OF(known, struct identity, by_text)->number;

@@ -6,9 +6,9 @@
 #include "kafka/security/security.h"
 #include "wire/sasl/scram.h"
 
-#define SALT_BYTES_MAX 1024u
 #define NO_CREDENTIAL "This user has no such SCRAM credential."
 #define REPEATED "The request names this user more than once."
+#define HAS_PRINCIPAL "This user has a principal, so only a superuser can set its password."
 
 // One user of either request.
 struct item {
@@ -17,6 +17,7 @@ struct item {
     int8_t mechanism;
     const struct oxk_alter_user_scram_credentials_request_upsertion *upsertion; // NULL for a deletion
     bool missing;                                                               // there was nothing to delete
+    bool refused; // the password would give the client the rights of a principal
 };
 
 struct users {
@@ -108,7 +109,7 @@ static struct oxk_alter_user_scram_credentials_response_result alter_check(const
     if (in && (in->iterations < OX_SCRAM_ITERATIONS_MIN || in->iterations > OX_KAFKA_SCRAM_ITERATIONS_MAX))
         return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL,
                       in->iterations < OX_SCRAM_ITERATIONS_MIN ? "Too few iterations" : "Too many iterations");
-    if (in && (!in->salt.len || in->salt.len > SALT_BYTES_MAX ||
+    if (in && (!in->salt.len || in->salt.len > OX_KAFKA_SCRAM_SALT_BYTES_MAX ||
                in->salted_password.len != ox_scram_key_bytes((enum ox_sasl_mechanism)in->mechanism)))
         return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "The salt or the salted password has a wrong size.");
     return RESULT(item, OX_KAFKA_NONE, NULL);
@@ -120,6 +121,11 @@ static void alter_user(struct ox_kafka_request *r, struct item *item, struct oxk
     const struct oxk_alter_user_scram_credentials_request_upsertion *in = item->upsertion;
     struct oxk_access_record_credential *old = ox_access_credential_find(record, item->user, item->mechanism);
     item->missing = !old && !in;
+    item->refused = in && ox_access_principal_find(record, item->user) &&
+                    !ox_auth_check(r->server->shard->auth, r->who,
+                                   &(struct ox_auth_request){.action = OX_AUTH_SUPERUSER}, r->api->name);
+    if (item->refused)
+        return;
     if (old)
         *old = record->credentials[--record->n_credentials];
     if (!in)
@@ -150,6 +156,8 @@ static void alter_respond(struct ox_op *op)
             continue;
         if (op->err)
             response->results[i] = RESULT(item, OX_KAFKA_UNKNOWN_SERVER_ERROR, ox_access_error_text(op->err));
+        else if (item->refused)
+            response->results[i] = RESULT(item, OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED, HAS_PRINCIPAL);
         else if (item->missing)
             response->results[i] = RESULT(item, OX_KAFKA_RESOURCE_NOT_FOUND, NO_CREDENTIAL);
         else

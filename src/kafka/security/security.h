@@ -6,6 +6,7 @@
 #include "kafka/server/server.h"
 
 #define OX_KAFKA_SCRAM_ITERATIONS_MAX 16384 // as in Kafka
+#define OX_KAFKA_SCRAM_SALT_BYTES_MAX 1024u
 
 // The `match` function for the ACLs of a struct ox_access.
 enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, const struct ox_names *names,

@@ -1,5 +1,6 @@
 // security_test.c - logins over time, and the stored ACLs under faults. tests/kafka compares the verdicts with Kafka's.
 #include "kafka/security/security.h"
+#include "wire/sasl/scram.h"
 
 #include "auth/service.h"
 #include "kafka/fixture.h"
@@ -425,6 +426,86 @@ static void test_only_clients_that_no_rule_tells_apart_share_decisions(void **st
     assert_false(may_write(t, (struct ox_principal){me, you, .peer = "10.0.0.1:5"}));
 }
 
+// ---- users
+
+// The password of "key" is "pw". The ACL's name is its principal, or NULL.
+static void user_apply(struct ox_access_edit *e, struct oxk_access_record *record)
+{
+    if (ox_access_node_of("key") != e->node)
+        return;
+    ox_access_principal_set(e->arena, record, "key", CONTAINER_OF(e, struct addition, edit)->acl.name);
+    uint8_t salted[OX_SCRAM_KEY_BYTES_MAX];
+    struct ox_scram_keys *keys = ox_arena_alloc(e->arena, sizeof *keys);
+    ox_scram_salt(OX_SASL_SCRAM_256, "pw", ox_buf_static("salt", 4), 1, salted);
+    *keys = ox_scram_derive(OX_SASL_SCRAM_256, salted);
+    record->n_credentials = 0;
+    *OX_KAFKA_APPEND(e->arena, record, credentials) = (struct oxk_access_record_credential){
+        "key", OX_SASL_SCRAM_256, 1, ox_buf_static("salt", 4), ox_buf_static(keys->stored, 32), ox_buf_static(keys->server, 32)};
+}
+
+static void user_store(struct secured *t, const char *principal)
+{
+    struct addition addition;
+    addition_start(&t->w.rig, &t->access, &addition, "*");
+    addition.edit.change = user_apply;
+    addition.acl.name = principal;
+    assert_int_equal(addition_wait(&t->w.rig, &addition), OX_OK);
+    rig_settle(&t->w.rig);
+}
+
+static void test_the_hosts_of_a_principal_tell_clients_apart(void **state)
+{
+    struct secured *t = *state;
+    struct addition addition;
+    char key[] = "key";
+    const struct ox_buf *stored = &t->access.nodes[ox_access_node_of(key)].bytes;
+    addition_start(&t->w.rig, &t->access, &addition, "10.0.0.0/24");
+    assert_int_equal(addition_wait(&t->w.rig, &addition), OX_OK);
+    user_store(t, "me");
+    assert_int_equal(stored->data[0], 1);
+    assert_true(may_write(t, (struct ox_principal){key, .peer = "10.0.0.1:5"}));
+    assert_false(may_write(t, (struct ox_principal){key, .peer = "10.0.1.1:5"}));
+    user_store(t, NULL);
+    assert_int_equal(stored->data[0], 0);
+    assert_false(may_write(t, (struct ox_principal){key, .peer = "10.0.0.1:5"}));
+}
+
+static void wait_ignore(struct ox_password_wait *wait)
+{
+    (void)wait;
+}
+
+static void test_an_unknown_user_waits_like_a_known_one_and_never_matches(void **state)
+{
+    struct secured *t = *state;
+    struct ox_password_wait wait = {.done = wait_ignore};
+    user_store(t, NULL);
+    for (int known = 0; known < 2; known++) {
+        const char *user = known ? "key" : "unknown";
+        assert_int_equal(ox_password_check(&t->access, user, "pw", &wait), OX_PASSWORD_PENDING);
+        ox_sim_run_for(t->w.rig.sim, OX_SEC);
+        assert_false(ox_password_wait_pending(&wait));
+        assert_int_equal(ox_password_check(&t->access, user, "pw", &wait), known ? OX_PASSWORD_RIGHT : OX_PASSWORD_WRONG);
+    }
+}
+
+// The teardown closes the store with the queue full.
+static void test_a_full_queue_of_passwords_lets_checked_ones_pass(void **state)
+{
+    struct secured *t = *state;
+    struct ox_password_wait wait = {.done = wait_ignore};
+    user_store(t, NULL);
+    assert_int_equal(ox_password_check(&t->access, "key", "pw", &wait), OX_PASSWORD_PENDING);
+    ox_sim_run_for(t->w.rig.sim, OX_SEC);
+    for (int i = 0; i <= 256; i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *guess = ox_asprintf("%d", i);
+        assert_int_equal(ox_password_check(&t->access, "key", guess, &wait), i < 256 ? OX_PASSWORD_PENDING : OX_PASSWORD_BUSY);
+        ox_password_wait_stop(&wait);
+    }
+    assert_int_equal(ox_password_check(&t->access, "key", "pw", &wait), OX_PASSWORD_RIGHT);
+}
+
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -445,6 +526,9 @@ int main(void)
         cmocka_unit_test_prestate_setup_teardown(test_a_login_ends_the_decisions_of_its_connection, setup, teardown,
                                                  (char[]){"me"}),
         TEST(test_only_clients_that_no_rule_tells_apart_share_decisions),
+        TEST(test_the_hosts_of_a_principal_tell_clients_apart),
+        TEST(test_an_unknown_user_waits_like_a_known_one_and_never_matches),
+        TEST(test_a_full_queue_of_passwords_lets_checked_ones_pass),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -208,3 +208,20 @@ bool ox_kafka_listeners_parse(const struct ox_kafka_listener_settings *settings,
            listeners_read(ret, "kafkaListenerSecurityProtocolMap", settings->protocols, listeners_map, why) &&
            listeners_complete(ret, why) && listeners_choose(ret, settings, why);
 }
+
+static const char *listeners_allow_plain(struct ox_kafka_listeners *all, struct item item)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_strndup(item.text, (size_t)item.len);
+    struct ox_kafka_listener *l = listeners_find(all, name);
+    if (!l)
+        return all->named ? "is not in kafkaListeners"
+                          : "is no open port; write SSL for kafkaServicePortTls, or PLAINTEXT for kafkaServicePort";
+    l->plain_logins = true;
+    return l->sasl == OX_KAFKA_SASL_REFUSED ? "does not use SASL; give it the protocol SASL_SSL" : NULL;
+}
+
+bool ox_kafka_listeners_allow_plain(struct ox_kafka_listeners *all, const char *names, struct ox_str *why)
+{
+    return listeners_read(all, "kafkaPlainLoginListeners", names, listeners_allow_plain, why);
+}

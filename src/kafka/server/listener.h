@@ -27,6 +27,7 @@ struct ox_kafka_listener {
     struct ox_kafka_endpoint advertised; // an empty host and port 0 are not chosen yet
     bool secure;
     enum ox_kafka_sasl sasl;
+    bool plain_logins;          // SCRAM users may use PLAIN
     struct ox_listener *socket; // NULL unless it is open
     struct ox_kafka *server;    // private
 };
@@ -50,6 +51,8 @@ struct ox_kafka_listener_settings {
 // Reads the settings, of which `listeners` must be set. False: a sentence that names the setting was appended to `why`.
 bool ox_kafka_listeners_parse(const struct ox_kafka_listener_settings *settings, struct ox_kafka_listeners *ret,
                               struct ox_str *why) OX_CHECKED;
+// Reads kafkaPlainLoginListeners into the listeners. Errors as above.
+bool ox_kafka_listeners_allow_plain(struct ox_kafka_listeners *all, const char *names, struct ox_str *why) OX_CHECKED;
 // The name that kafkaServicePortTls or kafkaServicePort has as a listener, whatever the authentication.
 const char *ox_kafka_listener_default_name(bool secure);
 // The static name of a security protocol, such as "SASL_SSL".

@@ -1,6 +1,8 @@
 // login.c - who a connection's client is: its certificate, SaslHandshake, SaslAuthenticate and the session's lifetime.
 #include <stdio.h>
 
+#include "auth/service.h"
+#include "base/encoding/json.h"
 #include "base/text.h"
 #include "io/tls/tls.h"
 #include "kafka/acl/store.h"
@@ -8,10 +10,16 @@
 
 #define TOKEN_PREFIX "token:"
 #define WRONG_PASSWORD "the user name or password is wrong"
+#define MISMATCH "has another password"
+#define NEEDS_SCRAM "needs SCRAM, because this listener is not in kafkaPlainLoginListeners"
 #define MALFORMED "the SASL message is malformed, or asks to act as another user"
 #define NO_SASL "This listener does not use SASL. Set security.protocol to PLAINTEXT or SSL."
 #define EARLY_REQUESTS_MAX 8u // before the login
 #define PASSWORD_WORK 150u    // a thousand rounds of MD5
+
+// Results of a mechanism besides a refusal.
+static const char login_pending[] = "the password is being checked";
+static const char login_busy[] = "too many passwords are waiting to be checked";
 
 // As in Kafka, one of the mapping rules must apply to a certificate.
 static bool login_certificate(struct kafka_session *s, const char *name)
@@ -69,11 +77,81 @@ static const char *login_refuse(struct kafka_session *s, const char *why)
     return ox_auth_login_failed(s->server->shard->auth, ox_sasl_name(s->login.mechanism), s->peer, why);
 }
 
+// Only the log gets the cause. It names no unknown user, because that text may be a password.
+static const char *login_refuse_user(struct kafka_session *s, const char *user, const char *cause)
+{
+    bool is_known = ox_access_has_password(s->server->access, user) ||
+                    ox_passwords_have(ox_auth_config_get(s->server->shard->auth)->passwords, user);
+    OX_CLEANUP(ox_free_ptr)
+    char *why = is_known ? ox_asprintf("the user %.100s %s", user, cause) : NULL;
+    login_refuse(s, why ? why : "the user is unknown");
+    return WRONG_PASSWORD;
+}
+
+static const char *login_accept_user(const struct kafka_session *s, const char *user, struct ox_principal *who)
+{
+    who->role = ox_strdup(user);
+    snprintf(who->peer, sizeof who->peer, "%s", s->peer);
+    return NULL;
+}
+
+struct password_wait {
+    struct ox_password_wait wait;
+    struct ox_kafka_request *request;
+};
+
+static void login_answer(struct ox_kafka_request *r);
+
+static void login_password_checked(struct ox_password_wait *wait)
+{
+    login_answer(CONTAINER_OF(wait, struct password_wait, wait)->request);
+}
+
+static void login_password_cancel(struct ox_kafka_request *r)
+{
+    struct password_wait *w = r->state;
+    ox_password_wait_stop(&w->wait);
+    r->disconnect = true;
+    ox_kafka_reply(r);
+}
+
+static bool login_is_in_file(struct ox_kafka_request *r, const char *user, const char *password)
+{
+    const struct ox_passwords *file = ox_auth_config_get(r->server->shard->auth)->passwords;
+    if (!file || r->cancel == login_password_cancel) // it was tried before the wait
+        return false;
+    ox_kafka_spend(r, PASSWORD_WORK);
+    OX_CLEANUP(ox_free_ptr)
+    char *both = ox_asprintf("%s:%s", user, password);
+    const char *found = ox_passwords_check(file, both, strlen(both));
+    return found && strcmp(found, user) == 0;
+}
+
+// The users of basicAuthConf come first, so they never wait for a worker.
+static const char *login_password(struct ox_kafka_request *r, const char *user, const char *password, struct ox_principal *who)
+{
+    struct kafka_session *s = r->session;
+    if (login_is_in_file(r, user, password))
+        return login_accept_user(s, user, who);
+    if (!s->listener->plain_logins)
+        return login_refuse_user(s, user, ox_access_has_password(r->server->access, user) ? NEEDS_SCRAM : MISMATCH);
+    struct password_wait *w = r->state = ox_kafka_alloc(r, 1, sizeof *w);
+    *w = (struct password_wait){.wait.done = login_password_checked, .request = r};
+    switch (ox_password_check(r->server->access, user, password, &w->wait)) {
+    case OX_PASSWORD_RIGHT: return login_accept_user(s, user, who);
+    case OX_PASSWORD_BUSY: return login_refuse(s, login_busy);
+    case OX_PASSWORD_PENDING: r->cancel = login_password_cancel; return login_pending;
+    case OX_PASSWORD_WRONG: break;
+    }
+    return login_refuse_user(s, user, MISMATCH);
+}
+
 // The token in a PLAIN password, or NULL. A token names its own role, so the user name beside it is ignored.
 static const char *login_plain_token(const struct ox_auth *auth, const char *user, const char *password)
 {
     const char *token = ox_skip_prefix(password, TOKEN_PREFIX);
-    bool is_token = token != password || strcmp(user, "token") == 0 || !ox_auth_offers(auth, OX_AUTH_BASIC);
+    json_auto_t *header = ox_auth_offers(auth, OX_AUTH_BASIC) ? NULL : ox_token_peek(token, OX_TOKEN_HEADER);
+    bool is_token = token != password || strcmp(user, "token") == 0 || header;
     return is_token && ox_auth_offers(auth, OX_AUTH_TOKEN) ? token : NULL;
 }
 
@@ -90,9 +168,7 @@ static const char *login_plain(struct ox_kafka_request *r, struct ox_buf message
     const char *token = login_plain_token(auth, user.data, password.data);
     if (token)
         return ox_auth_login(auth, OX_AUTH_TOKEN, token, strlen(token), s->peer, who);
-    ox_kafka_spend(r, PASSWORD_WORK);
-    ox_str_addf(&user, ":%s", password.data);
-    return ox_auth_login(auth, OX_AUTH_BASIC, user.data, user.len, s->peer, who);
+    return login_password(r, user.data, password.data, who);
 }
 
 static const char *login_bearer(struct kafka_session *s, struct ox_buf message, struct ox_principal *who)
@@ -107,6 +183,21 @@ static const char *login_bearer(struct kafka_session *s, struct ox_buf message, 
     return who->role && acts_as.len && strcmp(acts_as.data, who->role) != 0 ? login_refuse(s, MALFORMED) : why;
 }
 
+// A name without a credential gets a salt that stays the same, and that has the length and the alphabet of a real one.
+static void login_challenge_by_decoy(struct ox_scram *scram, const struct oxk_access_record_credential *decoy,
+                                     struct ox_str *answer)
+{
+    static const char kafkas[] = "0123456789abcdefghijklmnopqrstuvwxyz";
+    uint8_t salt[OX_SCRAM_KEY_BYTES_MAX];
+    size_t len = OX_MIN(decoy->salt.len, sizeof salt), letters = 0;
+    ox_scram_salt(OX_SASL_SCRAM_512, scram->user.data, decoy->server_key, 1, salt);
+    while (letters < len && decoy->salt.data[letters] && strchr(kafkas, decoy->salt.data[letters]))
+        letters++;
+    for (size_t i = 0; letters == len && i < len; i++)
+        salt[i] = (uint8_t)kafkas[salt[i] % strlen(kafkas)];
+    ox_scram_server_write_first(scram, ox_buf_static(salt, len), decoy->iterations, answer);
+}
+
 // The credential is looked up for both messages, so an exchange cannot outlast its deletion.
 static const char *login_scram(struct kafka_session *s, struct ox_buf message, struct ox_principal *who, struct ox_str *answer)
 {
@@ -117,24 +208,27 @@ static const char *login_scram(struct kafka_session *s, struct ox_buf message, s
         if (!ox_scram_server_read_first(scram, message))
             return login_refuse(s, MALFORMED);
     }
-    const struct oxk_access_record *record = &s->server->access->nodes[ox_access_node_of(scram->user.data)].record;
+    const char *user = scram->user.data;
     const struct oxk_access_record_credential *c =
-        ox_access_credential_find(record, scram->user.data, (int)scram->mechanism);
-    if (!c)
-        return login_refuse(s, WRONG_PASSWORD);
-    if (s->login.stage == LOGIN_STARTED) {
+        ox_access_credential_find(ox_access_record_get(s->server->access, user), user, (int)scram->mechanism);
+    const struct oxk_access_record_credential *decoy =
+        s->login.stage == LOGIN_STARTED ? ox_access_decoy_find(s->server->access, user, (int)scram->mechanism) : NULL;
+    if (decoy) { // there is one whenever there is a credential
         s->login.stage = LOGIN_CHALLENGED;
-        ox_scram_server_write_first(scram, c->salt, c->iterations, answer);
+        if (c)
+            ox_scram_server_write_first(scram, c->salt, c->iterations, answer);
+        else
+            login_challenge_by_decoy(scram, decoy, answer);
         return NULL;
     }
+    if (!c)
+        return login_refuse_user(s, user, "has no password for this mechanism");
     struct ox_scram_keys keys = {0};
     memcpy(keys.stored, c->stored_key.data, c->stored_key.len);
     memcpy(keys.server, c->server_key.data, c->server_key.len);
     if (!ox_scram_server_finish(scram, &keys, message, answer))
-        return login_refuse(s, WRONG_PASSWORD);
-    who->role = ox_strdup(c->user);
-    snprintf(who->peer, sizeof who->peer, "%s", s->peer);
-    return NULL;
+        return login_refuse_user(s, c->user, MISMATCH);
+    return login_accept_user(s, c->user, who);
 }
 
 // ---- the requests
@@ -218,8 +312,10 @@ static void login_answer(struct ox_kafka_request *r)
     struct ox_str answer = {0};
     r->silent = r->session->login.bare;
     const char *why = login_step(r, &answer);
+    if (why == login_pending)
+        return;
     r->last = why != NULL;
-    r->disconnect = ox_auth_may_retry(why);
+    r->disconnect = ox_auth_may_retry(why) || why == login_busy;
     response->error_code = why ? OX_KAFKA_SASL_AUTHENTICATION_FAILED : OX_KAFKA_NONE;
     response->error_message = why ? ox_kafka_printf(r, "Authentication failed: %s", why) : NULL;
     response->auth_bytes = ox_buf_static(answer.data, why ? 0 : answer.len);
@@ -283,10 +379,11 @@ static void handle_sasl_authenticate(struct ox_kafka_request *r)
     }
 }
 
-static bool login_offers(const struct ox_auth *auth, enum ox_sasl_mechanism mechanism)
+static bool login_offers(const struct kafka_session *s, enum ox_sasl_mechanism mechanism)
 {
+    const struct ox_auth *auth = s->server->shard->auth;
     return ox_sasl_is_scram((int)mechanism) || ox_auth_offers(auth, OX_AUTH_TOKEN) ||
-           (mechanism == OX_SASL_PLAIN && ox_auth_offers(auth, OX_AUTH_BASIC));
+           (mechanism == OX_SASL_PLAIN && (s->listener->plain_logins || ox_auth_offers(auth, OX_AUTH_BASIC)));
 }
 
 static void handle_sasl_handshake(struct ox_kafka_request *r)
@@ -296,12 +393,12 @@ static void handle_sasl_handshake(struct ox_kafka_request *r)
     struct kafka_session_login *login = &r->session->login;
     struct ox_auth *auth = login_sasl_auth(r->session);
     for (enum ox_sasl_mechanism m = 0; auth && m < OX_SASL_MECHANISMS; m++)
-        if (login_offers(auth, m))
+        if (login_offers(r->session, m))
             *OX_KAFKA_APPEND(&r->arena, response, mechanisms) = ox_sasl_name(m);
     login->mechanism = ox_sasl_find(request->mechanism);
     if (!auth) {
         response->error_code = OX_KAFKA_ILLEGAL_SASL_STATE;
-    } else if (login->mechanism == OX_SASL_MECHANISMS || !login_offers(auth, login->mechanism)) {
+    } else if (login->mechanism == OX_SASL_MECHANISMS || !login_offers(r->session, login->mechanism)) {
         ox_auth_login_failed(auth, "SASL", r->peer, "the client's sasl.mechanism is not offered");
         response->error_code = OX_KAFKA_UNSUPPORTED_SASL_MECHANISM;
         r->last = true;

@@ -14,6 +14,7 @@ void ctl_show_acls(const json_t *answer);
 void ctl_show_users(const json_t *answer);
 void ctl_show_user(const json_t *user);
 void ctl_show_user_deleted(const json_t *user);
+void ctl_show_user_import(const json_t *answer);
 void ctl_show_quotas(const json_t *answer);
 void ctl_show_quotas_deleted(const json_t *answer);
 void ctl_show_quota_usage(const json_t *answer);
@@ -23,6 +24,7 @@ int ctl_acls_list(struct ctl *ctl);
 int ctl_acls_create(struct ctl *ctl);
 int ctl_acls_delete(struct ctl *ctl);
 int ctl_users_set(struct ctl *ctl);
+int ctl_users_import(struct ctl *ctl);
 int ctl_quotas_set(struct ctl *ctl);
 
 #endif

@@ -25,11 +25,11 @@ static void list_warn(const json_t *answer, const json_t *rows, const char *memb
 }
 
 // The heading of a last column, or NULL if no row needs it.
-static const char *mirror_heading(const json_t *rows)
+static const char *heading_if_needed(const json_t *rows, const char *member, const char *heading)
 {
     OX_JSON_EACH(rows, row)
-        if (json_object_get(row, "mirror"))
-            return "MIRROR";
+        if (json_object_get(row, member))
+            return heading;
     return NULL;
 }
 
@@ -38,7 +38,7 @@ static const char *mirror_heading(const json_t *rows)
 void ctl_acls_print(const json_t *acls, FILE *to)
 {
     struct ctl_table table = {0};
-    const char *mirror = mirror_heading(acls);
+    const char *mirror = heading_if_needed(acls, "mirror", "MIRROR");
     CTL_TABLE_HEAD(&table, "PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "NAME", "PATTERN", "HOST", mirror);
     OX_JSON_EACH(acls, acl) {
         ctl_table_members(&table, acl, "principal permission operation resourceType name patternType host");
@@ -60,19 +60,21 @@ static struct ox_str user_mechanisms(const json_t *user)
     struct ox_str names = {0};
     OX_JSON_EACH(json_object_get(user, "credentials"), credential)
         ox_str_addf(&names, "%s%s", names.len ? "," : "", ctl_text_of(credential, "mechanism"));
+    ox_str_adds(&names, names.len ? "" : "-");
     return names;
 }
 
 void ctl_show_users(const json_t *answer)
 {
     struct ctl_table table = {0};
-    CTL_TABLE_HEAD(&table, "USER", "MECHANISMS", "ACLS", "SUPERUSER");
+    const char *principal = heading_if_needed(json_object_get(answer, "users"), "principal", "PRINCIPAL");
+    CTL_TABLE_HEAD(&table, "USER", "MECHANISMS", "ACLS", "SUPERUSER", principal);
     OX_JSON_EACH(json_object_get(answer, "users"), user) {
         OX_CLEANUP(ox_str_fini)
         struct ox_str mechanisms = user_mechanisms(user);
         ctl_table_members(&table, user, "name");
         ctl_table_take(&table, &mechanisms);
-        ctl_table_members(&table, user, "acls superuser");
+        ctl_table_members(&table, user, principal ? "acls superuser principal" : "acls superuser");
     }
     ctl_table_print(&table, stdout);
     list_warn(answer, json_object_get(answer, "users"), "name");
@@ -89,9 +91,47 @@ void ctl_show_user_deleted(const json_t *user)
     OX_CLEANUP(ox_str_fini)
     struct ox_str mechanisms = user_mechanisms(user);
     ctl_print_line("Deleted %s (%s). Its open connections stay.", ctl_text_of(user, "name"), ox_str_get(&mechanisms));
-    if (ox_json_int(user, "acls"))
+    if (ox_json_text(user, "principal"))
+        ctl_print_line("So do its ACLs, and its principal %s, which 'oxbowctl users remove-principal' removes.",
+                       ox_json_text(user, "principal"));
+    else if (ox_json_int(user, "acls"))
         ctl_print_line("So do its ACLs (%lld), which 'oxbowctl acls delete --user' deletes.",
                        ox_json_int(user, "acls"));
+}
+
+static size_t users_count(const json_t *users, const char *outcome)
+{
+    size_t count = 0;
+    OX_JSON_EACH(users, user)
+        count += ox_json_text_is(user, "outcome", outcome);
+    return count;
+}
+
+void ctl_show_user_import(const json_t *answer)
+{
+    const json_t *users = json_object_get(answer, "users");
+    struct ctl_table table = {0};
+    const char *principal = heading_if_needed(users, "principal", "PRINCIPAL");
+    CTL_TABLE_HEAD(&table, "USER", "OUTCOME", "MECHANISMS", principal);
+    OX_JSON_EACH(users, user) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str mechanisms = user_mechanisms(user);
+        ctl_table_members(&table, user, "name outcome");
+        ctl_table_take(&table, &mechanisms);
+        ctl_table_members(&table, user, principal ? "principal" : "");
+    }
+    ctl_table_print(&table, stdout);
+    size_t existing = users_count(users, "exists"),
+           privileged = users_count(users, "superuser") + users_count(users, "proxy");
+    ctl_print_line("%s %zu created, %zu replaced, %zu unchanged, %zu skipped.",
+                   ox_json_true(answer, "dryRun") ? "Dry run, nothing is stored. There would be" : "Users:",
+                   users_count(users, "created"), users_count(users, "replaced"), users_count(users, "unchanged"),
+                   existing + privileged);
+    if (existing)
+        ctl_print_line("To change the users that exist, add --replace.");
+    if (privileged)
+        ctl_print_line("To import the names of superusers and proxies, add --include-privileged.");
+    list_warn(answer, users, "name");
 }
 
 // ---- quotas
@@ -125,7 +165,7 @@ static void fraction_add(struct ctl_table *table, const json_t *rate, const char
 void ctl_show_quotas(const json_t *answer)
 {
     const json_t *quotas = json_object_get(answer, "quotas");
-    const char *mirror = mirror_heading(quotas);
+    const char *mirror = heading_if_needed(quotas, "mirror", "MIRROR");
     struct ctl_table table = {0};
     bool has_time = quotas_have(quotas, "requestPercentage"),
          has_mutations = quotas_have(quotas, "controllerMutationRate");

@@ -76,8 +76,8 @@ static const struct {
     {"*sasl.oauthbearer.*",
      "add openid to authenticationProviders, and set openIDAllowedTokenIssuers and openIDAllowedAudiences"},
     {"*sasl.kerberos.*", "GSSAPI is not supported; authenticationProviders lists the other logins"},
-    {"*sasl.*", "use authenticationEnabled and authenticationProviders; PLAIN users are in basicAuthConf, and "
-                "kafka-configs creates SCRAM users"},
+    {"*sasl.*", "use authenticationEnabled and authenticationProviders; `oxbowctl users import` reads JAAS files, and "
+                "PLAIN needs kafkaPlainLoginListeners or basicAuthConf"},
     {"authorizer.class.name", "use authorizationEnabled=true"},
     {"super.users", "use superUserRoles, with commas and without \"User:\"; a certificate's role is its common name"},
     {"allow.everyone.if.no.acl.found", "what no ACL allows is denied: add ACLs for User:* with kafka-acls"},

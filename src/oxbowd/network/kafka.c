@@ -112,13 +112,15 @@ bool network_kafka_configure(const struct ox_config *c, bool clustered, struct o
         return false;
     }
     if (!*c->kafkaListeners)
-        return ports_add(c, false, ret, why) && ports_add(c, true, ret, why);
+        return ports_add(c, false, ret, why) && ports_add(c, true, ret, why) &&
+               ox_kafka_listeners_allow_plain(ret, c->kafkaPlainLoginListeners, why);
     struct ox_kafka_listener_settings settings = {.listeners = c->kafkaListeners,
                                                   .advertised = c->kafkaAdvertisedListeners,
                                                   .protocols = c->kafkaListenerSecurityProtocolMap,
                                                   .inter_broker = c->kafkaInterBrokerListenerName,
                                                   .clustered = clustered};
-    return ox_kafka_listeners_parse(&settings, ret, why) && listeners_check(c, clustered, ret, why);
+    return ox_kafka_listeners_parse(&settings, ret, why) && listeners_check(c, clustered, ret, why) &&
+           ox_kafka_listeners_allow_plain(ret, c->kafkaPlainLoginListeners, why);
 }
 
 // ---- addresses

@@ -149,7 +149,7 @@ static void search_logins(const struct search *s)
         {!c->authenticationEnabled,
          "authenticationProviders authenticationRefreshCheckSeconds anonymousUserRole token* openID* basicAuthConf "
          "superUserRoles proxyRoles authenticateOriginalAuthData "
-         "kafkaConnectionMaxReauthMs",
+         "kafkaConnectionMaxReauthMs kafkaPlainLoginListeners",
          "without authenticationEnabled=true"},
         {provider_is_missing(c, "token"), "token*", "without token in authenticationProviders"},
         {*c->tokenSecretKey != 0, "tokenPublicAlg", "beside tokenSecretKey; remove it, or use tokenPublicKey instead"},

@@ -168,6 +168,9 @@ static void rights_add_acls(const struct ox_view_node *node, struct ox_str *line
     }
     for (size_t i = 0; record && i < record->n_credentials; i++)
         exposure_add_line(lines, "right: the user %s has a password", record->credentials[i].user);
+    for (size_t i = 0; record && i < record->n_principals; i++)
+        exposure_add_line(lines, "right: the user %s has the principal " OX_ACL_USER_PREFIX "%s",
+                          record->principals[i].user, record->principals[i].name);
 }
 
 static void rights_add_member(const char *subject, const char *name, const json_t *value, struct ox_str *lines)

@@ -116,6 +116,7 @@ export function Users({ search }: Searched) {
           (user) => (
             <>
               {user.name} {user.superuser && <State name="superuser" />}
+              {user.principal && <span class="muted"> also {user.principal}</span>}
             </>
           ),
         ],

@@ -59,6 +59,8 @@ struct assessment {
 void inventory_start(struct assessment *a, struct ox_op *op);
 
 // product.c
+#define PRODUCT_MSK "Amazon MSK"
+#define PRODUCT_GOOGLE "Google's managed Kafka"
 // A static name for the product that the source seems to be.
 const char *product_guess(const struct assessment *a);
 // Likewise for the latest release of Kafka whose APIs it is known to have.

@@ -6,6 +6,7 @@
 #include "kafka/security/permit.h"
 #include "kafka/topics/names.h"
 
+#define OTHER_LOGINS "Give them SCRAM (`oxbowctl users create`), certificates or OpenID, and ACLs"
 #define DIFFERS(a, ...) findings_add(&(a)->report->differences, __VA_ARGS__)
 
 static void notes_report(struct assessment *a, const char *kind, const struct ox_map *notes)
@@ -93,11 +94,16 @@ static void registry_compare(struct assessment *a)
 
 static bool user_has_password(const struct ox_kafka *k, const char *user)
 {
-    const struct oxk_access_record *record = k->access ? &k->access->nodes[ox_access_node_of(user)].record : NULL;
-    for (size_t i = 0; record && i < record->n_credentials; i++)
-        if (strcmp(record->credentials[i].user, user) == 0)
-            return true;
-    return k->shard->auth && ox_passwords_have(ox_auth_config_get(k->shard->auth)->passwords, user);
+    return ox_access_has_password(k->access, user) || ox_passwords_have(ox_auth_config_get(k->shard->auth)->passwords, user);
+}
+
+static bool name_is_principal(const struct ox_access *access, const char *name)
+{
+    for (const struct ox_access_node *node = access->nodes; node < access->nodes + OX_ACCESS_NODES; node++)
+        for (size_t i = 0; i < node->record.n_principals; i++)
+            if (strcmp(node->record.principals[i].name, name) == 0)
+                return true;
+    return false;
 }
 
 // Nothing shows which certificates and tokens exist, so only a subject passes without a password.
@@ -111,16 +117,18 @@ static void user_check_login(struct assessment *a, const char *user)
         DIFFERS(a, "logins", user, "these users cannot log in here until you set authenticationEnabled");
     else if (is_subject && !ox_auth_offers(auth, OX_AUTH_CERTIFICATE))
         DIFFERS(a, "logins", user, "no certificate logs in here until authenticationProviders has tls");
-    else if (!is_subject && !user_has_password(a->all->server, user))
+    else if (!is_subject && !user_has_password(a->all->server, user) && !name_is_principal(a->all->server->access, user))
         DIFFERS(a, "logins",
-                user, "these users have no password here. Unless they log in with a token or a certificate, run `oxbowctl users create`");
+                user, "these users have no password here. Unless they log in with a token or a certificate, run `oxbowctl users import` or `oxbowctl users create`; for a service account, `oxbowctl users set-principal`");
 }
 
 static void user_check_rights(struct assessment *a, const char *user)
 {
     OX_CLEANUP(ox_principal_fini)
     struct ox_principal who = {.role = ox_strdup(user)};
-    if (!notes_last(&a->rights.users, user) && !notes_last(&a->rights.users, OX_ACL_WILDCARD) &&
+    const char *principal = ox_auth_find_principal(a->all->shard->auth, user);
+    if (!notes_last(&a->rights.users, user) && !(principal && notes_last(&a->rights.users, principal)) &&
+        !notes_last(&a->rights.users, OX_ACL_WILDCARD) &&
         !ox_kafka_principal_may(a->all->server, &who, (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_TOPIC, NULL}))
         DIFFERS(a, "userRights", user, "these users would have no ACL or grant here. Run `oxbowctl acls create`");
 }
@@ -139,6 +147,16 @@ static void right_check(struct assessment *a, enum right right, const struct ox_
     }
 }
 
+// Applications may use these logins even if the mirror does not.
+static void cloud_logins_report(struct assessment *a)
+{
+    const char *product = product_guess(a);
+    if (ox_kafka_login_is_iam(&a->mirror.plan.config) || strcmp(product, PRODUCT_MSK) == 0)
+        DIFFERS(a, "logins", NULL, "applications that log in with IAM must change their login. " OTHER_LOGINS);
+    if (strcmp(product, PRODUCT_GOOGLE) == 0)
+        DIFFERS(a, "logins", NULL, "applications that use GcpLoginCallbackHandler must change their login. " OTHER_LOGINS);
+}
+
 static void access_compare(struct assessment *a)
 {
     const struct ox_mirror_acls_report *acls = &a->mirror.status.acls;
@@ -149,9 +167,7 @@ static void access_compare(struct assessment *a)
     else if (acls->synced)
         DIFFERS(a, "acls", NULL,
                 "the source has ACLs, but every client may do everything here until you set authorizationEnabled");
-    if (ox_kafka_login_is_iam(&a->mirror.plan.config))
-        DIFFERS(a, "logins", NULL,
-                "applications cannot log in here with IAM. Give them SCRAM, certificates or OpenID, and ACLs");
+    cloud_logins_report(a);
     OX_MAP_EACH_OF(&a->rights.users, const struct note, node, user) // so far, only those of the source
         user_check_login(a, user->name);
     rights_add_stored(&a->rights, a->all->server);

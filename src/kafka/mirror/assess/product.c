@@ -8,12 +8,12 @@ static const char *product_of_host(const char *host)
         {".confluent.cloud", "Confluent Cloud"},
         {".aivencloud.com", "Aiven"},
         {".servicebus.windows.net", "Azure Event Hubs"},
-        {".cloud.goog", "Google's managed Kafka"},
+        {".cloud.goog", PRODUCT_GOOGLE},
     };
     for (size_t i = 0; i < OX_COUNT(domains); i++)
         if (ox_ends_with(host, domains[i][0]))
             return domains[i][1];
-    return ox_ends_with(host, ".amazonaws.com") && strstr(host, ".kafka") ? "Amazon MSK" : NULL;
+    return ox_ends_with(host, ".amazonaws.com") && strstr(host, ".kafka") ? PRODUCT_MSK : NULL;
 }
 
 static const char *product_of_configs(const struct ox_kv *configs)
