@@ -84,6 +84,14 @@ const char *ox_kafka_jaas_skip(const char *p)
     }
 }
 
+// As in Java, a word may have letters outside ASCII. A no-break space and curly quotes are mistakes.
+static bool jaas_is_in_word(const char *p)
+{
+    if ((unsigned char)*p < 0x80)
+        return isgraph((unsigned char)*p) && !strchr("=;\"'", *p);
+    return strncmp(p, "\xC2\xA0", 2) != 0 && strncmp(p, "\xE2\x80", 2) != 0;
+}
+
 const char *ox_kafka_jaas_read(const char *p, struct ox_str *word)
 {
     ox_str_fini(word);
@@ -91,7 +99,7 @@ const char *ox_kafka_jaas_read(const char *p, struct ox_str *word)
         p = ox_properties_unescape(p + 1, *p == '"' ? "\"" : "'", word);
         return p && *p ? ox_kafka_jaas_skip(p + 1) : NULL;
     }
-    for (; p && isgraph((unsigned char)*p) && !strchr("=;\"'", *p); p++)
+    for (; p && jaas_is_in_word(p); p++)
         ox_str_add(word, p, 1);
     return p && word->len ? ox_kafka_jaas_skip(p) : NULL;
 }

@@ -126,6 +126,7 @@ static void test_only_the_users_of_the_plain_module_count(void **state)
         {{"K {\n" PLAIN "\nuser_a=\"hunter2\nuser_b=\"q\";};"}, "!f, line 3: "},
         {{"K {\n" PLAIN "\nuser_a=\xE2\x80\x9Chunter2\xE2\x80\x9D;};"}, "!f, line 3: a JAAS entry"},
         {{"K {\n" PLAIN "\nuser_a=\"hunter2\"\n};"}, "!f, line 4: a JAAS entry"},
+        {{PLAIN "user_jos\xC3\xA9=\"p\";"}, "jos\xC3\xA9=p> "},
         {{PLAIN "user_a=\"${file:hunter2}\";"}, "!refers to a variable"},
     };
     CHECK_ALL(examples);
