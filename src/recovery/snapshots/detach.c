@@ -68,7 +68,8 @@ struct ox_buf detach_node(const struct detachment *d, const struct ox_view_node 
         exposure_add_line(lines, "copy: the mirror %s is paused, with its forwarding and write-back", mirror);
         exposure_pause(OX_EXPOSURE_MIRROR, record);
     } else if (cluster && json_is_object(record) && strcmp(cluster, d->cluster) != 0) {
-        exposure_add_line(lines, "copy: replication to the cluster %s is paused", cluster);
+        if (strcmp(cluster, "global") != 0) // every cluster has this record, which operators never see
+            exposure_add_line(lines, "copy: replication to the cluster %s is paused", cluster);
         exposure_pause(OX_EXPOSURE_CLUSTER, record);
     } else {
         return node->value;

@@ -13,6 +13,7 @@
 #include "replication/replication.h"
 
 #define UNDECODABLE "\x7f left out of a snapshot" // neither JSON nor any version of a record
+#define UNUSED "Oxbow does not use it"
 
 enum ox_exposure exposure_of(const char *path, const char *storage_root)
 {
@@ -121,7 +122,7 @@ static struct ox_buf strip_json(enum ox_exposure kind, const struct ox_view_node
     } kinds[] = {
         [OX_EXPOSURE_CLUSTER] = {NULL, "the cluster ", "replication to it is paused until you run oxbowctl clusters update"},
         [OX_EXPOSURE_MIRROR] = {"config", "the mirror ", "it is paused until you run oxbowctl mirrors update, and then resume"},
-        [OX_EXPOSURE_POLICIES] = {"offload_policies", "the offload policies of ", "Oxbow does not use it"},
+        [OX_EXPOSURE_POLICIES] = {"offload_policies", "the offload policies of ", UNUSED},
         [OX_EXPOSURE_SETTINGS] = {NULL, "the dynamic settings", "set it with oxbowctl brokers update-dynamic-config"},
     };
     json_auto_t *record = ox_json_parse(node->value);
@@ -133,7 +134,10 @@ static struct ox_buf strip_json(enum ox_exposure kind, const struct ox_view_node
     OX_JSON_MEMBERS(is_part_of_cluster ? NULL : members, name, value) {
         if (!member_is_secret(kind, name, value))
             continue;
-        exposure_add_line(omitted, "%s of %s%s; %s", name, kinds[kind].subject, node_name(node), kinds[kind].remedy);
+        // Such a setting comes from Pulsar: no secret can be set at run time.
+        bool is_unused = kind == OX_EXPOSURE_SETTINGS && name_is_secret(name);
+        exposure_add_line(omitted, "%s of %s%s; %s", name, kinds[kind].subject, node_name(node),
+                          is_unused ? UNUSED : kinds[kind].remedy);
         json_object_del(members, name);
     }
     if (omitted->len == known)
