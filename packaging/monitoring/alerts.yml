@@ -243,6 +243,15 @@ groups:
           summary: "Journal objects cannot be repacked, and one may be lost. The log names the cause."
           runbook: docs/operate/troubleshooting.md#data-is-damaged-or-missing
 
+      # A new leader needs a moment to list the bucket.
+      - alert: OxbowMetadataSnapshotOld
+        expr: oxbow_metadata_snapshot_age_seconds > 3 * 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A bucket has no recent snapshot of the metadata. oxbowctl metadata snapshot names the cause."
+          runbook: docs/operate/troubleshooting.md#data-is-damaged-or-missing
+
       - alert: OxbowBrokerYielding
         expr: oxbow_cluster_yielding == 1
         for: 2m

@@ -135,6 +135,11 @@ CASES = {
     "OxbowBucketRefusesRequests": repeated_events('oxbow_bucket_refusals_total{place="s3"}'),
     "OxbowBucketRequestsFailing": on('oxbow_bucket_failures_total{place="s3"}', ["0+70x40"], ["0+50x40", "0 900x40"]),
     "OxbowBucketRepackFailing": repeated_events('oxbow_bucket_repack_failures_total{place="s3"}'),
+    "OxbowMetadataSnapshotOld": on(
+        "oxbow_metadata_snapshot_age_seconds{}",
+        ["9000+60x60"],
+        ["0+60x59 0+60x30", "5400+60x89", f"_x9 {DAY} 600+60x30"],
+    ),
     "OxbowBrokerYielding": lasting("oxbow_cluster_yielding{}", 0, 1),
     "OxbowBrokersCannotReachEachOther": lasting("oxbow_cluster_unreachable_brokers{}", 0, 1),
     "OxbowNoLeader": lasting(LEADER, 1, 0, {at_b(LEADER): "0x40"}),

@@ -11,6 +11,8 @@ from ports import free_port
 from protocol import Connection, Error
 from transactor import Transactor
 
+SNAPSHOT_AGE = "oxbow_metadata_snapshot_age_seconds"
+
 
 def page_with(broker, *texts):
     def complete():
@@ -36,7 +38,7 @@ def clustered(folder, source):
         (broker,) = cluster.start(1)
         mirror = Mirror(broker).create(source)
         mirror.add(source)
-        page = page_with(broker, "oxbow_mirror_left_behind_records", "oxbow_fast_writes_fallback")
+        page = page_with(broker, "oxbow_mirror_left_behind_records", "oxbow_fast_writes_fallback", SNAPSHOT_AGE)
         assert "oxbow_disk_" not in page
         yield page
         mirror.ctl("forward", "--all-topics", "--wait")
