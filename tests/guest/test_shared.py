@@ -392,6 +392,7 @@ def test_a_guest_refuses_what_pulsar_could_not_follow(site, namespace, guest):
         ("PUT", f"bookie-clusters/namespaces/{namespace}/target", {"target": "second"}),
         ("POST", "bookie-clusters/give-up/default", None),
         ("POST", "metadata/move", {"url": f"zk:{site.bookies.zookeeper.address}/moved"}),
+        ("POST", "metadata/snapshots", None),
         ("PUT", "fast-writes", None),
         ("PUT", "mirrors/m", {}),
         ("GET", "mirrors", None),

@@ -168,7 +168,7 @@ def test_every_family_that_is_served_is_in_the_table_and_the_other_way_round(lif
     unused = "bookie_cluster_", "oxbow_bookkeeper_", "oxbow_bundle", "oxbow_cluster_", "oxbow_transfer_", "oxbow_kafka_"
     unused += "oxbow_mirror_", "oxbow_tls_", "oxbow_guest_", "oxbow_bucket_", "oxbow_fast_writes_fallback"
     unused += "oxbow_auth_", "oxbow_openid_", "oxbow_token_key_", "pulsar_replication_", "oxbow_schema_registry_"
-    unused += "pulsar_txn_", "oxbow_transaction_hold_seconds"
+    unused += "pulsar_txn_", "oxbow_transaction_hold_seconds", "oxbow_metadata_snapshot_age_seconds"
     moving = {name for name in absent if name.startswith(unused) and "when" in SERVED[name]}
     assert absent == moving, f"not on the page: {sorted(absent - moving)}"
 

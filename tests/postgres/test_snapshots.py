@@ -1,0 +1,178 @@
+"""Snapshots of the metadata: when they are taken and shown, what a restore refuses, and brokers of 0.5.0."""
+
+import json
+import re
+import shutil
+import subprocess
+import time
+
+import pytest
+from deviations import Needed
+from link import Link
+from oxbowd import CRASH_STATUS
+from records import read, write
+from release_build import release_build
+from snapshots import COMMAND, await_snapshot, drop, lines, listed, lose_machines, objects, restore, take
+from stores import DEADLINE, SETTINGS
+from test_backup import refusal
+from waiting import wait_for
+
+AGE = "oxbow_metadata_snapshot_age_seconds"
+UNSCHEDULED = Needed("metadataSnapshotIntervalSeconds=0", "the test takes each snapshot itself")
+
+
+def add(broker, *numbers):
+    write(broker.bootstrap, "orders", [{"value": str(number)} for number in numbers])
+
+
+def assert_has(broker, count):
+    assert [(m.offset(), int(m.value())) for m in read(broker.bootstrap, "orders")] == [(n, n) for n in range(count)]
+
+
+def is_empty(postgres, schema):
+    """A session leaves only the parents of its nodes."""
+    return postgres.sql(f"SELECT count(*) FROM {schema}.oxbow_nodes WHERE value <> '' AND session = 0") == "0"
+
+
+def test_an_operator_finds_the_way_back_through_each_refusal(brokers, new_broker, postgres, schema, bucket):
+    (broker,) = brokers.start(1, UNSCHEDULED)
+    add(broker, 0)
+    assert "Metadata snapshot in default: none" in broker.ctl("status").stdout
+    assert re.search(r"^default +1 ", broker.ctl("metadata", "snapshot").stdout, re.M)
+    add(broker, 1)
+    assert take(broker) == 2
+    add(broker, 2)
+    shown = json.loads(broker.ctl("metadata", "snapshots", "-o", "json").stdout)["buckets"][0]["snapshots"]
+    sizes = [(number, sum(bucket.keys(f"oxbow/s/{number:010}-").values())) for number in (2, 1)]
+    assert [(each["number"], each["bytes"]) for each in shown] == sizes
+    assert re.search(r"Metadata snapshot in default: \d+.* old", broker.ctl("status").stdout)
+
+    new_broker.settings = *brokers.settings, f"metadataStoreUrl={postgres.url(schema=f'{schema}_other')}"
+    assert f"live broker {broker.id}" in restore(new_broker, "--accept-loss", status=1)
+    assert is_empty(postgres, f"{schema}_other")
+    add(broker, 3)
+    brokers.stop()
+    assert "is not empty" in restore(broker, "--accept-loss", status=1)
+
+    drop(postgres, schema)
+    assert COMMAND in refusal(broker)
+    shutil.rmtree(broker.data)
+    assert COMMAND in refusal(broker)
+    drop(postgres, schema)
+
+    (part,) = bucket.keys("oxbow/s/0000000002-").keys() - {key for key in bucket.keys() if key.endswith("manifest")}
+    bucket.put(part, bucket.get(part)[:-1])
+    before = objects(bucket)
+    assert re.search("snapshot 2 .* is damaged.* add --snapshot 1$", restore(broker, status=1), re.M)
+    assert "has no snapshot 7, but these: 2 1" in restore(broker, "--snapshot", 7, status=1)
+    plan = restore(broker, "--snapshot", 1, "--dry-run")
+    assert "comes from snapshot 1 of" in plan and not lines(plan, "lost")
+    assert is_empty(postgres, schema) and objects(bucket) == before
+
+    restore(broker, "--snapshot", 1, env={"OXBOW_CRASH_POINT": "from_bucket.imported"}, status=CRASH_STATUS)
+    assert COMMAND in refusal(broker)
+    restore(broker, "--snapshot", 1)
+    add(broker.start(), 4)
+    assert_has(broker, 5)
+    assert take(broker) == 3
+
+
+@pytest.mark.soak
+def test_the_command_works_on_what_a_refused_start_has_left(brokers, postgres, schema):
+    (broker,) = brokers.start(1)
+    add(broker, 0)
+    take(broker)
+    drop(postgres, schema)
+    wait_for(lambda: COMMAND in broker.log(), "the running broker names the command", DEADLINE, 0.2)
+    lose_machines(broker)
+    assert COMMAND in refusal(broker)
+    restore(broker)
+    assert_has(broker.start(), 1)
+
+
+@pytest.mark.soak
+def test_a_bucket_without_a_snapshot_and_a_live_embedded_broker_are_refused(brokers, new_broker, url, bucket):
+    new_broker.start(*SETTINGS, UNSCHEDULED, f"storageUrl={bucket.uri()}")
+    add(new_broker, 0)
+    other = brokers.add()
+    other.settings = brokers.settings
+    assert "has no snapshot of the metadata" in restore(other, status=1)
+    take(new_broker)
+    assert "in use by a live broker" in restore(other, "--accept-loss", status=1)
+    add(new_broker, 1)
+    assert_has(new_broker.restart(), 2)
+
+
+@pytest.mark.soak
+def test_a_change_through_any_broker_is_in_a_snapshot_within_a_minute(brokers, postgres, schema):
+    members = brokers.start(2)
+    await_snapshot(members[0], 0)
+    (leader,) = (member for member in members if AGE in member.metrics())
+    (follower,) = set(members) - {leader}
+    changed = time.time()
+    follower.ctl("tenants", "create", "late")
+    await_snapshot(follower, changed)
+    assert listed(follower)[0]["takenAt"] / 1000 - changed < 60
+    wait_for(lambda: 3 <= leader.metrics()[AGE] <= time.time() - changed, "the age grows", DEADLINE, 0.2)
+    assert not leader.attention()
+    drop(postgres, schema)
+    lose_machines(*members)
+    assert not lines(restore(leader), "lost")
+    assert "late" in leader.start().must("GET", "tenants").json()
+
+
+@pytest.mark.soak
+def test_the_interval_renews_snapshots_and_a_few_stay(new_broker, bucket):
+    broker = new_broker.start(*SETTINGS, f"storageUrl={bucket.uri()}", "metadataSnapshotIntervalSeconds=1")
+    wait_for(lambda: len(broker.events("oxbowd.snapshot.taken")) >= 9, "nine snapshots", DEADLINE, 0.2)
+    assert broker.stop() == 0
+    kept = sorted(int(key.split("/")[2][:10]) for key in bucket.keys("oxbow/s/") if key.endswith("manifest"))
+    assert 3 <= len(kept) <= 5 and kept[-1] >= 9 and kept[-3] == kept[-1] - 2
+
+
+class Backdating(Link):
+    """Its listings say that snapshots are years old, because a sweep spares all objects of the last day."""
+
+    backdated = 0
+
+    def new_tap(self):
+        def tap(data, _):
+            data, count = re.subn(rb"(<Key>oxbow/s/[^<]*</Key><LastModified>)\d{4}", rb"\g<1>2020", data)
+            self.backdated += count
+            return data
+
+        return tap
+
+
+@pytest.mark.soak
+def test_release_0_5_0_leads_sweeps_and_restores_beside_snapshots(brokers, postgres, schema, bucket, tmp_path):
+    link = brokers.enter_context(Backdating(bucket.store.port))
+    brokers.settings += (f"storageUrl={bucket.uri(endpoint=f'http://{link.address}')}",)
+    old = brokers.add()
+    old.build = release_build("0.5.0")
+    old.start(*brokers.settings, "bucketSweepIntervalSeconds=1")
+    (new,) = brokers.start(1)
+    assert old.metrics()["oxbow_cluster_leader"] == 1
+    add(old, 0)
+    take(new)
+    kept = objects(bucket, "oxbow/s/")
+    sweeps, link.backdated = len(old.events("bucket.sweep.done")), 0
+    wait_for(lambda: len(old.events("bucket.sweep.done")) > sweeps + 1, "a whole sweep", DEADLINE, 0.2)
+    assert link.backdated >= len(kept)
+    old.ctl("storage", "verify", "default")
+    assert not old.attention()
+    postgres.tool("pg_dump", "-Fc", "-n", schema, "-f", tmp_path / "dump", user="oxbow")
+    add(new, 1)
+    brokers.stop()
+    postgres.tool("pg_restore", "--clean", "--single-transaction", tmp_path / "dump", user="oxbow")
+    subprocess.run([*old.command(*old.settings), "--restore-metadata"], timeout=DEADLINE, check=True)
+    add(old.start(), 2)
+    assert objects(bucket, "oxbow/s/") == kept and " ERROR " not in old.log(whole=True)
+    brokers.stop()
+
+    drop(postgres, schema)
+    lose_machines(old, new)
+    assert not lines(restore(new), "lost")
+    add(old.start(), 3)
+    assert_has(new.start(), 4)
+    brokers.stop()
