@@ -12,8 +12,9 @@ set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_COMPRESSION_TYPE xz)
 set(CPACK_DEBIAN_DEBUGINFO_PACKAGE ON)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-# Mirrors and logins verify servers with the system's authorities. dpkg-shlibdeps misses libpq, which is loaded on first use.
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "adduser, ca-certificates, libpq5 (>= 14)")
+# Mirrors and logins verify servers with the system's authorities. dpkg-shlibdeps misses the libraries that are loaded on
+# first use.
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "adduser, ca-certificates, libgssapi-krb5-2, libpq5 (>= 14)")
 set(CPACK_DEBIAN_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_PACKAGE_MAINTAINER "Oxbow maintainers <maintainers@oxbow.example>")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "streaming broker for Apache Kafka and Apache Pulsar clients")

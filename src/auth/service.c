@@ -3,6 +3,7 @@
 
 #include "auth/auth_int.h"
 #include "base/encoding/json.h"
+#include "io/kerberos/kerberos.h"
 
 #define POLICIES_PATH "/admin/policies"
 #define AUTH_OF(s) CONTAINER_OF(s, struct ox_auth, seq)
@@ -121,6 +122,8 @@ void ox_auth_config_fini(struct ox_auth_config *config)
     ox_openid_config_fini(&config->openid);
     ox_passwords_free(config->passwords);
     ox_mapping_free(config->certificates);
+    ox_kerberos_acceptor_free(config->kerberos);
+    ox_short_names_free(config->short_names);
     ox_free(config->anonymous_role);
     ox_free(config->groups_claim);
 }

@@ -5,23 +5,28 @@
 #include "auth/auth.h"
 #include "auth/credentials/mapping.h"
 #include "auth/credentials/passwords.h"
+#include "auth/credentials/short_names.h"
 #include "auth/credentials/token.h"
 #include "auth/openid/openid.h"
 #include "metastore/metastore.h"
 
+struct ox_kerberos_acceptor;
+
 struct ox_auth_config {
     struct ox_token_rules tokens; // without a key, static tokens are not accepted
     struct ox_openid_config openid;
-    struct ox_passwords *passwords;  // NULL: basic authentication is not accepted
-    struct ox_mapping *certificates; // the rules for their subjects; NULL: certificates are not accepted
-    char *anonymous_role;            // or NULL
-    char *groups_claim;              // authorizationGroupsClaim, or NULL
-    bool authorize;                  // authorizationEnabled
-    bool wildcards;                  // authorizationAllowWildcardsMatching
-    bool guards_schemas;             // the schema registry's port is on
-    bool protect_metrics;            // authenticateMetricsEndpoint
-    bool authenticate_original;      // authenticateOriginalAuthData
-    uint64_t refresh_ns;             // authenticationRefreshCheckSeconds; 0: connections outlive their tokens
+    struct ox_passwords *passwords;        // NULL: basic authentication is not accepted
+    struct ox_mapping *certificates;       // the rules for their subjects; NULL: certificates are not accepted
+    struct ox_kerberos_acceptor *kerberos; // NULL: the Kafka ports do not offer GSSAPI
+    struct ox_short_names *short_names;    // the rules for its principals
+    char *anonymous_role;                  // or NULL
+    char *groups_claim;                    // authorizationGroupsClaim, or NULL
+    bool authorize;                        // authorizationEnabled
+    bool wildcards;                        // authorizationAllowWildcardsMatching
+    bool guards_schemas;                   // the schema registry's port is on
+    bool protect_metrics;                  // authenticateMetricsEndpoint
+    bool authenticate_original;            // authenticateOriginalAuthData
+    uint64_t refresh_ns;                   // authenticationRefreshCheckSeconds; 0: connections outlive their tokens
 };
 // Frees what the members point to. Zeroed memory is allowed.
 void ox_auth_config_fini(struct ox_auth_config *config);

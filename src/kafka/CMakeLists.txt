@@ -1,6 +1,6 @@
 # The Kafka front end.
 ox_module(NAME kafka LEVEL 7 USES base io wire wire/kafka wire/records metastore client/kafka ledger mledger broker kafka/log
-        io/tls wire/sasl auth client bucket
+        io/kerberos io/tls wire/sasl auth client bucket
     FOLDERS acl server quotas topics groups/configs security data share state groups/model groups/membership groups/offsets
         groups/share groups txn admin
         mirror mirror/source mirror/state mirror/audit mirror/sync mirror/copy mirror/verdict mirror/relay

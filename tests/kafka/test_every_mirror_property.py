@@ -10,6 +10,7 @@ from kafka_security import PASSWORD
 from mirroring import Log, Mirror, until
 
 SCENARIOS, SECURED = "src/kafka/mirror/scenarios/copying_test.c", "tests/kafka/test_secured_sources.py"
+KERBEROS = "tests/kafka/test_kerberos.py"
 MIRRORING, SETTINGS = "tests/kafka/test_mirroring.py", "tests/kafka/test_cutover_settings.py"
 BEARER = (
     "method token.endpoint.url client.id client.secret client.credentials.client.id client.credentials.client.secret"
@@ -31,6 +32,10 @@ SHOWN = {
     "mirror.topics.include": ShownBy(SCENARIOS, "test_patterns_add_and_stop_topics", "TOPICS_INCLUDE"),
     "mirror.unclean.leader.election.enable": ShownBy(SCENARIOS, "test_divergence_at_equal_length_is_found", "_UNCLEAN"),
     "sasl.aws.region": ShownBy("tests/kafka/test_msk.py", "test_mistakes_are_named"),
+    **{
+        f"sasl.kerberos.{name}": ShownBy(KERBEROS, "test_a_mirror_logs_in_with_librdkafkas_properties")
+        for name in ("service.name", "keytab", "principal")
+    },
     "sasl.jaas.config": ShownBy(SECURED, "test_each_way_to_log_in", "jaas("),
     **{f"sasl.oauthbearer.{name}": ShownBy(SETTINGS, "login") for name in f"{BEARER} scope extensions".split()},
     **{f"https.ca.{form}": ShownBy(SETTINGS, "login") for form in ("location", "base64", "pem")},
@@ -112,7 +117,7 @@ def test_each_property_has_a_row():
     own = set(re.findall(r'#define OX_MIRROR_\w+ "([a-z]+\.[a-z.]+)"', source("src/kafka/mirror/mirror.h")))
     names = r'"((?:security|sasl|ssl|https|enable|config)\.[a-z0-9.]*[a-z0-9])"'
     listed = re.search(r"used\[\] = \{(.*?)\};", source("src/kafka/mirror/control/advice.c"), re.S)[1]
-    read = set(re.findall(names, source("src/client/kafka/security.c")))
+    read = set(re.findall(names, source("src/client/kafka/security.c") + source("src/client/kafka/kerberos.c")))
     assert set(re.findall(names, listed)) == read - {"sasl.login.callback.handler.class"}  # it only words a refusal
     assert listed.count("OX_MIRROR_") == len(own)
     assert own | set(re.findall(names, listed)) == set(SHOWN).union(*WAYS.values())

@@ -136,7 +136,7 @@ GOOGLE = "sasl.login.callback.handler.class=com.google.cloud.hosted.kafka.auth.G
 OLD_FORMAT = {"name": "message.format.version", "value": "0.10.2"}
 # The step, words of its refusal, and the cause.
 OBSTACLES = [
-    ("copy", "Kerberos", lambda m: m.set(LOGIN[0], KERBEROS)),
+    ("copy", "needs a keytab", lambda m: m.set(LOGIN[0], KERBEROS)),
     (
         "copy",
         "handler must change too: give them SCRAM",
@@ -180,7 +180,7 @@ OBSTACLES = [
 ]
 UNKNOWABLE = {"or Alter"}
 IN_CI = {
-    "Kerberos",
+    "needs a keytab",
     "service account's key",
     "mirrorSecretDirectories",
     "exists with other data",

@@ -46,7 +46,8 @@ def test_version_is_the_programs(deb):
 
 def test_needs_are_computed(deb):
     needs = field(deb, "Depends")
-    for library in ("libc6", "liblmdb0", "libuv1", "libcurl4", "libpq5", "libprotobuf32", "adduser", "ca-certificates"):
+    loaded = "libcurl4", "libgssapi-krb5-2", "libpq5", "libprotobuf32"
+    for library in ("libc6", "liblmdb0", "libuv1", *loaded, "adduser", "ca-certificates"):
         assert re.search(rf"\b{library}(t64)?\b", needs), f"{library} is missing: {needs}"
 
 

@@ -40,6 +40,7 @@ SUITES_BY_FOLDER = {
     "src/client": "sim.cluster.* sim.mirror.* sim.replication.* kafka.secured_sources.*",
     "src/inspect": "interop.damage_sweep.*",
     "src/io": f"{BROKER} interop.crashpoints.*",
+    "src/io/kerberos": "kafka.kerberos.*",
     "src/io/tls": "*.tls*",
     "src/kafka": f"{KAFKA} kafka.* sim.cutover.* sim.shares.*",
     "src/kafka/mirror": f"{MIRROR} demo.back fault_run.postgresql",

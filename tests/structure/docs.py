@@ -5,7 +5,7 @@ So do the pages and headings that any other file mentions, as in a message, an a
 import os, re
 import tree
 
-LINK = re.compile(r"\]\((?!https?:|#)([^)#]+)")
+LINK = re.compile(r"(?<!\$\d)\]\((?!https?:|#)([^)#]+)")  # Kerberos's RULE:[1:$1](.*) is no link
 ANCHOR = re.compile(r"\]\(((?!https?:)[^)#]*\.md|)#([^)]+)\)")
 PATH = re.compile(r"`((?:src|tests|spec|docs|scripts|cmake|tools)/[\w./-]*\w)`")
 PAIR = re.compile(r"`([\w/]+\.[ch]): (\w+)`")

@@ -9,6 +9,7 @@ LIBRARIES = {
     "lmdb.h": {"metastore", "ledger/store", "io/lmdb"},  # a table each; both run it as jobs of the metadata lane
     "zookeeper/": {"metastore/zookeeper"},
     "libpq-fe.h": {"metastore/postgres"},
+    "gssapi/": {"io/kerberos"},
     "curl/": {"oxbowctl", "io/posix"},
     "jansson.h": {"base", "auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "kafka/log", "kafka", "recovery", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
     "expat.h": {"bucket"},
@@ -28,7 +29,8 @@ LIBRARIES = {
 PORTS = ("pthread.h", "threads.h", "sys/socket.h", "netinet/", "arpa/", "netdb.h", "poll.h", "sys/epoll.h", "sys/random.h",
          "sys/mman.h", "sys/file.h", "sys/timerfd.h", "semaphore.h")
 PORT_FOLDERS = {"io/posix", "bench", "metastore/zookeeper"}  # the load generator's fine timer; libzookeeper's own socket
-MEMORY = {("io/direct.c", "sys/mman.h")}  # madvise on the program's own memory: nothing comes in from outside
+# madvise and memfd_create, on the program's own memory: nothing comes in from outside
+MEMORY = {("io/direct.c", "sys/mman.h"), ("io/kerberos/library.c", "sys/mman.h")}
 
 
 def check_edge(path, module, included, table):

@@ -256,7 +256,7 @@ void ox_kafka_client_secure(struct ox_kafka_client *c, struct ox_kafka_security 
         return;
     security->refs++;
     c->security = security;
-    c->login = (struct kafka_login){.client = c, .security = security};
+    c->login = (struct kafka_login){.client = c, .security = security, .host = c->host};
     ox_op_init(&c->login.op, c->net->loop, client_logged_in, "kafka.login");
     if (security->tls)
         c->net = ox_tls_net(security->tls);

@@ -1,13 +1,15 @@
-// login.c - SaslHandshake, then the messages of PLAIN, SCRAM or OAUTHBEARER in SaslAuthenticate.
+// login.c - SaslHandshake, then the messages of PLAIN, SCRAM, GSSAPI or OAUTHBEARER in SaslAuthenticate.
 #include "client/kafka/login.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "client/kafka/bearer.h"
+#include "client/kafka/tickets.h"
 
 #define TIMEOUT_NS (10 * OX_SEC)
-#define RENEW_PERCENT 80 // of the session's lifetime
+#define TICKET_SECONDS 5U // a broker closes a connection that takes long to log in
+#define RENEW_PERCENT 80  // of the session's lifetime
 
 static struct kafka_login *login_of(struct ox_seq *s)
 {
@@ -54,6 +56,13 @@ static ox_step login_finish(struct ox_seq *s)
         return login_refused(l, "authentication with OAUTHBEARER failed: the broker refuses the token. Check the token "
                                 "endpoint, the scope and the extensions");
     }
+    if (l->ticket && response->error_code) {
+        kafka_ticket_refused(l->ticket);
+        return login_refused(l,
+                             "authentication with GSSAPI failed: the broker refuses the ticket of %.150s. Its log has "
+                             "the cause, such as a wrong clock, an old key or no rule for this principal",
+                             l->security->user);
+    }
     if (response->error_code) // the broker's own text could repeat what was sent
         return login_refused(l, "authentication with %s failed: the user name or password is wrong",
                              ox_sasl_name(l->security->mechanism));
@@ -94,6 +103,38 @@ static ox_step login_prove(struct ox_seq *s)
     return OX_WAIT(s, login_send_last);
 }
 
+static ox_step login_read_challenge(struct ox_seq *s);
+
+static ox_step login_send_answer(struct ox_seq *s)
+{
+    struct kafka_login *l = login_of(s);
+    const struct ox_kerberos_exchange *x = l->kerberos;
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    if (x->stage > OX_KERBEROS_DONE) {
+        kafka_ticket_refused(l->ticket);
+        return login_refused(l, "authentication with GSSAPI failed: %s", ox_str_get(&x->why));
+    }
+    ox_str_add(&l->message, ox_str_get(&x->output), x->output.len);
+    if (x->stage == OX_KERBEROS_DONE)
+        return OX_GOTO(s, login_send_last);
+    login_send(l);
+    return OX_THEN(s, login_read_challenge);
+}
+
+static ox_step login_answer(struct kafka_login *l, struct ox_buf challenge)
+{
+    ox_seq_bind(&l->seq, &l->kerberos->job.op, "kafka.login.gssapi");
+    ox_kerberos_exchange_step(l->kerberos, challenge);
+    return OX_WAIT(&l->seq, login_send_answer);
+}
+
+static ox_step login_read_challenge(struct ox_seq *s)
+{
+    const struct oxk_sasl_authenticate_response *response = login_of(s)->call.response;
+    return response->error_code ? OX_GOTO(s, login_finish) : login_answer(login_of(s), response->auth_bytes);
+}
+
 static ox_step login_wrong_mechanism(struct kafka_login *l, const struct oxk_sasl_handshake_response *response)
 {
     if (response->error_code != OX_KAFKA_UNSUPPORTED_SASL_MECHANISM)
@@ -122,6 +163,8 @@ static ox_step login_send_first(struct ox_seq *s)
     const struct oxk_sasl_handshake_response *response = l->call.response;
     if (s->err || response->error_code)
         return s->err ? OX_FINISH(s, s->err) : login_wrong_mechanism(l, response);
+    if (l->kerberos)
+        return login_answer(l, ox_buf_empty());
     if (l->security->mechanism == OX_SASL_PLAIN)
         login_write_plain(l->security, &l->message);
     if (!ox_sasl_is_scram((int)l->security->mechanism))
@@ -138,6 +181,34 @@ static ox_step login_handshake(struct ox_seq *s)
     struct oxk_sasl_handshake_request request = {ox_sasl_name(l->security->mechanism)};
     login_call(l, OX_KAFKA_API_SASL_HANDSHAKE, 1, &request);
     return OX_WAIT(s, login_send_first);
+}
+
+static ox_step login_use_ticket(struct ox_seq *s)
+{
+    struct kafka_login *l = login_of(s);
+    struct ox_kerberos_ticket *ticket = kafka_ticket_find(l->ticket);
+    if (l->canceled)
+        return OX_FINISH(s, OX_E_CANCELED);
+    if (!ticket && s->err == OX_E_TIMEOUT)
+        return login_refused(l,
+                             "Kerberos gave %.100s no ticket: the KDC has not answered within %u s. Check it, and "
+                             "this broker's krb5.conf",
+                             l->security->user, TICKET_SECONDS);
+    if (!ticket)
+        return login_refused(l, "Kerberos gave %.100s no ticket: %s", l->security->user, ox_str_get(&l->ticket->why));
+    l->kerberos = ox_kerberos_exchange_new_client(ticket);
+    return OX_GOTO(s, login_handshake);
+}
+
+static ox_step login_get_ticket(struct ox_seq *s)
+{
+    struct kafka_login *l = login_of(s);
+    if (!l->security->detach)
+        return login_refused(l, "this program cannot log in with GSSAPI");
+    l->ticket = kafka_tickets_get(l->security->tickets, l->host, s->loop, l->security->detach);
+    if (kafka_ticket_find(l->ticket) || !ox_op_pending(&l->ticket->fetch))
+        return OX_GOTO(s, login_use_ticket);
+    return OX_PARK(s, &l->ticket->waiters, TICKET_SECONDS * OX_SEC, login_use_ticket);
 }
 
 static ox_step login_get_token(struct ox_seq *s);
@@ -157,6 +228,8 @@ static ox_step login_get_token(struct ox_seq *s)
     uint64_t now = ox_now_ns(s->loop);
     if (l->canceled)
         return OX_FINISH(s, OX_E_CANCELED);
+    if (l->security->tickets)
+        return OX_GOTO(s, login_get_ticket);
     if (b && (iam->used ? !iam->options : !l->security->fetch))
         return login_refused(l, "this program cannot log in with OAUTHBEARER");
     if (b && !b->fetching && now >= b->due_ns) {
@@ -197,6 +270,8 @@ static void login_done(struct ox_seq *s)
     struct kafka_login *l = login_of(s);
     ox_kafka_call_fini(&l->call);
     ox_scram_fini(&l->scram);
+    ox_kerberos_exchange_free(l->kerberos);
+    l->kerberos = NULL;
     ox_str_fini(&l->message);
 }
 

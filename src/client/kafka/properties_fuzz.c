@@ -1,6 +1,7 @@
 // properties_fuzz.c - reads the input as a client.properties file, with its JAAS entry, references, keys and certificates.
 // It also reads it as the answer of a token endpoint.
 #include "base/mem.h"
+#include "base/text.h"
 #include "client/kafka/bearer.h"
 #include "client/kafka/references.h"
 #include "client/kafka/security.h"
@@ -14,12 +15,14 @@ static enum ox_err read_own_name(void *context, const char *path, struct ox_str 
     return OX_OK;
 }
 
-// Every file that a reference names holds the input.
+// Every file that a reference names holds the input. One that ends in "/k" begins like a keytab.
 static enum ox_err read_input(void *context, const char *path, struct ox_str *contents, struct ox_str *why)
 {
     const struct ox_buf *input = context;
     (void)why;
     OX_ASSERT(*path == '/');
+    if (ox_ends_with(path, "/k"))
+        ox_str_adds(contents, "\5\2");
     ox_str_add(contents, input->data, input->len);
     return OX_OK;
 }

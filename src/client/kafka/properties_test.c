@@ -10,6 +10,7 @@
 #include "client/kafka/security.h"
 
 #define SASL "security.protocol=SASL_PLAINTEXT\n"
+#define KRB5 SASL "sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required "
 #define JAAS SASL "sasl.jaas.config=a.PlainLoginModule required "
 
 static enum ox_err read_jks(void *context, const char *path, struct ox_str *contents)
@@ -42,6 +43,8 @@ static void test_credentials_are_read(void **state)
         {"\xEF\xBB\xBF# note \\\n" JAAS "username = me /* x */ password='it\"s' ;", "me|it\"s"},
         {JAAS "username=\"me\" password=\"a\\\\\\\\b\\\\\"c\";", "me|a\\b\"c"},
         {SASL "sasl.username : \\u00e9\\ud83d\\ude00\r! note\rsasl.password  old\rsasl.password=é", "é😀|é"},
+        {SASL "sasl.kerberos.service.name=kafka\nsasl.username=me\nsasl.password=x", "me|x"},
+        {JAAS "username=me password=x;\nsasl.kerberos.service.name=kafka", "me|x"},
         {SASL "sasl.username=\xE9\nsasl.password=x\\\\\nacks=all\nssl.truststore.location=unused", "é|x\\"},
     };
     for (size_t i = 0; i < OX_COUNT(cases); i++) {
@@ -59,7 +62,17 @@ static void test_errors_name_the_cause_but_no_secret(void **state)
         {JAAS "username=\"me\" password=\"hunter2\"", "semicolon"},
         {JAAS "username=“me” password=“hunter2”;", "straight quotes"},
         {JAAS "password=\"hunter2\";", "needs a username"},
-        {SASL "sasl.mechanism=GSSAPI", "not 'GSSAPI'"},
+        {SASL "sasl.mechanism=NTLM", "not 'NTLM'"},
+        {SASL "sasl.mechanism=GSSAPI", "GSSAPI needs a keytab"},
+        {SASL "sasl.kerberos.service.name=kafka", "GSSAPI needs a keytab"},
+        {KRB5 "useTicketCache=true;", "useTicketCache is not supported"},
+        {KRB5 "keyTab=\"/k\" principal=\"me\";", "lacks useKeyTab=true"},
+        {KRB5 "useKeyTab=true keyTab=\"k\" principal=\"me\";", "absolute path"},
+        {KRB5 "useKeyTab=true keyTab=\"/k\";", "needs principal="},
+        {KRB5 "useKeyTab=true keyTab=\"/k\" principal=\"me\" isInitiator=false;", "isInitiator=false"},
+        {KRB5 "useKeyTab=true keyTab=\"/k\" principal=\"me\" serviceName=a;\nsasl.kerberos.service.name=b", "differs"},
+        {KRB5 "useKeyTab=true keyTab=\"/k\" principal=\"me\" serviceName=\"kafka/h\";", "first component"},
+        {KRB5 "useKeyTab=true keyTab=\"file:///k\" principal=\"me\";", "cannot read the keytab /k"},
         {"security.protocol=TLS", "not 'TLS'"},
         {"\nssl.truststore.location=C:\\users\\hunter2", "line 2: \\u needs"},
         {"security.protocol=ssl\nssl.truststore.location=old.jks", "keytool -importkeystore -srckeystore 'old.jks'"},

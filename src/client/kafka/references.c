@@ -6,6 +6,7 @@
 #include "base/encoding/base64.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "client/kafka/kerberos.h"
 #include "client/kafka/security.h"
 
 #define PROVIDERS "config.providers"
@@ -98,7 +99,7 @@ bool ox_kafka_references_exist(const struct ox_kv *properties)
     for (size_t i = 0; i < OX_COUNT(referable); i++)
         if (property_find_referring(properties, referable[i].key))
             return true;
-    return false;
+    return ox_kafka_login_is_kerberos(properties);
 }
 
 // ---- resolving
@@ -203,6 +204,28 @@ static void store_encode(struct ox_str *value)
     *value = encoded;
 }
 
+// Every keytab begins with the byte 5, and then 1 or 2 for its version.
+static enum ox_err keytab_resolve(struct ox_kv *properties, ox_kafka_secret_fn read, void *context, struct ox_str *why)
+{
+    OX_CLEANUP(ox_kerberos_identity_fini)
+    struct ox_kerberos_identity identity = {0};
+    OX_CLEANUP(ox_free_ptr)
+    char *path = NULL;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str file = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str encoded = {0};
+    if (kafka_kerberos_parse(properties, &identity, &path, why) || read(context, path, &file, why))
+        return OX_E_INVALID;
+    if (file.len <= 2 || file.data[0] != 5) {
+        ox_str_addf(why, "%.150s is not a keytab, or has no keys", path);
+        return OX_E_INVALID;
+    }
+    ox_base64_encode(&encoded, file.data, file.len);
+    ox_kv_set(properties, KAFKA_KEYTAB_CONTENTS, encoded.data);
+    return OX_OK;
+}
+
 enum ox_err ox_kafka_references_resolve(struct ox_kv *properties, ox_kafka_secret_fn read, void *context, struct ox_str *why)
 {
     struct resolver r = {properties, read, context, {0}};
@@ -222,7 +245,7 @@ enum ox_err ox_kafka_references_resolve(struct ox_kv *properties, ox_kafka_secre
             store_encode(&value);
         ox_kv_set(properties, key, ox_str_get(&value));
     }
-    return OX_OK;
+    return ox_kafka_login_is_kerberos(properties) ? keytab_resolve(properties, read, context, why) : OX_OK;
 }
 
 // ---- secrets in the clear

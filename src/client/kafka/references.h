@@ -16,7 +16,7 @@ bool ox_kafka_references_exist(const struct ox_kv *properties);
 // Appends the contents of a file to `contents`, or else the reason to `why`. It decides which files may be read.
 typedef enum ox_err (*ox_kafka_secret_fn)(void *context, const char *path, struct ox_str *contents, struct ox_str *why);
 // Replaces the references with their values, which are not searched for further references. A reference in a .base64
-// property may also lead to the store itself. It blocks if `read` does.
+// property may also lead to the store itself. The path of a keytab counts as a reference too. It blocks if `read` does.
 // Errors: INVALID, with a sentence in `why` that names the property and contains no secret.
 enum ox_err ox_kafka_references_resolve(struct ox_kv *properties, ox_kafka_secret_fn read, void *context,
                                         struct ox_str *why) OX_CHECKED;

@@ -8,6 +8,8 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "client/kafka/bearer.h"
+#include "client/kafka/kerberos.h"
+#include "client/kafka/tickets.h"
 
 #define IAM_PACKAGE "software.amazon.msk.auth.iam."
 #define IAM_PROFILE "awsProfileName"
@@ -86,6 +88,8 @@ void ox_kafka_properties_supersede(struct ox_kv *properties, const char *key)
     static const char *const rivals[][2] = {
         {"sasl.jaas.config", "sasl.username"},
         {"sasl.jaas.config", "sasl.password"},
+        {"sasl.jaas.config", "sasl.kerberos.keytab"},
+        {"sasl.jaas.config", "sasl.kerberos.principal"},
         {"sasl.mechanism", "sasl.mechanisms"},
         {"sasl.oauthbearer.client.id", "sasl.oauthbearer.client.credentials.client.id"},
         {"sasl.oauthbearer.client.secret", "sasl.oauthbearer.client.credentials.client.secret"}};
@@ -329,20 +333,38 @@ static bool properties_imply_kerberos(const struct ox_kv *p)
     return false;
 }
 
+bool ox_kafka_login_is_kerberos(const struct ox_kv *p)
+{
+    return ox_kafka_protocol_has_sasl(p) &&
+           (properties_imply_kerberos(p) || ox_sasl_find(properties_get_mechanism(p)) == OX_SASL_GSSAPI);
+}
+
+static enum ox_err security_set_kerberos(struct ox_kafka_security *security, const struct ox_kv *p, struct ox_str *why)
+{
+    struct ox_kerberos_identity identity;
+    OX_CLEANUP(ox_free_ptr)
+    char *path = NULL;
+    if (kafka_kerberos_parse(p, &identity, &path, why))
+        return OX_E_INVALID;
+    security->mechanism = OX_SASL_GSSAPI;
+    security->user = ox_strdup(identity.principal);
+    security->tickets = kafka_tickets_new(&identity);
+    return identity.keytab.len ? OX_OK : security_refuse(why, "this program cannot read the keytab %.150s", path);
+}
+
 static enum ox_err security_set_sasl(struct ox_kafka_security *security, const struct ox_kv *p, struct ox_str *why)
 {
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv options = {0};
     const char *mechanism = properties_get_mechanism(p);
     const char *jaas = property_find(p, "sasl.jaas.config", NULL);
-    if (properties_imply_kerberos(p))
-        return security_refuse(why, "a login with Kerberos (GSSAPI) is not supported. Use a listener with SCRAM, "
-                                    "PLAIN, OAUTHBEARER or client certificates");
+    if (ox_kafka_login_is_kerberos(p))
+        return security_set_kerberos(security, p, why);
     security->iam.used = ox_kafka_login_is_iam(p);
     security->mechanism = security->iam.used ? OX_SASL_OAUTHBEARER : ox_sasl_find(mechanism);
     if (security->mechanism == OX_SASL_MECHANISMS)
         return security_refuse(
-            why, "sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM, not '%.20s'",
+            why, "sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, GSSAPI, OAUTHBEARER or AWS_MSK_IAM, not '%.20s'",
             mechanism);
     if (jaas && ox_kafka_jaas_parse(jaas, &options, why) != OX_OK)
         return OX_E_INVALID;
@@ -394,6 +416,7 @@ void ox_kafka_security_unref(struct ox_kafka_security *security)
         return;
     ox_tls_free(security->tls);
     kafka_bearer_free(security->bearer);
+    kafka_tickets_free(security->tickets);
     ox_free(security->iam.region);
     ox_free(security->iam.profile);
     ox_free(security->user);

@@ -10,6 +10,9 @@
 
 struct ox_s3_options;
 
+// ox_posix_detach
+typedef void (*ox_kafka_detach_fn)(struct ox_op *op, void *state, void (*run)(void *state), void (*drop)(void *state));
+
 // A login with AWS's IAM, whose tokens the program signs itself.
 struct ox_kafka_iam {
     bool used;
@@ -29,6 +32,8 @@ struct ox_kafka_security {
     struct ox_credentials *credentials; // or NULL; it replaces the user and the password
     struct kafka_bearer *bearer;        // private: with OAUTHBEARER, where the user is the client id
     ox_fetch_fn fetch;                  // public: OAUTHBEARER needs it for its tokens
+    struct kafka_tickets *tickets;      // private: with GSSAPI, where the user is the principal
+    ox_kafka_detach_fn detach;          // public: GSSAPI needs it for its tickets
     struct ox_kafka_iam iam;
 };
 
@@ -39,6 +44,8 @@ bool ox_kafka_protocol_has_sasl(const struct ox_kv *p);
 bool ox_kafka_login_is_iam(const struct ox_kv *p);
 // True if the property names a callback handler of that library.
 bool ox_kafka_property_is_iam_handler(const char *key, const char *value);
+// True if the properties ask for a login with GSSAPI, which they need not name.
+bool ox_kafka_login_is_kerberos(const struct ox_kv *p);
 
 // Reads security.protocol, sasl.*, ssl.* and https.ca.*, under their Java or librdkafka names, and ignores other
 // properties. Files must have been embedded (ox_kafka_properties_embed), and references resolved (references.h). *ret

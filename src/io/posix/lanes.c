@@ -54,7 +54,7 @@ static struct ox_job *lane_take(struct posix_lane *lane)
     return link ? CONTAINER_OF(link, struct ox_job, op.link) : NULL;
 }
 
-static void lane_give_back(struct posix_loop *p, struct ox_job *job)
+void posix_job_give_back(struct posix_loop *p, struct ox_job *job)
 {
     uv_mutex_lock(&p->done_mutex);
     bool first = ox_list_empty(&p->done);
@@ -74,7 +74,7 @@ static void lane_thread(void *arg)
         lane_shorten_slice();
     for (struct ox_job *job; (job = lane_take(lane));) {
         job->run(job);
-        lane_give_back(lane->owner, job);
+        posix_job_give_back(lane->owner, job);
         lane_look(lane);
     }
     posix_crash_stack_free(stack);
@@ -154,6 +154,7 @@ void posix_lanes_start(struct posix_loop *p)
 void posix_lanes_init(struct posix_loop *p)
 {
     ox_list_init(&p->done);
+    ox_list_init(&p->detached);
     OX_ASSERT(uv_mutex_init(&p->done_mutex) == 0);
     OX_ASSERT(uv_async_init(&p->uv, &p->jobs_done, lanes_finished) == 0);
     p->jobs_done.data = p;

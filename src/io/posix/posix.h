@@ -116,6 +116,11 @@ struct ox_posix_resolve {
 // if the resolver shuffles them. The host is copied. Errors: INVALID.
 void ox_posix_resolve(struct ox_posix_resolve *resolve, const char *host);
 
+// Calls run(state) on a thread of its own, and then finishes op. It is for a library that can block for minutes and cannot
+// be interrupted. Errors: BUSY (no thread could start), and CANCELED, after which `state` belongs to that thread. It calls
+// drop(state) once `run` has returned, and neither the loop nor the process waits for that.
+void ox_posix_detach(struct ox_op *op, void *state, void (*run)(void *state), void (*drop)(void *state));
+
 // The ox_fetch_fn of a real loop. It honours https_proxy and no_proxy.
 void ox_posix_fetch(struct ox_fetch *fetch);
 // A pool of HTTP connections on libcurl, with a thread of its own from its first request on. It honours https_proxy and

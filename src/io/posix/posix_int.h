@@ -63,6 +63,8 @@ struct posix_loop {
     uv_mutex_t done_mutex;
     struct ox_list done;     // finished jobs, under done_mutex
     int accept_fd_end;       // accepted connections with this descriptor or a higher one are refused
+    struct ox_list detached; // running calls, of detached.c
+    bool has_abandoned;      // one of them has been abandoned
     struct ox_list connects; // pending, of net.c
     struct ox_list spare;    // file jobs for the next operations, of file.c
     void *zeros;             // that are written ahead, of file.c; NULL until needed
@@ -99,6 +101,8 @@ void posix_lanes_start(struct posix_loop *p);
 // Runs what is queued, then ends the threads.
 void posix_lanes_stop(struct posix_loop *p);
 void posix_submit(struct ox_loop *loop, struct ox_job *job);
+// Hands a job that has run to the loop, from any thread.
+void posix_job_give_back(struct posix_loop *p, struct ox_job *job);
 // True while the loop should look for the end of a journal job instead of sleeping.
 bool posix_lanes_look(const struct posix_loop *p);
 

@@ -4,6 +4,7 @@
 #include "auth/service.h"
 #include "base/encoding/json.h"
 #include "base/text.h"
+#include "io/kerberos/kerberos.h"
 #include "io/tls/tls.h"
 #include "kafka/acl/store.h"
 #include "kafka/server/session.h"
@@ -47,6 +48,12 @@ void kafka_login_init(struct kafka_session *s)
                                !ox_auth_login(auth, OX_AUTH_ANONYMOUS, "", 0, s->peer, &s->who);
     if (!accepted || ox_auth_act_for(auth, &s->who, NULL))
         ox_principal_fini(&s->who);
+}
+
+void kafka_login_fini(struct kafka_session *s)
+{
+    ox_scram_fini(&s->login.scram);
+    ox_kerberos_exchange_free(s->login.kerberos);
 }
 
 bool kafka_login_is_due(const struct kafka_session *s)
@@ -258,7 +265,7 @@ static const char *login_finish(struct ox_kafka_request *r, struct ox_principal 
     s->who = *who;
     s->identity = (struct ox_kafka_identity){0};
     *who = previous;
-    ox_scram_fini(&s->login.scram);
+    kafka_login_fini(s);
     s->login = (struct kafka_session_login){.repeated = true};
     return NULL;
 }
@@ -276,6 +283,8 @@ static const char *login_step(struct ox_kafka_request *r, struct ox_str *answer)
         why = login_plain(r, request->auth_bytes, &who);
     else if (s->login.mechanism == OX_SASL_OAUTHBEARER)
         why = login_bearer(s, request->auth_bytes, &who);
+    else if (s->login.mechanism == OX_SASL_GSSAPI)
+        why = kafka_gssapi_conclude(r, &who, answer);
     else
         why = login_scram(s, request->auth_bytes, &who, answer);
     return why || !who.role ? why : login_finish(r, &who);
@@ -293,8 +302,10 @@ static void login_answer_bare(struct ox_kafka_request *r, const struct ox_str *a
         ox_stream_write(r->session->stream, &frame, 1);
 }
 
-struct ox_buf kafka_login_wrap(const struct kafka_session *s, struct ox_buf give_bytes)
+struct ox_buf kafka_login_wrap(struct kafka_session *s, struct ox_buf give_bytes)
 {
+    if (s->login.stage == LOGIN_IDLE && !s->login.repeated)
+        kafka_gssapi_detect(s, give_bytes);
     if (!s->login.bare)
         return give_bytes;
     uint8_t head[14] = {0, OX_KAFKA_API_SASL_AUTHENTICATE}; // then version, correlation id, client id and length
@@ -310,16 +321,17 @@ static void login_answer(struct ox_kafka_request *r)
     struct oxk_sasl_authenticate_response *response = r->response;
     OX_CLEANUP(ox_str_fini)
     struct ox_str answer = {0};
+    bool answers_empty = r->session->login.mechanism != OX_SASL_GSSAPI; // a bare GSSAPI login ends without a message
     r->silent = r->session->login.bare;
     const char *why = login_step(r, &answer);
     if (why == login_pending)
         return;
     r->last = why != NULL;
-    r->disconnect = ox_auth_may_retry(why) || why == login_busy;
+    r->disconnect |= ox_auth_may_retry(why) || why == login_busy;
     response->error_code = why ? OX_KAFKA_SASL_AUTHENTICATION_FAILED : OX_KAFKA_NONE;
     response->error_message = why ? ox_kafka_printf(r, "Authentication failed: %s", why) : NULL;
     response->auth_bytes = ox_buf_static(answer.data, why ? 0 : answer.len);
-    if (r->silent)
+    if (r->silent && (answer.len || answers_empty))
         login_answer_bare(r, &answer);
     ox_kafka_reply(r);
 }
@@ -374,6 +386,8 @@ static void handle_sasl_authenticate(struct ox_kafka_request *r)
         response->error_code = OX_KAFKA_ILLEGAL_SASL_STATE;
         response->error_message = login_sasl_auth(r->session) ? "SaslHandshake must come first." : NO_SASL;
         ox_kafka_reply(r);
+    } else if (r->session->login.mechanism == OX_SASL_GSSAPI) {
+        kafka_gssapi_start(r, login_answer);
     } else if (!login_defer(r)) {
         login_answer(r);
     }
@@ -382,6 +396,8 @@ static void handle_sasl_authenticate(struct ox_kafka_request *r)
 static bool login_offers(const struct kafka_session *s, enum ox_sasl_mechanism mechanism)
 {
     const struct ox_auth *auth = s->server->shard->auth;
+    if (mechanism == OX_SASL_GSSAPI)
+        return kafka_gssapi_is_offered(auth);
     return ox_sasl_is_scram((int)mechanism) || ox_auth_offers(auth, OX_AUTH_TOKEN) ||
            (mechanism == OX_SASL_PLAIN && (s->listener->plain_logins || ox_auth_offers(auth, OX_AUTH_BASIC)));
 }

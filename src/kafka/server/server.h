@@ -91,6 +91,8 @@ struct ox_kafka {
     struct ox_net *peer_net;                        // public: for calls to the inter-broker listener of named listeners
     ox_fetch_fn fetch;                              // public: for the tokens of mirrors, or NULL
     const struct ox_s3_options *aws;                // public: for mirrors that log in with IAM, or NULL
+    // public: ox_posix_detach, for mirrors that log in with Kerberos, or NULL
+    void (*detach)(struct ox_op *op, void *state, void (*run)(void *state), void (*drop)(void *state));
     uint16_t port;          // read-only: the real port of the first listener; 0 before ox_kafka_listen
     bool serving, stopping; // read-only
 

@@ -3,11 +3,13 @@
 #include "kafka/server/tie.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #define PIPELINE_DEPTH_MAX 1000u             // running requests of one connection
 #define OVERLAP_TOTAL_BYTES_MAX (128u << 20) // of ox_kafka.overlap_bytes
 #define OVERLAP_BYTES_MAX (16u << 20)        // one connection's share of them
 #define OVERLAP_BYTES_MIN (128u << 10)       // its share while they are used up
+#define EMPTY_FRAME "no bytes"
 #define SMALL_REQUEST_BYTES 4096u
 #define IDLE_CHECK_NS (30 * OX_SEC)  // a connection that was silent for so long gives its read buffer back
 #define STALLED_NS_MAX (30 * OX_SEC) // of silence in the middle of a large request, which others may be waiting for
@@ -117,6 +119,15 @@ static bool session_may_start(struct kafka_session *s)
     return false;
 }
 
+// The reader refuses a frame without bytes, so a message that is never read stands in for it.
+static void session_take_empty_frame(struct kafka_session *s)
+{
+    ox_frame_reader_fini(&s->reader);
+    ox_frame_reader_init(&s->reader, s->reader.frame_bytes_max, OX_FRAME_NO_COMMAND);
+    s->next = ox_buf_static(EMPTY_FRAME, strlen(EMPTY_FRAME));
+    session_set_buffered(s, sizeof(int32_t) + s->next.len);
+}
+
 static bool session_has_next(struct kafka_session *s)
 {
     bool early = kafka_login_is_due(s);
@@ -125,6 +136,8 @@ static bool session_has_next(struct kafka_session *s)
     if (err == OX_E_TOO_BIG)
         kafka_session_reject(s, "the request exceeds %s (%zu), or the client uses TLS or another protocol",
                              early ? "the limit before login" : "kafkaMaxRequestSize", s->reader.frame_bytes_max);
+    else if (err && s->buffered_bytes == sizeof(int32_t) && kafka_gssapi_awaits_empty(s))
+        session_take_empty_frame(s);
     else if (err)
         kafka_session_reject(s, "the request is shorter than a header");
     return s->next.len > 0;
@@ -219,7 +232,7 @@ static void session_free(struct kafka_session *s)
     struct ox_kafka *k = s->server;
     ox_list_remove(&k->sessions, &s->link);
     ox_principal_fini(&s->who);
-    ox_scram_fini(&s->login.scram);
+    kafka_login_fini(s);
     ox_kv_fini(&s->forwarded);
     kafka_positions_free(s);
     OX_LIST_DRAIN(&s->ties, struct ox_kafka_tie, link, tie)

@@ -16,6 +16,7 @@ struct kafka_session_login {
     bool repeated; // an earlier exchange has succeeded
     unsigned early_requests;
     struct ox_scram scram;
+    struct ox_kerberos_exchange *kerberos; // or NULL
 };
 
 // Freed once its stream is gone and its requests are answered.
@@ -100,6 +101,20 @@ bool kafka_login_is_due(const struct kafka_session *s);
 // NULL if the state of the login allows a request of this API, else a static sentence that says why not.
 const char *kafka_login_check(struct kafka_session *s, int key);
 // Turns a bare SASL message into a SaslAuthenticate request, and returns any other frame as it is.
-struct ox_buf kafka_login_wrap(const struct kafka_session *s, struct ox_buf give_bytes);
+struct ox_buf kafka_login_wrap(struct kafka_session *s, struct ox_buf give_bytes);
+// Frees what an unfinished exchange holds.
+void kafka_login_fini(struct kafka_session *s);
+
+// True if the broker has a keytab.
+bool kafka_gssapi_is_offered(const struct ox_auth *auth);
+// Begins a bare exchange if the frame is a Kerberos ticket. Sarama sends one without SaslHandshake.
+void kafka_gssapi_detect(struct kafka_session *s, struct ox_buf frame);
+// True if the client's next frame is a bare message without any bytes.
+bool kafka_gssapi_awaits_empty(const struct kafka_session *s);
+// Gives the request's message to the library, and then calls `proceed`.
+void kafka_gssapi_start(struct ox_kafka_request *r, void (*proceed)(struct ox_kafka_request *r));
+// The outcome of that. Appends to `answer` and returns NULL, or logs the cause and returns what the client may know. It
+// sets *who once the exchange has finished.
+const char *kafka_gssapi_conclude(struct ox_kafka_request *r, struct ox_principal *who, struct ox_str *answer);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "base/encoding/properties.h"
 #include "base/text.h"
+#include "io/kerberos/kerberos.h"
 #include "io/posix/secret.h"
 #include "metastore/url/metadata_url.h"
 #include "oxbowd/config/openid.h"
@@ -81,6 +82,25 @@ static struct ox_mapping *provider_certificates(const struct ox_config *c, struc
     return mapping;
 }
 
+static void provider_kerberos(const struct ox_config *c, struct ox_auth_config *config, struct ox_str *errors)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str error = {0};
+    const char *service = c->kafkaSaslKerberosServiceName;
+    config->short_names = ox_short_names_new(c->kafkaSaslKerberosPrincipalToLocalRules, &error);
+    if (!config->short_names) {
+        ox_config_complain(errors, "kafkaSaslKerberosPrincipalToLocalRules: %s", error.data);
+    } else if (!*service || strpbrk(service, "/@")) {
+        ox_config_complain(
+            errors, "kafkaSaslKerberosServiceName: \"%s\" is not the first component of a principal, such as kafka", service);
+    } else {
+        config->kerberos = ox_kerberos_acceptor_new(c->kafkaSaslKerberosKeytab, service, &error);
+        if (!config->kerberos)
+            ox_config_complain(errors, "kafkaSaslKerberosKeytab: %s; it must be a readable file with a key for %s/HOST",
+                               error.data, service);
+    }
+}
+
 // Returns a bit for each enum ox_auth_method in the list, and OPENID_BIT.
 static unsigned providers_parse(const char *list, struct ox_str *errors)
 {
@@ -121,6 +141,8 @@ enum ox_err settings_auth(const struct ox_config *c, struct ox_auth_config *ret,
         config.passwords = provider_basic(c, errors);
     if (methods & (1U << OX_AUTH_CERTIFICATE))
         config.certificates = provider_certificates(c, errors);
+    if (*c->kafkaSaslKerberosKeytab)
+        provider_kerberos(c, &config, errors);
     const char *supported = ox_config_find("authorizationProvider")->default_text;
     if (config.authorize && strcmp(c->authorizationProvider, supported) != 0)
         ox_config_complain(errors, "authorizationProvider: %s is not supported; use %s%s", c->authorizationProvider, supported,

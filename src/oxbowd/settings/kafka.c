@@ -91,6 +91,7 @@ enum ox_err oxbowd_kafka_listen(struct ox_kafka *k, const struct ox_config *c, c
 {
     k->services = ox_kafka_services;
     k->fetch = ox_posix_fetch;
+    k->detach = ox_posix_detach;
     ox_kafka_settings_init(&k->settings);
     oxbowd_kafka_settings(c, &k->settings);
     k->settings.instance = instance;

@@ -149,8 +149,10 @@ static void search_logins(const struct search *s)
         {!c->authenticationEnabled,
          "authenticationProviders authenticationRefreshCheckSeconds anonymousUserRole token* openID* basicAuthConf "
          "superUserRoles proxyRoles authenticateOriginalAuthData "
-         "kafkaConnectionMaxReauthMs kafkaPlainLoginListeners",
+         "kafkaConnectionMaxReauthMs kafkaPlainLoginListeners kafkaSaslKerberos*",
          "without authenticationEnabled=true"},
+        {c->authenticationEnabled && !*c->kafkaSaslKerberosKeytab,
+         "kafkaSaslKerberosServiceName kafkaSaslKerberosPrincipalToLocalRules", "without kafkaSaslKerberosKeytab"},
         {provider_is_missing(c, "token"), "token*", "without token in authenticationProviders"},
         {*c->tokenSecretKey != 0, "tokenPublicAlg", "beside tokenSecretKey; remove it, or use tokenPublicKey instead"},
         {provider_is_missing(c, "openid"), "openID*", "without openid in authenticationProviders"},

@@ -11,7 +11,7 @@
 
 const char *ox_sasl_name(enum ox_sasl_mechanism mechanism)
 {
-    static const char *const names[] = {"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"};
+    static const char *const names[] = {"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI"};
     OX_ASSERT(mechanism < OX_SASL_MECHANISMS);
     return names[mechanism];
 }

@@ -6,7 +6,14 @@
 #include "base/str.h"
 
 // The SCRAM mechanisms have the numbers of Kafka's protocol.
-enum ox_sasl_mechanism { OX_SASL_PLAIN, OX_SASL_SCRAM_256, OX_SASL_SCRAM_512, OX_SASL_OAUTHBEARER, OX_SASL_MECHANISMS };
+enum ox_sasl_mechanism {
+    OX_SASL_PLAIN,
+    OX_SASL_SCRAM_256,
+    OX_SASL_SCRAM_512,
+    OX_SASL_OAUTHBEARER,
+    OX_SASL_GSSAPI,
+    OX_SASL_MECHANISMS
+};
 
 // The registered name, such as "SCRAM-SHA-256".
 const char *ox_sasl_name(enum ox_sasl_mechanism mechanism);

@@ -117,7 +117,13 @@ static void user_check_login(struct assessment *a, const char *user)
         DIFFERS(a, "logins", user, "these users cannot log in here until you set authenticationEnabled");
     else if (is_subject && !ox_auth_offers(auth, OX_AUTH_CERTIFICATE))
         DIFFERS(a, "logins", user, "no certificate logs in here until authenticationProviders has tls");
-    else if (!is_subject && !user_has_password(a->all->server, user) && !name_is_principal(a->all->server->access, user))
+    else if (is_subject || user_has_password(a->all->server, user) || name_is_principal(a->all->server->access, user))
+        return;
+    else if (ox_kafka_login_is_kerberos(&a->mirror.plan.config))
+        DIFFERS(a, "logins", user,
+                "these users have no password here. If they log in with Kerberos, copy the source's "
+                "rules to kafkaSaslKerberosPrincipalToLocalRules; otherwise run `oxbowctl users import`");
+    else
         DIFFERS(a, "logins",
                 user, "these users have no password here. Unless they log in with a token or a certificate, run `oxbowctl users import` or `oxbowctl users create`; for a service account, `oxbowctl users set-principal`");
 }
@@ -168,6 +174,9 @@ static void access_compare(struct assessment *a)
         DIFFERS(a, "acls", NULL,
                 "the source has ACLs, but every client may do everything here until you set authorizationEnabled");
     cloud_logins_report(a);
+    const struct ox_auth *auth = a->all->shard->auth;
+    if (ox_kafka_login_is_kerberos(&a->mirror.plan.config) && !(auth && ox_auth_config_get(auth)->kerberos))
+        DIFFERS(a, "logins", NULL, "applications cannot log in here with Kerberos until you set kafkaSaslKerberosKeytab");
     OX_MAP_EACH_OF(&a->rights.users, const struct note, node, user) // so far, only those of the source
         user_check_login(a, user->name);
     rights_add_stored(&a->rights, a->all->server);

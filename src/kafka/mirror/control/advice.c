@@ -42,6 +42,9 @@ static const char *const used[] = {
     "sasl.username",
     "sasl.password",
     "sasl.aws.region",
+    "sasl.kerberos.service.name",
+    "sasl.kerberos.keytab",
+    "sasl.kerberos.principal",
     "sasl.oauthbearer.method",
     "sasl.oauthbearer.token.endpoint.url",
     "sasl.oauthbearer.client.id",
@@ -191,6 +194,12 @@ static bool property_lacks_iam(const struct ox_kv *config, const char *name)
     return strcmp(name, "sasl.aws.region") == 0 && ox_kafka_protocol_has_sasl(config) && !ox_kafka_login_is_iam(config);
 }
 
+static bool property_lacks_kerberos(const struct ox_kv *config, const char *name)
+{
+    return ox_starts_with(name, "sasl.kerberos.") && ox_strings_have(used, OX_COUNT(used), name) &&
+           ox_kafka_protocol_has_sasl(config) && !ox_kafka_login_is_kerberos(config);
+}
+
 static void advice_add_ignored(const struct ox_kv *config, bool (*is_ignored)(const struct ox_kv *, const char *),
                                const char *remedy, struct ox_str *text)
 {
@@ -215,4 +224,5 @@ void advice_add_unused(const struct ox_kv *config, struct ox_str *text)
     advice_add_ignored(config, property_lacks_sasl, " until security.protocol is SASL_PLAINTEXT or SASL_SSL", text);
     advice_add_ignored(config, property_lacks_bearer, " until sasl.mechanism is OAUTHBEARER", text);
     advice_add_ignored(config, property_lacks_iam, " until sasl.mechanism is AWS_MSK_IAM", text);
+    advice_add_ignored(config, property_lacks_kerberos, " until sasl.mechanism is GSSAPI", text);
 }

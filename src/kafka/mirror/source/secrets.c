@@ -34,6 +34,7 @@ static enum ox_err secrets_new_security(const struct source_secrets *s, const st
     if (err)
         return err;
     (*ret)->fetch = s->server->fetch;
+    (*ret)->detach = s->server->detach;
     (*ret)->iam.fetch = ox_msk_fetch_token;
     (*ret)->iam.options = s->server->aws;
     return OX_OK;

@@ -427,7 +427,8 @@ char *ox_source_dup_principal(const struct ox_source *s, bool logs_in)
     const struct ox_kafka_security *security = s->secrets.security;
     if (!logs_in)
         return ox_strdup("User:ANONYMOUS");
-    return security && security->user && !security->delegated ? ox_asprintf("User:%s", security->user) : NULL;
+    bool named = security && security->user && !security->delegated && security->mechanism != OX_SASL_GSSAPI;
+    return named ? ox_asprintf("User:%s", security->user) : NULL;
 }
 
 uint64_t ox_source_answered_ns(const struct ox_source *s)
