@@ -24,6 +24,9 @@ SHOWN = {
     "mirror.groups.exclude": ShownBy(MIRRORING, "test_group_offsets_are_clamped_filtered_and_rewound_with_the_source"),
     "mirror.groups.include": ShownBy(__file__, "test_only_included_groups_are_copied"),
     "mirror.metadata.refresh.interval.ms": ShownBy(__file__, "test_only_included_groups_are_copied"),
+    "mirror.paused": ShownBy(
+        "src/kafka/mirror/scenarios/paused_test.c", "test_a_paused_mirror_writes_back_later", "OX_MIRROR_PAUSED"
+    ),
     "mirror.replication.throttled.rate": ShownBy(
         MIRRORING, "test_the_throttle_changes_while_the_mirror_runs", "--throttle"
     ),

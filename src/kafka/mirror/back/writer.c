@@ -504,7 +504,7 @@ static void writer_step(struct writer *w)
     struct copy *c = w->copy;
     const struct ox_kafka_topic *local = ox_kafka_topic_find(c->worker->all->server, w->topic);
     if (!c->worker->mirror->source) {
-        writer_retry(w, "use the mirror's properties on this broker", "see its log");
+        writer_retry(w, "reach the source", mirror_explain_no_source(c->worker->mirror));
     } else if (!local || !ox_kafka_uuid_equal(local->id, c->key.id)) {
         writer_retry(w, "find its topic here", "it is missing, or has another id");
     } else if (c->fetch.state < FETCH_IDLE) {

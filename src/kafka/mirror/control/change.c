@@ -415,7 +415,7 @@ static ox_step change_dispatch(struct ox_seq *s)
     if (g->change->verb != OX_MIRROR_ADD && g->change->verb < OX_MIRROR_FORWARD)
         return g->change->verb == OX_MIRROR_CONFIGURE ? change_probe(s, mirror) : OX_GOTO(s, change_write);
     if (!mirror->source)
-        return change_refuse(s, OX_E_INVALID, "this broker cannot use the mirror's properties: see its log");
+        return change_refuse(s, OX_E_INVALID, mirror_explain_no_source(mirror));
     ox_seq_bind(s, &g->step, "mirror.change.add");
     (g->change->verb == OX_MIRROR_ADD ? change_add : change_forward)(mirror, g->change, &g->step);
     return OX_WAIT(s, ox_seq_end);

@@ -251,10 +251,8 @@ static enum ox_err describe_mirror(struct describing *d, const struct mirror *mi
         .status = d->rows.status,
     };
     d->rows.status = (struct ox_mirror_status){0};
-    if (plan->is_paused)
-        status_set_text(&view->status.error, OX_MIRROR_PAUSED_TEXT);
-    else if (!view->status.surveyed && !mirror->source)
-        status_set_text(&view->status.error, "this broker cannot use the mirror's properties: see its log");
+    if (plan->is_paused || (!view->status.surveyed && !mirror->source))
+        status_set_text(&view->status.error, mirror_explain_no_source(mirror));
     for (size_t i = 0; i < plan->config.count; i++) {
         const struct ox_kv_pair *pair = &plan->config.pairs[i];
         ox_kv_add(&view->config, pair->key, ox_kafka_property_is_secret(pair->key) ? "[hidden]" : pair->value);

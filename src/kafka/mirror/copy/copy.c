@@ -392,7 +392,7 @@ static void copy_connect(struct copy *c)
 {
     uint64_t stale_ns = c->fetch.listed_ns + c->worker->mirror->plan.refresh_ns;
     if (!c->worker->mirror->source) {
-        copy_trouble(c, "this broker cannot use the mirror's properties: see its log");
+        copy_trouble(c, mirror_explain_no_source(c->worker->mirror));
     } else if (c->fetch.state < FETCH_IDLE) {
         fetch_set_state(c, FETCH_ASKING);
         worker_flush(c->worker);

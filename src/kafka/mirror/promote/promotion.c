@@ -664,7 +664,7 @@ static ox_step driver_copy_plan(struct ox_seq *s)
                                     : OX_E_NOT_FOUND,
                            "%s",
                            s->err   ? ox_err_text(s->err)
-                           : mirror ? "this broker cannot use the mirror's properties: see its log"
+                           : mirror ? mirror_explain_no_source(mirror)
                                     : "no mirror has this name");
     plan_copy(&d->plan, &mirror->plan);
     homes_copy(&d->plan.homes, &mirror->plan.homes);

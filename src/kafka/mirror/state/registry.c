@@ -58,6 +58,13 @@ bool mirror_claims(const struct mirror *mirror, const char *topic)
             !(mirror_name_check_added(mirror->all->server, topic) || registry_is_taken(mirror->all, topic)));
 }
 
+const char *mirror_explain_no_source(const struct mirror *mirror)
+{
+    if (mirror->plan.is_paused)
+        return OX_MIRROR_PAUSED_TEXT;
+    return "this broker cannot use the mirror's properties: see its log";
+}
+
 static struct mirror *mirror_get(struct ox_mirrors *m, const char *name)
 {
     struct ox_map_node *n = ox_map_find_str(&m->mirrors, name);

@@ -96,6 +96,8 @@ void registry_stop(struct ox_mirrors *m);
 void registry_sync(struct ox_mirrors *m, struct ox_op *op);
 // The mirror of a name if it exists, else NULL.
 struct mirror *registry_find(const struct ox_mirrors *m, const char *name);
+// A static sentence that says why the mirror has no `source`.
+const char *mirror_explain_no_source(const struct mirror *mirror);
 // As plan_claims, but false for a local topic that is not in the mirror.
 bool mirror_claims(const struct mirror *mirror, const char *topic);
 // Frees a mirror that has no worker and no coordinator.
