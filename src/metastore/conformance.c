@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "metastore/urgent.h"
+#include "metastore/view.h"
 
 // What a test gets: the store and how to prepare it.
 struct conformance_state {
@@ -531,6 +532,131 @@ static void test_close_waits_for_what_is_in_flight(void **state)
     expect_node(&c->f, c->meta, "/many", last, MANY - 1);
 }
 
+// ---- views
+
+// Appends the next page. False after the last one.
+static bool view_read(struct conformance *c, enum ox_view_verb verb, enum ox_err expected, struct ox_str *pages)
+{
+    struct ox_meta_get page = {0};
+    ox_op_init(&page.op, c->meta->loop, ignore_answer, "test.view");
+    ox_meta_view(c->meta, &page, verb);
+    assert_int_equal(fixture_wait(&c->f, &page.op), expected);
+    struct ox_buf rest = ox_buf_static(page.value.data, page.value.len);
+    for (struct ox_view_node node; ox_view_node_take(&rest, &node);)
+        ox_view_node_append(pages, &node);
+    assert_int_equal(rest.len, 0);
+    bool has_nodes = page.value.len > 0;
+    ox_buf_unref(&page.value);
+    return has_nodes;
+}
+
+// Reads on to the end, and returns the number of nodes.
+static size_t view_finish(struct conformance *c, struct ox_str *pages)
+{
+    while (view_read(c, OX_VIEW_NEXT, OX_OK, pages)) {}
+    size_t count = 0;
+    struct ox_buf rest = ox_buf_static(pages->data, pages->len);
+    for (struct ox_view_node node; ox_view_node_take(&rest, &node);)
+        count++;
+    return count;
+}
+
+static struct ox_view_node view_get(const struct ox_str *pages, const char *path)
+{
+    struct ox_buf rest = ox_buf_static(pages->data, pages->len);
+    struct ox_view_node node = {0};
+    while (ox_view_node_take(&rest, &node))
+        if (strcmp(node.path, path) == 0)
+            return node;
+    fail_msg("the view lacks %s", path);
+    return node;
+}
+
+// A store without views must say so.
+static bool view_is_unsupported(struct conformance *c)
+{
+    return !ox_meta_has_views(c->meta) && !view_read(c, OX_VIEW_FIRST, OX_E_UNSUPPORTED, &(struct ox_str){0});
+}
+
+static void test_view_is_of_one_moment(void **state)
+{
+    static const char *const paths[] = {"/d/1", "/d/2", "/d/3", "/d/4", "/d/5", "/d/6", "/d/7", "/d/8", "/d/9"};
+    struct conformance *c = of(state);
+    if (view_is_unsupported(c))
+        return;
+    size_t bytes = 700000; // together, they fill more than a page
+    char *big = ox_malloc(bytes + 1);
+    for (size_t i = 0; i < bytes; i++)
+        big[i] = (char)('a' + i % 23);
+    for (size_t i = 0; i < OX_COUNT(paths); i++)
+        assert_int_equal(put(c, paths[i], big + i, OX_META_ABSENT), OX_OK);
+    assert_int_equal(fixture_put(&c->f, c->meta, "/d/ephemeral", "", OX_META_ABSENT, OX_META_EPHEMERAL), OX_OK);
+    struct ox_str pages = {0};
+    assert_true(view_read(c, OX_VIEW_FIRST, OX_OK, &pages));
+    assert_true(pages.len < (OX_COUNT(paths) - 1) * bytes);
+    for (size_t i = 0; i < OX_COUNT(paths); i++)
+        assert_int_equal(i % 2 ? put(c, paths[i], "later", 0) : fixture_del(&c->f, c->meta, paths[i], 0), OX_OK);
+    assert_int_equal(put(c, "/later", "", OX_META_ABSENT), OX_OK);
+    assert_int_equal(view_finish(c, &pages), 1 + OX_COUNT(paths));
+    for (size_t i = 0; i < OX_COUNT(paths); i++) {
+        struct ox_view_node node = view_get(&pages, paths[i]);
+        assert_true(node.stat.version == 0 && ox_buf_equal(node.value, ox_buf_static(big + i, bytes - i)));
+    }
+    ox_str_fini(&pages);
+    ox_free(big);
+}
+
+// It leaves a view open, which closing the store must free.
+static void test_view_can_be_ended_or_replaced(void **state)
+{
+    struct conformance *c = of(state);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str pages = {0};
+    if (view_is_unsupported(c))
+        return;
+    view_read(c, OX_VIEW_END, OX_OK, &pages);
+    view_read(c, OX_VIEW_NEXT, OX_E_CONFLICT, &pages);
+    assert_false(view_read(c, OX_VIEW_FIRST, OX_OK, &pages));
+    assert_int_equal(put(c, "/a", "", OX_META_ABSENT), OX_OK);
+    assert_true(view_read(c, OX_VIEW_FIRST, OX_OK, &pages));
+    assert_int_equal(view_finish(c, &pages), 1);
+    view_read(c, OX_VIEW_END, OX_OK, &pages);
+    view_read(c, OX_VIEW_NEXT, OX_E_CONFLICT, &pages);
+    assert_true(view_read(c, OX_VIEW_FIRST, OX_OK, &pages));
+}
+
+static void test_view_is_imported_unchanged(void **state)
+{
+    struct conformance *c = of(state);
+    if (view_is_unsupported(c))
+        return;
+    char *longest = long_path(OX_NODE_NAME_BYTES_MAX, 'x');
+    const char *paths[] = {"/p/child", "/p", "/a b", "/\\001\\", "/%2F'\"", "/\x01\x7f", "/\xe6\xbc\xa2", longest};
+    struct ox_meta_stat stats[OX_COUNT(paths)];
+    struct ox_str page = {0}, pages = {0};
+    for (size_t i = 0; i < OX_COUNT(paths); i++) {
+        stats[i] = (struct ox_meta_stat){.version = (int64_t)i * 1000, .created_ms = 10 + i, .modified_ms = 20 + i};
+        ox_view_node_append(&page, &(struct ox_view_node){paths[i], ox_buf_static("\0\\\xff\0'\n\x80", i), stats[i]});
+    }
+    for (int round = 0; round < 2; round++) { // as when an interrupted import is repeated
+        struct ox_op op = {0};
+        ox_op_init(&op, c->meta->loop, ignore_answer, "test.import");
+        ox_meta_import(c->meta, &op, ox_buf_static(page.data, page.len));
+        assert_int_equal(fixture_wait(&c->f, &op), OX_OK);
+    }
+    view_read(c, OX_VIEW_FIRST, OX_OK, &pages);
+    assert_int_equal(view_finish(c, &pages), OX_COUNT(paths));
+    for (size_t i = 0; i < OX_COUNT(paths); i++) {
+        struct ox_view_node node = view_get(&pages, paths[i]);
+        assert_true(ox_buf_equal(node.value, view_get(&page, paths[i]).value));
+        assert_memory_equal(&node.stat, &stats[i], sizeof node.stat);
+        assert_int_equal(stat_of(c, paths[i]).version, stats[i].version);
+    }
+    ox_str_fini(&page);
+    ox_str_fini(&pages);
+    ox_free(longest);
+}
+
 static int test_setup(void **state)
 {
     struct conformance_state *s = *state;
@@ -577,6 +703,9 @@ int conformance_run(const char *name, struct conformance *c, void (*setup)(struc
         CONFORMANCE_TEST(test_multi_does_none),
         CONFORMANCE_TEST(test_checks_in_flight_see_the_writes_between_them),
         CONFORMANCE_TEST(test_imports_keep_versions_and_creation_times),
+        CONFORMANCE_TEST(test_view_is_of_one_moment),
+        CONFORMANCE_TEST(test_view_can_be_ended_or_replaced),
+        CONFORMANCE_TEST(test_view_is_imported_unchanged),
         CONFORMANCE_TEST(test_watches_fire),
         CONFORMANCE_TEST(test_watch_may_end_in_its_callback),
         CONFORMANCE_TEST(test_many_in_flight_keep_their_order),
