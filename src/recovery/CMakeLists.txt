@@ -5,3 +5,4 @@ ox_module(NAME recovery LEVEL 8
     FOLDERS changes safety snapshots restore
     PACKAGES jansson openssl)
 ox_fuzz(NAME home SOURCE safety/home_fuzz.c USES recovery)
+ox_fuzz(NAME metadata_snapshot SOURCE snapshots/format_fuzz.c USES recovery)
