@@ -257,7 +257,7 @@ static void backend_tick(struct owner *o)
 {
     struct backend *be = CONTAINER_OF(o, struct backend, generations);
     if (be->snapshots.state)
-        snapshots_run_due(&be->snapshots, backend_leads(o));
+        snapshots_run_due(&be->snapshots, backend_leads(o), backend_count_brokers(o));
 }
 
 void backend_start_generations(struct backend *be, struct ox_op *op)

@@ -38,7 +38,8 @@ struct snapshots_state {
     struct ox_write_listener listener;
     uint64_t opened_ms;
 
-    bool has_changed; // this broker has made a change that the node does not show
+    bool has_changed; // the node may not show a change
+    size_t brokers;   // of the cluster, a second ago
     uint64_t announced_ns;
     struct ox_meta_put announcement;
     struct subtree due; // its path is set while this broker follows the node
@@ -285,10 +286,12 @@ static void state_resign(struct snapshots_state *st)
     st->due_ns = OX_FOREVER;
 }
 
-void snapshots_run_due(struct snapshots *sn, bool leads)
+void snapshots_run_due(struct snapshots *sn, bool leads, size_t brokers)
 {
     struct snapshots_state *st = sn->state;
     bool is_on = sn->interval_ms > 0 && !*sn->source.stopping && !snapshots_explain_absence(sn);
+    st->has_changed |= brokers < st->brokers;
+    st->brokers = brokers;
     if (is_on)
         state_announce(st);
     if (!is_on || !leads) {

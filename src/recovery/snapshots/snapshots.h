@@ -1,7 +1,8 @@
 // snapshots.h - takes snapshots of the metadata when they are due, and tells the operator of them.
 //
 // Each broker writes the node /oxbow/snapshots/due after an administrative change that it has made, and after its start,
-// which may follow a crash or a restore. The leader then takes a snapshot, and deletes the node unless it has changed.
+// which may follow a crash or a restore. It also does so when another broker leaves, which may have had no time for
+// that. The leader then takes a snapshot, and deletes the node unless it has changed.
 #ifndef OX_RECOVERY_SNAPSHOTS_SNAPSHOTS_H
 #define OX_RECOVERY_SNAPSHOTS_SNAPSHOTS_H
 
@@ -28,8 +29,8 @@ struct snapshots {
 // Begins to note administrative changes. Call it once the generations advance, and before any port opens.
 // Errors: those of the metadata store; snapshots_close is needed even then.
 void snapshots_open(struct snapshots *sn, struct ox_op *op);
-// Call it about once a second while the broker serves.
-void snapshots_run_due(struct snapshots *sn, bool leads);
+// Call it about once a second while the broker serves, with the number of brokers that it knows of.
+void snapshots_run_due(struct snapshots *sn, bool leads, size_t brokers);
 // Waits for the request in flight, and frees everything. *source.stopping must be true, and no call pending.
 void snapshots_close(struct snapshots *sn, struct ox_op *op);
 
