@@ -7,6 +7,8 @@
 
 #include "ledger/bucket/format/node.h"
 
+#define SNAPSHOT_PART_BYTES 4096U // so that a snapshot of the metadata has several parts
+
 struct observed {
     struct ox_map_node by_key;
     char *key;
@@ -300,6 +302,7 @@ void rig_start(struct rig_broker *b)
                                 .rest = true,
                                 .table = r->tables.open ? r->tables : ox_memory_table_source(b->table),
                                 .segment_bytes = r->segment_bytes,
+                                .snapshot_part_bytes = SNAPSHOT_PART_BYTES,
                                 .stores = b->stores,
                                 .server = b->server,
                                 .zk = {broker_connect_bookies, b},
