@@ -1,6 +1,6 @@
 # Storage moves while whole clusters fail: `oxsim --disasters`.
 add_library(sim_disaster STATIC clients.c disaster.c kafka.c model.c operator.c pulsar.c rest.c site_bookies.c
-    site_bucket.c site_disk.c requests.c rows.c stored.c strikes.c holdings.c merges.c transactions.c)
+    site_bucket.c site_disk.c requests.c rows.c stored.c strikes.c holdings.c merges.c snapshots.c transactions.c)
 target_link_libraries(sim_disaster PUBLIC sim_cluster PRIVATE ox_strict)
 foreach(name coverage restore scenarios)
     add_executable(test_sim_disaster_${name} ${name}_test.c)

@@ -77,6 +77,20 @@ void run_stop_brokers(struct run *run)
     rig_stop_all(r);
 }
 
+void run_disarm(struct run *run)
+{
+    for (size_t i = 0; i < run->rig->count; i++)
+        ox_sim_arm(run->rig->brokers[i].node, NULL, 0, OX_SIM_CRASH_PROCESS);
+}
+
+struct rig_broker *run_find_disarmed(struct run *run)
+{
+    for (struct rig_broker *b = run->rig->brokers; b < run->rig->brokers + run->rig->count; b++)
+        if (!ox_sim_armed(b->node))
+            return b;
+    return NULL;
+}
+
 // ---- the random steps
 
 static void step_write(struct run *run)
@@ -138,17 +152,32 @@ static void run_step(struct run *run)
 {
     static const struct {
         void (*take)(struct run *run);
-        uint32_t weight; // those after the first 106 need a bucket, and after 130 rows
-    } steps[] = {{operator_step, 42},       {step_write, 22},         {step_read, 5},
-                 {step_consume, 4},         {step_wait, 3},           {step_unload, 2},
-                 {step_restart, 4},         {strike_site, 6},         {strike_prepare, 6},
-                 {strike_metadata, 2},      {step_end_outage, 4},     {step_transact, 5},
-                 {step_delete_topic, 1},    {requests_disturb, 4},    {requests_freeze_writer, 5},
-                 {operator_place_data, 10}, {merges_strike_point, 5}, {rows_disturb, 6},
-                 {rows_strike_point, 22},   {rows_strike_early, 5}};
+        uint32_t weight; // those after the first 106 need a bucket, and after 138 rows
+    } steps[] = {{operator_step, 42},
+                 {step_write, 22},
+                 {step_read, 5},
+                 {step_consume, 4},
+                 {step_wait, 3},
+                 {step_unload, 2},
+                 {step_restart, 4},
+                 {strike_site, 6},
+                 {strike_prepare, 6},
+                 {strike_metadata, 2},
+                 {step_end_outage, 4},
+                 {step_transact, 5},
+                 {step_delete_topic, 1},
+                 {requests_disturb, 4},
+                 {requests_freeze_writer, 5},
+                 {operator_place_data, 10},
+                 {merges_strike_point, 5},
+                 {snapshots_strike_point, 4},
+                 {snapshots_strike_metadata, 4},
+                 {rows_disturb, 6},
+                 {rows_strike_point, 22},
+                 {rows_strike_early, 5}};
     size_t i = 0;
-    uint32_t without_rows = run->rig->bucket ? 130 : 106;
-    for (uint32_t roll = rig_roll(run->rig, run->rows.exist ? 163 : without_rows); roll >= steps[i].weight; i++)
+    uint32_t without_rows = run->rig->bucket ? 138 : 106;
+    for (uint32_t roll = rig_roll(run->rig, run->rows.exist ? 171 : without_rows); roll >= steps[i].weight; i++)
         roll -= steps[i].weight;
     if (run->must_restore && rig_roll(run->rig, 6) == 0)
         operator_restore_metadata(run);
@@ -195,6 +224,19 @@ static bool run_restart(struct run *run, char *why, size_t size)
     return started;
 }
 
+// If only the bucket is left, it must bring everything back by itself.
+static void run_finish_from_bucket(struct run *run)
+{
+    char why[400] = "no snapshot is taken";
+    bool serves = snapshots_take(run) && clients_write(run, rig_roll(run->rig, ITEM_KINDS));
+    if (serves)
+        snapshots_lose_metadata(run);
+    serves = serves && run_restart(run, why, sizeof why) &&
+             (run_serves(run, why, sizeof why) || run_serves(run, why, sizeof why));
+    if (!serves)
+        rig_violation(run->rig, "from the bucket alone, %s", why);
+}
+
 static void run_finish(struct run *run)
 {
     struct rig *r = run->rig;
@@ -202,8 +244,7 @@ static void run_finish(struct run *run)
     run->calm = true;
     if (r->bucket)
         requests_disturb(run);
-    for (size_t i = 0; i < r->count; i++)
-        ox_sim_arm(r->brokers[i].node, NULL, 0, OX_SIM_CRASH_PROCESS);
+    run_disarm(run);
     for (size_t i = 0; i < SITES; i++)
         strike_end(run, &run->sites[i]);
     run->home = run->sites[run->home].state == SITE_UP ? run->home : 1 - run->home;
@@ -228,6 +269,8 @@ static void run_finish(struct run *run)
         serves = run_serves(run, why, sizeof why);
     if (!serves)
         rig_violation(r, "without the unregistered cluster, %s", why);
+    else if (run->sites[run->home].bucket && !run->snapshots.was_restored)
+        run_finish_from_bucket(run);
 }
 
 // ---- the set-up
@@ -320,6 +363,8 @@ bool disaster_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_has
     run->counts = counts;
     if (run->rows.exist)
         run_note(run, "seeds with rows");
+    if (r->bucket)
+        run_note(run, "seeds with a bucket");
     rig_start_all(r);
     clients_prepare(run);
     for (enum item_kind kind = 0; kind < ITEM_KINDS; kind++)

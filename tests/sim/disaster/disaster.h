@@ -13,8 +13,8 @@
 // Runs the storage verbs in random order while whole clusters fail. Prints the violation and returns false if there is
 // one. `counts` is NULL, or an object in which the run counts its steps, such as "cleanup: done" or "damage schema".
 bool disaster_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_hash);
-// Prints the counts that concern fast writes. False if hundreds of seeds with them have missed a kill or a freeze at one
-// of their crash points, or another rare step.
+// Prints the counts that concern snapshots and fast writes. False if hundreds of seeds with fast writes have missed a
+// kill or a freeze at one of their crash points, or another rare step.
 bool disaster_report(const json_t *counts);
 
 #endif

@@ -26,6 +26,15 @@ struct rows {
     struct ox_fast_writes counters[RIG_BROKERS_MAX]; // after the previous step of the simulation
 };
 
+struct snapshots_seen {
+    size_t objects;     // of all snapshots, at the last check
+    bool has_one;       // the bucket has had a complete snapshot that was begun after `struck_ms`
+    uint64_t struck_ms; // when the bucket was last restored from a backup, or 0
+    bool was_restored;  // the run has restored one
+    enum { STORE_IN_USE, STORE_EMPTY, STORE_FILLED } store; // the last two: the operator restores with --from-bucket
+    uint32_t writes;                                        // of that command to the metadata
+};
+
 struct run {
     struct rig *rig;
     struct site sites[SITES];
@@ -41,8 +50,9 @@ struct run {
     bool seen[ITEMS_MAX];
     uint64_t client_timeout_ns;
     struct transaction transaction;
-    const char *deleting; // NULL, or the Kafka topic that must be deleted and created before clients write again
-    struct ox_str listed; // the "lost:" lines of the last restore
+    const char *deleting;   // NULL, or the Kafka topic that must be deleted and created before clients write again
+    uint64_t restore_ms[2]; // when the last run of --restore-metadata began, and the one before it
+    struct ox_str listed;   // the "lost:" lines of the last restore
 
     // Only with a bucket:
     uint32_t lost_commits;       // the percentage of the place's metadata writes that get no answer
@@ -51,6 +61,7 @@ struct run {
     struct rig_broker *freezing; // NULL, or the broker that has just done so
     enum item_kind frozen_kind;  // what clients write meanwhile
     struct rows rows;
+    struct snapshots_seen snapshots;
 };
 
 // Prepares a run whose brokers are not started yet. With seed % 6 below 3, it has two BookKeeper clusters and up to
@@ -69,6 +80,10 @@ struct rig_broker *run_broker(struct run *run);
 bool run_start_brokers(struct run *run);
 // Stops or kills the brokers, and waits until their sessions have ended.
 void run_stop_brokers(struct run *run);
+// Disarms the crash points of all brokers.
+void run_disarm(struct run *run);
+// A broker that has no armed crash point, or NULL.
+struct rig_broker *run_find_disarmed(struct run *run);
 
 // ---- rest.c
 
@@ -135,6 +150,8 @@ void operator_step(struct run *run);
 void operator_place_data(struct run *run);
 // Stops the brokers and runs `oxbowd --restore-metadata`, then again with `--accept-loss` if it lists losses.
 void operator_restore_metadata(struct run *run);
+// Starts that command on the first broker. The request is borrowed until the process has ended.
+void operator_start_restore(struct run *run, struct restore_request *request);
 // Does what the guide says after a disaster, so that every topic serves from run->home.
 void operator_recover(struct run *run);
 // Moves everything to run->home and unregisters the other site. False if a verb has refused.
@@ -164,6 +181,25 @@ void rows_strike_point(struct run *run);
 // Writes items, strikes a site or the metadata before their object is stored, and goes on writing.
 void rows_strike_early(struct run *run);
 
+// ---- snapshots.c, for runs with a bucket
+
+// Asks a broker for a snapshot of the metadata. True if it has confirmed one.
+bool snapshots_take(struct run *run);
+// Checks that the newest snapshot can be read, once the bucket has had one.
+void snapshots_check(struct run *run);
+// Suspends that check until the next snapshot, because the bucket has been restored from a backup.
+void snapshots_note_strike(struct run *run);
+// Asks for snapshots, and kills or freezes the broker while it writes one or deletes older ones.
+void snapshots_strike_point(struct run *run);
+// Stops the brokers, empties the metadata and perhaps the data directories, and restores the newest snapshot.
+void snapshots_lose_metadata(struct run *run);
+// The same as a disaster, if the bucket is up. Only the first one does not count towards the run's share of disasters.
+void snapshots_strike_metadata(struct run *run);
+// Runs a restore with --from-bucket on the first broker. It may kill that command, and then runs it again.
+void snapshots_run_restore(struct run *run, struct restore_request *request);
+// Prints the counts that concern snapshots.
+void snapshots_report(const json_t *counts);
+
 // ---- strikes.c
 
 // Stops, damages or restores a random site, unless the run has had its share of disasters.
@@ -180,6 +216,8 @@ void strike_prepare(struct run *run);
 void strike_save_metadata(struct run *run);
 // Puts that backup in place. The brokers must be down.
 void strike_rewind_metadata(struct run *run);
+// The same, for a backup that the operator restores before any broker starts on it.
+void strike_use_backup(struct run *run);
 // Starts the brokers on the backup of the metadata.
 void strike_metadata(struct run *run);
 

@@ -211,6 +211,15 @@ void holdings_read(struct holdings *ret, struct site sites[SITES])
     ox_meta_memory_tree_visit(sites[0].rig->tree, reading_node, &r);
 }
 
+void holdings_read_registry(bool ret[SITES], const struct ox_meta_memory_tree *tree)
+{
+    struct holdings found = {0};
+    struct reading r = {.holdings = &found};
+    ox_meta_memory_tree_visit(tree, reading_registry, &r);
+    found.registered[0] |= !r.activated;
+    memcpy(ret, found.registered, sizeof found.registered);
+}
+
 void holdings_fini(struct holdings *s)
 {
     for (size_t i = 0; i < SITES; i++)

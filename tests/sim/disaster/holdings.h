@@ -42,6 +42,8 @@ struct holdings {
 
 // Reads the sites and the metadata. No virtual time passes.
 void holdings_read(struct holdings *ret, struct site sites[SITES]);
+// Tells which sites a tree of metadata has registered.
+void holdings_read_registry(bool ret[SITES], const struct ox_meta_memory_tree *tree);
 // Frees them; the list is then empty.
 void holdings_fini(struct holdings *s);
 // The name of a kind of ledger.

@@ -3,14 +3,6 @@
 
 #define WINDOWS_NS (12 * OX_SEC) // the longer of the two repack intervals, and the delay of a merge
 
-static struct rig_broker *merges_find_struck(struct rig *r)
-{
-    for (struct rig_broker *b = r->brokers; b < r->brokers + r->count; b++)
-        if (!ox_sim_armed(b->node))
-            return b;
-    return NULL;
-}
-
 // A repack between two writes gives a ledger two chunks, and the unload closes it.
 static void merges_provoke(struct run *run)
 {
@@ -40,12 +32,11 @@ void merges_strike_point(struct run *run)
     for (size_t i = 0; i < r->count; i++)
         ox_sim_arm(r->brokers[i].node, point, 1, freezes ? OX_SIM_CRASH_NONE : OX_SIM_CRASH_PROCESS);
     uint64_t end_ns = ox_sim_now(r->sim) + WINDOWS_NS;
-    RIG_UNTIL(r, merges_find_struck(r) || ox_sim_now(r->sim) >= end_ns)
+    RIG_UNTIL(r, run_find_disarmed(run) || ox_sim_now(r->sim) >= end_ns)
     {
     }
-    struct rig_broker *struck = merges_find_struck(r);
-    for (size_t i = 0; i < r->count; i++)
-        ox_sim_arm(r->brokers[i].node, NULL, 0, OX_SIM_CRASH_PROCESS);
+    struct rig_broker *struck = run_find_disarmed(run);
+    run_disarm(run);
     if (!struck)
         return;
     run_note(run, "%s at %s", freezes ? "freeze" : "kill", point);

@@ -107,7 +107,7 @@ static const char *local_name(const char *name)
     return slash ? slash + 1 : name;
 }
 
-static void item_add_home(struct item *item, const struct holding *l)
+static struct item_home *item_add_home(struct item *item, const struct holding *l)
 {
     size_t i = 0;
     while (i < item->home_count && (item->homes[i].ledger != l->logical || item->homes[i].kind != l->kind))
@@ -116,6 +116,7 @@ static void item_add_home(struct item *item, const struct holding *l)
         item->homes = ox_realloc(item->homes, ++item->home_count, sizeof *item->homes);
     item->homes[i] = (struct item_home){.ledger = l->logical, .kind = l->kind, .current = true};
     snprintf(item->homes[i].topic, sizeof item->homes[i].topic, "%s", local_name(l->owner));
+    return &item->homes[i];
 }
 
 // Adds the number of each item's copies in an entry to `counts`.
@@ -143,6 +144,17 @@ static void model_search(struct model *m, const struct holding *l, struct copies
         copies_add(m, &found[i], l);
         item_add_home(&m->items[i], l);
     }
+}
+
+// The result of a compaction is no copy yet. A disaster may take its entries before the cursor references it.
+static void model_note_unfinished(struct model *m, const struct holding *l)
+{
+    unsigned counts[ITEMS_MAX] = {0};
+    for (size_t i = 0; i < l->stored->count; i++)
+        model_count(m, l->stored->entries[i], counts);
+    for (size_t i = 0; i < m->count; i++)
+        if (counts[i] > 0 && m->items[i].home_count > 0)
+            item_add_home(&m->items[i], l)->current = false;
 }
 
 static bool item_is_excused(const struct item *item, enum cause cause)
@@ -177,6 +189,9 @@ void model_audit(struct model *m, enum cause cause, const char *what)
     size_t bucket = m->sites[0].bucket ? 0 : 1;
     bool loses_rows = cause == CAUSE_RESTORE && m->holdings.stored[bucket].needs_rows;
     m->lost_rows |= loses_rows;
+    for (size_t i = 0; i < SITES; i++)
+        if (m->holdings.registered[i])
+            m->registered_ms[i] = ox_wall_ms(ox_sim_loop(m->rig->outside));
     holdings_fini(&m->holdings);
     holdings_read(&m->holdings, m->sites);
     for (size_t i = 0; i < SITES; i++) {
@@ -188,7 +203,10 @@ void model_audit(struct model *m, enum cause cause, const char *what)
             item->homes[i].current = false;
     for (size_t i = 0; i < m->holdings.count; i++) {
         struct holding *l = &m->holdings.ledgers[i];
-        l->named &= !model_is_unfinished(m, l, cause);
+        bool is_unfinished = model_is_unfinished(m, l, cause);
+        if (l->named && is_unfinished)
+            model_note_unfinished(m, l);
+        l->named &= !is_unfinished;
         bool spare = model_is_spare(m, l, cause);
         if (l->named || spare)
             model_search(m, l, found);

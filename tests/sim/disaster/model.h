@@ -78,6 +78,7 @@ struct model {
     bool may_hang;        // a transaction may have lost its marker or its coordinator's state
     bool was_deleted[ITEM_KINDS];        // the topic of a kind, whose ledgers a restore may then list
     bool registered_since_backup[SITES]; // at any audit; public
+    uint64_t registered_ms[SITES];       // the last audit that began with the site registered
 };
 
 // The topic that stores the items of a kind.

@@ -337,6 +337,26 @@ static void restore_check_list(struct run *run)
             rig_violation(run->rig, "nothing was lost, but the restore says: %s", line);
 }
 
+void operator_start_restore(struct run *run, struct restore_request *request)
+{
+    rig_start(run->rig->brokers);
+    run->rig->brokers->process->oxbowd.restore = request;
+    run->restore_ms[1] = run->restore_ms[0];
+    run->restore_ms[0] = ox_wall_ms(ox_sim_loop(run->rig->outside));
+}
+
+static void restore_run_command(struct run *run, struct restore_request *request)
+{
+    struct rig_broker *b = &run->rig->brokers[0];
+    json_auto_t *before = snapshot_take(run->rig);
+    operator_start_restore(run, request);
+    RIG_UNTIL(run->rig, !b->process)
+    {
+    }
+    if (strstr(ox_str_get(&b->trouble), "losses"))
+        snapshot_expect(run->rig, before, "a refused restore");
+}
+
 static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
 {
     struct rig_broker *b = &run->rig->brokers[0];
@@ -352,17 +372,10 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
     for (size_t i = 0; i < SITES; i++)
         if (run->sites[i].outdated && run->model.holdings.registered[i])
             ox_kv_set(&request.older, run->sites[i].name, "");
-    json_auto_t *before = snapshot_take(run->rig);
-    rig_start(b);
-    b->process->oxbowd.restore = &request;
-    RIG_UNTIL(run->rig, !b->process)
-    {
-    }
+    (run->snapshots.store == STORE_IN_USE ? restore_run_command : snapshots_run_restore)(run, &request);
     run_note(run, "--restore-metadata%s: %s", accept_loss ? " --accept-loss" : "", b->trouble.len ? "refused" : "done");
     if (run->rig->verbose)
         fprintf(stderr, "=== %s\n", ox_str_get(&b->trouble));
-    if (strstr(ox_str_get(&b->trouble), "losses"))
-        snapshot_expect(run->rig, before, "a refused restore");
     ox_kv_fini(&request.older);
     restore_check_list(run);
     run->model.partly_outdated &= b->trouble.len > 0;
@@ -382,8 +395,7 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
 void operator_restore_metadata(struct run *run)
 {
     json_t *lost = json_array();
-    for (size_t i = 0; i < run->rig->count; i++)
-        ox_sim_arm(run->rig->brokers[i].node, NULL, 0, OX_SIM_CRASH_PROCESS);
+    run_disarm(run);
     if (restore_once(run, false, lost) || restore_once(run, true, lost)) {
         run->must_restore = false;
         for (struct site *site = run->sites; site < run->sites + SITES; site++)

@@ -18,6 +18,7 @@ static void request_choose(void *ctx, const struct ox_bucket_call *call, struct 
 {
     struct run *run = ctx;
     run->disturbed_requests += fate->err != OX_OK || fate->answer_ns > 2 * ox_sim_bucket_faults(run->rig->bucket)->put_ns;
+    snapshots_check(run);
     if (call->request.verb != OX_BUCKET_PUT)
         return;
     if (fate->err != OX_OK && fate->effect)

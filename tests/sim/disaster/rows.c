@@ -18,8 +18,8 @@ static struct ox_fast_writes *broker_fast_writes(const struct rig_broker *b)
 
 static void rows_disarm(struct run *run)
 {
-    for (size_t i = 0; run->rows.point && i < run->rig->count; i++)
-        ox_sim_arm(run->rig->brokers[i].node, NULL, 0, OX_SIM_CRASH_PROCESS);
+    if (run->rows.point)
+        run_disarm(run);
     run->rows.point = NULL;
 }
 
@@ -223,6 +223,7 @@ bool disaster_report(const json_t *counts)
                                         "a restore lists lost rows"};
     int64_t seeds = ox_json_int(counts, steps[0]);
     bool all = true;
+    snapshots_report(counts);
     if (seeds == 0)
         return true;
     for (size_t i = 0; i < OX_COUNT(steps); i++)

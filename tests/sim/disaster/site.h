@@ -44,7 +44,7 @@ struct site {
     struct ox_sim_cluster *bookies, *saved_bookies; // of a BookKeeper cluster
     struct ox_memory_table *table, *saved_table;    // of an embedded store, which is on the first broker's disk
     struct ox_sim_bucket *bucket, *saved_bucket;    // of a bucket, like the next two
-    struct ox_meta_memory_tree *replaced[STRIKES_MAX];
+    struct ox_meta_memory_tree *replaced[STRIKES_MAX + 1];
     size_t replaced_count;
 };
 

@@ -68,6 +68,8 @@ static void strike_restore(struct run *run, struct site *site)
     run_note(run, "restore %s", site_kind(site));
     site_set_state(site, SITE_DOWN);
     site->ops->restore(site);
+    if (site->bucket)
+        snapshots_note_strike(run);
     run->must_restore = site->outdated = true;
     site_set_state(site, SITE_UP);
     model_strike(&run->model, site, true);
@@ -254,6 +256,15 @@ static bool cursor_is_recoverable(struct run *run)
             return l->whole && l->site->state == SITE_UP && run->saved_registered[l->site - run->sites] && !run->rows.exist;
     }
     return false;
+}
+
+void strike_use_backup(struct run *run)
+{
+    bool keeps_cursor = cursor_is_recoverable(run);
+    run->model.partly_outdated = backup_is_partly_outdated(run);
+    strike_rewind_metadata(run);
+    if (!keeps_cursor)
+        model_doubt_cursor(&run->model, NULL);
 }
 
 void strike_metadata(struct run *run)
