@@ -89,14 +89,25 @@ def listener_settings(keytab, service=SERVICE):
     )
 
 
+def start_kerberized(realm, broker, session_ms):
+    """The users alice and brief may do everything with topics."""
+    server = SecuredOxbow(broker, *listener_settings(realm.service_keytab), f"kafkaConnectionMaxReauthMs={session_ms}")
+    with server.connect("admin") as admin:
+        admin.set_acls(*(acl(user, "ALL", "topic", "*") for user in ("alice", "brief")))
+    return server
+
+
 @pytest.fixture(scope="module")
 def kerberized(realm, tmp_path_factory):
-    """Its sessions are short, so mirrors log in again. The user alice may do everything with topics."""
     with checked_broker(tmp_path_factory.mktemp("kerberized")) as broker:
-        server = SecuredOxbow(broker, *listener_settings(realm.service_keytab), "kafkaConnectionMaxReauthMs=3000")
-        with server.connect("admin") as admin:
-            admin.set_acls(*(acl(user, "ALL", "topic", "*") for user in ("alice", "brief")))
-        yield server
+        yield start_kerberized(realm, broker, 600000)
+
+
+@pytest.fixture
+def impatient(realm, tmp_path_factory):
+    """A source that makes its mirror log in again and again."""
+    with checked_broker(tmp_path_factory.mktemp("impatient")) as broker:
+        yield start_kerberized(realm, broker, 3000)
 
 
 class KerberosClient(Client):
@@ -162,7 +173,7 @@ def test_java_and_kcat_log_in(realm, kerberized, tool, topic, tmp_path):
 def test_the_ticket_alone_names_the_user(realm, kerberized, mutual, acts_as):
     with KerberosClient(kerberized.bootstrap) as client:
         answer = client.log_in_with(realm.tickets("alice"), mutual=mutual, choice=NO_LAYER + acts_as)
-        assert (answer.error_code, answer.auth_bytes, answer.session_lifetime_ms) == (Error.NONE, b"", 3000)
+        assert (answer.error_code, answer.auth_bytes, answer.session_lifetime_ms) == (Error.NONE, b"", 600000)
         assert client.is_alice()
 
 
@@ -334,16 +345,16 @@ def test_a_mirrors_errors_name_the_cause(realm, kerberized, mirror, tmp_path):
         realm.start()
 
 
-def test_a_mirror_outlives_its_ticket_and_its_key(realm, kerberized, mirror, topic, tmp_path):
+def test_a_mirror_outlives_its_ticket_and_its_key(realm, impatient, mirror, topic, tmp_path):
     realm.add(realm.keytab("brief"), "brief", life="3s")
-    start_copying(kerberized, mirror, topic, realm.java("brief"))
+    start_copying(impatient, mirror, topic, realm.java("brief"))
     issued, expired = realm.tickets_issued("brief"), time.monotonic() + 3
     until(lambda: time.monotonic() > expired and realm.tickets_issued("brief") > issued, "a new ticket")
-    copy_one_more(kerberized, mirror, topic)
+    copy_one_more(impatient, mirror, topic)
     realm.change_keys(tmp_path / "new.keytab", "brief").rename(realm.keytab("brief"))
     issued = realm.tickets_issued("brief")
     until(lambda: realm.tickets_issued("brief") > issued, "a ticket for the new key")
-    copy_one_more(kerberized, mirror, topic)
+    copy_one_more(impatient, mirror, topic)
     assert mirror.broker.events("mirror.secrets.reloaded")
 
 
@@ -355,14 +366,13 @@ def test_a_silent_kdc_holds_up_nothing_else(realm, kerberized, mirror, topic):
     try:
         said = create(Mirror(mirror.broker, "second"), kerberized.bootstrap, realm.java("bob"), status=1)
         assert "the KDC has not answered" in said
-        began = time.monotonic()
         copy_one_more(kerberized, mirror, topic)
         with KerberosClient(kerberized.bootstrap) as client:
             assert not client.log_in_with(tickets).error_code
-        assert mirror.broker.stop() == 0
-        mirror.broker.start()
+        mirror.broker.restart()
         until(lambda: has_library(mirror.broker), "a fetch")
-        assert mirror.broker.stop() == 0 and time.monotonic() - began < 10
+        began = time.monotonic()
+        assert mirror.broker.stop() == 0 and time.monotonic() - began < 5
     finally:
         realm.thaw()
     mirror.broker.start()
@@ -370,15 +380,15 @@ def test_a_silent_kdc_holds_up_nothing_else(realm, kerberized, mirror, topic):
 
 
 @pytest.mark.soak
-def test_a_mirror_continues_when_its_kdc_is_back(realm, kerberized, mirror, topic):
+def test_a_mirror_continues_when_its_kdc_is_back(realm, impatient, mirror, topic):
     realm.add(realm.keytab("short"), "alice/short", life="3s")
-    start_copying(kerberized, mirror, topic, realm.java("short", "alice/short"))
+    start_copying(impatient, mirror, topic, realm.java("short", "alice/short"))
     realm.stop()
     try:
         until(lambda: "Cannot contact any KDC" in json.dumps(mirror.describe()), "the error")
     finally:
         realm.start()
-    copy_one_more(kerberized, mirror, topic)
+    copy_one_more(impatient, mirror, topic)
 
 
 # ---- the whole move
