@@ -149,7 +149,7 @@ restore:
 
 # How long a broker may take to start, for example to replay its journal or to recover from a failover of PostgreSQL.
 startupSeconds: 600
-# The pause after each broker of a rolling update. It lets caches of the pod's old address expire.
+# The pause after each broker of a rolling update. It lets the clients' caches of the pod's old address expire.
 minReadySeconds: 30
 # OrderedReady or Parallel. A cluster needs OrderedReady, so that an update pauses, and waits while a broker is not ready.
 # To change it, first run `kubectl delete statefulset NAME --cascade=orphan`, which leaves the pods running.
