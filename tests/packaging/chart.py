@@ -10,7 +10,7 @@ CHART = TOP / "packaging/helm/oxbow"
 # Each YAML block of the guides begins with a comment that names its file.
 EXAMPLES = {
     name: yaml.safe_load(text)
-    for guide in ("kubernetes.md", "kubernetes-clouds.md")
+    for guide in ("kubernetes.md", "kubernetes-clouds.md", "zones.md")
     for name, text in re.findall(
         r"^```yaml\n# ([\w-]+)\.yaml\n(.*?)^```", (TOP / "docs/operate" / guide).read_text(), re.M | re.S
     )

@@ -113,9 +113,9 @@ class ControlPlane(contextlib.ExitStack):
     def items(self, kind, namespace="", group="/api/v1"):
         return self.call("GET", f"{group}{namespace and '/namespaces/' + namespace}/{kind}")["items"]
 
-    def helm(self, verb, namespace, *words, values=None, program="helm", chart=CHART):
-        """Acts on the release `oxbow`, and returns the finished process."""
-        command = [self.programs[program], "--kubeconfig", self.kubeconfig, "--namespace", namespace, verb, "oxbow"]
+    def helm(self, verb, namespace, *words, values=None, program="helm", chart=CHART, name="oxbow"):
+        """Acts on a release, and returns the finished process."""
+        command = [self.programs[program], "--kubeconfig", self.kubeconfig, "--namespace", namespace, verb, name]
         command += [] if values is None else [chart, "--values=-"]
         home = {"HOME": str(self.folder)}
         return subprocess.run([*command, *words], input=json.dumps(values), capture_output=True, text=True, env=home)

@@ -1,4 +1,4 @@
-"""Stands in for a kubelet, the cluster's DNS and its Services, as far as the chart uses them.
+"""Stands in for a kubelet, as far as the chart uses one. services.py has the names and the Services.
 
 Each pod gets a new address, its own host name, the user and the volumes of its spec, a read-only root with this
 machine's libraries, and no capabilities. Its command is process 1. A container that exits is not started again.
@@ -20,6 +20,7 @@ from pathlib import Path
 from binaries import BUILD
 from network import ip
 from rest import request
+from services import HUB, SERVICES, CoreDns, Proxy
 
 NAME = "stand-in"
 HOSTS_BYTES = 16384
@@ -101,13 +102,24 @@ class Pod(threading.Thread):
             found[variable["name"]] = value
         return found
 
+    def hosts(self):
+        """Returns the file in which the pod finds its own name without DNS."""
+        own = f"{self.name}.{self.spec['subdomain']}.{self.namespace}.svc.cluster.local {self.name}"
+        lines = ["127.0.0.1 localhost", f"{self.host.address} {own}"]
+        lines += [" ".join([alias["ip"], *alias["hostnames"]]) for alias in self.spec.get("hostAliases", ())]
+        (self.folder / "hosts").write_text("\n".join(lines) + "\n")
+        return self.folder / "hosts"
+
     def sandbox(self):
         """The words that run a command in this pod."""
         words = [*self.host.prefix, "bwrap", "--die-with-parent", "--unshare-pid", "--as-pid-1", "--unshare-uts"]
         words += ["--hostname", self.name, "--proc", "/proc", "--dev", "/dev"]
         mounts = [("--ro-bind", path, path) for path in ("/usr", "/bin", "/lib", "/lib64") if Path(path).exists()]
-        mounts += [("--ro-bind", path, path) for path in ("/etc/hosts", "/etc/nsswitch.conf")]
-        mounts += [("--ro-bind", BUILD.resolve() / name, f"/opt/{name}") for name in ("oxbowd", "lib/oxbow")]
+        mounts += [("--ro-bind", path, path) for path in ("/etc/resolv.conf", "/etc/nsswitch.conf")]
+        mounts += [("--ro-bind", self.hosts(), "/etc/hosts")]
+        build = self.node.builds.get(self.container["image"].rpartition(":")[2], BUILD)
+        mounts += [("--ro-bind", build.resolve() / name, f"/opt/{name}") for name in ("oxbowd", "lib/oxbow")]
+        mounts += [("--ro-bind", BUILD.resolve() / "oxbowctl", "/opt/oxbowctl")]
         volumes = {spec["name"]: self.volume(spec) for spec in self.spec["volumes"]}
         for mount in self.container["volumeMounts"]:
             mounts += [("--ro-bind" if mount.get("readOnly") else "--bind", volumes[mount["name"]], mount["mountPath"])]
@@ -124,6 +136,10 @@ class Pod(threading.Thread):
             f"--groups={user['fsGroup']}",
         ]
         return [*words, "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all", "--pdeathsig=KILL"]
+
+    def execute(self, *command, stdin=""):
+        """Like `kubectl exec`."""
+        subprocess.run([*self.prefix, *command], input=stdin, text=True, check=True)
 
     def report(self, ready, phase="Running"):
         now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
@@ -144,25 +160,26 @@ class Pod(threading.Thread):
                 self.report(ready)
         self.ended = time.monotonic()
 
-    def terminate(self, sandbox):
+    def terminate(self):
         end = time.monotonic() + self.spec["terminationGracePeriodSeconds"]
         if hook := self.container.get("lifecycle", {}).get("preStop"):
-            subprocess.run([*sandbox, *hook["exec"]["command"]], check=True)
+            self.execute(*hook["exec"]["command"])
         os.kill(int(Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text()), signal.SIGTERM)
         self.process.wait(end - time.monotonic())
 
     def live(self):
         self.folder.mkdir()
+        ip("-n", self.host.namespace, "route", "add", SERVICES, "via", HUB)
         self.api.call("POST", f"{self.path}/binding", {"metadata": {"name": self.name}, "target": {"name": NAME}})
         self.report(False)
-        sandbox, variables = self.sandbox(), self.environment()
+        self.prefix, variables = self.sandbox(), self.environment()
         words = self.container["command"] + self.container.get("args", [])
         command = [re.sub(r"\$\((\w+)\)", lambda found: variables[found[1]], word) for word in words]
         with (self.folder / "log").open("w") as log:
-            self.process = subprocess.Popen([*sandbox, *command], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen([*self.prefix, *command], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         self.probe()
         if self.process.poll() is None:
-            self.terminate(sandbox)
+            self.terminate()
         self.status = self.process.returncode
         self.report(False)
         self.deleted.wait()
@@ -177,30 +194,34 @@ class Pod(threading.Thread):
 
 
 class Node(threading.Thread):
-    """Runs the pods of `namespaces`. It replaces /etc/hosts, so the caller needs a mount namespace of its own."""
+    """Runs the pods of `namespaces`. It replaces the resolver's files, so the caller needs its own mount namespace.
+
+    `builds` has the build folder for an image's tag, where that is not the build under test.
+    """
 
     def __init__(self, folder, api, network):
         super().__init__(daemon=True)
         self.folder, self.api, self.network = folder, api, network
         self.namespaces, self.pods, self.troubles, self.ending = set(), {}, [], threading.Event()
-        files = {"hosts": "", "nsswitch.conf": "hosts: files\n", "resolv.conf": "nameserver 127.0.0.1\n"}
+        files = {"hosts": "", "nsswitch.conf": "hosts: files dns\n", "resolv.conf": f"nameserver {HUB}\n"}
         for name, text in files.items():
             (folder / name).write_text(text)
             subprocess.run(["mount", "--bind", folder / name, f"/etc/{name}"], check=True)
         api.call("POST", "/api/v1/nodes", {"metadata": {"name": NAME}})
-        self.publish_names()
+        self.builds, self.proxy = {}, Proxy()
+        self.publish_services()
+        self.dns = CoreDns(api).start()
 
-    def publish_names(self):
-        """A Service's name, and the outside name in its annotation, resolve straight to its ready pods."""
+    def publish_services(self):
+        """The outside name in a Service's annotation resolves to its address inside."""
+        services = self.api.items("services")
+        self.proxy.follow(services, self.api.items("endpointslices", group="/apis/discovery.k8s.io/v1"))
         lines = ["127.0.0.1 localhost", f"127.0.0.1 {os.uname().nodename}"]
-        services = {service["metadata"]["uid"]: service["metadata"] for service in self.api.items("services")}
-        for group in self.api.items("endpointslices", group="/apis/discovery.k8s.io/v1"):
-            for service in filter(None, (services.get(o["uid"]) for o in group["metadata"].get("ownerReferences", ()))):
-                name = f"{service['name']}.{service['namespace']}.svc.cluster.local"
-                for endpoint in (each for each in group["endpoints"] or () if each["conditions"]["ready"]):
-                    names = [name, service.get("annotations", {}).get(OUTSIDE_HOST)]
-                    names += [f"{endpoint['hostname']}.{name}"] if "hostname" in endpoint else []
-                    lines += [f"{endpoint['addresses'][0]} {each}" for each in names if each]
+        for service in services:
+            if name := service["metadata"].get("annotations", {}).get(OUTSIDE_HOST):
+                lines += [f"{service['spec']['clusterIP']} {name}"] * (
+                    service["metadata"]["namespace"] in self.namespaces
+                )
         with (self.folder / "hosts").open("r+") as hosts:  # a mounted file cannot be replaced, and must never be empty
             hosts.write("\n".join(lines).ljust(HOSTS_BYTES, "\n"))
 
@@ -213,7 +234,7 @@ class Node(threading.Thread):
                     self.pods[metadata["uid"]].start()
                 if "deletionTimestamp" in metadata and metadata["uid"] in self.pods:
                     self.pods[metadata["uid"]].deleted.set()
-            self.publish_names()
+            self.publish_services()
 
     def history(self, namespace):
         """Every pod that has run in the namespace, oldest first."""
@@ -222,6 +243,8 @@ class Node(threading.Thread):
     def close(self):
         self.ending.set()
         self.join()
+        self.dns.kill()
+        self.proxy.follow([], [])
         for pod in self.pods.values():
             if pod.process:
                 pod.process.kill()

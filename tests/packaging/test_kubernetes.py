@@ -4,6 +4,8 @@ import base64
 import contextlib
 import itertools
 import socket
+import subprocess
+import time
 
 import conda
 import control_plane
@@ -14,23 +16,26 @@ import records
 import testbed
 from binaries import oxbowctl
 from certificates import Authority
-from chart import SETUPS, example, merge
+from chart import CHART, SETUPS, TOP, example, merge
 from clients import KafkaClient, PulsarClient, compile_java
+from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 from exemptions import RECONNECT, Exemptions
 from moves import create_topics
-from network import SUBNET, Host
+from network import Host
 from node import Node
 from object_stores import ROOT, MinIO
 from oxbowd import TROUBLE
 from peers import Bookie, Peers
 from postgres import Postgres
+from release_build import COMMITS, release_build
 from rest import request
+from services import CACHE_SECONDS, HUB
 from toolchain import need
 from waiting import wait_for
 
 DEADLINE = 600  # seconds
-HUB = f"{SUBNET}.1"
+RELEASED = "0.5.0"
 QUICK = {"minReadySeconds": 0, "shutdown": {"delaySeconds": 1}}
 POD_MONITORS = {
     "metadata": {"name": "podmonitors.monitoring.coreos.com"},
@@ -61,9 +66,19 @@ def classes(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def api(request, tmp_path_factory, classes):
+def released(tmp_path_factory):
+    """The chart and the build of the last release."""
+    folder, path = tmp_path_factory.mktemp("released"), CHART.relative_to(TOP)
+    archive = subprocess.check_output(["git", "-C", TOP, "archive", COMMITS[RELEASED], path])
+    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+    return folder / path, release_build(RELEASED)
+
+
+@pytest.fixture(scope="module")
+def api(request, tmp_path_factory, classes, released):
     programs = control_plane.download()
     conda.program(conda.MINIO, "minio")
+    conda.program(conda.COREDNS, "coredns")
     request.getfixturevalue("network")
     with control_plane.ControlPlane(tmp_path_factory.mktemp("control-plane"), programs) as plane:
         plane.start().call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", POD_MONITORS)
@@ -71,8 +86,9 @@ def api(request, tmp_path_factory, classes):
 
 
 @pytest.fixture(scope="module")
-def node(api, network, tmp_path_factory):
+def node(api, network, tmp_path_factory, released):
     with contextlib.closing(Node(tmp_path_factory.mktemp("node"), api, network)) as running:
+        running.builds[RELEASED] = released[1]
         running.start()
         yield running
 
@@ -95,6 +111,11 @@ def bookies(peers):
         peers.servers.append(bookie)
         cluster.bookies.append(bookie)
     return cluster.start()
+
+
+def resolve(name):
+    with contextlib.suppress(socket.gaierror):
+        return socket.gethostbyname(name)
 
 
 class Release:
@@ -139,14 +160,14 @@ class Release:
             if counts != {count} or status.get("observedGeneration") != found["metadata"]["generation"]:
                 return False
             with contextlib.suppress(socket.gaierror):
-                addresses = {each[4][0] for each in socket.getaddrinfo(self.host, 0)}
+                addresses = self.node.proxy.pods(self.host)
                 return len(addresses) == count and addresses == {pod.host.address for pod in self.running()}
 
         wait_for(done, f"{count} ready brokers", DEADLINE, 0.2)
 
-    def apply(self, values):
+    def apply(self, values, chart=CHART):
         self.node.namespaces.add(self.namespace)
-        self.helm("upgrade", "--install", values=values)
+        self.helm("upgrade", "--install", values=values, chart=chart)
         (self.await_ready if values.get("replicas", 1) else self.await_pods)(values.get("replicas", 1))
 
     def uninstall(self):
@@ -160,6 +181,13 @@ class Release:
     def evict(self, name):
         body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
         return self.api.request("POST", f"{self.home}/pods/{name}/eviction", body).status
+
+    def certify(self, authority, *names):
+        """Puts a certificate for these names into the Secret oxbow-tls."""
+        identity = authority.issue("oxbow", ",".join(f"DNS:{name}" for name in names))
+        self.api.request("DELETE", f"{self.home}/secrets/oxbow-tls")
+        files = {"tls.crt": identity.certificate, "tls.key": identity.key, "ca.crt": authority.certificate}
+        self.secret("oxbow-tls", files)
 
     def ctl(self, *words, **options):
         return oxbowctl("--url", f"http://{self.host}:8080", *words, timeout=DEADLINE, **options).stdout
@@ -242,7 +270,9 @@ def test_one_broker_keeps_its_data_and_becomes_a_cluster(release, bookies):
     assert "use the zookeeper metadata store" in api.helm("upgrade", release.namespace, values=QUICK).stderr
 
 
-def test_one_broker_moves_to_a_bucket_and_postgresql_and_becomes_a_cluster(release, peers, tmp_path):
+@pytest.fixture
+def on_bucket(release, peers, tmp_path):
+    """The values of bucket.yaml, with a running PostgreSQL and MinIO, and the Secrets for both."""
     authority = Authority(tmp_path)
     database, minio = Postgres(tmp_path / "postgres", False), MinIO(tmp_path / "minio")
     database.host = minio.host = HUB
@@ -253,13 +283,19 @@ def test_one_broker_moves_to_a_bucket_and_postgresql_and_becomes_a_cluster(relea
     (tmp_path / "credentials").write_text(ROOT.profile())
     release.secret("oxbow-db", {"password": tmp_path / "password", "ca.crt": authority.certificate})
     release.secret("oxbow-bucket", {"credentials": tmp_path / "credentials"})
-    values = merge(example("bucket"), QUICK, {"persistence": {"enabled": True}})
+    values = merge(example("bucket"), QUICK)
     metadata = values["cluster"]["metadataStoreUrl"].replace("oxbow@db", f"broker@{database.address}")
-    storage = minio.start().new_bucket().uri()
-    cluster = merge(values, {"cluster": {"metadataStoreUrl": metadata}, "bucket": {"url": storage}})
+    return merge(
+        values, {"cluster": {"metadataStoreUrl": metadata}, "bucket": {"url": minio.start().new_bucket().uri()}}
+    )
+
+
+def test_one_broker_moves_to_a_bucket_and_postgresql_and_becomes_a_cluster(release, on_bucket):
+    cluster = merge(on_bucket, {"persistence": {"enabled": True}})
+    metadata, storage = cluster["cluster"]["metadataStoreUrl"], cluster["bucket"]["url"]
     alone = {"replicas": 1, "podManagementPolicy": "", "cluster": {"metadataStoreUrl": ""}, "bucket": {"url": ""}}
 
-    release.apply(merge(values, alone))
+    release.apply(merge(cluster, alone))
     records.write(release.bootstrap, "orders", [{"value": b"kept"}])
     release.ctl("storage", "register", "shared", "--uri", storage)
     for step in ("switch shared --wait", "move-data shared --wait", "cleanup --force", "unregister default"):
@@ -273,6 +309,140 @@ def test_one_broker_moves_to_a_bucket_and_postgresql_and_becomes_a_cluster(relea
     assert [message.value() for message in records.read(release.bootstrap, "orders")] == [b"kept"]
     assert len(release.get("ownership/brokers")) == 3
     assert "use the postgresql metadata store" in release.api.helm("upgrade", release.namespace, values=QUICK).stderr
+
+
+class Sends(contextlib.ExitStack):
+    """A stock producer of each protocol with its default timeouts. With an authority, they verify the broker's name."""
+
+    def __init__(self, release, authority=None):
+        super().__init__()
+        url, bootstrap, kafka, options = release.url, release.bootstrap, {}, {}
+        if authority:
+            url, bootstrap = f"pulsar+ssl://{release.host}:6651", f"{release.host}:9093"
+            kafka = {"security.protocol": "SSL", "ssl.ca.location": str(authority.certificate)}
+            options = {"tls_trust_certs_file_path": str(authority.certificate), "tls_validate_hostname": True}
+        self.kafka = Producer({"bootstrap.servers": bootstrap} | kafka)
+        client = self.enter_context(contextlib.closing(pulsar.Client(url, **options)))
+        self.pulsar = client.create_producer("events")
+
+    def send(self):
+        """Returns the seconds that each protocol's message took, or None for one that failed."""
+        began, took = time.monotonic(), {}
+
+        def note(protocol, stored):
+            took[protocol] = time.monotonic() - began if stored else None
+
+        self.pulsar.send_async(b"event", lambda result, _: note("pulsar", result == pulsar.Result.Ok))
+        self.kafka.produce("orders", b"order", on_delivery=lambda error, _: note("kafka", not error))
+        wait_for(lambda: self.kafka.poll(0.05) >= 0 and len(took) == 2, "both answers", DEADLINE, 0.01)
+        return took
+
+    def across_a_restart(self, release):
+        """Returns the seconds for which the broker was away, and `send`'s result for messages sent when it stopped."""
+        (old,) = release.running()
+        assert all(self.send().values())
+        release.api.call("DELETE", old.path)
+        wait_for(lambda: old.status is not None, "the broker's exit", DEADLINE, 0.02)
+        stopped, took = time.monotonic(), self.send()
+        release.await_ready(1)
+        (new,) = release.running()
+        assert new.host.address != old.host.address
+        print(f"ready after {new.began - stopped:.1f} s; sends took {took}")
+        return new.began - stopped, took
+
+    def expect_a_short_wait(self, release):
+        away, took = self.across_a_restart(release)
+        # The clients double their pauses between attempts.
+        assert all(took.values()) and max(took.values()) < 2 * away + 5, (away, took)
+
+
+def test_sends_wait_about_as_long_as_a_single_broker_restarts(release, released):
+    release.apply(QUICK, chart=released[0])
+    with Sends(release) as sends:
+        _, took = sends.across_a_restart(release)
+        assert took["kafka"] > CACHE_SECONDS / 2, "the pod's name shows that DNS is cached"
+        release.apply(QUICK)
+        wait_for(lambda: all(sends.send().values()), "the upgraded broker", DEADLINE)
+        sends.expect_a_short_wait(release)
+
+    by_pod = f"oxbow-0.oxbow-headless.{release.namespace}.svc.cluster.local"
+    (pod,) = release.running()
+    wait_for(lambda: resolve(by_pod) == pod.host.address, "the pod's name", DEADLINE, 0.5)
+    assert len(records.read(f"{by_pod}:9092", "orders")) >= 5
+    with contextlib.closing(pulsar.Client(f"pulsar://{by_pod}:6650")) as client:
+        client.create_producer("events").send(b"by the pod's name")
+    pod.execute("oxbowctl", "produce", "orders", stdin="from inside the pod\n")
+    assert records.read(release.bootstrap, "orders")[-1].value() == b"from inside the pod"
+
+
+def test_a_single_brokers_certificate_outlasts_the_upgrade(release, released, tmp_path):
+    domain, authority = f"{release.namespace}.svc.cluster.local", Authority(tmp_path)
+    names, values = (release.host, f"*.oxbow-headless.{domain}"), QUICK | {"tls": {"secretName": "oxbow-tls"}}
+    release.certify(authority, *names)
+    release.apply(values, chart=released[0])
+    notes = release.helm("upgrade", "--reuse-values", values={}).stdout
+    assert f"add oxbow-0-inside.{domain} to the certificate" in notes
+    release.await_ready(1)
+    with Sends(release, authority) as sends:
+        assert all(sends.send().values())
+        release.certify(authority, *names, f"oxbow-0-inside.{domain}")
+        release.apply(values | {"advertise": "service"})
+        wait_for(lambda: all(sends.send().values()), "the broker with the new name", DEADLINE)
+        sends.expect_a_short_wait(release)
+
+
+def test_a_drain_goes_on_only_once_the_peers_reach_the_new_broker(release, on_bucket, released):
+    """The peers are of the last release, which the StatefulSet keeps for the pods below its partition."""
+    release.apply(on_bucket, chart=released[0])
+    path = f"/apis/apps/v1/namespaces/{release.namespace}/statefulsets/oxbow"
+    release.api.call("PATCH", path, {"spec": {"updateStrategy": {"rollingUpdate": {"partition": 2}}}})
+    name = f"oxbow-2.oxbow-headless.{release.namespace}.svc.cluster.local"
+    records.create(release.bootstrap, "orders", 12)
+    records.write(release.bootstrap, "orders", [{"value": b"kept", "partition": n} for n in range(12)])
+    time.sleep(CACHE_SECONDS)  # so that the restart's look-ups fill the cache afresh
+    release.helm("upgrade", values=on_bucket)
+    *_, new = wait_for(lambda: release.node.history(release.namespace)[3:], "the new pod", DEADLINE, 0.1)
+    assert [pod.container["image"].endswith(RELEASED) for pod in release.running()] == [True, True, False]
+    assert resolve(name) != new.host.address, "the old address or its absence is cached"
+    wait_for(lambda: release.evict("oxbow-1") == 201, "the next eviction", DEADLINE, 0.2)
+    assert resolve(name) == new.host.address
+    wait_for(lambda: len(release.node.history(release.namespace)) == 5, "its replacement", DEADLINE, 0.1)
+    home = f"http://{new.host.address}:8080/admin/v2"
+    assert request("GET", f"{home}/brokers/ready").status == 200
+    moves = request("GET", f"{home}/ownership/moves").ok().json()
+    assert not [move for move in moves if move["reason"] == "Shutdown" and move["outcome"] != "completed"]
+    assert request("GET", f"{home}/ownership/brokers").ok().json()[f"{name}:8080"]["bundles"]
+    assert "ownership.unreached" not in new.log()
+    wait_for(lambda: release.running()[-1].began, "the replacement's readiness", DEADLINE, 0.5)
+    assert len(records.read(release.bootstrap, "orders", 12)) == 12
+
+
+def test_a_release_for_each_zone_gives_brokers_any_zone(release, on_bucket):
+    def zones():
+        with contextlib.suppress(OSError):
+            answer = request(
+                "GET", f"http://oxbow-a.{release.namespace}.svc.cluster.local:8080/admin/v2/ownership/brokers"
+            )
+            return sorted(broker["zone"] for broker in answer.ok().json().values())
+
+    wanted = {"oxbow-a": "use2-az1", "oxbow-b": "use2-az2"}
+    values = merge(on_bucket, example("zone"))
+    release.node.namespaces.add(release.namespace)
+    with contextlib.ExitStack() as stack:
+        for name, zone in wanted.items():
+            stack.callback(release.helm, "uninstall", "--ignore-not-found", name=name)
+            own = merge(values, {"settings": {"brokerZone": zone}})
+            assert "WARNING" not in release.helm("install", "--wait", "--timeout=10m", values=own, name=name).stdout
+        wait_for(lambda: zones() == list(wanted.values()), "one cluster with both zones", DEADLINE, 0.5)
+        budget = {"selector": {"matchLabels": {"app.kubernetes.io/name": "oxbow"}}, "maxUnavailable": 1}
+        path = f"/apis/policy/v1/namespaces/{release.namespace}/poddisruptionbudgets"
+        release.api.call("POST", path, {"metadata": {"name": "oxbow"}, "spec": budget})
+        wait_for(lambda: release.evict("oxbow-a-0") == 201, "the first eviction", DEADLINE, 0.5)
+        assert release.evict("oxbow-b-0") == 429
+        wait_for(
+            lambda: len(release.running()) == 2 and release.running()[-1].name == "oxbow-a-0", "its return", DEADLINE
+        )
+        wait_for(lambda: release.running()[-1].began, "its readiness", DEADLINE, 0.5)
 
 
 class Load(contextlib.ExitStack):
@@ -309,9 +479,7 @@ class Load(contextlib.ExitStack):
                 assert tally.is_clean(), (client.topic, stream, tally)
 
 
-def test_three_brokers_roll_and_are_evicted_under_load(release, bookies, classes, monkeypatch):
-    # Pulsar's Java client resolves names with Netty, which otherwise reads /etc/hosts only once.
-    monkeypatch.setenv("JAVA_TOOL_OPTIONS", f"-Dio.netty.hostsFileRefreshInterval={10**9}")
+def test_three_brokers_roll_and_are_evicted_under_load(release, bookies, classes):
     kept = {"defaultRetentionTimeInMinutes": -1, "defaultRetentionSizeInMB": -1, "brokerDeduplicationEnabled": True}
     compacted = {"brokerServiceCompactionMonitorIntervalInSeconds": 20}
     values = merge(example("cluster"), release.stores(bookies), {"settings": kept | compacted})
@@ -346,10 +514,7 @@ def test_tls_tokens_and_outside_addresses(release, bookies, tmp_path):
     hosts = [broker["host"] for broker in example("outside")["outside"]["brokers"]]
     inside = f"oxbow-headless.{release.namespace}.svc.cluster.local"
     authority, key = Authority(tmp_path), tmp_path / "secret.key"
-    identity = authority.issue("oxbow", ",".join(f"DNS:{name}" for name in (release.host, f"*.{inside}", *hosts)))
-    release.secret(
-        "oxbow-tls", {"tls.crt": identity.certificate, "tls.key": identity.key, "ca.crt": authority.certificate}
-    )
+    release.certify(authority, release.host, f"*.{inside}", *hosts)
     oxbowctl("tokens", "create-secret-key", "--output", key)
     token = oxbowctl("tokens", "create", "--secret-key", key, "--subject", "admin").stdout.strip()
     release.secret("oxbow-tokens", {"secret.key": key})

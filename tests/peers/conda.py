@@ -10,6 +10,8 @@ HELM = "kubernetes-helm=4.2.0"
 HELM_3 = "kubernetes-helm=3.14.4"  # the oldest that the manual claims; conda-forge lacks 3.10 to 3.13
 KUBERNETES = "kubernetes-server=1.34.3"
 KUBERNETES_OLDEST = "kubernetes-server=1.29.4"  # the oldest that the manual claims; conda-forge lacks 1.27
+KUBERNETES_NODE = "kubernetes-node=1.34.3"
+COREDNS = "coredns=1.8.4"
 ETCD = "etcd=3.4.16"
 COMPOSE = "docker-compose=5.5.1"
 MINIO = "minio-server=2025.01.20.14.49.07"
