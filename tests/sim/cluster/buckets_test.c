@@ -604,7 +604,8 @@ static void test_scenario_12_deletes_during_tiering_and_repacking_leave_no_data(
     assert_int_equal(count_objects(s, "n/"), 2); // the seal and the last trim of the one journal
     assert_int_equal(count_objects(s, "claim/"), 1);
     assert_int_equal(count_objects(s, "a/storages-"), 1);
-    assert_int_equal(count_objects(s, ""), 4 + count_objects(s, "identity") + count_objects(s, "m/"));
+    assert_int_equal(count_objects(s, ""),
+                     4 + count_objects(s, "identity") + count_objects(s, "m/") + count_objects(s, "s/"));
     scenario_end(s);
 }
 
