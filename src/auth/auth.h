@@ -59,7 +59,7 @@ struct ox_principal {
 // Frees the strings and zeroes the struct.
 void ox_principal_fini(struct ox_principal *who);
 
-#define OX_NAMES_MAX 4
+#define OX_NAMES_MAX 6
 
 // The names by which Kafka's ACLs and quotas know a client, without "User:". The one that Kafka would use is the first.
 struct ox_names {
@@ -72,9 +72,9 @@ struct ox_names {
 // The principal that a superuser has given to a role, borrowed until control returns to the loop, or NULL. It counts
 // only for Kafka's ACLs and quotas. `auth` and `role` may be NULL.
 const char *ox_auth_find_principal(const struct ox_auth *auth, const char *role);
-// The different ones among a certificate's names, a role, which must not be NULL, and its principal. They are borrowed
-// until control returns to the loop. With mapping rules, only their result is a certificate's own name, as in Kafka. The
-// principal is an own name if the role is one. `auth` may be NULL.
+// The different ones among a certificate's names, a role, which must not be NULL, and their principals. They are
+// borrowed until control returns to the loop. With mapping rules, only their result is a certificate's own name, as in
+// Kafka. The principal of an own name is one too. `auth` may be NULL.
 struct ox_names ox_names_of(const struct ox_auth *auth, const char *role, const struct ox_certificate *certificate);
 
 // True if authenticationProviders includes the method. ANONYMOUS needs anonymousUserRole.

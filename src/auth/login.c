@@ -49,7 +49,9 @@ struct ox_names ox_names_of(const struct ox_auth *auth, const char *role, const 
             names.items[names.count++] = all[i];
     const struct ox_mapping *rules = auth && certificate->subject ? auth->config.certificates : NULL;
     names.own = rules && !ox_mapping_is_default(rules) ? certificate->user != NULL : names.count;
-    names_add_principal(&names, ox_auth_find_principal(auth, role), ox_strings_have(names.items, names.own, role));
+    const struct ox_names direct = names;
+    for (size_t i = 0; i < direct.count; i++)
+        names_add_principal(&names, ox_auth_find_principal(auth, direct.items[i]), i < direct.own);
     return names;
 }
 

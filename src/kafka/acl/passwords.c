@@ -131,6 +131,8 @@ static void check_done(struct ox_op *op)
     check_drop_inputs(check);
     checks_trim(&all->cached, CACHED_MAX - 1);
     check_move(check, &all->queued, &all->cached);
+    while (ox_map_count(&all->queued) && ox_list_empty(&CHECK_OF(ox_map_first(&all->queued))->waits))
+        checks_trim(&all->queued, ox_map_count(&all->queued) - 1); // its clients have left
     if (ox_map_count(&all->queued))
         check_submit(CHECK_OF(ox_map_first(&all->queued)));
     OX_LIST_DRAIN(&check->waits, struct ox_password_wait, link, wait)

@@ -4,9 +4,10 @@
 // holds an AccessRecord (spec/kafka/state). To change the format, add a version to that schema and write it in the
 // record's first byte.
 //
-// A user's *principal* is a second name by which ACLs and quotas know every client that has the user's name as its role.
+// A user's *principal* is a second name by which ACLs and quotas know every client that has the user's name.
 // It is independent of the credentials, so deleting or replacing those lifts no DENY. Only a node with a principal has
-// version 1. Release 0.5 takes that for damage, so it refuses the node's users and does not overwrite it.
+// version 1. Release 0.5 takes that for damage, so it does not overwrite it, and refuses its users. If the node
+// has the ACLs of User:*, that is everybody but superusers.
 #ifndef KAFKA_ACL_STORE_H
 #define KAFKA_ACL_STORE_H
 

@@ -56,15 +56,15 @@ static void text_add_client(struct ox_str *text, const struct ox_kafka *k, const
     const struct ox_access *access = k->access;
     const char *const users[] = {OX_ACL_WILDCARD,
                                  who->role,
-                                 ox_auth_find_principal(k->shard->auth, who->role),
                                  who->certificate.subject,
                                  who->certificate.user,
                                  who->proxy,
-                                 ox_auth_find_principal(k->shard->auth, who->proxy),
                                  who->proxy_certificate.subject,
                                  who->proxy_certificate.user};
-    for (size_t i = 0; i < OX_COUNT(users); i++)
+    for (size_t i = 0; i < OX_COUNT(users); i++) {
         text_add_user(text, access, users[i], who->peer);
+        text_add_user(text, access, ox_auth_find_principal(k->shard->auth, users[i]), who->peer);
+    }
     for (size_t i = 0; i < who->groups.count; i++)
         text_add_user(text, access, who->groups.names[i], who->peer);
     text_add_name(text, NULL);

@@ -465,6 +465,9 @@ static void test_the_hosts_of_a_principal_tell_clients_apart(void **state)
     assert_int_equal(stored->data[0], 1);
     assert_true(may_write(t, (struct ox_principal){key, .peer = "10.0.0.1:5"}));
     assert_false(may_write(t, (struct ox_principal){key, .peer = "10.0.1.1:5"}));
+    char common_name[] = "App One";
+    assert_true(may_write(t, (struct ox_principal){common_name, .peer = "10.0.0.1:5", .certificate.user = key}));
+    assert_false(may_write(t, (struct ox_principal){common_name, .peer = "10.0.1.1:5", .certificate.user = key}));
     user_store(t, NULL);
     assert_int_equal(stored->data[0], 0);
     assert_false(may_write(t, (struct ox_principal){key, .peer = "10.0.0.1:5"}));

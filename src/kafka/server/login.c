@@ -157,8 +157,10 @@ static const char *login_password(struct ox_kafka_request *r, const char *user, 
 static const char *login_plain_token(const struct ox_auth *auth, const char *user, const char *password)
 {
     const char *token = ox_skip_prefix(password, TOKEN_PREFIX);
-    json_auto_t *header = ox_auth_offers(auth, OX_AUTH_BASIC) ? NULL : ox_token_peek(token, OX_TOKEN_HEADER);
-    bool is_token = token != password || strcmp(user, "token") == 0 || header;
+    OX_CLEANUP(ox_jwt_fini)
+    struct ox_jwt jwt = {0};
+    bool is_token = token != password || strcmp(user, "token") == 0 ||
+                    (!ox_auth_offers(auth, OX_AUTH_BASIC) && !ox_jwt_init(&jwt, token, strlen(token)));
     return is_token && ox_auth_offers(auth, OX_AUTH_TOKEN) ? token : NULL;
 }
 

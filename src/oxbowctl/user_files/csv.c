@@ -9,6 +9,7 @@
 
 #define COLUMNS_MAX 256U
 #define TITLE_LINES_MAX 20U
+#define ABOVE_HEADER "this looks like a row, but stands above the header. Make the header the first line"
 
 enum column { COLUMN_USER, COLUMN_PASSWORD, COLUMN_PRINCIPAL, COLUMN_OTHER, COLUMN_UNNAMED };
 
@@ -22,7 +23,8 @@ static const char *const headings[] = {
 struct table {
     const char *at;
     char separator;
-    size_t lines; // before `at`
+    size_t lines;      // before `at`
+    const char *start; // of the header
     size_t n_columns;
     enum column columns[COLUMNS_MAX];
 };
@@ -115,7 +117,7 @@ static bool header_find(const char *text, struct table *ret)
 {
     for (size_t lines = 0; text && lines < TITLE_LINES_MAX; lines++) {
         for (const char *separator = ",;\t"; *separator; separator++) {
-            *ret = (struct table){text, *separator, .lines = lines};
+            *ret = (struct table){text, *separator, lines, .start = text};
             if (header_read(ret))
                 return true;
         }
@@ -123,6 +125,25 @@ static bool header_find(const char *text, struct table *ret)
         text = text ? text + 1 : NULL;
     }
     return false;
+}
+
+// Sorting a table moves its header down, and the rows above it must not pass for a title.
+static bool title_check(struct ctl_user_files *f, const char *text, const struct table *header)
+{
+    struct table t = {.at = text, .separator = header->separator};
+    OX_CLEANUP(cell_fini)
+    struct cell c = {0};
+    while (t.at < header->start) {
+        size_t filled = 0;
+        bool is_comment = *t.at == '#';
+        f->line = t.lines + 1;
+        for (c.last = false; !c.last; filled += c.text.len > 0)
+            if (!cell_read(&t, &c))
+                return files_refuse(f, ABOVE_HEADER);
+        if (filled > 1 && !is_comment)
+            return files_refuse(f, ABOVE_HEADER);
+    }
+    return true;
 }
 
 bool csv_has_header(const char *text)
@@ -159,6 +180,9 @@ static bool row_read(struct ctl_user_files *f, struct table *t, struct row *r)
             return files_refuse(
                 f, "this row has more cells than the header. Put a value that has the separator in quotes");
     }
+    if (!is_blank && count < t->n_columns && t->columns[count] != COLUMN_UNNAMED)
+        files_warn(f, "some rows have fewer cells than the header; if such a row's password has the separator, it "
+                      "needs quotes");
     return true;
 }
 
@@ -194,6 +218,8 @@ bool csv_read(struct ctl_user_files *f, const char *text)
     struct table t;
     bool found = header_find(text, &t);
     OX_ASSERT(found);
+    if (!title_check(f, text, &t))
+        return false;
     f->line = OX_MAX(t.lines, 1);
     for (enum column column = COLUMN_USER; column < COLUMN_OTHER; column++)
         if (header_count(&t, column) > 1)

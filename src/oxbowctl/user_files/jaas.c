@@ -37,6 +37,15 @@ static bool reader_move(struct reader *r, const char *to)
     return true;
 }
 
+// Java reads these differently from the escapes of a properties file: "\101" is "A", for example.
+static bool has_rare_escape(const char *at, const char *end)
+{
+    for (; at + 1 < end; at++)
+        if (*at == '\\' && strchr("01234567abuv", *++at))
+            return true;
+    return false;
+}
+
 static bool option_read(struct reader *r, bool lists_users)
 {
     const char *sign = ox_kafka_jaas_read(r->at, &r->name);
@@ -46,6 +55,9 @@ static bool option_read(struct reader *r, bool lists_users)
         if (strstr(password, "${"))
             return files_refuse(
                 r->f, "this password refers to a variable or a file. Put the password itself into a CSV file");
+        if (has_rare_escape(r->at, next))
+            return files_refuse(r->f, "this password has a backslash before a digit or one of a, b, u and v. Put the "
+                                      "password itself into a CSV file");
         if (!files_add_text(r->f, name + strlen(USER_OPTION), "password", password))
             return false;
     }

@@ -43,7 +43,8 @@ struct kraft {
     // One file of Kafka's.
     struct section {
         int64_t snapshot;
-        int64_t offset; // of the last batch or record
+        int64_t offset;  // of the last batch or record
+        int64_t awaited; // records that the last batch has announced, and that have not come
         bool has_batches, has_data, has_payload, has_footer;
     } section;
 };
@@ -62,7 +63,9 @@ static bool section_end(struct ctl_user_files *f)
     f->kraft->filtered |= s->has_payload && !s->has_batches;
     if (s->has_data && !s->has_payload)
         return files_refuse(f, "the records up to here are not decoded; " USE_DECODER);
-    return s->snapshot == IN_LOG || !s->has_batches || s->has_footer ||
+    if (s->snapshot == IN_LOG)
+        return s->awaited <= 0 || files_refuse(f, "the log ends within a batch; " USE_DECODER);
+    return s->has_footer || (s->has_payload && !s->has_batches) ||
            files_refuse(f, "the snapshot ends before its footer; " USE_DECODER);
 }
 
@@ -94,7 +97,8 @@ static bool batch_read(struct ctl_user_files *f, const char *line)
     if (batch.first < 0 || batch.last < batch.first || strstr(line, "isvalid: false"))
         return files_refuse(f, "this batch is damaged; dump the files of another node");
     k->section.has_batches = true;
-    k->section.has_data |= strstr(line, "isControl: false") != NULL;
+    k->section.awaited = strstr(line, "isControl: false") ? batch.last - batch.first + 1 : 0;
+    k->section.has_data |= k->section.awaited > 0;
     if (k->section.snapshot == IN_LOG && k->n_ranges && k->ranges[k->n_ranges - 1].last + 1 == batch.first)
         k->ranges[k->n_ranges - 1].last = batch.last;
     else if (k->section.snapshot == IN_LOG)
@@ -132,6 +136,7 @@ static bool record_read(struct ctl_user_files *f, char *line, char *payload)
     *payload = 0;
     payload += strlen(PAYLOAD);
     f->kraft->section.has_payload = true;
+    f->kraft->section.awaited--;
     int64_t offset = line_number(line, "offset: ");
     if (offset >= 0 && !section_advance(f, offset))
         return false;

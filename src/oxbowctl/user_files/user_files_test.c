@@ -72,7 +72,7 @@ static void test_the_newest_record_of_kraft_counts(void **state)
         // The log that has removed b is gone, and the older snapshot still has b.
         {{SNAPSHOT(20) BATCH(0, 9) SET(5, "a", "new1") FOOTER SNAPSHOT(10) BATCH(0, 9) SET(6, "a", "old1")
               SET(7, "b", "old1") FOOTER,
-          LOG BATCH(18, 21) SET(18, "a", "old2") SET(19, "b", "old2") SET(20, "c", "new1")},
+          LOG BATCH(18, 20) SET(18, "a", "old2") SET(19, "b", "old2") SET(20, "c", "new1")},
          "a=new1> c=new1> "},
         {{LOG BATCH(10, 10) REMOVE(10, "a") SNAPSHOT(10) BATCH(0, 60) SET(50, "a", "old1") SET(51, "b", "old1") FOOTER},
          "b=old1> "},
@@ -86,6 +86,8 @@ static void test_the_newest_record_of_kraft_counts(void **state)
         {{SNAPSHOT(10) BATCH(0, 9) SET(5, "a", "old1") FOOTER LOG BATCH(12, 12) SET(12, "b", "old1")},
          "!lacks the offsets 10 to 11"},
         {{SNAPSHOT(10) BATCH(0, 9) SET(5, "a", "old1")}, "!before its footer"},
+        {{LOG BATCH(0, 1) SET(0, "a", "old1") SET(1, "b", "old1") SNAPSHOT(01)}, "!before its footer"},
+        {{LOG BATCH(0, 1) SET(0, "a", "old1")}, "!f, line 3: the log ends within a batch"},
         {{LOG BATCH(0, 0) SET(0, "a", "old1"), LOG BATCH(1, 1)}, "!g, line 2: the records up to here are not decoded"},
         {{LOG BATCH(0, 0) "| offset: 0 payload: Error at 0, skipping. hunter2\n"}, "!f, line 3: this record is cut off"},
         {{LOG BATCH(0, 0) SET(0, "a", "(redacted)")}, "!f, line 3: the salt"},
@@ -128,6 +130,8 @@ static void test_only_the_users_of_the_plain_module_count(void **state)
         {{"K {\n" PLAIN "\nuser_a=\"hunter2\"\n};"}, "!f, line 4: a JAAS entry"},
         {{PLAIN "user_jos\xC3\xA9=\"p\";"}, "jos\xC3\xA9=p> "},
         {{PLAIN "user_a=\"${file:hunter2}\";"}, "!refers to a variable"},
+        {{PLAIN "user_a=\"hunter2\\101\";"}, "!has a backslash"},
+        {{PLAIN "user_a=\"p\\\\101\";"}, "a=p\\101> "},
     };
     CHECK_ALL(examples);
 }
@@ -138,7 +142,7 @@ static void test_csv_as_people_save_it(void **state)
     static const struct example examples[] = {
         {{"\xEF\xBB\xBF"
           "sep=;\r\nOur keys\r\n\r\nAPI Secret;API Key;Service account;\r\n\"p;\"\"\";a;sa;\r\n;;;\r\np,q;b"},
-         "a=p;\">sa b=p,q> "},
+         "a=p;\">sa b=p,q> ?"},
         {{"user\tpassword\ra\t\" p \"\ruser\tpassword\rb\tq\r"}, "a= p > b=q> "},
         {{"user, password, team\na, \xE4, x\n#b,p\n"}, "a=\xC3\xA4> ????"},
         {{"user,password\na,p\nb,hunter2,x\n"}, "!f, line 3: this row has more cells"},
@@ -148,6 +152,8 @@ static void test_csv_as_people_save_it(void **state)
         {{"user,password\n,hunter2\n"}, "!f, line 2: the user's name is empty"},
         {{"user,password\na,hunter2\x80\n"}, "!f, line 2: a value has"},
         {{"name,key,password\na,b,hunter2\n"}, "!f, line 1: two columns"},
+        {{"Keys\na,hunter2\nuser,password\nz,p\n"}, "!f, line 2: this looks like a row"},
+        {{"a,hunter2\nuser,password"}, "!f, line 1: this looks like a row"},
         {{"a,hunter2\n"}, "!needs a header"},
     };
     CHECK_ALL(examples);
