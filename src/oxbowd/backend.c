@@ -285,6 +285,7 @@ void backend_open_snapshots(struct backend *be, struct ox_op *op)
     }
     be->snapshots = (struct snapshots){.source = {.meta = be->meta,
                                                   .router = &be->router,
+                                                  .changes = &be->changes,
                                                   .instance = be->instance,
                                                   .cluster = be->config->clusterName,
                                                   .storage_root = be->config->bookieClusterSwitch_configPath,

@@ -180,6 +180,8 @@ static void filler_add_address(struct filler *f)
     OX_CLEANUP(ox_free_ptr)
     char *setting = settings_storage_uri(be->config, be->broker->data_dir);
     json_auto_t *addresses = json_pack("{s:s}", setting, f->uri);
+    if (!f->request->replaces_original)
+        address_forbid(addresses, f->fetch.original);
     struct ox_view_node node = {.path = ADDRESSES_PATH, .value = ox_json_encode(addresses, 0)};
     struct ox_str page = {0};
     ox_view_node_append(&page, &node);
@@ -211,15 +213,16 @@ static ox_step filler_judge(struct ox_seq *s)
         return filler_refuse(
             f, "%s holds an unfinished copy of other metadata (%.*s); repeat the command that began it, or use an empty store",
             be->metadata_url, (int)earlier.len, (const char *)earlier.data);
-    if (f->fetch.is_copy && strcmp(f->uri, be->store_uri) != 0)
+    if (f->fetch.original && strcmp(f->uri, be->store_uri) != 0)
         return filler_refuse(
             f, "%s is a copy of a bucket, so set storageUrl to it: brokers would otherwise open the original's storage",
             f->uri);
-    if (f->fetch.is_copy)
+    if (f->fetch.original)
         filler_add_address(f);
     for (size_t i = 0; i < f->fetch.registered.count; i++)
         ox_kv_remove(&f->request->buckets, f->fetch.registered.pairs[i].key);
     ox_str_adds(&f->request->omitted, ox_str_get(&f->fetch.omitted));
+    f->request->lacks_records = !f->fetch.records_changes;
     filler_print_plan(f);
     bool is_filled = earlier.len > 0 && !filler_found(f, SIGN_CLAIM); // by a run that was interrupted later
     return is_filled ? OX_FINISH(s, OX_OK) : OX_GOTO(s, preview_open);

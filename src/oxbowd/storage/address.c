@@ -1,13 +1,15 @@
-// address.c - the node exists only in clusters whose storageUrl has depended on the environment.
+// address.c - the node exists only in copies, and in clusters whose storageUrl has depended on the environment.
 #include "oxbowd/storage/address.h"
 
 #include <string.h>
 
 #include "base/encoding/json.h"
+#include "base/text.h"
 #include "bucket/cloud.h"
 #include "bucket/scheme.h"
 #include "metastore/subtree.h"
 #include "metastore/update.h"
+#include "recovery/snapshots/detach.h"
 
 struct address {
     struct ox_seq seq;
@@ -36,6 +38,21 @@ static bool address_is_redirected(const struct address *a, json_t *known, const 
     return known && !a->completed_registered;
 }
 
+void address_forbid(json_t *addresses, const char *original)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *member = ox_asprintf(OX_STORAGE_DETACHED "%s", original);
+    json_object_set_new(addresses, member, json_true());
+}
+
+static bool address_is_forbidden(json_t *known, const char *uri)
+{
+    OX_JSON_MEMBERS(known, member, value)
+        if (json_is_true(value) && detach_is_same_bucket(ox_skip_prefix(member, OX_STORAGE_DETACHED), uri))
+            return true;
+    return false;
+}
+
 // A cluster that exists and has no node has always used the setting as it stands, unless its registry says otherwise.
 static enum ox_err address_choose(struct ox_meta_update *u)
 {
@@ -46,6 +63,12 @@ static enum ox_err address_choose(struct ox_meta_update *u)
     const char *uri = ox_json_text_or(known, a->setting, is_literal ? a->literal.data : a->completed.data);
     if (!uri) {
         ox_str_addf(a->trouble, "storageUrl cannot be used: %s", ox_str_get(&a->why));
+        return OX_E_INVALID;
+    }
+    if (address_is_forbidden(known, uri)) {
+        ox_str_addf(
+            a->trouble,
+            "this cluster was restored from a copy of %s, which stays the original's: set storageUrl to the copy", uri);
         return OX_E_INVALID;
     }
     if (address_is_redirected(a, known, uri)) {

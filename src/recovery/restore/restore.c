@@ -356,7 +356,9 @@ static ox_step run_plan(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     u->evidence.now_ms = ox_wall_ms(s->loop);
-    if (u->request->changes->lost.len > 0)
+    bool misses_changes =
+        u->request->from_bucket && (u->request->lacks_records || !changes_are_recorded(u->request->changes));
+    if (u->request->changes->lost.len > 0 || misses_changes)
         u->evidence.settings = SETTINGS_OUTDATED;
     else if (u->request->automatic)
         u->evidence.settings = SETTINGS_CURRENT;

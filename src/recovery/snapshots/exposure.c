@@ -94,7 +94,7 @@ static struct ox_buf strip_access(const struct ox_view_node *node, struct ox_str
 
 static bool name_is_secret(const char *name)
 {
-    static const char *const parts[] = {"password", "secret", "credential", "ExtraConfigurations"};
+    static const char *const parts[] = {"password", "secret", "credential", "ExtraConfigurations", "PluginParams"};
     for (size_t i = 0; i < OX_COUNT(parts); i++)
         if (strcasestr(name, parts[i]))
             return true;

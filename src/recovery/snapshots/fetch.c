@@ -185,7 +185,7 @@ static void fetcher_take_node(void *ctx, const struct ox_view_node *node, struct
     if (!out->key->is_set)
         exposure_list_rights(kind, node, &f->rights);
     struct ox_view_node restored = *node;
-    if (out->is_copy)
+    if (out->original)
         restored.value = detach_node(
             &(struct detachment){out->storage_root, out->cluster, &f->copies, &out->registered, out->replaces_original},
             node, &out->plan);
@@ -253,10 +253,11 @@ static ox_step fetcher_begin_plan(struct ox_seq *s)
     if (out->number == 0 && f->chosen != f->list.items)
         ox_str_addf(&out->plan, "Snapshot %" PRIu64 " is newer, but was not finished or has lost its manifest.\n",
                     f->list.items[0].number);
-    out->is_copy = !detach_is_same_bucket(ox_json_text(f->manifest, "uri"), out->uri);
-    if (out->is_copy)
-        exposure_add_line(&out->plan, "It was written to %s, so this bucket counts as a copy.",
-                          ox_json_text(f->manifest, "uri"));
+    out->records_changes = json_is_true(json_object_get(f->manifest, "recordsChanges"));
+    if (!detach_is_same_bucket(ox_json_text(f->manifest, "uri"), out->uri)) {
+        out->original = ox_strdup(ox_json_text(f->manifest, "uri"));
+        exposure_add_line(&out->plan, "It was written to %s, so this bucket counts as a copy.", out->original);
+    }
     ox_kv_copy(&f->copies, out->copies);
     ox_kv_set(&f->copies, ox_json_text(f->manifest, "storage"), out->uri);
     return OX_GOTO(s, fetcher_read_part);
@@ -351,6 +352,7 @@ void snapshot_fetch_fini(struct snapshot_fetch *f)
     for (size_t i = 0; i < f->page_count; i++)
         ox_buf_unref(&f->pages[i]);
     ox_free(f->pages);
+    ox_free(f->original);
     ox_kv_fini(&f->registered);
     ox_str_fini(&f->plan);
     ox_str_fini(&f->omitted);

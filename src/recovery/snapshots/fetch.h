@@ -20,7 +20,8 @@ struct snapshot_fetch {
     struct ox_str *trouble;             // in: gets a sentence on an error
 
     struct snapshot snapshot; // result
-    bool is_copy;             // result: the snapshot was written to another URI, and its nodes are detached (detach.h)
+    bool records_changes;     // result: its brokers recorded their administrative changes (recovery/changes)
+    char *original;           // result: NULL, or where it was written, if this is a copy; its nodes are then detached
     struct ox_kv registered;  // result, for a copy: its keys name the storages that the snapshot knows
     struct ox_buf *pages;     // result: its nodes, as in metastore/view.h
     size_t page_count, page_cap;

@@ -11,7 +11,7 @@
 //
 //      0  32  SHA-256 of all that follows
 //     32  32  HMAC-SHA-256 of the JSON under the HMAC of "sign " with the operator's key; zeros without a key
-//     64      {"format": 1, "name", "instance", "cluster", "storageRoot", "storage", "uri", "keyed",
+//     64      {"format": 1, "name", "instance", "cluster", "storageRoot", "storage", "uri", "keyed", "recordsChanges",
 //              "parts": [{"bytes": before compression, "sha256": in base64}, ...]}
 //
 // A change of meaning needs a new "format", which earlier releases refuse. The first 64 bytes stay as they are.

@@ -239,9 +239,10 @@ static ox_step taker_store_manifest(struct ox_seq *s)
     const struct ox_place *place = ox_router_place(from->router, t->take->slot);
     if (!place)
         return taker_fail(t, OX_E_PLACE_CLOSED, "storing the manifest");
-    json_auto_t *manifest = json_pack("{s:o, s:o, s:o, s:s, s:o, s:O}", "instance", ox_json_string(from->instance), "cluster",
-                                      ox_json_string(from->cluster), "storageRoot", ox_json_string(from->storage_root),
-                                      "storage", place->name, "uri", ox_json_string(place->uri), "parts", t->parts);
+    json_auto_t *manifest = json_pack(
+        "{s:o, s:o, s:o, s:s, s:o, s:O, s:b}", "instance", ox_json_string(from->instance), "cluster",
+        ox_json_string(from->cluster), "storageRoot", ox_json_string(from->storage_root), "storage", place->name, "uri",
+        ox_json_string(place->uri), "parts", t->parts, "recordsChanges", changes_are_recorded(from->changes));
     (void)snprintf(t->put.name, sizeof t->put.name, SNAPSHOT_MANIFEST_KEY, t->codec.name);
     t->put.data = snapshot_manifest_encode(&t->codec, manifest);
     ox_kv_fini(&t->own_parts.names); // even a put that fails may store the manifest

@@ -4,6 +4,7 @@
 
 #include "ledger/router.h"
 #include "ledger/side.h"
+#include "recovery/changes/changes.h"
 #include "recovery/snapshots/format.h"
 #include "recovery/snapshots/listing.h"
 
@@ -11,6 +12,7 @@
 struct snapshot_source {
     struct ox_meta *meta;
     struct ox_router *router;
+    const struct changes *changes;
     const char *instance, *cluster, *storage_root;
     struct snapshot_key key;
     size_t part_bytes;    // before compression; 0: 4 MiB
