@@ -13,7 +13,7 @@
 #include "base/log/redact.h"
 #include "broker/model/setup.h"
 #include "io/posix/posix.h"
-#include "metastore/copy.h"
+#include "metastore/copy/copy.h"
 #include "metastore/settle.h"
 #include "metastore/url/metadata_url.h"
 #include "move/storage/storage.h"

@@ -5,7 +5,7 @@
 #ifndef OXBOWD_CLUSTER_STAGING_H
 #define OXBOWD_CLUSTER_STAGING_H
 
-#include "metastore/copy.h"
+#include "metastore/copy/copy.h"
 
 // Zero it and set the public members.
 struct staging {

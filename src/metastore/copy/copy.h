@@ -1,6 +1,6 @@
 // copy.h - copies every persistent node of one store to another, and verifies the copy.
-#ifndef METASTORE_COPY_H
-#define METASTORE_COPY_H
+#ifndef METASTORE_COPY_COPY_H
+#define METASTORE_COPY_COPY_H
 
 #include "base/str.h"
 #include "metastore/metastore.h"

@@ -1,5 +1,5 @@
 // copy.c - two passes over the source tree, many nodes at a time: the first writes, the second compares.
-#include "metastore/copy.h"
+#include "metastore/copy/copy.h"
 
 #include <string.h>
 

@@ -1,0 +1,3 @@
+ox_module(NAME metastore/copy LEVEL 3
+    USES base io metastore
+    FOLDERS .)
