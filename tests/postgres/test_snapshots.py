@@ -130,6 +130,44 @@ def test_the_interval_renews_snapshots_and_a_few_stay(new_broker, bucket):
     assert 3 <= len(kept) <= 5 and kept[-1] >= 9 and kept[-3] == kept[-1] - 2
 
 
+@pytest.mark.soak
+def test_an_outdated_retention_deletes_nothing_after_an_embedded_brokers_restore(new_broker, bucket):
+    broker = new_broker.start(*SETTINGS, UNSCHEDULED, f"storageUrl={bucket.uri()}", "retentionCheckIntervalInSeconds=1")
+    broker.ctl("topics", "create", "orders", "-p", 1, "--config", "retention.ms=30000")
+    add(broker, 0, 1)
+    take(broker.restart())  # the topic gains nothing afterwards
+    broker.ctl("topics", "alter", "orders", "--config", "retention.ms=-1")
+    lose_machines(broker)
+    assert "oxbow-restore holds them" in restore(broker)
+    assert_has(broker.start(), 2)
+    time.sleep(5)
+    assert_has(broker, 2)
+    assert any("suspended the retention" in each for each in map(str, broker.attention()))
+
+
+@pytest.mark.soak
+def test_a_copy_refuses_the_originals_bucket_unless_it_replaces_it(brokers, postgres, schema, bucket):
+    (broker,) = brokers.start(1)
+    add(broker, 0)
+    broker.ctl("clusters", "create", "west", "--url", "http://127.0.0.1:1", "--broker-url", "pulsar://127.0.0.1:1")
+    take(broker)
+    original, before = broker.settings, None
+    for flags in ([], ["--replace-original"]):
+        lose_machines(broker)
+        drop(postgres, schema)
+        copy, before = bucket.store.new_bucket(), before or objects(bucket)
+        for key, data in before.items():
+            copy.put(key, data)
+        broker.settings = *original, f"storageUrl={copy.uri()}"
+        assert ("west is paused" in restore(broker, *flags)) == (not flags)
+        if not flags:
+            refused = restore(broker, "--accept-loss", settings=[f"storageUrl={bucket.uri()}"], source="--dry-run", status=1)
+            assert "stays the original's" in refused
+        assert_has(broker.start(), 1)
+        assert ("oxbowPaused" in broker.must("GET", "clusters/west").json()) == (not flags)
+    assert objects(bucket) == before
+
+
 class Backdating(Link):
     """Its listings say that snapshots are years old, because a sweep spares all objects of the last day."""
 
