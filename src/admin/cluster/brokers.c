@@ -16,7 +16,8 @@ static void broker_ready(struct admin_request *r)
 {
     if (admin_refuse_if_halted(r))
         return;
-    enum ox_readiness readiness = ox_ownership_readiness(ox_ownership_of(r->admin->shard));
+    bool is_published = admin_query_true(r, "published");
+    enum ox_readiness readiness = ox_ownership_readiness(ox_ownership_of(r->admin->shard), is_published);
     if (readiness == OX_READINESS_YIELDED)
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "not ready: " ADMIN_YIELDED);
     else if (r->admin->shard->owners.lease == OX_LEASE_LOST)
@@ -33,8 +34,9 @@ static void broker_ready(struct admin_request *r)
 static void broker_alive(struct admin_request *r)
 {
     struct ox_ownership *o = ox_ownership_of(r->admin->shard);
-    if (admin_query(r, "fromBroker")) {
-        ox_ownership_note_probe(o);
+    const char *sender = admin_query(r, "fromBroker");
+    if (sender) {
+        ox_ownership_note_probe(o, sender);
         admin_json(r, HTTP_OK, ox_ownership_answer_probe(o));
     } else {
         admin_text(r, HTTP_OK, "text/plain", "OK");

@@ -144,16 +144,16 @@ bool ox_ownership_peer_has_storage(const struct ox_ownership *o);
 bool ox_ownership_storage_is_down(const struct ox_ownership *o);
 // The response to another broker's probe. The caller releases it.
 struct json_t *ox_ownership_answer_probe(const struct ox_ownership *o);
-// Notes that such a probe has arrived.
-void ox_ownership_note_probe(struct ox_ownership *o);
+// Notes that such a probe has arrived, with this value of fromBroker.
+void ox_ownership_note_probe(struct ox_ownership *o, const char *sender);
 
 enum ox_readiness {
     OX_READINESS_READY,     // its links are no reason to fail a readiness probe
     OX_READINESS_UNREACHED, // it is new, and waits for a limited time until other brokers reach it
     OX_READINESS_YIELDED,   // see OX_LINKS_YIELDED
 };
-// What this broker's links mean for its readiness.
-enum ox_readiness ox_ownership_readiness(const struct ox_ownership *o);
+// What this broker's links mean for its readiness. `is_published` says that its name resolves even while it is not ready.
+enum ox_readiness ox_ownership_readiness(const struct ox_ownership *o, bool is_published);
 
 // ---- placement
 

@@ -150,6 +150,8 @@ static void test_exposure_pauses_a_cluster_that_loses_its_login(void **state)
         "{'brokerServiceUrl':'pulsar://east','brokerClientTlsEnabled':true,'oxbowPaused':true}",
         "authenticationParameters of the cluster east");
     expect_unchanged("/admin/clusters/east", "{'brokerServiceUrl':'pulsar://east','authenticationParameters':''}");
+    expect_shown("/admin/clusters/east", "{'brokerClientSslFactoryPluginParams':'" SECRET "'}", "{'oxbowPaused':true}",
+                 "PluginParams of the cluster east");
     expect_unchanged("/admin/clusters/east/namespaceIsolationPolicies", "{'secret-service':{'primary':['b1']}}");
 }
 

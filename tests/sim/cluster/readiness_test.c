@@ -7,16 +7,21 @@
 #define DNS_CACHE_NS (30 * OX_SEC)
 #define LIMIT_NS (45 * OX_SEC)
 
-static bool is_ready(const struct rig_broker *b)
+static bool passes_probe(const struct rig_broker *b, const char *query)
 {
     OX_CLEANUP(ox_http_call_fini)
     struct ox_http_call call = {0};
     OX_CLEANUP(ox_free_ptr)
-    char *url = ox_asprintf("http://%s/admin/v2/brokers/ready", b->id);
+    char *url = ox_asprintf("http://%s/admin/v2/brokers/ready%s", b->id, query);
     ox_op_init(&call.op, ox_sim_loop(b->rig->outside), ox_sim_done, "test");
     ox_http_call(ox_sim_net(b->rig->outside), &call, "GET", url, NULL);
     assert_int_equal(rig_wait(b->rig, &call.op), OX_OK);
     return call.status == 200;
+}
+
+static bool is_ready(const struct rig_broker *b)
+{
+    return passes_probe(b, "");
 }
 
 static void expect_for(const struct rig_broker *b, bool ready, uint64_t ns)
@@ -100,6 +105,33 @@ static void test_broker_is_ready_once_a_peer_has_reached_it(void **state)
     scenario_end(s);
 }
 
+static void test_broker_waits_for_each_peer_that_answers(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    struct rig_broker *b = start_hidden(s);
+    ox_sim_net_block(s->leader->node, b->node, false);
+    expect_for(b, false, DNS_CACHE_NS);
+    hide(b, false);
+    rig_run(s->rig, 6 * OX_SEC);
+    expect_for(b, true, 20 * OX_SEC);
+    scenario_end(s);
+}
+
+// Otherwise a rolling update would replace all brokers with such ones.
+static void test_unreachable_broker_with_a_published_name_is_not_ready_after_the_limit(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    struct rig_broker *b = start_hidden(s);
+    rig_run(s->rig, 2 * LIMIT_NS);
+    assert_false(passes_probe(b, "?published=true"));
+    hide(b, false);
+    rig_run(s->rig, 6 * OX_SEC);
+    assert_true(passes_probe(b, "?published=true"));
+    scenario_end(s);
+}
+
 static void test_broker_is_ready_once_its_peers_have_gone(void **state)
 {
     (void)state;
@@ -152,6 +184,8 @@ int main(void)
         cmocka_unit_test(test_first_broker_is_ready_at_once_and_the_next_in_a_moment),
         cmocka_unit_test(test_brokers_that_start_together_are_ready_in_a_moment),
         cmocka_unit_test(test_broker_is_ready_once_a_peer_has_reached_it),
+        cmocka_unit_test(test_broker_waits_for_each_peer_that_answers),
+        cmocka_unit_test(test_unreachable_broker_with_a_published_name_is_not_ready_after_the_limit),
         cmocka_unit_test(test_broker_is_ready_once_its_peers_have_gone),
         cmocka_unit_test(test_brokers_whose_names_resolve_only_when_ready_do_not_deadlock),
         cmocka_unit_test(test_broker_that_cannot_reach_its_peers_is_not_ready_after_the_limit),

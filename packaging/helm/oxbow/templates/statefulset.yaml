@@ -136,7 +136,7 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /admin/v2/brokers/ready, port: {{ $web }}, scheme: {{ upper $web }}}
+            httpGet: {path: "/admin/v2/brokers/ready?published=true", port: {{ $web }}, scheme: {{ upper $web }}}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3

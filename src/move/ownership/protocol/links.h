@@ -28,6 +28,7 @@ struct links {
     struct {
         uint64_t ticks; // since it began to serve
         bool probed;    // a probe of another broker has arrived
+        bool unnamed;   // one has not named its sender, and counts for all
         bool over;      // it has been alone, or its peers have reached it and it has not been yielding
     } start;
 };

@@ -2,6 +2,8 @@
 //
 // After a restart at another address, DNS caches still have the old one. An orchestrator that took the broker for ready
 // would stop the next one, whose bundles could not move here.
+#include <string.h>
+
 #include "move/ownership/protocol/links.h"
 
 #define LIMIT_SECONDS 45 // Kubernetes usually caches a name for 30 s
@@ -24,31 +26,45 @@ static bool readiness_is_missed(const struct ox_ownership *o)
     return false;
 }
 
+// Each peer has a DNS cache of its own. One that does not answer may be dead, and is not waited for.
+static bool readiness_is_reached(const struct links *l)
+{
+    const struct ox_ownership *o = l->ownership;
+    OX_MAP_EACH_OF(&o->members, const struct member, by_id, m)
+        if (m->report.exists && !ownership_is_self(o, m->id) && !m->link.has_probed && !links_silent(m))
+            return l->start.unnamed;
+    return l->start.probed;
+}
+
 void readiness_advance(struct links *l)
 {
     const struct ox_ownership *o = l->ownership;
     if (!l->start.over)
-        l->start.over =
-            !readiness_expects_probes(o) || (l->start.probed && !readiness_is_missed(o) && !members_self_yields(o));
+        l->start.over = !readiness_expects_probes(o) ||
+                        (readiness_is_reached(l) && !readiness_is_missed(o) && !members_self_yields(o));
 }
 
 void readiness_tick(struct links *l, const struct member *self)
 {
     if (l->start.over)
         return;
-    if (++l->start.ticks == LIMIT_TICKS && !l->start.probed)
+    if (++l->start.ticks == LIMIT_TICKS)
         ox_warn(l->ownership->log, "ownership.unreached", "broker=%s seconds=%d hint=" OX_LOG_Q, self->id, LIMIT_SECONDS,
-                "no other broker has reached this one, and its readiness no longer waits for that; check "
+                "not all other brokers have reached this one; check "
                 "advertisedAddress, DNS and the network");
     // The rest after a yield is for links that flap. These have only just come up.
     if (l->start.probed && !self->link.unfit)
         l->yield.rest_ticks = OX_MIN(l->yield.rest_ticks, 1);
 }
 
-void ox_ownership_note_probe(struct ox_ownership *o)
+void ox_ownership_note_probe(struct ox_ownership *o, const char *sender)
 {
     if (!o || !o->links)
         return;
+    struct member *m = members_find(o, sender);
+    if (m)
+        m->link.has_probed = true;
+    o->links->start.unnamed |= strcmp(sender, "true") == 0;
     o->links->start.probed = true;
     if (o->phase >= OWNERSHIP_SERVING)
         readiness_advance(o->links);
@@ -63,17 +79,17 @@ static bool readiness_has_own_fault(const struct ox_ownership *o, const struct m
     return self->report.storage != NULL;
 }
 
-enum ox_readiness ox_ownership_readiness(const struct ox_ownership *o)
+enum ox_readiness ox_ownership_readiness(const struct ox_ownership *o, bool is_published)
 {
     const struct member *self = o ? members_find(o, o->self) : NULL;
     bool yielded = ox_ownership_links(o) == OX_LINKS_YIELDED;
     bool is_new = self && o->links && !o->links->start.over;
-    if (yielded && (!is_new || readiness_has_own_fault(o, self)))
+    if (yielded && (!is_new || is_published || readiness_has_own_fault(o, self)))
         return OX_READINESS_YIELDED;
     if (!is_new || !readiness_expects_probes(o))
         return OX_READINESS_READY;
     // Where a name resolves only once its broker is ready, the broker has yielded by now, and nothing else would end that.
     if (o->links->start.ticks >= LIMIT_TICKS)
         return OX_READINESS_READY;
-    return o->links->start.probed && !self->view.yielding ? OX_READINESS_READY : OX_READINESS_UNREACHED;
+    return readiness_is_reached(o->links) && !self->view.yielding ? OX_READINESS_READY : OX_READINESS_UNREACHED;
 }

@@ -2,7 +2,7 @@
 #include "client/http/call.h"
 #include "move/ownership/view/view.h"
 
-#define PROBE_PATH "/status.html?fromBroker=true"
+#define PROBE_PATH "/status.html?fromBroker=%s" // release 0.5.0 says "true" instead of its id
 #define HEALTH_PATH "/admin/v2/brokers/health"
 #define PROBE_TIMEOUT_TICKS (3 * TICKS_PER_SEC)
 #define HEALTHY_AGE_MS 30000        // release 0.4.0 fails its health check within its default session timeout
@@ -73,7 +73,9 @@ static void probe_start(struct ox_ownership *o, struct member *m)
     m->link.probe_ticks = 0;
     o->probes++;
     ox_op_init(&p->http.op, o->loop, probe_done, "ownership.probe");
-    ox_owners_http_call(&anonymous, &m->view.info, &p->http, "GET", p->asks_health ? HEALTH_PATH : PROBE_PATH, NULL);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf(PROBE_PATH, o->self);
+    ox_owners_http_call(&anonymous, &m->view.info, &p->http, "GET", p->asks_health ? HEALTH_PATH : path, NULL);
 }
 
 void probes_tick(struct ox_ownership *o, bool tls_is_late)

@@ -22,6 +22,7 @@ struct peer_link {
     uint64_t alive_ticks; // since it has shown that it is alive although it is silent, or 0
     int64_t report;       // the number of its last report
     uint64_t report_ns;   // when this broker began to check its storage for that report
+    bool has_probed;      // its own probe has arrived here
     bool unfit;           // by link_brokers_judge
     bool doubted;         // this broker is unfit, and has no evidence that the other is better off
 };
