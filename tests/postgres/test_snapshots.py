@@ -132,7 +132,7 @@ def test_the_interval_renews_snapshots_and_a_few_stay(new_broker, bucket):
 
 @pytest.mark.soak
 def test_an_outdated_retention_deletes_nothing_after_an_embedded_brokers_restore(new_broker, bucket):
-    broker = new_broker.start(*SETTINGS, UNSCHEDULED, f"storageUrl={bucket.uri()}", "retentionCheckIntervalInSeconds=1")
+    broker = new_broker.start(*SETTINGS, UNSCHEDULED, f"storageUrl={bucket.uri()}")
     broker.ctl("topics", "create", "orders", "-p", 1, "--config", "retention.ms=30000")
     add(broker, 0, 1)
     take(broker.restart())  # the topic gains nothing afterwards
@@ -140,7 +140,7 @@ def test_an_outdated_retention_deletes_nothing_after_an_embedded_brokers_restore
     lose_machines(broker)
     assert "oxbow-restore holds them" in restore(broker)
     assert_has(broker.start(), 2)
-    time.sleep(5)
+    time.sleep(25)  # without the hold, they are gone by then
     assert_has(broker, 2)
     assert any("suspended the retention" in each for each in map(str, broker.attention()))
 
