@@ -51,7 +51,7 @@ class ControlPlane(contextlib.ExitStack):
         self.callback(component.kill)
         return component
 
-    def start(self):
+    def start(self, manager_settings=None):
         etcd = self.component("etcd", lambda server: request("GET", f"http://{server.address}/health").status == 200)
         store = f"http://{etcd.address}"
         etcd.settings = {"listen-client-urls": store, "advertise-client-urls": store}
@@ -92,7 +92,7 @@ class ControlPlane(contextlib.ExitStack):
             "controllers": CONTROLLERS,
             "leader-elect": False,
             "secure-port": 0,
-        }
+        } | (manager_settings or {})
         manager.start()
         return self
 

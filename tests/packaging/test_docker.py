@@ -1,0 +1,221 @@
+"""A real Docker engine, in a virtual machine, builds the image's last stage and runs the image and both Compose files.
+
+The package of this build replaces the first stage, because compiling under emulation would take hours.
+"""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import time
+
+import binaries
+import conda
+import local_images
+import pytest
+import virtual_machine
+from both_loads import BothLoads
+from containerfile import FILE, TOP, stages
+from oxbowd import TROUBLE
+from rest import request
+from test_deb import pack
+from virtual_machine import ADDRESS, DEADLINE, SLOW_SESSIONS, VirtualMachine
+from waiting import wait_for
+
+IMAGE = "localhost/oxbow"
+ENGINE = f"{ADDRESS}:2375"
+MIB = 1 << 20
+# Under emulation, a health check takes seconds, even with crun in place of runc. The five checks of the cluster's file
+# would leave no CPU time, so the stores are checked only until they have started, and the brokers from outside.
+SLOW_STORE = {
+    "runtime": "crun",
+    "healthcheck": {"interval": "1h", "timeout": "2m", "start_period": "10m", "start_interval": "10s"},
+}
+SLOW_BROKER = {
+    "runtime": "crun",
+    "healthcheck": {"disable": True},
+    "environment": {f"OXBOW_{name}": value for name, value in SLOW_SESSIONS.items()},
+}
+
+
+class Docker:
+    """The clients of the virtual machine's engine. They see none of the user's settings."""
+
+    def __init__(self, machine, compose):
+        self.machine, self.compose = machine, compose
+        plugins = machine.folder / ".docker/cli-plugins"
+        plugins.mkdir(parents=True)
+        (plugins / "docker-buildx").symlink_to(machine.system / "docker-buildx")
+
+    def run(self, *command, stdin=b""):
+        env = {"HOME": self.machine.folder, "PATH": os.environ["PATH"], "DOCKER_HOST": f"tcp://{ENGINE}"}
+        began = time.monotonic()
+        done = subprocess.run(command, input=stdin, env=env, capture_output=True, timeout=2 * DEADLINE)
+        assert done.returncode == 0, f"{command}: {done.stdout.decode()}{done.stderr.decode()}"
+        if (seconds := time.monotonic() - began) > 5:
+            print(f"{seconds:.0f} s:", *command[1:])
+        return (done.stdout + done.stderr).decode().strip()
+
+    def __call__(self, *words, **options):
+        return self.run(self.machine.system / "docker", *words, **options)
+
+    def load(self, images):
+        self("load", stdin=local_images.archive(images))
+
+    def inspect(self, container):
+        answer = request("GET", f"http://{ENGINE}/containers/{container}/json", timeout=DEADLINE)
+        return answer.ok().json()
+
+    def await_health(self, container):
+        def healthy():
+            state = self.inspect(container)["State"]
+            assert state["Running"], state
+            return state["Health"]["Status"] == "healthy"
+
+        wait_for(healthy, f"the health of {container}", DEADLINE, 3)
+
+    def assert_stopped_cleanly(self, container):
+        state, log = self.inspect(container)["State"], self("logs", container)
+        assert (state["Status"], state["ExitCode"], state["OOMKilled"]) == ("exited", 0, False), log
+        assert not TROUBLE.search(log), log
+
+    @contextlib.contextmanager
+    def project(self, *options):
+        """Yields `docker compose` with these options, and makes the published ports those of the test's localhost."""
+
+        def compose(*words):
+            return self.run(self.compose, *options, *words)
+
+        services = json.loads(compose("config", "--format=json"))["services"].values()
+        ports = [port for service in services for port in service.get("ports", ())]
+        assert {port["host_ip"] for port in ports} == {"127.0.0.1"}
+        try:
+            with self.machine.forwarding([port["published"] for port in ports]):
+                yield compose
+        finally:
+            print(compose("logs"))
+            compose("down", "--volumes", "--timeout=0")
+
+
+def await_answer(url):
+    """The first answer with status 200."""
+
+    def answers():
+        with contextlib.suppress(OSError):
+            return (answer := request("GET", url)).status == 200 and answer
+
+    return wait_for(answers, url, DEADLINE, 2)
+
+
+@pytest.fixture(scope="module")
+def servers():
+    """The images of the cluster's stores."""
+    return {"postgres": local_images.postgresql(), "s3": local_images.garage()}
+
+
+@pytest.fixture(scope="module")
+def docker(request, tmp_path_factory, servers):
+    folder, (first, last) = tmp_path_factory.mktemp("docker"), stages(FILE.read_text())
+    system, compose = virtual_machine.system(), conda.program(conda.COMPOSE, "docker-compose")
+    (built := folder / "first-stage/src/build").mkdir(parents=True)
+    base = local_images.debian(shutil.copy(pack(folder / "package"), built))
+    request.getfixturevalue("network")
+    with VirtualMachine(folder, system) as machine:
+        machine.boot()
+        machine.start("dockerd", f"--host=tcp://{ENGINE}", "--tls=false", "--add-runtime=crun=/usr/bin/crun")
+        await_answer(f"http://{ENGINE}/_ping")
+        docker = Docker(machine, compose)
+        docker.load({last.base: base})
+        print(docker("build", f"--build-context={first.name}={folder / 'first-stage'}", "-f", FILE, "-t", IMAGE, TOP))
+        yield docker
+
+
+def test_the_compose_file_serves_both_sides_and_keeps_its_data(docker):
+    broker, start = "oxbow-oxbow-1", ("up", "--detach", "--no-build", "--pull=never")
+    with docker.project("-f", TOP / "packaging/compose.yaml") as compose:
+        compose(*start)
+        docker.await_health(broker)
+        assert docker.inspect(broker)["AppArmorProfile"] == "docker-default"
+        request("GET", "http://localhost:8080/console/console.js").ok()
+        assert request("GET", "http://localhost:8081/subjects").ok().json() == []
+        with BothLoads("http://localhost:8080", "pulsar://localhost:6650", "localhost:9092") as load:
+            load.start()
+            compose("stop")
+            docker.assert_stopped_cleanly(broker)
+            compose("down")
+            compose(*start)
+            load.verify()
+
+        neighbour = ("run", "--rm", "--pull=never", "--no-healthcheck", "--network=oxbow_default", "--entrypoint=sh")
+        publish = "oxbow-bench publish --consumers 1 --rate 10 --warmup 0 --duration 2s -o json --service-url"
+        script = f"{publish} pulsar://oxbow:6650 --topic inside && {publish} kafka://oxbow:19092 --topic within"
+        output = docker(*neighbour, IMAGE, "-c", script)
+        assert re.findall(r'"done": *(\d+)', output) == ["20", "20"], output
+
+
+def test_a_broker_with_256_mib_takes_and_serves_more_than_that(docker):
+    def bench(options):
+        words = [*options.split(), "--service-url", f"kafka://{ADDRESS}:9092", "-o", "json"]
+        return json.loads(binaries.run("oxbow-bench", *words, timeout=DEADLINE).stdout)
+
+    options = ["--memory=256m", "--memory-swap=256m", "--stop-timeout=65", "--volume=limited:/var/lib/oxbow"]
+    options += [f"--env=OXBOW_kafkaAdvertisedAddress={ADDRESS}:9092"]
+    options += [f"--publish={ADDRESS}:{port}:{port}" for port in (6650, 8080, 9092)]
+    name = "limited"
+    docker("run", "--detach", "--pull=never", "--no-healthcheck", f"--name={name}", *options, IMAGE)
+    try:
+        await_answer(f"http://{ADDRESS}:8080/admin/v2/brokers/ready")
+        with BothLoads(f"http://{ADDRESS}:8080", f"pulsar://{ADDRESS}:6650", f"{ADDRESS}:9092") as load:
+            load.start()
+            count = 0
+            while count * 64 * 1024 < 320 * MIB:
+                published = bench("publish --rate 0 --size 64k --batch 8 --batch-bytes 512k --warmup 0 --duration 5s")
+                assert published["done"] == published["sent"] > 0, published
+                count += published["done"]
+            assert bench(f"drain --messages {count}")["done"] == count
+            load.verify()
+        metrics = request("GET", f"http://{ADDRESS}:8080/metrics").ok().text
+        assert float(re.search(r"^oxbow_cache_limit_bytes\S* (\S+)", metrics, re.M)[1]) == 192 * MIB
+        cgroup = f"/sys/fs/cgroup/docker/{docker.inspect(name)['Id']}"
+        limit, peak = map(int, docker.machine.run(f"cat {cgroup}/memory.max {cgroup}/memory.peak").split())
+        print(f"{count // 16} MiB of records, and at most {peak // MIB} MiB of memory")
+        assert limit == 256 * MIB
+        docker("stop", name)
+        docker.assert_stopped_cleanly(name)
+    finally:
+        print(docker("logs", name))
+        docker("rm", "--force", name)
+
+
+def test_the_clusters_compose_file_survives_a_brokers_restart(docker, servers, tmp_path):
+    def start(broker):
+        compose("up", "--detach", "--no-build", "--pull=never", broker)
+        await_answer(f"http://localhost:{8080 + brokers.index(broker)}/admin/v2/brokers/ready")
+
+    (tmp_path / "packaging").mkdir()
+    file, slow = tmp_path / "packaging/compose-cluster.yaml", tmp_path / "slow.json"
+    shutil.copy(TOP / "packaging" / file.name, file)
+    for command in re.findall(r"^#   (.*packaging/\.env.*)", file.read_text(), re.M):
+        subprocess.run(command, shell=True, cwd=tmp_path, check=True)
+    brokers = ["broker-1", "broker-2", "broker-3"]
+    slow.write_text(json.dumps({"services": dict.fromkeys(servers, SLOW_STORE) | dict.fromkeys(brokers, SLOW_BROKER)}))
+    with docker.project("-f", file, "-f", slow) as compose:
+        services = json.loads(compose("config", "--format=json"))["services"]
+        docker.load({services[name]["image"]: image for name, image in servers.items()})
+        for broker in brokers:  # one CPU cannot start them all at once
+            start(broker)
+        for port in (18081, 18082, 18083):
+            assert await_answer(f"http://localhost:{port}/subjects").json() == []
+        assert len(request("GET", "http://localhost:8080/admin/v2/brokers").ok().json()) == 3
+        pulsar_url = "pulsar://localhost:6650,localhost:6651,localhost:6652"
+        with BothLoads("http://localhost:8080", pulsar_url, "localhost:9092,localhost:9093,localhost:9094") as load:
+            load.start()
+            owner = await_answer("http://localhost:8080/lookup/v2/topic/persistent/public/default/numbers").json()
+            broker = brokers[int(owner["httpUrl"][-1])]
+            compose("stop", broker)
+            docker.assert_stopped_cleanly(f"oxbow-cluster-{broker}-1")
+            load.advance()
+            start(broker)
+            load.verify()
