@@ -21,6 +21,7 @@ x-broker: &broker
   depends_on:
     postgres: {condition: service_healthy}
     s3: {condition: service_healthy}
+  restart: on-failure # a broker exits if a store answers too slowly during its start
   stop_grace_period: 65s # longer than brokerShutdownTimeoutMs
 
 x-settings: &settings
