@@ -62,7 +62,8 @@ struct ox_place_caps storage_caps(const struct ox_storage *st, const struct stor
     const char *uri = p->uri ? p->uri : "";
     if (ox_starts_with(uri, "embedded:"))
         return (struct ox_place_caps){0};
-    if (ox_storage_uri_is_bucket(uri))
+    // A detached storage never opens, so Kafka's internal topics must not prefer it to a bucket.
+    if (ox_storage_uri_is_bucket(uri) || ox_starts_with(uri, OX_STORAGE_DETACHED))
         return (struct ox_place_caps){.multi_broker = true, .remote = true, .append_delay_ns = OX_SEC};
     return (struct ox_place_caps){.multi_broker = true, .remote = true, .pulsar = true};
 }
