@@ -107,7 +107,7 @@ def test_a_bucket_without_a_snapshot_and_a_live_embedded_broker_are_refused(brok
 def test_a_change_through_any_broker_is_in_a_snapshot_within_a_minute(brokers, postgres, schema):
     members = brokers.start(2)
     await_snapshot(members[0], 0)
-    (leader,) = (member for member in members if AGE in member.metrics())
+    (leader,) = wait_for(lambda: [member for member in members if AGE in member.metrics()], "the metric", DEADLINE)
     (follower,) = set(members) - {leader}
     changed = time.time()
     follower.ctl("tenants", "create", "late")
