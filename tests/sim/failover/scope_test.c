@@ -180,7 +180,7 @@ static void test_metadata_that_is_older_than_the_notes_is_examined_whole(void **
         world_start(&w, 5 * OX_SEC);
         world_lose_merges(&w);
         world_add_notes(&w);
-        RIG_UNTIL(w.rig, ox_sim_bucket_count(w.rig->bucket, BP_TOUCHED_PREFIX) <= BP_TOUCH_NOTES_KEPT + 3)
+        RIG_UNTIL(w.rig, !ox_sim_bucket_key(w.rig->bucket, BP_TOUCHED_PREFIX, BP_TOUCH_NOTES_KEPT + 3))
         {
         }
         if (!is_lost)
