@@ -20,7 +20,7 @@ struct fetcher {
     struct ox_seq seq;
     struct snapshot_fetch *fetch;
     struct snapshot_list list;
-    const struct snapshot *chosen;
+    const struct snapshot_info *chosen;
     struct snapshot_codec codec;
     json_t *manifest;
     struct ox_kv copies;
@@ -55,7 +55,7 @@ static ox_step fetcher_fail_bucket(struct fetcher *f, enum ox_err err)
     return OX_FINISH(&f->seq, err);
 }
 
-static void text_add_snapshot(struct ox_str *text, const struct snapshot *s)
+static void text_add_snapshot(struct ox_str *text, const struct snapshot_info *s)
 {
     char time[OX_TIME_TEXT_BYTES];
     ox_time_text(s->taken_ms, time);
@@ -66,7 +66,7 @@ static void text_add_snapshot(struct ox_str *text, const struct snapshot *s)
 static ox_step fetcher_refuse(struct fetcher *f, enum ox_err err, const char *finding)
 {
     struct ox_str *trouble = f->fetch->trouble;
-    const struct snapshot *before = snapshot_list_find_complete(&f->list, f->chosen);
+    const struct snapshot_info *before = snapshot_list_find_complete(&f->list, f->chosen);
     while (before && before->number == f->chosen->number) // its writer ran at the same time, and --snapshot cannot name it
         before = snapshot_list_find_complete(&f->list, before);
     text_add_snapshot(trouble, f->chosen);
@@ -284,7 +284,7 @@ static ox_step fetcher_manifest_read(struct ox_seq *s)
 static ox_step fetcher_refuse_choice(struct fetcher *f)
 {
     struct ox_str *trouble = f->fetch->trouble;
-    const struct snapshot *s = snapshot_list_find_complete(&f->list, NULL);
+    const struct snapshot_info *s = snapshot_list_find_complete(&f->list, NULL);
     if (s)
         ox_str_addf(trouble, "%s has no snapshot %" PRIu64 ", but these:", f->fetch->uri, f->fetch->number);
     else

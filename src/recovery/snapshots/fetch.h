@@ -19,11 +19,11 @@ struct snapshot_fetch {
     const bool *stopping;               // in
     struct ox_str *trouble;             // in: gets a sentence on an error
 
-    struct snapshot snapshot; // result
-    bool records_changes;     // result: its brokers recorded their administrative changes (recovery/changes)
-    char *original;           // result: NULL, or where it was written, if this is a copy; its nodes are then detached
-    struct ox_kv registered;  // result, for a copy: its keys name the storages that the snapshot knows
-    struct ox_buf *pages;     // result: its nodes, as in metastore/view.h
+    struct snapshot_info snapshot; // result
+    bool records_changes;          // result: its brokers recorded their administrative changes (recovery/changes)
+    char *original;          // result: NULL, or where it was written, if this is a copy; its nodes are then detached
+    struct ox_kv registered; // result, for a copy: its keys name the storages that the snapshot knows
+    struct ox_buf *pages;    // result: its nodes, as in metastore/view.h
     size_t page_count, page_cap;
     struct ox_str plan;    // result: lines that tell the operator what the snapshot holds
     struct ox_str omitted; // result: a line for each credential that it cannot restore

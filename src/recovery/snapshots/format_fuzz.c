@@ -25,7 +25,7 @@ static void fuzz_keys(char *text)
         ox_kv_add(&keys, line, "");
         snapshot_list_add(&list, line, 1);
     }
-    const struct snapshot *own = snapshot_list_find_complete(&list, NULL);
+    const struct snapshot_info *own = snapshot_list_find_complete(&list, NULL);
     if (own)
         snapshot_list_prune(&list, own, &keys, &doomed, &doomed);
     for (size_t i = 0; own && i < doomed.count; i++)

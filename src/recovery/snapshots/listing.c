@@ -17,15 +17,15 @@
 #define KEPT_NEWEST 3u
 #define KEPT_OF_EARLIER_PERIODS 2u
 
-static struct snapshot snapshot_of(uint64_t number, uint64_t taken_ms, uint64_t random)
+static struct snapshot_info snapshot_of(uint64_t number, uint64_t taken_ms, uint64_t random)
 {
-    struct snapshot s = {.number = OX_MIN(number, NUMBER_MAX), .taken_ms = OX_MIN(taken_ms, TIME_MS_MAX)};
+    struct snapshot_info s = {.number = OX_MIN(number, NUMBER_MAX), .taken_ms = OX_MIN(taken_ms, TIME_MS_MAX)};
     (void)snprintf(s.name, sizeof s.name, NAME_FORMAT, s.number, s.taken_ms, random);
     return s;
 }
 
 // Returns the rest of the key after the name and its slash, or NULL.
-static const char *key_parse(const char *key, struct snapshot *ret)
+static const char *key_parse(const char *key, struct snapshot_info *ret)
 {
     if (strcspn(key, "/") != SNAPSHOT_NAME_BYTES - 1 || !key[SNAPSHOT_NAME_BYTES - 1])
         return NULL;
@@ -37,7 +37,7 @@ static const char *key_parse(const char *key, struct snapshot *ret)
 
 void snapshot_list_add(struct snapshot_list *list, const char *key, uint64_t bytes)
 {
-    struct snapshot named;
+    struct snapshot_info named;
     const char *rest = key_parse(key, &named);
     if (!rest)
         return;
@@ -60,7 +60,7 @@ void snapshot_list_fini(struct snapshot_list *list)
     *list = (struct snapshot_list){0};
 }
 
-const struct snapshot *snapshot_list_find_complete(const struct snapshot_list *list, const struct snapshot *than)
+const struct snapshot_info *snapshot_list_find_complete(const struct snapshot_list *list, const struct snapshot_info *than)
 {
     for (size_t i = than ? (size_t)(than - list->items) + 1 : 0; i < list->count; i++)
         if (list->items[i].is_complete)
@@ -68,7 +68,7 @@ const struct snapshot *snapshot_list_find_complete(const struct snapshot_list *l
     return NULL;
 }
 
-const struct snapshot *snapshot_list_find(const struct snapshot_list *list, const char *name)
+const struct snapshot_info *snapshot_list_find(const struct snapshot_list *list, const char *name)
 {
     for (size_t i = 0; i < list->count; i++)
         if (strcmp(list->items[i].name, name) == 0)
@@ -76,7 +76,7 @@ const struct snapshot *snapshot_list_find(const struct snapshot_list *list, cons
     return NULL;
 }
 
-struct snapshot snapshot_list_next(const struct snapshot_list *list, uint64_t now_ms, uint64_t random)
+struct snapshot_info snapshot_list_next(const struct snapshot_list *list, uint64_t now_ms, uint64_t random)
 {
     return snapshot_of(list->count > 0 ? list->items[0].number + 1 : 1, now_ms, random);
 }
@@ -84,11 +84,11 @@ struct snapshot snapshot_list_next(const struct snapshot_list *list, uint64_t no
 // ---- pruning
 
 // True if `s` is the last of its period, and at most two such periods follow it.
-static bool snapshot_ends_recent_period(const struct snapshot_list *list, const struct snapshot *own,
-                                        const struct snapshot *s, uint64_t period_ms)
+static bool snapshot_ends_recent_period(const struct snapshot_list *list, const struct snapshot_info *own,
+                                        const struct snapshot_info *s, uint64_t period_ms)
 {
     unsigned periods = 0;
-    for (const struct snapshot *later = own, *earlier; later != s; later = earlier) {
+    for (const struct snapshot_info *later = own, *earlier; later != s; later = earlier) {
         earlier = snapshot_list_find_complete(list, later);
         bool ends_period = earlier->taken_ms / period_ms != later->taken_ms / period_ms;
         periods += ends_period;
@@ -98,25 +98,25 @@ static bool snapshot_ends_recent_period(const struct snapshot_list *list, const 
     return false;
 }
 
-static bool snapshot_is_kept(const struct snapshot_list *list, const struct snapshot *own, const struct snapshot *s)
+static bool snapshot_is_kept(const struct snapshot_list *list, const struct snapshot_info *own, const struct snapshot_info *s)
 {
     if (s <= own)
         return true;
     if (!s->is_complete) // twice the limit, because the writers' clocks differ
         return s->taken_ms + 2 * SNAPSHOT_TAKE_MS_MAX > own->taken_ms && s->taken_ms < own->taken_ms + 24 * HOUR_MS;
     unsigned newer = 0;
-    for (const struct snapshot *other = own; other < s; other++)
+    for (const struct snapshot_info *other = own; other < s; other++)
         newer += other->is_complete;
     return newer < KEPT_NEWEST || snapshot_ends_recent_period(list, own, s, HOUR_MS) ||
            snapshot_ends_recent_period(list, own, s, 24 * HOUR_MS);
 }
 
-void snapshot_list_prune(const struct snapshot_list *list, const struct snapshot *own, const struct ox_kv *keys,
+void snapshot_list_prune(const struct snapshot_list *list, const struct snapshot_info *own, const struct ox_kv *keys,
                          struct ox_kv *manifests, struct ox_kv *parts)
 {
     OX_ASSERT(own >= list->items && own < list->items + list->count && own->is_complete);
     for (size_t i = 0; i < keys->count; i++) {
-        struct snapshot named;
+        struct snapshot_info named;
         const char *key = keys->pairs[i].key, *rest = key_parse(key, &named);
         if (rest && !snapshot_is_kept(list, own, snapshot_list_find(list, named.name)))
             ox_kv_add(*rest == 'm' ? manifests : parts, key, "");

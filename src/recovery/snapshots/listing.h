@@ -17,7 +17,7 @@
 #define SNAPSHOT_PART_KEY "%s/part-%05zu"
 #define SNAPSHOT_TAKE_MS_MAX (UINT64_C(3600) * 1000) // a writer gives up after this time
 
-struct snapshot {
+struct snapshot_info {
     char name[SNAPSHOT_NAME_BYTES];
     uint64_t number, taken_ms;
     uint64_t bytes; // of its objects
@@ -27,7 +27,7 @@ struct snapshot {
 
 // Newest first. Zeroed memory is an empty list.
 struct snapshot_list {
-    struct snapshot *items;
+    struct snapshot_info *items;
     size_t count, cap;
 };
 // Adds an object, whose key is given without "s/". It ignores keys of any other form.
@@ -35,16 +35,16 @@ void snapshot_list_add(struct snapshot_list *list, const char *key, uint64_t byt
 // Frees the items; the list is then empty.
 void snapshot_list_fini(struct snapshot_list *list);
 // The newest complete snapshot that is older than `than`, which may be NULL. NULL if there is none.
-const struct snapshot *snapshot_list_find_complete(const struct snapshot_list *list, const struct snapshot *than);
+const struct snapshot_info *snapshot_list_find_complete(const struct snapshot_list *list, const struct snapshot_info *than);
 // The snapshot of a name, or NULL.
-const struct snapshot *snapshot_list_find(const struct snapshot_list *list, const char *name);
+const struct snapshot_info *snapshot_list_find(const struct snapshot_list *list, const char *name);
 // The name for the next snapshot.
-struct snapshot snapshot_list_next(const struct snapshot_list *list, uint64_t now_ms, uint64_t random);
+struct snapshot_info snapshot_list_next(const struct snapshot_list *list, uint64_t now_ms, uint64_t random);
 
 // Adds the keys that the writer of `own` may delete to `manifests` and `parts`. `own` must be complete, and `keys` are
 // those of the list. The newest three snapshots stay. So does the last one of each of two earlier hours, and of each of
 // two earlier days, so that a burst of changes cannot replace them all. An unfinished one stays while it may be in work.
-void snapshot_list_prune(const struct snapshot_list *list, const struct snapshot *own, const struct ox_kv *keys,
+void snapshot_list_prune(const struct snapshot_list *list, const struct snapshot_info *own, const struct ox_kv *keys,
                          struct ox_kv *manifests, struct ox_kv *parts);
 
 #endif

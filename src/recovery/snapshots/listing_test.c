@@ -26,11 +26,11 @@ static struct snapshot_list list_of(const struct ox_kv *keys)
 }
 
 // Stores the next snapshot's two parts, and its manifest if it is complete.
-static struct snapshot store(struct ox_kv *keys, uint64_t now_ms, bool is_complete)
+static struct snapshot_info store(struct ox_kv *keys, uint64_t now_ms, bool is_complete)
 {
     OX_CLEANUP(snapshot_list_fini)
     struct snapshot_list list = list_of(keys);
-    struct snapshot s = snapshot_list_next(&list, now_ms, UINT64_MAX - now_ms);
+    struct snapshot_info s = snapshot_list_next(&list, now_ms, UINT64_MAX - now_ms);
     char key[80];
     for (size_t part = 0; part < 2; part++) {
         (void)snprintf(key, sizeof key, SNAPSHOT_PART_KEY, s.name, part);
@@ -42,7 +42,7 @@ static struct snapshot store(struct ox_kv *keys, uint64_t now_ms, bool is_comple
     return s;
 }
 
-static void prune(struct ox_kv *keys, const struct snapshot *own)
+static void prune(struct ox_kv *keys, const struct snapshot_info *own)
 {
     OX_CLEANUP(snapshot_list_fini)
     struct snapshot_list list = list_of(keys);
@@ -62,7 +62,7 @@ static void prune(struct ox_kv *keys, const struct snapshot *own)
 
 static void take(struct ox_kv *keys, uint64_t now_ms)
 {
-    struct snapshot own = store(keys, now_ms, true);
+    struct snapshot_info own = store(keys, now_ms, true);
     prune(keys, &own);
 }
 
@@ -92,7 +92,7 @@ static void test_listing_groups_keys_in_any_order(void **state)
     assert_int_equal(snapshot_list_next(&list, 7, 1).number, 1);
     for (size_t i = 0; i < OX_COUNT(keys); i++)
         snapshot_list_add(&list, keys[i], 10);
-    const struct snapshot *newest = snapshot_list_find_complete(&list, NULL);
+    const struct snapshot_info *newest = snapshot_list_find_complete(&list, NULL);
     assert_int_equal(list.count, 3);
     assert_true(newest->number == 2 && newest->taken_ms == 5 && newest->parts == 2 && newest->bytes == 30);
     assert_int_equal(snapshot_list_find_complete(&list, newest)->number, 1);
@@ -169,7 +169,7 @@ static void test_prune_by_a_slow_writer_spares_newer_snapshots(void **state)
     (void)state;
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv keys = {0};
-    struct snapshot slow = store(&keys, MIDNIGHT_MS + DAY_MS, true);
+    struct snapshot_info slow = store(&keys, MIDNIGHT_MS + DAY_MS, true);
     store(&keys, MIDNIGHT_MS, false);
     for (uint64_t i = 0; i < 5; i++)
         store(&keys, MIDNIGHT_MS + i, true);

@@ -83,7 +83,7 @@ static const char *snapshots_explain_absence(const struct snapshots *sn)
 // A snapshot from the future has an unknown age, and so counts as missing.
 static uint64_t list_newest_ms(const struct snapshot_list *list, uint64_t now_ms)
 {
-    const struct snapshot *newest = snapshot_list_find_complete(list, NULL);
+    const struct snapshot_info *newest = snapshot_list_find_complete(list, NULL);
     return newest && newest->taken_ms <= now_ms + CLOCKS_DIFFER_MS ? OX_MIN(newest->taken_ms, now_ms) : 0;
 }
 
@@ -328,7 +328,7 @@ static struct request *request_of(struct ox_seq *s)
 static void bucket_add_snapshots(const struct snapshots_state *st, json_t *bucket, const struct snapshot_list *list)
 {
     json_t *all = json_array();
-    for (const struct snapshot *s = NULL; (s = snapshot_list_find_complete(list, s));)
+    for (const struct snapshot_info *s = NULL; (s = snapshot_list_find_complete(list, s));)
         json_array_append_new(all, json_pack("{s:I, s:I, s:I}", "number", (json_int_t)s->number, "takenAt",
                                              (json_int_t)s->taken_ms, "bytes", (json_int_t)s->bytes));
     uint64_t newest_ms = list_newest_ms(list, ox_wall_ms(st->loop)), interval_ms = st->owner->interval_ms;

@@ -174,7 +174,7 @@ static ox_step prune_manifests(struct ox_seq *s)
     struct taker *t = taker_of(s);
     if (s->err != OX_OK || *t->source->stopping || t->source->meta->stale)
         return prune_end(s);
-    const struct snapshot *own = snapshot_list_find(snapshot_listing_take(&t->listing), t->codec.name);
+    const struct snapshot_info *own = snapshot_list_find(snapshot_listing_take(&t->listing), t->codec.name);
     if (!own || !own->is_complete || own->parts != json_array_size(t->parts))
         return taker_fail(t, OX_E_CORRUPT, "the bucket does not list the objects that it has just stored");
     snapshot_list_prune(&t->listing.list, own, &t->listing.call.names, &t->manifests.names, &t->old_parts.names);

@@ -36,7 +36,7 @@ struct snapshot_take {
     struct ox_op op;
     const struct snapshot_source *source; // in
     uint32_t slot;                        // in
-    struct snapshot snapshot;             // in: from snapshot_list_next; result: with its size
+    struct snapshot_info snapshot;        // in: from snapshot_list_next; result: with its size
     uint64_t read_bytes;                  // result: of the view
     const char *why;                      // result of a failure: what has failed, as static text
 };

@@ -12,12 +12,12 @@ struct snapshot_list stored_snapshots_list(const struct ox_sim_bucket *bucket)
     return list;
 }
 
-struct snapshot stored_snapshots_newest(const struct ox_sim_bucket *bucket)
+struct snapshot_info stored_snapshots_newest(const struct ox_sim_bucket *bucket)
 {
     OX_CLEANUP(snapshot_list_fini)
     struct snapshot_list list = stored_snapshots_list(bucket);
-    const struct snapshot *newest = snapshot_list_find_complete(&list, NULL);
-    return newest ? *newest : (struct snapshot){0};
+    const struct snapshot_info *newest = snapshot_list_find_complete(&list, NULL);
+    return newest ? *newest : (struct snapshot_info){0};
 }
 
 static void page_add_node(void *ctx, const struct ox_view_node *node, struct ox_buf omitted)
@@ -26,7 +26,7 @@ static void page_add_node(void *ctx, const struct ox_view_node *node, struct ox_
     ox_view_node_append(ctx, node);
 }
 
-bool stored_snapshot_read(const struct ox_sim_bucket *bucket, const struct snapshot *s, struct ox_str *page)
+bool stored_snapshot_read(const struct ox_sim_bucket *bucket, const struct snapshot_info *s, struct ox_str *page)
 {
     struct snapshot_codec codec = {s->name, &(struct snapshot_key){0}, ""};
     OX_CLEANUP(ox_free_ptr)

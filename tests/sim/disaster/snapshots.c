@@ -27,7 +27,7 @@ void snapshots_check(struct run *run)
     if (objects == seen->objects)
         return;
     seen->objects = objects;
-    struct snapshot newest = stored_snapshots_newest(run->rig->bucket);
+    struct snapshot_info newest = stored_snapshots_newest(run->rig->bucket);
     OX_CLEANUP(ox_str_fini)
     struct ox_str page = {0};
     if (newest.taken_ms <= seen->struck_ms && !seen->has_one)
@@ -184,7 +184,7 @@ void snapshots_run_restore(struct run *run, struct restore_request *request)
 // ---- the loss of the metadata
 
 // Makes a snapshot the backup of the metadata. False if it is damaged.
-static bool snapshot_save(struct run *run, const struct snapshot *s)
+static bool snapshot_save(struct run *run, const struct snapshot_info *s)
 {
     struct rig *r = run->rig;
     OX_CLEANUP(ox_str_fini)
@@ -213,7 +213,7 @@ void snapshots_lose_metadata(struct run *run)
     run_disarm(run);
     run_stop_brokers(run);
     rig_run(r, ox_sim_bucket_faults(r->bucket)->late_ns); // a manifest may be on its way
-    struct snapshot newest = stored_snapshots_newest(r->bucket);
+    struct snapshot_info newest = stored_snapshots_newest(r->bucket);
     if (r->violation[0] || !snapshot_save(run, &newest))
         return;
     run_note(run, "lose the metadata");

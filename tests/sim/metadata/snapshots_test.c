@@ -121,7 +121,7 @@ static uint64_t newest_number(const struct rig *r)
 
 static bool newest_has_namespace(const struct rig *r, const char *name)
 {
-    struct snapshot newest = stored_snapshots_newest(r->bucket);
+    struct snapshot_info newest = stored_snapshots_newest(r->bucket);
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("/admin/policies/public/%s", name);
     OX_CLEANUP(ox_str_fini)
@@ -139,7 +139,7 @@ static void test_routine_writes_wait_for_the_hourly_snapshot(void **state)
     rig_start_all(r);
     struct traffic *traffic = traffic_start(r, 1, OX_SEC / 2, NULL);
     wait_for(r, MINUTE_NS);
-    struct snapshot first = stored_snapshots_newest(r->bucket);
+    struct snapshot_info first = stored_snapshots_newest(r->bucket);
     assert_true(first.number == 1 && first.parts > 1);
     struct ox_http_call call;
     call_start(r->brokers, &call, "PUT", "namespaces/" RIG_NS "/unload");
@@ -147,7 +147,7 @@ static void test_routine_writes_wait_for_the_hourly_snapshot(void **state)
     wait_for(r, 2 * OX_SEC);
     traffic_finish(traffic);
     wait_for(r, 61 * MINUTE_NS);
-    struct snapshot second = stored_snapshots_newest(r->bucket);
+    struct snapshot_info second = stored_snapshots_newest(r->bucket);
     assert_int_equal(second.number, 2);
     assert_in_range(second.taken_ms - first.taken_ms, HOUR_MS, HOUR_MS + 5000);
     end(r);
@@ -264,7 +264,7 @@ static void expect_first(const struct rig *r, uint64_t number)
 {
     struct snapshot_list list = stored_snapshots_list(r->bucket);
     struct ox_str pages = {0};
-    for (const struct snapshot *s = NULL; (s = snapshot_list_find_complete(&list, s)); number--) {
+    for (const struct snapshot_info *s = NULL; (s = snapshot_list_find_complete(&list, s)); number--) {
         assert_int_equal(s->number, number);
         assert_true(stored_snapshot_read(r->bucket, s, &pages));
     }
@@ -437,7 +437,7 @@ static void test_a_damaged_snapshot_names_the_one_before(void **state)
     create_namespace(original, "newest");
     assert_true(take(original));
     stop(r);
-    struct snapshot newest = stored_snapshots_newest(r->bucket);
+    struct snapshot_info newest = stored_snapshots_newest(r->bucket);
     for (size_t i = 0; i < OX_COUNT(objects); i++) {
         OX_CLEANUP(ox_free_ptr)
         char *key = ox_asprintf(OX_SIDE_SNAPSHOTS_PREFIX "%s/%s", newest.name, objects[i]);
