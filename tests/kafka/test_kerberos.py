@@ -260,6 +260,7 @@ def test_a_wrong_setting_stops_the_start(realm, tmp_path):
         ("kafkaSaslKerberosServiceName=kafka", "with a key for kafka/HOST"),
         ("kafkaSaslKerberosServiceName=broker/localhost", "is not the first component"),
         ("kafkaSaslKerberosPrincipalToLocalRules=DEFAULT,RULE:[1:$2]", "rule 2 has an invalid format"),
+        (r"kafkaSaslKerberosPrincipalToLocalRules=RULE:[1:$1@$0](.*@A\\.B)s/@.*//", "write one backslash"),
     ]:
         done = subprocess.run(Broker(tmp_path).command(*right, setting), capture_output=True, text=True, timeout=60)
         assert done.returncode == 2 and words in done.stderr, done.stderr

@@ -155,7 +155,7 @@ def test_only_a_superuser_gives_out_a_principal(secured, admin, users):
     with secured.connect("alice") as client:
         results = client.call("AlterUserScramCredentials", 0, upsertions=[credential("key"), credential("own")]).results
     assert [result.error_code for result in results] == [Error.CLUSTER_AUTHORIZATION_FAILED, Error.NONE]
-    for name in ("admin", "User:proxy", "*", "User:", "key", "a,b", "Group:g"):
+    for name in ("admin", "User:proxy", "*", "User:", "key", "a,b", "Group:g", "user:sa"):
         assert "principal" in users("set-principal", "key", name, status=1).stderr
     assert rows(users("list")) == ["key - 0 no User:sa", "own SCRAM-SHA-256 0 no -"]
     assert "has no principal" in users("remove-principal", "own", status=1).stderr
@@ -198,6 +198,7 @@ def test_an_import_changes_only_what_it_is_asked_to(secured, users):
     )
     assert outcomes(table, "--replace") == ["replaced"] * 3 + ["superuser", "proxy"]
     assert log_in(secured, "old", "kept") == log_in(secured, "admin", "hunter2") == WRONG
+    assert "basicAuthConf stays valid" in users("import", "-", "--replace", stdin="user,password\nbob,p").stderr
     assert outcomes("old,,sa\nnew,,sc", "--replace") == ["unchanged", "replaced"]
     assert log_in(secured, "new", "hunter2") is None and "hunter2" not in secured.broker.log()
     assert outcomes("admin,hunter2", "--replace", "--include-privileged") == ["replaced"]

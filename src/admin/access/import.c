@@ -173,15 +173,24 @@ static void import_apply(struct ox_access_edit *edit, struct oxk_access_record *
     }
 }
 
+static const char *entry_doubt(const struct access_job *job, const struct entry *e)
+{
+    const struct ox_auth *auth = job->server->shard->auth;
+    if (e->outcome == OUTCOME_REPLACED && ox_passwords_have(ox_auth_config_get(auth)->passwords, e->user))
+        return "the password in basicAuthConf stays valid too, until you remove it from that file";
+    if (strcmp(e->user, "token") == 0 && ox_auth_offers(auth, OX_AUTH_TOKEN))
+        return "with PLAIN this name means a token, so the user can log in only with SCRAM";
+    return access_user_doubt(job, e->user);
+}
+
 static json_t *entry_describe(const struct access_job *job, const struct entry *e)
 {
     json_t *credentials = json_array();
     for (const struct oxk_access_record_credential *c = e->keys.credentials;
          c < e->keys.credentials + e->keys.n_credentials; c++)
         json_array_append_new(credentials, access_credential_describe(c));
-    return json_pack("{s:s, s:s, s:o, s:o*, s:s*}", "name", e->user, "outcome", outcome_names[e->outcome],
-                     "credentials", credentials, "principal", access_principal_describe(e->principal), "warning",
-                     access_user_doubt(job, e->user));
+    return json_pack("{s:s, s:s, s:o, s:o*, s:s*}", "name", e->user, "outcome", outcome_names[e->outcome], "credentials",
+                     credentials, "principal", access_principal_describe(e->principal), "warning", entry_doubt(job, e));
 }
 
 static ox_step import_answer(struct ox_seq *s)

@@ -18,7 +18,8 @@ const char *access_principal_fault(const struct access_job *job, const char *use
     const struct ox_shard *shard = job->server->shard;
     if (!*name || strcmp(name, OX_ACL_WILDCARD) == 0 || strcmp(name, user) == 0)
         return "a principal cannot be empty, * or the user's own name";
-    if (ox_starts_with(name, OX_ACL_USER_PREFIX) || ox_starts_with(name, "Group:") || *name == ' ' || ox_ends_with(name, " "))
+    if (strncasecmp(name, OX_ACL_USER_PREFIX, strlen(OX_ACL_USER_PREFIX)) == 0 || ox_starts_with(name, "Group:") ||
+        *name == ' ' || ox_ends_with(name, " "))
         return "write the principal as User:NAME or NAME, without spaces around the name";
     if (ox_kafka_user_list_doubt(name))
         return "a user has only one principal, and a comma does not separate names";

@@ -90,6 +90,9 @@ static void provider_kerberos(const struct ox_config *c, struct ox_auth_config *
     config->short_names = ox_short_names_new(c->kafkaSaslKerberosPrincipalToLocalRules, &error);
     if (!config->short_names) {
         ox_config_complain(errors, "kafkaSaslKerberosPrincipalToLocalRules: %s", error.data);
+    } else if (strstr(c->kafkaSaslKerberosPrincipalToLocalRules, "\\\\")) { // no principal has a backslash
+        ox_config_complain(
+            errors, "kafkaSaslKerberosPrincipalToLocalRules: write one backslash where Kafka's properties have two");
     } else if (!*service || strpbrk(service, "/@")) {
         ox_config_complain(
             errors, "kafkaSaslKerberosServiceName: \"%s\" is not the first component of a principal, such as kafka", service);

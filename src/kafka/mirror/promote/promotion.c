@@ -253,13 +253,14 @@ static ox_step driver_listed_ends(struct ox_seq *s)
             return driver_fail(d, OX_E_CONFLICT, "topic %s has partitions at the source that are not copied yet", t->name);
         for (int32_t i = 0; i < t->partitions; i++)
             if (source_offsets_find(&d->ends, t->name, i) < 0)
-                return driver_fail(d, OX_E_DISCONNECTED,
-                                   "the source does not tell the end of partition %d of %s (%s). If it is dead, fail "
-                                   "over with `oxbowctl mirrors remove --all-topics`",
-                                   i, t->name,
-                                   *d->ends.why    ? d->ends.why
-                                   : source->error ? survey_error_text(source->error)
-                                                   : "no leader");
+                return driver_fail(
+                    d, OX_E_DISCONNECTED,
+                    "the source does not tell the end of partition %d of %s (%s). If the source itself is dead, fail "
+                    "over with `oxbowctl mirrors remove --all-topics`",
+                    i, t->name,
+                    *d->ends.why    ? d->ends.why
+                    : source->error ? survey_error_text(source->error)
+                                    : "no leader");
     }
     return d->next(s);
 }
