@@ -29,6 +29,7 @@ enum oracle {
     X(WORKLOAD, EARLY_TRIM, "a message has a second position after a resend window of half a second")          \
     X(WORKLOAD, EARLY_TRIM_ORDER, "the order of a delivery to a group is not checked for the same reason")     \
     X(WORKLOAD, EARLY_TRIM_READ, "the last read stops early because consumed messages are trimmed at once")    \
+    X(WORLD, KEPT_COPY, "a cleanup keeps a finished copy, because its topic was deleted and has no record")    \
     X(WORLD, UNSWEPT, "a deleted topic has left a ledger after a fault during a start")                        \
     X(WORLD, RESEND_TRIMMED, "the end of a log was trimmed while it was read for resends")                     \
     X(WORLD, CURSOR_CLAMPED, "a cursor was moved to the log's start after a trim or a deletion")               \

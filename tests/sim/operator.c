@@ -7,6 +7,8 @@
 
 #include "audit.h"
 #include "bookies.h"
+#include "bystanders.h"
+#include "exemption.h"
 
 #define OPERATOR_LIMIT_NS (300 * OX_SEC) // virtual time in which a healed world must have ended each order
 #define OPERATOR_PAUSE_NS (2 * OX_SEC)   // between two looks
@@ -486,6 +488,17 @@ static bool check_moved(struct world_operator *o, struct audit *a, struct ox_str
     return left == 0;
 }
 
+// The metadata does not show whether such a topic was deleted, or lost in a restore.
+static bool copy_is_kept(const struct world_operator *o, const struct audit *a, const struct audit_ledger *l)
+{
+    if (!*l->copy_of || l->open)
+        return false;
+    for (size_t i = 0; i < a->ref_count; i++)
+        if (strcmp(a->refs[i].log, l->log) == 0)
+            return false;
+    return exempt(EXEMPT_KEPT_COPY, o->world->plan.deletions || strstr(l->log, BYSTANDERS_IDLE_NS));
+}
+
 static bool check_clean(struct world_operator *o, struct audit *a, struct ox_str *problem)
 {
     const struct audit_ref *ref = NULL;
@@ -495,7 +508,7 @@ static bool check_clean(struct world_operator *o, struct audit *a, struct ox_str
     if (left > 0)
         problem_ref(problem, ref, left, "ledgers are still named elsewhere after cleanup", o->target);
     for (size_t i = 0; i < a->ledger_count && left == 0; i++)
-        if (strcmp(a->ledgers[i].place, o->target) != 0) {
+        if (strcmp(a->ledgers[i].place, o->target) != 0 && !copy_is_kept(o, a, &a->ledgers[i])) {
             ox_str_truncate(problem, 0);
             ox_str_addf(problem, "after cleanup ledger %lld of %s %s (last entry %lld%s%s%s) is still in %s",
                         (long long)a->ledgers[i].id, a->ledgers[i].log, a->ledgers[i].cursor,
