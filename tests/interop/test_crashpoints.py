@@ -207,6 +207,9 @@ schema.after_fence: a change of a schema; src/schema/registry_test.c
 schema.after_intent: a change of a schema; src/schema/registry_test.c
 schemas.after_build: a switch with schemas; src/move/storage/copy/schemas_test.c
 schemas.after_promote: a switch with schemas; src/move/storage/copy/schemas_test.c
+from_bucket.imported: a bucket; tests/sim/disaster/snapshots.c
+snapshot.manifests_deleted: a bucket; tests/sim/disaster/snapshots.c
+snapshot.object_stored: a bucket; tests/sim/disaster/snapshots.c
 """
 BEFORE = {"sweep.after_delete": "roll.after_create:3"}  # an earlier life that must leave something behind
 
