@@ -161,7 +161,9 @@ def test_a_copy_refuses_the_originals_bucket_unless_it_replaces_it(brokers, post
         broker.settings = *original, f"storageUrl={copy.uri()}"
         assert ("west is paused" in restore(broker, *flags)) == (not flags)
         if not flags:
-            refused = restore(broker, "--accept-loss", settings=[f"storageUrl={bucket.uri()}"], source="--dry-run", status=1)
+            refused = restore(
+                broker, "--accept-loss", settings=[f"storageUrl={bucket.uri()}"], source="--dry-run", status=1
+            )
             assert "stays the original's" in refused
         assert_has(broker.start(), 1)
         assert ("oxbowPaused" in broker.must("GET", "clusters/west").json()) == (not flags)
