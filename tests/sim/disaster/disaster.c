@@ -231,8 +231,9 @@ static void run_finish_from_bucket(struct run *run)
     bool serves = snapshots_take(run) && clients_write(run, rig_roll(run->rig, ITEM_KINDS));
     if (serves)
         snapshots_lose_metadata(run);
-    serves = serves && run_restart(run, why, sizeof why) &&
-             (run_serves(run, why, sizeof why) || run_serves(run, why, sizeof why));
+    serves = serves && run_restart(run, why, sizeof why);
+    if (serves && !run_serves(run, why, sizeof why)) // it gets a second attempt
+        serves = run_serves(run, why, sizeof why);
     if (!serves)
         rig_violation(run->rig, "from the bucket alone, %s", why);
 }
