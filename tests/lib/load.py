@@ -144,10 +144,10 @@ class PulsarLoad(contextlib.AbstractContextManager):
             consumer.acknowledge(message)
         self.newest = max(self.newest, number)
 
-    def advance(self, count: int = 1) -> Self:
+    def advance(self, count: int = 1, seconds: float = DEADLINE) -> Self:
         """Waits until the consumer has this many messages that were sent after this call."""
         wanted = self.sent + count
-        wait_for(lambda: self.newest >= wanted, "progress of Pulsar's clients", DEADLINE)
+        wait_for(lambda: self.newest >= wanted, "progress of Pulsar's clients", seconds)
         return self
 
     def finish(self, broker: Broker | None = None) -> int:

@@ -22,7 +22,8 @@ class BothLoads(contextlib.ExitStack):
         self.web_url, self.pulsar_url, self.bootstrap = web_url, pulsar_url, bootstrap
 
     def ctl(self, *words):
-        return oxbowctl("--url", self.web_url, "--service-url", self.pulsar_url, *words, timeout=DEADLINE).stdout
+        options = "--url", self.web_url, "--service-url", self.pulsar_url, "--request-timeout", DEADLINE
+        return oxbowctl(*options, *words, timeout=DEADLINE).stdout
 
     def start(self):
         # Without it, a message is stored twice if a restart loses its receipt.
@@ -38,7 +39,7 @@ class BothLoads(contextlib.ExitStack):
 
     def advance(self):
         self.kafka.advance(DEADLINE)
-        self.pulsar.advance()
+        self.pulsar.advance(seconds=DEADLINE)
 
     def verify(self):
         self.advance()

@@ -1,9 +1,11 @@
 """The Helm chart, and the examples of its guides."""
 
 import re
+import subprocess
 from pathlib import Path
 
 import yaml
+from release_build import COMMITS
 
 TOP = Path(__file__).resolve().parents[2]
 CHART = TOP / "packaging/helm/oxbow"
@@ -15,6 +17,13 @@ EXAMPLES = {
         r"^```yaml\n# ([\w-]+)\.yaml\n(.*?)^```", (TOP / "docs/operate" / guide).read_text(), re.M | re.S
     )
 }
+
+
+def unpack_chart(release, folder):
+    """Puts the chart of an earlier release into the folder, and returns that."""
+    files = subprocess.check_output(["git", "-C", TOP, "archive", f"{COMMITS[release]}:{CHART.relative_to(TOP)}"])
+    subprocess.run(["tar", "-x", "-C", folder], input=files, check=True)
+    return folder
 
 
 def merge(*layers):

@@ -5,7 +5,6 @@ The control plane, the scheduler and CoreDNS run outside, where the test also re
 
 import contextlib
 import json
-import socket
 import subprocess
 
 import conda
@@ -13,10 +12,11 @@ import control_plane
 import local_images
 import virtual_machine
 from network import ip
+from services import SERVICES, CoreDns
 from virtual_machine import ADDRESS, DEADLINE, HUB, VirtualMachine
 from waiting import wait_for
 
-PODS, SERVICES = "203.0.113.0/24", "198.51.100.0/24"  # reserved for documentation (RFC 5737)
+PODS = "203.0.113.0/24"  # reserved for documentation (RFC 5737)
 PAUSE = "localhost/pause:1"
 MANAGER = {
     "controllers": f"{control_plane.CONTROLLERS},nodelifecycle,persistentvolume-binder",
@@ -52,16 +52,6 @@ KUBELET = {
     "nodeStatusUpdateFrequency": "1m",
     "containerLogMonitorInterval": "1h",
 }
-# Names are cached for 30 s, as kubeadm used to configure it.
-COREFILE = f""".:53 {{
-    bind {HUB}
-    kubernetes cluster.local {{
-        kubeconfig kubeconfig
-        ttl 30
-    }}
-    cache 30
-}}
-"""
 
 
 def download():
@@ -114,16 +104,10 @@ class Kubernetes(contextlib.ExitStack):
         return self
 
     def start_dns(self):
-        def resolves():
-            with contextlib.suppress(socket.gaierror):
-                return socket.gethostbyname("kubernetes.default.svc.cluster.local")
-
-        (self.folder / "Corefile").write_text(COREFILE)
-        self.machine.spawn("coredns", self.programs["coredns"])
         (self.folder / "resolv.conf").write_text(f"nameserver {HUB}\n")
         subprocess.run(["mount", "--bind", self.folder / "resolv.conf", "/etc/resolv.conf"], check=True)
         self.callback(subprocess.run, ["umount", "/etc/resolv.conf"], check=True)
-        wait_for(resolves, "CoreDNS", DEADLINE, 1)
+        self.callback(CoreDns(self.api).start().kill)
 
     def add_volume(self, name):
         """Its folder belongs to root, like a new disk. It is `local`, because a hostPath gets no fsGroup."""

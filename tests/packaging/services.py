@@ -12,7 +12,7 @@ from server import Server
 
 HUB = f"{SUBNET}.1"
 SERVICES = "198.51.100.0/24"  # as in control_plane.py
-CACHE_SECONDS = 30
+CACHE_SECONDS = 30  # as kubeadm used to configure it
 COREFILE = """.:53 {{
     bind {address}
     kubernetes cluster.local {{

@@ -22,7 +22,7 @@ from containerfile import FILE, TOP, stages
 from oxbowd import TROUBLE
 from rest import request
 from test_deb import pack
-from virtual_machine import ADDRESS, DEADLINE, SLOW_SESSIONS, VirtualMachine
+from virtual_machine import ADDRESS, DEADLINE, SLOW_SESSIONS, SLOW_START, VirtualMachine
 from waiting import wait_for
 
 IMAGE = "localhost/oxbow"
@@ -78,9 +78,12 @@ class Docker:
         wait_for(healthy, f"the health of {container}", DEADLINE, 3)
 
     def assert_stopped_cleanly(self, container):
-        state, log = self.inspect(container)["State"], self("logs", container)
+        """The log covers all starts of the container, so a restart policy cannot hide a crash."""
+        found, log = self.inspect(container), self("logs", container)
+        state = found["State"]
         assert (state["Status"], state["ExitCode"], state["OOMKilled"]) == ("exited", 0, False), log
-        assert not TROUBLE.search(log), log
+        assert not TROUBLE.search(log) and log.count("oxbowd.ready ") == 1, log
+        assert found["RestartCount"] <= len(SLOW_START.findall(log)), log
 
     @contextlib.contextmanager
     def project(self, *options):
@@ -222,6 +225,8 @@ def test_the_clusters_compose_file_keeps_the_records_of_a_stopped_broker(docker,
         owner = await_answer("http://localhost:8080/lookup/v2/topic/persistent/public/default/numbers").json()
         number = int(owner["httpUrl"][-1])
         compose("stop", brokers[number])
-        docker.assert_stopped_cleanly(f"oxbow-cluster-{brokers[number]}-1")
         other = 8080 + (number + 1) % 3
         assert ctl(other, "consume", "numbers") == ctl(other, "consume", "orders-partition-0") == numbers
+        for broker in brokers:
+            compose("stop", broker)
+            docker.assert_stopped_cleanly(f"oxbow-cluster-{broker}-1")

@@ -4,7 +4,6 @@ import base64
 import contextlib
 import json
 import re
-import subprocess
 import threading
 import time
 
@@ -15,7 +14,7 @@ import pytest
 from binaries import BUILD
 from both_loads import BothLoads
 from certificates import Authority
-from chart import CHART, TOP, example, merge
+from chart import example, merge, unpack_chart
 from object_stores import ROOT, MinIO
 from oxbowd import TROUBLE
 from peers import Peers
@@ -23,22 +22,17 @@ from postgres import ACCESS_RULES, Postgres
 from release_build import COMMITS, release_build
 from rest import connect, request
 from test_deb import VERSION
-from virtual_machine import DEADLINE, HUB, SLOW_SESSIONS
+from virtual_machine import DEADLINE, HUB, SLOW_SESSIONS, SLOW_START
 from waiting import wait_for
 
 RELEASE = list(COMMITS)[-1]
 # The node has one CPU for all brokers.
 SMALL = {"resources": {"requests": {"cpu": "100m"}}, "settings": SLOW_SESSIONS}
-# The only reason for which the kubelet may have to restart a broker. It occurs when the machine is very busy.
-SLOW_START = re.compile(r"^oxbowd: .*(did not answer in time|no answer within)", re.M)
 
 
 @pytest.fixture(scope="module")
 def old_chart(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("old-chart")
-    files = subprocess.check_output(["git", "-C", TOP, "archive", f"{COMMITS[RELEASE]}:{CHART.relative_to(TOP)}"])
-    subprocess.run(["tar", "-x", "-C", folder], input=files, check=True)
-    return folder
+    return unpack_chart(RELEASE, tmp_path_factory.mktemp("old-chart"))
 
 
 @pytest.fixture(scope="module")

@@ -4,7 +4,6 @@ import base64
 import contextlib
 import itertools
 import socket
-import subprocess
 import time
 
 import conda
@@ -16,7 +15,7 @@ import records
 import testbed
 from binaries import oxbowctl
 from certificates import Authority
-from chart import CHART, SETUPS, TOP, example, merge
+from chart import CHART, SETUPS, example, merge, unpack_chart
 from clients import KafkaClient, PulsarClient, compile_java
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
@@ -28,7 +27,7 @@ from object_stores import ROOT, MinIO
 from oxbowd import TROUBLE
 from peers import Bookie, Peers
 from postgres import Postgres
-from release_build import COMMITS, release_build
+from release_build import release_build
 from rest import request
 from services import CACHE_SECONDS, HUB
 from toolchain import need
@@ -68,10 +67,7 @@ def classes(tmp_path_factory):
 @pytest.fixture(scope="module")
 def released(tmp_path_factory):
     """The chart and the build of the last release."""
-    folder, path = tmp_path_factory.mktemp("released"), CHART.relative_to(TOP)
-    archive = subprocess.check_output(["git", "-C", TOP, "archive", COMMITS[RELEASED], path])
-    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
-    return folder / path, release_build(RELEASED)
+    return unpack_chart(RELEASED, tmp_path_factory.mktemp("released")), release_build(RELEASED)
 
 
 @pytest.fixture(scope="module")

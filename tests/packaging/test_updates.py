@@ -1,7 +1,6 @@
 """Updates under the controllers of the oldest and the newest Kubernetes. No pod runs; the tests mark them ready."""
 
 import itertools
-import subprocess
 import time
 from datetime import datetime
 
@@ -9,9 +8,8 @@ import conda
 import control_plane
 import pytest
 import yaml
-from chart import CHART, SETUPS, TOP, merge
+from chart import CHART, SETUPS, merge, unpack_chart
 from chart_values import ORDERED, POD_NAME, settings, value
-from release_build import COMMITS
 from waiting import wait_for
 
 DEADLINE = 120  # seconds
@@ -35,10 +33,7 @@ def api(request, tmp_path_factory, programs):
 
 @pytest.fixture(scope="module")
 def released_chart(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("released")
-    archive = subprocess.check_output(["git", "-C", TOP, "archive", COMMITS["0.2.0"], "packaging/helm/oxbow"])
-    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
-    return folder / "packaging/helm/oxbow"
+    return unpack_chart("0.2.0", tmp_path_factory.mktemp("released"))
 
 
 class Release:

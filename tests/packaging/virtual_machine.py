@@ -8,6 +8,7 @@ import contextlib
 import fcntl
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -24,6 +25,8 @@ HUB, ADDRESS = f"{SUBNET}.1", f"{SUBNET}.2"  # of the test, and of the machine
 DEADLINE = 600  # seconds
 # While other containers start, a broker can get no CPU time for longer than its usual session on PostgreSQL.
 SLOW_SESSIONS = {"metadataStoreSessionTimeoutMillis": 60000}
+# The only reason for which a broker may have to be restarted. It occurs when the machine is very busy.
+SLOW_START = re.compile(r"^oxbowd: .*(did not answer in time|no answer within)", re.M)
 CACHE = BUILD.resolve() / "tests/run/virtual-machine"
 PACKAGES = """linux-image-cloud-amd64 tiny-initramfs kmod iproute2 iptables mount dropbear-bin apparmor busybox-static
     docker.io docker-cli docker-buildx containerd crun containernetworking-plugins"""
