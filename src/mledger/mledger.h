@@ -185,7 +185,8 @@ void ox_mledger_open(struct ox_ml_factory *f, struct ox_ml_open *op, const char 
 // Appends. Completion in order of the calls. Never blocks; the caller bounds what is in flight.
 void ox_mledger_append(struct ox_mledger *ml, struct ox_ml_append *a);
 // While a bookie cluster takes no writes, appends wait for it or for a switch. After this call they fail instead, so that
-// the caller can drain them and close the log.
+// the caller can drain them and close the log. Calls on the log and its cursors also stop waiting for a metadata store
+// that is away, within about 30 s.
 void ox_mledger_stop_waiting(struct ox_mledger *ml);
 // Reads entries that are acknowledged, from the cache or the ledgers.
 void ox_mledger_read(struct ox_mledger *ml, struct ox_ml_read *r);

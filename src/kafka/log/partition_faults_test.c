@@ -2,6 +2,7 @@
 //
 // No acknowledged record is lost, none is stored twice, no offset changes its record, and no aborted record is shown.
 // Compaction may remove a record only if its key has a later committed one. OX_SEEDS sets the number of seeds.
+// A second test begins an outage of the metadata store at each call of a compaction and a rollover.
 #include "kafka/log/rig_test.h"
 
 #define ROUNDS 40
@@ -243,8 +244,94 @@ static void test_model(void **state)
     }
 }
 
+// ---- an outage of the metadata store that does not end
+
+struct outage {
+    unsigned first_call;          // it begins with this call, counted from 1
+    enum ox_meta_outcome outcome; // of that call
+    uint64_t length_ns;           // until the broker stops
+    bool goes_back;               // the store is then found to be stale
+    unsigned calls;               // so far
+};
+
+static void outage_fault(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)write;
+    struct outage *o = CONTAINER_OF(f, struct rig, meta_faults)->ctx;
+    if (!o || ++o->calls < o->first_call)
+        return;
+    fault->outcome = o->calls == o->first_call ? o->outcome : OX_META_FAIL_BEFORE;
+    if (o->calls == o->first_call)
+        print_message("the outage begins at call %u, on %s\n", o->calls, path);
+}
+
+static void outage_stop_broker(struct rig *r, const struct outage *o)
+{
+    struct ox_op stop;
+    ox_meta_memory_disconnect(r->meta);
+    ox_sim_run_for(r->sim, o->length_ns);
+    if (o->goes_back)
+        ox_meta_memory_tree_went_back(r->tree, NULL);
+    rig_op(r, &stop);
+    ox_shard_stop(&r->shard, &stop);
+    ox_sim_run_for(r->sim, (o->goes_back ? 1 : 30) * OX_SEC);
+    assert_int_equal(r->shard.state, OX_SHARD_STOPPED);
+}
+
+// Returns false if the partition made too few calls for the outage to begin.
+static bool outage_run(struct outage o)
+{
+    struct world w;
+    world_init(&w, NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "2000"));
+    assert_int_equal(world_put(&w, NULL, "a=1 b=1 a=2"), 0);
+    world_restart(&w, rig_restart);
+    assert_int_equal(world_put(&w, NULL, "c=1"), 3);
+    world_release(&w);
+    w.rig.ctx = &o;
+    w.rig.meta_faults.choose = outage_fault;
+    for (int i = 0; i < 100 && o.calls < o.first_call; i++)
+        ox_sim_run_for(w.rig.sim, 100 * OX_MS);
+    bool has_begun = o.calls >= o.first_call;
+    outage_stop_broker(&w.rig, &o);
+
+    w.rig.ctx = NULL;
+    world_restart(&w, rig_restart);
+    ox_sim_run_for(w.rig.sim, 10 * OX_SEC);
+    assert_string_equal(world_read(&w, 0), "1:b=1 2:a=2 3:c=1 ");
+    world_fini(&w);
+    return has_begun;
+}
+
+static void outage_sweep(bool goes_back)
+{
+    static const enum ox_meta_outcome outcomes[] = {OX_META_FAIL_UNKNOWN, OX_META_FAIL_AFTER, OX_META_FAIL_BEFORE};
+    for (size_t i = 0; i < 2 * OX_COUNT(outcomes); i++) {
+        struct outage o = {
+            .first_call = 1, .outcome = outcomes[i / 2], .length_ns = i % 2 ? OX_SEC : 50 * OX_SEC, .goes_back = goes_back};
+        while (outage_run(o))
+            o.first_call++;
+        assert_in_range(o.first_call, 8, 100);
+    }
+}
+
+static void test_broker_stops_after_the_metadata_went_back_during_a_compaction(void **state)
+{
+    (void)state;
+    outage_sweep(true);
+}
+
+static void test_broker_stops_while_the_metadata_is_away_during_a_compaction(void **state)
+{
+    (void)state;
+    outage_sweep(false);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_model)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_model),
+        cmocka_unit_test(test_broker_stops_after_the_metadata_went_back_during_a_compaction),
+        cmocka_unit_test(test_broker_stops_while_the_metadata_is_away_during_a_compaction),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,6 @@
 #include "mledger/state_cursor.h"
 
 #define CURSOR_REREAD_NS (100 * OX_MS) // between two tries to learn what became of a node
-#define CURSOR_REREADS_ENDING 50       // a cursor that ends gives up after so many, and answers nobody
 
 // Each record repeats the whole state, so large ones are written less often and fill a ledger sooner.
 #define CURSOR_SMALL_BYTES_MAX 1024u
@@ -227,7 +226,7 @@ static ox_step cursor_node_written(struct ox_seq *s)
     return cursor_can_switch_back(impl, s->err) ? OX_GOTO(s, cursor_switch_back) : OX_FINISH(s, s->err);
 }
 
-// The node could not be read. As long as it may name either of two ledgers nothing may be stored in one of them, so it is asked again until somebody answers;
+// The node could not be read. As long as it may name either of two ledgers nothing may be stored in one of them, so it is asked again (rule 31);
 // a cursor that is being made has nothing to lose.
 static ox_step cursor_node_unread(struct ox_seq *s)
 {
@@ -238,7 +237,8 @@ static ox_step cursor_node_unread(struct ox_seq *s)
         return OX_FINISH(s, OX_E_FENCED);
     if (impl->job == CURSOR_JOB_CREATE || s->err == OX_E_SHUTDOWN || s->err == OX_E_SESSION_EXPIRED)
         return OX_FINISH(s, s->err);
-    if (++impl->rereads > CURSOR_REREADS_ENDING && impl->ending) {
+    impl->rereads++;
+    if (ml_reread_is_over(impl->cursor->ml, impl->rereads) || (impl->ending && impl->rereads > ML_CLOSING_READS)) {
         cursor_fail(impl, s->err);
         return OX_FINISH(s, s->err);
     }

@@ -21,6 +21,7 @@
 #define ML_READ_LARGE_BYTES (64U << 10) // a read of this size is large
 #define ML_ROLL_TRIES 3                 // next ledgers made for one rollover
 #define ML_ADVANCE_TRIES 3              // to advance the generation, unless appends wait for a remote place
+#define ML_CLOSING_READS 50             // a log or cursor that is to close rereads a node at most so often
 #define ML_TRIM_CHECK_NS (120 * OX_SEC) // retention is looked at so often
 #define ML_TRIM_SOON_NS (100 * OX_MS)   // after the opening: who has opened it may hold it until then
 #define ML_HANDLE_IDLE_NS (60 * OX_SEC) // a handle that nobody read through for so long is closed
@@ -58,7 +59,8 @@ struct ml_writer {
     struct ox_meta_put put;
     struct ox_meta_get get;
     struct ox_op advance;
-    int tries; // of the edit being written
+    int tries;        // of the edit being written
+    uint32_t rereads; // that have failed since the outcome of a write became unknown
 };
 
 // Advances the generation before a ledger acknowledges its first entry. The log is in use meanwhile.
@@ -210,6 +212,8 @@ void ml_fail(struct ox_mledger *ml, enum ox_err err, const char *why);
 void ml_poke(struct ox_mledger *ml);
 // Why the record takes no more changes, or OK while the log works.
 enum ox_err ml_refusal(const struct ox_mledger *ml);
+// True if a write of unknown outcome must stay unknown, after so many failed reads of its node (rule 31).
+bool ml_reread_is_over(const struct ox_mledger *ml, uint32_t rereads);
 // Ends what `moves` has counted; the log may be closed again.
 void ml_move_ended(struct ox_mledger *ml);
 // The greatest age of the log's ledgers, by the settings in force.

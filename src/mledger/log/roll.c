@@ -428,7 +428,8 @@ static ox_step roll_not_recorded(struct ox_seq *s)
     if (impl->fail_err != OX_OK)
         return OX_GOTO(s, roll_stop);
     bool is_patient = impl->ml->factory->is_paused && ml_roll_survives(impl->roll.old, s->err);
-    if (s->err == OX_E_SHUTDOWN || (!is_patient && ox_now_ns(s->loop) >= impl->roll.give_up_ns))
+    bool is_final = s->err == OX_E_SHUTDOWN || impl->ml->factory->meta->stale;
+    if (is_final || (!is_patient && ox_now_ns(s->loop) >= impl->roll.give_up_ns))
         return roll_fail(s, s->err, "the rollover could not be recorded");
     ox_warn(impl->ml->factory->log, "mledger.roll.not_recorded", "log=%s error=%s", impl->ml->name, ox_err_name(s->err));
     return OX_SLEEP(s, ML_RETRY_NS, roll_record);

@@ -81,6 +81,14 @@ enum ox_err ml_refusal(const struct ox_mledger *ml)
     return ml_is_open(ml) ? OX_OK : OX_E_SHUTDOWN;
 }
 
+// An owner waits for its own calls before it closes the log, so its announcement counts as much as the close.
+bool ml_reread_is_over(const struct ox_mledger *ml, uint32_t rereads)
+{
+    const struct mledger_impl *impl = ml_impl(ml);
+    bool is_to_close = impl->ending || impl->roll.stop_waiting || ml->factory->stop_waiting;
+    return ml->factory->meta->stale || (is_to_close && rereads > ML_CLOSING_READS);
+}
+
 static void ml_age(struct ox_timer *t)
 {
     struct mledger_impl *impl = CONTAINER_OF(t, struct mledger_impl, age);

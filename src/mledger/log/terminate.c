@@ -134,7 +134,8 @@ static ox_step term_record(struct ox_seq *s)
 static ox_step term_not_recorded(struct ox_seq *s)
 {
     struct mledger_impl *impl = term_impl(s);
-    if (s->err == OX_E_SHUTDOWN || s->err == OX_E_FENCED || ox_now_ns(s->loop) >= impl->term->give_up_ns)
+    bool is_final = s->err == OX_E_SHUTDOWN || s->err == OX_E_FENCED || impl->ml->factory->meta->stale;
+    if (is_final || ox_now_ns(s->loop) >= impl->term->give_up_ns)
         return term_fail(s, s->err, "the termination could not be recorded");
     return OX_SLEEP(s, ML_RETRY_NS, term_record);
 }

@@ -207,6 +207,7 @@ static ox_step writer_answered(struct ox_seq *s)
     if (s->err == OX_E_UNKNOWN_OUTCOME || s->err == OX_E_TIMEOUT || s->err == OX_E_IO) {
         ox_warn(impl->ml->factory->log, "mledger.write.unknown", "log=%s version=%lld", impl->ml->name,
                 (long long)impl->ml->node_version);
+        w->rereads = 0;
         return OX_GOTO(s, writer_reread);
     }
     if (s->err == OX_E_BAD_VERSION || s->err == OX_E_SESSION_EXPIRED)
@@ -230,8 +231,10 @@ static ox_step writer_learned(struct ox_seq *s)
         return writer_tell(s, s->err);
     if (s->err == OX_E_NOT_FOUND || s->err == OX_E_SESSION_EXPIRED)
         return writer_tell(s, OX_E_FENCED);
-    if (s->err != OX_OK && impl->ml->factory->meta->stale) // it will never answer
+    if (s->err != OX_OK && ml_reread_is_over(impl->ml, ++w->rereads)) {
+        ml_fail(impl->ml, OX_E_FENCED, "the metadata store has not told whether it stored a change of the topic");
         return writer_tell(s, OX_E_FENCED);
+    }
     if (s->err != OX_OK)
         return OX_SLEEP(s, ML_RETRY_NS, writer_reread);
     int64_t version = w->get.stat.version;
