@@ -15,12 +15,14 @@ Cases:
   send         send().get() in a loop
   transact     transactions with one record and one offset
   latency      1,000 records/s to 16 partitions
+  calm         the same on a topic with default configs, whose partitions do not roll over during the run
   pulsar-send  synchronous sends of Pulsar's client
   pulsar-ack   its acknowledgements with a receipt, one at a time
   1, 16        the loop of kafka-producer-perf-test on that many partitions
 
 With --aged, the side oxbow is the stage `wide` of aged.py: six months of ledgers, 5,000 idle partitions, 300 groups,
-and 1 ms to PostgreSQL. The topics of all sides then roll over in every minute, and retention deletes their old records.
+and 1 ms to PostgreSQL. The topics of all sides, except that of `calm`, then roll over in every minute, and retention
+deletes their old records.
 
 One JVM runs all clients. A second table shows what each case costs. For a quick look at a setting, use
 `--parts compare --sides oxbow --rounds 1 --set NAME=VALUE`. The exit status is 1 if a target is missed.
@@ -88,14 +90,16 @@ class Case(NamedTuple):
         return wanted if self.load.startswith("stream") else min(wanted, LOOP_SECONDS_MAX)
 
 
-TOPICS = {"narrow": 1, "wide": 16}  # and their partitions
+TOPICS = {"narrow": 1, "wide": 16, "calm": 16}  # and their partitions
 UNITS = {"rate": "per second", "p50": "p50, ms", "p99": "p99, ms"}
+LATENCY = Figure("p50", most=2), Figure("p99", most=2)
 # The heavy cases come last, because the servers are still busy for a while after them.
 CASES = {
     "commit": Case("commitSync", "narrow", "commit", (Figure("p50", most=2),)),
     "send": Case("send().get()", "narrow", "send", (Figure("rate", least=0.5),)),
     "transact": Case("a transaction with a record and an offset", "narrow", "transact", (Figure("p50", most=1),)),
-    "latency": Case("1,000 records/s", "wide", "stream 1000 1", (Figure("p50", most=2), Figure("p99", most=2))),
+    "latency": Case("1,000 records/s", "wide", "stream 1000 1", LATENCY),
+    "calm": Case("1,000 records/s, default configs", "calm", "stream 1000 1", LATENCY),
     "pulsar-send": Case("Pulsar's synchronous send", "sent", "pulsar-send", (Figure("p50"),)),
     "pulsar-ack": Case("Pulsar's acknowledgement with a receipt", "acknowledged", "pulsar-ack", (Figure("p50"),)),
     "1": Case("records to 1 partition", "narrow", "stream 0 1", (Figure("rate", least=1.1),)),
@@ -137,7 +141,7 @@ class Cluster(KafkaSide):
         self.pids = pids
 
     def create_topics(self, configs: dict[str, str]) -> None:
-        topics = [NewTopic(name, partitions, config=configs) for name, partitions in TOPICS.items()]
+        topics = [NewTopic(name, count, config={} if name == "calm" else configs) for name, count in TOPICS.items()]
         for name, created in self.admin.create_topics(topics).items():
             created.result()
             write_to_each(self.bootstrap, [name], TOPICS[name])

@@ -10,6 +10,8 @@ Parts:
   restart  the slowest send during a rolling restart, and until the brokers have even shares again
   long     only on request: p99 at 10 MB/s with repacks and rollovers, and that of three Kafka brokers afterwards.
            15 minutes need 13 GB of memory for the bucket, and 28 GB of disk for Kafka.
+  requests only on request: the bucket's requests and their price at that load, with default configs and a consumer,
+           during ten minutes in which each broker repacks once
 
 To save time, `brokers balance` starts the moves that the balancer would start within a minute.
 Each step prints what it has cost. The exit status is 1 if a target is missed.
@@ -31,7 +33,7 @@ import jvm  # noqa: E402
 from beside_kafka import write_to_each  # noqa: E402
 from beside_pulsar import SCRATCH, cpu_seconds, null_server  # noqa: E402
 from brokers import Brokers, Member  # noqa: E402
-from buckets import DELAYS  # noqa: E402
+from buckets import DELAYS, DOLLARS_PER_MILLION, MONTH_SECONDS  # noqa: E402
 from confluent_kafka import TopicPartition  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec  # noqa: E402
 from fast_writes import family_cpu_seconds  # noqa: E402
@@ -41,11 +43,14 @@ from metadata_link import MetadataLink  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from peers import Peers  # noqa: E402
 from receipts import Receipts, producing  # noqa: E402
+from records import assigned  # noqa: E402
 from report import Report  # noqa: E402
 from transfers import print_warnings, progress  # noqa: E402
 
 TOPIC = "wide"
 LONG_SAMPLE = 7  # a prime, so that the sampled records cover all partitions
+REPACK_SECONDS = 600  # the default of bucketRepackIntervalSeconds
+REPACK_LEAD_SECONDS = 180  # before the count begins, so that the first repacks end within it
 Span = tuple[float, float]
 
 
@@ -226,6 +231,35 @@ def long(report: Report, args: argparse.Namespace) -> None:
         report.line("long run: Oxbow's p99, times Kafka's", p99[0] / p99[1], "", 2)
 
 
+def requests(report: Report, args: argparse.Namespace) -> None:
+    def read_for(seconds: float) -> int:
+        end, count = time.monotonic() + seconds, 0
+        while time.monotonic() < end:
+            count += len(consumer.consume(10_000, 0.2))
+        return count
+
+    rate, what = round(args.megabytes * 1e6 / 1024), f"{args.megabytes:g} MB/s"
+    with Cluster(args) as cluster:
+        cluster.start(args.long_partitions)
+        with (
+            assigned(cluster.bootstrap, TOPIC, args.long_partitions) as consumer,
+            producing(cluster.bootstrap, TOPIC, rate, LONG_SAMPLE) as receipts,
+        ):
+            cluster.await_even_shares()
+            read_for(REPACK_LEAD_SECONDS)
+            before, journal = cluster.bucket.requests.copy(), set(cluster.bucket.keys("oxbow/j/"))
+            with cluster.step(what, receipts):
+                consumed = read_for(REPACK_SECONDS)
+                counts = cluster.bucket.requests - before
+            assert not journal & set(cluster.bucket.keys("oxbow/j/")), "a repack has not ended"
+            assert all(member.metrics()["oxbow_fast_writes_active"] for member in cluster.brokers.members)
+    report.line(f"{what}: consumed", consumed * 1024 / 1e6 / REPACK_SECONDS, "MB/s")
+    for kind in DOLLARS_PER_MILLION:
+        report.line(f"{what}: {kind}s", counts[kind] / REPACK_SECONDS, "/s")
+    dollars = sum(counts[kind] * price for kind, price in DOLLARS_PER_MILLION.items()) / 1e6
+    report.line(f"{what}: the requests of 30 days", dollars * MONTH_SECONDS / REPACK_SECONDS, "dollars")
+
+
 def short(report: Report, args: argparse.Namespace) -> None:
     steps = measure(args, args.partitions, args.parts)
     steady = steps.pop("steady", None)
@@ -240,7 +274,7 @@ def short(report: Report, args: argparse.Namespace) -> None:
 def main() -> None:
     usual = ["latency", "kill", "restart"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--parts", nargs="+", choices=[*usual, "client", "long"], default=usual)
+    parser.add_argument("--parts", nargs="+", choices=[*usual, "client", "long", "requests"], default=usual)
     parser.add_argument("--partitions", type=int, default=5000)
     parser.add_argument("--rate", type=int, default=1000, help="records/s")
     parser.add_argument("--warmup", type=float, default=20, help="seconds, for the producer's JIT compiler")
@@ -249,7 +283,7 @@ def main() -> None:
     parser.add_argument("--unprompted", action="store_true", help="wait for the balancer's cycle, up to a minute each")
     parser.add_argument("--paths", type=int, default=0, help="list so many of each step's most frequent metadata calls")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of Oxbow's brokers")
-    group = parser.add_argument_group("the part long")
+    group = parser.add_argument_group("the part long; the partitions and the megabytes also apply to the part requests")
     group.add_argument("--oxbow-minutes", type=float, default=15, help="0 leaves this side out")
     group.add_argument("--kafka-minutes", type=float, default=15, help="0 leaves this side out")
     group.add_argument("--long-warmup", type=float, default=60, help="seconds")
@@ -261,7 +295,7 @@ def main() -> None:
     use_dummy_credentials()
     if set(usual) & set(args.parts):
         short(report, args)
-    for part in (client, long):
+    for part in (client, long, requests):
         if part.__name__ in args.parts:
             part(report, args)
     sys.exit(report.missed > 0)
