@@ -126,6 +126,12 @@ void ox_bucket_get_soft_delete(struct ox_bucket *bucket, struct ox_bucket_call *
     ox_bucket_start(bucket, call, (struct ox_bucket_request){.verb = OX_BUCKET_GET, .rules = "", .soft_delete = true});
 }
 
+void ox_bucket_get_versioning(struct ox_bucket *bucket, struct ox_bucket_call *call)
+{
+    OX_ASSERT(bucket->shows_versioning);
+    ox_bucket_start(bucket, call, (struct ox_bucket_request){.verb = OX_BUCKET_GET, .rules = "", .versioning = true});
+}
+
 void ox_bucket_delete(struct ox_bucket *bucket, struct ox_bucket_call *call)
 {
     ox_bucket_start(bucket, call, (struct ox_bucket_request){.verb = OX_BUCKET_DELETE});

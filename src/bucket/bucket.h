@@ -61,6 +61,7 @@ enum ox_bucket_deletion {
 struct ox_bucket_signs {
     bool expires;                    // a rule will delete the object; of the rules: some objects that were asked about
     bool versioned;                  // the object has a version, which a delete leaves behind
+    bool never_versioned;            // of the versioning: it has never been switched on
     bool rules_known;                // of the rules: the server has shown them
     bool archives;                   // of the rules: one moves such objects to a class that cannot be read at once
     bool prunes_versions;            // of the rules: one deletes all old versions under the prefix
@@ -79,8 +80,9 @@ struct ox_bucket_request {
     size_t length;              // get: the most bytes to return; put: the sum of the parts
     bool suffix;                // get: the range ends with the object
     const char *token;          // list
-    const char *rules;          // get: not NULL for ox_bucket_get_rules and ox_bucket_get_soft_delete
-    bool soft_delete;           // get: it is the latter
+    const char *rules;          // get: not NULL if it asks for the bucket's rules, or for one of the two settings below
+    bool soft_delete;           // get: ox_bucket_get_soft_delete
+    bool versioning;            // get: ox_bucket_get_versioning
     // With `keys`, NULL or a flag for each, which all attempts at a call share. An implementation may set the flags of
     // the keys that it has deleted, and leave out those keys the next time.
     bool *deleted;
@@ -129,6 +131,7 @@ struct ox_bucket {
     bool shows_expiry;                 // read-only: puts and gets can set signs.expires
     bool has_rules;                    // read-only: ox_bucket_get_rules may be called
     bool shows_soft_delete;            // read-only: ox_bucket_get_soft_delete may be called
+    bool shows_versioning;             // read-only: ox_bucket_get_versioning may be called
     const char *warning;               // read-only: a sentence about the connection's settings, or NULL
 };
 
@@ -145,6 +148,8 @@ void ox_bucket_get_suffix(struct ox_bucket *bucket, struct ox_bucket_call *call,
 void ox_bucket_get_rules(struct ox_bucket *bucket, struct ox_bucket_call *call, const char *beginnings);
 // Like ox_bucket_get_rules for the setting that gives signs.deletion.
 void ox_bucket_get_soft_delete(struct ox_bucket *bucket, struct ox_bucket_call *call);
+// Like ox_bucket_get_rules for the setting that gives signs.never_versioned.
+void ox_bucket_get_versioning(struct ox_bucket *bucket, struct ox_bucket_call *call);
 // Deletes call->key. A missing key is a success.
 void ox_bucket_delete(struct ox_bucket *bucket, struct ox_bucket_call *call);
 // Deletes 1 to OX_BUCKET_KEYS_MAX keys in one request, and ignores call->key. After a failure, any of them may be gone.

@@ -12,7 +12,7 @@ from kafka_variants import start
 from object_stores import REGION, ROOT, MinIO
 from oxbowd import checked_broker
 from ports import HOST, free_port
-from stores import DEADLINE, SETTINGS, storage, wait_until_repacked
+from stores import DEADLINE, SETTINGS, on_garage, storage, wait_until_repacked
 from test_refusals import Site
 from waiting import wait_for
 
@@ -93,6 +93,14 @@ def test_versions_get_a_warning_until_a_rule_deletes_all(new_broker, bucket):
     markers = "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"
     configure(bucket, "Lifecycle", rule("<Prefix>oxbow/</Prefix>", PRUNE + markers))
     assert VERSIONS not in storage(new_broker, "precheck", "cloud") and not health_warning(new_broker)
+
+
+@on_garage
+def test_version_ids_without_versioning_get_no_warning(broker):
+    for _ in range(2):
+        broker.ctl("produce", "t", stdin="stored\n")
+        wait_for(lambda: not health_warning(broker), "a health check without a warning", DEADLINE)
+        broker.restart()
 
 
 @pytest.mark.soak

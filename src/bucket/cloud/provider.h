@@ -39,7 +39,7 @@ struct cloud_provider {
     const char *(*select)(const struct ox_s3_options *options, struct cloud_source *source, struct cloud_keys *keys);
     const char *trust_variable; // names a file of authorities; or NULL
     struct {
-        bool delete_many, get_suffix, get_rules, get_soft_delete; // each in one request
+        bool delete_many, get_suffix, get_rules, get_soft_delete, get_versioning; // each in one request
     } can;
     // Describes a call that concerns no single object, such as a listing. The path is that of the bucket so far.
     void (*describe)(const struct cloud_uri *uri, const struct ox_bucket_call *call, struct cloud_target *t);

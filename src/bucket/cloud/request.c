@@ -309,6 +309,7 @@ enum ox_err cloud_open(struct ox_loop *loop, const struct cloud_uri *uri, const 
                                        .shows_expiry = uri->provider->can.get_rules,
                                        .has_rules = uri->provider->can.get_rules,
                                        .shows_soft_delete = uri->provider->can.get_soft_delete,
+                                       .shows_versioning = uri->provider->can.get_versioning,
                                        .warning = cloud->warning.data};
     *ret_bucket = &cloud->bucket;
     return OX_OK;

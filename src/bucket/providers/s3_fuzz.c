@@ -94,6 +94,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         {.verb = OX_BUCKET_GET, .suffix = true, .length = 8},
         {.verb = OX_BUCKET_GET, .rules = "c/ identity"},
         {.verb = OX_BUCKET_GET, .rules = "", .soft_delete = true},
+        {.verb = OX_BUCKET_GET, .rules = "", .versioning = true},
         {.verb = OX_BUCKET_DELETE},
         {.verb = OX_BUCKET_DELETE, .keys = keys, .count = 1},
         {.verb = OX_BUCKET_LIST, .token = "t"},

@@ -34,7 +34,7 @@ void s3_describe(const struct cloud_uri *uri, const struct ox_bucket_call *call,
 {
     const struct ox_bucket_request *asked = &call->request;
     if (asked->rules) {
-        ox_str_adds(&t->query, "lifecycle=");
+        ox_str_adds(&t->query, asked->versioning ? "versioning=" : "lifecycle=");
     } else if (asked->keys) {
         ox_str_adds(&t->query, "delete=");
         ox_str_adds(&t->body, "<Delete xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"><Quiet>true</Quiet>");
@@ -139,8 +139,30 @@ static enum ox_err answer_read_rules(const struct cloud_answer *a, struct ox_buc
     return OX_OK;
 }
 
+struct versioning {
+    bool complete, has_status;
+};
+
+static void versioning_visit(void *ctx, const char *path, const char *text)
+{
+    (void)text;
+    struct versioning *v = ctx;
+    v->complete = strcmp(path, "/VersioningConfiguration") == 0;
+    v->has_status |= ox_ends_with(path, "/Status");
+}
+
+// Only a bucket that has never had versioning has no status. A refusal leaves that unknown.
+static enum ox_err answer_read_versioning(const struct cloud_answer *a, struct ox_bucket_call *call)
+{
+    struct versioning v = {0};
+    call->signs.never_versioned = cloud_xml_walk(a->exchange->body, versioning_visit, &v) && v.complete && !v.has_status;
+    return OX_OK;
+}
+
 enum ox_err s3_read(const struct cloud_answer *a, struct ox_bucket_call *call)
 {
+    if (call->request.versioning)
+        return answer_read_versioning(a, call);
     if (call->request.rules)
         return answer_read_rules(a, call);
     return call->request.keys ? answer_read_deletion(a, call) : cloud_answer_read_listing(a, call, listing_visit);
@@ -164,7 +186,7 @@ const struct cloud_provider s3_provider = {
     .uri_compare = s3_uri_compare,
     .select = s3_select,
     .trust_variable = "AWS_CA_BUNDLE",
-    .can = {.delete_many = true, .get_suffix = true, .get_rules = true},
+    .can = {.delete_many = true, .get_suffix = true, .get_rules = true, .get_versioning = true},
     .describe = s3_describe,
     .sign = s3_sign,
     .read = s3_read,

@@ -103,6 +103,7 @@ struct bp_place {
     bool proving;       // such a test is running
 
     struct ox_bucket_signs rules; // as they were last read
+    bool never_versioned;         // likewise; Garage reports a version of each object, but keeps none
     bool lacks_identity;          // at the last check of the rules
     size_t delete_keys_max;       // in one request; it adapts to the server's speed
 

@@ -151,11 +151,10 @@ static ox_step sample_choose(struct ox_seq *s)
 
 // ---- both
 
-static ox_step survey_rules_read(struct ox_seq *s)
+static ox_step survey_objects(struct ox_seq *s)
 {
     struct survey *v = bp_job_of(s);
     struct bp_place *p = v->job.place;
-    p->rules = v->call.signs;
     if (v->why)
         return OX_GOTO(s, probe_put);
     snprintf(v->samples[0], sizeof v->samples[0], BP_IDENTITY_KEY);
@@ -166,6 +165,34 @@ static ox_step survey_rules_read(struct ox_seq *s)
     ox_seq_bind(s, &v->call.op, "bucket.lifecycle.list");
     ox_bucket_list(p->bucket, &v->call, NULL);
     return OX_THEN(s, sample_choose);
+}
+
+static ox_step survey_versioning_read(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    v->job.place->never_versioned = v->call.signs.never_versioned;
+    return OX_GOTO(s, survey_objects);
+}
+
+// The request takes a permission that a broker need not have, so it is left out once a put has shown no version.
+static bool place_may_have_versions(const struct bp_place *p)
+{
+    bool has_put = ox_bucket_retry_counts(p->bucket).put_bytes > 0;
+    return p->bucket->shows_versioning && (!has_put || ox_bucket_retry_seen(p->bucket)->versioned);
+}
+
+static ox_step survey_rules_read(struct ox_seq *s)
+{
+    struct survey *v = bp_job_of(s);
+    struct bp_place *p = v->job.place;
+    p->rules = v->call.signs;
+    if (!place_may_have_versions(p)) {
+        p->never_versioned = false;
+        return OX_GOTO(s, survey_objects);
+    }
+    ox_seq_bind(s, &v->call.op, "bucket.lifecycle.versioning");
+    ox_bucket_get_versioning(p->bucket, &v->call);
+    return OX_THEN(s, survey_versioning_read);
 }
 
 static ox_step survey_read_rules(struct ox_seq *s)
@@ -282,7 +309,7 @@ char *ox_bucket_place_warning_dup(struct ox_place *place)
         p->rules.archives ? ARCHIVE_WHY : NULL,
         token,
         p->lacks_identity ? OX_BUCKET_PLACE_NO_IDENTITY_WHY : NULL,
-        seen->versioned && !p->rules.prunes_versions ? versions : NULL,
+        seen->versioned && !p->never_versioned && !p->rules.prunes_versions ? versions : NULL,
         seen->deletion == OX_DELETION_SOFT ? SOFT_DELETE_WHY : NULL,
         p->bucket->warning,
         p->trouble == OX_E_BUCKET_DENIED ? p->trouble_why : NULL, // ox_capacity.why has only its beginning
