@@ -231,7 +231,8 @@ def test_the_way_back_names_the_rights_that_the_mirror_lacks(kafka, here, source
         try:
             assert "ClusterAction" in mirror.refusal(409, "promote", writeBack=True, force=True)
             allow(acl("bob", "CLUSTER_ACTION", "cluster"), acl("bob", "DESCRIBE", "group", copy.name))
-            assert "permission Alter" in mirror.promote(writeBack=True, force=True)["warning"]
+            done = mirror.promote(writeBack=True, force=True)
+            assert "permission Alter" in done["warning"] == "; ".join(done["warnings"])
             with here.connect("admin") as local:
                 commit = {
                     "group_id": copy.name,

@@ -8,17 +8,29 @@
 
 // ---- promoting
 
+// The member `warning` joins those of `warnings` into one text.
+static void answer_add_warnings(json_t *answer, const struct ox_mirror_promote *p)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str joined = {0};
+    OX_JSON_EACH(p->warnings, warning)
+        ox_str_addf(&joined, "%s%s", joined.len ? "; " : "", json_string_value(warning));
+    if (joined.len)
+        json_object_update_new(answer, json_pack("{s:s, s:O}", "warning", joined.data, "warnings", p->warnings));
+}
+
 static ox_step promote_answer(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
     const struct ox_mirror_promote *p = &job->promote;
     if (s->err)
         return mirror_job_fail(job, s->err, ox_str_get(&p->why));
-    json_t *answer = json_pack(
-        "{s:o, s:o, s:o, s:b, s:I, s:I, s:I, s:o*}", "topics", notes_encode_names(&p->moved_topics), "groups",
-        notes_encode_names(&p->groups), "transactionalIds", notes_encode_names(&p->patterns), "promoted", !p->dry_run,
-        "pauseMs", (json_int_t)p->pause_ms, "transactions", (json_int_t)p->transactions, "openTransactions",
-        (json_int_t)p->open_transactions, "warning", p->warning.len ? ox_json_string(p->warning.data) : NULL);
+    json_t *answer =
+        json_pack("{s:o, s:o, s:o, s:b, s:I, s:I, s:I}", "topics", notes_encode_names(&p->moved_topics), "groups",
+                  notes_encode_names(&p->groups), "transactionalIds", notes_encode_names(&p->patterns), "promoted",
+                  !p->dry_run, "pauseMs", (json_int_t)p->pause_ms, "transactions", (json_int_t)p->transactions,
+                  "openTransactions", (json_int_t)p->open_transactions);
+    answer_add_warnings(answer, p);
     if (p->dry_run && !p->skips_checks)
         json_object_update_new(answer, json_pack("{s:o, s:b}", "problems", notes_encode_names(&p->problems),
                                                  "writeBackRefused", p->lacks_way_back));
@@ -79,11 +91,11 @@ static ox_step demote_answer(struct ox_seq *s)
     const struct ox_mirror_promote *p = &job->promote;
     if (s->err)
         return mirror_job_fail(job, s->err, ox_str_get(&p->why));
-    return mirror_job_answer(
-        job, json_pack("{s:o, s:o, s:o, s:b, s:I, s:o*}", "topics", notes_encode_names(&p->moved_topics), "groups",
-                       notes_encode_names(&p->groups), "transactionalIds", notes_encode_names(&p->patterns), "demoted",
-                       !p->dry_run, "pauseMs", (json_int_t)p->pause_ms, "warning",
-                       p->warning.len ? ox_json_string(p->warning.data) : NULL));
+    json_t *answer = json_pack("{s:o, s:o, s:o, s:b, s:I}", "topics", notes_encode_names(&p->moved_topics), "groups",
+                               notes_encode_names(&p->groups), "transactionalIds", notes_encode_names(&p->patterns),
+                               "demoted", !p->dry_run, "pauseMs", (json_int_t)p->pause_ms);
+    answer_add_warnings(answer, p);
+    return mirror_job_answer(job, answer);
 }
 
 // Returns what is wrong with the body, or NULL.

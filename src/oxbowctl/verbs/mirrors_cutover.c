@@ -211,6 +211,16 @@ static int promotion_preview(struct ctl *ctl, json_t **ret)
     return status;
 }
 
+// A broker of release 0.5.0 sends the warnings as one text.
+static void warnings_print(const json_t *answer)
+{
+    const json_t *warnings = json_object_get(answer, "warnings");
+    OX_JSON_EACH(warnings, warning)
+        ctl_warn("%s", json_string_value(warning));
+    if (!warnings && ox_json_text(answer, "warning"))
+        ctl_warn("%s", ox_json_text(answer, "warning"));
+}
+
 // A client can connect more to the set after the preview.
 static void promotion_print(const struct ctl *ctl, const json_t *preview, const json_t *done)
 {
@@ -222,8 +232,7 @@ static void promotion_print(const struct ctl *ctl, const json_t *preview, const 
         puts("the set has changed, and these were promoted:");
         ctl_show_mirror_promotion(done);
     }
-    if (ox_json_text(done, "warning"))
-        ctl_warn("%s", ox_json_text(done, "warning"));
+    warnings_print(done);
     if (json_array_size(json_object_get(done, "topics")) > 0)
         puts(CTL_MIRROR_UNSEEN_TEXT);
     if (ox_json_int(done, "transactions") > 0)
@@ -245,8 +254,7 @@ static void rehearsal_print(const struct ctl *ctl, const json_t *answer)
     OX_JSON_EACH(problems, problem)
         ctl_print_line("problem: %s", json_string_value(problem));
     ctl_flush();
-    if (ox_json_text(answer, "warning"))
-        ctl_warn("%s", ox_json_text(answer, "warning"));
+    warnings_print(answer);
     const char *outcome = json_array_size(problems) ? "the promotion would be refused now" : "the checks have passed";
     if (ox_json_true(answer, "writeBackRefused"))
         outcome = "the topics cannot be written back";
@@ -304,8 +312,7 @@ static void demotion_print(const struct ctl *ctl, const json_t *done)
         return;
     }
     ctl_show_mirror_promotion(done);
-    if (ox_json_text(done, "warning"))
-        ctl_warn("%s", ox_json_text(done, "warning"));
+    warnings_print(done);
     if (ox_json_true(done, "demoted"))
         ctl_print_line("%s: demoted; writes were held for at most %lld ms. Clients can now move back to the source",
                        name, ox_json_int(done, "pauseMs"));

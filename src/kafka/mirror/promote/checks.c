@@ -3,7 +3,7 @@
 
 #define REBALANCE_NS (200 * OX_MS) // before a group that is not stable is checked again
 #define SHOWN_WARNINGS "hiddenTopics,permissions,acls,quotas,shareStart,configValue" // besides the accepted problems
-#define WARNING_BYTES_MAX 8000u
+#define WARNINGS_MAX 40u
 
 // ---- the steps, last to first
 
@@ -64,13 +64,12 @@ static ox_step checks_refuse(struct driver *d, const struct verdict *v)
 
 static void checks_warn(struct driver *d, const struct verdict *v)
 {
-    struct ox_str *text = &d->promote->warning;
     if (*d->limits.why && (!d->limits.op.err || driver_accepts(d, "limits")))
         driver_warn(d, "%s", d->limits.why);
-    for (const struct finding *f = v->findings; f < v->findings + v->n_findings && text->len < WARNING_BYTES_MAX; f++) {
+    for (const struct finding *f = v->findings; f < v->findings + v->n_findings; f++) {
         bool shown = verdict_kinds_have(SHOWN_WARNINGS, f->kind) || verdict_kinds_have(d->promote->accepted, f->kind);
-        if (shown && !f->refuses && strcmp(f->kind, "limits") != 0)
-            ox_str_addf(text, "%s%s%s%s", text->len ? "; " : "", f->topic ? f->topic : "", f->topic ? ": " : "", f->message);
+        if (shown && !f->refuses && strcmp(f->kind, "limits") != 0 && json_array_size(d->promote->warnings) < WARNINGS_MAX)
+            driver_warn(d, "%s%s%s", f->topic ? f->topic : "", f->topic ? ": " : "", f->message);
     }
 }
 

@@ -313,7 +313,7 @@ static ox_step demotion_widen(struct ox_seq *s)
         return demotion_begin(s);
     way_back_fini(&d->back);
     notes_fini(&d->promote->groups);
-    ox_str_fini(&d->promote->warning);
+    json_array_clear(d->promote->warnings);
     return demotion_connect(d);
 }
 

@@ -192,7 +192,7 @@ bool driver_explain_problems(const struct driver *d, struct ox_str *why);
 ox_step driver_list_ends(struct driver *d, ox_step_fn next);
 // Creates a driver, which frees itself.
 void driver_run(struct ox_mirrors *m, struct ox_mirror_promote *promote, const struct course *course);
-// Adds a sentence to the warning of the result.
+// Adds a sentence to the warnings of the result.
 void driver_warn(struct driver *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
 // The arguments of a request, with the time that is left.
 json_t *driver_args(const struct driver *d, enum promotion_verb verb);

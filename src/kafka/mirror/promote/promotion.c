@@ -134,12 +134,15 @@ ox_step driver_refuse(struct driver *d, enum ox_err err, const char *why, ox_ste
 
 void driver_warn(struct driver *d, const char *format, ...)
 {
-    struct ox_str *warning = &d->promote->warning;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
     va_list args;
     va_start(args, format);
-    ox_str_adds(warning, warning->len ? "; " : "");
-    ox_str_addv(warning, format, args);
+    ox_str_addv(&text, format, args);
     va_end(args);
+    if (!d->promote->warnings)
+        d->promote->warnings = json_array();
+    json_array_append_new(d->promote->warnings, ox_json_string(ox_str_get(&text)));
 }
 
 // A call to another broker can outlast the deadline, so the pass releases the clients.
@@ -761,7 +764,8 @@ void ox_mirror_promote_fini(struct ox_mirror_promote *promote)
 {
     promote_forget_set(promote);
     notes_fini(&promote->problems);
-    ox_str_fini(&promote->warning);
+    json_decref(promote->warnings);
+    promote->warnings = NULL;
     ox_str_fini(&promote->why);
 }
 

@@ -37,7 +37,7 @@ struct ox_mirror_promote {
     int64_t transactions, open_transactions;      // result: ids that were taken over
     struct ox_map problems; // result of its dry run: notes, whose names say why it would be refused now
     bool lacks_way_back;    // likewise: one of them is a lasting obstacle to the write-back
-    struct ox_str warning;  // result: what was accepted or could not be checked, or empty
+    json_t *warnings;       // result: sentences on what was accepted or could not be checked, or NULL
     struct ox_str why;      // result: a sentence for the user, after an error
 };
 // Starts the operation.

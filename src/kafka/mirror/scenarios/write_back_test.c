@@ -9,6 +9,14 @@
 #define ABORT(w, id) \
     append(w, PART(w, 0), OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){id, 0, 0, false}, 0))
 
+static bool has_warning(const struct ox_mirror_promote *p, const char *text)
+{
+    OX_JSON_EACH(p->warnings, warning)
+        if (strstr(json_string_value(warning), text))
+            return true;
+    return false;
+}
+
 // ---- records
 
 static void write_all_kinds(struct kafka_world *w)
@@ -582,7 +590,7 @@ static void test_a_selected_topic_that_is_created_again_goes_back(void **state)
     rig_op(&b->rig, &p.op);
     ox_mirror_demote(b->kafka.mirrors, &p);
     assert_err(rig_wait(&b->rig, &p.op), OK);
-    assert_non_null(strstr(ox_str_get(&p.warning), "their clients: t (1 in all)"));
+    assert_true(has_warning(&p, "their clients: t (1 in all)"));
     ox_mirror_promote_fini(&p);
     configure(b, OX_MIRROR_TOPICS_INCLUDE, "t");
     assert_level(a);
@@ -757,7 +765,7 @@ static void test_the_topics_of_a_group_are_demoted_together(void **state)
         rig_op(&b->rig, &p.op);
         ox_mirror_demote(b->kafka.mirrors, &p);
         assert_err(rig_wait(&b->rig, &p.op), OK);
-        assert_true(i > 0 || strstr(ox_str_get(&p.warning), "group 'g' also reads detached"));
+        assert_true(i > 0 || has_warning(&p, "group 'g' also reads detached"));
         ox_mirror_promote_fini(&p);
     }
     const struct plan *plan = &registry_find(b->kafka.mirrors, "m")->plan;
@@ -862,7 +870,7 @@ static bool promotion_warns(struct kafka_world *w, const char *text)
     rig_op(&w->rig, &p.op);
     ox_mirror_promote(w->kafka.mirrors, &p);
     assert_err(rig_wait(&w->rig, &p.op), OK);
-    bool warns = strstr(ox_str_get(&p.warning), text);
+    bool warns = has_warning(&p, text);
     ox_mirror_promote_fini(&p);
     pass(w, 3000);
     demote(w, NULL);
