@@ -268,6 +268,15 @@ def test_it_names_the_differences_and_changes_neither_side(move):
     assert "superUserRoles" in move.broker.ctl("mirrors", "assess", *move.options, status=1).stderr
 
 
+def test_it_says_that_an_import_leaves_superusers_out(move):
+    move.broker.stop()
+    SecuredOxbow(move.broker, "superUserRoles=admin,root")
+    move.broker.login = "--token", token("admin")
+    move.edit("DescribeUserScramCredentials", None, results=[{"user": "root"}, {"user": "dave"}])
+    logins = [f for f in move.assess()["differences"] if f["kind"] == "logins"]
+    assert [f["subjects"] for f in logins if "--include-privileged" in f["message"]] == [["root"]]
+
+
 def test_what_is_hidden_is_said_on_one_screen(move):
     move.deny_cluster("ALL")
     move.deny("topic", "ALL", name=f"{move.name}-hidden", user="bob")

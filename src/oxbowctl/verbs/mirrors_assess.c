@@ -42,7 +42,8 @@ static void finding_print(struct screen *screen, const json_t *finding, const ch
     if (count > SUBJECTS_MAX)
         ox_str_addf(&text, " and %zu more", count - SUBJECTS_MAX);
     bool repeats = strlen(message) > COLUMNS && json_object_get(screen->shown, message);
-    ox_str_addf(&text, "%s%s [%s]", count ? ": " : "", repeats ? "as above" : message, ctl_text_of(finding, "kind"));
+    ox_str_addf(&text, "%s%s [%s]", count ? ": " : "", repeats ? "see the earlier finding of this kind" : message,
+                ctl_text_of(finding, "kind"));
     item_print(text.data);
     json_object_set_new(screen->shown, message, json_true());
     screen->is_cut |= count > SUBJECTS_MAX;

@@ -123,6 +123,10 @@ static void user_check_login(struct assessment *a, const char *user)
         DIFFERS(a, "logins", user,
                 "these users have no password here. If they log in with Kerberos, copy the source's "
                 "rules to kafkaSaslKerberosPrincipalToLocalRules; otherwise run `oxbowctl users import`");
+    else if (ox_auth_is_superuser(auth, user))
+        DIFFERS(a, "logins", user,
+                "these superusers have no password here. Unless they log in with a token or a certificate, "
+                "run `oxbowctl users import` with --include-privileged");
     else
         DIFFERS(a, "logins",
                 user, "these users have no password here. Unless they log in with a token or a certificate, run `oxbowctl users import` or `oxbowctl users create`; for a service account, `oxbowctl users set-principal`");

@@ -42,8 +42,9 @@ static void copying_judge(struct assessment *a)
     for (size_t i = 0; i < a->change.n_topics; i++)
         obstacle_add(a, STEP_COPY, "topic", a->change.topics[i].name, topic_explain_uncopied(a, &a->change.topics[i]));
     if (a->change.n_topics == 0)
-        obstacle_add(a, STEP_COPY, "empty",
-                     NULL, "the mirror's user sees no selected topic that has yet to move. Check the patterns, and its rights");
+        obstacle_add(
+            a, STEP_COPY, "empty",
+            NULL, "the mirror's user sees no selected topic that has yet to move. Unless all have moved, check the patterns and its rights");
     else if (!a->ends.survey.permissions)
         findings_add(&a->report->unknowns[STEP_COPY], "rights", NULL,
                      "before Kafka 2.3, a source does not tell whether the mirror's user has Read on a topic");

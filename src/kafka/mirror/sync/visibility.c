@@ -184,7 +184,7 @@ static ox_step topics_answered(struct ox_seq *s)
     if (s->err)
         return probe_fail(p, p->survey.why);
     p->found[OX_MIRROR_HIDDEN_SELECTED] = topics_explain(
-        p, &p->selected, ". Give that user Read and DescribeConfigs on them, or leave them out of " OX_MIRROR_TOPICS_INCLUDE);
+        p, &p->selected, ". Give that user Read and DescribeConfigs on them, or select fewer with --include. Until then, a promotion must name its --topics");
     p->found[OX_MIRROR_HIDDEN_UNSELECTED] = topics_explain(p, &p->others, "");
     if (topic_is_hidden(p, UNUSED_NAME) && !p->found[OX_MIRROR_HIDDEN_SELECTED])
         p->found[OX_MIRROR_HIDDEN_UNNAMED] = ox_strdup(
