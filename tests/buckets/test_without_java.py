@@ -76,6 +76,14 @@ def test_the_guide_works_with_the_printed_variables(tmp_path, env):
         assert last_line_of(variables + guide_script(tmp_path), env) == "2000"
 
 
+def test_the_trial_of_a_restore_works_with_the_printed_variables(tmp_path, env):
+    trial = re.search(r"## Try it.*?```sh\n(.*?)```", (TOP / "docs/operate/snapshots.md").read_text(), re.S)[1]
+    env |= {f"OXBOW_{kind}ServicePort": str(free_port()) for kind in ("broker", "web", "kafka")}
+    env["OXBOWCTL_URL"] = f"http://127.0.0.1:{env['OXBOW_webServicePort']}"
+    with local_cluster(tmp_path, env, "--no-brokers") as (variables, _):
+        assert last_line_of(f"{variables}\ntrap 'kill $(jobs -p); wait' EXIT\ncd {tmp_path}\n{trial}", env) == "3"
+
+
 def test_the_demo_grows_a_broker_and_survives_its_death(env):
     printed = output_of(*DEMO, "--rest", "0.5", env=env)
     assert len(re.findall(r": [1-9]\d* records sent, 0 lost, 0 duplicated, 0 reordered", printed)) == 2, printed

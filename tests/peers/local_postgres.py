@@ -30,10 +30,12 @@ The others take over as soon as a broker has crashed. Try this in another termin
   while {ctl} brokers list | grep -F {last_id}; do sleep 1; done
   {ctl} consume numbers | wc -l
 
+To start brokers of your own, or to try a restore, add ARGS=--no-brokers to this command.
 Ctrl-C stops everything and deletes the data.
 """
 STORES_ONLY = """
-PostgreSQL and the S3 server are ready. Set these in another terminal, then follow docs/operate/cluster.md:
+PostgreSQL and the S3 server are ready. Set these in another terminal, then follow docs/operate/cluster.md
+to grow a cluster, or docs/operate/snapshots.md to restore one:
 
   PATH={build}:$PATH
   PG='{metadata}'

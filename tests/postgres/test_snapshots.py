@@ -37,7 +37,7 @@ def is_empty(postgres, schema):
 def test_an_operator_finds_the_way_back_through_each_refusal(brokers, new_broker, postgres, schema, bucket):
     (broker,) = brokers.start(1, UNSCHEDULED)
     add(broker, 0)
-    assert "Metadata snapshot in default: none" in broker.ctl("status").stdout
+    assert "Metadata snapshot in default: none, so this bucket alone cannot restore" in broker.ctl("status").stdout
     assert re.search(r"^default +1 ", broker.ctl("metadata", "snapshot").stdout, re.M)
     add(broker, 1)
     assert take(broker) == 2

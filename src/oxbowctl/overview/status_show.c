@@ -96,12 +96,15 @@ static void show_snapshot_ages(const json_t *answer)
         if (json_object_get(bucket, "ageSeconds")) {
             ctl_add_time(&state, ox_json_number(bucket, "ageSeconds"));
             ox_str_adds(&state, " old");
+        } else if (ox_json_text(bucket, "error")) {
+            ox_str_addf(&state, "unknown: %s", ox_json_text(bucket, "error"));
         } else {
-            ox_str_addf(&state, ox_json_text(bucket, "error") ? "unknown: %s" : "none%s",
-                        ox_json_text_or(bucket, "error", ""));
+            ox_str_adds(&state, "none, so this bucket alone cannot restore the cluster");
         }
         if (ox_json_text(answer, "reason"))
             ox_str_addf(&state, "; none are scheduled, because %s", ox_json_text(answer, "reason"));
+        else if (!json_object_get(bucket, "ageSeconds") && !ox_json_text(bucket, "error"))
+            ox_str_adds(&state, "; 'oxbowctl metadata snapshot' takes one now");
         ctl_print_line("Metadata snapshot in %s: %s", ctl_text_of(bucket, "storage"), state.data);
     }
 }

@@ -313,8 +313,9 @@ static void report_warnings(const struct report *r, const struct restore_plan *p
 {
     struct ox_str line = {0};
     if (r->request->from_bucket) {
-        ox_str_adds(&line, "replaces: the restore takes the storages that it opens from any other metadata store that "
-                           "has used them, whose brokers then no longer start");
+        ox_str_adds(&line,
+                    "replaces: the storages that this restore opens then belong to the new metadata store. If the "
+                    "former store still exists, brokers no longer start on it");
         report_say(r, &line);
     } else if (r->request->is_elsewhere) {
         ox_str_adds(&line, "replaces: this data directory has not run on this metadata store. If that is a copy, the "
