@@ -333,8 +333,9 @@ void ctl_show_verify(const json_t *verify)
     if (ox_json_int(verify, "schemaLedgers") > 0)
         ctl_print_line("%lld of the ledgers hold schemas", ox_json_int(verify, "schemaLedgers"));
     if (ox_json_int(verify, "otherLedgers") > 0)
-        ctl_print_line("%lld %sledgers have no recorded digest, and were only read",
-                       ox_json_int(verify, "otherLedgers"), has_moved ? "more " : "");
+        ctl_print_line("%lld %sledgers have no recorded digest, and were only read%s",
+                       ox_json_int(verify, "otherLedgers"), has_moved ? "more " : "",
+                       has_moved ? "" : "; the numbers above count only ledgers that were moved here");
     print_items("bad      ", bad);
     if (has_moved && json_array_size(bad) == 0)
         printf("every ledger matches what was moved\n");
