@@ -19,6 +19,7 @@ def mirror(broker, kafka, topic):
     return Mirror(broker).create(kafka, "--exclude", f"(?!{topic}).*,.*-private")
 
 
+@pytest.mark.essential
 def test_a_topic_and_its_group_are_forwarded_and_promoted(mirror, source, kafka):
     other = Log(kafka, f"{source.name}-other").create()
     copy, topics = mirror.add(source), ("--topics", source.name)

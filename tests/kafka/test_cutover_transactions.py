@@ -99,7 +99,6 @@ def committed(log):
     return [m.value() for m in sorted(read(log.bootstrap, log.name, count), key=lambda m: m.partition())]
 
 
-@pytest.mark.essential
 @pytest.mark.parametrize("kafka", RELEASES, indirect=True)
 def test_scenario_15_a_streams_application_counts_exactly(kafka, broker, mirror, tmp_path, request):
     def progress():
@@ -263,6 +262,7 @@ def test_scenario_18_clients_can_abort_a_transaction_with_two_homes(peers, broke
     assert output.offset() == 0 and source.committed(name) < 0 and broker.events("mirror.transaction.split")
 
 
+@pytest.mark.essential
 def test_open_transactions_end_on_oxbow_after_the_promotion(broker, mirror, source, log, started, protocol):
     def left_behind():
         return broker.metrics().get('oxbow_mirror_left_behind_records{mirror="old"}')

@@ -30,10 +30,11 @@ def compile_go(folder):
 # The program that a download needs, its name, and the function that does it.
 FOR_TEST = [
     ("mvn", "ZooKeeper, BookKeeper and Pulsar", partial(jvm.classpath, "pulsar", "bookkeeper")),
-    ("mvn", "Kafka", partial(jvm.classpath, "kafka", "streams")),
+    ("mvn", "Kafka", partial(jvm.classpath, "kafka")),
     ("mvn", "Pulsar's Java client", partial(fetch_jars, BUILD / "java", TESTS / "interop/java")),
 ]
 FOR_TEST_ALL = [
+    ("mvn", "Kafka Streams", partial(jvm.classpath, "streams")),
     ("mvn", "class archives, which pay off only when many servers start", peers.install),
     ("mvn", "pulsar-admin", partial(fetch_jars, BUILD / "java-admin")),
     ("mvn", "the Java client of the schema registry", partial(jvm.classpath, "registry")),
