@@ -3,6 +3,9 @@
 
 #include <string.h>
 
+#include "base/mem.h"
+#include "base/text.h"
+
 static const char *const schemes[OX_BUCKET_SCHEMES + 1] = {"s3://...", "gs://...", "azblob://...", NULL};
 
 enum ox_bucket_scheme ox_bucket_scheme_of(const char *uri)
@@ -22,4 +25,23 @@ bool ox_bucket_uri_is_redirected(const char *given, const char *completed, const
 {
     const char *added = strstr(completed, "?endpoint="), *own = strstr(known, "?endpoint=");
     return added && !strstr(given, "endpoint=") && (!own || strncmp(added, own, strcspn(added, "&") + 1) != 0);
+}
+
+// The caller frees the result.
+static char *uri_dup_location(const char *uri)
+{
+    struct ox_str location = {0};
+    for (struct ox_word part = {.at = uri}; ox_word_next(&part, "?&");)
+        if (part.at == uri || ox_starts_with(part.at, "endpoint=") || ox_starts_with(part.at, "account="))
+            ox_str_addf(&location, "%.*s ", (int)part.len, part.at);
+    return ox_str_take(&location);
+}
+
+bool ox_bucket_uri_is_same(const char *a, const char *b)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *first = uri_dup_location(a);
+    OX_CLEANUP(ox_free_ptr)
+    char *second = uri_dup_location(b);
+    return strcmp(first, second) == 0;
 }

@@ -13,5 +13,7 @@ const char *ox_bucket_scheme_find(const char *uri);
 // True if the environment has added an endpoint to the URI `given`, and the storage at `known` has another.
 // `completed` is `given` in its canonical form.
 bool ox_bucket_uri_is_redirected(const char *given, const char *completed, const char *known);
+// True if two canonical URIs have the same server, account, bucket and prefix. Their logins and regions may differ.
+bool ox_bucket_uri_is_same(const char *a, const char *b);
 
 #endif

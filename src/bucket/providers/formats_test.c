@@ -243,12 +243,23 @@ static void test_a_bearer_token_is_only_for_its_provider(void **state)
     assert_source("azblob://abc?account=shop&endpoint=https://storage.googleapis.com", both, "bearer token");
 }
 
+static void test_scheme_tells_buckets_apart_by_their_location(void **state)
+{
+    (void)state;
+    assert_true(ox_bucket_uri_is_same("s3://b/p?endpoint=http://a&region=x", "s3://b/p?endpoint=http://a&region=y"));
+    assert_false(ox_bucket_uri_is_same("s3://b/p?endpoint=http://a", "s3://b/p?endpoint=http://b"));
+    assert_false(ox_bucket_uri_is_same("s3://b/p?endpoint=http://a", "s3://b/p"));
+    assert_false(ox_bucket_uri_is_same("azblob://b/p?account=a", "azblob://b/p?account=b"));
+    assert_false(ox_bucket_uri_is_same("s3://b/p", "s3://b/p2"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_uri_has_one_canonical_form),
         cmocka_unit_test(test_uri_refusals_name_the_cause_and_no_secret),
         cmocka_unit_test(test_variables_supply_only_what_the_uri_lacks),
+        cmocka_unit_test(test_scheme_tells_buckets_apart_by_their_location),
         cmocka_unit_test(test_sign_matches_the_published_examples),
         cmocka_unit_test(test_md5_works_where_openssl_allows_only_fips_algorithms),
         cmocka_unit_test(test_source_is_the_one_that_is_configured),

@@ -9,7 +9,6 @@
 #include "bucket/scheme.h"
 #include "metastore/subtree.h"
 #include "metastore/update.h"
-#include "recovery/snapshots/detach.h"
 
 struct address {
     struct ox_seq seq;
@@ -48,7 +47,7 @@ void address_forbid(json_t *addresses, const char *original)
 static bool address_is_forbidden(json_t *known, const char *uri)
 {
     OX_JSON_MEMBERS(known, member, value)
-        if (json_is_true(value) && detach_is_same_bucket(ox_skip_prefix(member, OX_STORAGE_DETACHED), uri))
+        if (json_is_true(value) && ox_bucket_uri_is_same(ox_skip_prefix(member, OX_STORAGE_DETACHED), uri))
             return true;
     return false;
 }

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "bucket/scheme.h"
 #include "move/storage/storage.h"
 
 #define ENTRY_URI "metadataServiceUri"
@@ -15,31 +16,12 @@ static const char *path_child_name(const char *path, const char *root)
     return ox_path_is_in(path, root) && ox_path_depth(path) == ox_path_depth(root) + 1 ? path + strlen(root) + 1 : NULL;
 }
 
-// The caller frees the result.
-static char *uri_dup_location(const char *uri)
-{
-    struct ox_str location = {0};
-    for (struct ox_word part = {.at = uri}; ox_word_next(&part, "?&");)
-        if (part.at == uri || ox_starts_with(part.at, "endpoint=") || ox_starts_with(part.at, "account="))
-            ox_str_addf(&location, "%.*s ", (int)part.len, part.at);
-    return ox_str_take(&location);
-}
-
-bool detach_is_same_bucket(const char *a, const char *b)
-{
-    OX_CLEANUP(ox_free_ptr)
-    char *first = uri_dup_location(a);
-    OX_CLEANUP(ox_free_ptr)
-    char *second = uri_dup_location(b);
-    return strcmp(first, second) == 0;
-}
-
 static void detach_storage(const struct detachment *d, const char *name, json_t *entry, struct ox_str *lines)
 {
     const char *original = ox_skip_prefix(ox_json_text(entry, ENTRY_URI), OX_STORAGE_DETACHED);
     const char *copy = ox_kv_find(d->copies, name);
     ox_kv_set(d->registered, name, "");
-    if (copy && !detach_is_same_bucket(copy, original)) {
+    if (copy && !ox_bucket_uri_is_same(copy, original)) {
         exposure_add_line(lines, "copy: the storage %s is now at %s", name, copy);
         json_object_set_new(entry, ENTRY_URI, ox_json_string(copy));
         return;

@@ -14,9 +14,6 @@ struct detachment {
     bool replaces_original;     // the original is gone, so only the addresses of the copies change
 };
 
-// True if two canonical URIs have the same server, account, bucket and prefix. Their logins and regions may differ.
-bool detach_is_same_bucket(const char *a, const char *b);
-
 // Returns the value to restore, which the caller owns unless it is the node's own. `lines` gets one for each change.
 struct ox_buf detach_node(const struct detachment *d, const struct ox_view_node *node, struct ox_str *lines);
 

@@ -83,16 +83,6 @@ static void test_detach_changes_only_addresses_if_the_original_is_gone(void **st
     replaces_original = false;
 }
 
-static void test_detach_tells_buckets_apart_by_their_location(void **state)
-{
-    (void)state;
-    assert_true(detach_is_same_bucket("s3://b/p?endpoint=http://a&region=x", "s3://b/p?endpoint=http://a&region=y"));
-    assert_false(detach_is_same_bucket("s3://b/p?endpoint=http://a", "s3://b/p?endpoint=http://b"));
-    assert_false(detach_is_same_bucket("s3://b/p?endpoint=http://a", "s3://b/p"));
-    assert_false(detach_is_same_bucket("az://b/p?account=a", "az://b/p?account=b"));
-    assert_false(detach_is_same_bucket("s3://b/p", "s3://b/p2"));
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -101,7 +91,6 @@ int main(void)
         cmocka_unit_test(test_detach_pauses_mirrors_and_other_clusters),
         cmocka_unit_test(test_detach_leaves_other_nodes_alone),
         cmocka_unit_test(test_detach_changes_only_addresses_if_the_original_is_gone),
-        cmocka_unit_test(test_detach_tells_buckets_apart_by_their_location),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "bucket/scheme.h"
 #include "io/seq.h"
 #include "ledger/side.h"
 #include "recovery/safety/owner.h"
@@ -254,7 +255,7 @@ static ox_step fetcher_begin_plan(struct ox_seq *s)
         ox_str_addf(&out->plan, "Snapshot %" PRIu64 " is newer, but was not finished or has lost its manifest.\n",
                     f->list.items[0].number);
     out->records_changes = json_is_true(json_object_get(f->manifest, "recordsChanges"));
-    if (!detach_is_same_bucket(ox_json_text(f->manifest, "uri"), out->uri)) {
+    if (!ox_bucket_uri_is_same(ox_json_text(f->manifest, "uri"), out->uri)) {
         out->original = ox_strdup(ox_json_text(f->manifest, "uri"));
         exposure_add_line(&out->plan, "It was written to %s, so this bucket counts as a copy.", out->original);
     }
