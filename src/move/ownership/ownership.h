@@ -149,7 +149,7 @@ void ox_ownership_note_probe(struct ox_ownership *o, const char *sender);
 
 enum ox_readiness {
     OX_READINESS_READY,     // its links are no reason to fail a readiness probe
-    OX_READINESS_UNREACHED, // it is new, and waits for a limited time until other brokers reach it
+    OX_READINESS_UNREACHED, // it is new, and waits until other brokers reach it
     OX_READINESS_YIELDED,   // see OX_LINKS_YIELDED
 };
 // What this broker's links mean for its readiness. `is_published` says that its name resolves even while it is not ready.

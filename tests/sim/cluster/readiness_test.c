@@ -132,6 +132,26 @@ static void test_unreachable_broker_with_a_published_name_is_not_ready_after_the
     scenario_end(s);
 }
 
+// As after an install with a wrong certificate. Nobody yields, because no part of the cluster is better off.
+static void test_published_brokers_that_nobody_reaches_are_not_ready_after_the_limit(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    struct rig_broker *all = s->rig->brokers;
+    for (size_t i = 0; i < s->rig->count; i++) {
+        hide(&all[i], true);
+        rig_start(&all[i]);
+    }
+    rig_run(s->rig, 2 * LIMIT_NS);
+    for (size_t i = 0; i < s->rig->count; i++)
+        assert_false(passes_probe(&all[i], "?published=true"));
+    ox_sim_net_heal(s->rig->sim);
+    rig_run(s->rig, 6 * OX_SEC);
+    for (size_t i = 0; i < s->rig->count; i++)
+        assert_true(passes_probe(&all[i], "?published=true"));
+    scenario_end(s);
+}
+
 static void test_broker_is_ready_once_its_peers_have_gone(void **state)
 {
     (void)state;
@@ -186,6 +206,7 @@ int main(void)
         cmocka_unit_test(test_broker_is_ready_once_a_peer_has_reached_it),
         cmocka_unit_test(test_broker_waits_for_each_peer_that_answers),
         cmocka_unit_test(test_unreachable_broker_with_a_published_name_is_not_ready_after_the_limit),
+        cmocka_unit_test(test_published_brokers_that_nobody_reaches_are_not_ready_after_the_limit),
         cmocka_unit_test(test_broker_is_ready_once_its_peers_have_gone),
         cmocka_unit_test(test_brokers_whose_names_resolve_only_when_ready_do_not_deadlock),
         cmocka_unit_test(test_broker_that_cannot_reach_its_peers_is_not_ready_after_the_limit),

@@ -89,7 +89,8 @@ enum ox_readiness ox_ownership_readiness(const struct ox_ownership *o, bool is_p
     if (!is_new || !readiness_expects_probes(o))
         return OX_READINESS_READY;
     // Where a name resolves only once its broker is ready, the broker has yielded by now, and nothing else would end that.
-    if (o->links->start.ticks >= LIMIT_TICKS)
+    // A published name needs no such help, so there at least one peer must have reached the broker.
+    if (o->links->start.ticks >= LIMIT_TICKS && (!is_published || o->links->start.probed))
         return OX_READINESS_READY;
     return readiness_is_reached(o->links) && !self->view.yielding ? OX_READINESS_READY : OX_READINESS_UNREACHED;
 }
