@@ -150,7 +150,8 @@ def test_nothing_is_placed_until_a_consumer_states_a_brokers_zone(brokers):
         write_until(first, lambda: any(each["otherZone"] for each in reports("fetchedBytesPerSecond")), "its bytes")
     assert not plan().get("boundaries")
     status = first.ctl("status").stdout
-    assert re.search(r"client.rack use2-az3\S+\[2J%s: .*no broker's zone \(a, b\)", status) and "\x1b" not in status
+    assert re.search(r"client.rack use2-az3\S+\[2J%s: .*%s', which is no broker's zone \(a, b\)", status)
+    assert "\x1b" not in status
     read_all(first, "a")
     write_until(first, lambda: plan().get("boundaries"), "a plan to split")
 

@@ -116,8 +116,8 @@ static void status_add_rack(const struct status *s, const char *rack, const char
 {
     if (zones)
         rows_add(s->attention, "client.rack",
-                 rack, "consumers state it, but it is no broker's zone (%s); use the same names in client.rack and brokerZone",
-                 zones);
+                 rack, "consumers state '%s', which is no broker's zone (%s); use the same names in client.rack and brokerZone",
+                 rack, zones);
     else
         rows_add(s->attention, "client.rack", rack, "consumers state it, but no broker has a zone; set brokerZone");
 }
