@@ -35,13 +35,12 @@ static const char *const event_names[] = {"seeds",
                                           "restored by itself",
                                           "halted for a lost decision",
                                           "halted for a decision under way",
-                                          "halted for lost rows",
                                           "quick recovery audited",
                                           "merge lost",
                                           "record deferred",
                                           "broker awaited",
-                                          "broker stayed away",
-                                          "rows at the promotion"};
+                                          "broker stayed away"};
+static const char *const row_event_names[] = {"rows at the promotion", "halted for lost rows"};
 
 struct failover {
     enum killed killed;
@@ -403,6 +402,7 @@ bool failover_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_has
     r->verbose = verbose;
     run_start(run, seed);
     run_count(run, "seeds", true);
+    run_count(run, "seeds with rows", run->has_rows);
     for (int i = 0; i < FAILOVERS && !r->violation[0]; i++)
         run_fail_over(run);
     run->is_supervised = false;
@@ -440,6 +440,9 @@ bool failover_report(const json_t *counts)
         has_all &= report_line(counts, strike_names[i]);
     for (size_t i = 0; i < OX_COUNT(event_names); i++)
         has_all &= report_line(counts, event_names[i]);
+    bool has_rows = report_line(counts, "seeds with rows");
+    for (size_t i = 0; i < OX_COUNT(row_event_names); i++)
+        has_all &= report_line(counts, row_event_names[i]) || !has_rows;
     if (has_all || ox_json_int(counts, "seeds") < SEEDS_FOR_ALL_CASES)
         return true;
     puts("these seeds have missed a case");
