@@ -284,6 +284,26 @@ static void test_key_shared_order_survives_a_close_in_a_replay_read(void **state
     world_fini(&w);
 }
 
+// The message that came back is still being read again when the next one of its key is published.
+static void test_key_shared_a_new_message_waits_behind_one_that_came_back(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init(&w, 1);
+    join(&w, 0);
+    flow(&w, 0, 1000);
+    send(&w, 1, NULL);
+    ox_cache_clear(&w.r.factory.cache);
+    w.r.on_place = slow_reads;
+    give_back(&w, 0, 0);
+    send(&w, 1, NULL);
+    ox_sim_run_for(w.r.sim, OX_SEC);
+    static const uint32_t expected[] = {0, 0, 1};
+    assert_int_equal(w.c[0].got_count, OX_COUNT(expected));
+    assert_memory_equal(w.c[0].got, expected, sizeof expected);
+    world_fini(&w);
+}
+
 // fault: P10
 static void test_key_shared_a_key_waits_over_two_joins(void **state)
 {
@@ -501,6 +521,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_key_shared_every_key_has_one_consumer),
         cmocka_unit_test(test_key_shared_order_survives_a_close_in_a_replay_read),
+        cmocka_unit_test(test_key_shared_a_new_message_waits_behind_one_that_came_back),
         cmocka_unit_test(test_key_shared_a_key_waits_over_two_joins),
         cmocka_unit_test(test_key_shared_other_keys_pass_the_one_that_waits),
         cmocka_unit_test(test_key_shared_out_of_order_waits_for_nobody),
