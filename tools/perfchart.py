@@ -9,9 +9,12 @@ from typing import NamedTuple
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
 ONE, THREE, PULSAR = "Beside Kafka, one broker", "Beside Kafka, three copies", "Beside Pulsar standalone"
-BUCKET = "Beside Kafka, on a bucket"
+BUCKET, PRODUCTION = "Beside Kafka, on a bucket", "Beside Kafka, a production load"
 # Each panel has a title. Each of its rows has a label, a section of the page, and the start of a table row there.
 PANELS = {
+    "A production load, in compressed MB/s (longer is better)": [
+        ("One broker: TLS, ACLs and three groups", PRODUCTION, "24 producers"),
+    ],
     "Producing, in thousand messages/s (longer is better)": [
         ("One broker", ONE, "produce, thousand"),
         ("Simulated bucket: 16 partitions", BUCKET, "produce to 16 "),
