@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "base/mem.h"
 #include "base/text.h"
 #include "bucket/scheme.h"
 #include "move/storage/storage.h"
