@@ -92,6 +92,10 @@ def test_promote_names_all_that_force_would_override(broker, kafka, source):
     assert "keeps less than its source" in reason and f"group '{source.name}' has a member" in reason
     assert sum(f"{name}: it matches a pattern" in reason for name in taken) == 20
     assert "2 more problems of these kinds" in reason and "--force" in reason
+    warnings = mirror.post("promote?accept=notMirrored,retention", quietMs=0, timeoutMs=15000).ok().json()["warnings"]
+    assert sum("it matches a pattern" in each for each in warnings) == 20
+    assert any("keeps less than its source" in each for each in warnings)
+    assert any(each.startswith("2 more of these kinds") for each in warnings)
 
 
 def test_a_wait_ends_if_nothing_is_copied_and_the_source_is_dead(broker, kafka, source):

@@ -3,7 +3,6 @@
 
 #define REBALANCE_NS (200 * OX_MS) // before a group that is not stable is checked again
 #define SHOWN_WARNINGS "hiddenTopics,permissions,acls,quotas,shareStart,configValue" // besides the accepted problems
-#define WARNINGS_MAX 40u
 
 // ---- the steps, last to first
 
@@ -31,6 +30,15 @@ static ox_step checks_ask_groups(struct ox_seq *s)
     return driver_ask_groups(driver_of(s), VERB_CHECK_GROUPS, checks_judge_groups);
 }
 
+// Counts a finding. False if enough of its kind have been named, so that one kind cannot crowd out the others.
+static bool finding_is_named(const struct finding *f, json_t *counts, size_t *omitted)
+{
+    json_int_t count = ox_json_int(counts, f->kind) + 1;
+    json_object_set_new(counts, f->kind, json_integer(count));
+    *omitted += count > PROBLEMS_NAMED_MAX;
+    return count <= PROBLEMS_NAMED_MAX;
+}
+
 // --force overrides all problems at once, so the refusal names them all, unless there are very many of one kind.
 static ox_step checks_refuse(struct driver *d, const struct verdict *v)
 {
@@ -42,11 +50,8 @@ static ox_step checks_refuse(struct driver *d, const struct verdict *v)
     for (const struct finding *f = v->findings; f < v->findings + v->n_findings; f++) {
         if (!f->refuses)
             continue;
-        json_int_t count = ox_json_int(counts, f->kind) + 1;
-        json_object_set_new(counts, f->kind, json_integer(count));
         forcible &= !(f->refuses & ASK_FORCED);
-        omitted += count > PROBLEMS_NAMED_MAX;
-        if (count <= PROBLEMS_NAMED_MAX)
+        if (finding_is_named(f, counts, &omitted))
             ox_str_addf(&why, "%s%s%s%s [%s]", why.len ? ". Also, " : "", f->topic ? f->topic : "",
                         f->topic ? ": " : "", f->message, f->kind);
     }
@@ -64,13 +69,17 @@ static ox_step checks_refuse(struct driver *d, const struct verdict *v)
 
 static void checks_warn(struct driver *d, const struct verdict *v)
 {
+    json_auto_t *counts = json_object();
+    size_t omitted = 0;
     if (*d->limits.why && (!d->limits.op.err || driver_accepts(d, "limits")))
         driver_warn(d, "%s", d->limits.why);
     for (const struct finding *f = v->findings; f < v->findings + v->n_findings; f++) {
         bool shown = verdict_kinds_have(SHOWN_WARNINGS, f->kind) || verdict_kinds_have(d->promote->accepted, f->kind);
-        if (shown && !f->refuses && strcmp(f->kind, "limits") != 0 && json_array_size(d->promote->warnings) < WARNINGS_MAX)
+        if (shown && !f->refuses && strcmp(f->kind, "limits") != 0 && finding_is_named(f, counts, &omitted))
             driver_warn(d, "%s%s%s", f->topic ? f->topic : "", f->topic ? ": " : "", f->message);
     }
+    if (omitted)
+        driver_warn(d, "%zu more of these kinds, which `oxbowctl mirrors ready` lists", omitted);
 }
 
 static ox_step checks_judge(struct ox_seq *s)

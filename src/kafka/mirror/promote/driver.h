@@ -13,7 +13,7 @@
 #include "kafka/mirror/verdict/verdict.h"
 #include "kafka/state/coordinator.h"
 
-#define PROBLEMS_NAMED_MAX 20 // of one kind, in a refusal
+#define PROBLEMS_NAMED_MAX 20 // of one kind, in a refusal or among the warnings
 #define PROBLEMS_OMITTED_FORMAT ". There are %zu more problems of these kinds"
 #define LAST_CALL_NS (50 * OX_MS) // before the deadline, a wait ends so that the refusal can name its cause
 #define OPEN_TRANSACTION_FORMAT                                                                                      \
