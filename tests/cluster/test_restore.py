@@ -307,7 +307,8 @@ def test_acknowledgements_survive_a_clean_stop_and_a_restore(broker, then):
     if then != "unload":
         broker.stats("t")
     report = restore_after_a_stop(broker)
-    assert ("redeliver: 1 subscriptions" in report) == (then == "unload")
+    redelivered = [line.split()[1:3] for line in report.splitlines() if line.startswith("redeliver: ")]
+    assert redelivered == ([["persistent://public/default/t:", "old"]] if then == "unload" else [])
     if then != "unload":
         assert broker.stats("t")["subscriptions"].keys() >= {"old", "new"}
         for name in ("old", "new"):

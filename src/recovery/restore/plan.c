@@ -29,6 +29,7 @@ void restore_plan_fini(struct restore_plan *p)
         nodes_fini(&p->subscribed[i].writes);
     ox_free(p->subscribed);
     ox_free(p->former);
+    ox_free(p->unrecovered);
     ox_free(p->drops);
     ox_free(p->losses.items);
     ox_ranges_fini(&p->needless);

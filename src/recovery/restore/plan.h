@@ -38,6 +38,12 @@ struct drop {
     int64_t first; // entry; all later ones are dropped too
 };
 
+// A subscription of the backup for which no storage has a position.
+struct unrecovered {
+    const struct holder *holder;
+    const char *name;
+};
+
 // It borrows from the evidence. Zeroed memory is an empty plan.
 struct restore_plan {
     struct change *changes;
@@ -46,12 +52,13 @@ struct restore_plan {
     size_t subscribed_count, subscribed_cap;
     const char **former; // the paths of the logs whose entries may be those of a deleted topic
     size_t former_count, former_cap;
+    struct unrecovered *unrecovered;
+    size_t unrecovered_count, unrecovered_cap;
     struct drop *drops; // those that need consent are among the losses instead
     size_t drop_count, drop_cap;
     struct losses losses;
     struct ox_ranges needless; // physical ids of topics' ledgers that no reader needs, so that damage in them is no loss
     size_t adopted;            // data ledgers with entries that were created after the backup
-    size_t unrecovered;        // subscriptions of the backup for which no storage has a position
     int64_t highest_id;        // of the ledgers that the records name
 };
 

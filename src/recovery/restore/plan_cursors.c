@@ -117,15 +117,16 @@ static void cursors_plan_compaction(struct draft *d)
 }
 
 // A subscription without a ledger has acknowledged nothing, or an unload has moved its position into the lost metadata.
-static void cursors_count_unrecovered(const struct draft *d)
+static void cursors_list_unrecovered(const struct draft *d)
 {
+    struct restore_plan *p = d->plan;
     for (size_t i = 0; i < d->holder->stored.count; i++) {
         const char *name = d->holder->stored.items[i].cursor;
         const struct ox_buf *node = name ? nodes_find(&d->change.writes, name) : NULL;
         struct ox_location where;
         bool has_ledger = node && cursor_node_find(d->evidence->factory, *node, &where) == OX_OK && where.id >= 0;
-        d->plan->unrecovered +=
-            name && !has_ledger && cursor_is_subscription(name) && strcmp(name, RESTORE_SUBSCRIPTION) != 0;
+        if (name && !has_ledger && cursor_is_subscription(name) && strcmp(name, RESTORE_SUBSCRIPTION) != 0)
+            *OX_APPEND(p->unrecovered, p->unrecovered_count, p->unrecovered_cap) = (struct unrecovered){d->holder, name};
     }
 }
 
@@ -142,7 +143,7 @@ void cursors_plan(struct draft *d)
             cursors_detach(d, l);
     }
     if (!holder_is_internal(h))
-        cursors_count_unrecovered(d);
+        cursors_list_unrecovered(d);
     cursors_plan_compaction(d);
     // The former topic's cursors would bring back its compacted ledger, and the sequence ids of its producers.
     for (size_t i = 0; d->recreated && i < h->stored.count; i++)

@@ -324,11 +324,11 @@ static void report_warnings(const struct report *r, const struct restore_plan *p
                            "--restore-metadata on the original");
         report_say(r, &line);
     }
-    if (p->unrecovered > 0 && !r->request->automatic) {
-        ox_str_addf(&line,
-                    "redeliver: %zu subscriptions have no position in a storage, and continue from the backup's. "
-                    "If they have acknowledged messages since, they get them again",
-                    p->unrecovered);
+    for (size_t i = 0; i < p->unrecovered_count && !r->request->automatic; i++) {
+        ox_str_adds(&line, "redeliver: ");
+        line_add_holder(&line, p->unrecovered[i].holder->path);
+        ox_str_addf(&line, "%s continues from the backup's position, and gets again what it has acknowledged since",
+                    p->unrecovered[i].name);
         report_say(r, &line);
     }
 }
@@ -416,7 +416,8 @@ void report_plan(const struct report *r, const struct evidence *e, const struct 
     for (size_t i = 0; i < p->change_count; i++)
         if (report_hidden(r, &p->changes[i]))
             lossless = "may leave messages hidden. Follow the advice above, and repeat the lost changes afterwards.";
-    ox_str_addf(&line, "The plan updates %zu topics and schemas, and %s", p->change_count,
+    ox_str_addf(&line, "The plan updates %zu %s, and %s", p->change_count,
+                p->change_count == 1 ? "topic or schema" : "topics and schemas",
                 p->losses.count || r->request->omitted.len ? "has these losses:" : lossless);
     report_say(r, &line);
 }
@@ -432,15 +433,17 @@ void report_outcome(const struct report *r, const struct evidence *e, const stru
     size_t held = 0;
     for (size_t i = 0; i < p->change_count; i++)
         held += p->changes[i].needs_hold;
-    ox_str_addf(&line, "Restored the metadata, with %zu ledgers that were written after the backup.", p->adopted);
+    ox_str_addf(&line, "Restored the metadata, with %zu %s written after the backup.", p->adopted,
+                p->adopted == 1 ? "ledger that was" : "ledgers that were");
     report_say(r, &line);
     if (r->request->automatic)
         return;
     if (held > 0) {
         ox_str_addf(&line,
-                    "Up to %zu topics have %s. The subscription " RESTORE_SUBSCRIPTION " holds them: check "
+                    "Up to %zu %s %s. The subscription " RESTORE_SUBSCRIPTION " holds them: check "
                     "their retention and subscriptions, then delete it.",
-                    held, e->settings == SETTINGS_OUTDATED ? "gained messages or lost settings" : "gained messages");
+                    held, held == 1 ? "topic has" : "topics have",
+                    e->settings == SETTINGS_OUTDATED ? "gained messages or lost settings" : "gained messages");
         report_say(r, &line);
     }
     ox_str_adds(&line, "Settings that were changed after the backup are not restored. Neither are ledgers in "
