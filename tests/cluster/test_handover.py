@@ -290,7 +290,8 @@ def mark_offloaded(site, topic):
         client.set(path, bytes([value[0], value[1] + len(context)]) + value[2:end] + context + value[end:])
 
 
-@pytest.mark.parametrize("hand_back", [False, pytest.param(True, marks=pytest.mark.soak)])
+@pytest.mark.soak
+@pytest.mark.parametrize("hand_back", [False, True])
 def test_open_transactions_and_offloaded_ledgers_are_withheld_but_move(site, cluster_a, target, hand_back):
     def refused_nodes():
         return {path: node for path, node in site.nodes().items() if "cold" in path}

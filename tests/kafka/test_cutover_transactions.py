@@ -99,6 +99,7 @@ def committed(log):
     return [m.value() for m in sorted(read(log.bootstrap, log.name, count), key=lambda m: m.partition())]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("kafka", RELEASES, indirect=True)
 def test_scenario_15_a_streams_application_counts_exactly(kafka, broker, mirror, tmp_path, request):
     def progress():

@@ -24,12 +24,9 @@ def test_reads_of_the_embedded_store_grow_no_faster_than_their_job(tmp_path):
     compare(lambda name: Embedded(tmp_path / name), ["sweep", "start", *VIEWS, *UPKEEP, "crash"], "reads")
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
-    "names",
-    [
-        pytest.param([*VIEWS, "transfer", "takeover"], id="serving"),
-        pytest.param(["sweep", "start", *VIEWS, *UPKEEP], id="upkeep", marks=pytest.mark.soak),
-    ],
+    "names", [[*VIEWS, "transfer", "takeover"], ["sweep", "start", *VIEWS, *UPKEEP]], ids=["serving", "upkeep"]
 )
 def test_reads_of_a_bucket_grow_no_faster_than_their_job(tmp_path, peers, names):
     compare(lambda name: OnBucket(tmp_path / name, peers, delayed=False), names, "chunk reads")
