@@ -95,7 +95,7 @@ def test_promote_names_all_that_force_would_override(broker, kafka, source):
     warnings = mirror.post("promote?accept=notMirrored,retention", quietMs=0, timeoutMs=15000).ok().json()["warnings"]
     assert sum("it matches a pattern" in each for each in warnings) == 20
     assert any("keeps less than its source" in each for each in warnings)
-    assert any(each.startswith("2 more of these kinds") for each in warnings)
+    assert "2 more warnings of these kinds are left out" in warnings
 
 
 def test_a_wait_ends_if_nothing_is_copied_and_the_source_is_dead(broker, kafka, source):

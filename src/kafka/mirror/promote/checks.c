@@ -79,7 +79,7 @@ static void checks_warn(struct driver *d, const struct verdict *v)
             driver_warn(d, "%s%s%s", f->topic ? f->topic : "", f->topic ? ": " : "", f->message);
     }
     if (omitted)
-        driver_warn(d, "%zu more of these kinds, which `oxbowctl mirrors ready` lists", omitted);
+        driver_warn(d, "%zu more warnings of these kinds are left out", omitted);
 }
 
 static ox_step checks_judge(struct ox_seq *s)
