@@ -191,8 +191,8 @@ class Maintenance:
     def release_first_bucket(self):
         """Deletes its copies, so the final reading shows that the second bucket has all records."""
         self.ctl("storage", "cleanup", "--force", timeout=300)
-        asking = "storage", "safe-to-release", "default"
-        wait_for(lambda: self.ctl(*asking, status=None).returncode == 0, "the last deletes", DEADLINE, 2)
+        asking = "storage", "safe-to-release", "default"  # before it agrees, it reads all records of the slow bucket
+        wait_for(lambda: self.ctl(*asking, status=None, timeout=600).returncode == 0, "the last deletes", DEADLINE, 2)
 
     def restart(self, member):
         """The broker first gets a partition and a Pulsar topic, so that clients of both protocols must leave it."""
