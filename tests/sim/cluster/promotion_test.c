@@ -30,7 +30,7 @@ struct run {
     uint64_t generation;
     bool has_announced; // the last step has written a new generation to the metadata
     bool is_disturbed, has_rows;
-    bool has_seen_rows;
+    bool has_seen_rows, has_open_phase;
     char data_dir[16];
     const char *trigger; // the primary fails at the next upload with this prefix, or with "" at the next delete
 };
@@ -138,10 +138,25 @@ static void run_lag(struct run *run, bool is_unnoticed)
     }
 }
 
+static void note_open_phase(void *ctx, const char *path, struct ox_buf value)
+{
+    struct run *run = ctx;
+    if (value.len > 0 && strstr(path, "/journals/"))
+        run->has_open_phase |= rig_notes_show_open_phase(run->rig->bucket, strrchr(path, '/') + 1);
+}
+
+// A restore does not trust a lagging standby, so the bucket too must show that every phase has ended.
+static bool run_has_fallen_back(struct run *run)
+{
+    run->has_open_phase = rig_needs_rows(run->rig->tree);
+    ox_meta_memory_tree_visit(run->rig->tree, note_open_phase, run);
+    return !run->has_open_phase;
+}
+
 static void run_fall_back(struct run *run)
 {
     rig_advise_rows(run->rig->tree, 0);
-    RIG_UNTIL(run->rig, !rig_needs_rows(run->rig->tree))
+    RIG_UNTIL(run->rig, run_has_fallen_back(run))
     {
         rig_run(run->rig, RIG_TICK_NS);
     }

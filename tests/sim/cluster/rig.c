@@ -577,6 +577,23 @@ bool rig_needs_rows(const struct ox_meta_memory_tree *tree)
     return needs_rows;
 }
 
+long long rig_find_note(const struct ox_sim_bucket *bucket, const char *journal, const char *kind)
+{
+    long long highest = -1;
+    char prefix[BP_KEY_BYTES];
+    snprintf(prefix, sizeof prefix, "n/%s/%s-", journal, kind);
+    const char *key;
+    for (size_t i = 0; (key = ox_sim_bucket_key(bucket, prefix, i)); i++)
+        highest = OX_MAX(highest, strtoll(key + strlen(prefix), NULL, 10));
+    return highest;
+}
+
+bool rig_notes_show_open_phase(const struct ox_sim_bucket *bucket, const char *journal)
+{
+    return rig_find_note(bucket, journal, "fast") > rig_find_note(bucket, journal, "whole") &&
+           rig_find_note(bucket, journal, "sealed") < 0;
+}
+
 struct rig *rig_new(uint64_t seed, size_t brokers)
 {
     struct rig *r = ox_malloc(sizeof *r);

@@ -109,6 +109,10 @@ void rig_add_bucket(struct rig *r);
 void rig_advise_rows(struct ox_meta_memory_tree *tree, uint32_t percent);
 // True if the node of a journal says that rows may hold entries which its objects lack.
 bool rig_needs_rows(const struct ox_meta_memory_tree *tree);
+// The highest number among a journal's notes of one kind, such as "sealed", or -1. `journal` is its name in keys.
+long long rig_find_note(const struct ox_sim_bucket *bucket, const char *journal, const char *kind);
+// True if the bucket says that a journal writes rows. A phase can end in the metadata before the bucket has that note.
+bool rig_notes_show_open_phase(const struct ox_sim_bucket *bucket, const char *journal);
 // Moves the observer to the tree (borrowed until rig_free) that now has the cluster's metadata.
 void rig_observe(struct rig *r, struct ox_meta_memory_tree *tree);
 // Stops all brokers. False after a violation.

@@ -139,25 +139,6 @@ static const char *node_name(const char *path, struct ox_buf value, const char *
     return at ? at + strlen(folder) : NULL;
 }
 
-// The highest sequence number among a journal's notes of one kind, or -1.
-static long long bucket_find_note(const struct ox_sim_bucket *bucket, const char *journal, const char *kind)
-{
-    long long highest = -1;
-    char prefix[BP_KEY_BYTES];
-    snprintf(prefix, sizeof prefix, "n/%s/%s-", journal, kind);
-    const char *key;
-    for (size_t i = 0; (key = ox_sim_bucket_key(bucket, prefix, i)); i++)
-        highest = OX_MAX(highest, strtoll(key + strlen(prefix), NULL, 10));
-    return highest;
-}
-
-// A broker can die after it has ended a phase in the metadata, and before the bucket has the note.
-static bool bucket_shows_open_phase(const struct ox_sim_bucket *bucket, const char *journal)
-{
-    return bucket_find_note(bucket, journal, "fast") > bucket_find_note(bucket, journal, "whole") &&
-           bucket_find_note(bucket, journal, "sealed") < 0;
-}
-
 static void scan_journal_node(void *ctx, const char *path, struct ox_buf value)
 {
     struct scan *scan = ctx;
@@ -167,11 +148,12 @@ static void scan_journal_node(void *ctx, const char *path, struct ox_buf value)
     struct scanned_journal *journal = OX_APPEND(scan->journals, scan->journal_count, scan->journal_cap);
     *journal = (struct scanned_journal){.id = strtoull(name, NULL, 16)};
     OX_ASSERT(bp_journal_node_decode(value, &journal->node) == OX_OK);
-    long long sealed = scan->went_back ? bucket_find_note(scan->bucket, name, "sealed") : -1; // outlives the node
+    long long sealed = scan->went_back ? rig_find_note(scan->bucket, name, "sealed") : -1; // outlives the node
     journal->committed = (uint32_t)OX_MAX(sealed, (long long)journal->node.head);
-    journal->trimmed = bucket_find_note(scan->bucket, name, "trimmed");
+    journal->trimmed = rig_find_note(scan->bucket, name, "trimmed");
     if (!scan->replaced && !scan->found->needs_rows)
-        scan->found->needs_rows = bp_journal_node_needs_rows(&journal->node) || bucket_shows_open_phase(scan->bucket, name);
+        scan->found->needs_rows =
+            bp_journal_node_needs_rows(&journal->node) || rig_notes_show_open_phase(scan->bucket, name);
 }
 
 static void scan_replaced_journal_node(void *ctx, const char *path, struct ox_buf value)
