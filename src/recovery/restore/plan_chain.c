@@ -246,8 +246,8 @@ static void chain_walk(struct chain *c)
 
 // ---- the record
 
-// The topic went on without this ledger while its storage was away, so brokers take it for an orphan. That leaves a
-// gap. A trimmed ledger can be there too, if its delete was incomplete or its storage comes from a backup.
+// The topic went on without this ledger while its storage was away, so brokers take it for an orphan. That leaves a gap
+// before it. A trimmed ledger can be there too, if its delete was incomplete or its storage comes from a backup.
 static void chain_report_bypassed(const struct chain *c, const struct member *m)
 {
     struct draft *d = c->draft;
@@ -256,10 +256,12 @@ static void chain_report_bypassed(const struct chain *c, const struct member *m)
     bool named = false;
     if (!l || m->stored == 0 || l->state == HELD_GONE)
         return;
-    bool is_older = ox_record_count(d->record) == 0 || m->id < ox_record_get(d->record, 0).id;
-    bool has_gaps = ox_record_find_property(d->record, OX_PROPERTY_LOST) != NULL;
-    bool trimmed = m->id >= d->incarnation && m->id < d->start && (l->state == HELD_SILENT || !has_gaps);
-    if (is_older && (trimmed || d->evidence->storages[l->where.place].went_back))
+    int64_t first = ox_record_count(d->record) > 0 ? ox_record_get(d->record, 0).id : INT64_MAX;
+    OX_CLEANUP(ox_gaps_fini)
+    struct ox_gaps gaps = draft_gaps(d);
+    bool begins_after_gap = gaps.count > 0 && gaps.items[0].ledger < first; // it stands for all earlier gaps
+    bool trimmed = m->id >= d->incarnation && m->id < d->start && (l->state == HELD_SILENT || !begins_after_gap);
+    if (m->id < first && (trimmed || d->evidence->storages[l->where.place].went_back))
         return;
     if (ox_record_names(d->record, ox_router_name(router, 0), ox_router_name(router, l->where.place), l->where.physical,
                         &named) == OX_OK &&

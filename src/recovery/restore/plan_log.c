@@ -88,10 +88,10 @@ static void log_end_open_ledger(struct draft *d, int64_t id, const struct locate
     struct ox_gaps gaps = draft_gaps(d);
     const struct held *l = found->primary;
     bool went_back = d->evidence->storages[l->where.place].went_back && !l->copy && l->entries == found->entries;
+    enum loss_kind kind = l->is_short && !went_back ? LOSS_LEDGER_SHORT : LOSS_LEDGER_WENT_BACK;
     if ((went_back || found->entries < ox_record_entries_min(d->record, &gaps, id)) &&
         log_give_up(d, (struct ox_gap){id, found->entries, OX_GAP_UNCOUNTED}, true))
-        draft_lose(d, (struct loss){
-                          .kind = LOSS_LEDGER_WENT_BACK, .ledger = id, .count = found->entries, .place = l->where.place});
+        draft_lose(d, (struct loss){.kind = kind, .ledger = id, .count = found->entries, .place = l->where.place});
     if (l->is_short && !l->copy && l->entries == found->entries && !log_continues_after(d, l))
         log_end_short_ledger(d, l, is_last);
     d->gained |= found->entries > 0 && l->may_be_new;

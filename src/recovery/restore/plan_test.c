@@ -626,6 +626,41 @@ static void test_plan_ignores_the_rest_of_a_ledger_that_the_backup_has_trimmed(v
     bench_expect(&b, "20:4", false);
 }
 
+// An earlier restore has left a gap. Only one before the log's first ledger, 20, can mean that it went on without 15.
+static void test_plan_lists_a_trimmed_ledger_only_after_a_gap(void **state)
+{
+    (void)state;
+    for (int64_t gap = 14; gap <= 20; gap++) {
+        struct bench b;
+        bench_init(&b);
+        bench_back_up(&b, 20);
+        struct ox_gap given_up = {gap, OX_GAP_UNCOUNTED, OX_GAP_UNCOUNTED};
+        assert_int_equal(ox_record_add_gaps(b.record, &(struct ox_gaps){&given_up, 1}), OX_OK);
+        bench_hold(&b, 15, rolled_after_10);
+        bench_hold(&b, 20, (struct ox_chain_end){OX_CHAIN_UNKNOWN, 0, 0})->link.start = 20;
+        assert_true(bench_plan(&b));
+        assert_int_equal(b.plan.losses.count, gap < 20);
+        bench_fini(&b);
+    }
+}
+
+// The backup names a snapshot in the open ledger, which was only in rows.
+static void test_plan_blames_lost_rows_and_not_the_storage(void **state)
+{
+    (void)state;
+    for (int is_short = 0; is_short < 2; is_short++) {
+        struct bench b;
+        bench_begin(&b);
+        ox_record_set_property(b.record, OX_PROPERTY_STATE_LOG, "10:2");
+        b.holder->ledgers->entries = 0;
+        b.holder->ledgers->is_short = b.evidence.storages->rebuild.loses_rows = is_short;
+        assert_true(bench_plan(&b));
+        assert_int_equal(b.plan.losses.count, 1);
+        assert_int_equal(b.plan.losses.items->kind, is_short ? LOSS_LEDGER_SHORT : LOSS_LEDGER_WENT_BACK);
+        bench_fini(&b);
+    }
+}
+
 static void test_plan_excuses_damage_only_if_a_copy_is_intact(void **state)
 {
     (void)state;
@@ -1081,6 +1116,8 @@ int main(void)
         cmocka_unit_test(test_plan_leaves_void_entries_out_of_trimmed_ledgers),
         cmocka_unit_test(test_plan_ignores_the_empty_ledger_of_an_interrupted_load),
         cmocka_unit_test(test_plan_ignores_the_rest_of_a_ledger_that_the_backup_has_trimmed),
+        cmocka_unit_test(test_plan_lists_a_trimmed_ledger_only_after_a_gap),
+        cmocka_unit_test(test_plan_blames_lost_rows_and_not_the_storage),
         cmocka_unit_test(test_plan_excuses_damage_only_if_a_copy_is_intact),
         cmocka_unit_test(test_plan_adopts_what_pulsar_has_written_in_between),
         cmocka_unit_test(test_plan_passes_over_only_empty_ledgers_after_a_gap),
