@@ -55,6 +55,8 @@ enum oracle {
     X(DISASTER, REPLACED_KEY, "a listed compacted ledger has lost a key whose original precedes a gap")        \
     X(DISASTER, FORMER_OFFSETS, "a group's offset is lost with all records of a topic that was created again") \
     X(DISASTER, LISTED, "a restore lists a deleted topic, or a loss after a disaster or a forgotten site")     \
+    X(DISASTER, UNLINKED, "a restore lists a missing ledger after a kill just after a rollover")               \
+    X(DISASTER, STRAY_CHUNK, "a restore finds two ledgers with one id after an upload that nobody recorded")   \
     X(DISASTER, LOST_MARKER, "the operator accepted a loss that may cover an earlier commit's marker")         \
     X(DISASTER, HANGING, "a transaction stays open after the accepted loss of its state or of a site")         \
     X(DISASTER, REDELIVERY, "an acknowledged message came again after a disaster at its cursor")               \

@@ -7,6 +7,7 @@
 #include "disaster_int.h"
 
 #define RECOVERY_ROUNDS 4
+#define LINK_UPDATE_NS (100 * OX_MS)
 
 void run_note(struct run *run, const char *format, ...)
 {
@@ -284,9 +285,22 @@ static void bundle_ignore(struct subtree *tree, const char *key, const struct ox
     (void)node;
 }
 
+// A broker updates the new ledger's link just after a rollover. The rig logs its own kills.
+static void run_watch_rollovers(void *ctx, const struct rig_broker *b, const char *line)
+{
+    struct run *run = ctx;
+    uint64_t now_ns = ox_sim_now(run->rig->sim), *due_ns = &run->link_due_ns[b - run->rig->brokers];
+    if (strstr(line, "from=ROLLING to=OPEN"))
+        *due_ns = now_ns + LINK_UPDATE_NS;
+    else if (strstr(line, "rig action=kill"))
+        run->model.may_lack_link |= run->rig->bucket && now_ns < *due_ns;
+}
+
 static void run_configure(struct run *run)
 {
     struct rig *r = run->rig;
+    r->logged = run_watch_rollovers;
+    r->tick_ctx = run;
     rig_set(r, "bookkeeperMetadataServiceUri", run->sites[0].uri);
     rig_set(r, "kafkaServicePort", "9092");
     rig_set(r, "storeReserveMB", "0");

@@ -31,8 +31,9 @@ struct snapshots_seen {
     bool has_one;       // the bucket has had a complete snapshot that was begun after `struck_ms`
     uint64_t struck_ms; // when the bucket was last restored from a backup, or 0
     bool was_restored;  // the run has restored one
-    enum { STORE_IN_USE, STORE_EMPTY, STORE_FILLED } store; // the last two: the operator restores with --from-bucket
-    uint32_t writes;                                        // of that command to the metadata
+    enum { STORE_IN_USE, STORE_UNFILLED, STORE_FILLED } store; // the last two: the operator restores with --from-bucket
+    struct ox_meta_memory_tree *unfilled;                      // what the store really holds while it is STORE_UNFILLED
+    uint32_t writes;                                           // of that command to the metadata
 };
 
 struct run {
@@ -57,9 +58,10 @@ struct run {
     // Only with a bucket:
     uint32_t lost_commits;       // the percentage of the place's metadata writes that get no answer
     uint32_t disturbed_requests; // to the bucket, which the test has failed or delayed since the last restore began
-    const char *freeze_prefix;   // NULL, or the next broker that uploads such a key is to be frozen
-    struct rig_broker *freezing; // NULL, or the broker that has just done so
-    enum item_kind frozen_kind;  // what clients write meanwhile
+    uint64_t link_due_ns[RIG_BROKERS_MAX]; // until then, the broker may be updating a link after a rollover
+    const char *freeze_prefix;             // NULL, or the next broker that uploads such a key is to be frozen
+    struct rig_broker *freezing;           // NULL, or the broker that has just done so
+    enum item_kind frozen_kind;            // what clients write meanwhile
     struct rows rows;
     struct snapshots_seen snapshots;
 };

@@ -380,7 +380,7 @@ void model_doubt_cursor(struct model *m, const struct site *site)
         item->ack = item->ack == ACK_CONFIRMED ? ACK_STRUCK : item->ack;
 }
 
-static bool site_is_listed(const struct site *site, const json_t *lost)
+bool model_lists_site(const struct site *site, const json_t *lost)
 {
     for (size_t n = 0; n < json_array_size(lost); n++) {
         const char *name = json_string_value(json_object_get(json_array_get(lost, n), "storage"));
@@ -429,7 +429,7 @@ void model_check_orphans(struct model *m, const json_t *lost)
         for (size_t i = 0; i < SITES; i++) {
             bool here = item_is_in_reach(m, item, i) || (item->lost_row && m->sites[i].bucket && site_is_in_reach(m, i));
             in_reach |= here;
-            visible |= here && !site_is_listed(&m->sites[i], lost);
+            visible |= here && !model_lists_site(&m->sites[i], lost);
         }
         if (visible)
             rig_violation(m->rig, "%s, but does not reference %s of %s",

@@ -75,7 +75,9 @@ struct model {
     bool may_lose;   // a site was struck, or the metadata has forgotten a site: a restore may list losses
     bool partly_outdated; // the metadata went back to a backup that only one site's generation had passed
     bool lost_rows;       // the metadata was replaced or restored while a journal needed rows, which may then be listed
-    bool may_hang;        // a transaction may have lost its marker or its coordinator's state
+    bool may_lack_link;   // a broker was killed just after a rollover, so a bucket may not show that a ledger was empty
+    bool may_have_stray_chunk;           // a broker froze between the upload of a chunk and its record
+    bool may_hang;                       // a transaction may have lost its marker or its coordinator's state
     bool was_deleted[ITEM_KINDS];        // the topic of a kind, whose ledgers a restore may then list
     bool registered_since_backup[SITES]; // at any audit; public
     uint64_t registered_ms[SITES];       // the last audit that began with the site registered
@@ -111,6 +113,8 @@ void model_doubt_transactions(struct model *m);
 // Stops requiring that the subscription remembers its acknowledgements, if its cursor ledger, or the one that it is
 // changing to, is in a site.
 void model_doubt_cursor(struct model *m, const struct site *site);
+// True if a row of `lost` has the site as its "storage", which means that the restore could not open it.
+bool model_lists_site(const struct site *site, const json_t *lost);
 // Checks that older metadata has orphaned no item in a running, registered site, unless a row of `lost` (may be NULL)
 // has that site as its "storage". With a list, the orphans are given up.
 void model_check_orphans(struct model *m, const json_t *lost);

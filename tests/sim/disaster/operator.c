@@ -271,20 +271,33 @@ static void restore_say(void *ctx, const char *line)
         json_array_append_new(output->lost, row);
 }
 
+// True if the first of these lines contains the text.
+static bool line_has(const char *line, const char *text)
+{
+    return memmem(line, strcspn(line, "\n"), text, strlen(text)) != NULL;
+}
+
 static bool loss_is_of_deleted_topic(const struct model *m, const char *line)
 {
     for (enum item_kind kind = 0; kind < ITEM_KINDS; kind++) {
         OX_CLEANUP(ox_free_ptr)
         char *name = ox_asprintf("/%s-partition-0: ", item_topic(kind));
-        if (m->was_deleted[kind] && memmem(line, strcspn(line, "\n"), name, strlen(name)))
+        if (m->was_deleted[kind] && line_has(line, name))
             return true;
     }
-    return memmem(line, strcspn(line, "\n"), BYSTANDERS_IDLE_NS, strlen(BYSTANDERS_IDLE_NS)) != NULL;
+    return line_has(line, BYSTANDERS_IDLE_NS);
 }
 
 static bool loss_is_of_rows(const struct model *m, const char *line)
 {
-    return m->lost_rows && (memmem(line, strcspn(line, "\n"), " rows", 5) || ox_starts_with(line, "lost: any topic"));
+    return m->lost_rows && (line_has(line, " rows") || ox_starts_with(line, "lost: any topic"));
+}
+
+// These are the texts for a ledger whose entries nobody has counted. Other rules check that no item is gone with it.
+static bool loss_is_of_empty_ledger(const struct model *m, const char *line)
+{
+    return m->may_lack_link && (line_has(line, "(open at the backup) is not in its") ||
+                                line_has(line, "written after the backup, is not in its"));
 }
 
 // A site whose generation has not passed the backup looks the same as one that was restored with it.
@@ -292,7 +305,7 @@ static bool loss_is_of_unchanged_site(const struct run *run, const char *line)
 {
     static const char doubt[] = " is no newer than the metadata";
     return run->model.partly_outdated && strstr(ox_str_get(&run->listed), doubt) &&
-           (memmem(line, strcspn(line, "\n"), doubt, strlen(doubt)) || ox_starts_with(line, "lost: any topic"));
+           (line_has(line, doubt) || ox_starts_with(line, "lost: any topic"));
 }
 
 static const char *schema_label(const struct holding *l)
@@ -310,12 +323,11 @@ static bool schemas_are_rivals(const struct holding *a, const struct holding *b)
 // A failed upload can leave a ledger with the version of the next one. Only the lost metadata knew which was confirmed.
 static bool loss_is_of_rival_schemas(const struct holdings *all, const char *line)
 {
-    static const char doubt[] = " schema versions were registered after the backup";
     bool has_rivals = false;
     for (size_t i = 0; i < all->count; i++)
         for (size_t k = 0; k < i; k++)
             has_rivals |= schemas_are_rivals(&all->ledgers[i], &all->ledgers[k]);
-    return has_rivals && memmem(line, strcspn(line, "\n"), doubt, strlen(doubt));
+    return has_rivals && line_has(line, " schema versions were registered after the backup");
 }
 
 // A restore cannot tell the current metadata from a recent copy, so it doubts the rows of every killed writer.
@@ -333,7 +345,10 @@ static void restore_check_list(struct run *run)
     for (const char *line = ox_str_get(&run->listed); *line; line = strchr(line, '\n') + 1)
         if (!exempt(EXEMPT_LISTED, run->model.may_lose || loss_is_of_deleted_topic(&run->model, line) ||
                                        loss_is_of_rows(&run->model, line) || loss_is_of_unchanged_site(run, line) ||
-                                       loss_is_of_rival_schemas(&run->model.holdings, line)))
+                                       loss_is_of_rival_schemas(&run->model.holdings, line)) &&
+            !exempt(EXEMPT_UNLINKED, loss_is_of_empty_ledger(&run->model, line)) &&
+            !exempt(EXEMPT_STRAY_CHUNK,
+                    run->model.may_have_stray_chunk && line_has(line, "two ledgers have had this id")))
             rig_violation(run->rig, "nothing was lost, but the restore says: %s", line);
 }
 
@@ -384,7 +399,8 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
     if (accept_loss && strstr(ox_str_get(&run->listed), "open transactions cannot commit"))
         model_doubt_transactions(&run->model);
     for (size_t i = 0; i < SITES; i++)
-        if (b->trouble.len == 0 && run->sites[i].state == SITE_UP && run->model.holdings.registered[i])
+        if (b->trouble.len == 0 && run->sites[i].state == SITE_UP && run->model.holdings.registered[i] &&
+            !model_lists_site(&run->sites[i], lost))
             site_forget_metadata(&run->sites[i], 0);
     model_audit(&run->model, CAUSE_BROKER, "--restore-metadata");
     if (accept_loss && strstr(ox_str_get(&run->listed), "may lack their last rows"))

@@ -28,6 +28,7 @@ static void request_choose(void *ctx, const struct ox_bucket_call *call, struct 
     for (struct rig_broker *b = run->rig->brokers; b < run->rig->brokers + run->rig->count; b++) {
         if (rig_serving(b) && rig_serving(b)->loop == call->op.loop) {
             run_note(run, "freeze during an upload to %s", run->freeze_prefix);
+            run->model.may_have_stray_chunk |= ox_starts_with(call->key, "c/");
             run->freeze_prefix = NULL;
             run->freezing = b;
             return;

@@ -95,7 +95,6 @@ void rows_configure(struct run *run)
     ox_meta_memory_tree_observe(r->tree, rows_watch_node, run);
     r->check = rows_watch;
     r->tick = rows_flap;
-    r->tick_ctx = run;
 }
 
 void rows_disturb(struct run *run)

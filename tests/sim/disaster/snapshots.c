@@ -1,13 +1,14 @@
 // snapshots.c - brokers die or freeze while they write or prune a snapshot, and the bucket replaces lost metadata.
 //
-// The oracle needs metadata to look at. While the store counts as empty, it therefore holds the snapshot, and is really
-// empty only while the command runs.
+// The oracle needs metadata to look at. Until the command has filled the store, it therefore holds the snapshot. Its real
+// content, which is nothing or an interrupted import, is put back while the command runs.
 #include <stdio.h>
 #include <string.h>
 
 #include "../cluster/snapshot.h"
 #include "../cluster/stored_snapshots.h"
 #include "disaster_int.h"
+#include "move/metadata/record.h"
 #include "sim/sim_disk.h"
 
 #define TAKES_TO_PRUNE 5
@@ -92,11 +93,17 @@ static bool store_is_empty(const struct rig *r)
     return nodes == 0;
 }
 
-static void store_empty(struct rig *r)
+static void find_claim(void *ctx, const char *path, struct ox_buf value)
 {
-    struct ox_meta_memory_tree *empty = ox_meta_memory_tree_new();
-    ox_meta_memory_tree_copy(r->tree, empty);
-    ox_meta_memory_tree_free(empty);
+    (void)value;
+    *(bool *)ctx |= strcmp(path, MOVE_CLAIM_PATH) == 0;
+}
+
+static bool store_is_filled(const struct rig *r)
+{
+    bool is_claimed = false;
+    ox_meta_memory_tree_visit(r->tree, find_claim, &is_claimed);
+    return !is_claimed && !store_is_empty(r);
 }
 
 static void note_write(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
@@ -163,8 +170,8 @@ void snapshots_run_restore(struct run *run, struct restore_request *request)
 {
     struct rig *r = run->rig;
     request->from_bucket = run->sites[0].bucket && rig_roll(r, 2) ? "" : RIG_BUCKET_URI;
-    if (run->snapshots.store == STORE_EMPTY)
-        store_empty(r);
+    if (run->snapshots.store == STORE_UNFILLED)
+        ox_meta_memory_tree_copy(r->tree, run->snapshots.unfilled);
     if (rig_roll(r, 8) == 0) {
         struct restore_request dry = {.from_bucket = request->from_bucket, .accept_loss = true, .dry_run = true};
         command_run(run, &dry, false);
@@ -176,9 +183,11 @@ void snapshots_run_restore(struct run *run, struct restore_request *request)
         request->from_bucket = NULL;
         command_run(run, request, false);
     }
-    run->snapshots.store = store_is_empty(r) ? STORE_EMPTY : STORE_FILLED;
-    if (run->snapshots.store == STORE_EMPTY)
-        ox_meta_memory_tree_copy(r->tree, run->saved_metadata);
+    run->snapshots.store = store_is_filled(r) ? STORE_FILLED : STORE_UNFILLED;
+    if (run->snapshots.store == STORE_FILLED)
+        return;
+    ox_meta_memory_tree_copy(run->snapshots.unfilled, r->tree);
+    ox_meta_memory_tree_copy(r->tree, run->saved_metadata);
 }
 
 // ---- the loss of the metadata
@@ -220,13 +229,15 @@ void snapshots_lose_metadata(struct run *run)
     strike_use_backup(run);
     for (size_t i = 0, all = rig_roll(r, 2); all && i < r->count; i++)
         ox_sim_disk_copy(r->brokers[i].node, "/data", r->outside, "/nothing");
-    run->snapshots.store = STORE_EMPTY;
+    run->snapshots.store = STORE_UNFILLED;
+    run->snapshots.unfilled = ox_meta_memory_tree_new();
     run->must_restore = true;
     for (int tries = 0; tries < RESTORE_TRIES && run->must_restore && !r->violation[0]; tries++) {
         if (tries > 0)
             ox_sim_bucket_heal(r->bucket);
         operator_restore_metadata(run);
     }
+    ox_meta_memory_tree_free(run->snapshots.unfilled);
     run->snapshots.store = STORE_IN_USE;
     if (run->must_restore)
         rig_violation(r, "the snapshot cannot be restored: %s", ox_str_get(&r->brokers->trouble));
