@@ -39,6 +39,7 @@ def placement(log):
 def test_the_copy_follows_leader_moves_and_outlives_the_source(broker, pair):
     source, copy, mirror = Log(pair[0], "t"), Log(broker, "t"), Mirror(broker).create(pair[0])
     groups = [f"group-{n}" for n in range(8)]  # some on each broker
+    assert all(source.committed(group) < 0 for group in groups)  # `add` allows only 10 s for the coordinators to start
     with KafkaLoad(source.bootstrap, "t"):
         mirror.ctl("add", "--topics", "t")
         for node in (1, 0) * 3:
