@@ -94,18 +94,12 @@ class Run:
         return [f"{name}#(?!({'|'.join(self.not_run[name])})$).*" if self.not_run[name] else name for name in names]
 
     def work(self, number: int, scratch: Path, properties: dict[str, object]) -> None:
-        """Runs a JVM, and another if a test has ended it. The first run of the lists saves the class archive."""
+        """Runs a JVM, and another if a test has ended it."""
         own = properties | {"ports": 2000 + 1000 * number, "java.io.tmpdir": scratch}
         command = [*self.shim.command(patched=not self.options.control), *(f"-D{k}={v}" for k, v in own.items())]
-        partial = self.shim.archive.with_name(f"{scratch.name}-{number}")
-        is_partial = self.options.classes or self.options.quick
-        if not (number or is_partial or self.options.control or self.shim.archive.exists()):
-            command.append(f"-XX:ArchiveClassesAtExit={partial}")
         before = None
         while (names := self.unclaimed()) and names != before:
             done = subprocess.run([*command, "shim.Worker", self.options.out, *names], cwd=scratch, check=False)
-            if done.returncode == 0 and partial.exists():
-                partial.rename(self.shim.archive)
             if done.returncode == INTERRUPTED:
                 return
             before = names

@@ -22,7 +22,7 @@ class Shim:
         self.rules = HERE / project / "patches"
         digest = hashlib.sha256(b"".join(path.read_bytes() for path in (*self.sources, self.rules, Path(__file__))))
         self.home = library.with_suffix(f".shim-{digest.hexdigest()[:12]}")
-        self.resources, self.archive = self.home / "resources", self.home / "classes.jsa"
+        self.resources = self.home / "resources"
         self.resources.mkdir(parents=True, exist_ok=True)
         with (self.home / "lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
@@ -43,7 +43,7 @@ class Shim:
                 self._extract_resources(jar)
 
     def _extract_resources(self, jar: Path) -> None:
-        """Pulsar's tests open resources as files. A class archive allows a folder only behind all jars."""
+        """Pulsar's tests open resources as files, so these move from the jar into a folder."""
         with zipfile.ZipFile(jar) as whole, zipfile.ZipFile(self.home / jar.name, "w") as classes:
             for name in whole.namelist():
                 if name.endswith(".class"):
@@ -58,12 +58,10 @@ class Shim:
         return [
             "java",
             *jvm.QUICK_START,
-            *([f"-XX:SharedArchiveFile={self.archive}"] if patched and self.archive.exists() else []),
             *(f"--add-opens={package}=ALL-UNNAMED" for package in OPENED_PACKAGES),
             *("-ea", "-Xmx1g", "-Xmn256m", "-XX:-UsePerfData", "-Xlog:disable"),
             # Mockito would attach its agent through /tmp/.java_pidN, but runs in other namespaces have the same pids.
             *(f"-javaagent:{jar}" for jar in self.jars if jar.match("byte-buddy-agent-*")),
-            "-XX:+AllowArchivingWithJavaAgent",
             "-Djdk.net.hosts.file=/etc/hosts",
             "-Djava.net.preferIPv4Stack=true",
             f"-Dlog4j2.configurationFile={HERE / 'log4j2.properties'}",
