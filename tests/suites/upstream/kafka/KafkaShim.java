@@ -97,6 +97,8 @@ public class KafkaShim {
         ((Broker) StandIn.behind(broker)).site.call(request);
     }
 
+    public static void refuseExit(int status) { throw new IllegalStateException("exit status " + status); }
+
     static <T extends AbstractResponse> T ask(Socket socket, AbstractRequest request) throws IOException {
         RequestHeader header = new RequestHeader(request.apiKey(), request.version(), "shim", 0);
         ByteBuffer bytes = request.serializeWithHeader(header);
