@@ -327,7 +327,7 @@ static void report_warnings(const struct report *r, const struct restore_plan *p
     for (size_t i = 0; i < p->unrecovered_count && !r->request->automatic; i++) {
         ox_str_adds(&line, "redeliver: ");
         line_add_holder(&line, p->unrecovered[i].holder->path);
-        ox_str_addf(&line, "%s continues from the backup's position, and gets again what it has acknowledged since",
+        ox_str_addf(&line, "%s has no position in a storage, and gets again what it has acknowledged since the backup",
                     p->unrecovered[i].name);
         report_say(r, &line);
     }
