@@ -134,4 +134,6 @@ def test_oxbow_does_not_start_beside_scalable_topics(site, cluster_a, pulsar5): 
     assert v5(site.pulsar, "receive", "topic://public/default/wide") == ["OK: scalable"]
     site.rest("DELETE", "scalable/public/default/wide?force=true")
     site.pulsar.stop()
+    with site.zookeeper.client() as client:  # as if Pulsar had written a child just after the deletion
+        client.ensure_path(f"{site.chroot}/topics/public/default/wide/segments")
     site.start_oxbow(cluster_a)

@@ -247,10 +247,11 @@ static ox_step open_topics_listed(struct ox_seq *s)
     return OX_FINISH(s, OX_E_CONFLICT);
 }
 
+// A topic's node lists its segments. An empty one is only the parent of a node that outlived the topic.
 static void open_scalable_found(struct subtree *t, const char *key, const struct ox_meta_get *node)
 {
     struct membership *m = CONTAINER_OF(t, struct membership, scalable);
-    if (node && m->trouble->len == 0)
+    if (node && node->value.len > 0 && m->trouble->len == 0)
         ox_str_addf(m->trouble,
                     "%s holds scalable topics of Pulsar 5, such as topic://%s, which Oxbow does not support; keep this "
                     "cluster on Pulsar, or delete them there",
