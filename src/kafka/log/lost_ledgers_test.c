@@ -600,7 +600,26 @@ static void test_a_jump_outlives_the_compacted_ledger(void **state)
     check_jump(state, "e=0", "0:a=1 1:b=1 68719476738:e=0 68719476739:e=1 "); // the compaction removes e=0
 }
 
-// The middle ledger is lost before the log has a snapshot, as if Kafka had never used the topic.
+// A restore takes the log back to before its first snapshot, although Kafka clients have seen the offsets 0 to 3 since.
+static void test_offsets_jump_over_a_gap_without_a_snapshot(void **state)
+{
+    for (int at_end = 0; at_end < 2; at_end++) {
+        WORLD(NATIVE);
+        pulsar_send_each(&w, (const char *[]){"a", NULL});
+        roll(&w);
+        pulsar_send_each(&w, (const char *[]){"b", "c", NULL});
+        int64_t lost = roll(&w);
+        if (!at_end)
+            pulsar_send_each(&w, (const char *[]){"d", NULL});
+        set_property(&w, OX_PROPERTY_OBSERVER, NULL);
+        kill_bookies(&w, &lost, true);
+        give_up(&w, OX_ML_KIND_DATA, lost, 2);
+        assert_string_equal(world_read(&w, 0), at_end ? "0:a " : "0:a 68719476737:d ");
+        assert_true(world_put(&w, NULL, "e") > OX_GAP_MESSAGES);
+    }
+}
+
+// Up to release 0.5.0, a ledger that was lost before the log's first snapshot got no offsets.
 static void test_a_gap_that_never_had_offsets_does_not_move_earlier_messages(void **state)
 {
     WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
@@ -614,6 +633,10 @@ static void test_a_gap_that_never_had_offsets_does_not_move_earlier_messages(voi
     set_property(&w, OX_PROPERTY_OBSERVER, NULL);
     kill_bookies(&w, &middle, true);
     give_up(&w, OX_ML_KIND_DATA, middle, 2);
+    char *gaps = ox_gaps_text(&w.p->topic->ml->lost);
+    restore(&w, (struct backup){0}); // counts the offsets without the gap
+    set_property(&w, OX_PROPERTY_LOST, gaps);
+    world_restart(&w, rig_crash);
     assert_string_equal(world_read(&w, 0), "0:a=1 1:b=1 2:c=1 3:d=1 4:e=1 ");
     int64_t compacted = compact_and_restart(&w);
     give_up_loss(&w, (struct ox_ml_loss){.where = {0, lost.ledger, lost.ledger}, .ranges = {&lost, 1}});
@@ -1054,6 +1077,7 @@ int main(void)
         cmocka_unit_test(test_a_recreated_topic_keeps_its_own_offsets),
         cmocka_unit_test(test_a_recreated_topic_keeps_its_compacted_records),
         cmocka_unit_test(test_a_jump_outlives_the_compacted_ledger),
+        cmocka_unit_test(test_offsets_jump_over_a_gap_without_a_snapshot),
         cmocka_unit_test(test_a_gap_that_never_had_offsets_does_not_move_earlier_messages),
         cmocka_unit_test(test_compacted_records_outlive_the_cursor_and_the_ledger_of_the_horizon),
         cmocka_unit_test(test_a_repair_restores_the_end_of_a_run_that_filled_its_memory),

@@ -349,7 +349,8 @@ static struct ox_anchor recovery_find_anchor(const struct ox_mledger *ml, int64_
 }
 
 // Finds the offset of a position after a gap. An anchor there is as good as a record batch. An earlier one is a lower bound.
-static void recovery_resume(struct recovery *r, struct ox_pos at)
+// Lost entries may have had offsets even if the log has no snapshot, because a restore can have taken that away.
+static void recovery_resume(struct recovery *r, struct ox_pos at, bool trimmed)
 {
     struct partition *p = r->partition;
     const struct ox_mledger *ml = p->pub.topic->ml;
@@ -359,7 +360,7 @@ static void recovery_resume(struct recovery *r, struct ox_pos at)
         recovery_check_guess(r, anchor.offset);
     if (is_exact && p->state.end <= anchor.offset)
         p->state.end = anchor.offset;
-    else if (anchor.ledger > 0 || ox_ml_find_observer_state(ml))
+    else if (!trimmed || anchor.ledger > 0 || ox_ml_find_observer_state(ml))
         recovery_jump(r, anchor.offset);
 }
 
@@ -381,7 +382,7 @@ static void recovery_pass_gap(struct recovery *r, struct ox_pos before, bool has
         if (p->state.spans.count == 0)
             p->state.start = p->state.end;
     } else if (!has_offsets) {
-        recovery_resume(r, before);
+        recovery_resume(r, before, trimmed);
     }
 }
 
