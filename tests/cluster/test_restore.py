@@ -219,7 +219,10 @@ def test_consent_to_a_list_does_not_cover_a_further_loss(broker):
     (broker.folder / "away").rename(broker.folder / "two")
     assert run_restore(broker, "--accept-loss=no").returncode == 2
     assert losses(run_restore(broker, accepted))
-    assert not losses(run_restore(broker))
+    again = run_restore(broker)
+    assert not losses(again)
+    assert "lost earlier: persistent://public/default/k-partition-0: " in again.stdout
+    assert "loses nothing more." in again.stdout
 
 
 def test_offsets_of_a_named_storage_are_skipped(broker):

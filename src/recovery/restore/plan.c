@@ -1,6 +1,7 @@
 // plan.c - the order of the steps that plan a topic, and a whole restore.
 #include "broker/catalog/partitions.h"
 #include "mledger/format/compacted_record.h"
+#include "mledger/format/loss_time.h"
 #include "recovery/restore/plan_int.h"
 
 #define DRAFT_EDITS_MAX 64u
@@ -29,6 +30,7 @@ void restore_plan_fini(struct restore_plan *p)
         nodes_fini(&p->subscribed[i].writes);
     ox_free(p->subscribed);
     ox_free(p->former);
+    ox_free(p->lost_earlier);
     ox_free(p->unrecovered);
     ox_free(p->drops);
     ox_free(p->losses.items);
@@ -166,6 +168,8 @@ void restore_plan_topic(struct restore_plan *p, const struct evidence *e, const 
     if (d.err == OX_OK && !ox_record_is_offloaded(d.record)) {
         struct ox_record *backup = ox_record_new();
         ox_record_copy(backup, d.record);
+        if (ox_record_loss_ms(backup) > 0)
+            *OX_APPEND(p->lost_earlier, p->lost_earlier_count, p->lost_earlier_cap) = h->path;
         if (stored || topic_is_alive(h))
             draft_plan(&d);
         if (d.err == OX_OK)

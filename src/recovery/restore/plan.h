@@ -52,6 +52,8 @@ struct restore_plan {
     size_t subscribed_count, subscribed_cap;
     const char **former; // the paths of the logs whose entries may be those of a deleted topic
     size_t former_count, former_cap;
+    const char **lost_earlier; // the paths of the logs whose stored record has a loss, as after an interrupted restore
+    size_t lost_earlier_count, lost_earlier_cap;
     struct unrecovered *unrecovered;
     size_t unrecovered_count, unrecovered_cap;
     struct drop *drops; // those that need consent are among the losses instead

@@ -333,6 +333,18 @@ static void report_warnings(const struct report *r, const struct restore_plan *p
     }
 }
 
+// An interrupted restore has stored its gaps, so the next plan no longer finds those losses.
+static void report_lost_earlier(const struct report *r, const struct restore_plan *p)
+{
+    for (size_t i = 0; i < p->lost_earlier_count && !r->request->automatic; i++) {
+        struct ox_str line = {0};
+        ox_str_adds(&line, "lost earlier: ");
+        line_add_holder(&line, p->lost_earlier[i]);
+        ox_str_adds(&line, "an earlier restore or a give-up has accepted a loss in this topic");
+        report_say(r, &line);
+    }
+}
+
 static void report_subscribed(const struct report *r, const struct change *c)
 {
     for (size_t i = 0; i < c->writes.count; i++) {
@@ -386,6 +398,7 @@ void report_plan(const struct report *r, const struct evidence *e, const struct 
 {
     struct ox_str line = {0};
     report_warnings(r, p);
+    report_lost_earlier(r, p);
     for (size_t i = 0; i < p->change_count; i++) {
         const struct change *c = &p->changes[i];
         bool loses_configs = c->origin == ORIGIN_NEW_KAFKA_TOPIC && nodes_find(&c->holder->stored, NULL); // even if empty
@@ -410,6 +423,8 @@ void report_plan(const struct report *r, const struct evidence *e, const struct 
         report_say(r, &line);
     }
     const char *lossless = lost->len ? "loses no message. Repeat the lost changes afterwards." : "loses nothing.";
+    if (p->lost_earlier_count > 0)
+        lossless = lost->len ? "loses no further message. Repeat the lost changes afterwards." : "loses nothing more.";
     if (p->drop_count > 0)
         lossless = lost->len ? "drops only the entries below. Repeat the lost changes afterwards."
                              : "drops only the entries below.";
