@@ -286,11 +286,13 @@ def test_nothing_to_elect_or_reassign(connection, topic):
     assert connection.call("ListPartitionReassignments", 0).topics == []
 
 
-def test_no_topic_gets_the_name_of_the_metadata_log(connection):
+def test_no_topic_gets_the_name_of_the_metadata_log(connection, server, shared_broker):
     wanted = {"name": "__cluster_metadata", "num_partitions": 1, "replication_factor": 1}
     assert connection.call("CreateTopics", 7, topics=[wanted]).topics[0].error_code == Error.INVALID_REQUEST
     automatic = connection.call("Metadata", 9, topics=[{"name": wanted["name"]}], allow_auto_topic_creation=True)
-    assert automatic.topics[0].error_code == Error.INVALID_TOPIC_EXCEPTION
+    # Kafka answers before it tries to create the topic, so it cannot name the cause.
+    refusal = Error.INVALID_TOPIC_EXCEPTION if server is shared_broker else Error.UNKNOWN_TOPIC_OR_PARTITION
+    assert automatic.topics[0].error_code == refusal
 
 
 def test_unsupported_changes_say_so(shared_broker, topic):
