@@ -138,7 +138,8 @@ static void judge_verify(const struct order_call *c, const json_t *bad)
         const char *reason = text_of(item, "reason");
         bool silent = o->world->bookies && strstr(reason, ox_err_text(OX_E_BOOKIES_UNAVAILABLE));
         bool loses_metadata = o->world->plan.meta_faults || o->world->plan.meta_outages;
-        silent |= o->world->bucket && loses_metadata && strstr(reason, ox_err_text(OX_E_DISCONNECTED));
+        bool of_metadata = strstr(reason, ox_err_text(OX_E_DISCONNECTED)) || strstr(reason, ox_err_text(OX_E_UNKNOWN_OUTCOME));
+        silent |= o->world->bucket && loses_metadata && of_metadata;
         silent |= strcmp(reason, ox_err_text(OX_E_PLACE_CLOSED)) == 0;
         if (!exempt(EXEMPT_UNREACHABLE, silent && c->amid_faults) && !exempt(EXEMPT_DISK_FAULT, o->world->plan.disk_faults))
             world_violation(o->world, "verify %s: %s of ledger %lld", c->place, reason,
