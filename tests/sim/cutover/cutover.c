@@ -164,6 +164,10 @@ void cutover_finish(struct cutover *run)
     }
     for (int i = 0; i < MEMBERS; i++)
         client_close(&run->members[i].client);
+    if (run->in_doubt && !run->removed && !run->demotes && !(run->promoted_ns[0] && run->promoted_ns[1])) {
+        rig_run(r, LATE_CALL_NS); // the description does not show a promotion that is still in its checks
+        operator_await_homes(run);
+    }
     if (!*r->violation)
         oracle_check(run);
 }

@@ -16,7 +16,8 @@
 #define TOPIC_PARTITIONS 2
 #define PARTITIONS (TOPICS * TOPIC_PARTITIONS) // numbered across the topics
 #define TOPIC_OF(partition) ((partition) < TOPIC_PARTITIONS ? "a" : "b")
-#define PRODUCERS 3 // unless a seed draws more
+#define LATE_CALL_NS (30 * OX_SEC) // a call that has had no answer is over this long after the faults
+#define PRODUCERS 3                // unless a seed draws more
 #define PRODUCERS_MAX 9
 #define MEMBERS 2 // member N commits for partition N
 #define TRANSACTION_OFFSET_PARTITION MEMBERS

@@ -7,7 +7,6 @@
 
 #define ATTEMPTS_MAX 6
 #define CALM_TIMEOUT_MS 15000
-#define LATE_CALL_NS (30 * OX_SEC) // a call that has had no answer is over this long after the faults
 
 static const char *const demotion_points[] = {
     "mirror.demotion.after_begin",   "mirror.demotion.after_groups", "mirror.demotion.after_transactions",
