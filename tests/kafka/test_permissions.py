@@ -104,6 +104,18 @@ def test_anonymous(secured_oxbow, api):
     wait_for(lambda: f'"{api}: the client has not logged in' in secured_oxbow.broker.log(), "the reason", 60)
 
 
+def create_share_group(admin, topic, topic_id):
+    """Kafka can accept the reset without creating the group, if its coordinator does not know the topic yet."""
+    admin.call("FindCoordinator", 3, key=topic)
+    reset = filled(MESSAGES["AlterShareGroupOffsetsRequest"], topic, topic_id)
+
+    def exists():
+        admin.call("AlterShareGroupOffsets", 0, **reset)
+        return not admin.call("ShareGroupDescribe", 1, group_ids=[topic]).groups[0].error_code
+
+    wait_for(exists, "a share group", 60)
+
+
 # Scenario 58 of cluster mirroring is among these.
 @pytest.mark.parametrize(
     "secured, api, version",
@@ -121,9 +133,7 @@ def test_each_permission_is_needed_and_together_they_suffice(secured, admin, top
     if api in ("OffsetDelete", "OffsetFetch"):
         admin.create_group(topic, topic)
     if api.endswith("ShareGroupOffsets"):
-        admin.call("FindCoordinator", 3, key=topic)
-        reset = filled(MESSAGES["AlterShareGroupOffsetsRequest"], topic, topic_id)
-        wait_for(lambda: not admin.call("AlterShareGroupOffsets", 0, **reset).error_code, "a share group", 60)
+        create_share_group(admin, topic, topic_id)
 
     def verdict(user, fields):
         with secured.connect(user) as client:
