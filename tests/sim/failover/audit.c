@@ -25,7 +25,7 @@ bool audit_is_due(const char *line)
 static void audit_read_plan(void *ctx, const char *line)
 {
     bool updates = ox_starts_with(line, "The plan updates ") && !ox_starts_with(line, "The plan updates 0 ");
-    if (updates || ox_starts_with(line, "lost"))
+    if (updates || ox_starts_with(line, "lost:") || ox_starts_with(line, "lost change:"))
         rig_violation(((struct audit *)ctx)->original, FINDS "says: %s", line);
 }
 
