@@ -190,11 +190,22 @@ static void run_step(struct run *run)
 
 // ---- the end
 
+// A backup may be from while a topic did not exist, or from the middle of its deletion. The operator then repeats that.
+static bool run_create_topics(struct run *run)
+{
+    if (!kafka_settle_topics(run))
+        return false;
+    if (kafka_create_topics(run))
+        return true;
+    run->deleting = run->half_deleted;
+    return run->deleting && kafka_settle_topics(run);
+}
+
 // True if every kind can be read completely and written. Otherwise `why` says what is missing.
 static bool run_serves(struct run *run, char *why, size_t size)
 {
     snprintf(why, size, "a deleted topic cannot be created again");
-    if (!kafka_settle_topics(run) || !kafka_create_topics(run)) // the backup may be from while it did not exist
+    if (!run_create_topics(run))
         return false;
     snprintf(why, size, "the transactions cannot be ended");
     if (!transaction_settle(run))
@@ -382,9 +393,11 @@ bool disaster_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_has
         run_note(run, "seeds with a bucket");
     rig_start_all(r);
     clients_prepare(run);
-    for (enum item_kind kind = 0; kind < ITEM_KINDS; kind++)
-        if (!clients_write(run, kind))
+    for (enum item_kind kind = 0; kind < ITEM_KINDS; kind++) {
+        bool written = clients_write(run, kind);
+        if (!written && !clients_write(run, kind)) // the balancer may have moved the topic during the first attempt
             rig_violation(r, "%s cannot be written", item_topic(kind));
+    }
     if (r->bucket)
         requests_disturb(run);
     for (int i = 0; r->bucket && i < 2; i++) // a site is seldom restored if it has no backup from the start

@@ -51,9 +51,10 @@ struct run {
     bool seen[ITEMS_MAX];
     uint64_t client_timeout_ns;
     struct transaction transaction;
-    const char *deleting;   // NULL, or the Kafka topic that must be deleted and created before clients write again
-    uint64_t restore_ms[2]; // when the last run of --restore-metadata began, and the one before it
-    struct ox_str listed;   // the "lost:" lines of the last restore
+    const char *deleting;     // NULL, or the Kafka topic that must be deleted and created before clients write again
+    const char *half_deleted; // the last topic whose deletion has failed, so that a backup may have it hidden
+    uint64_t restore_ms[2];   // when the last run of --restore-metadata began, and the one before it
+    struct ox_str listed;     // the "lost:" lines of the last restore
 
     // Only with a bucket:
     uint32_t lost_commits;       // the percentage of the place's metadata writes that get no answer

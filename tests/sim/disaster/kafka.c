@@ -102,6 +102,7 @@ bool kafka_delete_topic(struct run *run, enum item_kind kind)
     run->deleting = item_topic(kind);
     bool done = caller_try(&c, attempt_delete, (void *)&run->deleting);
     caller_disconnect(&c);
+    run->half_deleted = done ? run->half_deleted : run->deleting;
     run_note(run, "delete %s: %s", run->deleting, done ? "done" : "failed");
     return done;
 }
