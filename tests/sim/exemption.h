@@ -38,6 +38,7 @@ enum oracle {
     X(WORLD, UNREACHABLE, "verify cannot reach a ledger's storage before the faults have ended")               \
     X(RIG, LONE_BROKER, "a check finds a second owner that had no peer when it lost its session")              \
     X(RIG, READ_ONLY_OWNER, "a check finds a second owner that has lost its session, and only reads")          \
+    X(RIG, CUT_TOGETHER, "clients wait for brokers that have lost the store, and reach only each other")       \
     X(RIG, LOSS_LOGGED, "a broker logs a loss after the test has destroyed data")                              \
     X(CUTOVER, LATE_COMMIT, "a group's offset is that of an earlier commit of unknown outcome")                \
     X(CUTOVER, SPLIT_TRANSACTION, "an unacknowledged commit is partial after the loss of the source")          \

@@ -4,6 +4,7 @@
 
 #define ONE_FAULT_NS (20 * OX_SEC)
 #define MANY_FAULTS_NS (60 * OX_SEC)
+#define OUTAGE_READ_NS (300 * OX_SEC) // the default of metadataStoreOutageReadSeconds
 #define FLAPS 8U
 #define FLAP_YIELDS_MAX 2U // the second rest outlasts every pause between two flaps
 
@@ -128,6 +129,20 @@ static void die_meanwhile(struct cuts *c, struct rig_broker *b)
     cuts_expect_progress(c, MANY_FAULTS_NS);
 }
 
+// Such brokers cannot tell their cut from an outage of the store, so they keep their clients.
+static bool some_are_cut_together(struct cuts *c)
+{
+    BROKERS_EACH(c, b) {
+        bool hears_cut = false, hears_uncut = false;
+        BROKERS_EACH(c, other)
+            if (other != b && !c->blocked[cuts_index(b)][cuts_index(other)])
+                *(other->cut ? &hears_cut : &hears_uncut) = true;
+        if (b->cut && hears_cut && !hears_uncut)
+            return true;
+    }
+    return false;
+}
+
 static void cut_all_but(struct cuts *c, const struct rig_broker *survivor)
 {
     BROKERS_EACH(c, b) {
@@ -140,7 +155,8 @@ static void cut_all_but(struct cuts *c, const struct rig_broker *survivor)
         cuts_storage(c, b, !b->cut || rig_roll(c->rig, 2));
         run_for(c, 0, 5000);
     }
-    cuts_expect_progress(c, MANY_FAULTS_NS);
+    bool is_late = exempt(EXEMPT_CUT_TOGETHER, some_are_cut_together(c));
+    cuts_expect_progress(c, MANY_FAULTS_NS + (is_late ? OUTAGE_READ_NS : 0));
 }
 
 // The second survivor has usually just yielded, and must cut its rest short.
