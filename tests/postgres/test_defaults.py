@@ -22,7 +22,11 @@ def findings(broker, kind="defaults"):
 
 
 def waits(broker, topic):
-    return "another broker's defaults may keep more" in broker.ctl("topics", "describe", topic).stdout
+    def describe():  # each write that the database refuses costs the broker its connection
+        done = broker.ctl("topics", "describe", topic, status=None)
+        return done.returncode == 0 and done.stdout
+
+    return "another broker's defaults may keep more" in until(describe, "the description")
 
 
 def test_a_broker_without_the_limit_lifts_it_only_for_a_while(brokers):

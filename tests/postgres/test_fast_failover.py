@@ -195,6 +195,7 @@ def test_a_living_writer_uploads_the_rows_that_a_failover_has_lost(fast, new_tri
     fast.start_on(new_trio("quorum")[:2], 1 if then == "is stopped" else 2, TRUST)
     fast.fall_behind()
     fast.send_object()
+    wait_for(lambda: fast.primary.revision() > fast.standby.revision(), "a commit that the standby lacks", DEADLINE)
     fast.send_row()
     fast.fail_over()
     await_event(fast.writer, "oxbowd.recovery.started")
