@@ -37,7 +37,7 @@ def lose_machines(*members):
         if member.alive():
             member.process.terminate()
     for member in members:
-        member.stop()
+        member.process.wait(DEADLINE)  # a second signal would end it before it has uploaded its rows
         assert member.trouble() is None, member.trouble()
         shutil.rmtree(member.data)
 
