@@ -143,7 +143,8 @@ class Librdkafka:
         with log.open("w") as output:
             environment = {name: value for name, value in os.environ.items() if name != "CI"} | own
             limit = ["timeout", str(self.plan["test_seconds"])]
-            subprocess.run(
+            ended = subprocess.run(
                 [*limit, *command], cwd=self.runner.parent, env=environment, stdout=output, stderr=output, check=False
             )
+            print(f"exit status {ended.returncode}", file=output)  # a crash of the client leaves no other trace
         return log.read_text(errors="replace")
