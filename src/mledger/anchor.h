@@ -7,9 +7,9 @@
 
 #include "mledger/format/record.h"
 
-// After setting it for the open ledger, call ox_ml_observer_ready, which updates that ledger's custom metadata.
+// After setting it, call ox_ml_observer_ready, which updates the open ledger's custom metadata.
 #define OX_PROPERTY_ANCHORS "oxbow.anchors"
-// The newest anchor, beside the link of its ledger and of all later ones. A storage move would drop an unknown "oxbow/" key.
+// The newest anchor, beside the link of the open ledger and of later ones. A storage move would drop an unknown "oxbow/" key.
 #define OX_ANCHOR_KEY "kafka/anchor"
 
 // Zeroed memory is no anchor.

@@ -49,7 +49,7 @@ struct ox_ml_observer {
 // cache then grows for the entries that it has not read. The log must have an observer.
 void ox_ml_note_reader(struct ox_mledger *ml, int64_t from, int64_t to, struct ox_pos next);
 
-// Says that the observer has caught up with the log, so that its first_offset can be stored.
+// Says that the observer has caught up with the log, so that its first_offset and a new anchor can be stored.
 void ox_ml_observer_ready(struct ox_mledger *ml);
 
 // True if the log, which may be NULL, has an observer that is not passive.

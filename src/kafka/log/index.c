@@ -72,6 +72,12 @@ size_t spans_upto_pos(const struct spans *all, struct ox_pos pos)
     return spans_upto(all, INT64_MAX, pos);
 }
 
+int64_t spans_offset_at(const struct spans *all, struct ox_pos pos)
+{
+    size_t count = spans_upto_pos(all, pos);
+    return count > 0 && ox_pos_equal(all->items[count - 1].pos, pos) ? all->items[count - 1].offset : -1;
+}
+
 void spans_replace_front(struct spans *all, size_t n, const struct spans *with)
 {
     struct spans joined = {0};

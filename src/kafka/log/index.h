@@ -48,6 +48,8 @@ void spans_split(struct spans *all, size_t i, struct ox_pos pos, int64_t offset)
 // How many spans start at or before an offset, or a position.
 size_t spans_upto_offset(const struct spans *all, int64_t offset);
 size_t spans_upto_pos(const struct spans *all, struct ox_pos pos);
+// The offset of the span that starts exactly at a position, or -1.
+int64_t spans_offset_at(const struct spans *all, struct ox_pos pos);
 // Replaces the first n spans by copies of those in `with`, which may be NULL.
 void spans_replace_front(struct spans *all, size_t n, const struct spans *with);
 

@@ -1,6 +1,8 @@
 // lost_ledgers_test.c - a topic whose ledgers do not answer: giving them up, skipping them, and deleting the topic.
 #include "broker/compaction/compaction.h"
 #include "kafka/log/rig_test.h"
+#include "mledger/anchor.h"
+#include "mledger/format/chain.h"
 #include "mledger/salvage.h"
 #include "wire/records/offsets.h"
 
@@ -42,7 +44,7 @@ static int64_t roll(struct world *w)
     return w->p->topic->ml->last.ledger;
 }
 
-static void give_up_loss(struct world *w, struct ox_ml_loss loss)
+static void give_up_only(struct world *w, struct ox_ml_loss loss)
 {
     struct ox_ml_give_up request = {.log = LOG, .losses = &loss, .count = 1, .count_offsets = ox_kentry_count_offsets};
     world_release(w);
@@ -50,6 +52,11 @@ static void give_up_loss(struct world *w, struct ox_ml_loss loss)
     ox_ml_give_up(&w->rig.factory, &request);
     assert_int_equal(rig_wait(&w->rig, &request.op), OX_OK);
     assert_int_equal(loss.outcome, OX_OK);
+}
+
+static void give_up_loss(struct world *w, struct ox_ml_loss loss)
+{
+    give_up_only(w, loss);
     assert_int_equal(world_open(w), OX_OK);
 }
 
@@ -619,6 +626,78 @@ static void test_offsets_jump_over_a_gap_without_a_snapshot(void **state)
     }
 }
 
+// Writes a ledger for each message to a topic that Kafka has never used. The last ledger stays open.
+static void send_through_pulsar_only(struct world *w, const char *const *messages, int64_t *ret_ledgers)
+{
+    rig_policies(&w->rig, "{\"retention_policies\":{\"retentionTimeInMinutes\":-1,\"retentionSizeInMB\":-1}}");
+    struct ox_topic *t = rig_topic(&w->rig, TOPIC);
+    for (size_t i = 0; messages[i]; i++) {
+        struct ox_op op;
+        rig_op(&w->rig, &op);
+        ox_mledger_roll(t->ml, &op);
+        assert_int_equal(rig_wait(&w->rig, &op), OX_OK);
+        pulsar_send(&w->rig, t, messages[i]);
+        rig_settle(&w->rig);
+        ret_ledgers[i] = t->ml->last.ledger;
+    }
+    ox_topic_put(t);
+}
+
+// Gives up a ledger with one entry, and does not get the partition.
+static void lose_unseen(struct world *w, int64_t ledger)
+{
+    give_up_only(w, (struct ox_ml_loss){.kind = OX_ML_KIND_DATA, .where = {0, ledger, ledger}, .entries = 1});
+}
+
+// The first Kafka reader finds an entry in the open ledger. A restore then takes the snapshot away, and loses a ledger.
+static void test_the_first_readers_jump_outlives_a_further_loss(void **state)
+{
+    WORLD(NULL);
+    int64_t ledgers[5];
+    send_through_pulsar_only(&w, (const char *[]){"a", "b", NULL}, ledgers);
+    lose_unseen(&w, ledgers[1]);
+    send_through_pulsar_only(&w, (const char *[]){"c", "d", "e", NULL}, ledgers + 2);
+    assert_int_equal(world_open(&w), OX_OK);
+    assert_string_equal(world_read(&w, 0), "0:a 68719476737:c 68719476738:d 68719476739:e ");
+    const struct ox_kv *custom = &ox_sim_store_find(w.rig.store, ledgers[4])->custom;
+    assert_int_equal(ox_anchor_find(ox_kv_find(custom, OX_ANCHOR_KEY), INT64_MAX).ledger, ledgers[2]);
+    set_property(&w, OX_PROPERTY_OBSERVER, NULL);
+    kill_bookies(&w, &ledgers[2], true);
+    give_up(&w, OX_ML_KIND_DATA, ledgers[2], 1);
+    assert_string_equal(world_read(&w, 0), "0:a 137438953473:d 137438953474:e ");
+}
+
+// Without this offset in the link, a restore would count from 0.
+static void test_the_link_states_the_first_readers_jump_at_the_start(void **state)
+{
+    WORLD(NULL);
+    int64_t ledgers[2];
+    send_through_pulsar_only(&w, (const char *[]){"a", NULL}, ledgers);
+    lose_unseen(&w, ledgers[0]);
+    send_through_pulsar_only(&w, (const char *[]){"b", NULL}, ledgers + 1);
+    assert_int_equal(world_open(&w), OX_OK);
+    assert_string_equal(world_read(&w, w.p->start), "68719476736:b ");
+    const struct ox_kv *custom = &ox_sim_store_find(w.rig.store, ledgers[1])->custom;
+    assert_int_equal(ox_chain_decode(custom, ledgers[1]).start_offset, OX_GAP_MESSAGES);
+}
+
+// Release 0.5.0 has given no offsets to two losses before the first snapshot, and a restore takes that snapshot away.
+static void test_a_batch_takes_back_the_jumps_over_gaps_that_never_had_offsets(void **state)
+{
+    WORLD(NATIVE);
+    pulsar_send_each(&w, (const char *[]){"a", "x", "b", "y", "z", "c", NULL});
+    int64_t ledger = w.p->topic->ml->last.ledger;
+    struct ox_gap lost[] = {{ledger, 1, 1}, {ledger, 3, 4}};
+    PARTITION_OF(w.p)->state.end = 3;
+    assert_int_equal(world_put(&w, NULL, "d"), 3);
+    set_property(&w, OX_PROPERTY_OBSERVER, NULL);
+    world_release(&w);
+    rig_crash(&w.rig);
+    give_up_loss(&w, (struct ox_ml_loss){.where = {0, ledger, ledger}, .ranges = {lost, OX_COUNT(lost)}});
+    assert_string_equal(world_read(&w, 0), "0:a 1:b 2:c 3:d ");
+    assert_int_equal(world_put(&w, NULL, "e"), 4);
+}
+
 // Up to release 0.5.0, a ledger that was lost before the log's first snapshot got no offsets.
 static void test_a_gap_that_never_had_offsets_does_not_move_earlier_messages(void **state)
 {
@@ -1078,6 +1157,9 @@ int main(void)
         cmocka_unit_test(test_a_recreated_topic_keeps_its_compacted_records),
         cmocka_unit_test(test_a_jump_outlives_the_compacted_ledger),
         cmocka_unit_test(test_offsets_jump_over_a_gap_without_a_snapshot),
+        cmocka_unit_test(test_the_first_readers_jump_outlives_a_further_loss),
+        cmocka_unit_test(test_the_link_states_the_first_readers_jump_at_the_start),
+        cmocka_unit_test(test_a_batch_takes_back_the_jumps_over_gaps_that_never_had_offsets),
         cmocka_unit_test(test_a_gap_that_never_had_offsets_does_not_move_earlier_messages),
         cmocka_unit_test(test_compacted_records_outlive_the_cursor_and_the_ledger_of_the_horizon),
         cmocka_unit_test(test_a_repair_restores_the_end_of_a_run_that_filled_its_memory),

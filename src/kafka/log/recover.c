@@ -26,6 +26,7 @@ struct recovery {
     struct guess {
         bool pending;
         bool detached;       // the log has nothing left of the spans before them
+        bool gaps_are_empty; // lost entries among them had no offsets
         struct ox_pos after; // the last entry before them; an index would not outlast a merge of spans
         int64_t end;         // of the spans before them
     } guess;
@@ -338,14 +339,19 @@ static bool recovery_find_start(const struct partition *p, struct ox_pos before,
            !ox_gaps_between(&ml->lost, start, before);
 }
 
+// The ledger that was open at the log's latest truncation, or 0.
+static int64_t recovery_truncated_ledger(const struct ox_mledger *ml)
+{
+    const char *text = ox_kv_find(&ml->properties, OX_PROPERTY_TRUNCATED);
+    int64_t truncated = 0;
+    return text && ox_parse_i64(text, 0, INT64_MAX, &truncated) == OX_OK ? truncated : 0;
+}
+
 // The newest anchor up to a ledger. A truncation voids the earlier ones, because it takes the offsets back.
 static struct ox_anchor recovery_find_anchor(const struct ox_mledger *ml, int64_t upto)
 {
     struct ox_anchor anchor = ox_anchor_find(ox_kv_find(&ml->properties, OX_PROPERTY_ANCHORS), upto);
-    const char *text = ox_kv_find(&ml->properties, OX_PROPERTY_TRUNCATED);
-    int64_t truncated = 0;
-    bool is_void = text && ox_parse_i64(text, 0, INT64_MAX, &truncated) == OX_OK && anchor.ledger <= truncated;
-    return is_void ? (struct ox_anchor){0} : anchor;
+    return anchor.ledger <= recovery_truncated_ledger(ml) ? (struct ox_anchor){0} : anchor;
 }
 
 // Finds the offset of a position after a gap. An anchor there is as good as a record batch. An earlier one is a lower bound.
@@ -404,7 +410,8 @@ static int64_t recovery_move_guess(struct recovery *r, size_t first, int64_t end
     int64_t was = state->end;
     for (size_t i = state->spans.count; i-- > first;) {
         struct span *span = &state->spans.items[i];
-        int64_t offsets = (was - span->offset) % OX_GAP_MESSAGES + recovery_lost_before(r->partition, i + 1);
+        int64_t lost = r->guess.gaps_are_empty ? 0 : recovery_lost_before(r->partition, i + 1);
+        int64_t offsets = (was - span->offset) % OX_GAP_MESSAGES + lost;
         was = span->offset;
         end = OX_MIN(was, end - offsets);
         span->offset = apply ? end : was;
@@ -421,8 +428,11 @@ static void recovery_check_guess(struct recovery *r, int64_t base_offset)
     if (!guess.pending || base_offset < 0 || base_offset >= state->end)
         return;
     size_t span = spans_upto_pos(&state->spans, guess.after);
+    int64_t lowest = guess.detached ? 0 : guess.end;
+    // Up to release 0.5.0, entries that were lost before the log's first snapshot got no offsets.
+    r->guess.gaps_are_empty = recovery_move_guess(r, span, base_offset, false) < lowest;
     int64_t first = recovery_move_guess(r, span, base_offset, false);
-    if (first < (guess.detached ? 0 : guess.end))
+    if (first < lowest)
         return;
     recovery_move_guess(r, span, base_offset, true);
     state->end = base_offset;
@@ -560,14 +570,38 @@ static ox_step recovery_anchored(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
-// True if the open ledger is empty, and follows a gap or a jump that has no anchor.
-static bool recovery_needs_anchor(const struct partition *p)
+// Moves the open ledger's anchor back to the first ledger after the newest jump, because an anchor protects no earlier
+// ledger. For example, 5 is lost and 6 to 8 are left. If a restore loses 6 too, the two gaps give only one jump, and it
+// takes an anchor at 6 to keep the offsets of 7 from falling.
+static struct ox_anchor recovery_anchor_at_jump(const struct partition *p, struct ox_anchor anchor)
+{
+    const struct ox_mledger *ml = p->pub.topic->ml;
+    int64_t after = OX_MAX(recovery_find_anchor(ml, INT64_MAX).ledger, recovery_truncated_ledger(ml));
+    for (size_t i = ml->ledger_count - 1; i-- > 0 && ml->ledgers[i]->where.id > after;) {
+        struct ox_pos first = {ml->ledgers[i]->where.id, 0};
+        int64_t offset = spans_offset_at(&p->state.spans, first);
+        if (offset < 0 || anchor.offset - offset >= OX_GAP_MESSAGES)
+            break;
+        anchor = (struct ox_anchor){first.ledger, offset};
+    }
+    return anchor;
+}
+
+// The anchor for a gap at the log's end, or for a jump that has none. The open ledger is empty, unless Pulsar clients
+// have written to it before the topic's first Kafka reader came.
+static struct ox_anchor recovery_missing_anchor(const struct partition *p)
 {
     const struct ox_mledger *ml = p->pub.topic->ml;
     const struct ox_ml_ledger *open = ml->ledger_count > 0 ? ml->ledgers[ml->ledger_count - 1] : NULL;
-    if (ml->lost.count == 0 || !open || open->sealed || open->entries > 0 || p->config.mirror.read_only)
-        return false;
-    return ox_gaps_from(&ml->lost, ml->last) || p->state.end - recovery_find_anchor(ml, INT64_MAX).offset >= OX_GAP_MESSAGES;
+    if (ml->lost.count == 0 || !open || open->sealed || p->config.mirror.read_only)
+        return (struct ox_anchor){0};
+    struct ox_anchor anchor = {open->where.id, p->state.end};
+    if (open->entries > 0)
+        anchor.offset = spans_offset_at(&p->state.spans, (struct ox_pos){anchor.ledger, 0});
+    else if (ox_gaps_from(&ml->lost, ml->last))
+        return anchor;
+    bool has_jumped = anchor.offset - recovery_find_anchor(ml, INT64_MAX).offset >= OX_GAP_MESSAGES;
+    return has_jumped ? recovery_anchor_at_jump(p, anchor) : (struct ox_anchor){0};
 }
 
 // A restore takes the snapshot back, so the ledgers must state each offset that cannot be counted from their entries.
@@ -576,10 +610,11 @@ static ox_step recovery_anchor(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
     struct ox_mledger *ml = r->partition->pub.topic->ml;
-    if (!recovery_needs_anchor(r->partition))
+    struct ox_anchor anchor = recovery_missing_anchor(r->partition);
+    if (anchor.ledger == 0)
         return OX_FINISH(s, OX_OK);
     OX_CLEANUP(ox_free_ptr)
-    char *text = ox_anchor_text((struct ox_anchor){ml->ledgers[ml->ledger_count - 1]->where.id, r->partition->state.end});
+    char *text = ox_anchor_text(anchor);
     ox_seq_bind(s, &r->anchor.op, "partition.anchor");
     ox_mledger_set_property(ml, &r->anchor, OX_PROPERTY_ANCHORS, text);
     return OX_THEN(s, recovery_anchored);

@@ -105,9 +105,7 @@ static int64_t retention_first_offset(struct ox_ml_observer *o)
     const struct ox_mledger *ml = p->pub.topic->ml;
     if (!ml || ml->total_entries == 0)
         return ml ? p->state.end : -1;
-    const struct spans *spans = &p->state.spans;
-    size_t count = spans_upto_pos(spans, ox_ml_first(ml));
-    return count > 0 && ox_pos_equal(spans->items[count - 1].pos, ox_ml_first(ml)) ? spans->items[count - 1].offset : -1;
+    return spans_offset_at(&p->state.spans, ox_ml_first(ml));
 }
 
 bool ox_partition_may_delete(const struct ox_partition *p)

@@ -213,12 +213,18 @@ bool ml_chain_is_busy(const struct ox_mledger *ml)
     return !ox_list_empty(&impl->held_discards) && impl->amendment && ox_op_pending(&impl->amendment->op);
 }
 
+static bool chain_lacks_anchor(const struct mledger_impl *impl)
+{
+    if (!chain_can_amend(impl->current))
+        return false;
+    const char *stated = ox_kv_find(&impl->current->handle->info.custom, OX_ANCHOR_KEY);
+    return ox_record_anchor(impl->record).ledger > ox_anchor_find(stated, INT64_MAX).ledger;
+}
+
 // A log from an earlier release may stay idle for long, and a restore would then have to skip offsets in it.
 void ox_ml_observer_ready(struct ox_mledger *ml)
 {
     const struct mledger_impl *impl = ml_impl(ml);
-    int64_t anchored = ox_record_anchor(impl->record).ledger;
-    bool has_new_anchor = anchored > 0 && impl->current && impl->current->where.id == anchored;
-    if (has_new_anchor || (impl->start_offset < 0 && ml->total_entries == 0))
+    if (chain_lacks_anchor(impl) || (impl->start_offset < 0 && ml->total_entries == 0))
         ml_chain_amend(ml);
 }
