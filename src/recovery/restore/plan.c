@@ -159,6 +159,15 @@ static bool topic_is_alive(const struct holder *h)
     return false;
 }
 
+// A gap alone is no loss, because it can stand for trimmed ledgers. That of a lost compacted ledger has no time.
+static bool record_has_loss(const struct ox_record *record)
+{
+    OX_CLEANUP(ox_gaps_fini)
+    struct ox_gaps gaps = {0};
+    bool has_gaps = ox_gaps_parse(&gaps, ox_record_find_property(record, OX_PROPERTY_LOST)) == OX_OK && gaps.count > 0;
+    return ox_record_loss_ms(record) > 0 || (has_gaps && gaps.items[0].ledger == 0);
+}
+
 void restore_plan_topic(struct restore_plan *p, const struct evidence *e, const struct holder *h)
 {
     OX_ASSERT(!h->schema);
@@ -168,7 +177,7 @@ void restore_plan_topic(struct restore_plan *p, const struct evidence *e, const 
     if (d.err == OX_OK && !ox_record_is_offloaded(d.record)) {
         struct ox_record *backup = ox_record_new();
         ox_record_copy(backup, d.record);
-        if (ox_record_loss_ms(backup) > 0)
+        if (record_has_loss(backup))
             *OX_APPEND(p->lost_earlier, p->lost_earlier_count, p->lost_earlier_cap) = h->path;
         if (stored || topic_is_alive(h))
             draft_plan(&d);

@@ -14,6 +14,7 @@
 #include "mledger/format/loss_time.h"
 #include "mledger/format/observed.h"
 #include "mledger/format/replication.h"
+#include "mledger/lifecycle/loss.h"
 #include "recovery/restore/dropped.h"
 #include "recovery/restore/plan.h"
 #include "schema/store/locator.h"
@@ -745,6 +746,18 @@ static void test_plan_gives_up_a_snapshot_that_a_link_leaves_out(void **state)
     expect_snapshot("-1:-1", 0, false, 0);
 }
 
+// The gap that stands for a lost compacted ledger has no time.
+static void test_plan_names_a_compacted_ledger_that_was_lost_earlier(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_begin(&b);
+    assert_int_equal(loss_note_compacted(b.record), OX_OK);
+    assert_true(bench_plan(&b));
+    assert_int_equal(b.plan.lost_earlier_count, 1);
+    bench_fini(&b);
+}
+
 // The backup has given up ledger 15, at time 50. Its open ledger 20 stayed empty, or was given up too and may be back.
 static void expect_gap_after_open_ledger(int64_t lost_until_ms, bool is_back, bool has_gap)
 {
@@ -1122,6 +1135,7 @@ int main(void)
         cmocka_unit_test(test_plan_adopts_what_pulsar_has_written_in_between),
         cmocka_unit_test(test_plan_passes_over_only_empty_ledgers_after_a_gap),
         cmocka_unit_test(test_plan_gives_up_a_snapshot_that_a_link_leaves_out),
+        cmocka_unit_test(test_plan_names_a_compacted_ledger_that_was_lost_earlier),
         cmocka_unit_test(test_plan_puts_a_newer_loss_after_the_open_ledger_of_the_backup),
         cmocka_unit_test(test_plan_dates_the_gap_of_a_link),
         cmocka_unit_test(test_plan_takes_the_time_of_a_loss_from_a_link),
