@@ -107,6 +107,10 @@ class Librdkafka:
         defines = [*(f"{name} 1" for name in FEATURES.split()), f"ATOMIC_OP32{ATOMIC}", f"ATOMIC_OP64{ATOMIC}"]
         (self.work / "config.h").write_text("".join(f"#define {each}\n" for each in defines))
         tests = self.runner.parent
+        for edit in self.plan["edits"]:
+            text = (tests / edit["file"]).read_text()
+            assert edit["old"] in text, f"{edit['file']} lacks the text to edit"
+            (tests / edit["file"]).write_text(text.replace(edit["old"], edit["new"]))
         sources = [*tests.glob("[08]*-*.c"), *tests.glob("[08]*-*.cpp"), *(tests / name for name in HELPERS.split())]
         objects = [str(tests / f"{source.stem}.o") for source in sources]
         # Some tests name their topics after __FILE__.
