@@ -232,6 +232,34 @@ def test_offsets_of_a_named_storage_are_skipped(broker):
     assert next_offset(broker.start()) > 2**36
 
 
+@pytest.mark.parametrize("before", [["0"], []], ids=["in_the_middle", "at_the_start"])
+def test_a_jump_stays_when_the_given_up_store_is_back(broker, before):
+    def publish(*values):
+        broker.ctl("produce", "p", stdin="".join(f"{value}\n" for value in values), direct=True)
+
+    register(broker)
+    broker.ctl("namespaces", "set-retention", "public/default", "--time", "-1", "--size", "-1")
+    broker.ctl("topics", "create-partitioned-topic", "p", "--partitions", "1")
+    publish(*before)
+    clusters(broker, "switch", "two", "--wait")
+    publish(1)
+    clusters(broker, "rollback", "--wait")
+    publish(2)
+    back_up(broker)
+    broker.stop()
+    away = (broker.folder / "two").rename(broker.folder / "away")
+    clusters(broker.start(), "give-up", "two", "--accept-loss")
+    jumped = fetch(broker, "p", 2)[2]
+    assert jumped >= 2**36
+    broker.stop()
+    away.rename(broker.folder / "two")
+    put_back(broker, "metadata")
+    assert "p-partition-0" not in restore(broker)
+    offsets = fetch(broker.start(), "p", 2)
+    assert offsets[2] == jumped
+    assert 1 in offsets
+
+
 def send(producer, value):
     """Returns the offset."""
     answers = []

@@ -667,6 +667,49 @@ static void test_the_first_readers_jump_outlives_a_further_loss(void **state)
     assert_string_equal(world_read(&w, 0), "0:a 137438953473:d 137438953474:e ");
 }
 
+// Gives up the entry "b", which stays in its storage. `after_gap` is "c" or NULL.
+static void jump_at_the_first_reader(struct world *w, const char *after_gap)
+{
+    int64_t ledgers[2];
+    send_through_pulsar_only(w, (const char *[]){"a", NULL}, ledgers);
+    struct ox_topic *t = rig_topic(&w->rig, TOPIC);
+    pulsar_send(&w->rig, t, "b");
+    rig_settle(&w->rig);
+    ox_topic_put(t);
+    struct ox_gap lost = {ledgers[0], 1, 1};
+    give_up_only(w, (struct ox_ml_loss){.where = {0, lost.ledger, lost.ledger}, .ranges = {&lost, 1}});
+    send_through_pulsar_only(w, (const char *[]){after_gap, NULL}, ledgers + 1);
+    assert_int_equal(world_open(w), OX_OK);
+    assert_string_equal(world_read(w, 0), after_gap ? "0:a 68719476737:c " : "0:a ");
+}
+
+// The storage is back for a restore, whose backup has neither the gap nor a snapshot.
+static void test_a_jump_outlives_its_gap(void **state)
+{
+    for (int at_end = 0; at_end < 2; at_end++) {
+        WORLD(NULL);
+        jump_at_the_first_reader(&w, at_end ? NULL : "c");
+        restore(&w, (struct backup){0});
+        assert_string_equal(world_read(&w, 0), at_end ? "0:a 1:b " : "0:a 1:b 68719476737:c ");
+        world_restart(&w, rig_crash);
+        assert_int_equal(world_put(&w, NULL, "d"), OX_GAP_MESSAGES + 2 - at_end);
+    }
+}
+
+// Release 0.5.0 ignores an anchor without a gap, and so can have written a batch below it.
+static void test_a_batch_takes_back_a_jump_without_a_gap(void **state)
+{
+    WORLD(NULL);
+    jump_at_the_first_reader(&w, "c");
+    char *anchors = ox_strdup(ox_kv_find(&w.p->topic->ml->properties, OX_PROPERTY_ANCHORS));
+    set_property(&w, OX_PROPERTY_ANCHORS, NULL);
+    restore(&w, (struct backup){0});
+    assert_int_equal(world_put(&w, NULL, "d"), 3);
+    set_property(&w, OX_PROPERTY_ANCHORS, anchors);
+    restore(&w, (struct backup){0});
+    assert_string_equal(world_read(&w, 0), "0:a 1:b 2:c 3:d ");
+}
+
 // Without this offset in the link, a restore would count from 0.
 static void test_the_link_states_the_first_readers_jump_at_the_start(void **state)
 {
@@ -713,6 +756,7 @@ static void test_a_gap_that_never_had_offsets_does_not_move_earlier_messages(voi
     kill_bookies(&w, &middle, true);
     give_up(&w, OX_ML_KIND_DATA, middle, 2);
     char *gaps = ox_gaps_text(&w.p->topic->ml->lost);
+    set_property(&w, OX_PROPERTY_ANCHORS, NULL);
     restore(&w, (struct backup){0}); // counts the offsets without the gap
     set_property(&w, OX_PROPERTY_LOST, gaps);
     world_restart(&w, rig_crash);
@@ -1158,6 +1202,8 @@ int main(void)
         cmocka_unit_test(test_a_jump_outlives_the_compacted_ledger),
         cmocka_unit_test(test_offsets_jump_over_a_gap_without_a_snapshot),
         cmocka_unit_test(test_the_first_readers_jump_outlives_a_further_loss),
+        cmocka_unit_test(test_a_jump_outlives_its_gap),
+        cmocka_unit_test(test_a_batch_takes_back_a_jump_without_a_gap),
         cmocka_unit_test(test_the_link_states_the_first_readers_jump_at_the_start),
         cmocka_unit_test(test_a_batch_takes_back_the_jumps_over_gaps_that_never_had_offsets),
         cmocka_unit_test(test_a_gap_that_never_had_offsets_does_not_move_earlier_messages),

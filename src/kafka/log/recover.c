@@ -272,6 +272,14 @@ static void recovery_end_transaction(struct partition *p, const struct kproducer
     kproducers_apply(&p->state.producers, &marker, pos, open->written_ms);
 }
 
+// Lets a later record batch take back a rise of the state's end.
+static void recovery_begin_guess(struct recovery *r)
+{
+    const struct log_state *state = &r->partition->state;
+    if (!r->guess.pending)
+        r->guess = (struct guess){.pending = true, .after = state->last, .end = state->end};
+}
+
 // Jumps past the offsets that missing entries can have had, from `reached` if the state ends before that. A later record
 // batch takes the jump back.
 static void recovery_jump(struct recovery *r, int64_t reached)
@@ -279,8 +287,7 @@ static void recovery_jump(struct recovery *r, int64_t reached)
     struct partition *p = r->partition;
     ox_warn(p->pub.topic->ml->factory->log, "partition.offsets.skipped", "topic=%s from=%lld hint=" OX_LOG_Q,
             p->pub.topic->name.full, (long long)p->state.end, "the offsets of lost entries are not used again");
-    if (!r->guess.pending)
-        r->guess = (struct guess){.pending = true, .after = p->state.last, .end = p->state.end};
+    recovery_begin_guess(r);
     p->state.end = OX_MAX(p->state.end, reached) + OX_GAP_MESSAGES;
 }
 
@@ -368,6 +375,21 @@ static void recovery_resume(struct recovery *r, struct ox_pos at, bool trimmed)
         p->state.end = anchor.offset;
     else if (!trimmed || anchor.ledger > 0 || ox_ml_find_observer_state(ml))
         recovery_jump(r, anchor.offset);
+}
+
+// An anchor also holds where no gap precedes it. For example, the offsets have jumped at ledger 6 because 5 was given up,
+// and a restore has found 5 again.
+static void recovery_follow_anchor(struct recovery *r, int64_t ledger)
+{
+    struct log_state *state = &r->partition->state;
+    if (ledger == state->last.ledger)
+        return;
+    struct ox_anchor anchor = recovery_find_anchor(r->partition->pub.topic->ml, ledger);
+    if (anchor.ledger <= state->last.ledger || anchor.offset <= state->end)
+        return;
+    recovery_begin_guess(r);
+    state->end = anchor.offset;
+    r->damaged = true;
 }
 
 // Passes the missing entries before a position. A record batch carries its offsets.
@@ -462,6 +484,8 @@ static enum ox_err recovery_apply(struct ox_ml_scan *scan, const struct ox_entry
     recovery_pass_gap(r, entry->pos, e.is_batch);
     if (e.is_batch)
         recovery_check_guess(r, e.batch.base_offset);
+    else
+        recovery_follow_anchor(r, entry->pos.ledger);
     if (r->guess.pending && ox_pos_equal(r->partition->state.last, r->guess.after))
         r->partition->state.last = OX_POS_EARLIEST; // so that a span begins after the jump
     partition_apply(r->partition, &e, entry->pos, entry->data.len);
@@ -506,6 +530,8 @@ static ox_step recovery_attach(struct ox_seq *s)
     }
     if (ox_gaps_between(&ml->lost, p->state.last, OX_POS_LATEST))
         recovery_pass_end(r);
+    else if (!p->config.mirror.read_only)
+        recovery_follow_anchor(r, INT64_MAX);
     p->pub.start = p->state.start;
     p->upkeep.active_since_ms = partition_now_ms(p);
     partition_configured(p);
