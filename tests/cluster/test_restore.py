@@ -258,6 +258,7 @@ def test_a_jump_stays_when_the_given_up_store_is_back(broker, before):
     offsets = fetch(broker.start(), "p", 2)
     assert offsets[2] == jumped
     assert 1 in offsets
+    assert "reset each Kafka group" in str(broker.events("partition.offsets.skipped")[-1])
 
 
 def send(producer, value):

@@ -272,23 +272,22 @@ static void recovery_end_transaction(struct partition *p, const struct kproducer
     kproducers_apply(&p->state.producers, &marker, pos, open->written_ms);
 }
 
-// Lets a later record batch take back a rise of the state's end.
-static void recovery_begin_guess(struct recovery *r)
-{
-    const struct log_state *state = &r->partition->state;
-    if (!r->guess.pending)
-        r->guess = (struct guess){.pending = true, .after = state->last, .end = state->end};
-}
-
-// Jumps past the offsets that missing entries can have had, from `reached` if the state ends before that. A later record
-// batch takes the jump back.
-static void recovery_jump(struct recovery *r, int64_t reached)
+// Raises the state's end. A later record batch takes that back.
+static void recovery_skip_to(struct recovery *r, int64_t end, const char *hint)
 {
     struct partition *p = r->partition;
     ox_warn(p->pub.topic->ml->factory->log, "partition.offsets.skipped", "topic=%s from=%lld hint=" OX_LOG_Q,
-            p->pub.topic->name.full, (long long)p->state.end, "the offsets of lost entries are not used again");
-    recovery_begin_guess(r);
-    p->state.end = OX_MAX(p->state.end, reached) + OX_GAP_MESSAGES;
+            p->pub.topic->name.full, (long long)p->state.end, hint);
+    if (!r->guess.pending)
+        r->guess = (struct guess){.pending = true, .after = p->state.last, .end = p->state.end};
+    p->state.end = end;
+}
+
+// Jumps past the offsets that missing entries can have had, from `reached` if the state ends before that.
+static void recovery_jump(struct recovery *r, int64_t reached)
+{
+    int64_t end = OX_MAX(r->partition->state.end, reached) + OX_GAP_MESSAGES;
+    recovery_skip_to(r, end, "the offsets of lost entries are not used again");
 }
 
 // A snapshot from a backup can be older than a compaction whose originals have been trimmed. One span then stands for
@@ -381,14 +380,15 @@ static void recovery_resume(struct recovery *r, struct ox_pos at, bool trimmed)
 // and a restore has found 5 again.
 static void recovery_follow_anchor(struct recovery *r, int64_t ledger)
 {
-    struct log_state *state = &r->partition->state;
+    const struct log_state *state = &r->partition->state;
     if (ledger == state->last.ledger)
         return;
     struct ox_anchor anchor = recovery_find_anchor(r->partition->pub.topic->ml, ledger);
     if (anchor.ledger <= state->last.ledger || anchor.offset <= state->end)
         return;
-    recovery_begin_guess(r);
-    state->end = anchor.offset;
+    recovery_skip_to(r, anchor.offset,
+                     "a restore has brought back entries that were given up, and earlier messages may now have lower "
+                     "offsets: reset each Kafka group that has not passed this jump");
     r->damaged = true;
 }
 
