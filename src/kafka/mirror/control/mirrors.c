@@ -46,7 +46,7 @@ static void mirrors_plan_changed(struct mirror *mirror)
     promotions_advance(mirror);
     ox_op_finish_all(&mirror->all->plan_waiters, OX_OK);
     ox_op_finish_all(&mirror->all->progress_waiters, OX_OK);
-    ox_op_finish_all(&mirror->all->row_waiters, OX_E_CANCELED);
+    ox_op_finish_all(&mirror->row_waiters, OX_E_CANCELED);
     mirrors_wake(mirror->all);
 }
 
@@ -105,7 +105,6 @@ void ox_mirrors_init(struct ox_kafka *k)
     ox_list_init(&m->assessments);
     ox_list_init(&m->audits);
     ox_list_init(&m->plan_waiters);
-    ox_list_init(&m->row_waiters);
     ox_list_init(&m->progress_waiters);
     ox_list_init(&m->promotions);
     relays_init(m);

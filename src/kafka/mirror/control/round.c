@@ -622,6 +622,7 @@ void round_start(struct coordinator *c, struct ox_state_log *log)
                                       .filters = &r->plan.filters,
                                       .source = c->source ? ox_source_ref(c->source) : NULL,
                                       .log = log,
+                                      .row_waiters = &c->mirror->row_waiters,
                                       .status = &c->mirror->status,
                                       .deferred = &c->deferred};
     ox_topic_hold(log->topic);

@@ -1,5 +1,6 @@
 // offsets_test.c - the offsets of the group "g", which reads the topic "t" and may write to the topic "out".
 #include "kafka/mirror/scenarios/pair_test.h"
+#include "kafka/mirror/state/request.h"
 #include "kafka/mirror/sync/group_import.h"
 
 // True if a list of the last sync names the group for "t".
@@ -114,6 +115,31 @@ static void test_an_offset_waits_for_the_marker_of_an_open_transaction(void **st
     assert_int_equal(committed_offset(b), 2);
     COMMIT(a, 1, 7);
     pass(b, 5000);
+    assert_int_equal(committed_offset(b), 10);
+}
+
+// A promotion asks for such a sync, and is refused if a group is behind after it.
+static void test_a_change_of_another_mirror_does_not_end_the_wait_for_the_records(void **state)
+{
+    PAIR;
+    start(a, b, 2, 10);
+    SEND(a, 1, (&(struct sender){.id = 7, .attributes = OX_KBATCH_TRANSACTIONAL}), "result");
+    commit_offset(a, 10);
+    OX_CLEANUP(mirror_request_fini)
+    struct mirror_request sync = {0};
+    rig_op(&b->rig, &sync.op);
+    mirror_request(b->kafka.mirrors, &sync, REQUEST_SYNC, &(struct oxk_mirror_record){.mirror_name = "m"});
+    pass(b, 200);
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv config = {0};
+    ox_kv_add(&config, OX_MIRROR_BOOTSTRAP, a->address);
+    struct ox_mirror_change other = {.verb = OX_MIRROR_CREATE, .mirror = "other", .config = &config};
+    rig_op(&b->rig, &other.op);
+    ox_mirror_change(b->kafka.mirrors, &other);
+    assert_err(rig_wait(&b->rig, &other.op), OK);
+    COMMIT(a, 1, 7);
+    assert_err(rig_wait(&b->rig, &sync.op), OK);
+    assert_null(notes_last(&sync.status.groups.lists[OX_MIRROR_GROUPS_BEHIND], "t"));
     assert_int_equal(committed_offset(b), 10);
 }
 
@@ -288,6 +314,7 @@ int main(void)
         PAIR_TEST(test_a_waiting_group_does_not_start_in_an_archive),
         PAIR_TEST(test_a_waiting_group_starts_at_the_beginning_and_may_move_back),
         PAIR_TEST(test_an_offset_waits_for_the_marker_of_an_open_transaction),
+        PAIR_TEST(test_a_change_of_another_mirror_does_not_end_the_wait_for_the_records),
         PAIR_TEST(test_offsets_advance_although_the_copy_always_lags),
         PAIR_TEST(test_a_sync_does_not_delay_the_start_of_a_copy),
         PAIR_TEST(test_a_local_commit_wins),

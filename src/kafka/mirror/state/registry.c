@@ -72,6 +72,7 @@ static struct mirror *mirror_get(struct ox_mirrors *m, const char *name)
         return MIRROR_OF(n);
     struct mirror *mirror = ox_malloc(sizeof *mirror);
     *mirror = (struct mirror){.all = m, .name = ox_strdup(name)};
+    ox_list_init(&mirror->row_waiters);
     ox_map_put_str(&m->mirrors, &mirror->node, mirror->name);
     return mirror;
 }

@@ -21,8 +21,10 @@ struct mirror {
     struct worker *worker;           // copy/
     struct coordinator *coordinator; // control/; NULL unless this broker coordinates the mirror
     uint64_t syncs_asked, syncs_served; // count the requests for a sync that does not wait for the interval
-    struct ox_map coordinators;         // relay/: the source's brokers that coordinate groups and transactional ids
-    struct concluding {                 // promote/: the end of a promotion that has been interrupted
+    // For OX_PARK: woken when a leader has reported, and with CANCELED when this plan changes or the module stops.
+    struct ox_list row_waiters;
+    struct ox_map coordinators; // relay/: the source's brokers that coordinate groups and transactional ids
+    struct concluding {         // promote/: the end of a promotion that has been interrupted
         int64_t promotion;
         uint64_t seen_ns; // when this broker first saw it
         uint64_t due_ns;  // 0: there is nothing to end
@@ -48,8 +50,7 @@ struct ox_mirrors {
     struct ox_map mirrors;
     struct subtree nodes;
     struct ox_list plan_waiters; // for OX_PARK: woken when any plan or owner changes, and when the module stops
-    struct ox_list row_waiters;  // likewise, but with CANCELED; and with OK when a leader has reported
-    // Likewise with OK: also when a forward, a relayed request, an append to a forwarded topic or a round has ended.
+    // Likewise, and also when a forward, a relayed request, an append to a forwarded topic or a round has ended.
     struct ox_list progress_waiters;
     struct ox_seq first_read; // of the plans; no Kafka request is served while it is active
     struct ox_op first_sync;

@@ -68,7 +68,8 @@ static void serve_report(struct serving *v, struct mirror *mirror)
         changed |= table_report(v->state.log, v->record->mirror_name, row);
         row_keep(row, &v->arena);
     }
-    ox_op_finish_all(&v->all->row_waiters, OX_OK);
+    if (mirror)
+        ox_op_finish_all(&mirror->row_waiters, OX_OK);
     if (changed && mirror)
         v->all->rows_changed(mirror);
 }

@@ -235,7 +235,7 @@ static ox_step run_await_copies(struct ox_seq *s)
         return store_start(run, run->current, false, run_stored);
     }
     if (progress == PROGRESS_COPYING && now < run->deadline_ns && !interrupted)
-        return OX_PARK(s, &run->server->mirrors->row_waiters, run->deadline_ns - now, run_await_copies);
+        return OX_PARK(s, run->sync->row_waiters, run->deadline_ns - now, run_await_copies);
     run->read.retriable |= progress == PROGRESS_UNKNOWN && !*run->current->ends.why; // a leader is being elected
     status_set_text(&run->report.awaited, topic);
     return OX_GOTO(s, run_store_early);

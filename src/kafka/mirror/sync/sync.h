@@ -29,6 +29,7 @@ struct ox_mirror_sync {
     const struct plan_filters *filters;
     struct ox_source *source;
     const struct ox_state_log *log;      // has the rows
+    struct ox_list *row_waiters;         // the mirror's
     struct ox_mirror_sync_topic *copies; // the topics whose records must be here before a group's offsets
     size_t n_copies;
     struct ox_map topics; // those of them whose offsets and ACLs are copied, by name; not empty
