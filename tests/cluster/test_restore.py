@@ -258,7 +258,8 @@ def test_a_jump_stays_when_the_given_up_store_is_back(broker, before):
     offsets = fetch(broker.start(), "p", 2)
     assert offsets[2] == jumped
     assert 1 in offsets
-    assert "reset each Kafka group" in str(broker.events("partition.offsets.skipped")[-1])
+    warned = any(f"below={jumped}" in line for line in broker.events("partition.offsets.lowered"))
+    assert warned == bool(before)  # no message precedes a loss at the start, so none can have a lower offset
 
 
 def send(producer, value):

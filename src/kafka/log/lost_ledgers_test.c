@@ -667,18 +667,26 @@ static void test_the_first_readers_jump_outlives_a_further_loss(void **state)
     assert_string_equal(world_read(&w, 0), "0:a 137438953473:d 137438953474:e ");
 }
 
-// Gives up the entry "b", which stays in its storage. `after_gap` is "c" or NULL.
-static void jump_at_the_first_reader(struct world *w, const char *after_gap)
+// Writes a ledger with two messages, and gives up the second one, which stays in its storage.
+static struct ox_gap lose_second_message(struct world *w, const char *first, const char *second)
 {
-    int64_t ledgers[2];
-    send_through_pulsar_only(w, (const char *[]){"a", NULL}, ledgers);
+    int64_t ledger;
+    send_through_pulsar_only(w, (const char *[]){first, NULL}, &ledger);
     struct ox_topic *t = rig_topic(&w->rig, TOPIC);
-    pulsar_send(&w->rig, t, "b");
+    pulsar_send(&w->rig, t, second);
     rig_settle(&w->rig);
     ox_topic_put(t);
-    struct ox_gap lost = {ledgers[0], 1, 1};
-    give_up_only(w, (struct ox_ml_loss){.where = {0, lost.ledger, lost.ledger}, .ranges = {&lost, 1}});
-    send_through_pulsar_only(w, (const char *[]){after_gap, NULL}, ledgers + 1);
+    struct ox_gap lost = {ledger, 1, 1};
+    give_up_only(w, (struct ox_ml_loss){.where = {0, ledger, ledger}, .ranges = {&lost, 1}});
+    return lost;
+}
+
+// Gives up the entry "b". `after_gap` is "c" or NULL.
+static void jump_at_the_first_reader(struct world *w, const char *after_gap)
+{
+    int64_t ledger;
+    lose_second_message(w, "a", "b");
+    send_through_pulsar_only(w, (const char *[]){after_gap, NULL}, &ledger);
     assert_int_equal(world_open(w), OX_OK);
     assert_string_equal(world_read(w, 0), after_gap ? "0:a 68719476737:c " : "0:a ");
 }
@@ -693,6 +701,39 @@ static void test_a_jump_outlives_its_gap(void **state)
         assert_string_equal(world_read(&w, 0), at_end ? "0:a 1:b " : "0:a 1:b 68719476737:c ");
         world_restart(&w, rig_crash);
         assert_int_equal(world_put(&w, NULL, "d"), OX_GAP_MESSAGES + 2 - at_end);
+    }
+}
+
+static int lowered_warnings;
+
+static void count_lowered_warnings(void *ctx, const char *line, unsigned len)
+{
+    (void)ctx;
+    const char event[] = "partition.offsets.lowered";
+    lowered_warnings += memmem(line, len, event, strlen(event)) != NULL;
+}
+
+// "b" lies between two losses, and only the newer jump has an anchor. A restore finds the older loss again, both or none.
+static void test_lower_offsets_are_reported_whatever_follows_the_jump(void **state)
+{
+    enum { NOTHING, MESSAGE, BATCH, FOLLOWERS };
+    for (int i = 0; i < 3 * FOLLOWERS; i++) {
+        WORLD(NULL);
+        size_t found = (size_t)i / FOLLOWERS;
+        struct ox_gap gaps[2];
+        gaps[0] = lose_second_message(&w, "a", "x");
+        gaps[1] = lose_second_message(&w, "b", "y");
+        assert_int_equal(world_open(&w), OX_OK);
+        assert_string_equal(world_read(&w, 0), "0:a 68719476737:b ");
+        if (i % FOLLOWERS == MESSAGE)
+            pulsar_send_each(&w, (const char *[]){"c", NULL});
+        else if (i % FOLLOWERS == BATCH)
+            world_put(&w, NULL, "c");
+        w.rig.log.write = count_lowered_warnings;
+        lowered_warnings = 0;
+        restore(&w, (struct backup){.lost = found < 2 ? ox_gaps_text(&(struct ox_gaps){gaps + found, 2 - found}) : NULL});
+        assert_non_null(strstr(world_read(&w, 0), found ? " 2:b " : " 68719476737:b "));
+        assert_int_equal(lowered_warnings, found > 0);
     }
 }
 
@@ -1203,6 +1244,7 @@ int main(void)
         cmocka_unit_test(test_offsets_jump_over_a_gap_without_a_snapshot),
         cmocka_unit_test(test_the_first_readers_jump_outlives_a_further_loss),
         cmocka_unit_test(test_a_jump_outlives_its_gap),
+        cmocka_unit_test(test_lower_offsets_are_reported_whatever_follows_the_jump),
         cmocka_unit_test(test_a_batch_takes_back_a_jump_without_a_gap),
         cmocka_unit_test(test_the_link_states_the_first_readers_jump_at_the_start),
         cmocka_unit_test(test_a_batch_takes_back_the_jumps_over_gaps_that_never_had_offsets),

@@ -386,10 +386,29 @@ static void recovery_follow_anchor(struct recovery *r, int64_t ledger)
     struct ox_anchor anchor = recovery_find_anchor(r->partition->pub.topic->ml, ledger);
     if (anchor.ledger <= state->last.ledger || anchor.offset <= state->end)
         return;
-    recovery_skip_to(r, anchor.offset,
-                     "a restore has brought back entries that were given up, and earlier messages may now have lower "
-                     "offsets: reset each Kafka group that has not passed this jump");
+    recovery_skip_to(r, anchor.offset, "the offsets have jumped here before");
     r->damaged = true;
+}
+
+// Call this before the state passes to a position. Of the jumps of one load, only the last has an anchor. If the state is
+// further below it than a gap here explains, an earlier one may be undone, which lowers the offsets of Pulsar messages.
+static void recovery_report_lower_offsets(const struct partition *p, struct ox_pos at)
+{
+    const struct ox_mledger *ml = p->pub.topic->ml;
+    const struct log_state *state = &p->state;
+    if (at.ledger == state->last.ledger || state->spans.count == 0 || p->config.mirror.read_only)
+        return;
+    struct ox_anchor anchor = recovery_find_anchor(ml, at.ledger);
+    int64_t start = 0;
+    if (anchor.ledger <= state->last.ledger || recovery_find_start(p, at, &start))
+        return;
+    // A gap explains one jump. With a second one, the distance is two jumps less the messages that were found again.
+    int64_t explained = ox_gaps_between(&ml->lost, state->last, at) ? OX_GAP_MESSAGES + OX_GAP_MESSAGES / 2 : 0;
+    if (anchor.offset - state->end > explained)
+        ox_warn(ml->factory->log, "partition.offsets.lowered", "topic=%s below=%lld hint=" OX_LOG_Q,
+                p->pub.topic->name.full, (long long)anchor.offset,
+                "a restore may have undone a give-up, which can lower the offsets of Pulsar messages: if the topic has "
+                "any, reset each Kafka group that was below this offset at the restore");
 }
 
 // Passes the missing entries before a position. A record batch carries its offsets.
@@ -481,6 +500,7 @@ static enum ox_err recovery_apply(struct ox_ml_scan *scan, const struct ox_entry
     struct recovery *r = CONTAINER_OF(scan, struct recovery, scan);
     struct ox_kentry e;
     ox_kentry_parse(entry->data, &e);
+    recovery_report_lower_offsets(r->partition, entry->pos);
     recovery_pass_gap(r, entry->pos, e.is_batch);
     if (e.is_batch)
         recovery_check_guess(r, e.batch.base_offset);
@@ -528,6 +548,7 @@ static ox_step recovery_attach(struct ox_seq *s)
         p->observer.mirrored = p->config.mirror.read_only;
         return OX_FINISH(s, OX_OK);
     }
+    recovery_report_lower_offsets(p, OX_POS_LATEST);
     if (ox_gaps_between(&ml->lost, p->state.last, OX_POS_LATEST))
         recovery_pass_end(r);
     else if (!p->config.mirror.read_only)
