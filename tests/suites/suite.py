@@ -318,8 +318,11 @@ class Python(Suite):
 
     def run(self, tests):
         report = self.work / "report.xml"
-        subprocess.run([self.python, "-m", "pytest", "--rootdir=.", "-q", "--timeout", "60", "--junitxml", str(report), *tests], cwd=self.tests,
-                       capture_output=True, text=True, timeout=self.plan["minutes"] * 60)
+        report.unlink(missing_ok=True)
+        done = subprocess.run([self.python, "-m", "pytest", "--rootdir=.", "-q", "--timeout", "60", "--junitxml", str(report), *tests],
+                              cwd=self.tests, capture_output=True, text=True, timeout=self.plan["minutes"] * 60)
+        if not report.exists():
+            sys.exit(f"pytest ended with status {done.returncode} and wrote no report:\n{done.stdout[-3000:]}{done.stderr[:3000]}")
         import xml.etree.ElementTree as tree
         said = {}
         for case in tree.parse(report).iter("testcase"):
