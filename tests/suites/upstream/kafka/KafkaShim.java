@@ -91,7 +91,7 @@ public class KafkaShim {
         return plain;
     }
 
-    /** Kafka's harness creates the topic for every test, but only one looks for it. */
+    /** Kafka's harness creates the topic for every test, but only a few look for it. */
     public static void createOffsetsTopic(KafkaBroker broker) throws Exception {
         var request = new FindCoordinatorRequest.Builder(new FindCoordinatorRequestData().setKey("any"));
         ((Broker) StandIn.behind(broker)).site.call(request);
