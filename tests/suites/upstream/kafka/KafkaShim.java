@@ -20,6 +20,8 @@ import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.requests.*;
 import org.apache.kafka.metadata.*;
 import org.apache.kafka.server.authorizer.*;
+import org.apache.kafka.streams.errors.InvalidStateStorePartitionException;
+import org.apache.kafka.streams.state.ReadOnlyKeyValueStore;
 
 /**
  * Each of Kafka's harnesses builds BrokerServers and ControllerServers. Here all those with one cluster id are one
@@ -95,6 +97,18 @@ public class KafkaShim {
     public static void createOffsetsTopic(KafkaBroker broker) throws Exception {
         var request = new FindCoordinatorRequest.Builder(new FindCoordinatorRequestData().setKey("any"));
         ((Broker) StandIn.behind(broker)).site.call(request);
+    }
+
+    /** Waits up to three seconds for a missing partition. A test that expects the exception still gets it. */
+    public static <K, V> V getAfterRebalance(ReadOnlyKeyValueStore<K, V> store, K key) throws InterruptedException {
+        for (int tries = 0; tries < 30; tries++) {
+            try {
+                return store.get(key);
+            } catch (InvalidStateStorePartitionException moving) {
+                Thread.sleep(100);
+            }
+        }
+        return store.get(key);
     }
 
     public static void refuseExit(int status) { throw new IllegalStateException("exit status " + status); }
