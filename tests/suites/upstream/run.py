@@ -160,6 +160,10 @@ def main() -> int:
             conda.program(conda.MINIO, "minio")
         os.execvp(ISOLATE[0], [*ISOLATE, sys.executable, "-B", *sys.argv, "--isolated"])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    if options.project == "pulsar":
+        # Its client often completes a future before its own bookkeeping, and the test then looks at once. With this
+        # policy, the woken test does not take the core from the client's thread.
+        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     run = Run(options, shim, lists)
     run.prepare()
     run.execute()
