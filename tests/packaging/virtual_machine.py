@@ -23,6 +23,7 @@ from waiting import wait_for
 
 HUB, ADDRESS = f"{SUBNET}.1", f"{SUBNET}.2"  # of the test, and of the machine
 DEADLINE = 600  # seconds
+EMULATOR_NICENESS = -10
 # While other containers start, a broker can get no CPU time for longer than its usual session on PostgreSQL.
 SLOW_SESSIONS = {"metadataStoreSessionTimeoutMillis": 60000}
 # The only reason for which a broker may have to be restarted. It occurs when the machine is very busy.
@@ -116,6 +117,16 @@ def system():
     return cached("system", (PACKAGES, FILES, conda.KUBERNETES_NODE), create_system)
 
 
+def raise_priority(session):
+    """Gives the emulator a whole core, also beside other tests. With half of one, brokers miss their deadlines.
+
+    Linux can share the CPU between sessions first, and then between their threads, so both get the priority.
+    """
+    os.setpriority(os.PRIO_PGRP, session, EMULATOR_NICENESS)
+    if (group := Path(f"/proc/{session}/autogroup")).exists():
+        group.write_text(str(EMULATOR_NICENESS))
+
+
 class VirtualMachine(contextlib.ExitStack):
     """Needs the private network. What the machine writes to its disk is discarded at its end."""
 
@@ -135,7 +146,7 @@ class VirtualMachine(contextlib.ExitStack):
         ]
 
     def spawn(self, name, *command):
-        """Starts a process outside the machine, which ends with it."""
+        """Starts a process outside the machine, in a session of its own. It ends with the machine."""
         with (self.folder / f"{name}.log").open("w") as log:
             process = subprocess.Popen(
                 ["setpriv", "--pdeathsig=KILL", *command],
@@ -144,6 +155,7 @@ class VirtualMachine(contextlib.ExitStack):
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
+                start_new_session=True,
             )
         self.enter_context(process)
         self.callback(process.kill)
@@ -161,6 +173,7 @@ class VirtualMachine(contextlib.ExitStack):
             *("-kernel", self.system / "kernel", "-initrd", self.system / "initrd"),
             *("-append", " ".join(KERNEL_OPTIONS.split())),
         )
+        raise_priority(qemu.pid)
 
         def answers():
             assert qemu.poll() is None, (self.folder / "console.log").read_text()
