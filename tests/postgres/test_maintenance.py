@@ -26,6 +26,7 @@ BUCKET_DELAY = 0.05  # seconds for each request
 NAMESPACE = "public/apps"
 PARTITIONS = clients.PARTITIONS
 USER = "app"
+READING_SECONDS = 600  # for `safe-to-release`, which reads all records of the slow bucket
 
 
 class Application(workloads.Program):
@@ -191,8 +192,14 @@ class Maintenance:
     def release_first_bucket(self):
         """Deletes its copies, so the final reading shows that the second bucket has all records."""
         self.ctl("storage", "cleanup", "--force", timeout=300)
-        asking = "storage", "safe-to-release", "default"  # before it agrees, it reads all records of the slow bucket
-        wait_for(lambda: self.ctl(*asking, status=None, timeout=600).returncode == 0, "the last deletes", DEADLINE, 2)
+
+        def is_safe():
+            """It is not while deletes are pending, or if a broker's upload was late during the reading."""
+            answer = self.ctl("storage", "safe-to-release", "default", status=None, timeout=READING_SECONDS)
+            print(time.strftime("%X"), answer.stdout, answer.stderr, flush=True)
+            return answer.returncode == 0
+
+        wait_for(is_safe, "the release of the first bucket", READING_SECONDS, 2)
 
     def restart(self, member):
         """The broker first gets a partition and a Pulsar topic, so that clients of both protocols must leave it."""
