@@ -77,7 +77,7 @@ SUITES_BY_FOLDER = {
     "src/transactions": "*transactions* cluster.tls_cluster.*",
     "src/wire": f"{BROKER} cluster.handover* kafka.records.* kafka.refused_batches.* kafka.mirror_old_formats.*",
     "tests/cluster/workload": "cluster.* guest.* fault_run.* rolling_upgrade.*",
-    "tests/interop/release": "cluster.released.* rolling_upgrade.*",
+    "tests/interop/release": "cluster.released.* interop.compatibility.* postgres.release.* rolling_upgrade.*",
     "tests/soak": "fault_run.* postgres.maintenance.* rolling_upgrade.* soak_runner soak_selection",
 }
 
