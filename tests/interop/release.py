@@ -8,12 +8,12 @@ CHECKOUT is a built checkout of the release. The output folder gets:
 - data.tar.xz, a data directory whose broker was killed half-way through a storage switch;
 - embedded.tar.xz and cluster.tar.xz, the installations of release_sites.py, unless they are there already;
 - guest.tar.xz, the Pulsar cluster of release_guest.py, unless it is there already;
-- buckets.tar.xz, rows.tar.xz and history.tar.xz, those of release_bucket.py, release_rows.py and release_history.py,
-  unless they are there already;
+- buckets.tar.xz, rows.tar.xz, history.tar.xz and snapshots.tar.xz, those of release_bucket.py, release_rows.py,
+  release_history.py and release_snapshots.py, unless they are there already;
 - interface.txt, one line for each name that programs may depend on;
-- guest-interface.txt and the like, the same for the answers of the last four installations.
+- guest-interface.txt and the like, the same for the answers of the last five installations.
 
-VERSION is what the release's programs print. This script needs 0.5.0 or later.
+VERSION is what the release's programs print. This script needs 0.6.0 or later.
 """
 
 import contextlib
@@ -47,6 +47,7 @@ from release_history import History
 from release_pulsar import ORDERS, PARTS, PRICES, SETTINGS, call, connect, fill, publish_orders
 from release_rows import Rows
 from release_sites import HERE
+from release_snapshots import Snapshots
 from rest import topic_path
 
 ANSWERS = [
@@ -98,6 +99,7 @@ HISTORY_POSTS = {
     "mirrors/old/demote": {"topics": [release_write_back.PROMOTED], "dryRun": True},
     "mirrors/old/verify": None,
 }
+SNAPSHOT_ANSWERS = ["metadata/snapshots", *(f"kafka/{path}" for path in ("users", "acls", "quotas", "quotas/usage"))]
 BROKER_ID = re.compile(r"127\.0\.0\.1:\d+")
 PROGRAMS = ("oxbowd", "oxbowctl", "oxbow-bench", "oxbow-inspect")
 
@@ -236,6 +238,11 @@ def offered_with_history(site):
     return merged(answers("history-answer", site.east, HISTORY_ANSWERS, HISTORY_POSTS))
 
 
+def offered_with_snapshots(site):
+    """Like `offered`, for the installation of release_snapshots.py."""
+    return merged(answers("snapshots-answer", site.broker, SNAPSHOT_ANSWERS, {}))
+
+
 def write_interface(file, found):
     lines = [f"{kind}\t{name}\t{' '.join(sorted(details))}".strip() for (kind, name), details in sorted(found.items())]
     file.write_text("\n".join(lines) + "\n")
@@ -260,7 +267,7 @@ def scratch():
 
 def main(checkout, out):
     out.mkdir(parents=True, exist_ok=True)
-    for kind in (release_sites.Embedded, release_sites.Cluster, Guest, Buckets, Rows, History):
+    for kind in (release_sites.Embedded, release_sites.Cluster, Guest, Buckets, Rows, History, Snapshots):
         if not (out / kind.archive).exists():
             with scratch() as folder, kind(folder) as site:
                 site.record(out)
@@ -278,6 +285,8 @@ def main(checkout, out):
         write_interface(out / "rows-interface.txt", offered_with_rows(site.open(out)))
     with scratch() as folder, History(folder) as site:
         write_interface(out / "history-interface.txt", offered_with_history(site.open(out)))
+    with scratch() as folder, Snapshots(folder) as site:
+        write_interface(out / "snapshots-interface.txt", offered_with_snapshots(site.open(out)))
 
 
 if __name__ == "__main__":

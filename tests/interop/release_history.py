@@ -19,6 +19,7 @@ from oxbowd import end
 from padding import MAGIC, padded_node
 from release_kafka import CONFIGS, messages
 from release_pulsar import call, connect
+from release_sites import version_of
 from rest import topic_path
 
 BACKUP, NOTES = "backup.sql", "notes.json"
@@ -45,6 +46,11 @@ class History(Servers):
         self.east, self.west = map(self.new_broker, ("east", "west"))
         stores = f"metadataStoreUrl={self.postgres.url(schema=SCHEMA)}", f"storageUrl={self.bucket.uri('cloud')}"
         self.settings = SHORT_SESSION, NO_ROWS, *stores  # rows would hold the records that ANCHORED must lose
+        self.from_0_6_0 = True
+
+    def open(self, recorded):
+        self.from_0_6_0 = version_of(recorded) >= (0, 6, 0)
+        return super().open(recorded)
 
     def notes(self):
         """What the release did: the `anchor`'s ledger and offset, and the `sources` of the merged chunk."""
@@ -131,7 +137,7 @@ class History(Servers):
         assert any(b"kafka/anchor" in each and anchor in each for each in amendments)
         assert len(sources) == len(CHUNKS) and self.is_merged() and not sources & self.bucket.keys().keys()
         self.assert_compressed()
-        release_write_back.assert_stored(self.node(release_write_back.PLAN))
+        release_write_back.assert_stored(self.node(release_write_back.PLAN), self.from_0_6_0)
 
     def assert_compressed(self):
         node = self.node(node_path(LONG))

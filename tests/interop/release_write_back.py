@@ -36,11 +36,12 @@ def fill(broker, source):
     Log(broker, PROMOTED).write(range(10, 15)).commit(12)
 
 
-def assert_stored(node):
+def assert_stored(node, joined):
+    """From 0.6.0 on, a write-back has `joined` producers by default."""
     plan = json.loads(node)
     flags = "forwarding", "promoted", "writesBack", "demoted"
     states = {name: {flag for flag in flags if topic.get(flag)} for name, topic in plan["topics"].items()}
-    assert plan["format"] == (6 if plan["topics"][PROMOTED].get("joinsProducers") else 5)
+    assert (plan["format"], plan["topics"][PROMOTED].get("joinsProducers")) == ((6, True) if joined else (5, None))
     assert states == {PROMOTED: {"forwarding", "promoted", "writesBack"}, DEMOTED: {"forwarding", "demoted"}}, plan
 
 

@@ -7,6 +7,7 @@ from release_bucket import Buckets
 from release_history import History
 from release_rows import POLICY_NODE, Rows
 from release_sites import recordings
+from release_snapshots import Snapshots
 
 
 @pytest.mark.parametrize("recorded", recordings(Buckets.archive))
@@ -49,3 +50,20 @@ def test_a_restore_finds_the_anchor_and_the_merged_chunk(recorded, tmp_path):
         site.assert_anchored()
         site.assert_merged_records()
         site.stop()
+
+
+@pytest.mark.parametrize("recorded", recordings(Snapshots.archive))
+def test_principals_quotas_and_snapshots_go_on(recorded, tmp_path):
+    with Snapshots(tmp_path) as site:
+        today = release.offered_with_snapshots(site.open(recorded))
+        release.assert_still_offered(recorded / "snapshots-interface.txt", today)
+        site.resume()
+        end(site.broker)
+
+
+@pytest.mark.parametrize("recorded", recordings(Snapshots.archive))
+def test_the_bucket_alone_restores_records_logins_and_rights(recorded, tmp_path):
+    with Snapshots(tmp_path) as site:
+        site.restore_from_bucket(recorded)
+        site.resume()
+        end(site.broker)
