@@ -3,7 +3,7 @@
 One broker ran on PostgreSQL and a bucket, and was stopped. It has a user with a principal, and quotas that do not count
 bytes. The bucket has a snapshot of the metadata with encrypted credentials, and records that are newer than it.
 The mirror of release_history.py has the plan's new format. No recording has a write-back without markers, or what a
-restore has paused. Unit tests fix their stored names (plan_test.c and exposure_test.c).
+restore has paused. Unit tests check their stored names (plan_test.c and exposure_test.c).
 """
 
 import json
