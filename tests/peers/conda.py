@@ -6,6 +6,7 @@ import sys
 
 import jvm
 
+INSTALL = jvm.HERE.parents[1] / "tools/conda_install.py"
 HELM = "kubernetes-helm=4.2.0"
 HELM_3 = "kubernetes-helm=3.14.4"  # the oldest that the manual claims; conda-forge lacks 3.10 to 3.13
 KUBERNETES = "kubernetes-server=1.34.3"
@@ -16,6 +17,7 @@ ETCD = "etcd=3.4.16"
 COMPOSE = "docker-compose=5.5.1"
 MINIO = "minio-server=2025.01.20.14.49.07"
 GARAGE = "garage=2.2.0"
+OLD_PYTHON = "python=3.11.17"  # for kafka-python 2.0.2 and pulsar-client 3.5
 POSTGRESQL = {int(version[:2]): f"postgresql={version}" for version in ("14.23", "15.18", "16.14", "17.10", "18.6")}
 
 
@@ -26,8 +28,6 @@ def program(package, name, cache=jvm.CACHE):
         fcntl.flock(lock, fcntl.LOCK_EX)  # suites that run at the same time share the download
         if not (home / "complete").exists():
             shutil.rmtree(home, ignore_errors=True)
-            jvm.run(
-                [sys.executable, str(jvm.HERE / "conda_install.py"), str(home), package], f"downloading {package}", 3600
-            )
+            jvm.run([sys.executable, str(INSTALL), str(home), package], f"downloading {package}", 3600)
             (home / "complete").touch()
     return str(home / "bin" / name)

@@ -1,7 +1,7 @@
 """Installs a package of conda-forge into a new folder. Usage: conda_install.py FOLDER PACKAGE
 
 It prefers micromamba, which knows the user's mirrors. Debian has no package of that, so it otherwise uses rattler, the
-conda project's own library.
+conda project's own library. scripts/toolchains may run it with Debian 12's Python 3.11, so use no newer syntax here.
 """
 
 import asyncio
