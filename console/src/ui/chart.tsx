@@ -86,7 +86,7 @@ function isolated(values: ArrayLike<number | null | undefined>): number[] {
 
 export function Chart(props: Props) {
   const box = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
+  const plot = useRef<uPlot>(null);
   const latest = useRef(props);
   latest.current = props;
 

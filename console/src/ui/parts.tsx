@@ -176,7 +176,8 @@ interface InputProps extends Control {
 /** With `rows`, it takes several lines. */
 export function Input({ label, onChange, ...attributes }: InputProps) {
   const id = useId();
-  const Tag = (attributes.rows ? "textarea" : "input") as "input";
+  // Preact's types accept no union as an input's `type`.
+  const Tag = (attributes.rows ? "textarea" : "input") as "textarea";
   return (
     <div class="field">
       <label for={id}>{label}</label>
