@@ -36,7 +36,7 @@ def sas_token(permissions: str = "rwdlc", expiry: str = "2099-01-01T00:00:00Z") 
 class Azurite(Server):
     """It keeps its blobs in memory. With an authority, it serves HTTPS and also accepts bearer tokens."""
 
-    title = "Azurite 3.35.0"
+    title = "Azurite 3.38.0"
 
     def __init__(self, directory: Path, authority: Authority | None = None) -> None:
         super().__init__(directory, benchmark=False)

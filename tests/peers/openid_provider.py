@@ -15,7 +15,7 @@ AUDIENCE, CLIENT_SECRET = "urn:oxbow:test", "the-secret-of-every-client"
 class Provider(Server):
     """Each client's id is the subject of its tokens. A key's id begins with its algorithm, RS256 or ES256."""
 
-    title = "oidc-provider 8.8.1"
+    title = "oidc-provider 9.17.0"
 
     def __init__(self, directory: Path, clients: list[str], token_seconds: int = 600) -> None:
         super().__init__(directory, benchmark=False)
