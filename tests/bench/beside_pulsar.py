@@ -55,14 +55,12 @@ def cpu_seconds(pid: int) -> float:
 
 
 def resident_mb(pid: int, what: str = "VmRSS") -> float:
-    """ZGC maps its heap three times, and the kernel counts each mapping. Here, every page counts once.
-
-    The part of Oxbow's cache that the kernel may take is left out, as the page cache is for the others. The kernel's
-    peak includes what it has taken since, so after a large backlog only the present size is meaningful.
+    """The part of Oxbow's cache that the kernel may take is left out, as the page cache is for the others. The
+    kernel's peak includes what it has taken since, so after a large backlog only the present size is meaningful.
     """
     text = "".join(Path(f"/proc/{pid}/{file}").read_text() for file in ("status", "smaps_rollup"))
     kib = {key: int(value) for key, value in re.findall(r"(\w+):\s+(\d+) kB", text)}
-    return (kib[what] - kib["RssShmem"] + kib["Pss_Shmem"] - kib["LazyFree"]) / 1024
+    return (kib[what] - kib["LazyFree"]) / 1024
 
 
 def wait_until_idle(seconds: float = 5) -> None:

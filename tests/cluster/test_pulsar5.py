@@ -12,7 +12,7 @@ import test_java
 from oxbowd import SMALL
 from test_handover import ONE_BOOKIE, SMALL_BUCKETS, fill_with_pulsar, java, site, tree  # noqa: F401 (fixtures)
 from test_pulsar_admin import GOLDEN, differs
-from toolchain import missing, need
+from toolchain import need
 
 pytestmark = pytest.mark.soak
 
@@ -31,8 +31,6 @@ def jars():
 @pytest.fixture
 def pulsar5():
     """The settings that make `site` start Pulsar 5."""
-    if not jvm.java_21():
-        missing("Pulsar 5's broker needs Java 21 in /usr/lib/jvm, or micromamba to download it")
     return ONE_BOOKIE | {"jars": "pulsar5"}
 
 

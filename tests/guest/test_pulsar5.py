@@ -1,15 +1,11 @@
 """A guest beside Pulsar 5 takes nothing, and leaves deletions to it."""
 
-import jvm
 import pytest
-from toolchain import missing
 from waiting import wait_for
 
 
 @pytest.mark.soak
 def test_pulsar_5_is_refused_by_its_version(new_site):
-    if not jvm.java_21():
-        missing("Pulsar 5's broker needs Java 21 in /usr/lib/jvm, or micromamba to download it")
     site = new_site(jars="pulsar5")
     namespace = site.new_namespace()
     site.must(site.pulsar, "PUT", f"scalable/{namespace}/wide?numInitialSegments=1")

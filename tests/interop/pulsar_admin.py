@@ -66,7 +66,7 @@ def fetch_jars(lib, project=PROGRAM.parent):
     with (lib / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (lib / "done").exists():
-            goal = "dependency:copy-dependencies", f"-DoutputDirectory={lib}"
+            goal = "validate", "dependency:copy-dependencies", f"-DoutputDirectory={lib}"
             done = subprocess.run(["mvn", "-q", "-B", "-f", project / "pom.xml", *goal], capture_output=True, text=True)
             assert done.returncode == 0, done.stdout[-2000:]
             (lib / "done").touch()

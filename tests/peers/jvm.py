@@ -4,7 +4,6 @@ import contextlib
 import fcntl
 import hashlib
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -13,8 +12,8 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "oxbow" / "peers"
-COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
-# Netty and the broker's system probes need these packages on Java 17 and later.
+COPY_DEPENDENCIES = ("validate", "dependency:copy-dependencies")  # maven/parent.xml configures both
+# Netty and the broker's system probes need these packages.
 OPENED_PACKAGES = (
     "java.base/java.nio",
     "java.base/jdk.internal.misc",
@@ -26,6 +25,8 @@ OPENED_PACKAGES = (
     "java.management/sun.management",
     "jdk.management/com.sun.management.internal",
 )
+# Without these, Java prints warnings among a tool's output, and Netty does without its fast access to memory.
+NATIVE_ACCESS = ("--enable-native-access=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow")
 # Most Java programs of the tests end within seconds, so their start is most of their CPU time.
 QUICK_START = (
     "-XX:+UseSerialGC",
@@ -83,7 +84,7 @@ def jars(part: str) -> Path:
             shutil.rmtree(partial, ignore_errors=True)
             options = [f"-DoutputDirectory={partial}", "-DincludeScope=runtime", f"-Dpart.version={version}"]
             seconds = 600 if version else 3600
-            run(["mvn", "-q", "-B", "-f", str(pom), COPY_DEPENDENCIES, *options], f"downloading {part}", seconds)
+            run(["mvn", "-q", "-B", "-f", str(pom), *COPY_DEPENDENCIES, *options], f"downloading {part}", seconds)
             partial.rename(directory)
     return directory
 
@@ -93,25 +94,13 @@ def classpath(*parts: str) -> str:
     return ":".join(f"{jars(part)}/*" for part in parts)
 
 
-def java_21() -> Path | None:
-    """Java 21 or later. Debian 12 has none, so if /usr/lib/jvm has none either, micromamba downloads one."""
-    for release in sorted(Path("/usr/lib/jvm").glob("*/release")):
-        if re.search(r'^JAVA_VERSION="(2[1-9]|[3-9]\d)', release.read_text(), re.M):
-            return release.parent / "bin/java"
-    home = CACHE / "java-21"
-    with _cache_lock():
-        if not (home / "bin/java").exists() and shutil.which("micromamba"):
-            run(["micromamba", "create", "-y", "-p", str(home), "-c", "conda-forge", "openjdk=21"], "micromamba", 3600)
-    return home / "bin/java" if (home / "bin/java").exists() else None
-
-
-def _java(part: str) -> Path:
-    return Path((java_21() if part == "pulsar5" else shutil.which("java")) or "java").resolve()
+def _java() -> Path:
+    return Path(shutil.which("java") or "java").resolve()
 
 
 def class_archive(part: str) -> Path:
     """Where the class data sharing archive of a part is kept. It halves the time that a server takes to start."""
-    return jars(part).with_suffix(f".{int(_java(part).stat().st_mtime)}.jsa")
+    return jars(part).with_suffix(f".{int(_java().stat().st_mtime)}.jsa")
 
 
 @contextlib.contextmanager
@@ -126,7 +115,7 @@ def recording_classes() -> Iterator[None]:
 
 def save_class_archive(part: str, pid: int) -> None:
     """Writes the archive from a running server, if there is none yet. Without a JDK, servers only start slower."""
-    archive, jcmd = class_archive(part), _java(part).with_name("jcmd")
+    archive, jcmd = class_archive(part), _java().with_name("jcmd")
     with _cache_lock(), contextlib.suppress(PeerError, FileNotFoundError):
         if not archive.exists():
             partial = archive.with_suffix(".partial")
@@ -142,11 +131,12 @@ def command(*parts: str, shipped: Sequence[str] = ()) -> list[str]:
     archive = class_archive(parts[0])
     sharing = [f"-XX:SharedArchiveFile={archive}"] if archive.exists() else _recording
     return [
-        str(_java(parts[0])),
+        str(_java()),
         *(shipped or [*sharing, *QUICK_START]),
         "-Xlog:disable",
         "-Xlog:all=error:stderr",
         *(f"--add-opens={package}=ALL-UNNAMED" for package in OPENED_PACKAGES),
+        *NATIVE_ACCESS,
         "-Dio.netty.tryReflectionSetAccessible=true",
         "-Djava.net.preferIPv4Stack=true",
         f"-Dlog4j2.configurationFile={HERE / 'log4j2.xml'}",

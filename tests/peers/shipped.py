@@ -25,7 +25,7 @@ KAFKA: dict[str, object] = {
     "share.coordinator.state.topic.min.isr": 1,
 }
 
-# Pulsar's conf/pulsar_env.sh. On Java 21 and 22 it adds -XX:+ZGenerational, which Java 17 lacks.
+# Pulsar's conf/pulsar_env.sh. On Java 25, bin/pulsar also allows sun.misc.Unsafe, which jvm.py does for all.
 PULSAR_JVM = (
     "-Xms2g",
     "-Xmx2g",

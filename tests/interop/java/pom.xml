@@ -1,10 +1,13 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The Java client's jars for Scenarios.java; `mvn dependency:copy-dependencies` puts them into a folder. -->
+<!-- The Java client's jars for Scenarios.java; `mvn validate dependency:copy-dependencies` puts them into a folder. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>peers</groupId><artifactId>parent</artifactId><version>1</version>
+    <relativePath>../../peers/maven/parent.xml</relativePath>
+  </parent>
   <groupId>oxbow</groupId>
   <artifactId>scenarios</artifactId>
-  <version>1</version>
   <dependencies>
     <dependency>
       <groupId>org.apache.pulsar</groupId>

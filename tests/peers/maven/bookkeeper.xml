@@ -2,9 +2,11 @@
 <!-- Bookies and the BookKeeper shell. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>peers</groupId>
+  <parent>
+    <groupId>peers</groupId><artifactId>parent</artifactId><version>1</version>
+    <relativePath>parent.xml</relativePath>
+  </parent>
   <artifactId>peers-bookkeeper</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>

@@ -2,9 +2,11 @@
 <!-- pulsar-admin of Pulsar 5, which brings both Java clients: the classic API and the V5 API. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>peers</groupId>
+  <parent>
+    <groupId>peers</groupId><artifactId>parent</artifactId><version>1</version>
+    <relativePath>parent.xml</relativePath>
+  </parent>
   <artifactId>peers-client5</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>

@@ -2,25 +2,32 @@
 <!-- Debezium for PostgreSQL, and the release of Kafka Connect that it is built for. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>peers</groupId>
+  <parent>
+    <groupId>peers</groupId><artifactId>parent</artifactId><version>1</version>
+    <relativePath>parent.xml</relativePath>
+  </parent>
   <artifactId>peers-debezium</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
       <groupId>io.debezium</groupId>
       <artifactId>debezium-connector-postgres</artifactId>
-      <version>3.4.3.Final</version>
+      <version>3.7.1.Final</version>
     </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-runtime</artifactId>
-      <version>4.1.1</version>
+      <version>4.3.1</version>
+    </dependency>
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-api</artifactId>
+      <version>2.0.20</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>

@@ -2,9 +2,11 @@
 <!-- The test jars with LocalTieredStorage, for the release in kafka3.xml. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>peers</groupId>
+  <parent>
+    <groupId>peers</groupId><artifactId>parent</artifactId><version>1</version>
+    <relativePath>parent.xml</relativePath>
+  </parent>
   <artifactId>peers-kafka3-tiered</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>

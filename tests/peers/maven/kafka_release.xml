@@ -2,9 +2,11 @@
 <!-- The broker of any release from 2.1 to 3.0, as the part "kafka_release@VERSION". -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>peers</groupId>
+  <parent>
+    <groupId>peers</groupId><artifactId>parent</artifactId><version>1</version>
+    <relativePath>parent.xml</relativePath>
+  </parent>
   <artifactId>peers-kafka-release</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
@@ -12,7 +14,7 @@
       <artifactId>kafka_2.12</artifactId>
       <version>${part.version}</version>
     </dependency>
-    <!-- One client that works on Java 17, instead of each release's own. -->
+    <!-- One client that works on Java 25, instead of each release's own. -->
     <dependency>
       <groupId>org.apache.zookeeper</groupId>
       <artifactId>zookeeper</artifactId>

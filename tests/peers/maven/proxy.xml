@@ -2,9 +2,11 @@
 <!-- Pulsar's proxy. It runs with the jars from pulsar.xml, which include the WebSocket service, behind its own. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>peers</groupId>
+  <parent>
+    <groupId>peers</groupId><artifactId>parent</artifactId><version>1</version>
+    <relativePath>parent.xml</relativePath>
+  </parent>
   <artifactId>peers-proxy</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>

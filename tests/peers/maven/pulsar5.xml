@@ -1,10 +1,12 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The broker of Pulsar 5, for Java 21. It lacks DistributedLog, so the tool of 4.0 initializes its cluster. -->
+<!-- The broker of Pulsar 5. It lacks DistributedLog, so the tool of 4.0 initializes its cluster. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>peers</groupId>
+  <parent>
+    <groupId>peers</groupId><artifactId>parent</artifactId><version>1</version>
+    <relativePath>parent.xml</relativePath>
+  </parent>
   <artifactId>peers-pulsar5</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>

@@ -2,9 +2,11 @@
 <!-- The broker of any release from 3.0 to 4.x, as the part "release@VERSION". -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>peers</groupId>
+  <parent>
+    <groupId>peers</groupId><artifactId>parent</artifactId><version>1</version>
+    <relativePath>parent.xml</relativePath>
+  </parent>
   <artifactId>peers-release</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <!-- Maven would mix versions of Jackson that do not work together. -->
   <dependencyManagement>

@@ -59,6 +59,7 @@ class Shim:
             "java",
             *jvm.QUICK_START,
             *(f"--add-opens={package}=ALL-UNNAMED" for package in OPENED_PACKAGES),
+            *jvm.NATIVE_ACCESS,
             *("-ea", "-Xmx1g", "-Xmn256m", "-XX:-UsePerfData", "-Xlog:disable"),
             # Mockito would attach its agent through /tmp/.java_pidN, but runs in other namespaces have the same pids.
             *(f"-javaagent:{jar}" for jar in self.jars if jar.match("byte-buddy-agent-*")),

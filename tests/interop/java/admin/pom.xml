@@ -1,10 +1,13 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- pulsar-admin's jars for Admin.java; `mvn dependency:copy-dependencies` puts them into a folder. Apart from ../pom.xml, whose client is one jar with the same classes. -->
+<!-- pulsar-admin's jars for Admin.java; `mvn validate dependency:copy-dependencies` puts them into a folder. Apart from ../pom.xml, whose client is one jar with the same classes. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>peers</groupId><artifactId>parent</artifactId><version>1</version>
+    <relativePath>../../../peers/maven/parent.xml</relativePath>
+  </parent>
   <groupId>oxbow</groupId>
   <artifactId>admin</artifactId>
-  <version>1</version>
   <dependencies>
     <dependency>
       <groupId>org.apache.pulsar</groupId>
@@ -14,7 +17,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-nop</artifactId>
-      <version>2.0.13</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>
