@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "peers")]
+import conda  # noqa: E402
 import golang  # noqa: E402
 import jvm  # noqa: E402
 
@@ -26,7 +27,8 @@ def require(*programs):
 
 def install(pins, command):
     """Runs the command in a folder with copies of these files, unless it has succeeded with the same ones."""
-    folder, wanted = INSTALLED / pins[0].parent.name, b"".join(pin.read_bytes() for pin in pins)
+    folder = INSTALLED / "-".join(pins[0].parent.relative_to(HERE).parts)
+    wanted = " ".join(command).encode() + b"".join(pin.read_bytes() for pin in pins)
     stamp = folder / "installed"
     if not stamp.exists() or stamp.read_bytes() != wanted:
         shutil.rmtree(folder, ignore_errors=True)
@@ -38,13 +40,20 @@ def install(pins, command):
     return folder
 
 
+def python_client(python, requirements):
+    pip = [sys.executable, "-m", "pip", "--python", python, "install", "--quiet", "--disable-pip-version-check"]
+    folder = install([HERE / requirements], [*pip, "--target", "packages", "-r", "requirements.txt"])
+    return ["env", f"PYTHONPATH={folder / 'packages'}", python, HERE / "python/client.py"]
+
+
 @functools.cache
 def kafka_python():
-    if sys.version_info >= (3, 12):
-        raise UnavailableError("kafka-python 2.0.2 needs Python 3.11 or older")
-    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-    folder = install([HERE / "python/requirements.txt"], [*pip, "--target", "packages", "-r", "requirements.txt"])
-    return ["env", f"PYTHONPATH={folder / 'packages'}", sys.executable, HERE / "python/client.py"]
+    return python_client(sys.executable, "python/requirements.txt")
+
+
+@functools.cache
+def old_kafka_python():
+    return python_client(conda.program(conda.OLD_PYTHON, "python"), "python/old/requirements.txt")
 
 
 @functools.cache
@@ -70,7 +79,7 @@ def flink():
 
 
 if __name__ == "__main__":
-    for client in (kafka_python, kafkajs, kafka_go, flink):
+    for client in (kafka_python, old_kafka_python, kafkajs, kafka_go, flink):
         try:
             client()
         except UnavailableError as error:

@@ -16,7 +16,7 @@ from waiting import wait_for
 PARTITIONS = 4
 BATCH = 250  # records for each partition
 START_MS = int(time.time()) * 1000
-CLIENT_CODECS = {"kafka_python": CODECS, "kafkajs": ("none", "gzip"), "kafka_go": CODECS}
+CLIENT_CODECS = {"kafka_python": CODECS, "old_kafka_python": CODECS, "kafkajs": ("none", "gzip"), "kafka_go": CODECS}
 FETCHES = 'oxbow_kafka_requests_total{api="Fetch"}'
 
 

@@ -4,7 +4,6 @@ import contextlib
 import itertools
 import json
 import re
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -26,7 +25,6 @@ KEEP = ("defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1")
 COUNTED = fixed_owners("the tests count the lookups and redeliveries of their own transfers")
 # Long waits make the outcome independent of the machine's speed.
 PATIENT = (*KEEP, f"{PATIENCE}=60000", "bundleTransferAckWaitMillis=10000", COUNTED)
-OLD_PYTHON = pytest.mark.skipif(sys.version_info >= (3, 13), reason="pulsar-client 3.5 needs Python 3.12 or older")
 
 
 def lookups(*members):
@@ -120,7 +118,7 @@ def stalled_transfer(brokers, cluster_a, zookeeper, chroot):
         pytest.param("go-java-python", 10, marks=pytest.mark.soak),
         # The oldest releases that docs/operate/cluster.md names.
         pytest.param("java@3.2.0", 1, marks=pytest.mark.soak),
-        pytest.param("python@3.5.0", 1, marks=[pytest.mark.soak, OLD_PYTHON]),
+        pytest.param("python@3.5.0", 1, marks=pytest.mark.soak),
         pytest.param("go@0.13.0", 1, marks=pytest.mark.soak),
     ],
     indirect=["languages"],

@@ -16,6 +16,7 @@ import time
 from pathlib import Path
 from typing import TextIO
 
+import conda
 import golang
 import jvm
 from waiting import wait_for
@@ -33,14 +34,15 @@ def go_program(version: str) -> Path:
         return golang.build(Path(module, "workload"), f"workload-{version}")
 
 
-def python_packages(version: str) -> Path:
-    """A folder with another release of the Python client. The first call installs it."""
-    folder = jvm.CACHE / f"pulsar-client-{version}-{sys.implementation.cache_tag}"
+def old_python_client(version: str) -> list[str]:
+    """The command of a Python that has an old release of the client. The first call installs both."""
+    python = conda.program(conda.OLD_PYTHON, "python")
+    folder = jvm.CACHE / f"pulsar-client-{version}-{conda.OLD_PYTHON.replace('=', '-')}"
     if not (folder / "complete").exists():
-        pip = [sys.executable, "-m", "pip", "install", "--no-deps", "--upgrade", "--target", str(folder)]
+        pip = [sys.executable, "-m", "pip", "--python", python, "install", "--upgrade", "--target", str(folder)]
         jvm.run([*pip, f"pulsar-client=={version}"], "pip")
         (folder / "complete").touch()
-    return folder
+    return ["env", f"PYTHONPATH={folder}", python]
 
 
 def command(client: str) -> list[str]:
@@ -50,8 +52,7 @@ def command(client: str) -> list[str]:
         return [*jvm.command(f"client@{version}" if version else "pulsar"), str(FOLDER / "Workload.java")]
     if language == "go":
         return [str(go_program(version) if version else golang.build(FOLDER / "go/workload", "workload"))]
-    environment = ["env", f"PYTHONPATH={python_packages(version)}"] if version else []
-    return [*environment, sys.executable, str(FOLDER / "workload.py")]
+    return [*(old_python_client(version) if version else [sys.executable]), str(FOLDER / "workload.py")]
 
 
 class Program:
