@@ -74,7 +74,7 @@ class Cluster(KafkaSide):
     def topic(self) -> str:
         return f"{super().topic()}-{time.time_ns()}"  # two sides may share a broker
 
-    def named(self, name: str) -> "Cluster":
+    def named(self, name: str) -> Cluster:
         """Another side on the same servers."""
         other = copy.copy(self)
         other.name = name
@@ -102,7 +102,7 @@ class Cluster(KafkaSide):
             try:
                 with path.open("rb") as file:
                     os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-            except (FileNotFoundError, IsADirectoryError):
+            except FileNotFoundError, IsADirectoryError:
                 continue
 
     @contextmanager

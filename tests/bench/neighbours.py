@@ -86,7 +86,7 @@ class Crowd:
         assert not any(answer.error_code for answer in answers)
         return [answer.auth_bytes for answer in answers]
 
-    def log_in(self, mechanism: str = "PLAIN") -> "Crowd":
+    def log_in(self, mechanism: str = "PLAIN") -> Crowd:
         self.ask(request("ApiVersions", 0))
         self.ask(request("SaslHandshake", 1, mechanism=mechanism))
         if mechanism == "PLAIN":

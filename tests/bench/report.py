@@ -18,7 +18,7 @@ class Median(float):
 
     rounds: list[float]
 
-    def __new__(cls, rounds: Iterable[float]) -> "Median":
+    def __new__(cls, rounds: Iterable[float]) -> Median:
         values = [float(value) for value in rounds]
         self = super().__new__(cls, statistics.median(values))
         self.rounds = values

@@ -13,7 +13,7 @@ class Stall:
     end: float
     longest: float  # wait of a single one
 
-    def overlap(self, other: "Stall") -> float:
+    def overlap(self, other: Stall) -> float:
         return max(0, min(self.end, other.end) - max(self.start, other.start))
 
 

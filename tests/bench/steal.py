@@ -10,12 +10,11 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 SHARE_MAX = 0.1
 TRIES_MAX = int(os.environ.get("BENCH_TRIES", "3"))
 STAT = Path("/proc/stat")
-T = TypeVar("T")
 
 
 class Ticks(NamedTuple):
@@ -25,15 +24,15 @@ class Ticks(NamedTuple):
     total: int = 0
 
     @classmethod
-    def parse(cls, stat: str) -> "Ticks":
+    def parse(cls, stat: str) -> Ticks:
         columns = [int(word) for word in stat.split()[1:9]]  # the two for guests that follow are part of user and nice
         return cls(columns[7], sum(columns))
 
     @classmethod
-    def now(cls) -> "Ticks":
+    def now(cls) -> Ticks:
         return cls.parse(STAT.read_text())
 
-    def since(self, start: "Ticks") -> "Ticks":
+    def since(self, start: Ticks) -> Ticks:
         return Ticks(self.stolen - start.stolen, self.total - start.total)
 
     @property
@@ -63,7 +62,7 @@ def rounds(count: int, *results: list[Any]) -> Iterator[int]:
             print(f"In this round {ticks}, so {outcome}.", file=sys.stderr, flush=True)
 
 
-def each(count: int, measure: Callable[..., T], *arguments: object) -> list[T]:
+def each[T](count: int, measure: Callable[..., T], *arguments: object) -> list[T]:
     """The results of `count` rounds that each call `measure` once."""
     results: list[T] = []
     for _ in rounds(count, results):

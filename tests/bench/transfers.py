@@ -94,7 +94,7 @@ def load_topics(owner: Node, topics: list[str]) -> None:
                 client.expect("success")
 
 
-def start_client(node: Node, topics: list[str], rate: int) -> "subprocess.Popen[str]":
+def start_client(node: Node, topics: list[str], rate: int) -> subprocess.Popen[str]:
     command = [client_program(), node.url, str(rate), *topics]
     return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
@@ -104,7 +104,7 @@ def client_program() -> str:
     return str(golang.build(FOLDER / "go/pauses", "pauses", flags=()))
 
 
-def window(client: "subprocess.Popen[str]", seconds: float) -> list[dict[str, Any]]:
+def window(client: subprocess.Popen[str], seconds: float) -> list[dict[str, Any]]:
     """What each topic's clients have seen from the previous call until that much later."""
     time.sleep(seconds)
     print(file=client.stdin, flush=True)
@@ -116,7 +116,7 @@ def flows(windows: Sequence[dict[str, Any]]) -> bool:
     return any(seen["Received"] for seen in windows[1:]) and any(seen["Receipts"]["LongestMs"] for seen in windows[1:])
 
 
-def settle(client: "subprocess.Popen[str]", seconds: float) -> list[list[dict[str, Any]]]:
+def settle(client: subprocess.Popen[str], seconds: float) -> list[list[dict[str, Any]]]:
     """Each topic's windows until all topics flow again, so that no pause is cut short, or for that long."""
     deadline = time.monotonic() + seconds
     topics = [[seen] for seen in window(client, 0.5)]
@@ -126,7 +126,7 @@ def settle(client: "subprocess.Popen[str]", seconds: float) -> list[list[dict[st
     return topics
 
 
-def await_calm(client: "subprocess.Popen[str]", rate: int) -> list[float]:
+def await_calm(client: subprocess.Popen[str], rate: int) -> list[float]:
     """Waits for a second in which the broker keeps up with the load, so that no pause includes a backlog."""
     window(client, 0)
     for _ in range(30):
@@ -138,7 +138,7 @@ def await_calm(client: "subprocess.Popen[str]", rate: int) -> list[float]:
     return gaps
 
 
-def record_pauses(client: "subprocess.Popen[str]", result: Result, seconds: float) -> list[float]:
+def record_pauses(client: subprocess.Popen[str], result: Result, seconds: float) -> list[float]:
     """Adds the move that has just ended to `result`, and returns the publish pause of each topic that flows again."""
     first = len(result.publish_ms)
     for windows in settle(client, seconds):
@@ -153,7 +153,7 @@ def record_pauses(client: "subprocess.Popen[str]", result: Result, seconds: floa
     return pauses
 
 
-def measure_move(client: "subprocess.Popen[str]", nodes: list[Node], rate: int, result: Result) -> None:
+def measure_move(client: subprocess.Popen[str], nodes: list[Node], rate: int, result: Result) -> None:
     result.lookups -= lookups(nodes)
     calm = await_calm(client, rate)
     result.calm_ms += calm

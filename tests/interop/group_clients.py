@@ -36,7 +36,7 @@ class Readers:
         self.topic, self.next = topic, [0] * partitions
         self.consumers: list[Consumer] = []
 
-    def __enter__(self) -> "Readers":
+    def __enter__(self) -> Readers:
         return self
 
     def __exit__(self, *_: object) -> None:

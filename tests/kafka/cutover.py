@@ -117,7 +117,7 @@ class Writer(Connection):
         super().__init__(log.bootstrap)
         self.topic, self.partition, self.id = log.name, partition, -1
 
-    def init(self) -> "Writer":
+    def init(self) -> Writer:
         def attempt() -> bool:
             self.id = self.call("InitProducerId", 4, transactional_id=None).producer_id
             return self.id >= 0

@@ -50,7 +50,7 @@ class Disguise(Link):
 
         self.edits["DescribeConfigs"] = edit
 
-    def as_redpanda(self) -> "Disguise":
+    def as_redpanda(self) -> Disguise:
         """What Redpanda's source code shows: older APIs, no markers, and tombstones that stay for ever."""
         self.offer(
             WriteTxnMarkers=None, DescribeCluster=None, ConsumerGroupDescribe=None, Fetch=11, Metadata=8, ListGroups=4

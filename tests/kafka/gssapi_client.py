@@ -13,7 +13,7 @@ class Buffer(ctypes.Structure):
     _fields_ = (("length", c_size_t), ("value", c_void_p))
 
     @classmethod
-    def of(cls, data: bytes) -> "Buffer":
+    def of(cls, data: bytes) -> Buffer:
         buffer = cls(len(data), ctypes.cast(c_char_p(data), c_void_p))
         buffer.data = data
         return buffer

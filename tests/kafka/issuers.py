@@ -58,7 +58,7 @@ class Key:
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    server: "Issuer"
+    server: Issuer
 
     def do_GET(self) -> None:
         issuer = self.server

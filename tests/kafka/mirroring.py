@@ -38,7 +38,7 @@ class Log:
     def partitions(self) -> int:
         return len(self.metadata().topics[0].partitions)
 
-    def create(self, partitions: int = 1, configs: dict[str, Any] | None = None, **fields: Any) -> "Log":
+    def create(self, partitions: int = 1, configs: dict[str, Any] | None = None, **fields: Any) -> Log:
         pairs = [{"name": key, "value": str(value)} for key, value in (configs or {}).items()]
         topic = {"name": self.name, "num_partitions": partitions, "replication_factor": 1, "configs": pairs} | fields
         result = self.call("CreateTopics", 4, topics=[topic]).topics[0]
@@ -101,7 +101,7 @@ class Log:
                 at["fetch_offset"], data = sum(struct.unpack_from(">q15xi", data)) + 1, data[size:]
         return found
 
-    def write(self, values: Iterable[object], **options: Any) -> "Log":
+    def write(self, values: Iterable[object], **options: Any) -> Log:
         write(self.bootstrap, self.name, ({"value": str(value)} for value in values), **options)
         return self
 
@@ -181,7 +181,7 @@ class Mirror:
     def json(self, verb: str, *words: object, status: int = 0) -> Any:
         return json.loads(self.ctl(verb, *words, "-o", "json", status=status))
 
-    def create(self, source: Any, *words: object, refresh_ms: int = 200, delay: float = NEAR) -> "Mirror":
+    def create(self, source: Any, *words: object, refresh_ms: int = 200, delay: float = NEAR) -> Mirror:
         """With `links`, the source is `delay` away, unless it is a link itself. TLS needs a delay of 0."""
         if self.links and delay and not isinstance(source, Link):
             source = self.links.to(source, delay)

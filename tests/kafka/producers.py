@@ -64,12 +64,12 @@ class Application(contextlib.AbstractContextManager):
         until(lambda: condition() or self.errors or self.process.poll() is not None, f"{self.client}: {what}")
         assert not self.errors and self.process.poll() is None, f"{self.client}: {self.errors[:5]}"
 
-    def start(self, log: Log, mode: str = "idempotent") -> "Application":
+    def start(self, log: Log, mode: str = "idempotent") -> Application:
         self.mode = mode
         print(log.bootstrap, log.name, mode, file=self.process.stdin, flush=True)
         return self.advance()
 
-    def advance(self) -> "Application":
+    def advance(self) -> Application:
         """Waits for further acknowledgements on each partition."""
         number = max(list(self.offsets), default=0) + 20
         self.wait(lambda: all(number + p in self.offsets for p in range(PARTITIONS)), "acknowledgements")

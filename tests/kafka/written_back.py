@@ -31,7 +31,7 @@ class MixedLoad:
         ]
         self.rounds, self.wanted = [0] * len(self.kinds), [0] * len(self.kinds)
 
-    def __enter__(self) -> "MixedLoad":
+    def __enter__(self) -> MixedLoad:
         self.pool = ThreadPoolExecutor(len(self.kinds) + 1)
         self.futures = [self.pool.submit(self.produce, index) for index in range(len(self.kinds))]
         self.futures.append(self.pool.submit(self.pace))

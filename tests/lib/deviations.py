@@ -13,7 +13,7 @@ OFF_AT_ZERO = re.compile("ResourceWeight|MaximumBundles|PerCycle|OutageRead")
 class Needed(str):
     """A setting with the reason why a test needs it: Needed("loadBalancerEnabled=false", "it counts the moves")."""
 
-    def __new__(cls, setting: str, reason: str) -> "Needed":
+    def __new__(cls, setting: str, reason: str) -> Needed:
         assert reason.strip(), f"say why the test needs {setting}"
         return super().__new__(cls, setting)
 

@@ -59,7 +59,7 @@ class Azurite(Server):
         url = f"{self.url}{path}?{sas_token()}&{urllib.parse.urlencode(query)}"
         return request(method, url, body, {"x-ms-blob-type": "BlockBlob"} if body else {}, tls=self.tls)
 
-    def new_bucket(self) -> "Container":
+    def new_bucket(self) -> Container:
         name = f"bucket-{next(self._numbers)}"
         self.call("PUT", f"/{name}", restype="container").ok()
         return Container(self, name)

@@ -87,7 +87,7 @@ class CredentialServices(contextlib.AbstractContextManager):
             text = f"<{name}>{text}</{name}>"
         return 200, text
 
-    def answer(self, request: "Handler", body: str) -> tuple[int, str]:
+    def answer(self, request: Handler, body: str) -> tuple[int, str]:
         self.paths.append(request.path)
         if self.down:
             return 503, ""

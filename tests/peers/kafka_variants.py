@@ -1,17 +1,14 @@
 """Kafka clusters of several nodes, other releases of Kafka, and MirrorMaker 2."""
 
 from pathlib import Path
-from typing import TypeVar
 
 import shipped
 from kafka_server import Kafka, tool
 from peers import Peers
 from server import Server
 
-AnyServer = TypeVar("AnyServer", bound=Server)
 
-
-def start(peers: Peers, server: AnyServer) -> AnyServer:
+def start[AnyServer: Server](peers: Peers, server: AnyServer) -> AnyServer:
     """Starts a server that ends with `peers`."""
     peers.servers.append(server)
     return server.start()

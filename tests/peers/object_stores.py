@@ -66,7 +66,7 @@ class ObjectStore(Server):
     def create_bucket(self, name: str) -> None:
         """ROOT may do everything in it."""
 
-    def new_bucket(self) -> "Bucket":
+    def new_bucket(self) -> Bucket:
         name = f"bucket-{next(self._numbers)}"
         self.create_bucket(name)
         return Bucket(self, name)

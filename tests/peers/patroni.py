@@ -73,7 +73,7 @@ class Patroni(Postgres):
     def timeline(self) -> int:
         return int(self.sql("SELECT pg_walfile_name(pg_current_wal_lsn())")[:8], 16)
 
-    def switch_over(self, candidate: "Patroni") -> None:
+    def switch_over(self, candidate: Patroni) -> None:
         """Patroni answers 503 if the switchover takes longer than it cares to wait."""
         body = json.dumps({"leader": self.name, "candidate": candidate.name})
         answer = request("POST", f"http://{self.api}/switchover", body, JSON)

@@ -7,7 +7,7 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Self, TypeVar
+from typing import TYPE_CHECKING, Self
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 import jvm
@@ -38,7 +38,6 @@ SMALL_CACHES: dict[str, object] = {
     "dbStorage_readAheadCacheMaxSizeMb": 32,
     "dbStorage_rocksDB_blockCacheSize": 16 << 20,
 }
-AnyServer = TypeVar("AnyServer", bound=Server)
 
 
 class ZooKeeper(Server):
@@ -75,7 +74,7 @@ class ZooKeeper(Server):
         return "Mode:" in self.ask("srvr")
 
     @contextlib.contextmanager
-    def client(self) -> Iterator["KazooClient"]:
+    def client(self) -> Iterator[KazooClient]:
         from kazoo.client import KazooClient  # imported late: a standalone needs only the standard library
 
         client = KazooClient(self.address)
@@ -92,7 +91,7 @@ class Bookie(Server):
 
     title, shipped_jvm, shipped_settings = "BookKeeper 4.17.2", shipped.BOOKIE_JVM, shipped.BOOKIE
 
-    def __init__(self, directory: Path, benchmark: bool, cluster: "BookieCluster") -> None:
+    def __init__(self, directory: Path, benchmark: bool, cluster: BookieCluster) -> None:
         super().__init__(directory, benchmark)
         self.cluster = cluster
         self.settings = BOOKIE_SETTINGS | {
@@ -288,7 +287,7 @@ class Peers:
     def _directory(self, name: str) -> Path:
         return self.directory / f"{len(self.servers)}-{name}"
 
-    def _add(self, server: AnyServer, settings: dict[str, object]) -> AnyServer:
+    def _add[AnyServer: Server](self, server: AnyServer, settings: dict[str, object]) -> AnyServer:
         server.settings |= settings
         self.servers.append(server)
         return server

@@ -169,7 +169,7 @@ class Postgres(_Unprivileged):
         self.kill()
         shutil.rmtree(self.data, ignore_errors=True)
 
-    def follow(self, primary: "Postgres", synchronous: bool = True) -> Self:
+    def follow(self, primary: Postgres, synchronous: bool = True) -> Self:
         """Discards this server's data and starts it as a standby. This also brings back a former primary."""
         self.discard()
         self.password, self.version = primary.password, primary.version
@@ -185,16 +185,16 @@ class Postgres(_Unprivileged):
         primary.wait_for(f"SELECT bool_or({streams}) FROM pg_stat_replication WHERE application_name = '{self.name}'")
         return self
 
-    def _choose_upstream(self, primary: "Postgres") -> None:
+    def _choose_upstream(self, primary: Postgres) -> None:
         passwords = self.write("passwords", f"*:*:*:*:{self.password}\n")
         self._upstream = primary.url(user=SUPERUSER, passfile=passwords, application_name=self.name, sslmode="disable")
 
-    def redirect(self, primary: "Postgres") -> Self:
+    def redirect(self, primary: Postgres) -> Self:
         """This standby keeps its data and follows another primary, of which it must not be ahead."""
         self._choose_upstream(primary)
         return self.resume_shipping()
 
-    def require_one_of(self, *standbys: "Postgres") -> Self:
+    def require_one_of(self, *standbys: Postgres) -> Self:
         """From now on, or from this server's promotion, each commit waits for any one of these standbys."""
         return self.configure(synchronous_standby_names=f"ANY 1 ({', '.join(each.name for each in standbys)})")
 
@@ -211,7 +211,7 @@ class Postgres(_Unprivileged):
         self.sql(f"SELECT pg_promote(true, {READY_SECONDS})")
         return self
 
-    def catch_up(self, primary: "Postgres") -> Self:
+    def catch_up(self, primary: Postgres) -> Self:
         """Waits until this standby has replayed all that the primary has committed."""
         position = primary.sql("SELECT pg_current_wal_flush_lsn()")
         return self.wait_for(f"SELECT pg_last_wal_replay_lsn() >= '{position}'")
