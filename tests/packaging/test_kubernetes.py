@@ -34,7 +34,7 @@ from toolchain import need
 from waiting import wait_for
 
 DEADLINE = 600  # seconds
-RELEASED = "0.5.0"
+RELEASED = "0.6.0"
 QUICK = {"minReadySeconds": 0, "shutdown": {"delaySeconds": 1}}
 POD_MONITORS = {
     "metadata": {"name": "podmonitors.monitoring.coreos.com"},
@@ -353,7 +353,7 @@ class Sends(contextlib.ExitStack):
 
 
 def test_sends_wait_about_as_long_as_a_single_broker_restarts(release, released):
-    release.apply(QUICK, chart=released[0])
+    release.apply(QUICK | {"advertise": "pod"}, chart=released[0])
     with Sends(release) as sends:
         _, took = sends.across_a_restart(release)
         assert took["kafka"] > CACHE_SECONDS / 2, "the pod's name shows that DNS is cached"

@@ -257,6 +257,7 @@ RUNS = {
     "0.3.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": BucketUpgradeFrom030},
     "0.4.0": {"zookeeper": UpgradeFrom020, "guests": GuestUpgrade, "postgresql": FastUpgrade},
     "0.5.0": {"zookeeper": UpgradeFrom050, "guests": GuestUpgrade, "postgresql": FastUpgrade},
+    "0.6.0": {"zookeeper": UpgradeFrom050, "guests": GuestUpgrade, "postgresql": FastUpgrade},
 }
 # The arguments of each suite, by the end of its name.
 UPGRADES = {
