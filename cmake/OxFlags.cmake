@@ -1,6 +1,11 @@
 # Compiler flags for everything, and the interface target ox_strict that own code links to for warnings.
 add_compile_definitions(_GNU_SOURCE)
 add_compile_options(${OX_DEBUG_INFO} -fno-omit-frame-pointer -fno-strict-aliasing)
+# An initializer clears every byte. By default, GCC leaves padding and the rest of a union as they were, and those bytes
+# could reach a hash key, a disk or a peer.
+add_compile_options($<$<C_COMPILER_ID:GNU>:-fzero-init-padding-bits=all>)
+# Debian's GCC passes these by default, and others do not. The package finds its debug symbols by the build id.
+add_link_options(LINKER:--build-id,--as-needed)
 # Assertions stay on in release builds: no NDEBUG.
 set(CMAKE_C_FLAGS_RELEASE "-O2")
 set(CMAKE_C_FLAGS_DEBUG "${OX_DEBUG_OPTIMIZATION}")
@@ -40,13 +45,20 @@ if(OX_TSAN)
     add_compile_options(-fsanitize=thread)
     add_link_options(-fsanitize=thread)
 endif()
+if((OX_SANITIZE OR OX_TSAN) AND CMAKE_C_COMPILER_ID STREQUAL "GNU")
+    # The sanitizers' libraries must be this compiler's, and the system may have those of an older one.
+    execute_process(COMMAND ${CMAKE_C_COMPILER} -print-file-name=libasan.so OUTPUT_VARIABLE ox_asan
+        OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+    file(REAL_PATH ${ox_asan} ox_asan)
+    cmake_path(GET ox_asan PARENT_PATH CMAKE_BUILD_RPATH)
+endif()
 if(OX_COVERAGE)
     add_compile_options(--coverage)
     add_link_options(--coverage)
 endif()
 if(OX_FUZZ)
     if(NOT CMAKE_C_COMPILER_ID MATCHES "Clang")
-        message(FATAL_ERROR "OX_FUZZ needs clang (libFuzzer): configure with the preset 'fuzz' or CC=clang")
+        message(FATAL_ERROR "OX_FUZZ needs clang (libFuzzer): configure with the preset 'fuzz' or CC=clang-22")
     endif()
     add_compile_options(-fsanitize=fuzzer-no-link)
 endif()

@@ -126,6 +126,12 @@ function(ox_plugin target)
     if(OX_SANITIZE) # ASan can pass an exception on only if the C++ runtime is loaded when the program starts
         target_compile_options(${plugin} PRIVATE -fno-sanitize=vptr $<$<CXX_COMPILER_ID:Clang>:-fno-sanitize=function>)
         target_link_options(${target} INTERFACE LINKER:--push-state,--no-as-needed,-lstdc++,--pop-state)
+    else()
+        # The compiler's libstdc++ can be newer than that of the system which runs the plugin, so the plugin has a
+        # private copy. libgcc_s stays shared, because the package's exceptions must unwind through both.
+        set(exports ${CMAKE_SOURCE_DIR}/cmake/plugin.map)
+        target_link_options(${plugin} PRIVATE -static-libstdc++ LINKER:--gc-sections,--version-script=${exports})
+        set_target_properties(${plugin} PROPERTIES LINK_DEPENDS ${exports})
     endif()
 endfunction()
 
@@ -148,7 +154,6 @@ endfunction()
 
 function(ox_generate target)
     cmake_parse_arguments(G "" "SCRIPT;INPUT" "OUTPUTS;DEPENDS" ${ARGN})
-    find_program(OX_PYTHON python3 REQUIRED)
     set(out ${OX_GEN}/gen)
     file(MAKE_DIRECTORY ${out})
     list(TRANSFORM G_OUTPUTS PREPEND ${out}/)

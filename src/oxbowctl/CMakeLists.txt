@@ -10,7 +10,6 @@ endforeach()
 
 # The table, and beside the programs what `make install` takes: man/oxbowctl.1.
 file(GLOB commands CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/commands/*.json ${CMAKE_SOURCE_DIR}/spec/rest/*.json)
-find_program(OX_PYTHON python3 REQUIRED)
 add_custom_command(OUTPUT ${OX_GEN}/gen/ctl_commands.h BYPRODUCTS ${CMAKE_BINARY_DIR}/man/oxbowctl.1
     COMMAND ${OX_PYTHON} -B ${CMAKE_SOURCE_DIR}/tools/ctlgen.py ${OX_GEN}/gen ${CMAKE_BINARY_DIR}
     DEPENDS ${commands} ${CMAKE_SOURCE_DIR}/tools/ctlgen.py ${CMAKE_SOURCE_DIR}/tools/ctlpages.py ${CMAKE_SOURCE_DIR}/tools/restgen.py

@@ -1,7 +1,6 @@
 # Whole brokers in the simulator: release builds run hundreds of seeds, each twice; the sanitized build runs a few.
 # The crash points of a move are those of move/storage and what mledger adds for it; found by name in the sources.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/move/*.c ${CMAKE_SOURCE_DIR}/src/mledger/*.c)
-find_program(OX_PYTHON python3 REQUIRED)
 set(names ${CMAKE_CURRENT_BINARY_DIR}/crash_names.h)
 add_custom_command(OUTPUT ${names} COMMAND ${OX_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/crash_names.py ${names} ${sources}
     DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/crash_names.py ${sources} COMMENT "crash points of moves" VERBATIM)

@@ -1,6 +1,7 @@
 // reset.c - validating an offset reset and computing its result.
 #include "admin/kafka/reset.h"
 
+#include <stdckdint.h>
 #include <string.h>
 #include <time.h>
 
@@ -152,7 +153,7 @@ bool admin_reset_compute(struct admin_request *r, struct admin_reset *reset, con
             return false;
         }
         int64_t offset = reset->kind == RESET_TO_TIME ? bound.at_time : reset->value;
-        if (reset->kind == RESET_SHIFT && __builtin_add_overflow(json_integer_value(current), reset->value, &offset))
+        if (reset->kind == RESET_SHIFT && ckd_add(&offset, json_integer_value(current), reset->value))
             offset = INT64_MAX;
         json_object_set_new(row, "newOffset", json_integer(OX_MIN(OX_MAX(offset, bound.start), bound.end)));
     }

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "gen/postgres_sql.h"
 #include "metastore/postgres/postgres_int.h"
+#include "metastore/postgres/sql.h"
 
 #define ATTEMPT_PAUSE_NS (200 * OX_MS)
 #define ATTEMPT_LONG_PAUSE_NS OX_SEC   // after a primary has answered

@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/sets/search.h"
-#include "gen/postgres_sql.h"
+#include "metastore/postgres/sql.h"
 
 #define BATCH_STEPS_MAX 512u
 #define BATCH_BYTES_MAX (1u << 20)

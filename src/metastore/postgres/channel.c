@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "gen/postgres_sql.h"
 #include "metastore/postgres/postgres_int.h"
+#include "metastore/postgres/sql.h"
 
 static void channel_opened(void *owner)
 {

@@ -2,8 +2,10 @@
 #ifndef WIRE_KAFKA_ERRORS_H
 #define WIRE_KAFKA_ERRORS_H
 
-// Packed to 16 bits, so that it converts to and from the error_code members of messages.
-enum __attribute__((packed)) ox_kafka_error {
+#include <stdint.h>
+
+// It has the type of the error_code members of messages.
+enum ox_kafka_error : int16_t {
 #define OX_KAFKA_ERROR(name, code) OX_KAFKA_##name = (code),
 #include "wire/kafka/errors.def"
 #undef OX_KAFKA_ERROR

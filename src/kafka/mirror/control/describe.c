@@ -1,6 +1,8 @@
 // describe.c - shows plans together with the coordinators' rows, and lets the operator overwrite a row.
 #include "kafka/mirror/control/describe.h"
 
+#include <stdckdint.h>
+
 #include "kafka/mirror/back/progress.h"
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/control/leftovers.h"
@@ -29,7 +31,7 @@ static const char *text_keep(struct ox_arena *arena, const char *text)
 
 static void lag_add(struct ox_mirror_lag *total, struct ox_mirror_lag part)
 {
-    if (total->records < 0 || part.records < 0 || __builtin_add_overflow(total->records, part.records, &total->records))
+    if (total->records < 0 || part.records < 0 || ckd_add(&total->records, total->records, part.records))
         total->records = -1;
     total->ms = total->ms < 0 || part.ms < 0 ? -1 : OX_MAX(total->ms, part.ms);
 }

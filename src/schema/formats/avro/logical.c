@@ -1,6 +1,7 @@
 // logical.c - converts logical types (Avro 1.12 specification, "Logical Types"). No conversion rounds.
 #include "schema/formats/avro/logical.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -86,8 +87,7 @@ bool logical_time_parse(const struct logical_time *time, const char *text, int64
     if (time->form == OX_SCHEMA_LOCAL_DATE)
         day = 1;
     int64_t borrowed = parsed.days < 0, value; // the day of the earliest timestamp begins out of range
-    if (__builtin_mul_overflow(parsed.days + borrowed, day, &value) ||
-        __builtin_add_overflow(value, parsed.ns / unit_ns - borrowed * day, &value))
+    if (ckd_mul(&value, parsed.days + borrowed, day) || ckd_add(&value, value, parsed.ns / unit_ns - borrowed * day))
         return false;
     *ret = value;
     return true;
