@@ -39,7 +39,7 @@ struct attempt {
     struct ox_forwarder_schema registration;
     struct version_pair {
         int64_t here, there;
-    } * versions;
+    } *versions;
     size_t version_count, version_cap;
 };
 

@@ -2,8 +2,11 @@
 #include "base/encoding/json.h"
 #include "transactions/transactions_int.h"
 
-static const char *const verbs[] = {
-    [OX_TXN_CONNECT] = "connect", [OX_TXN_BEGIN] = "begin", [OX_TXN_ADD] = "add", [OX_TXN_COMMIT] = "commit", [OX_TXN_ABORT] = "abort"};
+static const char *const verbs[] = {[OX_TXN_CONNECT] = "connect",
+                                    [OX_TXN_BEGIN] = "begin",
+                                    [OX_TXN_ADD] = "add",
+                                    [OX_TXN_COMMIT] = "commit",
+                                    [OX_TXN_ABORT] = "abort"};
 
 // Sets a member unless `text` is NULL. False if the text is not UTF-8.
 static bool forward_set(json_t *object, const char *name, const char *text)

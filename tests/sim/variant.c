@@ -57,7 +57,7 @@ static struct {
 } current;
 static struct {
     atomic_uint possible, drawn, effective;
-} * counts; // for each option
+} *counts; // for each option
 
 // ---- drawing
 

@@ -7,14 +7,8 @@
 static const char *const read_priorities[] = {"bookkeeper-first", "tiered-storage-first", "BOOKKEEPER_FIRST",
                                               "TIERED_STORAGE_FIRST", NULL};
 
-#define OFFLOAD_TEXT(name)              \
-    {                                   \
-        name, FIELD_WORD, 0, true, NULL \
-    }
-#define OFFLOAD_NUMBER(name, value)            \
-    {                                          \
-        name, FIELD_NUMBER, value, false, NULL \
-    }
+#define OFFLOAD_TEXT(name) {name, FIELD_WORD, 0, true, NULL}
+#define OFFLOAD_NUMBER(name, value) {name, FIELD_NUMBER, value, false, NULL}
 
 static const struct policy_field offload_fields[] = {
     OFFLOAD_TEXT("offloadersDirectory"),

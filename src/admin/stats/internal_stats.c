@@ -81,8 +81,11 @@ static void internal_reading(json_t *o, const struct ox_topic *t, const struct o
 
 static json_t *internal_cursor(const struct ox_topic *t, const struct ox_cursor *c)
 {
-    static const char *const states[] = {
-        [OX_CURSOR_NO_LEDGER] = "NoLedger", [OX_CURSOR_SWITCHING] = "SwitchingLedger", [OX_CURSOR_OPEN] = "Open", [OX_CURSOR_CLOSING] = "Closing", [OX_CURSOR_CLOSED] = "Closed"};
+    static const char *const states[] = {[OX_CURSOR_NO_LEDGER] = "NoLedger",
+                                         [OX_CURSOR_SWITCHING] = "SwitchingLedger",
+                                         [OX_CURSOR_OPEN] = "Open",
+                                         [OX_CURSOR_CLOSING] = "Closing",
+                                         [OX_CURSOR_CLOSED] = "Closed"};
     json_t *o = json_object();
     put(o, "markDeletePosition", stats_position(c->mark_delete));
     put(o, "readPosition", stats_position(c->read));

@@ -7,9 +7,7 @@
 
 // One value for each enum ox_deletion. A row cannot leave one out.
 #define STOPS(trim, ttl, quota, inactive, release, age, size, compaction, request) \
-    {                                                                              \
-        trim, ttl, quota, inactive, release, age, size, compaction, request        \
-    }
+    {trim, ttl, quota, inactive, release, age, size, compaction, request}
 _Static_assert(OX_DELETION_COUNT == 9, "decide for each reason whether it stops the new kind of deletion");
 
 // A 0 is deliberate:

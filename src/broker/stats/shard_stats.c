@@ -8,10 +8,7 @@ struct shard_metric {
     enum ox_metric_kind kind;
     const char *name, *help;
 };
-#define METRIC(member, kind, name, help)                    \
-    {                                                       \
-        offsetof(struct ox_shard, member), kind, name, help \
-    }
+#define METRIC(member, kind, name, help) {offsetof(struct ox_shard, member), kind, name, help}
 static const struct shard_metric shard_metrics[] = {
     METRIC(topics_count, OX_METRIC_GAUGE, "pulsar_broker_topics_count", "Loaded topics."),
     METRIC(subscriptions_count, OX_METRIC_GAUGE, "pulsar_broker_subscriptions_count", "Subscriptions of loaded topics."),

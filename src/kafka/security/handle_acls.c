@@ -80,7 +80,7 @@ struct change {
     struct change_item {
         struct oxk_access_record_acl acl; // or a filter
         const char *mistake;              // or NULL
-    } * items;
+    } *items;
     size_t n_items;
     int16_t refusal; // of the whole request
     const char *message;

@@ -14,10 +14,7 @@
 #define BK_IDENTITY_PATH "%s/INSTANCEID"
 #define BK_ADD_OVERHEAD_BYTES 64u // of a frame over its entry, in the ledgers that we create
 // A read that any working bookie answers, without going to its disks for an entry.
-#define BK_READ_OF_NOTHING           \
-    {                                \
-        OX_BK_READ, INT64_MAX, -1, 0 \
-    }
+#define BK_READ_OF_NOTHING {OX_BK_READ, INT64_MAX, -1, 0}
 
 // The set that holds one member of an ensemble.
 static inline uint64_t bk_member(uint32_t index)

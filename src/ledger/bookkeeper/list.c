@@ -37,7 +37,7 @@ static bool list_child(const struct list *l, const char *name, uint64_t *ret_fir
         ox_parse_i64(name, 0, INT32_MAX, &number) != OX_OK)
         return false;
     *ret_first = l->base + (uint64_t)number * l->child_span;
-    return *ret_first<l->end && * ret_first + l->child_span> l->from;
+    return *ret_first < l->end && *ret_first + l->child_span > l->from;
 }
 
 static ox_step list_from_root(struct ox_seq *s);

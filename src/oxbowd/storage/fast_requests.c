@@ -23,8 +23,11 @@ static struct request *request_of(struct ox_seq *s)
 
 static ox_step request_answer(struct ox_seq *s)
 {
-    static const char *const states[] = {
-        [FAST_OFF] = "off", [FAST_UNUSED] = "unused", [FAST_CHECKING] = "checking", [FAST_ACTIVE] = "active", [FAST_FALLBACK] = "fallback"};
+    static const char *const states[] = {[FAST_OFF] = "off",
+                                         [FAST_UNUSED] = "unused",
+                                         [FAST_CHECKING] = "checking",
+                                         [FAST_ACTIVE] = "active",
+                                         [FAST_FALLBACK] = "fallback"};
     struct request *r = request_of(s);
     struct fast_writes *f = r->fast;
     fast_writes_refresh(f);

@@ -41,7 +41,7 @@ struct generation_verdicts {
     struct generation_finding {
         char *cluster;
         enum generation_verdict verdict;
-    } * items;
+    } *items;
     size_t count, cap;
 };
 // Sets the verdict on a cluster, whose name is copied.

@@ -67,8 +67,10 @@ bool ox_schema_compatible(const struct ox_schema_def *existing, const struct ox_
 // The bit of the type that a checker class covers, or 0 for an unknown class.
 static uint32_t compat_checker_bit(const char *name, size_t len)
 {
-    static const char *const prefixes[OX_SCHEMA_TYPE_COUNT] = {
-        [OX_SCHEMA_JSON] = "Json", [OX_SCHEMA_AVRO] = "Avro", [OX_SCHEMA_PROTOBUF] = "Protobuf", [OX_SCHEMA_PROTOBUF_NATIVE] = "ProtobufNative"};
+    static const char *const prefixes[OX_SCHEMA_TYPE_COUNT] = {[OX_SCHEMA_JSON] = "Json",
+                                                               [OX_SCHEMA_AVRO] = "Avro",
+                                                               [OX_SCHEMA_PROTOBUF] = "Protobuf",
+                                                               [OX_SCHEMA_PROTOBUF_NATIVE] = "ProtobufNative"};
     for (unsigned type = 0; type < OX_SCHEMA_TYPE_COUNT; type++) {
         if (!prefixes[type])
             continue;

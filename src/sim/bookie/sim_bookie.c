@@ -14,7 +14,7 @@ struct ledger {
     struct entry {
         struct ox_buf stored;
         bool synced; // an entry can be read before it is on disk
-    } * entries;
+    } *entries;
     int64_t count;
 };
 

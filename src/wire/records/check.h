@@ -34,7 +34,7 @@ struct ox_krecord_errors {
     struct ox_krecord_error {
         int32_t index;
         const char *why; // static sentence
-    } * items;
+    } *items;
     size_t count, cap;
 };
 

@@ -517,7 +517,7 @@ static void test_idle_topics_are_loaded_again_after_a_long_outage(void **state)
 #define ON_BOTH(test)                                  \
     cmocka_unit_test(test),                            \
     {                                                  \
-#test "_on_a_bucket", test, NULL, NULL, bucket \
+        #test "_on_a_bucket", test, NULL, NULL, bucket \
     }
 
 int main(int argc, char **argv)

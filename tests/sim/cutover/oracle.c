@@ -11,7 +11,7 @@ struct log {
         int32_t leader_epoch;
         struct batch *batch; // NULL: a marker
         bool visible;
-    } * items;
+    } *items;
     size_t count, cap;
     int64_t end;
     size_t copied; // of the cluster's log: how many of the first items the source has too

@@ -241,9 +241,9 @@ static void tenant_answered(struct client *c, int error)
 // it has an answer.
 static enum event_kind tenant_choose(struct tenant *t)
 {
-    static const unsigned weights[] = {
-        [EVENT_CREATE] = 2,  [EVENT_DELETE] = 3, [EVENT_GROW] = 3,     [EVENT_CONFIGURE] = 5, [EVENT_PRODUCE] = 40,
-        [EVENT_COMMIT] = 17, [EVENT_LOOK] = 5,   [EVENT_DESCRIBE] = 8, [EVENT_RESUME] = 17};
+    static const unsigned weights[] = {[EVENT_CREATE] = 2,    [EVENT_DELETE] = 3,   [EVENT_GROW] = 3,
+                                       [EVENT_CONFIGURE] = 5, [EVENT_PRODUCE] = 40, [EVENT_COMMIT] = 17,
+                                       [EVENT_LOOK] = 5,      [EVENT_DESCRIBE] = 8, [EVENT_RESUME] = 17};
     enum event_kind kind = EVENT_CREATE;
     for (uint32_t roll = tenant_roll(t, 100); roll >= weights[kind]; kind++)
         roll -= weights[kind];

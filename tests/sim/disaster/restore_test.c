@@ -762,10 +762,7 @@ static void test_acknowledgements_survive_a_clean_stop(void **state)
     }
 }
 
-#define ON(site, test)                                \
-    {                                                 \
-#test " on " #site, test, NULL, NULL, &(site) \
-    }
+#define ON(site, test) {#test " on " #site, test, NULL, NULL, &(site)}
 #define ON_EACH_SITE(test) ON(bookies, test), ON(store, test), ON(bucket, test)
 
 int main(int argc, char **argv)

@@ -18,7 +18,7 @@ struct scan {
         struct bp_journal_node node;
         uint32_t committed; // its highest head in any metadata. Objects replace the rows up to it, also in a backup
         long long trimmed;  // as the bucket's note says. An object up to it is no copy, even if its delete has failed
-    } * journals;
+    } *journals;
     size_t journal_count, journal_cap;
     struct ox_buf *rows; // borrowed
     size_t row_count, row_cap;

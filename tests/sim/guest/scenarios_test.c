@@ -17,11 +17,7 @@
         scenario_check(c);   \
     } while (0)
 // The test's state is not NULL with the extensible manager.
-#define BOTH_MANAGERS(test)                                         \
-    cmocka_unit_test(test),                                         \
-    {                                                               \
-#test "_extensible", test, NULL, NULL, (void *)"extensible" \
-    }
+#define BOTH_MANAGERS(test) cmocka_unit_test(test), {#test "_extensible", test, NULL, NULL, (void *)"extensible"}
 
 static void scenario_check(const struct cluster *c)
 {

@@ -15,30 +15,12 @@
 #define MIB (INT64_C(1) << 20)
 #define BATCH 1048588
 
-#define BUILT_IN(value)               \
-    {                                 \
-        value, OX_RULE_BUILT_IN, NULL \
-    }
-#define INHERITED(value)               \
-    {                                  \
-        value, OX_RULE_INHERITED, NULL \
-    }
-#define SETTING(value)               \
-    {                                \
-        value, OX_RULE_SETTING, NULL \
-    }
-#define NAMESPACE(value)                      \
-    {                                         \
-        value, OX_RULE_NAMESPACE_POLICY, NULL \
-    }
-#define POLICY(value)                     \
-    {                                     \
-        value, OX_RULE_TOPIC_POLICY, NULL \
-    }
-#define CONFIG(value)                     \
-    {                                     \
-        value, OX_RULE_TOPIC_CONFIG, NULL \
-    }
+#define BUILT_IN(value) {value, OX_RULE_BUILT_IN, NULL}
+#define INHERITED(value) {value, OX_RULE_INHERITED, NULL}
+#define SETTING(value) {value, OX_RULE_SETTING, NULL}
+#define NAMESPACE(value) {value, OX_RULE_NAMESPACE_POLICY, NULL}
+#define POLICY(value) {value, OX_RULE_TOPIC_POLICY, NULL}
+#define CONFIG(value) {value, OX_RULE_TOPIC_CONFIG, NULL}
 #define DEFAULTS BUILT_IN(WEEK), BUILT_IN(-1)
 
 enum kind { UNUSED, USED, SYSTEM, CONFIGURED, CREATED };

@@ -37,7 +37,7 @@ struct sending {
         struct ox_buf batch;
         const char *topic;
         int32_t partition;
-    } * items;
+    } *items;
     size_t count, cap, bytes;
     uint64_t sent_ns;
 };

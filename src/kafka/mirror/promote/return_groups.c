@@ -18,7 +18,7 @@ struct returning {
     struct returned {
         struct oxk_offset_commit_request commit;
         bool has_members;
-    } * groups;
+    } *groups;
     size_t count, cap, at;
     uint64_t patient_until_ns; // for members that have yet to give up their partitions
     struct ox_arena arena;

@@ -98,7 +98,7 @@ struct reading {
     struct description {
         struct ox_source_call call;
         struct description *earlier;
-    } * last;
+    } *last;
     size_t at, n_brokers;
     size_t listed; // how many ids of the broker's list have been dealt with
     const char *states[4];

@@ -16,7 +16,7 @@ struct surveyed_topic {
     struct surveyed_leader {
         int32_t node, epoch; // -1: none
         int64_t offset;      // -1 until offsets.h has asked the leader
-    } * leaders;
+    } *leaders;
     int32_t epoch;          // the highest of the leaders
     bool unreadable;        // with `permissions`: the source says that it would refuse a fetch
     bool unwritable;        // likewise for a write

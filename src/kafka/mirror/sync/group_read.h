@@ -21,7 +21,7 @@ struct group_offsets {
             struct ox_share_range *items;
             size_t count, cap;
         } ranges; // the rest of that state
-    } * items;
+    } *items;
     size_t count, cap;
 };
 // Appends the offsets of `from` to `to`, and leaves `from` empty.

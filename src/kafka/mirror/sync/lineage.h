@@ -16,7 +16,7 @@ struct ox_mirror_lineage {
         int64_t *offsets;
         bool mirrored;           // result: the source still mirrors the topic from any cluster
         struct ox_map_node node; // private
-    } * topics;
+    } *topics;
     size_t n_topics;
 };
 // Starts the operation.

@@ -48,12 +48,12 @@ struct verdict {
         const char *kind, *topic; // `topic` may be NULL
         char *message;
         unsigned refuses; // the questions for which it is a problem; 0: it is a warning
-    } * findings;
+    } *findings;
     struct judged_topic {
         const char *name;
         enum ox_mirror_state state;     // that of its worst partition
         uint64_t missing, transactions; // unsigned, because the source's numbers may be anything
-    } * topics;
+    } *topics;
     size_t n_findings, findings_cap, n_topics, topics_cap;
     size_t problems; // among the findings
     bool lagging;    // a topic lacks records

@@ -52,8 +52,10 @@ static bool item_is_policy_log(const char *log)
 
 void loss_item_init(struct loss_item *i, const struct loss_batch *b, const struct ox_ml_found *f)
 {
-    static const char *const labels[] = {
-        [OX_ML_KIND_DATA] = "data", [OX_ML_KIND_CURSOR] = "cursor", [OX_ML_KIND_COMPACTED] = "compacted", [OX_ML_KIND_SCHEMA] = "schema"};
+    static const char *const labels[] = {[OX_ML_KIND_DATA] = "data",
+                                         [OX_ML_KIND_CURSOR] = "cursor",
+                                         [OX_ML_KIND_COMPACTED] = "compacted",
+                                         [OX_ML_KIND_SCHEMA] = "schema"};
     *i = (struct loss_item){.log = b->log, .kind = f->kind, .open = f->open, .entries = f->entries, .bytes = f->bytes};
     i->cursor = f->cursor ? ox_strdup(f->cursor) : NULL;
     i->digest = f->digest ? ox_strdup(f->digest) : NULL;

@@ -23,7 +23,7 @@ struct loss_item {
         struct loss_failure failure; // of its exam, like `whole` and `holes`
         bool whole;
         struct ox_gaps holes;
-    } * locations; // the primary, then the copies, as the walk found them
+    } *locations; // the primary, then the copies, as the walk found them
     size_t count;
     struct loss_verdict verdict; // its steps are those that are accepted and still to be done
     int64_t entries_found;       // in the primary; -1: not known

@@ -575,10 +575,7 @@ static void test_a_compaction_during_safe_to_release_does_not_hide_a_copy(void *
     scene_fini(&s);
 }
 
-#define VARIANT(test, n)                   \
-    {                                      \
-#test " " #n, test, NULL, NULL, &n \
-    }
+#define VARIANT(test, n) {#test " " #n, test, NULL, NULL, &n}
 #define ALL(test) \
     VARIANT(test, data), VARIANT(test, compacted), VARIANT(test, shared_data), VARIANT(test, shared_compacted)
 

@@ -31,7 +31,7 @@ static enum ox_err await(struct rig *r, struct ox_op *op)
 static struct ox_buf snapshot_of(const char *topic)
 {
     Oxpb__MessageMetadata meta = OXPB__MESSAGE_METADATA__INIT;
-    meta.producer_name = (char *)(uintptr_t) "pulsar";
+    meta.producer_name = (char *)(uintptr_t)"pulsar";
     meta.partition_key = (char *)(uintptr_t)topic;
     meta.has_txnid_most_bits = meta.has_txnid_least_bits = true;
     return ox_entry_build(&meta, "s", 1);

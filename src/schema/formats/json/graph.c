@@ -135,10 +135,10 @@ static unsigned types_parse(const json_t *json)
 
 unsigned node_value_type(const json_t *value)
 {
-    static const unsigned types[] = {
-        [JSON_OBJECT] = TYPE_OBJECT,   [JSON_ARRAY] = TYPE_ARRAY,  [JSON_STRING] = TYPE_STRING,
-        [JSON_INTEGER] = TYPE_INTEGER, [JSON_REAL] = TYPE_INTEGER, [JSON_TRUE] = TYPE_BOOLEAN,
-        [JSON_FALSE] = TYPE_BOOLEAN,   [JSON_NULL] = TYPE_NULL};
+    static const unsigned types[] = {[JSON_OBJECT] = TYPE_OBJECT, [JSON_ARRAY] = TYPE_ARRAY,
+                                     [JSON_STRING] = TYPE_STRING, [JSON_INTEGER] = TYPE_INTEGER,
+                                     [JSON_REAL] = TYPE_INTEGER,  [JSON_TRUE] = TYPE_BOOLEAN,
+                                     [JSON_FALSE] = TYPE_BOOLEAN, [JSON_NULL] = TYPE_NULL};
     double real = json_real_value(value);
     return real > -0x1p53 && real < 0x1p53 && real != (double)(int64_t)real ? TYPE_FRACTION : types[json_typeof(value)];
 }

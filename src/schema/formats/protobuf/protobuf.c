@@ -102,10 +102,10 @@ static void tree_read_time(struct protobuf_json *tree)
 
 static struct protobuf_json tree_build(const struct format_documents *documents, const char *name, const json_t *value)
 {
-    static const enum protobuf_kind kinds[] = {
-        [JSON_OBJECT] = PROTOBUF_OBJECT,  [JSON_ARRAY] = PROTOBUF_ARRAY, [JSON_STRING] = PROTOBUF_STRING,
-        [JSON_INTEGER] = PROTOBUF_NUMBER, [JSON_REAL] = PROTOBUF_NUMBER, [JSON_TRUE] = PROTOBUF_BOOL,
-        [JSON_FALSE] = PROTOBUF_BOOL,     [JSON_NULL] = PROTOBUF_NULL};
+    static const enum protobuf_kind kinds[] = {[JSON_OBJECT] = PROTOBUF_OBJECT, [JSON_ARRAY] = PROTOBUF_ARRAY,
+                                               [JSON_STRING] = PROTOBUF_STRING, [JSON_INTEGER] = PROTOBUF_NUMBER,
+                                               [JSON_REAL] = PROTOBUF_NUMBER,   [JSON_TRUE] = PROTOBUF_BOOL,
+                                               [JSON_FALSE] = PROTOBUF_BOOL,    [JSON_NULL] = PROTOBUF_NULL};
     struct protobuf_json tree = {.kind = kinds[json_typeof(value)], .name = name};
     struct ox_str text = {0};
     if (tree.kind == PROTOBUF_STRING)
