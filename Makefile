@@ -15,16 +15,16 @@ run: build ## ... and start a broker on 127.0.0.1:6650, :9092 and :8081 (schema 
 demo: build ## ... and watch a broker's storage move while messages flow (half a minute, needs nothing else)
 	@exec build/oxbow-demo
 
-demo-all: build ## ... and watch a stream move from Kafka, to another broker and to other bookies (installs Java)
+demo-all: build ## ... and watch a stream move from Kafka, to another broker and to other bookies (needs Java)
 	@exec scripts/demo all_moves $(ARGS)
 
-demo-back: build ## ... and watch a stream move from Kafka to Oxbow and back, with the same offsets (installs Java)
+demo-back: build ## ... and watch a stream move from Kafka to Oxbow and back, with the same offsets (needs Java)
 	@exec scripts/demo way_back $(ARGS)
 
 demo-grow: build ## ... and watch one broker grow into a cluster on a bucket and PostgreSQL (needs no Java)
 	@exec scripts/demo grow $(ARGS)
 
-demo-pulsar: build ## ... and watch Oxbow take over a running Pulsar cluster and replace its bookies (installs Java)
+demo-pulsar: build ## ... and watch Oxbow take over a running Pulsar cluster and replace its bookies (needs Java)
 	@exec scripts/demo from_pulsar $(ARGS)
 
 bench: ## every benchmark, into build/bench (several hours; ARGS=NAME selects some)
@@ -73,7 +73,6 @@ mutants: ## every deliberate bug of tests/mutants must be caught by the test it 
 
 format: ## rewrite C and Python files in the house format
 	@scripts/lint --format
-	@find src tests \( -name '*.[ch]' -o -name '*.cc' \) -exec clang-format -i {} +
 
 lint: ## every linter, then slow static analysis of all product code
 	@scripts/lint

@@ -53,9 +53,10 @@ preset()
 # The commands are chained: `set -e` does not hold inside a function whose status is looked at.
 venv()
 {
-    cat tests/*/requirements.txt tools/requirements.txt >build/requirements.txt
+    venv_python=python$(cat .python-version)
+    { echo "# for $venv_python" && cat tests/*/requirements.txt tools/requirements.txt; } >build/requirements.txt
     cmp -s build/requirements.txt build/venv/requirements.txt && return 0
-    { build/venv/bin/pip --version || python3 -m venv --clear build/venv; } &&
+    { "build/venv/bin/$venv_python" -m pip --version || "$venv_python" -m venv --clear build/venv; } &&
         build/venv/bin/pip install --quiet --disable-pip-version-check -r build/requirements.txt &&
         cp build/requirements.txt build/venv/
 }

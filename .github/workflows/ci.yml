@@ -20,10 +20,23 @@ jobs:
       - name: Install git, without which the checkout has no history
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends ca-certificates git
+          apt-get install -y --no-install-recommends ca-certificates curl git
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # tests build earlier releases from the history
           persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+          cache: false
+      - name: Install GCC 16, CMake 4.4, Python 3.14, Node.js 26, Java 25 and Maven 3.10
+        env:
+          MAVEN: 3.10.3
+        run: |
+          scripts/toolchains install /opt/toolchains test-all
+          archive=https://archive.apache.org/dist/maven/maven-3/$MAVEN/binaries/apache-maven-$MAVEN-bin.tar.gz
+          curl -fsSL "$archive" | tar -xz -C /opt/toolchains
+          ln -s "../apache-maven-$MAVEN/bin/mvn" /opt/toolchains/bin/
+          echo /opt/toolchains/bin >>"$GITHUB_PATH"
       - run: .ci/run

@@ -102,12 +102,3 @@ def test_the_cluster_starts_on_a_machine_without_micromamba(tmp_path):
     env = os.environ | {"PATH": "/usr/bin:/usr/sbin", "XDG_CACHE_HOME": str(tmp_path / "cache")}
     with local_cluster(tmp_path, env, "--no-brokers") as (_, servers):
         assert servers == ["minio", "postgres"]
-
-
-def test_the_set_up_of_a_bare_machine_installs_no_java(tmp_path):
-    for name in ("awk", "dirname", "env", "mktemp", "rm", "sed", "tr"):
-        (tmp_path / name).symlink_to(f"/usr/bin/{name}")
-    for name, script in {"apt-get": "", "dpkg-query": "", "id": "echo 0"}.items():
-        add_program(tmp_path, name, script)
-    ours, other = (output_of(TOP / "scripts/setup", group, env={"PATH": tmp_path}) for group in ("postgres", "cluster"))
-    assert "postgresql" in ours and not re.search("jdk|maven", ours) and "jdk" in other

@@ -54,7 +54,7 @@ def test_all_folders_of_the_build_are_copied(found):
 
 def test_packages_come_from_the_list(found):
     listed = {line.split()[0] for line in (TOP / "scripts/packages.txt").read_text().splitlines() if line and line[0] != "#" and line.split()[1] == "build"}
-    assert {"cmake", "ninja-build", "gcc", "dpkg-dev", "file"} <= listed
+    assert {"ninja-build", "dpkg-dev", "file"} <= listed
     for stage in found:
         for run in stage.all("RUN"):
             for install in re.findall(r"apt-get install ([^&]*)", run):

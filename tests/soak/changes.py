@@ -25,6 +25,7 @@ SUITES_BY_FOLDER = {
     "packaging": "packaging.*",
     "scripts/packages.txt": "packaging.debian13",
     "scripts/setup": "packaging.debian13",
+    "scripts/toolchains": "packaging.debian13 packaging.image",
     "spec": BROKER,
     "spec/kafka": KAFKA,
     "spec/proto": PULSAR,
