@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What docs/start/getting-started.md says under "Install" and "The first hour" is typed on a fresh machine, command by command; then an upgrade, and a purge.
 
-usage: first_hour.py FOLDER [RELEASE]      where the package is, and the Debian release that built it (default: this machine's)
+usage: first_hour.py FOLDER [RELEASE]      where the package is, and the Debian release to install it on (default: this machine's)
 """
 import platform
 import re
@@ -105,6 +105,25 @@ class Hour:
         self.check(f"mkdir {unit} && printf '[Service]\\nReadWritePaths=/disk2/oxbow\\n' >{unit}/disk.conf && systemctl daemon-reload && systemctl restart oxbowd")
         self.check(f"{register} && oxbowctl storage precheck big")
 
+    def live_switch(self):
+        """The broker moves to that disk while kcat writes. Every record is there once, and in order."""
+        numbers = "n=0; until [ -e moved ]; do echo $((n += 1)); sleep 0.002; done | tee sent"
+        self.check(f"{{ {numbers} | kcat -b 127.0.0.1:9092 -P -t moving -p 0; echo $? >ended; }} >kcat.log 2>&1 &")
+        stored = "kcat -b 127.0.0.1:9092 -C -t moving -e -q"
+        grows = f"before=$({stored} | wc -l); until [ $({stored} | wc -l) -gt $before ]; do sleep 0.1; done"
+        self.check(f"{grows}; oxbowctl storage switch big --wait", "new data goes to big")
+        self.check(f"{grows}; oxbowctl storage move-data big --wait", "all data is in big")
+        self.check(f"{grows}; touch moved; until [ -s ended ]; do sleep 0.1; done; cat ended kcat.log", r"\A0$")
+        self.check(f"{stored} | cmp - sent")
+
+    def protobuf(self):
+        """The plugin loads with this system's C++ library, and a refusal, which is an exception, comes back from it."""
+        register = "oxbowctl registry register orders-value - --type PROTOBUF"
+        self.check("echo schemaRegistryPort=8084 >>/etc/oxbow/oxbowd.conf && systemctl restart oxbowd")
+        self.check(f"""echo 'syntax = "proto3"; message Order {{ Cent price = 1; }}' | {{ ! {register}; }}""", "Cent.* is not defined")
+        self.check(f"""echo 'syntax = "proto3"; message Order {{ int64 price = 1; }}' | {register}""")
+        self.check("curl -fsS http://127.0.0.1:8084/schemas/ids/1", "int64 price = 1;")
+
     def crash(self):
         """A broker that crashes leaves a report in its folder and is started again."""
         before = self.check("systemctl show -P MainPID oxbowd").strip()
@@ -175,6 +194,8 @@ def main():
         hour.service()
         hour.console()
         hour.another_disk()
+        hour.live_switch()
+        hour.protobuf()
         hour.crash()
         hour.postgresql()
         hour.instances()

@@ -74,6 +74,16 @@ def test_programs_are_stripped_and_debug_symbols_beside(deb):
     assert list(Path().glob("oxbow-dbgsym_*.ddeb"))
 
 
+def test_nothing_needs_the_compilers_libraries(deb, tmp_path):
+    """The compiler is newer than Debian's, and the machine that has it may hide that a file needs its libstdc++."""
+    subprocess.run(["dpkg-deb", "-x", deb, tmp_path], check=True)
+    for file in [*tmp_path.glob("usr/bin/*"), tmp_path / "usr/lib/oxbow/protobuf.so"]:
+        dynamic = subprocess.check_output(["readelf", "--dynamic", "--version-info", file], text=True)
+        assert not re.findall(r"RPATH|RUNPATH|GLIBCXX_|CXXABI_|libatomic", dynamic), file
+    exported = subprocess.check_output(["nm", "-jD", "--defined-only", tmp_path / "usr/lib/oxbow/protobuf.so"], text=True)
+    assert len(exported.split()) == 1, "libprotobuf could bind to the plugin's private libstdc++"
+
+
 @pytest.mark.soak
 def test_same_sources_same_package(deb, tmp_path):
     other = pack(tmp_path / "again")
