@@ -27,7 +27,7 @@ def require(*programs):
 
 def install(pins, command):
     """Runs the command in a folder with copies of these files, unless it has succeeded with the same ones."""
-    folder = INSTALLED / "-".join(pins[0].parent.relative_to(HERE).parts)
+    folder = INSTALLED / pins[0].parent.name
     wanted = " ".join(command).encode() + b"".join(pin.read_bytes() for pin in pins)
     stamp = folder / "installed"
     if not stamp.exists() or stamp.read_bytes() != wanted:
