@@ -1,7 +1,7 @@
 """Installs a package of conda-forge into a new folder. Usage: conda_install.py FOLDER PACKAGE
 
 It prefers micromamba, which knows the user's mirrors. Debian has no package of that, so it otherwise uses rattler, the
-conda project's own library. scripts/toolchains may run it with Debian 12's Python 3.11, so use no newer syntax here.
+conda project's own library.
 """
 
 import asyncio
@@ -21,6 +21,7 @@ def main(folder: str, package: str) -> None:
     if shutil.which("micromamba"):
         os.execvp("micromamba", ["micromamba", "create", "-y", "-p", folder, "-c", "conda-forge", package])
     asyncio.run(install_with_rattler(folder, package))
+    os._exit(0)  # rattler's threads can abort the process if they call Python while it shuts down
 
 
 if __name__ == "__main__":
