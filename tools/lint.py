@@ -24,7 +24,8 @@ SUFFIXES |= {".ts": "web", ".tsx": "web", ".css": "web"}
 CONSOLE = [sys.executable, "tools/consolegen.py", "--run"]
 RUFF = [sys.executable, "-m", "ruff", "--quiet"]
 MYPY = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", "--cache-dir=build/lint/mypy"]
-TIDY = ["clang-tidy", "--quiet", "-p", str(DATABASE.parent), "--warnings-as-errors=*"]
+MYPY += [f"--python-version={Path('.python-version').read_text().strip()}"]
+TIDY = ["clang-tidy-22", "--quiet", "-p", str(DATABASE.parent), "--warnings-as-errors=*"]
 # A tenth of the analyzer's budget per function keeps a file at about one second. scripts/analyze uses all of it.
 TIDY += [f"--extra-arg-before={arg}" for arg in ("-w", "-Xclang", "-analyzer-config", "-Xclang", "max-nodes=20000")]
 
@@ -80,8 +81,7 @@ def follow_moves() -> None:
 def write_database() -> None:
     """Writes a compilation database with one command for each file.
 
-    clang-tidy runs all of a file's commands in one process. From the second on, clang 14's analyzer uses stale
-    pointers to function names, and sometimes takes an unrelated call for va_copy.
+    Several programs compile the same fixtures, and clang-tidy would check such a file once for each of them.
     """
     output("cmake", "--preset", "dev")
     commands = {entry["file"]: entry for entry in json.loads(Path(BUILD, DATABASE.name).read_text())}
@@ -110,7 +110,7 @@ def checks(files: list[str]) -> Iterator[list[str]]:
     if shell:
         yield ["shellcheck", "--external-sources", "--format=gcc", *shell]
     if c:
-        yield ["clang-format", "--dry-run", "-Werror", *c]
+        yield ["clang-format-22", "--dry-run", "-Werror", *c]
         write_database()
         generate_headers(c)
     for name in c:
@@ -120,7 +120,7 @@ def checks(files: list[str]) -> Iterator[list[str]]:
 
 def formatters(files: list[str]) -> Iterator[list[str]]:
     """The commands that rewrite these files."""
-    for kind, command in (("c", ["clang-format", "-i"]), ("python", [*RUFF, "format"])):
+    for kind, command in (("c", ["clang-format-22", "-i"]), ("python", [*RUFF, "format"])):
         if names := [name for name in files if language(name) == kind]:
             yield command + names
     if "web" in map(language, files):

@@ -13,7 +13,7 @@
 enum ox_marker_type { OX_MARKER_REQUEST = 10, OX_MARKER_RESPONSE, OX_MARKER_SNAPSHOT, OX_MARKER_UPDATE };
 
 // A decoded marker. It owns what it points to, and must not be moved.
-struct ox_marker {
+struct ox_marker { // NOLINT(bugprone-tagged-union-member-count): `message` is any of the four
     enum ox_marker_type type;
     const char *from; // the cluster that has replicated it here, or NULL for a local one
     union {

@@ -17,5 +17,5 @@ long sysconf(int name)
 {
     long (*real)(int) = dlsym(RTLD_NEXT, "sysconf");
     const char *bytes = getenv("OX_TEST_PAGE_BYTES");
-    return name == _SC_PAGESIZE && bytes ? atol(bytes) : real(name);
+    return name == _SC_PAGESIZE && bytes ? strtol(bytes, NULL, 10) : real(name);
 }

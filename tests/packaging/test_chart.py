@@ -204,7 +204,7 @@ def test_useless_and_dangerous_values_get_a_warning(helm):
     with ThreadPoolExecutor(2) as pool:
         results = pool.map(lambda case: warnings(render(helm, case[0])), WARNED)
     for (values, wanted), lines in zip(WARNED, results, strict=True):
-        assert len(lines) == len(wanted) and all(map(str.startswith, lines, wanted)), (values, lines)
+        assert len(lines) == len(wanted) and all(map(str.startswith, lines, wanted, strict=True)), (values, lines)
     values, (wanted, *_) = WARNED[0]
     assert f"\nWARNING: {wanted}" in helm("install", "oxbow", "--dry-run=client", values=values).stdout
 

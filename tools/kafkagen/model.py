@@ -23,7 +23,7 @@ Default = None | bool | int | float | str | bytes
 class SchemaError(Exception):
     """A schema breaks a rule. The message names the file, the field and the rule."""
 
-    def __init__(self, where: "Location", rule: str, detail: str) -> None:
+    def __init__(self, where: Location, rule: str, detail: str) -> None:
         super().__init__(f"{where}: {detail} [{rule}]")
         self.where, self.rule = where, rule
 
@@ -33,7 +33,7 @@ class Location:
     file: str
     path: str = ""
 
-    def child(self, name: str) -> "Location":
+    def child(self, name: str) -> Location:
         return Location(self.file, f"{self.path}.{name}" if self.path else name)
 
     def require(self, condition: object, rule: str, detail: str) -> None:
@@ -50,7 +50,7 @@ class Field:
     name: str
     element: str  # a primitive type or the name of a struct
     array: bool
-    struct: "Struct | None"
+    struct: Struct | None
     versions: Versions
     nullable: Versions
     flexible: Versions  # ALL unless the field overrides its message's flexible versions
@@ -73,7 +73,7 @@ class Struct:
     name: str
     fields: list[Field]
 
-    def walk(self) -> Iterator["Struct"]:
+    def walk(self) -> Iterator[Struct]:
         """This struct, after those that it contains. A common struct comes once for each use."""
         for field in self.fields:
             if field.struct:

@@ -15,7 +15,7 @@ class Versions:
     high: int
 
     @staticmethod
-    def parse(text: str) -> "Versions":
+    def parse(text: str) -> Versions:
         if text == "none":
             return NONE
         if match := re.fullmatch(r"([0-9]+)(?:(\+)|-([0-9]+))?", text):
@@ -37,10 +37,10 @@ class Versions:
     def __iter__(self) -> Iterator[int]:
         return iter(range(self.low, self.high + 1))
 
-    def __and__(self, other: "Versions") -> "Versions":
+    def __and__(self, other: Versions) -> Versions:
         return Versions(max(self.low, other.low), min(self.high, other.high)) or NONE
 
-    def __le__(self, other: "Versions") -> bool:
+    def __le__(self, other: Versions) -> bool:
         """Whether this range is a subset of the other."""
         return self & other == self
 

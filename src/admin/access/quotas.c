@@ -50,7 +50,7 @@ static void quotas_add_row(struct access_job *job, const struct oxk_quota_record
     bool found = false;
     row_set_name(row, "user", "defaultUser", entity.user);
     row_set_name(row, "clientId", "defaultClientId", entity.client_id);
-    for (entity.key = 0; entity.key < OX_QUOTA_KEYS; entity.key++) {
+    for (entity.key = 0; entity.key < (int8_t)OX_QUOTA_KEYS; entity.key++) {
         const struct oxk_quota_record_quota *q = keys & 1U << entity.key ? ox_quotas_find(record, &entity) : NULL;
         if (!q)
             continue;

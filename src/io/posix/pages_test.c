@@ -25,7 +25,7 @@ static void write_file(const char *root, const char *name, const char *text)
         (void)mkdir(path, 0700);
     }
     FILE *file = fopen(path, "we");
-    assert_non_null(file);
+    OX_ASSERT(file);
     assert_true(fputs(text, file) >= 0);
     assert_int_equal(fclose(file), 0);
     ox_free(path);

@@ -199,6 +199,7 @@ void gate_resume(struct gate *g, enum gate_mode mode, int64_t fence)
     ox_list_splice(&calls, &g->waiting);
     g->mode = mode;
     g->fence = fence;
+    // NOLINTNEXTLINE(clang-analyzer-core.StackAddressEscape): the loop takes every call off the local list
     OX_LIST_DRAIN(&calls, struct ox_meta_request, link, r)
         gate_submit(&g->store, r);
 }

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "schema/formats/formats.h"
 
@@ -160,6 +161,7 @@ static void test_library_does_not_log(void **state)
     (void)state;
     FILE *log = tmpfile();
     int saved = dup(STDERR_FILENO);
+    OX_ASSERT(log && saved >= 0);
     dup2(fileno(log), STDERR_FILENO);
     ox_format_schema_free(parse(M2(""), NULL)); // it would warn that the syntax is missing
     dup2(saved, STDERR_FILENO);

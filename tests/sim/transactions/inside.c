@@ -11,7 +11,8 @@
 
 struct rig_broker *inside_owner(const struct run *run, const struct ox_topic_name *name)
 {
-    for (struct rig_broker *b = run->rig->brokers; b < run->rig->brokers + BROKERS; b++) {
+    for (size_t i = 0; i < BROKERS; i++) {
+        struct rig_broker *b = &run->rig->brokers[i];
         const struct ox_topic *t = rig_serving(b) ? ox_topic_find(&rig_serving(b)->shard, name->full) : NULL;
         if (t && t->state == OX_TOPIC_OPEN)
             return b;

@@ -77,7 +77,7 @@ static void test_converted_batches_may_be_compressed_differently(void **state)
     struct ox_kbatch b;
     struct ox_span plain = {0};
     (void)state;
-    assert_true(!ox_kbatch_parse(ox_span_of_str(&local), &b) && !ox_kbatch_inflate(&b, &z, &plain));
+    OX_ASSERT(!ox_kbatch_parse(ox_span_of_str(&local), &b) && !ox_kbatch_inflate(&b, &z, &plain));
     ox_deflate(OX_KCODEC_LZ4, (struct ox_span){plain.data, 1}, &packed);
     ox_deflate(OX_KCODEC_LZ4, (struct ox_span){plain.data + 1, plain.len - 1}, &packed);
     b.records = ox_span_of_str(&packed);

@@ -230,10 +230,8 @@ static void topic_compare(struct comparison *c, const char *name, const char *co
         return;
     bool excluded = ox_patterns_match(&c->check->plan->filters.configs_exclude, config);
     const char *builtin = ox_kafka_config_find(config)->default_value;
-    const char *own = !excluded ? theirs
-                      : topic   ? ox_kv_find(&topic->configs, config)
-                                : NULL,
-               *ours = own ? own : builtin;
+    const char *own = topic ? ox_kv_find(&topic->configs, config) : NULL;
+    const char *ours = !excluded ? theirs : own ? own : builtin;
     if (config_number(config, theirs) > config_number(config, ours)) {
         if (comparison_add(c))
             ox_str_addf(&c->text, "%s of %.100s is %.20s at the source, but %.20s here: set that config of the topic",

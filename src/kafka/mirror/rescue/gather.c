@@ -27,7 +27,7 @@ static struct ox_span fetched_bytes(const struct oxk_fetch_response_partition *f
 // Takes the next batch from `rest`. Returns false at the end, and at a batch that is incomplete or damaged.
 static bool batch_take(struct ox_span *rest, struct ox_kbatch *ret)
 {
-    if (ox_kbatch_parse(*rest, ret))
+    if (!rest->data || ox_kbatch_parse(*rest, ret))
         return false;
     struct ox_span bytes = {rest->data, OX_KBATCH_HEADER_BYTES + ret->records.len};
     *rest = (struct ox_span){rest->data + bytes.len, rest->len - bytes.len};

@@ -219,6 +219,7 @@ static void conn_negotiated(struct ox_op *op)
     ox_list_splice(&calls, &conn->waiting);
     if (!err)
         conn->source->answered_ns = ox_now_ns(op->loop);
+    // NOLINTNEXTLINE(clang-analyzer-core.StackAddressEscape): the loop takes every call off the local list
     OX_LIST_DRAIN(&calls, struct ox_source_call, op.link, c) {
         if (err)
             call_failed(c, err);

@@ -219,7 +219,7 @@ static const char *apply_record(struct ox_catalog *c, int64_t offset, const stru
     // Users' records may have this id even if this record is not applied.
     if (catalog_is_int32(json_object_get(value, "id"), 0))
         ox_catalog_reserve(c, (int32_t)ox_json_int(value, "id"));
-    if (!ox_json_text(key, "keytype") || memchr(r->key, 0, r->key_len))
+    if (!r->key || !ox_json_text(key, "keytype") || memchr(r->key, 0, r->key_len))
         return "its key is not a JSON object with a keytype";
 
     // `seq` is the offset that a Redpanda node expected. If another write came first, the record is void.

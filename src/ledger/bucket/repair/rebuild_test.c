@@ -437,7 +437,8 @@ static void delete_before_late_puts(struct rig *r, struct ox_ledger *l, size_t n
 
 static void expect_deleted_despite_late_notes(struct rig *r, bool has_end, bool has_amendment)
 {
-    const char *part = "/custom-";
+    static const char *part;
+    part = "/custom-";
     enum ox_ledger_state found;
     r->faults->choose = delay_put;
     r->faults->ctx = (void *)&part;
@@ -473,7 +474,7 @@ static void test_both_late_notes_bring_no_deleted_ledger_back(void **state)
 static void test_a_late_chunk_of_a_deleted_ledger_is_no_loss(void **state)
 {
     struct rig *r = *state;
-    const char *part = "/10-";
+    static const char *part = "/10-";
     r->params.config.merge_chunks = 2;
     r->faults->choose = delay_put;
     r->faults->ctx = (void *)&part;
@@ -570,7 +571,7 @@ enum backup_time { BACKUP_BEFORE, BACKUP_DURING, BACKUP_AFTER };
 // A copy of one entry is deleted and made again, with three. The chunk of the first attempt arrives after that.
 static void redo_copy(struct rig *r, bool finished, enum backup_time backup_at)
 {
-    const char *part = "/0-";
+    static const char *part = "/0-";
     struct ox_ledger *l;
     struct ox_meta_memory_tree *backup = backup_at == BACKUP_BEFORE ? back_up(r) : NULL;
     r->faults->choose = delay_put;

@@ -228,7 +228,7 @@ bool zone_plan(struct zoning *z)
     struct catalog c = catalog_of(z);
     for (size_t i = 0; i < c.topic_count; i++)
         zone_place_topic(z, &c.topics[i]);
-    if (c.partitions)
+    if (c.count)
         qsort(c.partitions, c.count, sizeof *c.partitions, partition_by_hash);
     for (size_t i = 0; i < c.count; i++)
         if (c.partitions[i].is_new)
