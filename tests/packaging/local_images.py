@@ -70,8 +70,12 @@ def layer(copies, texts=None):
 
 
 def libraries(*programs):
-    """The shared libraries of these programs, each at the path that it has here."""
-    paths = map(os.path.normpath, re.findall(r"(/\S+) \(0x", run("ldd", *programs)))
+    """The shared libraries of these programs, each at the path that it has here.
+
+    The images have no cache for the dynamic linker. This machine's may lead to the libraries of a newer compiler.
+    """
+    listed = "".join(run("ld.so", "--inhibit-cache", "--list", program) for program in programs)
+    paths = map(os.path.normpath, re.findall(r"(/\S+) \(0x", listed))
     return {path: path for path in paths}
 
 

@@ -1,6 +1,7 @@
 """Root file systems of other Debian releases and processors. They stay in the working folder for the next run."""
 
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -13,7 +14,7 @@ TOP = Path(__file__).resolve().parents[2]
 # Runs in new mount and PID namespaces, so no mount and no process outlives the command.
 ENTER = r"""
 set -e
-root=$1 home=$2
+root=$1 home=$2 authorities=/etc/ssl/certs/ca-certificates.crt
 shift 2
 mount --bind "$root" "$root"
 mount -t proc proc "$root/proc"
@@ -25,8 +26,8 @@ mount --bind ~/.m2/repository "$root/root/.m2/repository"
 cd "$root"
 pivot_root . mnt
 umount -l /mnt
-env -i -C /root/oxbow HOME=/root PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 CI=true OX_WERROR=ON \
-    NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt PIP_CERT=/etc/ssl/certs/ca-certificates.crt "$@"
+env -i -C /root/oxbow HOME=/root PATH=/root/toolchains/bin:/root/maven/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 \
+    CI=true OX_WERROR=ON NODE_EXTRA_CA_CERTS=$authorities PIP_CERT=$authorities SSL_CERT_FILE=$authorities "$@"
 """
 
 
@@ -52,6 +53,7 @@ def bootstrap(root, release, options, wanted):
 def sysroot(root, architecture):
     """Unpacks Debian 12's libraries for a cross-build."""
     wanted = [name for name in packages("build") if name.endswith("-dev") and name != "dpkg-dev"]
+    wanted.append("libstdc++-12-dev")
     options = ["--variant=extract", f"--architectures={architecture}", f"--include={','.join(wanted)}"]
     bootstrap(root, "bookworm", options, wanted)
     for link in root.glob("usr/lib/*/*.so"):
@@ -63,13 +65,13 @@ def sysroot(root, architecture):
 class System:
     """A minimal Debian with make and a copy of the sources. It is bare again whenever `make test` needs other packages.
 
-    The home folder, with the build and the compiler cache, outlives that.
+    The home folder, with the toolchains, the build and the compiler cache, outlives that.
     """
 
     def __init__(self, folder, release):
         self.root, self.home = folder / release, folder / "home"
         self.sources = self.home / "oxbow"
-        wanted = packages("build", "console", "venv", "cluster", "test")
+        wanted = packages("build", "toolchains", "test")
         bootstrap(self.root, release, ["--variant=minbase", "--include=make"], wanted)
         (self.root / "etc/hosts").write_text(f"127.0.0.1 localhost {os.uname().nodename}\n")
         policy = self.root / "usr/sbin/policy-rc.d"  # installing a package starts no service
@@ -77,6 +79,13 @@ class System:
         policy.chmod(0o755)
         authorities = "usr/local/share/ca-certificates"  # with which this machine reaches the package registries
         shutil.copytree(Path("/", authorities), self.root / authorities, dirs_exist_ok=True)
+
+    def install_toolchains(self):
+        """Those of `make test`, as the set-up advises. Maven is this machine's."""
+        need("mvn")
+        maven = re.search("Maven home: (.*)", jvm.run(["mvn", "-B", "--version"], "mvn"))[1]
+        shutil.copytree(maven, self.home / "maven", dirs_exist_ok=True)
+        self.run("scripts/toolchains install /root/toolchains test")
 
     def copy_sources(self):
         """Unchanged files keep their times, so they are not compiled again."""

@@ -37,13 +37,14 @@ class Emulated(Broker):
 
 @pytest.fixture(scope="module", autouse=True)
 def cross_build(private_mounts):
-    need("aarch64-linux-gnu-g++", "qemu-aarch64")
+    need("clang-22", "ld.lld-22", "qemu-aarch64")
     roots.sysroot(SYSROOT, "arm64")
     options = ["--toolchain", roots.TOP / "cmake/arm64.cmake", f"-DCMAKE_SYSROOT={SYSROOT}", "-DOX_WERROR=ON"]
     subprocess.run(["cmake", "--preset=release-tests", "-B", BUILD, *options], cwd=roots.TOP, check=True)
     subprocess.run(["cmake", "--build", BUILD], check=True)
     source = Path(__file__).with_name("emulated.c")
-    subprocess.run(["aarch64-linux-gnu-gcc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", PRELOADED, source], check=True)
+    compiler = ["clang-22", "--target=aarch64-linux-gnu", f"--sysroot={SYSROOT}", "-fuse-ld=lld"]
+    subprocess.run([*compiler, "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", PRELOADED, source], check=True)
 
 
 def test_unit_tests():

@@ -1,4 +1,4 @@
-"""The README's commands on a bare Debian 13, with its compiler, Python, Node, Java and PostgreSQL."""
+"""The README's commands on a bare Debian 13, with its libraries and PostgreSQL, and downloaded toolchains."""
 
 import subprocess
 import sys
@@ -7,6 +7,7 @@ from pathlib import Path
 import machine
 import pytest
 import roots
+from binaries import BUILD
 
 # If the broker ends, `kill -0` fails. The namespace's end stops the broker.
 RUN = """
@@ -21,10 +22,19 @@ assert urlopen("http://127.0.0.1:8080/console/console.js").read()'
 """
 
 
+def first_hour(folder):
+    command = [sys.executable, "-B", Path(__file__).with_name("first_hour.py"), folder, "trixie"]
+    status = subprocess.run(command, check=False).returncode
+    if status == machine.SKIPPED:
+        pytest.skip("first_hour.py cannot start a system with systemd here")
+    assert status == 0
+
+
 @pytest.fixture(scope="module")
 def debian(private_mounts):
     system = roots.System(Path.cwd(), "trixie")
     system.copy_sources()
+    system.install_toolchains()
     return system
 
 
@@ -39,11 +49,12 @@ def test_make_test(debian):
 
 def test_the_package_serves_the_first_hour(debian):
     debian.run("rm -f build/*deb; make deb")
-    command = [sys.executable, "-B", Path(__file__).with_name("first_hour.py"), debian.sources / "build", "trixie"]
-    status = subprocess.run(command, check=False).returncode
-    if status == machine.SKIPPED:
-        pytest.skip("first_hour.py cannot start a system with systemd here")
-    assert status == 0
+    first_hour(debian.sources / "build")
+
+
+def test_this_machines_package_does_too(tmp_path):
+    subprocess.run(["cpack", "-B", tmp_path], cwd=BUILD, check=True)
+    first_hour(tmp_path)
 
 
 def test_every_package_of_the_set_up_exists(debian):

@@ -38,15 +38,17 @@ def podman(*words, timeout=DEADLINE):
 
 
 def build_mounts():
-    """Lends the build this machine's compiler cache, and the authorities with which it reaches npm's registry."""
+    """Lends the build this machine's compiler cache, and the authorities with which it reaches the registries."""
     files = {
         "/etc/ccache.conf": "base_dir = /src\nhash_dir = false\ncache_dir = /run/ccache\n",
         "/root/.npmrc": "cafile=/run/authorities.pem\n",
+        "/etc/pip.conf": "[global]\ncert = /run/authorities.pem\n",
     }
     cache = Path(jvm.run(["ccache", "--get-config", "cache_dir"], "ccache").strip())
     cache.mkdir(parents=True, exist_ok=True)
     yield f"--volume={cache}:/run/ccache"
     yield f"--volume={Path(ssl.get_default_verify_paths().cafile).resolve()}:/run/authorities.pem:ro"
+    yield "--env=SSL_CERT_FILE=/run/authorities.pem"
     for path, text in files.items():
         (WORK / Path(path).name).write_text(text)
         yield f"--volume={WORK / Path(path).name}:{path}:ro"

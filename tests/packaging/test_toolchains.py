@@ -1,9 +1,8 @@
-"""The ends of the ranges of tools and libraries that Debian 12 and 13 do not have."""
+"""The ends of the ranges of libraries that Debian 12 and 13 do not have."""
 
 import json
 import os
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -15,7 +14,7 @@ from oxbowd import checked_broker
 from peers import Peers
 from roots import TOP
 
-CMAKE, PROTOBUF = "cmake=4.4.4", "libprotobuf=7.35.1"
+PROTOBUF = "libprotobuf=7.35.1"
 PLUGIN = "lib/oxbow/protobuf.so"
 # What only a current libprotobuf refuses, as its protoc does.
 STRICTER = re.compile("edition|JSON name|json_name|unverified_lazy|Extension declaration|Reserved range end")
@@ -29,12 +28,12 @@ def libraries(package):
 
 @pytest.fixture(scope="module")
 def current():
-    """The plugin and its tests, built with a current CMake and a current libprotobuf."""
-    build, cmake = Path.cwd() / "build", conda.program(CMAKE, "cmake")
+    """The plugin and its tests, built with a current libprotobuf."""
+    build = Path.cwd() / "build"
     environment = os.environ | {"PKG_CONFIG_PATH": str(libraries(PROTOBUF) / "pkgconfig")}
     targets = ["test_schema_formats_protobuf", "test_schema_formats_encode", "fuzz_schema_formats"]
     for words in (["--preset=release-tests", "-B", build, "-DOX_WERROR=ON"], ["--build", build, "--target", *targets]):
-        subprocess.run([cmake, *words], cwd=TOP, env=environment, check=True)
+        subprocess.run(["cmake", *words], cwd=TOP, env=environment, check=True)
     assert f"{libraries(PROTOBUF)}/libprotobuf" in subprocess.check_output(["ldd", build / PLUGIN], text=True)
     return build
 
@@ -56,17 +55,6 @@ def test_both_releases_of_protobuf_print_the_same_texts(current):
     assert len(accepted) > 2000
     different = [(old, new) for old, new in accepted if old != new and not STRICTER.search(new.get("refused", ""))]
     assert not [(old, new) for old, new in different if not NEWER_OPTION.search(str(new))]
-
-
-@pytest.mark.parametrize("node", ["nodejs=18.9.0", "nodejs=26.10.0"])
-def test_node_builds_the_same_console(tmp_path, node):
-    for folder in ("console", "tools"):
-        shutil.copytree(TOP / folder, tmp_path / folder)
-    path = f"{Path(conda.program(node, 'node')).parent}:{os.environ['PATH']}"
-    command = [sys.executable, tmp_path / "tools/consolegen.py", "--embed", tmp_path]
-    subprocess.run(command, env=os.environ | {"PATH": path, "CI": "true"}, check=True)
-    bundle = "build/console/bundle/static/console.js"
-    assert (tmp_path / bundle).read_bytes() == (TOP / bundle).read_bytes()
 
 
 @pytest.mark.parametrize("major, minor", [(14, 23), (18, 6)])
