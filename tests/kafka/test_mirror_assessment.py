@@ -213,6 +213,12 @@ def test_a_plain_kafka_is_counted_and_moves(move):
     assert move.first_refusal() == (None, "")
 
 
+def test_a_size_that_the_mirror_copies_is_no_obstacle(move):
+    move.configure("max.message.bytes", "3000000")
+    assert [step["obstacles"] for step in move.assess()["steps"]] == [[]] * len(STEPS)
+    assert move.first_refusal() == (None, "")
+
+
 @pytest.mark.soak
 def test_alter_alone_is_unknown_until_a_marker_is_tried(move):
     move.deny_cluster("CLUSTER_ACTION")

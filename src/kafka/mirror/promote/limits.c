@@ -225,13 +225,16 @@ static bool comparison_add(struct comparison *c)
 
 static void topic_compare(struct comparison *c, const char *name, const char *config, const char *theirs)
 {
+    OX_ASSERT(theirs);
     const struct ox_kafka_topic *topic = ox_kafka_topic_find(c->all->server, name);
     if (!c->check->plan || !ox_strings_have(topic_limits, OX_COUNT(topic_limits), config))
         return;
     bool excluded = ox_patterns_match(&c->check->plan->filters.configs_exclude, config);
     const char *builtin = ox_kafka_config_find(config)->default_value;
-    const char *own = topic ? ox_kv_find(&topic->configs, config) : NULL;
-    const char *ours = !excluded ? theirs : own ? own : builtin;
+    const char *own = theirs;
+    if (excluded)
+        own = topic ? ox_kv_find(&topic->configs, config) : NULL;
+    const char *ours = own ? own : builtin;
     if (config_number(config, theirs) > config_number(config, ours)) {
         if (comparison_add(c))
             ox_str_addf(&c->text, "%s of %.100s is %.20s at the source, but %.20s here: set that config of the topic",
