@@ -474,7 +474,8 @@ static void test_both_late_notes_bring_no_deleted_ledger_back(void **state)
 static void test_a_late_chunk_of_a_deleted_ledger_is_no_loss(void **state)
 {
     struct rig *r = *state;
-    static const char *part = "/10-";
+    static const char *part;
+    part = "/10-";
     r->params.config.merge_chunks = 2;
     r->faults->choose = delay_put;
     r->faults->ctx = (void *)&part;
@@ -571,7 +572,8 @@ enum backup_time { BACKUP_BEFORE, BACKUP_DURING, BACKUP_AFTER };
 // A copy of one entry is deleted and made again, with three. The chunk of the first attempt arrives after that.
 static void redo_copy(struct rig *r, bool finished, enum backup_time backup_at)
 {
-    static const char *part = "/0-";
+    static const char *part;
+    part = "/0-";
     struct ox_ledger *l;
     struct ox_meta_memory_tree *backup = backup_at == BACKUP_BEFORE ? back_up(r) : NULL;
     r->faults->choose = delay_put;
