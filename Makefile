@@ -5,6 +5,8 @@ SHELL := /bin/sh
 	test-all test-rest soak soak-verdict explore mutants format lint clean help
 BUILD = build
 PREFIX = /usr/local
+# The CMake that made the build, which may not be on the PATH of root.
+BUILD_CMAKE = $(shell sed -n 's/^CMAKE_COMMAND:INTERNAL=//p' $(BUILD)/CMakeCache.txt 2>/dev/null)
 
 build: ## set up what is missing, build Release into build/
 	@scripts/build
@@ -38,7 +40,7 @@ cluster-postgres: build ## ... and run PostgreSQL, an S3 server and three broker
 
 install: ## install the build under PREFIX (/usr/local); honours DESTDIR
 	@test -x $(BUILD)/oxbowd || { echo "make install: nothing is built yet: run 'make' first, as an ordinary user" >&2; exit 1; }
-	@DESTDIR=$(DESTDIR) cmake --install $(BUILD) --prefix $(PREFIX)
+	@DESTDIR=$(DESTDIR) "$(BUILD_CMAKE)" --install $(BUILD) --prefix $(PREFIX)
 
 uninstall: ## remove the installed files, except a modified configuration
 	@PREFIX=$(PREFIX) DESTDIR=$(DESTDIR) packaging/uninstall

@@ -6,8 +6,8 @@ foreach(language C CXX)
     set(found ${CMAKE_${language}_COMPILER_VERSION})
     if(NOT DEFINED ox_oldest_${id} OR found VERSION_LESS ox_oldest_${id})
         message(FATAL_ERROR "${CMAKE_${language}_COMPILER} is ${id} ${found}, but Oxbow needs GCC ${ox_oldest_GNU} or "
-            "Clang ${ox_oldest_Clang}. scripts/setup says how to get one. A build folder keeps its first compiler, so "
-            "then delete ${CMAKE_BINARY_DIR}.")
+            "Clang ${ox_oldest_Clang}. See 'Toolchains' in docs/start/getting-started.md. A build folder keeps its "
+            "first compiler, so then delete ${CMAKE_BINARY_DIR}.")
     endif()
 endforeach()
 

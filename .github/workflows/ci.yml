@@ -34,9 +34,9 @@ jobs:
         env:
           MAVEN: 3.10.3
         run: |
-          scripts/toolchains install /opt/toolchains test-all
           archive=https://archive.apache.org/dist/maven/maven-3/$MAVEN/binaries/apache-maven-$MAVEN-bin.tar.gz
-          curl -fsSL "$archive" | tar -xz -C /opt/toolchains
-          ln -s "../apache-maven-$MAVEN/bin/mvn" /opt/toolchains/bin/
+          curl -fsSL "$archive" | tar -xz -C /opt
+          ln -s "/opt/apache-maven-$MAVEN/bin/mvn" /usr/local/bin/
+          scripts/toolchains install /opt/toolchains test-all
           echo /opt/toolchains/bin >>"$GITHUB_PATH"
       - run: .ci/run

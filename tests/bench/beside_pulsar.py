@@ -55,8 +55,10 @@ def cpu_seconds(pid: int) -> float:
 
 
 def resident_mb(pid: int, what: str = "VmRSS") -> float:
-    """The part of Oxbow's cache that the kernel may take is left out, as the page cache is for the others. The
-    kernel's peak includes what it has taken since, so after a large backlog only the present size is meaningful.
+    """The resident memory of a process, in MiB.
+
+    The part of Oxbow's cache that the kernel may take is left out, as the page cache is for the others. The kernel's
+    peak includes what it has taken since, so after a large backlog only the present size is meaningful.
     """
     text = "".join(Path(f"/proc/{pid}/{file}").read_text() for file in ("status", "smaps_rollup"))
     kib = {key: int(value) for key, value in re.findall(r"(\w+):\s+(\d+) kB", text)}

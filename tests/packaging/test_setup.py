@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from roots import TOP
 
-UTILITIES = "awk cat dirname env grep head mktemp rm sed sort tr".split()
+UTILITIES = "awk cat chmod dirname env grep head ln ls mkdir mktemp realpath rm sed sort touch tr uname".split()
 GROUPS = "build check cluster postgres bench test test-all soak lint".split()
 # What each program prints: the oldest release that is accepted, and one that is refused.
 VERSIONS = {
@@ -23,6 +23,14 @@ VERSIONS = {
     "cargo": ("cargo 1.100.0 (3acc79c0c 2026-11-05)", "cargo 1.99.0 (3acc79c0c 2026-09-24)"),
 }
 ADVICE = {"mvn": "Apache's binary archive", "go": "the Go project's archive", "cargo": "rustup"}
+# Stands in for tools/conda_install.py. Like micromamba, it refuses a folder that exists.
+DOWNLOADER = r"""#!/bin/sh -e
+mkdir "$3" "$3/bin"
+for name in "$(uname -m)-conda-linux-gnu-gcc" "$(uname -m)-conda-linux-gnu-g++" python3 python3.14; do
+    printf '#!/bin/sh\necho %s "$@"\n' "${4#*=}" >"$3/bin/$name"
+    chmod +x "$3/bin/$name"
+done
+"""
 
 
 class Machine:
@@ -43,8 +51,12 @@ class Machine:
         for name in names:
             (self.folder / name).unlink()
 
-    def set_up(self, group):
-        return subprocess.run([TOP / "scripts/setup", group], env={"PATH": self.folder}, capture_output=True, text=True)
+    def run(self, script, *words, **variables):
+        command, environment = [TOP / "scripts" / script, *words], {"PATH": self.folder} | variables
+        return subprocess.run(command, env=environment, capture_output=True, text=True)
+
+    def set_up(self, group, **variables):
+        return self.run("setup", group, **variables)
 
 
 @pytest.fixture
@@ -88,3 +100,45 @@ def test_the_build_accepts_a_python_for_which_the_tests_lack_a_client(machine):
     machine.add("python3", "Python 3.15.1")
     assert machine.set_up("build").returncode == 0
     assert "'python3.14' is not on the PATH" in machine.set_up("test").stderr
+
+
+def test_a_compiler_that_cc_chooses_is_checked(machine):
+    assert machine.set_up("build", CC="env cc -m64").returncode == 0
+    machine.add("gcc-12", "12")
+    done = machine.set_up("build", CC="gcc-12")
+    assert done.returncode == 1 and "variable CC" in done.stderr and "toolchains install" not in done.stderr
+
+
+@pytest.fixture
+def downloads(tmp_path_factory):
+    """A folder as an interrupted download of GCC leaves it."""
+    folder = tmp_path_factory.mktemp("home") / "my toolchains"
+    for name in (".oxbow-toolchains", "downloader/ready", "downloader/bin/python", "gcc/half"):
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).touch(0o755)
+    (folder / "downloader/bin/python").write_text(DOWNLOADER)
+    return folder
+
+
+def test_an_interrupted_download_is_repeated_and_only_what_is_lacking_comes(machine, downloads):
+    machine.remove("python3.14")
+    machine.add("python3", "Python 3.15.1")
+    machine.add("cc", "12")
+    first, second = (machine.run("toolchains", "install", downloads) for _ in range(2))
+    assert (first.returncode, second.returncode) == (0, 0), first.stderr + second.stderr
+    assert re.findall(r"downloading (\w+)", first.stdout) == ["gcc", "python"] and "downloading" not in second.stdout
+    assert {path.name for path in (downloads / "bin").iterdir()} == {"gcc", "cc", "g++", "c++", "python3.14"}
+    assert subprocess.check_output([downloads / "bin/cc", "-c"], text=True) == "16 --sysroot=/ -c\n"
+
+
+def test_the_download_names_what_it_cannot_provide(machine, downloads):
+    machine.remove("mvn")
+    done = machine.run("toolchains", "install", downloads, "test")
+    assert done.returncode == 1 and ADVICE["mvn"] in done.stderr
+
+
+def test_a_folder_with_other_files_is_left_alone(machine, downloads):
+    machine.add("cc", "12")
+    (downloads / ".oxbow-toolchains").unlink()
+    done = machine.run("toolchains", "install", downloads)
+    assert done.returncode == 1 and "new or empty folder" in done.stderr and (downloads / "gcc/half").exists()

@@ -20,10 +20,9 @@ COMMITS = {
 # The releases were written for GCC 12. A newer one has more warnings, no longer clears a whole union for `{0}`, and can
 # have a newer libstdc++ than the system.
 OPTIONS = (
-    "-DCMAKE_C_COMPILER=gcc",
     "-DCMAKE_C_FLAGS=-w -fzero-init-padding-bits=all",
     "-DCMAKE_CXX_FLAGS=-w",
-    f"-DCMAKE_MODULE_LINKER_FLAGS=-static-libstdc++ -Wl,--version-script={TOP}/cmake/plugin.map",
+    f"-DCMAKE_MODULE_LINKER_FLAGS=-static-libstdc++ '-Wl,--version-script={TOP}/cmake/plugin.map'",
 )
 
 

@@ -20,6 +20,7 @@ SECURITY = (
 )
 # The suites that are meant to find a fault in each folder. The longest key with which a file's path begins counts.
 SUITES_BY_FOLDER = {
+    ".python-version": "packaging.debian13 packaging.image",
     "cmake": "packaging.arm64 packaging.debian13 packaging.toolchains",
     "console": "*.console*",
     "packaging": "packaging.*",
@@ -80,6 +81,7 @@ SUITES_BY_FOLDER = {
     "tests/cluster/workload": "cluster.* guest.* fault_run.* rolling_upgrade.*",
     "tests/interop/release": "cluster.released.* interop.compatibility.* postgres.release.* rolling_upgrade.*",
     "tests/soak": "fault_run.* postgres.maintenance.* rolling_upgrade.* soak_runner soak_selection",
+    "tools/conda_install.py": "packaging.debian13 packaging.image",
 }
 
 

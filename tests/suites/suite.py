@@ -268,7 +268,7 @@ class Rust(Suite):
         project = self.work / "project"
         (project / "src").mkdir(parents=True, exist_ok=True)
         (project / "src/main.rs").write_text("fn main() {}\n")
-        (project / "Cargo.toml").write_text('[package]\nname = "project"\nversion = "0.1.0"\nedition = "2021"\n[dependencies]\n'
+        (project / "Cargo.toml").write_text('[package]\nname = "project"\nversion = "0.1.0"\nedition = "2024"\nrust-version = "1.100"\n[dependencies]\n'
                                             f'pulsar = {{ version = "={self.plan["version"]}", default-features = false, features = ["compression", "tokio-runtime"] }}\n')
         command("cargo", "fetch", cwd=project)
         home = pathlib.Path(os.environ.get("CARGO_HOME", pathlib.Path.home() / ".cargo"))

@@ -1,5 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Pulsar's own integration tests and the libraries that they need, for tests/suites/upstream. -->
+<!-- Pulsar's own integration tests and the libraries that they need, for tests/suites/upstream.
+     The test libraries keep the releases that suit these tests, which Pulsar has compiled. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <parent>
