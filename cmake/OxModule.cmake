@@ -121,6 +121,8 @@ function(ox_plugin target)
     target_include_directories(${plugin} PRIVATE ${CMAKE_SOURCE_DIR}/src)
     target_compile_options(${plugin} PRIVATE -g1 -Wall -Wextra -Wshadow -Wconversion -Wno-sign-conversion -Wvla
         $<$<BOOL:${OX_WERROR}>:-Werror>)
+    # Clang uses Debian 12's libstdc++, whose std::stable_partition calls a function that it has deprecated itself.
+    target_compile_options(${plugin} PRIVATE $<$<CXX_COMPILER_ID:Clang>:-Wno-deprecated-declarations>)
     target_link_libraries(${plugin} PRIVATE ox_pkg_${P_PACKAGE})
     add_dependencies(${target} ${plugin})
     if(OX_SANITIZE) # ASan can pass an exception on only if the C++ runtime is loaded when the program starts
@@ -333,6 +335,7 @@ endfunction()
 # ox_test_code(TARGET MODULE...): a unit test or its fixtures, which use these modules.
 function(ox_test_code target)
     ox_test_program(${target})
+    target_compile_options(${target} PRIVATE $<$<C_COMPILER_ID:Clang>:-w>) # only GCC's warnings apply to unit tests
     foreach(use ${ARGN})
         ox_target_name(used ${use})
         target_link_libraries(${target} PRIVATE ${used})

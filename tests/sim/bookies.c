@@ -38,7 +38,7 @@ static void bookies_add(struct world_bookies *b, const char *name)
 {
     struct world *w = b->world;
     struct cluster *c = &b->clusters[b->count++];
-    *c = (struct cluster){.world = w, .name = name, .faults = {cluster_meta_fault}};
+    *c = (struct cluster){.world = w, .name = name, .faults = {.choose = cluster_meta_fault}};
     c->sim = ox_sim_cluster_new(w->sim, name, world_chance(w, 500) ? 3 : 4);
     snprintf(c->uri, sizeof c->uri, "zk+hierarchical://%s:2181" OX_SIM_LEDGER_ROOT, name);
     for (size_t i = 0; i < c->sim->count; i++)

@@ -431,7 +431,7 @@ static bool report_line(const json_t *counts, const char *name)
 bool failover_report(const json_t *counts)
 {
     bool has_all = true;
-    for (unsigned i = 0; i < LOSSES * KILLS; i++) {
+    for (unsigned i = 0; i < (unsigned)LOSSES * KILLS; i++) {
         char *name = case_name_dup((enum lost)(i / KILLS), (enum killed)(i % KILLS));
         has_all &= report_line(counts, name);
         ox_free(name);

@@ -168,7 +168,7 @@ static void run_count(struct run *run, json_t *counts)
     EVENTS(X)
 #undef X
     for (int step = 0; step < STEP_NONE; step++)
-        for (int column = 0; column < PARTIES * FAULTS; column++)
+        for (int column = 0; column < (int)PARTIES * FAULTS; column++)
             count_add(counts, CELL(step, column), run->reached[column / FAULTS][column % FAULTS][step]);
 }
 
@@ -199,7 +199,7 @@ static bool report_row(const json_t *counts, int step, const char *name)
 {
     bool has_all = true;
     printf("%-20s", name);
-    for (int column = 0; column < PARTIES * FAULTS; column++) {
+    for (int column = 0; column < (int)PARTIES * FAULTS; column++) {
         int64_t count = ox_json_int(counts, CELL(step, column));
         printf("%7" PRId64, count);
         has_all &= count > 0;
