@@ -19,7 +19,7 @@ import pytest
 import records
 from confluent_kafka.admin import AdminClient
 from containerfile import FILE, TOP, stages
-from rest import request
+from rest import JSON, request
 from toolchain import need
 from waiting import wait_for
 
@@ -163,6 +163,8 @@ def test_the_compose_files_settings_give_each_side_its_address(host, compose):
     }
     with container(host, *(f"--env={name}={value}" for name, value in compose["environment"].items())):
         assert request("GET", f"http://{host.address}:8081/subjects").ok().json() == []
+        schema = json.dumps({"schemaType": "PROTOBUF", "schema": 'syntax = "proto3"; message M {}'})  # loads the plugin
+        assert request("POST", f"http://{host.address}:8081/subjects/m/versions", schema, JSON).ok().json()["id"] == 1
         for port, advertised in ((9092, "localhost"), (19092, "oxbow")):
             brokers = AdminClient({"bootstrap.servers": f"{host.address}:{port}"}).list_topics(timeout=DEADLINE).brokers
             assert [(broker.host, broker.port) for broker in brokers.values()] == [(advertised, port)]
