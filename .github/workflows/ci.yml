@@ -20,7 +20,7 @@ jobs:
       - name: Install git, without which the checkout has no history
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends ca-certificates curl git
+          apt-get install -y --no-install-recommends ca-certificates git
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with:
@@ -30,13 +30,11 @@ jobs:
         with:
           go-version: "1.27"
           cache: false
-      - name: Install GCC 16, CMake 4.4, Python 3.14, Node.js 26, Java 25 and Maven 3.10
-        env:
-          MAVEN: 3.10.3
+      - uses: stCarolas/setup-maven@v5
+        with:
+          maven-version: 3.10.3
+      - name: Install GCC 16, CMake 4.4, Python 3.14, Node.js 26 and Java 25
         run: |
-          archive=https://archive.apache.org/dist/maven/maven-3/$MAVEN/binaries/apache-maven-$MAVEN-bin.tar.gz
-          curl -fsSL "$archive" | tar -xz -C /opt
-          ln -s "/opt/apache-maven-$MAVEN/bin/mvn" /usr/local/bin/
           scripts/toolchains install /opt/toolchains test-all
           echo /opt/toolchains/bin >>"$GITHUB_PATH"
       - run: .ci/run
