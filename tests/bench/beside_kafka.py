@@ -2,7 +2,7 @@
 
 both-sync      both brokers sync before they answer, which Kafka as it ships does not
 neither-syncs  neither does, although Oxbow as it ships would
-release        only on request: the load of both-sync, with release 0.5.0 in the place of Kafka
+release        only on request: the load of both-sync, with the previous release in the place of Kafka
 partitions     Oxbow alone: its restart and its idle CPU with 10,000 partitions
 
 kafka_as_shipped.py compares the two with their defaults. Kafka's JIT compiler is warmed up first, and the brokers take
@@ -25,7 +25,7 @@ from confluent_kafka import Producer  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
-from release_build import release_build  # noqa: E402
+from release_build import RELEASE, release_build  # noqa: E402
 
 SIZES = (100, 1024, 10240)
 PARTITIONS = 4
@@ -108,8 +108,8 @@ def beside_kafka(bench: Bench, oxbow: Broker, part: str) -> None:
 def beside_release(bench: Bench, oxbow: Broker) -> None:
     """The targets leave a tenth for noise."""
     with Broker(oxbow.folder / "release") as old:
-        old.build = release_build("0.5.0")
-        brokers = {"oxbow": start_oxbow(oxbow), "0.5.0": start_oxbow(old)}
+        old.build = release_build()
+        brokers = {"oxbow": start_oxbow(oxbow), RELEASE: start_oxbow(old)}
         sides = [KafkaSide(name, b.bootstrap, b.process.pid) for name, b in brokers.items()]
         for side in sides:
             publish(bench, side, 1024)

@@ -4,8 +4,8 @@ Sides:
   oxbow      PostgreSQL with a synchronous standby, and a bucket that takes 100 ms for a PUT and 30 ms for a GET
   kafka      three copies, and min.insync.replicas=2
   off        like oxbow, without fast writes
-  0.5.0      only on request: like oxbow, with that release
-  upgraded   only on request: like oxbow, but on the newest PostgreSQL, and upgraded from release 0.4.0 under load
+  released   only on request: like oxbow, with the previous release
+  newest     only on request: like oxbow, but on the newest PostgreSQL
 Parts:
   compare    the sides take turns at the cases below
   sustained  four producers with batches of 1 MB send 50 MB/s to the side oxbow; this needs 10 GB of memory
@@ -50,7 +50,6 @@ import shipped  # noqa: E402
 from aged_cluster import GROUPS, OLD_GROUPS, PARTITIONS, ROUNDS, SLOW_PARTITIONS, OnBucket  # noqa: E402
 from beside_kafka import KafkaSide, write_to_each  # noqa: E402
 from beside_pulsar import SCRATCH, TICK, Bench, Medians, Results, cpu_seconds, resident_mb  # noqa: E402
-from binaries import BUILD  # noqa: E402
 from brokers import Brokers, Member  # noqa: E402
 from buckets import CACHE, DELAYS  # noqa: E402
 from committers import HeartbeatWaits, commit_each  # noqa: E402
@@ -277,33 +276,20 @@ def clusters(names: list[str], *settings: str, aged: bool = False, delay: float 
             if aged and name == "oxbow":
                 return start_aged(stack, peers, changed)
             bucket = stack.enter_context(MemoryBucket(DELAYS))
-            pair = start_pair(NEWEST if name == "upgraded" else None)
-            url = pair[0].url(pair[1], schema="released" if name == "0.5.0" else name)
+            pair = start_pair(NEWEST if name == "newest" else None)
+            url = pair[0].url(pair[1], schema=name)
             if delay:
                 link = stack.enter_context(Link(pair[0].port))
                 link.delay, url = delay, url.replace(pair[0].address, link.address)
             stores = f"metadataStoreUrl={url}", f"storageUrl={bucket.uri}"
             brokers = stack.enter_context(Brokers(folder / name, *stores, *changed))
             stack.callback(print_warnings, brokers)
-            if release := {"upgraded": "0.4.0", "0.5.0": "0.5.0"}.get(name):
-                brokers.new_member = type("Released", (Member,), {"build": release_build(release)})
+            if name == "released":
+                brokers.new_member = type("Released", (Member,), {"build": release_build()})
             brokers.start(3)
             return OxbowCluster(name, brokers, bucket, pair)
 
         yield [start(name) for name in names]
-
-
-def upgrade(clients: Clients, side: OxbowCluster) -> None:
-    """Replaces one broker after another, each while a producer sends 100 records a second."""
-    progress(f"before the upgrade: {clients.measure(side, CASES['16'], 5)['rate']:,.0f} records/s to 16 partitions")
-    for member in side.members:
-        print(side.bootstrap, "wide", 10, "stream 100 1", file=clients.stdin, flush=True)
-        clients.next_line()
-        member.build = BUILD
-        member.restart()
-        progress(f"the slowest send during a restart: {json.loads(clients.next_line())['max']:,.0f} ms")
-        clients.next_line()
-    side.pids = [member.process.pid for member in side.members]
 
 
 def warm_up(clients: Clients, side: Cluster, cases: list[Case], seconds: float) -> None:
@@ -361,8 +347,6 @@ def compare(bench: Bench, clients: Clients) -> None:
     with clusters(args.sides, *args.set, aged=args.aged, delay=args.database_ms / 1000) as sides:
         for side in sides:
             side.create_topics(configs)
-            if side.name == "upgraded":
-                upgrade(clients, side)
             if seconds := {"oxbow": args.client_warmup, "kafka": args.warmup}.get(side.name):
                 progress(f"warming up with {side.name}")
                 warm_up(clients, side, list(cases.values()), seconds)
@@ -418,7 +402,7 @@ def main() -> None:
     parts, sides = {"compare": compare, "sustained": sustained, "commits": commits}, ["oxbow", "kafka", "off"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
-    parser.add_argument("--sides", nargs="+", choices=[*sides, "0.5.0", "upgraded"], default=sides)
+    parser.add_argument("--sides", nargs="+", choices=[*sides, "released", "newest"], default=sides)
     parser.add_argument("--cases", nargs="+", choices=CASES, default=list(CASES))
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=2, help=f"of one case; {LOOP_SECONDS_MAX} at most for a loop")

@@ -264,7 +264,7 @@ CASES = {
         (("median wait, ms", 2), ("main thread, %", 35)),
     ),
     "members": Case("{:,} members join with a pattern", members, 100),
-    "many-members": Case("{:,} members join with a pattern", members, 1000, without=RELEASE),  # it takes minutes
+    "many-members": Case("{:,} members join with a pattern", members, 1000),
     "metadata": Case("{:,} clients ask for all metadata", metadata, 200),
     "compaction": Case("{:,} keys are compacted", compaction, 1_000_000),
     "scram": Case("{:,} clients log in with SCRAM", functools.partial(logins, "SCRAM-SHA-256"), 2000),

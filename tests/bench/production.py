@@ -4,10 +4,10 @@ Records are JSON of 100 to 500 bytes. Batches are in zstd, lz4 and gzip in turn,
 compressed, and count what the producers send. production.c has the clients.
 
 Sides:
-  oxbow, 0.5.0          this build and that release, on the embedded store
+  oxbow, 0.6.0          this build and that release, on the embedded store
   threads               this build with tlsIoThreads=1
   kafka                 as it ships, so it does not sync
-  bucket, bucket-0.5.0  on PostgreSQL, and a bucket in memory that takes 100 ms for a PUT and 30 ms for a GET
+  bucket, bucket-0.6.0  on PostgreSQL, and a bucket in memory that takes 100 ms for a PUT and 30 ms for a GET
 Parts:
   small       200 producers with batches of 3 records, one request at a time
   full        24 producers with batches of about 20 KB, five requests at a time
@@ -47,11 +47,10 @@ class Load(NamedTuple):
     targets: dict[tuple[str, str, str], dict[str, float]]  # at full load, for the ratio of two sides in one result
 
 
-SMALL_TARGETS = {("oxbow", RELEASE, "main thread"): {"most": 2 / 3}}
+SMALL_TARGETS = {("oxbow", RELEASE, "main thread"): {"most": 1.1}}  # a tenth is left for noise
 FULL_TARGETS = {
-    ("oxbow", RELEASE, "main thread"): {"most": 0.7},
+    **SMALL_TARGETS,
     ("oxbow", "kafka", "MB/s"): {"least": 1.75},
-    ("threads", RELEASE, "main thread"): {"most": 0.5},
     ("threads", "oxbow", "main thread"): {"most": 2 / 3},
     ("threads", "oxbow", "all threads"): {"most": 1.15},
 }

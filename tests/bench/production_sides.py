@@ -20,10 +20,9 @@ from memory_bucket import MemoryBucket  # noqa: E402
 from object_stores import use_dummy_credentials  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
-from release_build import release_build  # noqa: E402
+from release_build import RELEASE, release_build  # noqa: E402
 from server import announce  # noqa: E402
 
-RELEASE = "0.5.0"
 NAMES = ("oxbow", "threads", RELEASE, "kafka", "bucket", f"bucket-{RELEASE}")
 PREFIX = "shop."  # of the topics and groups that USERS may use
 USERS = ("alice", "bob")
@@ -114,7 +113,7 @@ def started(names: Sequence[str], *settings: str) -> Iterator[list[Side]]:
             broker = stack.enter_context(Broker(folder / name))
             broker.settings = (*settings, "tlsIoThreads=1") if name == "threads" else settings
             if name.endswith(RELEASE):
-                broker.build, broker.settings = release_build(RELEASE), ()
+                broker.build, broker.settings = release_build(), ()
             announce(f"Oxbow, side {name}", dict(setting.split("=", 1) for setting in broker.settings))
             if name.startswith("bucket"):
                 use_dummy_credentials()

@@ -5,10 +5,8 @@ import json
 import pytest
 from brokers import Member
 from confluent_kafka import Producer
-from kafka_security import DENY, PASSWORD, acl, connect, credential, oxbow_settings, sasl
-from protocol import Error
+from kafka_security import PASSWORD, acl, connect, oxbow_settings, sasl
 from records import DEADLINE, client_config, read
-from release_build import release_build
 from secured import Caller, token
 
 from waiting import wait_for
@@ -53,28 +51,3 @@ def test_brokers_share_users_and_log_in_to_each_other(brokers, tmp_path, plugin)
     Producer(config).init_transactions(DEADLINE)  # awaits the markers
     assert len(read(first.bootstrap, "t", PARTITIONS, **sasl("admin"))) == PARTITIONS
     assert any("WriteTxnMarkers" in Caller(m, token("admin")).must("GET", "/metrics").text for m in brokers.members)
-
-
-@pytest.mark.soak
-def test_the_last_release_neither_drops_nor_ignores_a_principal(brokers, tmp_path):
-    login = "brokerClientAuthenticationPlugin=token", f"brokerClientAuthenticationParameters=token:{token('admin')}"
-    for name in "ab":
-        brokers.members.append(brokers.enter_context(Member(tmp_path / name)))
-        brokers.members[-1].login = ("--token", token("admin"))
-    new, old = brokers.members
-    old.build = release_build("0.5.0")
-    settings = *brokers.settings, *oxbow_settings(tmp_path), *login
-    root = Caller(new.start(*settings), token("admin"))
-    with connect(new.bootstrap, "admin") as admin:
-        admin.create_topic("t")
-        admin.set_acls(acl("bob", "ALL", "topic", "t"), acl("sa", "ALL", "topic", "t", permission_type=DENY))
-    new.ctl("users", "set-principal", "bob", "sa")
-    old.start(*settings)
-    with connect(old.bootstrap, "admin") as admin, connect(old.bootstrap, "bob") as bob:
-        assert bob.metadata("t").error_code == Error.TOPIC_AUTHORIZATION_FAILED
-        assert admin.call("AlterUserScramCredentials", 0, upsertions=[credential("bob")]).results[0].error_code
-        assert [user["principal"] for user in root.must("GET", "kafka/users").json()["users"]] == ["User:sa"]
-        wait_for(lambda: old.id in root.must("GET", "brokers").json(), "the broker of the release", 60)
-        assert "release 0.6 on all brokers" in new.ctl("users", "set-principal", "alice", "sa", status=1).stderr
-        new.ctl("users", "remove-principal", "bob")
-        wait_for(lambda: bob.metadata("t").error_code == Error.NONE, "a node that the release can read", 60)

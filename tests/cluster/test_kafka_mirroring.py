@@ -6,8 +6,7 @@ from cutover import Cutover
 from deviations import fixed_owners
 from mirroring import Log, Mirror, SourceLinks, converge, until
 from protocol import Connection, Error
-from records import DEADLINE, read, write
-from release_build import release_build
+from records import DEADLINE
 from share_requests import ACCEPT, Queue, make_holes
 from test_switch import move, register
 from transactor import Transactor
@@ -91,7 +90,7 @@ def test_a_consumer_goes_back_to_a_cut_on_another_leader(brokers, new_broker):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("fault", ["transfer", "kill", "transfer through the release", "end on the release"])
+@pytest.mark.parametrize("fault", ["transfer", "kill"])
 def test_the_offsets_of_a_relayed_transaction_outlast_their_coordinator(brokers, new_broker, fault):
     def coordinator(key, key_type):
         def found():
@@ -101,10 +100,6 @@ def test_the_offsets_of_a_relayed_transaction_outlast_their_coordinator(brokers,
         return Connection(until(found, "a coordinator"))
 
     first, second = brokers.start(2, fixed_owners("raw requests go to the owner"))
-    if "release" in fault:
-        second.build = release_build("0.3.0")
-        second.restart()
-        until(lambda: second.id in first.must("GET", "brokers").json(), "the broker of the release")
     source = Log(new_broker.start(), "t").create().write(range(5))
     mirror = Cutover(first).create(source, refresh_ms=600000)
     copy = mirror.add(source)
@@ -120,14 +115,8 @@ def test_the_offsets_of_a_relayed_transaction_outlast_their_coordinator(brokers,
 
     if fault == "kill":
         second.restart("kill")
-    elif fault == "end on the release":
-        brokers.move(f"__transaction_state-partition-{ord('t') % 16}", second)
     else:
         brokers.move(group_log, second)
-    if "release" in fault:
-        copy.committed("g")
-        brokers.move(group_log, first)
-        copy.committed("g")
     mirror.describe()
     mirror.settle()
     with coordinator("t", 1) as producer.connection:
@@ -135,44 +124,3 @@ def test_the_offsets_of_a_relayed_transaction_outlast_their_coordinator(brokers,
     new_broker.stop()
     mirror.fail_over()
     assert copy.committed("g") == 3
-
-
-@pytest.mark.soak
-def test_a_rescue_waits_for_the_upgrade_of_every_broker(brokers, new_broker):
-    release = release_build("0.2.0")
-    first, second = brokers.start(2)
-    source, mirror = Log(new_broker.start(), "t").create(), Mirror(first)
-    copy = mirror.create(source).add(source)
-    mirror.fail_over()
-    write(source.bootstrap, source.name, [{"value": "forgotten"}])
-    second.build = release
-    second.restart()
-    until(lambda: second.id in first.must("GET", "brokers").json(), "the broker of the release")
-    mirror.describe()
-    assert f"broker {second.id} runs an earlier release" in mirror.ctl("rescue", status=1)
-    second.build = first.build
-    second.restart()
-    brokers.move("t-partition-0", second)
-    mirror.describe()
-    mirror.ctl("rescue")
-    assert [message.value() for message in read(copy.bootstrap, copy.name)] == [b"forgotten"]
-
-
-@pytest.mark.soak
-def test_excluding_acls_waits_for_the_upgrade_of_every_broker(brokers, new_broker):
-    release = release_build("0.3.0")
-    first, second = brokers.start(2)
-    second.build = release
-    second.restart()
-    until(lambda: second.id in first.must("GET", "brokers").json(), "the broker of the release")
-    source, mirror = Log(new_broker.start(), "t").create().write(range(5)), Mirror(first)
-    copy = mirror.create(source, "--config", "acls.exclude=").add(source)
-    brokers.move("t-partition-0", second)
-    exclude = "update", "--config", "acls.exclude=TOPIC"
-    assert f"broker {second.id} runs an earlier release" in mirror.ctl(*exclude, status=1)
-    converge(source.write(range(5)), copy)
-    second.build = first.build
-    second.restart()
-    brokers.move("t-partition-0", second)
-    mirror.ctl(*exclude)
-    converge(source.write(range(5)), copy)

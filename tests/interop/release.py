@@ -42,6 +42,7 @@ from moving import Operator
 from oxbowd import CRASH_STATUS, Broker
 from protocol import MESSAGES, Connection
 from release_bucket import Buckets
+from release_build import RELEASE
 from release_guest import WHOLE, Guest
 from release_history import History
 from release_pulsar import ORDERS, PARTS, PRICES, SETTINGS, call, connect, fill, publish_orders
@@ -66,17 +67,15 @@ SITE_ANSWERS = [
     *(f"{topic_path('events-partition-0')}/{path}" for path in ("stats", "internalStats")),
     *("auth/whoami", "tenants/shop", f"{topic_path(PARTS)}/partitions"),
     f"bookie-clusters{release_sites.PINNED}",
-]
-SITE_POSTS = {"mirrors/old/verify": None, "bookie-clusters/cleanup": {"dryRun": True, "force": True}}
-# These routes exist from 0.2.0 on. Some answers need its forwarded topic.
-LATER_ANSWERS = [
     *(f"mirrors/old/{path}" for path in ("clients", "caught-up")),
     *("topic-search", "namespaces/public/default/topic-search", "kafka/group-search", "auth/namespaces"),
     *(f"{topic_path(topic)}/kafka" for topic in ("events", release_forwarding.TOPIC)),
     f"{topic_path('events-partition-0')}/messages",
     "pulsar/status",
 ]
-LATER_POSTS = {
+SITE_POSTS = {
+    "mirrors/old/verify": None,
+    "bookie-clusters/cleanup": {"dryRun": True, "force": True},
     "mirrors/old/promote": {"topics": [release_forwarding.TOPIC], "force": True, "dryRun": True},
     "bookie-clusters/give-up/default": None,  # without acceptLoss, it only reports
 }
@@ -197,16 +196,12 @@ def merged(rows):
 
 
 def offered(spec, broker, site):
-    """{(kind, name): details} of a broker that has opened data.tar.xz, and of an embedded installation or None."""
+    """{(kind, name): details} of a broker that has opened data.tar.xz, and of an embedded installation."""
     Operator(broker).follow()
     rows = list(interface(spec, broker))
-    if site:
-        site.assert_whole(resumed=False)  # loads the topics and groups
-        release_sites.Mirror(site.broker).wait_for_syncs()
-        rows += site_interface(site.broker)
-    if site and site.from_0_2_0:
-        rows += answers("site-answer", site.broker, LATER_ANSWERS, LATER_POSTS)
-    return merged(rows)
+    site.assert_whole(resumed=False)  # loads the topics and groups
+    release_sites.Mirror(site.broker).wait_for_syncs()
+    return merged([*rows, *site_interface(site.broker)])
 
 
 def offered_by_guest(guest):
@@ -249,6 +244,9 @@ def write_interface(file, found):
 
 
 def assert_still_offered(file, today):
+    """Only the previous release has lists. For an older one, it is enough that today's brokers gave the answers."""
+    if file.parent.name != RELEASE:
+        return
     gone = []
     for line in file.read_text().splitlines():
         kind, name, *details = line.split("\t")

@@ -1,4 +1,4 @@
-"""What a release stored opens whole, and what it offered still exists. release.py recorded the folders in released/."""
+"""What a release stored opens whole, and what the previous one offered still exists. release.py records both."""
 
 import shutil
 import subprocess
@@ -8,12 +8,12 @@ import pytest
 import release
 from moving import Operator
 from oxbowd import Broker, end
+from release_build import RELEASE
 from release_pulsar import assert_whole, connect, publish_orders
 from release_sites import Embedded, recordings, releases
 from test_slips import PRELOAD
 
 HERE = Path(__file__).resolve().parent
-every_release = pytest.mark.parametrize("recorded", releases("data.tar.xz"), ids=lambda path: path.name)
 
 
 @pytest.fixture
@@ -32,15 +32,12 @@ def upgraded(unpacked):
 
 @pytest.fixture
 def site(recorded, tmp_path):
-    """Today's brokers on the embedded installation of a release, or None if it was recorded without one."""
-    if not (recorded / Embedded.archive).exists():
-        yield None
-        return
+    """Today's brokers on the embedded installation of a release."""
     with Embedded(tmp_path) as site:
         yield site.open(recorded)
 
 
-@every_release
+@pytest.mark.parametrize("recorded", releases("data.tar.xz"), ids=lambda path: path.name)
 def test_stored_data_opens_whole_and_the_switch_finishes(upgraded):
     operator = Operator(upgraded)
     assert operator.active() == "second"
@@ -73,7 +70,7 @@ def test_interrupted_conversion_of_the_tables_loses_nothing(unpacked, tmp_path):
     assert_whole(release.start(unpacked), 120)
 
 
-@every_release
+@pytest.mark.parametrize("recorded", [HERE / "released" / RELEASE], ids=lambda path: path.name)
 def test_every_route_verb_flag_setting_and_metric_still_exists(recorded, upgraded, site):
     today = release.offered(HERE.parents[1] / "spec", upgraded, site)
     release.assert_still_offered(recorded / "interface.txt", today)

@@ -11,7 +11,6 @@ from mirroring import FAR, LATEST, Log, until
 from producers import CLIENTS, Application
 from producers import PARTITIONS as PRODUCER_PARTITIONS
 from protocol import Connection, Error
-from release_build import release_build
 from tiers import soak_except
 from transactor import Transactor
 from word_count import Text, WordCount
@@ -317,26 +316,6 @@ def test_one_refusal_names_all_that_is_in_the_way_of_a_write_back(kafka, mirror,
     for cause in ("LogAppendTime", "message.timestamp.before.max.ms is 3600000", "--fence"):
         assert cause in reason
     assert_forwarded(source, copy)
-
-
-@soak
-def test_a_broker_of_release_0_4_0_prevents_a_write_back(kafka, source, tmp_path):
-    with Cluster(tmp_path) as brokers:
-        current = brokers.new_member
-        brokers.new_member = type("Released", (current,), {"build": release_build("0.4.0")})
-        old, new = brokers.start(2)
-        copy = (mirror := Cutover(new).create(kafka)).add_and_forward(source)
-        new.build = current.build
-        new.restart()
-        assert f"broker {old.id} runs an earlier release" in mirror.refusal(409, "promote", writeBack=True, force=True)
-        copy.write(["mixed"])
-        old.build = current.build
-        old.restart()
-        copy.write(["upgraded"])
-        mirror.promote(writeBack=True)
-        copy.write(["here"])
-        mirror.demote()
-        assert_equal_logs(mirror, source)
 
 
 @pytest.mark.soak

@@ -11,7 +11,6 @@ from kafka_variants import KafkaBroker, OldKafka, start
 from mirroring import EARLIEST, Log, until
 from peers import Peers
 from records import DEADLINE, client_config, write
-from release_build import release_build
 from toolchain import need
 from written_back import (
     PARTITIONS,
@@ -21,7 +20,6 @@ from written_back import (
     wait_until_written_back,
 )
 
-PRODUCER_ID = slice(43, 51)  # in a batch
 STOPPED = "oxbow_mirror_write_back_stopped_partitions"
 # What a writer can wait for: the API, and whether Kafka has acted on the request already.
 STEPS = [(api, replies) for api in ("Produce", "WriteTxnMarkers") for replies in (False, True)] + [
@@ -96,37 +94,6 @@ def test_a_dozen_producers_share_round_trips_and_continue_after_the_demotion(bro
     take_turns(producers, topic, range(120, 144))
     assert [int(record[3]) for record in records_of(source)] == [*range(144)]
     mirror.ctl("verify")
-
-
-@pytest.mark.soak
-def test_a_write_back_that_release_0_5_0_can_meet_keeps_the_ids_of_producers(kafka, topic, tmp_path):
-    """One is begun by that release, and one beside it. Both continue through the upgrade."""
-
-    def goes_back_with_its_id(source):
-        take_turns(producers, source.name, ["x"])
-        wait_until_written_back(source, copy := Log(new, source.name))
-        return source.batches()[-1][PRODUCER_ID] == copy.batches()[-1][PRODUCER_ID]
-
-    with Cluster(tmp_path) as brokers:
-        current = brokers.new_member
-        brokers.new_member = type("Released", (current,), {"build": release_build("0.5.0")})
-        old, new = brokers.start(2)
-        mirror, sources = Cutover(new).create(kafka), [Log(kafka, f"{topic}-{n}").create() for n in range(2)]
-        copies = [mirror.add_and_forward(source) for source in sources]
-        producers = idempotent_producers(copies[0], 1)
-        for source, upgraded in zip(sources, (new, old), strict=True):
-            take_turns(producers, source.name, ["forwarded"])
-            mirror.promote(source, writeBack=True)
-            assert goes_back_with_its_id(source)
-            upgraded.build = current.build
-            upgraded.restart()
-        for source in sources:
-            assert goes_back_with_its_id(source)
-            mirror.demote(source)
-            assert goes_back_with_its_id(source)
-            mirror.promote(source, writeBack=True)
-            assert not goes_back_with_its_id(source)
-        mirror.ctl("verify")
 
 
 @pytest.mark.soak

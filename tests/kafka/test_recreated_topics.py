@@ -4,10 +4,8 @@ import contextlib
 import shutil
 
 import pytest
-from binaries import BUILD
 from confluent_kafka import ShareConsumer
 from mirroring import Log, until
-from release_build import release_build
 from rest import topic_path
 from test_failback_restore import restore_metadata
 from test_topic_rules import OF_PULSAR, create
@@ -128,15 +126,3 @@ def test_a_restore_names_an_empty_new_topic_and_gives_it_the_default_retention(b
     [config] = log.call("DescribeConfigs", 2, resources=asked).results[0].configs
     assert config.value == "-1", report
     assert "/t-partition-0: created after the backup" in report
-
-
-@pytest.mark.soak
-def test_offsets_survive_a_coordinator_that_notes_no_creation_time(broker):
-    logs = [create(broker, kind, kind).write(range(5)) for kind in OF_PULSAR]
-    for offset, build in enumerate((release_build("0.4.0"), BUILD), 1):
-        for log in logs:
-            log.commit(offset)
-            assert log.committed() == offset
-        broker.build = build
-        broker.restart()
-        assert [log.committed() for log in logs] == [offset, offset]

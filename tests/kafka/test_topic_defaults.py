@@ -5,12 +5,10 @@ import re
 import time
 
 import pytest
-from binaries import BUILD
 from mirroring import EARLIEST, Log, Mirror, until
 from oxbowd import SMALL, checked_broker
 from protocol import Connection, Error
 from records import DEADLINE, read, write
-from release_build import release_build
 from test_admin import APPEND, BROKER, DELETE, SET, TOPIC, alter, describe, new
 from tiers import soak_except
 from waiting import wait_for
@@ -216,20 +214,13 @@ def test_describe_names_why_deletion_waits(broker):
     assert re.search(r"\nrestore +1 +a restore has recovered messages", broker.ctl("topics", "describe", "t").stdout)
 
 
-@pytest.mark.parametrize("made_by", ["mirror", pytest.param("0.4.0", marks=pytest.mark.soak)])
-def test_status_names_a_topic_that_does_not_follow_and_one_command_makes_it(new_broker, tmp_path_factory, made_by):
+def test_status_names_a_topic_that_does_not_follow_and_one_command_makes_it(new_broker, tmp_path_factory):
     broker = new_broker
-    if made_by == "mirror":
-        with checked_broker(tmp_path_factory.mktemp("source")) as source:
-            mirror = Mirror(broker.start(*SMALL)).create(source.start(*SMALL))
-            mirror.add(Log(source, "old").create())
-            assert "follows its source" in broker.ctl("topics", "follow-defaults", "old", status=1).stderr
-            mirror.fail_over()
-    else:
-        broker.build = release_build("0.4.0")
-        Log(broker.start(*SMALL), "old").create()
-        broker.build = BUILD
-        broker.restart()
+    with checked_broker(tmp_path_factory.mktemp("source")) as source:
+        mirror = Mirror(broker.start(*SMALL)).create(source.start(*SMALL))
+        mirror.add(Log(source, "old").create())
+        assert "follows its source" in broker.ctl("topics", "follow-defaults", "old", status=1).stderr
+        mirror.fail_over()
     assert findings(broker) == []
     assert "oxbowctl status" in set_default(broker, "kafkaLogRetentionMs", MONTH).headers["X-Oxbow-Warning"]
     assert limits(broker, "old")[0] == WEEK

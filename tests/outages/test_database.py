@@ -11,7 +11,6 @@ from cloud import PARTITIONS, TOPIC, await_writes, pulsar_load
 from hosts import Hosts
 from load import KafkaLoad
 from records import DEADLINE
-from release_build import release_build
 from rereaders import rereader
 from waiting import wait_for
 
@@ -22,11 +21,6 @@ TIMEOUTS = "SELECT timeout_ms FROM oxbow.oxbow_sessions WHERE id > 0 ORDER BY 1"
 def java():
     """It is set up before `cloud`, whose network allows no download."""
     return [*jvm.command("kafka"), "-Xmx128m", "-Dpeers.log.level=ERROR", "-Dpeers.log.target=SYSTEM_ERR"]
-
-
-@pytest.fixture(scope="module")
-def released():
-    return release_build("0.4.0")
 
 
 @contextlib.contextmanager
@@ -137,15 +131,14 @@ def test_the_database_is_away_for_a_minute(java, cloud):
 
 
 @pytest.mark.soak
-def test_longer_sessions_keep_their_timeouts(released, cloud):
-    old, configured, other = cloud.brokers
-    old.build = released
-    cloud.start()
-    configured.stop()
-    configured.start(*configured.settings, "metadataStoreSessionTimeoutMillis=30000")
+def test_longer_sessions_keep_their_timeouts(cloud):
+    *configured, other = cloud.start().brokers
+    for broker in configured:
+        broker.stop()
+        broker.start(*broker.settings, "metadataStoreSessionTimeoutMillis=30000")
     assert cloud.primary.sql(TIMEOUTS).split() == ["9000", "30000", "30000"]
     with running_clients(cloud) as advance:
-        with cloud.vanished(old, configured):
+        with cloud.vanished(*configured):
             time.sleep(13)  # longer than the short timeout
         advance()
         with cloud.vanished(cloud.primary, cloud.standby):

@@ -66,11 +66,11 @@ def test_rows_carry_the_clients_through_a_slow_bucket_and_a_minute_of_503(cloud)
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("rescuers", ["this release", "0.4.0"])
+@pytest.mark.parametrize("rescuers", ["this", "previous"])
 def test_rows_up_to_their_limit_are_rescued(cloud, rescuers):
     writer, *others = cloud.brokers
-    for other in others if rescuers == "0.4.0" else ():
-        other.build = release_build("0.4.0")
+    for other in others if rescuers == "previous" else ():
+        other.build = release_build()
     create(cloud.start(fixed_owners("one broker must collect all rows")).bootstrap, "large", 1)
     values = []
 

@@ -10,7 +10,6 @@ from deviations import fixed_owners
 from load import KafkaLoad
 from pulsar_transactions import OXBOW_SETTINGS, Driver, Pipeline
 from records import DEADLINE, client_config, read
-from release_build import release_build
 from toolchain import need
 from waiting import wait_for
 
@@ -95,23 +94,6 @@ def test_a_broker_without_its_peers_yields_and_returns(cloud):
             assert f"{other.id} cannot reach {victim.id}" in other.health()
             assert f"to={victim.id} " in other.events("ownership.link.cut")[0]
     check_return(cloud, victim)
-
-
-@pytest.mark.soak
-@pytest.mark.parametrize("lost", ["bucket", "peers"])
-def test_it_yields_to_brokers_of_0_4_0(old_build, cloud, lost):
-    victim, *old = cloud.brokers
-    for broker in old:
-        broker.build = old_build
-    cloud.start()
-    with yielded(cloud, victim, *(old if lost == "peers" else [cloud.bucket])):
-        assert old[0].must("GET", "ownership/brokers").json()[victim.id]["draining"]
-    check_return(cloud, victim)
-
-
-@pytest.fixture(scope="module")
-def old_build():
-    return release_build("0.4.0")
 
 
 @pytest.mark.soak

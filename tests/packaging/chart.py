@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 import yaml
-from release_build import COMMITS
+from release_build import COMMIT
 
 TOP = Path(__file__).resolve().parents[2]
 CHART = TOP / "packaging/helm/oxbow"
@@ -19,9 +19,9 @@ EXAMPLES = {
 }
 
 
-def unpack_chart(release, folder):
-    """Puts the chart of an earlier release into the folder, and returns that."""
-    files = subprocess.check_output(["git", "-C", TOP, "archive", f"{COMMITS[release]}:{CHART.relative_to(TOP)}"])
+def unpack_chart(folder):
+    """Puts the chart of the previous release into the folder, and returns that."""
+    files = subprocess.check_output(["git", "-C", TOP, "archive", f"{COMMIT}:{CHART.relative_to(TOP)}"])
     subprocess.run(["tar", "-x", "-C", folder], input=files, check=True)
     return folder
 

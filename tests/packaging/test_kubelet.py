@@ -19,20 +19,19 @@ from object_stores import ROOT, MinIO
 from oxbowd import TROUBLE
 from peers import Peers
 from postgres import ACCESS_RULES, Postgres
-from release_build import COMMITS, release_build
+from release_build import RELEASE, release_build
 from rest import connect, request
 from test_deb import VERSION
 from virtual_machine import DEADLINE, HUB, SLOW_SESSIONS, SLOW_START
 from waiting import wait_for
 
-RELEASE = list(COMMITS)[-1]
 # The node has one CPU for all brokers.
 SMALL = {"resources": {"requests": {"cpu": "100m"}}, "settings": SLOW_SESSIONS}
 
 
 @pytest.fixture(scope="module")
 def old_chart(tmp_path_factory):
-    return unpack_chart(RELEASE, tmp_path_factory.mktemp("old-chart"))
+    return unpack_chart(tmp_path_factory.mktemp("old-chart"))
 
 
 @pytest.fixture(scope="module")
@@ -40,7 +39,7 @@ def kubernetes(request, tmp_path_factory):
     programs = kubelet.download()
     conda.program(conda.MINIO, "minio")
     # Both charts have the same version just after a release, so this build's image gets a tag of its own.
-    images = local_images.brokers({f"localhost/oxbow:{RELEASE}": release_build(RELEASE), "localhost/oxbow:new": BUILD})
+    images = local_images.brokers({f"localhost/oxbow:{RELEASE}": release_build(), "localhost/oxbow:new": BUILD})
     request.getfixturevalue("network")
     with kubelet.Kubernetes(tmp_path_factory.mktemp("kubernetes"), programs) as started:
         yield started.start(images)

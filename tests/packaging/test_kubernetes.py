@@ -27,14 +27,13 @@ from object_stores import ROOT, MinIO
 from oxbowd import TROUBLE
 from peers import Bookie, Peers
 from postgres import Postgres
-from release_build import release_build
+from release_build import RELEASE, release_build
 from rest import request
 from services import CACHE_SECONDS, HUB
 from toolchain import need
 from waiting import wait_for
 
 DEADLINE = 600  # seconds
-RELEASED = "0.6.0"
 QUICK = {"minReadySeconds": 0, "shutdown": {"delaySeconds": 1}}
 POD_MONITORS = {
     "metadata": {"name": "podmonitors.monitoring.coreos.com"},
@@ -67,7 +66,7 @@ def classes(tmp_path_factory):
 @pytest.fixture(scope="module")
 def released(tmp_path_factory):
     """The chart and the build of the last release."""
-    return unpack_chart(RELEASED, tmp_path_factory.mktemp("released")), release_build(RELEASED)
+    return unpack_chart(tmp_path_factory.mktemp("released")), release_build()
 
 
 @pytest.fixture(scope="module")
@@ -84,7 +83,7 @@ def api(request, tmp_path_factory, classes, released):
 @pytest.fixture(scope="module")
 def node(api, network, tmp_path_factory, released):
     with contextlib.closing(Node(tmp_path_factory.mktemp("node"), api, network)) as running:
-        running.builds[RELEASED] = released[1]
+        running.builds[RELEASE] = released[1]
         running.start()
         yield running
 
@@ -398,7 +397,7 @@ def test_a_drain_goes_on_only_once_the_peers_reach_the_new_broker(release, on_bu
     time.sleep(CACHE_SECONDS)  # so that the restart's look-ups fill the cache afresh
     release.helm("upgrade", values=on_bucket)
     *_, new = wait_for(lambda: release.node.history(release.namespace)[3:], "the new pod", DEADLINE, 0.1)
-    assert [pod.container["image"].endswith(RELEASED) for pod in release.running()] == [True, True, False]
+    assert [pod.container["image"].endswith(RELEASE) for pod in release.running()] == [True, True, False]
     assert resolve(name) != new.host.address, "the old address or its absence is cached"
     wait_for(lambda: release.evict("oxbow-1") == 201, "the next eviction", DEADLINE, 0.2)
     assert resolve(name) == new.host.address

@@ -33,7 +33,7 @@ def api(request, tmp_path_factory, programs):
 
 @pytest.fixture(scope="module")
 def released_chart(tmp_path_factory):
-    return unpack_chart("0.2.0", tmp_path_factory.mktemp("released"))
+    return unpack_chart(tmp_path_factory.mktemp("released"))
 
 
 class Release:
@@ -129,9 +129,11 @@ def test_an_update_waits_for_a_broker_that_is_down(release):
 
 
 @pytest.mark.parametrize("way", ["apply", "apply_template"])
-def test_a_cluster_of_0_2_0_is_upgraded_and_becomes_ordered_without_a_restart(release, released_chart, way):
+def test_a_cluster_of_the_previous_release_is_upgraded_and_becomes_ordered_without_a_restart(
+    release, released_chart, way
+):
     upgrade, values = getattr(release, way), CLUSTER | {"minReadySeconds": 0}
-    upgrade(values, chart=released_chart)
+    upgrade(values | {"podManagementPolicy": "Parallel"}, chart=released_chart)
     release.roll()
     assert "delete statefulset oxbow --cascade=orphan" in upgrade(values | {"extraEnv": [POD_NAME]})
     release.roll()

@@ -3,7 +3,6 @@
 import pytest
 from mirroring import EARLIEST, Log, until
 from protocol import Connection
-from release_build import release_build
 
 LIMIT, MONTH, WEEK = "1000000000", "2592000000", "604800000"
 LIMITED = f"kafkaLogRetentionBytes={LIMIT}"
@@ -101,24 +100,3 @@ def test_a_broker_that_cannot_store_its_defaults_suspends_deletion_and_is_named(
     until(lambda: "the metadata store" in findings(first, "broker").get(second.id, ""), "status names it")
     postgres.sql(f"ALTER TABLE {nodes} DROP CONSTRAINT refusal")
     until(lambda: not waits(first, "t") and second.id not in findings(first, "broker"), "both have stored theirs")
-
-
-@pytest.mark.soak
-def test_a_broker_of_0_5_0_is_asked_and_keeps_as_much_as_the_others(brokers):
-    brokers.settings += ("defaultRetentionTimeInMinutes=0", "defaultRetentionSizeInMB=0")  # so that Kafka's applies
-    old = brokers.add()
-    old.build = release_build("0.5.0")
-    old.start(*brokers.settings, LIMITED, f"kafkaLogRetentionMs={MONTH}")
-    Log(old, "t").create()
-    old.must("PUT", "persistent/public/default/of-pulsar/partitions", "1")
-    Log(old, "of-pulsar").write(["a"])
-    (new,) = brokers.start(1, SOON)
-    said = findings(new)
-    assert f"{LIMIT} on {old.id}" in said["kafkaLogRetentionBytes"] and "before 0.6.0" in said["kafkaLogRetentionMs"]
-    assert config(new, "of-pulsar", "retention.ms") == MONTH
-    until(lambda: config(old, "t", "retention.bytes") == "-1", "the older broker keeps as much")
-    new.stop()
-    new.start(*brokers.settings, SOON, LIMITED, f"kafkaLogRetentionMs={MONTH}")
-    until(lambda: config(old, "t", "retention.bytes") == LIMIT, "the limit is back")
-    assert config(new, "t", "retention.bytes") == LIMIT
-    assert findings(new) == findings(new, "topics") == {}

@@ -3,16 +3,15 @@
 import contextlib
 
 import pytest
-from binaries import BUILD, run
+from binaries import run
 from bucket_proxy import BucketProxy
 from confluent_kafka import Producer
 from deviations import Needed, fixed_owners
 from load import KafkaLoad
 from object_stores import ROOT
 from records import client_config, read, write
-from release_build import release_build
 from stores import DEADLINE, storage
-from test_move import Barrier, failed_start, move, outcome
+from test_move import Barrier, move, outcome
 from test_serving import PARTITION, SHORT_SESSION, assert_stored
 from waiting import wait_for
 
@@ -119,30 +118,6 @@ def test_a_broker_that_grows_into_a_cluster_gets_them(brokers, new_broker, postg
     broker.stop()
     broker.start(*brokers.settings)
     assert_fast(start_staging(broker, new_broker, postgres.url(schema=f"{schema}_copy"), bucket))
-
-
-@pytest.mark.soak
-def test_release_030_can_return_until_they_are_switched_on(brokers, new_broker, postgres, schema, bucket):
-    old = brokers.enter_context(brokers.new_member(brokers.folder / "old"))
-    old.build = release_build("0.3.0")
-    write(old.start(*brokers.settings).bootstrap, "kept", [{"value": b"old"}])
-    [new] = brokers.start(1, *CALM)
-    assert "a broker of release 0.3.0 has a session" in switch(new, "on", status=1)
-    assert old.stop() == 0
-    write(new.bootstrap, "kept", [{"value": b"new"}])
-    wait_status(new, enabled=False, installed=False)
-    assert not status(start_staging(new, new_broker, postgres.url(schema=f"{schema}_copy"), bucket))["enabled"]
-    assert new.stop() == 0
-    assert values(old.start(), "kept") == [b"old", b"new"]
-    assert old.stop() == 0
-
-    assert NO_WAY_BACK in switch(new.start(), "on")
-    assert_fast(new)
-    assert "newer" in failed_start(old)
-    switch(new, "off")
-    assert "newer" in failed_start(old)
-    old.build = BUILD
-    assert values(old.start(), "kept") == [b"old", b"new"]
 
 
 # ---- standbys

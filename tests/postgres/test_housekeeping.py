@@ -6,9 +6,7 @@ from pathlib import Path
 
 import pulsar
 import pytest
-from release_build import release_build
-from stores import DEADLINE, data_objects, wait_until_repacked
-from test_backup import refusal
+from stores import DEADLINE, wait_until_repacked
 from test_changes import halt, record_keys
 from test_recovery import NO_REPACK, Site, await_restart
 from test_restoring import restore
@@ -239,21 +237,3 @@ def test_a_restore_names_a_topic_that_a_deleted_partitioned_one_hides(brokers, n
     broker.start()
     broker.ctl("topics", "delete-partitioned-topic", topic)
     assert broker.ctl("consume", topic).stdout == "new\n"
-
-
-@pytest.mark.soak
-@pytest.mark.parametrize("release_040", ["deletes", "recovers"])
-def test_release_040_takes_housekeeping_for_a_decision(brokers, new_pair, bucket, release_040):
-    site = IdleSite(brokers, new_pair, bucket)
-    builds = [release_build("0.4.0"), site.first.build]
-    site.first.stop()
-    site.first.build = builds[release_040 != "deletes"]
-    site.first.start()
-    site.lose_deletion_of("plain", f"{LOGS}/plain")
-    site.first.stop()
-    objects = data_objects(bucket)
-    site.fail_over()
-    site.first.build = builds[release_040 != "recovers"]
-    assert "cannot recover by itself" in refusal(site.first)
-    assert f"{LOGS}/plain was deleted" in site.first.log()
-    assert objects == data_objects(bucket)

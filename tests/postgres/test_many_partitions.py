@@ -65,14 +65,14 @@ def test_a_large_bundle_moves_in_parts_with_few_writes_for_each_partition(broker
 
 
 @pytest.mark.soak
-def test_a_broker_of_release_0_4_0_gives_a_share_to_a_new_leader(brokers):
+def test_a_broker_of_the_previous_release_gives_a_share_to_a_new_leader(brokers):
     def is_even():
         partitions = admin.list_topics(TOPIC, DEADLINE).topics[TOPIC].partitions.values()
         shares = collections.Counter(partition.leader for partition in partitions)
         return len(shares) == 2 and min(shares.values()) >= 0.4 * PARTITIONS
 
     (new,) = brokers.start(1, *SETTINGS)
-    brokers.new_member = type("Released", (Member,), {"build": release_build("0.4.0")})
+    brokers.new_member = type("Released", (Member,), {"build": release_build()})
     (old,) = brokers.start(1, *SETTINGS)
     old.ctl("brokers", "drain", new.id, "--wait")
     records.create(old.bootstrap, TOPIC, PARTITIONS)

@@ -1,10 +1,6 @@
-"""Small chunks are merged once every broker is upgraded, and a failover may lose such a merge."""
+"""A failover may lose a merge of small chunks."""
 
-import time
-
-import pytest
 from records import write
-from release_build import release_build
 from stores import DEADLINE, wait_until_repacked
 from test_recovery import Site, await_restart
 from test_restoring import ledgers, reload, values
@@ -39,36 +35,4 @@ def test_a_quick_recovery_finds_a_lost_merge(brokers, new_pair, bucket):
     await_restart(site.first)
     assert "scope=quick" in site.first.log() and not site.first.events("oxbowd.recovery.widened", whole=True)
     assert values(site.first, "slow") == VALUES
-    site.check()
-
-
-@pytest.mark.soak
-def test_chunks_of_release_040_are_merged_after_the_upgrade_and_it_reads_them(brokers, bucket):
-    old = brokers.add()
-    old.build = release_build("0.4.0")
-    prefix = write_chunks(old.start(*brokers.settings, WINDOW), bucket)
-    (new,) = brokers.start(1, WINDOW)
-    brokers.move("slow-partition-0", new)
-    assert values(new, "slow") == VALUES
-    time.sleep(3)  # six times the delay of a merge
-    assert len(bucket.keys(prefix)) == len(VALUES)
-    assert old.stop() == 0
-    await_chunks(bucket, prefix, 1)
-    old.start()
-    assert new.stop() == 0
-    assert values(old, "slow") == VALUES
-
-
-@pytest.mark.soak
-def test_a_recovery_examines_everything_after_release_040(brokers, new_pair, bucket):
-    current = brokers.new_member
-    brokers.new_member = type("Released", (current,), {"build": release_build("0.4.0")})
-    site = Site(brokers, new_pair(synchronous=False), 1, WINDOW)
-    site.fall_behind()
-    write_chunks(site.first, bucket)
-    assert site.first.stop() == 0
-    site.fail_over()
-    site.first.build = current.build
-    assert values(site.first.start(), "slow") == VALUES
-    assert "scope=full" in site.first.log()
     site.check()

@@ -10,7 +10,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from deviations import BY_NUMBER, fixed_owners
-from release_build import release_build
 from kazoo.security import make_acl
 from binaries import BUILD
 from kazoo.exceptions import NoAuthError
@@ -407,24 +406,3 @@ def test_store_whose_failover_could_lose_the_move_is_refused(brokers, new_pair, 
     primary.configure(synchronous_standby_names="")
     assert "the target warns" in move(broker, primary.url(schema="back"), status=1)
     broker.ctl("metadata", "move", primary.url(schema="back"), "--ignore-warnings", "--wait")
-
-
-@pytest.mark.soak
-def test_released_broker_prevents_a_move_and_cannot_start_after_one(
-    peers, zookeeper, zk_url, url, schema, new_broker, tmp_path
-):
-    bookies = peers.bookkeeper(zookeeper, schema, 2)
-    stores = f"metadataStoreUrl={zk_url}", f"bookkeeperMetadataServiceUri={bookies.uri}"
-    with Broker(tmp_path / "released") as released:
-        released.build = release_build("0.2.0")
-        released.start(*stores).ctl("produce", "kept", stdin="before\n")
-        broker = new_broker.start(*SETTINGS, *stores)
-        assert "earlier release" in move(broker, url, status=1)
-        assert released.stop() == 0
-        settings = printed_settings(move(broker, url))
-        assert "unfinished copy" in failed_start(released)
-        shutil.rmtree(released.data)
-        assert "unfinished copy" in failed_start(released)
-    assert broker.stop() == 0
-    broker.start(*SETTINGS, *settings).ctl("produce", "kept", stdin="after\n")
-    assert broker.ctl("consume", "kept").stdout == "before\nafter\n"

@@ -45,9 +45,9 @@ def test_fifty_registrations_through_two_brokers_during_a_transfer(brokers):
 
 
 @pytest.mark.soak
-def test_calls_to_and_from_release_0_4(brokers):
+def test_calls_to_and_from_the_previous_release(brokers):
     class Released(RegistryBroker):
-        build = release_build("0.4.0")
+        build = release_build()
 
     (new,) = brokers.start(1)
     brokers.new_member = Released
@@ -60,23 +60,6 @@ def test_calls_to_and_from_release_0_4(brokers):
         assert found == {avro_record("Order", f"field{number}")}
         for path in ("non-persistent/public/default", "transactions", "kafka/groups", "kafka/group-search"):
             other.must("GET", path)
-
-
-@pytest.mark.soak
-def test_a_config_of_release_0_6_waits_for_the_last_upgrade(brokers):
-    def configure(broker):
-        return broker.registry("PUT", "/config/orders", {"topLevelMessagesOnly": True})
-
-    (new,) = brokers.start(1)
-    add(new, 0)
-    brokers.new_member = type("Released", (RegistryBroker,), {"build": release_build("0.5.0")})
-    (old,) = brokers.start(1)
-    for owner, cause in ((old, "is not supported"), (new, "upgrade all brokers first")):
-        brokers.move(PARTITION, owner)
-        assert cause in configure(old).text and cause in configure(new).text
-    assert new.registry("GET", "/config/orders").status == 404
-    old.build = new.build
-    assert configure(old.restart()).ok().json()["topLevelMessagesOnly"]
 
 
 @pytest.mark.soak

@@ -1,17 +1,14 @@
-"""Snapshots of the metadata: when they are taken and shown, what a restore refuses, and brokers of 0.5.0."""
+"""Snapshots of the metadata: when they are taken and shown, and what a restore refuses."""
 
 import json
 import re
 import shutil
-import subprocess
 import time
 
 import pytest
 from deviations import Needed
-from link import Link
 from oxbowd import CRASH_STATUS
 from records import read, write
-from release_build import release_build
 from snapshots import COMMAND, await_snapshot, drop, lines, listed, lose_machines, objects, restore, take
 from stores import DEADLINE, SETTINGS
 from test_backup import refusal
@@ -168,51 +165,3 @@ def test_a_copy_refuses_the_originals_bucket_unless_it_replaces_it(brokers, post
         assert_has(broker.start(), 1)
         assert ("oxbowPaused" in broker.must("GET", "clusters/west").json()) == (not flags)
     assert objects(bucket) == before
-
-
-class Backdating(Link):
-    """Its listings say that snapshots are years old, because a sweep spares all objects of the last day."""
-
-    backdated = 0
-
-    def new_tap(self):
-        def tap(data, _):
-            data, count = re.subn(rb"(<Key>oxbow/s/[^<]*</Key><LastModified>)\d{4}", rb"\g<1>2020", data)
-            self.backdated += count
-            return data
-
-        return tap
-
-
-@pytest.mark.soak
-def test_release_0_5_0_leads_sweeps_and_restores_beside_snapshots(brokers, postgres, schema, bucket, tmp_path):
-    link = brokers.enter_context(Backdating(bucket.store.port))
-    brokers.settings += (f"storageUrl={bucket.uri(endpoint=f'http://{link.address}')}",)
-    old = brokers.add()
-    old.build = release_build("0.5.0")
-    old.start(*brokers.settings, "bucketSweepIntervalSeconds=1")
-    (new,) = brokers.start(1)
-    assert old.metrics()["oxbow_cluster_leader"] == 1
-    add(old, 0)
-    take(new)
-    kept = objects(bucket, "oxbow/s/")
-    sweeps, link.backdated = len(old.events("bucket.sweep.done")), 0
-    wait_for(lambda: len(old.events("bucket.sweep.done")) > sweeps + 1, "a whole sweep", DEADLINE, 0.2)
-    assert link.backdated >= len(kept)
-    old.ctl("storage", "verify", "default")
-    assert not old.attention()
-    postgres.tool("pg_dump", "-Fc", "-n", schema, "-f", tmp_path / "dump", user="oxbow")
-    add(new, 1)
-    brokers.stop()
-    postgres.tool("pg_restore", "--clean", "--single-transaction", tmp_path / "dump", user="oxbow")
-    subprocess.run([*old.command(*old.settings), "--restore-metadata"], timeout=DEADLINE, check=True)
-    add(old.start(), 2)
-    assert objects(bucket, "oxbow/s/") == kept and " ERROR " not in old.log(whole=True)
-    brokers.stop()
-
-    drop(postgres, schema)
-    lose_machines(old, new)
-    assert not lines(restore(new), "lost")
-    add(old.start(), 3)
-    assert_has(new.start(), 4)
-    brokers.stop()

@@ -1,10 +1,9 @@
-"""request_percentage and the view of the busiest users, in a cluster that is being upgraded."""
+"""request_percentage and the view of the busiest users, in a cluster of two brokers."""
 
 import json
 
 import pytest
 from protocol import Connection
-from release_build import release_build
 
 from waiting import wait_for
 
@@ -15,18 +14,10 @@ def throttle_ms(broker):
 
 
 @pytest.mark.soak
-def test_the_quota_and_the_view_cover_all_brokers_after_the_last_upgrade(brokers):
-    create = "quotas", "create", "--default-user", "--request-percentage", "0.00001"
-    (new,) = brokers.start(1)
-    brokers.new_member = type("Released", (brokers.new_member,), {"build": release_build("0.5.0")})
-    (old,) = brokers.start(1)
-    assert "release 0.6 on all brokers" in new.ctl(*create, status=1).stderr
-    assert throttle_ms(new) == 0
-    partial = new.ctl("quotas", "usage")
-    assert "ANONYMOUS" in partial.stdout and "only this broker" in partial.stderr
-
-    old.build = new.build
-    old.restart().ctl(*create)
-    wait_for(lambda: throttle_ms(new) and throttle_ms(old), "the quota on both brokers")
-    usage = json.loads(new.ctl("quotas", "usage", "-o", "json").stdout)["usage"]
+def test_the_quota_and_the_view_cover_all_brokers(brokers):
+    first, second = brokers.start(2)
+    assert throttle_ms(first) == 0
+    second.ctl("quotas", "create", "--default-user", "--request-percentage", "0.00001")
+    wait_for(lambda: throttle_ms(first) and throttle_ms(second), "the quota on both brokers")
+    usage = json.loads(first.ctl("quotas", "usage", "-o", "json").stdout)["usage"]
     assert len({row["broker"] for row in usage if row["clientId"] == "test"}) == 2

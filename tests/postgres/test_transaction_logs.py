@@ -1,4 +1,4 @@
-"""The logs of Pulsar's transactions in a cluster: kills, a storage switch, restores, lost ledgers and release 0.3.0."""
+"""The logs of Pulsar's transactions in a cluster: kills, a storage switch, restores and lost ledgers."""
 
 import contextlib
 
@@ -6,7 +6,6 @@ import pytest
 from confluent_kafka.admin import AdminClient
 from pulsar_transactions import OXBOW_SETTINGS, ClientError, Driver, Pipeline
 from records import client_config
-from release_build import release_build
 from stores import DEADLINE, storage, wait_until_repacked
 from test_fast_writes import wait_status
 from test_recovery import NO_REPACK, await_restart
@@ -170,20 +169,3 @@ def test_a_transaction_cannot_commit_after_a_part_is_given_up(brokers, driver, b
             damaged.transaction.commit()
         damaged.check(committed=False)
         intact.commit()
-
-
-def test_release_030_leaves_the_logs_alone(brokers, driver):
-    old = brokers.enter_context(brokers.new_member(brokers.folder / "old"))
-    old.build = release_build("0.3.0")
-    assert old.start(*brokers.settings).stop() == 0  # it cannot use tables that a later release has created
-    (new,) = brokers.start(1, *OXBOW_SETTINGS)
-    with driver.client(new.url) as client:
-        step = Step(client, "open")
-        new.stop()
-        old.start()
-        for log in (f"public/default/open-in-s{ACKS}", f"pulsar/system/__transaction_log_{step.transaction.id[0]}"):
-            assert old.rest("GET", f"persistent/{log}/internalStats").status >= 500
-            assert old.rest("DELETE", f"persistent/{log}?force=true").status >= 400
-        assert old.stop() == 0
-        new.start()
-        step.commit()

@@ -3,13 +3,8 @@
 import pytest
 import test_fast_failover
 import test_store
-from binaries import BUILD
-from mirroring import Log
 from postgres import NEWEST
-from producers import PARTITIONS, stream
-from release_build import release_build
-from stores import Loads
-from test_fast_writes import CALM, WATCHED, assert_fast, wait_status
+from test_fast_writes import assert_fast
 from test_row_guards import let_ten_minutes_pass
 from test_rows import break_guard, call, expect_advice, open_writer
 
@@ -68,25 +63,6 @@ def test_guards_that_an_older_broker_installs_later_are_replaced(stores, postgre
         racer.ok("configure", "on")
     for racer in racers:
         expect_advice(racer)
-
-
-@pytest.mark.soak
-@pytest.mark.parametrize("version", [NEWEST], indirect=True)
-def test_fast_writes_start_during_the_upgrade_of_release_0_4_0(brokers, new_pair):
-    primary, standby = new_pair(synchronous=True)
-    brokers.new_member = type("Released", (brokers.new_member,), {"build": release_build("0.4.0")})
-    members = brokers.start(3, *CALM, WATCHED, f"metadataStoreUrl={primary.url(standby)}")
-    wait_status(members[0], state="fallback", cause="database_error")
-    with stream(Log(members[0], "java").create(PARTITIONS), "java"), Loads(members[0], redeliveries=True) as loads:
-        for member in members:
-            member.build = BUILD
-            member.restart()
-            for each in members:
-                wait_status(each, state="active")
-        assert_fast(brokers.owner("java-partition-0"), lambda: None)
-    brokers.stop()
-    members[0].start()
-    loads.assert_stored()
 
 
 @pytest.mark.soak

@@ -192,11 +192,11 @@ def test_a_zone_dies_and_returns_under_load(brokers):
 
 
 @pytest.mark.soak
-def test_a_broker_of_release_0_4_0_works_beside_zones(brokers):
+def test_a_broker_of_the_previous_release_without_a_zone_works_beside_zones(brokers):
     first, *_ = start(brokers, "abc", *QUICK)
     with KafkaLoad(first.bootstrap, "orders", client_rack="a") as load:
         wait_for(lambda: is_at_home(first, "orders"), "the placement", DEADLINE, 0.2)
-        brokers.new_member = type("Released", (Member,), {"build": release_build("0.4.0")})
+        brokers.new_member = type("Released", (Member,), {"build": release_build()})
         (old,) = brokers.start(1)
         brokers.move("orders-partition-1", old)
         assert replica_zones(first, "orders")[1] == [None]

@@ -7,9 +7,8 @@ import pytest
 from applications import schema_id
 from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
 from google.protobuf import descriptor_pb2, descriptor_pool
-from protobufs import encoded, read, text_indexes, write
-from release_build import release_build
-from test_indexes import AMBIGUOUS, as_text, assert_descriptor_has, assert_readers_see, order_file, post, store
+from protobufs import encoded, text_indexes, write
+from test_indexes import AMBIGUOUS, as_text, assert_readers_see, order_file, post, store
 
 COUNTED = {"Order": (0,), "Order.Paid": (0, 1), "Order.Refunded": (0, 2)}
 FOREIGN = as_text(order_file(), spells_entries=False)
@@ -32,28 +31,6 @@ def review(broker, status):
 def follow_advice(broker, subject, message):
     get, register = re.search(r"'oxbowctl (.*) \| oxbowctl (.*)'", message.replace("SUBJECT", subject)).groups()
     broker.ctl(*register.split(), stdin=broker.ctl(*get.split()).stdout)
-
-
-@pytest.mark.soak
-def test_an_id_that_was_imported_into_release_0_4_decodes_as_before(new_broker):
-    broker, current = new_broker, new_broker.build
-    broker.build = release_build("0.4.0")
-    old = store(broker.start(), "orders-value", FOREIGN)
-    record = produce(broker, "orders", PAID, paid="yes")
-    broker.stop()
-    broker.build = current
-    assert_descriptor_has(broker.start(), old, COUNTED)
-    (finding,) = review(broker, 1)
-    assert (finding["id"], finding["kind"]) == (old, "ambiguous")
-    follow_advice(broker, "orders-value", finding["message"])
-    assert_readers_see(broker, schema_id(produce(broker, "orders", PAID)), COUNTED)
-    later = [post(broker, "orders-value/versions", FOREIGN)["id"], store(broker, "later", FOREIGN)]
-    broker.registry("DELETE", "/subjects/orders-value/versions/1").ok()  # this writes its record again
-    broker.restart()
-    assert_descriptor_has(broker, old, COUNTED)
-    assert read(client(broker), "orders", PAID, record).paid == "yes"
-    for number in later:
-        assert_readers_see(broker, number, text_indexes(FOREIGN))
 
 
 def test_the_review_names_an_id_that_release_0_4_may_have_served(broker):

@@ -9,7 +9,6 @@ from confluent_kafka.schema_registry.serde import RuleExecutor
 from confluent_kafka.serialization import SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, text_format
 from protobufs import encoded, read, write
-from release_build import release_build
 
 TEXT = """syntax = "proto3";
 message Order { map<string, int64> counts = 1; message Line { int32 amount = 1; } repeated Line lines = 2; }"""
@@ -127,14 +126,3 @@ def test_the_refusal_keeps_a_python_reader_from_losing_a_nested_records_fields(s
     kind, context = message_factory.GetMessageClass(ORDER), SerializationContext(topic, "value")
     reader = ProtobufDeserializer(kind, {"use.latest.version": True}, client(shared_broker), rule_registry=rules)
     assert [reader(record, context).lines[0].amount for record in (with_own_id, with_texts_id)] == [7, 0]
-
-
-@pytest.mark.soak
-def test_release_0_5_keeps_the_config_and_refuses_as_before(broker):
-    current, number = broker.build, register(broker, "orders")
-    lift(broker, "orders")
-    broker.build = release_build("0.5.0")
-    assert "indexes count maps" in refusal(broker.restart(), "orders")
-    broker.ctl("registry", "set-compatibility", "FULL", "orders-value")
-    broker.build = current
-    assert schema_id(produce(broker.restart(), "orders")) == number

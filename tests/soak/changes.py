@@ -12,7 +12,7 @@ KAFKA = "cluster.kafka_* suites.franz_go_long suites.sarama suites.librdkafka su
 PULSAR = "suites.go_long suites.python suites.rust suites.upstream.pulsar* cluster.differential.soak interop.verify*"
 MIRROR = "sim.mirror.* sim.cutover.* kafka.mirror* kafka.cutover* kafka.secured_sources.* cluster.kafka_mirroring.*"
 MIRROR += " demo.back"
-BUCKETS = "buckets.* sim.disasters.buckets.* *.promotion.long fault_run.postgresql rolling_upgrade.*.postgresql"
+BUCKETS = "buckets.* sim.disasters.buckets.* *.promotion.long fault_run.postgresql rolling_upgrade.postgresql"
 RECOVERY = "sim.disasters.* sim.failover.* cluster.backup.* cluster.give_up.* cluster.dead_cluster.* pairs.*"
 REGISTRY = "registry.* postgres.schema_registry.*"
 SECURITY = (
@@ -52,7 +52,7 @@ SUITES_BY_FOLDER = {
     "src/ledger/bucket": f"{BUCKETS} sim.cuts.* sim.failover.* outages.*",
     "src/ledger/store": f"{BROKER} interop.crashpoints.* interop.damage_sweep.*",
     "src/metastore": f"{BROKER} sim.metadata.*",
-    "src/metastore/postgres": "postgres.* outages.* fault_run.postgresql rolling_upgrade.*.postgresql",
+    "src/metastore/postgres": "postgres.* outages.* fault_run.postgresql rolling_upgrade.postgresql",
     "src/metastore/zookeeper": "cluster.zookeeper* fault_run.zookeeper",
     "src/mledger": (
         f"{BROKER} {RECOVERY} sim.bookies.* sim.transactions.* interop.crashpoints.* cluster.handover* "

@@ -159,8 +159,8 @@ def soak_suites():
     suites = [
         *fault_runs(seed=1, seconds=0),  # only the episodes that always run
         *(
-            Suite(f"rolling_upgrade.{name}", [*PYTHON, "tests/soak/rolling_upgrade.py", *arguments])
-            for name, arguments in UPGRADES.items()
+            Suite(f"rolling_upgrade.{layout}", [*PYTHON, "tests/soak/rolling_upgrade.py", f"--layout={layout}"])
+            for layout in UPGRADES
         ),
         Suite("clients", [*PYTHON, "-m", "pytest", str(TOP / "tests/clients")]),
         *labelled_suites(),

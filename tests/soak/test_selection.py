@@ -62,7 +62,7 @@ def test_a_test_selects_itself_and_the_mutants_that_it_catches(suites):
     assert selected(suites, "tests/packaging/test_image.py") == {"packaging.image"}
     assert selected(suites, "tests/mutants/stranger-orphan.patch") == {"mutants.stranger-orphan"}
     assert {"guest.races.soak", "guest.moves.1.soak"} <= selected(suites, "tests/guest/conftest.py")
-    assert {"cluster.released.soak", "rolling_upgrade.0.3.0"} <= selected(suites, "tests/interop/release_sites.py")
+    assert {"cluster.released.soak", "rolling_upgrade.zookeeper"} <= selected(suites, "tests/interop/release_sites.py")
     assert "postgres.release.soak" in selected(suites, "tests/interop/released/0.5.0/history.tar.xz")
     assert {"sim.seeds.long", "mutants.cursor-ledger-deleted-first"} <= selected(suites, "tests/sim/world.c")
 
