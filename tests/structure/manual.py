@@ -22,9 +22,8 @@ REFERENCES = {
     "limits.md",
     "performance.md",
     "troubleshooting.md",
-    "upgrading-older.md",
 }
-ABOUT_RELEASES = {"upgrading.md", "upgrading-older.md", "changelog.md"}
+ABOUT_RELEASES = {"upgrading.md", "old-data-reference.md", "changelog.md"}
 
 EARLIER_RELEASE = re.compile(r"(?<![\d.])0\.[123]\.0(?!\.?\d)|\b(earlier|older|previous)\s+releases?\b", re.I)
 RELEASE_ROW = re.compile(r"^\| .*\d\.\d+\.\d+ \| ([0-9a-f]{7,40}) \|$", re.M)
@@ -92,7 +91,7 @@ def main():
     tree.report(
         found,
         f"a sentence has at most {SENTENCE_WORDS_MAX} words and a guide {GUIDE_WORDS_MAX}, "
-        "and only upgrading*.md, changelog.md and SECURITY.md speak of earlier releases",
+        "and only upgrading.md, old-data-reference.md, changelog.md and SECURITY.md speak of earlier releases",
     )
 
 
