@@ -15,10 +15,10 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "interop"))
 import bulk
 from beside_pulsar import cpu_seconds, resident_mb
+from full_disk import broker_on_small_disk, consume, send
 from oxbowd import Broker
 from report import Report
 from rest import connect
-from test_full_disk import broker_on_small_disk, consume, send
 from waiting import wait_for
 
 TOPIC = "persistent://public/default/t"

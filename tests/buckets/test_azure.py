@@ -17,10 +17,10 @@ from kafka_variants import start
 from load import lines
 from oxbowd import checked_broker
 from ports import HOST, free_port
+from storage_moves import empty, move
 from stores import DEADLINE, SETTINGS, Loads, data_objects, storage
 from test_credentials import assert_kept, assert_no_append_failed
 from test_s3_port import drive, prepare_files
-from test_switch import empty, move
 from toolchain import need
 from waiting import wait_for
 

@@ -11,8 +11,8 @@ from aftermath import restart_without
 from binaries import BUILD
 from load import lines
 from moving import Operator
+from storage_moves import empty, move
 from stores import DEADLINE, SETTINGS, Loads, data_objects, on_both_in_soak, storage
-from test_switch import empty, move
 from waiting import wait_for
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/operate/buckets.md"

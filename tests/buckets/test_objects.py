@@ -8,9 +8,9 @@ import time
 import pytest
 from load import lines
 from moving import Operator
+from storage_moves import move
 from stores import DEADLINE, SETTINGS, data_objects, journal, storage, wait_until_repacked
 from test_backup import fetch, produce
-from test_switch import move
 from waiting import wait_for
 
 NUMBERS = lines(range(1000))

@@ -14,7 +14,7 @@ from mirroring import Log
 from oxbowd import SMALL
 from peers import Bookie
 from records import DEADLINE, client_config, create, read, write
-from test_switch import clusters, register
+from storage_moves import clusters, register
 from waiting import wait_for
 
 DEFAULT_FRAME_BYTES = 5242880

@@ -1,9 +1,10 @@
 """The new BookKeeper cluster dies after a move, and brokers disagree with the registry about the active cluster."""
 
 import pytest
+from bookies import SETTINGS
 from moving import Operator
-from records import read, write
-from test_switch import DEADLINE, SETTINGS, clusters, move, register
+from records import DEADLINE, read, write
+from storage_moves import clusters, move, register
 from waiting import wait_for
 
 VALUES = [b"record-%02d" % number for number in range(50)]

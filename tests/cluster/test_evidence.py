@@ -6,8 +6,8 @@ import json
 import pytest
 from mirroring import Log
 from oxbowd import SMALL, Broker
-from records import read, write
-from test_switch import DEADLINE, clusters, register
+from records import DEADLINE, read, write
+from storage_moves import clusters, register
 from waiting import wait_for
 
 SETTINGS = (

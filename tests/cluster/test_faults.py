@@ -18,7 +18,7 @@ from aftermath import restart_without
 from moving import OVER, Operator
 from ports import HOST, free_port
 from rest import JSON, request
-from test_verify import Runner
+from verify import Runner
 from waiting import wait_for
 
 DEADLINE = 120  # seconds

@@ -7,9 +7,9 @@ from confluent_kafka import Producer, TopicPartition
 from deviations import fixed_owners
 from load import lines
 from records import DEADLINE, assigned, client_config, create, read, write
-from test_placement import post, set_rack
+from storage_moves import clusters, move, register
 from aftermath import restart_without
-from test_switch import clusters, move, register, settings
+from bookies import bookie_settings, post, set_rack
 from waiting import wait_for
 
 ONE_COPY = tuple(f"managedLedgerDefault{name}=1" for name in ("EnsembleSize", "WriteQuorum", "AckQuorum"))
@@ -91,7 +91,7 @@ def test_topics_serve_again_after_their_ensemble_is_given_up(brokers, cluster_a)
 def test_a_cluster_that_dies_after_the_move_is_unregistered(
     zookeeper, chroot, cluster_a, cluster_b, new_broker, with_zookeeper
 ):
-    broker = new_broker.start(*settings(zookeeper, chroot, cluster_b.uri))
+    broker = new_broker.start(*bookie_settings(zookeeper, chroot, cluster_b.uri))
     for topic in ("t", "deleted"):
         broker.ctl("produce", topic, stdin=lines(range(50)), direct=True)
     register(broker, "a", cluster_a.uri)

@@ -8,7 +8,7 @@ from mirroring import Log, Mirror, SourceLinks, converge, until
 from protocol import Connection, Error
 from records import DEADLINE
 from share_requests import ACCEPT, Queue, make_holes
-from test_switch import move, register
+from storage_moves import move, register
 from transactor import Transactor
 
 

@@ -4,7 +4,7 @@ from deviations import fixed_owners
 from load import KafkaLoad
 from protocol import Connection, Error
 from share_requests import ACCEPT, Queue, make_holes
-from test_switch import move, register
+from storage_moves import move, register
 
 PARTITION = "load-partition-0"
 

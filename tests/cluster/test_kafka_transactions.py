@@ -3,7 +3,7 @@
 from confluent_kafka import Producer, TopicPartition
 from protocol import Connection, Error
 from records import DEADLINE, assigned, client_config, read, write
-from test_switch import move, register
+from storage_moves import move, register
 from waiting import wait_for
 
 PARTITIONS = 8

@@ -1,27 +1,18 @@
 """Persistence policies, racks and bookie affinity decide where ledgers go, as BookKeeper's own shell reports it."""
 
-import json
 import re
 
 import pulsar
+from bookies import post, set_rack
 from rest import topic_path
 from waiting import wait_for
 
 NAMESPACE = "namespaces/public/default"
 
 
-def post(broker, path, **body):
-    answer = broker.rest("POST", path, json.dumps(body))
-    assert answer.status == 204, answer.text
-
-
 def set_persistence(broker, path, ensemble, write, ack, query=""):
     quorums = {"bookkeeperEnsemble": ensemble, "bookkeeperWriteQuorum": write, "bookkeeperAckQuorum": ack}
     post(broker, f"{path}/persistence{query}", **quorums)
-
-
-def set_rack(broker, bookie, rack, group="default"):
-    post(broker, f"bookies/racks-info/{bookie.address}?group={group}", rack=rack)
 
 
 def publish(broker, *topics):

@@ -9,50 +9,18 @@ from pathlib import Path
 import pytest
 from aftermath import restart_without
 from binaries import BUILD
-from deviations import Needed
+from bookies import SETTINGS, bookie_settings
 from load import PulsarLoad, assert_intact, lines
 from moving import Operator
-from oxbowd import SMALL, Broker
+from oxbowd import Broker
 from ports import free_port
+from records import DEADLINE
 from rest import topic_path
 from security import connect
+from storage_moves import clusters, empty, move, register
 from waiting import wait_for
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/move/switching-storage.md"
-DEADLINE = 120  # seconds
-SETTINGS = (
-    *SMALL,
-    "managedLedgerMaxEntriesPerLedger=500",
-    "managedLedgerMinLedgerRolloverTimeMinutes=0",
-    "managedLedgerMaxUnackedRangesToPersistInMetadataStore=3",  # so that holes need a cursor ledger
-    Needed("topicPreloadDelaySeconds=-1", "a move must also find the topics that are not loaded"),
-    "defaultRetentionTimeInMinutes=-1",
-    "defaultRetentionSizeInMB=-1",
-)
-
-
-def settings(zookeeper, chroot, uri):
-    return *SETTINGS, f"metadataStoreUrl=zk:{zookeeper.address}{chroot}", f"bookkeeperMetadataServiceUri={uri}"
-
-
-def clusters(broker, *words, status=0):
-    done = broker.ctl("bookie-clusters", *words, status=status)
-    return done.output if status else done.stdout
-
-
-def register(broker, name, uri, status=0):
-    return clusters(broker, "register", name, "--metadata-service-uri", uri, status=status)
-
-
-def move(broker, target):
-    clusters(broker, "switch", target, "--wait")
-    clusters(broker, "move-data", target, "--wait")
-    clusters(broker, "verify", target)
-
-
-def empty(broker, name):
-    clusters(broker, "cleanup", "--force")
-    wait_for(lambda: Operator(broker).ask("GET", f"/safe-to-release/{name}")["safe"], f"{name} empty", DEADLINE, 0.1)
 
 
 def fill_and_unload(broker, client, topic):
@@ -82,7 +50,7 @@ def neighbour(tmp_path, cluster_a, cluster_b):
 @pytest.mark.essential
 @pytest.mark.usefixtures("neighbour")
 def test_round_trip_under_load(zookeeper, chroot, cluster_a, cluster_b, new_broker):
-    broker = new_broker.start(*settings(zookeeper, chroot, f"embedded:{new_broker.folder}/store"))
+    broker = new_broker.start(*bookie_settings(zookeeper, chroot, f"embedded:{new_broker.folder}/store"))
     bookies = {"a": cluster_a, "b": cluster_b}
     foreign = {name: cluster.ledgers().keys() for name, cluster in bookies.items()}
     with connect(broker) as client:
@@ -107,7 +75,7 @@ def test_round_trip_under_load(zookeeper, chroot, cluster_a, cluster_b, new_brok
 # fault: D1 D7
 @pytest.mark.parametrize("survivor", [None, *(pytest.param(x, marks=pytest.mark.soak) for x in ("bookies", "zk"))])
 def test_switch_away_from_a_dead_cluster(zookeeper, chroot, cluster_a, cluster_b, new_broker, survivor):
-    broker = new_broker.start(*settings(zookeeper, chroot, cluster_b.uri))
+    broker = new_broker.start(*bookie_settings(zookeeper, chroot, cluster_b.uri))
     with connect(broker) as client:
         idle, load = fill_and_unload(broker, client, "idle"), PulsarLoad(client, "busy").advance(600)
         if survivor != "bookies":
@@ -157,7 +125,7 @@ def test_an_interrupted_copy_keeps_its_ledger_id(cluster_a, cluster_b, new_broke
 # fault: C4
 @pytest.mark.soak
 def test_a_bookie_of_each_cluster_dies_during_the_copy(zookeeper, chroot, cluster_a, cluster_b, new_broker):
-    broker = new_broker.start(*settings(zookeeper, chroot, cluster_a.uri))
+    broker = new_broker.start(*bookie_settings(zookeeper, chroot, cluster_a.uri))
     text = lines(f"{number:01000}" for number in range(1000))
     topics = [f"large-{number}" for number in range(8)]
     for topic in topics:
@@ -202,7 +170,7 @@ def bad_uris(peers, shared_zookeeper):
 def test_bad_uris_stop_the_start(zookeeper, chroot, new_broker, bad_uris):
     before = nodes(zookeeper, "/bad")
     for uri, cause in bad_uris.items():
-        assert not new_broker.launch(*settings(zookeeper, chroot, uri)).wait_ready(), uri
+        assert not new_broker.launch(*bookie_settings(zookeeper, chroot, uri)).wait_ready(), uri
         assert new_broker.process.returncode > 0
         assert cause in new_broker.log()
     assert nodes(zookeeper, chroot) == {}
@@ -234,7 +202,7 @@ def test_without_a_uri_the_bookies_are_in_the_metadata_store(zookeeper, cluster_
 
 
 def test_the_guide_works_as_written(zookeeper, chroot, cluster_a, cluster_b, new_broker):
-    broker = new_broker.start(*settings(zookeeper, chroot, cluster_a.uri))
+    broker = new_broker.start(*bookie_settings(zookeeper, chroot, cluster_a.uri))
     command = shlex.join([str(BUILD / "oxbowctl"), "--url", broker.web_url, "--service-url", broker.url])
     ctl_here = f'oxbowctl() {{ {command} "$@"; }}\n'
     script = ctl_here + "".join(re.findall(r"^```sh\n(.*?)^```", GUIDE.read_text(), re.DOTALL | re.MULTILINE))

@@ -1,17 +1,14 @@
 """conftest.py - the fixtures: a fresh broker for a test, one broker for the tests of a file that leave it as it is, and clients of both."""
 import itertools
 
-import pulsar
 import pytest
+from full_disk import tmpfs
 
 from oxbowd import SMALL, checked_broker
+from python_client import new_client
+from verify import Runner
 
-QUIET = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
 numbers = itertools.count(1)
-
-
-def new_client(broker, **options):
-    return pulsar.Client(broker.url, **{"operation_timeout_seconds": 15, "logger": QUIET, **options})
 
 
 @pytest.fixture
@@ -46,3 +43,17 @@ def client(shared_broker):
 def topic(request):
     """A name that no other test uses."""
     return f"{request.node.originalname}-{next(numbers)}"
+
+
+@pytest.fixture
+def small_disk(tmp_path):
+    with tmpfs(tmp_path / "disk", 96) as mounted:
+        if not mounted:
+            pytest.skip("needs root and the right to mount")
+        yield tmp_path / "disk"
+
+
+@pytest.fixture
+def verify(new_broker):
+    new_broker.start("storeSegmentSizeMB=64")
+    return Runner(new_broker)

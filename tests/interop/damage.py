@@ -6,13 +6,18 @@ The byte tables are in src/ledger/store/format/format.h and src/io/lmdb/verify.c
 import dataclasses
 import os
 import pathlib
+import re
 import struct
 from collections.abc import Iterator
+
+from binaries import BUILD
 
 BLOCK = 4096
 LENGTHS = {"flip": 1, "garble": 2, "zero": BLOCK}
 RECORD_TYPES = {1: "entry", 2: "create", 3: "close", 4: "delete", 5: "id", 6: "moved"}
 Part = tuple[str, int, int]  # kind, offset, length
+MARK = b"THIS-ENTRY-WILL-BE-DAMAGED"
+FAILING_SYNC = {"LD_PRELOAD": str(BUILD / "tests/interop/libfailing_sync.so")}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -111,3 +116,14 @@ def parts(name: str, content: bytes) -> list[Part]:
     if "/seg-" in name or "/pack-" in name:
         return list(segment_parts(content))
     return [("content", 0, len(content))] if content else []
+
+
+def flip(store: pathlib.Path, pattern: bytes) -> list[tuple[str, int]]:
+    """Flips a bit wherever a store has the pattern. Returns the file and the offset of each place."""
+    found = []
+    for path in sorted([*store.glob("seg-*"), *store.glob("pack-*")]):
+        data = path.read_bytes()
+        found += [(path.name, match.start()) for match in re.finditer(re.escape(pattern), data)]
+        path.write_bytes(data.replace(pattern, pattern[:-1] + bytes([pattern[-1] ^ 0x40])))
+    assert found, pattern
+    return found

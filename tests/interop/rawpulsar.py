@@ -396,3 +396,16 @@ def publish(broker, topic, *entries):
         for sequence_id, (payload, metadata) in enumerate(entries):
             raw.send_message(1, sequence_id, payload, checksum=False, metadata=metadata)
             raw.expect("send_receipt")
+
+
+def full(topic):
+    return f"persistent://public/default/{topic}"
+
+
+def stored(receipt):
+    assert receipt.name == "send_receipt", receipt
+    return receipt["message_id"]["ledger_id"] >= 0
+
+
+def dropped(receipt):
+    return receipt.name == "send_receipt" and (receipt["message_id"]["ledger_id"], receipt["message_id"]["entry_id"]) == (-1, -1)

@@ -7,12 +7,12 @@ import pathlib
 import re
 
 import pulsar
+from python_client import QUIET
 from rest import JSON, request
 
 GOLDEN = pathlib.Path(__file__).resolve().parent / "golden"
 LISTS = {"admin_calls.txt": "admin_rest.json", "admin_calls_namespaces.txt": "admin_rest_namespaces.json",
          "admin_calls_topics.txt": "admin_rest_topics.json"}  # calls and the answers of a real Pulsar
-QUIET = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
 # Answers whose values are a matter of the moment or of the machine: only their members are compared.
 OF_THE_MOMENT = re.compile(r"(stats|[iI]nternalStats|internal-info|terminate(/partitions)?|/backlog|standalone|brokers.*|broker-stats/.*|/lookup/.*|namespaces/TEN/ns)(\?.*)?$")
 

@@ -6,9 +6,9 @@ import re
 import time
 
 import pulsar
+from python_client import QUIET
 from rest import JSON, request
 
-QUIET = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
 TYPES = {"exclusive": pulsar.ConsumerType.Exclusive, "failover": pulsar.ConsumerType.Failover,
          "shared": pulsar.ConsumerType.Shared, "keyed": pulsar.ConsumerType.KeyShared}
 NAMES = re.compile(r"^reader-\w+$")

@@ -7,7 +7,7 @@ was acknowledged with an answer does not come again; what was not acknowledged c
 import random
 
 from oxbowd import CRASH_STATUS
-from rawpulsar import Closed, Connection
+from rawpulsar import Closed, Connection, full
 from rest import topic_path
 
 SETTINGS = ("storeSegmentSizeMB=8", "maxMessageSize=1048576", "managedLedgerMaxEntriesPerLedger=20", "managedLedgerMinLedgerRolloverTimeMinutes=0", "managedLedgerTrimDelaySeconds=0",
@@ -19,10 +19,6 @@ NOISE = random.Random(1).randbytes(1 << 17)
 
 class Crashed(Exception):
     """The process has died at its crash point."""
-
-
-def full(topic):
-    return f"persistent://public/default/{topic}"
 
 
 def body(topic, seq):

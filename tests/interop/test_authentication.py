@@ -10,8 +10,8 @@ import time
 import pulsar
 import pytest
 from binaries import oxbowctl
-from conftest import new_client
 from oxbowd import SMALL, Broker, end
+from python_client import new_client
 from rawpulsar import command, frame
 from secured import SETTINGS, Caller, encode, settings, token
 from waiting import wait_for

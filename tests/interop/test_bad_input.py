@@ -12,17 +12,14 @@ import tempfile
 import pulsar
 import pytest
 
-from conftest import new_client
+from damage import MARK, flip
 from oxbowd import SMALL, Broker, end
-from rawpulsar import Closed, Connection, command, frame, message_part
+from python_client import new_client
+from rawpulsar import Closed, Connection, command, frame, full, message_part
 from waiting import wait_for
 
 FRAME_MAX = 5242880 + 10240
 UNKNOWN = 424242  # an id that nobody has given
-
-
-def full(topic):
-    return f"persistent://public/default/{topic}"
 
 
 @pytest.fixture
@@ -553,18 +550,6 @@ def test_no_new_segment_below_the_reserve(broker):
     client.close()
 
 
-@pytest.fixture
-def small_disk(tmp_path):
-    """A file system of 96 MiB; needs root."""
-    folder = tmp_path / "disk"
-    folder.mkdir()
-    mount = ["mount", "-t", "tmpfs", "-o", "size=96m", "tmpfs", str(folder)]
-    if os.geteuid() != 0 or subprocess.run(mount, capture_output=True).returncode != 0:
-        pytest.skip("needs root and the right to mount")
-    yield folder
-    subprocess.run(["umount", "-l", str(folder)], check=True)
-
-
 def test_disk_that_fills_up(tmp_path, small_disk):
     with Broker(tmp_path, small_disk / "data") as broker:
         broker.start(*SMALL, "storeReserveMB=1", "managedLedgerMaxEntriesPerLedger=100", "managedLedgerMinLedgerRolloverTimeMinutes=0")
@@ -607,22 +592,6 @@ def refused_while_full(broker):
 
 
 # ---- damage ------------------------------------------------------------------------------------------------------------
-
-MARK = b"THIS-ENTRY-WILL-BE-DAMAGED"
-
-
-def flip(folder, pattern):
-    """Flips a byte inside each place where the pattern stands in segment files; gives (file, offset of the pattern)."""
-    found = []
-    for path in sorted(folder.glob("seg-*")):
-        data = bytearray(path.read_bytes())
-        at = data.find(pattern)
-        while at >= 0:
-            data[at + 3] ^= 0x40
-            found.append((path.name, at))
-            at = data.find(pattern, at + 1)
-        path.write_bytes(data)
-    return found
 
 
 def fill_and_damage(broker, how):

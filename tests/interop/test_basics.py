@@ -4,24 +4,13 @@ import subprocess
 
 import pulsar
 import pytest
+from python_client import EARLIEST, WAIT_MS, bodies, new_client, numbers, receive, send_numbers
 
-from conftest import new_client
 from rawpulsar import Connection
 from rest import topic_path
 from waiting import wait_for
 
-WAIT_MS = 10000
-EARLIEST = pulsar.InitialPosition.Earliest
-
 pytestmark = pytest.mark.essential
-
-
-def receive(consumer, count):
-    return [consumer.receive(timeout_millis=WAIT_MS) for _ in range(count)]
-
-
-def bodies(consumer, count):
-    return [m.data() for m in receive(consumer, count)]
 
 
 def read(reader, count):
@@ -33,18 +22,6 @@ def read_all(reader):
     while reader.has_message_available():
         got.append(reader.read_next(timeout_millis=WAIT_MS).data())
     return got
-
-
-def send_numbers(client, topic, count, **options):
-    """Sends "0", "1", ... one by one and gives their ids."""
-    producer = client.create_producer(topic, **{"batching_enabled": False, **options})
-    ids = [producer.send(str(i).encode()) for i in range(count)]
-    producer.close()
-    return ids
-
-
-def numbers(first, end):
-    return [str(i).encode() for i in range(first, end)]
 
 
 def nothing_more(consumer, millis=200):

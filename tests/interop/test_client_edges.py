@@ -8,11 +8,10 @@ import zlib
 
 import pulsar
 import pytest
-from conftest import new_client
 from oxbowd import SMALL
+from python_client import compact, new_client, read_all
 from rawpulsar import Connection, command, crc32c, encode, frame, message_part
 from rest import topic_path
-from test_compaction import compact, read_all
 from waiting import wait_for
 
 CUMULATIVE = EARLIEST = 1

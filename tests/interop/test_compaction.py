@@ -3,13 +3,11 @@ import pulsar
 import pytest
 
 from aftermath import restart_without
-from conftest import new_client
 from oxbowd import SMALL
+from python_client import WAIT_MS, compact, new_client, read_all
 from rest import topic_path
-from test_storage import register, release, run, safe
+from storage_moves import clusters, register, release, safe
 from waiting import wait_for
-
-WAIT_MS = 10000
 
 
 def send(client, topic, messages, **options):
@@ -19,26 +17,6 @@ def send(client, topic, messages, **options):
         producer.send_async(value.encode(), lambda *_: None, **({"partition_key": key} if key else {}))
     producer.flush()
     producer.close()
-
-
-def compact(broker, topic):
-    path = topic_path(topic) + "/compaction"
-    assert broker.rest("PUT", path).status == 204
-    wait_for(lambda: broker.rest("GET", path).json()["status"] != "RUNNING", "compaction has ended")
-    status = broker.rest("GET", path).json()
-    assert status == {"status": "SUCCESS", "lastError": ""}
-
-
-def read_all(client, topic, **options):
-    """What a reader of the compacted topic gets; clients show messages that were taken out of a batch as empty ones without a key."""
-    reader = client.create_reader(topic, pulsar.MessageId.earliest, is_read_compacted=True, **options)
-    got = []
-    while reader.has_message_available():
-        message = reader.read_next(WAIT_MS)
-        if message.partition_key():
-            got.append((message.partition_key(), message.data().decode()))
-    reader.close()
-    return got
 
 
 @pytest.mark.parametrize("batching", [False, True])
@@ -168,11 +146,11 @@ def test_compacted_topics_move_with_the_storage(new_broker, topic):
         compact(new_broker, name)
     client.close()
     assert new_broker.rest("PUT", topic_path(topics[1]) + "/unload").status == 204
-    register(new_broker, "big")
-    run(new_broker, "switch", "big", "--wait")
+    register(new_broker, "big", f"embedded:{new_broker.folder}/big")
+    clusters(new_broker, "switch", "big", "--wait")
     assert not safe(new_broker, "default")["safe"]
     assert any("compacted" in reason for reason in safe(new_broker, "default")["reasons"])
-    run(new_broker, "move-data", "big", "--wait")
+    clusters(new_broker, "move-data", "big", "--wait")
     release(new_broker, "default")
     restart_without("default", new_broker.restart("kill"))
     client = new_client(new_broker)

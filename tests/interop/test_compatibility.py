@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 import release
+from damage import FAILING_SYNC
 from moving import Operator
 from oxbowd import Broker, end
 from release_build import RELEASE
 from release_pulsar import assert_whole, connect, publish_orders
 from release_sites import Embedded, recordings, releases
-from test_slips import PRELOAD
 
 HERE = Path(__file__).resolve().parent
 
@@ -64,7 +64,7 @@ def test_installation_opens_whole_and_either_store_can_be_retired(site, retired)
 def test_interrupted_conversion_of_the_tables_loses_nothing(unpacked, tmp_path):
     tables = {path: path.read_bytes() for path in tmp_path.rglob("table.mdb")}
     with pytest.raises(RuntimeError, match="ended with 1"):
-        release.start(unpacked, env=PRELOAD | {"FAIL_TABLE": str(tmp_path)})
+        release.start(unpacked, env=FAILING_SYNC | {"FAIL_TABLE": str(tmp_path)})
     assert any(path.read_bytes() != before for path, before in tables.items()), "no page was written"
     unpacked.log_file.unlink()
     assert_whole(release.start(unpacked), 120)

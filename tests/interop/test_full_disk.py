@@ -1,61 +1,15 @@
 """With default settings on a full 128 MB disk, producers are accepted again once the backlog is gone."""
 
-import contextlib
-import os
-import subprocess
-
 import pytest
 
-from conftest import new_client
-from oxbowd import Broker, end
-from rawpulsar import Connection
+from full_disk import broker_on_small_disk, consume, send
 from waiting import wait_for
-
-
-@contextlib.contextmanager
-def broker_on_small_disk(folder):
-    """Without the right to mount, a reserve larger than the disk has the same effect."""
-    disk = folder / "disk"
-    disk.mkdir()
-    mount = ["mount", "-t", "tmpfs", "-o", "size=128m", "tmpfs", disk]
-    mounted = os.geteuid() == 0 and subprocess.run(mount, capture_output=True, check=False).returncode == 0
-    try:
-        with Broker(folder, disk / "data") as broker:
-            yield broker.start(f"storeReserveMB={256 if mounted else 1048576}")
-            end(broker)
-    finally:
-        if mounted:
-            subprocess.run(["umount", "-l", disk], check=True)
 
 
 @pytest.fixture
 def broker(tmp_path):
     with broker_on_small_disk(tmp_path) as broker:
         yield broker
-
-
-def send(broker, topic, count):
-    """Sends messages of 200 kB until one is refused, and returns how many were stored."""
-    with Connection("127.0.0.1", broker.port, 60) as raw:
-        raw.connect()
-        if raw.ask("producer", topic=f"persistent://public/default/{topic}", producer_id=1, request_id=1).error():
-            return 0
-        for i in range(count):
-            raw.send_message(1, i, b"%08d" % i + bytes(200_000), checksum=False)
-            if raw.receive().name != "send_receipt":
-                return i
-    return count
-
-
-def consume(broker, topic, count):
-    client = new_client(broker)
-    consumer = client.subscribe(topic, "s")
-    for i in range(count):
-        message = consumer.receive(timeout_millis=60_000)
-        assert int(message.data()[:8]) == i
-        consumer.acknowledge(message)
-    consumer.close()
-    client.close()
 
 
 def test_space_returns_after_a_restart_on_a_full_disk(broker):

@@ -15,7 +15,7 @@ import pulsar
 import pytest
 
 from binaries import is_sanitized
-from conftest import QUIET
+from python_client import QUIET
 from waiting import wait_for
 
 RELEASE = not is_sanitized()

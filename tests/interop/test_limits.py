@@ -5,9 +5,9 @@ import time
 
 import bulk
 import pytest
+from metrics_format import check_lines
 from oxbowd import SMALL
 from rest import request
-from test_metrics import check_lines
 from waiting import wait_for
 
 TOPIC = "persistent://public/default/t"

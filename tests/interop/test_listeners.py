@@ -2,9 +2,9 @@
 
 import pulsar
 import pytest
-from conftest import QUIET
 from link import Link
 from oxbowd import SMALL
+from python_client import QUIET
 from rawpulsar import Connection
 
 LISTENERS = "advertisedListeners=in:pulsar://inner.example:1, out:pulsar://[2001:db8::1]:2,out:http://outer.example:3"

@@ -5,21 +5,18 @@ import json
 import pathlib
 import re
 import socket
-import sys
 import threading
 
+import metricsgen
 import pulsar
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
+from python_client import new_client
 
-from conftest import new_client
+from metrics_format import check_lines
 from oxbowd import SMALL
 from rest import topic_path
 from waiting import wait_for
-
-TOP = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TOP / "tools"))
-import metricsgen
 
 SPEC = metricsgen.spec()
 SERVED = {family["name"]: family for family in SPEC["families"]}
@@ -27,31 +24,8 @@ GOLDEN = json.loads((pathlib.Path(__file__).parent / "golden/metrics_pulsar.json
 KINDS = {"excl": pulsar.ConsumerType.Exclusive, "shared": pulsar.ConsumerType.Shared, "failover": pulsar.ConsumerType.Failover,
          "keyed": pulsar.ConsumerType.KeyShared}
 TWICE = ("pulsar_out_bytes_total", "pulsar_out_messages_total")  # Pulsar shows what went out by subscription and again by consumer: docs/reference/metrics.md
-SUFFIXES = {"summary": ("", "_count", "_sum"), "histogram": ("_bucket", "_count", "_sum")}
 ODD = 'odd "name" \\ é'
 NAMESPACE = {"cluster": "standalone", "namespace": "public/default"}
-
-
-def check_lines(text):
-    """What a strict reader of the text format holds: one HELP and TYPE before a family's lines, all of them together, none twice."""
-    kinds, last, lines = {}, None, set()
-    assert text.endswith("\n")
-    for line in text.splitlines():
-        if line.startswith("# HELP "):
-            name = line.split(" ", 3)[2]
-            assert name not in kinds, f"{name} begins twice"
-            kinds[name], last = None, name
-        elif line.startswith("# TYPE "):
-            _, _, name, kind = line.split(" ")
-            assert name == last and kinds[name] is None and kind in metricsgen.TYPES, line
-            kinds[name] = kind
-        else:
-            name = re.match(r"[a-zA-Z_:][\w:]*", line)[0]
-            suffix = name[len(last):] if name.startswith(last) else None
-            assert suffix in SUFFIXES.get(kinds[last], ("",)), f"{line} stands among the lines of {last}"
-            series = line.rsplit(" ", 1)[0]
-            assert series not in lines, f"twice: {line}"
-            lines.add(series)
 
 
 def scrape(broker):

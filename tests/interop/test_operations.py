@@ -8,9 +8,8 @@ import pulsar
 import pytest
 
 from binaries import BUILD, oxbowctl
-from conftest import new_client
+from python_client import EARLIEST, bodies, new_client, numbers, receive, send_numbers
 from rest import topic_path
-from test_basics import EARLIEST, bodies, numbers, receive, send_numbers
 from waiting import wait_for
 
 

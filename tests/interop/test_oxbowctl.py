@@ -7,19 +7,16 @@ import json
 import pathlib
 import re
 import shlex
-import sys
 import time
 import urllib.parse
 
+import ctlgen
 import pulsar
 import pytest
 
 import pulsar_admin
 from binaries import oxbowctl
 from oxbowd import SMALL, TROUBLE, Broker
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools"))
-import ctlgen  # noqa: E402
 
 GOLDEN = pulsar_admin.HERE / "golden" / "pulsar_admin.json"
 OWN_CALLS = pulsar_admin.HERE / "golden" / "oxbowctl_calls.txt"

@@ -1,15 +1,14 @@
 """oxbowctl with Windows files, redirects and proxies, hostile names, and messages that are large or chunked."""
 
 import contextlib
-import http.server
 import json
 import random
 import subprocess
-import threading
 
 import pulsar
 import pytest
 from binaries import BUILD, run
+from fixed_server import fixed_server
 from oxbowd import SMALL
 from rawpulsar import publish
 from rest import topic_path
@@ -30,28 +29,6 @@ def ctl(shared_broker):
     return lambda *words, **options: oxbowctl(*urls, *words, **options)
 
 
-@contextlib.contextmanager
-def server(status, location="", body=b"", host="127.0.0.1"):
-    """Yields the URL of an HTTP server that gives every request the same response."""
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_GET(self):
-            self.rfile.read(int(self.headers["Content-Length"] or 0))
-            self.send_response(status)
-            self.send_header("Location", location + self.path)
-            self.end_headers()
-            self.wfile.write(body)
-
-        do_POST = do_GET
-
-    with http.server.HTTPServer((host, 0), Handler) as listener:
-        threading.Thread(target=listener.serve_forever, args=[0.01]).start()
-        try:
-            yield f"http://{host}:{listener.server_port}"
-        finally:
-            listener.shutdown()
-
-
 # ---- addresses
 
 
@@ -64,30 +41,30 @@ def test_service_url_is_asked_of_the_broker(shared_broker, topic):
 def test_advertised_loopback_address_means_the_brokers_machine(new_broker):
     new_broker.start(*SMALL, "bindAddress=127.0.0.2")
     lookup = json.dumps({"brokerUrl": new_broker.url, "httpUrl": new_broker.web_url}).encode()
-    with server(200, body=lookup, host="127.0.0.2") as url:
-        said = oxbowctl("--url", url, "produce", "t", "-m", "x")[1]
+    with fixed_server(200, body=lookup, host="127.0.0.2") as server:
+        said = oxbowctl("--url", server.url, "produce", "t", "-m", "x")[1]
     assert f"if pulsar://127.0.0.2:{new_broker.port} is mapped too" in said and "1 message stored" in said
 
 
 def test_failed_lookup_does_not_fall_back_to_the_default_port():
-    with server(200, body=b"{}") as url:
-        assert "names no broker" in oxbowctl("--url", url, "produce", "t", "-m", "x", status=1)[1]
+    with fixed_server(200, body=b"{}") as server:
+        assert "names no broker" in oxbowctl("--url", server.url, "produce", "t", "-m", "x", status=1)[1]
 
 
 @pytest.mark.parametrize("status", [301, 302, 303, 307])
 def test_redirect_keeps_the_body(shared_broker, status):
-    with server(status, shared_broker.web_url) as url:
-        oxbowctl("--url", url, "namespaces", "set-retention", "public/default", "-t", f"{status}m", "-s", "1G")
+    with fixed_server(status, shared_broker.web_url) as server:
+        oxbowctl("--url", server.url, "namespaces", "set-retention", "public/default", "-t", f"{status}m", "-s", "1G")
     stored = shared_broker.rest("GET", "namespaces/public/default/retention").json()
     assert stored == {"retentionTimeInMinutes": status, "retentionSizeInMB": 1024}
 
 
 def test_proxy_is_not_used_for_loopback_and_is_named_in_errors(ctl):
-    with server(502) as url:
-        proxy = url.replace("//", "//user:secret@")
+    with fixed_server(502) as server:
+        proxy = server.url.replace("//", "//user:secret@")
         assert ctl("brokers", "health", http_proxy=proxy)[0] == "ok\n"
         said = oxbowctl("--url", "http://broker.invalid", "brokers", "health", http_proxy=proxy, status=1)[1]
-    assert f"the proxy {url.removeprefix('http://')}" in said and "secret" not in said
+    assert f"the proxy {server.url.removeprefix('http://')}" in said and "secret" not in said
 
 
 # ---- files and warnings

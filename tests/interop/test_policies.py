@@ -6,8 +6,8 @@ from pathlib import Path
 import pulsar
 import pytest
 
-from conftest import new_client
 from oxbowd import SMALL, end
+from python_client import new_client
 from waiting import wait_for
 
 NAMESPACE = "namespaces/public/default"

@@ -5,17 +5,13 @@ import time
 import pulsar
 import pytest
 
-from conftest import new_client
 from oxbowd import SMALL, end
-from rawpulsar import Connection
+from python_client import new_client, payloads
+from rawpulsar import Connection, dropped, full, stored
 from rest import topic_path
 from waiting import wait_for
 
 SHARED, EXCLUSIVE, WAIT, FENCING = range(4)
-
-
-def full(topic):
-    return f"persistent://public/default/{topic}"
 
 
 def raw_to(broker, topic):
@@ -46,25 +42,6 @@ def send(connection, sequence_id, producer_id=1, name="p", payload=b"x", **value
     metadata = {"producer_name": name, "sequence_id": sequence_id} | values.pop("metadata", {})
     connection.send_message(producer_id, sequence_id, payload, metadata=metadata, **values)
     return connection.receive()
-
-
-def stored(receipt):
-    assert receipt.name == "send_receipt", receipt
-    return receipt["message_id"]["ledger_id"] >= 0
-
-
-def dropped(receipt):
-    return receipt.name == "send_receipt" and (receipt["message_id"]["ledger_id"], receipt["message_id"]["entry_id"]) == (-1, -1)
-
-
-def payloads(broker, topic, count):
-    """What the topic holds, from the earliest message on; there must not be more."""
-    client = new_client(broker)
-    reader = client.create_reader(full(topic), pulsar.MessageId.earliest)
-    got = [reader.read_next(5000).data() for _ in range(count)]
-    assert not reader.has_message_available()
-    client.close()
-    return got
 
 
 @pytest.fixture

@@ -4,18 +4,15 @@ Where our answer differs on purpose, golden/pulsar_admin_calls.txt says why behi
 """
 import json
 import re
-import sys
 
+import ctlgen
 import pytest
+import restgen
 
 import pulsar_admin
 from binaries import BUILD
 from oxbowd import SMALL, Broker
 from toolchain import need
-
-sys.path.insert(0, str(pulsar_admin.HERE.parents[1] / "tools"))
-import ctlgen  # noqa: E402
-import restgen  # noqa: E402
 
 GOLDEN = pulsar_admin.HERE / "golden" / "pulsar_admin.json"
 SERVED = ("clusters", "ns-isolation-policy", "brokers", "broker-stats", "tenants", "resourcegroups", "namespaces", "topics", "topicPolicies", "bookies", "resource-quotas", "schemas")

@@ -2,9 +2,10 @@
 
 import pytest
 from oxbowd import SMALL
+from python_client import payloads
+from rawpulsar import dropped, stored
 from replicator import Replicator
 from rest import topic_path
-from test_producers import dropped, payloads, stored
 from waiting import wait_for
 
 DEDUPLICATION = "brokerDeduplicationEnabled=true"

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 import schemas
 from binaries import BUILD
-from conftest import new_client
 from oxbowd import CRASH_STATUS, SMALL
 from pulsar import InitialPosition
+from python_client import new_client
 from schema_calls import BROKEN, GOLDEN, V0, V1, transcript
 from schemas import Topic, avro, primitive
 from test_java import jars  # noqa: F401

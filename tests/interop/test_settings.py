@@ -11,8 +11,8 @@ import pulsar
 import pytest
 
 from binaries import BUILD, is_sanitized
-from conftest import new_client
 from oxbowd import SMALL, Broker, end
+from python_client import new_client
 from waiting import wait_for
 
 OXBOWD = str(BUILD / "oxbowd")

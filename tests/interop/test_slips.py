@@ -8,11 +8,9 @@ import subprocess
 
 import pytest
 
-from binaries import BUILD
+from damage import FAILING_SYNC
 from oxbowd import SMALL, Broker
 from waiting import wait_for
-
-PRELOAD = {"LD_PRELOAD": str(BUILD / "tests/interop/libfailing_sync.so")}
 
 
 def publish(broker, first, end):
@@ -32,12 +30,6 @@ def register(broker, directory, status=0):
 
 def switch(broker):
     broker.ctl("bookie-clusters", "switch", "two", "--wait")
-
-
-def refusal(broker, **options):
-    assert not broker.launch(**options).wait_ready(), "it started"
-    assert broker.process.returncode == 1, broker.log()
-    return broker.log().splitlines()[-1]
 
 
 def owner_file(directory):
@@ -75,16 +67,16 @@ def test_stale_backup_does_not_start_until_it_is_restored_on_purpose(broker, two
     publish(broker, 10, 110)
     getattr(broker, how)()
     before = listing(two)
-    assert "ahead of the metadata" in refusal(other)
+    assert "ahead of the metadata" in other.refused_start()
     assert listing(two) == before
     assert consume(broker.start())[0] == list(range(110))
     broker.stop()
 
-    assert "--restore-metadata" in refusal(other)
+    assert "--restore-metadata" in other.refused_start()
     subprocess.run([*other.command(*SMALL), "--restore-metadata", "--accept-loss"], check=True, capture_output=True)
     assert consume(other.start())[0] == list(range(110))
     other.stop()
-    assert str(two) in refusal(broker)
+    assert str(two) in broker.refused_start()
 
 
 def test_a_subscription_at_the_end_does_not_release_recovered_messages(broker):
@@ -136,7 +128,7 @@ def test_backup_of_all_directories_is_restored_without_questions(broker, two):
     for directory, problem in ((two, "behind the metadata"), (broker.data, None)):
         shutil.rmtree(directory)
         os.rename(f"{directory}.backup", directory)
-        assert problem is None or problem in refusal(broker)
+        assert problem is None or problem in broker.refused_start()
     assert consume(broker.start())[0] == list(range(10))
 
 
@@ -147,7 +139,7 @@ def test_snapshot_of_a_running_brokers_metadata_becomes_stale(broker):
     wait_for(lambda: not generation.exists(), "a new generation", 60)
     broker.kill()
     metadata.write_bytes(snapshot)
-    assert "ahead of the metadata" in refusal(broker)
+    assert "ahead of the metadata" in broker.refused_start()
 
 
 def test_directory_with_other_files_is_not_registered(broker, tmp_path):
@@ -178,7 +170,7 @@ def test_missing_part_of_the_data_directory_stops_the_start(broker, name):
     publish(broker, 0, 10)
     broker.stop()
     away = (broker.data / name).rename(broker.folder / "away")
-    sentence = refusal(broker)
+    sentence = broker.refused_start()
     assert "missing" in sentence
     assert str(broker.data / name) in sentence
     assert not (broker.data / name).exists()
@@ -190,7 +182,7 @@ def test_store_does_not_start_with_other_metadata(broker):
     publish(broker, 0, 10)
     broker.stop()
     broker.settings = (*SMALL, f"metadataStoreUrl=lmdb:{broker.folder}/typo")
-    assert "the metadata is missing" in refusal(broker)
+    assert "the metadata is missing" in broker.refused_start()
 
 
 @pytest.mark.usefixtures("two")
@@ -228,7 +220,7 @@ def test_consume_prints_what_precedes_a_damaged_message_and_fails(broker, damage
 
 def test_health_fails_once_the_metadata_store_has_failed(new_broker, tmp_path):
     trigger = tmp_path / "trigger"
-    broker = new_broker.start(env=PRELOAD | {"FAIL_METADATA": str(trigger)})
+    broker = new_broker.start(env=FAILING_SYNC | {"FAIL_METADATA": str(trigger)})
     trigger.touch()
     assert broker.rest("PUT", "namespaces/public/new").status >= 500
     trigger.unlink()
@@ -241,5 +233,5 @@ def test_health_fails_once_the_metadata_store_has_failed(new_broker, tmp_path):
 @pytest.mark.parametrize("metadata", ["", "memory:"])
 def test_file_system_that_cannot_sync_directories_is_named(new_broker, tmp_path, metadata):
     new_broker.settings = (*SMALL, f"metadataStoreUrl={metadata}")
-    refusal(new_broker, env=PRELOAD | {"FAIL_DIRECTORY": str(tmp_path)})
+    new_broker.refused_start(env=FAILING_SYNC | {"FAIL_DIRECTORY": str(tmp_path)})
     assert "cannot sync directories" in new_broker.log()

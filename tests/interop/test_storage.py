@@ -15,11 +15,11 @@ import pytest
 
 from aftermath import restart_without
 from binaries import BUILD
-from conftest import new_client
+from damage import MARK, flip
 from oxbowd import SMALL
+from python_client import EARLIEST, new_client, numbers, receive, send_numbers
 from rest import topic_path
-from test_bad_input import MARK, flip, small_disk  # noqa: F401 (a fixture)
-from test_basics import EARLIEST, numbers, receive, send_numbers
+from storage_moves import release, safe
 from waiting import wait_for
 
 # Many small ledgers, so that there is something to move.
@@ -76,10 +76,6 @@ def stage(broker, name):
 def place(broker, name):
     """What the inventory says about a bookie cluster."""
     return next(p for p in asked(broker, "inventory")["places"] if p["name"] == name)
-
-
-def safe(broker, name):
-    return broker.rest("GET", f"{BASE}/safe-to-release/{name}").json()
 
 
 def keep(client, *topics):
@@ -145,12 +141,6 @@ class Traffic:
 
 
 # ---- the operator's path ---------------------------------------------------------------------------------------------
-
-def release(broker, name):
-    """Deletes the copies that were left behind, and waits until nothing is."""
-    run(broker, "cleanup", "--force", "--src-cluster", name)
-    wait_for(lambda: safe(broker, name)["safe"], f"{name} is safe to release: {safe(broker, name)}", 30)
-
 
 # fault: H1
 def test_old_directory_can_be_deleted_in_the_end(moving):
@@ -445,7 +435,7 @@ def test_storage_that_cannot_be_reached(moving):
 
 
 # fault: H3
-def test_storage_without_room(moving, small_disk):  # noqa: F811
+def test_storage_without_room(moving, small_disk):
     with open(small_disk / "ballast", "wb", buffering=0) as ballast, pytest.raises(OSError):
         while True:
             ballast.write(bytes(4096))

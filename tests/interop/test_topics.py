@@ -8,12 +8,10 @@ import pulsar
 import pytest
 
 from binaries import is_sanitized
-from conftest import new_client
+from python_client import EARLIEST, WAIT_MS, new_client
 from rawpulsar import Connection
 from waiting import wait_for
 
-WAIT_MS = 10000
-EARLIEST = pulsar.InitialPosition.Earliest
 PUBLIC = "persistent://public/default/"
 LOSSY = "non-persistent://public/default/"
 

@@ -1,61 +1,12 @@
 """test_verify.py - load with the real client, checked message by message by verify.py: nothing acknowledged is lost, altered, out of order or twice."""
-import json
-import os
-import subprocess
-import sys
-import threading
-import traceback
-
 import pytest
 
 from moving import Operator
 from oxbowd import CRASH_STATUS
 from tiers import soak_except
+from verify import AFTER, RATE, Runner, has_moved
 from waiting import wait_for
 
-RATE = int(os.environ.get("OX_VERIFY_RATE", "5000"))  # messages a second; a build with sanitizers wants fewer
-AFTER = "--after", "2"  # the long cases end their load this many seconds after the last move or restart
-HERE = os.path.dirname(os.path.abspath(__file__))
-
-
-class Runner:
-    """Runs verify.py against a broker; `during` is called while messages flow. again: it may deliver messages again that were not acknowledged."""
-
-    def __init__(self, broker):
-        self.broker = broker
-
-    def __call__(self, *options, seconds=4, rate=RATE, during=None, at=2, again=True):
-        command = [sys.executable, "-B", os.path.join(HERE, "verify.py"), "--url", self.broker.url, "--seconds", str(seconds), "--rate", str(rate), *options]
-        if during:
-            command += ["--at", str(at), "--during", self.arrange(during), *(["--allow-redelivery"] if again else [])]
-        # The generator must hold its rate beside the JVMs of other tests. Without the privilege, nice only warns.
-        done = subprocess.run(["nice", "-n", "-10", *command], capture_output=True, text=True, timeout=seconds + 120)
-        assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:] + self.broker.log()[-3000:]
-        return json.loads(done.stdout[done.stdout.index("{"):])
-
-    def arrange(self, during):
-        """A shell command that has `during` done by this process and waits for the end of it."""
-        go, gone = self.broker.folder / "go", self.broker.folder / "gone"
-        os.mkfifo(go)
-        os.mkfifo(gone)
-
-        def serve():
-            go.read_bytes()
-            try:
-                during()
-                answer = b"0"
-            except Exception as error:
-                answer = f"1; echo {type(error).__name__}".encode()
-                traceback.print_exc()
-            gone.write_bytes(answer)
-        threading.Thread(target=serve, daemon=True).start()
-        return f"echo >{go}; eval \"exit $(cat {gone})\""
-
-
-@pytest.fixture
-def verify(new_broker):
-    new_broker.start("storeSegmentSizeMB=64")
-    return Runner(new_broker)
 
 
 SHORT = [("--topics", "1", "--ack", "single"), ("--topics", "10", "--ack", "holes"), ("--topics", "1", "--ack", "cumulative", "--no-batching"),
@@ -192,8 +143,3 @@ def test_long_with_kills(verify, topics, ack, batching):
             verify.broker.restart("kill")
             wait_for(lambda: has_moved(verify.broker), "messages after the restart", 30)
     verify("--topics", topics, "--ack", ack, *batching, *AFTER, seconds=30, during=kills)
-
-
-def has_moved(broker):
-    """True when a broker has taken messages since its start."""
-    return sum(broker.stats(name)["msgInCounter"] for name in broker.rest("GET", "persistent/public/default").json()) > 1000

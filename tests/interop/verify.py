@@ -11,12 +11,14 @@ pauses and higher rates belong to the project's own load generator.
   verify.py --url pulsar://127.0.0.1:6650 --seconds 20 --rate 2000 --sub-type KeyShared --consumers 3 --topics 2 \
                    --during 'oxbowctl bookie-clusters switch two --wait' --at 8
 """
-import argparse, collections, json, random, struct, subprocess, sys, threading, time, zlib
+import argparse, collections, json, os, random, struct, subprocess, sys, threading, time, traceback, zlib
 import pulsar
 
 HEADER = struct.Struct(">IQI")  # producer, sequence, CRC32 of the rest
 NOISE = random.Random(7).randbytes(1 << 20)
 KEYS = 16
+RATE = int(os.environ.get("OX_VERIFY_RATE", "5000"))  # messages a second; a build with sanitizers wants fewer
+AFTER = "--after", "2"  # the long cases end their load this many seconds after the last move or restart
 
 
 def body(ident, seq, size):
@@ -233,6 +235,45 @@ def main():
     print(json.dumps(report, indent=1))
     client.close()
     sys.exit(bool(bad))
+
+
+class Runner:
+    """Runs verify.py against a broker; `during` is called while messages flow. again: it may deliver messages again that were not acknowledged."""
+
+    def __init__(self, broker):
+        self.broker = broker
+
+    def __call__(self, *options, seconds=4, rate=RATE, during=None, at=2, again=True):
+        command = [sys.executable, "-B", __file__, "--url", self.broker.url, "--seconds", str(seconds), "--rate", str(rate), *options]
+        if during:
+            command += ["--at", str(at), "--during", self.arrange(during), *(["--allow-redelivery"] if again else [])]
+        # The generator must hold its rate beside the JVMs of other tests. Without the privilege, nice only warns.
+        done = subprocess.run(["nice", "-n", "-10", *command], capture_output=True, text=True, timeout=seconds + 120)
+        assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:] + self.broker.log()[-3000:]
+        return json.loads(done.stdout[done.stdout.index("{"):])
+
+    def arrange(self, during):
+        """A shell command that has `during` done by this process and waits for the end of it."""
+        go, gone = self.broker.folder / "go", self.broker.folder / "gone"
+        os.mkfifo(go)
+        os.mkfifo(gone)
+
+        def serve():
+            go.read_bytes()
+            try:
+                during()
+                answer = b"0"
+            except Exception as error:
+                answer = f"1; echo {type(error).__name__}".encode()
+                traceback.print_exc()
+            gone.write_bytes(answer)
+        threading.Thread(target=serve, daemon=True).start()
+        return f"echo >{go}; eval \"exit $(cat {gone})\""
+
+
+def has_moved(broker):
+    """True when a broker has taken messages since its start."""
+    return sum(broker.stats(name)["msgInCounter"] for name in broker.rest("GET", "persistent/public/default").json()) > 1000
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from transactor import crc32c
 from waiting import wait_for
 
 PRODUCE, FETCH = "producer_byte_rate", "consumer_byte_rate"
-MUTATION = "controller_mutation_rate"
+TIME, MUTATION = "request_percentage", "controller_mutation_rate"
 Entity = dict[str, str | None]
 
 
@@ -71,3 +71,21 @@ def batch_of(size: int) -> bytes:
 def produce(connection: Connection, topic: str, size: int = 50, version: int = 9) -> Any:
     data = [{"name": topic, "partition_data": [{"records": batch_of(size)}]}]
     return connection.call("Produce", version, acks=-1, timeout_ms=60000, topic_data=data)
+
+
+def produce_is_throttled(connection, topic):
+    return produce(connection, topic).throttle_time_ms > 0
+
+
+def fetch_is_throttled(connection, topic):
+    topics = [{"topic": topic, "partitions": [{"partition_max_bytes": 1000}]}]
+    return any(connection.call("Fetch", 12, topics=topics).throttle_time_ms > 0 for _ in range(2))
+
+
+def metadata_is_throttled(connection, topic):
+    return connection.call("Metadata", 12, topics=[{"name": topic}]).throttle_time_ms > 0
+
+
+def growth_is_throttled(connection, topic):
+    request = {"topics": [{"name": topic, "count": 20, "assignments": None}], "validate_only": True}
+    return connection.call("CreatePartitions", 2, **request).throttle_time_ms > 0

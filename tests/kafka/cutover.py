@@ -1,6 +1,7 @@
 """Forwarding and promotion through REST, a real Kafka to move from, and the build of the franz-go programs."""
 
 import contextlib
+import copy
 import dataclasses
 import threading
 from collections.abc import Iterator
@@ -196,3 +197,13 @@ class Cutover(Mirror):
     def metric(self, name: str) -> float | None:
         found = (v for k, v in self.broker.metrics().items() if k.startswith(f"oxbow_mirror_{name}{{"))
         return next(found, None)
+
+
+def through(broker: Any, there: Any) -> Any:
+    """The Group `there` of the source, as its members reach it through this broker."""
+    group = copy.copy(there)
+    group.server = broker
+    group.admin = group.connect()
+    until(lambda: not group.admin.call("FindCoordinator", 3, key=group.name).error_code, "a coordinator")
+    until(lambda: not group.admin.call("OffsetFetch", 7, group_id=group.name).error_code, "its log is loaded")
+    return group

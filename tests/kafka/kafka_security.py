@@ -2,14 +2,17 @@
 
 import enum
 import hashlib
+import json
 import subprocess
 from pathlib import Path
 from typing import Any
 
 import certificates
+from confluent_kafka import KafkaError, Producer
 from deviations import settings_of
 from peers import Peers
 from protocol import Connection, Error
+from records import DEADLINE, client_config
 from secured import Caller, settings, token
 
 from oxbowd import Broker
@@ -54,6 +57,25 @@ def jaas(user: str, mechanism: str = "PLAIN", password: str = PASSWORD) -> str:
         f"sasl.mechanism={mechanism}\nsasl.jaas.config=org.apache.kafka.common.security.{module}LoginModule required"
         f' \\\n  username="{user}" \\\n  password="{password}";\n'
     )
+
+
+def logs_in(server: Any, user: str, password: str, mechanism: str = "SCRAM-SHA-512") -> bool:
+    outcomes = []
+
+    def note_state(statistics):
+        outcomes.extend("UP" for broker in json.loads(statistics)["brokers"].values() if broker["state"] == "UP")
+
+    options = {"error_cb": lambda error: outcomes.append(error.code()), "stats_cb": note_state}
+    options |= {"statistics_interval_ms": 20} | sasl(user, mechanism, password)
+    client = Producer(client_config(server.bootstrap, **options))
+    wait_for(lambda: client.poll(0.02) and {"UP", KafkaError._AUTHENTICATION} & set(outcomes), "the login", DEADLINE)
+    return "UP" in outcomes
+
+
+def login_refusal(address: str, options: dict[str, object]) -> str:
+    errors = {}
+    producer = Producer(client_config(address, error_cb=lambda e: errors.update({e.code(): e.str()}), **options))
+    return wait_for(lambda: (producer.poll(0), errors.get(KafkaError._AUTHENTICATION))[1], "a refusal", 60)
 
 
 class Client(Connection):

@@ -22,6 +22,10 @@ def until(condition: Callable[[], Any], what: str) -> Any:
     return wait_for(condition, what, DEADLINE, 0.05)
 
 
+def config_options(properties: dict[str, Any]) -> list[str]:
+    return [word for name, value in properties.items() for word in ("--config", f"{name}={value}")]
+
+
 class Log:
     """One topic on one cluster."""
 

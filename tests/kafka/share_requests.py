@@ -1,11 +1,13 @@
 """Members of a share group that send raw requests. A delivery is a list of (first, last, delivery count)."""
 
 import contextlib
+import itertools
 import uuid
 
 import records
-from group_requests import set_configs
+from group_requests import Group, set_configs
 from protocol import Connection, Error
+from transactor import batch
 from waiting import wait_for
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
@@ -61,6 +63,61 @@ class ExistingQueue(Queue):
         response = self.admin.call("DescribeShareGroupOffsets", 1, groups=[{"group_id": self.name, "topics": None}])
         partitions = (partition for topic in response.groups[0].topics for partition in topic.partitions)
         return [(partition.start_offset, partition.lag) for partition in partitions if not partition.error_code]
+
+
+class ShareGroup(Group):
+    """A share group without configs or members, and the requests that administer it."""
+
+    def produce(self, partition=0):
+        data = [
+            {"name": self.name, "partition_data": [{"index": partition, "records": batch(b"v", -1, -1, -1, False)}]}
+        ]
+
+        def error():
+            response = self.admin.call("Produce", 12, acks=-1, timeout_ms=60000, topic_data=data)
+            return response.responses[0].partition_responses[0].error_code
+
+        wait_for(lambda: not error(), "a leader", 60)
+
+    def describe(self):
+        return self.admin.call("ShareGroupDescribe", 1, group_ids=[self.name]).groups[0]
+
+    def progress(self, topics=None):
+        """The start and the lag of each partition."""
+        (group,) = self.admin.call(
+            "DescribeShareGroupOffsets", 1, groups=[{"group_id": self.name, "topics": topics}]
+        ).groups
+        rows = [row for topic in group.topics for row in topic.partitions]
+        assert not group.error_code and not any(row.error_code for row in rows)
+        return {row.partition_index: (row.start_offset, row.lag) for row in rows}
+
+    def start(self, partition=0):
+        """The first offset that is delivered, if one more record is written after the first fetch."""
+        fields = {"group_id": self.name, "member_id": uuid.uuid4().hex[:21] + "A", "max_records": 1, "batch_size": 1}
+        fields["topics"] = [{"topic_id": self.topic_id, "partitions": [{"partition_index": partition}]}]
+        fields["max_wait_ms"] = 3000 if self.progress()[partition][0] < 0 else 1  # Kafka decides during that fetch
+        epochs = itertools.count()
+
+        def fetch():
+            response = self.admin.call("ShareFetch", 1, share_session_epoch=next(epochs), **fields)
+            return [each.first_offset for t in response.responses for p in t.partitions for each in p.acquired_records]
+
+        offsets = fetch()
+        self.produce(partition)
+        return min(offsets or wait_for(fetch, "a record", 60))
+
+    def reset(self, starts):
+        partitions = [{"partition_index": index, "start_offset": start} for index, start in starts.items()]
+        topics = [{"topic_name": self.name, "partitions": partitions}]
+        response = self.admin.call("AlterShareGroupOffsets", 0, group_id=self.name, topics=topics)
+        return response.error_code or {p.partition_index: p.error_code for p in response.responses[0].partitions}
+
+    def delete_offsets(self):
+        response = self.admin.call("DeleteShareGroupOffsets", 0, group_id=self.name, topics=[{"topic_name": self.name}])
+        return response.error_code or response.responses[0].error_code
+
+    def delete(self):
+        return self.admin.call("DeleteGroups", 2, groups_names=[self.name]).results[0].error_code
 
 
 class Member:

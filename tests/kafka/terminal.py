@@ -1,4 +1,4 @@
-"""Runs oxbowctl on a pseudo-terminal."""
+"""Runs oxbowctl on a pseudo-terminal or in the background, and splits the tables that it prints."""
 
 import contextlib
 import os
@@ -38,3 +38,22 @@ def on_terminal(broker, *words):
             process.kill()
             os.close(master)
             os.close(slave)
+
+
+@contextlib.contextmanager
+def consuming(broker, *words, stdout=subprocess.PIPE):
+    command = [BUILD / "oxbowctl", "--url", broker.web_url, "consume", *words]
+    with subprocess.Popen(command, stdout=stdout, stderr=subprocess.PIPE) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def rows(done):
+    """The lines below the header, with single spaces."""
+    return [" ".join(line.split()) for line in done.stdout.splitlines()[1:]]
+
+
+def cells(text):
+    return [line.split() for line in text.splitlines()]

@@ -5,15 +5,13 @@ import signal
 
 import pytest
 from client_quotas import FETCH, PRODUCE, produce, set_quota, values_of
-from confluent_kafka import KafkaError, Producer
 from confluent_kafka import admin as kafka_admin
-from kafka_security import DENY, PREFIXED, acl, sasl
+from kafka_security import DENY, PREFIXED, acl, logs_in, sasl
 from ports import free_port
 from records import DEADLINE, client_config, read, write
 from secured import Caller, settings, token
-from terminal import on_terminal
+from terminal import on_terminal, rows
 from verdicts import SPEC
-from waiting import wait_for
 
 SECRET = "pâss wörd,=\"'7"
 MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
@@ -29,23 +27,6 @@ def secured(secured_oxbow):
 @pytest.fixture
 def ctl(secured):
     return secured.broker.ctl
-
-
-def rows(done):
-    return [" ".join(line.split()) for line in done.stdout.splitlines()[1:]]
-
-
-def logs_in(server, user, password, mechanism=MECHANISMS[1]):
-    outcomes = []
-
-    def note_state(statistics):
-        outcomes.extend("UP" for broker in json.loads(statistics)["brokers"].values() if broker["state"] == "UP")
-
-    options = {"error_cb": lambda error: outcomes.append(error.code()), "stats_cb": note_state}
-    options |= {"statistics_interval_ms": 20} | sasl(user, mechanism, password)
-    client = Producer(client_config(server.bootstrap, **options))
-    wait_for(lambda: client.poll(0.02) and {"UP", KafkaError._AUTHENTICATION} & set(outcomes), "the login", DEADLINE)
-    return "UP" in outcomes
 
 
 def test_a_user_gets_and_loses_access(secured, admin, ctl, topic):

@@ -5,19 +5,18 @@ import contextlib
 import json
 import pty
 import signal
-import subprocess
 import time
 import tty
 
 import pulsar
 import pytest
-from binaries import BUILD
-from confluent_kafka import Producer, TopicPartition
+from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from group_clients import Readers, produce
 from kafka_security import acl, sasl
-from records import CODECS, DEADLINE, assigned, client_config, create, read, write
+from records import CODECS, DEADLINE, assigned, client_config, create, read, transact, write
 from secured import token
+from terminal import consuming
 from waiting import wait_for
 
 TOPICS = "persistent/public/default"
@@ -47,30 +46,6 @@ def seen_by_kafka(broker, topic, partitions=1):
 def committed(broker, topic, partitions=1):
     with assigned(broker.bootstrap, topic, 0, group_id=topic) as consumer:
         return [p.offset for p in consumer.committed([TopicPartition(topic, i) for i in range(partitions)], DEADLINE)]
-
-
-def transact(broker, topic, *transactions):
-    """Each is its values, and a last letter for commit, abort or open."""
-    producer = Producer(client_config(broker.bootstrap, transactional_id=topic))
-    producer.list_topics(topic, DEADLINE)
-    producer.init_transactions(DEADLINE)
-    for *values, end in transactions:
-        producer.begin_transaction()
-        for value in values:
-            producer.produce(topic, value, partition=0)
-        assert producer.flush(DEADLINE) == 0
-        if end != "O":
-            (producer.commit_transaction if end == "C" else producer.abort_transaction)(DEADLINE)
-
-
-@contextlib.contextmanager
-def running(broker, *words, stdout=subprocess.PIPE):
-    command = [BUILD / "oxbowctl", "--url", broker.web_url, "consume", *words]
-    with subprocess.Popen(command, stdout=stdout, stderr=subprocess.PIPE) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
 
 
 def test_records_of_both_protocols_have_kafkas_offsets_keys_and_headers(broker, topic):
@@ -120,7 +95,7 @@ def test_a_group_warns_when_it_is_the_first_kafka_reader(broker, topic):
 def test_a_follower_of_a_pulsar_topic_warns_of_what_it_may_have_missed(new_broker, topic):
     broker = new_broker.start("managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0")
     broker.ctl("produce", topic, "-m", "first")
-    with running(broker, topic, "-p", "0", "-n", "2") as follower:
+    with consuming(broker, topic, "-p", "0", "-n", "2") as follower:
         assert follower.stdout.readline() == b"first\n"
         follower.send_signal(signal.SIGSTOP)
         broker.ctl("produce", topic, "-m", "missed")
@@ -144,7 +119,7 @@ def test_chunks_are_shown_as_kafka_sees_them_with_a_warning(new_broker):
 
 def test_only_committed_records_are_shown(broker, topic):
     broker.ctl("produce", topic, "-m", "0")
-    with running(broker, topic, "--offset", "0", "-n", "4", "-o", "json") as early:
+    with consuming(broker, topic, "--offset", "0", "-n", "4", "-o", "json") as early:
         first = early.stdout.readline()
         transact(broker, topic, "abC", "xxxA", "cC", "xxxxxxxxxA", "yO")
         followed = [json.loads(line) for line in (first, *early.stdout)]
@@ -188,7 +163,7 @@ def test_a_group_commits_what_was_written_and_yields_to_members(broker, topic):
         broker.ctl("produce", topic, "-p", 1, "-m", "later")
         refused = broker.ctl("consume", *words, status=1)
         assert "has members" in refused.stderr and not refused.stdout
-    with running(broker, *words, "--follow") as follower:
+    with consuming(broker, *words, "--follow") as follower:
         assert follower.stdout.readline() == b"later\n"
         broker.ctl("topics", "update-partitioned-topic", topic, "-p", 3)
         broker.ctl("produce", topic, "-p", 2, "-m", "added")
@@ -200,7 +175,7 @@ def test_a_group_commits_what_was_written_and_yields_to_members(broker, topic):
 
 def test_a_reset_is_not_overwritten(broker, topic):
     broker.ctl("produce", topic, "-m", "old")
-    with running(broker, topic, "--group", topic, "--from", "latest", "--follow") as follower:
+    with consuming(broker, topic, "--group", topic, "--from", "latest", "--follow") as follower:
         wait_for(lambda: committed(broker, topic) == [1], "the first commit", DEADLINE)
         broker.ctl("groups", "reset-offsets", topic, "--all-topics", "--to-earliest", "--execute")
         broker.ctl("produce", topic, "-m", "new")
@@ -211,7 +186,7 @@ def test_a_reset_is_not_overwritten(broker, topic):
 def test_a_position_does_not_carry_over_to_a_new_topic_of_the_same_name(broker, topic):
     broker.ctl("topics", "create", topic, "-p", 1)
     broker.ctl("produce", topic, "-m", "old")
-    with running(broker, topic, "--group", topic, "-n", "2") as follower:
+    with consuming(broker, topic, "--group", topic, "-n", "2") as follower:
         wait_for(lambda: committed(broker, topic) == [1], "the commit", DEADLINE)
         follower.send_signal(signal.SIGSTOP)
         broker.ctl("topics", "delete", topic, "--force")
@@ -239,7 +214,7 @@ def test_a_terminal_gets_text_and_a_pipe_the_bytes(broker, topic):
             return screen.readline().decode().removesuffix("\n")
 
     for words in ((), ("--last", "1")):
-        with running(broker, topic, *words) as piped:
+        with consuming(broker, topic, *words) as piped:
             assert piped.stdout.read() == data + b"\n"
         assert on_terminal(*words) == "é\t" + r"\x1b[2J\x0d\x7f\u009b\u202e\x00\xff"
         line = on_terminal(*words, "-o", "json")

@@ -3,9 +3,10 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from damage import flip
+from oxbowd import SMALL
 from records import DEADLINE
-from test_ctl_consume import running
-from test_dead_storage import SETTINGS, damage
+from terminal import consuming
 
 KINDS = {"kafka": ("-p", 1), "pulsar": ()}
 
@@ -28,15 +29,15 @@ def test_a_dispatch_rate_does_not_end_the_read(broker):
 
 
 def test_no_read_waits_silently_at_damage(new_broker):
-    broker = new_broker.start(*SETTINGS)
+    broker = new_broker.start(*SMALL, "defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1")
     for topic, options in KINDS.items():
         broker.ctl("topics", "create", topic, *options)
         broker.ctl("produce", topic, stdin="".join(f"record-{number}\n" for number in range(5)))
     broker.stop()
-    damage(broker.data / "store", b"record-3")
+    flip(broker.data / "store", b"record-3")
     broker.start()
     forms = ((), ("-n", 5), ("-s", "s", "-n", 5), ("-p", 0), ("-p", 0, "-n", 5))
-    with running(broker, "kafka", "--follow") as follower:
+    with consuming(broker, "kafka", "--follow") as follower:
         for words, done in consume_all(broker, [(topic, *form) for topic in KINDS for form in forms], 1).items():
             assert done.stdout.split() == ["record-0", "record-1", "record-2"], words
             assert "stored data is damaged" in done.stderr, words

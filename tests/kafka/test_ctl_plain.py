@@ -6,28 +6,16 @@ import subprocess
 
 import pytest
 from binaries import BUILD, oxbowctl
-from confluent_kafka import TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
-from records import DEADLINE, client_config, create, read, write
-from test_ctl_consume import running, transact
-from test_dead_storage import damage
+from damage import flip
+from mirroring import Log
+from records import DEADLINE, create, read, transact, write
+from terminal import consuming
 from waiting import wait_for
 
 
 @pytest.fixture
 def broker(shared_broker):
     return shared_broker
-
-
-def configured(broker, topic, config):
-    admin = AdminClient(client_config(broker.bootstrap))
-    admin.create_topics([NewTopic(topic, 1, config=config)])[topic].result(DEADLINE)
-    return admin
-
-
-def delete_before(admin, topic, offset):
-    for deletion in admin.delete_records([TopicPartition(topic, 0, offset)]).values():
-        deletion.result(DEADLINE)
 
 
 def printed(broker, *words):
@@ -44,7 +32,7 @@ def compacted(broker, batches):
     """Starts the broker with a topic `t` whose records, each its own key, are only in the compacted ledger."""
     broker.start("managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0")
     config = {"cleanup.policy": "compact,delete", "segment.ms": "1", "max.compaction.lag.ms": "1"}
-    admin = configured(broker, "t", config)
+    log = Log(broker, "t").create(1, config)
     for keys in batches:
         write(broker.bootstrap, "t", [{"key": key, "value": key} for key in keys])
 
@@ -54,7 +42,7 @@ def compacted(broker, batches):
         return stats["numberOfEntries"] == 0
 
     wait_for(is_trimmed, "the compaction", DEADLINE, 0.2)
-    return admin
+    return log
 
 
 @pytest.mark.soak
@@ -63,7 +51,7 @@ def test_a_damaged_compacted_ledger_fails_the_read(new_broker, has_tail):
     broker = new_broker
     compacted(broker, [[f"record-{number}"] for number in range(5)])
     broker.stop()
-    damage(broker.data / "store", b"record-3")
+    flip(broker.data / "store", b"record-3")
     broker.start()
     if has_tail:
         write(broker.bootstrap, "t", [{"key": "tail", "value": "tail"}])
@@ -74,7 +62,7 @@ def test_a_damaged_compacted_ledger_fails_the_read(new_broker, has_tail):
 
 
 def test_a_compacted_topic_shows_every_live_key(new_broker):
-    broker, admin = new_broker, compacted(new_broker, ("abcc", "cd", "ee"))
+    broker, log = new_broker, compacted(new_broker, ("abcc", "cd", "ee"))
     assert b"".join(m.value() for m in read(broker.bootstrap, "t", 1)) == b"abcde"
     assert [printed(broker, *words) for words in (["t"], ["t-partition-0"], ["t", "-s", "all"])] == ["abcde"] * 3
     assert printed(broker, "t", "-s", "all") == ""
@@ -82,20 +70,20 @@ def test_a_compacted_topic_shows_every_live_key(new_broker):
     assert first.stdout + printed(broker, "t", "-s", "s") == "a\nbcde"
     without_http = oxbowctl("--service-url", broker.url, "consume", "t")
     assert without_http.stdout.split() == list("abcde") and "give --url" in without_http.stderr
-    delete_before(admin, "t", 1)
+    assert not log.trim(1)
     assert printed(broker, "t") == "bcde"
     broker.ctl("produce", "t", "-k", "f", "-m", "f")
     assert_offsets(broker, "t")
 
 
 def test_deleted_records_reach_only_a_subscription(broker, topic):
-    admin = configured(broker, topic, {})
+    log = Log(broker, topic).create()
     broker.ctl("topics", "create-subscription", topic, "-s", "s")
     write(broker.bootstrap, topic, [{"value": value} for value in "012"])
     broker.ctl("produce", topic, "--batch", 3, stdin="3\n4\n5\n")
     broker.ctl("produce", topic, stdin="6\n7\n")
     for start in (1, 5, 7, 8):
-        delete_before(admin, topic, start)
+        assert not log.trim(start)
         assert printed(broker, topic) == "01234567"[start:]
         assert_offsets(broker, topic)
     done = broker.ctl("consume", topic, "-s", "s")
@@ -130,7 +118,7 @@ def test_json_keeps_binary_and_null_values(broker, topic):
 @pytest.mark.parametrize("words", [("-n", "2"), ("-s", "s", "--follow")])
 def test_a_follower_reads_added_partitions(broker, topic, words):
     create(broker.bootstrap, topic, 1)
-    with running(broker, topic, "--from", "latest", *words) as follower:
+    with consuming(broker, topic, "--from", "latest", *words) as follower:
         wait_for(lambda: broker.stats(f"{topic}-partition-0")["subscriptions"], "the follower", DEADLINE)
         broker.ctl("topics", "update-partitioned-topic", topic, "-p", 3)
         write(broker.bootstrap, topic, [{"partition": i, "value": "new"} for i in (1, 2)])
@@ -150,7 +138,7 @@ def test_produce_warns_of_the_topic_that_it_creates(broker, topic):
 
 @pytest.mark.parametrize("size", [2000, 6 << 20])
 def test_a_failed_produce_names_the_line_and_what_was_stored(broker, topic, size):
-    configured(broker, topic, {"max.message.bytes": "1000"})
+    Log(broker, topic).create(1, {"max.message.bytes": "1000"})
     lines = "".join("x" * size + "\n" if n == 11 else f"{n}\n" for n in range(1, 5002))
     said = broker.ctl("produce", topic, stdin=lines, status=1).stderr
     stored = [int(m.value()) for m in read(broker.bootstrap, topic, 1)]
@@ -160,7 +148,7 @@ def test_a_failed_produce_names_the_line_and_what_was_stored(broker, topic, size
 
 
 def test_a_failed_produce_reports_while_its_input_is_open(broker, topic):
-    configured(broker, topic, {"max.message.bytes": "1000"})
+    Log(broker, topic).create(1, {"max.message.bytes": "1000"})
     command = [BUILD / "oxbowctl", "--url", broker.web_url, "produce", topic]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as producer:
         producer.stdin.write(b"a\n" + b"x" * 2000 + b"\nc\n")

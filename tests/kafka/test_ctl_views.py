@@ -10,7 +10,6 @@ from mirroring import Log, Mirror, until
 from records import create, read, write
 from rest import JSON, topic_path
 from security import connect
-from test_ctl_plain import configured, delete_before
 from transactor import batch
 
 TIME_MS = 1_700_000_000_120
@@ -99,15 +98,15 @@ def views(broker, topic):
 @pytest.mark.parametrize("protocol", ["pulsar", "batch", "rest"])
 def test_views_do_not_depend_on_the_protocol(broker, topic, protocol):
     names = [f"{topic}-{writer}" for writer in ("kafka", protocol)]
-    admins = [configured(broker, name, {}) for name in names]
+    logs = [Log(broker, name).create() for name in names]
     for name, writer in zip(names, ("kafka", protocol), strict=True):
         WRITERS[writer](broker, name, RECORDS)
     expected = views(broker, names[0])
     assert [m["offset"] for m in expected["newest"]] == [2, 1, 0]
     assert [m.get("eventTime", "")[17:] for m in expected["peek"]] == ["20.12Z", "20.121Z", "21Z"]
     assert views(broker, names[1]) == expected
-    for admin, name in zip(admins, names, strict=True):
-        delete_before(admin, name, 1)
+    for log in logs:
+        assert not log.trim(1)
     assert views(broker, names[1]) == views(broker, names[0])
 
 
@@ -146,7 +145,7 @@ def test_browsing_shows_kafkas_offsets_in_a_mixed_log(broker, topic):
 
 
 def test_compaction_keeps_offsets_and_keyless_pulsar_messages(broker, topic):
-    configured(broker, topic, COMPACT | {"segment.ms": "1", "max.compaction.lag.ms": "1"})
+    Log(broker, topic).create(1, COMPACT | {"segment.ms": "1", "max.compaction.lag.ms": "1"})
     write_by_pulsar(broker, topic, [{"value": "keyless"}])
     for name, writer in WRITERS.items():
         writer(broker, topic, [{"key": "shared", "value": name}, {"key": name, "value": name}])

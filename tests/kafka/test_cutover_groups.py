@@ -1,13 +1,11 @@
 """Consumer groups that move from a real Kafka while their topics are forwarded, and are then promoted."""
 
-import copy
-
 import pytest
-from cutover import HEARTBEAT_MS, Cutover
+from cutover import HEARTBEAT_MS, Cutover, through
 from group_clients import produce
 from group_requests import Classic, Group, Modern, payload
 from members import PARTITIONS, Applications, feeding
-from mirroring import Log, until
+from mirroring import Log
 from protocol import Error
 from tiers import soak_except
 
@@ -49,15 +47,6 @@ def log(mirror, source):
 def here(broker, there, log):
     """The same group through Oxbow."""
     return through(broker, there)
-
-
-def through(broker, there):
-    group = copy.copy(there)
-    group.server = broker
-    group.admin = group.connect()
-    until(lambda: not group.admin.call("FindCoordinator", 3, key=group.name).error_code, "a coordinator")
-    until(lambda: not group.admin.call("OffsetFetch", 7, group_id=group.name).error_code, "its log is loaded")
-    return group
 
 
 def direct_members(mirror, *groups):

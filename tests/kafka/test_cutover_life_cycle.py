@@ -5,15 +5,14 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from cutover import Cutover, Writer, assert_forwarded, assert_promoted
+from cutover import Cutover, Writer, assert_forwarded, assert_promoted, through
 from group_requests import Classic, Group, Modern, payload
 from kafka_security import EVERYTHING, Client, SecuredOxbow, acl
 from mirroring import EARLIEST, Log, Mirror, converge, until
 from protocol import Connection, Error
 from records import read
 from secured import token
-from test_cutover_groups import through
-from test_cutover_refusals import SecuredCutover, grant, mirror_as_bob
+from secured_mirrors import SecuredCutover, grant, mirror_as_bob
 from tiers import soak_except
 from transactor import Transactor
 from word_count import Text, WordCount

@@ -6,11 +6,12 @@ from concurrent.futures import ThreadPoolExecutor
 import pulsar
 import pytest
 from cutover import Cutover, Writer, assert_forwarded, assert_promoted
-from kafka_security import DENY, EVERYTHING, Client, SecuredOxbow, acl, jaas
+from kafka_security import DENY, EVERYTHING, Client, SecuredOxbow, acl
 from group_requests import Classic, Group
 from mirroring import Log, converge, until
 from protocol import Error
 from secured import Caller, token
+from secured_mirrors import SecuredCutover, grant, mirror_as_bob
 
 
 @pytest.fixture
@@ -165,28 +166,6 @@ def test_bad_options_change_nothing(mirror, source):
     for verb in ("forward", "promote"):
         assert "missing" in mirror.refusal(404, verb, source, Log(source, "missing"))
     assert_forwarded(source, copy)
-
-
-class SecuredCutover(Cutover):
-    def rest(self, method, path="", body=None):
-        return Caller(self.broker, token("admin")).call(method, f"mirrors/{self.name}{path}", body)
-
-
-def mirror_as_bob(mirror, kafka, source):
-    """Mirrors the topic with a login at the source, and returns the copy."""
-    file = mirror.broker.folder / "client.properties"
-    file.write_text(f"security.protocol=SASL_PLAINTEXT\n{jaas('bob')}mirror.metadata.refresh.interval.ms=100\n")
-    mirror.ctl("create", "--bootstrap-servers", kafka.sasl, "--config-file", file)
-    return mirror.add(source)
-
-
-def grant(source, **operations):
-    """Adds ACLs at the source. The tests' own anonymous connections keep their access."""
-    granted = (operations | {"ANONYMOUS": "ALL"}).items()
-    wanted = [acl(user, operation, "topic", source.name) for user, words in granted for operation in words.split()]
-    with Client(source.bootstrap) as client:
-        client.call("CreateAcls", 3, creations=wanted)
-        until(lambda: all(each in client.acls() for each in wanted), "the ACLs")
 
 
 @pytest.fixture

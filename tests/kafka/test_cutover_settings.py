@@ -17,12 +17,13 @@ from group_requests import Classic, Group
 from issuers import Handler, Issuer
 from kafka_security import DENY, Client, SecuredOxbow, acl
 from kafka_settings import REASONS
-from mirroring import Log, converge, until
+from mirroring import Log, config_options, converge, until
 from producers import PARTITIONS, Application
 from peers import Peers, quorums
 from protocol import Connection, Error
 from records import read
-from secured import Caller, encode, token
+from secured import encode, token
+from secured_mirrors import SecuredCutover
 from transactor import Transactor
 
 from oxbowd import CRASH_STATUS, Broker
@@ -107,11 +108,6 @@ def issuer(tmp_path):
         yield server
 
 
-class SecuredCutover(Cutover):
-    def rest(self, method, path="", body=None):
-        return Caller(self.broker, token("admin")).call(method, f"mirrors/{self.name}{path}", body)
-
-
 @pytest.fixture
 def new_mirror(new_broker, tmp_path, monkeypatch):
     """Its broker has yet to be started. Nothing that it logs may be a secret."""
@@ -161,29 +157,27 @@ def login(issuer, client="key-1", way="librdkafka", secret=SECRET):
     return common | {"sasl.oauthbearer.token.endpoint.url": f"{issuer.url}/token"} | ways[way]
 
 
-def options(properties):
-    return [word for name, value in properties.items() for word in ("--config", f"{name}={value}")]
-
-
 @pytest.mark.parametrize("way", ["librdkafka", "Java 4", "Java 3"])
 def test_each_property_of_a_login_with_a_token(kafka, issuer, open_mirror, tmp_path, way):
     mirror, right = open_mirror, login(issuer, way=way)
     create = "create", "--bootstrap-servers", kafka.bearer.bootstrap
     for name in right:
-        assert SECRET not in mirror.ctl(*create, *options(right | {name: "wrong"}), status=1), name
-    said = mirror.ctl(*create, *options(login(issuer, way=way, secret="guessed")), status=1)
+        assert SECRET not in mirror.ctl(*create, *config_options(right | {name: "wrong"}), status=1), name
+    said = mirror.ctl(*create, *config_options(login(issuer, way=way, secret="guessed")), status=1)
     assert "status 401" in said and "guessed" not in said
     handler = {"sasl.login.callback.handler.class": MODULE.replace("Module required", "CallbackHandler")}
-    said = mirror.ctl(*create, *options(right | handler))
+    said = mirror.ctl(*create, *config_options(right | handler))
     assert "in the clear" in said and "ignores" not in said and SECRET not in said + mirror.rest("GET").text
-    mirror.ctl("update", *options(login(issuer, way=way, secret=f"${{directory:{tmp_path / 'secrets'}:secret}}")))
+    mirror.ctl(
+        "update", *config_options(login(issuer, way=way, secret=f"${{directory:{tmp_path / 'secrets'}:secret}}"))
+    )
     assert "in the clear" not in str(mirror.describe().get("warning"))
 
 
 @pytest.mark.soak
 def test_a_mirror_outlives_its_tokens_and_an_outage_of_their_endpoint(kafka, issuer, open_mirror, source):
     issuer.seconds = 2
-    mirror = open_mirror.create(kafka.bearer, *options(login(issuer)))
+    mirror = open_mirror.create(kafka.bearer, *config_options(login(issuer)))
     copy, count = mirror.add(source), len(issuer.tokens)
     until(lambda: converge(source.write(["a"]), copy) or len(issuer.tokens) >= count + 2, "two more tokens")
     assert not mirror.describe().get("error") and "(retrying)" not in mirror.broker.log()
@@ -199,7 +193,7 @@ def test_a_mirror_outlives_its_tokens_and_an_outage_of_their_endpoint(kafka, iss
 
 
 def test_connections_share_a_token(kafka, issuer, open_mirror, source):
-    mirror = open_mirror.create(kafka.bearer, *options(login(issuer)))
+    mirror = open_mirror.create(kafka.bearer, *config_options(login(issuer)))
     converge(source.write(["a"]), mirror.add(source))
     assert len(issuer.requests) <= 3  # `create` and `add` check the source with connections of their own
 
@@ -219,7 +213,7 @@ def direct_error(log):
 
 
 def test_the_fence_names_only_a_principal_that_the_source_confirms(kafka, issuer, secured_mirror, source):
-    mirror = secured_mirror.create(kafka.bearer, *options(login(issuer)))
+    mirror = secured_mirror.create(kafka.bearer, *config_options(login(issuer)))
     mirror.add_and_forward(source.write(["a"]))
     for guess in ("User:key-1", "User:bob"):
         reason = mirror.refusal(412, "promote", source, fence=True, force=True)
@@ -236,7 +230,7 @@ def test_the_fence_names_only_a_principal_that_the_source_confirms(kafka, issuer
 
 @pytest.mark.parametrize(("client", "principals"), [("bob", {"User:bob", "User:*"}), ("key-2", {"User:*"})])
 def test_the_fence_finds_a_user_name_or_a_superuser(kafka, issuer, secured_mirror, source, client, principals):
-    mirror = secured_mirror.create(kafka.bearer, *options(login(issuer, client)))
+    mirror = secured_mirror.create(kafka.bearer, *config_options(login(issuer, client)))
     mirror.add_and_forward(source.write(["a"]))
     mirror.promote(source, fence=True)
     assert {each["principal"] for each in acls(source)} == principals

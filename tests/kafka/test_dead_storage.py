@@ -7,6 +7,7 @@ import subprocess
 import pulsar
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
+from damage import flip
 from pulsar.schema import StringSchema
 from records import read, write
 
@@ -45,16 +46,6 @@ def values(broker, topic):
 def move(broker):
     clusters(broker, "switch", "new", "--wait")
     clusters(broker, "move-data", "new", "--wait")
-
-
-def damage(store, pattern):
-    """Flips a bit wherever the pattern is stored."""
-    hits = 0
-    for path in (*store.glob("seg-*"), *store.glob("pack-*")):
-        data = path.read_bytes()
-        hits += data.count(pattern)
-        path.write_bytes(data.replace(pattern, pattern[:-1] + bytes([pattern[-1] ^ 0x40])))
-    assert hits > 0
 
 
 @pytest.fixture
@@ -143,7 +134,7 @@ def test_the_copy_serves_a_damaged_entry_until_a_move_replaces_it(broker, disk):
     fill(broker, "orders")
     move(broker)
     broker.stop()
-    damage(disk, b"record-25")
+    flip(disk, b"record-25")
     broker.start()
     assert values(broker, "orders") == VALUES
     assert "damaged" in status_of(broker)["copyReads"]["last"]
@@ -177,7 +168,7 @@ def test_a_restore_keeps_the_copies_that_the_backup_lacks(broker, disk, damaged)
     for value in VALUES[:5]:  # an entry each, because a restore reads only the first and the last
         write(broker.bootstrap, "single", [{"value": value.upper()}])
     move_after_a_backup(broker)
-    damage(disk if damaged == "copy" else broker.data / "store", b"RECORD-02")
+    flip(disk if damaged == "copy" else broker.data / "store", b"RECORD-02")
     for _ in range(2):
         restore(broker)
     expected = [value.upper() for value in VALUES[:5]]
@@ -270,7 +261,7 @@ def test_a_skipped_entry_keeps_the_offsets_of_later_pulsar_messages(new_broker):
             producer.send(value)
     assert values(broker, "orders") == VALUES[:20]
     broker.stop()
-    damage(broker.data / "store", VALUES[5])
+    flip(broker.data / "store", VALUES[5])
     left = [(offset, value) for offset, value in enumerate(VALUES[:20]) if offset != 5]
     for skips in ("true", "false"):
         broker.start(*SETTINGS, f"autoSkipNonRecoverableData={skips}")
@@ -290,7 +281,7 @@ def test_a_flipped_byte_in_a_compacted_ledger_loses_one_key(new_broker):
     stats = f"{topic_path('t-partition-0')}/internalStats"
     wait_for(lambda: broker.rest("GET", stats).json()["numberOfEntries"] == 0, "the originals are trimmed", DEADLINE)
     assert broker.stop() == 0
-    damage(broker.data / "store", b"value-500")
+    flip(broker.data / "store", b"value-500")
 
     said = clusters(broker.start(), "give-up", "default", "--accept-loss")
     left = [(offset, record["value"]) for offset, record in enumerate(records) if offset != 500]

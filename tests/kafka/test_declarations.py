@@ -4,9 +4,9 @@ import random
 import re
 
 import pytest
+from admin_requests import new, with_config
 from declarations import VALUES, Declaration, Operator, random_declaration
 from kafka_security import acl, connect
-from test_admin import new, with_config
 
 # The differences, as patterns for the lines of `differences`, with their reasons.
 DIFFERENT = {

@@ -4,10 +4,10 @@ import contextlib
 
 import pulsar
 import pytest
+from admin_requests import delete
 from protocol import Connection, Error
 from records import DEADLINE, read
 from rest import topic_path
-from test_admin import delete
 from waiting import wait_for
 
 

@@ -3,28 +3,13 @@
 import json
 
 import pytest
-from audit import KINDS, ShownBy, create_topic, source, warnings
+from audit import KINDS, NEEDED, OPERATIONS, PATTERNS, PERMISSIONS, ShownBy, create_topic, source, warnings
 from client_quotas import produce
-from kafka_security import ALLOW, DENY, LITERAL, PREFIXED, SecuredOxbow, acl
+from kafka_security import DENY, PREFIXED, SecuredOxbow, acl
 from oxbowd import checked_broker
 from protocol import Error
 from secured import Caller, token
 
-PATTERNS, PERMISSIONS = {"LITERAL": LITERAL, "PREFIXED": PREFIXED}, {"DENY": DENY, "ALLOW": ALLOW}
-OPERATION_NAMES = (
-    "ALL READ WRITE CREATE DELETE ALTER DESCRIBE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS IDEMPOTENT_WRITE "
-    "CREATE_TOKENS DESCRIBE_TOKENS TWO_PHASE_COMMIT"
-)
-OPERATIONS = {name: number for number, name in enumerate(OPERATION_NAMES.split(), 2)}
-# The operations that have an effect on each type of resource, in the order of the types' numbers. Others get a warning.
-NEEDED = {
-    "TOPIC": "ALL READ WRITE CREATE DELETE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
-    "GROUP": "ALL READ DELETE DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
-    "CLUSTER": "ALL CREATE DELETE ALTER DESCRIBE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS IDEMPOTENT_WRITE",
-    "TRANSACTIONAL_ID": "ALL WRITE DESCRIBE",
-    "DELEGATION_TOKEN": "",
-    "USER": "",
-}
 RESOURCES = {name: number for number, name in enumerate(NEEDED, 2)}
 PREFIX = {"resource_pattern_type": PREFIXED}
 

@@ -7,19 +7,18 @@ import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import audit
 import jvm
 import pulsar
 import pytest
-import test_every_acl
-import test_every_quota
-from audit import KINDS, Refused, Warned, create_topic, warnings
+from admin_requests import BROKER, SET, alter, assigned, describe, grow, new, overrides, with_config
+from audit import KINDS, SINCE_4_4, Refused, Warned, create_topic, warnings
 from confluent_kafka import Producer
 from mirroring import EARLIEST, Log, until
 from oxbowd import SMALL, checked_broker
 from protocol import Error
 from records import DEADLINE, client_config
 from rest import topic_path
-from test_admin import BROKER, SET, alter, assigned, describe, grow, new, overrides, with_config
 from tiers import soak_except
 from toolchain import need
 
@@ -80,12 +79,6 @@ TIERING = {  # without a cold storage; test_tiering.py shows their effect
     "local.retention.bytes": ("1", Warned("remote.storage.enable=true")),
     "local.retention.ms": ("1", Warned("remote.storage.enable=true")),
     "remote.storage.enable": ("true", Refused("oxbowctl storage tier")),
-}
-SINCE_4_4 = {
-    "errors.deadletterqueue.group.enable": ("true", Warned("no dead letters")),
-    "max.decompressed.message.bytes": ("1000", Warned("max.message.bytes")),
-    "remote.copy.lag.bytes": ("1000", Warned("local.retention.bytes")),
-    "remote.copy.lag.ms": ("1000", Warned("local.retention.ms")),
 }
 WITHOUT_EFFECT = {
     **SINCE_4_4,
@@ -170,14 +163,14 @@ def test_the_tables_have_all_that_kafka_has():
     command = [*jvm.command("kafka44"), Path(__file__).with_name("KafkaLists.java")]
     lines = map(str.split, subprocess.run(command, capture_output=True, check=True, text=True).stdout.splitlines())
     kafka = {name: set(items) - {"UNKNOWN", "ANY", "MATCH"} for name, *items in lines}
-    assert kafka.pop("quotas") | kafka.pop("ip-quotas") == test_every_quota.KEYS.keys()
+    assert kafka.pop("quotas") | kafka.pop("ip-quotas") == audit.QUOTA_KEYS.keys()
     assert kafka == {
         "configs": EFFECTS.keys() | TIERING.keys() | WITHOUT_EFFECT.keys() | UNKNOWN,
         "config-resources": {"TOPIC", "GROUP", *RESOURCES},
-        "resources": test_every_acl.NEEDED.keys(),
-        "operations": test_every_acl.OPERATIONS.keys(),
-        "patterns": test_every_acl.PATTERNS.keys(),
-        "permissions": test_every_acl.PERMISSIONS.keys(),
+        "resources": audit.NEEDED.keys(),
+        "operations": audit.OPERATIONS.keys(),
+        "patterns": audit.PATTERNS.keys(),
+        "permissions": audit.PERMISSIONS.keys(),
     }
 
 

@@ -7,7 +7,7 @@ import certificates
 import pytest
 from audit import ShownBy, source
 from kafka_security import PASSWORD
-from mirroring import Log, Mirror, until
+from mirroring import Log, Mirror, config_options, until
 
 SCENARIOS, SECURED = "src/kafka/mirror/scenarios/copying_test.c", "tests/kafka/test_secured_sources.py"
 KERBEROS = "tests/kafka/test_kerberos.py"
@@ -111,10 +111,6 @@ def values(secured_oxbow):
     return found
 
 
-def options(properties):
-    return [word for name, value in properties.items() for word in ("--config", f"{name}={value}")]
-
-
 def test_each_property_has_a_row():
     """The list in advice.c is also complete, so that no property that has an effect gets a warning."""
     own = set(re.findall(r'#define OX_MIRROR_\w+ "([a-z]+\.[a-z.]+)"', source("src/kafka/mirror/mirror.h")))
@@ -133,32 +129,36 @@ def test_security_properties(secured_oxbow, shared_broker, values, topic, way):
     mirror, right = Mirror(shared_broker, topic), {name: values.get(v, v) for name, v in WAYS[way].items()}
     address = "--bootstrap-servers", secured_oxbow.ssl
     for name in right:
-        said = shared_broker.ctl("mirrors", "create", topic, *address, *options(right | {name: "wrong"}), status=None)
+        said = shared_broker.ctl(
+            "mirrors", "create", topic, *address, *config_options(right | {name: "wrong"}), status=None
+        )
         assert said.returncode, name
-    assert "ignores" not in mirror.ctl("create", *address, *options(right))
+    assert "ignores" not in mirror.ctl("create", *address, *config_options(right))
     mirror.ctl("delete")
 
 
 def test_other_properties(broker, shared_broker):
     mirror = Mirror(broker).create(shared_broker)
     for name, remedy in WARNED.items():
-        for said in (mirror.ctl("update", *options({name: "x"})), mirror.describe().get("warning", "")):
+        for said in (mirror.ctl("update", *config_options({name: "x"})), mirror.describe().get("warning", "")):
             assert f"ignores {name}" in said and remedy in said
-        assert "ignores" not in mirror.ctl("update", *options({name: "", "ssl.keystore.type": "PEM"}))
-    assert "is not a property of mirrors" in mirror.ctl("update", *options({"mirror.speed": 1}), status=1)
+        assert "ignores" not in mirror.ctl("update", *config_options({name: "", "ssl.keystore.type": "PEM"}))
+    assert "is not a property of mirrors" in mirror.ctl("update", *config_options({"mirror.speed": 1}), status=1)
 
 
 def test_a_long_name_is_not_cut_inside_a_character(broker, shared_broker):
-    mirror = Mirror(broker).create(shared_broker, *options({"x" + "é" * 100: "x"}))
+    mirror = Mirror(broker).create(shared_broker, *config_options({"x" + "é" * 100: "x"}))
     assert "ignores xé" in mirror.describe()["warning"]
 
 
 def test_only_included_groups_are_copied(broker, shared_broker, topic):
     log = Log(shared_broker, topic).create().write(range(3))
-    mirror = Mirror(broker).create(shared_broker, *options({"mirror.groups.include": "in.*"}), refresh_ms=3600000)
+    mirror = Mirror(broker).create(
+        shared_broker, *config_options({"mirror.groups.include": "in.*"}), refresh_ms=3600000
+    )
     copy = mirror.add(log)
     for group in ("out", "in"):
         log.commit(2, group)
-    mirror.ctl("update", *options({"mirror.metadata.refresh.interval.ms": 100}))
+    mirror.ctl("update", *config_options({"mirror.metadata.refresh.interval.ms": 100}))
     until(lambda: copy.committed("in") == 2, "the offset")
     assert copy.committed("out") < 0

@@ -4,14 +4,12 @@ import itertools
 import re
 
 import pytest
-from audit import KINDS, Refused, create_topic, source, warnings
-from client_quotas import FETCH, MUTATION, PRODUCE, alter, entry, produce, quota
+from audit import KINDS, QUOTA_KEYS, UNENFORCED, create_topic, source, warnings
+from client_quotas import FETCH, MUTATION, PRODUCE, TIME, alter, entry, produce, quota
 from kafka_security import acl
 from protocol import Connection, Error
 
 USER, CLIENT, IP = "user", "client-id", "ip"
-TIME = "request_percentage"
-UNENFORCED = Refused(f"Oxbow enforces {PRODUCE}, {FETCH}, {TIME} and {MUTATION}")
 ENTITIES = [
     u | c for u in ({USER: "alice"}, {USER: None}, {}) for c in ({CLIENT: "test"}, {CLIENT: None}, {}) if u or c
 ]
@@ -26,33 +24,6 @@ DOUBTS = [
 ]
 
 
-def produce_is_throttled(connection, topic):
-    return produce(connection, topic).throttle_time_ms > 0
-
-
-def fetch_is_throttled(connection, topic):
-    topics = [{"topic": topic, "partitions": [{"partition_max_bytes": 1000}]}]
-    return any(connection.call("Fetch", 12, topics=topics).throttle_time_ms > 0 for _ in range(2))
-
-
-def metadata_is_throttled(connection, topic):
-    return connection.call("Metadata", 12, topics=[{"name": topic}]).throttle_time_ms > 0
-
-
-def growth_is_throttled(connection, topic):
-    request = {"topics": [{"name": topic, "count": 20, "assignments": None}], "validate_only": True}
-    return connection.call("CreatePartitions", 2, **request).throttle_time_ms > 0
-
-
-KEYS = {
-    PRODUCE: produce_is_throttled,
-    FETCH: fetch_is_throttled,
-    TIME: metadata_is_throttled,
-    MUTATION: growth_is_throttled,
-    "connection_creation_rate": UNENFORCED,
-}
-
-
 @pytest.fixture
 def secured(secured_oxbow):
     return secured_oxbow
@@ -60,7 +31,7 @@ def secured(secured_oxbow):
 
 def test_each_key_and_entity_type_has_a_row():
     keys = re.search(r"ox_quota_key_names\[OX_QUOTA_KEYS\] = \{(.*?)\}", source("src/kafka/quotas/record.c"), re.S)[1]
-    assert set(re.findall(r'"(\w+)"', keys)) == {key for key, outcome in KEYS.items() if callable(outcome)}
+    assert set(re.findall(r'"(\w+)"', keys)) == {key for key, outcome in QUOTA_KEYS.items() if callable(outcome)}
     types = re.findall(r'#define OX_QUOTA_\w+ "(.+?)"', source("src/kafka/quotas/record.h"))
     assert set(types) == {kind for entity in ENTITIES + ADDRESSES for kind in entity}
 
@@ -71,7 +42,7 @@ def test_each_key_and_entity_type_has_a_row():
 def test_effects(secured, admin, topic, key, kind):
     def is_throttled():
         with secured.connect("alice") as alice:
-            return KEYS[key](alice, topic)
+            return QUOTA_KEYS[key](alice, topic)
 
     create_topic(admin, secured.rest, topic, kind)
     admin.set_acls(acl("alice", "ALL", "topic", topic))
@@ -84,9 +55,9 @@ def test_effects(secured, admin, topic, key, kind):
     assert secured.broker.events("kafka.quota.doubtful") == before
 
 
-@pytest.mark.parametrize("key", KEYS)
+@pytest.mark.parametrize("key", QUOTA_KEYS)
 def test_refusals(admin, key):
-    for entity in ADDRESSES if callable(KEYS[key]) else ENTITIES + ADDRESSES:
+    for entity in ADDRESSES if callable(QUOTA_KEYS[key]) else ENTITIES + ADDRESSES:
         (result,) = alter(admin, entry(entity, **{key: 1}))
         assert result.error_code == Error.INVALID_REQUEST and UNENFORCED.remedy in result.error_message
 

@@ -10,7 +10,7 @@ from binaries import BUILD
 from certificates import Authority
 from named_tests import TOP, uses
 from oxbowd import SMALL
-from test_every_policy import POLICIES, changed
+from policy_table import POLICIES, changed
 from waiting import wait_for
 
 KEYS = json.loads((TOP / "spec/config.json").read_text())["keys"]

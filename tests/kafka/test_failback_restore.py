@@ -2,10 +2,10 @@
 
 import contextlib
 import shutil
-import subprocess
 
 import pulsar
 import pytest
+from backups import restore_without_loss
 from mirroring import Log, Mirror, converge, until
 from oxbowd import checked_broker
 from protocol import Connection
@@ -39,17 +39,6 @@ def receive(broker, last):
         consumer.acknowledge_cumulative(messages[-1])
         consumer.close()
     return [int(message.data()) for message in messages]
-
-
-def restore_metadata(broker, backup):
-    broker.stop()
-    shutil.rmtree(broker.data / "metadata")
-    backup.rename(broker.data / "metadata")
-    command = [*broker.command(*broker.settings), "--restore-metadata"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
-    assert done.returncode == 0 and "lost: " not in done.stdout, done.stdout + done.stderr
-    broker.start()
-    return done.stdout
 
 
 # A broker that stops leaves a Kafka snapshot that covers the divergent records, and one that is killed does not.
@@ -91,7 +80,7 @@ def test_a_restore_repeats_the_truncation_of_a_failback(sites, cut, backup_after
     set_aside, committed = records(aside), original.committed()
     assert [value for _, value in set_aside] == [*range(kept, 15), *DIVERGENT] and committed == kept
 
-    restore_metadata(a, backup)
+    restore_without_loss(a, backup)
     assert records(original) == [(n, n) for n in range(end)] and original.offset() == end
     assert records(aside) == set_aside
     assert original.committed() == committed
@@ -127,7 +116,7 @@ def test_a_restore_forgets_the_aborted_transactions_after_the_cut_only(sites):
     with Connection(a.bootstrap) as producer.connection:
         assert not (producer.init() or producer.write(b"4") or producer.end(True))
     until(lambda: original.offset() == 6, "the marker")
-    restore_metadata(a, backup)
+    restore_without_loss(a, backup)
     assert records(original.write([6])) == [(3, 3), (4, 4), (6, 6)]
 
 
@@ -159,6 +148,6 @@ def test_a_restore_keeps_a_compacted_ledger_unless_it_has_divergent_records(site
     converge(copy, back.add(copy))
     back.fail_over()
     put(range(15, 20))
-    restore_metadata(a, backup)
+    restore_without_loss(a, backup)
     put([20])
     assert records(original) == [(n, n) for n in range(21)]

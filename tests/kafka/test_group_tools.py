@@ -7,6 +7,7 @@ from aftermath import restart_without
 from group_clients import Readers, produce
 from group_requests import Classic, Group, payload
 from protocol import Error
+from terminal import cells
 
 SETTINGS = "kafkaGroupInitialRebalanceDelayMs=0", "kafkaGroupConsumerHeartbeatIntervalMs=1000"
 
@@ -29,10 +30,6 @@ def group(broker):
         )
         produce(broker.bootstrap, "t", 4, 10, first_ms=1577836800000)
         yield created
-
-
-def rows(text):
-    return [line.split() for line in text.splitlines()]
 
 
 @pytest.mark.parametrize("protocol", [pytest.param("classic", marks=pytest.mark.soak), "consumer"])
@@ -67,7 +64,7 @@ def test_java_consumers_and_the_group_tool(broker, group, tool):
 
     assert len(run("console-consumer", "--topic", "t", "--from-beginning", "--max-messages", 40).split()) == 40
     run("consumer-groups", "--reset-offsets", "--topic", "t:2", "--shift-by", -3, "--execute")
-    assert ["t", "t", "2", "7", "10", "3", "-", "-", "-"] in rows(run("consumer-groups", "--describe"))
+    assert ["t", "t", "2", "7", "10", "3", "-", "-", "-"] in cells(run("consumer-groups", "--describe"))
     modern = "--command-property", "group.protocol=consumer"
     assert run("console-consumer", "--topic", "t", *modern, "--max-messages", 3).split() == ["7", "8", "9"]
     assert group.offsets() == dict.fromkeys(range(4), 10)
@@ -79,10 +76,10 @@ def test_describe_and_metrics_show_the_lag(broker, group):
     share = payload("ConsumerProtocolAssignment", assigned_partitions=[{"topic": "t", "partitions": [1, 2]}])
     member = Classic(group, "i1").settle(share)
     broker.restart("kill")
-    assert rows(broker.ctl("groups", "list").stdout)[1][:4] == ["t", "classic", "Stable", "1"]
-    described = rows(broker.ctl("groups", "describe", "t").stdout)
+    assert cells(broker.ctl("groups", "list").stdout)[1][:4] == ["t", "classic", "Stable", "1"]
+    described = cells(broker.ctl("groups", "describe", "t").stdout)
     assert described[1][:5] == ["t", "classic", "Stable", "range", "9"]
-    assert described[4:7] == rows(f"t 0 8 10 2 -\nt 1 3 10 7 {member.id}\nt 2 - 10 - {member.id}")
+    assert described[4:7] == cells(f"t 0 8 10 2 -\nt 1 3 10 7 {member.id}\nt 2 - 10 - {member.id}")
     assert described[-1] == [member.id, "i1", "test", "/127.0.0.1", "2"]
     metrics = broker.metrics()
     assert metrics['oxbow_kafka_group_lag{group="t"}'] == 9
@@ -106,7 +103,7 @@ def test_reset_offsets(broker, group):
         "--by-duration 1h": 10,
     }.items():
         plan = broker.ctl("groups", "reset-offsets", "t", "--all-topics", *target.split()).stdout
-        assert rows(plan)[1] == ["t", "0", "5", str(offset)] and "dry run" in plan, target
+        assert cells(plan)[1] == ["t", "0", "5", str(offset)] and "dry run" in plan, target
     for words, status, reason in [
         ("-t t -t nope --to-latest", 1, "'nope' does not exist"),
         ("-t t:0,4 --to-latest", 1, "partitions 0 to 3"),

@@ -3,13 +3,13 @@
 import json
 
 import pytest
+from admin_requests import DELETE, SET, alter, describe
 from mirroring import EARLIEST, until
 from oxbowd import SMALL, checked_broker
 from protocol import Connection, Error
 from records import read
 from rest import topic_path
-from test_admin import DELETE, SET, alter, describe
-from test_topic_rules import OF_PULSAR, applied, create, fetch, retention
+from topic_kinds import OF_PULSAR, applied, create, fetch, retention
 
 SETTINGS = *SMALL, "managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0"
 MAX_TIMESTAMP = -3

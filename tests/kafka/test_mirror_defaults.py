@@ -1,10 +1,10 @@
 """What a topic inherits from the source's brokers stays its default after the move."""
 
 import pytest
+from admin_requests import DELETE, SET, alter, describe
 from mirroring import Log, Mirror, until
 from protocol import Connection, Error
 from records import write
-from test_admin import DELETE, SET, alter, describe
 
 from oxbowd import SMALL, checked_broker
 

@@ -2,9 +2,8 @@
 
 import pytest
 from kafka_security import acl, jaas
-from mirroring import Log, Mirror, until
-from test_every_mirror_property import options
-from test_secured_sources import Destination
+from mirroring import Log, Mirror, config_options, until
+from secured_mirrors import Destination
 
 
 def test_each_filter_has_an_effect(broker, shared_broker, topic):
@@ -14,7 +13,7 @@ def test_each_filter_has_an_effect(broker, shared_broker, topic):
         wanted.commit(2, group)
     filters = {"topics.include": f"{topic}-.*", "topics.exclude": other.name, "topic.properties.exclude": "segment.ms"}
     filters |= {"groups.include": "in.*", "groups.exclude": "in-not"}
-    mirror, copy = Mirror(broker).create(shared_broker, *options(filters)), Log(broker, wanted.name)
+    mirror, copy = Mirror(broker).create(shared_broker, *config_options(filters)), Log(broker, wanted.name)
     described = mirror.describe()
     assert (
         not described.get("warning")
@@ -25,9 +24,9 @@ def test_each_filter_has_an_effect(broker, shared_broker, topic):
     assert copy.configs() == {"retention.ms": "86400000"}
     assert [t["name"] for t in mirror.describe()["topics"]] == [wanted.name]
 
-    mirror.ctl("update", *options({"topics.exclude": ""}))
+    mirror.ctl("update", *config_options({"topics.exclude": ""}))
     mirror.wait(other, state="MIRRORING")
-    assert "so it fails over" in mirror.ctl("update", *options({"topics.exclude": wanted.name}))
+    assert "so it fails over" in mirror.ctl("update", *config_options({"topics.exclude": wanted.name}))
     mirror.wait(wanted, state="STOPPED")
 
 
@@ -42,7 +41,7 @@ def test_each_filter_has_an_effect(broker, shared_broker, topic):
 )
 def test_what_cannot_take_effect_is_refused(shared_broker, topic, properties, reason):
     assert reason in Mirror(shared_broker, topic).ctl(
-        "create", "--bootstrap-servers", shared_broker.bootstrap, *options(properties), status=1
+        "create", "--bootstrap-servers", shared_broker.bootstrap, *config_options(properties), status=1
     )
 
 

@@ -8,7 +8,7 @@ from kafka_security import PASSWORD, credential, jaas, sasl
 from mirroring import Mirror, until
 from oxbowd import checked_broker
 from records import read, write
-from test_secured_sources import reader, tls
+from secured_mirrors import reader, tls
 
 SASL = "security.protocol=SASL_PLAINTEXT\n"
 

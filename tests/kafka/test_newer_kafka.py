@@ -1,10 +1,10 @@
 """Kafka 4.4's Java client and topic configs, and a Kafka 4.4 as the source of a mirror."""
 
 import pytest
+from audit import SINCE_4_4
 from kafka_variants import NewKafka, start
 from mirroring import Log, Mirror, converge, until
 from records import read
-from test_every_config import SINCE_4_4
 
 CONFIGS = {name: value for name, (value, _) in SINCE_4_4.items()}
 

@@ -25,9 +25,8 @@ def test_the_start_refuses_and_a_restore_recovers_every_record(broker, topic, fi
     broker.kill()
     metadata.write_bytes(snapshot)
 
-    assert not broker.launch().wait_ready(), "it started"
-    assert "--restore-metadata" in broker.log().splitlines()[-1]
-    subprocess.run([*broker.command(*SMALL), "--restore-metadata"], check=True)
+    assert "--restore-metadata" in broker.refused_start()
+    broker.restore_metadata()
     produce(broker.start(), topic, [20])
     records = [(message.offset(), int(message.value())) for message in read(broker.bootstrap, topic)]
     assert records == [(number, number) for number in range(21)]

@@ -5,6 +5,7 @@ import time
 
 import pulsar
 import pytest
+from admin_requests import COMPACTED
 from confluent_kafka import Producer
 from aftermath import restart_without
 from load import KafkaLoad
@@ -16,7 +17,6 @@ from rest import topic_path
 from waiting import wait_for
 
 NOW = int(time.time() * 1000)
-COMPACTED = {"cleanup.policy": "compact", "segment.ms": 100, "min.cleanable.dirty.ratio": 0, "delete.retention.ms": 100}
 
 pytestmark = pytest.mark.essential
 

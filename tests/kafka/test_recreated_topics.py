@@ -4,11 +4,11 @@ import contextlib
 import shutil
 
 import pytest
+from backups import restore_without_loss
 from confluent_kafka import ShareConsumer
 from mirroring import Log, until
 from rest import topic_path
-from test_failback_restore import restore_metadata
-from test_topic_rules import OF_PULSAR, create
+from topic_kinds import OF_PULSAR, create
 
 
 @pytest.fixture
@@ -79,7 +79,7 @@ def test_a_topic_that_a_restore_brings_back_keeps_its_groups(broker, tmp_path):
     for log in logs:
         log.commit(3)
         assert log.committed() == 3
-    restore_metadata(broker, tmp_path / "backup")
+    restore_without_loss(broker, tmp_path / "backup")
     assert [log.committed() for log in logs] == [3, 3]
 
 
@@ -102,7 +102,7 @@ def test_a_restore_gives_a_new_topic_no_config_of_the_former_one(broker, tmp_pat
     logs.append(create(broker, "newer", "kafka").write(["new"]))
     same = Log(broker, "same").write(["new"])
     ids = [log.metadata(12).topics[0].topic_id for log in logs]
-    report = restore_metadata(broker, tmp_path / "backup")
+    report = restore_without_loss(broker, tmp_path / "backup")
     assert {log.name: log.configs() for log in [*logs, same] if log.configs()} == {"same": configs}
     assert [log.metadata(12).topics[0].topic_id for log in logs] == ids
     for log in logs:
@@ -121,7 +121,7 @@ def test_a_restore_names_an_empty_new_topic_and_gives_it_the_default_retention(b
     assert not log.delete()
     log.create(configs={"retention.ms": -1})
     broker.restart("kill")
-    report = restore_metadata(broker, tmp_path / "backup")
+    report = restore_without_loss(broker, tmp_path / "backup")
     asked = [{"resource_type": 2, "resource_name": "t", "configuration_keys": ["retention.ms"]}]
     [config] = log.call("DescribeConfigs", 2, resources=asked).results[0].configs
     assert config.value == "-1", report

@@ -1,7 +1,7 @@
 """Tools can tell which release of Kafka they are talking to."""
 
+from admin_requests import BROKER, describe
 from protocol import Connection
-from test_admin import BROKER, describe
 
 DEFAULT = 5
 

@@ -1,8 +1,8 @@
 """The embedded store reports its one copy. tests/buckets/test_shared_replicas.py has the shared storage."""
 
+from admin_requests import new
 from mirroring import Log
 from protocol import Connection, Error
-from test_admin import new
 
 
 def test_a_reassignment_cannot_promise_more_copies(shared_broker, topic):

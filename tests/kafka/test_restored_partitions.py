@@ -3,8 +3,8 @@
 import shutil
 
 import pytest
+from backups import restore_without_loss
 from rest import topic_path
-from test_failback_restore import restore_metadata
 
 
 def back_up(broker, folder):
@@ -30,7 +30,7 @@ def test_added_partitions_get_the_subscriptions_of_the_backup(broker, tmp_path, 
     backup = back_up(broker, tmp_path)
     broker.ctl("topics", "update-partitioned-topic", "t", "-p", "4")
     produce(broker, 0, 2)
-    plan = restore_metadata(broker, backup)
+    plan = restore_without_loss(broker, backup)
     produce(broker, 1, 3)
     assert consume(broker) == [0, 1, 2, 3]
     assert "subscribe: persistent://public/default/t-partition-2: s " in plan
@@ -44,7 +44,7 @@ def test_a_newer_subscription_returns_on_every_partition(broker, tmp_path):
     broker.ctl("topics", "create-subscription", "t", "-s", "s", "--messageId", "earliest")
     produce(broker, 0, 2)
     assert consume(broker, "t-partition-0") == [0]
-    restore_metadata(broker, backup)
+    restore_without_loss(broker, backup)
     assert consume(broker) == [1, 2]
     assert "single" not in broker.must("GET", f"{topic_path('t-partition-1')}/subscriptions").json()
 
@@ -57,7 +57,7 @@ def test_the_plan_names_a_new_topic_that_former_partitions_hide(broker, tmp_path
     for topic in ("t", "other"):
         broker.ctl("topics", "create", topic)
         broker.ctl("produce", topic, stdin="new\n")
-    plan = restore_metadata(broker, backup)
+    plan = restore_without_loss(broker, backup)
     assert plan.count("shadowed: ") == 1 and "shadowed: persistent://public/default/t: " in plan
     broker.ctl("topics", "delete-partitioned-topic", "t", "--force")
     assert broker.ctl("consume", "t", "--from", "earliest").stdout == "new\n"

@@ -5,8 +5,7 @@ import subprocess
 import time
 
 import pytest
-from confluent_kafka import KafkaError, Producer
-from kafka_security import PASSWORD, Client, SecuredOxbow, acl, credential, jaas, sasl
+from kafka_security import PASSWORD, Client, SecuredOxbow, acl, credential, jaas, login_refusal, sasl
 from kafka_server import tool_command
 from protocol import Error
 from records import client_config, read, write
@@ -32,12 +31,6 @@ def round_trip(address, topic, options):
     assert [message.value() for message in read(address, topic, **options)] == [b"v"]
 
 
-def refusal(address, options):
-    errors = {}
-    producer = Producer(client_config(address, error_cb=lambda e: errors.update({e.code(): e.str()}), **options))
-    return wait_for(lambda: (producer.poll(0), errors.get(KafkaError._AUTHENTICATION))[1], "a refusal", 60)
-
-
 def bearer(text):
     return dict(
         security_protocol="SASL_PLAINTEXT", sasl_mechanism="OAUTHBEARER", oauth_cb=lambda _: (text, time.time() + 3600)
@@ -48,8 +41,8 @@ def bearer(text):
 def test_passwords(secured, bobs, mechanism):
     tls = {"security_protocol": "SASL_SSL", "ssl_ca_location": secured.authority.certificate}
     round_trip(secured.sasl_ssl, bobs, sasl("bob", mechanism) | tls)
-    assert "Authentication failed" in refusal(secured.bootstrap, sasl("bob", mechanism, "wrong"))
-    assert "Authentication failed" in refusal(secured.bootstrap, sasl("unknown", mechanism))
+    assert "Authentication failed" in login_refusal(secured.bootstrap, sasl("bob", mechanism, "wrong"))
+    assert "Authentication failed" in login_refusal(secured.bootstrap, sasl("unknown", mechanism))
 
 
 def test_client_certificate(secured, bobs):
@@ -62,8 +55,8 @@ def test_client_certificate(secured, bobs):
 @pytest.mark.parametrize("carry", [bearer, lambda text: sasl("admin", password=f"token:{text}")])
 def test_tokens(secured, bobs, carry):
     round_trip(secured.bootstrap, bobs, carry(token("bob")))
-    assert "expired" in refusal(secured.bootstrap, carry(token("bob", exp=1000)))
-    assert "signature" in refusal(secured.bootstrap, carry(token("bob", key=bytes(32))))
+    assert "expired" in login_refusal(secured.bootstrap, carry(token("bob", exp=1000)))
+    assert "signature" in login_refusal(secured.bootstrap, carry(token("bob", key=bytes(32))))
     assert token("bob") not in secured.broker.log() and PASSWORD not in secured.broker.log()
 
 

@@ -10,22 +10,7 @@ from kafka_security import ALLOW, DENY, PASSWORD, PREFIXED, Operation, SecuredOx
 from mirroring import Log, Mirror, until
 from records import read, write
 from secured import token
-
-
-class Destination(SecuredOxbow):
-    def mirrors(self, *words):
-        return self.broker.ctl("--token", token("admin"), "mirrors", *words).stdout
-
-    def wait_for_acl_sync(self, mirror):
-        """Returns the report of a run that began after this call."""
-        reports = {}
-
-        def third():
-            report = json.loads(self.rest("GET", f"mirrors/{mirror}")).get("acls", {})
-            reports[report.get("at")] = report
-            return len(reports) > 2 and report
-
-        return until(third, "two runs")
+from secured_mirrors import Destination, reader, tls
 
 
 @pytest.fixture
@@ -35,14 +20,6 @@ def file(tmp_path):
         return "--config-file", tmp_path / "client.properties"
 
     return save
-
-
-def reader(topic):
-    return acl("bob", "READ", "topic", topic), acl("bob", "DESCRIBE_CONFIGS", "topic", topic)
-
-
-def tls(protocol, authority):
-    return f"security.protocol={protocol}\nssl.truststore.location={authority.certificate}\n"
 
 
 def inline(key, path):

@@ -6,10 +6,10 @@ import re
 import pytest
 from group_requests import Classic, Group, Modern
 from oxbowd import SMALL
+from policy_table import changed
 from probes import FAILOVER, KEY_SHARED, PATIENCE, Topic
 from protocol import Connection, Error
 from rest import topic_path
-from test_every_policy import changed
 from transactor import Transactor
 from waiting import wait_for
 

@@ -4,6 +4,7 @@ import subprocess
 import time
 
 import pytest
+from admin_requests import COMPACTED
 from aftermath import restart_without
 from client_quotas import quota
 from kafka_security import acl
@@ -12,7 +13,6 @@ from protocol import Error
 from records import read
 from rest import topic_path
 from share_requests import ACCEPT, REJECT, RELEASE, RENEW, Member, Queue, make_holes
-from test_records import COMPACTED
 from transactor import Transactor
 from waiting import wait_for
 

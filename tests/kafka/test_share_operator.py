@@ -5,7 +5,7 @@ import json
 import pytest
 from protocol import Error
 from share_requests import ACCEPT, RELEASE, Queue, make_holes
-from test_group_tools import rows
+from terminal import cells
 
 
 @pytest.fixture
@@ -20,10 +20,10 @@ def test_the_figures_leave_out_finished_records_and_a_reset_brings_them_back(bro
         assert member.take(count=1, exact=True) == [(3, 3, 2)]
         assert member.acknowledge((3, 3, RELEASE), (6, 6, ACCEPT)) == Error.NONE
 
-        described = rows(broker.ctl("groups", "describe", name).stdout)
+        described = cells(broker.ctl("groups", "describe", name).stdout)
         assert described[1][1:6] == "share Empty 4 2 1".split()
         assert described[4][1:] == "0 1 10 4 2 1 -".split()
-        assert [(r[1], r[-1]) for r in rows(broker.ctl("groups", "list").stdout) if r[0] == name] == [("share", "4")]
+        assert [(r[1], r[-1]) for r in cells(broker.ctl("groups", "list").stdout) if r[0] == name] == [("share", "4")]
         group, metrics = f'group="{name}"', broker.metrics()
         gauges = {"group_lag": 4, "share_in_flight_records": 2, "share_exhausted_records": 1}
         gauges |= {"group_expiring_records": 0, "group_expired_records": None}
@@ -35,7 +35,7 @@ def test_the_figures_leave_out_finished_records_and_a_reset_brings_them_back(bro
 
         reset = "groups", "reset-offsets", name, "--all-topics", "--shift-by", 1
         assert "including those that it has finished" in broker.ctl(*reset).stdout
-        assert rows(broker.ctl("groups", "describe", name).stdout) == described
+        assert cells(broker.ctl("groups", "describe", name).stdout) == described
         broker.ctl(*reset, "--execute")
         assert queue.member().take() == [(2, 9, 1)]
         broker.ctl("groups", "delete", name)
@@ -64,10 +64,10 @@ def test_a_reset_creates_the_type_that_is_asked_for_and_never_changes_it(broker,
 
 def test_configs_change_completely_or_not_at_all(broker):
     def own(verb, *words):
-        return {r[0]: r[1] for r in rows(broker.ctl("groups", verb, "a/b %", *words).stdout) if r[2] == "group"}
+        return {r[0]: r[1] for r in cells(broker.ctl("groups", verb, "a/b %", *words).stdout) if r[2] == "group"}
 
     limit, start = "share.delivery.count.limit", "share.auto.offset.reset"
-    assert [limit, "5", "default"] in rows(broker.ctl("groups", "configs", "a/b %").stdout)
+    assert [limit, "5", "default"] in cells(broker.ctl("groups", "configs", "a/b %").stdout)
     wanted = {limit: "3", start: "by_duration:PT1H"}
     assert own("alter", "--config", f"{limit}=3", "--config", f"{start}=by_duration:PT1H") == wanted
     for words, reason in {

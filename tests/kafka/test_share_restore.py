@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 from protocol import Error
-from test_share_groups import Queue
+from share_requests import ShareGroup
 from waiting import wait_for
 
 from oxbowd import SMALL
@@ -29,7 +29,7 @@ def restart(broker, queues):
 
 
 def test_new_partitions_of_a_known_topic_have_lag(broker):
-    with Queue(broker, "jobs") as queue:
+    with ShareGroup(broker, "jobs") as queue:
         fill(queue, 2)
         topics = [{"name": queue.name, "count": 5, "assignments": None}]
         assert not queue.admin.call("CreatePartitions", 3, topics=topics, timeout_ms=60000).results[0].error_code
@@ -46,10 +46,10 @@ def test_new_partitions_of_a_known_topic_have_lag(broker):
 def test_a_restore_undoes_no_start_and_no_reset(broker, how):
     metadata = broker.data / "metadata/data.mdb"
     with (
-        Queue(broker, "rewound") as rewound,
-        Queue(broker, "regrouped") as regrouped,
-        Queue(broker, "young") as young,
-        Queue(broker, "recreated") as recreated,
+        ShareGroup(broker, "rewound") as rewound,
+        ShareGroup(broker, "regrouped") as regrouped,
+        ShareGroup(broker, "young") as young,
+        ShareGroup(broker, "recreated") as recreated,
     ):
         queues = [rewound, regrouped, young, recreated]
         fill(rewound, 3)

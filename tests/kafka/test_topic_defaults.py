@@ -5,11 +5,11 @@ import re
 import time
 
 import pytest
+from admin_requests import APPEND, BROKER, DELETE, SET, TOPIC, alter, describe, new
 from mirroring import EARLIEST, Log, Mirror, until
 from oxbowd import SMALL, checked_broker
 from protocol import Connection, Error
 from records import DEADLINE, read, write
-from test_admin import APPEND, BROKER, DELETE, SET, TOPIC, alter, describe, new
 from tiers import soak_except
 from waiting import wait_for
 

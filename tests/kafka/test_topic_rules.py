@@ -6,17 +6,16 @@ import struct
 
 import pulsar
 import pytest
+from admin_requests import BROKER, DELETE, SET, alter, describe, new, overrides, with_config
 from confluent_kafka import KafkaError, Producer
 from mirroring import EARLIEST, Log, Mirror, until
 from oxbowd import SMALL, checked_broker
 from protocol import Connection, Error
 from records import DEADLINE, client_config, read, write
 from rest import topic_path
-from test_admin import BROKER, DELETE, SET, alter, describe, new, overrides, with_config
+from topic_kinds import MIB, OF_PULSAR, WEEK, applied, create, fetch, retention
 
 OF_TOPIC, OF_CLUSTER, STATIC, BUILT_IN = 1, 3, 4, 5
-WEEK, MIB = "604800000", 1 << 20
-OF_PULSAR = ["partitioned", "plain"]
 
 
 @pytest.fixture(scope="module")
@@ -30,28 +29,9 @@ def server(oxbow):
     return oxbow
 
 
-def create(broker, name, kind):
-    """Returns the topic once Kafka clients see it."""
-    log = Log(broker, name)
-    if kind == "kafka":
-        return log.create()
-    broker.must("PUT", *((topic_path(name),) if kind == "plain" else (f"{topic_path(name)}/partitions", "1")))
-    until(log.partitions, "the topic")
-    return log
-
-
-def retention(minutes, mib=-1):
-    return {"retentionTimeInMinutes": minutes, "retentionSizeInMB": mib}
-
-
 def set_policy(broker, name, policy, value):
     """Returns the warning."""
     return broker.must("POST", f"{topic_path(name)}/{policy}", json.dumps(value)).headers.get("X-Oxbow-Warning", "")
-
-
-def applied(broker, name, policy="retention"):
-    answer = broker.must("GET", f"{topic_path(name)}/{policy}?applied=true")
-    return answer.json(), answer.headers.get("X-Oxbow-Source")
 
 
 def shown(broker, name, key):
@@ -61,17 +41,6 @@ def shown(broker, name, key):
     (row,) = (row for row in broker.must("GET", f"{topic_path(name)}/kafka").json()["configs"] if row["name"] == key)
     assert row["value"] == config.value == config.synonyms[0].value
     return config.value, config.config_source, row["setBy"]
-
-
-def fetch(connection, name, partition=0, offset=0):
-    """From this request on, Kafka clients use the partition."""
-    wanted = [{"partition": partition, "fetch_offset": offset, "partition_max_bytes": MIB}]
-
-    def attempt():
-        answer = connection.call("Fetch", 5, topics=[{"topic": name, "partitions": wanted}])
-        return answer.responses[0].partitions[0].error_code == Error.NONE
-
-    until(attempt, "a fetch")
 
 
 def accepts(broker, name, size):

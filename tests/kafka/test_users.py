@@ -9,15 +9,14 @@ from pathlib import Path
 import jvm
 import pytest
 from client_quotas import produce
-from kafka_security import DENY, PASSWORD, Client, SecuredOxbow, acl, credential, jaas, sasl
+from kafka_security import DENY, PASSWORD, Client, SecuredOxbow, acl, credential, jaas, login_refusal, logs_in, sasl
 from kafka_variants import OldKafka, start
 from ports import free_port
 from protocol import Error
 from records import read, write
 from rest import request
 from secured import Caller, token
-from test_access_commands import logs_in, rows
-from test_sasl import refusal
+from terminal import rows
 
 from oxbowd import checked_broker
 from waiting import wait_for
@@ -76,7 +75,7 @@ def test_plain_for_scram_users(secured, admin, users, topic):
     for password in ("first", "second"):  # one of them is the decoy's
         assert log_in(secured, "hunter2", password) == WRONG and "the user is unknown" in last_cause(secured)
     tls = {"security_protocol": "SASL_SSL", "ssl_ca_location": secured.authority.certificate}
-    assert WRONG in refusal(secured.sasl_ssl, sasl("app", "PLAIN", "first") | tls)
+    assert WRONG in login_refusal(secured.sasl_ssl, sasl("app", "PLAIN", "first") | tls)
     assert "kafkaPlainLoginListeners" in last_cause(secured) and "hunter2" not in secured.broker.log()
 
     users("update", "app", "--password-stdin", stdin="third")

@@ -124,10 +124,24 @@ class Broker:
             self.process.send_signal(signal.SIGTERM)
         return self.process.wait(timeout=STOP_SECONDS)
 
+    def refused_start(self, *settings, **options):
+        """Launches it, expects it to end with status 1, and returns the last line of its log."""
+        assert not self.launch(*settings, **options).wait_ready(), "it started"
+        assert self.process.returncode == 1, self.log()
+        assert self.trouble() is None, self.trouble()
+        return self.log().splitlines()[-1]
+
+    def restore_metadata(self, *flags, settings=None, status=0):
+        """Runs `oxbowd --restore-metadata` to its end, and asserts its exit status unless `status` is None."""
+        command = [*self.command(*settings or self.settings), "--restore-metadata", *flags]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
+        assert status in (None, done.returncode), done.stdout + done.stderr
+        return done
+
     def restore_in_place(self):
         """Stops it, and runs a restore on the current metadata. Only a restored cluster looks for holds."""
         self.stop()
-        subprocess.run([*self.command(*self.settings), "--restore-metadata"], timeout=60, check=True)
+        self.restore_metadata()
         return self
 
     def restart(self, how="stop", **options):

@@ -69,3 +69,17 @@ def read(bootstrap: str, topic: str, partitions: int = 1, **options: Any) -> lis
             # A transaction is open. Its marker may follow the answer to its producer.
             messages += [message for message in consumer.consume(100_000, 0.5) if not message.error()]
     return messages
+
+
+def transact(broker: Any, topic: str, *transactions: Iterable[str]) -> None:
+    """A transaction is its values, followed by C to commit it, A to abort it or O to leave it open."""
+    producer = Producer(client_config(broker.bootstrap, transactional_id=topic))
+    producer.list_topics(topic, DEADLINE)
+    producer.init_transactions(DEADLINE)
+    for *values, end in transactions:
+        producer.begin_transaction()
+        for value in values:
+            producer.produce(topic, value, partition=0)
+        assert producer.flush(DEADLINE) == 0
+        if end != "O":
+            (producer.commit_transaction if end == "C" else producer.abort_transaction)(DEADLINE)
