@@ -58,14 +58,14 @@ def test_redirect_to_a_dead_broker_names_that_broker(dead_port):
     dead = f"http://127.0.0.1:{dead_port}"
     with fixed_server(307, dead) as live:
         said = oxbowctl("--url", live.url, "tenants", "list", status=1).stderr
-    assert f"{live} redirects to {dead}: no broker answers there" in said
+    assert f"{live.url} redirects to {dead}: no broker answers there" in said
 
 
 def test_http_lookup_of_a_dead_broker_names_that_broker(dead_port):
     dead = f"pulsar://127.0.0.1:{dead_port}"
     with fixed_server(200, body=json.dumps({"brokerUrl": dead}).encode()) as live:
         said = oxbowctl("--url", live.url, "consume", "t", status=1).stderr
-    assert f"{live} redirects to the broker {dead}, which failed" in said
+    assert f"{live.url} redirects to the broker {dead}, which failed" in said
 
 
 @pytest.mark.parametrize(
