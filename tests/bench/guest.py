@@ -20,7 +20,7 @@ import steal  # noqa: E402
 from peers import Peers, quorums  # noqa: E402
 from report import Median, Report  # noqa: E402
 from server import announce  # noqa: E402
-from sites import Server, Site  # noqa: E402
+from sites import Server, PulsarCluster  # noqa: E402
 from transfers import (  # noqa: E402
     Result,
     await_calm,
@@ -39,7 +39,7 @@ UNLOAD, TAKE, GIVE_BACK = "Pulsar's unload", "take", "give-back"
 
 
 class Bench:
-    def __init__(self, site: Site, args: argparse.Namespace) -> None:
+    def __init__(self, site: PulsarCluster, args: argparse.Namespace) -> None:
         self.site, self.args = site, args
         topics = [f"persistent://{NAMESPACE}/t{number}" for number in range(args.topics)]
         self.busy, self.idle = topics[: args.producers], topics[args.producers :]
@@ -114,7 +114,7 @@ def arguments() -> argparse.Namespace:
 def main() -> None:
     args = arguments()
     with tempfile.TemporaryDirectory() as folder, Peers(Path(folder), benchmark=True) as peers:
-        with Site(peers, peers.bookkeeper(peers.zookeeper(), "bookies", 2), **quorums(2, 2, 2)) as site:
+        with PulsarCluster(peers, peers.bookkeeper(peers.zookeeper(), "bookies", 2), **quorums(2, 2, 2)) as site:
             site.start_pulsar()
             guest = site.start_guest(metadataStoreSessionTimeoutMillis=args.session * 1000)
             announce("Oxbow", dict(pair.split("=", 1) for pair in guest.settings))

@@ -17,7 +17,7 @@ FOLDERS = "lib", "interop", "peers", "kafka", "soak", "outages"
 sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in FOLDERS]
 import jvm  # noqa: E402
 import shipped  # noqa: E402
-from cloud import PARTITIONS, TOPIC, Cloud, Site, await_writes  # noqa: E402
+from cloud import PARTITIONS, TOPIC, Cloud, Datacenter, await_writes  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from kafka_server import Kafka, tool_command  # noqa: E402
 from kafka_variants import KafkaBroker  # noqa: E402
@@ -28,12 +28,8 @@ from report import Report  # noqa: E402
 RATE, WARM_SECONDS, AFTERMATH_SECONDS = 1000, 5, 5
 
 
-class KafkaCloud(Site):
+class KafkaCloud(Datacenter):
     """Three copies, of which two must be in sync. The first broker is also the controller, and no fault strikes it."""
-
-    def __init__(self, folder):
-        super().__init__()
-        self.folder = folder
 
     def open(self):
         super().open()

@@ -4,10 +4,10 @@ import itertools
 
 import pytest
 from bucket_proxy import BucketProxy
-from cluster import Cluster
+from cluster import Cluster, single_broker
 from deviations import settings_of
 from kafka_variants import start
-from object_stores import Garage, use_dummy_credentials
+from object_stores import ROOT, Garage, use_dummy_credentials
 from oxbowd import checked_broker
 from peers import Peers
 from stores import SETTINGS
@@ -73,6 +73,14 @@ def new_broker(tmp_path, proxy):
 def broker(new_broker, uri):
     """A running broker whose only storage is the bucket."""
     return new_broker.start(*SETTINGS, f"storageUrl={uri}")
+
+
+@pytest.fixture
+def embedded(tmp_path):
+    """A running broker on its embedded store. It reads a file of credentials whenever it connects to a bucket."""
+    (file := tmp_path / "credentials").write_text(ROOT.profile())
+    with single_broker(tmp_path, *SETTINGS, f"bucketCredentialsFilePath={file}") as broker:
+        yield broker
 
 
 @pytest.fixture

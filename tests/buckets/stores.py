@@ -4,6 +4,7 @@ import contextlib
 import math
 
 import pytest
+from aftermath import registered
 from deviations import settings_of
 from load import KafkaLoad, PulsarLoad, assert_intact
 from security import connect
@@ -22,6 +23,18 @@ SETTINGS = settings_of("buckets")
 def storage(broker, *words, status=0):
     """Runs `oxbowctl storage` and returns all that it printed."""
     return broker.ctl("storage", *words, status=status).output
+
+
+def log_in(broker, credentials):
+    """Replaces the credentials of the fixture `embedded`."""
+    (broker.folder.parent / "credentials").write_text(credentials.profile())
+
+
+def refused_register(broker, uri):
+    """Returns why the broker refuses this bucket."""
+    said = storage(broker, "register", "cloud", "--uri", uri, status=1)
+    assert "cloud" not in registered(broker)
+    return said
 
 
 def data_objects(bucket):

@@ -9,11 +9,9 @@ from pathlib import Path
 import pytest
 from credential_services import CredentialServices
 from kafka_variants import start
-from object_stores import REGION, ROOT, MinIO
-from oxbowd import checked_broker
+from object_stores import REGION, MinIO
 from ports import HOST, free_port
-from stores import DEADLINE, SETTINGS, on_garage, storage, wait_until_repacked
-from test_refusals import Site
+from stores import DEADLINE, SETTINGS, log_in, on_garage, refused_register, storage, wait_until_repacked
 from waiting import wait_for
 
 EXPIRE = "<Expiration><Days>30</Days></Expiration>"
@@ -39,18 +37,17 @@ def health_warning(broker):
 
 
 @pytest.fixture(params=["reads the rules", "may not read the rules"])
-def site(request, minio, tmp_path):
-    with checked_broker(tmp_path) as broker:
-        site = Site(broker)
-        site.log_in(ROOT if request.param == "reads the rules" else minio.temporary("s3:GetLifecycleConfiguration"))
-        yield site
+def reader(request, minio, embedded):
+    if request.param != "reads the rules":
+        log_in(embedded, minio.temporary("s3:GetLifecycleConfiguration"))
+    return embedded
 
 
-def test_expiry_refuses_a_new_bucket_and_warns_of_a_registered_one(site, bucket):
-    broker = site.broker
+def test_expiry_refuses_a_new_bucket_and_warns_of_a_registered_one(reader, bucket):
+    broker = reader
     for matching in ("", "<Prefix>oxbow/n</Prefix>", f"<And><Prefix>oxbow/c/</Prefix>{LARGE}</And>"):
         configure(bucket, "Lifecycle", rule(matching))
-        assert EXPIRES in site.refusal(bucket.uri()) and not bucket.keys()
+        assert EXPIRES in refused_register(broker, bucket.uri()) and not bucket.keys()
     others = "<Prefix>oxbow2</Prefix>", "<Prefix>oxbow/tmp/</Prefix>", "<Tag><Key>a</Key><Value>b</Value></Tag>"
     harmless = "".join(map(rule, others)) + rule(status="Disabled") + rule(action=PRUNE)
     configure(bucket, "Lifecycle", harmless)
@@ -64,11 +61,11 @@ def test_expiry_refuses_a_new_bucket_and_warns_of_a_registered_one(site, bucket)
     assert broker.metrics()['oxbow_bucket_refusals_total{place="cloud"}'] == 0
 
 
-def test_rules_that_cannot_be_read_are_reported(site, bucket, request):
-    storage(site.broker, "register", "cloud", "--uri", bucket.uri())
+def test_rules_that_cannot_be_read_are_reported(reader, bucket, request):
+    storage(reader, "register", "cloud", "--uri", bucket.uri())
     is_hidden = "may not" in request.node.name
-    assert ("cannot read the lifecycle rules" in storage(site.broker, "precheck", "cloud")) == is_hidden
-    wait_for(lambda: bool(site.broker.events("bucket.rules.hidden")) == is_hidden, "the warning", DEADLINE)
+    assert ("cannot read the lifecycle rules" in storage(reader, "precheck", "cloud")) == is_hidden
+    wait_for(lambda: bool(reader.events("bucket.rules.hidden")) == is_hidden, "the warning", DEADLINE)
 
 
 def test_expiry_refuses_only_the_first_start(new_broker, bucket):
@@ -129,15 +126,17 @@ def kms_minio(peers):
 
 
 @pytest.mark.soak
-def test_a_policy_that_demands_encryption_is_met(kms_minio, new_broker):
-    site, bucket = Site(new_broker), kms_minio.new_bucket()
-    site.log_in(kms_minio.temporary("s3:PutObject", condition={"Null": {"s3:x-amz-server-side-encryption": "true"}}))
-    refusal = site.refusal(bucket.uri())
+def test_a_policy_that_demands_encryption_is_met(kms_minio, embedded):
+    bucket = kms_minio.new_bucket()
+    log_in(
+        embedded, kms_minio.temporary("s3:PutObject", condition={"Null": {"s3:x-amz-server-side-encryption": "true"}})
+    )
+    refusal = refused_register(embedded, bucket.uri())
     for name, options, kind in (("aes", {"encryption": "AES256"}, "AES256"), ("kms", {"kmsKey": "shop"}, "aws:kms")):
-        storage(new_broker, "register", name, "--uri", bucket.uri(name, **options))
-        storage(new_broker, "precheck", name)
+        storage(embedded, "register", name, "--uri", bucket.uri(name, **options))
+        storage(embedded, "precheck", name)
         assert kms_minio.call("GET", f"/{bucket.name}/{name}/identity").headers["x-amz-server-side-encryption"] == kind
-    assert "encryption=" in refusal and "KeyNotFound" in site.refusal(bucket.uri(kmsKey="unknown"))
+    assert "encryption=" in refusal and "KeyNotFound" in refused_register(embedded, bucket.uri(kmsKey="unknown"))
 
 
 def test_variables_count_only_when_a_storage_is_new(new_broker, bucket):

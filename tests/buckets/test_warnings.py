@@ -3,9 +3,8 @@
 import pytest
 from moving import Operator
 from object_stores import ROOT
-from stores import DEADLINE, SETTINGS, storage
+from stores import DEADLINE, SETTINGS, log_in, storage
 from test_cold_tier import tier, wait_for_tiers
-from test_refusals import Site
 from test_set_ups import EXPIRE, configure, health_warning, rule
 from waiting import wait_for
 
@@ -63,13 +62,12 @@ def test_a_lost_identity_is_named_before_and_after_a_restart(new_broker, bucket)
 
 
 @pytest.mark.soak
-def test_a_permission_that_is_taken_away_is_named_until_it_is_back(minio, new_broker, bucket):
-    site = Site(new_broker)
-    broker = switch(new_broker, bucket)
-    site.log_in(minio.temporary("s3:DeleteObject"))
+def test_a_permission_that_is_taken_away_is_named_until_it_is_back(minio, embedded, bucket):
+    broker = switch(embedded, bucket)
+    log_in(broker, minio.temporary("s3:DeleteObject"))
     broker.restart().ctl("produce", "t", stdin="more\n")
     wait_for(lambda: broker.events("bucket.repack.failed"), "a repack", DEADLINE)
     assert "s3:DeleteObject" in broker.events("bucket.repack.failed")[0]
     assert "s3:DeleteObject" in broker.ctl("status", status=None).output
-    site.log_in(ROOT)
+    log_in(broker, ROOT)
     wait_for(lambda: not health_warning(broker), "the end of the warning", DEADLINE, 0.2)

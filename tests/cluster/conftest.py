@@ -97,8 +97,8 @@ def broker(zookeeper, chroot, cluster_a, new_broker):
 @pytest.fixture
 def brokers(zookeeper, chroot, cluster_a, tmp_path):
     """A cluster on ZooKeeper and cluster A that has no broker yet: `first, second = brokers.start(2)`."""
-    settings = *settings_of("cluster"), f"bookkeeperMetadataServiceUri={cluster_a.uri}"
-    with Cluster(tmp_path, *settings, metadata=f"zk:{zookeeper.address}{chroot}", storage="") as cluster:
+    metadata = f"zk:{zookeeper.address}{chroot}"
+    with Cluster(tmp_path, *settings_of("cluster"), metadata=metadata, storage=cluster_a) as cluster:
         yield cluster
 
 

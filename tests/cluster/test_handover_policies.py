@@ -5,7 +5,7 @@ from urllib.parse import quote
 
 import pytest
 from oxbowd import SMALL, checked_broker
-from test_handover import ONE_BOOKIE, SECONDS, ClientError, java, site, target  # noqa: F401
+from handover import ONE_BOOKIE, SECONDS, ClientError, java, site, target  # noqa: F401
 from waiting import wait_for
 
 RETAINED = ["kept", "b", "c", "grüße"]  # their events are spread over the partitions

@@ -10,7 +10,7 @@ import pytest
 import schemas
 import test_java
 from oxbowd import SMALL
-from test_handover import ONE_BOOKIE, SMALL_BUCKETS, fill_with_pulsar, java, site, tree  # noqa: F401 (fixtures)
+from handover import ONE_BOOKIE, SMALL_BUCKETS, fill_with_pulsar, java, site, tree  # noqa: F401 (fixtures)
 from test_pulsar_admin import GOLDEN, differs
 from toolchain import need
 

@@ -5,7 +5,7 @@ import contextlib
 import pytest
 from loads import LANGUAGES
 from peers import Peers
-from sites import EXTENSIBLE, Site
+from sites import EXTENSIBLE, PulsarCluster
 from steps import Steps
 from toolchain import need
 
@@ -25,14 +25,14 @@ def bookies(peers):
 
 @pytest.fixture(scope="session")
 def shared_site(peers, bookies):
-    with Site(peers, bookies) as site:
+    with PulsarCluster(peers, bookies) as site:
         site.start_pulsar()
         yield site
 
 
 @pytest.fixture(scope="session")
 def extensible_site(peers, bookies):
-    with Site(peers, bookies, **EXTENSIBLE, loadBalancerServiceUnitStateMonitorIntervalInSeconds=5) as site:
+    with PulsarCluster(peers, bookies, **EXTENSIBLE, loadBalancerServiceUnitStateMonitorIntervalInSeconds=5) as site:
         site.start_pulsar()
         yield site
 
@@ -86,7 +86,7 @@ def new_site(peers, bookies):
         sites = []
 
         def start(brokers=1, **settings):
-            sites.append(stack.enter_context(Site(peers, bookies, **settings)))
+            sites.append(stack.enter_context(PulsarCluster(peers, bookies, **settings)))
             for _ in range(brokers):
                 sites[-1].start_pulsar()
             return sites[-1]

@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from brokers import Brokers, Member
-from deviations import settings_of
+from brokers import Member
+from cluster import Cluster
+from deviations import DEFAULTS, Needed, settings_of
 from kazoo.exceptions import NoNodeError
 from peers import BookieCluster, Peers, Pulsar, quorums
-from ports import free_port
 from rest import JSON, Answer, request, topic_path
 from server import IDENTITY
 from waiting import wait_for
@@ -26,10 +26,7 @@ EXTENSIBLE = {
     "loadManagerServiceUnitStateTableViewClassName": f"{EXTENSIONS}.channel.ServiceUnitStateMetadataStoreTableViewImpl",
     "loadBalancerMultiPhaseBundleUnload": False,
 }
-OXBOW_SETTINGS = {
-    key["name"] for key in json.loads((Path(__file__).parents[2] / "spec/config.json").read_text())["keys"]
-}
-GUEST = dict(setting.split("=") for setting in settings_of("guest"))
+SHARED_SETTINGS = {name for name in DEFAULTS if not IDENTITY.search(name)}
 numbers = itertools.count(1)
 
 
@@ -37,21 +34,26 @@ def broker_id(server: Server) -> str:
     return urllib.parse.urlsplit(server.web_url).netloc
 
 
-class Site(contextlib.ExitStack):
-    """A cluster without brokers, in a ZooKeeper chroot of its own. Leaving the context kills its brokers.
+class PulsarCluster(contextlib.ExitStack):
+    """It begins without brokers, in a ZooKeeper chroot of its own. Leaving the context kills them, and its `guests`.
 
     `settings` apply to every Pulsar broker, and to every guest if Oxbow has a setting of that name.
     """
 
-    def __init__(self, peers: Peers, bookies: BookieCluster, **settings: object) -> None:
+    def __init__(self, peers: Peers, bookies: BookieCluster, chroot: str = "", **settings: object) -> None:
         super().__init__()
-        self.peers, self.bookies, self.chroot = peers, bookies, f"/site-{next(numbers)}"
+        self.peers, self.bookies, self.chroot = peers, bookies, chroot or f"/site-{next(numbers)}"
         self.settings = quorums(1, 1, 1) | settings
         self.extensible = settings.get("loadManagerClassName") == EXTENSIBLE["loadManagerClassName"]
         self.headers, self.tls = JSON, None  # of each request
         self.zookeeper = self.enter_context(bookies.zookeeper.client())
         self.pulsars: list[Pulsar] = []
-        self.guests = self.enter_context(Brokers(peers.directory / self.chroot[1:]))
+        self.guests = self.enter_context(self._new_guests(peers.directory / self.chroot[1:]))
+        self.callback(self.guests.kill)
+
+    def _new_guests(self, folder: Path) -> Cluster:
+        metadata = f"zk:{self.bookies.zookeeper.address}{self.chroot}"
+        return Cluster(folder, *settings_of("guest"), metadata=metadata, storage=self.bookies)
 
     @property
     def pulsar(self) -> Pulsar:
@@ -74,25 +76,14 @@ class Site(contextlib.ExitStack):
 
     def guest_settings(self, **settings: object) -> list[str]:
         """The settings with which a guest agrees with Pulsar, as NAME=VALUE."""
-        shared = {key: value for key, value in self.settings.items() if not IDENTITY.search(key)}
-        stores = {
-            "metadataStoreUrl": f"zk:{self.bookies.zookeeper.address}{self.chroot}",
-            "bookkeeperMetadataServiceUri": self.bookies.uri,
-        }
-        chosen = GUEST | {key: value for key, value in shared.items() if key in OXBOW_SETTINGS} | stores | settings
-        return [f"{key}={str(value).lower() if isinstance(value, bool) else value}" for key, value in chosen.items()]
-
-    def new_guest(self) -> Member:
-        """A guest that is not started yet. It keeps its ports also when it restarts itself."""
-        guests = self.guests
-        guest = guests.enter_context(guests.new_member(guests.folder / f"guest-{len(guests.members)}"))
-        guest.port, guest.web_port = free_port(), free_port()
-        guests.members.append(guest)
-        return guest
+        chosen: dict[str, object] = dict(setting.split("=", 1) for setting in self.guests.settings)
+        chosen |= {key: value for key, value in self.settings.items() if key in SHARED_SETTINGS} | settings
+        pairs = (f"{key}={str(value).lower() if isinstance(value, bool) else value}" for key, value in chosen.items())
+        return [Needed(pair, "a guest agrees with Pulsar, or the difference is under test") for pair in pairs]
 
     def start_guest(self, crash_point: str | None = None, **settings: object) -> Member:
         """Adds a guest, and waits until the guests' leader knows it."""
-        guest = self.new_guest().start(*self.guest_settings(**settings), crash_point=crash_point)
+        guest = self.guests.add().start(*self.guest_settings(**settings), crash_point=crash_point)
 
         def joined() -> bool:
             answer = guest.rest("GET", "pulsar/status")
@@ -106,9 +97,8 @@ class Site(contextlib.ExitStack):
     def visited(self, folder: Path) -> Iterator[None]:
         """Afterwards the guests must stop cleanly. Their state is removed, so that the next ones find no claim."""
         try:
-            with Brokers(folder) as self.guests:
+            with self._new_guests(folder) as self.guests:
                 yield
-                self.guests.stop()
         finally:
             self.await_no_guests()
             self.zookeeper.delete(f"{self.chroot}/oxbow/guest", recursive=True)

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 
 from link import Link, Tap
-from sites import SECONDS, Site
+from sites import SECONDS, PulsarCluster
 
 # What the guest's request contains at each step.
 MARKS = {
@@ -23,7 +23,7 @@ class Steps(Link):
         self.planned: list[tuple[bytes, bytes, Callable[[], object], Future]] = []
         super().__init__(port)
 
-    def settings(self, site: Site, session_seconds: int = 60) -> dict[str, object]:
+    def settings(self, site: PulsarCluster, session_seconds: int = 60) -> dict[str, object]:
         """Sends a guest's requests through the relay. Its session must outlast the actions."""
         return {
             "metadataStoreUrl": f"zk:{self.address}{site.chroot}",

@@ -9,7 +9,7 @@ from aftermath import restart_without
 from link import Link
 from loads import VERIFIABLE, Load
 from peers import Peers
-from sites import SECONDS, Site, broker_id
+from sites import SECONDS, PulsarCluster, broker_id
 from waiting import wait_for
 
 
@@ -41,7 +41,7 @@ class Takeover(contextlib.ExitStack):
         self.callback(zookeeper.kill)
         self.old = self.peers.bookkeeper(zookeeper, "old", 1)
         self.callback(self.old.kill)
-        self.site = site = self.enter_context(Site(self.peers, self.old))
+        self.site = site = self.enter_context(PulsarCluster(self.peers, self.old))
         for _ in range(brokers):
             site.start_pulsar()
         # This relay stands for the load balancer or DNS name in the clients' service URL.

@@ -18,7 +18,7 @@ from peers import quorums
 from ports import free_port
 from rest import JSON, topic_path
 from sites import EXTENSIBLE, SECONDS, broker_id
-from test_handover import mark_offloaded
+from handover import mark_offloaded
 from waiting import wait_for
 
 SOAK = pytest.mark.soak

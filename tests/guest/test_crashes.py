@@ -8,7 +8,7 @@ import pytest
 from loads import VERIFIABLE, verified_load
 from oxbowd import CRASH_STATUS
 from rest import JSON, connect, topic_path
-from sites import SECONDS, Site, broker_id
+from sites import SECONDS, PulsarCluster, broker_id
 from waiting import wait_for
 
 SOAK = pytest.mark.soak
@@ -128,7 +128,7 @@ def test_a_move_that_stalls_until_pulsar_overrides_it_ends_with_one_owner(site, 
 
 @pytest.fixture(scope="module")
 def pair(peers, bookies):
-    with Site(peers, bookies, metadataStoreSessionTimeoutMillis=15000) as site:
+    with PulsarCluster(peers, bookies, metadataStoreSessionTimeoutMillis=15000) as site:
         site.start_pulsar()
         site.start_pulsar()
         yield site

@@ -7,7 +7,7 @@ import pytest
 from loads import VERIFIABLE, verified_load
 from rest import topic_path
 from sites import SECONDS
-from test_handover import java, mark_offloaded  # noqa: F401
+from handover import java, mark_offloaded  # noqa: F401
 from waiting import wait_for
 
 

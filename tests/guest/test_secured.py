@@ -6,10 +6,10 @@ import pulsar
 import pytest
 import secured
 from certificates import Authority
-from deviations import Needed
 from link import Link
 from loads import VERIFIABLE, verified_load
 from peers import Pulsar
+from ports import free_port
 from rest import JSON, request, topic_path
 from tls_broker import ROOT_TOKEN, TlsBroker
 from sites import EXTENSIBLE, SECONDS
@@ -45,11 +45,11 @@ def test_moves_with_tls_tokens_and_advertised_listeners(new_site, tmp_path, monk
     site = new_site(0, **manager, **secured.SETTINGS, **secured.BROKER_LOGIN, **client_tls)
     site.headers, site.tls = HEADERS, authority.client_context()
     site.guests.new_member = lambda folder: TlsBroker(folder, authority)
-    guest = site.new_guest()
+    guest = site.guests.add()
+    guest.port = free_port()  # before the start, because its listeners name it
     with Link(lambda: site.pulsar.port) as to_pulsar, Link(guest.port) as to_guest:
         site.start_pulsar()
-        settings = site.guest_settings(kafkaServicePort="", **listeners(guest.port, to_guest))
-        guest.start(*(Needed(each, "a guest must agree with Pulsar") for each in settings))
+        guest.start(*site.guest_settings(kafkaServicePort="", **listeners(guest.port, to_guest)))
         namespace = site.new_namespace(**VERIFIABLE)
         site.must(site.pulsar, "POST", f"namespaces/{namespace}/permissions/app", ["produce", "consume"])
         # Pulsar gives simultaneous lookups of one bundle the same answer, whichever listener they name. So this

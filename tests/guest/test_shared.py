@@ -436,7 +436,7 @@ def test_storage_switch_kafka_and_splits_work_after_finish(new_site, peers, book
 
     site.pulsar.stop()
     wait_for(lambda: not site.status()["pulsarBrokers"], "Pulsar has left", SECONDS)
-    restore = [*site.new_guest().command(*site.guest_settings()), "--restore-metadata"]
+    restore = [*site.guests.add().command(*site.guest_settings()), "--restore-metadata"]
     done = subprocess.run(restore, capture_output=True, text=True, timeout=SECONDS, check=False)
     assert done.returncode == 1 and f"the broker {guest.id} is registered" in done.stderr, done.stderr
 

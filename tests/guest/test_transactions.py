@@ -4,7 +4,7 @@
 import pytest
 from records import read
 from sites import SECONDS
-from test_handover import java  # noqa: F401
+from handover import java  # noqa: F401
 from waiting import wait_for
 
 

@@ -13,7 +13,7 @@ from release_sites import pin, relocatable_bookie, reserve_ports, write_archive 
 from peers import BookieCluster, Peers, ZooKeeper
 from release_pulsar import acknowledge, assert_backlog, connect, subscribe
 from rest import topic_path
-from sites import SECONDS, Site
+from sites import SECONDS, PulsarCluster
 from waiting import wait_for
 
 PORTS = {"zookeeper": 27105, "bookie": 27106}
@@ -39,8 +39,8 @@ class Guest(contextlib.ExitStack):
 
     def start_pulsar(self):
         self.bookies.start()
-        self.site = self.enter_context(Site(self.enter_context(Peers(self.folder / "peers")), self.bookies))
-        self.site.chroot = "/pulsar"
+        peers = self.enter_context(Peers(self.folder / "peers"))
+        self.site = self.enter_context(PulsarCluster(peers, self.bookies, "/pulsar"))
         self.site.start_pulsar()
 
     def publish(self, numbers):

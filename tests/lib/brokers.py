@@ -65,6 +65,10 @@ class Brokers(contextlib.ExitStack):
             assert member.trouble() is None, member.trouble()
         assert not failed, failed[0].log()[-4000:]
 
+    def kill(self) -> None:
+        for member in self.running():
+            member.kill()
+
     def lookup(self, topic: str, suffix: str = "") -> Answer:
         answer = self.running()[0].http("GET", f"/lookup/v2/topic/{topic_path(topic)}{suffix}")
         assert answer.status == 200, answer.text

@@ -3,7 +3,7 @@
 import contextlib
 import dataclasses
 import itertools
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
 
@@ -13,7 +13,7 @@ from certificates import Authority
 from deviations import require_reasons
 from link import KafkaLink, Link
 from object_stores import Bucket
-from peers import Peers
+from peers import BookieCluster, Peers
 from ports import HOST, free_port
 from postgres import Postgres
 from security import LOGINS, SUPERUSER, Access, token
@@ -25,6 +25,7 @@ class Node(Member):
     """A broker of a Cluster. With TLS it has no other ports. Its REST calls and `ctl` act as the superuser."""
 
     ready_seconds = 60
+    name = "standalone"  # its cluster's
     access = Access()
     own: Mapping[str, object] = {}  # settings that apply to each of its starts
     relays: Mapping[str, tuple[Link, Link]] = {}  # Kafka's and Pulsar's, by the address that their clients seem to have
@@ -90,8 +91,12 @@ class Cluster(Brokers):
     """Starts the stores at once, and brokers with `start`. Leaving the context without an error checks `stop`.
 
     metadata      a shared server, on which it takes a new schema, or a URL; by default it starts `postgres`
-    storage       a bucket or a URL; by default it starts a MinIO for `bucket`. With "", either is left to the settings
-    standby       gives its own PostgreSQL a synchronous `standby`
+    storage       a bucket, bookies or a URL; by default it starts a MinIO for `bucket`. With "", either is left to the
+                  settings, and so is embedded unless they name it
+    standby       gives its own PostgreSQL a `standby`, which is `synchronous` by default
+    peers         start and end its own servers, instead of new Peers
+    name          its clusterName
+    member        creates a broker, given its folder
     delays        seconds added to each round trip of "clients", "database", "bucket" or "source"; 0 allows `delay`
     tls, logins   logins include authorization, so a user other than the superuser needs ACLs or permissions
     zones         the brokers take them in turn
@@ -104,8 +109,12 @@ class Cluster(Brokers):
         folder: Path,
         *settings: str,
         metadata: Postgres | str | None = None,
-        storage: Bucket | str | None = None,
+        storage: Bucket | BookieCluster | str | None = None,
         standby: bool = False,
+        synchronous: bool = True,
+        peers: Peers | None = None,
+        name: str = "",
+        member: Callable[[Path], Member] = Node,
         delays: Mapping[str, float] | None = None,
         tls: bool = False,
         logins: bool = False,
@@ -115,43 +124,44 @@ class Cluster(Brokers):
     ) -> None:
         require_reasons(*settings)
         super().__init__(folder)
-        self.new_member, self.zones, self.delays = Node, zones, dict(delays or {})
+        self.new_member, self.name, self.zones, self.delays = member, name, zones, dict(delays or {})
+        self.benchmark = benchmark
         self.links: dict[str, list[Link]] = {kind: [] for kind in ("clients", "database", "bucket", "source")}
         self.client_hosts = [HOST, *client_hosts] if client_hosts or "clients" in self.delays else []
         self.access = Access(Authority(folder / "certificates") if tls else None, SUPERUSER if logins else None)
         with contextlib.ExitStack() as on_failure:
-            self.peers = self.enter_context(Peers(folder / "stores", benchmark))
+            self.peers = peers or self.enter_context(Peers(folder / "stores", benchmark))
             on_failure.callback(self.close)
-            stores = {"metadataStoreUrl": self._metadata(metadata, standby), "storageUrl": self._storage(storage)}
-            self.settings = *(f"{name}={url}" for name, url in stores.items() if url), *settings
+            stores = {"metadataStoreUrl": self._metadata(metadata, standby, synchronous)} | self._storage(storage)
+            self.settings = *(f"{key}={url}" for key, url in stores.items() if url), *settings
             self.delay(**self.delays)
             on_failure.pop_all()
 
     def __exit__(self, *failure: Any) -> bool:
-        if not failure[0] and not self.peers.benchmark:
+        if not failure[0] and not self.benchmark:
             self.callback(self.stop)
         return super().__exit__(*failure)
 
-    def _metadata(self, given: Postgres | str | None, standby: bool) -> str:
+    def _metadata(self, given: Postgres | str | None, standby: bool, synchronous: bool) -> str:
         assert given is None or not standby, "only the cluster's own PostgreSQL can get a standby"
         if isinstance(given, str):
             assert "database" not in self.delays, "a delay needs the server, not its URL"
             return given
         self.postgres, self.schema = given or self.peers.postgres(), f"built_{next(_schemas)}" if given else "oxbow"
-        self.standby = self.peers.postgres_standby(self.postgres) if standby else None
+        self.standby = self.peers.postgres_standby(self.postgres, synchronous) if standby else None
         servers = [self.postgres, *[self.standby] * standby]
         url = self.postgres.url(*servers[1:], schema=self.schema)
         for server in servers if "database" in self.delays else ():
             url = url.replace(server.address, self._link("database", Link(server.port)).address)
         return url
 
-    def _storage(self, given: Bucket | str | None) -> str:
-        if isinstance(given, str):
-            assert "bucket" not in self.delays, "a delay needs the bucket, not its URL"
-            return given
+    def _storage(self, given: Bucket | BookieCluster | str | None) -> dict[str, str]:
+        if isinstance(given, BookieCluster | str):
+            assert "bucket" not in self.delays, "a delay needs the bucket, not a URL or bookies"
+            return {"storageUrl": given} if isinstance(given, str) else {"bookkeeperMetadataServiceUri": given.uri}
         self.bucket = given or self.peers.minio().new_bucket()
         self.proxy = self.enter_context(BucketProxy(self.bucket.store.port)) if "bucket" in self.delays else None
-        return self.bucket.uri(endpoint=(self.proxy or self.bucket.store).url)
+        return {"storageUrl": self.bucket.uri(endpoint=(self.proxy or self.bucket.store).url)}
 
     def _link(self, kind: str, link: Link) -> Link:
         link.delay = self.delays.get(kind, 0)
@@ -172,6 +182,8 @@ class Cluster(Brokers):
         node = super().add()
         if self.access != Access():
             node.secure(self.access)
+        if self.name:
+            node.name, node.own = self.name, node.own | {"clusterName": self.name}
         if self.zones:
             node.own = node.own | {"brokerZone": self.zones[(len(self.members) - 1) % len(self.zones)]}
         node.relays = {
@@ -195,3 +207,10 @@ class Cluster(Brokers):
         """The way to a mirror's source, given all its nodes. They may be Kafka or Oxbow, without TLS."""
         ports: dict[int, int] = {}
         return [self._link("source", KafkaLink(int(node.bootstrap.split(":")[1]), ports)) for node in nodes][0]
+
+
+@contextlib.contextmanager
+def single_broker(folder: Path, *settings: str, **options: Any) -> Iterator[Member]:
+    """A running cluster of one broker on the embedded stores. It takes the options of Cluster."""
+    with Cluster(folder, *settings, metadata="", storage="", **options) as cluster:
+        yield cluster.add().start(*cluster.settings)

@@ -14,15 +14,19 @@ from confluent_kafka.admin import AdminClient
 from load import PulsarLoad
 from network import Network, inside
 from object_stores import MinIO, use_dummy_credentials
-from postgres import Postgres
+from peers import Peers
 from records import DEADLINE, client_config, create
 from security import connect
 
 TOPIC, PARTITIONS = "spread", 24
 
 
-class Site(Network):
+class Datacenter(Network):
     """Servers on hosts of their own. The calling thread, and so each of its clients, is on the host `clients`."""
+
+    def __init__(self, folder: Path):
+        super().__init__()
+        self.folder = folder
 
     def open(self):
         super().open()
@@ -56,12 +60,23 @@ class Site(Network):
         return self._dropping(itertools.product(servers, self.host_of))
 
 
+class PlacedPeers(Peers):
+    """Gives each server a host of its own."""
+
+    def __init__(self, hosts):
+        super().__init__(hosts.folder)
+        self.hosts = hosts
+
+    def _add(self, server, settings):
+        return super()._add(self.hosts.place(server, f"server-{len(self.servers)}"), settings)
+
+
 class Machine(Node):
     """A broker on a host of its own. Its REST calls come from that host, so no cut affects them."""
 
-    def __init__(self, folder, site):
+    def __init__(self, folder, hosts):
         super().__init__(folder)
-        self.namespace = site.host_of[site.place(self, folder.name)].namespace
+        self.namespace = hosts.host_of[hosts.place(self, folder.name)].namespace
         self.own = {"bindAddress": self.host, "advertisedAddress": self.host}
 
     def command(self, *settings):
@@ -80,23 +95,16 @@ class Machine(Node):
         return self.rest("GET", "brokers/ready").status == 200
 
 
-class Cloud(Site):
+class Cloud(Datacenter):
     """`cut_off` and `vanished` take `brokers`, `primary`, `standby`, `bucket` (a BucketProxy) and `clients`."""
-
-    def __init__(self, folder: Path):
-        super().__init__()
-        self.folder = folder
 
     def open(self):
         use_dummy_credentials()
         conda.program(conda.MINIO, "minio")  # the private network allows no download
         super().open()
-        self.primary, self.standby = (self.place(Postgres(self.folder / n, False), n) for n in ("primary", "standby"))
-        self.standby.follow(self.primary.create())
-        self._open_bucket()
-        stores = {"metadata": self.primary.url(self.standby), "storage": self.storage_url}
-        self.cluster = self.enter_context(Cluster(self.folder, **stores))
-        self.cluster.new_member = lambda folder: Machine(folder, self)
+        placed = {"peers": PlacedPeers(self), "member": lambda folder: Machine(folder, self)}
+        self.cluster = self.enter_context(Cluster(self.folder, storage=self._open_bucket(), standby=True, **placed))
+        self.primary, self.standby = self.cluster.postgres, self.cluster.standby
         self.brokers = [self.cluster.add() for _ in range(3)]
         return self
 
@@ -106,8 +114,8 @@ class Cloud(Site):
             minio = MinIO(self.folder / "minio")
             self.callback(minio.kill)
             self.bucket = self.enter_context(BucketProxy(minio.port, host.address))
-            self.storage_url = minio.start().new_bucket().uri(endpoint=self.bucket.url)
-        self.host_of[self.bucket] = host
+            self.host_of[self.bucket] = host
+            return minio.start().new_bucket().uri(endpoint=self.bucket.url)
 
     def start(self, *settings, env=None):
         """Starts the brokers, with defaults but for `settings`. Returns once each partition of TOPIC has a record."""

@@ -2,27 +2,26 @@
 
 import contextlib
 
-import cluster
 from binaries import run
-from clusters import COLD, HOT, LABEL, Cluster
+from cluster import Cluster
+from clusters import COLD, HOT, LABEL, SETTINGS, TieredBroker
 from deviations import settings_of
 from oxbowd import end
 from postgres import ROLE
-from sites import SECONDS, Site
+from sites import SECONDS
 from stores import journal, wait_until_repacked
 from topics import until
 
 BY_ROWS = 'oxbow_fast_writes_entries_total{by="row"}'
 
 
-class BucketCluster(Cluster):
-    """Clients know only its first broker. The second runs from the transfer until the kill."""
+class BucketBroker(TieredBroker):
+    """Clients know only this broker. The `second` runs from the transfer until the kill."""
 
-    def __init__(self, folder, name, built):
-        super().__init__(folder, name)
-        self.postgres, self.bucket, self.backup = built.postgres, built.bucket, self.folder / "backup"
-        self.second = Site(self.folder / "second", name)
-        self.settings += built.settings
+    def belong_to(self, cluster):
+        self.postgres, self.bucket, self.backup = cluster.postgres, cluster.bucket, self.folder / "backup"
+        self.settings, self.second = cluster.settings, cluster.add()
+        return self
 
     def open(self):
         super().open()
@@ -71,6 +70,5 @@ class BucketCluster(Cluster):
 
 @contextlib.contextmanager
 def bucket_cluster(folder, name):
-    with cluster.Cluster(folder, *settings_of("pairs/bucket")) as built:
-        with BucketCluster(folder, name, built) as home, home.second:
-            yield home
+    with Cluster(folder, *SETTINGS, *settings_of("pairs/bucket"), name=name, member=BucketBroker) as cluster:
+        yield cluster.add().belong_to(cluster)

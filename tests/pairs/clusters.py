@@ -1,15 +1,17 @@
 """The brokers that all cells share, and what their storages hold."""
 
+import contextlib
 import json
 import re
 import threading
 
 from binaries import run
+from cluster import Cluster
 from confluent_kafka import Producer
 from deviations import settings_of
 from oxbowd import end
 from records import client_config
-from sites import SECONDS, Site
+from sites import SECONDS, GeoBroker
 from waiting import wait_for
 
 HOT, COLD = "default", "cold"  # the storages of each cluster
@@ -18,12 +20,11 @@ SETTINGS = settings_of("pairs")
 LEDGER_ENTRIES = int(dict(each.split("=") for each in SETTINGS)["managedLedgerMaxEntriesPerLedger"])
 
 
-class Cluster(Site):
+class TieredBroker(GeoBroker):
     """One broker with two embedded stores, and the clients that the cells' threads share."""
 
-    def __init__(self, folder, name):
-        super().__init__(folder, name)
-        self.settings = SETTINGS
+    def __init__(self, folder):
+        super().__init__(folder)
         self.owner = self  # the broker of all topics, for the clients that make no lookup
         self.cold = self.folder / COLD
         self.producer = None
@@ -59,6 +60,15 @@ class Cluster(Site):
         """Reads every entry of every ledger in the stopped broker's stores, whether or not a topic references it."""
         (self.cold / "metadata").symlink_to(self.data / "metadata")
         self.stored = {HOT: labels_in(self.data), COLD: labels_in(self.cold)}
+
+
+@contextlib.contextmanager
+def embedded_cluster(folder, name, member=TieredBroker):
+    """Yields its broker, which `open` starts."""
+    with Cluster(folder, *SETTINGS, metadata="", storage="", name=name, member=member) as cluster:
+        broker = cluster.add()
+        broker.settings = cluster.settings
+        yield broker
 
 
 def labels_in(folder):

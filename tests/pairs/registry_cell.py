@@ -5,7 +5,7 @@ import json
 import pulsar
 import pytest
 from cell import Cell, Fate, Refused
-from clusters import Cluster
+from clusters import TieredBroker
 from confluent_kafka import KafkaException
 from features import (
     Compaction,
@@ -21,7 +21,7 @@ from registry import RegistryBroker
 from topics import KAFKA, until
 
 
-class RegistryCluster(Cluster, RegistryBroker):
+class TieredRegistry(TieredBroker, RegistryBroker):
     pass
 
 

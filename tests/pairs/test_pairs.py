@@ -6,11 +6,11 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from bucket_cluster import BucketCluster, bucket_cluster
+from bucket_cluster import BucketBroker, bucket_cluster
 from cell import Cell, cell_name
-from clusters import Cluster
+from clusters import embedded_cluster
 from features import FEATURES, Replication
-from registry_cell import RegistryCell, RegistryCluster
+from registry_cell import RegistryCell, TieredRegistry
 from sites import introduce
 from topics import KINDS
 
@@ -51,7 +51,7 @@ def prepare(clusters):
 
 
 def play(clusters, cells):
-    on_bucket = [cluster for cluster in clusters if isinstance(cluster, BucketCluster)]
+    on_bucket = [cluster for cluster in clusters if isinstance(cluster, BucketBroker)]
     run_phase(cells, Cell.start_first)
     run_phase(cells, Cell.start_second)
     for cluster in on_bucket:
@@ -87,7 +87,7 @@ def selection(request, parameter):
 def play_table(selected, new_home, folders):
     """Returns the cells after their last phase."""
     with contextlib.ExitStack() as stack:
-        kinds = dict.fromkeys(NAMES, Cluster) | {"home": new_home}
+        kinds = dict.fromkeys(NAMES, embedded_cluster) | {"home": new_home}
         clusters = {name: stack.enter_context(kind(folders[name], name)) for name, kind in kinds.items()}
         prepare(list(clusters.values()))
         played = {name: Cell(clusters, *TABLE[name]) for name in selected}
@@ -99,7 +99,7 @@ def play_table(selected, new_home, folders):
 def tables(request, tmp_path_factory):
     """By the kind of "home" and a selected cell's name, the future of the cells that have run with it."""
     on_bucket = selection(request, "bucket_name")
-    runs = [(Cluster, selection(request, "name"))]
+    runs = [(embedded_cluster, selection(request, "name"))]
     runs += [(bucket_cluster, on_bucket[n : n + CELLS_PER_BUCKET]) for n in range(0, len(on_bucket), CELLS_PER_BUCKET)]
     futures = {}
     with ThreadPoolExecutor(2) as pool:
@@ -111,7 +111,7 @@ def tables(request, tmp_path_factory):
 
 @pytest.mark.parametrize("name", TABLE)
 def test_pair(tables, name):
-    if error := tables[Cluster, name].result()[name].error:
+    if error := tables[embedded_cluster, name].result()[name].error:
         raise error
 
 
@@ -130,7 +130,10 @@ def needed(feature):
 
 def play_registry(feature, folders):
     with contextlib.ExitStack() as stack:
-        clusters = {name: stack.enter_context(RegistryCluster(folder, name)) for name, folder in folders.items()}
+        clusters = {
+            name: stack.enter_context(embedded_cluster(folder, name, TieredRegistry))
+            for name, folder in folders.items()
+        }
         prepare(list(clusters.values()))
         cell = RegistryCell(clusters, feature)
         play(clusters.values(), [cell])

@@ -6,13 +6,13 @@ import hmac
 import json
 
 import pytest
-from cluster import Cluster
+from cluster import Cluster, single_broker
 from kafka_security import Client, credential, jaas, sasl
 from mirroring import Mirror, until
 from oxbowd import SMALL, checked_broker
 from records import read, write
 from registry import avro_record
-from security import LOGINS, SUPERUSER, token
+from security import SUPERUSER, token
 from snapshots import drop, key_setting, lines, lose_machines, objects, restore, take
 from test_staging import ctl, furnish
 
@@ -42,11 +42,11 @@ def readable(bucket):
     return b"".join(decompress(data) if "/part-" in key else data for key, data in objects(bucket).items())
 
 
-class Site:
+class SecretKeeper:
     """A broker with one credential of each kind. West is its mirror's source, and its other cluster."""
 
     def __init__(self, cluster, west, *settings):
-        self.cluster, self.west, self.folder = cluster, west, cluster.folder
+        self.cluster, self.west = cluster, west
         (self.broker,) = cluster.start(1, *settings)
         self.mirror = Mirror(self.broker)
         self.furnish_west()
@@ -92,7 +92,7 @@ class Site:
 
     def configure_mirror(self, verb):
         login = "security.protocol=SASL_PLAINTEXT\n" + jaas("reader", "SCRAM-SHA-256", READER)
-        (file := self.folder / "client.properties").write_text(login)
+        (file := self.cluster.folder / "client.properties").write_text(login)
         self.mirror.ctl(verb, "--bootstrap-servers", self.west.bootstrap, "--config-file", file)
 
     def store_secret_setting(self):
@@ -135,11 +135,11 @@ class Site:
 
 @pytest.fixture
 def new_site(tmp_path, postgres, bucket):
-    with checked_broker(tmp_path / "west") as west:
-        west.login, west.headers = ("--token", token(SUPERUSER)), {"Authorization": f"Bearer {token(SUPERUSER)}"}
-        west.start(*SMALL, "clusterName=west", *(f"{name}={value}" for name, value in LOGINS.items()))
-        with Cluster(tmp_path, metadata=postgres, storage=bucket, logins=True) as cluster:
-            yield lambda *settings: Site(cluster, west, *settings)
+    with (
+        single_broker(tmp_path / "west", *SMALL, name="west", logins=True) as west,
+        Cluster(tmp_path, metadata=postgres, storage=bucket, logins=True) as cluster,
+    ):
+        yield lambda *settings: SecretKeeper(cluster, west, *settings)
 
 
 def test_the_key_hides_every_credential_and_brings_it_back(new_site, tmp_path):

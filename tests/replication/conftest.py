@@ -7,7 +7,7 @@ from cluster import Cluster
 from deviations import settings_of
 from object_stores import use_dummy_credentials
 from peers import Peers
-from sites import Site, introduce, running
+from sites import GeoBroker, introduce, running
 
 NAMES = ("east", "west", "north")
 
@@ -15,7 +15,7 @@ NAMES = ("east", "west", "north")
 @pytest.fixture(scope="session")
 def shared_sites(tmp_path_factory):
     with contextlib.ExitStack() as stack:
-        sites = [stack.enter_context(running(Site(tmp_path_factory.mktemp(name), name))) for name in NAMES]
+        sites = [stack.enter_context(running(tmp_path_factory.mktemp(name), name)) for name in NAMES]
         introduce(*sites)
         yield sites
 
@@ -40,9 +40,9 @@ def start_site(tmp_path):
     """Starts a broker that knows no other cluster: `start_site("east", *settings)`."""
     with contextlib.ExitStack() as stack:
 
-        def start(name, *settings, kind=Site):
+        def start(name, *settings, **options):
             folder = tmp_path / f"{name}-{len(list(tmp_path.iterdir()))}"
-            return stack.enter_context(running(kind(folder, name), *settings))
+            return stack.enter_context(running(folder, name, *settings, **options))
 
         yield start
 
@@ -70,8 +70,7 @@ def peers(tmp_path_factory):
 @pytest.fixture
 def large_east(tmp_path):
     """Three brokers on PostgreSQL and a bucket."""
-    with Cluster(tmp_path, *settings_of("replication")) as cluster:
-        cluster.new_member = lambda folder: Site(folder, "east")
+    with Cluster(tmp_path, *settings_of("replication"), name="east", member=GeoBroker) as cluster:
         cluster.start(3)
         yield cluster
         cluster.members[0].close_client()

@@ -6,26 +6,23 @@ import itertools
 import json
 
 import pulsar
-from cluster import Node
-from oxbowd import SMALL, end
+import secured
+from certificates import Authority
+from cluster import Node, single_broker
+from oxbowd import SMALL
+from tls_broker import TlsBroker
 from waiting import wait_for
 
 TENANT = "geo"
 SECONDS = 90  # the limit of every wait
+TOKEN_PLUGIN = secured.BROKER_LOGIN["brokerClientAuthenticationPlugin"]
 numbers = itertools.count(1)
 
 
-class Site(Node):
-    """A broker of the cluster `name`."""
+class GeoBroker(Node):
+    """A broker with a Pulsar client, and the calls that set up and watch its replication."""
 
     ready_seconds = http_seconds = SECONDS
-
-    def __init__(self, folder, name):
-        super().__init__(folder)
-        self.name = name
-
-    def command(self, *settings):
-        return super().command(f"clusterName={self.name}", *settings)
 
     @functools.cached_property
     def client(self):
@@ -69,6 +66,24 @@ class Site(Node):
         )
 
 
+class SecureGeoBroker(GeoBroker, TlsBroker):
+    """It has only TLS ports, and requires tokens."""
+
+    def __init__(self, folder):
+        super().__init__(folder, Authority(folder / "authority"))
+
+    def register(self, other, **members):
+        record = {
+            "serviceUrl": None,
+            "brokerServiceUrl": None,
+            "serviceUrlTls": other.web_url,
+            "brokerServiceUrlTls": other.url,
+            "brokerClientTlsEnabled": True,
+            "brokerClientTrustCertsFilePath": str(other.authority.certificate),
+        }
+        super().register(other, **record | members)
+
+
 def introduce(*sites):
     """Registers the clusters with each other, and creates a tenant that may use them all."""
     for site, other in itertools.permutations(sites, 2):
@@ -78,12 +93,11 @@ def introduce(*sites):
 
 
 @contextlib.contextmanager
-def running(site, *settings):
-    """Starts a broker, which must stop cleanly afterwards."""
-    with site:
-        yield site.start(*SMALL, *settings)
+def running(folder, name, *settings, member=GeoBroker):
+    """The only broker of a new cluster."""
+    with single_broker(folder, *SMALL, *settings, name=name, member=member) as site:
+        yield site
         site.close_client()
-        end(site)
 
 
 def new_namespace(*sites, replicated=True, **policies):

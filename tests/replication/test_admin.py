@@ -16,7 +16,7 @@ from confluent_kafka.admin import AdminClient
 from deviations import Needed
 from rest import topic_path
 from secured import Caller, settings, token
-from sites import SECONDS, TENANT, Site, new_namespace, new_topic, numbered, running
+from sites import SECONDS, TENANT, GeoBroker, new_namespace, new_topic, numbered, running
 from waiting import wait_for
 
 SETTINGS = ("forceDeleteNamespaceAllowed=true", "forceDeleteTenantAllowed=true", "kafkaServicePort=0")
@@ -34,7 +34,7 @@ def down():
 
 @pytest.fixture(scope="module")
 def here(tmp_path_factory, down):
-    with running(Site(tmp_path_factory.mktemp("here"), "here"), *SETTINGS) as site:
+    with running(tmp_path_factory.mktemp("here"), "here", *SETTINGS) as site:
         site.register(down)
         site.ctl("tenants", "create", TENANT)
         site.ctl("tenants", "update", "public", "-c", "here,down")
@@ -301,8 +301,7 @@ def test_roles_see_no_token_and_consumers_skip_no_replicator(start_site, down):
 
 @pytest.mark.soak
 def test_the_backlog_of_another_broker_counts(tmp_path, down):
-    with Cluster(tmp_path, *SETTINGS) as cluster:
-        cluster.new_member = lambda folder: Site(folder, "here")
+    with Cluster(tmp_path, *SETTINGS, name="here", member=GeoBroker) as cluster:
         asked, owner = cluster.start(2)
         asked.register(down)
         asked.ctl("tenants", "create", TENANT)

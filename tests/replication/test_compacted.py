@@ -8,7 +8,7 @@ import pulsar
 import pytest
 import records
 from confluent_kafka.admin import AdminClient, NewTopic
-from sites import SECONDS, Site, introduce, new_topic, numbers, running
+from sites import SECONDS, introduce, new_topic, numbers, running
 from waiting import wait_for
 
 KEYS = [f"k{number}" for number in range(10)]
@@ -23,9 +23,8 @@ SETTINGS = (
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory):
-    with contextlib.ExitStack() as stack:
-        east = stack.enter_context(running(Site(tmp_path_factory.mktemp("east"), "east"), *SETTINGS))
-        west = stack.enter_context(running(Site(tmp_path_factory.mktemp("west"), "west")))
+    new = tmp_path_factory.mktemp
+    with running(new("east"), "east", *SETTINGS) as east, running(new("west"), "west") as west:
         introduce(east, west)
         east.ctl("tenants", "update", "public", "--allowed-clusters", "east,west")
         yield east, west

@@ -7,15 +7,13 @@ import time
 
 import pytest
 import secured
-from certificates import Authority
 from ports import free_port
 from pulsar.schema import StringSchema
-from sites import SECONDS, Site, introduce, new_topic, numbered
-from tls_broker import ROOT_TOKEN, TlsBroker
+from sites import SECONDS, TOKEN_PLUGIN, SecureGeoBroker, introduce, new_topic, numbered
+from tls_broker import ROOT_TOKEN
 from waiting import wait_for
 
 VALUES = numbered("m", 5)
-TOKEN_PLUGIN = secured.BROKER_LOGIN["brokerClientAuthenticationPlugin"]
 
 
 def assert_stuck(source, target, topic, cause):
@@ -95,28 +93,9 @@ def test_a_message_that_is_too_large_for_the_target(east, west):
     assert_repaired(east, west, topic, [large, *VALUES[1:]])
 
 
-class SecureSite(Site, TlsBroker):
-    """A cluster that has only TLS ports and requires tokens."""
-
-    def __init__(self, folder, name):
-        TlsBroker.__init__(self, folder, Authority(folder / "authority"))
-        self.name = name
-
-    def register(self, other, **members):
-        record = {
-            "serviceUrl": None,
-            "brokerServiceUrl": None,
-            "serviceUrlTls": other.web_url,
-            "brokerServiceUrlTls": other.url,
-            "brokerClientTlsEnabled": True,
-            "brokerClientTrustCertsFilePath": str(other.authority.certificate),
-        }
-        super().register(other, **record | members)
-
-
 @pytest.fixture
 def secure_sites(start_site):
-    sites = [start_site(name, kind=SecureSite) for name in ("east", "west")]
+    sites = [start_site(name, member=SecureGeoBroker) for name in ("east", "west")]
     introduce(*sites)
     return sites
 

@@ -9,8 +9,7 @@ import pulsar
 import pytest
 import secured
 from pulsar_transactions import OXBOW_SETTINGS, Driver
-from sites import SECONDS, Site, introduce, new_topic, numbered, running
-from test_failures import TOKEN_PLUGIN, SecureSite
+from sites import SECONDS, TOKEN_PLUGIN, SecureGeoBroker, introduce, new_topic, numbered, running
 from waiting import wait_for
 
 FAST = "replicatedSubscriptionsSnapshotFrequencyMillis=20"
@@ -19,8 +18,9 @@ FAST = "replicatedSubscriptionsSnapshotFrequencyMillis=20"
 @pytest.fixture(scope="module")
 def shared_sites(tmp_path_factory):
     with contextlib.ExitStack() as stack:
-        sites = [Site(tmp_path_factory.mktemp(name), name) for name in ("east", "west", "north")]
-        introduce(*[stack.enter_context(running(site, FAST)) for site in sites])
+        names = "east", "west", "north"
+        sites = [stack.enter_context(running(tmp_path_factory.mktemp(name), name, FAST)) for name in names]
+        introduce(*sites)
         yield sites
 
 
@@ -240,7 +240,7 @@ def test_a_kafka_consumer_passes_many_markers(new_sites):
 
 @pytest.mark.soak
 def test_a_role_that_may_only_produce_moves_no_subscription(start_site):
-    east, west = (start_site(name, FAST, kind=SecureSite) for name in ("east", "west"))
+    east, west = (start_site(name, FAST, member=SecureGeoBroker) for name in ("east", "west"))
     introduce(east, west)
     east.register(west, authenticationPlugin=TOKEN_PLUGIN, authenticationParameters=f"token:{secured.token('copier')}")
     topic = new_topic(east, west)

@@ -18,9 +18,8 @@ from ports import free_port
 from pulsar import MessageId
 from rawpulsar import Frame, command, frame
 from rest import topic_path
-from sites import SECONDS, Site, introduce, new_topic, running
+from sites import SECONDS, TOKEN_PLUGIN, GeoBroker, SecureGeoBroker, introduce, new_topic, running
 from stock_clients import JavaClient, PythonClient
-from test_failures import TOKEN_PLUGIN, SecureSite
 from toolchain import need
 from waiting import wait_for
 
@@ -31,11 +30,11 @@ REQUEST_MARKER, SNAPSHOT_MARKER = "10", "12"
 SETTINGS = {"replicatedSubscriptionsSnapshotFrequencyMillis": SNAPSHOT_MS, "brokerDeleteInactiveTopicsEnabled": "false"}
 
 
-class PulsarSite(Site):
+class PulsarGeoBroker(GeoBroker):
     """A running Pulsar standalone."""
 
     def __init__(self, server):
-        super().__init__(server.directory, "standalone")
+        super().__init__(server.directory)
         self.server, self.port, self.web_port = server, server.port, server.web_port
 
     def restart(self, how="stop"):
@@ -56,11 +55,10 @@ def clients(tmp_path_factory):
 def clusters(clients, peers, tmp_path_factory):
     """Pulsar and two Oxbow clusters. The Java client starts meanwhile."""
     with contextlib.ExitStack() as stack:
-        sites = [PulsarSite(peers.standalone(**SETTINGS))]
+        sites = [PulsarGeoBroker(peers.standalone(**SETTINGS))]
         for name in OXBOW_CLUSTERS:
-            site = Site(tmp_path_factory.mktemp(name), name)
             settings = (Needed(f"{key}={value}", "it is compared with this Pulsar") for key, value in SETTINGS.items())
-            sites.append(stack.enter_context(running(site, *settings)))
+            sites.append(stack.enter_context(running(tmp_path_factory.mktemp(name), name, *settings)))
         introduce(*sites)
         yield sites
         sites[0].close_client()
@@ -316,7 +314,7 @@ def send_with_snapshot(source, topic, values):
         return any(requests.count(snapshot) >= rounds for snapshot in snapshots)
 
     # With several remote clusters a snapshot has two rounds. Pulsar uses the snapshot's id for both requests.
-    rounds = min(len(source.stats(topic)["replication"]), 2) if isinstance(source, PulsarSite) else 1
+    rounds = min(len(source.stats(topic)["replication"]), 2) if isinstance(source, PulsarGeoBroker) else 1
     start, log = entries(source, topic), []
     source.send(topic, [value.encode() for value in values])
     wait_for(is_covered, "a snapshot", SECONDS, 0.1)
@@ -522,7 +520,7 @@ def test_statistics_and_metrics_have_pulsars_members(both):
 def secure_pulsar(peers, tmp_path, monkeypatch):
     """A standalone that requires tokens. Other clusters learn only its TLS ports."""
     need("java", "mvn")
-    site = SecureSite(tmp_path / "pulsar", "standalone")
+    site = SecureGeoBroker(tmp_path / "pulsar")
     site.port, site.web_port = free_port(), free_port()
     monkeypatch.setattr(Pulsar, "ready", lambda _: site.rest("GET", "namespaces/public/default").status == 200)
     server = peers.standalone(
@@ -539,7 +537,7 @@ def secure_pulsar(peers, tmp_path, monkeypatch):
 
 @SOAK
 def test_both_directions_over_tls_with_tokens(secure_pulsar, start_site):
-    sites = theirs, ours = secure_pulsar, start_site("secure", kind=SecureSite)
+    sites = theirs, ours = secure_pulsar, start_site("secure", member=SecureGeoBroker)
 
     def log_in(site, other, token):
         site.register(other, authenticationPlugin=TOKEN_PLUGIN, authenticationParameters=f"token:{token}")
