@@ -5,7 +5,7 @@
 #include "admin/http/limits.h"
 #include "admin/rest/program.h"
 #include "broker/core/shard.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 
 struct ox_admin;
 struct ox_fs;

@@ -3,7 +3,7 @@
 #define ADMIN_STANDBY_H
 
 #include "admin/http/limits.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 
 struct ox_standby;
 

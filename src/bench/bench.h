@@ -10,7 +10,7 @@
 #include "client/client.h"
 #include "client/options/options.h"
 #include "io/loop.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 
 // What the command line asks for. Times in ns, sizes in bytes.
 struct bench_options {

@@ -20,7 +20,7 @@
 
 #include "base/str.h"
 #include "bucket/bucket.h"
-#include "io/http.h"
+#include "io/net/http.h"
 
 // What the broker's settings say. Everything is copied. For each text, NULL and "" mean the same.
 struct ox_s3_options {

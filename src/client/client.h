@@ -10,7 +10,7 @@
 #include "base/pos.h"
 #include "client/credentials.h"
 #include "io/loop.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 #include "wire/message_meta.h"
 #include "wire/pulsar_command.h"
 #include "wire/pulsar_frame.h"

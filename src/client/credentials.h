@@ -3,7 +3,7 @@
 #define CLIENT_CREDENTIALS_H
 
 #include "base/str.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 
 struct ox_tls;
 

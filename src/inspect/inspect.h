@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "base/str.h"
-#include "io/file.h"
+#include "io/disk/file.h"
 #include "io/seq.h"
 
 enum inspect_what {

@@ -20,39 +20,12 @@ struct ox_fan {
     bool is_starting;
 };
 
-// Private. It starts items in a loop, so that those which end at once do not deepen the stack.
-static inline void ox_fan_advance(struct ox_fan *fan)
-{
-    fan->is_starting = true;
-    while ((fan->err == OX_OK || fan->rule == OX_FAN_GO_ON) && fan->next < fan->count && fan->running < fan->width) {
-        fan->running++;
-        fan->start(fan, fan->next++);
-    }
-    fan->is_starting = false;
-    if (fan->running == 0)
-        ox_op_finish(&fan->op, fan->err);
-}
-
 // Calls `start` in order for the items from 0 to count - 1, which may be none. At most `width` of them run at once.
 // fan->op must be initialised.
-static inline void ox_fan_start(struct ox_fan *fan, size_t count, size_t width, enum ox_fan_rule rule,
-                                void (*start)(struct ox_fan *fan, size_t item))
-{
-    OX_ASSERT(width > 0);
-    *fan = (struct ox_fan){.op = fan->op, .start = start, .count = count, .width = width, .rule = rule};
-    ox_op_begin(&fan->op);
-    ox_fan_advance(fan);
-}
+void ox_fan_start(struct ox_fan *fan, size_t count, size_t width, enum ox_fan_rule rule,
+                  void (*start)(struct ox_fan *fan, size_t item));
 
 // Ends an item. Call it once for each: when its operation is done, or from `start` if it needs none.
-static inline void ox_fan_done(struct ox_fan *fan, enum ox_err err)
-{
-    OX_ASSERT(fan->running > 0);
-    fan->running--;
-    if (fan->err == OX_OK)
-        fan->err = err;
-    if (!fan->is_starting)
-        ox_fan_advance(fan);
-}
+void ox_fan_done(struct ox_fan *fan, enum ox_err err);
 
 #endif

@@ -1,7 +1,7 @@
 // sharing_test.c - how clients share the loop: gates, meters, and the memory for outgoing messages.
-#include "io/egress.h"
 #include "io/gate.h"
 #include "io/meter.h"
+#include "io/net/egress.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

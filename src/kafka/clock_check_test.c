@@ -1,7 +1,7 @@
 // clock_check_test.c - a broker whose clock is wrong by eight days deletes nothing that is fresh.
 #include "broker/maintenance/policing.h"
 #include "io/age.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 
 #define SKEW_MS (INT64_C(8) * 86400000)
 #define HOUR_NS (3600 * OX_SEC)

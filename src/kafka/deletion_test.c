@@ -3,7 +3,7 @@
 #include "broker/core/restore_hold.h"
 #include "broker/maintenance/agreement.h"
 #include "broker/subscription/subscription.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 #include "kafka/topics/replicated.h"
 
 #define INHERITS(name, value) SET(name, value) SET("inherited." name, value)

@@ -2,7 +2,7 @@
 #include "auth/service.h"
 #include "kafka/data/fetch_session.h"
 #include "kafka/groups/rig_test.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 #include "kafka/security/decisions.h"
 #include "kafka/security/security.h"
 #include "kafka/server/session.h"

@@ -1,6 +1,6 @@
 ox_module(NAME mledger LEVEL 4
     USES base io wire metastore ledger
-    FOLDERS format cache . nodes gc log cursor handover migrate lifecycle
+    FOLDERS format cache . nodes gc log read edit cursor handover migrate lifecycle
     TEST_USES sim sim/place ledger/store
     TEST_SOURCES fixture.c ../ledger/store/table_memory.c
     TEST_TIMEOUT 200)

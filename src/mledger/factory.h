@@ -5,7 +5,7 @@
 #include "base/limits.h"
 #include "base/map.h"
 #include "base/stats/metrics.h"
-#include "io/egress.h"
+#include "io/net/egress.h"
 #include "io/seq.h"
 #include "ledger/router.h"
 #include "metastore/metastore.h"

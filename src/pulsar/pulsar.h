@@ -5,7 +5,7 @@
 #include "auth/auth.h"
 #include "broker/core/shard.h"
 #include "io/gate.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 #include "wire/proto.h"
 
 // Settings; names in comments are the configuration keys. ox_pulsar_config_init gives the defaults. Strings are borrowed for the server's life.

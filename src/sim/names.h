@@ -3,7 +3,7 @@
 #define SIM_NAMES_H
 
 #include "base/map.h"
-#include "io/file.h"
+#include "io/disk/file.h"
 #include "sim/inode.h"
 
 // A name of a file, in one of two maps.

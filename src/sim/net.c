@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "io/outq.h"
+#include "io/net/outq.h"
 #include "sim/sim_int.h"
 
 #define NET_LINGER_NS OX_SEC

@@ -18,9 +18,9 @@
 #include <stdint.h>
 
 #include "base/random.h"
-#include "io/file.h"
+#include "io/disk/file.h"
 #include "io/loop.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 
 struct ox_sim;
 struct ox_sim_node;

@@ -19,8 +19,8 @@
 #include "bucket/check.h"
 #include "bucket/cloud.h"
 #include "bucket/retry.h"
+#include "io/disk/whole_file.h"
 #include "io/posix/posix.h"
-#include "io/whole_file.h"
 
 #define WORDS_MAX 8
 #define PART_BYTES 100003u

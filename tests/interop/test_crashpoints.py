@@ -156,11 +156,11 @@ salvage.after_create: a damaged compacted ledger; src/broker/compaction/compacti
 salvage.after_close: likewise; src/broker/compaction/compaction_salvage_test.c
 salvage.before_switch: likewise; src/broker/compaction/compaction_salvage_test.c
 salvage.after_switch: likewise; src/broker/compaction/compaction_salvage_test.c
-terminate.after_close: a topic that is terminated; src/mledger/log/terminate_test.c
-terminate.after_record: likewise; src/mledger/log/terminate_test.c
+terminate.after_close: a topic that is terminated; src/mledger/edit/terminate_test.c
+terminate.after_record: likewise; src/mledger/edit/terminate_test.c
 roll.after_abandon: a next ledger that fails before it is recorded; src/mledger/log/roll_test.c
-checkpoint.after_commit: a checkpoint of Kafka partition state; src/kafka/log/partition_test.c
-checkpoint.after_part: a checkpoint of Kafka partition state; src/kafka/log/partition_test.c
+checkpoint.after_commit: a checkpoint of Kafka partition state; src/kafka/log/partition/partition_test.c
+checkpoint.after_part: a checkpoint of Kafka partition state; src/kafka/log/partition/partition_test.c
 kafka.txn.after_markers: a Kafka transaction; tests/kafka/test_transactions.py
 kafka.txn.after_prepare: a Kafka transaction; tests/kafka/test_transactions.py
 transaction.decided: a Pulsar transaction; src/transactions/coordinator_test.c

@@ -30,7 +30,7 @@ PORTS = ("pthread.h", "threads.h", "sys/socket.h", "netinet/", "arpa/", "netdb.h
          "sys/mman.h", "sys/file.h", "sys/timerfd.h", "semaphore.h")
 PORT_FOLDERS = {"io/posix", "bench", "metastore/zookeeper"}  # the load generator's fine timer; libzookeeper's own socket
 # madvise and memfd_create, on the program's own memory: nothing comes in from outside
-MEMORY = {("io/direct.c", "sys/mman.h"), ("io/kerberos/library.c", "sys/mman.h")}
+MEMORY = {("io/disk/direct.c", "sys/mman.h"), ("io/kerberos/library.c", "sys/mman.h")}
 
 
 def check_edge(path, module, included, table):

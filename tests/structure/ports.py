@@ -17,7 +17,7 @@ LMDB = {"metastore/lmdb.c": {"mkdir", "open", "fsync", "unlink", "fdopen"},  # a
         "bucket/cloud/credentials.c": {"ox_whole_file_read"},  # keys, authorities
         "recovery/snapshots/format.c": {"ox_whole_file_read"},  # a key, at the start
         "metastore/postgres/password.c": {"ox_whole_file_read"},  # the store runs only on the real loop
-        "io/whole_file.c": {"fopen", "ox_whole_file_read"}, "io/whole_file.h": {"ox_whole_file_read"},
+        "io/disk/whole_file.c": {"fopen", "ox_whole_file_read"}, "io/disk/whole_file.h": {"ox_whole_file_read"},
         "io/tls/material.c": {"ox_whole_file_read"}}  # keys and tokens are read before a loop runs; simulations give them in memory
 ATTRIBUTE_LINES = re.compile(r"^\s*#")
 

@@ -4,7 +4,7 @@
 
 #include "admin/http/answer.h"
 #include "admin/http/server.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 
 struct http_connection {
     struct http_server *server;

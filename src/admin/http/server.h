@@ -5,7 +5,7 @@
 #include "admin/http/exchange.h"
 #include "base/log/log.h"
 #include "base/stats/metrics.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 
 enum conn_state {
     CONN_SILENT,  // waits for the first byte of a request

@@ -3,7 +3,7 @@
 #define ADMIN_STATS_DISKS_H
 
 #include "admin/rest/request.h"
-#include "io/file.h"
+#include "io/disk/file.h"
 
 // Zero it. Its members are private.
 struct admin_disks {

@@ -5,7 +5,7 @@
 #include "auth/credentials/token.h"
 #include "auth/openid/wait.h"
 #include "base/stats/metrics.h"
-#include "io/fetch.h"
+#include "io/net/fetch.h"
 
 #define OX_OPENID_ISSUERS_MAX 64U
 

@@ -7,7 +7,7 @@
 #include "base/encoding/properties.h"
 #include "base/text.h"
 #include "bucket/cloud/provider.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 
 #define TRUST_BYTES_MAX ((size_t)4 * 1024 * 1024)
 #define DOCUMENT_BYTES_MAX ((size_t)256 * 1024)

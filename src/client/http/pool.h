@@ -2,7 +2,7 @@
 #ifndef CLIENT_HTTP_POOL_H
 #define CLIENT_HTTP_POOL_H
 
-#include "io/stream.h"
+#include "io/net/stream.h"
 
 struct ox_http_pool;
 

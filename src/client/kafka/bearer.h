@@ -4,7 +4,7 @@
 #define CLIENT_KAFKA_BEARER_H
 
 #include "base/list.h"
-#include "io/fetch.h"
+#include "io/net/fetch.h"
 
 // All connections to a cluster share it. One of them fetches at a time, so the endpoint gets one request for each token.
 struct kafka_bearer {

@@ -3,7 +3,7 @@
 #define CLIENT_KAFKA_CLIENT_H
 
 #include "client/kafka/security.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 #include "wire/kafka/codec.h"
 
 struct ox_kafka_client;

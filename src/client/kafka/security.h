@@ -4,7 +4,7 @@
 
 #include "client/credentials.h"
 #include "client/kafka/properties.h"
-#include "io/fetch.h"
+#include "io/net/fetch.h"
 #include "io/tls/tls.h"
 #include "wire/sasl/sasl.h"
 

@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "io/disk/whole_file.h"
 #include "io/posix/posix_int.h"
-#include "io/whole_file.h"
 
 #define CGROUP_FILE_BYTES_MAX 65536U
 

@@ -1,4 +1,4 @@
-// fetch.c - a download as one exchange of io/http.h. Each has a pool of its own, so a slow server delays nothing else.
+// fetch.c - a download as one exchange of io/net/http.h. Each has a pool of its own, so a slow server delays nothing else.
 #include <stdio.h>
 #include <string.h>
 

@@ -5,7 +5,7 @@
 #ifndef IO_POSIX_HTTP_NAMES_H
 #define IO_POSIX_HTTP_NAMES_H
 
-#include "io/http.h"
+#include "io/net/http.h"
 
 struct posix_name;
 

@@ -13,11 +13,11 @@
 #include <stdint.h>
 
 #include "base/log/log.h"
-#include "io/fetch.h"
-#include "io/file.h"
-#include "io/http.h"
+#include "io/net/fetch.h"
+#include "io/disk/file.h"
+#include "io/net/http.h"
 #include "io/loop.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 
 // Prepares a log that writes each line with one write(2) to standard error; with priorities if that is the journal.
 void ox_posix_log_init(struct ox_log *log, enum ox_log_level level);

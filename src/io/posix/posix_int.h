@@ -120,7 +120,7 @@ void posix_pages_fini(struct posix_loop *p);
 // The machine's memory or the cgroup's limit, whichever is less. `root` precedes /proc and /sys: "" except in tests.
 uint64_t posix_memory_bytes(const char *root);
 
-// Like ox_posix_http_new, for one exchange with the time limits of io/fetch.h. It prepares nothing for later ones.
+// Like ox_posix_http_new, for one exchange with the time limits of io/net/fetch.h. It prepares nothing for later ones.
 struct ox_http *posix_http_new_single(struct ox_loop *loop, uint64_t connect_ns, uint64_t answer_ns);
 
 #endif

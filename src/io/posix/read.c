@@ -9,7 +9,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "io/direct.h"
+#include "io/disk/direct.h"
 
 #define READ_GAP (32U << 10)    // reading a gap up to this size costs a disk less than another request
 #define READ_AHEAD (128U << 10) // the kernel may cut longer announcements short

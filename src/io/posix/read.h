@@ -5,7 +5,7 @@
 #include <linux/aio_abi.h>
 #include <stdatomic.h>
 
-#include "io/file.h"
+#include "io/disk/file.h"
 
 // A kernel queue for direct reads, which one thread uses at a time. Zeroed, it is ready for use.
 struct posix_read_queue {

@@ -9,7 +9,7 @@
 #include "base/encoding/base64.h"
 #include "base/mem.h"
 #include "base/sets/search.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 
 #define SECRET_BYTES_MAX (4U << 20)
 

@@ -4,8 +4,8 @@
 
 #include <uv.h>
 
-#include "io/outq.h"
-#include "io/stream.h"
+#include "io/net/outq.h"
+#include "io/net/stream.h"
 
 enum stream_state {
     STREAM_OPEN,

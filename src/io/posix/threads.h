@@ -2,7 +2,7 @@
 #ifndef IO_POSIX_THREADS_H
 #define IO_POSIX_THREADS_H
 
-#include "io/offload.h"
+#include "io/net/offload.h"
 
 // Starts `count` threads for the sockets of a loop of io/posix, unless it has its threads already. ox_posix_loop_free
 // ends them, and their streams with SHUTDOWN.

@@ -2,7 +2,7 @@
 #ifndef IO_POSIX_THREADS_INT_H
 #define IO_POSIX_THREADS_INT_H
 
-#include "io/outq.h"
+#include "io/net/outq.h"
 #include "io/posix/posix_int.h"
 #include "io/posix/threads.h"
 

@@ -2,8 +2,8 @@
 #include <openssl/pkcs12.h>
 #include <string.h>
 
+#include "io/disk/whole_file.h"
 #include "io/tls/tls_int.h"
-#include "io/whole_file.h"
 
 #define FILE_BYTES_MAX (4U << 20)
 

@@ -2,7 +2,7 @@
 #ifndef IO_TLS_OFFLOAD_H
 #define IO_TLS_OFFLOAD_H
 
-#include "io/offload.h"
+#include "io/net/offload.h"
 #include "io/tls/tls.h"
 
 // From now on, accepted connections move to these threads after their handshake. The threads must belong to the network

@@ -8,7 +8,7 @@
 
 #include "base/stats/metrics.h"
 #include "base/str.h"
-#include "io/stream.h"
+#include "io/net/stream.h"
 
 struct ox_tls;
 

@@ -6,7 +6,7 @@
 #include <openssl/ssl.h>
 
 #include "base/mem.h"
-#include "io/outq.h"
+#include "io/net/outq.h"
 #include "io/tls/tls.h"
 
 #define TLS_REASON_BYTES 400

@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "broker/core/grants.h"
 #include "kafka/fixture.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 #include "kafka/server/each.h"
 #include "kafka/topics/catalog.h"
 

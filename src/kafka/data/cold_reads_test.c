@@ -2,7 +2,7 @@
 #include "base/bytes.h"
 #include "bucket/retry.h"
 #include "kafka/fixture.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 #include "ledger/bucket/bucket_place.h"
 #include "mledger/log/mledger_int.h"
 #include "sim/bucket/sim_bucket.h"

@@ -1,7 +1,7 @@
 // data_test.c - the data APIs over simulated connections: error codes, sessions, limits and the long poll.
 #include "kafka/data/data_int.h"
 #include "kafka/fixture.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 
 static struct ox_kafka_call *produce_send(struct kafka_world *w, int version, int16_t acks, int32_t index,
                                           struct ox_buf give_batch)

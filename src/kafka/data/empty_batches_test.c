@@ -3,7 +3,7 @@
 // kafka-python 2.0.2 fails on a response without a record, and segmentio/kafka-go repeats such a fetch at once.
 #include "broker/compaction/compaction.h"
 #include "kafka/fixture.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 
 #define MAX_WAIT_MS 500
 

@@ -1,6 +1,6 @@
 // herd_test.c - many consumers at once: what is read for them stays within the broker's budget, and each gets its turn.
 #include "kafka/fixture.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 
 #define BATCH_BYTES 250000
 #define BATCHES 16

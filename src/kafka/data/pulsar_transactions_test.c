@@ -1,7 +1,7 @@
 // pulsar_transactions_test.c - what the readers of both protocols see of a topic with Pulsar's and Kafka's transactions.
 #include "broker/compaction/compaction.h"
 #include "broker/producer/txn_buffer.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 #include "wire/message_build.h"
 
 #define WORLD(properties)  \

@@ -1,7 +1,7 @@
 // siblings_test.c - which partitions a Produce loads besides its own.
 #include "kafka/data/siblings.h"
 #include "kafka/fixture.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 
 #define PARTITIONS 50
 

@@ -1,6 +1,6 @@
 // timeout_test.c - requests that carry a timeout are answered by then, however long the storage takes.
 #include "kafka/fixture.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 
 #define TIMEOUT_MS 2000
 #define OUTAGE_NS (60 * OX_SEC)

@@ -1,7 +1,7 @@
 // share_test.c - the coordinator's side of share groups: assignments, timers, and where a group starts after faults.
 #include "kafka/groups/configs/configs.h"
 #include "kafka/groups/rig_test.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 #include "kafka/share/share.h"
 
 #define NO_STATE (-1)

@@ -4,7 +4,7 @@
 #include "auth/auth.h"
 #include "base/encoding/json.h"
 #include "kafka/fixture.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 #include "kafka/quotas/quotas_int.h"
 
 #define RATE 100000

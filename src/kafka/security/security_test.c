@@ -4,7 +4,7 @@
 
 #include "auth/service.h"
 #include "kafka/fixture.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 #include "kafka/quotas/quotas.h"
 #include "kafka/security/decisions.h"
 

@@ -4,8 +4,8 @@
 
 #include "base/pool.h"
 #include "broker/core/shard.h"
-#include "io/fetch.h"
-#include "io/stream.h"
+#include "io/net/fetch.h"
+#include "io/net/stream.h"
 #include "kafka/server/listener.h"
 #include "wire/kafka/codec.h"
 

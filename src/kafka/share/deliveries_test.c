@@ -1,6 +1,6 @@
 // deliveries_test.c - ShareFetch and ShareAcknowledge on a simulated broker, with time, crashes and failing stores.
 #include "kafka/fixture.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 #include "kafka/share/session.h"
 
 #define TOPIC "persistent://public/default/t-partition-0"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/encoding/crc32c.h"
-#include "io/direct.h"
+#include "io/disk/direct.h"
 
 void batch_free(struct batch *b)
 {

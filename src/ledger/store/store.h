@@ -3,7 +3,7 @@
 #define LEDGER_STORE_STORE_H
 
 #include "base/stats/metrics.h"
-#include "io/file.h"
+#include "io/disk/file.h"
 #include "ledger/place.h"
 #include "ledger/store/table.h"
 

@@ -5,7 +5,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/stats/metrics.h"
-#include "io/file.h"
+#include "io/disk/file.h"
 #include "io/seq.h"
 #include "ledger/store/cache.h"
 #include "ledger/store/format/format.h"

@@ -9,8 +9,8 @@
 #include "base/assert.h"
 #include "base/encoding/properties.h"
 #include "base/mem.h"
+#include "io/disk/whole_file.h"
 #include "io/posix/secret.h"
-#include "io/whole_file.h"
 
 #define PASSWORD_FILE_BYTES_MAX (1u << 20)
 #define PASSWORD_BYTE_ORDER_MARK "\xef\xbb\xbf"

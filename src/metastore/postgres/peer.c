@@ -2,8 +2,8 @@
 #include "metastore/postgres/peer.h"
 
 #include "base/text.h"
+#include "io/net/stream.h"
 #include "io/posix/posix.h"
-#include "io/stream.h"
 #include "metastore/postgres/batch.h"
 
 #define PEER_REACHED_WAIT_NS (100 * OX_MS)

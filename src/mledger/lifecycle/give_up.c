@@ -8,9 +8,9 @@
 #include "mledger/gc/offline.h"
 #include "mledger/lifecycle/loss.h"
 #include "mledger/lifecycle/salvage_int.h"
-#include "mledger/log/loss_signal.h"
 #include "mledger/nodes/cursor_node.h"
 #include "mledger/nodes/named.h"
+#include "mledger/read/loss_signal.h"
 
 struct giving_up {
     struct ox_seq seq;

@@ -3,7 +3,7 @@
 #include "mledger/checkpoint.h"
 #include "mledger/format/observed.h"
 #include "mledger/lifecycle/open.h"
-#include "mledger/log/loss_signal.h"
+#include "mledger/read/loss_signal.h"
 
 static ox_step opening_recovered(struct ox_seq *s);
 static ox_step opening_probe(struct ox_seq *s);

@@ -3,7 +3,7 @@
 
 #include "base/encoding/base64.h"
 #include "base/log/redact.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 #include "oxbowctl/access/access.h"
 #include "oxbowctl/user_files/user_files.h"
 #include "wire/sasl/scram.h"

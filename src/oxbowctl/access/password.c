@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 #include "oxbowctl/access/access.h"
 
 #define PASSWORD_BYTES_MAX 32767u

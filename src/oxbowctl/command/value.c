@@ -9,7 +9,7 @@
 #include "base/encoding/json_comments.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 #include "oxbowctl/command/ctl.h"
 
 #define MIB (INT64_C(1) << 20)

@@ -5,7 +5,7 @@
 #include "base/encoding/properties.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 #include "oxbowctl/registry/registry.h"
 
 #define FILE_BYTES_MAX (8U << 20)

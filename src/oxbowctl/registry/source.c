@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "client/kafka/properties.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 #include "oxbowctl/registry/import.h"
 
 #define SOURCE_FILE_BYTES_MAX (1U << 20)

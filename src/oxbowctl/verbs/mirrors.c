@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "client/kafka/properties.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 
 #define FILE_BYTES_MAX (512u << 10)
 #define PROTOCOL "security.protocol"

@@ -4,7 +4,7 @@
 #include "base/encoding/properties.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 #include "oxbowctl/verbs/verbs.h"
 
 #define STATUS_PATH "/admin/v2/pulsar/status"

@@ -4,8 +4,8 @@
 #ifndef OXBOWD_CLUSTER_MEMBERSHIP_H
 #define OXBOWD_CLUSTER_MEMBERSHIP_H
 
+#include "io/net/stream.h"
 #include "io/seq.h"
-#include "io/stream.h"
 #include "metastore/subtree.h"
 #include "oxbowd/cluster/session_file.h"
 #include "oxbowd/config/config.h"

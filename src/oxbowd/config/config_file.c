@@ -6,7 +6,7 @@
 #include "base/encoding/properties.h"
 #include "base/log/redact.h"
 #include "base/mem.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 #include "oxbowd/config/config.h"
 #include "oxbowd/config/kafka_keys.h"
 

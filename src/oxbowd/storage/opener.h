@@ -4,8 +4,8 @@
 
 #include "base/stats/metrics.h"
 #include "bucket/bucket.h"
-#include "io/file.h"
-#include "io/http.h"
+#include "io/disk/file.h"
+#include "io/net/http.h"
 #include "ledger/bookkeeper/bookkeeper.h"
 #include "ledger/bucket/bucket_place.h"
 #include "ledger/store/store.h"

@@ -3,7 +3,7 @@
 #ifndef OX_RECOVERY_CHANGES_CHANGES_H
 #define OX_RECOVERY_CHANGES_CHANGES_H
 
-#include "io/file.h"
+#include "io/disk/file.h"
 #include "ledger/router.h"
 #include "move/metadata/metadata.h"
 #include "recovery/changes/lost.h"

@@ -7,7 +7,7 @@
 #ifndef OX_RECOVERY_SAFETY_GENERATION_H
 #define OX_RECOVERY_SAFETY_GENERATION_H
 
-#include "io/file.h"
+#include "io/disk/file.h"
 #include "io/seq.h"
 #include "ledger/router.h"
 #include "metastore/metastore.h"

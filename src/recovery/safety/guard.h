@@ -2,7 +2,7 @@
 #ifndef OX_RECOVERY_SAFETY_GUARD_H
 #define OX_RECOVERY_SAFETY_GUARD_H
 
-#include "io/file.h"
+#include "io/disk/file.h"
 #include "move/storage/storage.h"
 #include "recovery/safety/generation.h"
 

@@ -11,7 +11,7 @@
 #ifndef OX_RECOVERY_SAFETY_HOME_H
 #define OX_RECOVERY_SAFETY_HOME_H
 
-#include "io/file.h"
+#include "io/disk/file.h"
 #include "io/seq.h"
 #include "metastore/update.h"
 

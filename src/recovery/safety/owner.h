@@ -5,7 +5,7 @@
 #ifndef OX_RECOVERY_SAFETY_OWNER_H
 #define OX_RECOVERY_SAFETY_OWNER_H
 
-#include "io/file.h"
+#include "io/disk/file.h"
 #include "io/seq.h"
 #include "ledger/router.h"
 #include "recovery/safety/generation.h"

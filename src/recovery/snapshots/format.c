@@ -10,7 +10,7 @@
 #include "base/encoding/base64.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "io/whole_file.h"
+#include "io/disk/whole_file.h"
 #include "wire/compress.h"
 
 #define FORMAT 1

@@ -9,7 +9,7 @@
 #include "base/sets/search.h"
 #include "base/text.h"
 #include "kafka/groups/model/offsets.h"
-#include "kafka/log/producers.h"
+#include "kafka/log/state/producers.h"
 #include "kafka/mirror/promote/driver.h"
 #include "kafka/mirror/relay/members.h"
 #include "kafka/topics/configs.h"

@@ -1,5 +1,5 @@
 // clients_test.c - clients that come from the source, and know more of its log than the copy does.
-#include "kafka/log/state.h"
+#include "kafka/log/state/state.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 
 static struct ox_kafka_call *fetch_start(struct kafka_world *w, int64_t offset, int32_t last_epoch)

@@ -1,5 +1,5 @@
 // cut_test.c - where a failback cuts a log with transactions, and what that costs.
-#include "kafka/log/partition_int.h"
+#include "kafka/log/partition/partition_int.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 
 #define TRANSACTION(producer, n) \

@@ -5,7 +5,7 @@
 #include "broker/compaction/compaction.h"
 #include "kafka/fixture.h"
 #include "kafka/groups/manage.h"
-#include "kafka/log/rig_test.h"
+#include "kafka/log/partition/rig_test.h"
 #include "kafka/mirror/api/description.h"
 #include "kafka/mirror/verdict/verify.h"
 #include "kafka/server/request.h"

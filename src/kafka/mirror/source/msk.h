@@ -3,7 +3,7 @@
 #define KAFKA_MIRROR_SOURCE_MSK_H
 
 #include "bucket/cloud.h"
-#include "io/fetch.h"
+#include "io/net/fetch.h"
 
 // Acts as a token endpoint: it reads or requests the current keys, and completes `fetch`, whose inputs it ignores, with
 // the body {"access_token": TOKEN, "expires_in": SECONDS}. A NULL `region` stands for AWS_REGION or AWS_DEFAULT_REGION.

@@ -1,0 +1,262 @@
+// partition_int.h - what the files of a partition share.
+#ifndef KAFKA_LOG_PARTITION_PARTITION_INT_H
+#define KAFKA_LOG_PARTITION_PARTITION_INT_H
+
+#include "base/pool.h"
+#include "broker/compaction/cleaner.h"
+#include "broker/core/hooks.h"
+#include "broker/deletion/limit.h"
+#include "io/age.h"
+#include "kafka/log/config.h"
+#include "kafka/log/state/state.h"
+#include "mledger/observer.h"
+#include "mledger/replay.h"
+
+#define READ_HINTS 8
+
+// A reader's place in the log: the entry at or after `pos` starts at or after `offset`.
+struct bookmark {
+    int64_t offset;
+    struct ox_pos pos;
+};
+
+// What the partitions of a shard share.
+struct partition_feature {
+    struct ox_shard *shard;
+    struct ox_validator *validator;
+    struct ox_pool writes;
+    struct ox_map unloaded; // the queue of partition_load_later
+    struct ox_timer pause;
+    unsigned loading;
+    uint64_t ahead_bytes;               // reserved by reads ahead
+    uint64_t ahead_bytes_max;           // 0 before the first of them
+    uint32_t ignored;                   // the ignored policies that have been logged
+    ox_partition_needed_fn needed_from; // may be NULL
+    void *needed_context;
+};
+
+// How far Kafka clients have come with a partition. It only rises.
+enum partition_use {
+    USE_NONE,   // they have only looked at it
+    USE_BEGUN,  // its rules are in force, and the next snapshot says so
+    USE_STORED, // every later owner knows
+};
+
+struct partition {
+    struct ox_partition pub;
+    struct ox_ml_observer observer;
+    struct log_state state;
+    struct log_config config;
+    enum partition_use use;
+    bool configuring;       // its configs are being written to the log's record
+    bool ready;             // it is recovered, and the log has a snapshot
+    struct ox_list openers; // operations that wait for that
+    struct ox_list watches;
+    uint64_t used_ns;              // when a client last used it; 0: never
+    bool held;                     // ox_partition_hold
+    struct truncation *truncation; // that has closed the topic, or NULL
+
+    struct ox_partition_last_cut last_cut; // before this load: every truncation closes the topic
+
+    struct {
+        int64_t ms, bytes; // in force now; negative: no limit
+    } retention;
+    struct {
+        struct ox_list waiting; // of struct write: not yet handed to the log
+        struct ox_list sent;    // of struct write: not yet acknowledged
+        int64_t gap;            // offsets that those skip
+        uint64_t last_request;  // of the latest append
+        unsigned paused;        // reads of the config that appends wait for
+        bool pumping, again;
+        bool bypassed; // the log has said that Pulsar's messages bypass the configs
+    } writes;
+    struct {
+        bool wait;      // for a source's configs
+        bool delay;     // of a Pulsar message, which Kafka consumers ignore
+        bool compacted; // messages that Kafka consumers cannot read
+    } reported;
+    struct {
+        struct bookmark hints[READ_HINTS]; // where recent reads ended
+        unsigned next_hint;
+        struct ox_list ahead;
+        uint64_t pruned; // aborted transactions that were forgotten
+    } reads;
+    struct {
+        uint64_t gaps_added;    // of the log, when the spans last took all its gaps into account
+        struct ox_list waiters; // operations that wait for that
+        uint64_t splits;        // of spans, since the partition was loaded; each may move offsets up
+        bool running;
+    } aligned;
+    struct {
+        struct ox_pos last;     // state.last in the stored snapshot
+        int64_t generation;     // of the stored snapshot or of a later attempt
+        uint64_t due_bytes;     // pub.bytes at which the next one is due
+        uint64_t bytes;         // of the last one
+        struct ox_list waiters; // operations that wait for the next one
+        bool has_parts;         // there may be nodes with parts of a snapshot
+        bool truncates;         // the next one also drops the entries after state.last
+        bool deletes;           // the next one has a log start offset that a user has raised
+        bool running, wanted;
+        struct ox_ml_replay replay;
+    } saved;
+    struct {
+        struct ox_timer timer;
+        struct ox_op step;
+        int64_t active_since_ms;  // when the ledger that takes appends got its first entry
+        int64_t first_timestamp;  // of that entry; 0: unknown
+        int64_t configured_ms;    // when the configs were last read
+        uint64_t confirmed_ns;    // when it was loaded, or last saw that all sources had confirmed their configs
+        int64_t expirable_end;    // of the records that retention may delete while the partition is read-only
+        struct ox_list deletions; // sequences that wait for a write-back
+        bool soon;                // the timer is at its shortest interval
+    } upkeep;
+    struct {
+        struct ox_cleaner cleaner;
+        struct cleaning *run;
+        struct ox_pos horizon; // entries up to here are read from the compacted ledger; OX_POS_EARLIEST: none
+        int64_t end;           // the offset after the horizon
+        int64_t expiring_ms;   // when the oldest tombstone in it was first kept; 0: it has none
+        // What a recovery has found out about `end` if the cursor has lost it.
+        enum { END_UNKNOWN, END_AT_LEAST, END_EXACT } derived;
+    } cleaned;
+};
+#define PARTITION_OF(p) CONTAINER_OF(p, struct partition, pub)
+
+// The loop of its shard.
+static inline struct ox_loop *partition_loop(const struct partition *p)
+{
+    return p->pub.topic->shard->loop;
+}
+// The wall time.
+static inline int64_t partition_now_ms(const struct partition *p)
+{
+    return (int64_t)ox_wall_ms(partition_loop(p));
+}
+// The time for deciding that something is old enough to delete, as in ox_age_now_ms.
+static inline int64_t partition_age_now_ms(const struct partition *p)
+{
+    return (int64_t)ox_age_now_ms(partition_loop(p));
+}
+// The time for storing as the start of an age, as in ox_age_stamp_ms.
+static inline int64_t partition_stamp_ms(const struct partition *p)
+{
+    return (int64_t)ox_age_stamp_ms(partition_loop(p));
+}
+// True until the topic starts to close.
+static inline bool partition_is_open(const struct partition *p)
+{
+    return p->pub.topic->state == OX_TOPIC_OPEN;
+}
+// True if the entry at `pos` is read from the compacted ledger.
+static inline bool partition_is_cleaned(const struct partition *p, struct ox_pos pos)
+{
+    return p->cleaned.horizon.ledger >= 0 && ox_pos_cmp(pos, p->cleaned.horizon) <= 0;
+}
+// False while offsets that are counted across a new gap would be too low.
+static inline bool partition_is_aligned(const struct partition *p)
+{
+    return p->aligned.gaps_added == p->pub.topic->ml->gaps_added;
+}
+// The position of a ledger's last entry.
+static inline struct ox_pos ledger_last(const struct ox_ml_ledger *l)
+{
+    return (struct ox_pos){l->where.id, l->entries - 1};
+}
+
+// partition.c
+// Register the hooks, and free what the shard's partitions share.
+void partition_feature_init(struct ox_shard *sh);
+void partition_feature_fini(struct ox_shard *sh);
+// The shard's shared state.
+struct partition_feature *partition_feature_of(const struct ox_shard *sh);
+// Brings the public offsets up to date with the state, and tells the watches.
+void partition_publish(struct partition *p);
+// What follows from the configs and the topic's policies.
+struct ox_rules partition_rules(const struct partition *p);
+// Call after p->config has changed.
+void partition_configured(struct partition *p);
+
+// late_load.c
+// Queues a topic to be loaded in the background, for its retention and compaction. The name is copied.
+void partition_load_later(struct ox_shard *sh, const struct ox_topic_name *name);
+// Set up and free the queue.
+void late_loads_init(struct partition_feature *f);
+void late_loads_fini(struct partition_feature *f);
+
+// recover.c
+// Makes the partition ready. Errors: CORRUPT, UNSUPPORTED (a newer snapshot), TOPIC_FENCED, those of the stores.
+void partition_recover(struct partition *p, struct ox_op *op);
+
+// realign.c
+// Splits the spans after the gaps in them. The caller keeps the topic pinned. Errors: TOPIC_FENCED, those of reading
+// the log.
+void partition_realign(struct partition *p, struct ox_op *op);
+// Starts that in the background, unless the partition is aligned or the topic is closing.
+void partition_realign_soon(struct partition *p);
+// Applies the log's next entry to the state. After a gap, it begins a span.
+void partition_apply(struct partition *p, const struct ox_kentry *e, struct ox_pos pos, size_t bytes);
+
+// checkpoint.c
+// Reads the snapshot, if there is one, into the empty state. Errors: CORRUPT, UNSUPPORTED, those of the metadata store.
+void checkpoint_load(struct partition *p, struct ox_op *op);
+// Stores a snapshot that is taken after this call. op may be NULL.
+void checkpoint_save(struct partition *p, struct ox_op *op);
+// Stores a snapshot if one is due after the entry at this position, which has just been stored.
+void checkpoint_note_stored(struct partition *p, struct ox_pos pos);
+// Deletes the nodes of a snapshot, for a topic that is being deleted.
+void checkpoint_delete(struct partition *p, struct ox_op *op);
+
+// write.c
+// The observer's `stored`.
+void writes_stored(struct ox_ml_observer *o, const struct ox_ml_append *entry);
+// The offset of the next entry that is handed to the log.
+int64_t writes_next_offset(const struct partition *p);
+// Advances the waiting appends.
+void writes_pump(struct partition *p);
+
+// ahead.c
+// Takes over a read that was started ahead with the same arguments. Its operation has begun. False if there is none.
+bool ahead_claim(struct partition *p, struct ox_partition_read *c);
+// Frees the results that are waiting, when the topic starts to close.
+void ahead_drop(struct partition *p);
+
+// read.c
+// Runs a read whose operation has begun.
+void partition_read_start(struct partition *p, struct ox_partition_read *c);
+// The id of the entry after the last one of span i, which must not be compacted.
+int64_t partition_span_end_entry(const struct partition *p, size_t i);
+// The first offset of an entry. `counted` is the offset after the entry before it.
+int64_t partition_offset_of(const struct partition *p, const struct ox_kentry *e, struct ox_pos pos, bool cleaned,
+                            int64_t counted);
+
+// retention.c
+// Sets up the timer and the observer's callbacks for trimming.
+void retention_init(struct partition *p);
+// Schedules a check of rollover, retention and compaction.
+void retention_check_soon(struct partition *p);
+// For the hook `keeps_from`: Kafka's reasons to keep records.
+int64_t retention_keeps_from(const struct partition *p, const struct ox_keep_question *question);
+// Call for each stored entry.
+void retention_note_stored(struct partition *p, struct ox_pos pos, size_t bytes);
+// Notes that the cluster has confirmed the configs that the partition has just read.
+void sources_confirm(struct partition *p, const char *cluster);
+
+// truncate.c
+// Reads p->last_cut from the log's record.
+void truncation_load(struct partition *p);
+// For the `close` hook: completes p->truncation.
+void truncation_commit(struct partition *p, struct ox_op *op);
+
+// cleaner.c
+// Reads how far the topic is compacted, and takes over its compaction if cleanup.policy asks for that.
+void cleaner_attach(struct partition *p);
+// The last entry that Kafka's compaction has covered, and the offset after it. False if it has never run.
+bool cleaner_find_horizon(const struct partition *p, struct ox_pos *ret_horizon, int64_t *ret_end);
+// True if the cursor has been repaired, and does not say whose rules wrote the compacted ledger or at which offset it ends.
+bool cleaner_lacks_end(const struct partition *p);
+// Then derives both from an entry of that ledger, or from the log if `entry` is NULL.
+void cleaner_derive_end(struct partition *p, const struct ox_entry *entry);
+// True if a run of compaction is worth its cost now.
+bool cleaner_is_due(const struct partition *p);
+
+#endif

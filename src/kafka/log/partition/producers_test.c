@@ -1,0 +1,116 @@
+// producers_test.c - a transactional batch whose sequence numbers were already used before the producer's last marker.
+#include "kafka/log/partition/rig_test.h"
+
+#define WORLD              \
+    (void)state;           \
+    OX_CLEANUP(world_fini) \
+    struct world w;        \
+    world_init(&w, NATIVE)
+#define REFUSED (-OX_KREFUSAL_PRODUCER_ID)
+
+static struct sender sender_at(int32_t sequence)
+{
+    return (struct sender){.id = 1, .sequence = sequence, .attributes = OX_KBATCH_TRANSACTIONAL};
+}
+
+static int64_t put_at(struct world *w, int32_t sequence, const char *spec)
+{
+    struct sender s = sender_at(sequence);
+    return world_put(w, &s, spec);
+}
+
+static void end(struct world *w, bool commit)
+{
+    struct sender s = sender_at(0);
+    assert_true(world_end(w, &s, commit) >= 0);
+}
+
+// fault: K20
+static void test_a_reused_sequence_is_refused_also_after_a_restart(void **state)
+{
+    WORLD;
+    assert_int_equal(put_at(&w, INT32_MAX, "lost too"), 0);
+    assert_int_equal(put_at(&w, INT32_MAX, "lost too"), 0); // within the transaction, it is a repeat
+    end(&w, false);
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(put_at(&w, INT32_MAX, "same length"), REFUSED);
+        assert_int_equal(put_at(&w, INT32_MAX, "shorter"), REFUSED);
+        assert_int_equal(put_at(&w, INT32_MAX, "a longer one"), REFUSED);
+        assert_int_equal(put_at(&w, 2, "gap"), -OX_KREFUSAL_SEQUENCE);
+        world_restart(&w, i ? rig_restart : rig_crash);
+    }
+    struct sender bumped = {.id = 1, .epoch = 1, .attributes = OX_KBATCH_TRANSACTIONAL};
+    assert_int_equal(world_put(&w, &bumped, "again"), 3);
+    world_end(&w, &bumped, true);
+    assert_string_equal(world_read(&w, 0), "3:again ");
+}
+
+static void test_a_batch_is_no_repeat_of_one_in_an_earlier_transaction(void **state)
+{
+    WORLD;
+    put_at(&w, 0, "a");
+    end(&w, true);
+    assert_int_equal(put_at(&w, 0, "a"), REFUSED);
+    assert_int_equal(world_put(&w, &(struct sender){.id = 1}, "outside"), -OX_KREFUSAL_SEQUENCE);
+    assert_int_equal(put_at(&w, 1, "b"), 2);
+    assert_int_equal(put_at(&w, 0, "x"), -OX_KREFUSAL_SEQUENCE);
+    assert_int_equal(put_at(&w, 1, "b"), 2);
+}
+
+// The marker and the first batch of the next transaction are not yet acknowledged, and the original may not be either.
+static void assert_marker_in_flight_counts(struct world *w, bool original_is_stored)
+{
+    struct sender first = sender_at(0), reusing = sender_at(0);
+    struct ox_partition_append appends[] = {
+        {.batch = batch_of(&w->rig, &first, "lost")},
+        {.origin = OX_FROM_COORDINATOR, .batch = ox_kmarker_build(&(struct ox_kmarker){1, 0, 1, false}, 1)},
+        {.batch = batch_of(&w->rig, &first, "next")},
+        {.batch = batch_of(&w->rig, &reusing, "reused")},
+    };
+    static const int64_t results[] = {0, 1, 2, -OX_KREFUSAL_SEQUENCE};
+    for (size_t i = 0; i < OX_COUNT(appends); i++) {
+        world_send(w, &appends[i]);
+        if (i == 0 && original_is_stored)
+            assert_int_equal(rig_wait(&w->rig, &appends[0].op), OX_OK);
+    }
+    for (size_t i = 0; i < OX_COUNT(appends); i++)
+        assert_int_equal(world_wait(w, &appends[i]), results[i]);
+}
+
+static void test_a_marker_in_flight_hides_a_stored_batch(void **state)
+{
+    WORLD;
+    assert_marker_in_flight_counts(&w, true);
+}
+
+static void test_a_marker_in_flight_hides_a_batch_in_flight(void **state)
+{
+    WORLD;
+    assert_marker_in_flight_counts(&w, false);
+}
+
+// Earlier releases remember a batch beyond its marker, and write it into their snapshots.
+static void test_a_batch_in_an_older_brokers_snapshot_is_not_repeated(void **state)
+{
+    WORLD;
+    put_at(&w, 0, "lost");
+    end(&w, false);
+    kproducers_find(&PARTITION_OF(w.p)->state.producers, 1)->batch_count = 1;
+    world_restart(&w, rig_restart);
+    assert_int_equal(kproducers_find(&PARTITION_OF(w.p)->state.producers, 1)->batch_count, 1);
+    assert_int_equal(put_at(&w, 0, "reused"), REFUSED);
+    assert_int_equal(put_at(&w, 1, "next"), 2);
+    assert_int_equal(put_at(&w, 0, "reused"), -OX_KREFUSAL_SEQUENCE);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_reused_sequence_is_refused_also_after_a_restart),
+        cmocka_unit_test(test_a_batch_is_no_repeat_of_one_in_an_earlier_transaction),
+        cmocka_unit_test(test_a_marker_in_flight_hides_a_stored_batch),
+        cmocka_unit_test(test_a_marker_in_flight_hides_a_batch_in_flight),
+        cmocka_unit_test(test_a_batch_in_an_older_brokers_snapshot_is_not_repeated),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
