@@ -36,9 +36,24 @@ size_t ox_utf8_char_len(const char *s, size_t len);
 // Appends the text with every byte percent-encoded, except the unreserved characters of RFC 3986.
 void ox_percent_encode(struct ox_str *out, const char *text);
 
+// The length of UTF-8's byte order mark if the text begins with one, or else 0.
+size_t ox_byte_order_mark_len(const char *text);
+
+enum ox_encoding {
+    OX_UTF8,
+    OX_LATIN1, // ISO 8859-1, in which Kafka's tools and Pulsar read their properties files
+};
+
+// Turns a file's contents into UTF-8 without a byte order mark, in place. False if they have a zero byte or are not
+// valid in `encoding`. It then appends the cause and an iconv command to `why`, but none of the contents.
+bool ox_text_decode(struct ox_str *contents, enum ox_encoding encoding, struct ox_str *why) OX_CHECKED;
+
 #define OX_TIME_TEXT_BYTES 40
 
 // Writes milliseconds since the epoch in ISO 8601, as in "2024-05-01T12:00:00.250Z", and returns the length.
 size_t ox_time_text(uint64_t ms, char out[OX_TIME_TEXT_BYTES]);
+// The reverse. The fraction is optional, and the zone may be an offset such as +02:00, +0200 or +02. A time without a
+// zone is in UTC, unless `needs_zone` refuses it. Negative for NULL, for any other text, and for a time before 1970.
+int64_t ox_time_parse(const char *text, bool needs_zone);
 
 #endif

@@ -3,9 +3,11 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
+#include "base/mem.h"
 #include "base/text.h"
 
 static void test_prefixes_and_suffixes(void **state)
@@ -64,10 +66,86 @@ static void test_time_has_milliseconds(void **state)
     assert_string_equal(text, "2024-05-01T12:00:00.050Z");
 }
 
+static void test_times_are_parsed(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *text;
+        int64_t ms;
+    } rows[] = {
+        {"2024-05-01T12:00:00Z", 1714564800000},         {"2024-05-01T12:00:00z", 1714564800000},
+        {"2024-05-01T12:00:00.0509999Z", 1714564800050}, {"2024-05-01T14:00:00.5+02:00", 1714564800500},
+        {"2024-05-01T06:30:00-0530", 1714564800000},     {"2024-05-02T00:00:00+12", 1714564800000},
+        {"2024-02-29T00:00:00Z", 1709164800000},         {"1970-01-01T00:00:00Z", 0},
+    };
+    for (size_t i = 0; i < OX_COUNT(rows); i++) {
+        assert_int_equal(ox_time_parse(rows[i].text, true), rows[i].ms);
+        assert_int_equal(ox_time_parse(rows[i].text, false), rows[i].ms);
+    }
+    assert_int_equal(ox_time_parse("2024-05-01T12:00:00.25", false), 1714564800250);
+    assert_true(ox_time_parse("2024-05-01T12:00:00.25", true) < 0);
+}
+
+static void test_impossible_times_are_refused(void **state)
+{
+    (void)state;
+    static const char *const texts[] = {
+        "2024-02-31T00:00:00Z",
+        "2023-02-29T00:00:00Z",
+        "2024-05-01T24:00:00Z",
+        "2024-05-01T12:00:00+19:00",
+        "2024-05-01T12:00:00Zx",
+        "1969-12-31T23:59:59.9Z",
+        "2024-05-01",
+        "",
+        NULL,
+    };
+    for (size_t i = 0; i < OX_COUNT(texts); i++)
+        assert_true(ox_time_parse(texts[i], false) < 0);
+}
+
+static void test_a_file_is_read_in_the_given_encoding_only(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *bytes;
+        size_t len;
+        enum ox_encoding encoding;
+        const char *text, *remedy;
+    } rows[] = {
+        {"", 0, OX_UTF8, "", NULL},
+        {"", 0, OX_LATIN1, "", NULL},
+        {"\xEF\xBB\xBF\xC3\xA9\r\n", 7, OX_UTF8, "é\r\n", NULL},
+        {"\xEF\xBB\xBFk=\xE9", 6, OX_LATIN1, "k=é", NULL},
+        {"\xC3\xA9", 2, OX_LATIN1, "Ã©", NULL},
+        {"k=\xE9", 3, OX_UTF8, NULL, "`iconv -f WINDOWS-1252 -t UTF-8`"},
+        {"\xFF\xFEk\0", 4, OX_UTF8, NULL, "`iconv -f UTF-16 -t UTF-8`"},
+        {"\xFE\xFF\0k", 4, OX_LATIN1, NULL, "`iconv -f UTF-16 -t ISO-8859-1`"},
+    };
+    for (size_t i = 0; i < OX_COUNT(rows); i++) {
+        struct ox_str contents = {0}, why = {0};
+        ox_str_add(&contents, rows[i].bytes, rows[i].len);
+        assert_int_equal(ox_text_decode(&contents, rows[i].encoding, &why), rows[i].text != NULL);
+        if (rows[i].text)
+            assert_string_equal(ox_str_get(&contents), rows[i].text);
+        else
+            assert_non_null(strstr(ox_str_get(&why), rows[i].remedy));
+        ox_str_fini(&contents);
+        ox_str_fini(&why);
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_prefixes_and_suffixes), cmocka_unit_test(test_partition_suffix),
-                                       cmocka_unit_test(test_words_are_never_empty), cmocka_unit_test(test_characters),
-                                       cmocka_unit_test(test_time_has_milliseconds)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_prefixes_and_suffixes),
+        cmocka_unit_test(test_partition_suffix),
+        cmocka_unit_test(test_words_are_never_empty),
+        cmocka_unit_test(test_characters),
+        cmocka_unit_test(test_time_has_milliseconds),
+        cmocka_unit_test(test_times_are_parsed),
+        cmocka_unit_test(test_impossible_times_are_refused),
+        cmocka_unit_test(test_a_file_is_read_in_the_given_encoding_only),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
