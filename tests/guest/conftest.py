@@ -9,6 +9,8 @@ from sites import EXTENSIBLE, PulsarCluster
 from steps import Steps
 from toolchain import need
 
+pytest.register_assert_rewrite("readiness")
+
 
 @pytest.fixture(scope="session")
 def peers(tmp_path_factory):

@@ -1,69 +1,31 @@
 """`oxbowctl pulsar check`, and what `take` refuses because of it."""
 
 import base64
-import contextlib
-import http.server
 import json
 import signal
 import subprocess
-import threading
 import types
 from pathlib import Path
 
 import jvm
-import pulsar
 import pytest
 import secured
+from fixed_server import fixed_server
 from peers import quorums
 from ports import free_port
+from readiness import PROVIDER, await_refused_bundle, blocking, check, client, expect_refused, lines
 from rest import JSON, topic_path
 from sites import EXTENSIBLE, SECONDS, broker_id
 from handover import mark_offloaded
 from waiting import wait_for
 
 SOAK = pytest.mark.soak
-PROVIDER = "org.apache.pulsar.broker.authentication.AuthenticationProvider"
-
-
-def check(site, namespace=None, query=""):
-    return site.must(site.guest, "GET", f"pulsar/check?{query}" + (f"&namespace={namespace}" if namespace else ""))
-
-
-def blocking(report):
-    found = {finding["subject"]: finding for finding in report["findings"] if finding["blocking"]}
-    assert report["ready"] == (not found)
-    return found
-
-
-def lines(report):
-    return dict(row["line"].split("=", 1) for row in report["settings"])
-
-
-def expect_refused(site, namespace, *words):
-    """`take` names each word, and claims nothing."""
-    answer = site.rest(site.guest, "POST", "pulsar/take", {"namespaces": [namespace]})
-    assert answer.status == 412 and all(word in answer.text for word in words), answer.text
-    assert not (site.node("/oxbow/guest") or {}).get("claims")
-
-
-@contextlib.contextmanager
-def client(site):
-    logger = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
-    with contextlib.closing(pulsar.Client(site.pulsar.url, logger=logger)) as connected:
-        yield connected
 
 
 def expect_pulsar_serves(site, topic):
     with client(site) as connected:
         connected.create_producer(topic).send(b"served")
     assert site.owner(topic) is site.pulsar
-
-
-def await_refused_bundle(site, topic):
-    """Returns the problem of a claimed bundle that stays with Pulsar."""
-    namespace, name = site.bundle(topic).rsplit("/", 1)
-    wait_for(lambda: site.status(namespace)["bundles"][name].get("refused"), "the bundle is refused", SECONDS, 0.05)
-    return site.status(namespace)["bundles"][name]["problem"]
 
 
 # ---- settings
@@ -292,18 +254,6 @@ def test_an_unsupported_load_manager_is_refused(new_site, manager, subject, advi
     expect_pulsar_serves(site, "persistent://public/default/t")
 
 
-class Imitation(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        status, body = self.server.answer
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, *_):
-        pass
-
-
 def test_what_oxbow_lacks_and_bad_answers_are_refused_by_name(shared_site, new_site):
     """An imitation of the shared broker stands for those that need plug-ins, or that misbehave."""
     real = shared_site.pulsar
@@ -325,10 +275,7 @@ def test_what_oxbow_lacks_and_bad_answers_are_refused_by_name(shared_site, new_s
         wait_for(found, f"check says {words}", SECONDS, 0.02)
         expect_refused(site, "public/default", subject, words)
 
-    with http.server.HTTPServer(("127.0.0.1", 0), Imitation) as server, contextlib.ExitStack() as stack:
-        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
-        stack.callback(server.shutdown)
-        server.answer = 200, json.dumps(settings).encode()
+    with fixed_server(200, body=json.dumps(settings).encode()) as server:
         node, name = register(server.server_port), f"127.0.0.1:{server.server_port}"
         site.start_guest()
         assert check(site)["ready"]

@@ -1,16 +1,15 @@
 """`oxbowctl pulsar check` beside a Pulsar broker that uses OpenID Connect, which does not report those settings."""
 
 import contextlib
-import http.server
 import json
-import threading
 
 import pytest
 import secured
+from fixed_server import fixed_server
 from issuers import AUDIENCE, Issuer, Key
+from readiness import PROVIDER, blocking
 from rest import JSON
 from sites import broker_id
-from test_check import PROVIDER, Imitation, blocking
 
 pytestmark = pytest.mark.soak
 PROVIDERS = f"{PROVIDER}Token, org.apache.pulsar.broker.authentication.oidc.AuthenticationProviderOpenID"
@@ -25,10 +24,8 @@ def test_the_settings_are_compared_with_pulsars_file(shared_site, new_site, tmp_
     site, conf = new_site(0), tmp_path / "broker.conf"
     with contextlib.ExitStack() as stack:
         issuer = stack.enter_context(Issuer(Key(tmp_path, "key")))
-        server = stack.enter_context(http.server.HTTPServer(("127.0.0.1", 0), Imitation))
-        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
-        stack.callback(server.shutdown)
-        server.answer, address = (200, json.dumps(reported).encode()), f"127.0.0.1:{server.server_port}"
+        server = stack.enter_context(fixed_server(200, body=json.dumps(reported).encode()))
+        address = f"127.0.0.1:{server.server_port}"
         nodes = {path: shared_site.node(path) for path in ("/admin/policies/public", "/admin/policies/public/default")}
         nodes[f"/loadbalance/brokers/{address}"] = registration | {"webServiceUrl": f"http://{address}"}
         for path, value in nodes.items():

@@ -5,7 +5,7 @@ import json
 
 import pulsar
 import pytest
-from test_check import blocking
+from readiness import blocking
 
 PORTS, HOSTS, ADDRESSES = (f"brokerProxyAllowed{name}" for name in ("TargetPorts", "HostNames", "IPAddresses"))
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pulsar
 import pytest
 from loads import VERIFIABLE, verified_load
+from readiness import await_refused_bundle, check, client, expect_refused, lines
 from sites import SECONDS
-from test_check import await_refused_bundle, check, client, expect_refused, lines
 from waiting import wait_for
 
 TESTED = json.loads((Path(__file__).parents[2] / "spec/guest_settings.json").read_text())["tested"]

@@ -10,9 +10,9 @@ import pytest
 import secured
 from loads import VERIFIABLE, verified_load
 from oxbowd import SMALL, checked_broker
+from readiness import blocking, check, expect_refused
 from rest import topic_path
 from sites import SECONDS, numbers
-from test_check import blocking, check, expect_refused
 from waiting import wait_for
 
 SOAK = pytest.mark.soak

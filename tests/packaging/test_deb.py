@@ -1,24 +1,13 @@
 """The Debian package as `make deb` leaves it, but with gzip; it stays in the working folder, where first_hour.py takes it."""
-import os
 import re
 import subprocess
 from pathlib import Path
 
 import pytest
+from debian_package import VERSION, pack
 from toolchain import need
 
 TOP = Path(__file__).resolve().parent.parent.parent
-BUILD = Path(os.environ["OX_BUILD"])
-VERSION = re.search(r'OX_VERSION "(.*)"', (TOP / "src/base/version.h").read_text()).group(1)
-
-
-def pack(folder):
-    folder.mkdir(exist_ok=True)
-    quick = ["-D", "CPACK_DEBIAN_COMPRESSION_TYPE=gzip"]  # xz takes a minute of CPU time
-    done = subprocess.run(["cpack", *quick, "--config", BUILD / "CPackConfig.cmake", "-B", folder], cwd=BUILD, capture_output=True, text=True,
-                          env={**os.environ, "SOURCE_DATE_EPOCH": "1764590400"})
-    assert done.returncode == 0, done.stdout + done.stderr
-    return next(folder.glob("oxbow_*.deb"))
 
 
 @pytest.fixture(scope="module")

@@ -19,9 +19,9 @@ import records
 import virtual_machine
 from both_loads import BothLoads
 from containerfile import FILE, TOP, stages
+from debian_package import pack
 from oxbowd import TROUBLE
 from rest import request
-from test_deb import pack
 from virtual_machine import ADDRESS, DEADLINE, SLOW_SESSIONS, SLOW_START, VirtualMachine
 from waiting import wait_for
 

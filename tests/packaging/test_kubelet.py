@@ -15,13 +15,13 @@ from binaries import BUILD
 from both_loads import BothLoads
 from certificates import Authority
 from chart import example, merge, unpack_chart
+from debian_package import VERSION
 from object_stores import ROOT, MinIO
 from oxbowd import TROUBLE
 from peers import Peers
 from postgres import ACCESS_RULES, Postgres
 from release_build import RELEASE, release_build
 from rest import connect, request
-from test_deb import VERSION
 from virtual_machine import DEADLINE, HUB, SLOW_SESSIONS, SLOW_START
 from waiting import wait_for
 
