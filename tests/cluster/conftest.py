@@ -9,6 +9,7 @@ from cluster import Cluster
 from deviations import settings_of
 from oxbowd import checked_broker
 from peers import Peers
+from registry import checked_registry
 from toolchain import need
 
 chroots = itertools.count(1)
@@ -115,3 +116,9 @@ def console(shared_browser):
     with contextlib.closing(tab.page):
         yield tab
     assert not tab.faults, "\n".join(map(str, tab.faults))
+
+
+@pytest.fixture(scope="module")
+def registry(tmp_path_factory):
+    with checked_registry(tmp_path_factory.mktemp("registry")) as broker:
+        yield broker.start()

@@ -14,7 +14,6 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerialize
 from confluent_kafka.serialization import SerializationContext
 from playwright.sync_api import expect
 from records import client_config, create, read, write
-from registry import checked_registry
 from rest import topic_path
 
 TYPES = {
@@ -26,12 +25,6 @@ TYPES = {
 ORDER = json.dumps({"type": "record", "name": "Order", "fields": [{"name": n, "type": t} for n, t in TYPES.items()]})
 VALUE = {"order": 48203, "price": Decimal("125.94"), "day": dt.date(2026, 12, 31), "note": "tea"}
 SHOWN = '"order": 48203, "price": 125.94, "day": "2026-12-31", "note": "tea"'
-
-
-@pytest.fixture(scope="module")
-def registry(tmp_path_factory):
-    with checked_registry(tmp_path_factory.mktemp("registry")) as broker:
-        yield broker.start()
 
 
 @pytest.fixture

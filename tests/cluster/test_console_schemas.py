@@ -22,12 +22,6 @@ ORDER = {
 }
 
 
-@pytest.fixture(scope="module")
-def registry(tmp_path_factory):
-    with checked_registry(tmp_path_factory.mktemp("registry")) as broker:
-        yield broker.start()
-
-
 def framed(schema_id, data):
     return b"\0" + schema_id.to_bytes(4, "big") + data
 

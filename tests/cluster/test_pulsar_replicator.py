@@ -1,23 +1,18 @@
 """A real Pulsar without deduplication replicates into an Oxbow that has it."""
 
-import contextlib
 import json
 import os
 
-import pulsar
 import pytest
 from oxbowd import SMALL
 from rest import JSON, request, topic_path
+from security import connect
 from waiting import wait_for
 
 pytestmark = pytest.mark.soak
 
 SECONDS = 90
 TOPIC = "persistent://public/geo/orders"
-
-
-def client_of(server):
-    return contextlib.closing(pulsar.Client(server.url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)))
 
 
 def admin(server, method, path, body=None):
@@ -67,7 +62,7 @@ def test_every_message_arrives_once_and_in_order(source, target):
     def stored():
         return target.stats(TOPIC)["msgInCounter"]
 
-    with client_of(source) as client:
+    with connect(source) as client:
         client.subscribe(TOPIC, "markers", replicate_subscription_state_enabled=True)
         send(client, [])
         wait_for(replicated, "the replicator", SECONDS, 0.1)
@@ -92,7 +87,7 @@ def test_every_message_arrives_once_and_in_order(source, target):
         send(client, [b"last"])
         wait_for(replicated, "the backlog", SECONDS, 0.1)
 
-    with client_of(target) as client:
+    with connect(target) as client:
         consumer = client.subscribe(TOPIC, "s")
         for payload in sent:
             assert consumer.receive(SECONDS * 1000).data() == payload

@@ -1,8 +1,5 @@
 """The report of `pulsar check`, and the refusals that follow from it."""
 
-import contextlib
-
-import pulsar
 from sites import SECONDS
 from waiting import wait_for
 
@@ -28,13 +25,6 @@ def expect_refused(site, namespace, *words):
     answer = site.rest(site.guest, "POST", "pulsar/take", {"namespaces": [namespace]})
     assert answer.status == 412 and all(word in answer.text for word in words), answer.text
     assert not (site.node("/oxbow/guest") or {}).get("claims")
-
-
-@contextlib.contextmanager
-def client(site):
-    logger = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
-    with contextlib.closing(pulsar.Client(site.pulsar.url, logger=logger)) as connected:
-        yield connected
 
 
 def await_refused_bundle(site, topic):

@@ -13,8 +13,9 @@ import secured
 from fixed_server import fixed_server
 from peers import quorums
 from ports import free_port
-from readiness import PROVIDER, await_refused_bundle, blocking, check, client, expect_refused, lines
+from readiness import PROVIDER, await_refused_bundle, blocking, check, expect_refused, lines
 from rest import JSON, topic_path
+from security import connect
 from sites import EXTENSIBLE, SECONDS, broker_id
 from handover import mark_offloaded
 from waiting import wait_for
@@ -23,7 +24,7 @@ SOAK = pytest.mark.soak
 
 
 def expect_pulsar_serves(site, topic):
-    with client(site) as connected:
+    with connect(site.pulsar) as connected:
         connected.create_producer(topic).send(b"served")
     assert site.owner(topic) is site.pulsar
 

@@ -6,7 +6,8 @@ from pathlib import Path
 import pulsar
 import pytest
 from loads import VERIFIABLE, verified_load
-from readiness import await_refused_bundle, check, client, expect_refused, lines
+from readiness import await_refused_bundle, check, expect_refused, lines
+from security import connect
 from sites import SECONDS
 from waiting import wait_for
 
@@ -37,7 +38,7 @@ def set_retention(site, server, path, minutes):
 
 
 def fill(site, topic):
-    with client(site) as connected:
+    with connect(site.pulsar) as connected:
         producer = connected.create_producer(topic, schema=pulsar.schema.StringSchema(), block_if_queue_full=True)
         for number in range(4 * HOLES):
             producer.send_async(str(number), lambda *_: None)
@@ -46,7 +47,7 @@ def fill(site, topic):
 
 def acknowledge_every_other(site, topic, expected):
     """Receives exactly the expected numbers, and returns those that it leaves unacknowledged."""
-    with client(site) as connected:
+    with connect(site.pulsar) as connected:
         consumer = connected.subscribe(topic, "s", pulsar.ConsumerType.Shared, schema=pulsar.schema.StringSchema())
         messages = [consumer.receive(SECONDS * 1000) for _ in expected]
         assert [int(message.value()) for message in messages] == list(expected)
@@ -69,7 +70,7 @@ def expect_newer_features_to_stay(site):
     site.must(site.pulsar, "PUT", f"{path}/subscription/s")
     site.must(site.pulsar, "POST", f"{path}/subscriptionExpirationTime?subscriptionExpirationTime=99")
     site.guest.ctl("pulsar", "take", namespace, "--wait", status=None)
-    with client(site) as connected:
+    with connect(site.pulsar) as connected:
         connected.create_producer(f"persistent://{namespace}/t").send(b"loads the topic")
     assert "newer than Pulsar 4.0" in await_refused_bundle(site, f"persistent://{namespace}/t")
 

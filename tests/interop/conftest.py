@@ -6,6 +6,7 @@ from full_disk import tmpfs
 
 from oxbowd import SMALL, checked_broker
 from python_client import new_client
+from rawpulsar import Connection
 from verify import Runner
 
 numbers = itertools.count(1)
@@ -57,3 +58,10 @@ def small_disk(tmp_path):
 def verify(new_broker):
     new_broker.start("storeSegmentSizeMB=64")
     return Runner(new_broker)
+
+
+@pytest.fixture
+def raw(shared_broker):
+    with Connection("127.0.0.1", shared_broker.port, timeout=30) as connection:
+        connection.connect()
+        yield connection

@@ -20,13 +20,6 @@ SNAPPY = 4
 YEAR_MS = 365 * 24 * 3600 * 1000
 
 
-@pytest.fixture
-def raw(shared_broker):
-    with Connection("127.0.0.1", shared_broker.port, timeout=30) as connection:
-        connection.connect()
-        yield connection
-
-
 def producer(topic, **values):
     return frame(
         command("producer", **{"topic": topic, "producer_id": 1, "request_id": 1, "producer_name": "raw"} | values)

@@ -14,13 +14,6 @@ LOW, HIGH = (0, 32767), (32768, 65535)
 
 
 @pytest.fixture
-def raw(shared_broker):
-    with Connection("127.0.0.1", shared_broker.port, timeout=30) as connection:
-        connection.connect()
-        yield connection
-
-
-@pytest.fixture
 def filled(shared_broker, topic):
     shared_broker.must("PUT", f"{topic_path(topic)}/subscription/s")
     publish(shared_broker, topic, *((b"x", {"partition_key": key}) for key in KEYS))

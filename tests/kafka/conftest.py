@@ -5,7 +5,7 @@ import itertools
 import kafka_server
 import pytest
 import records
-from cutover import GatedLink, SourceKafka
+from cutover import Cutover, GatedLink, SourceKafka
 from kafka_security import SecuredKafka, SecuredOxbow
 from kafka_variants import start
 from link import Link
@@ -13,6 +13,7 @@ from mirroring import NEAR, Log, Mirror, SourceLinks
 from peers import Peers
 from ports import free_port
 from protocol import Connection
+from security import connect
 from toolchain import need
 
 from oxbowd import checked_broker
@@ -127,3 +128,29 @@ def tool():
 def topic(request):
     """A name that no other test uses."""
     return f"{request.node.originalname}.{next(numbers)}".replace("_", "-")
+
+
+@pytest.fixture
+def source(kafka, topic):
+    """An empty topic on the mirrors' source."""
+    return Log(kafka, topic).create()
+
+
+@pytest.fixture
+def mirror(broker, kafka):
+    return Cutover(broker).create(kafka)
+
+
+@pytest.fixture
+def servers(tmp_path):
+    """Like `peers`, but its servers end with the test."""
+    need("java", "mvn")
+    with Peers(tmp_path / "peers") as peers:
+        yield peers
+
+
+@pytest.fixture
+def client(shared_broker):
+    """A Pulsar client."""
+    with connect(shared_broker) as opened:
+        yield opened

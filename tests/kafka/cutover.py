@@ -142,6 +142,11 @@ class Writer(Connection):
         return result.base_offset
 
 
+def direct_error(log: Log) -> int:
+    with Writer(log) as writer:
+        return writer.result(writer.begin("direct")).error_code
+
+
 def assert_forwarded(source: Log, copy: Log, partition: int = 0) -> None:
     """A write to the copy succeeds at the first attempt, and both clusters have it when it is acknowledged."""
     with Writer(copy, partition) as writer:

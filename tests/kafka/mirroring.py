@@ -10,7 +10,7 @@ from confluent_kafka import Consumer, Message
 from link import KafkaLink, Link
 from oxbowd import Broker
 from protocol import Connection, Error
-from records import DEADLINE, client_config, write
+from records import DEADLINE, client_config, read, write
 from rest import Answer
 from waiting import wait_for
 
@@ -152,6 +152,11 @@ def converge(source: Log, copy: Log) -> None:
             lambda p=p: all(copy.offset(at, p) == source.offset(at, p) for at in (EARLIEST, LATEST)), "the same offsets"
         )
         assert copy.batches(p) == source.batches(p)
+
+
+def texts(log: Log) -> list[str]:
+    """The values of partition 0."""
+    return [message.value().decode() for message in read(log.bootstrap, log.name)]
 
 
 class SourceLinks(contextlib.ExitStack):

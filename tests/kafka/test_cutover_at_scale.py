@@ -43,11 +43,6 @@ def broker(new_broker):
     return new_broker.start(*new_broker.settings, "kafkaGroupInitialRebalanceDelayMs=0")
 
 
-@pytest.fixture
-def mirror(broker, kafka):
-    return Cutover(broker).create(kafka)
-
-
 def values(log):
     messages = sorted(read(log.bootstrap, log.name, log.partitions()), key=lambda message: message.partition())
     return [message.value().decode() for message in messages]

@@ -4,13 +4,8 @@ import pytest
 from confluent_kafka import TopicPartition
 from cutover import Cutover
 from kafka_security import EVERYTHING, Client, acl
-from mirroring import Log, until
+from mirroring import until
 from tiers import soak_except
-
-
-@pytest.fixture
-def source(kafka, topic):
-    return Log(kafka, topic).create()
 
 
 def named(mirror, group):

@@ -38,11 +38,6 @@ def oxbow(request, new_broker, tmp_path):
 
 
 @pytest.fixture
-def source(kafka, topic):
-    return Log(kafka, topic).create()
-
-
-@pytest.fixture
 def mirror(broker, kafka):
     return Cutover(broker).create(kafka.gated)
 

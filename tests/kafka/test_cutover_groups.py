@@ -19,11 +19,6 @@ def broker(new_broker):
 
 
 @pytest.fixture
-def mirror(broker, kafka):
-    return Cutover(broker).create(kafka)
-
-
-@pytest.fixture
 def there(kafka, topic):
     """A group at the source. Each partition of its topic has ten records."""
     with Group(kafka, topic) as group:

@@ -8,9 +8,8 @@ import pytest
 from cutover import Cutover, Writer, assert_forwarded, assert_promoted, through
 from group_requests import Classic, Group, Modern, payload
 from kafka_security import EVERYTHING, Client, SecuredOxbow, acl
-from mirroring import EARLIEST, Log, Mirror, converge, until
+from mirroring import EARLIEST, Log, Mirror, converge, texts, until
 from protocol import Connection, Error
-from records import read
 from secured import token
 from secured_mirrors import SecuredCutover, grant, mirror_as_bob
 from tiers import soak_except
@@ -43,17 +42,13 @@ def topic_id(log):
     return None if topic.error_code else topic.topic_id
 
 
-def values(log):
-    return [message.value().decode() for message in read(log.bootstrap, log.name)]
-
-
 def matches(log, pattern):
     """The topics that a consumer gets for a pattern."""
     return [topic.name for topic in log.call("Metadata", 7, topics=None).topics if re.fullmatch(pattern, topic.name)]
 
 
 def kept_aside(copy):
-    return [value for name in matches(copy, rf".*{copy.name}\.diverged-.*") for value in values(Log(copy, name))]
+    return [value for name in matches(copy, rf".*{copy.name}\.diverged-.*") for value in texts(Log(copy, name))]
 
 
 def create(log, **options):
@@ -71,7 +66,7 @@ def test_a_new_topic_of_the_source_is_forwarded(kafka, broker, source):
             lambda: (r := writer.result(writer.begin("moved"))).error_code not in retriable and r, "a result"
         )
     assert result.error_code == Error.NONE
-    assert values(new) == values(copy) == ["moved"]
+    assert texts(new) == texts(copy) == ["moved"]
 
 
 @pytest.mark.parametrize("protocol", ["classic", pytest.param("consumer", marks=pytest.mark.soak)])
@@ -175,7 +170,7 @@ def test_a_moved_application_creates_its_topics_at_the_source(kafka, broker, sou
     used, copy = both(kafka, broker, f"{source.name}.used")
     copy.write(["moved"])
     converge(used.write(["direct"]), copy)
-    assert values(copy) == ["moved", "direct"]
+    assert texts(copy) == ["moved", "direct"]
     mirror.promote(force=True)
     assert_promoted(used, copy)
 
@@ -256,7 +251,7 @@ def test_a_moved_application_deletes_a_topic_and_creates_it_again(kafka, broker,
     assert copy.delete() == Error.UNKNOWN_TOPIC_OR_PARTITION
     assert create(copy).error_code == Error.NONE
     assert_forwarded(source, copy)
-    assert values(copy) == ["forwarded"]
+    assert texts(copy) == ["forwarded"]
 
 
 @pytest.mark.parametrize("noticed", soak_except([True, False], False))
@@ -269,7 +264,7 @@ def test_a_topic_that_the_source_creates_again_is_followed(kafka, broker, source
         source.create().write(["new"])
     until(lambda: topic_id(copy) == topic_id(source), "the new topic")
     copy.write(["moved"])
-    assert values(copy) == values(source) == ["new", "moved"]
+    assert texts(copy) == texts(source) == ["new", "moved"]
     assert kept_aside(copy) == [str(n) for n in range(10)]
     assert matches(copy, f"{copy.name}.*") == [copy.name]
     assert matches(copy, ".*diverged.*")[0] in mirror.ctl("describe")

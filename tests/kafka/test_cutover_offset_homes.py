@@ -4,17 +4,11 @@ import contextlib
 
 import pytest
 from confluent_kafka import KafkaException
-from cutover import Cutover
 from mirroring import Log, until
 from protocol import Connection, Error
 from records import DEADLINE
 from tiers import soak_except
 from transactor import Transactor
-
-
-@pytest.fixture
-def mirror(broker, kafka):
-    return Cutover(broker).create(kafka)
 
 
 @pytest.fixture

@@ -17,16 +17,6 @@ COMMIT, ABORT = True, False
 
 
 @pytest.fixture
-def mirror(broker, kafka):
-    return Cutover(broker).create(kafka)
-
-
-@pytest.fixture
-def source(kafka, topic):
-    return Log(kafka, topic).create()
-
-
-@pytest.fixture
 def transactor(source):
     """Starts a producer at the source, whose transactional id is the topic's name and a suffix."""
 

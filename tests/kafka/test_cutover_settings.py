@@ -12,7 +12,7 @@ from urllib.parse import parse_qs
 import certificates
 import pytest
 from audit import source as text_of
-from cutover import Cutover, Writer, assert_forwarded
+from cutover import Cutover, Writer, assert_forwarded, direct_error
 from group_requests import Classic, Group
 from issuers import Handler, Issuer
 from kafka_security import DENY, Client, SecuredOxbow, acl
@@ -205,11 +205,6 @@ def acls(log):
     """Those of the topic, and those that a test of the principal has left."""
     with Client(log.bootstrap) as client:
         return [each for each in client.acls() if each["resource_name"].startswith((log.name, "oxbow"))]
-
-
-def direct_error(log):
-    with Writer(log) as writer:
-        return writer.result(writer.begin("direct")).error_code
 
 
 def test_the_fence_names_only_a_principal_that_the_source_confirms(kafka, issuer, secured_mirror, source):

@@ -6,18 +6,9 @@ import pytest
 from cutover import Cutover
 from kafka_variants import KafkaBroker, OldKafka, start
 from mirroring import Log, until
-from peers import Peers
 from producers import CLIENTS, PARTITIONS, Application, move, stream
-from toolchain import need
 
 pytestmark = pytest.mark.soak
-
-
-@pytest.fixture
-def servers(tmp_path):
-    need("java", "mvn")
-    with Peers(tmp_path / "peers") as peers:
-        yield peers
 
 
 @pytest.fixture

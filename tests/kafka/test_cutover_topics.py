@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import TopicPartition
-from cutover import Cutover, Writer, assert_forwarded, assert_promoted
+from cutover import Cutover, Writer, assert_forwarded, assert_promoted, direct_error
 from kafka_security import DENY, Client, acl
-from mirroring import Log, converge, until
+from mirroring import Log, converge, texts, until
 from producers import CLIENTS, PARTITIONS, Application, move, stream
 from protocol import Connection, Error
 from records import DEADLINE, read
@@ -39,18 +39,9 @@ def applications():
         yield [stack.enter_context(Application(client)) for client in CLIENTS]
 
 
-def values(log):
-    return [message.value().decode() for message in read(log.bootstrap, log.name)]
-
-
 def acls(log):
     with Client(log.bootstrap) as client:
         return client.acls(resource_name_filter=log.name)
-
-
-def direct_error(log):
-    with Writer(log) as writer:
-        return writer.result(writer.begin("direct")).error_code
 
 
 def test_scenario_01_producers_move_one_by_one_and_the_topic_is_promoted(mirror, source, applications, record_property):
@@ -67,7 +58,7 @@ def test_scenario_03_the_first_producers_of_both_clusters_do_not_collide(source,
         direct.id = 0  # the first id that Kafka gives out
         offsets = [(direct.write(f"direct {n}", n), forwarded.write(f"forwarded {n}", n)) for n in range(2)]
     assert offsets == [(0, 1), (2, 3)]
-    assert values(copy) == values(source) == ["direct 0", "forwarded 0", "direct 1", "forwarded 1"]
+    assert texts(copy) == texts(source) == ["direct 0", "forwarded 0", "direct 1", "forwarded 1"]
 
 
 def test_scenario_04_a_repeat_after_a_lost_answer_gets_the_original_offset(kafka, mirror, source, copy):
@@ -81,7 +72,7 @@ def test_scenario_04_a_repeat_after_a_lost_answer_gets_the_original_offset(kafka
         assert mirror.metric("forward_errors_total") == 1
         mirror.promote(source)
         assert (writer.write("unanswered", 1), writer.write("next", 2)) == (1, 2)
-    assert values(copy) == ["first", "unanswered", "next"] and values(source) == ["first", "unanswered"]
+    assert texts(copy) == ["first", "unanswered", "next"] and texts(source) == ["first", "unanswered"]
 
 
 def test_scenario_05_a_request_that_reaches_the_source_after_the_promotion(kafka, mirror, source, copy):
@@ -96,7 +87,7 @@ def test_scenario_05_a_request_that_reaches_the_source_after_the_promotion(kafka
         until(lambda: source.offset() == 2, "the late request at the source")
         assert (writer.write("late", 1), writer.write("late", 1)) == (2, 2)
     until(lambda: mirror.metric("left_behind_records") == 1, "the report")
-    assert values(copy) == ["first", "local", "late"]
+    assert texts(copy) == ["first", "local", "late"]
 
 
 def test_scenario_08_acknowledged_records_survive_broken_connections_and_remove(kafka, mirror, source, copy):
@@ -159,7 +150,7 @@ def test_scenario_09_a_transaction_waits_for_the_removal_of_the_fence(kafka, mir
                 written = pool.submit(producer.write, b"kept")
                 gate.wait()
         assert written.result() == producer.end(True) == Error.NONE
-    assert values(copy) == ["kept"]
+    assert texts(copy) == ["kept"]
 
 
 def test_scenario_09_partitions_that_had_stopped_copying_resume(kafka, mirror, source, copy):
@@ -182,7 +173,7 @@ def test_scenario_09_requests_held_by_a_failed_promotion_are_forwarded_in_order(
             assert "forwarding continues" in refusal.result()
         results = [writer.result(ticket) for ticket in tickets]
     assert [(result.error_code, result.base_offset) for result in results] == [(Error.NONE, n) for n in range(5)]
-    assert values(copy) == values(source) == [*"01234"]
+    assert texts(copy) == texts(source) == [*"01234"]
 
 
 def test_scenario_10_a_direct_producer_blocks_the_promotion(mirror, source, copy):
@@ -260,7 +251,7 @@ def test_stopping_makes_the_topic_read_only_until_it_is_forwarded_again(mirror, 
     converge(source.write(["direct"]), copy)
     mirror.forward()
     assert_forwarded(source, copy)
-    assert values(copy) == ["forwarded", "direct", "forwarded"]
+    assert texts(copy) == ["forwarded", "direct", "forwarded"]
 
 
 def test_a_producer_without_acknowledgements_can_close_at_once(kafka, source, copy):
@@ -268,7 +259,7 @@ def test_a_producer_without_acknowledgements_can_close_at_once(kafka, source, co
         for n in range(100):
             writer.begin(str(n), acks=0)
     until(lambda: copy.offset() >= 100, "all records")
-    assert values(copy) == [str(n) for n in range(100)]
+    assert texts(copy) == [str(n) for n in range(100)]
 
 
 def test_forwarding_continues_after_a_kill(mirror, source, copy):
@@ -319,7 +310,7 @@ def test_the_verdict_of_the_source_reaches_the_producer(mirror, source, copy):
         writer.write("first", 0)
         assert writer.result(writer.begin("gap", 5)).error_code == Error.OUT_OF_ORDER_SEQUENCE_NUMBER
         assert (writer.write("first", 0), writer.write("second", 1)) == (0, 1)
-    assert values(copy) == ["first", "second"] and mirror.clients()["producers"] == []
+    assert texts(copy) == ["first", "second"] and mirror.clients()["producers"] == []
 
 
 def test_the_source_names_the_record_that_it_rejects(kafka, mirror, topic):

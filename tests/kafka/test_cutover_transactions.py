@@ -5,7 +5,6 @@ import re
 from copy import copy
 
 import pytest
-from cutover import Cutover
 from kafka_variants import KafkaBroker, OldKafka, start
 from members import CLIENTS, PARTITIONS, Applications, feeding
 from mirroring import LATEST, Log, converge, until
@@ -42,16 +41,6 @@ def kafka(request, tmp_path):
 @pytest.fixture
 def broker(new_broker):
     return new_broker.start(*new_broker.settings, "kafkaGroupInitialRebalanceDelayMs=0")
-
-
-@pytest.fixture
-def mirror(broker, kafka):
-    return Cutover(broker).create(kafka)
-
-
-@pytest.fixture
-def source(kafka, topic):
-    return Log(kafka, topic).create()
 
 
 @pytest.fixture

@@ -1,7 +1,5 @@
 """Pulsar clients that outlive their topic must not bring its partitions back."""
 
-import contextlib
-
 import pulsar
 import pytest
 from admin_requests import delete
@@ -9,13 +7,6 @@ from protocol import Connection, Error
 from records import DEADLINE, read
 from rest import topic_path
 from waiting import wait_for
-
-
-@pytest.fixture
-def client(shared_broker):
-    logger = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
-    with contextlib.closing(pulsar.Client(shared_broker.url, logger=logger)) as opened:
-        yield opened
 
 
 @pytest.fixture

@@ -8,20 +8,11 @@ from group_requests import set_configs
 from kafka_variants import KafkaBroker, MirrorMaker, OldKafka, start
 from load import KafkaLoad
 from mirroring import Log, Mirror, converge, until
-from peers import Peers
 from protocol import Connection, Error
 from records import CODECS, read
-from toolchain import need
 from transactor import Transactor
 
 pytestmark = pytest.mark.soak
-
-
-@pytest.fixture
-def servers(tmp_path):
-    need("java", "mvn")
-    with Peers(tmp_path / "peers") as peers:
-        yield peers
 
 
 @pytest.fixture

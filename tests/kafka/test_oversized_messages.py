@@ -13,6 +13,7 @@ import rawpulsar
 from mirroring import Log
 from records import DEADLINE, write
 from rest import topic_path
+from security import connect
 from waiting import wait_for
 
 LIMIT = 100_000
@@ -22,10 +23,6 @@ TYPES = {name: getattr(pulsar.ConsumerType, name) for name in ("Exclusive", "Sha
 
 def set_limit(broker, size):
     assert broker.rest("POST", f"brokers/configuration/maxMessageSize/{size}").status == 200
-
-
-def client_of(broker):
-    return contextlib.closing(pulsar.Client(broker.url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)))
 
 
 def take(consumer, count):
@@ -67,7 +64,7 @@ def test_a_tightly_compressed_batch_is_made_to_fit(broker, topic, batch):
     values, limit, options = batch()
     set_limit(broker, limit)
     Log(broker, topic).create()
-    with client_of(broker) as client:
+    with connect(broker) as client:
         consumers = [client.subscribe(topic, name, consumer_type=kind) for name, kind in TYPES.items()]
         write_batch(broker, topic, values, **options)
         write_batch(broker, topic, [b"last"])
@@ -80,7 +77,7 @@ def test_a_tightly_compressed_batch_is_made_to_fit(broker, topic, batch):
 def store_around_a_large_message(broker, topic, subscriptions):
     """The large message has the key "k", like the one after it."""
     large = os.urandom(2 * LIMIT)
-    with client_of(broker) as client:
+    with connect(broker) as client:
         for name in subscriptions:
             client.subscribe(topic, name).close()
         producer = client.create_producer(topic, compression_type=pulsar.CompressionType.LZ4, batching_enabled=False)
@@ -94,7 +91,7 @@ def test_a_stored_message_waits_until_the_limit_is_raised(broker, topic):
     large = store_around_a_large_message(broker, topic, TYPES)
     passing = {"Exclusive": [], "Shared": [b"same key", b"other key"], "KeyShared": [b"other key"]}
     waiting = {"Exclusive": [b"same key", b"other key"], "Shared": [], "KeyShared": [b"same key"]}
-    with client_of(broker) as client:
+    with connect(broker) as client:
         consumers = {name: client.subscribe(topic, name, consumer_type=kind) for name, kind in TYPES.items()}
         for name, consumer in consumers.items():
             assert take(consumer, 1 + len(passing[name])) == [b"before", *passing[name]]
@@ -115,7 +112,7 @@ def test_a_stored_message_waits_until_the_limit_is_raised(broker, topic):
 
 def test_a_withheld_message_can_be_skipped(broker, topic):
     store_around_a_large_message(broker, topic, TYPES)
-    with client_of(broker) as client:
+    with connect(broker) as client:
         for name in "Exclusive", "KeyShared":
             consumer = client.subscribe(topic, name, consumer_type=TYPES[name])
             assert take(consumer, 1) == [b"before"]
@@ -130,7 +127,7 @@ def test_a_batch_that_cannot_fit_waits(broker, topic):
     write_batch(broker, topic, [value])
     topic += "-partition-0"
     set_limit(broker, LIMIT)
-    with client_of(broker) as client:
+    with connect(broker) as client:
         consumer = client.subscribe(topic, "s", initial_position=pulsar.InitialPosition.Earliest)
         assert take(consumer, 1) == [value]  # this client takes an uncompressed message of any size
     with subscribed(broker, topic, "Pulsar-Java-v4.0.7") as raw:
@@ -236,7 +233,7 @@ def test_the_largest_messages_of_the_python_client_are_delivered(broker, topic, 
     options |= {} if mode == "plain" else {mode: True}
     set_limit(broker, LIMIT)
     sent = []
-    with client_of(broker) as client:
+    with connect(broker) as client:
         consumer = client.subscribe(topic, "s")
         producer = client.create_producer(topic, batching_max_publish_delay_ms=1, **options)
 
@@ -258,7 +255,7 @@ def test_the_largest_messages_of_the_python_client_are_delivered(broker, topic, 
     ("size", "options"), [(2 * LIMIT, {}), ((5 << 20) + 1000, {"chunking_enabled": True})], ids=["whole", "chunks"]
 )
 def test_a_lower_limit_holds_for_connected_producers(broker, topic, size, options):
-    with client_of(broker) as client:
+    with connect(broker) as client:
         consumer = client.subscribe(topic, "s")
         producer = client.create_producer(topic, **options)
         set_limit(broker, LIMIT)
@@ -270,7 +267,7 @@ def test_a_lower_limit_holds_for_connected_producers(broker, topic, size, option
 
 
 def test_a_message_that_the_client_discards_is_logged(broker, topic):
-    with client_of(broker) as client:
+    with connect(broker) as client:
         consumer = client.subscribe(topic, "s")
         rawpulsar.publish(broker, topic, (b"not zstd", {"compression": 3, "uncompressed_size": 100}), (b"good", {}))
         assert take(consumer, 1) == [b"good"]

@@ -35,13 +35,6 @@ def fetch_bytes(connection, topic):
     return bytes(connection.call("Fetch", 12, topics=topics).responses[0].partitions[0].records)
 
 
-@pytest.fixture
-def client(shared_broker):
-    logger = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
-    with contextlib.closing(pulsar.Client(shared_broker.url, logger=logger)) as opened:
-        yield opened
-
-
 def pulsar_read(client, topic, **options):
     with contextlib.closing(client.create_reader(topic, pulsar.MessageId.earliest, **options)) as reader:
         return [reader.read_next(DEADLINE * 1000) for _ in iter(reader.has_message_available, False)]

@@ -16,13 +16,6 @@ TOPIC_RESOURCE = 2
 
 
 @pytest.fixture
-def client(shared_broker):
-    logger = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
-    with contextlib.closing(pulsar.Client(shared_broker.url, logger=logger)) as opened:
-        yield opened
-
-
-@pytest.fixture
 def keys(tmp_path):
     public, private = tmp_path / "public.pem", tmp_path / "private.pem"
     subprocess.run(["openssl", "genrsa", "-out", private, "2048"], check=True, capture_output=True)

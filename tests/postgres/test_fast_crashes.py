@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from bucket_proxy import BucketProxy
 from deviations import Needed, fixed_owners
+from mirroring import until
 from oxbowd import CRASH_STATUS
 from records import read, write
 from stores import DEADLINE, Loads, wait_until_repacked
-from waiting import wait_for
 
 TOPICS = "busy", *(f"load-partition-{n}" for n in range(3))
 SETTINGS = "brokerDeduplicationEnabled=true", "bucketFlushIntervalMs=100", "defaultNumberOfNamespaceBundles=1"
@@ -25,10 +25,6 @@ RESCUE_POINTS = (
     "bucket.rescue.after_put",
     "bucket.rescue.after_seal",
 )
-
-
-def until(condition, what):
-    return wait_for(condition, what, DEADLINE, 0.05)
 
 
 def is_frozen(broker):

@@ -4,9 +4,8 @@ import pytest
 from cluster import Cluster
 from cutover import Cutover
 from link import KafkaLink, Link
-from mirroring import Log, until
+from mirroring import Log, texts, until
 from oxbowd import SMALL, checked_broker
-from records import read
 from snapshots import lines, objects, restore, take
 from stores import storage
 from test_staging import ctl
@@ -59,10 +58,6 @@ def duplicate(bucket):
     return copy
 
 
-def values(log):
-    return [message.value().decode() for message in read(log.bootstrap, log.name)]
-
-
 class Original:
     """Its two buckets are behind one proxy. It mirrors one topic of Kafka, writes one back, and replicates to west."""
 
@@ -94,7 +89,7 @@ class Original:
             log.write(value)
         for topic in (REPLICATED, "public/other/t"):
             self.broker.ctl("produce", topic, stdin=f"{value}\n")
-        until(lambda: values(Log(self.broker, self.mirrored.name))[-1] == value, "mirroring")
+        until(lambda: texts(Log(self.broker, self.mirrored.name))[-1] == value, "mirroring")
         assert_same_records(self.promoted, Log(self.broker, self.promoted.name))
         until(lambda: value in self.west.ctl("consume", REPLICATED).stdout, "replication")
 
@@ -135,7 +130,7 @@ def test_a_copy_touches_nothing_of_the_running_original(tmp_path, postgres, buck
                 assert "never opened" in plan
                 storage(copy, "give-up", "second", "--accept-loss")
             mirrored, promoted = Log(copy, original.mirrored.name), Log(copy, original.promoted.name)
-            assert values(Log(copy, "own")) == ["b"] and values(mirrored) == values(promoted) == ["a", "b"]
+            assert texts(Log(copy, "own")) == ["b"] and texts(mirrored) == texts(promoted) == ["a", "b"]
             promoted.write("x")
             Log(copy, "own").commit(1)
             copy.ctl("produce", REPLICATED, stdin="x\n")
@@ -143,14 +138,14 @@ def test_a_copy_touches_nothing_of_the_running_original(tmp_path, postgres, buck
             take(copy)
             original.work("d")
             copy.restart(env=env)
-            assert values(promoted) == ["a", "b", "x"] and copy.stats(REPLICATED)
+            assert texts(promoted) == ["a", "b", "x"] and copy.stats(REPLICATED)
             original.work("e")
-            assert values(mirrored) == ["a", "b"] and "mirror.paused" in Cutover(copy).describe()["error"]
+            assert texts(mirrored) == ["a", "b"] and "mirror.paused" in Cutover(copy).describe()["error"]
             assert original.to_kafka.accepted == original.to_west.accepted == original.to_rest.accepted == 0
             assert west.ctl("consume", REPLICATED).stdout.split() == list("bcde")
 
             ctl(copy, "mirrors resume old --all-topics")
-            until(lambda: values(mirrored) == list("abcde"), "the resumed mirror")
+            until(lambda: texts(mirrored) == list("abcde"), "the resumed mirror")
             ctl(copy, f"clusters update west --url {west.web_url} --broker-url pulsar://{original.to_west.address}")
             until(lambda: original.to_west.accepted, "the resumed replication")
             assert original.to_kafka.accepted
@@ -158,7 +153,7 @@ def test_a_copy_touches_nothing_of_the_running_original(tmp_path, postgres, buck
         assert keys and login.key not in keys
         original.broker.restart()
         original.work("f")
-        assert values(Log(original.broker, "own")) == list("bcdef") and values(original.promoted) == list("abcdef")
+        assert texts(Log(original.broker, "own")) == list("bcdef") and texts(original.promoted) == list("abcdef")
         assert original.broker.ctl("consume", "public/other/t").stdout.split() == list("bcdef")
         for name in ("default", "second"):
             storage(original.broker, "verify", name)
