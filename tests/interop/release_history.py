@@ -168,7 +168,7 @@ class History(Servers):
         self.publish("later")
         for topic in (MERGED, LONG):
             Log(self.east, topic).write(records("later"))
-        release_write_back.resume(self.east, self.west)
+        release_write_back.resume(self.east, self.west, self.from_0_6_0)
         self.start(self.east, *self.settings)
         self.assert_whole(resumed=True)
         self.assert_compressed()

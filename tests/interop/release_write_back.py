@@ -8,6 +8,7 @@ from release_kafka import CONFIGS, messages
 
 PLAN = "/oxbow/mirrors/old"
 PROMOTED, DEMOTED = "payments", "refunds"  # each has a group of its name
+PRODUCER_ID = slice(43, 51)  # in a batch
 
 
 def assert_log(broker, topic, count):
@@ -57,12 +58,14 @@ def assert_whole(broker, source, resumed):
     assert Cutover(broker).json("verify")["equal"]
 
 
-def resume(broker, source):
+def resume(broker, source, joined):
     mirror, promoted, demoted = Cutover(broker), Log(broker, PROMOTED), Log(broker, DEMOTED)
     for log in (promoted, demoted):
-        log.write(range(15, 20))
+        log.write(range(15, 20), enable_idempotence=True)
     assert Log(source, DEMOTED).offset() == 20, "a forwarded record was acknowledged before the source had it"
     assert mirror.demote(promoted)["topics"] == [PROMOTED]
+    ours, theirs = (Log(server, PROMOTED).batches()[-1][PRODUCER_ID] for server in (broker, source))
+    assert (ours != theirs) == joined, "the write-back has not kept the rule for producer ids with which it began"
     assert mirror.promote(demoted, writeBack=True)["topics"] == [DEMOTED]
     for log in (promoted, demoted):
         log.write(range(20, 25)).commit(22)

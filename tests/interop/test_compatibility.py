@@ -9,6 +9,7 @@ import release
 from damage import FAILING_SYNC
 from moving import Operator
 from oxbowd import Broker, end
+from recorded import with_recorded_data
 from release_build import RELEASE
 from release_pulsar import assert_whole, connect, publish_orders
 from release_sites import Embedded, recordings, releases
@@ -68,6 +69,12 @@ def test_interrupted_conversion_of_the_tables_loses_nothing(unpacked, tmp_path):
     assert any(path.read_bytes() != before for path, before in tables.items()), "no page was written"
     unpacked.log_file.unlink()
     assert_whole(release.start(unpacked), 120)
+
+
+def test_a_topic_of_0_3_0_with_the_name_of_a_pending_ack_log_still_opens(new_broker):
+    name, broker = "x__transaction_pending_ack", with_recorded_data(new_broker, "0.3.0/reserved-name").start()
+    broker.ctl("produce", name, stdin="after\n")
+    assert broker.ctl("consume", name).stdout == "before\nafter\n"
 
 
 @pytest.mark.parametrize("recorded", [HERE / "released" / RELEASE], ids=lambda path: path.name)

@@ -3,9 +3,7 @@
 import contextlib
 import json
 import subprocess
-import tarfile
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 import schemas
@@ -13,6 +11,7 @@ from binaries import BUILD
 from oxbowd import CRASH_STATUS, SMALL
 from pulsar import InitialPosition
 from python_client import new_client
+from recorded import with_recorded_data
 from schema_calls import BROKEN, GOLDEN, V0, V1, transcript
 from schemas import Topic, avro, primitive
 from test_java import jars  # noqa: F401
@@ -43,9 +42,7 @@ def test_typed_java_clients(shared_broker, jars):  # noqa: F811
 
 
 def test_typed_messages_of_the_first_release_stay_readable(new_broker, jars):  # noqa: F811
-    with tarfile.open(Path(__file__).parent / "released/0.1.0-first/typed.tar.xz") as tar:
-        tar.extractall(new_broker.folder)
-    broker = new_broker.start(*schemas.RELEASE_SETTINGS).restart()
+    broker = with_recorded_data(new_broker, "0.1.0-first/typed").start(*schemas.RELEASE_SETTINGS).restart()
     with contextlib.closing(new_client(broker)) as client:
         for topic, schema, value in schemas.python_samples():
             assert client.subscribe(topic, "s", schema=schema).receive(30_000).value() == value

@@ -7,6 +7,7 @@ import pytest
 from backups import restore_without_loss
 from confluent_kafka import ShareConsumer
 from mirroring import Log, until
+from recorded import with_recorded_data
 from rest import topic_path
 from topic_kinds import OF_PULSAR, create
 
@@ -126,3 +127,14 @@ def test_a_restore_names_an_empty_new_topic_and_gives_it_the_default_retention(b
     [config] = log.call("DescribeConfigs", 2, resources=asked).results[0].configs
     assert config.value == "-1", report
     assert "/t-partition-0: created after the backup" in report
+
+
+def test_offsets_that_0_4_0_stored_without_a_creation_time_survive(new_broker):
+    broker = with_recorded_data(new_broker, "0.4.0/offsets")
+    broker.start(*broker.settings, "kafkaOffsetsRetentionMinutes=2147483647")  # the recording ages
+    logs = [Log(broker, kind) for kind in OF_PULSAR]
+    for log in logs:
+        assert log.committed() == 2
+        log.commit(3)
+    broker.restart()
+    assert [log.committed() for log in logs] == [3, 3]

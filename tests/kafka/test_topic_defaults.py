@@ -9,6 +9,7 @@ from admin_requests import APPEND, BROKER, DELETE, SET, TOPIC, alter, describe, 
 from mirroring import EARLIEST, Log, Mirror, until
 from oxbowd import SMALL, checked_broker
 from protocol import Connection, Error
+from recorded import with_recorded_data
 from records import DEADLINE, read, write
 from tiers import soak_except
 from waiting import wait_for
@@ -214,13 +215,17 @@ def test_describe_names_why_deletion_waits(broker):
     assert re.search(r"\nrestore +1 +a restore has recovered messages", broker.ctl("topics", "describe", "t").stdout)
 
 
-def test_status_names_a_topic_that_does_not_follow_and_one_command_makes_it(new_broker, tmp_path_factory):
+@pytest.mark.parametrize("made_by", ["mirror", "0.4.0"])
+def test_status_names_a_topic_that_does_not_follow_and_one_command_makes_it(new_broker, tmp_path_factory, made_by):
     broker = new_broker
-    with checked_broker(tmp_path_factory.mktemp("source")) as source:
-        mirror = Mirror(broker.start(*SMALL)).create(source.start(*SMALL))
-        mirror.add(Log(source, "old").create())
-        assert "follows its source" in broker.ctl("topics", "follow-defaults", "old", status=1).stderr
-        mirror.fail_over()
+    if made_by == "mirror":
+        with checked_broker(tmp_path_factory.mktemp("source")) as source:
+            mirror = Mirror(broker.start(*SMALL)).create(source.start(*SMALL))
+            mirror.add(Log(source, "old").create())
+            assert "follows its source" in broker.ctl("topics", "follow-defaults", "old", status=1).stderr
+            mirror.fail_over()
+    else:
+        with_recorded_data(broker, "0.4.0/kafka-topic").start(*SMALL)
     assert findings(broker) == []
     assert "oxbowctl status" in set_default(broker, "kafkaLogRetentionMs", MONTH).headers["X-Oxbow-Warning"]
     assert limits(broker, "old")[0] == WEEK

@@ -7,8 +7,9 @@ import pytest
 from applications import schema_id
 from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
 from google.protobuf import descriptor_pb2, descriptor_pool
-from protobufs import encoded, text_indexes, write
-from test_indexes import AMBIGUOUS, as_text, assert_readers_see, order_file, post, store
+from protobufs import encoded, read, text_indexes, write
+from recorded import with_recorded_data
+from test_indexes import AMBIGUOUS, as_text, assert_descriptor_has, assert_readers_see, order_file, post, store
 
 COUNTED = {"Order": (0,), "Order.Paid": (0, 1), "Order.Refunded": (0, 2)}
 FOREIGN = as_text(order_file(), spells_entries=False)
@@ -31,6 +32,23 @@ def review(broker, status):
 def follow_advice(broker, subject, message):
     get, register = re.search(r"'oxbowctl (.*) \| oxbowctl (.*)'", message.replace("SUBJECT", subject)).groups()
     broker.ctl(*register.split(), stdin=broker.ctl(*get.split()).stdout)
+
+
+def test_an_id_that_was_imported_into_release_0_4_decodes_as_before(new_broker):
+    old, record = 9_000_000, b"\x00\x00\x89T@\x04\x00\x02\n\x03yes"  # what Python's serializer wrote with 0.4.0
+    broker = with_recorded_data(new_broker, "0.4.0/imported-id").start()
+    assert_descriptor_has(broker, old, COUNTED)
+    (finding,) = review(broker, 1)
+    assert (finding["id"], finding["kind"]) == (old, "ambiguous")
+    follow_advice(broker, "orders-value", finding["message"])
+    assert_readers_see(broker, schema_id(produce(broker, "orders", PAID)), COUNTED)
+    later = [post(broker, "orders-value/versions", FOREIGN)["id"], store(broker, "later", FOREIGN)]
+    broker.registry("DELETE", "/subjects/orders-value/versions/1").ok()  # this writes its record again
+    broker.restart()
+    assert_descriptor_has(broker, old, COUNTED)
+    assert read(client(broker), "orders", PAID, record).paid == "yes"
+    for number in later:
+        assert_readers_see(broker, number, text_indexes(FOREIGN))
 
 
 def test_the_review_names_an_id_that_release_0_4_may_have_served(broker):
