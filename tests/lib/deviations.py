@@ -52,7 +52,10 @@ FIXTURES = {
     "bucketRepackIntervalSeconds=2": ("buckets postgres", "every test sees repacking"),
     "bucketFlushIntervalMs=20": ("buckets postgres replication", "tests wait for many uploads in a row"),
     "kafkaGroupInitialRebalanceDelayMs=0": ("buckets postgres clients kafka/secured", "a new group forms at once"),
-    "metadataStoreSessionTimeoutMillis=6000": ("buckets/zookeeper", "a dead broker is replaced sooner"),
+    "metadataStoreSessionTimeoutMillis=6000": (
+        "buckets/zookeeper postgres/failover",
+        "a dead broker is replaced sooner",
+    ),
     "loadBalancerCPUResourceWeight=0": ("cluster guest", "each broker must get bundles, however busy the machine is"),
     "pulsarGuestMode=true": ("guest", "it is under test"),
     "kafkaServicePort=0": ("guest", "several guests share the machine"),
@@ -78,3 +81,4 @@ def settings_of(fixture: str) -> tuple[Needed, ...]:
 
 
 BY_NUMBER = Needed("loadBalancerCPUResourceWeight=0", "the test expects bundles to be placed by their number alone")
+NO_REPACK = Needed("bucketRepackIntervalSeconds=600", "the records must stay in the journal")

@@ -8,6 +8,7 @@ import conda
 import pytest
 from cluster import Cluster
 from deviations import settings_of
+from failovers import FailoverCluster
 from object_stores import use_dummy_credentials
 from oxbowd import checked_broker
 from peers import Peers
@@ -107,4 +108,11 @@ def new_broker(tmp_path, new_pair):
 def brokers(url, bucket, tmp_path, new_pair):
     """A cluster on `url` and `bucket` that has no broker yet. The settings of `brokers.start` can override both."""
     with Cluster(tmp_path, *settings_of("postgres"), metadata=url, storage=bucket) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def site(tmp_path, bucket):
+    """A cluster with an asynchronous standby that has no broker yet: `site.begin(2)`."""
+    with FailoverCluster(tmp_path, bucket) as cluster:
         yield cluster

@@ -4,11 +4,11 @@ import time
 
 import pytest
 from deviations import fixed_owners
+from failovers import Acknowledged
 from link import Link
-from load import KafkaLoad, lines
+from load import KafkaLoad
 from mirroring import Log
 from producers import PARTITIONS, stream
-from records import read, write
 from stores import DEADLINE, Loads, data_objects
 from test_backup import must, refusal, run_guide
 from waiting import wait_for
@@ -25,26 +25,6 @@ def warning(broker):
 def assert_sessions_survived(brokers):
     for member in brokers.members:
         assert len(member.events("oxbowd.ready")) == 1 and not member.events("oxbowd.registration.lost")
-
-
-class Acknowledged:
-    """Writes a hundred numbers at a time with both protocols, and remembers them."""
-
-    def __init__(self, broker):
-        self.broker, self.counts = broker, {}
-
-    def add(self, name):
-        first = self.counts.get(name, 0)
-        numbers = range(first, first + 100)
-        write(self.broker.bootstrap, f"kafka-{name}", ({"value": str(n)} for n in numbers), enable_idempotence=True)
-        self.broker.ctl("produce", f"pulsar-{name}", stdin=lines(numbers))
-        self.counts[name] = numbers.stop
-
-    def check(self):
-        for name, count in self.counts.items():
-            found = read(self.broker.bootstrap, f"kafka-{name}")
-            assert [(m.offset(), int(m.value())) for m in found] == [(n, n) for n in range(count)]
-            assert self.broker.ctl("consume", f"pulsar-{name}").stdout == lines(range(count))
 
 
 def restore_and_check(brokers, written):

@@ -6,14 +6,14 @@ import subprocess
 import pytest
 from bucket_proxy import BucketProxy
 from confluent_kafka import KafkaException, Producer
-from deviations import fixed_owners
+from deviations import NO_REPACK, fixed_owners
+from failovers import await_event, await_restart, holds
 from records import client_config, create, read, write
 from stores import DEADLINE, data_objects, journal
 from test_backup import refusal
 from test_changes import start_as_snapshot
 from test_failover import SESSION
-from test_recovery import NO_REPACK, await_event, await_restart
-from test_restoring import ACCOUNTS, begin, holds, restore, values
+from test_restoring import ACCOUNTS, begin, restore, values
 from waiting import wait_for
 
 TRUST = "fastWritesTrustFailover=true"

@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pulsar
 import pytest
+from deviations import NO_REPACK
+from failovers import FailoverCluster, await_restart
 from stores import DEADLINE, wait_until_repacked
 from test_changes import halt, record_keys
-from test_recovery import NO_REPACK, Site, await_restart
 from test_restoring import restore
 from waiting import wait_for
 
@@ -29,12 +30,11 @@ POLICY = {
 }
 
 
-class IdleSite(Site):
+class IdleCluster(FailoverCluster):
     """One broker, with a namespace whose topics it deletes as soon as their clients have left."""
 
-    def __init__(self, brokers, new_pair, bucket, *settings):
-        super().__init__(brokers, new_pair(synchronous=False), 1, *SETTINGS, *settings)
-        self.bucket = bucket
+    def begin(self, *settings):
+        super().begin(1, *SETTINGS, *settings)
         self.first.ctl("namespaces", "create", NAMESPACE)
         self.first.ctl("namespaces", "set-retention", NAMESPACE, "--time", "0", "--size", "0")
 
@@ -79,6 +79,12 @@ class IdleSite(Site):
         return log
 
 
+@pytest.fixture
+def site(tmp_path, bucket):
+    with IdleCluster(tmp_path, bucket) as cluster:
+        yield cluster
+
+
 def assert_declared(paths):
     trees = json.loads((Path(__file__).parents[2] / "spec/trees.json").read_text())["trees"]
     assert paths
@@ -86,8 +92,8 @@ def assert_declared(paths):
 
 
 @pytest.mark.parametrize("entries", ["in chunks", pytest.param("in the journal", marks=pytest.mark.soak)])
-def test_the_lost_deletion_of_inactive_topics_needs_no_operator(brokers, new_pair, bucket, entries):
-    site = IdleSite(brokers, new_pair, bucket, *([] if entries == "in chunks" else [NO_REPACK]))
+def test_the_lost_deletion_of_inactive_topics_needs_no_operator(site, bucket, entries):
+    site.begin(*([] if entries == "in chunks" else [NO_REPACK]))
     broker = site.first
     broker.must("PUT", f"{TOPICS}/parts/partitions", "2")
     with site.using("plain", "parts", "reborn", "compacted"):
@@ -117,8 +123,8 @@ def test_the_lost_deletion_of_inactive_topics_needs_no_operator(brokers, new_pai
 
 
 @pytest.mark.soak
-def test_a_recovery_leaves_no_dropped_ledger_for_the_next_one(brokers, new_pair, bucket):
-    site = IdleSite(brokers, new_pair, bucket)
+def test_a_recovery_leaves_no_dropped_ledger_for_the_next_one(site, bucket):
+    site.begin()
     site.lose_deletion_of("plain", f"{LOGS}/plain")
     site.fail_over()
     await_restart(site.first)
@@ -138,8 +144,8 @@ def test_a_recovery_leaves_no_dropped_ledger_for_the_next_one(brokers, new_pair,
 
 
 @pytest.mark.soak
-def test_the_lost_expiry_of_a_subscription_needs_no_operator(brokers, new_pair, bucket):
-    site = IdleSite(brokers, new_pair, bucket)
+def test_the_lost_expiry_of_a_subscription_needs_no_operator(site):
+    site.begin()
     site.first.must("PUT", "persistent/public/default/pulsar-old/subscription/unused")
     site.first.must("POST", "namespaces/public/default/subscriptionExpirationTime", "1")
     site.fall_behind()
@@ -150,8 +156,8 @@ def test_the_lost_expiry_of_a_subscription_needs_no_operator(brokers, new_pair, 
 
 
 @pytest.mark.parametrize("records", ["missing", pytest.param("of another incarnation", marks=pytest.mark.soak)])
-def test_missing_ledgers_alone_prove_no_deletion(brokers, new_pair, bucket, records):
-    site = IdleSite(brokers, new_pair, bucket)
+def test_missing_ledgers_alone_prove_no_deletion(site, bucket, records):
+    site.begin()
     site.lose_deletion_of("plain", f"{LOGS}/plain")
     for key in record_keys(bucket):
         record = json.loads(bucket.get(key))
@@ -167,8 +173,8 @@ def test_missing_ledgers_alone_prove_no_deletion(brokers, new_pair, bucket, reco
 
 
 @pytest.mark.soak
-def test_an_operators_deletion_still_needs_the_operator(brokers, new_pair, bucket):
-    site = IdleSite(brokers, new_pair, bucket)
+def test_an_operators_deletion_still_needs_the_operator(site):
+    site.begin()
     site.lose_deletion_of("plain", f"{LOGS}/plain")
     site.first.must("DELETE", "persistent/public/default/pulsar-old")
     log = site.halts_after_failover()
@@ -176,8 +182,8 @@ def test_an_operators_deletion_still_needs_the_operator(brokers, new_pair, bucke
 
 
 @pytest.mark.soak
-def test_a_new_topic_of_another_shape_needs_the_operator(brokers, new_pair, bucket):
-    site = IdleSite(brokers, new_pair, bucket)
+def test_a_new_topic_of_another_shape_needs_the_operator(site):
+    site.begin()
     site.lose_deletion_of("plain", f"{LOGS}/plain")
     site.first.must("PUT", f"{TOPICS}/plain/partitions", "2")
     assert f"{PARTITIONED}/plain was created" in site.halts_after_failover()
@@ -190,8 +196,8 @@ def named_producer(broker, topic):
 
 
 @pytest.mark.soak
-def test_an_operators_restore_revives_no_sequence_id_of_a_deleted_topic(brokers, new_pair, bucket):
-    site = IdleSite(brokers, new_pair, bucket, NO_REPACK, "brokerDeduplicationEnabled=true")
+def test_an_operators_restore_revives_no_sequence_id_of_a_deleted_topic(site):
+    site.begin(NO_REPACK, "brokerDeduplicationEnabled=true")
     broker = site.first
     with named_producer(broker, "plain") as producer:
         producer.send(b"old", sequence_id=6)
@@ -208,8 +214,8 @@ def test_an_operators_restore_revives_no_sequence_id_of_a_deleted_topic(brokers,
 
 
 @pytest.mark.soak
-def test_a_recovery_keeps_the_sequence_ids_of_a_new_topic(brokers, new_pair, bucket):
-    site = IdleSite(brokers, new_pair, bucket, "brokerDeduplicationEnabled=true")
+def test_a_recovery_keeps_the_sequence_ids_of_a_new_topic(site):
+    site.begin("brokerDeduplicationEnabled=true")
     site.fall_behind()
     site.first.must("PUT", f"{TOPICS}/plain/subscription/waiting")
     with named_producer(site.first, "plain") as producer:
@@ -223,8 +229,8 @@ def test_a_recovery_keeps_the_sequence_ids_of_a_new_topic(brokers, new_pair, buc
 
 
 @pytest.mark.soak
-def test_a_restore_names_a_topic_that_a_deleted_partitioned_one_hides(brokers, new_pair, bucket):
-    site = IdleSite(brokers, new_pair, bucket)
+def test_a_restore_names_a_topic_that_a_deleted_partitioned_one_hides(site):
+    site.begin()
     broker, topic = site.first, f"persistent://{NAMESPACE}/parts"
     broker.must("PUT", f"{TOPICS}/parts/partitions", "2")
     site.lose_deletion_of("parts", f"{PARTITIONED}/parts")

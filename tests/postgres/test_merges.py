@@ -1,8 +1,8 @@
 """A failover may lose a merge of small chunks."""
 
+from failovers import await_restart
 from records import write
 from stores import DEADLINE, wait_until_repacked
-from test_recovery import Site, await_restart
 from test_restoring import ledgers, reload, values
 from waiting import wait_for
 
@@ -25,8 +25,8 @@ def await_chunks(bucket, prefix, count):
     wait_for(lambda: len(bucket.keys(prefix)) == count, f"{count} chunks", DEADLINE, 0.1)
 
 
-def test_a_quick_recovery_finds_a_lost_merge(brokers, new_pair, bucket):
-    site = Site(brokers, new_pair(synchronous=False), 1, WINDOW)
+def test_a_quick_recovery_finds_a_lost_merge(site, bucket):
+    site.begin(1, WINDOW)
     prefix = write_chunks(site.first, bucket)
     site.fall_behind()
     reload(site.first, "slow")

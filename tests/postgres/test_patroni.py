@@ -1,11 +1,11 @@
 """Real Patroni switches over, fails over and restarts PostgreSQL. No broker may need an operator."""
 
 import pytest
+from failovers import Acknowledged
 from mirroring import Log
 from patroni import Patroni
 from producers import PARTITIONS, stream
 from stores import Loads
-from test_failover import Acknowledged
 from toolchain import need
 
 pytestmark = pytest.mark.soak

@@ -4,75 +4,21 @@ import shutil
 import time
 
 import pytest
+from deviations import NO_REPACK
+from failovers import FailoverCluster, await_event, await_restart, holds
 from mirroring import Log
 from producers import PARTITIONS, stream
 from records import write
 from stores import DEADLINE, data_objects, journal, wait_until_repacked
 from test_backup import refusal
 from test_changes import start_as_snapshot
-from test_failover import SESSION, Acknowledged, restore_and_check, warning
-from test_restoring import ACCOUNTS, begin, holds, values
+from test_failover import restore_and_check, warning
+from test_restoring import ACCOUNTS, begin, values
 from waiting import wait_for
 
-NO_REPACK = "bucketRepackIntervalSeconds=600"
 
-
-class Site:
-    """Brokers that have written to the topics "old", on a primary with a standby."""
-
-    def __init__(self, brokers, pair, count, *settings):
-        self.brokers, (self.primary, self.standby) = brokers, pair
-        self.members = brokers.start(count, f"metadataStoreUrl={self.primary.url(self.standby)}", SESSION, *settings)
-        for member in self.members:
-            member.ready_seconds = DEADLINE
-        self.first, self.last = self.members[0], self.members[-1]
-        self.written = Acknowledged(self.first)
-        self.written.add("old")
-
-    def give_topics_to(self, member):
-        for topic in ("kafka-old-partition-0", "pulsar-old"):
-            self.brokers.move(topic, member)
-        self.written.add("old")
-
-    def fall_behind(self):
-        self.standby.catch_up(self.primary).pause_shipping()
-
-    def fail_over(self):
-        self.primary.kill()
-        self.standby.promote()
-
-    def wait_for_brokers(self, count):
-        wait_for(lambda: len(self.first.must("GET", "brokers").json()) == count, f"{count} brokers", DEADLINE, 0.1)
-
-    def restores(self):
-        return sum("restored=1" in line for m in self.members for line in m.events("oxbowd.recovery.done", whole=True))
-
-    def check(self):
-        """Every record is at its offset, writes go on, and nobody has asked for an operator."""
-        self.written.check()
-        for name in self.written.counts:
-            self.written.add(name)
-            assert not holds(self.first, f"kafka-{name}")
-        self.written.check()
-        assert not any(member.events("oxbowd.halted", whole=True) for member in self.members)
-
-
-def await_event(member, name, count=1):
-    def has_come():
-        halted = name != "oxbowd.halted" and member.events("oxbowd.halted")
-        assert member.alive() and not halted, member.log()[-3000:]
-        return len(member.events(name)) >= count
-
-    wait_for(has_come, name, DEADLINE, 0.1)
-
-
-def await_restart(*members, count=1):
-    for member in members:
-        await_event(member, "oxbowd.ready", 1 + count)
-
-
-def test_a_node_with_the_primary_and_a_broker_is_drained(brokers, new_pair):
-    site = Site(brokers, new_pair(synchronous=False), 2)
+def test_a_node_with_the_primary_and_a_broker_is_drained(site):
+    site.begin(2)
     site.give_topics_to(site.last)
     site.primary.stop()
     site.last.process.terminate()
@@ -86,27 +32,26 @@ def test_a_node_with_the_primary_and_a_broker_is_drained(brokers, new_pair):
 
 @pytest.mark.soak
 @pytest.mark.parametrize("standbys", ["read replica", "quorum"])
-def test_a_broker_dies_with_a_primary_that_has_two_standbys(brokers, new_pair, peers, standbys, request):
-    primary, standby = new_pair(synchronous=True)
-    other = peers.postgres_standby(primary, synchronous=False)
-    request.addfinalizer(other.kill)
-    if standbys == "quorum":
-        primary.configure(synchronous_standby_names=f"ANY 1 ({standby.name}, {other.name})")
-    site = Site(brokers, (primary, standby), 2)
-    site.give_topics_to(site.last)
-    other.freeze()  # so that the promoted one is the most advanced
-    site.last.kill()
-    site.fail_over()
-    site.wait_for_brokers(1)
-    site.check()
-    assert site.restores() == 0
+def test_a_broker_dies_with_a_primary_that_has_two_standbys(tmp_path, bucket, standbys):
+    with FailoverCluster(tmp_path, bucket, synchronous=True) as site:
+        other = site.peers.postgres_standby(site.primary, synchronous=False)
+        if standbys == "quorum":
+            site.primary.require_one_of(site.standby, other)
+        site.begin(2)
+        site.give_topics_to(site.last)
+        other.freeze()  # so that the promoted one is the most advanced
+        site.last.kill()
+        site.fail_over()
+        site.wait_for_brokers(1)
+        site.check()
+        assert site.restores() == 0
 
 
 @pytest.mark.parametrize(
     "lost", ["appends", *(pytest.param(n, marks=pytest.mark.soak) for n in ("topics", "a broker"))]
 )
-def test_running_brokers_recover_when_a_lagging_standby_is_promoted(brokers, new_pair, lost):
-    site = Site(brokers, new_pair(synchronous=False), 2, NO_REPACK)
+def test_running_brokers_recover_when_a_lagging_standby_is_promoted(site, lost):
+    site.begin(2, NO_REPACK)
     wait_for(lambda: warning(site.first) == 1, "the warning", DEADLINE, 0.1)
     health = site.first.ctl("brokers", "health")
     assert health.stdout == "ok\n" and "synchronous" in health.stderr and not site.first.events("admin.no_effect")
@@ -116,7 +61,7 @@ def test_running_brokers_recover_when_a_lagging_standby_is_promoted(brokers, new
     if lost == "a broker":
         site.last.kill()
     site.fail_over()
-    await_restart(*brokers.running())
+    await_restart(*site.running())
     site.check()
     assert site.restores() == 1
 
@@ -124,8 +69,8 @@ def test_running_brokers_recover_when_a_lagging_standby_is_promoted(brokers, new
 @pytest.mark.soak
 @pytest.mark.parametrize("lost", ["nothing", "appends", "topics", "repacks"])
 @pytest.mark.parametrize("end", ["stop", "kill"])
-def test_starting_brokers_recover_from_a_promotion_that_none_saw(brokers, new_pair, bucket, lost, end):
-    site = Site(brokers, new_pair(synchronous=False), 2, *(() if lost == "repacks" else (NO_REPACK,)))
+def test_starting_brokers_recover_from_a_promotion_that_none_saw(site, bucket, lost, end):
+    site.begin(2, *(() if lost == "repacks" else (NO_REPACK,)))
     if lost != "nothing":
         site.fall_behind()
     site.written.add("new" if lost == "topics" else "old")
@@ -145,31 +90,31 @@ def test_starting_brokers_recover_from_a_promotion_that_none_saw(brokers, new_pa
 
 @pytest.mark.soak
 @pytest.mark.parametrize("hidden_by", ["a standby that was synchronous", "revoked functions"])
-def test_the_first_record_of_a_new_ledger_returns_if_the_server_shows_no_doubt(brokers, new_pair, hidden_by):
-    primary, standby = new_pair(synchronous=hidden_by != "revoked functions")
-    if hidden_by == "revoked functions":
-        primary.sql("REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn FROM PUBLIC")
-    site = Site(brokers, (primary, standby), 1)
-    site.fall_behind()
-    primary.configure(synchronous_standby_names="")
-    site.first.ctl("topics", "unload", "kafka-old-partition-0")
-    write(site.first.bootstrap, "kafka-old", [{"value": "100"}])
-    site.first.kill()
-    site.fail_over()
-    write(site.first.start().bootstrap, "kafka-old", [{"value": "101"}])
-    assert [int(value) for value in values(site.first, "kafka-old")] == list(range(102))
-    assert site.restores() == 1
+def test_the_first_record_of_a_new_ledger_returns_if_the_server_shows_no_doubt(tmp_path, bucket, hidden_by):
+    with FailoverCluster(tmp_path, bucket, synchronous=hidden_by != "revoked functions") as site:
+        if hidden_by == "revoked functions":
+            site.primary.sql("REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn FROM PUBLIC")
+        site.begin(1)
+        site.fall_behind()
+        site.primary.configure(synchronous_standby_names="")
+        site.first.ctl("topics", "unload", "kafka-old-partition-0")
+        write(site.first.bootstrap, "kafka-old", [{"value": "100"}])
+        site.first.kill()
+        site.fail_over()
+        write(site.first.start().bootstrap, "kafka-old", [{"value": "101"}])
+        assert [int(value) for value in values(site.first, "kafka-old")] == list(range(102))
+        assert site.restores() == 1
 
 
 @pytest.mark.soak
-def test_clients_and_a_transaction_outlast_two_promotions_that_lose_transfers(brokers, new_pair):
-    site = Site(brokers, new_pair(synchronous=False), 2)
+def test_clients_and_a_transaction_outlast_two_promotions_that_lose_transfers(site):
+    site.begin(2)
     transfer = begin(site.first, "transfer", ACCOUNTS)
     with stream(Log(site.first, "java").create(PARTITIONS), "java"):
         for count in (1, 2):
             site.fall_behind()
             for destination in site.members:
-                brokers.move("java-partition-0", destination)
+                site.move("java-partition-0", destination)
                 site.give_topics_to(destination)
             site.fail_over()
             await_restart(*site.members, count=count)
@@ -181,8 +126,8 @@ def test_clients_and_a_transaction_outlast_two_promotions_that_lose_transfers(br
 
 @pytest.mark.soak
 @pytest.mark.parametrize("lags", [False, True])
-def test_a_failover_takes_longer_than_a_session_and_a_broker_has_died(brokers, new_pair, lags):
-    site = Site(brokers, new_pair(synchronous=False), 2)
+def test_a_failover_takes_longer_than_a_session_and_a_broker_has_died(site, lags):
+    site.begin(2)
     if lags:
         site.fall_behind()
     site.give_topics_to(site.last)
@@ -199,15 +144,15 @@ def test_a_failover_takes_longer_than_a_session_and_a_broker_has_died(brokers, n
 
 @pytest.mark.soak
 @pytest.mark.parametrize("fault", ["kill", "stop", "freeze"])
-def test_the_recovering_broker_fails(brokers, new_pair, fault):
+def test_the_recovering_broker_fails(site, fault):
     """The recovery waits for the third broker's lease, and the fault falls into that time."""
-    site = Site(brokers, new_pair(synchronous=False), 3)
+    site.begin(3)
     site.fall_behind()
     site.give_topics_to(site.last)
     site.last.kill()
     site.fail_over()
     (waiter,) = wait_for(lambda: [m for m in site.members if m.events("oxbowd.restore.waiting")], "the lock", DEADLINE)
-    (holder,) = (member for member in brokers.running() if member is not waiter)
+    (holder,) = (member for member in site.running() if member is not waiter)
     assert "recovering by itself" in waiter.rest("GET", "brokers/health").text
     site.written.broker = waiter
     if fault == "freeze":
@@ -224,8 +169,8 @@ def test_the_recovering_broker_fails(brokers, new_pair, fault):
 
 
 @pytest.mark.parametrize("lost", ["a setting", pytest.param("an object", marks=pytest.mark.soak)])
-def test_brokers_halt_and_show_the_plan_if_something_is_lost(brokers, new_pair, bucket, lost):
-    site = Site(brokers, new_pair(synchronous=False), 2, NO_REPACK)
+def test_brokers_halt_and_show_the_plan_if_something_is_lost(site, bucket, lost):
+    site.begin(2, NO_REPACK)
     site.fall_behind()
     site.written.add("old")
     if lost == "a setting":
@@ -243,16 +188,16 @@ def test_brokers_halt_and_show_the_plan_if_something_is_lost(brokers, new_pair, 
     assert "cannot recover by itself" in refusal(site.first)
     assert objects.items() <= data_objects(bucket).items()
     if lost == "a setting":
-        restore_and_check(brokers, site.written)
+        restore_and_check(site, site.written)
         assert holds(site.first, "kafka-old")
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("cause", ["another address", "no data directory"])
-def test_a_start_leaves_the_restore_to_the_operator(brokers, new_pair, bucket, cause):
-    primary, standby = new_pair(synchronous=False)
+def test_a_start_leaves_the_restore_to_the_operator(site, bucket, cause):
+    primary, standby = site.primary, site.standby
     address = [f"metadataStoreUrl={primary.url()}"] if cause == "another address" else []
-    site = Site(brokers, (primary, standby), 1, NO_REPACK, *address)
+    site.begin(1, NO_REPACK, *address)
     site.fall_behind()
     site.written.add("new")
     site.first.kill()
@@ -263,19 +208,19 @@ def test_a_start_leaves_the_restore_to_the_operator(brokers, new_pair, bucket, c
     error = refusal(site.first, *site.first.settings, f"metadataStoreUrl={standby.url()}")
     assert "--restore-metadata" in error and (primary.address if address else site.first.id) in error
     assert objects == data_objects(bucket)
-    restore_and_check(brokers, site.written)
+    restore_and_check(site, site.written)
 
 
 @pytest.mark.soak
-def test_a_refusal_binds_a_broker_that_cannot_see_the_loss(brokers, new_pair, bucket):
+def test_a_refusal_binds_a_broker_that_cannot_see_the_loss(site, bucket):
     """The database and the bucket go back together, which only a data directory shows."""
-    site = Site(brokers, new_pair(synchronous=False), 1, NO_REPACK)
-    brokers.stop()
+    site.begin(1, NO_REPACK)
+    site.stop()
     site.fall_behind()
     backup = {key: bucket.get(key) for key in bucket.keys("oxbow/")}
     site.first.start()
     site.written.add("old")
-    brokers.stop()
+    site.stop()
     for key in bucket.keys("oxbow/"):
         bucket.delete(key)
     for key, data in backup.items():
@@ -287,15 +232,15 @@ def test_a_refusal_binds_a_broker_that_cannot_see_the_loss(brokers, new_pair, bu
 
 
 @pytest.mark.soak
-def test_a_refused_clone_with_the_same_address_does_not_take_the_bucket_during_a_restart(brokers, new_pair, new_broker):
-    site = Site(brokers, new_pair(synchronous=False), 1)
+def test_a_refused_clone_with_the_same_address_does_not_take_the_bucket_during_a_restart(site, new_broker):
+    site.begin(1)
     site.fall_behind()
     site.standby.promote()
     site.written.add("old")
     new_broker.ready_seconds = DEADLINE
     on_clone = *site.first.settings, f"metadataStoreUrl={site.standby.url()}"
     assert site.first.id in refusal(new_broker, *on_clone)
-    brokers.stop()
+    site.stop()
     assert "this database is a copy" in refusal(new_broker, *on_clone)
     site.standby.kill()
     site.first.start()
@@ -303,10 +248,10 @@ def test_a_refused_clone_with_the_same_address_does_not_take_the_bucket_during_a
 
 
 @pytest.mark.soak
-def test_a_clone_of_a_stopped_cluster_is_refused(brokers, new_pair, new_broker):
-    primary, clone = new_pair(synchronous=False)
-    site = Site(brokers, (primary, clone), 1, f"metadataStoreUrl={primary.url()}")
-    brokers.stop()
+def test_a_clone_of_a_stopped_cluster_is_refused(site, new_broker):
+    primary, clone = site.primary, site.standby
+    site.begin(1, f"metadataStoreUrl={primary.url()}")
+    site.stop()
     site.fall_behind()
     start_as_snapshot(clone)
     assert primary.address in refusal(new_broker, *site.first.settings, f"metadataStoreUrl={clone.url()}")

@@ -5,6 +5,7 @@ import subprocess
 import pytest
 from confluent_kafka import KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from failovers import holds
 from records import client_config, create, read, write
 from stores import DEADLINE, journal, storage, wait_until_repacked
 from waiting import wait_for
@@ -34,10 +35,6 @@ def ledgers(broker, topic):
 def reload(broker, topic):
     broker.ctl("topics", "unload", f"{topic}-partition-0")
     ledgers(broker, topic)
-
-
-def holds(broker, topic):
-    return "oxbow-restore" in broker.must("GET", f"persistent/public/default/{topic}-partition-0/subscriptions").json()
 
 
 def begin(broker, name, topics):

@@ -6,11 +6,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from binaries import run
+from deviations import NO_REPACK
+from failovers import await_restart
 from registry import RegistryBroker, avro_record, checked_registry
 from release_build import release_build
 from stores import DEADLINE
 from test_failover import SESSION
-from test_recovery import NO_REPACK, Site, await_restart
 from test_staging import stores
 from waiting import wait_for
 
@@ -95,8 +96,9 @@ def test_a_paused_former_owner_does_not_deny_a_new_schema(brokers):
 
 @pytest.mark.soak
 @pytest.mark.parametrize("lost", ["appends", "the topic"])
-def test_ids_leap_after_an_automatic_recovery(brokers, new_pair, lost):
-    site = Site(brokers, new_pair(synchronous=False), 2, NO_REPACK)
+def test_ids_leap_after_an_automatic_recovery(site, lost):
+    site.new_member = RegistryBroker
+    site.begin(2, NO_REPACK)
     if lost == "appends":
         add(site.first, 1)
     site.fall_behind()

@@ -4,11 +4,12 @@ import contextlib
 
 import pytest
 from confluent_kafka.admin import AdminClient
+from deviations import NO_REPACK
+from failovers import await_restart
 from pulsar_transactions import OXBOW_SETTINGS, ClientError, Driver, Pipeline
 from records import client_config
 from stores import DEADLINE, storage, wait_until_repacked
 from test_fast_writes import wait_status
-from test_recovery import NO_REPACK, await_restart
 from test_restoring import SESSION, restore
 from waiting import wait_for
 

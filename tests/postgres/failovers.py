@@ -1,0 +1,90 @@
+"""A cluster whose PostgreSQL a test fails over, and the checks of what its brokers have acknowledged."""
+
+from cluster import Cluster
+from deviations import settings_of
+from load import lines
+from records import read, write
+from stores import DEADLINE
+from waiting import wait_for
+
+
+class Acknowledged:
+    """Writes a hundred numbers at a time with both protocols, and remembers them."""
+
+    def __init__(self, broker):
+        self.broker, self.counts = broker, {}
+
+    def add(self, name):
+        first = self.counts.get(name, 0)
+        numbers = range(first, first + 100)
+        write(self.broker.bootstrap, f"kafka-{name}", ({"value": str(n)} for n in numbers), enable_idempotence=True)
+        self.broker.ctl("produce", f"pulsar-{name}", stdin=lines(numbers))
+        self.counts[name] = numbers.stop
+
+    def check(self):
+        for name, count in self.counts.items():
+            found = read(self.broker.bootstrap, f"kafka-{name}")
+            assert [(m.offset(), int(m.value())) for m in found] == [(n, n) for n in range(count)]
+            assert self.broker.ctl("consume", f"pulsar-{name}").stdout == lines(range(count))
+
+
+def holds(broker, topic):
+    return "oxbow-restore" in broker.must("GET", f"persistent/public/default/{topic}-partition-0/subscriptions").json()
+
+
+class FailoverCluster(Cluster):
+    """It has a `primary` and a `standby` of its own."""
+
+    def __init__(self, folder, bucket, synchronous=False):
+        settings = *settings_of("postgres"), *settings_of("postgres/failover")
+        super().__init__(folder, *settings, storage=bucket, standby=True, synchronous=synchronous)
+        self.primary = self.postgres
+
+    def begin(self, count, *settings):
+        """Starts the brokers, and writes to the topics "old"."""
+        for member in self.start(count, *settings):
+            member.ready_seconds = DEADLINE
+        self.first, self.last = self.members[0], self.members[-1]
+        self.written = Acknowledged(self.first)
+        self.written.add("old")
+
+    def give_topics_to(self, member):
+        for topic in ("kafka-old-partition-0", "pulsar-old"):
+            self.move(topic, member)
+        self.written.add("old")
+
+    def fall_behind(self):
+        self.standby.catch_up(self.primary).pause_shipping()
+
+    def fail_over(self):
+        self.primary.kill()
+        self.standby.promote()
+
+    def wait_for_brokers(self, count):
+        wait_for(lambda: len(self.first.must("GET", "brokers").json()) == count, f"{count} brokers", DEADLINE, 0.1)
+
+    def restores(self):
+        return sum("restored=1" in line for m in self.members for line in m.events("oxbowd.recovery.done", whole=True))
+
+    def check(self):
+        """Every record is at its offset, writes go on, and nobody has asked for an operator."""
+        self.written.check()
+        for name in self.written.counts:
+            self.written.add(name)
+            assert not holds(self.first, f"kafka-{name}")
+        self.written.check()
+        assert not any(member.events("oxbowd.halted", whole=True) for member in self.members)
+
+
+def await_event(member, name, count=1):
+    def has_come():
+        halted = name != "oxbowd.halted" and member.events("oxbowd.halted")
+        assert member.alive() and not halted, member.log()[-3000:]
+        return len(member.events(name)) >= count
+
+    wait_for(has_come, name, DEADLINE, 0.1)
+
+
+def await_restart(*members, count=1):
+    for member in members:
+        await_event(member, "oxbowd.ready", 1 + count)
