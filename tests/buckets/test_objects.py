@@ -2,15 +2,14 @@
 
 import re
 import shutil
-import subprocess
 import time
 
 import pytest
+from backups import fetch, produce
 from load import lines
 from moving import Operator
 from storage_moves import move
 from stores import DEADLINE, SETTINGS, data_objects, journal, storage, wait_until_repacked
-from test_backup import fetch, produce
 from waiting import wait_for
 
 NUMBERS = lines(range(1000))
@@ -106,5 +105,5 @@ def test_scenario_19_old_metadata_is_refused_until_it_is_restored(broker, bucket
     objects = journal(bucket) | bucket.keys("oxbow/c/").keys()
     assert not broker.launch().wait_ready()
     assert "--restore-metadata" in broker.log() and objects <= data_objects(bucket).keys()
-    subprocess.run([*broker.command(*broker.settings), "--restore-metadata"], timeout=DEADLINE, check=True)
+    broker.restore_metadata()
     assert fetch(broker.start(), "k", 29) == {number: number for number in range(30)}

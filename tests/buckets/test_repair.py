@@ -1,15 +1,14 @@
 """`--restore-metadata` and `give-up` on a bucket, as a Kafka client sees them."""
 
 import shutil
-import subprocess
 
 import pytest
+from backups import back_up, put_back
 from brokers import Member
 from confluent_kafka.admin import AdminClient, NewTopic
 from oxbowd import end
 from records import create, read, write
 from stores import SETTINGS, storage, wait_until_repacked
-from test_restore import back_up, put_back
 from waiting import wait_for
 
 
@@ -33,10 +32,7 @@ def new_broker(tmp_path, proxy):
 def restore(broker, *flags):
     """Goes back to the backup, and returns the report."""
     put_back(broker.kill(), "metadata")
-    command = [*broker.command(*broker.settings), "--restore-metadata", "--accept-loss", *flags]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    return broker.restore_metadata("--accept-loss", *flags).stdout
 
 
 def test_scenario_19_a_restore_finds_every_acknowledged_record(broker, bucket):
@@ -80,11 +76,10 @@ def test_a_bucket_names_the_storage_that_a_restored_data_directory_lacks(broker,
     broker.stop()
     shutil.rmtree(broker.data)
     shutil.copytree(tmp_path / "whole", broker.data)
-    command = [*broker.command(*broker.settings), "--restore-metadata"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
-    assert done.returncode == 1 and "storage two is not in the backup" in done.stdout
+    done = broker.restore_metadata(status=1)
+    assert "storage two is not in the backup" in done.stdout
     assert "storage gone" not in done.stdout
-    subprocess.run([*command, "--register-bucket", f"two={bucket.uri('two')}"], timeout=180, check=True)
+    broker.restore_metadata("--register-bucket", f"two={bucket.uri('two')}")
     produce(broker.start(), [20])
     assert offsets(broker) == {number: number for number in range(21)}
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import conda
 import pytest
+from guides import cluster_script
 from ports import free_port
-from test_local_cluster import guide_script
 from waiting import wait_for
 
 TOP = Path(__file__).resolve().parents[2]
@@ -73,7 +73,7 @@ def test_the_printed_commands_read_the_messages_of_a_killed_broker(tmp_path, env
 def test_the_guide_works_with_the_printed_variables(tmp_path, env):
     with local_cluster(tmp_path, env, "--no-brokers") as (variables, servers):
         assert servers == ["minio", "postgres"]
-        assert last_line_of(variables + guide_script(tmp_path), env) == "2000"
+        assert last_line_of(variables + cluster_script(tmp_path), env) == "2000"
 
 
 def test_the_trial_of_a_restore_works_with_the_printed_variables(tmp_path, env):

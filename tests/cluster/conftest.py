@@ -12,6 +12,7 @@ from peers import Peers
 from registry import checked_registry
 from toolchain import need
 
+pytest.register_assert_rewrite("balancing")
 chroots = itertools.count(1)
 
 

@@ -1,48 +1,22 @@
 """Metadata that went back in time, brokers that are pointed at the wrong cluster, and docs/operate/backup.md."""
 
 import contextlib
-import os
-import re
 import shutil
 import subprocess
-from pathlib import Path
 
 import pulsar
 import pytest
-from binaries import BUILD
+from backups import fetch, kafka_consumer, produce
 from brokers import Brokers, Member
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from guides import must, run_guide
 from oxbowd import SMALL
 from ports import free_port
 from waiting import wait_for
 
-GUIDE = (Path(__file__).resolve().parents[2] / "docs/operate/backup.md").read_text()
 SESSION = "metadataStoreSessionTimeoutMillis=8000"
 TOPICS = "persistent/public/default"
-
-
-def run_guide(heading, broker, backup=None, zookeeper=None):
-    """Runs the shell blocks of a section of the guide, up to the first one that fails."""
-    section = re.search(rf"^#+ {heading}\n(.*?)(?=^#|\Z)", GUIDE, re.M | re.S)[1]
-    config = broker.folder / "oxbowd.conf"
-    config.write_text("".join(f"{setting}\n" for setting in (*broker.settings, f"webServicePort={broker.web_port}")))
-    variables = {"PATH": f"{BUILD}:{os.environ['PATH']}", "CONFIG": config, "DATA": broker.data, "BACKUP": backup}
-    variables["ZK_DATA"] = zookeeper and zookeeper.settings["dataDir"]
-    environment = os.environ | {name: str(value) for name, value in variables.items()}
-    prelude = f'oxbowctl() {{ command oxbowctl --url {broker.web_url} "$@"; }}\n'
-    return [
-        lambda block=block: subprocess.run(
-            ["sh", "-ec", prelude + block], env=environment, capture_output=True, text=True, timeout=180, check=False
-        )
-        for block in re.findall(r"```sh\n(.*?)```", section, re.S)
-    ]
-
-
-def must(block):
-    done = block()
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
 
 
 def once_sessions_expired(block):
@@ -68,13 +42,6 @@ def read(broker, topic="t"):
         while reader.has_message_available():
             numbers.append(int(reader.read_next(60000).data()))
         return numbers
-
-
-def refusal(broker, *settings):
-    assert not broker.launch(*settings).wait_ready(), "it started"
-    assert broker.process.returncode == 1, broker.log()
-    assert broker.trouble() is None, broker.trouble()
-    return broker.log().splitlines()[-1]
 
 
 def await_halt(broker):
@@ -127,31 +94,6 @@ def test_guide_restores_a_single_broker(member, tmp_path):
     must(*run_guide("Restore everything", member, tmp_path / "backup"))
     assert read(member.start()) == list(range(10))
     assert member.stop() == 0
-
-
-def produce(broker, topic, numbers):
-    producer = Producer({"bootstrap.servers": broker.bootstrap})
-    for number in numbers:
-        producer.produce(topic, key=b"%d" % (number % 5), value=b"%d" % number)
-    assert producer.flush(90) == 0
-
-
-def kafka_consumer(broker):
-    settings = {"bootstrap.servers": broker.bootstrap, "group.id": "g", "enable.auto.commit": False}
-    return contextlib.closing(Consumer(settings | {"auto.offset.reset": "earliest"}))
-
-
-def fetch(broker, topic, last):
-    """The offset of each value, up to the value `last`."""
-    offsets = {}
-    with kafka_consumer(broker) as consumer:
-        consumer.assign([TopicPartition(topic, 0, 0)])
-        while last not in offsets:
-            message = consumer.poll(60)
-            assert message is not None, offsets
-            if not message.error():
-                offsets[int(message.value())] = message.offset()
-    return offsets
 
 
 def test_restore_finds_the_newer_compacted_ledger_and_group_offsets(member, tmp_path):
@@ -258,7 +200,7 @@ def test_guide_restores_a_cluster(own_zookeeper, chroot, cluster_a, tmp_path):
         assert refused.returncode == 1, refused.stdout + refused.stderr
         assert "lost: persistent://public/default/deleted: ledger" in refused.stdout
         with Member(tmp_path / "fresh") as fresh:
-            assert "the storage is ahead of the metadata" in refusal(fresh, *stores)
+            assert "the storage is ahead of the metadata" in fresh.refused_start(*stores)
         assert "lost: persistent://public/default/deleted" in must(*run_guide("Accept a loss", first))
 
         first.start()
@@ -318,7 +260,7 @@ def test_broker_halts_when_zookeeper_is_restored_under_it(member, own_zookeeper,
     assert member.ctl("--service-url", member.url, "produce", "t", stdin="4\n", status=None).returncode == 1
     assert len(member.events("oxbowd.ready")) == 1
     assert member.stop() == 1
-    assert "--restore-metadata" in refusal(member)
+    assert "--restore-metadata" in member.refused_start()
     must(run_guide("Restore ZooKeeper", member)[1])
     assert read(member.start()) == [0, 1, 2, 3]
     assert member.stop() == 0
@@ -343,7 +285,7 @@ def test_restore_of_a_zookeeper_that_bookkeeper_shares(member, peers, tmp_path):
     replace, restore = run_guide("Restore ZooKeeper", member, tmp_path / "backup", zookeeper)
     must(replace)
     bookies.start()
-    assert "older than this broker has seen it" in refusal(member)
+    assert "older than this broker has seen it" in member.refused_start()
     assert "lost: storage default" in restore().stdout
     must(*run_guide("Accept a loss", member))
     send(member.start(), [10])
@@ -363,7 +305,7 @@ def test_member_remembers_its_cluster(member, zookeeper, chroot, cluster_a, writ
     if written_by != "this version":
         (member.data / "cluster").unlink(missing_ok=True)
     for settings in ([storage], [storage, f"metadataStoreUrl={url}-typo"]) * 2:
-        assert f"belongs to the cluster at {url}," in refusal(member, *settings)
+        assert f"belongs to the cluster at {url}," in member.refused_start(*settings)
     assert not (member.data / "metadata").exists()
     with zookeeper.client() as nodes:
         assert not nodes.exists(f"{chroot}-typo")
@@ -381,7 +323,7 @@ def test_embedded_broker_is_not_pointed_at_zookeeper_without_a_copy(member, zook
     member.stop()
     if written_by != "this version":
         (member.data / "cluster").unlink(missing_ok=True)
-    assert "--copy-metadata-to" in refusal(member, storage, f"metadataStoreUrl={url}")
+    assert "--copy-metadata-to" in member.refused_start(storage, f"metadataStoreUrl={url}")
     subprocess.run([*member.command(storage), "--copy-metadata-to", url], check=True, capture_output=True)
     assert read(member.start(storage, f"metadataStoreUrl={url}")) == [1]
     assert member.stop() == 0

@@ -1,52 +1,14 @@
 """The load balancer on real brokers: shedding, splitting and placement policies."""
 
-import contextlib
 import json
-import threading
 import time
 
-import pulsar
 import pytest
-from deviations import Needed, fixed_owners
+from balancing import PLANS_ONLY, QUICK, TOPICS, assert_hot_broker_sheds, assert_large_bundles_split, moves, traffic
+from deviations import Needed
 from waiting import wait_for
 
-QUICK = (
-    "statsUpdateFrequencyInSecs=1",
-    "loadBalancerReportUpdateMinIntervalMillis=100",
-    "loadBalancerSheddingIntervalMinutes=0.003",
-    "loadBalancerSplitIntervalMinutes=0.003",
-)
-PLANS_ONLY = fixed_owners("the test reads plans before they are carried out")
 NO_SPLITS_YET = Needed("loadBalancerAutoBundleSplitEnabled=false", "the test switches them on")
-TOPICS = [f"order-{n}" for n in range(12)]
-
-
-@contextlib.contextmanager
-def traffic(broker, size=1000, topics=TOPICS):
-    """Publishes equally to all topics. Every send must succeed."""
-    client, stop, results = pulsar.Client(broker.url), threading.Event(), set()
-    producers = [client.create_producer(topic) for topic in topics]
-
-    def publish():
-        while not stop.wait(0.1):
-            for producer in producers:
-                producer.send_async(bytes(size), lambda result, _: results.add(result))
-
-    thread = threading.Thread(target=publish)
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
-        for producer in producers:
-            producer.flush()
-        client.close()
-    assert results == {pulsar.Result.Ok}
-
-
-def moves(broker):
-    return broker.must("GET", "ownership/moves").json()
 
 
 def owners(brokers, namespace):
@@ -54,37 +16,11 @@ def owners(brokers, namespace):
 
 
 def test_hot_broker_sheds_to_a_new_one_after_three_cycles(brokers):
-    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", PLANS_ONLY
-    (hot,) = brokers.start(1, *settings)
-    with traffic(hot, 4000, TOPICS[:3]):  # in three bundles, and too few to be shared by their number
-        (new,) = brokers.start(1, *settings)
-        wait_for(
-            lambda: f"from {hot.id} to {new.id}" in new.ctl("brokers", "balance", "--plan", status=None).stdout,
-            "plan",
-            60,
-            0.3,
-        )
-        assert moves(hot) == []
-
-        hot.must("POST", "brokers/configuration/loadBalancerSheddingEnabled/true")
-        wait_for(lambda: moves(hot), "a move", 60, 0.1)
-        assert "cycles=4" in hot.log()
-        assert moves(hot)[0]["reason"] in ("Overloaded", "Underloaded")
-        assert {brokers.owner(topic) for topic in TOPICS[:3]} == {hot, new}
-        assert {b["skipped"] for b in hot.must("GET", "ownership/balance").json()["brokers"]} == {"CoolDown"}
+    assert_hot_broker_sheds(brokers)
 
 
 def test_large_bundles_are_split_up_to_the_maximum(brokers):
-    (broker,) = brokers.start(
-        1, *QUICK, "loadBalancerNamespaceBundleMaxTopics=1", "loadBalancerNamespaceMaximumBundles=6"
-    )
-    with traffic(broker):
-        wait_for(lambda: len(moves(broker)) >= 2, "two splits", 60, 0.1)
-        wait_for(
-            lambda: broker.rest("PUT", "namespaces/public/default/HOT/split").status == 204, "a hot bundle", 60, 0.2
-        )
-    assert [move["reason"] for move in moves(broker)[:2]] == ["BundleTooLarge"] * 2
-    assert broker.must("GET", "namespaces/public/default/bundles").json()["numBundles"] == 7
+    assert_large_bundles_split(brokers)
 
 
 def test_isolation_policy_reserves_brokers_and_fails_over(brokers):

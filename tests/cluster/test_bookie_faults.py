@@ -13,7 +13,7 @@ from link import Link
 from mirroring import Log
 from oxbowd import SMALL
 from peers import Bookie
-from records import DEADLINE, client_config, create, read, write
+from records import DEADLINE, client_config, create, read, values, write
 from storage_moves import clusters, register
 from waiting import wait_for
 
@@ -49,10 +49,6 @@ def metric(broker, name):
 def connections_created(broker):
     (count,) = (value for key, value in broker.metrics().items() if key.startswith("pulsar_connection_created_total"))
     return count
-
-
-def values(broker, topic):
-    return [message.value() for message in read(broker.bootstrap, topic)]
 
 
 def test_large_messages_on_bookies_with_the_default_frame_size(bookie, chroot, new_broker):

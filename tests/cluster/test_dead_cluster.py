@@ -3,7 +3,7 @@
 import pytest
 from bookies import SETTINGS
 from moving import Operator
-from records import DEADLINE, read, write
+from records import DEADLINE, values, write
 from storage_moves import clusters, move, register
 from waiting import wait_for
 
@@ -13,10 +13,6 @@ PARTITION = "orders-partition-0"
 
 def fill(broker, topic):
     write(broker.bootstrap, topic, ({"value": value} for value in VALUES))
-
-
-def values(broker, topic):
-    return [message.value() for message in read(broker.bootstrap, topic)]
 
 
 def status_of(broker):

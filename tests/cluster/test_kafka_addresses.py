@@ -4,13 +4,13 @@ import socket
 
 import pytest
 from brokers import Member
+from bundle_moves import PARTITIONS, spread
 from certificates import Authority
 from confluent_kafka import Producer
 from hosts import Hosts
 from link import Link
 from ports import free_port
 from records import DEADLINE, client_config, create, read
-from test_kafka_transactions import PARTITIONS, spread
 from waiting import wait_for
 
 ELSEWHERE = "127.0.0.9"  # stands for a container's own localhost

@@ -4,6 +4,7 @@ import certificates
 import kafka_server
 import pytest
 from brokers import Member
+from bundle_moves import PARTITIONS, spread
 from confluent_kafka import Producer
 from deviations import fixed_owners
 from kafka_security import jaas, oxbow_settings, sasl
@@ -14,7 +15,6 @@ from rawpulsar import Connection as PulsarConnection
 from records import DEADLINE, client_config, create, read
 from rest import request
 from secured import token
-from test_kafka_transactions import PARTITIONS, spread
 from waiting import wait_for
 
 NAMES = ("INSIDE", "OUTSIDE", "BROKERS")

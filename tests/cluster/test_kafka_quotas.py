@@ -2,11 +2,11 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
+from bundle_moves import PARTITIONS, spread
 from client_quotas import FETCH, PRODUCE, describe, listed, produce, set_quota, values_of
 from confluent_kafka import Producer
 from protocol import Connection
 from records import DEADLINE, client_config, read
-from test_kafka_transactions import PARTITIONS, spread
 from waiting import wait_for
 
 

@@ -1,19 +1,11 @@
 """Kafka transactions and administration on two brokers and BookKeeper."""
 
+from bundle_moves import PARTITIONS, spread
 from confluent_kafka import Producer, TopicPartition
 from protocol import Connection, Error
 from records import DEADLINE, assigned, client_config, read, write
 from storage_moves import move, register
 from waiting import wait_for
-
-PARTITIONS = 8
-
-
-def spread(brokers, topic, members):
-    """Gives the topic's bundles to the members in turn."""
-    by_bundle = {brokers.bundle(name): name for name in (f"{topic}-partition-{i}" for i in range(PARTITIONS))}
-    for number, name in enumerate(by_bundle.values()):
-        brokers.move(name, members[number % len(members)])
 
 
 # fault: E21

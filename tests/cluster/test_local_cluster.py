@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from binaries import BUILD
-from ports import free_port
+from guides import cluster_script
 from toolchain import need
 from waiting import wait_for
 
@@ -42,18 +42,6 @@ def test_printed_commands_retire_the_first_cluster(tmp_path):
     assert not Path(re.search(r"logs and data +(\S+)", printed)[1]).exists()
 
 
-def guide_script(folder):
-    """The commands of docs/operate/cluster.md, with free ports. They need the variables PATH, PG and S3."""
-    guide = "".join(re.findall(r"```sh\n(.*?)```", (ROOT / "docs/operate/cluster.md").read_text(), re.S))
-    defaults = "--set brokerServicePort=6650 --set webServicePort=8080 --set kafkaServicePort=9092"
-    guide = guide.replace("--data one", f"--data one {defaults}")
-    ready = r"until grep -qs oxbowd.ready \1; do kill -0 $! || { cat \1; exit 1; }; sleep 0.05; done; rm \1"
-    guide = "export OXBOWCTL_URL=http://127.0.0.1:8080\n" + re.sub(r"2> (\S+) &", rf"\g<0>\n{ready}", guide)
-    ports = {port: str(free_port()) for port in ("6650", "6651", "8080", "8180", "9092", "9093")}
-    guide = re.sub("|".join(ports), lambda port: ports[port[0]], guide)
-    return f"\ntrap 'kill $(jobs -p); wait' EXIT\ncd {folder}\n{guide}"
-
-
 def test_the_guide_leads_from_an_embedded_broker_to_a_cluster(zookeeper, chroot, cluster_a, tmp_path):
     variables = f"PATH={BUILD}:$PATH PG=zk:{zookeeper.address}{chroot} S3={cluster_a.uri}"
-    assert last_line_of(variables + guide_script(tmp_path)) == "2000"
+    assert last_line_of(variables + cluster_script(tmp_path)) == "2000"

@@ -3,9 +3,9 @@
 import os
 import subprocess
 
-import pulsar
 import pytest
 from aftermath import load_everything
+from remote_metadata import send_order
 
 
 def run(broker, *arguments, crash_point=""):
@@ -18,22 +18,11 @@ def refused(result, cause):
     assert result.returncode == 1 and cause in result.stderr, result
 
 
-def send(broker, payload):
-    """Returns the generated producer name and the number of messages that the subscription has waiting."""
-    client = pulsar.Client(broker.url)
-    client.subscribe("orders", "billing").close()
-    producer = client.create_producer("orders")
-    producer.send(payload)
-    name = producer.producer_name()
-    client.close()
-    return name, broker.stats("orders")["subscriptions"]["billing"]["msgBacklog"]
-
-
 @pytest.mark.parametrize("crash_point", ["metadata_copy.copied", "metadata_copy.source_blocked"])
 def test_broker_continues_on_the_copy_and_only_there(zookeeper, chroot, new_broker, crash_point):
     url = f"zk:{zookeeper.address}{chroot}"
     broker = new_broker.start()
-    first_name, _ = send(broker, b"before")
+    first_name, _ = send_order(broker, b"before")
     refused(run(broker, "--copy-metadata-to", url), "stop the broker first")
     broker.kill()
     source = (broker.data / "metadata/data.mdb").read_bytes()
@@ -46,13 +35,13 @@ def test_broker_continues_on_the_copy_and_only_there(zookeeper, chroot, new_brok
     refused(run(broker), "has been copied to ZooKeeper")
     refused(run(broker, "--copy-metadata-to", url), "has been copied to ZooKeeper")
 
-    name, backlog = send(broker.start(*copied.stdout.splitlines()[1:]), b"after")
+    name, backlog = send_order(broker.start(*copied.stdout.splitlines()[1:]), b"after")
     assert name != first_name and backlog == 2
 
 
 def test_recommended_storage_is_the_active_bookie_cluster(zookeeper, chroot, new_broker, tmp_path):
     broker, uri = new_broker.start(), f"embedded:{tmp_path}/second"
-    send(broker, b"before")
+    send_order(broker, b"before")
     for line in (
         f"register second --metadata-service-uri {uri}",
         "switch second --wait",
@@ -64,7 +53,7 @@ def test_recommended_storage_is_the_active_bookie_cluster(zookeeper, chroot, new
     broker.stop()
     settings = run(broker, "--copy-metadata-to", f"zk:{zookeeper.address}{chroot}").stdout.splitlines()[1:]
     assert f"bookkeeperMetadataServiceUri={uri}" in settings
-    assert send(broker.start(*settings), b"after")[1] == 2
+    assert send_order(broker.start(*settings), b"after")[1] == 2
     load_everything(broker)
 
 

@@ -2,14 +2,13 @@
 
 import re
 import shutil
-import subprocess
 
 import pytest
+from backups import back_up, fetch, produce, put_back
 from brokers import Member
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 from oxbowd import SMALL
-from test_backup import fetch, produce
 from waiting import wait_for
 
 SCHEMA = "schemas/public/default/k/schema"
@@ -39,19 +38,8 @@ def switch_and_produce(broker):
     produce(broker, "k", range(10, 20))
 
 
-def back_up(broker):
-    with broker.frozen():
-        subprocess.run(["cp", "-a", broker.data, broker.folder / "backup"], check=True)
-
-
-def put_back(broker, part):
-    shutil.rmtree(broker.data / part)
-    shutil.move(broker.folder / "backup" / part, broker.data / part)
-
-
 def run_restore(broker, *flags):
-    command = [*broker.command(*SMALL), "--restore-metadata", *flags]
-    return subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
+    return broker.restore_metadata(*flags, settings=SMALL, status=None)
 
 
 def losses(done):

@@ -6,14 +6,13 @@ import signal
 
 import pytest
 import records
+from bundle_moves import PARTITIONS, PATIENT, advance, lookups, move_all, spread, stored
 from certificates import Authority
 from confluent_kafka import Producer
 from deviations import Needed, fixed_owners
 from load import KafkaLoad
 from peers import quorums
 from rawpulsar import Connection
-from test_kafka_transactions import PARTITIONS, spread
-from test_transfers import PATIENT, advance, lookups, move_all, stored
 from tls_broker import ROOT_TOKEN, TlsBroker
 from waiting import wait_for
 from workloads import DEADLINE, Workload

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pulsar
 import pytest
 from aftermath import restart_without
-from deviations import fixed_owners
+from bundle_moves import KEEP, PATIENCE, PATIENT, TOPIC, advance, lookups, move_all, stored
 from proxy import Proxy
 from rawpulsar import Connection
 from rest import topic_path
@@ -19,36 +19,9 @@ from toolchain import need
 from waiting import wait_for
 from workloads import DEADLINE, Workload
 
-TOPIC = "persistent://public/default/t"
-PATIENCE = "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis"
-KEEP = ("defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1")
-COUNTED = fixed_owners("the tests count the lookups and redeliveries of their own transfers")
-# Long waits make the outcome independent of the machine's speed.
-PATIENT = (*KEEP, f"{PATIENCE}=60000", "bundleTransferAckWaitMillis=10000", COUNTED)
-
-
-def lookups(*members):
-    pages = [member.metrics() for member in members]
-    kinds = ("answers", "redirects", "failures")
-    return sum(page[f"pulsar_broker_lookup_{kind}_total"] for page in pages for kind in kinds)
-
-
-def stored(member, topic=TOPIC):
-    done = member.ctl("consume", topic, direct=True)
-    return [int(line) for line in done.stdout.split()]
-
 
 def addresses(member):
     return {publisher["address"].lstrip("/") for publisher in member.stats(TOPIC)["publishers"]}
-
-
-def move_all(destination):
-    destination.must("PUT", f"namespaces/public/default/unload?destinationBroker={destination.id}")
-
-
-def advance(workloads):
-    for workload in workloads:
-        workload.advance()
 
 
 @contextlib.contextmanager

@@ -11,13 +11,12 @@ import subprocess
 import pulsar
 import pytest
 from binaries import BUILD
-from oxbowd import SMALL, Broker
 from peers import ZooKeeper
 from ports import free_port
+from remote_metadata import BROKERS, LocalBroker, backlog, send
 from security import connect
 from waiting import wait_for
 
-BROKERS = "/loadbalance/brokers"
 SHORT_SESSION = "metadataStoreSessionTimeoutMillis=4000"
 
 
@@ -31,23 +30,6 @@ def store(zookeeper, chroot):
 def nodes(zookeeper):
     with zookeeper.client() as client:
         yield client
-
-
-class LocalBroker(Broker):
-    """Keeps its ledgers in its directory by default. Its ports are fixed, so they survive a restart from within."""
-
-    def __init__(self, folder):
-        super().__init__(folder)
-        self.port, self.web_port = free_port(), free_port()
-
-    def command(self, *settings):
-        return super().command(*SMALL, f"bookkeeperMetadataServiceUri=embedded:{self.data}/store", *settings)
-
-    def __exit__(self, *error):
-        try:
-            assert not self.alive() or self.stop() == 0, self.log()[-4000:]
-        finally:
-            super().__exit__(*error)
 
 
 @pytest.fixture
@@ -65,20 +47,6 @@ def new_broker(brokers):
 
 def name(broker):
     return f"127.0.0.1:{broker.web_port}"
-
-
-def send(broker, payload):
-    with connect(broker) as client:
-        client.subscribe("t", "s").close()
-        client.create_producer("t").send(payload)
-
-
-def backlog(broker):
-    with connect(broker) as client:
-        reader, payloads = client.create_reader("t", pulsar.MessageId.earliest), []
-        while reader.has_message_available():
-            payloads.append(reader.read_next(30000).data())
-        return payloads
 
 
 def last_words(broker, status=1):

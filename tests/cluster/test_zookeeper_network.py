@@ -11,7 +11,7 @@ from hosts import Hosts, silent
 from link import Link
 from peers import ZooKeeper
 from ports import free_port
-from test_zookeeper import BROKERS, LocalBroker, backlog, send
+from remote_metadata import BROKERS, LocalBroker, backlog, send
 from rest import request
 from waiting import wait_for
 

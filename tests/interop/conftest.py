@@ -7,7 +7,6 @@ from full_disk import tmpfs
 from oxbowd import SMALL, checked_broker
 from python_client import new_client
 from rawpulsar import Connection
-from verify import Runner
 
 numbers = itertools.count(1)
 
@@ -52,12 +51,6 @@ def small_disk(tmp_path):
         if not mounted:
             pytest.skip("needs root and the right to mount")
         yield tmp_path / "disk"
-
-
-@pytest.fixture
-def verify(new_broker):
-    new_broker.start("storeSegmentSizeMB=64")
-    return Runner(new_broker)
 
 
 @pytest.fixture

@@ -13,6 +13,12 @@ SHORT = [("--topics", "1", "--ack", "single"), ("--topics", "10", "--ack", "hole
          ("--topics", "10", "--ack", "single", "--no-batching")]
 
 
+@pytest.fixture
+def verify(new_broker):
+    new_broker.start("storeSegmentSizeMB=64")
+    return Runner(new_broker)
+
+
 @pytest.mark.parametrize("options", soak_except(SHORT, *SHORT[1:3]), ids=" ".join)
 def test_nothing_is_lost_or_twice(verify, options):
     report = verify(*options)

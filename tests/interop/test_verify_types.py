@@ -6,10 +6,16 @@ import itertools
 import pytest
 
 from tiers import soak_except
-from verify import AFTER, RATE, has_moved
+from verify import AFTER, RATE, Runner, has_moved
 from waiting import wait_for
 
 TYPES = ["Exclusive", "Failover", "Shared", "KeyShared"]
+
+
+@pytest.fixture
+def verify(new_broker):
+    new_broker.start("storeSegmentSizeMB=64")
+    return Runner(new_broker)
 
 
 def options_of(kind, consumers="1", topics="1", ack="single", batching=True):

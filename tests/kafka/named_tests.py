@@ -10,7 +10,7 @@ TOP = Path(__file__).resolve().parents[2]
 
 @functools.cache
 def definitions(path: str) -> dict[str, str]:
-    """The text of each function, class and constant at the top level of a Python or C file."""
+    """The text of each function, class and constant at the top level of a file, or imported from its folder."""
     text = (TOP / path).read_text()
     if path.endswith(".c"):
         return {
@@ -22,14 +22,22 @@ def definitions(path: str) -> dict[str, str]:
         name = ast.unparse(node.targets[0]) if isinstance(node, ast.Assign) else getattr(node, "name", "")
         first = min(part.lineno for part in (node, *getattr(node, "decorator_list", ())))
         found[name] = "\n".join(lines[first - 1 : node.end_lineno])
+        if isinstance(node, ast.ImportFrom) and (helper := (TOP / path).with_name(f"{node.module}.py")).exists():
+            found |= {each.name: reached_from(str(helper), each.name) for each in node.names}
     return found
 
 
-def uses(test: str, word: str) -> bool:
-    """Whether the test, given as PATH::NAME, or anything in its file that it refers to, contains the word."""
-    path, name = test.split("::")
-    known, reached = definitions(path), [name, *{"setup"} & definitions(path).keys()]
-    assert name.startswith("test_") and name in known, f"{test} does not exist"
+def reached_from(path: str, *names: str) -> str:
+    """The text of these definitions, and of all that they refer to."""
+    known = definitions(path)
+    reached = [name for name in names if name in known]
     for one in reached:
         reached += (set(re.findall(r"\w+", known[one])) & known.keys()) - set(reached)
-    return any(re.search(rf"\b{re.escape(word)}\b", known[one]) for one in reached)
+    return "\n".join(known[one] for one in reached)
+
+
+def uses(test: str, word: str) -> bool:
+    """Whether the test, given as PATH::NAME, or anything in its folder that it refers to, contains the word."""
+    path, name = test.split("::")
+    assert name.startswith("test_") and name in definitions(path), f"{test} does not exist"
+    return bool(re.search(rf"\b{re.escape(word)}\b", reached_from(path, name, "setup")))

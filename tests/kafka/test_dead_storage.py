@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 from damage import flip
 from pulsar.schema import StringSchema
-from records import read, write
+from records import read, values, write
 
 from aftermath import restart_without
 from oxbowd import SMALL
@@ -37,10 +37,6 @@ def health(broker):
 
 def fill(broker, topic):
     write(broker.bootstrap, topic, ({"value": value} for value in VALUES))
-
-
-def values(broker, topic):
-    return [message.value() for message in read(broker.bootstrap, topic)]
 
 
 def move(broker):

@@ -82,3 +82,4 @@ def settings_of(fixture: str) -> tuple[Needed, ...]:
 
 BY_NUMBER = Needed("loadBalancerCPUResourceWeight=0", "the test expects bundles to be placed by their number alone")
 NO_REPACK = Needed("bucketRepackIntervalSeconds=600", "the records must stay in the journal")
+SHORT_SESSION = "metadataStoreSessionTimeoutMillis=6000"

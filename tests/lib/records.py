@@ -83,3 +83,8 @@ def transact(broker: Any, topic: str, *transactions: Iterable[str]) -> None:
         assert producer.flush(DEADLINE) == 0
         if end != "O":
             (producer.commit_transaction if end == "C" else producer.abort_transaction)(DEADLINE)
+
+
+def values(server: Any, topic: str) -> list[bytes]:
+    """Those of the committed records in partition 0."""
+    return [message.value() for message in read(server.bootstrap, topic)]

@@ -1,7 +1,10 @@
 """A cluster whose PostgreSQL a test fails over, and the checks of what its brokers have acknowledged."""
 
+from pathlib import Path
+
 from cluster import Cluster
 from deviations import settings_of
+from guides import must, run_guide
 from load import lines
 from records import read, write
 from stores import DEADLINE
@@ -88,3 +91,37 @@ def await_event(member, name, count=1):
 def await_restart(*members, count=1):
     for member in members:
         await_event(member, "oxbowd.ready", 1 + count)
+
+
+def warning(broker):
+    [gauge] = [value for name, value in broker.metrics().items() if name.startswith("oxbow_metadata_warning")]
+    return gauge
+
+
+def restore_and_check(brokers, written):
+    must(run_guide("Restore PostgreSQL", written.broker)[1])
+    for member in brokers.members:
+        member.start()
+    written.check()
+    for name in written.counts:
+        written.add(name)
+    written.check()
+
+
+def record_keys(bucket):
+    return set(bucket.keys("oxbow/a/record-"))
+
+
+def start_as_snapshot(standby):
+    """Unlike a promotion, this leaves no sign in PostgreSQL."""
+    data = Path(standby.sql("SHOW data_directory").strip())
+    standby.stop()
+    (data / "standby.signal").unlink()
+    standby.start()
+
+
+def halt(broker):
+    """Waits until the broker asks for a person, and returns its log."""
+    wait_for(lambda: broker.events("oxbowd.halted") or not broker.alive(), "the halt", DEADLINE, 0.1)
+    assert "--restore-metadata" in broker.log()
+    return broker.log()

@@ -4,15 +4,15 @@ import contextlib
 import json
 import shutil
 import time
-from pathlib import Path
 
 import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
+from deviations import SHORT_SESSION
+from failovers import halt, record_keys, start_as_snapshot
 from link import Link
 from records import client_config, create, read, write
 from stores import DEADLINE, Loads, storage
-from test_restoring import SESSION, restore
 from waiting import wait_for
 
 NAMESPACE = "namespaces/public/default"
@@ -21,10 +21,6 @@ POLICIES = "/admin/policies/public/default"
 LOGS = "/managed-ledgers/public/default/persistent"
 KAFKA_TOPICS = "/admin/partitioned-topics/public/default/persistent"
 RIGHT = f"{NAMESPACE}/permissions/intern"
-
-
-def record_keys(bucket):
-    return set(bucket.keys("oxbow/a/record-"))
 
 
 def decisions(bucket, since=frozenset()):
@@ -56,21 +52,6 @@ def set_retention(broker, topic, ms):
 def delete_records(broker, topic, offset):
     admin, until = AdminClient(client_config(broker.bootstrap)), TopicPartition(topic, 0, offset)
     admin.delete_records([until])[until].result(DEADLINE)
-
-
-def start_as_snapshot(standby):
-    """Unlike a promotion, this leaves no sign in PostgreSQL."""
-    data = Path(standby.sql("SHOW data_directory").strip())
-    standby.stop()
-    (data / "standby.signal").unlink()
-    standby.start()
-
-
-def halt(broker):
-    """Waits until the broker asks for a person, and returns its log."""
-    wait_for(lambda: broker.events("oxbowd.halted") or not broker.alive(), "the halt", DEADLINE, 0.1)
-    assert "--restore-metadata" in broker.log()
-    return broker.log()
 
 
 def wait_until_recovered(broker):
@@ -128,7 +109,7 @@ def test_each_kind_of_change_is_recorded_before_its_answer(brokers, bucket):
 
 @pytest.mark.soak
 def test_clients_transfers_splits_and_crashes_record_nothing_that_needs_a_person(brokers, bucket):
-    first, second = brokers.start(2, SESSION, "brokerDeduplicationEnabled=true")
+    first, second = brokers.start(2, SHORT_SESSION, "brokerDeduplicationEnabled=true")
     with Loads(first, redeliveries=True):
         before = record_keys(bucket)
         first.must("POST", f"{TOPICS}/busy/maxProducers", "50")
@@ -148,7 +129,7 @@ def test_clients_transfers_splits_and_crashes_record_nothing_that_needs_a_person
 def test_a_snapshot_from_before_a_raised_retention_deletes_nothing(brokers, new_pair):
     primary, snapshot = new_pair(synchronous=False)
     url = f"metadataStoreUrl={primary.url(snapshot)}"
-    [broker] = brokers.start(1, url, SESSION, "bucketRepackIntervalSeconds=600")
+    [broker] = brokers.start(1, url, SHORT_SESSION, "bucketRepackIntervalSeconds=600")
     create_with(broker, "orders", 1, {"retention.ms": "45000"})
     write(broker.bootstrap, "orders", [{"value": b"kept"}])
     written = time.monotonic()
@@ -160,7 +141,7 @@ def test_a_snapshot_from_before_a_raised_retention_deletes_nothing(brokers, new_
     start_as_snapshot(snapshot)
     broker.ready_seconds = DEADLINE
     assert not broker.launch().wait_ready() and "--restore-metadata" in broker.log()
-    assert f"{KAFKA_TOPICS}/orders was changed" in restore(broker)
+    assert f"{KAFKA_TOPICS}/orders was changed" in broker.restore_metadata().stdout
     time.sleep(max(0, written + 46 - time.monotonic()))
     broker.start()
     for _ in range(3):
@@ -176,7 +157,7 @@ def test_a_recovery_repeats_new_topics_and_subscriptions_and_reuses_no_producer_
         return broker.must("GET", f"{TOPICS}/{topic}/examinemessage").headers["X-Pulsar-producer-name"]
 
     primary, standby = new_pair(synchronous=False)
-    [broker] = brokers.start(1, f"metadataStoreUrl={primary.url(standby)}", SESSION)
+    [broker] = brokers.start(1, f"metadataStoreUrl={primary.url(standby)}", SHORT_SESSION)
     standby.catch_up(primary).pause_shipping()
     broker.restart()
     broker.must("PUT", f"{TOPICS}/plain/subscription/audit")
@@ -205,7 +186,7 @@ def test_a_recovery_repeats_new_topics_and_subscriptions_and_reuses_no_producer_
 
 @pytest.mark.soak
 def test_a_switch_and_a_revocation_work_without_the_bucket_and_are_recorded_later(brokers, bucket, minio, link):
-    first, second = brokers.start(2, through(link, bucket), SESSION)
+    first, second = brokers.start(2, through(link, bucket), SHORT_SESSION)
     first.must("POST", RIGHT, '["consume"]')
     before, spare = record_keys(bucket), minio.new_bucket()
     cut_off(link)
@@ -232,7 +213,7 @@ def test_a_switch_and_a_revocation_work_without_the_bucket_and_are_recorded_late
 def test_a_lost_revocation_that_the_bucket_never_got_halts(brokers, new_pair, bucket, link, survivor):
     """The broker that made it is gone for good."""
     primary, standby = new_pair(synchronous=False)
-    first, second = brokers.start(2, f"metadataStoreUrl={primary.url(standby)}", through(link, bucket), SESSION)
+    first, second = brokers.start(2, f"metadataStoreUrl={primary.url(standby)}", through(link, bucket), SHORT_SESSION)
     first.must("POST", RIGHT, '["consume"]')
     cut_off(link)
     standby.catch_up(primary).pause_shipping()
@@ -255,7 +236,7 @@ def test_a_lost_revocation_that_the_bucket_never_got_halts(brokers, new_pair, bu
 
 @pytest.mark.soak
 def test_a_broker_that_was_cut_off_from_both_stores_is_no_witness(brokers, bucket, link, postgres):
-    [broker] = brokers.start(1, through(link, bucket), SESSION)
+    [broker] = brokers.start(1, through(link, bucket), SHORT_SESSION)
     cut_off(link)
     broker.must("POST", RIGHT, '["consume"]')
     postgres.stop()
@@ -271,7 +252,7 @@ def test_a_broker_that_was_cut_off_from_both_stores_is_no_witness(brokers, bucke
 @pytest.mark.parametrize("case", ["stopped", "killed", "one-died", "one-died-slow-failover"])
 def test_an_unrecorded_change_is_ruled_out(brokers, new_pair, bucket, case):
     primary, standby = new_pair(synchronous=False)
-    first, second = brokers.start(2, f"metadataStoreUrl={primary.url(standby)}", SESSION)
+    first, second = brokers.start(2, f"metadataStoreUrl={primary.url(standby)}", SHORT_SESSION)
     first.must("POST", RIGHT, '["consume"]')
     standby.catch_up(primary).pause_shipping()
     write(first.bootstrap, "orders", [{"value": b"kept"}])

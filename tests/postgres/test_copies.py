@@ -1,13 +1,11 @@
 """Brokers start on physical copies of a cluster's database, and find that cluster's bucket."""
 
 import shutil
-import subprocess
 import time
 
 import pytest
 from link import Link
 from stores import DEADLINE
-from test_backup import refusal
 from test_move import PATIENT
 from waiting import wait_for
 
@@ -37,11 +35,6 @@ def split_off(clone, primary, promote=True):
     return clone.start()
 
 
-def restore(broker, *settings):
-    command = [*broker.command(*settings), "--restore-metadata"]
-    return subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE, check=False)
-
-
 def assert_names(message, broker, server):
     assert f"live broker {broker.id}, whose metadata is at {server.address}/oxbow?schema=oxbow" in message
     assert "docs/operate/staging.md" in message.partition("--restore-metadata")[0]
@@ -62,7 +55,7 @@ def test_a_clone_at_the_same_address_is_refused_while_production_idles(brokers, 
         service.target_port = split_off(clone, primary, promote).port  # production keeps its connection
         shutil.copytree(production.data, new_broker.data, dirs_exist_ok=True)
         before = traces(bucket)
-        assert_names(refusal(new_broker, *brokers.settings, url), production, service)
+        assert_names(new_broker.refused_start(*brokers.settings, url), production, service)
         assert traces(bucket) == before
         assert_serves(production)
         brokers.stop()
@@ -75,9 +68,9 @@ def test_an_outdated_clone_takes_the_bucket_neither_before_nor_after_a_stop(brok
     settings = *brokers.settings, f"metadataStoreUrl={split_off(clone, primary, promote=False).url()}"
     production.ctl("produce", "later", stdin="unknown to the clone\n")
     before = traces(bucket)
-    assert_names(refusal(new_broker, *settings), production, primary)
+    assert_names(new_broker.refused_start(*settings), production, primary)
     brokers.stop()
-    assert f"belongs to the database at {primary.address}" in refusal(new_broker)
+    assert f"belongs to the database at {primary.address}" in new_broker.refused_start()
     assert traces(bucket) == before
     assert_serves(production.start())
 
@@ -89,18 +82,17 @@ def test_a_restore_takes_the_bucket_only_once_production_has_stopped(brokers, ne
     settings = *production.settings, f"metadataStoreUrl={split_off(clone, primary).url()}"
     before = traces(bucket)
     primary.stop()
-    refused = restore(new_broker, *settings)
-    assert refused.returncode == 1 and traces(bucket) == before
+    refused = new_broker.restore_metadata(settings=settings, status=1)
+    assert traces(bucket) == before
     assert_names(refused.stderr.splitlines()[-1], production, primary)
     primary.start()
     wait_for(lambda: production.rest("GET", "brokers/health").status == 200, "the reconnection", DEADLINE, 0.1)
     assert_serves(production)
     brokers.stop()
     began = time.monotonic()
-    restored = restore(new_broker, *settings)
-    assert restored.returncode == 0, restored.stderr
+    new_broker.restore_metadata(settings=settings)
     assert time.monotonic() - began < 16
-    assert "--restore-metadata" in refusal(production)
+    assert "--restore-metadata" in production.refused_start()
     assert new_broker.start(*settings).ctl("consume", "orders").stdout == "after\n"
 
 

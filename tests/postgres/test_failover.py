@@ -3,23 +3,17 @@
 import time
 
 import pytest
-from deviations import fixed_owners
-from failovers import Acknowledged
+from deviations import SHORT_SESSION, fixed_owners
+from failovers import Acknowledged, restore_and_check, warning
+from guides import must, run_guide
 from link import Link
 from load import KafkaLoad
 from mirroring import Log
 from producers import PARTITIONS, stream
 from stores import DEADLINE, Loads, data_objects
-from test_backup import must, refusal, run_guide
 from waiting import wait_for
 
-SESSION = "metadataStoreSessionTimeoutMillis=6000"
 LONG_SESSION = "metadataStoreSessionTimeoutMillis=120000"
-
-
-def warning(broker):
-    [gauge] = [value for name, value in broker.metrics().items() if name.startswith("oxbow_metadata_warning")]
-    return gauge
 
 
 def assert_sessions_survived(brokers):
@@ -27,20 +21,10 @@ def assert_sessions_survived(brokers):
         assert len(member.events("oxbowd.ready")) == 1 and not member.events("oxbowd.registration.lost")
 
 
-def restore_and_check(brokers, written):
-    must(run_guide("Restore PostgreSQL", written.broker)[1])
-    for member in brokers.members:
-        member.start()
-    written.check()
-    for name in written.counts:
-        written.add(name)
-    written.check()
-
-
 def test_scenario_18_a_synchronous_standby_takes_over_under_load(brokers, new_pair, new_broker):
     primary, standby = new_pair(synchronous=True)
     read_only = f"metadataStoreUrl={standby.url()}", "metadataStoreSessionTimeoutMillis=2000"
-    assert "read-only" in refusal(new_broker, *brokers.settings, *read_only)
+    assert "read-only" in new_broker.refused_start(*brokers.settings, *read_only)
     first, _ = brokers.start(
         2, f"metadataStoreUrl={primary.url(standby)}", LONG_SESSION, fixed_owners("the failover must change no owner")
     )
@@ -59,7 +43,7 @@ def test_scenario_18_a_synchronous_standby_takes_over_under_load(brokers, new_pa
 
 def test_a_promoted_only_standby_is_reported_until_it_has_one_or_that_is_accepted(brokers, new_pair):
     primary, standby = new_pair(synchronous=True)
-    (broker,) = brokers.start(1, f"metadataStoreUrl={primary.url(standby)}", SESSION)
+    (broker,) = brokers.start(1, f"metadataStoreUrl={primary.url(standby)}", SHORT_SESSION)
 
     def expect(warns):
         wait_for(lambda: warning(broker) == warns, f"a warning of {warns}", DEADLINE, 0.1)
@@ -80,7 +64,7 @@ def test_a_promoted_only_standby_is_reported_until_it_has_one_or_that_is_accepte
 def test_scenario_19_a_dump_is_restored_as_the_guide_says(brokers, postgres, schema, bucket, tmp_path, monkeypatch):
     monkeypatch.setenv("DATABASE", postgres.url())
     monkeypatch.setenv("SCHEMA", schema)
-    first, _ = brokers.start(2, SESSION)
+    first, _ = brokers.start(2, SHORT_SESSION)
     written = Acknowledged(first)
     written.add("old")
     must(run_guide("Back up PostgreSQL", first, tmp_path / "backup")[0])
@@ -89,7 +73,7 @@ def test_scenario_19_a_dump_is_restored_as_the_guide_says(brokers, postgres, sch
     brokers.stop()
     objects = data_objects(bucket)
     must(run_guide("Restore PostgreSQL", first, tmp_path / "backup")[0])
-    assert "--restore-metadata" in refusal(first)
+    assert "--restore-metadata" in first.refused_start()
     assert data_objects(bucket) == objects
     restore_and_check(brokers, written)
 
@@ -99,7 +83,7 @@ def test_a_dump_needs_a_restore_even_if_its_generation_is_current(brokers, postg
     brokers.stop()
     postgres.tool("pg_dump", "-Fc", "-n", schema, "-f", tmp_path / "dump", user="oxbow")
     postgres.tool("pg_restore", "--clean", "--single-transaction", tmp_path / "dump", user="oxbow")
-    error = refusal(broker)
+    error = broker.refused_start()
     assert "from a dump" in error and "--restore-metadata" in error
 
 
@@ -187,7 +171,7 @@ def test_scenario_20_a_cancelled_commit_is_not_acknowledged(brokers, new_pair):
 @pytest.mark.soak
 @pytest.mark.parametrize("fault", ["kill", "freeze"])
 def test_brokers_outlast_an_outage_that_is_longer_than_their_sessions(brokers, postgres, fault):
-    first, second = brokers.start(2, SESSION)
+    first, second = brokers.start(2, SHORT_SESSION)
     with KafkaLoad(f"{first.bootstrap},{second.bootstrap}", "load") as load:
         load.advance()
         getattr(postgres, fault)()

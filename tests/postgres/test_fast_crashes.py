@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from bucket_proxy import BucketProxy
-from deviations import Needed, fixed_owners
+from deviations import SHORT_SESSION, Needed, fixed_owners
 from mirroring import until
 from oxbowd import CRASH_STATUS
 from records import read, write
@@ -16,7 +16,6 @@ TOPICS = "busy", *(f"load-partition-{n}" for n in range(3))
 SETTINGS = "brokerDeduplicationEnabled=true", "bucketFlushIntervalMs=100", "defaultNumberOfNamespaceBundles=1"
 AT_FIRST_OFF = Needed("fastWritesInNewCluster=false", "they begin once the writer owns the topics")
 ONE_WRITER = fixed_owners("each fault must strike the broker that writes all topics")
-SHORT_SESSION = "metadataStoreSessionTimeoutMillis=6000"
 BY_ROWS = 'oxbow_fast_writes_entries_total{by="row"}'
 THROTTLED = "oxbow_fast_writes_throttled_ms_total"
 RESCUE_POINTS = (

@@ -1,20 +1,16 @@
 """PostgreSQL fails over or comes from a dump while its rows hold acknowledged records that the bucket lacks."""
 
 import re
-import subprocess
 
 import pytest
 from bucket_proxy import BucketProxy
 from confluent_kafka import KafkaException, Producer
-from deviations import NO_REPACK, fixed_owners
-from failovers import await_event, await_restart, holds
+from deviations import NO_REPACK, SHORT_SESSION, fixed_owners
+from failovers import await_event, await_restart, holds, start_as_snapshot
 from records import client_config, create, read, write
 from stores import DEADLINE, data_objects, journal
-from test_backup import refusal
-from test_changes import start_as_snapshot
-from test_failover import SESSION
-from test_restoring import ACCOUNTS, begin, restore, values
 from waiting import wait_for
+from written_data import ACCOUNTS, begin, values
 
 TRUST = "fastWritesTrustFailover=true"
 JUMP = 2**36
@@ -34,7 +30,7 @@ class Fast:
 
     def start(self, count, *settings):
         storage = f"storageUrl={self.bucket.uri(endpoint=self.proxy.url)}"
-        members = self.brokers.start(count, storage, SESSION, NO_REPACK, *settings)
+        members = self.brokers.start(count, storage, SHORT_SESSION, NO_REPACK, *settings)
         for member in members:
             member.ready_seconds = DEADLINE
         self.first, self.writer = members[0], members[-1]
@@ -107,13 +103,12 @@ class Fast:
     def accept_loss(self):
         """Two runs refuse with the same list, which is then accepted once and for all."""
         objects = data_objects(self.bucket)
-        command = [*self.first.command(*self.first.settings), "--restore-metadata"]
-        refused = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE, check=False)
-        assert refused.returncode == 1 and "neither the database nor the bucket knows" in refused.stdout, refused
+        refused = self.first.restore_metadata(status=1)
+        assert "neither the database nor the bucket knows" in refused.stdout, refused
         assert re.search(r"lost: \S+/k-partition-0: ledger \d+ was open", refused.stdout)
-        assert restore(self.first, status=1) == refused.stdout and data_objects(self.bucket) == objects
-        restore(self.first, re.search(r"--accept-loss=\w+", refused.stderr)[0])
-        assert "lost:" not in restore(self.first)
+        assert self.first.restore_metadata(status=1).stdout == refused.stdout and data_objects(self.bucket) == objects
+        self.first.restore_metadata(re.search(r"--accept-loss=\w+", refused.stderr)[0])
+        assert "lost:" not in self.first.restore_metadata().stdout
 
     def check_jump(self, kept):
         """At least `kept` records are left, the last one is not, and no offset is used again."""
@@ -225,7 +220,7 @@ def test_brokers_halt_if_commits_and_their_writer_are_both_lost(fast, new_trio):
     await_event(fast.first, "oxbowd.halted")
     assert "k-partition-0: ledger" in fast.first.ctl("brokers", "health", status=None).output
     assert fast.first.stop() == 1
-    assert "cannot recover by itself" in refusal(fast.writer)
+    assert "cannot recover by itself" in fast.writer.refused_start()
     fast.accept_loss()
     fast.first.start()
     fast.check_jump(kept)
@@ -264,7 +259,7 @@ def test_a_footer_shows_lost_rows_although_all_brokers_are_dead_and_the_generati
     (fast.writer.data / "cluster").write_bytes(remembered)
     if first_step == "restore":
         start_as_snapshot(fast.standby)
-        restore(fast.first, status=1)
+        fast.first.restore_metadata(status=1)
     else:
         fast.standby.promote()
     fast.first.launch()
@@ -280,7 +275,7 @@ def test_a_restore_trusts_no_rows_and_leaves_them_to_a_start(fast):
     fast.start(1)
     fast.send_row()
     fast.kill_writer()
-    assert "first start a broker" in restore(fast.first, status=1)
+    assert "first start a broker" in fast.first.restore_metadata(status=1).stdout
     fast.first.start()
     fast.check_complete()
 
@@ -299,7 +294,7 @@ def test_a_dump_from_the_load_loses_nothing_once_the_rows_are_in_the_bucket(fast
     fast.release()
     fast.brokers.stop()
     dump.load()
-    assert "lost:" not in restore(fast.first)
+    assert "lost:" not in fast.first.restore_metadata().stdout
     fast.first.start()
     fast.check_complete()
 
@@ -325,7 +320,7 @@ def test_a_dump_from_the_load_needs_consent_after_a_kill(fast, postgres, schema,
     stored = fast.stored()
     fast.brokers.stop()
     dump.load()
-    assert "lost:" not in restore(fast.first)
+    assert "lost:" not in fast.first.restore_metadata().stdout
     write(fast.first.start().bootstrap, "idle", [{"value": "1"}])
     assert fast.stored() == stored and read(fast.first.bootstrap, "idle")[1].offset() >= JUMP
 

@@ -7,10 +7,8 @@ from pathlib import Path
 import pulsar
 import pytest
 from deviations import NO_REPACK
-from failovers import FailoverCluster, await_restart
+from failovers import FailoverCluster, await_restart, halt, record_keys
 from stores import DEADLINE, wait_until_repacked
-from test_changes import halt, record_keys
-from test_restoring import restore
 from waiting import wait_for
 
 NAMESPACE = "public/idle"
@@ -206,7 +204,7 @@ def test_an_operators_restore_revives_no_sequence_id_of_a_deleted_topic(site):
     site.await_deletion(f"{LOGS}/plain")
     broker.ctl("namespaces", "create", "public/lost")
     site.halts_after_failover()
-    restore(broker)
+    broker.restore_metadata()
     broker.start()
     with named_producer(broker, "plain") as producer:
         producer.send(b"new", sequence_id=1)
@@ -237,7 +235,7 @@ def test_a_restore_names_a_topic_that_a_deleted_partitioned_one_hides(site):
     broker.must("PUT", f"{TOPICS}/parts/subscription/waiting")
     broker.ctl("produce", topic, stdin="new\n")
     site.halts_after_failover()
-    report = restore(broker)
+    report = broker.restore_metadata().stdout
     [line] = [line for line in report.splitlines() if line.startswith("hidden: ")]
     assert topic in line and "topics delete-partitioned-topic" in line and "loses no" not in report
     broker.start()

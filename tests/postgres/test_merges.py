@@ -3,8 +3,8 @@
 from failovers import await_restart
 from records import write
 from stores import DEADLINE, wait_until_repacked
-from test_restoring import ledgers, reload, values
 from waiting import wait_for
+from written_data import ledgers, reload, values
 
 VALUES = [b"0", b"1", b"2"]
 WINDOW = "bucketRepackIntervalSeconds=1"

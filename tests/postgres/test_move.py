@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from deviations import BY_NUMBER, fixed_owners
+from guides import must, run_guide
 from kazoo.security import make_acl
 from binaries import BUILD
 from kazoo.exceptions import NoAuthError
@@ -18,7 +19,6 @@ from oxbowd import Broker
 from ports import free_port
 from rest import topic_path
 from stores import DEADLINE, SETTINGS, Loads
-from test_backup import must, run_guide
 from waiting import wait_for
 
 PATIENT = "--hold-timeout", "10s"

@@ -5,16 +5,13 @@ import time
 
 import pytest
 from deviations import NO_REPACK
-from failovers import FailoverCluster, await_event, await_restart, holds
+from failovers import FailoverCluster, await_event, await_restart, holds, restore_and_check, start_as_snapshot, warning
 from mirroring import Log
 from producers import PARTITIONS, stream
 from records import write
 from stores import DEADLINE, data_objects, journal, wait_until_repacked
-from test_backup import refusal
-from test_changes import start_as_snapshot
-from test_failover import restore_and_check, warning
-from test_restoring import ACCOUNTS, begin, values
 from waiting import wait_for
+from written_data import ACCOUNTS, begin, values
 
 
 def test_a_node_with_the_primary_and_a_broker_is_drained(site):
@@ -185,7 +182,7 @@ def test_brokers_halt_and_show_the_plan_if_something_is_lost(site, bucket, lost)
         assert "--restore-metadata" in health and "try again" not in health
         assert ("lost change: " if lost == "a setting" else "lost: ") in health
     assert [member.stop() for member in site.members] == [1, 1]
-    assert "cannot recover by itself" in refusal(site.first)
+    assert "cannot recover by itself" in site.first.refused_start()
     assert objects.items() <= data_objects(bucket).items()
     if lost == "a setting":
         restore_and_check(site, site.written)
@@ -205,7 +202,7 @@ def test_a_start_leaves_the_restore_to_the_operator(site, bucket, cause):
         shutil.rmtree(site.first.data)
     site.fail_over()
     objects = data_objects(bucket)
-    error = refusal(site.first, *site.first.settings, f"metadataStoreUrl={standby.url()}")
+    error = site.first.refused_start(*site.first.settings, f"metadataStoreUrl={standby.url()}")
     assert "--restore-metadata" in error and (primary.address if address else site.first.id) in error
     assert objects == data_objects(bucket)
     restore_and_check(site, site.written)
@@ -226,9 +223,9 @@ def test_a_refusal_binds_a_broker_that_cannot_see_the_loss(site, bucket):
     for key, data in backup.items():
         bucket.put(key, data)
     site.fail_over()
-    assert "the plan lists" in refusal(site.first) and "was restored too" in site.first.log()
+    assert "the plan lists" in site.first.refused_start() and "was restored too" in site.first.log()
     shutil.rmtree(site.first.data)
-    assert "an earlier plan has listed losses" in refusal(site.first)
+    assert "an earlier plan has listed losses" in site.first.refused_start()
 
 
 @pytest.mark.soak
@@ -239,9 +236,9 @@ def test_a_refused_clone_with_the_same_address_does_not_take_the_bucket_during_a
     site.written.add("old")
     new_broker.ready_seconds = DEADLINE
     on_clone = *site.first.settings, f"metadataStoreUrl={site.standby.url()}"
-    assert site.first.id in refusal(new_broker, *on_clone)
+    assert site.first.id in new_broker.refused_start(*on_clone)
     site.stop()
-    assert "this database is a copy" in refusal(new_broker, *on_clone)
+    assert "this database is a copy" in new_broker.refused_start(*on_clone)
     site.standby.kill()
     site.first.start()
     site.check()
@@ -254,6 +251,6 @@ def test_a_clone_of_a_stopped_cluster_is_refused(site, new_broker):
     site.stop()
     site.fall_behind()
     start_as_snapshot(clone)
-    assert primary.address in refusal(new_broker, *site.first.settings, f"metadataStoreUrl={clone.url()}")
+    assert primary.address in new_broker.refused_start(*site.first.settings, f"metadataStoreUrl={clone.url()}")
     site.first.start()
     site.check()

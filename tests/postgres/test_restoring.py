@@ -1,54 +1,14 @@
 """A restore lists only real losses, holds only topics with new messages, and never splits a transaction."""
 
-import subprocess
-
 import pytest
-from confluent_kafka import KafkaException, Producer, TopicPartition
+from confluent_kafka import KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from deviations import SHORT_SESSION
 from failovers import holds
 from records import client_config, create, read, write
 from stores import DEADLINE, journal, storage, wait_until_repacked
 from waiting import wait_for
-
-SESSION = "metadataStoreSessionTimeoutMillis=6000"
-ACCOUNTS = "debit", "credit"
-
-
-def restore(broker, *flags, status=0):
-    """Returns the report."""
-    command = [*broker.command(*broker.settings), "--restore-metadata", *flags]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE, check=False)
-    assert done.returncode == status, done.stdout + done.stderr
-    return done.stdout
-
-
-def values(broker, topic):
-    return [message.value() for message in read(broker.bootstrap, topic, isolation_level="read_committed")]
-
-
-def ledgers(broker, topic):
-    """Loads the topic's first partition, and returns the ids of its ledgers."""
-    stats = broker.must("GET", f"persistent/public/default/{topic}-partition-0/internalStats").json()
-    return [ledger["ledgerId"] for ledger in stats["ledgers"]]
-
-
-def reload(broker, topic):
-    broker.ctl("topics", "unload", f"{topic}-partition-0")
-    ledgers(broker, topic)
-
-
-def begin(broker, name, topics):
-    """An open transaction with one stored record in each topic."""
-    producer = Producer(client_config(broker.bootstrap, transactional_id=name, transaction_timeout_ms=600_000))
-    for topic in topics:
-        create(broker.bootstrap, topic, 1)
-        producer.list_topics(topic, DEADLINE)
-    producer.init_transactions(DEADLINE)
-    producer.begin_transaction()
-    for topic in topics:
-        producer.produce(topic, b"100", partition=0)
-    assert producer.flush(DEADLINE) == 0
-    return producer
+from written_data import ACCOUNTS, begin, ledgers, reload, values
 
 
 def lose_chunks(bucket, ledger):
@@ -69,7 +29,7 @@ def assert_only_the_intact_one_commits(broker, transfer, intact):
 
 
 def test_a_topic_that_was_created_again_has_nothing_of_the_former_one(brokers, postgres, schema, tmp_path):
-    (broker,) = brokers.start(1, SESSION, "bucketRepackIntervalSeconds=600")
+    (broker,) = brokers.start(1, SHORT_SESSION, "bucketRepackIntervalSeconds=600")
     path = "persistent/public/default/again"
     for topic in ("again", "deleted"):
         broker.ctl("topics", "create", topic, "--partitions", "2", "--config", "cleanup.policy=compact")
@@ -82,8 +42,8 @@ def test_a_topic_that_was_created_again_has_nothing_of_the_former_one(brokers, p
     write(broker.bootstrap, "again", [{"key": "k", "value": "new"}])
     brokers.stop()
     postgres.tool("pg_restore", "--clean", "--single-transaction", tmp_path / "dump", user="oxbow")
-    report = restore(broker)
-    assert "former: " not in restore(broker)
+    report = broker.restore_metadata().stdout
+    assert "former: " not in broker.restore_metadata().stdout
     broker.start()
     assert broker.ctl("consume", "again").stdout == "new\n"
     assert "compact" not in broker.must("GET", f"{path}/properties").text
@@ -101,7 +61,9 @@ class Lagging:
 
     def __init__(self, brokers, new_pair, bucket, *settings):
         self.primary, self.standby = new_pair(synchronous=False)
-        (self.broker,) = brokers.start(1, f"metadataStoreUrl={self.primary.url(self.standby)}", SESSION, *settings)
+        (self.broker,) = brokers.start(
+            1, f"metadataStoreUrl={self.primary.url(self.standby)}", SHORT_SESSION, *settings
+        )
         self.bucket = bucket
 
     def fall_behind(self):
@@ -126,7 +88,7 @@ def test_a_transaction_stays_whole_if_a_repack_falls_into_the_lag(brokers, new_p
     reload(broker, "credit")
     site.fall_behind()
     site.repack_and_promote()
-    restore(broker, "--accept-loss")
+    broker.restore_metadata("--accept-loss")
     broker.start()
     transfer.commit_transaction(DEADLINE)
     wait_for(lambda: [values(broker, topic) for topic in ACCOUNTS] == [[b"100"]] * 2, "both records", 20)
@@ -144,7 +106,7 @@ def test_idle_partitions_need_no_consent(brokers, new_pair, bucket, restarts):
         write(broker.bootstrap, "busy", [{"value": b"early"}])
         assert not read(broker.restart().bootstrap, "idle", 11)
     site.repack_and_promote()
-    assert "lost:" not in restore(broker)
+    assert "lost:" not in broker.restore_metadata().stdout
     write(broker.start().bootstrap, "idle", [{"value": b"first"}])
     assert [message.offset() for message in read(broker.bootstrap, "idle", 11)] == [0]
     assert values(broker, "busy") == [b"early"] * restarts + [b"late"]
@@ -168,7 +130,7 @@ def test_trimmed_ledgers_need_no_consent_even_after_reloads(brokers, new_pair, b
     for _ in range(2):
         reload(broker, "short")
     site.repack_and_promote()
-    assert "lost:" not in restore(broker)
+    assert "lost:" not in broker.restore_metadata().stdout
     write(broker.start().bootstrap, "short", [{"value": b"new"}])
     assert [message.offset() for message in read(broker.bootstrap, "short")] == [2]
 
@@ -192,12 +154,12 @@ def test_a_refusal_changes_nothing_and_consent_loses_no_more_than_it_has_listed(
     for key in lost:
         bucket.delete(key)
     before = stored()
-    refused = restore(broker, status=1)
-    assert restore(broker, "--accept-loss", "--dry-run").startswith(refused)
+    refused = broker.restore_metadata(status=1).stdout
+    assert broker.restore_metadata("--accept-loss", "--dry-run").stdout.startswith(refused)
     assert not stored() ^ before
     shown, accepted = (
         {line for line in report.splitlines() if line.startswith("lost:")}
-        for report in (refused, restore(broker, "--accept-loss"))
+        for report in (refused, broker.restore_metadata("--accept-loss").stdout)
     )
     assert accepted and accepted <= shown
     assert values(broker.start(), "k") == [b"kept"] and values(broker, "busy") == [b"late"]
@@ -211,7 +173,7 @@ def test_a_dump_after_a_clean_stop_holds_no_topic(brokers, postgres, schema, tmp
     brokers.stop()
     postgres.tool("pg_dump", "-Fc", "-n", schema, "-f", tmp_path / "dump", user="oxbow")
     postgres.tool("pg_restore", "--clean", "--single-transaction", tmp_path / "dump", user="oxbow")
-    assert "lost:" not in restore(broker)
+    assert "lost:" not in broker.restore_metadata().stdout
     assert values(broker.start(), "k") == [b"1"] and not holds(broker, "k")
     assert broker.must("GET", "persistent/public/default/p/subscriptions").json() == []
 
@@ -225,7 +187,7 @@ def test_a_transaction_cannot_commit_after_a_restore_has_lost_its_record(brokers
     site.fall_behind()
     site.repack_and_promote()
     lose_chunks(bucket, ledger)
-    assert "credit-partition-0" in restore(broker, "--accept-loss")
+    assert "credit-partition-0" in broker.restore_metadata("--accept-loss").stdout
     assert_only_the_intact_one_commits(broker.start(), transfer, intact)
 
 

@@ -6,12 +6,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from binaries import run
-from deviations import NO_REPACK
+from deviations import NO_REPACK, SHORT_SESSION
 from failovers import await_restart
 from registry import RegistryBroker, avro_record, checked_registry
 from release_build import release_build
 from stores import DEADLINE
-from test_failover import SESSION
 from test_staging import stores
 from waiting import wait_for
 
@@ -79,7 +78,7 @@ def test_an_owner_without_the_port_serves_large_answers(brokers):
 
 @pytest.mark.soak
 def test_a_paused_former_owner_does_not_deny_a_new_schema(brokers):
-    former, other = brokers.start(2, SESSION)
+    former, other = brokers.start(2, SHORT_SESSION)
     brokers.move(PARTITION, former)
     assert add(former, 1) == 1
     connection = http.client.HTTPConnection("127.0.0.1", former.registry_port, timeout=DEADLINE)

@@ -4,8 +4,8 @@ import contextlib
 import shutil
 
 import pytest
-import test_balancing
 import test_clients
+from balancing import assert_hot_broker_sheds, assert_large_bundles_split
 from bucket_proxy import BucketProxy
 from deviations import BY_NUMBER, Needed, fixed_owners
 from load import KafkaLoad
@@ -87,11 +87,11 @@ def test_scenario_05_a_frozen_owner_is_fenced_and_joins_again(brokers, bucket):
 @pytest.mark.soak
 def test_a_hot_broker_sheds_load(brokers):
     brokers.settings += (Needed("loadBalancerCPUResourceWeight=0", "only traffic may make a broker hot"),)
-    test_balancing.test_hot_broker_sheds_to_a_new_one_after_three_cycles(brokers)
+    assert_hot_broker_sheds(brokers)
 
 
 def test_large_bundles_are_split(brokers):
-    test_balancing.test_large_bundles_are_split_up_to_the_maximum(brokers)
+    assert_large_bundles_split(brokers)
 
 
 @pytest.mark.soak

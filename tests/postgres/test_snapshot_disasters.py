@@ -19,9 +19,9 @@ from snapshots import drop, key_setting, lines, lose_machines, restore, take
 from stores import storage
 from test_fast_writes import assert_fast, wait_status
 from test_staging import ctl
-from test_transaction_logs import Step
 from toolchain import need
 from waiting import wait_for
+from written_data import Step
 
 pytestmark = pytest.mark.soak
 PASSWORD = "the password of app"

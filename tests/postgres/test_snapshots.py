@@ -11,7 +11,6 @@ from oxbowd import CRASH_STATUS
 from records import read, write
 from snapshots import COMMAND, await_snapshot, drop, lines, listed, lose_machines, objects, restore, take
 from stores import DEADLINE, SETTINGS
-from test_backup import refusal
 from waiting import wait_for
 
 AGE = "oxbow_metadata_snapshot_age_seconds"
@@ -52,9 +51,9 @@ def test_an_operator_finds_the_way_back_through_each_refusal(brokers, new_broker
     assert "is not empty" in restore(broker, "--accept-loss", status=1)
 
     drop(postgres, schema)
-    assert COMMAND in refusal(broker)
+    assert COMMAND in broker.refused_start()
     shutil.rmtree(broker.data)
-    assert COMMAND in refusal(broker)
+    assert COMMAND in broker.refused_start()
     drop(postgres, schema)
 
     (part,) = bucket.keys("oxbow/s/0000000002-").keys() - {key for key in bucket.keys() if key.endswith("manifest")}
@@ -67,7 +66,7 @@ def test_an_operator_finds_the_way_back_through_each_refusal(brokers, new_broker
     assert is_empty(postgres, schema) and objects(bucket) == before
 
     restore(broker, "--snapshot", 1, env={"OXBOW_CRASH_POINT": "from_bucket.imported"}, status=CRASH_STATUS)
-    assert COMMAND in refusal(broker)
+    assert COMMAND in broker.refused_start()
     restore(broker, "--snapshot", 1)
     add(broker.start(), 4)
     assert_has(broker, 5)
@@ -82,7 +81,7 @@ def test_the_command_works_on_what_a_refused_start_has_left(brokers, postgres, s
     drop(postgres, schema)
     wait_for(lambda: COMMAND in broker.log(), "the running broker names the command", DEADLINE, 0.2)
     lose_machines(broker)
-    assert COMMAND in refusal(broker)
+    assert COMMAND in broker.refused_start()
     restore(broker)
     assert_has(broker.start(), 1)
 

@@ -12,7 +12,6 @@ from binaries import BUILD, run
 from oxbowd import checked_broker
 from records import read, write
 from stores import DEADLINE, SETTINGS
-from test_backup import refusal
 from waiting import wait_for
 
 GUIDE = (Path(__file__).resolve().parents[2] / "docs/operate/staging.md").read_text()
@@ -70,8 +69,8 @@ def test_a_dump_with_another_storage_url_leaves_a_grown_cluster_alone(
         error = restore(staging, copy, uri, status=1)
         assert f"storageUrl is {uri.split('?')[0]}" in error and f"registered at s3://{bucket.name}/oxbow" in error
     assert "storageUrl" in restore(staging, copy, "", status=2)
-    assert "storageUrl is" in refusal(staging, *stores(url, own))
-    error = refusal(staging, *stores(copy, own))
+    assert "storageUrl is" in staging.refused_start(*stores(url, own))
+    error = staging.refused_start(*stores(copy, own))
     assert "storageUrl is" in error and "--copy-settings-to" in error
     assert bucket.keys() == objects
     for uri in (former, bucket.uri(endpoint=bucket.store.url.replace("127.0.0.1", "localhost"))):
@@ -169,14 +168,14 @@ def test_the_guide_makes_a_cluster_of_its_own(new_broker, staging, postgres, sch
     assert "already has the node" in shell(copy, STAGING_PG=url).stderr
     assert "set clusterName" in shell(copy, OXBOW_clusterName="other").stderr
     assert shell(copy, OXBOW_CRASH_POINT="metadata_copy.copied").returncode
-    assert "--copy-settings-to" in refusal(staging, *stores(target, bucket.uri("staging")))
+    assert "--copy-settings-to" in staging.refused_start(*stores(target, bucket.uri("staging")))
     assert "policies of single topics in public/default\n" in shell(copy).stdout
     nodes = postgres.sql(f"SELECT path, encode(value, 'escape') FROM {schema}_staging.oxbow_nodes")
     assert "kafka.retention.ms" in nodes
     assert not re.search(r'127\.0\.0\.1|s3:|"west"|/instance|oxbow.mirror|remote\.storage|billing', nodes)
     original = postgres.sql(f"SELECT encode(value, 'escape') FROM {schema}.oxbow_nodes")
     assert re.search(r'kafka\.topic\.id":"(.*?)"', nodes)[1] not in original
-    assert "belongs to another cluster" in refusal(staging, *stores(target, bucket.uri()))
+    assert "belongs to another cluster" in staging.refused_start(*stores(target, bucket.uri()))
 
     staging.command = lambda *_: ["sh", "-c", f"exec {start}"]
     staging.start(env=variables)

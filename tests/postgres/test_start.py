@@ -9,8 +9,7 @@ from certificates import Authority
 from link import Link
 from oxbowd import SMALL, checked_broker
 from ports import free_port
-from test_backup import refusal
-from test_metadata_copy import send
+from remote_metadata import send_order
 
 PASSWORD = "hunter2/@ &hunter2"
 IMPATIENT = "metadataStoreSessionTimeoutMillis=2000"
@@ -29,8 +28,8 @@ def role(shared_postgres):
 @pytest.mark.essential
 def test_a_killed_broker_restarts_without_waiting_for_its_session(new_broker, url):
     broker = new_broker.start(*on(url, new_broker), "metadataStoreSessionTimeoutMillis=600000")
-    send(broker, b"before")
-    assert send(broker.restart("kill"), b"after")[1] == 2
+    send_order(broker, b"before")
+    assert send_order(broker.restart("kill"), b"after")[1] == 2
     assert not broker.events("oxbowd.registration.waiting")
     assert broker.ctl("brokers", "health").output == "ok\n"
 
@@ -40,14 +39,14 @@ def test_two_clusters_share_a_database(new_broker, postgres, url, schema, tmp_pa
     with checked_broker(tmp_path / "other") as other:
         both = new_broker.start(*on(url, new_broker)), other.start(*on(other_url, other))
         for broker in both:
-            assert send(broker, b"%d" % broker.port)[1] == 1
+            assert send_order(broker, b"%d" % broker.port)[1] == 1
         for broker in both:
             assert broker.ctl("consume", "orders").stdout == f"{broker.port}\n"
             assert len(broker.must("GET", "brokers").json()) == 1
     assert new_broker.stop() == 0
-    assert "that of another cluster" in refusal(new_broker, *on(other_url, new_broker))
-    assert "the metadata is missing" in refusal(new_broker, *on(postgres.url(schema=f"{schema}_typo"), new_broker))
-    assert f"belongs to the cluster at {url}," in refusal(new_broker, *SMALL)
+    assert "that of another cluster" in new_broker.refused_start(*on(other_url, new_broker))
+    assert "the metadata is missing" in new_broker.refused_start(*on(postgres.url(schema=f"{schema}_typo"), new_broker))
+    assert f"belongs to the cluster at {url}," in new_broker.refused_start(*SMALL)
 
 
 def test_settings_that_cannot_work_are_named(url):
@@ -78,7 +77,7 @@ def test_unsafe_and_unusable_servers_are_refused_by_name(new_broker, peers, post
         f"postgresql://oxbow@127.0.0.1:{free_port()}/oxbow": "refused",
     }
     for url, cause in causes.items():
-        assert cause in refusal(new_broker, *on(url, new_broker), IMPATIENT)
+        assert cause in new_broker.refused_start(*on(url, new_broker), IMPATIENT)
     pooler.kill()
 
 
@@ -88,12 +87,12 @@ def test_a_password_in_the_url_is_not_shown_or_stored(new_broker, postgres, role
     escaped = quote(PASSWORD, safe="")
     url = public.replace("@", f":{escaped}@") if form == "user" else public.replace("?", f"?password={escaped}&")
     broker = new_broker.start()
-    first_name, _ = send(broker, b"before")
+    first_name, _ = send_order(broker, b"before")
     assert broker.stop() == 0
     copied = run("oxbowd", "--data", broker.data, "--copy-metadata-to", url)
-    assert "has been copied" in refusal(broker)
+    assert "has been copied" in broker.refused_start()
     broker.start(*SMALL, *copied.stdout.splitlines()[1:], f"metadataStoreUrl={url}", "logLevel=debug")
-    name, backlog = send(broker, b"after")
+    name, backlog = send_order(broker, b"after")
     assert name != first_name and backlog == 2
     answers = [
         broker.must("GET", f"brokers/{path}").text for path in ("internal-configuration", "configuration/runtime")
@@ -109,17 +108,17 @@ def test_a_password_in_the_url_is_not_shown_or_stored(new_broker, postgres, role
 def test_metadata_that_has_moved_is_not_copied_again(new_broker, postgres, url, schema):
     broker = new_broker.start()
     broker.ctl("metadata", "move", url, "--wait")
-    send(broker, b"moved")
+    send_order(broker, b"moved")
     assert broker.stop() == 0
     target = postgres.url(schema=f"{schema}_other")
     assert "has moved" in run("oxbowd", "--data", broker.data, "--copy-metadata-to", target, status=1).stderr
-    assert send(broker.start(), b"followed")[1] == 2
+    assert send_order(broker.start(), b"followed")[1] == 2
 
 
 @pytest.mark.parametrize("way", ["move", "copy"])
 def test_a_server_without_fsync_needs_a_parameter(new_broker, postgres, url, way):
     broker, allowed = new_broker.start(), f"{url}&allow_fsync_off=true"
-    send(broker, b"before")
+    send_order(broker, b"before")
     try:
         postgres.configure(fsync="off")
         if way == "move":
@@ -130,9 +129,9 @@ def test_a_server_without_fsync_needs_a_parameter(new_broker, postgres, url, way
             copy = "oxbowd", "--data", broker.data, "--copy-metadata-to"
             assert "allow_fsync_off=true" in run(*copy, url, status=1).stderr
             settings = *SMALL, *run(*copy, allowed).stdout.splitlines()[1:]
-            assert "fsync=off" in refusal(broker, *settings, f"metadataStoreUrl={url}&allow_fsync_off=false")
+            assert "fsync=off" in broker.refused_start(*settings, f"metadataStoreUrl={url}&allow_fsync_off=false")
             broker.start(*settings)
-        assert send(broker.restart(), b"after")[1] == 2
+        assert send_order(broker.restart(), b"after")[1] == 2
         assert broker.ctl("brokers", "health").output == "ok\n"
     finally:
         postgres.configure(fsync="on")
@@ -150,8 +149,8 @@ def test_tls_and_a_password_file(new_broker, postgres, role, schema, tmp_path):
         return on(postgres.url(user=role, schema=schema, passfile=passfile, **tls), new_broker)
 
     try:
-        assert "certificate" in refusal(new_broker, *trusting(stranger))
-        assert send(new_broker.start(*trusting(authority)), b"m")[1] == 1
+        assert "certificate" in new_broker.refused_start(*trusting(stranger))
+        assert send_order(new_broker.start(*trusting(authority)), b"m")[1] == 1
     finally:
         postgres.configure(ssl="off")
 
@@ -160,7 +159,7 @@ def test_a_damaged_data_directory_still_knows_its_cluster(new_broker, url):
     assert new_broker.start(*on(url, new_broker)).stop() == 0
     (new_broker.data / "cluster").unlink()
     shutil.rmtree(new_broker.data / "store")
-    assert f"belongs to the cluster at {url}," in refusal(new_broker, *SMALL)
+    assert f"belongs to the cluster at {url}," in new_broker.refused_start(*SMALL)
 
 
 def test_oxbowctl_tells_another_local_broker_from_a_mapped_port(brokers):

@@ -4,14 +4,14 @@ import contextlib
 
 import pytest
 from confluent_kafka.admin import AdminClient
-from deviations import NO_REPACK
+from deviations import NO_REPACK, SHORT_SESSION
 from failovers import await_restart
 from pulsar_transactions import OXBOW_SETTINGS, ClientError, Driver, Pipeline
 from records import client_config
 from stores import DEADLINE, storage, wait_until_repacked
 from test_fast_writes import wait_status
-from test_restoring import SESSION, restore
 from waiting import wait_for
+from written_data import Step
 
 pytestmark = pytest.mark.soak
 ACKS = "__transaction_pending_ack"
@@ -21,32 +21,6 @@ ACKS = "__transaction_pending_ack"
 def driver(tmp_path_factory):
     with Driver(tmp_path_factory.mktemp("java")) as started:
         yield started
-
-
-class Step:
-    """An open transaction that has acknowledged the message of NAME-in, and sent one to NAME-out."""
-
-    def __init__(self, client, name, subscription="s"):
-        self.client, self.source, self.sink, self.subscription = client, f"{name}-in", f"{name}-out", subscription
-        client.consumer(self.sink).close()
-        self.transaction = client.begin()
-        with client.consumer(self.source, subscription) as consumer, client.producer(self.source) as producer:
-            producer.send("input")
-            consumer.ack(consumer.receive(), self.transaction)
-        with client.producer(self.sink) as producer:
-            producer.send("output", transaction=self.transaction)
-
-    def check(self, committed):
-        assert self.client.remaining(self.sink) == ["output"] * committed
-        assert self.client.remaining(self.source, self.subscription) == ["input"] * (not committed)
-
-    def commit(self):
-        self.transaction.commit()
-        self.check(committed=True)
-
-    def abort(self):
-        self.transaction.abort()
-        self.check(committed=False)
 
 
 def set_fast_writes(broker, enabled):
@@ -60,7 +34,7 @@ def assert_no_log_has_failed(*members):
 
 @pytest.mark.parametrize("fast_writes", [False, True])
 def test_transactions_survive_a_killed_broker(brokers, driver, fast_writes):
-    first, second = brokers.start(2, SESSION, *OXBOW_SETTINGS)
+    first, second = brokers.start(2, SHORT_SESSION, *OXBOW_SETTINGS)
     set_fast_writes(second, fast_writes)
     with driver.client(first.url) as client:
         step, pipeline = Step(client, "open"), Pipeline(client, "in", "out")
@@ -107,7 +81,7 @@ def test_a_backup_from_before_the_first_transaction_is_restored(
     brokers, driver, postgres, schema, bucket, tmp_path, rows
 ):
     """With fast writes, the last entries of any log may be lost, so an open transaction must not commit."""
-    (broker,) = brokers.start(1, SESSION)
+    (broker,) = brokers.start(1, SHORT_SESSION)
     set_fast_writes(broker, rows)
     names = "committed", "aborted", "open", "doomed"
     for topic in (f"{name}-{end}" for name in names for end in ("in", "out")):
@@ -121,7 +95,7 @@ def test_a_backup_from_before_the_first_transaction_is_restored(
         wait_until_repacked(bucket)
         broker.kill()
         postgres.tool("pg_restore", "--clean", "--single-transaction", tmp_path / "dump", user="oxbow")
-        report = restore(broker, "--accept-loss")
+        report = broker.restore_metadata("--accept-loss").stdout
         assert ("lost:" in report) == ("transaction_" in report) == rows
         broker.start()
         with pytest.raises(ClientError, match="InvalidTxnStatus") if rows else contextlib.nullcontext():
@@ -135,7 +109,7 @@ def test_a_backup_from_before_the_first_transaction_is_restored(
 
 def test_transactions_survive_the_promotion_of_a_lagging_standby(brokers, driver, new_pair):
     primary, standby = new_pair(synchronous=False)
-    members = brokers.start(2, f"metadataStoreUrl={primary.url(standby)}", SESSION, NO_REPACK, *OXBOW_SETTINGS)
+    members = brokers.start(2, f"metadataStoreUrl={primary.url(standby)}", SHORT_SESSION, NO_REPACK, *OXBOW_SETTINGS)
     with driver.client(members[0].url) as client:
         early = Step(client, "early")
         standby.catch_up(primary).pause_shipping()

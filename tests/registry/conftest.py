@@ -5,6 +5,7 @@ import itertools
 import pytest
 from registry import checked_registry
 
+pytest.register_assert_rewrite("protobufs")
 numbers = itertools.count(1)
 
 

@@ -7,9 +7,20 @@ import pytest
 from applications import schema_id
 from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
 from google.protobuf import descriptor_pb2, descriptor_pool
-from protobufs import encoded, read, text_indexes, write
+from protobufs import (
+    AMBIGUOUS,
+    as_text,
+    assert_descriptor_has,
+    assert_readers_see,
+    encoded,
+    order_file,
+    post,
+    read,
+    store,
+    text_indexes,
+    write,
+)
 from recorded import with_recorded_data
-from test_indexes import AMBIGUOUS, as_text, assert_descriptor_has, assert_readers_see, order_file, post, store
 
 COUNTED = {"Order": (0,), "Order.Paid": (0, 1), "Order.Refunded": (0, 2)}
 FOREIGN = as_text(order_file(), spells_entries=False)
