@@ -15,7 +15,7 @@ from peers import Peers
 from postgres import NEWEST
 from toolchain import need
 
-pytest.register_assert_rewrite("balancing", "failovers", "written_data")
+pytest.register_assert_rewrite("balancing", "written_data")
 numbers = itertools.count(1)
 
 
