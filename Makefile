@@ -1,7 +1,7 @@
 # Thin front of the scripts and the CMake presets; `make help` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := build
-.PHONY: build run demo demo-all demo-back demo-grow demo-pulsar bench cluster cluster-postgres install uninstall deb check test \
+.PHONY: build run demo demo-all demo-back demo-grow demo-pulsar bench cluster cluster-postgres install uninstall deb test \
 	test-all test-rest soak soak-verdict explore mutants format lint clean help
 BUILD = build
 PREFIX = /usr/local
@@ -48,11 +48,8 @@ uninstall: ## remove the installed files, except a modified configuration
 deb: build ## a Debian package, in build/
 	@cd build && SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct 2>/dev/null || date +%s) cpack
 
-check: ## the quick check: build, lint of changed files, unit tests, a few simulator seeds
-	@scripts/check
-
-test: ## unit, structure and simulator tests, stock clients and the three moves (at most 15 minutes, with the set-up)
-	@exec scripts/test $(ARGS)
+test: ## unit, structure and simulator tests, stock clients and the three moves (SINCE=COMMIT adds what a change needs)
+	@exec scripts/test $(if $(SINCE),--since '$(SINCE)') $(ARGS)
 
 test-all: ## ... and the lint, the sanitizers, the fuzzers and all other short tests (about an hour)
 	@exec scripts/test --all $(ARGS)
@@ -60,7 +57,7 @@ test-all: ## ... and the lint, the sanitizers, the fuzzers and all other short t
 test-rest: ## only what make test-all adds to make test
 	@exec scripts/test --rest $(ARGS)
 
-soak: ## the long suites and the mutants, with fixed seeds (hours; SHARD=K/N, SINCE=COMMIT or ARGS=NAME select some)
+soak: ## the long suites, with fixed seeds (hours; SHARD=K/N or ARGS=NAME select some; SINCE=COMMIT also adds mutants)
 	@exec scripts/soak $(if $(SHARD),--shard='$(SHARD)') $(if $(SINCE),--since='$(SINCE)') $(ARGS)
 
 soak-verdict: ## merge the results of all runs of make soak on this commit, and name what has not passed
@@ -69,7 +66,7 @@ soak-verdict: ## merge the results of all runs of make soak on this commit, and 
 explore: ## new seeds and long fuzzing, for EXPLORE_MINUTES (60; ARGS=NAME selects some)
 	@exec scripts/soak --explore $(ARGS)
 
-mutants: ## every deliberate bug of tests/mutants must be caught by the test it names (part of make soak)
+mutants: ## every deliberate bug of tests/mutants must be caught by the test it names
 	@scripts/setup test && . scripts/lib.sh && step venv "Python packages" venv
 	@scripts/mutants
 

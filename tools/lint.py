@@ -50,18 +50,6 @@ def output(*command: str) -> str:
     return done.stdout
 
 
-def changed_files() -> list[str]:
-    """Files that differ from the upstream branch (without one: from main), including uncommitted and new files."""
-    base = "HEAD"
-    for branch in ("@{upstream}", "main"):
-        done = subprocess.run(["git", "merge-base", "HEAD", branch], capture_output=True, text=True)
-        if done.returncode == 0:
-            base = done.stdout.strip()
-            break
-    names = output("git", "diff", "-z", "--name-only", base) + output("git", "ls-files", "-zo", "--exclude-standard")
-    return names.split("\0")[:-1]
-
-
 def missing_exempt_files() -> list[str]:
     return [line for line in EXEMPT.read_text().splitlines() if not line.startswith("#") and not Path(line).exists()]
 
@@ -138,7 +126,6 @@ def passes(command: list[str]) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="scripts/lint", description=__doc__)
     parser.add_argument("paths", nargs="*", type=Path, help="files or folders, from the top folder (default: all)")
-    parser.add_argument("--changed", action="store_true", help="only files that differ from the upstream branch")
     parser.add_argument("--format", action="store_true", help="reformat the files and update the exempt list")
     args = parser.parse_args()
     for path in args.paths:
@@ -146,7 +133,7 @@ def main() -> int:
             parser.error(f"no such file: {path}")
     if args.format:
         follow_moves()
-    roots = args.paths or [Path(name) for name in (changed_files() if args.changed else FOLDERS)]
+    roots = args.paths or [Path(name) for name in FOLDERS]
     found = {os.path.relpath(path) for root in roots for path in (root, *root.rglob("*"))}
     files = sorted(name for name in found - set(EXEMPT.read_text().splitlines()) if language(name))
     missing = missing_exempt_files()

@@ -32,6 +32,13 @@ def results(report: Path) -> Iterator[Result]:
         yield Result(float(case.get("time", 0)), name if module == name else f"{module}::{name}", reason)
 
 
+def by_file(cases: list[Result]) -> list[Result]:
+    seconds: dict[str, float] = collections.defaultdict(float)
+    for case in cases:
+        seconds[case.name.partition("::")[0]] += case.seconds
+    return [Result(total, name, "") for name, total in seconds.items()]
+
+
 def print_slowest(what: str, tests: list[Result]) -> None:
     if tests:
         print(f"The slowest {what}:")
@@ -53,6 +60,7 @@ def main() -> None:
             skipped.update((test.name, case.skipped) for case in own if case.skipped)
             cases += own
     print_slowest("tests", tests)
+    print_slowest("pytest files in them", by_file(cases))
     print_slowest("pytest cases in them, with the start of their servers", cases)
     for (name, reason), count in skipped.items():
         print(f"skipped: {count} in {name}: {reason}")

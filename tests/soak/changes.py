@@ -1,4 +1,4 @@
-"""Finds the suites and the mutants that belong to the files changed since a commit."""
+"""Finds the tests and the mutants that belong to the files changed since a commit."""
 
 import fnmatch
 import re
@@ -7,92 +7,132 @@ import sys
 from pathlib import Path, PurePosixPath
 
 TOP = Path(__file__).resolve().parents[2]
-BROKER = "sim.seeds.long interop.verify.*"
-KAFKA = "cluster.kafka_* suites.franz_go_long suites.sarama suites.librdkafka suites.upstream.kafka* clients.*"
-PULSAR = "suites.go_long suites.python suites.rust suites.upstream.pulsar* cluster.differential.soak interop.verify*"
-MIRROR = "sim.mirror.* sim.cutover.* kafka.mirror* kafka.cutover* kafka.secured_sources.* cluster.kafka_mirroring.*"
-MIRROR += " demo.back"
-BUCKETS = "buckets.* sim.disasters.buckets.* *.promotion.long fault_run.postgresql rolling_upgrade.postgresql"
-RECOVERY = "sim.disasters.* sim.failover.* cluster.backup.* cluster.give_up.* cluster.dead_cluster.* pairs.*"
-REGISTRY = "registry.* postgres.schema_registry.*"
-SECURITY = (
-    "*.auth* *.tls* *.token_* *.openid* *.secured* kafka.sasl.* kafka.acls.* kafka.permissions.* *.kafka_logins.*"
-)
-# The suites that are meant to find a fault in each folder. The longest key with which a file's path begins counts.
+BROKER = "sim.seeds.long sim.sanitized.* interop.verify.*"
+KAFKA = "cluster.kafka_* suites.franz_go* suites.sarama suites.librdkafka suites.upstream.kafka* clients.*"
+PULSAR = "suites.go.* suites.go_long suites.python suites.rust suites.upstream.pulsar* cluster.differential.soak"
+PULSAR += " interop.verify* interop.client_edges.* interop.producers.* interop.subscriptions.*"
+MIRROR = "sim.mirror.* kafka.mirror* kafka.*mirror_property.* kafka.secured_sources.* cluster.kafka_mirroring.*"
+CUTOVER = "sim.cutover.* kafka.cutover* kafka.mirror_write_back.* kafka.share_mirroring.* demo.back"
+BUCKETS = "buckets.* sim.disasters.buckets.* *.promotion.long fault_run.postgresql rolling_upgrade.*postgresql"
+RECOVERY = "sim.disasters.* sim.failover.* cluster.backup.* *.give_up.* cluster.dead_cluster.* pairs.*"
+RELEASES = "interop.compatibility.* cluster.released.* postgres.release.*"
+POLICIES = "interop.policies.* kafka.every_policy.* kafka.topic_rules.* kafka.topic_defaults.* postgres.defaults.*"
+SETTINGS = "interop.settings* interop.mistakes.* interop.secrets.* kafka.every_setting.* kafka.setting_effects.*"
+REST = "interop.admin_* interop.pulsar_admin.* interop.pulsar_refusals.* interop.verdicts.* suites.go_admin.*"
+COMMANDS = "interop.oxbowctl* kafka.ctl_* kafka.*_commands.* kafka.cutover_cli.* guest.commands.* cluster.overview.*"
+REGISTRY = "registry.* *.schema_registry.*"
+SECURITY = "*.auth* *.tls* *.token_* *.openid* *.secured* *.kafka_logins.* kafka.sasl.* kafka.*acl* kafka.permissions.*"
+SECURITY += " kafka.denials.* kafka.user* kafka.subjects.* interop.revocation.* kafka.single_sign_on.*"
+# The tests that are meant to find a fault in each folder. The longest key with which a file's path begins counts.
+# A pattern selects among the long suites for `make soak`, and among the short tests for `make test`. The name of a
+# short test ends in ".extended", so "kafka.acls.*" selects the cases of tests/kafka/test_acls.py for both.
 SUITES_BY_FOLDER = {
     ".python-version": "packaging.debian13 packaging.image",
-    "cmake": "packaging.arm64 packaging.debian13 packaging.toolchains",
+    "cmake": "packaging.arm64 packaging.debian13 packaging.toolchains structure.tiers.*",
     "console": "*.console*",
     "packaging": "packaging.*",
-    "scripts/packages.txt": "packaging.debian13",
-    "scripts/setup": "packaging.debian13",
-    "scripts/toolchains": "packaging.debian13 packaging.image",
+    "scripts/packages.txt": "packaging.debian13 packaging.setup.*",
+    "scripts/setup": "packaging.debian13 packaging.setup.*",
+    "scripts/toolchains": "packaging.debian13 packaging.image packaging.setup.*",
     "spec": BROKER,
-    "spec/kafka": KAFKA,
+    "spec/commands": f"{COMMANDS} interop.compatibility.*",
+    "spec/config.json": f"{BROKER} {SETTINGS} interop.compatibility.*",
+    "spec/kafka": f"{KAFKA} kafka.codecs.* kafka.generator.* kafka.permissions.* kafka.tools.*",
+    "spec/metrics.json": "*metrics.* packaging.monitoring.* interop.compatibility.*",
     "spec/proto": PULSAR,
-    "spec/rest": "cluster.authorization.* guest.routes.*",
-    "src/admin": "cluster.cluster_admin.* cluster.authorization.* *.console* replication.admin.*",
+    "spec/rest": f"{REST} *.authorization.* guest.routes.* interop.compatibility.*",
+    "src/admin": f"{REST} cluster.cluster_admin.* *.authorization.* cluster.console_routes.* replication.admin.*",
+    "src/admin/access": f"{SECURITY} kafka.access_commands.*",
+    "src/admin/cluster": f"{REST} cluster.cluster_admin.* cluster.health.* interop.storage.* interop.operations.*",
+    "src/admin/console": "*.console*",
     "src/admin/guest": "guest.*",
+    "src/admin/http": f"{REST} interop.http.* interop.browser_hosts.* interop.tls.*",
+    "src/admin/kafka": f"{COMMANDS} kafka.group_tools.* kafka.share_operator.* kafka.mirror_apis.* *.console*",
+    "src/admin/namespace": f"{REST} {POLICIES} cluster.cluster_admin.* *.authorization.* replication.admin.*",
     "src/admin/registry": REGISTRY,
-    "src/auth": f"{SECURITY} kafka.single_sign_on.*",
-    "src/base": BROKER,
+    "src/admin/stats": "*metrics.* interop.figures.* interop.stats_shapes.* *.console*",
+    "src/admin/topic": f"{REST} {COMMANDS} {POLICIES} interop.topics.* interop.rest_producer.* *.authorization.*",
+    "src/admin/transactions": "cluster.pulsar_transactions.* interop.transaction_coordinator.*",
+    "src/auth": SECURITY,
+    "src/base": f"{BROKER} {SETTINGS}",
     "src/bench": "kafka.bench.*",
-    "src/broker": f"{BROKER} {PULSAR} cluster.handover* kafka.every_policy.* sim.transactions.*",
+    "src/broker": f"{BROKER} {PULSAR} {POLICIES} cluster.handover* interop.topics.* sim.transactions.*",
+    "src/broker/catalog": f"{BROKER} {REST} interop.topics.* kafka.*_topics.* kafka.admin.* kafka.reserved_names.*",
+    "src/broker/compaction": f"{BROKER} *compact* kafka.records.* pairs.*",
+    "src/broker/deletion": f"{BROKER} {POLICIES} kafka.looking.* cluster.clock_skew.* pairs.*",
+    "src/broker/schema": "interop.schemas.* cluster.schema_*",
+    "src/broker/stats": "*metrics.* interop.figures.* interop.stats_shapes.*",
     "src/bucket": BUCKETS,
-    "src/client": "sim.cluster.* sim.mirror.* sim.replication.* kafka.secured_sources.*",
-    "src/inspect": "interop.damage_sweep.*",
-    "src/io": f"{BROKER} interop.crashpoints.*",
+    "src/client": f"sim.cluster.* sim.mirror.* sim.replication.* kafka.secured_sources.* kafka.addresses.* {COMMANDS}",
+    "src/inspect": "interop.damage_sweep.* interop.slips.*",
+    "src/io": f"{BROKER} interop.crashpoints.* interop.limits.* kafka.expensive_requests.*",
     "src/io/kerberos": "kafka.kerberos.*",
-    "src/io/tls": "*.tls*",
-    "src/kafka": f"{KAFKA} kafka.* sim.cutover.* sim.shares.*",
-    "src/kafka/mirror": f"{MIRROR} demo.back fault_run.postgresql",
+    "src/io/tls": "*.tls* kafka.secured_sources.*",
+    "src/kafka": f"{KAFKA} kafka.admin.* kafka.records.* kafka.connect* kafka.kcat.* kafka.listeners.* kafka.tools.*",
+    "src/kafka/acl": f"{SECURITY} kafka.access_commands.*",
+    "src/kafka/data": f"{KAFKA} kafka.records.* kafka.*_batches.* kafka.tiered_offsets.* kafka.looking.*",
+    "src/kafka/groups": f"{KAFKA} kafka.*group* kafka.recreated_topics.* kafka.streams.* sim.cutover.* sim.shares.*",
+    "src/kafka/log": f"{KAFKA} {POLICIES} kafka.records.* kafka.*_batches.* kafka.transactions.* *compact* pairs.*",
+    "src/kafka/mirror": f"{MIRROR} {CUTOVER} fault_run.postgresql",
+    "src/kafka/quotas": "*quota*",
     "src/kafka/registry": REGISTRY,
-    "src/ledger": f"{BROKER} sim.bookies.* sim.disasters.*",
-    "src/ledger/bookkeeper": "sim.bookies.* cluster.book* cluster.faults.* fault_run.zookeeper",
-    "src/ledger/bucket": f"{BUCKETS} sim.cuts.* sim.failover.* outages.*",
-    "src/ledger/store": f"{BROKER} interop.crashpoints.* interop.damage_sweep.*",
-    "src/metastore": f"{BROKER} sim.metadata.*",
-    "src/metastore/postgres": "postgres.* outages.* fault_run.postgresql rolling_upgrade.postgresql",
+    "src/kafka/security": f"{SECURITY} kafka.kerberos.*",
+    "src/kafka/share": "kafka.share_* sim.shares.*",
+    "src/kafka/state": f"{KAFKA} kafka.groups.* kafka.transactions.* kafka.share_restore.* sim.cutover.* sim.shares.*",
+    "src/kafka/topics": f"{KAFKA} {POLICIES} kafka.admin.* kafka.every_config.* kafka.declarations.* *.kafka_configs.*",
+    "src/kafka/txn": f"{KAFKA} kafka.*transactions.* kafka.producer_ids.* kafka.streams.* sim.cutover.*",
+    "src/ledger": f"{BROKER} sim.bookies.* sim.disasters.* interop.storage.*",
+    "src/ledger/bookkeeper": "sim.bookies.* cluster.book* cluster.faults.* cluster.placement.* fault_run.zookeeper",
+    "src/ledger/bucket": f"{BUCKETS} sim.cuts.* sim.failover.* outages.* postgres.fast_* postgres.merges.*",
+    "src/ledger/store": f"{BROKER} interop.crashpoints.* interop.damage_sweep.* interop.full_disk.* interop.slips.*",
+    "src/metastore": f"{BROKER} sim.metadata.* postgres.store.* cluster.zookeeper.*",
+    "src/metastore/postgres": "postgres.* outages.* fault_run.postgresql rolling_upgrade.*postgresql",
     "src/metastore/zookeeper": "cluster.zookeeper* fault_run.zookeeper",
-    "src/mledger": (
-        f"{BROKER} {RECOVERY} sim.bookies.* sim.transactions.* interop.crashpoints.* cluster.handover* "
-        "cluster.released.*"
-    ),
+    "src/mledger": f"{BROKER} {RECOVERY} {RELEASES} sim.bookies.* sim.transactions.* *.crashpoints.* cluster.handover*",
     "src/move": "demo.all",
-    "src/move/metadata": "sim.metadata.* postgres.move.* postgres.fast_writes.* guest.leaving_java.*",
+    "src/move/metadata": "sim.metadata.* postgres.move.* postgres.growing.* postgres.fast_writes.* *.leaving_java.*",
     "src/move/ownership": (
-        "sim.cluster.* sim.cuts.* sim.guest.* cluster.balancing.* cluster.transfers.* rolling_upgrade.* outages.*"
+        "sim.cluster.* sim.cuts.* sim.guest.* cluster.balancing.* cluster.transfers.* cluster.ownership.* "
+        "postgres.takeover.* rolling_upgrade.* outages.*"
     ),
     "src/move/ownership/guest": "sim.guest.* guest.*",
-    "src/move/storage": f"{BROKER} {RECOVERY} cluster.switch.* buckets.moves.* buckets.cold_tier.* fault_run.*",
-    "src/oxbowctl": "demo.all guest.commands.* replication.guide.*",
+    "src/move/storage": (
+        f"{BROKER} {RECOVERY} cluster.switch.* cluster.evidence.* *.storage.* kafka.dead_storage.* kafka.tier* "
+        "buckets.moves.* buckets.cold_tier.* fault_run.*"
+    ),
+    "src/oxbowctl": f"{COMMANDS} demo.all replication.guide.* kafka.partitioners.*",
     "src/oxbowctl/registry": REGISTRY,
-    "src/oxbowd": f"{BROKER} sim.cluster.* sim.failover.* cluster.released.*",
-    "src/pulsar": f"{PULSAR} cluster.pulsar* cluster.transfers.* sim.cluster.* sim.transactions.*",
+    "src/oxbowd": f"{BROKER} {SETTINGS} {RELEASES} sim.cluster.* sim.failover.* postgres.start.* interop.slips.*",
+    "src/oxbowd/network": "*listeners.* *.tls* kafka.sasl.* cluster.kafka_addresses.*",
+    "src/pulsar": (
+        f"{PULSAR} cluster.pulsar* cluster.transfers.* sim.cluster.* sim.transactions.* interop.bad_input.* "
+        "interop.request_fields.* interop.verdicts.*"
+    ),
     "src/recovery": f"{RECOVERY} postgres.changes.* postgres.recovery.*",
-    "src/recovery/restore": f"{RECOVERY} postgres.patroni.* fault_run.postgresql",
-    "src/recovery/safety": f"{RECOVERY} postgres.failover.* postgres.patroni.*",
-    "src/replication": "sim.replication.* replication.* guest.replication.*",
-    "src/schema": "cluster.schema_*",
+    "src/recovery/restore": f"{RECOVERY} *restor* postgres.recovery.* postgres.patroni.* fault_run.postgresql",
+    "src/recovery/safety": f"{RECOVERY} postgres.failover.* postgres.patroni.* postgres.copies.* *.old_metadata.*",
+    "src/recovery/snapshots": "sim.metadata.* postgres.snapshot* postgres.staging.*",
+    "src/replication": "sim.replication.* *replication.*",
+    "src/schema": "cluster.schema_* interop.schemas.*",
     "src/schema/formats": f"{REGISTRY} packaging.toolchains",
     "src/sim": "sim.*",
-    "src/transactions": "*transactions* cluster.tls_cluster.*",
-    "src/wire": f"{BROKER} cluster.handover* kafka.records.* kafka.refused_batches.* kafka.mirror_old_formats.*",
+    "src/transactions": "*transaction* cluster.tls_cluster.*",
+    "src/wire": f"{BROKER} cluster.handover* kafka.records.* kafka.*_batches.* kafka.mirror_old_formats.* *.codecs.*",
     "tests/cluster/workload": "cluster.* guest.* fault_run.* rolling_upgrade.*",
-    "tests/interop/release": "cluster.released.* interop.compatibility.* postgres.release.* rolling_upgrade.*",
-    "tests/soak": "fault_run.* postgres.maintenance.* rolling_upgrade.* soak_runner soak_selection",
+    "tests/interop/release": f"{RELEASES} rolling_upgrade.*",
+    "tests/soak": "fault_run.* postgres.maintenance.* rolling_upgrade.* soak_*",
     "tools/conda_install.py": "packaging.debian13 packaging.image",
 }
 
 
 def changed_files(commit):
-    """Includes changes that are not committed, and both names of a moved file. Documents need no long test."""
+    """Includes changes that are not committed, and both names of a moved file. Documents select no test."""
     listings = (["diff", "--name-only", "--no-renames", "-z", commit, "--"], ["ls-files", "-zo", "--exclude-standard"])
     paths = set()
     for listing in listings:
         git = subprocess.run(["git", *listing], capture_output=True, text=True, check=False)
         if git.returncode:
-            sys.exit(f"soak: cannot list the changes since '{commit}': {git.stderr.strip()}")
+            sys.exit(f"cannot list the changes since '{commit}': {git.stderr.strip()}")
         paths.update(git.stdout.split("\0"))
     return {PurePosixPath(path) for path in paths if path and not path.endswith(".md")}
 
@@ -118,19 +158,28 @@ def mutant_belongs(patch, paths):
     return any(path.parent in folders or any(map(path.is_relative_to, tests)) for path in paths)
 
 
-def belonging(suites, paths):
+def belonging(names, paths):
+    """Those of the names that the changed files select."""
     patterns = {pattern for path in paths for pattern in patterns_of(path)}
-    patterns |= {f"mutants.{patch.stem}" for patch in TOP.glob("tests/mutants/*.patch") if mutant_belongs(patch, paths)}
-    names = {name for pattern in patterns for name in fnmatch.filter((suite.name for suite in suites), pattern)}
-    return [suite for suite in suites if suite.name in names]
+    patterns |= {f"mutants.{patch.stem}" for patch in mutants(names) if mutant_belongs(patch, paths)}
+    return {name for pattern in patterns for name in fnmatch.filter(names, pattern)}
+
+
+def mutants(names):
+    return [patch for patch in TOP.glob("tests/mutants/*.patch") if f"mutants.{patch.stem}" in names]
+
+
+def uncovered(names, paths):
+    """The changed folders that select nothing, so that a run that passes is not taken for a test of them."""
+    folders = sorted({path.parent for path in paths})
+    return [str(each) for each in folders if not belonging(names, {path for path in paths if path.parent == each})]
 
 
 def select(suites, commit):
-    """Also names the folders that select nothing, so that a run that passes is not taken for a test of them."""
-    paths = changed_files(commit)
+    paths, names = changed_files(commit), {suite.name for suite in suites}
     if not paths:
         sys.exit(f"soak: no file except documents has changed since '{commit}'; name the commit before your change")
-    folders = sorted({path.parent for path in paths})
-    if bare := [str(each) for each in folders if not belonging(suites, {p for p in paths if p.parent == each})]:
+    if bare := uncovered(names, paths):
         print(f"No long suite belongs to the changes in: {', '.join(bare)}", file=sys.stderr)
-    return belonging(suites, paths)
+    chosen = belonging(names, paths)
+    return [suite for suite in suites if suite.name in chosen]

@@ -67,6 +67,8 @@ def named(suites, patterns):
 def select(suites, options):
     """Each option narrows the selection. The longest suites come first."""
     suites = named(suites, options.patterns)
+    if not options.patterns and (options.verdict or not options.since):  # mutants judge tests, not a release
+        suites = [suite for suite in suites if not suite.name.startswith("mutants.")]
     if options.since:
         suites = changes.select(suites, options.since)
     number, count = options.shard or (1, 1)
@@ -104,8 +106,8 @@ def soak(options):
         found |= run_all([*setup, *left], results.Record(root), setting("SOAK_JOBS", CORES))
     shards.warn_of_long_suites(found)
     passed = results.report(found)
-    if len(chosen) < len(suites):
-        print(f"{len(suites) - len(chosen)} other suites were not selected. `scripts/soak --verdict` covers all.")
+    if others := [suite for suite in suites if suite not in chosen and not suite.name.startswith("mutants.")]:
+        print(f"{len(others)} other suites were not selected. `scripts/soak --verdict` covers all.")
     return passed
 
 

@@ -120,26 +120,31 @@ def fault_runs(seed, seconds):
         yield Suite(f"fault_run.{layout}", [*command, f"--layout={layout}"], seconds + SPARE_SECONDS)
 
 
-def cases_by_file(suite):
+def cases_by_file(name, command, folder, environment):
     """The ids of a pytest run's cases, such as "test_acls.py::test_deny[java]", by the name of their file."""
-    command = [*suite.command, "--collect-only", "--assert=plain", "--verbosity=-1"]
-    environment = os.environ | suite.environment | {"PYTEST_ADDOPTS": ""}
-    listing = subprocess.run(command, cwd=suite.folder, env=environment, capture_output=True, text=True, check=False)
+    command = [*command, "--collect-only", "--assert=plain", "--verbosity=-1"]
+    environment = os.environ | environment | {"PYTEST_ADDOPTS": ""}
+    listing = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
     cases = collections.defaultdict(list)
     for case, file in re.findall(r"^(?:[\w./-]*/)?((test_\w+\.py)::.*)$", listing.stdout, re.M):
         cases[file].append(case)
     if listing.returncode or not cases:
-        sys.exit(f"soak: pytest cannot list the cases of {suite.name}:\n{listing.stdout}{listing.stderr}")
+        sys.exit(f"pytest cannot list the cases of {name}:\n{listing.stdout}{listing.stderr}")
     return cases
+
+
+def pytest_folder(command):
+    """The folder of tests that a command gives to pytest whole, or None."""
+    return next((word for word in command if Path(word).parent == TOP / "tests" and "pytest" in command), None)
 
 
 def split_by_file(suite):
     """Splits a pytest run of a folder into one suite for each file, or for each part of a file that is in PARTS."""
-    folder = next((word for word in suite.command if Path(word).parent == TOP / "tests"), None)
-    if "pytest" not in suite.command or not folder:
+    folder = pytest_folder(suite.command)
+    if not folder:
         return [suite]
     targets = {}
-    for file, cases in cases_by_file(suite).items():
+    for file, cases in cases_by_file(suite.name, suite.command, suite.folder, suite.environment).items():
         name = f"{Path(folder).name}.{Path(file).stem.removeprefix('test_')}"
         if count := PARTS.get(name):
             ends = [len(cases) * number // count for number in range(count + 1)]

@@ -3,11 +3,14 @@
 import fnmatch
 import json
 import subprocess
+from argparse import Namespace
 from pathlib import PurePosixPath
 
 import changes
+import command
 import pytest
 import shards
+import short_tests
 from long_suites import BUILD, TOP, soak_suites
 
 pytestmark = pytest.mark.skipif(BUILD != TOP / "build", reason="only build/ registers the mutants")
@@ -18,8 +21,15 @@ def suites():
     return soak_suites()
 
 
+@pytest.fixture(scope="module")
+def short():
+    if not (BUILD / "dev/build.ninja").exists():
+        subprocess.run(["cmake", "--preset", "dev"], cwd=TOP, check=True)
+    return short_tests.extended_tests()
+
+
 def selected(suites, *paths):
-    return {suite.name for suite in changes.belonging(suites, set(map(PurePosixPath, paths)))}
+    return changes.belonging({suite.name for suite in suites}, set(map(PurePosixPath, paths)))
 
 
 @pytest.mark.parametrize("count", [1, 2, 3, 8])
@@ -39,8 +49,9 @@ def test_each_recorded_duration_is_of_a_suite_and_within_the_limit(suites):
     assert not [name for name, seconds in recorded.items() if seconds > shards.SUITE_SECONDS_MAX], "split these files"
 
 
-def test_the_table_has_every_module_and_nothing_that_is_gone(suites):
-    names, table = [suite.name for suite in suites], changes.SUITES_BY_FOLDER
+def test_the_table_has_every_module_and_nothing_that_is_gone(suites, short):
+    names = [*(suite.name for suite in suites), *(part for test in short for part in test.parts)]
+    table = changes.SUITES_BY_FOLDER
     assert not {f"src/{path.name}" for path in TOP.glob("src/*") if path.is_dir()} - table.keys()
     assert not [folder for folder in table if not list(TOP.glob(f"{folder}*"))]
     assert not [each for patterns in table.values() for each in patterns.split() if not fnmatch.filter(names, each)]
@@ -84,3 +95,23 @@ def test_changes_that_select_nothing_are_named(suites, monkeypatch, capsys):
     assert capsys.readouterr().err == "No long suite belongs to the changes in: tests/lib\n"
     with pytest.raises(SystemExit, match="name the commit before your change"):
         changes.select(suites, "HEAD")
+
+
+def test_mutants_judge_a_change_but_no_release(suites, monkeypatch):
+    def has_mutants(**options):
+        options = Namespace(**{"patterns": [], "since": None, "shard": None, "verdict": False, **options})
+        return any(suite.name.startswith("mutants.") for suite in command.select(suites, options))
+
+    monkeypatch.setattr(changes, "changed_files", lambda commit: {PurePosixPath("src/ledger/bucket/write/flush.c")})
+    assert has_mutants(since="before") and has_mutants(patterns=["mutants.*"])
+    assert not has_mutants() and not has_mutants(verdict=True) and not has_mutants(verdict=True, since="before")
+
+
+def test_a_change_adds_its_short_tests_in_one_process_for_each_folder_and_names_the_others(short):
+    added, rest = short_tests.select(short, set(map(PurePosixPath, ["src/kafka/quotas/quotas.h", "tests/lib/rest.py"])))
+    commands = {name: command for name, command, _ in added}
+    files = [word.rpartition("/")[2] for word in commands["kafka"] if word.startswith(str(TOP / "tests"))]
+    assert files == ["test_every_quota.py", "test_quotas.py"]
+    assert "unit.kafka.throttle.sanitized" in commands and "unit.kafka.log.cleaner.sanitized" not in commands
+    assert "\nkafka.acls.extended\n" in rest and "\nkafka.quotas.extended\n" not in rest
+    assert "for the changes in: tests/lib." in rest
