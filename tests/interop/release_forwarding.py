@@ -35,7 +35,7 @@ def fill(broker, source):
 
 
 def assert_stored(plan):
-    assert json.loads(plan)["format"] == 2
+    assert json.loads(plan)["format"] in (2, 6)  # releases after 0.6.0 always write 6
 
 
 def commit(connection, member, offset):

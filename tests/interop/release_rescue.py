@@ -26,7 +26,7 @@ def fill(broker, source):
 
 
 def assert_stored(plan):
-    assert json.loads(plan)["format"] == 3
+    assert json.loads(plan)["format"] in (3, 6)  # releases after 0.6.0 always write 6
 
 
 def assert_whole(broker, resumed):

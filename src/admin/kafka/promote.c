@@ -138,7 +138,8 @@ void admin_mirror_demote(struct admin_request *r)
 
 // ---- the clients of the source
 
-// A producer id is a string, because JavaScript cannot hold it in a number. An older broker reports only the last writer.
+// A producer id is a string, because JavaScript cannot hold it in a number.
+// Stored by releases up to 0.3.0: a row with only the last writer.
 static void producers_add(json_t *out, const char *topic, const struct oxk_mirror_record_row *row, int64_t since_ms)
 {
     const struct oxk_mirror_record_writer last = {row->direct_producer_id, row->direct_ms, row->direct_records};

@@ -49,7 +49,7 @@ const char *ox_mirror_state_name(int state);
 #define OX_MIRROR_UNCLEAN "mirror.unclean.leader.election.enable"   // true: truncate with the source instead of failing
 #define OX_MIRROR_PAUSED "mirror.paused"                            // true: no broker connects to the source
 #define OX_MIRROR_FAIL_ON_GAP "mirror.fail.on.gap"                  // true: fail if retention overtakes the copy
-// true: copy the source's client quotas. Older brokers refuse a plan with an unknown property that starts with "mirror.".
+// true: copy the source's client quotas.
 #define OX_MIRROR_COPY_QUOTAS "sync.client.quotas.enabled"
 // The principal of the mirror at the source, for the fence; default: that of its user name.
 #define OX_MIRROR_PRINCIPAL "source.principal"

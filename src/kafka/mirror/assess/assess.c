@@ -233,7 +233,7 @@ static enum ox_err assessment_plan(struct assessment *a, const struct mirror *ex
         plan_copy(plan, &existing->plan);
     a->change =
         (struct ox_mirror_change){.verb = existing ? OX_MIRROR_CONFIGURE : OX_MIRROR_CREATE, .config = a->assess->config};
-    enum ox_err err = change_try_config(a->all, &a->change, plan);
+    enum ox_err err = change_edit_config(&a->change, plan);
     if (err)
         return err;
     if (!plan->filters.topics_include.any && ox_map_count(&plan->topics) == 0) {

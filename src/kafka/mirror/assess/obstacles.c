@@ -86,7 +86,7 @@ static void status_note_configs(struct assessment *a)
 {
     struct ox_mirror_status *status = &a->mirror.status;
     const struct ox_patterns *excluded = &a->mirror.plan.filters.configs_exclude;
-    status->tells_losses = true;
+    status->surveyed = true;
     ASSESSED_EACH(a, t) {
         notes_take(&status->topic_unknowns, t->name, configs_explain_unknown(t, excluded));
         notes_take(&status->topic_omissions, t->name, configs_explain_omitted(&a->ends.survey, t, excluded));

@@ -97,8 +97,7 @@ static void following_add_topic(const struct following *f, struct plan *plan)
 {
     struct planned_topic *t = plan_add(plan, f->name);
     plan_set_state(t, TOPIC_WRITTEN_BACK);
-    PLAN_EACH(plan, other) // one that joins shows that every broker can
-        t->joins_producers |= other->joins_producers && !plan->keeps_producer_ids;
+    t->joins_producers |= !plan->keeps_producer_ids;
     PLAN_EACH(plan, other)
         t->lacks_fillers |= other->lacks_fillers;
     t->id = f->id;

@@ -86,7 +86,7 @@ static const char *property_find_meant(const char *name)
 {
     if (strcmp(name, "ssl.crl.location") == 0) // librdkafka's revocation list
         return NULL;
-    if (spelling_find_stored(name)) // an older broker has stored it as it came
+    if (spelling_find_stored(name)) // Stored by releases up to 0.3.0: see spelling.h
         return spelling_find_stored(name);
     const char *meant = NULL;
     size_t best = TYPOS_MAX + 1;

@@ -54,7 +54,7 @@ static void config_remove_replaced(struct ox_kv *stored, const struct ox_mirror_
             ox_kafka_properties_supersede(stored, change->config->pairs[i].key);
 }
 
-static enum ox_err edit_config(struct ox_mirror_change *change, struct plan *plan)
+enum ox_err change_edit_config(struct ox_mirror_change *change, struct plan *plan)
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
@@ -162,7 +162,7 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
     if (u->creates)
         plan->cluster_id = ox_strdup(g->survey.listing->cluster_id);
     if (u->creates || g->change->verb == OX_MIRROR_CONFIGURE) {
-        enum ox_err err = edit_config(g->change, plan);
+        enum ox_err err = change_edit_config(g->change, plan);
         if (!err)
             plan_stop_excluded(plan);
         return err;
@@ -348,22 +348,6 @@ static ox_step change_probed(struct ox_seq *s)
     return err ? OX_FINISH(s, err) : OX_GOTO(s, change_list_archives);
 }
 
-// Excluding ACLs raises the format of the plan. A broker that cannot read it would stop copying and forwarding.
-enum ox_err change_try_config(const struct ox_mirrors *m, struct ox_mirror_change *change, struct plan *plan)
-{
-    if (edit_config(change, plan))
-        return OX_E_INVALID;
-    struct ox_broker_info broker;
-    bool excludes = ox_kv_find(&plan->config, OX_MIRROR_ACLS_EXCLUDE);
-    for (size_t i = 0; excludes && ox_owners_broker_at(&m->shard->owners, i, &broker); i++)
-        if (!broker.knows_origins) { // one release has added both
-            EXPLAIN(change, "broker %.200s runs an earlier release, which cannot read a mirror that excludes ACLs: upgrade it first",
-                    broker.id);
-            return OX_E_CONFLICT;
-        }
-    return OX_OK;
-}
-
 // New connection properties are stored only if they work.
 static ox_step change_probe(struct ox_seq *s, const struct mirror *mirror)
 {
@@ -376,7 +360,7 @@ static ox_step change_probe(struct ox_seq *s, const struct mirror *mirror)
         ox_kv_copy(&plan.config, &mirror->plan.config);
         plan.cluster_id = ox_strdup(mirror->plan.cluster_id);
     }
-    enum ox_err err = change_try_config(g->all, g->change, &plan);
+    enum ox_err err = change_edit_config(g->change, &plan);
     if (err)
         return OX_FINISH(s, err);
     g->ends_archives = mirror && (mirror->plan.filters.archives & ~plan.filters.archives);

@@ -17,9 +17,8 @@
 
 // The error that the items give to the whole change, whose `why` is then set.
 enum ox_err change_outcome(struct ox_mirror_change *change) OX_CHECKED;
-// Gives a plan the properties of a CREATE or a CONFIGURE, unless a broker could not read them.
-// Errors, with the change's `why`: INVALID, CONFLICT.
-enum ox_err change_try_config(const struct ox_mirrors *m, struct ox_mirror_change *change, struct plan *plan) OX_CHECKED;
+// Gives a plan the properties of a CREATE or a CONFIGURE. Errors, with the change's `why`: INVALID.
+enum ox_err change_edit_config(struct ox_mirror_change *change, struct plan *plan) OX_CHECKED;
 // Checks the cluster id of a source, which may be NULL. Errors, likewise: UNSUPPORTED, CONFLICT.
 enum ox_err change_check_cluster(const struct ox_mirrors *m, struct ox_mirror_change *change, const char *id) OX_CHECKED;
 // Fails the calls to sources that belong to no mirror yet.

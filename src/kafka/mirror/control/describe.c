@@ -129,7 +129,7 @@ static void warning_add_lagging(struct ox_str *warning, const struct planned_top
         "quota at the source, let the producers send fewer batches and transactions, or set " OX_MIRROR_COMMIT_INTERVAL,
         (long long)worst->source_lag.ms / 1000, worst - view->partitions);
     warning_add(warning, "", text);
-    if (!t->joins_producers)
+    if (!t->joins_producers) // Stored by release 0.5.0, or chosen by the operator
         warning_add(
             warning, "",
             "idempotent producers that take turns need a round trip for each batch, because this write-back began "

@@ -8,7 +8,7 @@
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/verdict/verdict.h"
 
-#define OLD_IDS_PATH "/oxbow/kafka/producer-ids" // the counter of release 0.1.0
+#define OLD_IDS_PATH "/oxbow/kafka/producer-ids" // Stored by release 0.1.0: its counter of producer ids
 #define CATCH_UP_NS (2 * OX_SEC)                 // for the records that the source had when it was asked
 #define REPORT_NS (100 * OX_MS)
 
@@ -50,7 +50,7 @@ const char *forward_explain_versions(const struct oxk_api_versions_response *all
 void forward_explain_broker(struct ox_mirror_change *change, const struct ox_peer_call *call)
 {
     EXPLAIN(change, "broker %s cannot forward: %s", call->broker,
-            call->op.err == OX_E_MALFORMED ? "upgrade it, and open its Kafka port" : ox_err_text(call->op.err));
+            call->op.err == OX_E_MALFORMED ? "open its Kafka port" : ox_err_text(call->op.err));
 }
 
 // ---- the plan

@@ -1,7 +1,9 @@
 // spelling.h - the names that newer drafts of KIP-1279 give the filters of a mirror, such as topics.exclude.
 //
-// A plan stores each filter under its name in mirror.h, which older brokers know too. They store the newer names as
-// they come and ignore them. Those stay without effect until they are set again, so no upgrade fails a topic over.
+// A plan stores each filter under its name in mirror.h.
+//
+// Stored by releases up to 0.3.0: the newer names themselves, which those releases ignored. They stay without effect
+// until they are set again, so that an upgrade fails no topic over.
 #ifndef KAFKA_MIRROR_CONTROL_SPELLING_H
 #define KAFKA_MIRROR_CONTROL_SPELLING_H
 

@@ -48,7 +48,7 @@ static void writers_add(struct oxk_mirror_record_row *row, struct oxk_mirror_rec
 
 static void row_note_write(struct oxk_mirror_record_row *row, struct oxk_mirror_record_writer writer)
 {
-    if (row->n_writers == 0 && row->direct_ms >= 0) // a broker that knows only the last writer has stored the row
+    if (row->n_writers == 0 && row->direct_ms >= 0) // Stored by releases up to 0.3.0: only the last writer
         writers_add(row, (struct oxk_mirror_record_writer){row->direct_producer_id, row->direct_ms, row->direct_records});
     writers_add(row, writer);
     row->direct_records += writer.records;

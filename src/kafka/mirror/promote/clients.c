@@ -275,8 +275,6 @@ static void census_sort_group(struct census *c, const struct plan_filters *filte
     notes_add(&c->clients->groups, g->group_id, "");
     if (opaque)
         census_add_opaque(c, g->group_id, group_type_explain(g->group_type));
-    else if (share && c->clients->status->groups.at_ms && !c->clients->status->groups.has_shares)
-        census_add_opaque(c, g->group_id, ox_strdup("is a share group, which is not copied until every broker is upgraded"));
     else if (share)
         *OX_KAFKA_APPEND(&c->arena, &c->share, group_ids) = g->group_id;
     else if (strcasecmp(g->group_type, "consumer") == 0)

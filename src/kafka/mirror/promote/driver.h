@@ -27,15 +27,15 @@
 // A request is {"verb", "mirror", "promotion", "timeoutMs", ...}. The numbers are sent. The broker first brings its view of
 // the plans up to date. The result is an array of objects, and {"problem": TEXT} among them fails the promotion.
 enum promotion_verb {
-    VERB_DRAIN, // to all: waits until nothing that the promotion holds is with the source; gives {"handover"}
+    VERB_DRAIN, // to all: waits until nothing that the promotion holds is with the source
     VERB_SEAL,  // to all: {"ends": {topic: [offset]}, "transactions", "quietMs"} gives {"topic", "sealed": [index]}
-    // To a group coordinator: {"groups": [id], "force"}. To all: {"limits": {id: true}} gives limits_report, and nothing in 0.2.0.
+    // To a group coordinator: {"groups": [id], "force"}. To all: {"limits": {id: true}} gives limits_report.
     VERB_CHECK_GROUPS,
     VERB_AWAIT_OFFSETS,
     VERB_IMPORT_GROUPS,
     VERB_IMPORT_TRANSACTIONS, // to a transaction coordinator: {"log": index}
-    // These have the arguments of way_back_args. With those, VERB_CHECK_GROUPS goes to all, and gives {"broker"} and
-    // {"producers": {id: true}}, the transactional ones. Release 0.4.0 gives nothing.
+    // These have the arguments of way_back_args. With those, VERB_CHECK_GROUPS goes to all, and gives
+    // {"producers": {id: true}}, the transactional ones.
     VERB_FIND_IDS,         // to each transaction log: {"producers"} gives {"id"}
     VERB_FIND_GROUPS,      // to each group log: gives {"group", "topics"}, and {"tied": topic, "by": group}
     VERB_RELEASE_GROUPS,   // likewise: gives {"group"} for those whose members still have partitions
@@ -128,8 +128,7 @@ struct way_back {
     json_t *starts; // see return_serve_starts
     unsigned pings; // calls that have been sent to time the source
     uint64_t pinged_ns, round_trip_ns;
-    bool joins_producers; // every broker can, and the operator has not ruled it out
-    bool lacks_fillers;   // the source takes none, and the operator has accepted that
+    bool lacks_fillers; // the source takes none, and the operator has accepted that
 };
 
 struct driver {
@@ -162,7 +161,7 @@ struct driver {
     struct oxk_offset_fetch_request tie_request;
     struct fence fence;
     struct limits_check limits;
-    bool hands_over; // every broker knows handover.h and, once the ids have been read, they need it
+    bool hands_over; // the transactional ids are too many for the plan: see handover.h
     struct source_transactions transactions, recheck;
     struct way_back back;
 };

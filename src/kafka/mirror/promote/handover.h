@@ -1,8 +1,7 @@
 // handover.h - transactional ids that are too many for the plan, on their way from a promotion to their coordinators.
 //
 // They are stored before the commit in one node for each state log, /oxbow/mirror-ids/MIRROR/PROMOTION-LOG, in the text form
-// of transactions.h. The commit then has HANDOVER_TEXT in their place. Release 0.2.0 keeps that text but cannot decode it, so
-// it never completes such a promotion without its ids.
+// of transactions.h. The commit then has HANDOVER_TEXT in their place.
 #ifndef KAFKA_MIRROR_PROMOTE_HANDOVER_H
 #define KAFKA_MIRROR_PROMOTE_HANDOVER_H
 

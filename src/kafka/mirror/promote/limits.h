@@ -5,7 +5,7 @@
 
 #include "kafka/mirror/state/registry.h"
 
-// Zero it and set the inputs, which are borrowed until done. Brokers of release 0.2.0 are not compared.
+// Zero it and set the inputs, which are borrowed until done.
 // Errors: CONFLICT (a limit here is stricter), NOT_FOUND, those of the source and of ox_peer_call_everywhere.
 struct limits_check {
     struct ox_op op;

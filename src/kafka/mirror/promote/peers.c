@@ -64,7 +64,7 @@ static ox_step serve_drain(struct ox_seq *s)
     bool unfencing = ox_op_pending(&mirror->concluding.op); // for an earlier promotion; it could remove the new fence
     if (!relays_are_drained(mirror) || (holds_writes && (!seal_is_drained(mirror) || unfencing)))
         return request_wait(q, serve_drain);
-    json_array_append_new(q->result, json_pack("{s:b}", "handover", true));
+    json_array_append_new(q->result, json_pack("{s:b}", "handover", true)); // release 0.6.0 counts these answers
     return OX_FINISH(s, OX_OK);
 }
 

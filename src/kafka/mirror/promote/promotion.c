@@ -336,7 +336,7 @@ static enum ox_err edit_begin(struct driver *d, struct plan *plan)
                                                PROMOTION_OFFSETS,
                                                d->promote->timeout_ms,
                                                .writes_back = d->promote->write_back,
-                                               .joins_producers = d->back.joins_producers,
+                                               .joins_producers = d->promote->write_back && !d->plan.keeps_producer_ids,
                                                .run = plan->homes.promotion.run};
     return OX_OK;
 }
@@ -364,9 +364,6 @@ static ox_step driver_entered(struct ox_seq *s)
     struct driver *d = driver_of(s);
     if (s->err == OX_E_BUSY)
         return driver_fail(d, s->err, "another command has changed the mirror or ended the %s", d->course->noun);
-    if (s->err == OX_E_TOO_BIG && d->transactions.text && !d->hands_over)
-        return driver_fail(d, s->err, "%zu transactional ids do not fit into the mirror's plan: upgrade every broker first",
-                           d->transactions.all.n_transaction_states);
     if (s->err)
         return driver_fail(d, s->err, "the mirror's plan cannot be stored: %s", ox_err_text(s->err));
     return d->next(s);
@@ -478,7 +475,7 @@ static ox_step writes_check_transactions(struct ox_seq *s)
             return driver_fail(d, OX_E_CONFLICT, "the open transaction of '%.200s' uses the topic %s, which is not in the set",
                                all->transaction_states[i].transactional_id, topic);
     }
-    d->hands_over &= d->transactions.text && strlen(d->transactions.text) > HANDOVER_FROM_BYTES;
+    d->hands_over = d->transactions.text && strlen(d->transactions.text) > HANDOVER_FROM_BYTES;
     if (!d->hands_over)
         return OX_GOTO(s, writes_list_ends);
     d->waiting = "the transactional ids were being stored";
@@ -507,9 +504,7 @@ static ox_step writes_fenced(struct ox_seq *s)
 static ox_step writes_fence(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
-    struct ox_broker_info silent; // release 0.2.0 gives no answer
     OX_CRASHPOINT(s->loop, "mirror.promotion.after_drain");
-    d->hands_over = !ox_owners_broker_at(&d->all->shard->owners, json_array_size(d->answers), &silent);
     d->waiting = "the source was being fenced";
     ox_seq_bind(s, &d->fence.op, "mirror.promotion.fence");
     fence_start(&d->fence, FENCE_RAISE, d->source, &d->plan);
@@ -596,7 +591,7 @@ static ox_step offsets_drain(struct ox_seq *s)
 }
 
 // The logs here still have the producers that a demotion has fenced. They must not become valid again, because others
-// may have replaced them at the source. A broker of release 0.5.0 does nothing for this request.
+// may have replaced them at the source.
 static ox_step offsets_forget_ids(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);

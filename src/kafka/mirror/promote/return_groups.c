@@ -54,11 +54,9 @@ static bool group_uses(const struct group *g, const char *topic)
            (strcmp(g->r.protocol_type, GROUP_CONSUMER_PROTOCOL) == 0 && membership_subscribes(g, topic));
 }
 
-// A relayed group can use only the mirror's topics. The consumer protocol names them by id, and a broker of 0.5.0 does not
-// translate an id that differs from the source's.
+// A relayed group can use only the mirror's topics.
 static const char *group_find_outsider(const struct group *g, const struct plan *plan)
 {
-    bool translates_ids = ox_shard_all_since(g->table->server->shard, "0.6");
     OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic)
         if (!plan_find(plan, topic->name) && ox_kafka_topic_find_id(g->table->server, topic->id))
             return topic->name;
@@ -68,8 +66,7 @@ static const char *group_find_outsider(const struct group *g, const struct plan 
                 return m->r->topics[i];
         for (size_t i = 0; !member_is_classic(m) && i < m->r->target.n_items; i++) {
             const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(g->table->server, m->r->target.items[i].topic_id);
-            const struct planned_topic *planned = topic ? plan_find(plan, topic->name) : NULL;
-            if (topic && !(planned && (planned->shares_id || translates_ids)))
+            if (topic && !plan_find(plan, topic->name))
                 return topic->name;
         }
     }

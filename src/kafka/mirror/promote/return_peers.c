@@ -116,6 +116,7 @@ ox_step return_serve_partitions(struct ox_seq *s)
     }
     if (!done)
         return OX_SLEEP(s, RECHECK_NS, return_serve_partitions);
+    // Release 0.6.0 refuses a write-back or a demotion without "broker", and joins producers only with the flag.
     json_array_append_new(q->result, json_pack("{s:s, s:b}", "broker", ox_owners_self(&q->all->shard->owners).id,
                                                "joinsProducers", true));
     return json_array_size(json_object_get(q->args, "starts")) ? OX_GOTO(s, return_serve_starts) : OX_FINISH(s, OX_OK);

@@ -211,49 +211,39 @@ static void way_back_warn_of_ceiling(struct driver *d)
             "a round trip to the source takes %.0f ms. In a partition with more than %.0f transactions a second, "
             "commits will wait or the write-back will fall behind: see " OX_MIRROR_COMMIT_INTERVAL,
             seconds * 1000, 0.5 / seconds);
-    if (!d->back.joins_producers)
-        driver_warn(d, "in each partition, the write-back carries at most %.0f batches a second of idempotent producers that take turns, because %s",
-                    1 / seconds,
-                    d->plan.keeps_producer_ids ? OX_MIRROR_KEEP_PRODUCERS " is set" : "a broker runs an earlier release");
+    if (d->plan.keeps_producer_ids)
+        driver_warn(d,
+                    "in each partition, the write-back carries at most %.0f batches a second of idempotent "
+                    "producers that take turns, because " OX_MIRROR_KEEP_PRODUCERS " is set",
+                    1 / seconds);
 }
 
 // Once a topic's producers have been joined, the source would refuse their own sequence numbers.
-static void way_back_choose_joining(struct driver *d)
+static void way_back_warn_of_joining(struct driver *d)
 {
     const char *example = NULL;
-    d->back.joins_producers = !d->plan.keeps_producer_ids;
-    OX_JSON_EACH(d->answers, answer)
-        d->back.joins_producers &= !ox_json_text(answer, "broker") || ox_json_true(answer, "joinsProducers");
     PROMOTING_EACH(&d->plan, t)
         example = t->joins_producers ? t->name : example;
     if (example && d->plan.keeps_producer_ids)
         driver_warn(d, OX_MIRROR_KEEP_PRODUCERS " has no effect on topics that were written back without it before, such as %s",
                     example);
-    way_back_warn_of_ceiling(d);
 }
 
-// Release 0.4.0 answers with nothing. It could not read the plan any more, and would stop serving the mirror.
 static ox_step way_back_judge_brokers(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
-    json_auto_t *able = json_object(), *producers = json_object(), *starts = json_object();
-    struct ox_broker_info broker;
+    json_auto_t *producers = json_object(), *starts = json_object();
     OX_JSON_EACH(d->answers, answer) {
-        json_object_set_new(able, ox_json_text_or(answer, "broker", ""), json_true());
         json_object_update(producers, json_object_get(answer, "producers"));
         if (ox_json_text(answer, "checkedStart"))
             json_object_set_new(starts, ox_json_text(answer, "checkedStart"), json_true());
     }
     if (json_object_size(starts) < json_array_size(d->back.starts))
         problem_add(d, "a partition has no leader here at the moment: run the demotion again");
-    for (size_t i = 0; ox_owners_broker_at(&d->all->shard->owners, i, &broker); i++)
-        if (!json_object_get(able, broker.id))
-            return driver_fail(d, OX_E_CONFLICT,
-                               "broker %.200s runs an earlier release, which cannot write back, or has only just "
-                               "started. Upgrade every broker first",
-                               broker.id);
-    if (!driver_demotes(d))
-        way_back_choose_joining(d);
+    if (!driver_demotes(d)) {
+        way_back_warn_of_joining(d);
+        way_back_warn_of_ceiling(d);
+    }
     json_array_extend(d->back.problems, d->answers);
     if (json_object_size(producers) == 0)
         return OX_GOTO(s, way_back_find_groups);
@@ -353,8 +343,6 @@ static void way_back_lack_fillers(struct driver *d, const char *cause)
 {
     if (!verdict_kinds_have(d->promote->accepted, FILLERS_KIND)) {
         problem_add(d, "%s. " FILLERS_REMEDY, cause);
-    } else if (!ox_shard_all_since(d->all->shard, "0.6")) {
-        problem_add(d, "%s. To accept that, upgrade every broker first", cause);
     } else {
         d->back.lacks_fillers = true;
         driver_warn(

@@ -44,7 +44,7 @@ void seen_forget(struct relays *all, const char *group, const char *id);
 void seen_list(const struct relays *all, uint64_t now_ns, json_t *out);
 // Appends an object for each such member of the groups that `groups` names, for another broker's seen_import.
 void seen_export(const struct relays *all, uint64_t now_ns, const json_t *groups, json_t *out);
-// Adds the members in the array that are not known here, or only in an earlier generation. It ignores other elements.
+// Adds the members in the array that are not known here, or only in an earlier generation.
 void seen_import(struct relays *all, uint64_t now_ns, const json_t *members);
 // Forgets all members.
 void seen_clear(struct relays *all);

@@ -13,8 +13,7 @@
 #define MOVING_NS (50 * OX_MS) // before asking again if a partition had no leader
 
 // ---- serving. The arguments are {} for the members, {"mirror", "pattern", "producer"} for the markers, and
-// {"producer", "logs"} to store the offsets. Releases up to 0.3.0 neither send nor read "logs". {"groups"} asks for
-// seen_export, and releases up to 0.5.0 answer it like {}.
+// {"producer", "logs"} to store the offsets. {"groups"} asks for seen_export.
 
 struct serving {
     struct ox_seq seq;
@@ -30,8 +29,7 @@ static struct serving *serving_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct serving, seq);
 }
 
-// The result is [the number of partitions that have the marker or need none, whether there are offsets to store,
-// {"loaded", "waiting"} as in struct txn_logs]. Releases up to 0.3.0 know only the first two.
+// The result is [the number of partitions that have the marker or need none, {"loaded", "waiting"} as in txn_logs].
 static ox_step serve_markers(struct ox_seq *s)
 {
     struct serving *v = serving_of(s);
@@ -49,8 +47,8 @@ static ox_step serve_markers(struct ox_seq *s)
                 return OX_PARK(s, &v->all->progress_waiters, v->deadline_ns - now, serve_markers);
         }
     struct txn_logs logs = txn_offsets_locate(v->all, ox_json_int(v->args, "producer"));
-    v->request->result = json_pack("[Ib{s:i, s:i}]", (json_int_t)count, logs.waiting != 0, "loaded", (int)logs.loaded,
-                                   "waiting", (int)logs.waiting);
+    v->request->result =
+        json_pack("[I{s:i, s:i}]", (json_int_t)count, "loaded", (int)logs.loaded, "waiting", (int)logs.waiting);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -75,7 +73,7 @@ static ox_step serve_start(struct ox_seq *s)
     }
     if (json_object_get(v->args, "producer")) {
         int64_t producer_id = ox_json_int(v->args, "producer");
-        json_int_t logs = ox_json_int_or(v->args, "logs", txn_offsets_locate(v->all, producer_id).waiting);
+        json_int_t logs = ox_json_int(v->args, "logs");
         ox_seq_bind(s, &v->sync, "mirror.relay.offsets");
         txn_offsets_store(v->all, &v->sync, producer_id, (unsigned)logs & ALL_LOGS);
         return OX_WAIT(s, ox_seq_end);

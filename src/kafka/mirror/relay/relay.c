@@ -301,11 +301,11 @@ static ox_step relay_hold(struct relay *v)
     return OX_PARK(&v->seq, &v->all->plan_waiters, until_ns - now, relay_look);
 }
 
-// See RELAY_OFFSETS_HOLD_NS. A promotion that release 0.5.0 drives would miss the offsets of a released request.
+// See RELAY_OFFSETS_HOLD_NS.
 static bool relay_try_release(struct relay *v, const struct promotion *p)
 {
     uint64_t now = ox_now_ns(v->seq.loop);
-    if (p->step != PROMOTION_OFFSETS || !ox_shard_all_since(v->all->shard, "0.6"))
+    if (p->step != PROMOTION_OFFSETS)
         return false;
     if (v->held_by != p->id)
         v->release_ns = now + RELAY_OFFSETS_HOLD_NS;

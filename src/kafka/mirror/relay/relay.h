@@ -22,7 +22,7 @@ bool relays_have_released(const struct ox_mirrors *m, const struct group *g);
 // Brings every broker's view of the plans up to date. The result is [[group, member id]]: the members that come through
 // this cluster, and with an empty group the transactional ids that have done so in the last minute. It also has the
 // objects of ox_kafka_list_forwarders.
-// Errors: those of ox_peer_call_everywhere; MALFORMED if a broker is of a release that cannot forward.
+// Errors: those of ox_peer_call_everywhere; MALFORMED if a broker has no Kafka port.
 void relays_ask_members(struct ox_mirrors *m, struct ox_peer_call *call);
 // Serves that request, and the wait for a commit's markers. Its context is the struct ox_kafka.
 extern const struct ox_peer_service ox_mirror_relay_service;

@@ -66,7 +66,7 @@ static const char *gate_explain_sync(const struct gate *g, const struct ox_mirro
     bool is_unaffected = status->groups.error && (g->is_absent || share_is_read(&status->groups, g->group, g->topic));
     if (status->error || (status->groups.error && !is_unaffected))
         return status->error ? status->error : status->groups.error;
-    if (!status->groups.has_shares || !(is_unaffected || status_is_synced(status, g->topic, g->run)))
+    if (!status->groups.at_ms || !(is_unaffected || status_is_synced(status, g->topic, g->run)))
         return "the mirror's coordinator has not synced share groups yet";
     if (groups_report_may_name(&status->groups, OX_MIRROR_GROUPS_DELIVERING, g->topic, g->group) ||
         groups_report_may_name(&status->groups, OX_MIRROR_GROUPS_BEHIND, g->topic, g->group) ||

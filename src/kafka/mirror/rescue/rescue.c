@@ -43,8 +43,9 @@ static ox_step rescue_answered(struct ox_seq *s)
 }
 
 // Returns the offset from which to search the source for transactions that were open at the failover. That is the
-// copy's last stable offset at the time, because none of them began below it. Release 0.1.0 did not store that offset.
-// For its rows, the result is the copy's log start offset if the failover aborted a transaction, or else its end.
+// copy's last stable offset at the time, because none of them began below it.
+// Stored by release 0.1.0: rows without that offset. The result is then the copy's log start offset if the failover
+// aborted a transaction, or else its end.
 static int64_t row_find_stable(const struct oxk_mirror_record_row *row)
 {
     return row->stable >= 0 ? row->stable : row->aborted_transactions ? row->start : row->end;
@@ -153,31 +154,11 @@ static ox_step rescue_sync(struct ox_seq *s)
     return OX_WAIT(s, rescue_choose);
 }
 
-static ox_step rescue_brokers_answered(struct ox_seq *s)
-{
-    struct ox_mirror_rescue *r = rescue_of(s);
-    if (s->err == OX_E_UNSUPPORTED || s->err == OX_E_MALFORMED)
-        return rescue_finish(r, ox_asprintf("broker %s runs an earlier release, which could no longer read the mirror: "
-                                            "upgrade it first",
-                                            r->call.broker));
-    return s->err ? rescue_interrupted(s) : OX_GOTO(s, rescue_sync);
-}
-
-// Storing a rescue's progress raises the format of the mirror's plan, which a broker without the rescue service cannot
-// read. Before the first step, an empty request therefore checks that every broker has the service.
-static ox_step rescue_ask_brokers(struct ox_seq *s)
-{
-    struct ox_mirror_rescue *r = rescue_of(s);
-    ox_seq_bind(s, &r->call.op, "mirror.rescue.brokers");
-    ox_peer_call_all(r->all->shard, &r->call, ox_mirror_rescue_step.name, json_object());
-    return OX_WAIT(s, rescue_brokers_answered);
-}
-
 void ox_mirror_rescue_advance(struct ox_mirrors *m, struct ox_op *op, struct ox_mirror_rescue *r)
 {
     OX_ASSERT(!r->finished);
     r->all = m;
-    ox_seq_start_op(&r->seq, m->loop, op, "mirror.rescue.advance", r->carried ? rescue_sync : rescue_ask_brokers, NULL);
+    ox_seq_start_op(&r->seq, m->loop, op, "mirror.rescue.advance", rescue_sync, NULL);
 }
 
 void ox_mirror_rescue_fini(struct ox_mirror_rescue *r)

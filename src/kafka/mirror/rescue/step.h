@@ -7,7 +7,7 @@
 // If the mirror's plan has a pending batch (README.md, rule 1), a step finds out whether that batch was stored, and
 // updates the plan. Otherwise it fetches from the source once, and appends at most one batch. If a concurrent rescue
 // command has advanced the same partition meanwhile, the step changes nothing and succeeds. A request without arguments
-// also does nothing; it only shows that this broker has the service. The service's context is the struct ox_kafka.
+// also succeeds, because release 0.6.0 sends one before a rescue. The service's context is the struct ox_kafka.
 //
 // | argument | meaning |
 // |---|---|

@@ -231,38 +231,16 @@ static void test_a_producer_id_of_an_earlier_release_is_not_forwarded(void **sta
     assert_int_equal(outcome(b, produce(b, 1, 1000, 0)), 3);
 }
 
-static int64_t plan_format(struct kafka_world *w)
-{
-    OX_CLEANUP(ox_buf_unref)
-    struct ox_buf stored = plan_encode(&registry_find(w->kafka.mirrors, "m")->plan);
-    json_auto_t *plan = ox_json_parse(stored);
-    return ox_json_int(plan, "format");
-}
-
-static void test_an_earlier_release_can_read_the_plan_unless_a_topic_is_forwarded(void **state)
+static void test_a_promoted_topic_shows_its_last_mirrored_offset(void **state)
 {
     PAIR;
     struct ox_mirror_promote p;
     start(a, b, 1, 3);
-    assert_int_equal(plan_format(b), 1);
     forward(b, NULL);
-    assert_int_equal(plan_format(b), 2);
     promote_start(b, &p);
     assert_err(promote_wait(b, &p), OK);
     await_state(b, "STOPPED");
-    assert_int_equal(plan_format(b), 1);
     assert_int_equal(shown(b, 0, "lastMirroredOffset").number, 3);
-}
-
-static void test_only_a_rescue_makes_the_plan_too_new_for_the_last_release(void **state)
-{
-    PAIR;
-    start(a, b, 1, 3);
-    struct plan *plan = &registry_find(b->kafka.mirrors, "m")->plan;
-    notes_add(&plan->deleted, "gone", "");
-    assert_int_equal(plan_format(b), 2);
-    rescued_set(&plan_find(plan, "t")->rescued, &(struct rescued){.next = 4});
-    assert_int_equal(plan_format(b), 3);
 }
 
 static void transaction_send_offset(struct kafka_world *w, const struct oxk_end_txn_request *id, int64_t offset)
@@ -533,8 +511,7 @@ int main(void)
         PAIR_TEST(test_an_offset_at_which_the_copy_has_another_batch_is_not_acknowledged),
         PAIR_TEST(test_a_first_batch_that_was_lost_is_not_overtaken),
         PAIR_TEST(test_a_producer_id_of_an_earlier_release_is_not_forwarded),
-        PAIR_TEST(test_an_earlier_release_can_read_the_plan_unless_a_topic_is_forwarded),
-        PAIR_TEST(test_only_a_rescue_makes_the_plan_too_new_for_the_last_release),
+        PAIR_TEST(test_a_promoted_topic_shows_its_last_mirrored_offset),
         PAIR_TEST(test_a_promotion_waits_for_pending_offsets_and_holds_no_batch_meanwhile),
         PAIR_TEST(test_a_transaction_may_send_offsets_again_while_a_promotion_waits_for_it),
         PAIR_TEST(test_the_offsets_of_an_acknowledged_transaction_survive_a_failover),

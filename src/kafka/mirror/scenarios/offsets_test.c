@@ -202,7 +202,7 @@ static void test_a_group_that_commits_on_both_clusters_is_a_conflict(void **stat
     assert_false(is_listed(b, "conflicting"));
 }
 
-// Release 0.1.0 did not note the offsets that it copied.
+// Stored by release 0.1.0: a copied offset without a note of the source's offset.
 static void test_a_group_without_a_noted_offset_conflicts_only_once_the_source_moves(void **state)
 {
     PAIR;
@@ -218,20 +218,21 @@ static void test_a_group_without_a_noted_offset_conflicts_only_once_the_source_m
     assert_int_equal(committed_offset(b), 90);
 }
 
-// A coordinator of release 0.1.0 finds no rows in such a request. Here a wrong partition causes the same answer.
-static void test_early_offsets_that_a_coordinator_refuses_are_behind(void **state)
+// Release 0.6.0 sends the rows that have a fallback under another name.
+static void test_early_rows_are_stored_with_their_fallback(void **state)
 {
     PAIR;
     start(a, b, 1, 10);
-    struct ox_mirror_sync_topic topic = {.name = (char[]){"t"}, .id = ox_kafka_topic_find(&b->kafka, "t")->id};
-    for (int64_t fallback = -1; fallback <= 0; fallback++) {
-        struct imported_offset offset = {.group = "g", .metadata = "", .topic = &topic, .partition = -1, .fallback = fallback};
-        struct group_import import = {.offsets = &offset, .count = 1};
-        rig_op(&b->rig, &import.op);
-        group_import_start(&b->kafka, &import);
-        assert_int_equal(rig_wait(&b->rig, &import.op), fallback < 0 ? OX_E_INVALID : OX_OK);
-        assert_int_equal(offset.lists, fallback < 0 ? 0 : 1u << OX_MIRROR_GROUPS_BEHIND);
-    }
+    const struct ox_kafka_topic *t = ox_kafka_topic_find(&b->kafka, "t");
+    struct ox_peer_call call = {0};
+    rig_op(&b->rig, &call.op);
+    ox_peer_call_service(&b->rig.shard, &call, ox_kafka_group_log(&b->kafka, "g"), &ox_mirror_import_offsets, &b->kafka,
+                         json_pack("{s:{s:[sI]}, s:b, s:[[ssiisii]]}", "topics", "t", ox_kafka_uuid_format(t->id).text,
+                                   (json_int_t)t->mirror.run, "lists", true, "earlyRows", "g", "t", 0, 8, "", 8, 3));
+    assert_int_equal(rig_wait(&b->rig, &call.op), OX_OK);
+    json_auto_t *result = call.result;
+    assert_int_equal(json_array_size(json_object_get(result, "behind")), 1);
+    assert_int_equal(committed_offset(b), 3);
 }
 
 // The copy reaches the results from before the reset, but not those from after it.
@@ -320,7 +321,7 @@ int main(void)
         PAIR_TEST(test_a_local_commit_wins),
         PAIR_TEST(test_a_group_that_commits_on_both_clusters_is_a_conflict),
         PAIR_TEST(test_a_group_without_a_noted_offset_conflicts_only_once_the_source_moves),
-        PAIR_TEST(test_early_offsets_that_a_coordinator_refuses_are_behind),
+        PAIR_TEST(test_early_rows_are_stored_with_their_fallback),
         PAIR_TEST(test_a_reset_at_the_source_cancels_a_waiting_offset),
         PAIR_TEST(test_a_later_sync_does_not_hide_that_the_final_one_failed),
         PAIR_TEST(test_a_later_sync_does_not_hide_that_the_final_one_was_skipped),

@@ -117,32 +117,11 @@ static void test_a_relayed_member_gets_a_partition_only_when_another_has_given_i
     assert_int_equal(second.owned.n_partitions, 1);
 }
 
-static bool one_broker_is_older(const void *ctx, const char *release)
-{
-    (void)ctx;
-    return strcmp(release, "0.6") < 0;
-}
-
-static void test_the_group_is_not_demoted_beside_a_broker_that_translates_no_ids(void **state)
-{
-    PAIR;
-    begin(a, b);
-    beat(b, &(struct consumer){.id = "first"});
-    b->rig.shard.releases.all_since = one_broker_is_older;
-    struct ox_mirror_promote p = {.mirror = "m", .timeout_ms = OX_DEMOTION_MS};
-    rig_op(&b->rig, &p.op);
-    ox_mirror_demote(b->kafka.mirrors, &p);
-    assert_int_not_equal(rig_wait(&b->rig, &p.op), OX_OK);
-    assert_non_null(strstr(ox_str_get(&p.why), "also uses the topic new"));
-    ox_mirror_promote_fini(&p);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_a_member_has_its_partitions_after_a_demotion_and_a_promotion),
         PAIR_TEST(test_a_relayed_member_gets_a_partition_only_when_another_has_given_it_up),
-        PAIR_TEST(test_the_group_is_not_demoted_beside_a_broker_that_translates_no_ids),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

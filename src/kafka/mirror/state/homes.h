@@ -41,7 +41,7 @@ struct homes {
     struct ox_map groups, patterns; // of struct relayed, by name
     int16_t transaction_version;    // of the source
     bool from_oxbow;          // the source's producer ids look like those of this cluster, and it checks them itself
-    int64_t old_producer_ids; // release 0.1.0 has given out the ids below this one, which the source uses too
+    int64_t old_producer_ids; // Stored by release 0.1.0: the producer ids below this one, which the source uses too
     struct promotion {
         int64_t id; // of the last one that began; it only rises
         enum promotion_step step;

@@ -497,7 +497,6 @@ enum ox_err plan_decode(struct plan *p, struct ox_buf node)
 struct ox_buf plan_encode(const struct plan *p)
 {
     json_t *config = json_object(), *topics = json_object();
-    int format = ox_kv_find(&p->config, OX_MIRROR_ACLS_EXCLUDE) ? 4 : ox_map_count(&p->deleted) ? 2 : 1;
     for (size_t i = 0; i < p->config.count; i++)
         json_object_set_new(config, p->config.pairs[i].key, json_string(p->config.pairs[i].value));
     PLAN_EACH(p, t) {
@@ -523,23 +522,17 @@ struct ox_buf plan_encode(const struct plan *p)
                                                   "fence", t->fence, "unfencedMs", (json_int_t)t->unfenced_ms));
         if (t->rescued.count)
             json_object_set_new(out, "rescued", rescued_encode(&t->rescued));
-        if (plan_will_write_back(p, t) || t->history.written_back) {
+        if (plan_will_write_back(p, t) || t->history.written_back)
             json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:b}", "writesBack", plan_will_write_back(p, t),
                                                   "writtenBack", t->history.written_back, "demoting",
                                                   t->state == TOPIC_DEMOTING, "demoted", t->history.demoted));
-            format = OX_MAX(format, 5);
-        }
         if (t->joins_producers)
             json_object_update_new(out, json_pack("{s:b, s:b}", "joinsProducers", true, "aliased", t->history.aliased));
-        bool lacks_fillers = t->lacks_fillers && plan_will_write_back(p, t);
-        if (lacks_fillers)
+        if (t->lacks_fillers && plan_will_write_back(p, t))
             json_object_set_new(out, "lacksFillers", json_true());
-        if (lacks_fillers || t->joins_producers || (t->state == TOPIC_PROMOTING && p->homes.promotion.joins_producers))
-            format = 6;
-        format = OX_MAX(format, t->rescued.count ? 3 : plan_keeps_producers(t) && t->phase < PHASE_STOPPED ? 2 : 1);
         json_object_set_new(topics, t->name, out);
     }
-    json_auto_t *root = json_pack("{s:i, s:s, s:o, s:o, s:o*}", "format", format, "clusterId", p->cluster_id, "config",
+    json_auto_t *root = json_pack("{s:i, s:s, s:o, s:o, s:o*}", "format", FORMAT, "clusterId", p->cluster_id, "config",
                                   config, "topics", topics, "homes", homes_encode(&p->homes));
     if (ox_map_count(&p->deleted))
         json_object_set_new(root, "deleted", notes_encode_names(&p->deleted));

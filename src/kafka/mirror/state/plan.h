@@ -1,15 +1,10 @@
 // plan.h - what the operator has asked of a mirror, and how far each of its topics has come. No I/O.
 //
 // It is stored as JSON, whose members are named like those of the structs, except that a topic's state and history are
-// stored as seven booleans. A change of meaning needs a new "format".
-// Format 2 is written only while a topic is forwarded, because release 0.1.0 would drop the homes. Release 0.2.0
-// drops "deleted" and "deletion". That loses no record: the topic stays paused until its deletion is noticed again.
-// It also drops "added" and "recreated", which the next answer of the source restores.
-// Format 3 is written only once records have been rescued, because release 0.2.0 would forget that.
-// Format 4 is written only while ACLs are excluded, because release 0.3.0 would take that property for damage.
-// Format 5 is written only once a topic is or has been written back, because release 0.4.0 would forget that.
-// Format 6 is written only once a write-back joins producers, because release 0.5.0 would use other producer ids.
-// It is also written while a write-back lacks fillers, which that release would keep trying to send.
+// stored as seven booleans. The encoder always writes "format": 6. A change of meaning needs a higher number, which a
+// broker refuses, so write it only if ox_shard_all_since allows.
+//
+// Stored by releases 0.1.0 to 0.6.0: formats 1 to 5. They only lack members, and the decoder gives those their defaults.
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
 
@@ -76,7 +71,7 @@ struct planned_topic {
     struct topic_history history; // read-only
     bool joins_producers;         // its write-backs use the mirror's ids for all records. Set when one begins, for good
     bool lacks_fillers;           // its write-back stops where it needs one. Stored only while there is a write-back
-    bool aligns_commits;          // its transactions have outrun this write-back. Release 0.5.0 may forget it
+    bool aligns_commits;          // its transactions have outrun this write-back
     enum topic_phase phase;
     int64_t failed_over_ms; // when it became writable; 0 before
     bool paused;

@@ -1,4 +1,4 @@
-// plan_test.c - each state of a topic has the stored form that release 0.5.0 gives it.
+// plan_test.c - plans of every format open, and are stored again with the same members.
 #include "kafka/mirror/state/plan.h"
 
 #include <setjmp.h>
@@ -20,6 +20,7 @@
     ",'homes':{'fromOxbow':false,'groups':{},'patterns':{},'transactionVersion':0,'oldProducerIds':0," \
     "'promotion':{'id':1,'step':1,'timeoutMs':5000" more "}}"
 
+// Stored by releases 0.1.0 to 0.6.0, which chose the lowest format that could hold the plan.
 static const struct row {
     enum topic_state state;
     int format;
@@ -53,24 +54,26 @@ static const struct row {
     {TOPIC_FAILED_OVER, 3, PHASE_STOPPED, ",'rescued':[{'partition':0,'next':5}]", ""},
 };
 
-static char *row_dup_node(const struct row *row)
+static char *row_dup_node(const struct row *row, int format)
 {
     char *node = ox_asprintf("{'format':%d,'clusterId':'c','config':{%s},'topics':{'t':{'id':'AQEBAQEBAQEBAQEBAQEBAQ',"
                              "'sharesId':true,'partitions':1,'run':17,'phase':%d,'paused':false,'truncates':false,"
                              "'attempt':0,'failedOverMs':0%s}}%s}",
-                             row->format, row->format == 4 ? "'mirror.acl.exclude':'*'" : "", (int)row->phase,
-                             row->members, row->homes);
+                             format, row->format == 4 ? "'mirror.acl.exclude':'*'" : "", (int)row->phase, row->members,
+                             row->homes);
     for (char *quote = node; (quote = strchr(quote, '\''));)
         *quote = '"';
     return node;
 }
 
-static void test_each_stored_form_has_its_state_and_is_stored_unchanged(void **state)
+static void test_each_stored_form_has_its_state_and_keeps_its_members(void **state)
 {
     (void)state;
     for (const struct row *row = rows; row < rows + OX_COUNT(rows); row++) {
         OX_CLEANUP(ox_free_ptr)
-        char *node = row_dup_node(row);
+        char *node = row_dup_node(row, row->format);
+        OX_CLEANUP(ox_free_ptr)
+        char *wanted = row_dup_node(row, 6); // the highest format that release 0.6.0 reads
         OX_CLEANUP(plan_fini)
         struct plan plan = {0};
         assert_int_equal(plan_decode(&plan, ox_buf_static(node, strlen(node))), OX_OK);
@@ -79,13 +82,13 @@ static void test_each_stored_form_has_its_state_and_is_stored_unchanged(void **s
         homes_tidy(&plan);
         OX_CLEANUP(ox_buf_unref)
         struct ox_buf again = plan_encode(&plan);
-        if (!ox_buf_equal(again, ox_buf_static(node, strlen(node))))
+        if (!ox_buf_equal(again, ox_buf_static(wanted, strlen(wanted))))
             fail_msg("%s became %.*s", node, (int)again.len, (const char *)again.data);
     }
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_each_stored_form_has_its_state_and_is_stored_unchanged)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_each_stored_form_has_its_state_and_keeps_its_members)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

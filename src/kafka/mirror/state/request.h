@@ -14,8 +14,8 @@ enum request_verb {
     REQUEST_REPORT,    // table_report for each row
     REQUEST_LIST,      // table_list, and the mirror's status
     REQUEST_OVERWRITE, // table_overwrite for the only row
-    // To the leader of the only row: its own row, if it copies the partition in that run. Otherwise, and from release
-    // 0.2.0, the row comes back with the log end offset, and with whether a transaction is open.
+    // To the leader of the only row: its own row, if it copies the partition in that run, or else the row that
+    // was sent. Either has the current log end offset, and tells whether a transaction is open.
     REQUEST_END,
     REQUEST_SYNC, // as REQUEST_LIST, after a sync of the groups that begins now. It also fails with TIMEOUT
 };

@@ -46,7 +46,7 @@ bool status_is_synced(const struct ox_mirror_status *status, const char *topic, 
 {
     const char *text = notes_last(&status->synced_runs, topic);
     int64_t synced;
-    return status->untracked || (text && ox_parse_i64(text, 0, INT64_MAX, &synced) == OX_OK && synced == run);
+    return text && ox_parse_i64(text, 0, INT64_MAX, &synced) == OX_OK && synced == run;
 }
 
 void groups_report_fail(struct ox_mirror_groups_report *report, const char *what, const char *why)
@@ -257,15 +257,12 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     notes_decode(&status->topic_unknowns, json_object_get(in, "topicUnknowns"));
     notes_decode(&status->topic_losses, json_object_get(in, "topicLosses"));
     notes_decode(&status->stale_groups, json_object_get(in, "staleGroups"));
-    status->tells_losses = status->surveyed && json_object_get(in, "topicLosses");
     for (size_t i = 0; i < OX_MIRROR_HIDDEN_KINDS; i++)
         status_set_text(&status->hidden[i], ox_json_text(json_object_get(in, "hidden"), hidden_names[i]));
-    status->unprobed = in && !json_object_get(in, "hidden");
     notes_decode(&status->committers, json_object_get(in, "committers"));
     notes_decode(&status->synced_runs, json_object_get(in, "syncedRuns"));
-    status->untracked = in && !json_object_get(in, "syncedRuns");
     status->unanswered = json_deep_copy(json_object_get(in, "unanswered"));
-    status->searched_ms = ox_json_int_or(in, "searchedAt", status->surveyed ? INT64_MAX : 0); // 0.2.0 does not tell
+    status->searched_ms = ox_json_int(in, "searchedAt");
     status->groups.at_ms = ox_json_int(groups, "at");
     status->groups.synced = ox_json_int(groups, "synced");
     status_set_text(&status->groups.error, ox_json_text(groups, "error"));
@@ -277,7 +274,6 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     notes_decode(&status->groups.share_starts, json_object_get(in, "shareStarts"));
     notes_decode(&status->groups.unserved, json_object_get(in, "unservedGroups"));
     notes_decode(&status->groups.shares_read, json_object_get(in, "sharesRead"));
-    status->groups.has_shares = json_object_get(groups, "uncopied") != NULL;
     OX_JSON_EACH(json_object_get(groups, "split"), name)
         if (json_is_string(name))
             notes_add(&status->groups.split, json_string_value(name), "");

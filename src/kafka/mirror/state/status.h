@@ -43,7 +43,6 @@ struct ox_mirror_groups_report {
     struct ox_map share_starts; // notes: by topic, sentences on share groups that start at its beginning
     struct ox_map shares_read;  // notes: by share group, its topics that the sync has read at the source
     bool seeks_orphans;         // not sent: this cluster may have share groups (sync/share_orphans.h)
-    bool has_shares;            // after decoding: it is not from release 0.3.0 or before, which ignore share groups
     struct ox_map split;        // notes, of which only the names count: see sync/leaders.h
 };
 
@@ -57,14 +56,11 @@ struct ox_mirror_status {
     struct ox_map topic_unknowns;               // notes: which of its configs have values without a known meaning
     struct ox_map topic_losses;                 // notes: why a copy would delete records that its source keeps
     struct ox_map stale_groups;                 // notes: by topic, why the sync of groups at its failover failed
-    bool tells_losses;                          // it is from a survey, and not from release 0.2.0
     char *hidden[OX_MIRROR_HIDDEN_KINDS];       // a sentence each, or NULL
-    bool unprobed;                              // it is from release 0.4.0 or before, which does not tell that
     struct ox_mirror_groups_report groups;
     struct ox_map committers; // notes: by "TOPIC GROUP", the wall time of its last commit without a member at the source
     struct ox_map readings;   // of sync/committers.h; it is not sent
     struct ox_map synced_runs; // notes: by topic, the run for which the offsets of all groups have been stored once
-    bool untracked;            // it is from release 0.1.0, which does not tell that
     json_t *unanswered;        // of control/leftovers.h: by topic, the run for which the last search failed; or NULL
     int64_t searched_ms;       // wall time of that search; 0: there has been none
     char *write_back_error;    // why offsets of groups, new topics or new partitions do not reach the source, or NULL

@@ -86,7 +86,7 @@ static bool acl_is_broad(const struct oxk_access_record_acl *acl)
            (acl->pattern == OX_ACL_PREFIXED || ox_acl_covers(acl, ""));
 }
 
-// A proxy and a broker of release 0.2.0 know only a certificate's common name, which a DENY must therefore reach too.
+// A proxy knows only a certificate's common name, which a DENY must therefore reach too.
 static void sync_want(struct acl_sync *a, struct oxk_access_record_acl acl)
 {
     bool denies = acl.permission == OX_ACL_DENY;

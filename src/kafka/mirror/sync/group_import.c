@@ -17,14 +17,13 @@
 #define ROW_BYTES 150u                 // of JSON around the strings of a row and its topic
 #define ESCAPE_BYTES 6u                // of JSON for one byte of a string, at most
 
-#define EARLY_ROWS "earlyRows"
 #define UNRELAYED "unrelayed"
 
 // ---- on the group coordinator
 
 static const json_t *args_rows(const json_t *args)
 {
-    const json_t *early = json_object_get(args, EARLY_ROWS);
+    const json_t *early = json_object_get(args, "earlyRows"); // from release 0.6.0
     return early ? early : json_object_get(args, "rows");
 }
 
@@ -64,7 +63,7 @@ static bool arrival_conflicts(const struct arrival *a, const struct oxk_offsets_
     return !old || (old->imported && old->offset != a->source_offset && old->imported != a->commit.imported);
 }
 
-// Adds the source's offset to a commit that has none, such as one of release 0.1.0, so that a later change shows.
+// Adds the source's offset to a commit that has none, so that a later change shows.
 static void arrival_note(struct ox_state_log *log, const struct arrival *a, const struct oxk_offsets_record_commit *old)
 {
     OX_CLEANUP(ox_free_ptr)
@@ -134,10 +133,11 @@ static enum ox_err import_row(struct import *im, json_t *row, size_t index)
                         .commit = offset_relayed(im->on_log.server->shard->loop, 0, 0, NULL)};
     a.commit.retention_ms = OFFSET_RETENTION_IMPORTED;
     struct oxk_offsets_record *r = &a.record;
-    const json_t *topics = json_object_get(im->args, "topics"), *fallback = json_array_get(row, 6);
+    const json_t *topics = json_object_get(im->args, "topics");
     const char *id;
     json_int_t offset;
-    if (json_unpack(row, "[ssiIs]", &r->group_id, &r->topic, &a.commit.partition, &offset, &a.commit.metadata) ||
+    if (json_unpack(row, "[ssiIsII]", &r->group_id, &r->topic, &a.commit.partition, &offset, &a.commit.metadata,
+                    &a.source_offset, &a.fallback) ||
         json_unpack(json_object_get(topics, r->topic), "[sI]", &id, &a.run) || !ox_kafka_uuid_parse(id, &r->topic_id) ||
         ox_kafka_name_check(r->topic) || a.commit.partition < 0 || ox_state_partition(r->group_id) != log->partition ||
         strlen(r->group_id) > OX_KAFKA_STRING_BYTES_MAX)
@@ -148,8 +148,6 @@ static enum ox_err import_row(struct import *im, json_t *row, size_t index)
         return OX_E_INVALID;
     a.commit.metadata = metadata;
     a.commit.offset = offset;
-    a.source_offset = fallback ? json_integer_value(json_array_get(row, 5)) : offset;
-    a.fallback = fallback ? json_integer_value(fallback) : -1;
     a.commit.imported = OX_MIN(a.source_offset, INT64_MAX - 1) + 1;
     arrival_apply(im, &a);
     return OX_OK;
@@ -167,9 +165,8 @@ static void import_done(struct ox_kafka_task *t, enum ox_kafka_error error)
 {
     struct import *im = CONTAINER_OF(t, struct import, on_log);
     enum ox_err err = error ? OX_E_TOPIC_FENCED : im->err;
-    json_t *skipped = json_object_get(im->lists, ox_mirror_group_list_names[OX_MIRROR_GROUPS_SKIPPED]);
     if (!err)
-        im->request->result = json_incref(ox_json_true(im->args, "lists") ? im->lists : skipped);
+        im->request->result = json_incref(im->lists);
     json_decref(im->lists);
     ox_op_finish(&im->request->op, err);
     ox_free(im);
@@ -203,11 +200,6 @@ static size_t imported_offset_bytes(const struct imported_offset *o)
     return ROW_BYTES + 2 * strlen(o->topic->name) + ESCAPE_BYTES * (strlen(o->group) + strlen(o->metadata));
 }
 
-static bool import_is_early(const struct group_import *import)
-{
-    return import->offsets->fallback >= 0;
-}
-
 static json_t *import_encode(struct group_import *import)
 {
     json_t *topics = json_object(), *rows = json_array();
@@ -226,7 +218,7 @@ static json_t *import_encode(struct group_import *import)
     import->sent = json_array_size(rows);
     json_int_t age_ms = (json_int_t)((ox_now_ns(import->op.loop) - import->read_ns) / OX_MS);
     return json_pack("{s:o, s:b, s:I, s:I, s:o}", "topics", topics, "lists", true, "ageMs", age_ms, "sentAt",
-                     (json_int_t)ox_wall_ms(import->op.loop), import_is_early(import) ? EARLY_ROWS : "rows", rows);
+                     (json_int_t)ox_wall_ms(import->op.loop), "rows", rows);
 }
 
 static void import_take_list(struct group_import *import, unsigned list, const json_t *indexes)
@@ -242,14 +234,10 @@ static void import_answered(struct ox_op *op)
 {
     struct group_import *import = CONTAINER_OF(op, struct group_import, call.op);
     json_auto_t *result = import->call.result;
-    bool too_old = op->err == OX_E_INVALID && import_is_early(import); // release 0.1.0 has found no rows
-    while (too_old && import->stored < import->count)
-        import->offsets[import->stored++].lists |= 1u << OX_MIRROR_GROUPS_BEHIND;
     if (op->err) {
-        ox_op_finish(&import->op, too_old ? OX_OK : op->err);
+        ox_op_finish(&import->op, op->err);
         return;
     }
-    import_take_list(import, OX_MIRROR_GROUPS_SKIPPED, result); // from release 0.1.0
     for (unsigned list = 0; list < OX_MIRROR_GROUP_LISTS; list++)
         import_take_list(import, list, json_object_get(result, ox_mirror_group_list_names[list]));
     OX_JSON_EACH(json_object_get(result, UNRELAYED), index)

@@ -22,7 +22,7 @@ struct imported_offset {
 // Errors: INVALID, TOPIC_FENCED (the coordinator is unavailable), SHUTDOWN, those of ox_peer_call_service.
 struct group_import {
     struct ox_op op;
-    struct imported_offset *offsets; // in and result: their groups share a state log; all or none have a fallback
+    struct imported_offset *offsets; // in and result: their groups share a state log
     size_t count, cap;               // in
     uint64_t read_ns;                // in: when the source was asked. A commit that has been relayed since then stays
     size_t stored;                   // result, which must start at 0: how many the coordinator has taken
@@ -33,12 +33,10 @@ struct group_import {
 // Starts the operation.
 void group_import_start(struct ox_kafka *k, struct group_import *import);
 
-// The request, whose context is the struct ox_kafka. The arguments are {"topics": {name: [id, run]}, "lists": true,
-// "ageMs", "sentAt", "rows": [[group, topic, partition, offset, metadata, source offset, fallback]]}. The result has the
-// indexes of rows under the names of group lists, and under "unrelayed".
-// Release 0.1.0 sends neither "lists" nor the last two members of a row, and its result
-// is only the list "skipped". It would store an early offset in full, so rows with a fallback are sent as "earlyRows".
-// It answers those with INVALID, and their groups count as behind.
+// The request, whose context is the struct ox_kafka. The arguments are {"topics": {name: [id, run]}, "ageMs", "sentAt",
+// "rows": [[group, topic, partition, offset, metadata, source offset, fallback]]}. The result has the indexes of rows
+// under the names of group lists, and under "unrelayed".
+// Release 0.6.0 needs "lists": true to give that result, and sends rows that have a fallback as "earlyRows".
 extern const struct ox_peer_service ox_mirror_import_offsets;
 
 #endif

@@ -1,7 +1,7 @@
 // offset_metadata.h - carries the metadata of a group's offset between brokers, in a row of JSON.
 //
 // A JSON string must be UTF-8, and metadata need not be: Python's confluent_kafka ends it with a zero byte, which the
-// codec keeps as C0 80. Such a row gets a last element with the bytes in base64. Release 0.5.0 ignores it.
+// codec keeps as C0 80. Such a row gets a last element with the bytes in base64.
 #ifndef KAFKA_MIRROR_SYNC_OFFSET_METADATA_H
 #define KAFKA_MIRROR_SYNC_OFFSET_METADATA_H
 

@@ -20,7 +20,7 @@ const struct oxk_mirror_record_row *progress_row(const struct ox_mirror_sync *sy
 }
 
 // A failover aborts an open transaction, although the source may have committed it together with a group's offsets.
-// A leader of release 0.1.0 does not report its last stable offset.
+// Stored by release 0.1.0: a row without a last stable offset.
 static enum progress partition_progress(const struct ox_mirror_sync *sync, const struct ox_mirror_sync_topic *topic,
                                         int32_t partition, int64_t end)
 {

@@ -54,8 +54,6 @@ static void sync_select(struct quota_sync *q, const struct oxk_describe_client_q
             sync_note_lacking(q, in->values[i].key);
         else if (ox_quota_check_rate((enum ox_quota_key)quota.key, quota.rate))
             sync_note_quota(q, &quota, "not copied, because its value is not a positive whole number");
-        else if (ox_quotas_check_brokers(q->server, (enum ox_quota_key)quota.key))
-            sync_note_quota(q, &quota, "not copied until all brokers have been upgraded");
         else
             *OX_KAFKA_APPEND(&q->arena, &q->edit.wanted, quotas) = quota;
     }

@@ -116,7 +116,7 @@ static ox_step search_take_listings(struct ox_seq *s)
 {
     struct search *f = CONTAINER_OF(s, struct search, seq);
     for (struct ox_peer_call *call = f->listings; call < f->listings + OX_STATE_PARTITIONS; call++) {
-        if (call->op.err && call->op.err != OX_E_UNSUPPORTED)
+        if (call->op.err)
             groups_report_fail(f->read->report, "listing the share groups here", ox_err_text(call->op.err));
         json_array_extend(f->pairs, call->result);
         json_decref(call->result);

@@ -69,7 +69,7 @@ static void world_init(struct world *w, enum verdict_question question)
         w->listed[i].reply = &w->records[i];
     }
     w->status = &w->listed[1].status;
-    w->status->tells_losses = true;
+    w->status->surveyed = true;
     status_set_synced(w->status, "t", RUN);
     w->listing = (struct oxk_metadata_response){.topics = w->at_source, .n_topics = 2};
     w->first = ends_init(&w->ends[0], &w->listing);
@@ -220,8 +220,8 @@ static struct planned_topic *copied_schemas(struct world *w, bool served, int64_
     X(group_needs_topic,     "RP",   "unmirrored",    notes_add(&w->status->groups.unmirrored, "t", "x")) \
     X(short_retention,       "RP",   "retention",     ARCHIVE; notes_add(&w->status->topic_losses, "t", "x")) \
     X(long_retention,        "",     "",              ARCHIVE) \
-    X(old_coordinator,       "",     "",              w->status->tells_losses = false) \
-    X(old_one_of_an_archive, "RP",   "unknown",       ARCHIVE; w->status->tells_losses = false) \
+    X(new_coordinator,       "",     "",              w->status->surveyed = false) \
+    X(new_one_of_an_archive, "RP",   "unknown",       ARCHIVE; w->status->surveyed = false) \
     X(not_added,             "RCP",  "notMirrored",   w->at_source[1].name = "new") \
     X(not_asked_about,       "",     "notMirrored?",  w->at_source[1].name = "new"; w->e.whole = false) \
     X(excluded,              "",     "",              w->at_source[1].name = "new"; configure(w, OX_MIRROR_TOPICS_EXCLUDE, "new")) \
@@ -246,7 +246,6 @@ static struct planned_topic *copied_schemas(struct world *w, bool served, int64_
     X(hidden_and_not_served, "",     "schemas?",      HIDDEN(SCHEMAS)) \
     X(groups_hidden,         "RP",   "hiddenGroups",  HIDDEN(GROUPS)) \
     X(probe_failed,          "RP",   "hiddenGroups",  HIDDEN(ERROR)) \
-    X(not_probed,            "RP",   "hiddenGroups",  w->status->unprobed = w->plan.logs_in = true) \
     X(topics_hidden,         "RP",   "hiddenTopics",  HIDDEN(SELECTED)) \
     X(hidden_not_asked,      "",     "hiddenTopics?", HIDDEN(SELECTED); w->e.whole = false) \
     X(others_hidden,         "",     "noCopy? permissions?", HIDDEN(UNSELECTED); HIDDEN(UNNAMED)) \

@@ -320,8 +320,6 @@ static void judge_permissions(struct judge *j)
     const struct ox_mirror_status *status = j->status;
     if (!*j->e->last->why && !status->error)
         judge_hidden(j, OX_MIRROR_HIDDEN_ERROR, TAKEOVER, "hiddenGroups");
-    judge_if(j, status->unprobed && j->e->plan->logs_in, TAKEOVER, "hiddenGroups",
-             "the mirror's coordinator has not checked which groups its user may see. Finish the upgrade");
     judge_hidden(j, OX_MIRROR_HIDDEN_GROUPS, TAKEOVER, "hiddenGroups");
     judge_hidden(j, OX_MIRROR_HIDDEN_SELECTED, j->e->whole ? TAKEOVER : WARNING, "hiddenTopics");
     judge_hidden(j, OX_MIRROR_HIDDEN_UNSELECTED, WARNING, "noCopy");
@@ -423,8 +421,8 @@ struct verdict verdict_judge(const struct evidence *e)
     OX_ASSERT(e->proofs || !(e->question & COPIED));
     judge_if(j, *e->last->why, COPIED, "source", "%s", e->last->why);
     judge_if(j, unsynced && !j->verdict.problems, TAKEOVER, "groups", "the last sync of group offsets failed: %s", unsynced);
-    judge_if(j, e->plan->filters.archives && !j->status->tells_losses, TAKEOVER, "unknown",
-             "the mirror's coordinator has not compared the excluded retention with the source's. Finish any upgrade");
+    judge_if(j, e->plan->filters.archives && !j->status->surveyed, TAKEOVER, "unknown",
+             "the mirror's coordinator has not compared the excluded retention with the source's yet: run it again");
     PLAN_EACH(e->plan, t) {
         j->topic = t->name;
         if (t->phase != PHASE_STOPPED && (!e->topics || names_have(e->topics, t->name)))
