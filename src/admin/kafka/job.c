@@ -46,8 +46,8 @@ static void job_done(struct ox_seq *s, enum ox_err err)
     ox_mirror_promote_fini(&job->promote);
     ox_mirror_clients_fini(&job->clients);
     ox_mirror_describe_fini(&job->describe);
-    survey_fini(&job->source.survey);
-    survey_fini(&job->watched.survey);
+    source_metadata_fini(&job->source.metadata);
+    source_metadata_fini(&job->watched.metadata);
     for (size_t i = 0; i < job->n_verifications; i++)
         ox_mirror_verification_fini(&job->verifications[i]);
     ox_free(job->verifications);
@@ -108,19 +108,19 @@ ox_step mirror_job_describe(struct mirror_job *job, ox_step_fn next)
     return OX_WAIT(&job->seq, job_continue);
 }
 
-ox_step mirror_job_survey(struct mirror_job *job, struct source_offsets *offsets, bool starts, ox_step_fn next)
+ox_step mirror_job_list_offsets(struct mirror_job *job, struct source_offsets *offsets, bool starts, ox_step_fn next)
 {
     const struct ox_mirror_view *mirror = job->describe.mirrors;
-    survey_fini(&offsets->survey);
+    source_metadata_fini(&offsets->metadata);
     *offsets =
-        (struct source_offsets){.starts = starts, .survey.all = ox_kv_find(&mirror->config, OX_MIRROR_TOPICS_INCLUDE)};
+        (struct source_offsets){.starts = starts, .metadata.all = ox_kv_find(&mirror->config, OX_MIRROR_TOPICS_INCLUDE)};
     for (size_t i = 0; i < mirror->n_topics; i++)
-        survey_want(&offsets->survey, mirror->topics[i].name);
+        source_metadata_want(&offsets->metadata, mirror->topics[i].name);
     if (job->evidence.question == ASK_READY && offsets == job->evidence.first) {
-        survey_want(&offsets->survey, SCHEMAS_TOPIC);
-        offsets->survey.all = true;
+        source_metadata_want(&offsets->metadata, SCHEMAS_TOPIC);
+        offsets->metadata.all = true;
     }
-    ox_seq_bind(&job->seq, &offsets->op, "admin.mirror.survey");
+    ox_seq_bind(&job->seq, &offsets->op, "admin.mirror.metadata");
     source_offsets_start(offsets, ox_mirror_source(job->server->mirrors, job->name));
     return OX_WAIT(&job->seq, next);
 }
@@ -144,8 +144,8 @@ const char *mirror_job_read_accepted(const struct mirror_job *job, const char **
 {
     const char *kinds = admin_query(job->r, "accept");
     for (struct ox_word w = {.at = kinds}; ox_word_next(&w, ", ");)
-        if (!ox_words_have(VERDICT_ACCEPTABLE, ", ", w.at, w.len))
-            return "only these kinds of problem can be accepted: " VERDICT_ACCEPTABLE;
+        if (!ox_words_have(ACCEPTABLE_PROBLEMS, ", ", w.at, w.len))
+            return "only these kinds of problem can be accepted: " ACCEPTABLE_PROBLEMS;
     *ret_kinds = kinds;
     return NULL;
 }

@@ -7,8 +7,8 @@
 #include "kafka/mirror/control/describe.h"
 #include "kafka/mirror/promote/clients.h"
 #include "kafka/mirror/promote/promotion.h"
+#include "kafka/mirror/readiness/readiness.h"
 #include "kafka/mirror/rescue/rescue.h"
-#include "kafka/mirror/verdict/verdict.h"
 
 // A step that finishes without an error has answered the request. The job frees all of its members.
 struct mirror_job {
@@ -33,7 +33,7 @@ struct mirror_job {
         size_t count, cap;
         json_t *rows; // of the answer
     } rescue;
-    struct evidence evidence; // it refers to the next members
+    struct readiness_input evidence; // it refers to the next members
     struct reports before, after;
     struct ox_map named, left_behind, unsearched;
     int64_t watch_seconds; // how long the source's ends must stay as they are, or how far back direct writes count
@@ -49,7 +49,7 @@ void mirror_job_start(struct admin_request *r, ox_step_fn first);
 ox_step mirror_job_describe(struct mirror_job *job, ox_step_fn next);
 // Asks the source for the offsets of the described topics, and for all its topics if a verdict needs them.
 // `offsets` is a member of the job.
-ox_step mirror_job_survey(struct mirror_job *job, struct source_offsets *offsets, bool starts, ox_step_fn next);
+ox_step mirror_job_list_offsets(struct mirror_job *job, struct source_offsets *offsets, bool starts, ox_step_fn next);
 // Fills in the topics of `change` from a body's "topics", which may be NULL, and "allTopics". Returns what is wrong, or NULL.
 const char *mirror_job_read_topics(struct mirror_job *job, const json_t *topics, bool all);
 // Reads the query's `accept`, which may be missing. Returns what is wrong, or NULL.

@@ -7,7 +7,7 @@
 #define PROPERTIES_MAX 1000u
 #define PATTERNS_MAX 100u
 #define NAMED_MAX 10u // topics in a warning
-#define QUESTION(name) (&(const enum verdict_question){ASK_##name})
+#define QUESTION(name) (&(const enum readiness_question){ASK_##name})
 #define VERB(name) (&(const enum ox_mirror_verb){OX_MIRROR_##name}) // a route's argument
 
 // ---- describing

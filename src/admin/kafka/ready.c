@@ -1,4 +1,4 @@
-// ready.c - what a failover would lose now, and whether the copy has caught up. kafka/mirror/verdict decides.
+// ready.c - what a failover would lose now, and whether the copy has caught up. kafka/mirror/readiness decides.
 //
 // The source's ends are read before the leaders report. A copy that is complete now is not for long if a producer still
 // runs, so `ready` then watches those ends for a while. In the end the leaders report once more.
@@ -11,19 +11,19 @@
 #define WATCH_STEP_NS (500 * OX_MS)
 
 // Judges what has been gathered so far. The verdict is empty and unsettled if the mirror has been deleted.
-static struct verdict ready_judge(struct mirror_job *job)
+static struct readiness ready_judge(struct mirror_job *job)
 {
     const struct mirror *mirror = registry_find(job->server->mirrors, job->name);
     job->evidence.plan = mirror ? &mirror->plan : NULL;
     job->evidence.proofs = job->before.proofs;
-    return mirror ? verdict_judge(&job->evidence) : (struct verdict){.unsettled = true};
+    return mirror ? readiness_check(&job->evidence) : (struct readiness){.unsettled = true};
 }
 
 // The operator's list of accepted kinds if the verdict has a finding of one, or else NULL.
-static const char *ready_find_accepted(const struct mirror_job *job, const struct verdict *v)
+static const char *ready_find_accepted(const struct mirror_job *job, const struct readiness *v)
 {
     for (size_t i = 0; i < v->n_findings; i++)
-        if (verdict_kinds_have(job->evidence.accepted, v->findings[i].kind))
+        if (problem_kinds_have(job->evidence.accepted, v->findings[i].kind))
             return job->evidence.accepted;
     return NULL;
 }
@@ -31,8 +31,8 @@ static const char *ready_find_accepted(const struct mirror_job *job, const struc
 static ox_step ready_answer(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    OX_CLEANUP(verdict_fini)
-    struct verdict v = ready_judge(job);
+    OX_CLEANUP(readiness_fini)
+    struct readiness v = ready_judge(job);
     if (!job->evidence.plan)
         return OX_FINISH(s, OX_E_NOT_FOUND);
     json_auto_t *problems = json_array(), *warnings = json_array(), *rows = json_array();
@@ -42,13 +42,13 @@ static ox_step ready_answer(struct ox_seq *s)
                                         "message", ox_json_string(f->message)));
     if (job->evidence.question == ASK_CAUGHT_UP)
         return mirror_job_answer(job, json_pack("{s:b, s:O}", "caughtUp", !v.problems, "problems", problems));
-    for (const struct judged_topic *t = v.topics; t < v.topics + v.n_topics; t++)
+    for (const struct checked_topic *t = v.topics; t < v.topics + v.n_topics; t++)
         json_array_append_new(rows, json_pack("{s:s, s:s, s:I, s:I}", "name", t->name, "state",
                                               ox_mirror_state_name((int)t->state), "missingRecords",
                                               (json_int_t)t->missing, "openTransactions", (json_int_t)t->transactions));
     OX_CLEANUP(ox_str_fini)
     struct ox_str kinds = {0};
-    bool acceptable = verdict_name_acceptable(&v, &kinds);
+    bool acceptable = readiness_name_acceptable(&v, &kinds);
     return mirror_job_answer(job, json_pack("{s:b, s:O, s:O, s:O, s:o?, s:s*, s:s*}", "ready", !v.problems, "topics",
                                             rows, "problems", problems, "warnings", warnings, "groups",
                                             groups_report_encode(&job->after.listed.status.groups), "acceptable",
@@ -102,15 +102,15 @@ static ox_step ready_find_source_ends_again(struct ox_seq *s)
         return OX_FINISH(s, OX_E_SHUTDOWN);
     job->evidence.watched = ox_now_ns(s->loop) >= job->watch_end_ns;
     job->evidence.last = &job->watched;
-    return mirror_job_survey(job, &job->watched, false, ready_watch);
+    return mirror_job_list_offsets(job, &job->watched, false, ready_watch);
 }
 
 static ox_step ready_watch(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
     uint64_t now = ox_now_ns(s->loop), left = job->watch_end_ns > now ? job->watch_end_ns - now : 0;
-    OX_CLEANUP(verdict_fini)
-    struct verdict v = ready_judge(job);
+    OX_CLEANUP(readiness_fini)
+    struct readiness v = ready_judge(job);
     if (job->evidence.question == ASK_CAUGHT_UP || job->evidence.watched || v.unsettled)
         return ready_ask_leaders(job, &job->after, ready_describe_whole);
     return OX_SLEEP(s, OX_MIN(left, WATCH_STEP_NS), ready_find_source_ends_again);
@@ -124,8 +124,8 @@ static ox_step ready_end_grace(struct ox_seq *s)
 // While producers write, some records are always on their way.
 static ox_step ready_allow_grace(struct ox_seq *s)
 {
-    OX_CLEANUP(verdict_fini)
-    struct verdict v = ready_judge(mirror_job_of(s));
+    OX_CLEANUP(readiness_fini)
+    struct readiness v = ready_judge(mirror_job_of(s));
     return v.lagging ? OX_SLEEP(s, GRACE_NS, ready_end_grace) : OX_GOTO(s, ready_watch);
 }
 
@@ -143,19 +143,19 @@ static ox_step ready_find_source_ends(struct ox_seq *s)
     struct mirror_job *job = mirror_job_of(s);
     for (size_t i = 0; job->describe.topics && i < job->describe.mirrors->n_topics; i++)
         notes_add(&job->named, job->describe.mirrors->topics[i].name, "");
-    job->evidence = (struct evidence){*(const enum verdict_question *)job->r->route->arg,
-                                      .topics = job->describe.topics ? &job->named : NULL,
-                                      .whole = !job->describe.topics,
-                                      .first = &job->source,
-                                      .last = &job->source,
-                                      .before = &job->before.listed,
-                                      .left_behind = &job->left_behind,
-                                      .unsearched = &job->unsearched,
-                                      .serves_schemas = job->server->mirrors->schemas.are_served};
+    job->evidence = (struct readiness_input){*(const enum readiness_question *)job->r->route->arg,
+                                             .topics = job->describe.topics ? &job->named : NULL,
+                                             .whole = !job->describe.topics,
+                                             .first = &job->source,
+                                             .last = &job->source,
+                                             .before = &job->before.listed,
+                                             .left_behind = &job->left_behind,
+                                             .unsearched = &job->unsearched,
+                                             .serves_schemas = job->server->mirrors->schemas.are_served};
     const char *wrong = mirror_job_read_accepted(job, &job->evidence.accepted);
     if (wrong)
         return mirror_job_fail(job, OX_E_INVALID, wrong);
-    return mirror_job_survey(job, &job->source, false, ready_find_our_ends);
+    return mirror_job_list_offsets(job, &job->source, false, ready_find_our_ends);
 }
 
 static ox_step ready_start(struct ox_seq *s)

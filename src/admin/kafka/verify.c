@@ -88,7 +88,7 @@ static ox_step verify_sliced(struct ox_seq *s)
     struct mirror_job *job = mirror_job_of(s);
     const struct ox_mirror_verification *v = job->verify.verification;
     if (ox_mirror_verification_is_out_of_range(v))
-        return mirror_job_survey(job, &job->source, true, verify_skip_deleted);
+        return mirror_job_list_offsets(job, &job->source, true, verify_skip_deleted);
     job->at += v->difference || v->error || v->next >= v->to;
     return OX_GOTO(s, verify_next);
 }
@@ -133,7 +133,7 @@ static ox_step verify_plan(struct ox_seq *s)
 static ox_step verify_find_starts(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    return mirror_job_survey(job, &job->source, true, verify_plan);
+    return mirror_job_list_offsets(job, &job->source, true, verify_plan);
 }
 
 static ox_step verify_start(struct ox_seq *s)

@@ -199,10 +199,10 @@ static ox_step assessment_read_topics(struct ox_seq *s)
     a->stage = ASSESS_TOPICS;
     a->report->source.round_trip_ms = (int64_t)((ox_now_ns(s->loop) - a->asked_ns) / OX_MS);
     assessment_choose_topics(a);
-    a->ends.survey = (struct survey){.all = true, .configs = true, .permissions = true, .defaults = true};
+    a->ends.metadata = (struct source_metadata){.all = true, .configs = true, .permissions = true, .defaults = true};
     OX_MAP_EACH_OF(&a->topics, const struct note, node, topic)
-        survey_want(&a->ends.survey, topic->name);
-    survey_want(&a->ends.survey, SCHEMAS_TOPIC);
+        source_metadata_want(&a->ends.metadata, topic->name);
+    source_metadata_want(&a->ends.metadata, SCHEMAS_TOPIC);
     ox_seq_bind(s, &a->ends.op, "mirror.assess.topics");
     source_offsets_start(&a->ends, ox_source_ref(a->trial.source));
     return OX_WAIT(s, assessment_try_adding);
@@ -267,7 +267,7 @@ static ox_step assessment_connect(struct ox_seq *s)
     a->mirror.source = a->trial.source;
     a->listing.all = true;
     ox_seq_bind(s, &a->listing.op, "mirror.assess.listing");
-    survey_start(&a->listing, a->trial.source);
+    source_metadata_start(&a->listing, a->trial.source);
     return OX_WAIT(s, assessment_ask_versions);
 }
 
@@ -295,8 +295,8 @@ static void assessment_done(struct ox_seq *s)
     notes_fini(&a->groups);
     notes_fini(&a->scram_users);
     notes_fini(&a->denied_groups);
-    survey_fini(&a->listing);
-    survey_fini(&a->ends.survey);
+    source_metadata_fini(&a->listing);
+    source_metadata_fini(&a->ends.metadata);
     ox_kafka_call_fini(&a->versions.call);
     status_fini(&a->mirror.status);
     plan_fini(&a->mirror.plan);

@@ -13,7 +13,7 @@ struct ox_mirror_assess {
     struct ox_op op;
     const char *mirror;              // in: it need not exist; or NULL
     const struct ox_kv *config;      // in: as for OX_MIRROR_CREATE, or for OX_MIRROR_CONFIGURE if the mirror exists
-    const char *accepted;            // in: kinds of VERDICT_ACCEPTABLE that count only as differences; or NULL
+    const char *accepted;            // in: kinds of ACCEPTABLE_PROBLEMS that count only as differences; or NULL
     const char *id;                  // in: by which the caller finds its progress; or NULL
     struct assessment_report report; // result: the caller frees it, also after an error
     char why[1024];                  // result: a sentence for the user after an error, or empty

@@ -31,7 +31,7 @@ struct assessment {
     struct ox_op op;
     uint64_t asked_ns; // for the versions
 
-    struct survey listing;
+    struct source_metadata listing;
     struct ox_source_call versions;
     struct ox_map topics;           // that are assessed
     struct source_offsets ends;     // of those and of SCHEMAS_TOPIC, with configs and permissions
@@ -51,7 +51,7 @@ struct assessment {
 
 // The assessed topics for which the source has no error.
 #define ASSESSED_EACH(a, t)                                                        \
-    OX_MAP_EACH_OF(&(a)->ends.survey.topics, const struct surveyed_topic, node, t) \
+    OX_MAP_EACH_OF(&(a)->ends.metadata.topics, const struct source_topic, node, t) \
         if (!t->error && notes_last(&(a)->topics, t->name))
 
 // inventory.c

@@ -79,7 +79,7 @@ static void racks_compare(struct assessment *a)
 // The verdict has spoken of a registry that is hidden or not selected.
 static void registry_compare(struct assessment *a)
 {
-    const struct surveyed_topic *t = survey_find(&a->ends.survey, SCHEMAS_TOPIC);
+    const struct source_topic *t = source_metadata_find(&a->ends.metadata, SCHEMAS_TOPIC);
     if (notes_last(&a->topics, SCHEMAS_TOPIC) && !a->all->schemas.are_served)
         DIFFERS(a, "registry", NULL,
                 "the source has a schema registry. To take it over, set schemaRegistryPort on every broker");

@@ -99,8 +99,8 @@ static ox_step inventory_take_ids(struct ox_seq *s)
 // Only the leader's replica counts.
 static void inventory_add_sizes(struct inventory *v, const struct oxk_describe_log_dirs_response_topic *logs)
 {
-    const struct surveyed_topic *t =
-        notes_last(&v->a->topics, logs->name) ? survey_find(&v->a->ends.survey, logs->name) : NULL;
+    const struct source_topic *t =
+        notes_last(&v->a->topics, logs->name) ? source_metadata_find(&v->a->ends.metadata, logs->name) : NULL;
     for (size_t i = 0; t && i < logs->n_partitions; i++) {
         const struct oxk_describe_log_dirs_response_partition *p = &logs->partitions[i];
         if (p->partition_index >= 0 && p->partition_index < t->n_partitions && !p->is_future_key &&

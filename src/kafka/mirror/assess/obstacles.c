@@ -4,7 +4,7 @@
 #include "auth/auth.h"
 #include "kafka/mirror/assess/assess_int.h"
 #include "kafka/mirror/control/configs.h"
-#include "kafka/mirror/verdict/verdict.h"
+#include "kafka/mirror/readiness/readiness.h"
 #include "kafka/topics/catalog.h"
 
 // The kinds of a verdict that pass as the copy catches up and the clients move.
@@ -16,7 +16,7 @@
 // `text` may be NULL, for no obstacle.
 static void obstacle_add(struct assessment *a, enum move_step step, const char *kind, const char *subject, const char *text)
 {
-    bool is_accepted = verdict_kinds_have(a->assess->accepted, kind);
+    bool is_accepted = problem_kinds_have(a->assess->accepted, kind);
     if (text)
         findings_add(is_accepted ? &a->report->differences : &a->report->obstacles[step], kind, subject, "%s", text);
 }
@@ -24,14 +24,14 @@ static void obstacle_add(struct assessment *a, enum move_step step, const char *
 // `add` has not checked the topics that an existing mirror has already.
 static const char *topic_explain_uncopied(const struct assessment *a, const struct ox_mirror_item *item)
 {
-    const struct surveyed_topic *t = survey_find(&a->ends.survey, item->name);
+    const struct source_topic *t = source_metadata_find(&a->ends.metadata, item->name);
     const struct planned_topic *planned = plan_find(&a->mirror.plan, item->name);
     if (item->err)
         return item->why;
     if (t->unreadable || t->configs_error == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED)
-        return survey_error_text(OX_KAFKA_TOPIC_AUTHORIZATION_FAILED);
+        return source_error_text(OX_KAFKA_TOPIC_AUTHORIZATION_FAILED);
     if (t->error)
-        return survey_error_text(t->error);
+        return source_error_text(t->error);
     return plan_is_replaced(planned, t->id) ? "the topic was re-created at the source" : NULL;
 }
 
@@ -45,7 +45,7 @@ static void copying_judge(struct assessment *a)
         obstacle_add(
             a, STEP_COPY, "empty",
             NULL, "the mirror's user sees no selected topic that has yet to move. Unless all have moved, check the patterns and its rights");
-    else if (!a->ends.survey.permissions)
+    else if (!a->ends.metadata.permissions)
         findings_add(&a->report->unknowns[STEP_COPY], "rights", NULL,
                      "before Kafka 2.3, a source does not tell whether the mirror's user has Read on a topic");
 }
@@ -67,7 +67,7 @@ static void forwarding_judge(struct assessment *a)
     if (a->forwarding_limits.op.err)
         obstacle_add(a, STEP_FORWARD, "limits", NULL, a->forwarding_limits.why);
     ASSESSED_EACH(a, t)
-        obstacle_add(a, STEP_FORWARD, "topic", t->name, survey_explain_unwritable(t));
+        obstacle_add(a, STEP_FORWARD, "topic", t->name, source_topic_explain_unwritable(t));
     OX_MAP_EACH_OF(&a->denied_groups, const struct note, node, group)
         obstacle_add(a, STEP_FORWARD, "group", group->name, GROUP_READ_TEXT);
 }
@@ -86,10 +86,10 @@ static void status_note_configs(struct assessment *a)
 {
     struct ox_mirror_status *status = &a->mirror.status;
     const struct ox_patterns *excluded = &a->mirror.plan.filters.configs_exclude;
-    status->surveyed = true;
+    status->asked_source = true;
     ASSESSED_EACH(a, t) {
         notes_take(&status->topic_unknowns, t->name, configs_explain_unknown(t, excluded));
-        notes_take(&status->topic_omissions, t->name, configs_explain_omitted(&a->ends.survey, t, excluded));
+        notes_take(&status->topic_omissions, t->name, configs_explain_omitted(&a->ends.metadata, t, excluded));
         notes_take(&status->topic_warnings, t->name, configs_explain_size(a->all, t));
         notes_take(&status->topic_losses, t->name, configs_explain_loss(a->all, t, excluded));
     }
@@ -106,7 +106,7 @@ static bool status_hides(const struct ox_mirror_status *status, const char *sent
 static void finding_file(struct assessment *a, const struct finding *f)
 {
     bool is_unseen = status_hides(&a->mirror.status, f->message);
-    if (!is_unseen && verdict_kinds_have(PASSING_KINDS ", " REWORDED_KINDS, f->kind))
+    if (!is_unseen && problem_kinds_have(PASSING_KINDS ", " REWORDED_KINDS, f->kind))
         return;
     if (f->refuses & ASK_FORWARD)
         obstacle_add(a, STEP_FORWARD, f->kind, f->topic, f->message);
@@ -121,11 +121,10 @@ static void promotion_judge(struct assessment *a)
     status_note_configs(a);
     struct oxk_mirror_record no_rows = {.rows = &(struct oxk_mirror_record_row){0}};
     const struct mirror_request rows = {.reply = &no_rows, .status = a->mirror.status};
-    OX_CLEANUP(verdict_fini)
-    struct verdict v = verdict_judge(&(struct evidence){ASK_PROMOTE, &a->mirror.plan, .whole = true, .first = &a->ends,
-                                                        .last = &a->ends, .before = &rows, .after = &rows, .quiet_ms = -1,
-                                                        .stricter = a->limits.op.err ? a->limits.why : NULL,
-                                                        .serves_schemas = a->all->schemas.are_served});
+    OX_CLEANUP(readiness_fini)
+    struct readiness v = readiness_check(&(struct readiness_input){
+        ASK_PROMOTE, &a->mirror.plan, .whole = true, .first = &a->ends, .last = &a->ends, .before = &rows, .after = &rows,
+        .quiet_ms = -1, .stricter = a->limits.op.err ? a->limits.why : NULL, .serves_schemas = a->all->schemas.are_served});
     for (size_t i = 0; i < v.n_findings; i++)
         finding_file(a, &v.findings[i]);
     for (size_t i = 0; v.n_topics == 0 && i < OX_MIRROR_HIDDEN_KINDS; i++) // a verdict on no topic leaves these out
@@ -151,7 +150,7 @@ static void markers_judge(struct assessment *a)
             NULL, FILLERS_DENIED_TEXT ". Only a write shows whether its rights suffice: forward one topic, and run `promote --write-back --dry-run`");
 }
 
-static void topic_judge_write_back(struct assessment *a, const struct surveyed_topic *t)
+static void topic_judge_write_back(struct assessment *a, const struct source_topic *t)
 {
     const struct ox_kafka_topic *copy = ox_kafka_topic_find(a->all->server, t->name);
     OX_CLEANUP(ox_kv_fini)

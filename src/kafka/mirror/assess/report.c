@@ -58,7 +58,7 @@ static json_t *source_encode(const struct source_facts *s)
                      "roundTripMs", (json_int_t)s->round_trip_ms);
 }
 
-static const char *step_verdict(const struct assessment_report *r, enum move_step step)
+static const char *step_outcome(const struct assessment_report *r, enum move_step step)
 {
     if (ox_map_count(&r->obstacles[step]))
         return "NOT_POSSIBLE";
@@ -73,7 +73,7 @@ json_t *assessment_report_encode(const struct assessment_report *r)
     for (enum move_step step = 0; step < MOVE_STEPS; step++) {
         possible &= ox_map_count(&r->obstacles[step]) == 0;
         json_array_append_new(steps, json_pack("{s:s, s:s, s:o, s:o}", "step", names[step], "verdict",
-                                               step_verdict(r, step), "obstacles", findings_encode(&r->obstacles[step]),
+                                               step_outcome(r, step), "obstacles", findings_encode(&r->obstacles[step]),
                                                "unknowns", findings_encode(&r->unknowns[step])));
     }
     return json_pack("{s:b, s:o, s:o, s:o, s:o}", "possible", possible, "source", source_encode(&r->source), "steps",

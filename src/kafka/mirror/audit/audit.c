@@ -193,9 +193,9 @@ static ox_step audit_fetched(struct ox_seq *s)
 static ox_step audit_fetch(struct ox_seq *s)
 {
     struct ox_audit *a = audit_of(s);
-    const struct surveyed_topic *t = survey_find(&a->survey, a->topic);
+    const struct source_topic *t = source_metadata_find(&a->metadata, a->topic);
     if (s->err)
-        return audit_fail(a, a->survey.why);
+        return audit_fail(a, a->metadata.why);
     if (t->error || a->index >= t->n_partitions || t->leaders[a->index].node < 0)
         return audit_fail(a, "the partition has no leader at the source");
     a->fetch = (struct source_fetch){.topic = a->topic,
@@ -220,10 +220,10 @@ static ox_step audit_find_leader(struct ox_seq *s)
         audit_compare_local(a, NULL);
     if (a->local_only || a->from == a->to)
         return audit_conclude(a, a->comparison.next >= a->stable || a->from == a->to);
-    survey_fini(&a->survey);
-    survey_want(&a->survey, a->topic);
-    ox_seq_bind(s, &a->survey.op, "mirror.audit.leader");
-    survey_start(&a->survey, a->source);
+    source_metadata_fini(&a->metadata);
+    source_metadata_want(&a->metadata, a->topic);
+    ox_seq_bind(s, &a->metadata.op, "mirror.audit.leader");
+    source_metadata_start(&a->metadata, a->source);
     return OX_WAIT(s, audit_fetch);
 }
 
@@ -295,7 +295,7 @@ void ox_audit_free(struct ox_audit *a)
 {
     if (!a)
         return;
-    survey_fini(&a->survey);
+    source_metadata_fini(&a->metadata);
     audit_keys_fini(&a->keys);
     ox_source_unref(a->source);
     ox_free(a->transactions);

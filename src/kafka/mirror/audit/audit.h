@@ -4,7 +4,7 @@
 
 #include "kafka/mirror/audit/compare.h"
 #include "kafka/mirror/source/fetch.h"
-#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/source/metadata.h"
 
 enum ox_audit_scope {
     OX_AUDIT_ALL,          // the batches, and in a compacted topic also the keys and the open transactions
@@ -46,7 +46,7 @@ struct ox_audit {
     bool uncommitted;      // the next fetch goes beyond the source's last stable offset
     bool local_only;       // the source has been read to its end, and the copy's own later records follow
     uint64_t throttled_ns; // since when the source has been withholding records; 0: it has not
-    struct survey survey;
+    struct source_metadata metadata;
     struct source_fetch fetch;
     struct ox_link parked;
     int64_t ticket;

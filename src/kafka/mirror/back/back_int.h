@@ -57,7 +57,7 @@ struct exchange {
     const char *topic;             // in: borrowed until done
     struct ox_kafka_uuid topic_id; // in: at the source, or zero. With it, no batch reaches a new topic of the same name
     int32_t partition;             // in
-    struct surveyed_leader leader; // in
+    struct source_leader leader;   // in
     struct piece piece;            // in, for a write
     int32_t attempt;               // in, for fillers
     int16_t error;                 // result: Kafka's. Among several fillers, it may be that of any

@@ -156,7 +156,7 @@ static ox_step following_call(struct following *f, enum ox_kafka_api_key key, in
     f->call = (struct ox_source_call){.key = key,
                                       .version_min = version,
                                       .version_max = version,
-                                      .node = f->ends.survey.listing->controller_id,
+                                      .node = f->ends.metadata.listing->controller_id,
                                       .lane = LANE_ADMIN};
     ox_seq_bind(&f->seq, &f->call.op, "mirror.back.change");
     ox_source_call(f->mirror->source, &f->call, request);
@@ -196,7 +196,7 @@ static ox_step following_create(struct following *f, const struct ox_kafka_topic
 static ox_step following_compare(struct ox_seq *s)
 {
     struct following *f = following_of(s);
-    const struct surveyed_topic *source = survey_find(&f->ends.survey, f->name);
+    const struct source_topic *source = source_metadata_find(&f->ends.metadata, f->name);
     const struct ox_kafka_topic *local = ox_kafka_topic_find_id(f->mirror->all->server, f->id);
     if (s->err)
         return following_fail(f, f->ends.why);
@@ -205,7 +205,7 @@ static ox_step following_compare(struct ox_seq *s)
     if (source->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION && !f->run)
         return following_create(f, local);
     if (source->error)
-        return following_fail(f, survey_error_text(source->error));
+        return following_fail(f, source_error_text(source->error));
     for (int32_t i = 0; !f->run && i < source->n_partitions; i++)
         if (source->leaders[i].offset != 0)
             return following_fail(f, "the source has a topic of this name that is not known to be empty. Delete it "
@@ -214,7 +214,7 @@ static ox_step following_compare(struct ox_seq *s)
 }
 
 // A topic that is deleted here stays at the source. Only its write-back ends.
-static ox_step following_survey(struct ox_seq *s)
+static ox_step following_ask_metadata(struct ox_seq *s)
 {
     struct following *f = following_of(s);
     const struct ox_kafka_topic *local = s->err ? NULL : ox_kafka_topic_find(f->mirror->all->server, f->name);
@@ -234,8 +234,8 @@ static ox_step following_survey(struct ox_seq *s)
                 " selects it");
     if (!local || is_deleted)
         return OX_GOTO(s, following_record);
-    survey_want(&f->ends.survey, f->name);
-    ox_seq_bind(s, &f->ends.op, "mirror.back.survey");
+    source_metadata_want(&f->ends.metadata, f->name);
+    ox_seq_bind(s, &f->ends.op, "mirror.back.metadata");
     source_offsets_start(&f->ends, ox_mirror_source(f->mirror->all, f->mirror->name));
     return OX_WAIT(s, following_compare);
 }
@@ -245,12 +245,12 @@ static ox_step following_next(struct ox_seq *s)
     struct following *f = following_of(s);
     if (f->at == f->names.count || !f->mirror->all->running)
         return OX_FINISH(s, OX_OK);
-    survey_fini(&f->ends.survey);
+    source_metadata_fini(&f->ends.metadata);
     ox_kafka_call_fini(&f->call.call);
     f->name = f->names.pairs[f->at++].key;
     ox_seq_bind(s, &f->read, "mirror.back.topic");
     ox_kafka_topic_read(f->mirror->all->server, &f->read, f->name);
-    return OX_WAIT(s, following_survey);
+    return OX_WAIT(s, following_ask_metadata);
 }
 
 // ---- all topics
@@ -273,7 +273,7 @@ static void following_list(struct following *f)
 static void following_done(struct ox_seq *s)
 {
     struct following *f = following_of(s);
-    survey_fini(&f->ends.survey);
+    source_metadata_fini(&f->ends.metadata);
     ox_kafka_call_fini(&f->call.call);
     ox_arena_fini(&f->arena);
     ox_kv_fini(&f->names);

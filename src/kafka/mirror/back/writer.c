@@ -206,7 +206,7 @@ static const char *exchange_error_text(const struct exchange *e)
     case OX_KAFKA_TOPIC_AUTHORIZATION_FAILED: return "the mirror's user needs Write on the topic at the source";
     case OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED:
         return "the mirror's user needs ClusterAction on the source cluster, or Alter from Kafka 3.8 on";
-    default: return survey_error_text(e->error);
+    default: return source_error_text(e->error);
     }
 }
 

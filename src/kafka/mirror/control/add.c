@@ -3,7 +3,7 @@
 // A local topic may have records only as far as they are known to equal the source's. In a failback the source says
 // how far that is, and the records after that offset are set aside.
 #include "kafka/mirror/control/change.h"
-#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/source/metadata.h"
 #include "kafka/mirror/sync/lineage.h"
 #include "kafka/topics/catalog.h"
 #include "kafka/txn/txn.h"
@@ -14,7 +14,7 @@
 
 // A topic that the source has. Its lineage has the same index.
 struct candidate {
-    const struct surveyed_topic *source;
+    const struct source_topic *source;
     struct ox_mirror_topic_edit local;
     int64_t *keep; // as in struct planned_topic, for the partitions that have been checked so far
     int32_t n_keep;
@@ -26,7 +26,7 @@ struct adding {
     struct ox_mirrors *all;
     struct ox_mirror_change *change;
     struct plan *trial; // gets the topics in place of the stored plan; or NULL
-    struct survey survey;
+    struct source_metadata metadata;
     struct ox_mirror_lineage lineage;
     struct candidate *candidates;
     size_t at;
@@ -359,7 +359,7 @@ static ox_step add_read_rows(struct ox_seq *s)
 
 // ---- the source
 
-static void add_consider(struct adding *a, struct ox_mirror_item *item, const struct surveyed_topic *t)
+static void add_consider(struct adding *a, struct ox_mirror_item *item, const struct source_topic *t)
 {
     int16_t error = t->error ? t->error : t->configs_error;
     if (error == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED || t->unreadable) {
@@ -369,7 +369,7 @@ static void add_consider(struct adding *a, struct ox_mirror_item *item, const st
                                : "DescribeConfigs");
     } else if (error) {
         REFUSE(item, error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION ? OX_E_TOPIC_NOT_FOUND : OX_E_BUSY, "%s",
-               survey_error_text(error));
+               source_error_text(error));
     } else if (!ox_kafka_uuid_is_zero(item->id) && !ox_kafka_uuid_equal(item->id, t->id)) {
         REFUSE(item, OX_E_IDENTITY_MISMATCH, "the topic's id at the source is %s", ox_kafka_uuid_format(t->id).text);
     } else if (mirror_is_replicated_with(a->policies.scope, t->name, t->cluster)) {
@@ -396,7 +396,7 @@ static ox_step add_choose(struct ox_seq *s)
         return add_refuse(s, "the policies of " OX_KAFKA_NAMESPACE " cannot be read");
     }
     for (size_t i = 0; i < a->change->n_topics; i++) {
-        const struct surveyed_topic *t = survey_find(&a->survey, a->change->topics[i].name);
+        const struct source_topic *t = source_metadata_find(&a->metadata, a->change->topics[i].name);
         if (t)
             add_consider(a, &a->change->topics[i], t);
     }
@@ -407,14 +407,14 @@ static ox_step add_choose(struct ox_seq *s)
     return OX_WAIT(s, add_read_rows);
 }
 
-static ox_step add_surveyed(struct ox_seq *s)
+static ox_step add_take_metadata(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
     if (s->err) {
-        EXPLAIN(a->change, "%s", a->survey.why);
+        EXPLAIN(a->change, "%s", a->metadata.why);
         return OX_FINISH(s, s->err);
     }
-    OX_MAP_EACH_OF(&a->survey.topics, const struct surveyed_topic, node, t)
+    OX_MAP_EACH_OF(&a->metadata.topics, const struct source_topic, node, t)
         if (t->cluster && strcmp(t->cluster, a->all->shard->config.cluster) != 0) {
             ox_seq_bind(s, &a->policies.op, "mirror.add.policies");
             scope_get(a->all->shard, &a->policies, OX_KAFKA_NAMESPACE);
@@ -423,15 +423,15 @@ static ox_step add_surveyed(struct ox_seq *s)
     return OX_GOTO(s, add_choose);
 }
 
-static ox_step add_survey(struct ox_seq *s)
+static ox_step add_ask_metadata(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
-    if (ox_map_count(&a->survey.topics) == 0)
+    if (ox_map_count(&a->metadata.topics) == 0)
         return a->trial ? OX_FINISH(s, OX_OK) : OX_GOTO(s, add_written);
-    a->survey.configs = a->survey.permissions = true;
-    ox_seq_bind(s, &a->survey.op, "mirror.add.survey");
-    survey_start(&a->survey, a->lineage.source);
-    return OX_WAIT(s, add_surveyed);
+    a->metadata.configs = a->metadata.permissions = true;
+    ox_seq_bind(s, &a->metadata.op, "mirror.add.metadata");
+    source_metadata_start(&a->metadata, a->lineage.source);
+    return OX_WAIT(s, add_take_metadata);
 }
 
 static void add_done(struct ox_seq *s)
@@ -445,7 +445,7 @@ static void add_done(struct ox_seq *s)
         scope_put(a->policies.scope);
     mirror_request_fini(&a->rows);
     mirror_request_fini(&a->end);
-    survey_fini(&a->survey);
+    source_metadata_fini(&a->metadata);
     ox_source_unref(a->lineage.source);
     ox_free(a->lineage.topics);
     ox_free(a->candidates);
@@ -461,8 +461,8 @@ static void add_start(struct mirror *mirror, struct ox_mirror_change *change, st
     a->lineage.topics = ox_calloc(change->n_topics, sizeof *a->lineage.topics);
     for (size_t i = 0; i < change->n_topics; i++)
         if (item_is_new(a->all, mirror->name, &mirror->plan, &change->topics[i]))
-            survey_want(&a->survey, change->topics[i].name);
-    ox_seq_start_op(&a->seq, op->loop, op, "mirror.add", add_survey, add_done);
+            source_metadata_want(&a->metadata, change->topics[i].name);
+    ox_seq_start_op(&a->seq, op->loop, op, "mirror.add", add_ask_metadata, add_done);
 }
 
 void change_add(struct mirror *mirror, struct ox_mirror_change *change, struct ox_op *op)

@@ -5,7 +5,7 @@
 #include "kafka/mirror/control/ending.h"
 #include "kafka/mirror/control/leftovers.h"
 #include "kafka/mirror/control/spelling.h"
-#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/source/metadata.h"
 
 #define RESERVED_SUFFIX ".removed"
 
@@ -16,7 +16,7 @@ struct changing {
     struct ox_mirror_change *change;
     struct ox_op step;
     struct ox_source *probed;
-    struct survey survey;
+    struct source_metadata metadata;
     bool ends_archives; // a config that decides on deletion would follow the source again
     struct mirror_request rows;
     struct ox_mirror_describe describe;
@@ -160,7 +160,7 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
 {
     struct changing *g = CONTAINER_OF(u, struct changing, update);
     if (u->creates)
-        plan->cluster_id = ox_strdup(g->survey.listing->cluster_id);
+        plan->cluster_id = ox_strdup(g->metadata.listing->cluster_id);
     if (u->creates || g->change->verb == OX_MIRROR_CONFIGURE) {
         enum ox_err err = change_edit_config(g->change, plan);
         if (!err)
@@ -343,8 +343,8 @@ static ox_step change_probed(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
     if (s->err)
-        return change_refuse_properties(s, s->err, g->survey.why);
-    enum ox_err err = change_check_cluster(g->all, g->change, g->survey.listing->cluster_id);
+        return change_refuse_properties(s, s->err, g->metadata.why);
+    enum ox_err err = change_check_cluster(g->all, g->change, g->metadata.listing->cluster_id);
     return err ? OX_FINISH(s, err) : OX_GOTO(s, change_list_archives);
 }
 
@@ -369,8 +369,8 @@ static ox_step change_probe(struct ox_seq *s, const struct mirror *mirror)
     ox_kv_remove(&plan.config, OX_MIRROR_PAUSED); // a paused mirror gets its login again in this way
     if (ox_source_new(g->all->server, &plan.config, plan.cluster_id, &g->probed, &why))
         return change_refuse_properties(s, OX_E_INVALID, ox_str_get(&why));
-    ox_seq_bind(s, &g->survey.op, "mirror.change.probe");
-    survey_start(&g->survey, g->probed);
+    ox_seq_bind(s, &g->metadata.op, "mirror.change.probe");
+    source_metadata_start(&g->metadata, g->probed);
     return OX_WAIT(s, change_probed);
 }
 
@@ -445,7 +445,7 @@ static void change_done(struct ox_seq *s)
                 change->n_topics);
     if (!s->err && change->verb <= OX_MIRROR_CONFIGURE)
         change_log_warning(g->all, change);
-    survey_fini(&g->survey);
+    source_metadata_fini(&g->metadata);
     mirror_request_fini(&g->rows);
     ox_mirror_describe_fini(&g->describe);
     ox_source_unref(g->probed);

@@ -7,7 +7,7 @@
 static const char *const retention_limits[] = {"retention.bytes", "retention.ms", "delete.retention.ms",
                                                "min.compaction.lag.ms"};
 
-char *configs_explain_size(const struct ox_mirrors *m, const struct surveyed_topic *source)
+char *configs_explain_size(const struct ox_mirrors *m, const struct source_topic *source)
 {
     const char *limit = ox_kv_find(&source->configs, "max.message.bytes");
     int64_t bytes;
@@ -20,7 +20,7 @@ char *configs_explain_size(const struct ox_mirrors *m, const struct surveyed_top
     return text.data;
 }
 
-char *configs_explain_omitted(const struct survey *survey, const struct surveyed_topic *source,
+char *configs_explain_omitted(const struct source_metadata *metadata, const struct source_topic *source,
                               const struct ox_patterns *excluded)
 {
     OX_CLEANUP(ox_str_fini)
@@ -30,7 +30,7 @@ char *configs_explain_omitted(const struct survey *survey, const struct surveyed
     if (names.len)
         ox_str_addf(&text, "the copy does not take over %s. If that is fine, add the names to " OX_MIRROR_CONFIGS_EXCLUDE,
                     names.data);
-    if (survey_hides_retention(survey, source))
+    if (source_metadata_hides_retention(metadata, source))
         ox_str_addf(&text,
                     "%sif its retention.ms is removed here, it gets this cluster's default. To copy the source's, "
                     "give the mirror's user DescribeConfigs on the source cluster",
@@ -38,7 +38,7 @@ char *configs_explain_omitted(const struct survey *survey, const struct surveyed
     return text.data;
 }
 
-char *configs_explain_unknown(const struct surveyed_topic *source, const struct ox_patterns *excluded)
+char *configs_explain_unknown(const struct source_topic *source, const struct ox_patterns *excluded)
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str names = {0};
@@ -82,7 +82,7 @@ static long long topic_limit(struct ox_shard *shard, const struct ox_kafka_topic
     return rule ? rule->value : limit;
 }
 
-static void retention_compare(const struct ox_mirrors *m, const struct surveyed_topic *source,
+static void retention_compare(const struct ox_mirrors *m, const struct source_topic *source,
                               const struct ox_patterns *excluded, struct ox_str *less)
 {
     const struct ox_kafka_topic *topic = ox_kafka_topic_find(m->server, source->name);
@@ -105,7 +105,7 @@ static void retention_compare(const struct ox_mirrors *m, const struct surveyed_
 }
 
 // Until the failover, a copy keeps all that its source has, whatever its own retention.
-char *configs_explain_loss(const struct ox_mirrors *m, const struct surveyed_topic *source, const struct ox_patterns *excluded)
+char *configs_explain_loss(const struct ox_mirrors *m, const struct source_topic *source, const struct ox_patterns *excluded)
 {
     bool own = ox_patterns_match(excluded, "cleanup.policy");
     for (size_t i = 0; i < OX_COUNT(retention_limits); i++)

@@ -2,7 +2,7 @@
 #ifndef KAFKA_MIRROR_CONTROL_COORDINATOR_H
 #define KAFKA_MIRROR_CONTROL_COORDINATOR_H
 
-#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/source/metadata.h"
 #include "kafka/mirror/state/table.h"
 #include "kafka/mirror/sync/sync.h"
 

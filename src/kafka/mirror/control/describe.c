@@ -253,7 +253,7 @@ static enum ox_err describe_mirror(struct describing *d, const struct mirror *mi
         .status = d->rows.status,
     };
     d->rows.status = (struct ox_mirror_status){0};
-    if (plan->is_paused || (!view->status.surveyed && !mirror->source))
+    if (plan->is_paused || (!view->status.asked_source && !mirror->source))
         status_set_text(&view->status.error, mirror_explain_no_source(mirror));
     for (size_t i = 0; i < plan->config.count; i++) {
         const struct ox_kv_pair *pair = &plan->config.pairs[i];

@@ -3,9 +3,9 @@
 
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/relay/relay.h"
-#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/source/metadata.h"
 
-#define SURVEY_NS (5 * OX_SEC)
+#define METADATA_NS (5 * OX_SEC)
 #define FORCE_TEXT "`oxbowctl mirrors forward --stop --force`"
 
 struct ending {
@@ -17,7 +17,7 @@ struct ending {
     ox_step_fn needs;          // the step that gets what the last edit lacked, or NULL
     struct ox_peer_call users; // the result is NULL until the brokers have answered
     struct ox_source *source;  // NULL until it is asked
-    struct survey survey;
+    struct source_metadata metadata;
     struct ox_timer patience;
 };
 
@@ -62,10 +62,10 @@ static ox_step ending_ask_source(struct ox_seq *s)
     if (!mirror || ox_source_new(e->all->server, &mirror->plan.config, mirror->plan.cluster_id, &e->source, &why))
         return OX_FINISH(s, OX_E_NOT_ALLOWED);
     OX_MAP_EACH_OF(&e->ended, const struct note, node, topic)
-        survey_want(&e->survey, topic->name);
-    ox_timer_start(&e->patience, SURVEY_NS);
-    ox_seq_bind(s, &e->survey.op, "mirror.ending.survey");
-    survey_start(&e->survey, e->source);
+        source_metadata_want(&e->metadata, topic->name);
+    ox_timer_start(&e->patience, METADATA_NS);
+    ox_seq_bind(s, &e->metadata.op, "mirror.ending.metadata");
+    source_metadata_start(&e->metadata, e->source);
     return OX_WAIT(s, ending_write);
 }
 
@@ -73,7 +73,7 @@ static ox_step ending_ask_source(struct ox_seq *s)
 
 static bool topic_is_gone(const struct ending *e, const struct planned_topic *t)
 {
-    const struct surveyed_topic *found = e->survey.op.err ? NULL : survey_find(&e->survey, t->name);
+    const struct source_topic *found = e->metadata.op.err ? NULL : source_metadata_find(&e->metadata, t->name);
     if (!found || found->error)
         return found && found->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     return t->shares_id && !ox_kafka_uuid_equal(found->id, t->id);
@@ -187,7 +187,7 @@ static void ending_done(struct ox_seq *s)
     ox_timer_stop(&e->patience);
     notes_fini(&e->ended);
     json_decref(e->users.result);
-    survey_fini(&e->survey);
+    source_metadata_fini(&e->metadata);
     ox_source_unref(e->source);
     ox_free(e);
 }

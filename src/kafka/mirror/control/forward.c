@@ -5,8 +5,8 @@
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/control/ending.h"
 #include "kafka/mirror/promote/limits.h"
+#include "kafka/mirror/readiness/readiness.h"
 #include "kafka/mirror/relay/relay.h"
-#include "kafka/mirror/verdict/verdict.h"
 
 #define OLD_IDS_PATH "/oxbow/kafka/producer-ids" // Stored by release 0.1.0: its counter of producer ids
 #define CATCH_UP_NS (2 * OX_SEC)                 // for the records that the source had when it was asked
@@ -187,8 +187,8 @@ static ox_step forwarding_judge_copies(struct ox_seq *s)
     const struct mirror *mirror = registry_find(f->all, f->change->mirror);
     if (!mirror)
         return OX_FINISH(s, OX_E_NOT_FOUND);
-    OX_CLEANUP(verdict_fini)
-    struct verdict v = verdict_judge(&(struct evidence){
+    OX_CLEANUP(readiness_fini)
+    struct readiness v = readiness_check(&(struct readiness_input){
         ASK_FORWARD, &mirror->plan, &f->topics, .first = &f->ends, .last = &f->ends, .before = &f->reports.listed,
         .after = &f->reports.listed, .accepted = f->change->force ? "groupType" : NULL});
     if (!f->reports.synced && forwarding_needs_sync(f, &mirror->plan)) {
@@ -237,10 +237,10 @@ static ox_step forwarding_judge_topics(struct ox_seq *s)
     struct forwarding *f = forwarding_of(s);
     if (*f->ends.why)
         return FORWARDING_FAIL(f, s->err ? s->err : OX_E_DISCONNECTED, "%s", f->ends.why);
-    OX_MAP_EACH_OF(&f->ends.survey.topics, const struct surveyed_topic, node, t) {
-        const char *obstacle = survey_explain_unwritable(t);
+    OX_MAP_EACH_OF(&f->ends.metadata.topics, const struct source_topic, node, t) {
+        const char *obstacle = source_topic_explain_unwritable(t);
         if (t->error)
-            return FORWARDING_FAIL(f, OX_E_CONFLICT, "%s: %s", t->name, survey_error_text(t->error));
+            return FORWARDING_FAIL(f, OX_E_CONFLICT, "%s: %s", t->name, source_error_text(t->error));
         if (obstacle)
             return FORWARDING_FAIL(f, t->unwritable ? OX_E_ACCESS : OX_E_UNSUPPORTED, "%s: %s", t->name, obstacle);
     }
@@ -263,9 +263,9 @@ static ox_step forwarding_judge_versions(struct ox_seq *s)
         return FORWARDING_FAIL(f, OX_E_UNSUPPORTED, "%s", too_old);
     f->transaction_version = versions_of_transactions(all);
     f->from_oxbow = versions_have(all, OX_KAFKA_API_LIST_MIRRORS, 0);
-    f->ends.survey.permissions = f->ends.survey.configs = true;
+    f->ends.metadata.permissions = f->ends.metadata.configs = true;
     OX_MAP_EACH_OF(&f->topics, const struct note, node, topic)
-        survey_want(&f->ends.survey, topic->name);
+        source_metadata_want(&f->ends.metadata, topic->name);
     ox_seq_bind(s, &f->ends.op, "mirror.forward.ends");
     source_offsets_start(&f->ends, ox_source_ref(f->source));
     return OX_WAIT(s, forwarding_judge_topics);
@@ -331,7 +331,7 @@ static void forwarding_done(struct ox_seq *s)
     struct forwarding *f = forwarding_of(s);
     notes_fini(&f->topics);
     ox_kafka_call_fini(&f->versions.call);
-    survey_fini(&f->ends.survey);
+    source_metadata_fini(&f->ends.metadata);
     reports_fini(&f->reports);
     ox_source_unref(f->source);
     ox_free(f);

@@ -124,23 +124,23 @@ static const struct planned_topic *search_find_planned(const struct search *q, c
 // False for another topic that has been created under the same name.
 static bool topic_is_same(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
-    const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
+    const struct source_topic *source = source_metadata_find(&q->ends.metadata, topic->name);
     const struct planned_topic *t = search_find_planned(q, topic);
     return source && !(t && plan_is_replaced(t, source->id));
 }
 
 // What the source has under the topic's name, or NULL if that was not asked for or is no concern of the mirror.
-static const struct surveyed_topic *search_find_source(const struct search *q, const struct ox_mirror_topic_view *topic)
+static const struct source_topic *search_find_source(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
     const struct mirror *mirror = registry_find(q->all, q->view->name);
     bool excluded = mirror && ox_patterns_match(&mirror->plan.filters.topics_exclude, topic->name);
-    return excluded && !topic_is_same(q, topic) ? NULL : survey_find(&q->ends.survey, topic->name);
+    return excluded && !topic_is_same(q, topic) ? NULL : source_metadata_find(&q->ends.metadata, topic->name);
 }
 
 // The records in partitions that only the source has, as all those of another topic are.
 static int64_t topic_count_added(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
-    const struct surveyed_topic *source = search_find_source(q, topic);
+    const struct source_topic *source = search_find_source(q, topic);
     bool same = topic_is_same(q, topic);
     const struct planned_topic *t = same ? search_find_planned(q, topic) : NULL;
     int64_t records = 0;
@@ -170,7 +170,7 @@ static bool topic_has_more(const struct search *q, const struct ox_mirror_topic_
 // True if the source still has the topic, but has not told all of its ends.
 static bool topic_is_unknown(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
-    const struct surveyed_topic *source = search_find_source(q, topic);
+    const struct source_topic *source = search_find_source(q, topic);
     if (source && source->error)
         return source->error != OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     for (int32_t i = 0; source && i < source->n_partitions; i++)
@@ -253,8 +253,8 @@ static ox_step search_list_ends(struct ox_seq *s)
     struct search *q = search_of(s);
     for (size_t i = 0; i < q->view->n_topics; i++)
         if (q->view->topics[i].state == OX_MIRROR_STOPPED)
-            survey_want(&q->ends.survey, q->view->topics[i].name);
-    if (ox_map_count(&q->ends.survey.topics) == 0)
+            source_metadata_want(&q->ends.metadata, q->view->topics[i].name);
+    if (ox_map_count(&q->ends.metadata.topics) == 0)
         return OX_FINISH(s, OX_OK);
     q->lineage.source = ox_mirror_source(q->all, q->view->name);
     ox_seq_bind(s, &q->ends.op, "mirror.leftovers.ends");
@@ -265,7 +265,7 @@ static ox_step search_list_ends(struct ox_seq *s)
 // A failover does not ask the source, so only a later answer shows that nothing is missing.
 static void topic_confirm(const struct search *q, struct ox_mirror_topic_view *topic)
 {
-    const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
+    const struct source_topic *source = source_metadata_find(&q->ends.metadata, topic->name);
     if (!topic_is_same(q, topic))
         return;
     ox_free(topic->source_ends);
@@ -297,7 +297,7 @@ static void search_done(struct ox_seq *s)
     ox_free(q->lineage.topics);
     ox_free(q->items);
     ox_source_unref(q->lineage.source);
-    survey_fini(&q->ends.survey);
+    source_metadata_fini(&q->ends.metadata);
     ox_free(q);
 }
 

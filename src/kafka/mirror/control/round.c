@@ -19,14 +19,14 @@
 // A topic that is not stopped.
 struct task {
     struct round *round;
-    struct planned_topic *planned;       // in the round's plan, where the new phase and partition count go
-    const struct surveyed_topic *source; // NULL unless the source has just shown this very topic
-    int8_t stage;                        // the lowest of its partitions
-    int32_t source_epoch;                // the highest
-    int32_t marked_epoch;                // of the local topic, when the round began
-    bool behind;                         // a leader waits for a higher epoch
-    bool fetching;                       // the source has just answered a leader
-    bool deleted;                        // the source has deleted the topic, or the round has deleted its copy
+    struct planned_topic *planned;     // in the round's plan, where the new phase and partition count go
+    const struct source_topic *source; // NULL unless the source has just shown this very topic
+    int8_t stage;                      // the lowest of its partitions
+    int32_t source_epoch;              // the highest
+    int32_t marked_epoch;              // of the local topic, when the round began
+    bool behind;                       // a leader waits for a higher epoch
+    bool fetching;                     // the source has just answered a leader
+    bool deleted;                      // the source has deleted the topic, or the round has deleted its copy
     struct ox_mirror_topic_edit edit;
     struct ox_partitions_delete discard;
 };
@@ -39,12 +39,12 @@ struct round {
     struct plan plan; // a copy
     struct task *tasks;
     size_t n_tasks, at, pending;
-    bool surveyed, releasing, advanced;
+    bool asked_source, releasing, advanced;
     uint64_t syncs_asked; // when it began
     enum ox_err err;
     struct ox_map errors, warnings, losses, omissions, unknowns, missing; // notes, by topic
     struct ox_op stored;
-    struct survey survey;
+    struct source_metadata metadata;
     struct ox_mirror_sync sync;
     struct registry_update update;
 };
@@ -114,7 +114,7 @@ static void task_init(struct task *k, struct round *r, struct planned_topic *t)
     for (int32_t i = 0; i < t->partitions; i++) {
         const struct oxk_mirror_record_row *row = task_row(k, i);
         k->stage = (int8_t)OX_MIN(k->stage, row ? row->stage : STAGE_NEW);
-        k->source_epoch = OX_MAX(k->source_epoch, row ? OX_MIN(row->source_epoch, SURVEY_EPOCH_MAX) : 0);
+        k->source_epoch = OX_MAX(k->source_epoch, row ? OX_MIN(row->source_epoch, SOURCE_EPOCH_MAX) : 0);
         k->behind |= row && row->source_epoch >= row->leader_epoch;
         k->fetching |= row && row->stage == STAGE_COPYING && !row->unconfirmed;
     }
@@ -267,7 +267,7 @@ static void task_check_configs(const struct task *k)
     const char *text = task_note(k, &r->warnings, &status->topic_warnings, configs_explain_size(r->all, k->source));
     if (text)
         ox_warn(r->all->log, "mirror.topic.size", "mirror=%s topic=%s reason=" OX_LOG_Q, mirror->name, name, text);
-    text = task_note(k, &r->omissions, &status->topic_omissions, configs_explain_omitted(&r->survey, k->source, excluded));
+    text = task_note(k, &r->omissions, &status->topic_omissions, configs_explain_omitted(&r->metadata, k->source, excluded));
     if (text)
         ox_warn(r->all->log, "mirror.topic.configs_omitted", "mirror=%s topic=%s reason=" OX_LOG_Q, mirror->name, name, text);
     text = task_note(k, &r->unknowns, &status->topic_unknowns, configs_explain_unknown(k->source, excluded));
@@ -279,13 +279,13 @@ static void task_check_configs(const struct task *k)
 
 // One answer may be stale, so two of three signs must agree. A listing also omits what the mirror may not describe, and
 // a broker with ZooKeeper lists neither brokers nor topics until its controller has reached it.
-static void task_check_deletion(struct task *k, const struct surveyed_topic *t)
+static void task_check_deletion(struct task *k, const struct source_topic *t)
 {
     struct round *r = k->round;
     struct coordinator *c = r->coordinator;
     bool replaced = !t->error;
-    bool unknown =
-        t->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION && t->configs_error == t->error && r->survey.listing->n_brokers;
+    bool unknown = t->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION && t->configs_error == t->error &&
+                   r->metadata.listing->n_brokers;
     if (!(replaced || unknown) || !plan_claims(&r->plan, t->name) || k->planned->deletion || k->planned->state == TOPIC_PROMOTING)
         return;
     uint64_t now = ox_now_ns(r->all->loop);
@@ -303,20 +303,20 @@ static void task_check_deletion(struct task *k, const struct surveyed_topic *t)
 static void task_check_forwarding(const struct task *k)
 {
     const struct planned_topic *t = k->planned;
-    const char *obstacle = survey_explain_unwritable(k->source);
+    const char *obstacle = source_topic_explain_unwritable(k->source);
     if (obstacle && plan_forwards(t) && t->state != TOPIC_PROMOTING && !t->fence)
         notes_add(&k->round->errors, t->name, obstacle);
 }
 
-static void task_take_survey(struct task *k)
+static void task_take_metadata(struct task *k)
 {
-    const struct surveyed_topic *t = survey_find(&k->round->survey, k->planned->name);
+    const struct source_topic *t = source_metadata_find(&k->round->metadata, k->planned->name);
     if (!t)
         return;
     int16_t error = t->error ? t->error : t->configs_error;
     bool same = !t->error && (!k->planned->shares_id || ox_kafka_uuid_equal(t->id, k->planned->id));
     if ((error || !same) && k->planned->phase < PHASE_STOPPING)
-        notes_add(&k->round->errors, t->name, error ? survey_error_text(error) : "the topic was re-created at the source");
+        notes_add(&k->round->errors, t->name, error ? source_error_text(error) : "the topic was re-created at the source");
     if (!same) {
         task_check_deletion(k, t);
     } else if (!k->planned->deletion) {
@@ -426,7 +426,7 @@ static ox_step round_record(struct ox_seq *s)
     struct round *r = round_of(s);
     r->coordinator->mirror->syncs_served = r->syncs_asked;
     ox_op_finish_all(&r->all->progress_waiters, OX_OK);
-    if (r->surveyed)
+    if (r->asked_source)
         notes_move(&r->coordinator->mirror->status.topic_errors, &r->errors);
     if (!r->advanced)
         return OX_FINISH(s, r->err);
@@ -518,11 +518,11 @@ static ox_step round_edit_topics(struct ox_seq *s)
     return OX_GOTO(s, round_probe);
 }
 
-static ox_step round_surveyed(struct ox_seq *s)
+static ox_step round_take_metadata(struct ox_seq *s)
 {
     struct round *r = round_of(s);
     struct coordinator *c = r->coordinator;
-    const char *why = s->err == OX_E_SHUTDOWN ? SOURCE_SILENT_TEXT : r->survey.why;
+    const char *why = s->err == OX_E_SHUTDOWN ? SOURCE_SILENT_TEXT : r->metadata.why;
     c->asked_ns = 0;
     if (s->err == OX_E_SHUTDOWN && c->detour && !s->loop->dead) {
         c->changed = true;
@@ -531,24 +531,24 @@ static ox_step round_surveyed(struct ox_seq *s)
     c->detour = false;
     c->detours = s->err ? c->detours : 0;
     c->silent = s->err != OX_OK;
-    r->surveyed = true;
-    c->mirror->status.surveyed = true;
+    r->asked_source = true;
+    c->mirror->status.asked_source = true;
     status_set_text(&c->mirror->status.error, s->err ? why : NULL);
     for (size_t i = 0; !s->err && i < r->n_tasks; i++)
-        task_take_survey(&r->tasks[i]);
+        task_take_metadata(&r->tasks[i]);
     notes_move(&c->missing, &r->missing);
     if (!s->err) {
         notes_move(&c->mirror->status.topic_warnings, &r->warnings);
         notes_move(&c->mirror->status.topic_losses, &r->losses);
         notes_move(&c->mirror->status.topic_omissions, &r->omissions);
         notes_move(&c->mirror->status.topic_unknowns, &r->unknowns);
-        coordinator_discover(c, r->survey.listing);
+        coordinator_discover(c, r->metadata.listing);
     }
     watch_start(c);
     return OX_GOTO(s, round_edit_topics);
 }
 
-static ox_step round_survey(struct ox_seq *s)
+static ox_step round_ask_metadata(struct ox_seq *s)
 {
     struct round *r = round_of(s);
     struct coordinator *c = r->coordinator;
@@ -567,14 +567,14 @@ static ox_step round_survey(struct ox_seq *s)
     if (!due || !r->sync.source)
         return OX_GOTO(s, round_edit_topics);
     for (size_t i = 0; i < r->n_tasks; i++)
-        survey_want(&r->survey, r->tasks[i].planned->name);
-    r->survey.all = r->plan.forwards || ox_kv_find(&r->plan.config, OX_MIRROR_TOPICS_INCLUDE);
-    r->survey.configs = r->survey.defaults = true;
-    r->survey.permissions = r->plan.forwards;
+        source_metadata_want(&r->metadata, r->tasks[i].planned->name);
+    r->metadata.all = r->plan.forwards || ox_kv_find(&r->plan.config, OX_MIRROR_TOPICS_INCLUDE);
+    r->metadata.configs = r->metadata.defaults = true;
+    r->metadata.permissions = r->plan.forwards;
     coordinator_note_asking(c);
-    ox_seq_bind(s, &r->survey.op, "mirror.round.survey");
-    survey_start(&r->survey, r->sync.source);
-    return OX_WAIT(s, round_surveyed);
+    ox_seq_bind(s, &r->metadata.op, "mirror.round.metadata");
+    source_metadata_start(&r->metadata, r->sync.source);
+    return OX_WAIT(s, round_take_metadata);
 }
 
 // The stages that the round acts on must be durable.
@@ -590,7 +590,7 @@ static ox_step round_read_rows(struct ox_seq *s)
     }
     ox_seq_bind(s, &r->stored, "mirror.round.stored");
     ox_state_sync(r->log, &r->stored);
-    return OX_THEN(s, round_survey);
+    return OX_THEN(s, round_ask_metadata);
 }
 
 static void round_done(struct ox_seq *s)
@@ -600,7 +600,7 @@ static void round_done(struct ox_seq *s)
         ox_map_remove(&r->sync.topics, n);
     ox_free(r->sync.copies);
     ox_source_unref(r->sync.source);
-    survey_fini(&r->survey);
+    source_metadata_fini(&r->metadata);
     notes_fini(&r->errors);
     notes_fini(&r->warnings);
     notes_fini(&r->losses);

@@ -5,7 +5,7 @@
 #include "kafka/log/mirrored.h"
 #include "kafka/log/partition.h"
 #include "kafka/mirror/copy/worker.h"
-#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/source/metadata.h"
 #include "kafka/mirror/state/link.h"
 
 enum worker_metric {
@@ -47,7 +47,7 @@ struct worker {
     struct ox_timer stocktaking; // periodic while there are copies; waits for a report that is on its way
     uint64_t report_after_ns, report_idle_ns;
     unsigned checks;
-    struct survey survey;
+    struct source_metadata metadata;
     bool legacy;                     // the source cannot report a diverging epoch
     uint64_t buffered;               // bytes that are fetched and not yet stored
     uint64_t throttle, throttled_ns; // the rate, and the time until which it allows no fetch
@@ -92,7 +92,7 @@ struct copy_fetch {
         FETCH_COMPARING,    // has a fetcher, and waits for its connection to show that the source continues this log
         FETCH_PROVEN,       // waits for records
     } state;
-    struct surveyed_leader leader; // from FETCH_IDLE on
+    struct source_leader leader;   // from FETCH_IDLE on
     struct ox_kafka_uuid topic_id; // likewise: at the source. Zero if that has no topic ids
     struct fetcher *fetcher;       // from FETCH_COMPARING on
     struct ox_link in_fetcher;

@@ -175,7 +175,7 @@ static void fetcher_answered(struct ox_op *op)
     f->worker->legacy |= op->err == OX_E_UNSUPPORTED;
     if (op->err || r->error_code) {
         OX_LIST_EACH_OF(&f->copies, struct copy, fetch.in_fetcher, copy)
-            copy_trouble(copy, op->err ? f->call.why : survey_error_text(r->error_code));
+            copy_trouble(copy, op->err ? f->call.why : source_error_text(r->error_code));
     } else {
         fetcher_take(f, r);
     }

@@ -123,7 +123,7 @@ static void receive_new(struct copy *c, const struct ox_kbatch *b, struct ox_buf
 static void receive_batch(struct copy *c, const struct ox_kbatch *b, struct ox_buf bytes, struct arrival arrival)
 {
     if (b->base_offset < 0 || b->base_offset > c->row.source_end || b->last_offset_delta < 0 ||
-        b->leader_epoch > SURVEY_EPOCH_MAX || ox_kbatch_end(b) <= c->fetch.next) {
+        b->leader_epoch > SOURCE_EPOCH_MAX || ox_kbatch_end(b) <= c->fetch.next) {
         copy_trouble(c, "the source sent a batch with impossible offsets or an impossible epoch");
         return;
     }
@@ -259,7 +259,7 @@ size_t copy_receive(struct copy *c, const struct oxk_fetch_response_partition *i
     if (in->error_code == OX_KAFKA_OFFSET_OUT_OF_RANGE) {
         fetch_set_state(c, FETCH_OUT_OF_RANGE);
     } else if (in->error_code) {
-        copy_trouble(c, survey_error_text(in->error_code));
+        copy_trouble(c, source_error_text(in->error_code));
     } else if (in->diverging_epoch.end_offset >= 0) {
         copy_diverged(c, OX_MIN(in->diverging_epoch.end_offset, copy_epoch_end(c, in->diverging_epoch.epoch)));
     } else if (in->high_watermark < 0 || in->high_watermark > OFFSET_MAX) {
@@ -310,7 +310,7 @@ static void listing_take(struct copy *c, const struct listing *l)
     const struct oxk_list_offsets_response_partition *in =
         r->n_topics && r->topics->n_partitions ? r->topics->partitions : NULL;
     if (!in || in->error_code || in->offset < 0 || in->offset > OFFSET_MAX) {
-        copy_trouble(c, in && in->error_code ? survey_error_text(in->error_code) : "the source sent no offset");
+        copy_trouble(c, in && in->error_code ? source_error_text(in->error_code) : "the source sent no offset");
     } else if (l->partition.timestamp == LATEST) {
         c->row.source_end = in->offset;
         c->fetch.confirmed_ms = in->offset >= c->partition->end ? (int64_t)ox_wall_ms(c->op.loop) : 0;
@@ -323,7 +323,7 @@ static void listing_take(struct copy *c, const struct listing *l)
         copy_warn_uncompared(c);
     } else if (c->fetch.state == FETCH_OUT_OF_RANGE && c->fetch.tail == 0) {
         c->row.source_start = c->row.skipped_to = in->offset;
-        copy_trouble(c, survey_error_text(OX_KAFKA_OFFSET_OUT_OF_RANGE));
+        copy_trouble(c, source_error_text(OX_KAFKA_OFFSET_OUT_OF_RANGE));
     } else if (c->fetch.state == FETCH_OUT_OF_RANGE) {
         c->fetch.seen_start = in->offset;
         copy_diverged(c, 0);

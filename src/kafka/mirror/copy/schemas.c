@@ -41,11 +41,12 @@ static void inquiry_done(struct ox_op *op)
 {
     struct inquiry *q = CONTAINER_OF(op, struct inquiry, ends.op);
     struct ox_mirrors *m = q->all;
-    bool same = ox_kafka_uuid_is_zero(q->id) || ox_kafka_uuid_equal(q->id, survey_find(&q->ends.survey, SCHEMAS_TOPIC)->id);
+    bool same = ox_kafka_uuid_is_zero(q->id) ||
+                ox_kafka_uuid_equal(q->id, source_metadata_find(&q->ends.metadata, SCHEMAS_TOPIC)->id);
     m->schemas.source_end = same ? source_offsets_find(&q->ends, SCHEMAS_TOPIC, 0) : -1;
     m->schemas.answered++;
     ox_op_finish_all(&m->progress_waiters, OX_OK);
-    survey_fini(&q->ends.survey);
+    source_metadata_fini(&q->ends.metadata);
     ox_free(q);
     ox_kafka_release(m->server);
 }
@@ -56,7 +57,7 @@ static void inquiry_start(const struct mirror *mirror, const struct planned_topi
     q->all = mirror->all;
     q->id = t->shares_id ? t->id : (struct ox_kafka_uuid){0};
     q->all->schemas.asked++;
-    survey_want(&q->ends.survey, t->name);
+    source_metadata_want(&q->ends.metadata, t->name);
     ox_kafka_hold(q->all->server);
     ox_op_init(&q->ends.op, q->all->loop, inquiry_done, "mirror.schemas.end");
     source_offsets_start(&q->ends, mirror->source ? ox_source_ref(mirror->source) : NULL);

@@ -182,12 +182,12 @@ static void report_send(struct worker *w)
 // ---- leaders
 
 // A topic that is missing may come back. Without topic ids it could not be told from a new one, so the operator decides.
-static void leader_take(struct copy *c, const struct surveyed_topic *t)
+static void leader_take(struct copy *c, const struct source_topic *t)
 {
     if (t->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION && !c->planned->shares_id && *c->row.error) {
-        copy_fail(c, "%s", survey_error_text(t->error));
+        copy_fail(c, "%s", source_error_text(t->error));
     } else if (t->error) {
-        copy_trouble(c, survey_error_text(t->error));
+        copy_trouble(c, source_error_text(t->error));
     } else if (c->planned->shares_id && !ox_kafka_uuid_equal(t->id, c->key.id)) {
         copy_fail(c, "the topic was deleted and re-created at the source: its id is now %s, not %s. The copy is kept",
                   ox_kafka_uuid_format(t->id).text, ox_kafka_uuid_format(c->key.id).text);
@@ -205,22 +205,23 @@ static void leader_take(struct copy *c, const struct surveyed_topic *t)
 
 static void leaders_answered(struct ox_op *op)
 {
-    struct worker *w = CONTAINER_OF(op, struct worker, survey.op);
+    struct worker *w = CONTAINER_OF(op, struct worker, metadata.op);
     OX_MAP_EACH_OF(&w->copies, struct copy, node, c) {
-        const struct surveyed_topic *t = c->fetch.state == FETCH_ASKING ? survey_find(&w->survey, c->row.topic) : NULL;
+        const struct source_topic *t =
+            c->fetch.state == FETCH_ASKING ? source_metadata_find(&w->metadata, c->row.topic) : NULL;
         if (!t)
             continue;
         if (!c->planned || (c->planned->phase != PHASE_COPYING && !c->writer))
             fetch_set_state(c, FETCH_LEADERLESS);
         else if (op->err == OX_E_IDENTITY_MISMATCH)
-            copy_fail(c, "%s", w->survey.why);
+            copy_fail(c, "%s", w->metadata.why);
         else if (op->err)
-            copy_trouble(c, w->survey.why);
+            copy_trouble(c, w->metadata.why);
         else
             leader_take(c, t);
         copy_advance(c);
     }
-    survey_fini(&w->survey);
+    source_metadata_fini(&w->metadata);
     worker_flush(w);
     worker_release(w);
 }
@@ -229,12 +230,12 @@ static void leaders_ask(struct worker *w)
 {
     OX_MAP_EACH_OF(&w->copies, struct copy, node, copy)
         if (copy->fetch.state == FETCH_ASKING)
-            survey_want(&w->survey, copy->row.topic);
-    if (ox_map_count(&w->survey.topics) == 0)
+            source_metadata_want(&w->metadata, copy->row.topic);
+    if (ox_map_count(&w->metadata.topics) == 0)
         return;
     worker_hold(w);
-    ox_op_init(&w->survey.op, w->all->loop, leaders_answered, "mirror.leaders");
-    survey_start(&w->survey, w->mirror->source);
+    ox_op_init(&w->metadata.op, w->all->loop, leaders_answered, "mirror.leaders");
+    source_metadata_start(&w->metadata, w->mirror->source);
 }
 
 static void worker_flushed(struct ox_timer *timer)
@@ -244,7 +245,7 @@ static void worker_flushed(struct ox_timer *timer)
         return;
     if (!ox_op_pending(&w->report.op) && ox_now_ns(timer->loop) >= w->report_after_ns)
         report_send(w);
-    if (!ox_op_pending(&w->survey.op) && w->mirror->source)
+    if (!ox_op_pending(&w->metadata.op) && w->mirror->source)
         leaders_ask(w);
 }
 

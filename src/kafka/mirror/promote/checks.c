@@ -40,7 +40,7 @@ static bool finding_is_named(const struct finding *f, json_t *counts, size_t *om
 }
 
 // --force overrides all problems at once, so the refusal names them all, unless there are very many of one kind.
-static ox_step checks_refuse(struct driver *d, const struct verdict *v)
+static ox_step checks_refuse(struct driver *d, const struct readiness *v)
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0}, kinds = {0};
@@ -57,7 +57,7 @@ static ox_step checks_refuse(struct driver *d, const struct verdict *v)
     }
     if (omitted)
         ox_str_addf(&why, PROBLEMS_OMITTED_FORMAT, omitted);
-    if (verdict_name_acceptable(v, &kinds))
+    if (readiness_name_acceptable(v, &kinds))
         ox_str_addf(&why, ". To go ahead all the same, add --accept %s. Unlike --force, that keeps the other checks",
                     kinds.data);
     else if (forcible)
@@ -67,14 +67,14 @@ static ox_step checks_refuse(struct driver *d, const struct verdict *v)
     return driver_refuse(d, only_limits ? d->limits.op.err : OX_E_CONFLICT, why.data, checks_ask_groups);
 }
 
-static void checks_warn(struct driver *d, const struct verdict *v)
+static void checks_warn(struct driver *d, const struct readiness *v)
 {
     json_auto_t *counts = json_object();
     size_t omitted = 0;
     if (*d->limits.why && (!d->limits.op.err || driver_accepts(d, "limits")))
         driver_warn(d, "%s", d->limits.why);
     for (const struct finding *f = v->findings; f < v->findings + v->n_findings; f++) {
-        bool shown = verdict_kinds_have(SHOWN_WARNINGS, f->kind) || verdict_kinds_have(d->promote->accepted, f->kind);
+        bool shown = problem_kinds_have(SHOWN_WARNINGS, f->kind) || problem_kinds_have(d->promote->accepted, f->kind);
         if (shown && !f->refuses && strcmp(f->kind, "limits") != 0 && finding_is_named(f, counts, &omitted))
             driver_warn(d, "%s%s%s", f->topic ? f->topic : "", f->topic ? ": " : "", f->message);
     }
@@ -86,14 +86,14 @@ static ox_step checks_judge(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     struct ox_mirror_promote *p = d->promote;
-    OX_CLEANUP(verdict_fini)
-    struct verdict v = verdict_judge(
-        &(struct evidence){p->force ? ASK_FORCED : ASK_PROMOTE, &d->plan, &p->moved_topics, .whole = p->n_topics == 0,
-                           .first = &d->ends, .last = &d->ends, .before = &d->reports.listed, .after = &d->reports.listed,
-                           .relayed = &p->groups, .now_ms = d->clients.since_ms + p->quiet_ms, .quiet_ms = p->quiet_ms,
-                           .stricter = d->limits.op.err ? d->limits.why : NULL, .members = d->clients.members,
-                           .n_members = d->clients.n_members, .tied_ids = &d->tied_ids, .tied_topics = &d->tied_topics,
-                           .serves_schemas = d->all->schemas.are_served, .accepted = p->accepted});
+    OX_CLEANUP(readiness_fini)
+    struct readiness v = readiness_check(&(struct readiness_input){
+        p->force ? ASK_FORCED : ASK_PROMOTE, &d->plan, &p->moved_topics, .whole = p->n_topics == 0, .first = &d->ends,
+        .last = &d->ends, .before = &d->reports.listed, .after = &d->reports.listed, .relayed = &p->groups,
+        .now_ms = d->clients.since_ms + p->quiet_ms, .quiet_ms = p->quiet_ms,
+        .stricter = d->limits.op.err ? d->limits.why : NULL, .members = d->clients.members,
+        .n_members = d->clients.n_members, .tied_ids = &d->tied_ids, .tied_topics = &d->tied_topics,
+        .serves_schemas = d->all->schemas.are_served, .accepted = p->accepted});
     checks_warn(d, &v);
     d->deadline_ns = ox_now_ns(s->loop) + (uint64_t)p->timeout_ms * OX_MS + 2 * REBALANCE_NS;
     return v.problems ? checks_refuse(d, &v) : OX_GOTO(s, checks_ask_groups);

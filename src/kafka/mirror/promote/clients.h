@@ -2,8 +2,8 @@
 #ifndef KAFKA_MIRROR_PROMOTE_CLIENTS_H
 #define KAFKA_MIRROR_PROMOTE_CLIENTS_H
 
+#include "kafka/mirror/readiness/readiness.h"
 #include "kafka/mirror/state/registry.h"
-#include "kafka/mirror/verdict/verdict.h"
 
 // Zero it before its first use. Groups that the mirror excludes are left out, and so are groups without topics, such as
 // those of Kafka Connect. Errors: NOT_FOUND, those of the source and of relays_ask_members.

@@ -183,7 +183,7 @@ static ox_step demotion_compare_ends(struct ox_seq *s)
 
 static ox_step demotion_list_ends(struct ox_seq *s)
 {
-    return way_back_survey(driver_of(s), demotion_compare_ends);
+    return way_back_list_ends(driver_of(s), demotion_compare_ends);
 }
 
 static ox_step demotion_level(struct ox_seq *s)

@@ -8,9 +8,9 @@
 #include "kafka/mirror/promote/limits.h"
 #include "kafka/mirror/promote/promotion.h"
 #include "kafka/mirror/promote/transactions.h"
+#include "kafka/mirror/readiness/readiness.h"
+#include "kafka/mirror/readiness/reports.h"
 #include "kafka/mirror/relay/route.h"
-#include "kafka/mirror/verdict/reports.h"
-#include "kafka/mirror/verdict/verdict.h"
 #include "kafka/state/coordinator.h"
 
 #define PROBLEMS_NAMED_MAX 20 // of one kind, in a refusal or among the warnings
@@ -156,7 +156,7 @@ struct driver {
     struct source_offsets ends;
     struct reports reports;
     struct ox_mirror_clients clients;
-    struct ox_map tied_ids, tied_topics; // see struct evidence
+    struct ox_map tied_ids, tied_topics; // see struct readiness_input
     struct routed_call tie;
     struct oxk_offset_fetch_request tie_request;
     struct fence fence;
@@ -175,7 +175,7 @@ static inline struct driver *driver_of(struct ox_seq *s)
 // True if the operator has accepted a kind of problem, by its name or with all others.
 static inline bool driver_accepts(const struct driver *d, const char *kind)
 {
-    return d->promote->force || verdict_kinds_have(d->promote->accepted, kind);
+    return d->promote->force || problem_kinds_have(d->promote->accepted, kind);
 }
 
 // promotion.c
@@ -213,7 +213,7 @@ bool way_back_explain(struct driver *d, struct ox_str *why);
 // Adds {"wayBack": [topic], "demotes", "patienceMs"} to driver_args.
 json_t *way_back_args(const struct driver *d, enum promotion_verb verb);
 // Lists the source's ends of the set's topics in d->ends. `next` gets any error.
-ox_step way_back_survey(struct driver *d, ox_step_fn next);
+ox_step way_back_list_ends(struct driver *d, ox_step_fn next);
 // Frees and zeroes its members.
 void way_back_fini(struct way_back *b);
 

@@ -44,11 +44,11 @@ static void obstacles_of_timestamps(const struct ox_kv *source, struct ox_map *o
                           ages[i], ox_kv_find(source, ages[i]), (long long)INT64_MAX);
 }
 
-void obstacles_of_topic(const struct surveyed_topic *source, const struct ox_kv *local, bool begins, struct ox_map *obstacles)
+void obstacles_of_topic(const struct source_topic *source, const struct ox_kv *local, bool begins, struct ox_map *obstacles)
 {
     long long batch_bytes = obstacles_limit(local, "max.message.bytes");
-    if (survey_explain_unwritable(source))
-        obstacles_add(obstacles, "%s", survey_explain_unwritable(source));
+    if (source_topic_explain_unwritable(source))
+        obstacles_add(obstacles, "%s", source_topic_explain_unwritable(source));
     if (source->unreadable)
         obstacles_add(obstacles, "the mirror's user needs the permission Read on the topic at the source");
     if (mirror_configs_compact(&source->configs) && !mirror_configs_compact(local))

@@ -4,7 +4,7 @@
 
 #include "kafka/mirror/state/registry.h"
 
-#define FILLERS_KIND "noMarkers" // among VERDICT_ACCEPTABLE
+#define FILLERS_KIND "noMarkers" // among ACCEPTABLE_PROBLEMS
 #define FILLERS_UNOFFERED_TEXT \
     "a write-back needs the API WriteTxnMarkers of Kafka 2.8 or later, which the source does not offer"
 #define FILLERS_DENIED_TEXT                                                                                           \
@@ -17,7 +17,7 @@
 
 // Adds a note, whose name is a sentence, for each right or config of the source's topic that is in the way. `local` has
 // the configs here. `begins`: the write-back is to begin, and not to end in a demotion.
-void obstacles_of_topic(const struct surveyed_topic *source, const struct ox_kv *local, bool begins, struct ox_map *obstacles);
+void obstacles_of_topic(const struct source_topic *source, const struct ox_kv *local, bool begins, struct ox_map *obstacles);
 // The limit that one of a topic's configs sets, or INT64_MAX.
 long long obstacles_limit(const struct ox_kv *configs, const char *name);
 

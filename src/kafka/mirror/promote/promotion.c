@@ -245,7 +245,7 @@ static ox_step driver_listed_ends(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     PROMOTING_EACH(&d->plan, t) {
-        const struct surveyed_topic *source = survey_find(&d->ends.survey, t->name);
+        const struct source_topic *source = source_metadata_find(&d->ends.metadata, t->name);
         bool replaced = !source->error && t->shares_id && !ox_kafka_uuid_equal(source->id, t->id);
         if (!s->err && (replaced || source->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION))
             return driver_fail(d, OX_E_CONFLICT,
@@ -262,7 +262,7 @@ static ox_step driver_listed_ends(struct ox_seq *s)
                     "over with `oxbowctl mirrors remove --all-topics`",
                     i, t->name,
                     *d->ends.why    ? d->ends.why
-                    : source->error ? survey_error_text(source->error)
+                    : source->error ? source_error_text(source->error)
                                     : "no leader");
     }
     return d->next(s);
@@ -270,12 +270,12 @@ static ox_step driver_listed_ends(struct ox_seq *s)
 
 ox_step driver_list_ends(struct driver *d, ox_step_fn next)
 {
-    survey_fini(&d->ends.survey);
-    d->ends = (struct source_offsets){.survey.all = !d->id && d->promote->n_topics == 0}; // for the verdict
+    source_metadata_fini(&d->ends.metadata);
+    d->ends = (struct source_offsets){.metadata.all = !d->id && d->promote->n_topics == 0}; // for the verdict
     PROMOTING_EACH(&d->plan, t)
-        survey_want(&d->ends.survey, t->name);
+        source_metadata_want(&d->ends.metadata, t->name);
     if (!d->id && d->all->schemas.are_served)
-        survey_want(&d->ends.survey, SCHEMAS_TOPIC);
+        source_metadata_want(&d->ends.metadata, SCHEMAS_TOPIC);
     d->next = next;
     ox_seq_bind(&d->seq, &d->ends.op, "mirror.promotion.ends");
     source_offsets_start(&d->ends, ox_source_ref(d->source));
@@ -726,7 +726,7 @@ static void driver_done(struct ox_seq *s)
     notes_fini(&d->tied_topics);
     ox_kafka_call_fini(&d->tie.call.call);
     reports_fini(&d->reports);
-    survey_fini(&d->ends.survey);
+    source_metadata_fini(&d->ends.metadata);
     json_decref(d->answers);
     ox_source_unref(d->source);
     plan_fini(&d->plan);

@@ -27,7 +27,7 @@ struct ox_mirror_promote {
     bool fence;                          // in: deny writes at the source
     bool force;                          // in: go ahead although clients still use the source
     bool write_back;                     // in: keep the source current afterwards
-    const char *accepted;                // in: like `force`, but for these of VERDICT_ACCEPTABLE alone; or NULL
+    const char *accepted;                // in: like `force`, but for these of ACCEPTABLE_PROBLEMS alone; or NULL
     bool dry_run;                        // in: only find the connected set, and run the checks
     bool skips_checks;                   // in, for the dry run of a promotion
     const struct ox_kv *more_patterns;   // in, for a demotion; may be NULL: its keys are transactional ids that go too

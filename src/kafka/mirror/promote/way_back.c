@@ -33,18 +33,18 @@ json_t *way_back_args(const struct driver *d, enum promotion_verb verb)
 static ox_step way_back_list_offsets(struct driver *d, struct source_offsets wanted, ox_step_fn next)
 {
     struct source_offsets *ends = &d->ends;
-    survey_fini(&ends->survey);
+    source_metadata_fini(&ends->metadata);
     *ends = wanted;
     OX_MAP_EACH_OF(&d->promote->moved_topics, const struct note, node, topic)
-        survey_want(&ends->survey, topic->name);
+        source_metadata_want(&ends->metadata, topic->name);
     ox_seq_bind(&d->seq, &ends->op, "mirror.way_back.ends");
     source_offsets_start(ends, ox_source_ref(d->source));
     return OX_WAIT(&d->seq, next);
 }
 
-ox_step way_back_survey(struct driver *d, ox_step_fn next)
+ox_step way_back_list_ends(struct driver *d, ox_step_fn next)
 {
-    return way_back_list_offsets(d, (struct source_offsets){.survey = {.configs = !d->id, .permissions = !d->id}}, next);
+    return way_back_list_offsets(d, (struct source_offsets){.metadata = {.configs = !d->id, .permissions = !d->id}}, next);
 }
 
 __attribute__((format(printf, 2, 3))) static void problem_add(struct driver *d, const char *format, ...)
@@ -58,7 +58,7 @@ __attribute__((format(printf, 2, 3))) static void problem_add(struct driver *d, 
 // ---- topics
 
 // A copy takes the source's configs again, and deletes what the source has deleted.
-static void topic_check_demotion(struct driver *d, const struct planned_topic *t, const struct surveyed_topic *source,
+static void topic_check_demotion(struct driver *d, const struct planned_topic *t, const struct source_topic *source,
                                  const struct ox_kafka_topic *local)
 {
     static const char *const limits[] = {"retention.ms", "retention.bytes"};
@@ -82,11 +82,11 @@ static void topic_check_demotion(struct driver *d, const struct planned_topic *t
             problem_add(d, "%s: the source does not tell the end of partition %d", t->name, i);
 }
 
-static void topic_check(struct driver *d, const struct surveyed_topic *source)
+static void topic_check(struct driver *d, const struct source_topic *source)
 {
     const struct planned_topic *t = plan_find(&d->plan, source->name);
     const struct ox_kafka_topic *local = ox_kafka_topic_find_id(d->all->server, t->id);
-    const char *unusable = source->error ? survey_error_text(source->error)
+    const char *unusable = source->error ? source_error_text(source->error)
                            : source->configs_error
                                ? "the mirror's user needs the permission DescribeConfigs on the topic at the source"
                            : plan_is_replaced(t, source->id) ? "the topic was re-created at the source"
@@ -277,7 +277,7 @@ static ox_step way_back_ask_controller(struct driver *d, enum ox_kafka_api_key k
 {
     ox_kafka_call_fini(&d->back.call.call);
     d->back.call = (struct ox_source_call){
-        .key = key, .version_min = version, .version_max = version, .node = d->ends.survey.listing->controller_id};
+        .key = key, .version_min = version, .version_max = version, .node = d->ends.metadata.listing->controller_id};
     ox_seq_bind(&d->seq, &d->back.call.op, "mirror.way_back.permission");
     ox_source_call(d->source, &d->back.call, request);
     return OX_WAIT(&d->seq, next);
@@ -341,7 +341,7 @@ static ox_step way_back_try_growing(struct driver *d)
 // Only the name accepts this, and --force does not: the operator has asked for a way back.
 static void way_back_lack_fillers(struct driver *d, const char *cause)
 {
-    if (!verdict_kinds_have(d->promote->accepted, FILLERS_KIND)) {
+    if (!problem_kinds_have(d->promote->accepted, FILLERS_KIND)) {
         problem_add(d, "%s. " FILLERS_REMEDY, cause);
     } else {
         d->back.lacks_fillers = true;
@@ -433,7 +433,7 @@ static ox_step way_back_judge_topics(struct ox_seq *s)
     if (s->err)
         return driver_fail(d, s->err, "%s", d->ends.why);
     mirror_check(d);
-    OX_MAP_EACH_OF(&d->ends.survey.topics, const struct surveyed_topic, node, source)
+    OX_MAP_EACH_OF(&d->ends.metadata.topics, const struct source_topic, node, source)
         topic_check(d, source);
     return driver_demotes(d) ? way_back_ask_versions(d, way_back_take_versions) : OX_GOTO(s, way_back_ping);
 }
@@ -444,7 +444,7 @@ ox_step way_back_check(struct driver *d, ox_step_fn next)
     d->back.problems = json_array();
     d->back.starts = json_array();
     ox_arena_init(&d->back.arena, SIZE_MAX);
-    return way_back_survey(d, way_back_judge_topics);
+    return way_back_list_ends(d, way_back_judge_topics);
 }
 
 void way_back_fini(struct way_back *b)

@@ -7,7 +7,7 @@
 #include "kafka/acl/acl.h"
 #include "kafka/log/partition.h"
 #include "kafka/mirror/relay/request.h"
-#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/source/metadata.h"
 #include "kafka/mirror/state/request.h"
 #include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
@@ -29,7 +29,7 @@ struct errand {
     const struct errand_api *api;
     const char *mirror;
     uint64_t deadline_ns;
-    struct survey survey;
+    struct source_metadata metadata;
     struct ox_source_call call;
     struct ox_kafka_uuid id; // of the topic that the request is about, or zero
     int64_t run;             // of that topic's copy when the request left, or 0
@@ -187,7 +187,7 @@ static const void *replace_prepare(struct errand *e)
     const struct oxk_alter_configs_request *in = r->body;
     const struct oxk_alter_configs_request_resource *all = &in->resources[e->client->at];
     const struct ox_patterns *excluded = &registry_find(e->all, e->mirror)->plan.filters.configs_exclude;
-    const struct ox_kv *known = &survey_find(&e->survey, e->client->topic)->configs;
+    const struct ox_kv *known = &source_metadata_find(&e->metadata, e->client->topic)->configs;
     struct oxk_incremental_alter_configs_request_resource edits = {all->resource_type, .resource_name = all->resource_name};
     for (size_t i = 0; i < all->n_configs; i++)
         *OX_KAFKA_APPEND(&r->arena, &edits, configs) = (struct oxk_incremental_alter_configs_request_config){
@@ -233,7 +233,7 @@ static bool alter_is_shown(const struct errand *e, const struct ox_kafka_topic *
 static const void *trim_prepare(struct errand *e)
 {
     const struct ox_kafka_errand *client = e->client;
-    const struct surveyed_topic *t = survey_find(&e->survey, client->topic);
+    const struct source_topic *t = source_metadata_find(&e->metadata, client->topic);
     struct oxk_delete_records_request_partition partition = {client->index, client->offset};
     struct oxk_delete_records_request_topic topic = {client->topic, KEPT(e, partition), 1};
     struct oxk_delete_records_request out = {KEPT(e, topic), 1, SOURCE_TIMEOUT_MS};
@@ -450,7 +450,7 @@ static ox_step errand_answered(struct ox_seq *s)
         ox_kafka_printf(client->r, "the mirror's user needs the permission %s on it there", e->api->permission));
 }
 
-static ox_step errand_survey(struct ox_seq *s);
+static ox_step errand_ask_metadata(struct ox_seq *s);
 
 // A source with ZooKeeper takes most of these requests only at its controller.
 static ox_step errand_send(struct ox_seq *s)
@@ -460,11 +460,11 @@ static ox_step errand_send(struct ox_seq *s)
     const struct planned_topic *planned = mirror ? plan_find(&mirror->plan, e->client->topic) : NULL;
     const struct ox_kafka_topic *local = ox_kafka_topic_find(e->all->server, e->client->topic);
     if (s->err)
-        return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT, e->survey.why);
+        return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT, e->metadata.why);
     if (!mirror || !mirror_claims(mirror, e->client->topic) || (planned && planned->state == TOPIC_PROMOTING))
-        return OX_GOTO(s, errand_survey);
-    int32_t controller = e->survey.listing->controller_id;
-    e->id = survey_find(&e->survey, e->client->topic)->id;
+        return OX_GOTO(s, errand_ask_metadata);
+    int32_t controller = e->metadata.listing->controller_id;
+    e->id = source_metadata_find(&e->metadata, e->client->topic)->id;
     e->call = (struct ox_source_call){
         .key = e->api->key, .version_max = INT16_MAX, .node = controller < 0 ? OX_SOURCE_ANY : controller, .lane = LANE_ADMIN};
     e->call.call.abandoned = &e->client->r->answered;
@@ -474,11 +474,11 @@ static ox_step errand_send(struct ox_seq *s)
     if (local)
         ox_kv_copy(&e->configs, &local->configs);
     ox_seq_bind(s, &e->call.op, "mirror.admin");
-    ox_source_call(e->survey.source, &e->call, request);
+    ox_source_call(e->metadata.source, &e->call, request);
     return OX_WAIT(s, errand_answered);
 }
 
-static ox_step errand_survey(struct ox_seq *s)
+static ox_step errand_ask_metadata(struct ox_seq *s)
 {
     struct errand *e = errand_of(s);
     const struct mirror *mirror = registry_find(e->all, e->mirror);
@@ -490,21 +490,21 @@ static ox_step errand_survey(struct ox_seq *s)
         return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT, "this broker cannot reach it now");
     const struct planned_topic *planned = plan_find(&mirror->plan, e->client->topic);
     if (planned && planned->state == TOPIC_PROMOTING)
-        return OX_PARK(s, &e->all->plan_waiters, e->deadline_ns - ox_now_ns(s->loop), errand_survey);
+        return OX_PARK(s, &e->all->plan_waiters, e->deadline_ns - ox_now_ns(s->loop), errand_ask_metadata);
     if (!e->client->asked_ns)
         e->client->asked_ns = ox_now_ns(s->loop);
-    survey_fini(&e->survey);
-    survey_want(&e->survey, e->client->topic);
-    e->survey.configs = e->api->key == OX_KAFKA_API_ALTER_CONFIGS;
-    ox_seq_bind(s, &e->survey.op, "mirror.admin.survey");
-    survey_start(&e->survey, mirror->source);
+    source_metadata_fini(&e->metadata);
+    source_metadata_want(&e->metadata, e->client->topic);
+    e->metadata.configs = e->api->key == OX_KAFKA_API_ALTER_CONFIGS;
+    ox_seq_bind(s, &e->metadata.op, "mirror.admin.metadata");
+    source_metadata_start(&e->metadata, mirror->source);
     return OX_WAIT(s, errand_send);
 }
 
 static ox_step errand_viewed(struct ox_seq *s)
 {
     return s->err ? errand_fail(errand_of(s), OX_KAFKA_REQUEST_TIMED_OUT, "the mirror's plan cannot be read")
-                  : OX_GOTO(s, errand_survey);
+                  : OX_GOTO(s, errand_ask_metadata);
 }
 
 // This broker may have missed a promotion, after which a change of the source's topic would be a wrong one.
@@ -519,7 +519,7 @@ static ox_step errand_start(struct ox_seq *s)
 static void errand_done(struct ox_seq *s)
 {
     struct errand *e = errand_of(s);
-    survey_fini(&e->survey);
+    source_metadata_fini(&e->metadata);
     ox_kafka_call_fini(&e->call.call);
     mirror_request_fini(&e->sync);
     ox_kv_fini(&e->configs);

@@ -1,7 +1,7 @@
 // creation.c - keeps a client that has moved here from creating a topic that it used at the source. It would write where
 // nobody reads, or start from an empty state.
 #include "kafka/mirror/relay/request.h"
-#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/source/metadata.h"
 #include "kafka/server/relay.h"
 
 struct inquiry {
@@ -10,7 +10,7 @@ struct inquiry {
     const char *topic;
     struct ox_kv mirrors; // the names of those that forward
     size_t at;
-    struct survey survey;
+    struct source_metadata metadata;
 };
 
 static ox_step inquiry_ask(struct ox_seq *s);
@@ -19,7 +19,7 @@ static ox_step inquiry_ask(struct ox_seq *s);
 static ox_step inquiry_judge(struct ox_seq *s)
 {
     struct inquiry *q = CONTAINER_OF(s, struct inquiry, seq);
-    int16_t error = survey_find(&q->survey, q->topic)->error;
+    int16_t error = source_metadata_find(&q->metadata, q->topic)->error;
     if (!s->err && (error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION || error == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED))
         return OX_GOTO(s, inquiry_ask);
     ox_warn(q->all->log, "mirror.creation.refused", "mirror=%s topic=%s reason=" OX_LOG_Q,
@@ -35,17 +35,17 @@ static ox_step inquiry_ask(struct ox_seq *s)
     const struct mirror *mirror = registry_find(q->all, q->mirrors.pairs[q->at++].key);
     if (!mirror || !mirror->source)
         return mirror ? OX_FINISH(s, OX_E_NOT_ALLOWED) : OX_GOTO(s, inquiry_ask);
-    survey_fini(&q->survey);
-    survey_want(&q->survey, q->topic);
-    ox_seq_bind(s, &q->survey.op, "mirror.creation.survey");
-    survey_start(&q->survey, mirror->source);
+    source_metadata_fini(&q->metadata);
+    source_metadata_want(&q->metadata, q->topic);
+    ox_seq_bind(s, &q->metadata.op, "mirror.creation.metadata");
+    source_metadata_start(&q->metadata, mirror->source);
     return OX_WAIT(s, inquiry_judge);
 }
 
 static void inquiry_done(struct ox_seq *s)
 {
     struct inquiry *q = CONTAINER_OF(s, struct inquiry, seq);
-    survey_fini(&q->survey);
+    source_metadata_fini(&q->metadata);
     ox_kv_fini(&q->mirrors);
     ox_free(q);
 }

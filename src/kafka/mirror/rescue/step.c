@@ -214,7 +214,7 @@ static ox_step doubt_search(struct step *v)
 
 // A cluster that has replicated the topic so that both sides can have its records: the source to here, this cluster to
 // the source, or a third one to both. Borrowed. NULL if there is none.
-static const char *sender_find_common(const struct ox_kafka_topic *own, const struct surveyed_topic *source, const char *here)
+static const char *sender_find_common(const struct ox_kafka_topic *own, const struct source_topic *source, const char *here)
 {
     const char *there = ox_kv_find(&own->clusters, OX_CONFIG_MIRROR_SOURCE),
                *senders = source->senders ? source->senders : "";
@@ -296,13 +296,13 @@ static ox_step step_check_senders(struct step *v)
     const struct ox_kafka_topic *own = ox_kafka_target_topic(&v->target);
     if (!own)
         return OX_FINISH(&v->seq, OX_E_NOT_OWNER);
-    const struct surveyed_topic *source = survey_find(&v->starts.survey, v->topic);
+    const struct source_topic *source = source_metadata_find(&v->starts.metadata, v->topic);
     if (source->configs_error)
         return STEP_FAIL(
             v,
             "cannot check whether geo-replication has delivered these records, because the source does not "
             "describe the topic: %s. Run the command again, or name another topic with --to",
-            survey_error_text(source->configs_error));
+            source_error_text(source->configs_error));
     const char *sender = sender_find_common(own, source, v->all->shard->config.cluster);
     if (!sender)
         return step_announce(v);
@@ -346,7 +346,7 @@ static ox_step step_take(struct step *v, const struct oxk_fetch_response_partiti
     if (g->batch.count && refusal)
         return STEP_FAIL(v, "%s", refusal);
     if (g->batch.count)
-        return v->starts.survey.configs ? step_check_senders(v) : step_announce(v);
+        return v->starts.metadata.configs ? step_check_senders(v) : step_announce(v);
     v->wanted.next = g->next;
     return step_store(v, ox_seq_end);
 }
@@ -360,7 +360,7 @@ static ox_step step_fetched(struct ox_seq *s)
     if (!p)
         return OX_SLEEP(s, OX_MIN((uint64_t)v->fetch.throttle_ms * OX_MS, OX_SEC), ox_seq_end);
     if (p->error_code)
-        return STEP_FAIL(v, "offset %lld cannot be fetched: %s", (long long)v->gather.next, survey_error_text(p->error_code));
+        return STEP_FAIL(v, "offset %lld cannot be fetched: %s", (long long)v->gather.next, source_error_text(p->error_code));
     return step_take(v, p);
 }
 
@@ -390,13 +390,13 @@ static ox_step step_choose_offset(struct ox_seq *s)
     struct gather *g = &v->gather;
     const struct mirror *mirror = registry_find(v->all, v->mirror);
     const struct planned_topic *t = mirror && mirror->source ? step_find_topic(v, &mirror->plan) : NULL;
-    const struct surveyed_topic *source = survey_find(&v->starts.survey, v->topic);
+    const struct source_topic *source = source_metadata_find(&v->starts.metadata, v->topic);
     int64_t start = source_offsets_find(&v->starts, v->topic, v->partition);
     if (!t)
         return OX_FINISH(s, OX_E_NOT_FOUND);
     if (start < 0)
         return STEP_FAIL(v, "the source does not serve the partition: %s",
-                         *v->starts.why ? v->starts.why : survey_error_text(source->error));
+                         *v->starts.why ? v->starts.why : source_error_text(source->error));
     if (plan_is_replaced(t, source->id))
         return STEP_FAIL(v, "the topic has been deleted and created again at the source");
     g->run = t->history.written_back ? t->run : 0;
@@ -428,8 +428,8 @@ static ox_step step_read_plan(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     v->wanted.pending.topic_id = target->id;
     v->starts.starts = true;
-    v->starts.survey.configs = ox_json_true(v->args, "implied") && ox_kv_find(&target->clusters, OX_CONFIG_MIRROR_SOURCE);
-    survey_want(&v->starts.survey, v->topic);
+    v->starts.metadata.configs = ox_json_true(v->args, "implied") && ox_kv_find(&target->clusters, OX_CONFIG_MIRROR_SOURCE);
+    source_metadata_want(&v->starts.metadata, v->topic);
     ox_seq_bind(s, &v->starts.op, "mirror.rescue.start");
     source_offsets_start(&v->starts, ox_mirror_source(v->all, v->mirror));
     return OX_WAIT(s, step_choose_offset);
@@ -472,7 +472,7 @@ static void step_done(struct ox_seq *s, enum ox_err err)
     }
     ox_kafka_target_release(&v->target);
     ox_partition_read_fini(&v->read);
-    survey_fini(&v->starts.survey);
+    source_metadata_fini(&v->starts.metadata);
     ox_kafka_call_fini(&v->fetch.call.call);
     ox_str_fini(&v->gather.plain);
     ox_buf_unref(&v->append.batch);

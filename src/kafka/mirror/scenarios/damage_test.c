@@ -1,6 +1,6 @@
 // damage_test.c - a copy whose own ledgers are unreadable or have been given up is not taken for complete.
+#include "kafka/mirror/readiness/verify.h"
 #include "kafka/mirror/scenarios/pair_test.h"
-#include "kafka/mirror/verdict/verify.h"
 #include "mledger/loss.h"
 
 #define LEDGERS 3

@@ -1,8 +1,8 @@
 // evidence_test.c - a copy notices a source that compacts, throttles or goes back in time, and keeps its records.
 #include "kafka/data/data_int.h"
 #include "kafka/log/state/index.h"
+#include "kafka/mirror/readiness/verify.h"
 #include "kafka/mirror/scenarios/pair_test.h"
-#include "kafka/mirror/verdict/verify.h"
 #include "wire/message_build.h"
 
 #define RETENTION_MS 3000

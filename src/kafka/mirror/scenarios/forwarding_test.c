@@ -1,8 +1,8 @@
 // forwarding_test.c - the guards of forwarding and promotion that need exact timing.
 #include "kafka/mirror/copy/copy.h"
 #include "kafka/mirror/promote/promotion.h"
+#include "kafka/mirror/readiness/reports.h"
 #include "kafka/mirror/scenarios/pair_test.h"
-#include "kafka/mirror/verdict/reports.h"
 
 #define OUR_ID ((INT64_C(1) << 62) + 7)
 

@@ -225,8 +225,8 @@ static struct {
 
 static void hold_request(struct ox_kafka_request *r)
 {
-    const struct oxk_metadata_request *survey = r->body;
-    if (held.request || (r->api->key == OX_KAFKA_API_METADATA && survey->n_topics != 1))
+    const struct oxk_metadata_request *metadata = r->body;
+    if (held.request || (r->api->key == OX_KAFKA_API_METADATA && metadata->n_topics != 1))
         held.usual->handle(r);
     else
         held.request = r;

@@ -1,8 +1,8 @@
 // old_source_test.c - sources with message formats from before Kafka 0.11, and with the topic configs of older releases.
 #include "base/bytes.h"
 #include "base/encoding/crc32c.h"
+#include "kafka/mirror/readiness/verify.h"
 #include "kafka/mirror/scenarios/pair_test.h"
-#include "kafka/mirror/verdict/verify.h"
 
 #define RESPONSE_BYTES 150 // of a partition, so that most responses end inside a message
 #define NEVER "9223372036854775807"

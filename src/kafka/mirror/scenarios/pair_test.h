@@ -7,7 +7,7 @@
 #include "kafka/groups/manage.h"
 #include "kafka/log/partition/rig_test.h"
 #include "kafka/mirror/api/description.h"
-#include "kafka/mirror/verdict/verify.h"
+#include "kafka/mirror/readiness/verify.h"
 #include "kafka/server/request.h"
 #include "kafka/topics/change.h"
 #include "sim/sim_net.h"

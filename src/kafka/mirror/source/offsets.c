@@ -21,15 +21,15 @@ static struct listing *listing_of(struct ox_seq *s)
 }
 
 // NULL if the source has not listed the partition.
-static struct surveyed_leader *leader_find(const struct source_offsets *o, const char *topic, int32_t partition)
+static struct source_leader *leader_find(const struct source_offsets *o, const char *topic, int32_t partition)
 {
-    const struct surveyed_topic *t = survey_find(&o->survey, topic);
+    const struct source_topic *t = source_metadata_find(&o->metadata, topic);
     return t && partition >= 0 && partition < t->n_partitions ? &t->leaders[partition] : NULL;
 }
 
 int64_t source_offsets_find(const struct source_offsets *o, const char *topic, int32_t partition)
 {
-    const struct surveyed_leader *leader = leader_find(o, topic, partition);
+    const struct source_leader *leader = leader_find(o, topic, partition);
     return leader ? leader->offset : -1;
 }
 
@@ -44,14 +44,14 @@ static ox_step listing_take_offsets(struct ox_seq *s)
     for (size_t t = 0; !s->err && t < response->n_topics; t++)
         for (size_t i = 0; i < response->topics[t].n_partitions; i++) {
             const struct oxk_list_offsets_response_partition *p = &response->topics[t].partitions[i];
-            struct surveyed_leader *leader = leader_find(l->offsets, response->topics[t].name, p->partition_index);
+            struct source_leader *leader = leader_find(l->offsets, response->topics[t].name, p->partition_index);
             if (leader && !p->error_code && p->offset >= 0)
                 leader->offset = p->offset;
         }
     return OX_GOTO(s, listing_ask_leader);
 }
 
-static void listing_add_topic(struct listing *l, const struct surveyed_topic *topic)
+static void listing_add_topic(struct listing *l, const struct source_topic *topic)
 {
     struct oxk_list_offsets_request_topic asked = {.name = topic->name};
     for (int32_t i = 0; i < topic->n_partitions; i++) {
@@ -68,12 +68,12 @@ static void listing_add_topic(struct listing *l, const struct surveyed_topic *to
 static ox_step listing_ask_leader(struct ox_seq *s)
 {
     struct listing *l = listing_of(s);
-    const struct survey *survey = &l->offsets->survey;
-    if (l->broker == survey->listing->n_brokers)
+    const struct source_metadata *metadata = &l->offsets->metadata;
+    if (l->broker == metadata->listing->n_brokers)
         return OX_FINISH(s, OX_OK);
-    l->call.node = survey->listing->brokers[l->broker++].node_id;
+    l->call.node = metadata->listing->brokers[l->broker++].node_id;
     l->request = (struct oxk_list_offsets_request){.replica_id = -1};
-    OX_MAP_EACH_OF(&survey->topics, struct surveyed_topic, node, topic)
+    OX_MAP_EACH_OF(&metadata->topics, struct source_topic, node, topic)
         listing_add_topic(l, topic);
     if (l->request.n_topics == 0)
         return OX_GOTO(s, listing_ask_leader);
@@ -88,20 +88,20 @@ static ox_step listing_fail(struct listing *l, enum ox_err err, const char *why)
     return OX_FINISH(&l->seq, err);
 }
 
-static ox_step listing_surveyed(struct ox_seq *s)
+static ox_step listing_take_metadata(struct ox_seq *s)
 {
     struct listing *l = listing_of(s);
-    return s->err ? listing_fail(l, s->err, l->offsets->survey.why) : OX_GOTO(s, listing_ask_leader);
+    return s->err ? listing_fail(l, s->err, l->offsets->metadata.why) : OX_GOTO(s, listing_ask_leader);
 }
 
-static ox_step listing_survey(struct ox_seq *s)
+static ox_step listing_ask_metadata(struct ox_seq *s)
 {
     struct listing *l = listing_of(s);
     if (!l->source)
         return listing_fail(l, OX_E_NOT_FOUND, "this broker has no connection to the source yet");
-    ox_seq_bind(s, &l->offsets->survey.op, "mirror.offsets.leaders");
-    survey_start(&l->offsets->survey, l->source);
-    return OX_WAIT(s, listing_surveyed);
+    ox_seq_bind(s, &l->offsets->metadata.op, "mirror.offsets.leaders");
+    source_metadata_start(&l->offsets->metadata, l->source);
+    return OX_WAIT(s, listing_take_metadata);
 }
 
 static void listing_done(struct ox_seq *s)
@@ -122,5 +122,5 @@ void source_offsets_start(struct source_offsets *o, struct ox_source *give_sourc
         .call = {.key = OX_KAFKA_API_LIST_OFFSETS, .version_min = 1, .version_max = 7},
     };
     ox_arena_init(&l->arena, SIZE_MAX);
-    ox_seq_start_op(&l->seq, o->op.loop, &o->op, "mirror.offsets", listing_survey, listing_done);
+    ox_seq_start_op(&l->seq, o->op.loop, &o->op, "mirror.offsets", listing_ask_metadata, listing_done);
 }

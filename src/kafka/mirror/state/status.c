@@ -237,7 +237,7 @@ json_t *status_encode(const struct ox_mirror_status *status)
     json_object_update_new(out, json_pack("{s:o*, s:I}", "unanswered", json_deep_copy(status->unanswered), "searchedAt",
                                           (json_int_t)status->searched_ms));
     status_encode_shown(status, out);
-    if (!status->surveyed) {
+    if (!status->asked_source) {
         json_object_del(out, "sourceReachable");
         json_object_del(out, "error");
     }
@@ -247,7 +247,7 @@ json_t *status_encode(const struct ox_mirror_status *status)
 void status_decode(struct ox_mirror_status *status, const json_t *in)
 {
     const json_t *groups = json_object_get(in, "groups"), *acls = json_object_get(in, "acls");
-    status->surveyed = json_object_get(in, "sourceReachable") != NULL;
+    status->asked_source = json_object_get(in, "sourceReachable") != NULL;
     status_set_text(&status->error, ox_json_text(in, "error"));
     status_set_text(&status->write_back_error, ox_json_text(in, "writeBackError"));
     notes_decode(&status->skipped_topics, json_object_get(in, "skippedTopics"));

@@ -48,7 +48,7 @@ struct ox_mirror_groups_report {
 
 // A zeroed status is empty. It owns its strings.
 struct ox_mirror_status {
-    bool surveyed;                              // the source has been asked for its topics
+    bool asked_source;                          // the source has been asked for its topics
     char *error;                                // why that failed the last time, or NULL
     struct ox_map skipped_topics;               // notes: why a topic that matches a pattern is not mirrored
     struct ox_map topic_errors, topic_warnings; // notes

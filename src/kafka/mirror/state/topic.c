@@ -43,7 +43,7 @@ bool mirror_configs_compact(const struct ox_kv *configs)
     return policy && strstr(policy, "compact");
 }
 
-void mirror_name_omitted_configs(const struct surveyed_topic *source, const struct ox_patterns *excluded, struct ox_str *names)
+void mirror_name_omitted_configs(const struct source_topic *source, const struct ox_patterns *excluded, struct ox_str *names)
 {
     for (size_t i = 0; i < source->overrides.count && names->len < NAMES_BYTES_MAX; i++) {
         const struct ox_kv_pair *pair = &source->overrides.pairs[i];
@@ -158,7 +158,7 @@ static bool config_follows(const struct ox_kafka_config *c, const struct ox_patt
     return c->help && !c->tiering && !(excluded && ox_patterns_match(excluded, c->name));
 }
 
-void mirror_name_unknown_values(const struct surveyed_topic *source, const struct ox_patterns *excluded, struct ox_str *names)
+void mirror_name_unknown_values(const struct source_topic *source, const struct ox_patterns *excluded, struct ox_str *names)
 {
     for (const struct ox_kafka_config *c = ox_kafka_configs; c->name; c++) {
         const char *value = config_follows(c, excluded) ? ox_kv_find(&source->configs, c->name) : NULL;
@@ -200,7 +200,7 @@ static void configs_follow(struct ox_kafka_topic *topic, const struct ox_mirror_
     }
 }
 
-void mirror_translate_configs(const struct surveyed_topic *source, const struct ox_patterns *excluded, struct ox_kv *ret)
+void mirror_translate_configs(const struct source_topic *source, const struct ox_patterns *excluded, struct ox_kv *ret)
 {
     OX_CLEANUP(ox_kafka_topic_free_configs)
     struct ox_kafka_topic copy = {0};

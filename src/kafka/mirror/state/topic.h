@@ -5,8 +5,8 @@
 #include "broker/core/policy_scope.h"
 #include "kafka/log/mirrored.h"
 #include "kafka/mirror/mirror.h"
+#include "kafka/mirror/source/metadata.h"
 #include "kafka/mirror/source/pattern.h"
-#include "kafka/mirror/source/survey.h"
 #include "kafka/server/server.h"
 
 #define SCHEMAS_TOPIC "_schemas" // of a schema registry
@@ -24,12 +24,11 @@ const char *mirror_name_check_added(const struct ox_kafka *k, const char *topic)
 // True if the cleanup.policy among a topic's configs includes "compact".
 bool mirror_configs_compact(const struct ox_kv *configs);
 // Appends the names of a source's overrides that no copy takes over, except those that are excluded or ask for nothing.
-void mirror_name_omitted_configs(const struct surveyed_topic *source, const struct ox_patterns *excluded,
-                                 struct ox_str *names);
+void mirror_name_omitted_configs(const struct source_topic *source, const struct ox_patterns *excluded, struct ox_str *names);
 // Appends the source's configs whose values have no known meaning, each with what a copy has instead.
-void mirror_name_unknown_values(const struct surveyed_topic *source, const struct ox_patterns *excluded, struct ox_str *names);
+void mirror_name_unknown_values(const struct source_topic *source, const struct ox_patterns *excluded, struct ox_str *names);
 // Fills an empty list with the configs that a new copy would take from its source. `excluded` may be NULL.
-void mirror_translate_configs(const struct surveyed_topic *source, const struct ox_patterns *excluded, struct ox_kv *ret);
+void mirror_translate_configs(const struct source_topic *source, const struct ox_patterns *excluded, struct ox_kv *ret);
 // The broker's name of a partition of a valid Kafka topic. Free it with ox_topic_name_fini.
 void mirror_partition_name(struct ox_topic_name *ret, const char *topic, int32_t partition);
 // True if geo-replication connects a valid Kafka topic with a cluster. The scope and the cluster may be NULL.
@@ -45,7 +44,7 @@ struct ox_mirror_topic_edit {
     int32_t partitions;          // in: create or grow the topic to this count; 0: do neither. Result: the count
     const struct ox_kv *configs; // in, may be NULL: the configs to have. An invalid one deletes nothing
     // in, may be NULL: the source's overrides, defaults and replication factor. Without it, all `configs` are overrides
-    const struct surveyed_topic *source;
+    const struct source_topic *source;
     const struct ox_patterns *configs_exclude; // in, may be NULL: the configs to leave alone
     unsigned archives; // in, with configs_exclude: as in struct plan_filters, to be stored. Otherwise a result
     // in, may be NULL: changes `mark`, again after each conflict. False leaves the whole topic unchanged.

@@ -56,7 +56,7 @@ void group_snapshot_free(struct group_snapshot **snapshot)
     if (!*snapshot)
         return;
     group_offsets_fini(&(*snapshot)->offsets);
-    survey_fini(&(*snapshot)->ends.survey);
+    source_metadata_fini(&(*snapshot)->ends.metadata);
     ox_free_ptr(snapshot);
 }
 
@@ -93,7 +93,7 @@ static void store_add(struct run *run, const struct group_offset *from, bool ear
 // The ends are read after the offsets, so they show a topic that has been re-created since the round's survey.
 static bool snapshot_has_replaced(const struct group_snapshot *snapshot, const struct ox_mirror_sync_topic *topic)
 {
-    const struct surveyed_topic *source = topic ? survey_find(&snapshot->ends.survey, topic->name) : NULL;
+    const struct source_topic *source = topic ? source_metadata_find(&snapshot->ends.metadata, topic->name) : NULL;
     return source && !source->error && topic->shares_id && !ox_kafka_uuid_equal(source->id, topic->id);
 }
 
@@ -246,8 +246,8 @@ static ox_step run_found_ends(struct ox_seq *s)
     struct run *run = run_of(s);
     if (*run->current->ends.why)
         groups_report_fail(&run->report, "finding the source's end offsets", run->current->ends.why);
-    if (!s->err && run->current->ends.survey.all)
-        unmirrored_check_changelogs(&run->read, &run->current->offsets, run->current->ends.survey.listing);
+    if (!s->err && run->current->ends.metadata.all)
+        unmirrored_check_changelogs(&run->read, &run->current->offsets, run->current->ends.metadata.listing);
     run->deadline_ns = ox_now_ns(s->loop) + COPIES_NS;
     return OX_GOTO(s, run_await_copies);
 }
@@ -264,8 +264,8 @@ static ox_step run_take_offsets(struct ox_seq *s)
     if (*run->sync->deferred)
         group_offsets_drop_undone(&(*run->sync->deferred)->offsets, &snapshot->offsets);
     for (size_t i = 0; i < run->sync->n_copies; i++)
-        survey_want(&snapshot->ends.survey, run->sync->copies[i].name);
-    snapshot->ends.survey.all = unmirrored_suspects_streams(&snapshot->offsets);
+        source_metadata_want(&snapshot->ends.metadata, run->sync->copies[i].name);
+    snapshot->ends.metadata.all = unmirrored_suspects_streams(&snapshot->offsets);
     ox_seq_bind(s, &snapshot->ends.op, "mirror.groups.ends");
     source_offsets_start(&snapshot->ends, ox_source_ref(run->sync->source));
     return OX_WAIT(s, run_found_ends);

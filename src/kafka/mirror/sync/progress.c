@@ -35,7 +35,7 @@ static enum progress partition_progress(const struct ox_mirror_sync *sync, const
 
 // Nothing more can be copied from a topic that has been deleted at the source.
 static enum progress topic_progress(const struct ox_mirror_sync *sync, const struct ox_mirror_sync_topic *topic,
-                                    const struct surveyed_topic *source)
+                                    const struct source_topic *source)
 {
     if (source->error)
         return source->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION ? PROGRESS_REACHED : PROGRESS_UNKNOWN;
@@ -53,7 +53,7 @@ enum progress progress_towards(const struct ox_mirror_sync *sync, const struct s
 {
     enum progress worst = PROGRESS_REACHED;
     for (const struct ox_mirror_sync_topic *t = sync->copies; t < sync->copies + sync->n_copies; t++) {
-        const struct surveyed_topic *source = survey_find(&ends->survey, t->name);
+        const struct source_topic *source = source_metadata_find(&ends->metadata, t->name);
         enum progress progress = ends->op.err ? PROGRESS_UNKNOWN
                                  : source     ? topic_progress(sync, t, source)
                                               : PROGRESS_REACHED;
@@ -67,7 +67,7 @@ enum progress progress_towards(const struct ox_mirror_sync *sync, const struct s
 
 bool progress_is_undone(const struct source_offsets *earlier, const struct source_offsets *later)
 {
-    OX_MAP_EACH_OF(&earlier->survey.topics, const struct surveyed_topic, node, topic)
+    OX_MAP_EACH_OF(&earlier->metadata.topics, const struct source_topic, node, topic)
         for (int32_t i = 0; i < topic->n_partitions; i++) {
             int64_t end = source_offsets_find(later, topic->name, i);
             if (end >= 0 && end < topic->leaders[i].offset)

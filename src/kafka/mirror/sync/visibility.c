@@ -8,7 +8,7 @@
 #include "base/log/printable.h"
 #include "base/text.h"
 #include "kafka/acl/acl.h"
-#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/source/metadata.h"
 #include "kafka/mirror/sync/sync.h"
 
 #define UNUSED_NAME "oxbow-probe"
@@ -22,7 +22,7 @@ struct probe {
     bool describes_cluster;
     struct ox_map groups, selected, others; // notes: by the name that is asked for, the pattern that it stands for
     struct ox_map hidden_groups;            // notes, of which only the names count: patterns
-    struct survey survey;
+    struct source_metadata metadata;
     size_t at; // among its brokers
     struct oxk_describe_groups_request request;
     struct ox_source_call call;
@@ -125,13 +125,13 @@ static ox_step groups_answered(struct ox_seq *s)
 static ox_step groups_ask(struct ox_seq *s)
 {
     struct probe *p = probe_of(s);
-    if (p->at == p->survey.listing->n_brokers || p->request.n_groups == 0)
+    if (p->at == p->metadata.listing->n_brokers || p->request.n_groups == 0)
         return groups_report(p);
     ox_kafka_call_fini(&p->call.call);
     p->call = (struct ox_source_call){.key = OX_KAFKA_API_DESCRIBE_GROUPS,
                                       .version_min = 3,
                                       .version_max = 5,
-                                      .node = p->survey.listing->brokers[p->at++].node_id};
+                                      .node = p->metadata.listing->brokers[p->at++].node_id};
     ox_seq_bind(s, &p->call.op, "mirror.visibility.groups");
     ox_source_call(p->sync->source, &p->call, &p->request);
     return OX_WAIT(s, groups_answered);
@@ -155,12 +155,12 @@ static ox_step groups_start(struct ox_seq *s)
 static void topic_want(struct probe *p, const char *name)
 {
     if (plan_may_select(name) && !plan_find(p->plan, name) && !ox_patterns_match(&p->plan->filters.topics_exclude, name))
-        survey_want(&p->survey, name);
+        source_metadata_want(&p->metadata, name);
 }
 
 static bool topic_is_hidden(const struct probe *p, const char *name)
 {
-    const struct surveyed_topic *t = survey_find(&p->survey, name);
+    const struct source_topic *t = source_metadata_find(&p->metadata, name);
     return t && t->error == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
 }
 
@@ -182,7 +182,7 @@ static ox_step topics_answered(struct ox_seq *s)
 {
     struct probe *p = probe_of(s);
     if (s->err)
-        return probe_fail(p, p->survey.why);
+        return probe_fail(p, p->metadata.why);
     p->found[OX_MIRROR_HIDDEN_SELECTED] = topics_explain(
         p, &p->selected, ". Give that user Read and DescribeConfigs on them, or select fewer with --include. Until then, a promotion must name its --topics");
     p->found[OX_MIRROR_HIDDEN_UNSELECTED] = topics_explain(p, &p->others, "");
@@ -225,9 +225,9 @@ static ox_step topics_ask(struct ox_seq *s)
     OX_MAP_EACH_OF(&p->others, const struct note, node, sample)
         topic_want(p, sample->name);
     topic_want(p, SCHEMAS_TOPIC);
-    survey_want(&p->survey, UNUSED_NAME);
-    ox_seq_bind(s, &p->survey.op, "mirror.visibility.topics");
-    survey_start(&p->survey, p->sync->source);
+    source_metadata_want(&p->metadata, UNUSED_NAME);
+    ox_seq_bind(s, &p->metadata.op, "mirror.visibility.topics");
+    source_metadata_start(&p->metadata, p->sync->source);
     return OX_WAIT(s, topics_answered);
 }
 
@@ -262,7 +262,7 @@ static void probe_done(struct ox_seq *s)
     notes_fini(&p->selected);
     notes_fini(&p->others);
     notes_fini(&p->hidden_groups);
-    survey_fini(&p->survey);
+    source_metadata_fini(&p->metadata);
     ox_kafka_call_fini(&p->call.call);
     ox_free(p->request.groups);
     ox_free(p);

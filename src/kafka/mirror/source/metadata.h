@@ -1,19 +1,19 @@
 // survey.h - what a source says about its topics: ids, partitions, leaders and configs.
-#ifndef KAFKA_MIRROR_SOURCE_SURVEY_H
-#define KAFKA_MIRROR_SOURCE_SURVEY_H
+#ifndef KAFKA_MIRROR_SOURCE_METADATA_H
+#define KAFKA_MIRROR_SOURCE_METADATA_H
 
 #include "kafka/mirror/source/source.h"
 
-#define SURVEY_EPOCH_MAX (INT32_MAX / 4) // a higher leader epoch leaves no room for local ones
+#define SOURCE_EPOCH_MAX (INT32_MAX / 4) // a higher leader epoch leaves no room for local ones
 
-struct surveyed_topic {
+struct source_topic {
     struct ox_map_node node;
     char *name;
     int16_t error;           // Kafka's; the members below are valid without one
     struct ox_kafka_uuid id; // zero if the source has none
     int32_t n_partitions;
     int32_t replication_factor; // the fewest replicas of a partition, since a reassignment adds some; 0: none are listed
-    struct surveyed_leader {
+    struct source_leader {
         int32_t node, epoch; // -1: none
         int64_t offset;      // -1 until offsets.h has asked the leader
     } *leaders;
@@ -28,8 +28,8 @@ struct surveyed_topic {
     struct ox_kv defaults;  // with `defaults`: the values below the overrides, as far as the source tells them
 };
 
-// Zero it, set the inputs, and call survey_want. Errors: those of ox_source_call.
-struct survey {
+// Zero it, set the inputs, and call source_metadata_want. Errors: those of ox_source_call.
+struct source_metadata {
     struct ox_op op;
     bool all;                                    // in: `listing` has all topics of the source
     bool configs, permissions;                   // in: ask for these too
@@ -51,18 +51,18 @@ struct survey {
 };
 
 // Adds a topic to ask about, unless it is there already. The name is copied.
-void survey_want(struct survey *v, const char *name);
+void source_metadata_want(struct source_metadata *v, const char *name);
 // Starts the operation.
-void survey_start(struct survey *v, struct ox_source *source);
+void source_metadata_start(struct source_metadata *v, struct ox_source *source);
 // The result for a topic, or NULL if it was not wanted.
-struct surveyed_topic *survey_find(const struct survey *v, const char *name);
+struct source_topic *source_metadata_find(const struct source_metadata *v, const char *name);
 // True if the default below a topic's own retention.ms is unknown for lack of a permission. It needs `defaults`.
-bool survey_hides_retention(const struct survey *v, const struct surveyed_topic *t);
+bool source_metadata_hides_retention(const struct source_metadata *v, const struct source_topic *t);
 // Frees the results and zeroes the survey.
-void survey_fini(struct survey *v);
+void source_metadata_fini(struct source_metadata *v);
 // A static sentence for an error that a source returns for a topic or partition, or else the error's name.
-const char *survey_error_text(int16_t error);
+const char *source_error_text(int16_t error);
 // A static sentence on why no batch can be forwarded to a topic, or NULL. It needs `configs` and `permissions`.
-const char *survey_explain_unwritable(const struct surveyed_topic *t);
+const char *source_topic_explain_unwritable(const struct source_topic *t);
 
 #endif

@@ -1,5 +1,5 @@
 // reports.c - asks for a few partitions at a time, so that a distant source does not cost a round trip for each.
-#include "kafka/mirror/verdict/reports.h"
+#include "kafka/mirror/readiness/reports.h"
 
 struct polling {
     struct ox_seq seq;

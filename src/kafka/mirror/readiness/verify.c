@@ -1,5 +1,5 @@
 // verify.c - a request that runs one step of an audit, which waits on the owner for the next request.
-#include "kafka/mirror/verdict/verify.h"
+#include "kafka/mirror/readiness/verify.h"
 
 #include "kafka/data/target.h"
 #include "kafka/mirror/audit/parking.h"

@@ -1,14 +1,14 @@
 // verdict.h - what keeps a copy from taking its source's place. No I/O.
-#ifndef KAFKA_MIRROR_VERDICT_VERDICT_H
-#define KAFKA_MIRROR_VERDICT_VERDICT_H
+#ifndef KAFKA_MIRROR_READINESS_READINESS_H
+#define KAFKA_MIRROR_READINESS_READINESS_H
 
-#include "kafka/mirror/verdict/reports.h"
+#include "kafka/mirror/readiness/reports.h"
 
 // Each is a bit. ASK_FORCED is a promotion with --force.
-enum verdict_question { ASK_READY = 1, ASK_CAUGHT_UP = 2, ASK_PROMOTE = 4, ASK_FORCED = 8, ASK_FORWARD = 16 };
+enum readiness_question { ASK_READY = 1, ASK_CAUGHT_UP = 2, ASK_PROMOTE = 4, ASK_FORCED = 8, ASK_FORWARD = 16 };
 
 // The kinds of problem that an operator may accept by name.
-#define VERDICT_ACCEPTABLE                                                                                         \
+#define ACCEPTABLE_PROBLEMS                                                                                        \
     "direct, directMember, directGroup, split, groups, behind, conflicting, hiddenGroups, groupType, shareGroup, " \
     "deliveringAtSource, unmirrored, notMirrored, hiddenTopics, schemas, retention, limits, noMarkers"
 
@@ -21,8 +21,8 @@ struct ox_mirror_member {
 };
 
 // All is borrowed. The maps are notes, of which only the names count. NULL stands for none, unless it says otherwise.
-struct evidence {
-    enum verdict_question question;
+struct readiness_input {
+    enum readiness_question question;
     const struct plan *plan;
     const struct ox_map *topics;                   // those that are judged; NULL for all
     bool whole;                                    // the question is also about topics that the mirror should have
@@ -43,13 +43,13 @@ struct evidence {
 };
 
 // The names of topics are borrowed from the evidence. A zeroed verdict is empty.
-struct verdict {
+struct readiness {
     struct finding {
         const char *kind, *topic; // `topic` may be NULL
         char *message;
         unsigned refuses; // the questions for which it is a problem; 0: it is a warning
     } *findings;
-    struct judged_topic {
+    struct checked_topic {
         const char *name;
         enum ox_mirror_state state;     // that of its worst partition
         uint64_t missing, transactions; // unsigned, because the source's numbers may be anything
@@ -61,13 +61,13 @@ struct verdict {
 };
 
 // Returns the warnings, and the problems that the question has. The answer is yes if there is no problem.
-struct verdict verdict_judge(const struct evidence *e);
+struct readiness readiness_check(const struct readiness_input *e);
 // True if a list of kinds, which may be NULL, has this one.
-bool verdict_kinds_have(const char *kinds, const char *kind);
+bool problem_kinds_have(const char *kinds, const char *kind);
 // Appends the kinds of the problems that may be accepted, separated by commas. True if there is no other problem.
-bool verdict_name_acceptable(const struct verdict *v, struct ox_str *kinds);
+bool readiness_name_acceptable(const struct readiness *v, struct ox_str *kinds);
 // Frees and zeroes a verdict.
-void verdict_fini(struct verdict *v);
+void readiness_fini(struct readiness *v);
 // Appends a sentence to `why` if the row has a direct write within quiet_ms, and tells whether it has.
 bool row_explain_direct_write(const struct oxk_mirror_record_row *row, int64_t now_ms, int64_t quiet_ms, struct ox_str *why);
 

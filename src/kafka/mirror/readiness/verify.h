@@ -1,6 +1,6 @@
 // verify.h - compares a copied partition with its source, one slice at a time.
-#ifndef KAFKA_MIRROR_VERDICT_VERIFY_H
-#define KAFKA_MIRROR_VERDICT_VERIFY_H
+#ifndef KAFKA_MIRROR_READINESS_VERIFY_H
+#define KAFKA_MIRROR_READINESS_VERIFY_H
 
 #include "broker/core/peer.h"
 #include "kafka/server/server.h"

@@ -1,5 +1,5 @@
 // problems_test.c - each kind of problem, and the questions that it refuses.
-#include "kafka/mirror/verdict/verdict.h"
+#include "kafka/mirror/readiness/readiness.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,7 +12,7 @@
 
 // The topic "t" has one partition, and is a complete copy. "old" has failed over, and the source no longer has it.
 struct world {
-    struct evidence e;
+    struct readiness_input e;
     struct plan plan;
     struct planned_topic *t, *old;
     struct oxk_mirror_record_row before, after, with_schemas[2];
@@ -20,7 +20,7 @@ struct world {
     struct mirror_request listed[2];
     struct ox_mirror_status *status;
     struct source_offsets ends[2];
-    struct surveyed_topic *first, *last;
+    struct source_topic *first, *last;
     struct oxk_metadata_response listing;
     struct oxk_metadata_response_topic at_source[2];
     struct ox_mirror_verification proof;
@@ -36,18 +36,18 @@ static void configure(struct world *w, const char *key, const char *value)
     assert_int_equal(plan_configure(&w->plan, &why), OX_OK);
 }
 
-static struct surveyed_topic *ends_init(struct source_offsets *ends, const struct oxk_metadata_response *listing)
+static struct source_topic *ends_init(struct source_offsets *ends, const struct oxk_metadata_response *listing)
 {
-    survey_want(&ends->survey, "t");
-    struct surveyed_topic *t = survey_find(&ends->survey, "t");
+    source_metadata_want(&ends->metadata, "t");
+    struct source_topic *t = source_metadata_find(&ends->metadata, "t");
     t->n_partitions = 1;
     t->leaders = ox_calloc(2, sizeof *t->leaders);
     t->leaders->offset = END;
-    ends->survey.listing = listing;
+    ends->metadata.listing = listing;
     return t;
 }
 
-static void world_init(struct world *w, enum verdict_question question)
+static void world_init(struct world *w, enum readiness_question question)
 {
     *w = (struct world){.before = OX_KAFKA_DEFAULTS(oxk_mirror_record_row), .proof = {.next = END, .to = END}};
     configure(w, OX_MIRROR_TOPICS_INCLUDE, ".*");
@@ -69,30 +69,30 @@ static void world_init(struct world *w, enum verdict_question question)
         w->listed[i].reply = &w->records[i];
     }
     w->status = &w->listed[1].status;
-    w->status->surveyed = true;
+    w->status->asked_source = true;
     status_set_synced(w->status, "t", RUN);
     w->listing = (struct oxk_metadata_response){.topics = w->at_source, .n_topics = 2};
     w->first = ends_init(&w->ends[0], &w->listing);
     w->last = ends_init(&w->ends[1], &w->listing);
-    w->e = (struct evidence){question,
-                             &w->plan,
-                             .whole = true,
-                             .first = &w->ends[0],
-                             .last = &w->ends[1],
-                             .watched = question == ASK_READY,
-                             .before = &w->listed[0],
-                             .after = &w->listed[1],
-                             .proofs = &w->proof,
-                             .now_ms = NOW_MS,
-                             .quiet_ms = 1000};
+    w->e = (struct readiness_input){question,
+                                    &w->plan,
+                                    .whole = true,
+                                    .first = &w->ends[0],
+                                    .last = &w->ends[1],
+                                    .watched = question == ASK_READY,
+                                    .before = &w->listed[0],
+                                    .after = &w->listed[1],
+                                    .proofs = &w->proof,
+                                    .now_ms = NOW_MS,
+                                    .quiet_ms = 1000};
 }
 
 static void world_fini(struct world *w)
 {
     plan_fini(&w->plan);
     status_fini(w->status);
-    survey_fini(&w->ends[0].survey);
-    survey_fini(&w->ends[1].survey);
+    source_metadata_fini(&w->ends[0].metadata);
+    source_metadata_fini(&w->ends[1].metadata);
     notes_fini(&w->names);
     notes_fini(&w->tied_topics);
     notes_fini(&w->member.topics);
@@ -135,8 +135,8 @@ static void tie(struct world *w, bool input, bool output)
 // The source has a registry's topic, and the registry's port here is on or off. The question names only "t".
 static void source_schemas(struct world *w, bool served)
 {
-    survey_want(&w->ends[0].survey, SCHEMAS_TOPIC);
-    struct surveyed_topic *t = survey_find(&w->ends[0].survey, SCHEMAS_TOPIC);
+    source_metadata_want(&w->ends[0].metadata, SCHEMAS_TOPIC);
+    struct source_topic *t = source_metadata_find(&w->ends[0].metadata, SCHEMAS_TOPIC);
     t->n_partitions = 1;
     t->leaders = ox_memdup(w->first->leaders, sizeof *t->leaders);
     w->e.topics = only(w, "t");
@@ -172,7 +172,7 @@ static struct planned_topic *copied_schemas(struct world *w, bool served, int64_
     X(complete,              "",     "",              (void)w) \
     X(source_silent,         "RC",   "source",        strcpy(w->ends[1].why, "down")) \
     X(sync_failed,           "RP",   "groups",        status_set_text(&w->status->groups.error, "denied")) \
-    X(survey_failed,         "RP",   "groups",        status_set_text(&w->status->error, "down")) \
+    X(metadata_failed,         "RP",   "groups",        status_set_text(&w->status->error, "down")) \
     X(failed,                "RCPFW", "state",         w->after.error = "broken") \
     X(preparing,             "RCPFW", "state",         w->after.stage = STAGE_ALIGNED) \
     X(stopping,              "RCPFW", "state",         w->t->phase = PHASE_STOPPING) \
@@ -220,8 +220,8 @@ static struct planned_topic *copied_schemas(struct world *w, bool served, int64_
     X(group_needs_topic,     "RP",   "unmirrored",    notes_add(&w->status->groups.unmirrored, "t", "x")) \
     X(short_retention,       "RP",   "retention",     ARCHIVE; notes_add(&w->status->topic_losses, "t", "x")) \
     X(long_retention,        "",     "",              ARCHIVE) \
-    X(new_coordinator,       "",     "",              w->status->surveyed = false) \
-    X(new_one_of_an_archive, "RP",   "unknown",       ARCHIVE; w->status->surveyed = false) \
+    X(new_coordinator,       "",     "",              w->status->asked_source = false) \
+    X(new_one_of_an_archive, "RP",   "unknown",       ARCHIVE; w->status->asked_source = false) \
     X(not_added,             "RCP",  "notMirrored",   w->at_source[1].name = "new") \
     X(not_asked_about,       "",     "notMirrored?",  w->at_source[1].name = "new"; w->e.whole = false) \
     X(excluded,              "",     "",              w->at_source[1].name = "new"; configure(w, OX_MIRROR_TOPICS_EXCLUDE, "new")) \
@@ -275,16 +275,16 @@ static const struct row { const char *name, *refused, *kinds; void (*change)(str
 // clang-format on
 
 // Returns whether the question is refused, and fills in `kinds` if that is empty.
-static bool row_is_refused(const struct row *row, enum verdict_question question, struct ox_str *kinds)
+static bool row_is_refused(const struct row *row, enum readiness_question question, struct ox_str *kinds)
 {
     struct world w;
     world_init(&w, question);
     row->change(&w);
-    struct verdict v = verdict_judge(&w.e);
+    struct readiness v = readiness_check(&w.e);
     bool refused = v.problems > 0, first = kinds->len == 0;
     for (size_t i = 0; first && i < v.n_findings; i++)
         ox_str_addf(kinds, "%s%s%s", i ? " " : "", v.findings[i].kind, v.findings[i].refuses ? "" : "?");
-    verdict_fini(&v);
+    readiness_fini(&v);
     world_fini(&w);
     return refused;
 }
@@ -295,7 +295,7 @@ static void test_each_problem_refuses_its_questions(void **state)
     for (const struct row *row = rows; row < rows + OX_COUNT(rows); row++) {
         struct ox_str refused = {0}, kinds = {0};
         for (unsigned i = 0; i < 5; i++)
-            if (row_is_refused(row, (enum verdict_question)(1u << i), &kinds))
+            if (row_is_refused(row, (enum readiness_question)(1u << i), &kinds))
                 ox_str_addf(&refused, "%c", "RCPFW"[i]);
         if (strcmp(ox_str_get(&refused), row->refused) != 0 || strcmp(ox_str_get(&kinds), row->kinds) != 0)
             fail_msg("%s: refuses '%s' with '%s'", row->name, ox_str_get(&refused), ox_str_get(&kinds));

@@ -1,10 +1,10 @@
 // reports.h - the current row of each partition of a mirror, from its leader.
-#ifndef KAFKA_MIRROR_VERDICT_REPORTS_H
-#define KAFKA_MIRROR_VERDICT_REPORTS_H
+#ifndef KAFKA_MIRROR_READINESS_REPORTS_H
+#define KAFKA_MIRROR_READINESS_REPORTS_H
 
+#include "kafka/mirror/readiness/verify.h"
 #include "kafka/mirror/source/offsets.h"
 #include "kafka/mirror/state/request.h"
-#include "kafka/mirror/verdict/verify.h"
 
 // Zero it and set the inputs, which are borrowed until done. The caller holds the server.
 // Errors: those of registry_sync and of REQUEST_LIST or REQUEST_SYNC.

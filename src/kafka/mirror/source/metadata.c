@@ -1,5 +1,5 @@
 // survey.c - Metadata and DescribeConfigs, checked and indexed by topic.
-#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/source/metadata.h"
 
 #include "broker/catalog/partitions.h"
 #include "kafka/log/mirrored.h"
@@ -13,7 +13,7 @@
 #define WITH_EPOCHS 7 // versions of Metadata
 #define WITH_PERMISSIONS 8
 
-const char *survey_error_text(int16_t error)
+const char *source_error_text(int16_t error)
 {
     if (error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION || error == OX_KAFKA_UNKNOWN_TOPIC_ID)
         return "the topic does not exist at the source";
@@ -24,7 +24,7 @@ const char *survey_error_text(int16_t error)
 }
 
 // In the formats before 0.11 the source stores no batches, so none could be recognized in the copy.
-const char *survey_explain_unwritable(const struct surveyed_topic *t)
+const char *source_topic_explain_unwritable(const struct source_topic *t)
 {
     const char *format = ox_kv_find(&t->configs, "message.format.version");
     if (t->unwritable)
@@ -34,16 +34,16 @@ const char *survey_explain_unwritable(const struct surveyed_topic *t)
     return NULL;
 }
 
-struct surveyed_topic *survey_find(const struct survey *v, const char *name)
+struct source_topic *source_metadata_find(const struct source_metadata *v, const char *name)
 {
-    return CONTAINER_OR_NULL(name ? ox_map_find_str(&v->topics, name) : NULL, struct surveyed_topic, node);
+    return CONTAINER_OR_NULL(name ? ox_map_find_str(&v->topics, name) : NULL, struct source_topic, node);
 }
 
-void survey_want(struct survey *v, const char *name)
+void source_metadata_want(struct source_metadata *v, const char *name)
 {
-    if (survey_find(v, name))
+    if (source_metadata_find(v, name))
         return;
-    struct surveyed_topic *t = ox_malloc(sizeof *t);
+    struct source_topic *t = ox_malloc(sizeof *t);
     t->name = ox_strdup(name);
     t->error = t->configs_error = OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     ox_map_put_str(&v->topics, &t->node, t->name);
@@ -62,17 +62,17 @@ static const struct {
     {"segment.ms", "log.roll.hours", 3600000},
 };
 
-static bool topic_lacks_default(const struct surveyed_topic *t, const char *config)
+static bool topic_lacks_default(const struct source_topic *t, const char *config)
 {
     return ox_kv_find(&t->overrides, config) && !ox_kv_find(&t->defaults, config);
 }
 
-bool survey_hides_retention(const struct survey *v, const struct surveyed_topic *t)
+bool source_metadata_hides_retention(const struct source_metadata *v, const struct source_topic *t)
 {
     return v->defaults_denied && topic_lacks_default(t, "retention.ms");
 }
 
-static void defaults_take_synonyms(struct surveyed_topic *t, const struct oxk_describe_configs_response_result *result)
+static void defaults_take_synonyms(struct source_topic *t, const struct oxk_describe_configs_response_result *result)
 {
     for (const struct oxk_describe_configs_response_config *c = result->configs; c < result->configs + result->n_configs; c++)
         for (size_t i = 0; i < c->n_synonyms; i++)
@@ -88,7 +88,7 @@ static const char *result_find_value(const struct oxk_describe_configs_response_
     return NULL;
 }
 
-static void defaults_take_durations(struct survey *v, const struct oxk_describe_configs_response_result *broker)
+static void defaults_take_durations(struct source_metadata *v, const struct oxk_describe_configs_response_result *broker)
 {
     for (size_t i = 0; i < OX_COUNT(durations); i++) {
         const char *value = result_find_value(broker, durations[i].at_broker);
@@ -97,7 +97,7 @@ static void defaults_take_durations(struct survey *v, const struct oxk_describe_
             continue;
         OX_CLEANUP(ox_free_ptr)
         char *ms = ox_asprintf("%lld", (long long)(count < 0 ? -1 : count * durations[i].unit_ms));
-        OX_MAP_EACH_OF(&v->topics, struct surveyed_topic, node, t)
+        OX_MAP_EACH_OF(&v->topics, struct source_topic, node, t)
             if (topic_lacks_default(t, durations[i].config))
                 ox_kv_add(&t->defaults, durations[i].config, ms);
     }
@@ -106,12 +106,12 @@ static void defaults_take_durations(struct survey *v, const struct oxk_describe_
 // A failure leaves the defaults unknown, and does not fail the survey: the values in effect do not depend on them.
 static void defaults_answered(struct ox_op *op)
 {
-    struct survey *v = CONTAINER_OF(op, struct survey, defaults_call.op);
+    struct source_metadata *v = CONTAINER_OF(op, struct source_metadata, defaults_call.op);
     const struct oxk_describe_configs_response *response = v->defaults_call.call.response;
     const struct oxk_describe_configs_response_result *broker = NULL;
     for (size_t i = 0; !op->err && i < response->n_results; i++) {
         const struct oxk_describe_configs_response_result *result = &response->results[i];
-        struct surveyed_topic *t = survey_find(v, result->resource_name);
+        struct source_topic *t = source_metadata_find(v, result->resource_name);
         if (result->resource_type == BROKER_RESOURCE)
             broker = result;
         else if (t)
@@ -125,13 +125,13 @@ static void defaults_answered(struct ox_op *op)
 
 // Synonyms more than double a response, so this second call asks for them only where there is an override. False if
 // there is none.
-static bool defaults_ask(struct survey *v)
+static bool defaults_ask(struct source_metadata *v)
 {
     struct oxk_describe_configs_request *request = &v->defaults_request;
     struct oxk_describe_configs_request_resource broker = {.resource_type = BROKER_RESOURCE};
     bool wanted[OX_COUNT(durations)] = {0};
     ox_arena_init(&v->arena, SIZE_MAX);
-    OX_MAP_EACH_OF(&v->topics, struct surveyed_topic, node, t) {
+    OX_MAP_EACH_OF(&v->topics, struct source_topic, node, t) {
         struct oxk_describe_configs_request_resource topic = {TOPIC_RESOURCE, .resource_name = t->name};
         for (size_t i = 0; i < t->overrides.count; i++)
             *OX_KAFKA_APPEND(&v->arena, &topic, configuration_keys) = t->overrides.pairs[i].key;
@@ -153,7 +153,7 @@ static bool defaults_ask(struct survey *v)
     request->include_synonyms = true;
     v->defaults_call =
         (struct ox_source_call){.key = OX_KAFKA_API_DESCRIBE_CONFIGS, .version_min = 1, .version_max = 4, .node = node};
-    ox_op_init(&v->defaults_call.op, v->op.loop, defaults_answered, "mirror.survey.defaults");
+    ox_op_init(&v->defaults_call.op, v->op.loop, defaults_answered, "mirror.metadata.defaults");
     ox_source_call(v->source, &v->defaults_call, request);
     return true;
 }
@@ -162,11 +162,11 @@ static bool defaults_ask(struct survey *v)
 
 static void configs_answered(struct ox_op *op)
 {
-    struct survey *v = CONTAINER_OF(op, struct survey, configs_call.op);
+    struct source_metadata *v = CONTAINER_OF(op, struct source_metadata, configs_call.op);
     const struct oxk_describe_configs_response *response = v->configs_call.call.response;
     for (size_t i = 0; !op->err && i < response->n_results; i++) {
         const struct oxk_describe_configs_response_result *result = &response->results[i];
-        struct surveyed_topic *t = survey_find(v, result->resource_name);
+        struct source_topic *t = source_metadata_find(v, result->resource_name);
         if (!t)
             continue;
         t->configs_error = result->error_code;
@@ -188,27 +188,27 @@ static void configs_answered(struct ox_op *op)
 }
 
 // Asks for the `cluster_keys` of each topic, or for all configs if `keys` is NULL.
-static void configs_call(struct survey *v, const char **keys, void (*answered)(struct ox_op *op))
+static void configs_call(struct source_metadata *v, const char **keys, void (*answered)(struct ox_op *op))
 {
     struct oxk_describe_configs_request *request = &v->configs_request;
     request->resources = ox_realloc(request->resources, ox_map_count(&v->topics), sizeof *request->resources);
     request->n_resources = 0;
-    OX_MAP_EACH_OF(&v->topics, struct surveyed_topic, node, topic)
+    OX_MAP_EACH_OF(&v->topics, struct source_topic, node, topic)
         request->resources[request->n_resources++] = (struct oxk_describe_configs_request_resource){
             TOPIC_RESOURCE, topic->name, keys, keys ? OX_COUNT(v->cluster_keys) : 0};
     ox_kafka_call_fini(&v->configs_call.call);
     v->configs_call = (struct ox_source_call){
         .key = OX_KAFKA_API_DESCRIBE_CONFIGS, .version_min = 1, .version_max = 4, .node = OX_SOURCE_ANY};
-    ox_op_init(&v->configs_call.op, v->op.loop, answered, "mirror.survey.configs");
+    ox_op_init(&v->configs_call.op, v->op.loop, answered, "mirror.metadata.configs");
     ox_source_call(v->source, &v->configs_call, request);
 }
 
 static void cluster_answered(struct ox_op *op)
 {
-    struct survey *v = CONTAINER_OF(op, struct survey, configs_call.op);
+    struct source_metadata *v = CONTAINER_OF(op, struct source_metadata, configs_call.op);
     const struct oxk_describe_configs_response *response = v->configs_call.call.response;
     for (size_t i = 0; !op->err && i < response->n_results; i++) {
-        struct surveyed_topic *t = survey_find(v, response->results[i].resource_name);
+        struct source_topic *t = source_metadata_find(v, response->results[i].resource_name);
         const char *cluster = result_find_value(&response->results[i], OX_MIRROR_CLUSTER_CONFIG);
         if (t && !t->cluster && cluster)
             t->cluster = ox_strdup(cluster);
@@ -224,7 +224,7 @@ static void cluster_answered(struct ox_op *op)
 }
 
 // A mirror with a client id of its own has to ask for the source's clusterName.
-static void configs_ask(struct survey *v)
+static void configs_ask(struct source_metadata *v)
 {
     v->cluster_keys[0] = OX_MIRROR_CLUSTER_CONFIG;
     v->cluster_keys[1] = OX_MIRROR_SENDERS_CONFIG;
@@ -234,7 +234,7 @@ static void configs_ask(struct survey *v)
         configs_call(v, v->cluster_keys, cluster_answered);
 }
 
-static void topic_take(struct surveyed_topic *t, const struct oxk_metadata_response_topic *in)
+static void topic_take(struct source_topic *t, const struct oxk_metadata_response_topic *in)
 {
     t->error = in->error_code;
     if (!t->error && (in->n_partitions == 0 || in->n_partitions > OX_PARTITIONS_MAX))
@@ -247,11 +247,11 @@ static void topic_take(struct surveyed_topic *t, const struct oxk_metadata_respo
     t->n_partitions = (int32_t)in->n_partitions;
     t->leaders = ox_realloc(t->leaders, in->n_partitions, sizeof *t->leaders);
     for (size_t i = 0; i < in->n_partitions; i++)
-        t->leaders[i] = (struct surveyed_leader){-1, -1, -1};
+        t->leaders[i] = (struct source_leader){-1, -1, -1};
     for (const struct oxk_metadata_response_partition *p = in->partitions; p < in->partitions + in->n_partitions; p++) {
-        if (p->partition_index < 0 || p->partition_index >= t->n_partitions || p->leader_epoch > SURVEY_EPOCH_MAX)
+        if (p->partition_index < 0 || p->partition_index >= t->n_partitions || p->leader_epoch > SOURCE_EPOCH_MAX)
             continue;
-        t->leaders[p->partition_index] = (struct surveyed_leader){p->leader_id, p->leader_epoch, -1};
+        t->leaders[p->partition_index] = (struct source_leader){p->leader_id, p->leader_epoch, -1};
         t->epoch = OX_MAX(t->epoch, p->leader_epoch);
         int32_t replicas = (int32_t)OX_MIN(p->n_replica_nodes, OX_KAFKA_REPLICAS_MAX);
         if (replicas && (!t->replication_factor || replicas < t->replication_factor))
@@ -259,7 +259,7 @@ static void topic_take(struct surveyed_topic *t, const struct oxk_metadata_respo
     }
 }
 
-static void metadata_ask(struct survey *v)
+static void metadata_ask(struct source_metadata *v)
 {
     v->metadata_request.include_topic_authorized_operations = v->permissions;
     v->metadata_call.version_min = v->permissions ? WITH_PERMISSIONS : WITH_EPOCHS;
@@ -268,7 +268,7 @@ static void metadata_ask(struct survey *v)
 
 static void metadata_answered(struct ox_op *op)
 {
-    struct survey *v = CONTAINER_OF(op, struct survey, metadata_call.op);
+    struct source_metadata *v = CONTAINER_OF(op, struct source_metadata, metadata_call.op);
     if (op->err == OX_E_UNSUPPORTED && v->permissions) {
         v->permissions = false;
         metadata_ask(v);
@@ -277,7 +277,7 @@ static void metadata_answered(struct ox_op *op)
     v->why = v->metadata_call.why;
     v->listing = v->metadata_call.call.response;
     for (size_t i = 0; !op->err && i < v->listing->n_topics; i++) {
-        struct surveyed_topic *t = survey_find(v, v->listing->topics[i].name);
+        struct source_topic *t = source_metadata_find(v, v->listing->topics[i].name);
         if (t)
             topic_take(t, &v->listing->topics[i]);
     }
@@ -287,24 +287,24 @@ static void metadata_answered(struct ox_op *op)
         ox_op_finish(&v->op, op->err);
 }
 
-void survey_start(struct survey *v, struct ox_source *source)
+void source_metadata_start(struct source_metadata *v, struct ox_source *source)
 {
     struct oxk_metadata_request *request = &v->metadata_request;
     ox_op_begin(&v->op);
     v->source = ox_source_ref(source);
     if (!v->all) {
         request->topics = ox_calloc(ox_map_count(&v->topics), sizeof *request->topics);
-        OX_MAP_EACH_OF(&v->topics, struct surveyed_topic, node, topic)
+        OX_MAP_EACH_OF(&v->topics, struct source_topic, node, topic)
             request->topics[request->n_topics++].name = topic->name;
     }
     v->metadata_call = (struct ox_source_call){.key = OX_KAFKA_API_METADATA, .version_max = 12, .node = OX_SOURCE_ANY};
-    ox_op_init(&v->metadata_call.op, v->op.loop, metadata_answered, "mirror.survey");
+    ox_op_init(&v->metadata_call.op, v->op.loop, metadata_answered, "mirror.metadata");
     metadata_ask(v);
 }
 
-void survey_fini(struct survey *v)
+void source_metadata_fini(struct source_metadata *v)
 {
-    OX_MAP_EACH_OF(&v->topics, struct surveyed_topic, node, t) {
+    OX_MAP_EACH_OF(&v->topics, struct source_topic, node, t) {
         ox_map_remove(&v->topics, &t->node);
         ox_kv_fini(&t->configs);
         ox_kv_fini(&t->overrides);
@@ -322,5 +322,5 @@ void survey_fini(struct survey *v)
     ox_kafka_call_fini(&v->defaults_call.call);
     ox_arena_fini(&v->arena);
     ox_source_unref(v->source);
-    *v = (struct survey){0};
+    *v = (struct source_metadata){0};
 }
