@@ -47,7 +47,7 @@ struct mirror_job {
 void mirror_job_start(struct admin_request *r, ox_step_fn first);
 // Describes the mirror, or all, and keeps the topics that the query's `topics` names. `next` runs only on success.
 ox_step mirror_job_describe(struct mirror_job *job, ox_step_fn next);
-// Asks the source for the offsets of the described topics, and for all its topics if a verdict needs them.
+// Asks the source for the offsets of the described topics, and for all its topics if the readiness check needs them.
 // `offsets` is a member of the job.
 ox_step mirror_job_list_offsets(struct mirror_job *job, struct source_offsets *offsets, bool starts, ox_step_fn next);
 // Fills in the topics of `change` from a body's "topics", which may be NULL, and "allTopics". Returns what is wrong, or NULL.

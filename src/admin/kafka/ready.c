@@ -10,7 +10,7 @@
 #define WATCH_SECONDS_MAX 3600
 #define WATCH_STEP_NS (500 * OX_MS)
 
-// Judges what has been gathered so far. The verdict is empty and unsettled if the mirror has been deleted.
+// Checks what has been read so far. The result is empty and unsettled if the mirror has been deleted.
 static struct readiness ready_judge(struct mirror_job *job)
 {
     const struct mirror *mirror = registry_find(job->server->mirrors, job->name);
@@ -19,7 +19,7 @@ static struct readiness ready_judge(struct mirror_job *job)
     return mirror ? readiness_check(&job->evidence) : (struct readiness){.unsettled = true};
 }
 
-// The operator's list of accepted kinds if the verdict has a finding of one, or else NULL.
+// The operator's list of accepted kinds if the result has a finding of such a kind, or else NULL.
 static const char *ready_find_accepted(const struct mirror_job *job, const struct readiness *v)
 {
     for (size_t i = 0; i < v->n_findings; i++)

@@ -104,8 +104,8 @@ struct ox_mirror_change {
     // in, for ADD: set local records aside even if this is no failback. For RECOVER: set aside those that differ
     bool truncate;
     bool copies_quotas; // in, for ADD: also sets OX_MIRROR_COPY_QUOTAS
-    // in, for FORWARD: despite promote/limits.h and the types of groups. For STOP_FORWARDING: see control/ending.h.
-    // For DELETE and FORGET: give up what is left behind
+    // in, for FORWARD: ignore stricter limits here (promote/limits.h) and unsupported group types. For STOP_FORWARDING:
+    // see control/ending.h. For DELETE and FORGET: go ahead although only the source has some records
     bool force;
     bool replaces_security; // in, for CONFIGURE: the stored security properties are removed first
     char why[1024];         // result: a sentence for the user, after an error

@@ -5,8 +5,8 @@
 #include "kafka/mirror/assess/report.h"
 #include "kafka/mirror/mirror.h"
 
-// Zero it and set the inputs, which are borrowed until done. It covers the topics that the mirror copies or selects, and
-// all if it has neither topics nor patterns. A source that cannot be used is an obstacle in the report, and no error.
+// Zero it and set the inputs, which are borrowed until done. It covers the topics that the mirror copies or selects, or
+// all topics if it has neither topics nor patterns. An unusable source is reported as an obstacle, not as an error.
 // Errors: NOT_FOUND (there is neither such a mirror nor a property), INVALID and CONFLICT (as for OX_MIRROR_CREATE), BUSY
 // (too many are running), SHUTDOWN, those of the metadata store.
 struct ox_mirror_assess {
@@ -14,7 +14,7 @@ struct ox_mirror_assess {
     const char *mirror;              // in: it need not exist; or NULL
     const struct ox_kv *config;      // in: as for OX_MIRROR_CREATE, or for OX_MIRROR_CONFIGURE if the mirror exists
     const char *accepted;            // in: kinds of ACCEPTABLE_PROBLEMS that count only as differences; or NULL
-    const char *id;                  // in: by which the caller finds its progress; or NULL
+    const char *id;                  // in: identifies it in the list of running assessments; or NULL
     struct assessment_report report; // result: the caller frees it, also after an error
     char why[1024];                  // result: a sentence for the user after an error, or empty
 };

@@ -19,7 +19,7 @@ enum assessment_stage {
     ASSESS_STAGES
 };
 
-// The maps are notes, of which only the names count.
+// The maps are sets of names (notes.h).
 struct assessment {
     struct ox_seq seq;
     struct ox_mirrors *all;
@@ -27,18 +27,18 @@ struct assessment {
     struct assessment_report *report;
     struct mirror_trial trial;
     enum assessment_stage stage;
-    struct mirror mirror; // as it would be. It is not in the registry, and borrows the trial's source
+    struct mirror mirror; // the mirror that would be created. It is not in the registry, and borrows trial.source
     struct ox_op op;
-    uint64_t asked_ns; // for the versions
+    uint64_t asked_ns; // when ApiVersions was sent
 
     struct source_metadata listing;
     struct ox_source_call versions;
-    struct ox_map topics;           // that are assessed
+    struct ox_map topics;           // the topics that are assessed
     struct source_offsets ends;     // of those and of SCHEMAS_TOPIC, with configs and permissions
     struct ox_mirror_change change; // for the properties, and then with the refusals of `add`
     struct ox_mirror_sync sync;     // a dry run, which reports to mirror.status
     struct group_read read;
-    struct ox_map groups; // that have offsets in the topics
+    struct ox_map groups; // the groups that have offsets in those topics
     struct rights rights; // by the ACLs here, and by those that would be copied
     struct limits_check limits, forwarding_limits;
     struct ox_peer_call brokers;

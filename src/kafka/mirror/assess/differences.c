@@ -1,4 +1,4 @@
-// differences.c - what refuses no step, but what applications or operators would notice.
+// differences.c - finds differences from the source that block no step, but that users would notice.
 #include "auth/service.h"
 #include "kafka/acl/store.h"
 #include "kafka/mirror/assess/assess_int.h"
@@ -76,7 +76,7 @@ static void racks_compare(struct assessment *a)
     }
 }
 
-// The verdict has spoken of a registry that is hidden or not selected.
+// The readiness check has already reported a registry's topic that is hidden or not selected.
 static void registry_compare(struct assessment *a)
 {
     const struct source_topic *t = source_metadata_find(&a->ends.metadata, SCHEMAS_TOPIC);

@@ -1,4 +1,4 @@
-// inventory.c - asks the cluster for its users and the mirror's rights, and each broker for its logs, ids and groups.
+// inventory.c - reads the source's users, the mirror's permissions, and each broker's logs, ids and groups.
 #include "kafka/mirror/assess/assess_int.h"
 
 struct inventory {

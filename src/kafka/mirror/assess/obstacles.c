@@ -1,4 +1,6 @@
-// obstacles.c - gives the evidence to the checks of each step, and files their refusals.
+// obstacles.c - finds what would make each step of a migration fail: copying, forwarding, promotion and write-back.
+//
+// It runs each command's own checks on the data that assess.c has read, and adds the problems to the report.
 #include "kafka/mirror/promote/obstacles.h"
 
 #include "auth/auth.h"
@@ -7,13 +9,13 @@
 #include "kafka/mirror/readiness/readiness.h"
 #include "kafka/topics/catalog.h"
 
-// The kinds of a verdict that pass as the copy catches up and the clients move.
+// Problems of the readiness check that go away by themselves, once the copy has caught up and the clients have moved.
 #define PASSING_KINDS "state, notMirrored, forwarded, activeAtSource, deliveringAtSource"
-#define REWORDED_KINDS "acls, quotas, noCopy" // by differences.c
+#define REWORDED_KINDS "acls, quotas, noCopy" // differences.c reports these in its own words
 #define FETCH_VERSION_MIN 10
 #define GROUP_READ_TEXT "the mirror's user needs the permission Read on the group at the source"
 
-// `text` may be NULL, for no obstacle.
+// Does nothing if `text` is NULL. A kind of problem that the operator has accepted is reported as a difference.
 static void obstacle_add(struct assessment *a, enum move_step step, const char *kind, const char *subject, const char *text)
 {
     bool is_accepted = problem_kinds_have(a->assess->accepted, kind);
@@ -21,7 +23,8 @@ static void obstacle_add(struct assessment *a, enum move_step step, const char *
         findings_add(is_accepted ? &a->report->differences : &a->report->obstacles[step], kind, subject, "%s", text);
 }
 
-// `add` has not checked the topics that an existing mirror has already.
+// Returns why a topic cannot be copied, or NULL. The trial run of `add` skips the topics that are already in the
+// mirror, so their permissions and ids are checked here.
 static const char *topic_explain_uncopied(const struct assessment *a, const struct ox_mirror_item *item)
 {
     const struct source_topic *t = source_metadata_find(&a->ends.metadata, item->name);
@@ -35,7 +38,7 @@ static const char *topic_explain_uncopied(const struct assessment *a, const stru
     return plan_is_replaced(planned, t->id) ? "the topic was re-created at the source" : NULL;
 }
 
-static void copying_judge(struct assessment *a)
+static void copying_check(struct assessment *a)
 {
     if (!versions_have(a->versions.call.response, OX_KAFKA_API_FETCH, FETCH_VERSION_MIN))
         obstacle_add(a, STEP_COPY, "version", NULL, "the source lacks Fetch version 10 (mirroring needs Kafka 2.1 or later)");
@@ -50,7 +53,7 @@ static void copying_judge(struct assessment *a)
                      "before Kafka 2.3, a source does not tell whether the mirror's user has Read on a topic");
 }
 
-static void forwarding_judge(struct assessment *a)
+static void forwarding_check(struct assessment *a)
 {
     const char *too_old = forward_explain_versions(a->versions.call.response, false);
     const char *for_transactions = forward_explain_versions(a->versions.call.response, true);
@@ -81,7 +84,7 @@ static void notes_take(struct ox_map *notes, const char *name, char *give_text)
     ox_free(give_text);
 }
 
-// As a round of the coordinator does.
+// Stores the warnings about topic configs in the status, as a running mirror's coordinator would.
 static void status_note_configs(struct assessment *a)
 {
     struct ox_mirror_status *status = &a->mirror.status;
@@ -103,7 +106,9 @@ static bool status_hides(const struct ox_mirror_status *status, const char *sent
     return false;
 }
 
-static void finding_file(struct assessment *a, const struct finding *f)
+// Adds a finding of the readiness check to the report: as an obstacle to each step that it blocks, as something that
+// the mirror's user cannot see, or else as a difference.
+static void report_add_finding(struct assessment *a, const struct finding *f)
 {
     bool is_unseen = status_hides(&a->mirror.status, f->message);
     if (!is_unseen && problem_kinds_have(PASSING_KINDS ", " REWORDED_KINDS, f->kind))
@@ -116,7 +121,7 @@ static void finding_file(struct assessment *a, const struct finding *f)
         findings_add(is_unseen ? &a->report->unseen : &a->report->differences, f->kind, f->topic, "%s", f->message);
 }
 
-static void promotion_judge(struct assessment *a)
+static void promotion_check(struct assessment *a)
 {
     status_note_configs(a);
     struct oxk_mirror_record no_rows = {.rows = &(struct oxk_mirror_record_row){0}};
@@ -126,8 +131,9 @@ static void promotion_judge(struct assessment *a)
         ASK_PROMOTE, &a->mirror.plan, .whole = true, .first = &a->ends, .last = &a->ends, .before = &rows, .after = &rows,
         .quiet_ms = -1, .stricter = a->limits.op.err ? a->limits.why : NULL, .serves_schemas = a->all->schemas.are_served});
     for (size_t i = 0; i < v.n_findings; i++)
-        finding_file(a, &v.findings[i]);
-    for (size_t i = 0; v.n_topics == 0 && i < OX_MIRROR_HIDDEN_KINDS; i++) // a verdict on no topic leaves these out
+        report_add_finding(a, &v.findings[i]);
+    // The readiness check reports missing permissions only if it has checked a topic.
+    for (size_t i = 0; v.n_topics == 0 && i < OX_MIRROR_HIDDEN_KINDS; i++)
         if (rows.status.hidden[i])
             findings_add(&a->report->unseen, "permissions", NULL, "%s", rows.status.hidden[i]);
     if (!a->limits.op.err && *a->limits.why)
@@ -136,8 +142,9 @@ static void promotion_judge(struct assessment *a)
 
 // ---- the write-back
 
-// The promotion tries a marker. Without one, only the listed rights tell, and not every source accepts Alter.
-static void markers_judge(struct assessment *a)
+// A write-back needs the permission to send WriteTxnMarkers. A promotion tests that with a real request, but an
+// assessment must not write, so it reads the authorized operations. ClusterAction always suffices; Alter may not.
+static void markers_check(struct assessment *a)
 {
     int32_t rights = OX_MAX(a->cluster_operations, 0);
     if (!versions_have(a->versions.call.response, OX_KAFKA_API_WRITE_TXN_MARKERS, 1))
@@ -150,7 +157,7 @@ static void markers_judge(struct assessment *a)
             NULL, FILLERS_DENIED_TEXT ". Only a write shows whether its rights suffice: forward one topic, and run `promote --write-back --dry-run`");
 }
 
-static void topic_judge_write_back(struct assessment *a, const struct source_topic *t)
+static void topic_check_write_back(struct assessment *a, const struct source_topic *t)
 {
     const struct ox_kafka_topic *copy = ox_kafka_topic_find(a->all->server, t->name);
     OX_CLEANUP(ox_kv_fini)
@@ -165,11 +172,11 @@ static void topic_judge_write_back(struct assessment *a, const struct source_top
         findings_add(&a->report->unknowns[STEP_WRITE_BACK], "topic", t->name, "the source does not tell the topic's configs");
 }
 
-static void write_back_judge(struct assessment *a)
+static void write_back_check(struct assessment *a)
 {
-    markers_judge(a);
+    markers_check(a);
     ASSESSED_EACH(a, t)
-        topic_judge_write_back(a, t);
+        topic_check_write_back(a, t);
     OX_MAP_EACH_OF(&a->mirror.status.groups.shares_read, const struct note, node, group)
         obstacle_add(a, STEP_WRITE_BACK, "group", group->name, "it is a share group, and " SHARE_GROUP_TEXT);
     OX_MAP_EACH_OF(&a->denied_groups, const struct note, node, group)
@@ -178,8 +185,8 @@ static void write_back_judge(struct assessment *a)
 
 void assessment_find_obstacles(struct assessment *a)
 {
-    copying_judge(a);
-    forwarding_judge(a);
-    promotion_judge(a);
-    write_back_judge(a);
+    copying_check(a);
+    forwarding_check(a);
+    promotion_check(a);
+    write_back_check(a);
 }

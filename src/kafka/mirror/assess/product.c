@@ -1,4 +1,4 @@
-// product.c - names a source for people. No API tells a product or a release, so no check depends on these guesses.
+// product.c - guesses the source's product and release for the report. No API gives them, so no check uses them.
 #include "base/text.h"
 #include "kafka/mirror/assess/assess_int.h"
 

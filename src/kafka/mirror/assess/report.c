@@ -1,4 +1,4 @@
-// report.c - findings by their sentence, in the order in which they were made.
+// report.c - groups findings by their message, in the order in which they were added.
 #include "kafka/mirror/assess/report.h"
 
 #include <stdarg.h>
@@ -7,7 +7,7 @@ struct joined_finding {
     struct ox_map_node node;
     const char *kind;
     char *message;
-    struct ox_map subjects; // notes, of which only the names count
+    struct ox_map subjects; // a set of names
 };
 
 void findings_add(struct ox_map *findings, const char *kind, const char *subject, const char *format, ...)

@@ -18,7 +18,7 @@ struct assessment_report {
     // The maps are private, and are filled by findings_add.
     struct ox_map obstacles[MOVE_STEPS], unknowns[MOVE_STEPS];
     struct ox_map differences;
-    struct ox_map unseen; // by the mirror's user
+    struct ox_map unseen; // what the source hides from the mirror's user
 };
 
 // Adds a finding to one of a report's maps. Findings with the same sentence are joined. `kind` is static. `subject` is a

@@ -61,7 +61,7 @@ static const struct audit_transaction *transactions_find_doubtful(const struct o
     return NULL;
 }
 
-// ---- the verdict
+// ---- the result
 
 static void audit_find_stale(struct ox_audit *a, int64_t offset, const char *difference)
 {

@@ -32,8 +32,8 @@ struct back {
     } schemas;
     struct back_task groups, topics;
     struct ox_map tracked; // of struct tracked_group. While `groups` runs, nothing else changes it
-    uint64_t wanted_ns;    // a demotion waits for a listing of the offsets that is no older
-    size_t commits;        // of groups' offsets, which the source has yet to answer
+    uint64_t wanted_ns;    // a demotion waits for a listing of the offsets from this time or later
+    size_t commits;        // OffsetCommit requests that the source has not answered yet
     bool is_aligning;      // pace.c is changing the plan
     struct ox_metric metrics[BACK_METRICS];
 };

@@ -18,7 +18,7 @@ enum back_state {
 
 // The offsets that the source lacks, or -1 if the write-back has not begun.
 int64_t back_lag(const struct oxk_mirror_record_row *row);
-// For how long the oldest committed record among them has been waiting at most, or -1 likewise.
+// An upper bound for the time that the oldest committed record among them has waited, or -1 likewise.
 int64_t back_lag_ms(const struct oxk_mirror_record_row *row, int64_t now_ms);
 // True if it runs, and this result of back_lag_ms needs the operator's attention.
 bool back_is_lagging(const struct oxk_mirror_record_row *row, int64_t lag_ms);
@@ -30,8 +30,8 @@ bool back_is_level(const struct oxk_mirror_record_row *row);
 bool back_may_be_ahead(const struct planned_topic *t, const struct oxk_mirror_record_row *row);
 // True while this broker waits for the source to store a group's offsets. The end wakes `progress_waiters`.
 bool back_is_committing(const struct mirror *mirror);
-// NULL once the source has lost the offsets in a topic that were deleted here before `since_ns`. Until then it hurries
-// the write-back, and returns a group that may still have one. Borrowed.
+// Returns a group that may still have an offset in `topic` at the source although it was deleted here before
+// `since_ns`, or NULL if there is none. The name is borrowed. It also starts the next sync of offsets early.
 const char *back_await_deletions(const struct mirror *mirror, const char *topic, uint64_t since_ns);
 
 #endif

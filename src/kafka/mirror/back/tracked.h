@@ -16,11 +16,11 @@ struct tracked_offset {
     int32_t partition;
     int64_t run;
     int64_t here;       // NO_OFFSET once it has been deleted
-    int64_t highest;    // that it has been here
+    int64_t highest;    // the highest value that `here` has had
     int64_t there, end; // in, for tracked_decide: the source's offset, and the end of the log here
     uint64_t listed_ns;
     bool is_ours;    // it was committed here, or its group has members here
-    bool is_changed; // since the source last stored it
+    bool is_changed; // it has changed since the source last stored it
     bool is_sent;    // result of tracked_decide
 };
 

@@ -15,7 +15,7 @@
 // Gives an item an error and its sentence.
 #define REFUSE(item, error, ...) ((item)->err = (error), EXPLAIN(item, __VA_ARGS__))
 
-// The error that the items give to the whole change, whose `why` is then set.
+// Derives the error of the whole change from the errors of its topics, and sets the change's `why`.
 enum ox_err change_outcome(struct ox_mirror_change *change) OX_CHECKED;
 // Gives a plan the properties of a CREATE or a CONFIGURE. Errors, with the change's `why`: INVALID.
 enum ox_err change_edit_config(struct ox_mirror_change *change, struct plan *plan) OX_CHECKED;

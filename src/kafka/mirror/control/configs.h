@@ -1,6 +1,6 @@
 // configs.h - how a copy's configs differ from those of its source. No I/O.
 //
-// Each function returns a sentence, which the caller frees, or NULL. `excluded` has the configs that do not follow.
+// Each function returns a sentence, which the caller frees, or NULL. The configs in `excluded` are not copied.
 #ifndef KAFKA_MIRROR_CONTROL_CONFIGS_H
 #define KAFKA_MIRROR_CONTROL_CONFIGS_H
 

@@ -12,20 +12,20 @@ struct coordinator {
     struct ox_op round;
     bool changed; // the plan or a row has changed since the round began
     bool discovering, watching;
-    bool detour;                     // the survey was interrupted, and is to be repeated at another address
-    unsigned detours;                // since the last survey that succeeded
+    bool detour;                     // the metadata request was interrupted; repeat it at another address
+    unsigned detours;                // such repeats since the last request that succeeded
     size_t copying;                  // topics of the last round that had fetched in all partitions
-    uint64_t refresh_ns;             // when the source is to be surveyed next
+    uint64_t refresh_ns;             // when the source's metadata is to be read next
     uint64_t probe_ns;               // when the permissions of the mirror's user are to be probed next
     uint64_t after_ns;               // no round starts before this time
     uint64_t released_ns;            // when a topic last became writable
     struct ox_source *source;        // its own connections, which are closed if they delay a failover
-    struct ox_source *model;         // the mirror's source when they were made
+    struct ox_source *model;         // the mirror's source at the time when those were created
     uint64_t asked_ns;               // since when the round has been waiting for the source; 0: it is not
-    bool silent;                     // the last survey failed
+    bool silent;                     // the last metadata request failed
     int64_t calm_ms;                 // the wall time of the last round in which no topic was STOPPING
     struct group_snapshot *deferred; // see struct ox_mirror_sync
-    struct ox_map missing;           // notes: since when each survey has lacked a forwarded topic, by the loop's clock
+    struct ox_map missing;           // notes: by forwarded topic, the loop's time since which the source has lacked it
     struct ox_metric left_behind;
 };
 
@@ -43,7 +43,7 @@ void coordinator_discover(struct coordinator *c, const struct oxk_metadata_respo
 void watch_start(struct coordinator *c);
 
 // round.c
-// Takes each topic of the plan as far as it can go now, and finishes c->round.
+// Starts a round, which advances each topic of the plan as far as possible and then finishes c->round.
 void round_start(struct coordinator *c, struct ox_state_log *log);
 
 #endif

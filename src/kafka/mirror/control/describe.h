@@ -63,7 +63,7 @@ struct ox_mirror_view {
     int32_t active_topics; // all that are not STOPPED, whether or not they are described
     struct ox_mirror_topic_view *topics;
     size_t n_topics;
-    struct ox_map relayed_groups, relayed_patterns; // notes, of which only the names count
+    struct ox_map relayed_groups, relayed_patterns; // a set of names
     struct ox_map by_name;                          // private
     struct ox_mirror_status status;                 // not in a brief description
     struct ox_mirror_lag lag;                       // likewise: of the described topics that are not STOPPED

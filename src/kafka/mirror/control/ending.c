@@ -13,7 +13,7 @@ struct ending {
     struct ox_mirrors *all;
     struct ox_mirror_change *change;
     struct registry_update *asked, update;
-    struct ox_map ended;       // notes, of which only the names count: the topics that the last edit stopped forwarding
+    struct ox_map ended;       // a set of names: the topics that the last edit stopped forwarding
     ox_step_fn needs;          // the step that gets what the last edit lacked, or NULL
     struct ox_peer_call users; // the result is NULL until the brokers have answered
     struct ox_source *source;  // NULL until it is asked

@@ -17,7 +17,7 @@ struct forwarding {
     struct ox_mirrors *all;
     struct ox_mirror_change *change;
     struct ox_source *source;
-    struct ox_map topics; // notes, of which only the names count
+    struct ox_map topics; // a set of names
     struct ox_peer_call brokers;
     struct ox_source_call versions;
     struct source_offsets ends;

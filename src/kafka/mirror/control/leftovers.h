@@ -19,13 +19,14 @@ int64_t leftovers_count(const struct ox_mirror_topic_view *topic);
 // True if a STOPPED topic is known to have records that only the source has.
 bool leftovers_exist(const struct ox_mirror_topic_view *topic);
 
-// What a search has found that the rows cannot hold and the plan lacks: an object by topic, which the caller owns.
+// Lists the added partitions and re-created topics that a search has found and the plan lacks. The caller owns it.
 json_t *leftovers_list_news(const struct plan *plan, const struct ox_mirror_view *view);
-// Enters that into a plan.
+// Stores such an object in a plan.
 void leftovers_apply_news(struct plan *plan, const json_t *news);
 // Notes in the coordinator's status when a search has ended, and for which topics it has had no answer.
 void leftovers_remember(struct mirror *mirror, const struct ox_mirror_view *view);
-// Adds both to a STOPPED topic. The source is unknown unless it has answered the latest search that was due.
+// Adds what the plan and the status know to the view of a STOPPED topic. It sets `source_unknown` unless the source has
+// answered the latest search that was due.
 void leftovers_recall(const struct mirror *mirror, const struct ox_mirror_status *status, struct ox_mirror_topic_view *topic);
 
 // Asks the source for the ends of a described mirror's STOPPED topics, and raises the source offset and the lag of their

@@ -1,5 +1,5 @@
-// round.c - one pass of the coordinator: survey the source, update the local topics, sync groups, ACLs and quotas,
-// release the topics that have failed over, and record the new phases. Every step can be repeated by the next coordinator.
+// round.c - one pass of the coordinator: read the source's metadata, update the local topics, sync groups, ACLs and
+// quotas, release the topics that have failed over, and record the new phases. A new coordinator can repeat any step.
 #include <stdlib.h>
 
 #include "broker/catalog/partitions.h"
@@ -373,7 +373,7 @@ static void round_offer(struct round *r)
             sync_add_copy(&r->sync, t);
 }
 
-// The next survey or sync replaces the mirror's error, often before the operator sees the topic STOPPED.
+// The next refresh or sync replaces the mirror's error, often before the operator sees the topic STOPPED.
 static void task_note_final_sync(const struct task *k)
 {
     struct ox_mirror_status *status = &k->round->coordinator->mirror->status;
@@ -487,7 +487,7 @@ static ox_step round_sync_groups(struct ox_seq *s)
     return OX_WAIT(s, round_sync_acls);
 }
 
-// A verdict asks for a sync, and so gets a new probe. A failover needs none.
+// A readiness check asks for a sync, and so gets a new probe. A failover needs none.
 static ox_step round_probe(struct ox_seq *s)
 {
     struct round *r = round_of(s);

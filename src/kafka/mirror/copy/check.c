@@ -1,4 +1,4 @@
-// check.c - the evidence that a copy needs before it continues: its log must be a prefix of the source's.
+// check.c - checks that a copy's log is a prefix of the source's before the copy continues.
 //
 // Offsets and leader epochs cannot show that. A source that was restored from a backup uses both again, and a cleaner
 // removes tombstones and transaction markers without a trace. So a copy compares its last batch with the source's

@@ -42,7 +42,7 @@ struct worker {
     struct ox_mirrors *all;
     struct ox_map copies, fetchers;
     unsigned pending;      // operations that refer to the worker
-    struct ox_timer flush; // starts the next report and the next survey
+    struct ox_timer flush; // starts the next report and the next metadata request
     struct mirror_request report;
     struct ox_timer stocktaking; // periodic while there are copies; waits for a report that is on its way
     uint64_t report_after_ns, report_idle_ns;
@@ -71,7 +71,7 @@ struct copy_key {
 // A copy has one part for each of its jobs. The parts are zeroed when it loses the partition, so they hold only what a
 // new leader can find out again. Each state has one setter, which asserts the transition with FROM.
 
-// The row's way to the coordinator.
+// The state of reporting the copy's row to the coordinator.
 struct copy_claim {
     enum report_state {
         REPORT_IDLE, // waits for a change of the row
@@ -114,7 +114,7 @@ struct copy_fetch {
     int64_t empty_to;      // the copy was empty when the source began here, so it has nothing before this offset
 };
 
-// What the audits have shown, and what they have yet to show.
+// The results of the audits that compare the copy with the source, and the audits that are due.
 struct copy_proof {
     enum check_reason due;   // the audit that must pass before the next fetch
     struct check *check;     // the running audit, or NULL
@@ -153,7 +153,7 @@ struct copy_seal {
     int32_t markers;
 };
 
-// What tells forwarded batches from direct writes.
+// The state that distinguishes forwarded batches from those that producers wrote directly to the source.
 struct copy_forwarding {
     enum forwarding_state {
         FORWARDING_BLIND, // waits for this leader to reach the source
@@ -167,7 +167,7 @@ struct copy_forwarding {
     uint64_t sending; // the last request that has considered one of the copy's forwards
 };
 
-// Every broker has one for each partition, and it is idle except on the owner.
+// The copy of one partition. Every broker has one, but only the owner's does any work.
 struct copy {
     struct ox_map_node node;
     struct copy_key key;
@@ -180,7 +180,7 @@ struct copy {
     int64_t attempt;              // the topic's count of recoveries, as last seen
     bool recopies;                // the operator has asked to set aside what made the partition fail
     struct ox_list forwards;      // in the order of their requests
-    struct ox_map aliased;        // of bare nodes, by the ids from Kafka whose aliases the source is known to have
+    struct ox_map aliased;        // the set of producer ids whose aliases (alias.h) the source has seen
     struct ox_link awake;         // in the worker's list
     uint64_t leaving_until_ns;    // see worker_settle
     unsigned sent[PRODUCE_LANES]; // how many of the forwards are SENT, by lane
@@ -227,7 +227,7 @@ static inline bool batch_hides_epochs(const struct ox_kbatch *b)
 // worker.c
 // The copy of a partition, or NULL.
 struct copy *worker_find(const struct worker *w, struct ox_kafka_uuid id, int32_t partition);
-// Bracket an operation that refers to the worker.
+// Keep the worker from being freed while an operation refers to it.
 void worker_hold(struct worker *w);
 void worker_release(struct worker *w);
 // Sends what the copies want from the coordinator and the source, at the end of this loop iteration.
@@ -248,19 +248,19 @@ bool copy_is_stored(const struct copy *c);
 void copy_set_stage(struct copy *c, enum copy_stage stage);
 // The operation that the copy waits for next. `what` completes the sentence "cannot ...". `then` may be NULL.
 struct ox_op *copy_wait(struct copy *c, const char *what, void (*then)(struct copy *c));
-// For copy_wait, after the topic's mark has been read again: it is trouble if that is not what the plan calls for.
+// A `then` for copy_wait, after the topic has been read again. It calls copy_trouble if the mark differs from the plan.
 void copy_refreshed(struct copy *c);
 // True if fetch.last is the header of the log's last batch. Otherwise the copy now waits for it to be read.
 bool copy_need_last_batch(struct copy *c);
 // Brings the offsets in the row up to date.
 void copy_measure(struct copy *c);
-// Stops fetching and tries again later. The text is shown if the trouble lasts.
+// Handles a temporary error: stops fetching and tries again later. Users see `why` only if the error persists.
 void copy_trouble(struct copy *c, const char *why);
-// Shows the text if the trouble lasts, but goes on fetching.
+// Likewise, but it keeps fetching.
 void copy_note_trouble(struct copy *c, const char *why);
 // Puts the reason into the row at once, and logs it if it is new.
 void copy_show(struct copy *c, const char *why);
-// Ends the trouble.
+// Clears the temporary error.
 void copy_recovered(struct copy *c);
 // Stops fetching until the operator recovers the partition or fails it over.
 void copy_fail(struct copy *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -286,8 +286,8 @@ void cut_advance(struct copy *c);
 // check.c
 // Takes the source's batch at the last offset of the copy. Unless it matches, the copy stops fetching.
 bool check_last_batch(struct copy *c, const struct ox_kbatch *b);
-// Takes a batch that would be appended to records from earlier responses; `in_transaction` if any of those may be
-// undecided. False if offsets are missing before or in it, and the copy has stopped fetching until it may skip them.
+// Checks a batch for missing offsets before or in it, which compaction leaves. `in_transaction` says that an earlier
+// record may be in an open transaction. False if the copy has stopped fetching until an audit allows it to skip them.
 bool check_hole(struct copy *c, const struct ox_kbatch *b, bool in_transaction);
 // Takes the difference that an audit has found outside the copy's own audits of the whole partition.
 void check_take_difference(struct copy *c, const struct ox_audit *a);
@@ -344,9 +344,10 @@ bool forwards_are_drained(struct copy *c);
 void senders_free(struct worker *w);
 
 // arrivals.c
-// Takes the end of a source that has been proven. From the first one on, every forward is known to this leader.
+// Takes the source's end offset, once the source's log is known to continue the copy. This leader knows of every batch
+// that is forwarded after the first call.
 void arrivals_watch(struct copy *c, int64_t source_end);
-// No transaction that begins after this offset has a direct write.
+// Returns an offset such that no transaction that begins after it has a direct write.
 int64_t arrivals_direct_transaction(const struct copy *c);
 // Zeroes the copy's `forwarding`.
 void arrivals_forget(struct copy *c);
@@ -354,7 +355,7 @@ void arrivals_forget(struct copy *c);
 void arrivals_note(struct copy *c, const struct ox_kbatch *b);
 
 // seal.c
-// Does what a promotion asks of the copy. False if that is nothing.
+// Takes the next step of stopping the copy for a promotion. False if there is nothing to do.
 bool seal_advance(struct copy *c);
 
 // aside.c

@@ -55,7 +55,7 @@ void senders_flush(struct worker *w);
 // arrivals.c
 // True if the copy has stored the batch of an ANSWERED forward where the source said. That batch is then no direct write.
 bool arrivals_claim(struct copy *c, const struct forward *f);
-// Counts the batches that no forward can claim any more as direct writes, and forgets them.
+// Counts as direct writes the received batches that can no longer match a forward, and forgets them.
 void arrivals_judge(struct copy *c);
 
 #endif

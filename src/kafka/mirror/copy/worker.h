@@ -1,4 +1,4 @@
-// worker.h - one broker's share of a mirror: it copies the partitions that it owns, and reports on them.
+// worker.h - one broker's part of a mirror: it copies the partitions that it owns, and reports on them.
 #ifndef KAFKA_MIRROR_COPY_WORKER_H
 #define KAFKA_MIRROR_COPY_WORKER_H
 

@@ -1,4 +1,4 @@
-// checks.c - what refuses a promotion before it holds any request.
+// checks.c - the checks that can refuse a promotion before it holds any client request.
 #include "kafka/mirror/promote/driver.h"
 
 #define REBALANCE_NS (200 * OX_MS) // before a group that is not stable is checked again

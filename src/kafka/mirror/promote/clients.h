@@ -17,7 +17,7 @@ struct ox_mirror_clients {
     const struct ox_map *awaited;
     struct ox_mirror_member *members; // result
     size_t n_members, members_cap;    // result
-    struct ox_map unmirrored;         // result: notes, of which only the names count
+    struct ox_map unmirrored;         // result: a set of names
     struct ox_map groups;             // result: likewise, the source's groups, with or without members
     char warning[512];                // result: empty, unless a rebalance could reach the source's limit on connections
     char why[512];                    // result: a sentence for the user, after an error

@@ -98,7 +98,7 @@ ox_step return_serve_ids(struct ox_seq *s);
 // Adds {"checkedStart": index} for each that this broker leads, and a problem if it has unexpired records before it.
 ox_step return_serve_starts(struct ox_seq *s);
 ox_step return_serve_groups(struct ox_seq *s);
-// Frees the state of the last one; NULL is allowed.
+// Frees the state of return_serve_groups; NULL is allowed.
 void returning_free(struct returning *r);
 
 // conclude.c
@@ -119,11 +119,11 @@ extern const struct course demotion_course;
 
 struct way_back {
     ox_step_fn checked;
-    json_t *problems; // that the checks have found so far
+    json_t *problems; // found by the checks so far
     struct ox_source_call call;
     struct oxk_write_txn_markers_request markers;
     struct ox_arena arena;
-    int64_t run;    // that a demotion is to begin
+    int64_t run;    // the run that a demotion will begin
     json_t *epochs; // see marks_set
     json_t *starts; // see return_serve_starts
     unsigned pings; // calls that have been sent to time the source
@@ -141,7 +141,7 @@ struct driver {
     struct plan outcome;      // see conclude_start
     struct ox_source *source; // its own connections, which are closed at the deadline
     int64_t id;               // 0 until it begins
-    enum promotion_step step; // that is being entered, or has been
+    enum promotion_step step; // the step that is being stored, or was stored last
     const char *waiting;      // completes "it timed out while ..."
     uint64_t deadline_ns, began_ns, held_ns;
     struct ox_timer timeout;

@@ -10,7 +10,7 @@
 struct limits_check {
     struct ox_op op;
     const char *mirror;          // in
-    const struct ox_map *topics; // in: notes, of which only the names count
+    const struct ox_map *topics; // in: a set of names
     const struct plan *plan;     // in: with what a promotion marks; NULL: only what is judged here while forwarding
     // result: a sentence for the user, after an error. After a success it is empty, or says what could not be compared
     char why[4096];

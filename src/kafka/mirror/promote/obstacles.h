@@ -1,4 +1,4 @@
-// obstacles.h - what keeps a source from taking records back. No I/O.
+// obstacles.h - the permissions and configs that make a write-back to the source impossible. No I/O.
 #ifndef KAFKA_MIRROR_PROMOTE_OBSTACLES_H
 #define KAFKA_MIRROR_PROMOTE_OBSTACLES_H
 
@@ -15,8 +15,8 @@
     ", a partition's write-back ends at its first transaction"
 #define SHARE_GROUP_TEXT "the source cannot take its state back. Delete it, or list it in " OX_MIRROR_GROUPS_EXCLUDE
 
-// Adds a note, whose name is a sentence, for each right or config of the source's topic that is in the way. `local` has
-// the configs here. `begins`: the write-back is to begin, and not to end in a demotion.
+// Adds a sentence to the set `obstacles` for each permission or config of the source's topic that prevents a
+// write-back. `local` has the configs here. `begins` is true for a promotion and false for a demotion.
 void obstacles_of_topic(const struct source_topic *source, const struct ox_kv *local, bool begins, struct ox_map *obstacles);
 // The limit that one of a topic's configs sets, or INT64_MAX.
 long long obstacles_limit(const struct ox_kv *configs, const char *name);

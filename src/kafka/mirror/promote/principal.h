@@ -1,6 +1,6 @@
 // principal.h - finds out whether a source knows the mirror under a certain principal.
 //
-// No API tells a client its principal, and a user name may be mapped to any. So the source gets two ACLs for a moment,
+// No API reports a client's principal, and a user name may be mapped to any. So the source gets two ACLs for a moment,
 // on topics that do not exist: one denies Describe to all, and one allows it to that principal. Metadata shows their effect.
 #ifndef KAFKA_MIRROR_PROMOTE_PRINCIPAL_H
 #define KAFKA_MIRROR_PROMOTE_PRINCIPAL_H

@@ -271,7 +271,7 @@ static ox_step driver_listed_ends(struct ox_seq *s)
 ox_step driver_list_ends(struct driver *d, ox_step_fn next)
 {
     source_metadata_fini(&d->ends.metadata);
-    d->ends = (struct source_offsets){.metadata.all = !d->id && d->promote->n_topics == 0}; // for the verdict
+    d->ends = (struct source_offsets){.metadata.all = !d->id && d->promote->n_topics == 0}; // for the readiness check
     PROMOTING_EACH(&d->plan, t)
         source_metadata_want(&d->ends.metadata, t->name);
     if (!d->id && d->all->schemas.are_served)

@@ -1,5 +1,5 @@
-// promotion.h - makes this cluster the home of forwarded topics, and of the groups and transactional ids that are
-// connected to them. No client restarts.
+// promotion.h - makes this cluster the leader of forwarded topics, and the coordinator of the groups and transactional
+// ids that use them. No client restarts.
 #ifndef KAFKA_MIRROR_PROMOTE_PROMOTION_H
 #define KAFKA_MIRROR_PROMOTE_PROMOTION_H
 
@@ -23,16 +23,16 @@ struct ox_mirror_promote {
     const struct ox_mirror_item *topics; // in: only the names count
     size_t n_topics;                     // in: 0 for all that are forwarded
     int64_t timeout_ms;                  // in: for how long requests may be held
-    int64_t quiet_ms;                    // in: a direct write within this time refuses it
+    int64_t quiet_ms;                    // in: refuse if the source had a direct write within this time
     bool fence;                          // in: deny writes at the source
     bool force;                          // in: go ahead although clients still use the source
     bool write_back;                     // in: keep the source current afterwards
     const char *accepted;                // in: like `force`, but for these of ACCEPTABLE_PROBLEMS alone; or NULL
     bool dry_run;                        // in: only find the connected set, and run the checks
-    bool skips_checks;                   // in, for the dry run of a promotion
+    bool skips_checks;                   // in: a promotion's dry run only finds the connected set
     const struct ox_kv *more_patterns;   // in, for a demotion; may be NULL: its keys are transactional ids that go too
 
-    struct ox_map moved_topics, groups, patterns; // result, also after an error: notes, of which only the names count
+    struct ox_map moved_topics, groups, patterns; // result, also after an error: a set of names
     int64_t pause_ms;                             // result: for how long writes were held
     int64_t transactions, open_transactions;      // result: ids that were taken over
     struct ox_map problems; // result of its dry run: notes, whose names say why it would be refused now

@@ -25,7 +25,7 @@ struct returning {
     struct routed_call call;
     struct oxk_leave_group_request leave; // of the members that the promotion has left at the source
     bool has_direct_members;
-    struct ox_map local_members; // notes, of which only the names count: the ids of the groups' members here
+    struct ox_map local_members; // a set of names: the ids of the groups' members here
 };
 
 static ox_step group_start(struct ox_seq *s);

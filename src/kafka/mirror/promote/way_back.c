@@ -1,4 +1,4 @@
-// way_back.c - what refuses a promotion with a write-back, and a demotion, before either holds any request.
+// way_back.c - the checks that can refuse a write-back or a demotion before any client request is held.
 //
 // Each step adds its problems to a list, so that one refusal names all that the operator must change.
 #include <stdlib.h>

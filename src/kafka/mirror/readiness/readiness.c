@@ -1,4 +1,4 @@
-// verdict.c - the rules of `ready`, `caught-up`, `forward` and `promote`. Each names the questions that it refuses.
+// readiness.c - the rules of `ready`, `caught-up`, `forward` and `promote`. Each names the commands that it blocks.
 #include "kafka/mirror/readiness/readiness.h"
 
 #include "base/sets/search.h"
@@ -144,9 +144,9 @@ static void check_share_groups(struct check *c)
     for (size_t i = 0; i < starts->count; i++)
         report_if(c, true, WARNING, "shareStart", "%s. If it must not get their old records, reset its offsets there",
                   starts->texts[i]);
-    check_group_list(
-        c, OX_MIRROR_GROUPS_DELIVERING,
-        c->e->question == ASK_PROMOTE ? ASK_PROMOTE : WARNING, "is a share group with members at the source, and what they still accept would be delivered again here. Point them at this cluster");
+    check_group_list(c, OX_MIRROR_GROUPS_DELIVERING, c->e->question == ASK_PROMOTE ? ASK_PROMOTE : WARNING,
+                     "is a share group with members at the source, and what they still accept would be delivered "
+                     "again here. Point them at this cluster");
 }
 
 static void check_group_types(struct check *c)

@@ -1,10 +1,10 @@
-// verdict.h - what keeps a copy from taking its source's place. No I/O.
+// readiness.h - the readiness check, which finds what keeps a copy from replacing its source. No I/O.
 #ifndef KAFKA_MIRROR_READINESS_READINESS_H
 #define KAFKA_MIRROR_READINESS_READINESS_H
 
 #include "kafka/mirror/readiness/reports.h"
 
-// Each is a bit. ASK_FORCED is a promotion with --force.
+// The command that asks. Each value is a bit. ASK_FORCED is a promotion with --force.
 enum readiness_question { ASK_READY = 1, ASK_CAUGHT_UP = 2, ASK_PROMOTE = 4, ASK_FORCED = 8, ASK_FORWARD = 16 };
 
 // The kinds of problem that an operator may accept by name.
@@ -15,34 +15,38 @@ enum readiness_question { ASK_READY = 1, ASK_CAUGHT_UP = 2, ASK_PROMOTE = 4, ASK
 // A consumer that uses the source directly.
 struct ox_mirror_member {
     char *group, *id, *client, *host; // as the source sends them, which may not be UTF-8
-    struct ox_map topics;             // notes, of which only the names count; none while a classic group rebalances
-    char *note; // NULL, or it stands for a whole group, and this continues "group 'NAME' " with the cause and the remedy
+    struct ox_map topics;             // a set of names; empty while a classic group rebalances
+    char *note;  // if set, the entry stands for a whole group. The cause and remedy, to follow "group 'NAME' "
     bool opaque; // the topics of that group are not known
 };
 
-// All is borrowed. The maps are notes, of which only the names count. NULL stands for none, unless it says otherwise.
+// What the caller has read from both clusters. All members are borrowed, and the maps are those of notes.h. A pointer
+// may be NULL unless its comment says otherwise.
 struct readiness_input {
     enum readiness_question question;
     const struct plan *plan;
-    const struct ox_map *topics;                   // those that are judged; NULL for all
-    bool whole;                                    // the question is also about topics that the mirror should have
-    const struct source_offsets *first, *last;     // the source's ends, and with `whole` its listing. Never NULL
-    bool watched;                                  // `last` was read after `before`, at the end of the watch
-    const struct mirror_request *before, *after;   // as in struct reports. Never NULL, but they may be the same
-    const struct ox_mirror_verification *proofs;   // for the rows of `before`
-    const struct ox_map *left_behind, *unsearched; // stopped topics with (possible) later records; a text is the advice
-    const struct ox_map *relayed;                  // the groups that a promotion takes over
-    int64_t now_ms, quiet_ms;                      // for a promotion: see row_explain_direct_write
-    const char *stricter;                          // likewise: how the limits here may be below the source's
-    const struct ox_mirror_member *members;        // likewise
+    const struct ox_map *topics;                 // the topics to check; NULL for all
+    bool whole;                                  // also report selected topics that the mirror does not copy yet
+    const struct source_offsets *first, *last;   // two readings of the source's end offsets. Never NULL
+    bool watched;                                // `last` was read after `before`, when the source had been watched
+    const struct mirror_request *before, *after; // two readings of reports.listed. Never NULL, but they may be the same
+    const struct ox_mirror_verification *proofs; // the comparison of the last batch, for each row of `before`
+    const struct ox_map *left_behind; // failed-over topics with later records at the source; a text is the advice
+    const struct ox_map *unsearched;  // failed-over topics that may have such records
+    bool serves_schemas;              // the registry's port is on, so the records need the source's SCHEMAS_TOPIC here
+    const char *accepted;             // kinds of problem, separated by commas, that become warnings
+
+    // The rest is for a promotion.
+    const struct ox_map *relayed;           // the groups that it takes over
+    int64_t now_ms, quiet_ms;               // see row_explain_direct_write
+    const char *stricter;                   // says which limits here are stricter than the source's
+    const struct ox_mirror_member *members; // the consumers that use the source directly
     size_t n_members;
-    // Likewise, with texts. By group: an id that is named after it, and the topics in which it has offsets at the source.
-    const struct ox_map *tied_ids, *tied_topics;
-    bool serves_schemas;  // the registry's port is on, so the records need the source's SCHEMAS_TOPIC here
-    const char *accepted; // kinds of problem, separated by commas, that become warnings
+    const struct ox_map *tied_ids;    // by group: a transactional id that is named after it
+    const struct ox_map *tied_topics; // by group: the topics in which it has offsets at the source
 };
 
-// The names of topics are borrowed from the evidence. A zeroed verdict is empty.
+// The result of a check. It borrows the names of topics from the input. A zeroed one is empty.
 struct readiness {
     struct finding {
         const char *kind, *topic; // `topic` may be NULL
@@ -55,9 +59,9 @@ struct readiness {
         uint64_t missing, transactions; // unsigned, because the source's numbers may be anything
     } *topics;
     size_t n_findings, findings_cap, n_topics, topics_cap;
-    size_t problems; // among the findings
+    size_t problems; // how many findings are not warnings
     bool lagging;    // a topic lacks records
-    bool unsettled;  // or an end is moving or not known, so that watching the source cannot lead to a yes
+    bool unsettled;  // a topic lags, or an end offset is moving or unknown, so watching longer cannot help
 };
 
 // Returns the warnings, and the problems that the question has. The answer is yes if there is no problem.
@@ -66,9 +70,9 @@ struct readiness readiness_check(const struct readiness_input *e);
 bool problem_kinds_have(const char *kinds, const char *kind);
 // Appends the kinds of the problems that may be accepted, separated by commas. True if there is no other problem.
 bool readiness_name_acceptable(const struct readiness *v, struct ox_str *kinds);
-// Frees and zeroes a verdict.
+// Frees and zeroes a result.
 void readiness_fini(struct readiness *v);
-// Appends a sentence to `why` if the row has a direct write within quiet_ms, and tells whether it has.
+// True if a producer has written directly to the source within the last quiet_ms. It then appends a sentence to `why`.
 bool row_explain_direct_write(const struct oxk_mirror_record_row *row, int64_t now_ms, int64_t quiet_ms, struct ox_str *why);
 
 #endif

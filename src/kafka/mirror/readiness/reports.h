@@ -10,12 +10,12 @@
 // Errors: those of registry_sync and of REQUEST_LIST or REQUEST_SYNC.
 struct reports {
     struct ox_op op;
-    const char *mirror;          // in
-    const struct ox_map *topics; // in: notes, of which only the names count; NULL for all. SCHEMAS_TOPIC is implied
-    bool synced;                 // in: the coordinator syncs the groups first
-    const struct source_offsets *ends; // in, may be NULL: a copy that has reached them proves its last batch
-    bool probe;                        // in: and that each of its ledgers answers
-    // result: the coordinator's rows, each replaced by its leader's. One that no leader has confirmed is `fenced`
+    const char *mirror;                // in
+    const struct ox_map *topics;       // in: a set of names; NULL for all. SCHEMAS_TOPIC is implied
+    bool synced;                       // in: the coordinator syncs the groups first
+    const struct source_offsets *ends; // in, may be NULL: a copy that has reached them has its last batch compared
+    bool probe;                        // in: also check that each ledger of such a copy can be read
+    // result: each partition's row from its leader, or else from the coordinator and with `fenced` set
     struct mirror_request listed;
     struct ox_mirror_verification *proofs; // result: one for each row; zeroed unless it was compared
 };

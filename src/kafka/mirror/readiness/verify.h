@@ -28,7 +28,8 @@ bool ox_mirror_verification_is_out_of_range(const struct ox_mirror_verification 
 // Frees its strings.
 void ox_mirror_verification_fini(struct ox_mirror_verification *v);
 
-// Has the partition's owner compare the next slice. A difference makes the partition FAILED, unless it has failed over.
+// Asks the partition's owner to compare the next slice. A difference makes the partition FAILED, unless it has
+// failed over.
 // Errors, each of which also sets the verification's `error`: TOPIC_NOT_FOUND (there is nothing to compare), NOT_OWNER,
 // NOT_FOUND (the mirror), those of reading the partition and of ox_peer_call_service.
 struct ox_mirror_verify {

@@ -1,4 +1,4 @@
-// incarnations.h - tells whether a topic at the source is the one that has its name here.
+// incarnations.h - compares topic ids, to find out whether the source has re-created a topic under the same name.
 //
 // Kafka stores offsets by name, so those of a deleted topic would apply to a new one. The mirror notices a new topic only
 // at its next refresh. The group's coordinator at the source is therefore asked before offsets go there, and after they

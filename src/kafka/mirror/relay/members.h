@@ -1,4 +1,4 @@
-// members.h - the group members whose requests this broker has relayed, and what the source does not tell about them.
+// members.h - the group members whose requests this broker has relayed, with details that the source's APIs omit.
 //
 // It is kept only in memory. After a change of coordinator, the members' next heartbeats restore all but the timeouts.
 // A promotion cannot wait for those, so it asks the former coordinators.

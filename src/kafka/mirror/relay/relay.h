@@ -1,4 +1,4 @@
-// relay.h - passes the requests of groups and transactional ids to the source that is their home.
+// relay.h - passes the requests of groups and transactional ids to the source, while that coordinates them.
 #ifndef KAFKA_MIRROR_RELAY_RELAY_H
 #define KAFKA_MIRROR_RELAY_RELAY_H
 

@@ -32,9 +32,9 @@ struct relay_api {
     void (*store)(struct relay *v, struct ox_state_log *log);
     // For a transactional id: puts an error into the response.
     void (*fail)(struct ox_kafka_request *r, enum ox_kafka_error error);
-    // It also goes to the source for a group that has only been copied from there, and does not make that a relayed one.
+    // The request also goes to the source for a group whose offsets are only copied. That group stays unrelayed.
     bool administers;
-    // Like `name`, for what the request takes from its local group, which has yet to use a topic.
+    // Like `name`, for the topics that the request implies through its local group, if that has not used a topic yet.
     void (*recall)(struct relay *v, const struct group *g);
     // Only for OffsetCommit: the requests of a connection go through a pipeline. `confirm` must be pipeline_store.
     bool overlaps;
@@ -53,7 +53,7 @@ struct relay {
     int64_t producer_id;                       // of such a request of a group
     bool starts;                               // the request is the first of a transactional id's new instance
     bool elects;                               // the request joins a group that is not a consumer group
-    struct ox_map named;                       // notes, of which only the names count: topics
+    struct ox_map named;                       // a set of names: topics
     struct ox_map here;                        // likewise: those of a commit whose offsets stay here
     struct ox_kafka_task task;
     bool used_here; // the local log has state for the key
@@ -98,8 +98,8 @@ enum ox_kafka_error relay_refuse_split(const struct relay *v, const struct mirro
                                        const char *subject);
 // Ends the request with an error.
 ox_step relay_fail(struct relay *v, enum ox_kafka_error error);
-// A `confirm` step that reads the plans again. No ledger stops a broker that has missed a promotion from passing on an
-// answer that stores nothing.
+// A `confirm` step that reads the plans again. A broker that has missed a promotion is normally stopped by a fenced
+// ledger, but not if it passes on an answer without writing anything.
 ox_step relay_confirm_home(struct ox_seq *s);
 // Asks the source for the topics that v->topics wants. `next` gets any error.
 ox_step relay_identify(struct relay *v, ox_step_fn next);

@@ -51,7 +51,7 @@ static void test_an_idle_mirror_sleeps_until_its_partition_closes(void **state)
         pass(b, 100);
         passes += b->kafka.mirrors->passed_ns != before_ns;
     }
-    assert_in_range(passes, 0, 8); // for a survey of the source every 3 s, and the sweep of the rows
+    assert_in_range(passes, 0, 8); // for a metadata request every 3 s, and the sweep of the rows
     struct ox_op op;
     rig_op(&b->rig, &op);
     ox_topic_unload(&b->rig.shard, &op, PART(b, 0)->topic->name.full);

@@ -10,8 +10,8 @@
 // The max_wait_ms for a remote read. With a min_bytes of 0, the source waits for nothing else.
 #define FETCH_REMOTE_WAIT_MS 10000
 
-// It asks again while the source withholds records that it has. Zero it before its first use, and free the response with
-// ox_kafka_call_fini(&f->call.call).
+// It repeats the Fetch while an answer is empty below the log end. Zero it before its first use, and free the response
+// with ox_kafka_call_fini(&f->call.call).
 // Errors, with a sentence in call.why: those of ox_source_call, TIMEOUT (no records came), MALFORMED.
 struct source_fetch {
     struct ox_op op;

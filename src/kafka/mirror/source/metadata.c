@@ -1,4 +1,4 @@
-// survey.c - Metadata and DescribeConfigs, checked and indexed by topic.
+// metadata.c - Metadata and DescribeConfigs, checked and indexed by topic.
 #include "kafka/mirror/source/metadata.h"
 
 #include "broker/catalog/partitions.h"
@@ -103,7 +103,7 @@ static void defaults_take_durations(struct source_metadata *v, const struct oxk_
     }
 }
 
-// A failure leaves the defaults unknown, and does not fail the survey: the values in effect do not depend on them.
+// A failure leaves the defaults unknown, and does not fail the operation: the values in effect do not depend on them.
 static void defaults_answered(struct ox_op *op)
 {
     struct source_metadata *v = CONTAINER_OF(op, struct source_metadata, defaults_call.op);
@@ -158,7 +158,7 @@ static bool defaults_ask(struct source_metadata *v)
     return true;
 }
 
-// ---- the survey
+// ---- Metadata, and the configs in effect
 
 static void configs_answered(struct ox_op *op)
 {

@@ -1,4 +1,4 @@
-// survey.h - what a source says about its topics: ids, partitions, leaders and configs.
+// metadata.h - reads the metadata of a source's topics: ids, partitions, leaders and configs.
 #ifndef KAFKA_MIRROR_SOURCE_METADATA_H
 #define KAFKA_MIRROR_SOURCE_METADATA_H
 
@@ -9,7 +9,7 @@
 struct source_topic {
     struct ox_map_node node;
     char *name;
-    int16_t error;           // Kafka's; the members below are valid without one
+    int16_t error;           // Kafka's error code. The members below are valid only if it is 0
     struct ox_kafka_uuid id; // zero if the source has none
     int32_t n_partitions;
     int32_t replication_factor; // the fewest replicas of a partition, since a reassignment adds some; 0: none are listed
@@ -17,15 +17,15 @@ struct source_topic {
         int32_t node, epoch; // -1: none
         int64_t offset;      // -1 until offsets.h has asked the leader
     } *leaders;
-    int32_t epoch;          // the highest of the leaders
+    int32_t epoch;          // the highest leader epoch of its partitions
     bool unreadable;        // with `permissions`: the source says that it would refuse a fetch
     bool unwritable;        // likewise for a write
-    int16_t configs_error;  // with `configs`: Kafka's
-    char *cluster;          // with `configs`: the clusterName of an Oxbow source that tells it, or NULL
+    int16_t configs_error;  // with `configs`: Kafka's error code
+    char *cluster;          // with `configs`: the source's clusterName if it is Oxbow and reports one, or NULL
     char *senders;          // likewise: OX_MIRROR_SENDERS_CONFIG, or NULL
     struct ox_kv configs;   // the values in effect, whether they are inherited or not
     struct ox_kv overrides; // those of them that were set for this topic
-    struct ox_kv defaults;  // with `defaults`: the values below the overrides, as far as the source tells them
+    struct ox_kv defaults;  // with `defaults`: the values that the overrides replace, where the source reports them
 };
 
 // Zero it, set the inputs, and call source_metadata_want. Errors: those of ox_source_call.
@@ -56,9 +56,9 @@ void source_metadata_want(struct source_metadata *v, const char *name);
 void source_metadata_start(struct source_metadata *v, struct ox_source *source);
 // The result for a topic, or NULL if it was not wanted.
 struct source_topic *source_metadata_find(const struct source_metadata *v, const char *name);
-// True if the default below a topic's own retention.ms is unknown for lack of a permission. It needs `defaults`.
+// True if a topic overrides retention.ms, and the mirror may not read the default. It needs `defaults`.
 bool source_metadata_hides_retention(const struct source_metadata *v, const struct source_topic *t);
-// Frees the results and zeroes the survey.
+// Frees the results and zeroes the struct.
 void source_metadata_fini(struct source_metadata *v);
 // A static sentence for an error that a source returns for a topic or partition, or else the error's name.
 const char *source_error_text(int16_t error);

@@ -1,4 +1,4 @@
-// offsets.c - a survey of the leaders, and then one ListOffsets call for each of them.
+// offsets.c - one Metadata call to find the leaders, and then one ListOffsets call to each of them.
 #include "kafka/mirror/source/offsets.h"
 
 #include <stdio.h>

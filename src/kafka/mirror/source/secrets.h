@@ -13,7 +13,7 @@ struct source_secrets {
     struct ox_str why;                  // read-only: why the last read was unusable, or empty
 
     struct ox_kafka *server;             // private
-    struct ox_kv properties, used, read; // private: with references; behind `security`; the job's result
+    struct ox_kv properties, used, read; // private: as configured; as used for `security`; as just read
     struct ox_str read_fault;            // private
     struct ox_job job;                   // private
     uint64_t due_ns;                     // private

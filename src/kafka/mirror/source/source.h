@@ -54,15 +54,15 @@ struct ox_source_call {
 // Starts a call. The request is borrowed until done.
 void ox_source_call(struct ox_source *s, struct ox_source_call *call, const void *request);
 
-// Starts a Metadata call for the brokers alone. The lane is kept.
+// Starts a Metadata call that lists the brokers and no topics. It uses the lane that the call already has.
 void ox_source_list_brokers(struct ox_source *s, struct ox_source_call *call);
 
 // A source with one reference, which connects when it is used. `cluster_id` is the id that it must have, or NULL.
 // Errors: INVALID, with a sentence in `why`.
 enum ox_err ox_source_new(struct ox_kafka *server, const struct ox_kv *config, const char *cluster_id,
                           struct ox_source **ret, struct ox_str *why) OX_CHECKED;
-// Gives a new source the addresses of one with the same properties, and makes it start at another address than that
-// one last used. False if there is no other.
+// Copies the known addresses from `former`, which has the same properties, so that `s` first tries an address other
+// than the one that `former` used last. False if there is no other address.
 bool ox_source_take_over(struct ox_source *s, const struct ox_source *former);
 // The client id of its requests. Borrowed.
 const char *ox_source_client_id(const struct ox_source *s);

@@ -1,5 +1,5 @@
-// homes.h - the part of a plan that says which groups and transactional ids are still at home at the source, and how
-// far a promotion has come. No I/O.
+// homes.h - the part of a plan that says which groups and transactional ids the source still coordinates, and how far
+// a promotion has come. The cluster that coordinates one is called its home. No I/O.
 #ifndef KAFKA_MIRROR_STATE_HOMES_H
 #define KAFKA_MIRROR_STATE_HOMES_H
 
@@ -15,7 +15,7 @@ struct plan;
 struct relayed {
     struct ox_map_node node;
     char *name;
-    struct ox_map topics, groups; // notes, of which only the names count: what it has used. A group has no groups
+    struct ox_map topics, groups; // sets of names: those that it has used. `groups` is only for a pattern
     struct ox_patterns pattern;   // of transactional ids
     bool promoting, demoting;
     // It is no longer relayed. The entry stays while any topic is forwarded, so that a group is not relayed again for
@@ -43,13 +43,13 @@ struct homes {
     bool from_oxbow;          // the source's producer ids look like those of this cluster, and it checks them itself
     int64_t old_producer_ids; // Stored by release 0.1.0: the producer ids below this one, which the source uses too
     struct promotion {
-        int64_t id; // of the last one that began; it only rises
+        int64_t id; // of the last promotion that began; it only rises
         enum promotion_step step;
         int64_t timeout_ms;
         char *transactions;   // once it is committed: see promote/transactions.h. May be NULL
         bool writes_back;     // its first step then holds the answers to EndTxn instead, and waits for all transactions
-        int64_t run;          // that the topics of the last demotion were to begin; it only rises
-        bool joins_producers; // in the write-back that it begins
+        int64_t run;          // the run that the last demotion chose for its topics; it only rises
+        bool joins_producers; // its write-back sends all records under the mirror's producer ids
     } promotion;
 };
 
@@ -64,7 +64,7 @@ struct relayed *homes_find_pattern(const struct homes *h, const char *id);
 // Likewise, but NULL if that has been promoted.
 struct relayed *homes_match(const struct homes *h, const char *id);
 
-// Likewise, if the source may have given the id this producer id, and else NULL: its producer has started here.
+// Like homes_match, but NULL if the source cannot have assigned this producer id, so that the producer started here.
 struct relayed *homes_match_producer(const struct homes *h, const char *id, int64_t producer_id);
 // The entry of a name if it is still relayed, else NULL.
 struct relayed *relayed_find_active(const struct ox_map *all, const char *name);
@@ -73,8 +73,8 @@ size_t relayed_count_active(const struct ox_map *all);
 
 // True if any topic of the plan is forwarded, or will be when the source creates it again.
 bool homes_are_split(const struct plan *p);
-// Marks everything as promoting that must move together with what is marked: the groups that read those topics, and
-// the topics and groups of the transactional ids that use any of them.
+// Extends the set that is being promoted by all that must move with it: the groups that read its topics, and the topics
+// and groups of the transactional ids that use any part of it.
 void homes_connect(struct plan *p);
 // Ends the promotion. If it is committed, everything that it marks is now at home here.
 void homes_end_promotion(struct plan *p, int64_t now_ms);

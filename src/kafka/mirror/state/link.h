@@ -1,4 +1,4 @@
-// link.h - finds the mirror that a group or a transactional id is at home at, and records what they use.
+// link.h - finds the mirror that relays a group or a transactional id, and records the topics and groups that they use.
 //
 // A use is recorded in the plan before its request goes to the source, so a promotion sees the whole connected set.
 #ifndef KAFKA_MIRROR_STATE_LINK_H
@@ -21,10 +21,10 @@ struct home link_find_pattern(const struct ox_mirrors *m, const char *id);
 // delete its topic of that name or give the same offsets to other records. The plan may be NULL.
 bool link_topic_is_here(const struct ox_mirrors *m, const struct plan *plan, const char *topic);
 
-// A pattern's use of a group or, without a group, of topics; and a group's use of topics.
+// Says that the ids of `pattern` use `group`, and that `group` uses `topics`. Without a group, the ids use the topics.
 struct link {
     const char *group, *pattern; // in: either may be NULL; borrowed until done
-    struct ox_map topics;        // in: notes, of which only the names count. The caller frees them
+    struct ox_map topics;        // in: a set of names. The caller frees them
     struct registry_update update;
 };
 enum link_state {

@@ -1,4 +1,6 @@
-// notes.h - texts that are filed under a name, such as the error of each topic. A zeroed struct ox_map has none.
+// notes.h - a map from names to lists of texts, such as the errors of each topic. A zeroed struct ox_map is empty.
+//
+// Where a comment calls a struct ox_map "a set of names", it is such a map whose texts are not used.
 #ifndef KAFKA_MIRROR_STATE_NOTES_H
 #define KAFKA_MIRROR_STATE_NOTES_H
 

@@ -4,7 +4,7 @@
 // stored as seven booleans. The encoder always writes "format": 6. A change of meaning needs a higher number, which a
 // broker refuses, so write it only if ox_shard_all_since allows.
 //
-// Stored by releases 0.1.0 to 0.6.0: formats 1 to 5. They only lack members, and the decoder gives those their defaults.
+// Stored by releases 0.1.0 to 0.6.0: formats 1 to 5. They only lack members, which then have their defaults.
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
 
@@ -29,7 +29,7 @@ enum topic_state {
     TOPIC_FAILED_OVER,  // this cluster leads without the source's consent, from PHASE_RELEASED on
 };
 
-// What a topic's earlier states have left behind. Only plan_set_state adds to it.
+// The earlier states of a topic that still matter. Only plan_set_state adds to it.
 struct topic_history {
     bool failed_over_forwarded; // it was forwarded when its failover began
     bool written_back;          // in any run, so the two logs may have the same records in other batches
@@ -69,9 +69,9 @@ struct planned_topic {
     int64_t run;
     enum topic_state state;       // read-only: see plan_set_state
     struct topic_history history; // read-only
-    bool joins_producers;         // its write-backs use the mirror's ids for all records. Set when one begins, for good
-    bool lacks_fillers;           // its write-back stops where it needs one. Stored only while there is a write-back
-    bool aligns_commits;          // its transactions have outrun this write-back
+    bool joins_producers;         // its write-backs use the mirror's producer ids for all records. Never cleared
+    bool lacks_fillers;           // the source refuses fillers (back/piece.h). Stored only during a write-back
+    bool aligns_commits;          // its write-back fell behind its transactions; see back/pace.h
     enum topic_phase phase;
     int64_t failed_over_ms; // when it became writable; 0 before
     bool paused;
@@ -96,7 +96,7 @@ struct plan {
     struct ox_kv config;
     struct ox_map topics;
     struct homes homes;
-    struct ox_map deleted; // notes, of which only the names count: forwarded topics that the source may create again
+    struct ox_map deleted; // a set of names: forwarded topics that the source may create again
     int32_t deleted_epoch; // the highest in the mark of such a copy. A client ignores a leader whose epoch has gone back
     bool forwards;         // homes_are_split, when the plan was decoded or tidied
     bool may_demote;       // a topic was written back when the plan was decoded
@@ -159,7 +159,7 @@ bool plan_may_select(const char *name);
 bool plan_selects(const struct plan *p, const char *name);
 // True if the filters select a group.
 bool plan_filters_group(const struct plan_filters *filters, const char *group);
-// True if a name is at home at the source. While a mirror forwards, that includes all names that it selects.
+// True if the source leads the topic of this name. While a mirror forwards, that includes all names that it selects.
 bool plan_claims(const struct plan *p, const char *name);
 // Notes that the source has deleted a topic, unless that is not forwarded, is being promoted or is fenced. With
 // `keeps`, the records of its copy are set aside first, in the run with the next number.

@@ -10,7 +10,7 @@
 #include "metastore/subtree.h"
 #include "metastore/update.h"
 
-// It lives while it exists or has a worker or a coordinator.
+// One mirror on this broker. It is freed once its plan is deleted and it has neither a worker nor a coordinator.
 struct mirror {
     struct ox_map_node node;
     struct ox_mirrors *all;
@@ -34,7 +34,7 @@ struct mirror {
 };
 #define MIRROR_OF(n) CONTAINER_OF(n, struct mirror, node)
 
-// Work with connections of its own, which are closed when the module stops.
+// An operation, such as an assessment, that has its own connections to a source. They are closed when the module stops.
 struct mirror_trial {
     struct ox_link link;
     struct ox_source *source; // may be NULL

@@ -96,7 +96,7 @@ static ox_step serve_table(struct ox_seq *s)
     return OX_WAIT(s, ox_seq_end);
 }
 
-// A source that cannot be surveyed gets no sync, and the status says why.
+// If the source's metadata cannot be read, there is no sync, and the status says why.
 static ox_step serve_await_sync(struct ox_seq *s)
 {
     struct serving *v = serving_of(s);

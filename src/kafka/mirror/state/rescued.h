@@ -1,4 +1,4 @@
-// rescued.h - the part of a plan that says how far the records left behind in a partition have been brought over.
+// rescued.h - the part of a plan that says how far `mirrors rescue` has copied each partition.
 #ifndef KAFKA_MIRROR_STATE_RESCUED_H
 #define KAFKA_MIRROR_STATE_RESCUED_H
 
@@ -11,12 +11,12 @@ struct rescued {
     int64_t next;      // the source's records before this offset have been dealt with; 0: none
     // A batch is entered here before it is appended, so that a later run can find out whether it was stored.
     struct rescued_batch {
-        int64_t producer_id; // which no other batch has; 0: there is no batch
+        int64_t producer_id; // unique to this batch; 0: there is no batch
         int64_t next;        // replaces the one above if the batch is stored
         char topic[250];
         struct ox_kafka_uuid topic_id;
         int32_t partition, leader_epoch;
-        int64_t offset; // the batch is not before it
+        int64_t offset; // the batch, if it was stored, is at this offset or later
     } pending;
 };
 

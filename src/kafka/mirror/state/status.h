@@ -43,7 +43,7 @@ struct ox_mirror_groups_report {
     struct ox_map share_starts; // notes: by topic, sentences on share groups that start at its beginning
     struct ox_map shares_read;  // notes: by share group, its topics that the sync has read at the source
     bool seeks_orphans;         // not sent: this cluster may have share groups (sync/share_orphans.h)
-    struct ox_map split;        // notes, of which only the names count: see sync/leaders.h
+    struct ox_map split;        // a set of names: see sync/leaders.h
 };
 
 // A zeroed status is empty. It owns its strings.

@@ -23,7 +23,7 @@ const char *mirror_name_check(const char *topic);
 const char *mirror_name_check_added(const struct ox_kafka *k, const char *topic);
 // True if the cleanup.policy among a topic's configs includes "compact".
 bool mirror_configs_compact(const struct ox_kv *configs);
-// Appends the names of a source's overrides that no copy takes over, except those that are excluded or ask for nothing.
+// Appends the names of the source topic's overrides that are not copied, unless they are excluded or have no effect.
 void mirror_name_omitted_configs(const struct source_topic *source, const struct ox_patterns *excluded, struct ox_str *names);
 // Appends the source's configs whose values have no known meaning, each with what a copy has instead.
 void mirror_name_unknown_values(const struct source_topic *source, const struct ox_patterns *excluded, struct ox_str *names);

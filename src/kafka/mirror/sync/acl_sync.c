@@ -19,7 +19,7 @@ struct acl_sync {
     struct ox_arena arena;
     struct oxk_access_record wanted;
     struct oxk_access_record broad; // those of `wanted` that allow something on a prefix of topics or on all
-    struct ox_map own_topics;       // notes, of which only the names count: the topics that no mirror has copied
+    struct ox_map own_topics;       // a set of names: the topics that no mirror has copied
     struct ox_access_edit edit;
 };
 

@@ -11,7 +11,7 @@ struct copying {
     struct ox_seq seq;
     struct group_read *read;
     struct ox_arena arena;
-    struct ox_map groups; // notes, of which only the names count
+    struct ox_map groups; // a set of names
     struct oxk_list_config_resources_request list_request;
     struct oxk_describe_configs_request request;
     struct ox_source_call list, describe;

@@ -28,7 +28,7 @@ struct run {
     struct ox_kafka *server;
     struct ox_mirror_sync *sync;
     struct ox_mirror_groups_report report;
-    struct ox_map synced;   // notes, of which only the names count: group ids
+    struct ox_map synced;   // a set of names: group ids
     struct ox_map raised;   // likewise: the topics in which offsets have been stored that were not early
     struct ox_map readings; // see committers.h
     struct ox_source_call metadata;
@@ -90,7 +90,7 @@ static void store_add(struct run *run, const struct group_offset *from, bool ear
                                  .lists = from->offset > row->end ? 1u << OX_MIRROR_GROUPS_AHEAD : 0};
 }
 
-// The ends are read after the offsets, so they show a topic that has been re-created since the round's survey.
+// The ends are read after the offsets, so they show a topic that has been re-created since the round began.
 static bool snapshot_has_replaced(const struct group_snapshot *snapshot, const struct ox_mirror_sync_topic *topic)
 {
     const struct source_topic *source = topic ? source_metadata_find(&snapshot->ends.metadata, topic->name) : NULL;

@@ -5,7 +5,7 @@
 #include "kafka/mirror/source/offsets.h"
 #include "kafka/mirror/sync/sync.h"
 
-// The row of a partition, or NULL if the source's offsets may mean other records here, or its own are not known.
+// The row of a partition. NULL if the copy's offsets are unknown, or may refer to other records than the source's.
 // Borrowed until the caller returns to the loop.
 const struct oxk_mirror_record_row *progress_row(const struct ox_mirror_sync *sync,
                                                  const struct ox_mirror_sync_topic *topic, int32_t partition);

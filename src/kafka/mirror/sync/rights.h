@@ -9,9 +9,10 @@
 
 enum right { RIGHT_PRODUCE, RIGHT_CONSUME, RIGHT_JOIN, RIGHTS };
 
-// What some ACLs allow to anybody. Zeroed memory allows nothing. The maps are notes, of which only the names count.
+// The operations that a set of ACLs allows to at least one user. Zeroed memory allows nothing.
+// The maps are sets of names (notes.h).
 struct rights {
-    struct ox_map users;                           // read-only: whom they allow anything, without "User:"
+    struct ox_map users;                           // read-only: the users with any right, without "User:"
     struct ox_map names[RIGHTS], prefixes[RIGHTS]; // private
 };
 
@@ -21,7 +22,7 @@ void rights_add(struct rights *r, const struct oxk_access_record *record);
 void rights_add_stored(struct rights *r, const struct ox_kafka *k);
 // True if authorization is on, and neither these ACLs nor a grant give anybody the right to a topic or a group.
 bool rights_lack(const struct rights *r, const struct ox_kafka *k, enum right right, const char *name);
-// A sentence on those that lack a right, with the command that gives it for `example`. The caller frees it.
+// A sentence on topics or groups that lack a right, with the command that grants it for `example`. The caller frees it.
 char *right_explain(enum right right, const char *example);
 // Frees the maps.
 void rights_fini(struct rights *r);

@@ -1,4 +1,4 @@
-// sync.h - copies what is not records: the offsets of the source's groups, its ACLs and its client quotas.
+// sync.h - copies the source's group offsets, ACLs and client quotas.
 #ifndef KAFKA_MIRROR_SYNC_SYNC_H
 #define KAFKA_MIRROR_SYNC_SYNC_H
 

@@ -21,7 +21,7 @@ struct probe {
     const struct plan *plan;
     bool describes_cluster;
     struct ox_map groups, selected, others; // notes: by the name that is asked for, the pattern that it stands for
-    struct ox_map hidden_groups;            // notes, of which only the names count: patterns
+    struct ox_map hidden_groups;            // a set of names: patterns
     struct source_metadata metadata;
     size_t at; // among its brokers
     struct oxk_describe_groups_request request;
